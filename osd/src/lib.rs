@@ -2,16 +2,14 @@
 //!
 //! Start with [`node::OsdNode`]. Reading order: [`pg`] (agreement and replication, pure), [`ops`]
 //! (what a client's request does to an object), [`classes`] (functions that it may call), [`shard`] (one store and its PGs), [`node`] (one
-//! core), [`boot`] and [`heartbeat`] (what core 0 does for all), [`observe`] (what it tells of itself).
+//! core), [`node::leader`] (what core 0 does for all), [`observe`] (what it tells of itself).
 
 pub mod auth;
-pub mod boot;
 pub mod classes;
 pub mod client_op;
 pub mod config;
 pub mod core_stats;
 pub mod crush_place;
-pub mod heartbeat;
 pub mod map;
 pub mod node;
 pub mod observe;
@@ -22,4 +20,5 @@ pub mod scrub;
 pub mod shard;
 pub mod watch;
 
+pub use node::leader::{boot, heartbeat};
 pub use node::{OsdConfig, OsdHop, OsdNode};

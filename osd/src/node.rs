@@ -1,6 +1,6 @@
 //! One core of an OSD as a [`Node`]: its sessions, its store shards and their PGs. Start with
-//! [`OsdNode::new`]. Core 0 also talks to the monitor (`boot.rs`) and keeps watch over the other
-//! OSDs (`heartbeat.rs`) for all cores.
+//! [`OsdNode::new`]. Core 0 also talks to the monitor and keeps watch over the other
+//! OSDs for all cores ([`leader`]).
 //!
 //! A connection to the OSD's address lands on any core; what is meant for a PG on another one hops
 //! there, and the answer hops back. Our own clients and OSDs know where each core listens, and need none:
@@ -9,6 +9,7 @@
 mod bench;
 mod clients;
 mod fetch;
+pub mod leader;
 mod maps_in;
 mod observe;
 mod peers;
@@ -19,15 +20,16 @@ mod watchers;
 mod wishes;
 
 use crate::auth::OsdAuth;
-use crate::boot::Boot;
 use crate::client_op::{ClientOp, Origin};
 use crate::core_stats::CoreStats;
-use crate::heartbeat::Heartbeats;
 use crate::map::{Answered, MapHistory, View};
 use crate::observe::{Average, HopCounts, Part, Question};
 use crate::shard::{Out, Shard};
 use crate::watch::Told;
 use clients::{Came, Session};
+use leader::Leader;
+use leader::boot::Boot;
+use leader::heartbeat::Heartbeats;
 use messenger::auth::crypto::CryptoKey;
 use messenger::auth::required::Required;
 use messenger::auth::{AuthName, ClientAuth};
@@ -195,24 +197,6 @@ enum Parked {
     Peer { from: OsdId, message: PeerMessage },
 }
 
-/// State of the parts that only core 0 has.
-pub(crate) struct Leader {
-    pub mon: MonClient,
-    pub boot: Boot,
-    pub heartbeats: Heartbeats,
-    pub cores_mounted: u16,
-    /// What each core said last, this one too.
-    pub core_stats: BTreeMap<CoreId, CoreStats>,
-    pub stats_sequence: u64,
-}
-
-impl Leader {
-    /// A core has mounted its shards.
-    fn note_space(&mut self, core: CoreId, space: Space) {
-        self.core_stats.insert(core, CoreStats { space, ..CoreStats::default() });
-    }
-}
-
 pub struct OsdNode {
     pub(crate) config: OsdConfig,
     pub(crate) me: OsdId,
@@ -229,7 +213,7 @@ pub struct OsdNode {
     commands: observe::Commands,
     bench: Option<bench::Benching>,
     /// The device failed under one of the shards, which share it: whatever a shard says from then
-    /// on stays unsaid, and this OSD only takes leave of the monitor (`boot.rs`).
+    /// on stays unsaid, and this OSD only takes leave of the monitor (`leader/boot.rs`).
     pub(crate) device_failed: bool,
     sessions: FixedMap<ConnId, Session>,
     hops: HopCounts,

@@ -1,22 +1,18 @@
-//! Core 0 and the monitor: maps, tickets, boot, statistics, and the way out.
+//! Core 0 and the monitor: maps, tickets, boot, and the way out.
 //!
 //! Start: every core mounts its shards; then the stored map is taken up and maps since then are
 //! asked for; when the newest is here, OSD_BOOT goes out until a map shows this OSD as up at its
 //! address. A map that shows it as down (marked wrongly, or while it was away) begins that anew.
 
-use crate::core_stats::{self, CoreStats};
 use crate::crush_place::Place;
 use crate::node::{Fx, OsdHop, OsdNode, log};
-use crate::observe::Average;
-use crate::pg::MapView;
 use bytes::Bytes;
 use maps::OsdMap;
 use messenger::message::Message;
 use messenger::messages::force::ForceOrder;
 use messenger::messages::internal::{
-    MarkDown, OsdBoot, OsdStats, PgStat, RotatingKeysReply, RotatingKeysRequest, Space, kind,
+    MarkDown, OsdBoot, RotatingKeysReply, RotatingKeysRequest, kind,
 };
-use messenger::messages::op_totals::OpsDone;
 use messenger::messages::scrub::ScrubOrder;
 use messenger::messages::{OsdMapUpdate, SubscribeItem, TypedMessage};
 use messenger::mon_client::MonEvent;
@@ -24,13 +20,11 @@ use messenger::table::Event;
 use seastore::{Miss, Store, Transaction, TxnOp};
 use std::rc::Rc;
 use std::time::Duration;
-use types::node::{CoreId, Effect, LogLevel};
+use types::node::{Effect, LogLevel};
 use types::time::Now;
 use types::{EntityKind, Epoch, Fsid, HObject, Instant, PoolId, SnapId, features};
 
 const BOOT_AGAIN: Duration = Duration::from_secs(1);
-const STATS_EVERY: Duration = Duration::from_secs(5);
-const STATS_ALL_EVERY: Duration = Duration::from_secs(60);
 /// The map is stored so often while it changes; at once when there are more PGs.
 const STORE_MAP_EVERY: Duration = Duration::from_secs(5);
 /// The process's exit code when the device is not this cluster's OSD.
@@ -335,113 +329,6 @@ impl OsdNode {
         self.store_map(now, false);
         self.heartbeat_tick(now, fx);
         self.try_exit(now, fx);
-    }
-
-    pub(crate) fn own_space(&self) -> Space {
-        let mut space = Space::default();
-        for shard in self.shards.iter().filter(|s| s.is_mounted()) {
-            let s = shard.store().usage();
-            space.total += s.capacity;
-            space.used += s.used;
-            space.available += s.available;
-        }
-        space
-    }
-
-    /// This core's, with what became durable since it was asked last.
-    fn own_stats(&mut self, now: Now) -> CoreStats {
-        let mut commits = Average::default();
-        let mut slow = self.slow_parked(now.mono);
-        let mut done = OpsDone::default();
-        for shard in &mut self.shards {
-            commits.merge(&shard.commits());
-            done = done.plus(shard.done());
-            slow.merge(shard.slow_ops(now.mono));
-        }
-        let before = std::mem::replace(&mut self.commits_before, commits);
-        let commits = core_stats::since(commits, before);
-        CoreStats { space: self.own_space(), slow, commits, done }
-    }
-
-    /// Of all cores, as they said last.
-    fn all_stats(&self) -> CoreStats {
-        let mut sum = CoreStats::default();
-        for core in self.leader.iter().flat_map(|l| l.core_stats.values()) {
-            sum.merge(core);
-        }
-        sum
-    }
-
-    fn send_stats(&mut self, now: Now, fx: &mut Fx) {
-        self.stats_at = now.mono + STATS_EVERY;
-        if !self.booted() {
-            return;
-        }
-        let all = now.mono >= self.stats_full_at;
-        if all {
-            self.stats_full_at = now.mono + STATS_ALL_EVERY;
-        }
-        let mut pgs = Vec::new();
-        self.each_shard(now, fx, |shard, _, view, out| {
-            let new = |s: &crate::shard::PgSlot| s.changed || s.reads != s.reads_told;
-            let due = |s: &crate::shard::PgSlot| s.pg.is_primary() && (all || new(s));
-            let ids: Vec<_> = shard.pgs.iter().filter(|(_, s)| due(s)).map(|(id, _)| *id).collect();
-            for id in ids {
-                let (objects, bytes) = shard.count(view, id, out);
-                if let Some(slot) = shard.pgs.get_mut(&id) {
-                    slot.changed = !slot.is_counted();
-                    slot.reads_told = slot.reads;
-                    pgs.push(slot.stat((objects, bytes), now, view.epoch()));
-                }
-            }
-        });
-        let core = self.own_stats(now);
-        if let Some(leader) = &mut self.leader {
-            leader.core_stats.insert(self.config.core, core);
-            self.send_core_stats(now, pgs, fx);
-        } else {
-            fx.push(Effect::Hop { to: CoreId(0), msg: OsdHop::Stats { pgs, core } });
-        }
-    }
-
-    pub(crate) fn on_core_stats(
-        &mut self,
-        now: Now,
-        from: CoreId,
-        pgs: Vec<PgStat>,
-        core: CoreStats,
-        fx: &mut Fx,
-    ) {
-        if let Some(leader) = &mut self.leader {
-            leader.core_stats.insert(from, core);
-        }
-        if !pgs.is_empty() {
-            self.send_core_stats(now, pgs, fx);
-        }
-    }
-
-    fn send_core_stats(&mut self, now: Now, pgs: Vec<PgStat>, fx: &mut Fx) {
-        let up_from =
-            self.view.as_ref().and_then(|v| v.map.info_of(self.me)).map_or(Epoch(0), |i| i.up_from);
-        let all = self.all_stats();
-        let Some(leader) = &mut self.leader else { return };
-        leader.stats_sequence += 1;
-        let stats = OsdStats {
-            osd: self.me,
-            epoch: self.history.epoch(),
-            up_from,
-            sequence: leader.stats_sequence,
-            space: all.space,
-            // What is applied is durable, as with BlueStore.
-            commit_latency_us: all.commit_latency_us(),
-            apply_latency_us: all.commit_latency_us(),
-            pgs,
-            slow: all.slow,
-            done: all.done,
-        };
-        if !self.send_mon(now, stats.into_message(0), fx) {
-            self.stats_full_at = Instant::ZERO;
-        }
     }
 
     pub(crate) fn on_stop(&mut self, now: Now, fx: &mut Fx) {

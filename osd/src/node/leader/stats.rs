@@ -1,0 +1,125 @@
+//! Statistics for the monitor: each core counts its own, and core 0 sends them.
+
+use crate::core_stats::{self, CoreStats};
+use crate::node::{Fx, OsdHop, OsdNode};
+use crate::observe::Average;
+use crate::pg::MapView;
+use messenger::messages::TypedMessage;
+use messenger::messages::internal::{OsdStats, PgStat, Space};
+use messenger::messages::op_totals::OpsDone;
+use std::time::Duration;
+use types::node::{CoreId, Effect};
+use types::time::Now;
+use types::{Epoch, Instant};
+
+const STATS_EVERY: Duration = Duration::from_secs(5);
+const STATS_ALL_EVERY: Duration = Duration::from_secs(60);
+
+impl OsdNode {
+    pub(crate) fn own_space(&self) -> Space {
+        let mut space = Space::default();
+        for shard in self.shards.iter().filter(|s| s.is_mounted()) {
+            let s = shard.store().usage();
+            space.total += s.capacity;
+            space.used += s.used;
+            space.available += s.available;
+        }
+        space
+    }
+
+    /// This core's, with what became durable since it was asked last.
+    fn own_stats(&mut self, now: Now) -> CoreStats {
+        let mut commits = Average::default();
+        let mut slow = self.slow_parked(now.mono);
+        let mut done = OpsDone::default();
+        for shard in &mut self.shards {
+            commits.merge(&shard.commits());
+            done = done.plus(shard.done());
+            slow.merge(shard.slow_ops(now.mono));
+        }
+        let before = std::mem::replace(&mut self.commits_before, commits);
+        let commits = core_stats::since(commits, before);
+        CoreStats { space: self.own_space(), slow, commits, done }
+    }
+
+    /// Of all cores, as they said last.
+    pub(super) fn all_stats(&self) -> CoreStats {
+        let mut sum = CoreStats::default();
+        for core in self.leader.iter().flat_map(|l| l.core_stats.values()) {
+            sum.merge(core);
+        }
+        sum
+    }
+
+    pub(super) fn send_stats(&mut self, now: Now, fx: &mut Fx) {
+        self.stats_at = now.mono + STATS_EVERY;
+        if !self.booted() {
+            return;
+        }
+        let all = now.mono >= self.stats_full_at;
+        if all {
+            self.stats_full_at = now.mono + STATS_ALL_EVERY;
+        }
+        let mut pgs = Vec::new();
+        self.each_shard(now, fx, |shard, _, view, out| {
+            let new = |s: &crate::shard::PgSlot| s.changed || s.reads != s.reads_told;
+            let due = |s: &crate::shard::PgSlot| s.pg.is_primary() && (all || new(s));
+            let ids: Vec<_> = shard.pgs.iter().filter(|(_, s)| due(s)).map(|(id, _)| *id).collect();
+            for id in ids {
+                let (objects, bytes) = shard.count(view, id, out);
+                if let Some(slot) = shard.pgs.get_mut(&id) {
+                    slot.changed = !slot.is_counted();
+                    slot.reads_told = slot.reads;
+                    pgs.push(slot.stat((objects, bytes), now, view.epoch()));
+                }
+            }
+        });
+        let core = self.own_stats(now);
+        if let Some(leader) = &mut self.leader {
+            leader.core_stats.insert(self.config.core, core);
+            self.send_core_stats(now, pgs, fx);
+        } else {
+            fx.push(Effect::Hop { to: CoreId(0), msg: OsdHop::Stats { pgs, core } });
+        }
+    }
+
+    pub(crate) fn on_core_stats(
+        &mut self,
+        now: Now,
+        from: CoreId,
+        pgs: Vec<PgStat>,
+        core: CoreStats,
+        fx: &mut Fx,
+    ) {
+        if let Some(leader) = &mut self.leader {
+            leader.core_stats.insert(from, core);
+        }
+        if !pgs.is_empty() {
+            self.send_core_stats(now, pgs, fx);
+        }
+    }
+
+    fn send_core_stats(&mut self, now: Now, pgs: Vec<PgStat>, fx: &mut Fx) {
+        let up_from =
+            self.view.as_ref().and_then(|v| v.map.info_of(self.me)).map_or(Epoch(0), |i| i.up_from);
+        let all = self.all_stats();
+        let Some(leader) = &mut self.leader else { return };
+        leader.stats_sequence += 1;
+        let stats = OsdStats {
+            osd: self.me,
+            epoch: self.history.epoch(),
+            up_from,
+            sequence: leader.stats_sequence,
+            space: all.space,
+            // What is applied is durable, as with BlueStore.
+            commit_latency_us: all.commit_latency_us(),
+            apply_latency_us: all.commit_latency_us(),
+            pgs,
+            slow: all.slow,
+            done: all.done,
+        };
+        if !self.send_mon(now, stats.into_message(0), fx) {
+            self.stats_full_at = Instant::ZERO;
+        }
+    }
+}
