@@ -1,0 +1,285 @@
+//! The network of a world: TCP streams that arrive in pieces, break with their tails lost, or stay half open.
+
+use super::{Happening, ProcessId, World};
+use bytes::{Bytes, BytesMut};
+use std::collections::VecDeque;
+use std::net::SocketAddr;
+use std::time::Duration;
+use types::node::{CloseReason, ConnId, Input, recv_room};
+use types::time::Instant;
+
+const ECONNRESET: i32 = 104;
+/// What a connection between frames receives into.
+const RECEIVE_BYTES: usize = 4096;
+
+/// One direction of a connection.
+#[derive(Default)]
+struct Stream {
+    /// Arrived, not yet asked for.
+    arrived: VecDeque<Bytes>,
+    /// The receiver's outstanding buffer.
+    buf: Option<BytesMut>,
+    /// Nothing more may arrive before this, so that bytes keep their order.
+    last_arrival: Instant,
+    fin: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(super) struct End {
+    pub process: ProcessId,
+    pub conn: ConnId,
+}
+
+pub(super) struct Link {
+    pub ends: [End; 2],
+    /// Where the second end was dialled.
+    addr: SocketAddr,
+    streams: [Stream; 2],
+    /// Bytes were lost on it: it only waits to be noticed.
+    dead: bool,
+}
+
+impl World {
+    /// `id` has nothing to do with the link any more; it goes when neither end has.
+    pub(super) fn detach(&mut self, number: u64, id: ProcessId) {
+        let Some(link) = self.links.get(&number) else { return };
+        let ends = link.ends;
+        for (side, end) in ends.into_iter().enumerate() {
+            if end.process == id && self.by_end.get(&end) == Some(&(number, side)) {
+                self.by_end.remove(&end);
+            }
+        }
+        let held = |(side, end): (usize, End)| self.by_end.get(&end) == Some(&(number, side));
+        if !ends.into_iter().enumerate().any(held) {
+            self.links.remove(&number);
+        }
+    }
+
+    /// Both ends (but `except`) learn, some time later, that the connection is gone.
+    pub(super) fn break_link(&mut self, number: u64, except: Option<ProcessId>) {
+        let Some(link) = self.links.get(&number) else { return };
+        let ends = link.ends;
+        for (side, end) in ends.into_iter().enumerate() {
+            if Some(end.process) != except {
+                let reason = CloseReason::Os(ECONNRESET);
+                let delay = self.net_delay();
+                self.schedule(end.process, delay, Happening::Fin { link: number, side, reason });
+            }
+        }
+    }
+
+    /// Nothing passes on a few connections any more; one end learns soon, the other much later, so
+    /// that old and new connections of one peer stand side by side.
+    pub fn half_open_links(&mut self) {
+        let links: Vec<u64> = self.links.keys().copied().collect();
+        for number in links {
+            if !self.chance.once_in(4) {
+                continue;
+            }
+            let first = self.chance.within(0..2) as usize;
+            let link = self.links.get_mut(&number).expect("it was listed");
+            link.dead = true;
+            let ends = link.ends;
+            for (side, end) in ends.into_iter().enumerate() {
+                let bound = if side == first { 300 } else { 10_000 };
+                let after = Duration::from_millis(self.chance.within(0..bound));
+                let reason = CloseReason::Os(ECONNRESET);
+                self.schedule(end.process, after, Happening::Fin { link: number, side, reason });
+            }
+        }
+    }
+
+    pub fn break_all_links(&mut self) {
+        let links: Vec<u64> = self.links.keys().copied().collect();
+        for link in links {
+            self.break_link(link, None);
+        }
+    }
+
+    pub(super) fn net_delay(&mut self) -> Duration {
+        let bound = self.weather.net_delay.as_nanos() as u64;
+        Duration::from_nanos(self.chance.within(20_000..bound.max(20_001)))
+    }
+
+    pub(super) fn connecting(&mut self, from: ProcessId, conn: ConnId, addr: SocketAddr) {
+        if self.abandoned.remove(&End { process: from, conn }) {
+            return;
+        }
+        let target = self.listeners.get(&addr).copied();
+        if target.is_some_and(|t| self.cut.contains(&(from, t)) || self.cut.contains(&(t, from))) {
+            // Only a host that is reached can refuse.
+            let notice = Duration::from_millis(self.chance.within(1000..4000));
+            return self.schedule(from, notice, Happening::Unreachable { conn });
+        }
+        let target = target.filter(|t| self.is_running(*t));
+        let delay = self.net_delay();
+        let Some(target) = target else {
+            self.schedule(from, delay, Happening::Refused { conn });
+            return;
+        };
+        let number = self.next_link;
+        self.next_link += 1;
+        let ends = [
+            End { process: from, conn },
+            End { process: target, conn: ConnId(ConnId::ACCEPTED | number) },
+        ];
+        self.links.insert(number, Link { ends, addr, streams: Default::default(), dead: false });
+        for (side, end) in ends.into_iter().enumerate() {
+            self.by_end.insert(end, (number, side));
+        }
+        self.schedule(target, Duration::ZERO, Happening::Established { link: number });
+        self.schedule(from, delay, Happening::Established { link: number });
+    }
+
+    pub(super) fn established(&mut self, id: ProcessId, number: u64) -> Option<Input<()>> {
+        let link = self.links.get(&number)?;
+        let side = link.ends.iter().position(|e| e.process == id)?;
+        let conn = link.ends[side].conn;
+        if self.by_end.get(&link.ends[side]) != Some(&(number, side)) {
+            return None;
+        }
+        let server = link.addr;
+        let client = SocketAddr::from(([127, 0, 0, 1], 30_000 + (number % 30_000) as u16));
+        Some(match side {
+            0 => Input::Connected { conn, local: client, peer: server },
+            _ => Input::Accepted { conn, local: server, peer: client },
+        })
+    }
+
+    pub(super) fn send(&mut self, id: ProcessId, conn: ConnId, bufs: Vec<Bytes>) {
+        let Some((number, side)) = self.by_end.get(&End { process: id, conn }).copied() else {
+            return;
+        };
+        let breaks = self.weather.break_once_in;
+        let broken = breaks > 0 && self.chance.once_in(breaks);
+        let mut bytes = BytesMut::new();
+        bufs.iter().for_each(|b| bytes.extend_from_slice(b));
+        let total = bytes.len();
+        if broken {
+            // The tail is lost with the connection.
+            let kept = self.chance.within(0..total as u64 + 1);
+            bytes.truncate(kept as usize);
+        }
+        let target = self.links[&number].ends[1 - side].process;
+        let link = self.links.get_mut(&number).expect("by_end points to links");
+        let was_dead = link.dead;
+        link.dead |= self.cut.contains(&(id, target));
+        let cut = link.dead;
+        if cut && !was_dead {
+            // TCP would try for minutes; the worlds are shorter.
+            let notice = Duration::from_millis(self.chance.within(100..4000));
+            for (side, end) in self.links[&number].ends.into_iter().enumerate() {
+                let reason = CloseReason::Os(ECONNRESET);
+                self.schedule(end.process, notice, Happening::Fin { link: number, side, reason });
+            }
+        }
+        // Chopped at random, so that frames arrive in pieces.
+        let mut rest = bytes.freeze();
+        while !rest.is_empty() && !cut {
+            let piece = match self.chance.within(0..4) {
+                0 => self.chance.within(1..rest.len() as u64 + 1) as usize,
+                _ => rest.len(),
+            };
+            let bytes = rest.split_to(piece);
+            let delay = self.net_delay();
+            let arrival = self.now + delay;
+            let link = self.links.get_mut(&number).expect("looked up above");
+            let stream = &mut link.streams[1 - side];
+            let arrival = arrival.max(stream.last_arrival);
+            stream.last_arrival = arrival;
+            let what = Happening::Arrive { link: number, side: 1 - side, bytes };
+            self.schedule_at(target, arrival, what);
+        }
+        if broken {
+            self.break_link(number, None);
+        } else {
+            let delay = Duration::from_nanos(self.chance.within(1_000..50_000));
+            self.schedule(id, delay, Happening::SentUp { conn, bytes: total });
+        }
+    }
+
+    pub(super) fn arrive(&mut self, number: u64, side: usize, bytes: Bytes) -> Option<Input<()>> {
+        let link = self.links.get_mut(&number)?;
+        let end = link.ends[side];
+        if self.by_end.get(&end) != Some(&(number, side)) {
+            return None;
+        }
+        let conn = end.conn;
+        let stream = &mut link.streams[side];
+        if !bytes.is_empty() {
+            stream.arrived.push_back(bytes);
+        }
+        let room = stream.buf.as_ref().map_or(0, |b| b.capacity() - b.len());
+        if room == 0 {
+            return None;
+        }
+        let Some(mut first) = stream.arrived.pop_front() else {
+            // Asked again after the peer had closed.
+            return stream.fin.then(|| self.fin(number, side, CloseReason::Eof)).flatten();
+        };
+        let part = first.split_to(room.min(first.len()));
+        if !first.is_empty() {
+            stream.arrived.push_front(first);
+        }
+        let mut buf = stream.buf.take().expect("there is room in it");
+        buf.extend_from_slice(&part);
+        Some(Input::Received { conn, buf })
+    }
+
+    pub(super) fn fin(
+        &mut self,
+        number: u64,
+        side: usize,
+        reason: CloseReason,
+    ) -> Option<Input<()>> {
+        let link = self.links.get_mut(&number)?;
+        let end = link.ends[side];
+        if !link.streams[side].arrived.is_empty() && reason == CloseReason::Eof {
+            // What arrived before is read first.
+            link.streams[side].fin = true;
+            return None;
+        }
+        if self.by_end.get(&end) != Some(&(number, side)) {
+            return None;
+        }
+        self.detach(number, end.process);
+        Some(Input::Closed { conn: end.conn, reason })
+    }
+
+    /// The node closes: the peer reads what was sent, then the end.
+    pub(super) fn close(&mut self, id: ProcessId, conn: ConnId) {
+        let end = End { process: id, conn };
+        let Some((number, side)) = self.by_end.remove(&end) else {
+            self.abandoned.insert(end);
+            return;
+        };
+        let link = &self.links[&number];
+        let other = link.ends[1 - side];
+        let after = link.streams[1 - side].last_arrival;
+        if self.by_end.get(&other) != Some(&(number, 1 - side)) {
+            self.links.remove(&number);
+            return;
+        }
+        let delay = self.net_delay();
+        let at = (self.now + delay).max(after);
+        let what = Happening::Fin { link: number, side: 1 - side, reason: CloseReason::Eof };
+        self.schedule_at(other.process, at, what);
+    }
+
+    pub(super) fn receive(&mut self, id: ProcessId, conn: ConnId, buf: BytesMut) {
+        let end = End { process: id, conn };
+        let Some((number, side)) = self.by_end.get(&end).copied() else { return };
+        let link = self.links.get_mut(&number).expect("by_end points to links");
+        let stream = &mut link.streams[side];
+        assert!(stream.buf.is_none(), "{end:?}: one receive at a time");
+        stream.buf = Some(recv_room(buf, RECEIVE_BYTES));
+        if stream.arrived.is_empty() && !stream.fin {
+            return;
+        }
+        self.schedule(
+            id,
+            Duration::ZERO,
+            Happening::Arrive { link: number, side, bytes: Bytes::new() },
+        );
+    }
+}
