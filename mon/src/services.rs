@@ -76,6 +76,7 @@ impl Services {
     /// What the services take from the configuration.
     pub fn obey_configuration(&mut self) {
         self.osd.liveness.config = self.config.liveness();
+        self.osd.epochs_kept = self.config.number("mon_min_osdmap_epochs").max(1) as u32;
         self.auth.set_validity(self.config.ticket_validity());
     }
 

@@ -29,8 +29,8 @@ pub use liveness::{Boot, BootRefused, Liveness};
 
 /// Epochs between two full maps that are stored; the maps between are made from the first.
 const CHECKPOINT_EPOCHS: u32 = 64;
-/// Epochs that are kept for OSDs and clients that lag. A multiple of the above.
-const EPOCHS_KEPT: u32 = 512;
+/// Default of [`OsdService::epochs_kept`].
+const EPOCHS_KEPT: u32 = 500;
 /// Maps in one message.
 const MAPS_PER_MESSAGE: usize = 40;
 
@@ -49,6 +49,8 @@ pub struct OsdService {
     /// What each OSD said of itself at boot.
     metadata: BTreeMap<u32, Value>,
     staged_metadata: BTreeMap<u32, Option<Value>>,
+    /// Epochs that are kept for OSDs and clients that lag, at least.
+    pub epochs_kept: u32,
     pub liveness: Liveness,
     joins: lent::Joins,
     purged: snaps::Purged,
@@ -124,6 +126,7 @@ impl OsdService {
             edited: None,
             metadata,
             staged_metadata: BTreeMap::new(),
+            epochs_kept: EPOCHS_KEPT,
             liveness: Liveness::default(),
             joins: lent::Joins::default(),
             purged: snaps::Purged::load(store),
@@ -220,7 +223,7 @@ impl OsdService {
         self.purged.stage(&inc, &next, out);
         let incremental = inc.encode();
         out.push(kv::put_number("osdmap/inc", inc.epoch.0 as u64, incremental.clone()));
-        if inc.epoch.0.is_multiple_of(CHECKPOINT_EPOCHS) {
+        if inc.epoch.0.is_multiple_of(CHECKPOINT_EPOCHS.min(self.epochs_kept)) {
             out.push(kv::put_number("osdmap/full", inc.epoch.0 as u64, full.clone()));
             self.stage_trim(inc.epoch, out);
         }
@@ -230,7 +233,7 @@ impl OsdService {
 
     /// Forgets epochs beyond what is kept, up to a checkpoint.
     fn stage_trim(&self, newest: Epoch, out: &mut Vec<KvChange>) {
-        let floor = Epoch(newest.0.saturating_sub(EPOCHS_KEPT));
+        let floor = Epoch(newest.0.saturating_sub(self.epochs_kept));
         let Some((checkpoint, _)) = self.checkpoints.range(..=floor).next_back() else { return };
         for epoch in self.checkpoints.range(..*checkpoint).map(|(e, _)| e) {
             out.push(kv::delete_number("osdmap/full", epoch.0 as u64));
