@@ -10,6 +10,7 @@
 //! member of the acting set, and the pool says how many that are at least. So any one member of the
 //! last interval that served knows all that was acknowledged.
 
+mod authority;
 pub mod changed;
 pub mod info;
 pub mod interval;
