@@ -17,7 +17,7 @@
 use super::info::{CopyInfo, CopyState};
 use super::log::{Entry, EntryKind, PgLog, Repair, compare};
 use super::peering::{Copying, Progress};
-use super::{Effect, Pg, PgTxn, Role, Token, meta_object, no_dirty};
+use super::{Dirt, Effect, Pg, Role, Token, meta_object};
 use bytes::Bytes;
 use maps::map_flags;
 use messenger::messages::peer::Body;
@@ -429,7 +429,7 @@ impl Pg {
             let own = self.log.after(keep.version).filter(|_| !reset);
             let changed = own.chain(&parsed).filter(|e| e.kind != EntryKind::Failed);
             let changed: BTreeSet<HObject> = changed.map(Entry::object).collect();
-            meta = self.add_dirty(changed);
+            meta = self.dirty.add(changed, Dirt::Lacking);
         }
         meta.extend(self.take_log(keep, reset, parsed));
         if !self.dirty.is_empty() && self.info.state != CopyState::Incomplete {
@@ -439,7 +439,7 @@ impl Pg {
         // Nothing of this log is durable here yet; when it is, that is acknowledged like a write.
         self.durable = 0;
         let token = Token::Entry(self.log.head().version);
-        fx.push(Effect::Persist { txn: PgTxn { meta, ..PgTxn::default() }, token });
+        fx.push(Effect::meta(meta, token));
         if let Role::Member { active, .. } = &mut self.role {
             *active = true;
         }
@@ -449,14 +449,15 @@ impl Pg {
 
     /// Only the log entry of a change has come: the object is copied later.
     pub(super) fn lack(&mut self, object: &HObject, fx: &mut Vec<Effect>) {
+        self.on_out_of_step(object);
         let joins = self.info.last_started != self.info.since;
         if !joins || self.info.state == CopyState::Incomplete || self.dirty.contains(object) {
             return;
         }
-        let mut meta = self.add_dirty([object.clone()]);
+        let mut meta = vec![self.dirty.set(object, Dirt::Lacking)];
         self.info.state = CopyState::Recovering;
         meta.push(self.info_change());
-        fx.push(Effect::Persist { txn: PgTxn { meta, ..PgTxn::default() }, token: Token::Nothing });
+        fx.push(Effect::meta(meta, Token::Nothing));
     }
 
     /// Everything that was lacking is here. A replica hears what is durable everywhere.
@@ -476,17 +477,13 @@ impl Pg {
             sweep.is_last = true;
             return;
         }
-        let mut meta = Vec::new();
-        if !self.dirty.is_empty() {
-            self.dirty.clear();
-            meta.push(no_dirty());
-        }
+        let mut meta = self.dirty.clear();
         if self.kept {
             meta.push(self.keep_change(false));
         }
         self.info.state = CopyState::Complete;
         meta.push(self.info_change());
         let token = Token::Activated(since);
-        fx.push(Effect::Persist { txn: PgTxn { meta, ..PgTxn::default() }, token });
+        fx.push(Effect::meta(meta, token));
     }
 }

@@ -7,8 +7,9 @@
 //!
 //! Primaries of earlier releases do not ask for this, and then everything is removed first.
 
+use super::dirty::dirty_key;
 use super::info::CopyState;
-use super::{Effect, MetaChange, Pg, Role, dirty_key, meta_object};
+use super::{Dirt, Effect, MetaChange, Pg, Role, meta_object};
 use bytes::Bytes;
 use messenger::messages::peer::Body;
 use types::HObject;
@@ -47,11 +48,7 @@ impl Pg {
     /// A copy of the whole object begins: it is not whole before its end. Returns what is to be stored with that,
     /// each time: the store may have refused it before.
     pub fn begin_object(&mut self, object: &HObject) -> Option<MetaChange> {
-        if !self.is_kept() {
-            return None;
-        }
-        self.dirty.insert(object.clone());
-        Some(MetaChange::Set { key: dirty_key(object), value: Bytes::new() })
+        self.is_kept().then(|| self.dirty.set(object, Dirt::Lacking))
     }
 
     /// What is to be stored with the last part of it.

@@ -12,6 +12,7 @@
 
 mod authority;
 pub mod changed;
+mod dirty;
 pub mod info;
 pub mod interval;
 mod join;
@@ -28,6 +29,8 @@ mod world;
 use crate::ops::Change;
 use bytes::Bytes;
 use changed::{Changed, Parts};
+pub use dirty::{DIRTY_PREFIX, Dirt, spare_of};
+use dirty::{Dirty, SPARES_MAX};
 use info::{CopyInfo, CopyState, PgInfo};
 use interval::{Mapping, PastIntervals, same_interval};
 use join::Joiner;
@@ -41,7 +44,7 @@ pub use peering::Progress;
 use replicate::{Answered, InFlight, Parked};
 use seastore::{ObjectName, TxnOp};
 pub use split::Child;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 use types::enc::{Decode, Encode};
 use types::{EVersion, Epoch, HObject, Instant, OsdId, PgId, PoolId, SnapId};
@@ -54,10 +57,6 @@ const LEASE_BEFORE: Duration = Duration::from_secs(8);
 
 /// Key of the encoded [`PgInfo`] in the meta object's omap.
 pub const INFO_KEY: &[u8] = b"i";
-/// The dirty set, objects that are being replaced, is kept under this and each object. Under this alone is a
-/// list of them, as earlier versions have stored it.
-pub const DIRTY_PREFIX: &[u8] = b"d";
-const DIRTY_END: &[u8] = b"e";
 /// Log entries are kept under this byte and the big-endian version.
 const LOG_PREFIX: u8 = b'l';
 
@@ -65,18 +64,6 @@ pub fn log_key(version: u64) -> Bytes {
     let mut key = [LOG_PREFIX; 9];
     key[1..].copy_from_slice(&version.to_be_bytes());
     Bytes::copy_from_slice(&key)
-}
-
-fn dirty_key(object: &HObject) -> Bytes {
-    let mut key = DIRTY_PREFIX.to_vec();
-    object.encode(&mut key);
-    key.into()
-}
-
-/// Empties the dirty set.
-fn no_dirty() -> MetaChange {
-    let [first, last] = [DIRTY_PREFIX, DIRTY_END].map(Bytes::from_static);
-    MetaChange::RemoveRange { first, last }
 }
 
 /// The object that holds a PG's info and log. Its name is empty, so no client can name it, and it
@@ -175,6 +162,9 @@ pub enum MetaChange {
         first: Bytes,
         last: Bytes,
     },
+    /// Makes the second object a copy of the first: a spare, or the object of a spare.
+    CloneObject(Box<[HObject; 2]>),
+    RemoveObject(Box<HObject>),
 }
 
 impl MetaChange {
@@ -184,6 +174,11 @@ impl MetaChange {
             Self::Set { key, value } => TxnOp::OmapSet { o, pairs: vec![(key, value)] },
             Self::Remove { key } => TxnOp::OmapRemove { o, keys: vec![key] },
             Self::RemoveRange { first, last } => TxnOp::OmapRemoveRange { o, first, last },
+            Self::CloneObject(pair) => {
+                let [o, to] = pair.map(ObjectName::new);
+                TxnOp::Clone { o, to }
+            }
+            Self::RemoveObject(object) => TxnOp::Remove { o: object.into() },
         }
     }
 }
@@ -253,6 +248,13 @@ pub enum Effect {
     Gone,
 }
 
+impl Effect {
+    /// A transaction without a client's change.
+    fn meta(meta: Vec<MetaChange>, token: Token) -> Self {
+        Self::Persist { txn: PgTxn { meta, ..PgTxn::default() }, token }
+    }
+}
+
 /// What this OSD is to the PG in this interval.
 #[derive(Debug)]
 enum Role {
@@ -280,7 +282,7 @@ pub struct Pg {
     info: PgInfo,
     log: PgLog,
     changed: Changed,
-    dirty: BTreeSet<HObject>,
+    dirty: Dirty,
     epoch: Epoch,
     interval_began: Instant,
     role: Role,
@@ -351,7 +353,7 @@ impl Pg {
             mapping,
             past: PastIntervals { unknown: !known_new, ..PastIntervals::default() },
         };
-        let mut pg = Self::with(id, me, info, PgLog::default(), BTreeSet::new());
+        let mut pg = Self::with(id, me, info, PgLog::default(), Dirty::default());
         pg.epoch = view.epoch();
         pg.persist_info(Token::Nothing, fx);
         pg.start_interval(now, view, fx);
@@ -369,13 +371,7 @@ impl Pg {
         entries: impl Iterator<Item = Bytes>,
     ) -> types::enc::Result<Self> {
         let info = PgInfo::from_slice(info)?;
-        let mut replaced = BTreeSet::new();
-        for (key, value) in dirty {
-            match key.strip_prefix(DIRTY_PREFIX) {
-                None | Some([]) => replaced.extend(Vec::<HObject>::from_slice(&value)?),
-                Some(object) => drop(replaced.insert(HObject::from_slice(object)?)),
-            }
-        }
+        let replaced = Dirty::load(dirty)?;
         let mut parsed = Vec::new();
         for bytes in entries {
             parsed.push(Entry::parse(&bytes)?);
@@ -407,7 +403,7 @@ impl Pg {
         Ok(pg)
     }
 
-    fn with(id: PgId, me: OsdId, info: PgInfo, log: PgLog, dirty: BTreeSet<HObject>) -> Self {
+    fn with(id: PgId, me: OsdId, info: PgInfo, log: PgLog, dirty: Dirty) -> Self {
         Self {
             id,
             me,
@@ -535,6 +531,7 @@ impl Pg {
             self.in_flight.clear();
             self.answered = Answered::default();
             fx.push(Effect::Interval);
+            fx.push(Effect::meta(self.dirty.clear(), Token::Nothing));
             self.wipe(fx);
             return;
         };
@@ -567,6 +564,7 @@ impl Pg {
 
     fn start_interval(&mut self, now: Instant, view: &dyn MapView, fx: &mut Vec<Effect>) {
         fx.push(Effect::Interval);
+        self.undo_transfers(fx);
         self.interval_began = now.max(Instant(1));
         self.in_flight.clear();
         self.answered = Answered::default();
@@ -707,14 +705,14 @@ impl Pg {
 
     fn persist_info(&mut self, token: Token, fx: &mut Vec<Effect>) {
         let meta = vec![self.info_change()];
-        fx.push(Effect::Persist { txn: PgTxn { meta, ..PgTxn::default() }, token });
+        fx.push(Effect::meta(meta, token));
     }
 
     /// Remembers that `objects` (or with `wipe` everything) are being replaced. With `keep`, what is here is compared
     /// before it is.
     fn prepare(&mut self, wipe: bool, objects: Vec<HObject>, keep: bool, fx: &mut Vec<Effect>) {
-        if self.is_joining() {
-            // Said before we followed the log, and late.
+        if matches!(self.role, Role::Member { active: true, .. }) {
+            // Said before we took the log over, and late.
             return;
         }
         if wipe && self.wiped_in == self.info.since {
@@ -743,32 +741,21 @@ impl Pg {
             self.log = PgLog::default();
             self.durable = 0;
             meta.push(MetaChange::RemoveRange { first: log_key(0), last: log_key(u64::MAX) });
-            if empty {
-                self.dirty.clear();
-                meta.push(no_dirty());
-            }
+            meta.extend(if empty { self.dirty.clear() } else { self.dirty.give_up_old() });
         } else {
             self.info.state = CopyState::Recovering;
-            meta.extend(self.add_dirty(objects));
+            // A joiner needs no spares: the PG serves with enough other copies.
+            let spares = self.info.mapping.contains(self.me) && objects.len() <= SPARES_MAX;
+            meta.extend(
+                self.dirty.add(objects, if spares { Dirt::Untouched } else { Dirt::Lacking }),
+            );
         }
         meta.push(self.info_change());
         let token = if empty { Token::Nothing } else { Token::Prepared(self.info.since) };
-        fx.push(Effect::Persist { txn: PgTxn { meta, ..PgTxn::default() }, token });
+        fx.push(Effect::meta(meta, token));
         if empty {
             self.wipe(fx);
         }
-    }
-
-    /// What has to be stored of those that are new in the dirty set.
-    fn add_dirty(&mut self, objects: impl IntoIterator<Item = HObject>) -> Vec<MetaChange> {
-        let mut meta = Vec::new();
-        for object in objects {
-            if !self.dirty.contains(&object) {
-                meta.push(MetaChange::Set { key: dirty_key(&object), value: Bytes::new() });
-                self.dirty.insert(object);
-            }
-        }
-        meta
     }
 
     fn wipe(&mut self, fx: &mut Vec<Effect>) {
@@ -790,7 +777,7 @@ impl Pg {
         let token = Token::Prepared(self.info.since);
         if self.keeps_next {
             let meta = vec![self.keep_change(true)];
-            fx.push(Effect::Persist { txn: PgTxn { meta, ..PgTxn::default() }, token });
+            fx.push(Effect::meta(meta, token));
         } else {
             self.on_durable(view, token, fx);
         }
@@ -868,10 +855,7 @@ impl Pg {
     /// Takes over the authoritative log from `keep` on and records that this interval has started.
     fn adopt(&mut self, keep: EVersion, reset: bool, entries: Vec<Entry>, fx: &mut Vec<Effect>) {
         let mut meta = self.take_log(keep, reset, entries);
-        if !self.dirty.is_empty() {
-            self.dirty.clear();
-            meta.push(no_dirty());
-        }
+        meta.extend(self.dirty.clear());
         if self.kept {
             meta.push(self.keep_change(false));
         }
@@ -883,6 +867,6 @@ impl Pg {
         self.durable = self.complete;
         meta.push(self.info_change());
         let token = Token::Activated(self.info.since);
-        fx.push(Effect::Persist { txn: PgTxn { meta, ..PgTxn::default() }, token });
+        fx.push(Effect::meta(meta, token));
     }
 }

@@ -14,7 +14,8 @@
 //!    has noted that we are alive: who asks later who may have served knows by that.
 //!
 //! A member records which objects are about to be replaced before the first one is, and is no
-//! authority until it is activated. Requests are repeated on a timer; all answers are idempotent.
+//! authority until it is activated or has undone that (`dirty.rs`).
+//! Requests are repeated on a timer; all answers are idempotent.
 
 use super::info::{CopyInfo, CopyState};
 use super::log::{Entry, PgLog, Repair, compare};

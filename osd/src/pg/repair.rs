@@ -5,7 +5,7 @@
 //! same version come.
 
 use super::info::CopyState;
-use super::{Effect, MetaChange, Pg, PgTxn, Role, Token, dirty_key};
+use super::{Dirt, Effect, Pg, Role, Token};
 use messenger::messages::peer::Body;
 use types::{HObject, OsdId};
 
@@ -29,23 +29,21 @@ impl Pg {
 
     /// Has `from` send its copy of an object, which takes the place of the one here.
     pub fn repair(&mut self, object: &HObject, from: OsdId, fx: &mut Vec<Effect>) {
-        let mut meta = self.add_dirty([object.clone()]);
+        let mut meta = vec![self.dirty.set(object, Dirt::Lacking)];
         self.info.state = CopyState::Recovering;
         meta.push(self.info_change());
-        fx.push(Effect::Persist { txn: PgTxn { meta, ..PgTxn::default() }, token: Token::Nothing });
+        fx.push(Effect::meta(meta, Token::Nothing));
         self.pull(object, from, fx);
     }
 
     /// The object is whole.
     pub fn on_repaired(&mut self, object: &HObject, fx: &mut Vec<Effect>) {
-        if !self.dirty.remove(object) {
-            return;
-        }
-        let mut meta = vec![MetaChange::Remove { key: dirty_key(object) }];
+        let Some(change) = self.dirty.remove(object) else { return };
+        let mut meta = vec![change];
         if self.dirty.is_empty() {
             self.info.state = CopyState::Complete;
             meta.push(self.info_change());
         }
-        fx.push(Effect::Persist { txn: PgTxn { meta, ..PgTxn::default() }, token: Token::Nothing });
+        fx.push(Effect::meta(meta, Token::Nothing));
     }
 }

@@ -6,7 +6,7 @@
 //! replaced. It peers like any other then.
 
 use super::log::Entry;
-use super::{Effect, KEPT_KEY, MetaChange, Pg, dirty_key, log_key, no_dirty};
+use super::{Effect, KEPT_KEY, MetaChange, Pg, log_key};
 use bytes::Bytes;
 use maps::pool::{child_seeds, parent_seed};
 use types::{HObject, PgId};
@@ -20,10 +20,6 @@ pub struct Child {
 
 fn set_entry(entry: &Entry) -> MetaChange {
     MetaChange::Set { key: log_key(entry.version.version), value: entry.bytes().clone() }
-}
-
-fn set_dirty(object: &HObject) -> MetaChange {
-    MetaChange::Set { key: dirty_key(object), value: Bytes::new() }
 }
 
 impl Pg {
@@ -45,8 +41,7 @@ impl Pg {
         let was_dirty = !self.dirty.is_empty();
         let children = seeds.into_iter().map(|seed| self.give(seed, &mut meta)).collect();
         if was_dirty {
-            meta.push(no_dirty());
-            meta.extend(self.dirty.iter().map(set_dirty));
+            meta.extend(self.dirty.store_all());
         }
         meta.push(self.info_change());
         (children, meta)
@@ -58,8 +53,7 @@ impl Pg {
         let is_theirs = |object: &HObject| parent_seed(object.hash, pg_num) == seed;
         let (log, given) = self.log.split(is_theirs);
         meta.extend(given.iter().map(set_entry));
-        let (dirty, kept) = std::mem::take(&mut self.dirty).into_iter().partition(is_theirs);
-        self.dirty = kept;
+        let dirty = self.dirty.split(is_theirs);
         let id = PgId { seed, ..self.id };
         let mut pg = Self {
             epoch: self.epoch,
@@ -76,7 +70,7 @@ impl Pg {
             ..Self::with(id, self.me, self.info.clone(), log, dirty)
         };
         let mut theirs: Vec<MetaChange> = pg.log.after(0).map(set_entry).collect();
-        theirs.extend(pg.dirty.iter().map(set_dirty));
+        theirs.extend(pg.dirty.store_all());
         if pg.kept {
             theirs.push(MetaChange::Set { key: Bytes::from_static(KEPT_KEY), value: Bytes::new() });
         }

@@ -280,6 +280,14 @@ impl World {
                 self.post(to, OsdId(from), Body::Listed { after, objects, done });
             }
             Body::Push { object, chunk, .. } => {
+                let is_there = self.visible(to).objects.contains_key(&object);
+                let (pg, mut fx) = (self.pgs[to].as_mut().unwrap(), Vec::new());
+                pg.on_first_chunk(
+                    &object,
+                    if is_there { Dirt::Spared } else { Dirt::Added },
+                    &mut fx,
+                );
+                self.perform(to, fx);
                 let mut changes = if chunk.keep { vec![] } else { vec![Change::Remove] };
                 changes.extend(chunk.omap.into_iter().map(|(at, data)| {
                     let offset = u64::from_le_bytes(at[..].try_into().unwrap());
@@ -410,6 +418,11 @@ fn apply(disk: &mut Disk, txn: &PgTxn) {
             MetaChange::RemoveRange { first, last } => {
                 disk.meta.retain(|k, _| k < first || k >= last)
             }
+            MetaChange::CloneObject(pair) => {
+                let blocks = disk.objects[&pair[0]].clone();
+                disk.objects.insert(pair[1].clone(), blocks);
+            }
+            MetaChange::RemoveObject(object) => drop(disk.objects.remove(object)),
         }
     }
 }

@@ -132,7 +132,11 @@ impl Shard {
             dirty.push((copy(key), copy(value)));
             true
         })?;
-        let pg = Pg::load(loading.pg, self.me, info, dirty.into_iter(), entries.iter().cloned());
+        let mut pg =
+            Pg::load(loading.pg, self.me, info, dirty.into_iter(), entries.iter().cloned());
+        if let Ok(pg) = &mut pg {
+            pg.check_spares(|spare| self.store.exists(spare))?;
+        }
         let record = self.store.omap_get(&meta, RECORD_KEY)?.map(copy);
         let kept = self.store.omap_get(&meta, pg::KEPT_KEY)?.is_some();
         Ok(Some(pg.map(|mut pg| {

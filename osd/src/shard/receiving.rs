@@ -11,17 +11,21 @@
 mod tests;
 
 use super::resume::Work;
+use super::room::has_room;
 use super::sending::ChunkId;
 use super::{Out, Shard, Then, Turn};
 use crate::ops::info::INFO_XATTR;
-use crate::pg::{Input as PgInput, PgState};
+use crate::pg::{Dirt, Input as PgInput, PgState};
 use messenger::messages::peer::{Body, Chunk};
 use seastore::{Miss, ObjectName, Transaction, TxnOp};
 use std::rc::Rc;
-use types::{Epoch, HObject};
+use types::{Epoch, HObject, PgId};
 
 /// More is nonsense: a sender says it of single blocks.
 const LOST_BYTES_MAX: u64 = 1 << 20;
+
+/// An object with a larger omap gets no spare: the store shares data with a clone, and copies the omap.
+const SPARE_OMAP_BYTES_MAX: u64 = 1 << 20;
 
 /// An object on its way here.
 #[derive(Debug)]
@@ -93,8 +97,11 @@ impl Shard {
             }
         }
         let o: ObjectName = Rc::new(key.1.clone());
-        let beginning = match self.begin_with(id, &o, &chunk) {
-            Ok(beginning) => beginning,
+        let looked = self
+            .becomes(id, &o, &chunk)
+            .and_then(|becomes| Ok((becomes, self.begin_with(id, &o, &chunk)?)));
+        let (becomes, beginning) = match looked {
+            Ok(looked) => looked,
             Err(miss) => {
                 let since = self.pgs[&id].pg.since();
                 let chunk_id = ChunkId { pg: id, from, object: key.1, seq };
@@ -170,6 +177,13 @@ impl Shard {
             return self.refuse_chunk(id, &key.1, turn.out);
         }
         let Some(slot) = self.pgs.get_mut(&id) else { return };
+        let mut fx = Vec::new();
+        if chunk.first {
+            slot.pg.on_first_chunk(&key.1, becomes, &mut fx);
+        }
+        if chunk.as_of != slot.pg.log().head().version {
+            slot.pg.on_out_of_step(&key.1);
+        }
         let begun = if seq & 0xffff == 0 { slot.pg.begin_object(&key.1) } else { None };
         let ended = if last { slot.pg.end_change(&key.1) } else { None };
         let meta = slot.meta.clone();
@@ -183,7 +197,26 @@ impl Shard {
         self.receiving.insert(key.clone(), receiving);
         let then =
             Then::ChunkStored { chunk: ChunkId { pg: id, from, object: key.1, seq }, since, last };
+        self.perform(turn, id, &mut fx);
         self.submit(txn, then);
+    }
+
+    /// What becomes of the old contents of `object` when this chunk is stored.
+    fn becomes(&self, pg: PgId, object: &HObject, chunk: &Chunk) -> Result<Dirt, Miss> {
+        if self.pgs.get(&pg).and_then(|slot| slot.pg.dirt(object)) != Some(Dirt::Untouched) {
+            return Ok(Dirt::Lacking);
+        }
+        if !self.store.exists(object)? {
+            return Ok(Dirt::Added);
+        }
+        let mut omap = 0;
+        self.store.omap_scan(object, None, b"", &mut |key, value| {
+            omap += (key.len() + value.len()) as u64;
+            omap <= SPARE_OMAP_BYTES_MAX
+        })?;
+        let fits = omap <= SPARE_OMAP_BYTES_MAX
+            && has_room(&self.store, chunk.size.saturating_add(2 * omap));
+        Ok(if fits { Dirt::Spared } else { Dirt::Lacking })
     }
 
     /// Whether the object is here as the sender has it: its info names the change that made it so.
@@ -247,6 +280,11 @@ impl Shard {
         if let Some(r) = self.receiving.get_mut(&key).filter(|r| r.next == seq + 1) {
             (r.stored, r.is_whole) = (r.next, last);
             begun = r.begun;
+            if last && let Some(slot) = self.pgs.get_mut(&id) {
+                let mut fx = Vec::new();
+                slot.pg.on_last_chunk(&key.1, &mut fx);
+                self.perform(turn, id, &mut fx);
+            }
         }
         self.note_repair(turn.now, &key);
         let object = key.1;

@@ -5,6 +5,7 @@ use super::resume::Work;
 use super::tell::Said;
 use super::{Out, PgSlot, Shard, Then, Turn};
 use crate::client_op::ClientOp;
+use crate::pg::{PgTxn, Token};
 use seastore::{Store, Transaction, TxnOp};
 use std::rc::Rc;
 use types::{HObject, PgId};
@@ -98,6 +99,11 @@ impl Shard {
         let Some(slot) = self.pgs.get_mut(&id) else { return };
         if !self.delayed.is_empty() {
             return;
+        }
+        let meta = slot.pg.give_up_old();
+        if !meta.is_empty() {
+            // The spares may make enough room.
+            return self.persist(id, PgTxn { meta, ..PgTxn::default() }, Token::Nothing);
         }
         let (mut ops, mut missed) = (Vec::new(), None);
         let untouched = |o: &&HObject| !self.receiving.contains_key(&(id, (*o).clone()));

@@ -1,6 +1,6 @@
 //! A member that is given copies while its store has little room, or is slow.
 
-use super::super::tests::{NOW, PG, PRIMARY, World, activate};
+use super::super::tests::{NOW, PG, PRIMARY, World};
 use super::*;
 use bytes::Bytes;
 use messenger::messages::peer::PeerMessage;
@@ -59,7 +59,6 @@ impl World {
     /// One in `miss_one_in` accesses to metadata misses.
     fn prepared_missing(miss_one_in: u32) -> Self {
         let mut w = Self::missing(&[1, 0], miss_one_in);
-        assert_eq!(w.told(activate(&[])), [(PRIMARY, Body::Activated)]);
         w.put("old", 4 * MIB);
         assert_eq!(w.prepare(), [(PRIMARY, Body::Prepared)]);
         w
@@ -163,7 +162,6 @@ fn objects_are_listed_when_nothing_is_delayed() {
 #[test]
 fn a_wipe_finds_what_was_delayed() {
     let mut w = World::with_acting(&[1, 0]);
-    assert_eq!(w.told(activate(&[])), [(PRIMARY, Body::Activated)]);
     w.delay(write("late", 1));
     let body = Body::Prepare { wipe: true, objects: vec![], keep: false };
     assert_eq!(w.told(body), [(PRIMARY, Body::Prepared)]);

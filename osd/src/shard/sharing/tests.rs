@@ -1,6 +1,6 @@
 //! A member gets objects with many clones from another one, and takes no more room for them.
 
-use super::super::tests::{PG, PRIMARY, World, activate};
+use super::super::tests::{PG, PRIMARY, World};
 use super::*;
 use bytes::Bytes;
 use messenger::messages::op::{Op, OpCode};
@@ -94,7 +94,6 @@ fn send(source: &mut World, member: &mut World, object: &HObject, knows: bool) -
 
 fn member(objects: &[HObject], miss_one_in: u32) -> World {
     let mut w = World::missing(&[1, 0], miss_one_in);
-    assert_eq!(w.told(activate(&[])), [(PRIMARY, Body::Activated)]);
     w.told(Body::Prepare { wipe: false, objects: objects.to_vec(), keep: false });
     w
 }

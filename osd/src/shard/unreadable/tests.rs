@@ -74,7 +74,6 @@ fn where_no_member_has_a_block_the_rest_is_copied() {
 #[test]
 fn a_lost_block_is_unreadable_in_the_new_copy_and_nothing_else() {
     let mut w = World::with_acting(&[1, 0]);
-    w.told(activate(&[]));
     w.told(Body::Prepare { wipe: false, objects: vec![object()], keep: false });
     let size = 3 * BLOCK;
     let first = Chunk { first: true, size, ..Chunk::default() };

@@ -1,0 +1,237 @@
+//! The dirty set: objects of a copy that are being replaced by those of another. Start with [`Dirt`].
+//!
+//! While a PG peers, all members but the authority may be getting the writes that were under way. If the authority's
+//! disk died then, no whole copy would be left. So a member keeps a *spare* of each object that it gives up, a clone in
+//! the store, until it takes the new log over. If the interval ends before, the spares come back.
+
+use super::info::CopyState;
+use super::{Effect, MetaChange, Pg, Token};
+use bytes::Bytes;
+use std::collections::BTreeMap;
+use types::enc::{Decode, Encode};
+use types::{HObject, PoolId};
+
+/// The dirty set is kept under this and each object. Under this alone is a list of them, as earlier releases have
+/// stored it.
+pub const DIRTY_PREFIX: &[u8] = b"d";
+const DIRTY_END: &[u8] = b"e";
+
+/// Objects of one PG that get a spare, at most: more than the writes that a PG has under way.
+pub(super) const SPARES_MAX: usize = 1024;
+
+/// How a dirty object differs from what this copy's own log says of it. docs/formats.md#pg
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Dirt {
+    /// In any way.
+    Lacking,
+    /// The same, but its transfer has begun and has missed no write: it is whole with the last chunk.
+    Arriving,
+    /// Not at all yet.
+    Untouched,
+    /// Its spare is what the log says.
+    Spared,
+    /// By the log it does not exist.
+    Added,
+}
+
+impl Dirt {
+    fn stored(self) -> &'static [u8] {
+        match self {
+            Self::Lacking | Self::Arriving => &[],
+            Self::Untouched => &[1],
+            Self::Spared => &[2],
+            Self::Added => &[3],
+        }
+    }
+    fn from_stored(value: &[u8]) -> Self {
+        let mut known = [Self::Untouched, Self::Spared, Self::Added].into_iter();
+        known.find(|dirt| dirt.stored() == value).unwrap_or(Self::Lacking)
+    }
+}
+
+/// Where the spare of an object lies: in a pool that no map has, so that no listing of a PG shows it.
+pub fn spare_of(object: &HObject) -> HObject {
+    HObject { pool: PoolId((-2_i64).wrapping_sub(object.pool.0)), ..object.clone() }
+}
+
+pub(super) fn dirty_key(object: &HObject) -> Bytes {
+    let mut key = DIRTY_PREFIX.to_vec();
+    object.encode(&mut key);
+    key.into()
+}
+
+fn stored(object: &HObject, dirt: Dirt) -> MetaChange {
+    MetaChange::Set { key: dirty_key(object), value: Bytes::from_static(dirt.stored()) }
+}
+
+fn none_stored() -> MetaChange {
+    let [first, last] = [DIRTY_PREFIX, DIRTY_END].map(Bytes::from_static);
+    MetaChange::RemoveRange { first, last }
+}
+
+fn discard(object: HObject) -> MetaChange {
+    MetaChange::RemoveObject(Box::new(object))
+}
+
+/// Each change returns what has to be stored of it.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Dirty(BTreeMap<HObject, Dirt>);
+
+impl Dirty {
+    pub fn load(pairs: impl Iterator<Item = (Bytes, Bytes)>) -> types::enc::Result<Self> {
+        let mut all = BTreeMap::new();
+        for (key, value) in pairs {
+            match key.strip_prefix(DIRTY_PREFIX) {
+                None | Some([]) => {
+                    all.extend(
+                        Vec::<HObject>::from_slice(&value)?.into_iter().map(|o| (o, Dirt::Lacking)),
+                    );
+                }
+                Some(object) => {
+                    drop(all.insert(HObject::from_slice(object)?, Dirt::from_stored(&value)))
+                }
+            }
+        }
+        Ok(Self(all))
+    }
+    pub fn iter(&self) -> impl ExactSizeIterator<Item = &HObject> {
+        self.0.keys()
+    }
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+    pub fn contains(&self, object: &HObject) -> bool {
+        self.0.contains_key(object)
+    }
+    fn with(&self, dirt: Dirt) -> impl Iterator<Item = &HObject> {
+        self.0.iter().filter(move |(_, of)| **of == dirt).map(|(object, _)| object)
+    }
+
+    pub fn set(&mut self, object: &HObject, dirt: Dirt) -> MetaChange {
+        self.0.insert(object.clone(), dirt);
+        stored(object, dirt)
+    }
+    /// Objects that are dirty already stay as they are.
+    pub fn add(
+        &mut self,
+        objects: impl IntoIterator<Item = HObject>,
+        dirt: Dirt,
+    ) -> Vec<MetaChange> {
+        objects
+            .into_iter()
+            .filter_map(|o| (!self.contains(&o)).then(|| self.set(&o, dirt)))
+            .collect()
+    }
+    pub fn remove(&mut self, object: &HObject) -> Option<MetaChange> {
+        self.0.remove(object).map(|_| MetaChange::Remove { key: dirty_key(object) })
+    }
+    pub fn clear(&mut self) -> Vec<MetaChange> {
+        let mut meta: Vec<_> = self.with(Dirt::Spared).map(spare_of).map(discard).collect();
+        meta.extend((!self.is_empty()).then(none_stored));
+        self.0.clear();
+        meta
+    }
+    /// No object can be made what it was any more.
+    pub fn give_up_old(&mut self) -> Vec<MetaChange> {
+        let mut meta: Vec<_> = self.with(Dirt::Spared).map(spare_of).map(discard).collect();
+        for (object, dirt) in self.0.iter_mut().filter(|(_, dirt)| !dirt.stored().is_empty()) {
+            *dirt = Dirt::Lacking;
+            meta.push(stored(object, *dirt));
+        }
+        meta
+    }
+    /// The objects that another PG takes over.
+    pub fn split(&mut self, is_theirs: impl Fn(&HObject) -> bool) -> Self {
+        let (theirs, ours) =
+            std::mem::take(&mut self.0).into_iter().partition(|(o, _)| is_theirs(o));
+        self.0 = ours;
+        Self(theirs)
+    }
+    /// Stores the set in place of what is stored.
+    pub fn store_all(&self) -> impl Iterator<Item = MetaChange> {
+        std::iter::once(none_stored())
+            .chain(self.0.iter().map(|(object, dirt)| stored(object, *dirt)))
+    }
+}
+
+impl Pg {
+    pub fn dirt(&self, object: &HObject) -> Option<Dirt> {
+        self.dirty.0.get(object).copied()
+    }
+
+    /// A copy that was exported and imported has come without its spares.
+    pub fn check_spares<E>(
+        &mut self,
+        exists: impl Fn(&HObject) -> Result<bool, E>,
+    ) -> Result<(), E> {
+        for (object, dirt) in self.dirty.0.iter_mut().filter(|(_, dirt)| **dirt == Dirt::Spared) {
+            if !exists(&spare_of(object))? {
+                *dirt = Dirt::Lacking;
+            }
+        }
+        Ok(())
+    }
+
+    /// The first chunk of `object` is stored next. `becomes`: what it is then, if it is [`Dirt::Untouched`] now.
+    pub fn on_first_chunk(&mut self, object: &HObject, becomes: Dirt, fx: &mut Vec<Effect>) {
+        let before = self.dirt(object);
+        if before == Some(Dirt::Untouched) {
+            let mut meta = vec![self.dirty.set(object, becomes)];
+            if becomes == Dirt::Spared {
+                meta.push(MetaChange::CloneObject(Box::new([object.clone(), spare_of(object)])));
+            }
+            fx.push(Effect::meta(meta, Token::Nothing));
+        } else if self.is_joining() && self.info.state == CopyState::Recovering {
+            let change = self.dirty.set(object, Dirt::Arriving);
+            fx.extend(before.is_none().then(|| Effect::meta(vec![change], Token::Nothing)));
+        }
+    }
+
+    /// The transfer of `object` and this copy's log are not in step: its end does not make the object whole.
+    pub fn on_out_of_step(&mut self, object: &HObject) {
+        if let Some(dirt @ Dirt::Arriving) = self.dirty.0.get_mut(object) {
+            *dirt = Dirt::Lacking;
+        }
+    }
+
+    /// The last chunk of `object` is durable. A joiner does not need it again in a later interval.
+    pub fn on_last_chunk(&mut self, object: &HObject, fx: &mut Vec<Effect>) {
+        if self.dirt(object) == Some(Dirt::Arriving) {
+            fx.push(Effect::meta(self.dirty.remove(object).into_iter().collect(), Token::Nothing));
+        }
+    }
+
+    /// Old contents of dirty objects have to make room. Returns what is to be stored before they do.
+    pub fn give_up_old(&mut self) -> Vec<MetaChange> {
+        self.dirty.give_up_old()
+    }
+
+    /// Makes objects what this copy's log says, where that can be done: a transaction for each.
+    pub(super) fn undo_transfers(&mut self, fx: &mut Vec<Effect>) {
+        if self.info.state != CopyState::Recovering {
+            return;
+        }
+        self.dirty.0.retain(|object, dirt| {
+            let mut meta = match dirt {
+                Dirt::Lacking | Dirt::Arriving => {
+                    *dirt = Dirt::Lacking;
+                    return true;
+                }
+                Dirt::Untouched => Vec::new(),
+                Dirt::Added => vec![discard(object.clone())],
+                Dirt::Spared => {
+                    let back =
+                        MetaChange::CloneObject(Box::new([spare_of(object), object.clone()]));
+                    vec![back, discard(spare_of(object))]
+                }
+            };
+            meta.push(MetaChange::Remove { key: dirty_key(object) });
+            fx.push(Effect::meta(meta, Token::Nothing));
+            false
+        });
+        if self.dirty.is_empty() {
+            self.info.state = CopyState::Complete;
+            fx.push(Effect::meta(vec![none_stored(), self.info_change()], Token::Nothing));
+        }
+    }
+}
