@@ -53,7 +53,7 @@ use types::node::{
 use types::options::{By, Settings};
 use types::shard::{core_of, shard_of};
 use types::time::Now;
-use types::{EntityAddrVec, EntityKind, EntityName, FixedMap, Instant, OsdId, PgId};
+use types::{EntityAddrVec, EntityKind, EntityName, Epoch, FixedMap, Instant, OsdId, PgId};
 use wishes::Wishes;
 
 /// Between two looks at what is due, while something is under way and while nothing is.
@@ -208,6 +208,8 @@ pub struct OsdNode {
     pub(crate) answered: Answered,
     /// Epochs were skipped because a map could not be read.
     gap_next: bool,
+    /// The first epoch after the last ones that were skipped.
+    gap_end: Epoch,
     pub(crate) shards: Vec<Shard>,
     pub(crate) settings: Settings,
     commands: observe::Commands,
@@ -299,6 +301,7 @@ impl OsdNode {
             view: None,
             answered: Answered::default(),
             gap_next: false,
+            gap_end: Epoch(0),
             shards,
             device_failed: false,
             sessions: FixedMap::default(),

@@ -147,7 +147,9 @@ impl OsdService {
             return Err(BootRefused::Flaps);
         }
         if map.is_up(id) {
-            if map.addrs[i] != boot.addrs {
+            // One that has seen itself up and boots all the same has skipped epochs.
+            let is_again = self.map.is_up(id) && boot.epoch >= map.info[i].up_from;
+            if map.addrs[i] != boot.addrs || is_again {
                 self.mark_down(now, id);
                 self.liveness.boots.insert(id.0, boot.clone());
             } else {

@@ -13,7 +13,12 @@ use types::{OsdId, PgId};
 impl OsdNode {
     pub(crate) fn on_stored_map(&mut self, bytes: &[u8], fx: &mut Fx) {
         match OsdMap::decode(bytes) {
-            Ok(map) => self.history.set(map),
+            Ok(map) => {
+                let view = View::new(map.clone().into(), false, self.answered.clone());
+                let pgs = self.shards.iter_mut().flat_map(|shard| shard.pgs.values_mut());
+                pgs.for_each(|slot| slot.pg.on_stored_map(&view));
+                self.history.set(map)
+            }
             Err(e) => {
                 log(fx, LogLevel::Error, format!("the stored map cannot be read: {e}"));
                 self.gap_next = true;
@@ -48,8 +53,13 @@ impl OsdNode {
     }
 
     fn on_map(&mut self, now: Now, step: Step, fx: &mut Fx) {
-        let booted = shows_up(&step.map, self.me, &self.config.addrs);
         let gap = step.gap || std::mem::take(&mut self.gap_next);
+        if gap {
+            self.gap_end = step.map.epoch;
+        }
+        // Skipped epochs begin an interval here, and perhaps nowhere else. Another boot begins one for all members.
+        let is_new = step.map.info_of(self.me).is_some_and(|info| info.up_from >= self.gap_end);
+        let booted = is_new && shows_up(&step.map, self.me, &self.config.addrs);
         let view = View::new(step.map, booted, self.answered.clone());
         self.view = Some(view.clone());
         let (mine, neighbours) = self.mine(&view);

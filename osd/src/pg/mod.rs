@@ -518,6 +518,14 @@ impl Pg {
         }
     }
 
+    /// The OSD goes on from this map. It lies in another store shard, and may have become durable before what this
+    /// PG noted of its intervals.
+    pub fn on_stored_map(&mut self, view: &dyn MapView) {
+        let differs =
+            view.mapping(self.id).is_some_and(|now| !same_interval(&self.info.mapping, &now));
+        self.info.past.unknown |= differs && self.info.since < view.epoch();
+    }
+
     fn on_map(&mut self, now: Instant, view: &dyn MapView, gap: bool, fx: &mut Vec<Effect>) {
         if matches!(self.role, Role::Deleting) {
             return;
