@@ -741,15 +741,7 @@ impl Pg {
         if wipe {
             self.wiped_in = self.info.since;
             self.keeps_next = keep;
-            meta.push(self.keep_change(keep && !empty));
-            self.info.state = CopyState::Incomplete;
-            self.info.last_started = Epoch(0);
-            // It has nothing left to say of who may have served.
-            self.info.past.unknown = true;
-            self.log = PgLog::default();
-            self.durable = 0;
-            meta.push(MetaChange::RemoveRange { first: log_key(0), last: log_key(u64::MAX) });
-            meta.extend(if empty { self.dirty.clear() } else { self.dirty.give_up_old() });
+            meta = self.forget_log(!empty);
         } else {
             self.info.state = CopyState::Recovering;
             // A joiner needs no spares: the PG serves with enough other copies.
@@ -764,6 +756,20 @@ impl Pg {
         if empty {
             self.wipe(fx);
         }
+    }
+
+    /// From now on this copy is incomplete. `kept`: its objects stay, to be compared.
+    fn forget_log(&mut self, kept: bool) -> Vec<MetaChange> {
+        self.info.state = CopyState::Incomplete;
+        self.info.last_started = Epoch(0);
+        // It has nothing left to say of who may have served.
+        self.info.past.unknown = true;
+        self.log = PgLog::default();
+        self.durable = 0;
+        let mut meta = if kept { self.dirty.give_up_old() } else { self.dirty.clear() };
+        meta.push(self.keep_change(kept));
+        meta.push(MetaChange::RemoveRange { first: log_key(0), last: log_key(u64::MAX) });
+        meta
     }
 
     fn wipe(&mut self, fx: &mut Vec<Effect>) {
@@ -793,10 +799,14 @@ impl Pg {
 
     /// The primary says that this copy is not needed: only strays obey.
     fn on_drop(&mut self, fx: &mut Vec<Effect>) {
-        if self.info.mapping.names(self.me) {
+        if self.info.mapping.names(self.me) || self.dropping {
             return;
         }
         self.dropping = true;
+        // Objects go in many transactions, and the PG may come back after a crash between them.
+        let mut meta = self.forget_log(false);
+        meta.push(self.info_change());
+        fx.push(Effect::meta(meta, Token::Nothing));
         self.wipe(fx);
     }
 
