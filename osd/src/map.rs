@@ -198,6 +198,10 @@ impl MapView for View {
         let dead = self.map.xinfo.get(osd.0 as usize).map_or(Epoch(0), |x| x.dead_epoch);
         self.map.is_down(osd) && dead > Epoch(0) && dead >= up_from
     }
+    fn is_lost(&self, osd: OsdId) -> bool {
+        let said = self.map.info_of(osd).is_some_and(|info| info.lost_at > info.up_from);
+        said || !self.map.exists(osd) || self.map.is_destroyed(osd)
+    }
     fn answered_at(&self, osd: OsdId) -> Instant {
         self.answered.last(osd)
     }

@@ -522,10 +522,10 @@ impl Shard {
     /// Gives an input to one PG and performs its effects, and theirs.
     fn pg_input(&mut self, turn: &mut Turn<'_>, id: PgId, input: PgInput) {
         let Some(slot) = self.pgs.get_mut(&id) else { return };
-        let state = slot.pg.state();
+        let state = (slot.pg.state(), slot.pg.unfound().is_some());
         let mut fx = std::mem::take(&mut self.pg_fx);
         slot.pg.handle(turn.now.mono, turn.view, input, &mut fx);
-        if slot.pg.state() != state {
+        if (slot.pg.state(), slot.pg.unfound().is_some()) != state {
             slot.state_since = turn.now.wall;
             slot.changed = true;
             if slot.pg.state() == PgState::ActiveClean {
@@ -662,6 +662,10 @@ impl Shard {
         out: &mut Vec<Out>,
     ) {
         let turn = &mut Turn { now, view, out };
+        if !view.booted {
+            // Primaries give up what they get from an OSD that is down, also within an interval.
+            self.sending.transfers.clear();
+        }
         let ids: Vec<PgId> = self.pgs.keys().copied().collect();
         for id in ids {
             self.map_input(turn, id, gap);
@@ -776,6 +780,18 @@ impl Shard {
                 self.pg_input(turn, id, input)
             }
         }
+    }
+
+    /// The operator gives up the unfound objects of a PG.
+    pub fn on_verdict(
+        &mut self,
+        now: Now,
+        view: &View,
+        id: PgId,
+        verdict: pg::Verdict,
+        out: &mut Vec<Out>,
+    ) {
+        self.pg_input(&mut Turn { now, view, out }, id, PgInput::Verdict(verdict));
     }
 
     pub fn on_peer_reset(&mut self, now: Now, view: &View, osd: OsdId, out: &mut Vec<Out>) {

@@ -43,7 +43,13 @@ impl OsdNode {
         if let Level::Bench(load) = ask.level {
             return self.start_bench(now, from, id, load, fx);
         }
+        let change = ask.change.clone();
         let part = self.tell(now, ask);
+        if let Some(Change::Verdict(pg, verdict)) = change {
+            self.each_shard(now, fx, |shard, now, view, out| {
+                shard.on_verdict(now, view, pg, verdict, out)
+            });
+        }
         self.tell_to(now, from, id, part, fx);
     }
 
@@ -198,6 +204,8 @@ impl OsdNode {
                 }
                 self.follow_settings();
             }
+            // It has effects, and follows the answer.
+            Change::Verdict(..) => {}
             Change::Unset(name) => {
                 self.settings.unset(name);
                 self.follow_settings();

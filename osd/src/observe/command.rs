@@ -4,6 +4,7 @@ use super::dump;
 use super::part::{Change, Level, Load, Part, Question};
 use super::{perf, pg, prometheus};
 use crate::config;
+use crate::pg::Verdict;
 use crate::shard::PgTold;
 use maps::json::pretty;
 use serde_json::{Map, Value, json};
@@ -314,6 +315,20 @@ impl Request {
                     normal.map_err(|e| refusal(&name, &value, e))?,
                 )]))
             }
+            Command::PgQuery if self.word("cmd").as_deref() == Some("mark_unfound_lost") => {
+                let verdict = match self.word("mulcmd").as_deref() {
+                    Some("revert") => Verdict::Revert,
+                    Some("delete") => Verdict::Delete,
+                    other => {
+                        let text = format!(
+                            "mode must be 'revert' or 'delete', not '{}'",
+                            other.unwrap_or_default()
+                        );
+                        return Err(Reply::refused(EINVAL, text));
+                    }
+                };
+                Some(Change::Verdict(self.read_pg()?, verdict))
+            }
             Command::ConfigUnset => Some(Change::Unset(self.need("var")?)),
             Command::InjectArgs => Some(Change::Set(self.injected()?)),
             _ => None,
@@ -346,11 +361,16 @@ impl Request {
         match self.command {
             Command::Protocol => Reply { output: PROTOCOL.into(), ..Reply::default() },
             Command::Metrics => Reply { output: prometheus::exposition(parts), ..Reply::default() },
-            // One that lacks objects is not active: there is nothing that could be given up.
-            Command::PgQuery if self.word("cmd").as_deref() == Some("mark_unfound_lost") => {
-                let none =
-                    |_| Reply { status: "pg has no unfound objects".into(), ..Reply::default() };
-                self.find_pg(parts).map_or_else(|refused| refused, none)
+            Command::PgQuery if self.change.is_some() => {
+                let status = match self.find_pg(parts) {
+                    Err(refused) => return refused,
+                    Ok(pg) if pg.unfound.is_none() => "pg has no unfound objects".into(),
+                    Ok(pg) => format!(
+                        "pg has {} objects unfound and apparently lost marking",
+                        pg.stat.sum.num_objects_unfound
+                    ),
+                };
+                Reply { status, ..Reply::default() }
             }
             _ => match self.json(parts) {
                 Ok(value) => Reply { output: self.format(&value), ..Reply::default() },

@@ -1,6 +1,7 @@
 //! What a core is asked, and what it answers.
 
 use super::recorder::{Kept, Stats, Tracking};
+use crate::pg::Verdict;
 use crate::shard::PgTold;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -61,6 +62,8 @@ pub enum Change {
     /// Values that [`Settings::check`] has taken.
     Set(Vec<(String, String)>),
     Unset(String),
+    /// Unfound objects of a PG are given up. The answer tells how it was before.
+    Verdict(PgId, Verdict),
 }
 
 /// To every core of an OSD.

@@ -150,11 +150,15 @@ fn recovery_state(pg: &PgTold) -> Value {
         let why = "peering is blocked due to down osds";
         let who = progress.blocked_by.iter();
         let who: Vec<Value> = who
-            .map(|osd| json!({"osd": osd.0, "comment": "starting this osd may let us proceed"}))
+            .map(|osd| json!({"osd": osd.0, "comment": "starting or marking this osd lost may let us proceed"}))
             .collect();
         now.insert("blocked".into(), json!(why));
         now.insert("down_osds_we_would_probe".into(), numbers(&progress.blocked_by).into());
         now.insert("peering_blocked_by".into(), who.into());
+    }
+    if pg.unfound.is_some() {
+        let text = "no whole copy is left; mark_unfound_lost goes on with what this osd has";
+        now.insert("comment".into(), json!(text));
     }
     if step == "Peering/Incomplete" {
         now.insert("comment".into(), json!("fewer osds are up than the pool wants copies"));
@@ -175,12 +179,21 @@ fn recovery_state(pg: &PgTold) -> Value {
     json!([now, {"name": "Started", "enter_time": at}])
 }
 
-/// Objects of which no copy can be reached: none, as a PG serves when it has them all.
+/// Objects whose newest contents are on no OSD that is left.
 pub fn unfound(pg: &PgTold) -> Value {
+    let named = pg.unfound.iter().flatten().map(|o| {
+        let oid = json!({
+            "oid": o.name, "key": o.key, "snapid": o.snap.0 as i64, "hash": o.hash, "max": 0,
+            "pool": o.pool.0, "namespace": o.nspace,
+        });
+        json!({"oid": oid, "flags": "none", "locations": []})
+    });
+    let (objects, count) = (named.collect::<Vec<_>>(), pg.stat.sum.num_objects_unfound);
     json!({
-        "num_missing": 0, "num_unfound": 0, "objects": [],
+        "num_missing": count, "num_unfound": count, "objects": objects,
         "state": if pg.is_active { "Active" } else { pg.progress.step },
-        "available_might_have_unfound": true, "might_have_unfound": [], "more": false,
+        "available_might_have_unfound": true, "might_have_unfound": [],
+        "more": count > objects.len() as i64,
     })
 }
 

@@ -1,7 +1,7 @@
 //! The first half of peering: who has to be asked, whose log counts, and who serves. Start with [`Pg::poll`].
 
 use super::info::{CopyInfo, CopyState};
-use super::interval::PastIntervals;
+use super::interval::{PastInterval, PastIntervals};
 use super::peering::{Peering, Step};
 use super::{Effect, LEASE, LEASE_BEFORE, MapView, Pg, Primary, Role};
 use messenger::messages::peer::Body;
@@ -12,13 +12,25 @@ use types::{Epoch, Instant, OsdId};
 const BEHIND_MAX: u64 = 8;
 
 /// What the replies so far say about who else must be asked.
-struct Knowledge {
-    started: Epoch,
-    past: PastIntervals,
+pub(super) struct Knowledge {
+    pub started: Epoch,
+    pub past: PastIntervals,
+}
+
+/// Whether the copy has all that was acknowledged up to the end of the interval that began with `started`.
+fn is_whole_since(copy: &CopyInfo, started: Epoch) -> bool {
+    copy.state == CopyState::Complete && copy.last_started == started
+}
+
+/// Whether the copy existed in an interval after the last start. One on a disk that was put in since did not,
+/// although its OSD has the number of a member.
+fn was_there(copy: &CopyInfo, interval: &PastInterval) -> bool {
+    let overlaps = |seen: &PastInterval| seen.first <= interval.last && interval.first <= seen.last;
+    copy.last_started > Epoch(0) || copy.past.intervals.iter().any(overlaps)
 }
 
 impl Pg {
-    fn knowledge(&self, p: &Peering) -> Knowledge {
+    pub(super) fn knowledge(&self, p: &Peering) -> Knowledge {
         let own = (&self.info.last_started, &self.info.past);
         let others = p.replies.values().flatten().map(|i| (&i.last_started, &i.past));
         let copies: Vec<_> = others.chain([own]).collect();
@@ -34,50 +46,80 @@ impl Pg {
         Knowledge { started, past }
     }
 
-    /// OSDs that must answer before the authority is known, or `None` while one of them is down.
-    fn wanted(&self, view: &dyn MapView, p: &Peering) -> (BTreeSet<OsdId>, bool) {
-        let known = self.knowledge(p);
-        let mut wanted: BTreeSet<OsdId> = self.info.mapping.acting.iter().map(|m| m.osd).collect();
-        let mut blocked = false;
-        for interval in &known.past.intervals {
-            let up: Vec<OsdId> =
-                interval.acting.iter().copied().filter(|o| view.is_up(*o)).collect();
-            blocked |= up.is_empty();
-            wanted.extend(up);
-        }
-        if known.past.unknown {
-            for osd in view.osds() {
-                if view.is_up(osd) {
-                    wanted.insert(osd);
-                } else if known.started > Epoch(0) {
-                    // Down since before the last start that we know of: it has nothing newer.
-                    blocked |= view.down_at(osd) > known.started;
-                } else {
-                    blocked |= !view.died_before_pool(osd, self.id.pool);
-                }
-            }
-        }
-        wanted.remove(&self.me);
-        (wanted, blocked)
+    /// The copies that have been heard of, ours too.
+    fn copies(&self, p: &Peering) -> Vec<(OsdId, CopyInfo)> {
+        let others = p.replies.iter().filter_map(|(osd, info)| Some((*osd, info.clone()?)));
+        others.chain([(self.me, self.copy_info())]).collect()
     }
 
-    /// OSDs that [`Pg::wanted`] has blocked for.
+    /// OSDs that must answer before the authority is known.
+    fn wanted(&self, view: &dyn MapView, p: &Peering) -> BTreeSet<OsdId> {
+        let past = self.knowledge(p).past;
+        let mut wanted: BTreeSet<OsdId> =
+            past.intervals.iter().flat_map(|i| i.acting.clone()).collect();
+        if past.unknown {
+            wanted.extend(view.osds());
+        }
+        wanted.retain(|osd| view.is_up(*osd));
+        wanted.extend(self.info.mapping.acting.iter().map(|m| m.osd));
+        wanted.remove(&self.me);
+        wanted
+    }
+
+    /// Intervals that may have acknowledged writes which no whole copy at hand has.
+    fn in_doubt(&self, p: &Peering) -> Vec<PastInterval> {
+        let (Knowledge { started, mut past }, copies) = (self.knowledge(p), self.copies(p));
+        past.intervals.retain(|interval| {
+            !copies.iter().any(|(osd, copy)| match interval.first <= started {
+                true => is_whole_since(copy, started),
+                // A member that was not activated in it shows that it never served.
+                false => interval.acting.contains(osd) && was_there(copy, interval),
+            })
+        });
+        past.intervals
+    }
+
+    /// OSDs that are down, not given up, and may have acknowledged writes that no other has.
     pub(super) fn blocked_by(&self, view: &dyn MapView, p: &Peering) -> BTreeSet<OsdId> {
         let known = self.knowledge(p);
-        let mut down = BTreeSet::new();
-        for interval in &known.past.intervals {
-            if interval.acting.iter().all(|osd| !view.is_up(*osd)) {
-                down.extend(&interval.acting);
-            }
-        }
+        let mut down: BTreeSet<OsdId> =
+            self.in_doubt(p).into_iter().flat_map(|i| i.acting).collect();
         if known.past.unknown {
-            let newer = |osd: &OsdId| match known.started {
+            // One that is down since before the last start that we know of has nothing newer.
+            down.extend(view.osds().into_iter().filter(|osd| match known.started {
                 Epoch(0) => !view.died_before_pool(*osd, self.id.pool),
                 started => view.down_at(*osd) > started,
-            };
-            down.extend(view.osds().into_iter().filter(|osd| !view.is_up(*osd)).filter(newer));
+            }));
         }
+        down.retain(|osd| !view.is_up(*osd) && !view.is_lost(*osd));
         down
+    }
+
+    /// The copy whose log counts. It is whole, unless all whole ones that served last are lost.
+    fn best_copy(&self, p: &Peering) -> (OsdId, CopyInfo) {
+        let (started, copies) = (self.knowledge(p).started, self.copies(p));
+        let whole = copies.iter().filter(|(_, copy)| is_whole_since(copy, started));
+        let usual = whole.map(|(_, copy)| copy.head).max();
+        // Joiners have writes of intervals in which they were not activated.
+        let lost_from = match started {
+            Epoch(0) => Some(Epoch(1)),
+            _ => self.in_doubt(p).iter().map(|interval| interval.first).min(),
+        };
+        let counts = |copy: &CopyInfo| {
+            let is_newer = lost_from.is_some_and(|first| copy.head.epoch >= first.0);
+            is_whole_since(copy, started) || is_newer || usual.is_none()
+        };
+        let rank = |(osd, copy): &(OsdId, CopyInfo)| {
+            // A fill may have only just begun: an old copy is better, an empty one is not.
+            let has_all = copy.state != CopyState::Incomplete && copy.head.version > 0;
+            let is_whole = copy.state == CopyState::Complete;
+            (has_all, copy.head, is_whole, *osd == self.me, self.info.mapping.contains(*osd))
+        };
+        copies
+            .into_iter()
+            .filter(|(_, copy)| counts(copy))
+            .max_by_key(rank)
+            .expect("there is our own")
     }
 
     /// When no member of an earlier interval serves reads any more that has not said so.
@@ -99,15 +141,34 @@ impl Pg {
         ends.max().unwrap_or(Instant::ZERO)
     }
 
+    /// OSDs outside the acting set go down without an end of the interval. Returns false if peering has to begin
+    /// anew, because the authority is one of them.
+    pub(super) fn forget_down(&mut self, view: &dyn MapView) -> bool {
+        let Some(p) = self.peering() else { return true };
+        match p.step {
+            Step::AuthorityLog { from } | Step::Own { from, .. } => view.is_up(from),
+            Step::Members(_) | Step::Activating { .. } => true,
+            _ => {
+                let before = p.replies.len();
+                p.replies.retain(|osd, _| view.is_up(*osd));
+                if p.replies.len() < before {
+                    p.step = Step::Info;
+                }
+                true
+            }
+        }
+    }
+
     /// Moves peering on as far as what is known allows.
     pub(super) fn poll(&mut self, now: Instant, view: &dyn MapView, fx: &mut Vec<Effect>) {
         let Role::Primary(Primary::Peering(p)) = &self.role else { return };
-        if !matches!(p.step, Step::Info | Step::Blocked | Step::OldLease) {
+        if !p.is_asking() {
             return;
         }
-        let (wanted, blocked) = self.wanted(view, p);
+        let wanted = self.wanted(view, p);
         let missing: Vec<OsdId> =
             wanted.iter().copied().filter(|o| !p.replies.contains_key(o)).collect();
+        let blocked = missing.is_empty() && !self.blocked_by(view, p).is_empty();
         let lease_over = self.old_leases_end(view, p) <= now;
         let p = self.peering().expect("the role was just looked at");
         for osd in &missing {
@@ -169,23 +230,11 @@ impl Pg {
 
     pub(super) fn choose_authority(&mut self, view: &dyn MapView, fx: &mut Vec<Effect>) {
         let me = self.me;
-        let own = self.copy_info();
-        let acting: Vec<OsdId> = self.info.mapping.acting.iter().map(|m| m.osd).collect();
-        let p = self.peering().expect("called while peering");
-        let copies = || {
-            let others = p.replies.iter().filter_map(|(osd, i)| Some((*osd, i.as_ref()?)));
-            others.chain([(me, &own)])
-        };
-        let started = copies().map(|(_, i)| i.last_started).max().expect("there is our own");
-        let best = copies()
-            .filter(|(_, i)| i.state == CopyState::Complete && i.last_started == started)
-            .max_by_key(|(osd, i)| (i.head, *osd == me, acting.contains(osd)))
-            .map(|(osd, info)| (osd, info.clone()));
-        let Some((best, authority)) = best else {
-            p.step = Step::Blocked;
-            return;
-        };
         let Role::Primary(Primary::Peering(p)) = &self.role else { return };
+        let (best, authority) = self.best_copy(p);
+        if authority.state != CopyState::Complete {
+            return self.wait_for_verdict(best, fx);
+        }
         if let Some(acting) = self.better_acting(view, p, &authority) {
             self.peering().expect("still peering").step = Step::Lending;
             fx.push(Effect::Lend { acting });

@@ -88,7 +88,7 @@ impl Dirty {
                     );
                 }
                 Some(object) => {
-                    drop(all.insert(HObject::from_slice(object)?, Dirt::from_stored(&value)))
+                    all.insert(HObject::from_slice(object)?, Dirt::from_stored(&value));
                 }
             }
         }

@@ -1,8 +1,9 @@
 //! One placement group as a state machine. Start with [`Pg::handle`]; client writes come in by
 //! [`Pg::submit`].
 //!
-//! Reading order: [`interval`] (when a PG begins anew), [`log`], [`changed`], [`peering`] (agreeing before
-//! serving), [`replicate`] (one write), [`join`] (members that are not whole yet), [`keep`] (what they have
+//! Reading order: [`interval`] (when a PG begins anew), [`log`], [`changed`], [`peering`] and `authority` (agreeing before
+//! serving), `dirty` and `unfound` (objects that a copy lacks),
+//! [`replicate`] (one write), [`join`] (members that are not whole yet), [`keep`] (what they have
 //! already), [`queue`] (order per object), [`split`] (objects that go to new PGs). What members say to each other is in
 //! [`messenger::messages::peer`].
 //!
@@ -23,6 +24,7 @@ pub mod queue;
 mod repair;
 pub mod replicate;
 mod split;
+mod unfound;
 #[cfg(test)]
 mod world;
 
@@ -48,6 +50,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 use types::enc::{Decode, Encode};
 use types::{EVersion, Epoch, HObject, Instant, OsdId, PgId, PoolId, SnapId};
+pub use unfound::Verdict;
 
 /// How long a primary may serve reads after its members last confirmed it, and so how long a new
 /// primary waits for an old one that does not answer.
@@ -84,6 +87,10 @@ pub trait MapView {
     fn up_thru(&self, osd: OsdId) -> Epoch;
     /// Down, and its process is known to have ended.
     fn is_dead(&self, osd: OsdId) -> bool;
+    /// The operator has said that its data are gone: `ceph osd lost`, `destroy` or `purge`.
+    fn is_lost(&self, _: OsdId) -> bool {
+        false
+    }
     /// When this OSD answered its last heartbeat.
     fn answered_at(&self, osd: OsdId) -> Instant;
     /// All OSDs that exist.
@@ -132,6 +139,8 @@ pub enum Input {
     },
     /// The session with this OSD was lost; what was sent may not have arrived.
     PeerReset(OsdId),
+    /// The operator gives up the unfound objects.
+    Verdict(Verdict),
     Tick,
 }
 
@@ -514,6 +523,7 @@ impl Pg {
             Input::Wiped => self.on_wiped(view, fx),
             Input::PeerReset(osd) => self.on_peer_reset(osd, fx),
             Input::Swept { after, upto } => self.on_swept(&after, upto, fx),
+            Input::Verdict(verdict) => self.on_verdict(now, view, verdict, fx),
             Input::Tick => self.on_tick(now, view, fx),
         }
     }
@@ -550,7 +560,7 @@ impl Pg {
         if goes_on {
             self.info.mapping.pg_num = mapping.pg_num;
         }
-        if goes_on && !first_map {
+        if goes_on && !first_map && self.forget_down(view) {
             self.note_alive(view);
             self.step_members(fx);
             self.poll(now, view, fx);
@@ -872,19 +882,29 @@ impl Pg {
 
     /// Takes over the authoritative log from `keep` on and records that this interval has started.
     fn adopt(&mut self, keep: EVersion, reset: bool, entries: Vec<Entry>, fx: &mut Vec<Effect>) {
+        self.info.last_started = self.info.since;
+        self.info.past.clear();
+        let meta = self.become_whole(keep, reset, entries);
+        fx.push(Effect::meta(meta, Token::Activated(self.info.since)));
+    }
+
+    /// Takes over the authoritative log from `keep` on: all objects are as that says.
+    fn become_whole(
+        &mut self,
+        keep: EVersion,
+        reset: bool,
+        entries: Vec<Entry>,
+    ) -> Vec<MetaChange> {
         let mut meta = self.take_log(keep, reset, entries);
         meta.extend(self.dirty.clear());
         if self.kept {
             meta.push(self.keep_change(false));
         }
         self.info.state = CopyState::Complete;
-        self.info.last_started = self.info.since;
-        self.info.past.clear();
         // What activation finds is on every member once they all say so.
         self.complete = self.log.head().version;
         self.durable = self.complete;
         meta.push(self.info_change());
-        let token = Token::Activated(self.info.since);
-        fx.push(Effect::meta(meta, token));
+        meta
     }
 }

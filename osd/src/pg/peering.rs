@@ -19,7 +19,7 @@
 
 use super::info::{CopyInfo, CopyState};
 use super::log::{Entry, PgLog, Repair, compare};
-use super::{Changed, Effect, Pg, PgState, Primary, Role, meta_object};
+use super::{Changed, Effect, Pg, PgState, Primary, Role, Token, meta_object};
 use bytes::Bytes;
 use messenger::messages::peer::Body;
 use std::collections::{BTreeMap, BTreeSet};
@@ -45,6 +45,8 @@ pub(super) enum Step {
     Blocked,
     /// An old primary that does not answer may still serve reads until its lease ends.
     OldLease,
+    /// No whole copy is left, and ours is the best: the operator has to say what becomes of what it lacks.
+    Unfound,
     /// Others are to serve: a map will say so.
     Lending,
     AuthorityLog {
@@ -155,14 +157,18 @@ impl Copying {
 impl Peering {
     pub(super) fn state(&self) -> PgState {
         match self.step {
-            Step::Blocked => PgState::Down,
+            Step::Blocked | Step::Unfound => PgState::Down,
             Step::Own { .. } | Step::Members(_) => PgState::Recovering,
             _ => PgState::Peering,
         }
     }
     /// It is known whose log counts, and that we go on with it.
     pub(super) fn has_authority(&self) -> bool {
-        !matches!(self.step, Step::Info | Step::Blocked | Step::OldLease | Step::Lending)
+        !self.is_asking() && !matches!(self.step, Step::Lending)
+    }
+    /// What another OSD says of its copy still counts.
+    pub(super) fn is_asking(&self) -> bool {
+        matches!(self.step, Step::Info | Step::Blocked | Step::OldLease | Step::Unfound)
     }
 }
 
@@ -191,6 +197,13 @@ impl Pg {
         }
     }
 
+    /// The OSD from which this primary gets what it lacks, before it serves.
+    pub fn source(&self) -> Option<OsdId> {
+        let Role::Primary(Primary::Peering(p)) = &self.role else { return None };
+        let Step::Own { from, .. } = p.step else { return None };
+        Some(from)
+    }
+
     pub fn progress(&self, view: &dyn super::MapView) -> Progress {
         let mut progress = Progress::default();
         let p = match &self.role {
@@ -210,6 +223,7 @@ impl Pg {
         progress.step = match &p.step {
             Step::Info => "Peering/GetInfo",
             Step::Blocked => "Peering/Down",
+            Step::Unfound => "Peering/Unfound",
             Step::OldLease => "Peering/WaitReadable",
             Step::Lending => "Peering/WaitActingChange",
             Step::AuthorityLog { .. } => "Peering/GetLog",
@@ -252,7 +266,7 @@ impl Pg {
             return;
         }
         let Some(p) = self.peering() else { return };
-        if matches!(p.step, Step::Info | Step::Blocked | Step::OldLease) {
+        if p.is_asking() {
             if p.replies.insert(from, info).is_none() {
                 p.heard_at = now;
             }
@@ -342,10 +356,11 @@ impl Pg {
         }
         let Step::Own { log, keep, reset, .. } = std::mem::take(step) else { return };
         let entries = log.after(keep.version).cloned().collect();
-        // The copy is whole now; the start is recorded again when the members are ready too.
-        let started = self.info.last_started;
-        self.adopt(keep, reset, entries, fx);
-        self.info.last_started = started;
+        // This copy is as good as the authority's now, and knows as much of who may have served.
+        let Role::Primary(Primary::Peering(p)) = &self.role else { return };
+        let known = self.knowledge(p);
+        (self.info.last_started, self.info.past) = (known.started, known.past);
+        fx.push(Effect::meta(self.become_whole(keep, reset, entries), Token::Nothing));
         self.start_members(fx);
     }
 
@@ -550,7 +565,7 @@ impl Pg {
         self.sweep_tick(fx);
         let Some(p) = self.peering() else { return };
         match &mut p.step {
-            Step::Info | Step::Blocked | Step::OldLease => {
+            Step::Info | Step::Blocked | Step::OldLease | Step::Unfound => {
                 p.asked.clear();
                 self.poll(now, view, fx);
             }

@@ -7,7 +7,10 @@ use crate::pg::{Pg, PgState, Progress};
 use messenger::messages::ObjectStatSum;
 use messenger::messages::internal::{PgStat, pg_state};
 use types::time::Now;
-use types::{EVersion, Epoch, OsdId, PgId, UTime};
+use types::{EVersion, Epoch, HObject, OsdId, PgId, UTime};
+
+/// Unfound objects that one answer names.
+const UNFOUND_TOLD_MAX: usize = 1000;
 
 /// One PG, as its primary knows it.
 #[derive(Debug, Clone)]
@@ -21,6 +24,8 @@ pub struct PgTold {
     pub last_started: Epoch,
     pub is_active: bool,
     pub progress: Progress,
+    /// The first unfound objects, while the PG waits for a verdict on them.
+    pub unfound: Option<Vec<HObject>>,
 }
 
 fn osds(set: &[Member]) -> Vec<OsdId> {
@@ -61,6 +66,7 @@ impl PgSlot {
             PgState::ActiveClean => pg_state::ACTIVE | pg_state::CLEAN,
             PgState::Active => active_state(self),
             PgState::Undersized => pg_state::UNDERSIZED | pg_state::DEGRADED | pg_state::PEERED,
+            PgState::Down if pg.unfound().is_some() => pg_state::DOWN | pg_state::RECOVERY_UNFOUND,
             PgState::Down => pg_state::DOWN,
             PgState::Recovering => pg_state::PEERED | pg_state::RECOVERING,
             PgState::Peering | PgState::Replica => pg_state::PEERING,
@@ -93,6 +99,7 @@ impl PgSlot {
                 num_wr: self.writes as i64,
                 num_wr_kb: (self.write_bytes >> 10) as i64,
                 num_objects_degraded: degraded as i64,
+                num_objects_unfound: pg.unfound().map_or(0, |objects| objects.len()) as i64,
                 num_objects_misplaced: misplaced as i64,
                 num_objects_recovered: self.copied.0 as i64,
                 num_bytes_recovered: self.copied.1 as i64,
@@ -125,6 +132,7 @@ impl Shard {
             last_started: pg.last_started(),
             is_active: pg.is_active(),
             progress: pg.progress(view),
+            unfound: pg.unfound().map(|objects| objects.take(UNFOUND_TOLD_MAX).cloned().collect()),
         })
     }
 }

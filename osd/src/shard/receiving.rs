@@ -15,7 +15,7 @@ use super::room::has_room;
 use super::sending::ChunkId;
 use super::{Out, Shard, Then, Turn};
 use crate::ops::info::INFO_XATTR;
-use crate::pg::{Dirt, Input as PgInput, PgState};
+use crate::pg::{Dirt, Input as PgInput};
 use messenger::messages::peer::{Body, Chunk};
 use seastore::{Miss, ObjectName, Transaction, TxnOp};
 use std::rc::Rc;
@@ -55,7 +55,7 @@ impl Shard {
             return;
         }
         let Some(slot) = self.pgs.get_mut(&id) else { return };
-        let expected = slot.pg.state() == PgState::Recovering
+        let expected = slot.pg.source() == Some(from)
             || (!slot.pg.is_primary() && slot.pg.mapping().primary == Some(from))
             || self.repairs.get(&key).is_some_and(|repair| repair.from() == from);
         let is_patch = is_repair && !slot.replaced.contains(&key.1);
