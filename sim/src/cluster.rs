@@ -3,7 +3,10 @@
 //! Two phases: under chaos nothing may be wrong (safety); when everything has been healed all PGs
 //! must become active+clean and every operation must be answered (progress).
 
+mod losses;
+
 use crate::chance::Chance;
+use crate::check::monitors::Epochs;
 use crate::check::{linear, stores};
 use crate::cores::{Cores, SharedHops};
 use crate::disk::Disk;
@@ -11,6 +14,7 @@ use crate::faults::Plan;
 use crate::operator::{Operator, Report, SharedReport};
 use crate::workload::{Habits, History, LastLook, SharedHistory, Workload};
 use crate::world::{ProcessId, Weather, World};
+use losses::Losses;
 use messenger::auth::crypto::CryptoKey;
 use messenger::auth::{AuthName, EntityAuth};
 use messenger::table::Limits;
@@ -29,7 +33,8 @@ pub(crate) const POOL: &str = "p";
 pub(crate) const HEAL_PATIENCE: Duration = Duration::from_secs(180);
 /// After it nothing is under way any more.
 const QUIET: Duration = Duration::from_secs(10);
-const CHAOS: Duration = Duration::from_secs(60);
+/// How long the chaos of a world lasts, seconds: one of these.
+const CHAOS: [u64; 5] = [10, 15, 20, 30, 60];
 
 /// What a world of one seed has shown.
 #[derive(Debug)]
@@ -71,6 +76,8 @@ pub(crate) struct Cluster {
     pub world: World,
     pub mons: Vec<Mon>,
     pub osds: Vec<Osd>,
+    pub clients: Vec<ProcessId>,
+    losses: Losses,
     /// OSDs that are not started again before this.
     pub away: BTreeMap<ProcessId, Instant>,
     pub crashes: u32,
@@ -97,6 +104,34 @@ fn entity(name: &str, caps: &[(&str, &str)], key: CryptoKey) -> (AuthName, Entit
 
 fn fsid(chance: &mut Chance) -> Fsid {
     Fsid(chance.seed()[..16].try_into().expect("16 bytes"))
+}
+
+/// Makes the store of an OSD on an empty disk.
+fn format(
+    disk: &mut Disk,
+    cluster: Fsid,
+    (osd, osd_uuid): (OsdId, Fsid),
+    shards: u16,
+    chance: &mut Chance,
+) {
+    let blocks = seastore::mkfs_plan(&seastore::MkfsParams {
+        cluster,
+        osd,
+        osd_uuid,
+        store_uuid: fsid(chance),
+        device_bytes: disk.size(),
+        shards,
+        zones: disk.traits(),
+    });
+    for (offset, block) in blocks.expect("the disk is large enough") {
+        disk.write_now(offset, &block);
+    }
+    if let Some(zones) = disk.traits() {
+        for offset in seastore::zoned_superblock_offsets(zones.bytes) {
+            disk.begin_zone_op(offset, ZoneOp::Finish);
+            disk.end_zone_op(offset);
+        }
+    }
 }
 
 impl Cluster {
@@ -134,24 +169,7 @@ impl Cluster {
                 Disk::new(plan.disk_bytes)
             };
             let uuid = fsid(&mut chance);
-            let blocks = seastore::mkfs_plan(&seastore::MkfsParams {
-                cluster: fsid_value,
-                osd: OsdId(id),
-                osd_uuid: uuid,
-                store_uuid: fsid(&mut chance),
-                device_bytes: disk.size(),
-                shards: plan.shards,
-                zones: disk.traits(),
-            });
-            for (offset, block) in blocks.expect("the disk is large enough") {
-                disk.write_now(offset, &block);
-            }
-            if let Some(zones) = disk.traits() {
-                for offset in seastore::zoned_superblock_offsets(zones.bytes) {
-                    disk.begin_zone_op(offset, ZoneOp::Finish);
-                    disk.end_zone_op(offset);
-                }
-            }
+            format(&mut disk, fsid_value, (OsdId(id), uuid), plan.shards, &mut chance);
             let key = key(&mut chance);
             new_osds.push(mon::NewOsd { id, uuid, key });
             let host = world.add_host(&format!("osd.{id}"), disk, Some(addr));
@@ -160,11 +178,14 @@ impl Cluster {
         let admin_key = key(&mut chance);
         let option = |name: &str, value: String| ("global".into(), name.into(), value);
         let mut config = vec![option("osd_pool_default_size", plan.size.to_string())];
-        if Chance::new(seed ^ 0x7363_7275_6273).once_in(2) {
-            // Members compare what they have all the time.
+        if plan.trims {
+            config.push(option("mon_min_osdmap_epochs", "2".into()));
+        }
+        if plan.scrubs {
             config.push(option("osd_scrub_min_interval", "1".into()));
             config.push(option("osd_deep_scrub_interval", "3".into()));
             config.push(option("osd_scrub_auto_repair", "true".into()));
+            config.push(option("osd_scrub_auto_repair_num_errors", "1000".into()));
         }
         let changes = mon::mkfs(&mon::MkfsParams {
             fsid: fsid_value,
@@ -185,6 +206,8 @@ impl Cluster {
             world,
             mons,
             osds,
+            clients: Vec::new(),
+            losses: Losses::default(),
             away: BTreeMap::new(),
             crashes: 0,
             miss_one_in: plan.miss_one_in,
@@ -361,6 +384,7 @@ impl Cluster {
         for id in 0..clients {
             let name = format!("client.{id}");
             let host = self.world.add_host(&name, Disk::new(0), None);
+            self.clients.push(host);
             let chance = Chance::new(self.world.chance.word());
             let config = self.client_config(&name);
             let node = Workload::new(id, config, POOL, habits, until, history.clone(), chance);
@@ -380,7 +404,8 @@ impl Cluster {
     /// Starts what is down, each with a chance of one in `patience`.
     pub(crate) fn restart_some(&mut self, patience: u64) {
         for index in 0..self.mons.len() {
-            let is_down = !self.world.is_running(self.mons[index].host);
+            let host = self.mons[index].host;
+            let is_down = !self.world.is_running(host) && !self.losses.keeps_down(host);
             if is_down && self.world.chance.once_in(patience) {
                 self.start_mon(index);
             }
@@ -390,7 +415,7 @@ impl Cluster {
         for index in 0..self.osds.len() {
             let host = self.osds[index].host;
             let stays = self.world.is_running(host) || self.away.contains_key(&host);
-            if !stays && self.world.chance.once_in(patience) {
+            if !stays && !self.losses.keeps_down(host) && self.world.chance.once_in(patience) {
                 self.start_osd(index);
             }
         }
@@ -409,7 +434,7 @@ fn put(
 
 /// One world from one seed.
 pub fn run(seed: u64, log: LogLevel) -> Outcome {
-    run_with(seed, log, CHAOS)
+    run_with(seed, log, Duration::from_secs(*Chance::new(!seed).pick(&CHAOS)))
 }
 
 /// As [`run`], with chaos for so long.
@@ -425,9 +450,11 @@ pub fn run_plan(
     change: impl FnOnce(&mut Plan),
 ) -> Outcome {
     let mut plan = Plan::draw(&mut Chance::new(seed ^ 0x0070_6c61_6e73));
-    plan.splits = Chance::new(seed ^ 0x7370_6c69_7473).once_in(2);
+    plan.splits = Chance::new(seed ^ 0x7370_6c69_7473).once_in(3);
     change(&mut plan);
     let mut cluster = Cluster::new(seed, log, &plan, &[]);
+    cluster.world.note(cluster.mons[0].host, LogLevel::Info, &format!("{plan:?}"));
+    let mut epochs = Epochs::default();
     let mut failures = Vec::new();
     let report = cluster.add_operator(&plan);
     let patience = cluster.world.now() + HEAL_PATIENCE;
@@ -444,10 +471,14 @@ pub fn run_plan(
         let calm = Duration::from_millis(cluster.world.chance.within(20..plan.calm_ms_max));
         cluster.world.run_for(calm);
         plan.misfortune(&mut cluster, &report);
+        cluster.replace(&report, 3);
         cluster.restart_some(2);
+        epochs.compare(&cluster, &mut failures);
     }
     let clean = heal(&mut cluster, &plan, &history, &report, &mut failures);
     check(&history, &mut failures);
+    epochs.compare(&cluster, &mut failures);
+    crate::check::monitors::has_all_changes(&cluster, &report.borrow(), &mut failures);
     failures.append(&mut cluster.world.different);
     let history = history.borrow();
     check_stores(&cluster, seed, clean.then_some(&history), &mut failures);
@@ -482,6 +513,8 @@ pub(crate) fn heal(
 ) -> bool {
     cluster.world.cut.clear();
     cluster.away.clear();
+    cluster.world.hosts.iter_mut().for_each(|host| host.slowness = 1);
+    cluster.replace(report, 1);
     cluster.world.weather = Weather::calm();
     cluster.restart_some(1);
     plan.restore(report);
@@ -499,6 +532,7 @@ pub(crate) fn heal(
     };
     while !(clean(report) && done(history)) && cluster.world.now() < patience {
         cluster.world.run_for(Duration::from_millis(500));
+        cluster.replace(report, 1);
         cluster.restart_some(1);
         // Who has no room for its copy gets some when clients remove objects.
         // What no member can read is whole again when clients remove it.
@@ -517,6 +551,10 @@ pub(crate) fn heal(
         failures.extend(some.map(|(object, o)| format!("object{object}: no answer to {o:?}")));
     }
     cluster.world.run_for(QUIET);
+    // A scrub or the balancer may have begun meanwhile.
+    while !clean(report) && cluster.world.now() < patience {
+        cluster.world.run_for(QUIET);
+    }
     let clean = clean(report);
     if !clean {
         let report = report.borrow();

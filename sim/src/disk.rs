@@ -5,12 +5,14 @@ mod zones;
 use crate::chance::Chance;
 use bytes::Bytes;
 use seastore::{ProbeError, Superblock};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
 use types::node::{BLOCK_SIZE, aligned_buf};
 use types::zone::{Zone, ZoneOp, ZoneTraits};
 use zones::Zones;
 
 const SECTOR: usize = 512;
+const NEWEST: usize = 64;
 
 /// One write that has not become durable.
 #[derive(Debug, Clone)]
@@ -26,15 +28,23 @@ struct Pending {
 #[derive(Debug, Clone)]
 pub struct Disk {
     size: u64,
-    stable: BTreeMap<u64, Box<[u8]>>,
+    stable: BTreeMap<u64, Bytes>,
     pending: Vec<Pending>,
+    /// Where the last [`NEWEST`] writes went.
+    newest: VecDeque<Range<u64>>,
     /// Of a zoned disk.
     zones: Option<Zones>,
 }
 
 impl Disk {
     pub fn new(size: u64) -> Self {
-        Self { size, stable: BTreeMap::new(), pending: Vec::new(), zones: None }
+        Self {
+            size,
+            stable: BTreeMap::new(),
+            pending: Vec::new(),
+            newest: VecDeque::new(),
+            zones: None,
+        }
     }
     /// A disk of `count` zones, each of which takes writes in order only. It refuses, by a panic,
     /// what such a device refuses: the store never asks for that.
@@ -58,15 +68,17 @@ impl Disk {
         seastore::probe(self.size, &first, &last)
     }
 
-    fn put_stable(&mut self, offset: u64, data: &[u8]) {
+    /// Blocks share the memory of the write that brought them.
+    fn put_stable(&mut self, offset: u64, data: &Bytes) {
         assert_eq!(offset % BLOCK_SIZE as u64, 0, "writes are whole blocks");
         for (i, block) in data.chunks(BLOCK_SIZE).enumerate() {
             let at = offset + (i * BLOCK_SIZE) as u64;
             if block.len() == BLOCK_SIZE {
-                self.stable.insert(at, block.into());
+                self.stable.insert(at, data.slice_ref(block));
             } else {
-                let old = self.stable.entry(at).or_insert_with(|| vec![0; BLOCK_SIZE].into());
+                let mut old = self.stable.get(&at).map_or(vec![0; BLOCK_SIZE], |old| old.to_vec());
                 old[..block.len()].copy_from_slice(block);
+                self.stable.insert(at, old.into());
             }
         }
     }
@@ -77,7 +89,7 @@ impl Disk {
             zones.begin_write(offset, data.len() as u64);
             zones.end_write(offset, true);
         }
-        self.put_stable(offset, data);
+        self.put_stable(offset, &Bytes::copy_from_slice(data));
     }
 
     /// A write has been submitted; it may reach the media from now on.
@@ -86,6 +98,8 @@ impl Disk {
         if let Some(zones) = &mut self.zones {
             zones.begin_write(offset, data.len() as u64);
         }
+        self.newest.truncate(NEWEST - 1);
+        self.newest.push_front(offset..offset + data.len() as u64);
         self.pending.push(Pending { offset, data, done: false, id });
     }
 
@@ -99,7 +113,9 @@ impl Disk {
             let write = self.pending.remove(index);
             self.put_stable(write.offset, &write.data);
             // What was written there before cannot come back.
-            for before in self.pending[..index].iter_mut().filter(|p| p.done) {
+            let end = |p: &Pending| p.offset + p.data.len() as u64;
+            let overlaps = |p: &Pending| p.offset < end(&write) && write.offset < end(p);
+            for before in self.pending[..index].iter_mut().filter(|p| p.done && overlaps(p)) {
                 let mut data = before.data.to_vec();
                 overlay(&mut data, before.offset, write.offset, &write.data);
                 before.data = data.into();
@@ -157,7 +173,7 @@ impl Disk {
     /// What was there is gone at once: a reader that still needs it meets garbage.
     pub fn discard(&mut self, offset: u64, len: u64) {
         for (_, block) in self.stable.range_mut(offset..offset + len) {
-            block.fill(0xdc);
+            *block = Bytes::from_static(&[0xdc; BLOCK_SIZE]);
         }
         for write in &mut self.pending {
             let inside =
@@ -173,12 +189,14 @@ impl Disk {
             zones.check_read(offset, len as u64);
         }
         let mut out = aligned_buf(len);
-        out.resize(len, 0);
         let end = offset + len as u64;
         let first = offset / BLOCK_SIZE as u64 * BLOCK_SIZE as u64;
         for (at, block) in self.stable.range(first..end) {
-            overlay(&mut out, offset, *at, block);
+            let (from, to) = (offset.max(*at), end.min(at + BLOCK_SIZE as u64));
+            out.resize((from - offset) as usize, 0);
+            out.extend_from_slice(&block[(from - at) as usize..(to - at) as usize]);
         }
+        out.resize(len, 0);
         for write in self.pending.iter().filter(|p| p.done) {
             overlay(&mut out, offset, write.offset, &write.data);
         }
@@ -202,17 +220,29 @@ impl Disk {
                             sector.copy_from_slice(new);
                         }
                     }
-                    self.put_stable(write.offset, &torn);
+                    self.put_stable(write.offset, &torn.into());
                 }
             }
         }
+    }
+
+    /// The stable blocks, with their offsets.
+    pub fn blocks(&self) -> &BTreeMap<u64, Bytes> {
+        &self.stable
+    }
+
+    /// Where the last writes went.
+    pub fn newest(&self) -> &VecDeque<Range<u64>> {
+        &self.newest
     }
 
     /// Flips a bit of a stable block, if there is one at or after `offset`. Returns where.
     pub fn rot(&mut self, offset: u64, bit: u64) -> Option<u64> {
         let (at, block) = self.stable.range_mut(offset..).next()?;
         let bit = bit as usize % (block.len() * 8);
-        block[bit / 8] ^= 1 << (bit % 8);
+        let mut rotten = block.to_vec();
+        rotten[bit / 8] ^= 1 << (bit % 8);
+        *block = rotten.into();
         Some(*at)
     }
 }

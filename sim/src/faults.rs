@@ -1,4 +1,7 @@
 //! What goes wrong in a world, drawn from its seed.
+//!
+//! Each world has about half of the kinds of [`Fault`], and none of the others (swarm testing: Groce et al., 2012).
+//! With all of them in every world, some would always undo what others have built up.
 
 use crate::chance::Chance;
 use crate::cluster::{Cluster, POOL};
@@ -12,6 +15,60 @@ use types::zone::ZoneTraits;
 
 /// A pool whose PGs are split gets no more.
 const PGS_MAX: u32 = 32;
+
+/// A kind of misfortune.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Fault {
+    OsdCrashes,
+    MonCrashes,
+    PowerCut,
+    /// OSDs crash and start in quick succession.
+    Burst,
+    /// An OSD stays down for long, and the others serve meanwhile.
+    Absence,
+    /// A daemon stands still, often past its lease.
+    Pause,
+    /// Nothing passes between two daemons, one way or both.
+    Cut,
+    /// An OSD and a client reach each other and nothing else.
+    Island,
+    /// Daemons and clients fall into two groups.
+    Partition,
+    LinksBreak,
+    LinksHalfOpen,
+    SlowDisk,
+    /// A monitor's wall clock is set, by up to some seconds.
+    ClockJumps,
+    /// The operator takes OSDs out and in, or changes the pool.
+    Change,
+    /// An OSD's disk dies for good, and an empty one takes its place.
+    DiskDies,
+    /// A monitor loses its store, and gets one from the others.
+    MonStoreDies,
+    /// A block of data changes on a disk.
+    Rot,
+}
+
+/// Each kind, and how often it comes beside the others.
+const FAULTS: [(Fault, usize); 17] = [
+    (Fault::OsdCrashes, 4),
+    (Fault::MonCrashes, 2),
+    (Fault::PowerCut, 1),
+    (Fault::Burst, 1),
+    (Fault::Absence, 2),
+    (Fault::Pause, 2),
+    (Fault::Cut, 3),
+    (Fault::Island, 1),
+    (Fault::Partition, 1),
+    (Fault::LinksBreak, 1),
+    (Fault::LinksHalfOpen, 1),
+    (Fault::SlowDisk, 1),
+    (Fault::ClockJumps, 1),
+    (Fault::Change, 4),
+    (Fault::DiskDies, 1),
+    (Fault::MonStoreDies, 1),
+    (Fault::Rot, 3),
+];
 
 /// A world's size, its clients' habits and its weather.
 #[derive(Debug, Clone)]
@@ -30,8 +87,12 @@ pub struct Plan {
     pub weather: Weather,
     /// Longest calm between two misfortunes.
     pub calm_ms_max: u64,
-    /// An operator changes the cluster meanwhile.
-    changes: bool,
+    /// What can happen, each as often as it stands here.
+    pub faults: Vec<Fault>,
+    /// Members compare what they have all the time.
+    pub scrubs: bool,
+    /// Monitors keep few epochs: an OSD that was away finds its maps trimmed.
+    pub trims: bool,
     /// The pool gets more PGs meanwhile.
     pub splits: bool,
     /// One in this many accesses to metadata misses in the OSDs' stores; 0 for none.
@@ -50,8 +111,25 @@ pub struct Plan {
 
 impl Plan {
     pub fn draw(chance: &mut Chance) -> Self {
-        let full = chance.once_in(5);
-        let read_errors = chance.once_in(5);
+        let full = chance.once_in(25);
+        let refuses_reads = chance.once_in(5);
+        let size = *chance.pick(&[3, 3, 3, 2]);
+        let mons = *chance.pick(&[1, 3, 3, 5]);
+        let mut faults = Vec::new();
+        for (fault, times) in FAULTS {
+            // Each write has two copies at least, and at most one of them is harmed.
+            let is_redundant = size == 3 && !refuses_reads && !faults.contains(&Fault::DiskDies);
+            let is_survived = match fault {
+                Fault::DiskDies | Fault::Rot => is_redundant,
+                Fault::MonStoreDies => mons > 1,
+                _ => true,
+            };
+            if chance.once_in(2) && is_survived {
+                faults.extend(std::iter::repeat_n(fault, times));
+            }
+        }
+        let rots = faults.contains(&Fault::Rot);
+        let read_errors = refuses_reads || rots;
         let habits = if full {
             Habits {
                 objects: 200,
@@ -63,8 +141,8 @@ impl Plan {
         } else {
             Habits {
                 objects: chance.within(3..12) as u32,
-                bytes_max: *chance.pick(&[2_000, 20_000, 200_000]),
-                rest_max: Duration::from_millis(*chance.pick(&[60, 200, 600])),
+                bytes_max: *chance.pick(&[2_000, 10_000, 10_000, 20_000, 20_000, 200_000]),
+                rest_max: Duration::from_millis(*chance.pick(&[60, 200, 400, 600])),
                 read_errors,
                 full,
             }
@@ -79,7 +157,7 @@ impl Plan {
         };
         Self {
             osds: *chance.pick(&[3, 3, 4, 5]),
-            size: *chance.pick(&[3, 3, 3, 2]),
+            size,
             shards: if full { 1 } else { *chance.pick(&[1, 2]) },
             disk_bytes: if full { 36 << 20 } else { 256 << 20 },
             zoned_one_in: 4,
@@ -90,10 +168,12 @@ impl Plan {
                 net_delay: Duration::from_micros(chance.within(100..20_000)),
                 break_once_in: *chance.pick(&[0, 0, 400, 100]),
                 disk_delay: Duration::from_micros(chance.within(50..10_000)),
-                read_error_once_in: if read_errors { *chance.pick(&[20, 200]) } else { 0 },
+                read_error_once_in: if refuses_reads { *chance.pick(&[20, 200]) } else { 0 },
             },
-            calm_ms_max: *chance.pick(&[300, 1_500, 6_000, 20_000]),
-            changes: chance.once_in(2),
+            calm_ms_max: *chance.pick(&[300, 1_500, 3_000, 6_000, 12_000]),
+            faults,
+            scrubs: chance.once_in(4) || rots,
+            trims: chance.once_in(3),
             splits: false,
             miss_one_in: if chance.once_in(3) { *chance.pick(&[1, 4, 40]) } else { 0 },
             // So little that pages come and go, or all that there is.
@@ -101,7 +181,7 @@ impl Plan {
             cores_max: 1,
             to_cores: true,
             only_restarts: false,
-            mons: *chance.pick(&[1, 1, 3, 3, 5]),
+            mons,
         }
     }
 
@@ -114,62 +194,53 @@ impl Plan {
         if self.splits && c.world.chance.once_in(8) {
             return split(c, report);
         }
-        match c.world.chance.within(0..20) {
-            0..4 => {
-                let victim = some_osd(c);
-                c.crash(victim);
-            }
-            4 => {
-                let mon = c.some_mon();
-                c.crash(mon);
-            }
-            5 => power_cut(c),
-            6 => burst(c),
-            7 => {
-                // A monitor and some OSDs.
-                let mon = c.some_mon();
-                c.crash(mon);
-                for _ in 0..c.world.chance.within(1..3) {
-                    let victim = some_osd(c);
-                    c.crash(victim);
-                }
-            }
-            8..10 => {
-                let victim = some_osd(c);
-                let pause = Duration::from_millis(c.world.chance.within(50..15_000));
-                c.world.note(victim, LogLevel::Info, &format!("stands still for {pause:?}"));
-                c.world.pause(victim, pause);
-            }
-            10..12 => {
-                let (a, b) = (some_osd(c), some_osd(c));
-                if a != b {
-                    c.world.cut.insert((a, b));
-                    if c.world.chance.once_in(2) {
-                        c.world.cut.insert((b, a));
-                    }
-                }
-            }
-            12 => {
-                let mut a = some_osd(c);
-                let mon = c.some_mon();
-                if c.mons.len() > 1 && c.world.chance.once_in(2) {
-                    a = c.some_mon();
-                }
-                let way = if c.world.chance.once_in(2) { (a, mon) } else { (mon, a) };
-                c.world.cut.insert(way);
-            }
-            13 => c.world.cut.clear(),
-            14 => c.world.break_all_links(),
-            15 => c.world.half_open_links(),
-            16 | 17 => {
-                // The others serve meanwhile.
-                let victim = some_osd(c);
+        if self.faults.is_empty() || c.world.chance.once_in(6) {
+            return c.world.cut.clear();
+        }
+        let fault = *c.world.chance.pick(&self.faults);
+        let (osd, mon) = (some_osd(c), c.some_mon());
+        let daemon = if c.world.chance.once_in(3) { mon } else { osd };
+        match fault {
+            Fault::OsdCrashes => c.crash(osd),
+            Fault::MonCrashes => c.crash(mon),
+            Fault::PowerCut => power_cut(c),
+            Fault::Burst => burst(c),
+            Fault::Absence => {
                 let absence = Duration::from_millis(c.world.chance.within(2_000..40_000));
-                c.crash(victim);
-                c.away.insert(victim, c.world.now() + absence);
+                c.crash(osd);
+                c.away.insert(osd, c.world.now() + absence);
             }
-            _ if self.changes => self.change(c, report),
-            _ => {}
+            Fault::Pause => {
+                let pause = Duration::from_millis(c.world.chance.within(50..15_000));
+                c.world.note(daemon, LogLevel::Info, &format!("stands still for {pause:?}"));
+                c.world.pause(daemon, pause);
+            }
+            Fault::Cut => {
+                let other = if c.world.chance.once_in(3) { c.some_mon() } else { some_osd(c) };
+                c.world.cut.insert((daemon, other));
+                if c.world.chance.once_in(2) {
+                    c.world.cut.insert((other, daemon));
+                }
+            }
+            Fault::Island => {
+                let client = *c.world.chance.pick(&c.clients);
+                cut_off(c, &[osd, client]);
+            }
+            Fault::Partition => {
+                let mut group = [c.hosts(), c.clients.clone()].concat();
+                group.retain(|_| c.world.chance.once_in(3));
+                cut_off(c, &group);
+            }
+            Fault::LinksBreak => c.world.break_all_links(),
+            Fault::LinksHalfOpen => c.world.half_open_links(),
+            Fault::SlowDisk => c.world.host(daemon).slowness = *c.world.chance.pick(&[1, 10, 50]),
+            Fault::ClockJumps => {
+                c.world.host(mon).skew = Duration::from_millis(c.world.chance.within(0..5_000));
+            }
+            Fault::Change => self.change(c, report),
+            Fault::DiskDies => c.lose_disk(),
+            Fault::MonStoreDies => c.lose_mon_store(mon),
+            Fault::Rot => c.rot(),
         }
     }
 
@@ -177,9 +248,14 @@ impl Plan {
     fn change(&self, c: &mut Cluster, report: &SharedReport) {
         let chance = &mut c.world.chance;
         let osd = chance.within(0..self.osds as u64);
-        let order = match chance.within(0..7) {
+        let needs_two = self.faults.iter().any(|f| matches!(f, Fault::DiskDies | Fault::Rot));
+        let order = match chance.within(0..8) {
             0..2 => json!({ "prefix": "osd out", "ids": [osd.to_string()] }),
             2 => json!({ "prefix": "osd in", "ids": [osd.to_string()] }),
+            3 | 6 if needs_two => pool_set("size", chance.within(3..5)),
+            7 => {
+                json!({ "prefix": "config-key set", "key": format!("k{}", chance.word()), "val": "v" })
+            }
             3 => pool_set("size", chance.within(2..4)),
             6 => pool_set("min_size", chance.within(1..3)),
             4 => json!({ "prefix": "osd down", "ids": [osd.to_string()] }),
@@ -196,20 +272,14 @@ impl Plan {
 
     /// Undoes what the operator has changed.
     pub(crate) fn restore(&self, report: &SharedReport) {
-        if !self.changes {
+        if !self.faults.contains(&Fault::Change) {
             return;
         }
         let mut report = report.borrow_mut();
-        report.orders.clear();
         for osd in 0..self.osds {
             report.orders.push_back(json!({ "prefix": "osd in", "ids": [osd.to_string()] }));
         }
         report.orders.push_back(pool_set("size", self.size as u64));
-        if self.splits {
-            // It may have been among those that were never carried out.
-            let pg_num = report.pg_num as u64;
-            report.orders.push_back(pool_set("pg_num", pg_num));
-        }
     }
 }
 
@@ -230,6 +300,18 @@ fn pool_set(var: &str, value: u64) -> Value {
 
 fn some_osd(c: &mut Cluster) -> ProcessId {
     c.osds[c.world.chance.within(0..c.osds.len() as u64) as usize].host
+}
+
+/// These processes reach each other and no others. Earlier cuts end.
+fn cut_off(c: &mut Cluster, group: &[ProcessId]) {
+    c.world.cut.clear();
+    let all = (0..c.world.hosts.len() as u32).map(ProcessId);
+    for inside in group {
+        c.world.note(*inside, LogLevel::Info, "is in a group that is cut off");
+        for outside in all.clone().filter(|host| !group.contains(host)) {
+            c.world.cut.extend([(*inside, outside), (outside, *inside)]);
+        }
+    }
 }
 
 /// Power fails everywhere.

@@ -6,8 +6,13 @@
 use clap::{Parser, ValueEnum};
 use sim::cluster::{Outcome, run};
 use std::process::ExitCode;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Instant;
 use types::node::LogLevel;
+
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// Simulated clusters under chaos: each seed is one world, and the same world every time.
 #[derive(Debug, Parser)]
@@ -41,6 +46,9 @@ enum Log {
 /// Failures of one seed among many that are printed: the first ones tell the most.
 const FAILURES_SHOWN: usize = 8;
 
+/// The world that is running, for the message of a panic.
+static SEED: AtomicU64 = AtomicU64::new(0);
+
 fn main() -> ExitCode {
     let args = Args::parse();
     let level = match args.log {
@@ -56,11 +64,17 @@ fn main() -> ExitCode {
         Some(seed) => seed..seed + 1,
         None => args.first..args.first + args.seeds,
     };
+    let usual = std::panic::take_hook();
+    std::panic::set_hook(Box::new(move |panic| {
+        println!("seed {}: panic", SEED.load(Relaxed));
+        usual(panic)
+    }));
     let begin = Instant::now();
     let (mut failed, mut events, mut answered, mut crashes) = (0u64, 0u64, 0u64, 0u64);
     let (mut refused, mut lost, mut snapshots) = (0, 0, 0);
     let count = seeds.end - seeds.start;
     for seed in seeds {
+        SEED.store(seed, Relaxed);
         let mut outcome = run(seed, level);
         if args.twice && outcome.failures.is_empty() {
             let again = run(seed, LogLevel::Error);
@@ -91,7 +105,7 @@ fn main() -> ExitCode {
 }
 
 fn print(outcome: &Outcome, shown: usize) {
-    for line in &outcome.tail {
+    for line in outcome.tail.iter().filter(|_| shown > FAILURES_SHOWN) {
         println!("{line}");
     }
     println!(

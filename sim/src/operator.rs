@@ -1,5 +1,6 @@
 //! A client that makes the pool and watches the cluster's state.
 
+use bytes::Bytes;
 use messenger::message::Data;
 use objecter::{ClientConfig, ClientNode, Completion, Request, RequestId};
 use std::cell::RefCell;
@@ -21,8 +22,11 @@ pub struct Report {
     pub whole: bool,
     pub at: Instant,
     pub last: String,
-    /// Commands to give, in order; each is repeated until it is answered with success.
+    /// Commands to give, in order; each is repeated until it is answered with success. The field `input` is
+    /// what `ceph -i` would read.
     pub orders: VecDeque<serde_json::Value>,
+    /// Orders that were carried out, with their output.
+    pub done: Vec<(serde_json::Value, Bytes)>,
     /// Of the pool, as it was ordered last.
     pub pg_num: u32,
 }
@@ -34,6 +38,7 @@ impl Default for Report {
             at: Instant::ZERO,
             last: String::new(),
             orders: VecDeque::new(),
+            done: Vec::new(),
             pg_num: PGS,
         }
     }
@@ -81,8 +86,10 @@ impl Operator {
         }
     }
 
-    fn command(&mut self, now: Now, cmd: serde_json::Value, fx: &mut Fx) -> RequestId {
-        let request = Request::Command { cmd: cmd.to_string(), input: Data::default() };
+    fn command(&mut self, now: Now, mut cmd: serde_json::Value, fx: &mut Fx) -> RequestId {
+        let input = cmd.as_object_mut().and_then(|fields| fields.remove("input"));
+        let input = input.map_or(Data::default(), |input| Bytes::from(input.to_string()).into());
+        let request = Request::Command { cmd: cmd.to_string(), input };
         self.client.submit(now, request, fx)
     }
 
@@ -102,7 +109,9 @@ impl Operator {
                 }
             } else if let Some((_, order)) = self.order.take_if(|(id, _)| *id == request) {
                 let mut report = self.report.borrow_mut();
-                if !matches!(completion, Completion::Command { result: 0, .. }) {
+                if let Completion::Command { result: 0, output, .. } = &completion {
+                    report.done.push((order, output.to_bytes()));
+                } else {
                     report.last = format!("{completion:?}");
                     report.orders.push_front(order);
                 }
@@ -149,6 +158,7 @@ impl Operator {
         let mut report = self.report.borrow_mut();
         report.whole = self.created
             && report.orders.is_empty()
+            && self.order.is_none()
             && (report.pg_num == PGS || self.is_grown)
             && up == self.osds as u64
             && pgs > 0

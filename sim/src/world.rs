@@ -45,7 +45,9 @@ pub struct Host {
     paused_until: Instant,
     fx: Vec<Effect<()>>,
     /// Wall clock error of this host.
-    skew: Duration,
+    pub skew: Duration,
+    /// Its disk takes this many times as long as the weather says.
+    pub slowness: u32,
     pub exit: Option<i32>,
 }
 
@@ -174,6 +176,7 @@ pub struct World {
     pub weather: Weather,
     trace: u32,
     pub events: u64,
+    /// Lines up to this level are printed; none at `Error`, as faults cause errors all the time.
     pub log: LogLevel,
     /// Lines that daemons logged as errors.
     pub alarms: Vec<String>,
@@ -238,6 +241,7 @@ impl World {
             paused_until: Instant::ZERO,
             fx: Vec::new(),
             skew,
+            slowness: 1,
             exit: None,
         });
         id
@@ -313,8 +317,8 @@ impl World {
         self.host(id).paused_until = self.now + duration;
     }
 
-    fn disk_delay(&mut self) -> Duration {
-        let bound = self.weather.disk_delay.as_nanos() as u64;
+    fn disk_delay(&mut self, id: ProcessId) -> Duration {
+        let bound = (self.weather.disk_delay * self.host(id).slowness).as_nanos() as u64;
         Duration::from_nanos(self.chance.within(20_000..bound.max(20_001)))
     }
 
@@ -533,36 +537,36 @@ impl World {
             Effect::Send { conn, bufs } => self.send(id, conn, bufs),
             Effect::Close { conn } => self.close(id, conn),
             Effect::Read { io, offset, len } => {
-                let delay = self.disk_delay();
+                let delay = self.disk_delay(id);
                 self.schedule(id, delay, Happening::ReadDone { io, offset, len });
             }
             Effect::Write { io, offset, buf, durable } => {
                 let write = self.next_write;
                 self.next_write += 1;
-                let delay = self.disk_delay();
+                let delay = self.disk_delay(id);
                 self.host(id).disk.submit(write, offset, buf);
                 self.schedule(id, delay, Happening::WriteDone { io, id: write, durable });
             }
             Effect::Flush { io } => {
-                let delay = self.disk_delay();
+                let delay = self.disk_delay(id);
                 self.schedule(id, delay, Happening::FlushDone { io });
             }
             Effect::Discard { io, offset, len } => {
-                let delay = self.disk_delay();
+                let delay = self.disk_delay(id);
                 self.schedule(id, delay, Happening::DiscardDone { io, offset, len });
             }
             Effect::Zone { io, offset, op, .. } => {
-                let delay = self.disk_delay();
+                let delay = self.disk_delay(id);
                 self.host(id).disk.begin_zone_op(offset, op);
                 self.schedule(id, delay, Happening::ZoneDone { io, offset });
             }
             Effect::ReportZones { io, offset, len } => {
-                let delay = self.disk_delay();
+                let delay = self.disk_delay(id);
                 self.schedule(id, delay, Happening::Zones { io, offset, len });
             }
             Effect::Persist { id: batch, changes } => {
                 self.host(id).kv_pending.push_back((batch, changes));
-                let delay = self.disk_delay();
+                let delay = self.disk_delay(id);
                 self.schedule(id, delay, Happening::Persisted);
             }
             Effect::Hop { .. } => unreachable!("hops stay within a process"),
@@ -578,7 +582,7 @@ impl World {
     pub fn note(&mut self, id: ProcessId, level: LogLevel, text: &str) {
         let seconds = self.now.0 as f64 / 1e9;
         let line = format!("{seconds:11.6} {:<8} {level:?} {text}", self.hosts[id.0 as usize].name);
-        if level <= self.log {
+        if level <= self.log && self.log > LogLevel::Error {
             println!("{line}");
         }
         // What a device does not give back is no fault of ours; that is all that a scrub may find.

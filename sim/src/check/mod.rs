@@ -1,4 +1,5 @@
 //! What must hold in every world.
 
 pub mod linear;
+pub(crate) mod monitors;
 pub mod stores;

@@ -210,6 +210,10 @@ fn load_shard(
     let pgs: Vec<(PgId, u8)> = m.store.collections().collect();
     let all = (HObject::lower_bound(PoolId(0), 0), HObject::max());
     let names = m.look(|s| s.list(&all.0, &all.1, usize::MAX))?;
+    let spares = [-1000, -1].map(|pool| HObject::lower_bound(PoolId(pool), 0));
+    for spare in m.look(|s| s.list(&spares[0], &spares[1], usize::MAX))? {
+        findings.push(format!("osd.{}: the spare {spare} is left", osd.0));
+    }
     for (pg, bits) in pgs {
         let meta = meta_object(pg);
         let info = m.look(|s| Ok(s.omap_get(&meta, INFO_KEY)?.map(Bytes::copy_from_slice)))?;

@@ -174,7 +174,7 @@ impl Disk {
                     sector.copy_from_slice(new);
                 }
             }
-            self.put_stable(write.offset, &data);
+            self.put_stable(write.offset, &bytes::Bytes::copy_from_slice(&data));
         }
     }
 }

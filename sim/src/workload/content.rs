@@ -21,13 +21,7 @@ const STRING: u8 = 1;
 
 /// `bytes` (at least 8, rounded down to whole tags) of one tag.
 fn data(tag: u64, bytes: u64) -> Bytes {
-    tag.to_le_bytes()
-        .iter()
-        .copied()
-        .cycle()
-        .take(bytes as usize / 8 * 8)
-        .collect::<Vec<_>>()
-        .into()
+    tag.to_le_bytes().repeat(bytes as usize / 8).into()
 }
 
 /// Names the tag in xattr and omap.

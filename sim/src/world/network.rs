@@ -152,7 +152,7 @@ impl World {
         };
         let breaks = self.weather.break_once_in;
         let broken = breaks > 0 && self.chance.once_in(breaks);
-        let mut bytes = BytesMut::new();
+        let mut bytes = BytesMut::with_capacity(bufs.iter().map(Bytes::len).sum());
         bufs.iter().for_each(|b| bytes.extend_from_slice(b));
         let total = bytes.len();
         if broken {
