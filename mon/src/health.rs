@@ -359,7 +359,8 @@ fn pgs(s: &Services, map: &OsdMap, out: &mut Vec<Check>) {
         if stat.as_ref().is_some_and(|stat| stat.state & !WELL == pg_state::ACTIVE) {
             continue;
         }
-        let (state, acting) = stat.map_or((0, String::new()), |s| (s.state, set_text(&s.acting)));
+        let (state, acting) =
+            stat.as_ref().map_or((0, String::new()), |s| (s.state, set_text(&s.acting)));
         let name = state_name(state);
         let mut bad = state & pg_state::ACTIVE == 0;
         if bad {
@@ -377,7 +378,11 @@ fn pgs(s: &Services, map: &OsdMap, out: &mut Vec<Check>) {
             }
         }
         if bad && availability.len() < PG_DETAIL_MAX {
-            availability.push(format!("pg {pg} is {name}, acting [{acting}]"));
+            let down: Vec<String> =
+                stat.iter().flat_map(|s| &s.blocked_by).map(|osd| format!("osd.{osd}")).collect();
+            let waits = if down.is_empty() { "" } else { "; it waits for " };
+            availability
+                .push(format!("pg {pg} is {name}, acting [{acting}]{waits}{}", down.join(" or ")));
         }
         for (bit, word) in [(pg_state::DEGRADED, "degraded"), (pg_state::UNDERSIZED, "undersized")]
         {

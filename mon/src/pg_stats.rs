@@ -433,6 +433,7 @@ mod tests {
             acting_primary: Some(OsdId(0)),
             sum,
             stored_bytes: 0,
+            blocked_by: Vec::new(),
             uncounted: objects.is_none(),
             scrubbed: Default::default(),
             purged: Default::default(),

@@ -946,25 +946,25 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsDefault<u32, u32>,
-                T1: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
-                T2: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
-                T3: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
-                T4: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::Addrs>]>>,
-                T5: ::planus::WriteAsDefault<u32, u32>,
-                T6: ::planus::WriteAsDefault<u64, u64>,
-                T7: ::planus::WriteAsDefault<u32, u32>,
-                T8: ::planus::WriteAsDefault<u64, u64>,
-                T9: ::planus::WriteAsDefault<u64, u64>,
-                T10: ::planus::WriteAsDefault<u64, u64>,
-                T11: ::planus::WriteAsOptional<::planus::Offset<::core::primitive::str>>,
-                T12: ::planus::WriteAsOptional<::planus::Offset<::core::primitive::str>>,
-                T13: ::planus::WriteAsOptional<::planus::Offset<::core::primitive::str>>,
-                T14: ::planus::WriteAsOptional<::planus::Offset<::core::primitive::str>>,
-                T15: ::planus::WriteAsDefault<bool, bool>,
-                T16: ::planus::WriteAsDefault<f64, f64>,
-                T17: ::planus::WriteAsOptional<::planus::Offset<::core::primitive::str>>,
-            > ::planus::WriteAs<::planus::Offset<OsdBoot>>
+            T0: ::planus::WriteAsDefault<u32, u32>,
+            T1: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
+            T2: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
+            T3: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
+            T4: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::Addrs>]>>,
+            T5: ::planus::WriteAsDefault<u32, u32>,
+            T6: ::planus::WriteAsDefault<u64, u64>,
+            T7: ::planus::WriteAsDefault<u32, u32>,
+            T8: ::planus::WriteAsDefault<u64, u64>,
+            T9: ::planus::WriteAsDefault<u64, u64>,
+            T10: ::planus::WriteAsDefault<u64, u64>,
+            T11: ::planus::WriteAsOptional<::planus::Offset<::core::primitive::str>>,
+            T12: ::planus::WriteAsOptional<::planus::Offset<::core::primitive::str>>,
+            T13: ::planus::WriteAsOptional<::planus::Offset<::core::primitive::str>>,
+            T14: ::planus::WriteAsOptional<::planus::Offset<::core::primitive::str>>,
+            T15: ::planus::WriteAsDefault<bool, bool>,
+            T16: ::planus::WriteAsDefault<f64, f64>,
+            T17: ::planus::WriteAsOptional<::planus::Offset<::core::primitive::str>>,
+        > ::planus::WriteAs<::planus::Offset<OsdBoot>>
             for OsdBootBuilder<(
                 T0,
                 T1,
@@ -995,25 +995,25 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsDefault<u32, u32>,
-                T1: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
-                T2: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
-                T3: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
-                T4: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::Addrs>]>>,
-                T5: ::planus::WriteAsDefault<u32, u32>,
-                T6: ::planus::WriteAsDefault<u64, u64>,
-                T7: ::planus::WriteAsDefault<u32, u32>,
-                T8: ::planus::WriteAsDefault<u64, u64>,
-                T9: ::planus::WriteAsDefault<u64, u64>,
-                T10: ::planus::WriteAsDefault<u64, u64>,
-                T11: ::planus::WriteAsOptional<::planus::Offset<::core::primitive::str>>,
-                T12: ::planus::WriteAsOptional<::planus::Offset<::core::primitive::str>>,
-                T13: ::planus::WriteAsOptional<::planus::Offset<::core::primitive::str>>,
-                T14: ::planus::WriteAsOptional<::planus::Offset<::core::primitive::str>>,
-                T15: ::planus::WriteAsDefault<bool, bool>,
-                T16: ::planus::WriteAsDefault<f64, f64>,
-                T17: ::planus::WriteAsOptional<::planus::Offset<::core::primitive::str>>,
-            > ::planus::WriteAsOptional<::planus::Offset<OsdBoot>>
+            T0: ::planus::WriteAsDefault<u32, u32>,
+            T1: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
+            T2: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
+            T3: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
+            T4: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::Addrs>]>>,
+            T5: ::planus::WriteAsDefault<u32, u32>,
+            T6: ::planus::WriteAsDefault<u64, u64>,
+            T7: ::planus::WriteAsDefault<u32, u32>,
+            T8: ::planus::WriteAsDefault<u64, u64>,
+            T9: ::planus::WriteAsDefault<u64, u64>,
+            T10: ::planus::WriteAsDefault<u64, u64>,
+            T11: ::planus::WriteAsOptional<::planus::Offset<::core::primitive::str>>,
+            T12: ::planus::WriteAsOptional<::planus::Offset<::core::primitive::str>>,
+            T13: ::planus::WriteAsOptional<::planus::Offset<::core::primitive::str>>,
+            T14: ::planus::WriteAsOptional<::planus::Offset<::core::primitive::str>>,
+            T15: ::planus::WriteAsDefault<bool, bool>,
+            T16: ::planus::WriteAsDefault<f64, f64>,
+            T17: ::planus::WriteAsOptional<::planus::Offset<::core::primitive::str>>,
+        > ::planus::WriteAsOptional<::planus::Offset<OsdBoot>>
             for OsdBootBuilder<(
                 T0,
                 T1,
@@ -1047,25 +1047,25 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsDefault<u32, u32>,
-                T1: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
-                T2: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
-                T3: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
-                T4: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::Addrs>]>>,
-                T5: ::planus::WriteAsDefault<u32, u32>,
-                T6: ::planus::WriteAsDefault<u64, u64>,
-                T7: ::planus::WriteAsDefault<u32, u32>,
-                T8: ::planus::WriteAsDefault<u64, u64>,
-                T9: ::planus::WriteAsDefault<u64, u64>,
-                T10: ::planus::WriteAsDefault<u64, u64>,
-                T11: ::planus::WriteAsOptional<::planus::Offset<::core::primitive::str>>,
-                T12: ::planus::WriteAsOptional<::planus::Offset<::core::primitive::str>>,
-                T13: ::planus::WriteAsOptional<::planus::Offset<::core::primitive::str>>,
-                T14: ::planus::WriteAsOptional<::planus::Offset<::core::primitive::str>>,
-                T15: ::planus::WriteAsDefault<bool, bool>,
-                T16: ::planus::WriteAsDefault<f64, f64>,
-                T17: ::planus::WriteAsOptional<::planus::Offset<::core::primitive::str>>,
-            > ::planus::WriteAsOffset<OsdBoot>
+            T0: ::planus::WriteAsDefault<u32, u32>,
+            T1: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
+            T2: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
+            T3: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
+            T4: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::Addrs>]>>,
+            T5: ::planus::WriteAsDefault<u32, u32>,
+            T6: ::planus::WriteAsDefault<u64, u64>,
+            T7: ::planus::WriteAsDefault<u32, u32>,
+            T8: ::planus::WriteAsDefault<u64, u64>,
+            T9: ::planus::WriteAsDefault<u64, u64>,
+            T10: ::planus::WriteAsDefault<u64, u64>,
+            T11: ::planus::WriteAsOptional<::planus::Offset<::core::primitive::str>>,
+            T12: ::planus::WriteAsOptional<::planus::Offset<::core::primitive::str>>,
+            T13: ::planus::WriteAsOptional<::planus::Offset<::core::primitive::str>>,
+            T14: ::planus::WriteAsOptional<::planus::Offset<::core::primitive::str>>,
+            T15: ::planus::WriteAsDefault<bool, bool>,
+            T16: ::planus::WriteAsDefault<f64, f64>,
+            T17: ::planus::WriteAsOptional<::planus::Offset<::core::primitive::str>>,
+        > ::planus::WriteAsOffset<OsdBoot>
             for OsdBootBuilder<(
                 T0,
                 T1,
@@ -1998,14 +1998,14 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsDefault<u32, u32>,
-                T1: ::planus::WriteAsDefault<u32, u32>,
-                T2: ::planus::WriteAsDefault<u32, u32>,
-                T3: ::planus::WriteAsDefault<u64, u64>,
-                T4: ::planus::WriteAsDefault<bool, bool>,
-                T5: ::planus::WriteAsDefault<u32, u32>,
-                T6: ::planus::WriteAsDefault<bool, bool>,
-            > ::planus::WriteAs<::planus::Offset<OsdFailure>>
+            T0: ::planus::WriteAsDefault<u32, u32>,
+            T1: ::planus::WriteAsDefault<u32, u32>,
+            T2: ::planus::WriteAsDefault<u32, u32>,
+            T3: ::planus::WriteAsDefault<u64, u64>,
+            T4: ::planus::WriteAsDefault<bool, bool>,
+            T5: ::planus::WriteAsDefault<u32, u32>,
+            T6: ::planus::WriteAsDefault<bool, bool>,
+        > ::planus::WriteAs<::planus::Offset<OsdFailure>>
             for OsdFailureBuilder<(T0, T1, T2, T3, T4, T5, T6)>
         {
             type Prepared = ::planus::Offset<OsdFailure>;
@@ -2017,14 +2017,14 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsDefault<u32, u32>,
-                T1: ::planus::WriteAsDefault<u32, u32>,
-                T2: ::planus::WriteAsDefault<u32, u32>,
-                T3: ::planus::WriteAsDefault<u64, u64>,
-                T4: ::planus::WriteAsDefault<bool, bool>,
-                T5: ::planus::WriteAsDefault<u32, u32>,
-                T6: ::planus::WriteAsDefault<bool, bool>,
-            > ::planus::WriteAsOptional<::planus::Offset<OsdFailure>>
+            T0: ::planus::WriteAsDefault<u32, u32>,
+            T1: ::planus::WriteAsDefault<u32, u32>,
+            T2: ::planus::WriteAsDefault<u32, u32>,
+            T3: ::planus::WriteAsDefault<u64, u64>,
+            T4: ::planus::WriteAsDefault<bool, bool>,
+            T5: ::planus::WriteAsDefault<u32, u32>,
+            T6: ::planus::WriteAsDefault<bool, bool>,
+        > ::planus::WriteAsOptional<::planus::Offset<OsdFailure>>
             for OsdFailureBuilder<(T0, T1, T2, T3, T4, T5, T6)>
         {
             type Prepared = ::planus::Offset<OsdFailure>;
@@ -2039,15 +2039,14 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsDefault<u32, u32>,
-                T1: ::planus::WriteAsDefault<u32, u32>,
-                T2: ::planus::WriteAsDefault<u32, u32>,
-                T3: ::planus::WriteAsDefault<u64, u64>,
-                T4: ::planus::WriteAsDefault<bool, bool>,
-                T5: ::planus::WriteAsDefault<u32, u32>,
-                T6: ::planus::WriteAsDefault<bool, bool>,
-            > ::planus::WriteAsOffset<OsdFailure>
-            for OsdFailureBuilder<(T0, T1, T2, T3, T4, T5, T6)>
+            T0: ::planus::WriteAsDefault<u32, u32>,
+            T1: ::planus::WriteAsDefault<u32, u32>,
+            T2: ::planus::WriteAsDefault<u32, u32>,
+            T3: ::planus::WriteAsDefault<u64, u64>,
+            T4: ::planus::WriteAsDefault<bool, bool>,
+            T5: ::planus::WriteAsDefault<u32, u32>,
+            T6: ::planus::WriteAsDefault<bool, bool>,
+        > ::planus::WriteAsOffset<OsdFailure> for OsdFailureBuilder<(T0, T1, T2, T3, T4, T5, T6)>
         {
             #[inline]
             fn prepare(&self, builder: &mut ::planus::Builder) -> ::planus::Offset<OsdFailure> {
@@ -2886,22 +2885,22 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsDefault<u32, u32>,
-                T1: ::planus::WriteAsDefault<u32, u32>,
-                T2: ::planus::WriteAsDefault<u32, u32>,
-                T3: ::planus::WriteAsDefault<u64, u64>,
-                T4: ::planus::WriteAsDefault<u64, u64>,
-                T5: ::planus::WriteAsDefault<u64, u64>,
-                T6: ::planus::WriteAsDefault<u64, u64>,
-                T7: ::planus::WriteAsDefault<u32, u32>,
-                T8: ::planus::WriteAsDefault<u32, u32>,
-                T9: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::PgStat>]>>,
-                T10: ::planus::WriteAsDefault<u32, u32>,
-                T11: ::planus::WriteAsDefault<u64, u64>,
-                T12: ::planus::WriteAsOptional<::planus::Offset<self::OpTotals>>,
-                T13: ::planus::WriteAsOptional<::planus::Offset<self::OpTotals>>,
-                T14: ::planus::WriteAsOptional<::planus::Offset<self::OpTotals>>,
-            > ::planus::WriteAs<::planus::Offset<OsdStats>>
+            T0: ::planus::WriteAsDefault<u32, u32>,
+            T1: ::planus::WriteAsDefault<u32, u32>,
+            T2: ::planus::WriteAsDefault<u32, u32>,
+            T3: ::planus::WriteAsDefault<u64, u64>,
+            T4: ::planus::WriteAsDefault<u64, u64>,
+            T5: ::planus::WriteAsDefault<u64, u64>,
+            T6: ::planus::WriteAsDefault<u64, u64>,
+            T7: ::planus::WriteAsDefault<u32, u32>,
+            T8: ::planus::WriteAsDefault<u32, u32>,
+            T9: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::PgStat>]>>,
+            T10: ::planus::WriteAsDefault<u32, u32>,
+            T11: ::planus::WriteAsDefault<u64, u64>,
+            T12: ::planus::WriteAsOptional<::planus::Offset<self::OpTotals>>,
+            T13: ::planus::WriteAsOptional<::planus::Offset<self::OpTotals>>,
+            T14: ::planus::WriteAsOptional<::planus::Offset<self::OpTotals>>,
+        > ::planus::WriteAs<::planus::Offset<OsdStats>>
             for OsdStatsBuilder<(T0, T1, T2, T3, T4, T5, T6, T7, T8, T9, T10, T11, T12, T13, T14)>
         {
             type Prepared = ::planus::Offset<OsdStats>;
@@ -2913,22 +2912,22 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsDefault<u32, u32>,
-                T1: ::planus::WriteAsDefault<u32, u32>,
-                T2: ::planus::WriteAsDefault<u32, u32>,
-                T3: ::planus::WriteAsDefault<u64, u64>,
-                T4: ::planus::WriteAsDefault<u64, u64>,
-                T5: ::planus::WriteAsDefault<u64, u64>,
-                T6: ::planus::WriteAsDefault<u64, u64>,
-                T7: ::planus::WriteAsDefault<u32, u32>,
-                T8: ::planus::WriteAsDefault<u32, u32>,
-                T9: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::PgStat>]>>,
-                T10: ::planus::WriteAsDefault<u32, u32>,
-                T11: ::planus::WriteAsDefault<u64, u64>,
-                T12: ::planus::WriteAsOptional<::planus::Offset<self::OpTotals>>,
-                T13: ::planus::WriteAsOptional<::planus::Offset<self::OpTotals>>,
-                T14: ::planus::WriteAsOptional<::planus::Offset<self::OpTotals>>,
-            > ::planus::WriteAsOptional<::planus::Offset<OsdStats>>
+            T0: ::planus::WriteAsDefault<u32, u32>,
+            T1: ::planus::WriteAsDefault<u32, u32>,
+            T2: ::planus::WriteAsDefault<u32, u32>,
+            T3: ::planus::WriteAsDefault<u64, u64>,
+            T4: ::planus::WriteAsDefault<u64, u64>,
+            T5: ::planus::WriteAsDefault<u64, u64>,
+            T6: ::planus::WriteAsDefault<u64, u64>,
+            T7: ::planus::WriteAsDefault<u32, u32>,
+            T8: ::planus::WriteAsDefault<u32, u32>,
+            T9: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::PgStat>]>>,
+            T10: ::planus::WriteAsDefault<u32, u32>,
+            T11: ::planus::WriteAsDefault<u64, u64>,
+            T12: ::planus::WriteAsOptional<::planus::Offset<self::OpTotals>>,
+            T13: ::planus::WriteAsOptional<::planus::Offset<self::OpTotals>>,
+            T14: ::planus::WriteAsOptional<::planus::Offset<self::OpTotals>>,
+        > ::planus::WriteAsOptional<::planus::Offset<OsdStats>>
             for OsdStatsBuilder<(T0, T1, T2, T3, T4, T5, T6, T7, T8, T9, T10, T11, T12, T13, T14)>
         {
             type Prepared = ::planus::Offset<OsdStats>;
@@ -2943,22 +2942,22 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsDefault<u32, u32>,
-                T1: ::planus::WriteAsDefault<u32, u32>,
-                T2: ::planus::WriteAsDefault<u32, u32>,
-                T3: ::planus::WriteAsDefault<u64, u64>,
-                T4: ::planus::WriteAsDefault<u64, u64>,
-                T5: ::planus::WriteAsDefault<u64, u64>,
-                T6: ::planus::WriteAsDefault<u64, u64>,
-                T7: ::planus::WriteAsDefault<u32, u32>,
-                T8: ::planus::WriteAsDefault<u32, u32>,
-                T9: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::PgStat>]>>,
-                T10: ::planus::WriteAsDefault<u32, u32>,
-                T11: ::planus::WriteAsDefault<u64, u64>,
-                T12: ::planus::WriteAsOptional<::planus::Offset<self::OpTotals>>,
-                T13: ::planus::WriteAsOptional<::planus::Offset<self::OpTotals>>,
-                T14: ::planus::WriteAsOptional<::planus::Offset<self::OpTotals>>,
-            > ::planus::WriteAsOffset<OsdStats>
+            T0: ::planus::WriteAsDefault<u32, u32>,
+            T1: ::planus::WriteAsDefault<u32, u32>,
+            T2: ::planus::WriteAsDefault<u32, u32>,
+            T3: ::planus::WriteAsDefault<u64, u64>,
+            T4: ::planus::WriteAsDefault<u64, u64>,
+            T5: ::planus::WriteAsDefault<u64, u64>,
+            T6: ::planus::WriteAsDefault<u64, u64>,
+            T7: ::planus::WriteAsDefault<u32, u32>,
+            T8: ::planus::WriteAsDefault<u32, u32>,
+            T9: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::PgStat>]>>,
+            T10: ::planus::WriteAsDefault<u32, u32>,
+            T11: ::planus::WriteAsDefault<u64, u64>,
+            T12: ::planus::WriteAsOptional<::planus::Offset<self::OpTotals>>,
+            T13: ::planus::WriteAsOptional<::planus::Offset<self::OpTotals>>,
+            T14: ::planus::WriteAsOptional<::planus::Offset<self::OpTotals>>,
+        > ::planus::WriteAsOffset<OsdStats>
             for OsdStatsBuilder<(T0, T1, T2, T3, T4, T5, T6, T7, T8, T9, T10, T11, T12, T13, T14)>
         {
             #[inline]
@@ -3493,13 +3492,12 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsDefault<u64, u64>,
-                T1: ::planus::WriteAsDefault<u64, u64>,
-                T2: ::planus::WriteAsDefault<u64, u64>,
-                T3: ::planus::WriteAsDefault<u64, u64>,
-                T4: ::planus::WriteAsDefault<u64, u64>,
-            > ::planus::WriteAs<::planus::Offset<OpTotals>>
-            for OpTotalsBuilder<(T0, T1, T2, T3, T4)>
+            T0: ::planus::WriteAsDefault<u64, u64>,
+            T1: ::planus::WriteAsDefault<u64, u64>,
+            T2: ::planus::WriteAsDefault<u64, u64>,
+            T3: ::planus::WriteAsDefault<u64, u64>,
+            T4: ::planus::WriteAsDefault<u64, u64>,
+        > ::planus::WriteAs<::planus::Offset<OpTotals>> for OpTotalsBuilder<(T0, T1, T2, T3, T4)>
         {
             type Prepared = ::planus::Offset<OpTotals>;
 
@@ -3510,12 +3508,12 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsDefault<u64, u64>,
-                T1: ::planus::WriteAsDefault<u64, u64>,
-                T2: ::planus::WriteAsDefault<u64, u64>,
-                T3: ::planus::WriteAsDefault<u64, u64>,
-                T4: ::planus::WriteAsDefault<u64, u64>,
-            > ::planus::WriteAsOptional<::planus::Offset<OpTotals>>
+            T0: ::planus::WriteAsDefault<u64, u64>,
+            T1: ::planus::WriteAsDefault<u64, u64>,
+            T2: ::planus::WriteAsDefault<u64, u64>,
+            T3: ::planus::WriteAsDefault<u64, u64>,
+            T4: ::planus::WriteAsDefault<u64, u64>,
+        > ::planus::WriteAsOptional<::planus::Offset<OpTotals>>
             for OpTotalsBuilder<(T0, T1, T2, T3, T4)>
         {
             type Prepared = ::planus::Offset<OpTotals>;
@@ -3530,12 +3528,12 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsDefault<u64, u64>,
-                T1: ::planus::WriteAsDefault<u64, u64>,
-                T2: ::planus::WriteAsDefault<u64, u64>,
-                T3: ::planus::WriteAsDefault<u64, u64>,
-                T4: ::planus::WriteAsDefault<u64, u64>,
-            > ::planus::WriteAsOffset<OpTotals> for OpTotalsBuilder<(T0, T1, T2, T3, T4)>
+            T0: ::planus::WriteAsDefault<u64, u64>,
+            T1: ::planus::WriteAsDefault<u64, u64>,
+            T2: ::planus::WriteAsDefault<u64, u64>,
+            T3: ::planus::WriteAsDefault<u64, u64>,
+            T4: ::planus::WriteAsDefault<u64, u64>,
+        > ::planus::WriteAsOffset<OpTotals> for OpTotalsBuilder<(T0, T1, T2, T3, T4)>
         {
             #[inline]
             fn prepare(&self, builder: &mut ::planus::Builder) -> ::planus::Offset<OpTotals> {
@@ -3771,6 +3769,8 @@ mod root {
             pub objects_repaired: u64,
             /// The field `purged` in the table `PgStat`
             pub purged: ::core::option::Option<::planus::alloc::vec::Vec<u64>>,
+            /// The field `blocked_by` in the table `PgStat`
+            pub blocked_by: ::core::option::Option<::planus::alloc::vec::Vec<u32>>,
         }
 
         #[allow(clippy::derivable_impls)]
@@ -3818,6 +3818,7 @@ mod root {
                     deep_scrub_errors: 0,
                     objects_repaired: 0,
                     purged: ::core::default::Default::default(),
+                    blocked_by: ::core::default::Default::default(),
                 }
             }
         }
@@ -3873,6 +3874,7 @@ mod root {
                 field_deep_scrub_errors: impl ::planus::WriteAsDefault<u64, u64>,
                 field_objects_repaired: impl ::planus::WriteAsDefault<u64, u64>,
                 field_purged: impl ::planus::WriteAsOptional<::planus::Offset<[u64]>>,
+                field_blocked_by: impl ::planus::WriteAsOptional<::planus::Offset<[u32]>>,
             ) -> ::planus::Offset<Self> {
                 let prepared_pool = field_pool.prepare(builder, &0);
                 let prepared_seed = field_seed.prepare(builder, &0);
@@ -3916,8 +3918,9 @@ mod root {
                 let prepared_deep_scrub_errors = field_deep_scrub_errors.prepare(builder, &0);
                 let prepared_objects_repaired = field_objects_repaired.prepare(builder, &0);
                 let prepared_purged = field_purged.prepare(builder);
+                let prepared_blocked_by = field_blocked_by.prepare(builder);
 
-                let mut table_writer: ::planus::table_writer::TableWriter<86> =
+                let mut table_writer: ::planus::table_writer::TableWriter<88> =
                     ::core::default::Default::default();
                 if prepared_pool.is_some() {
                     table_writer.write_entry::<i64>(0);
@@ -4038,6 +4041,9 @@ mod root {
                 }
                 if prepared_purged.is_some() {
                     table_writer.write_entry::<::planus::Offset<[u64]>>(40);
+                }
+                if prepared_blocked_by.is_some() {
+                    table_writer.write_entry::<::planus::Offset<[u32]>>(41);
                 }
                 if prepared_uncounted.is_some() {
                     table_writer.write_entry::<bool>(31);
@@ -4218,6 +4224,11 @@ mod root {
                         if let ::core::option::Option::Some(prepared_purged) = prepared_purged {
                             object_writer.write::<_, _, 4>(&prepared_purged);
                         }
+                        if let ::core::option::Option::Some(prepared_blocked_by) =
+                            prepared_blocked_by
+                        {
+                            object_writer.write::<_, _, 4>(&prepared_blocked_by);
+                        }
                         if let ::core::option::Option::Some(prepared_uncounted) = prepared_uncounted
                         {
                             object_writer.write::<_, _, 1>(&prepared_uncounted);
@@ -4295,6 +4306,7 @@ mod root {
                     self.deep_scrub_errors,
                     self.objects_repaired,
                     &self.purged,
+                    &self.blocked_by,
                 )
             }
         }
@@ -5015,27 +5027,7 @@ mod root {
             }
         }
 
-        impl<
-                T0,
-                T1,
-                T2,
-                T3,
-                T4,
-                T5,
-                T6,
-                T7,
-                T8,
-                T9,
-                T10,
-                T11,
-                T12,
-                T13,
-                T14,
-                T15,
-                T16,
-                T17,
-                T18,
-            >
+        impl<T0, T1, T2, T3, T4, T5, T6, T7, T8, T9, T10, T11, T12, T13, T14, T15, T16, T17, T18>
             PgStatBuilder<(
                 T0,
                 T1,
@@ -5148,27 +5140,27 @@ mod root {
         }
 
         impl<
-                T0,
-                T1,
-                T2,
-                T3,
-                T4,
-                T5,
-                T6,
-                T7,
-                T8,
-                T9,
-                T10,
-                T11,
-                T12,
-                T13,
-                T14,
-                T15,
-                T16,
-                T17,
-                T18,
-                T19,
-            >
+            T0,
+            T1,
+            T2,
+            T3,
+            T4,
+            T5,
+            T6,
+            T7,
+            T8,
+            T9,
+            T10,
+            T11,
+            T12,
+            T13,
+            T14,
+            T15,
+            T16,
+            T17,
+            T18,
+            T19,
+        >
             PgStatBuilder<(
                 T0,
                 T1,
@@ -5285,28 +5277,28 @@ mod root {
         }
 
         impl<
-                T0,
-                T1,
-                T2,
-                T3,
-                T4,
-                T5,
-                T6,
-                T7,
-                T8,
-                T9,
-                T10,
-                T11,
-                T12,
-                T13,
-                T14,
-                T15,
-                T16,
-                T17,
-                T18,
-                T19,
-                T20,
-            >
+            T0,
+            T1,
+            T2,
+            T3,
+            T4,
+            T5,
+            T6,
+            T7,
+            T8,
+            T9,
+            T10,
+            T11,
+            T12,
+            T13,
+            T14,
+            T15,
+            T16,
+            T17,
+            T18,
+            T19,
+            T20,
+        >
             PgStatBuilder<(
                 T0,
                 T1,
@@ -5427,29 +5419,29 @@ mod root {
         }
 
         impl<
-                T0,
-                T1,
-                T2,
-                T3,
-                T4,
-                T5,
-                T6,
-                T7,
-                T8,
-                T9,
-                T10,
-                T11,
-                T12,
-                T13,
-                T14,
-                T15,
-                T16,
-                T17,
-                T18,
-                T19,
-                T20,
-                T21,
-            >
+            T0,
+            T1,
+            T2,
+            T3,
+            T4,
+            T5,
+            T6,
+            T7,
+            T8,
+            T9,
+            T10,
+            T11,
+            T12,
+            T13,
+            T14,
+            T15,
+            T16,
+            T17,
+            T18,
+            T19,
+            T20,
+            T21,
+        >
             PgStatBuilder<(
                 T0,
                 T1,
@@ -5574,30 +5566,30 @@ mod root {
         }
 
         impl<
-                T0,
-                T1,
-                T2,
-                T3,
-                T4,
-                T5,
-                T6,
-                T7,
-                T8,
-                T9,
-                T10,
-                T11,
-                T12,
-                T13,
-                T14,
-                T15,
-                T16,
-                T17,
-                T18,
-                T19,
-                T20,
-                T21,
-                T22,
-            >
+            T0,
+            T1,
+            T2,
+            T3,
+            T4,
+            T5,
+            T6,
+            T7,
+            T8,
+            T9,
+            T10,
+            T11,
+            T12,
+            T13,
+            T14,
+            T15,
+            T16,
+            T17,
+            T18,
+            T19,
+            T20,
+            T21,
+            T22,
+        >
             PgStatBuilder<(
                 T0,
                 T1,
@@ -5726,31 +5718,31 @@ mod root {
         }
 
         impl<
-                T0,
-                T1,
-                T2,
-                T3,
-                T4,
-                T5,
-                T6,
-                T7,
-                T8,
-                T9,
-                T10,
-                T11,
-                T12,
-                T13,
-                T14,
-                T15,
-                T16,
-                T17,
-                T18,
-                T19,
-                T20,
-                T21,
-                T22,
-                T23,
-            >
+            T0,
+            T1,
+            T2,
+            T3,
+            T4,
+            T5,
+            T6,
+            T7,
+            T8,
+            T9,
+            T10,
+            T11,
+            T12,
+            T13,
+            T14,
+            T15,
+            T16,
+            T17,
+            T18,
+            T19,
+            T20,
+            T21,
+            T22,
+            T23,
+        >
             PgStatBuilder<(
                 T0,
                 T1,
@@ -5883,32 +5875,32 @@ mod root {
         }
 
         impl<
-                T0,
-                T1,
-                T2,
-                T3,
-                T4,
-                T5,
-                T6,
-                T7,
-                T8,
-                T9,
-                T10,
-                T11,
-                T12,
-                T13,
-                T14,
-                T15,
-                T16,
-                T17,
-                T18,
-                T19,
-                T20,
-                T21,
-                T22,
-                T23,
-                T24,
-            >
+            T0,
+            T1,
+            T2,
+            T3,
+            T4,
+            T5,
+            T6,
+            T7,
+            T8,
+            T9,
+            T10,
+            T11,
+            T12,
+            T13,
+            T14,
+            T15,
+            T16,
+            T17,
+            T18,
+            T19,
+            T20,
+            T21,
+            T22,
+            T23,
+            T24,
+        >
             PgStatBuilder<(
                 T0,
                 T1,
@@ -6045,33 +6037,33 @@ mod root {
         }
 
         impl<
-                T0,
-                T1,
-                T2,
-                T3,
-                T4,
-                T5,
-                T6,
-                T7,
-                T8,
-                T9,
-                T10,
-                T11,
-                T12,
-                T13,
-                T14,
-                T15,
-                T16,
-                T17,
-                T18,
-                T19,
-                T20,
-                T21,
-                T22,
-                T23,
-                T24,
-                T25,
-            >
+            T0,
+            T1,
+            T2,
+            T3,
+            T4,
+            T5,
+            T6,
+            T7,
+            T8,
+            T9,
+            T10,
+            T11,
+            T12,
+            T13,
+            T14,
+            T15,
+            T16,
+            T17,
+            T18,
+            T19,
+            T20,
+            T21,
+            T22,
+            T23,
+            T24,
+            T25,
+        >
             PgStatBuilder<(
                 T0,
                 T1,
@@ -6212,34 +6204,34 @@ mod root {
         }
 
         impl<
-                T0,
-                T1,
-                T2,
-                T3,
-                T4,
-                T5,
-                T6,
-                T7,
-                T8,
-                T9,
-                T10,
-                T11,
-                T12,
-                T13,
-                T14,
-                T15,
-                T16,
-                T17,
-                T18,
-                T19,
-                T20,
-                T21,
-                T22,
-                T23,
-                T24,
-                T25,
-                T26,
-            >
+            T0,
+            T1,
+            T2,
+            T3,
+            T4,
+            T5,
+            T6,
+            T7,
+            T8,
+            T9,
+            T10,
+            T11,
+            T12,
+            T13,
+            T14,
+            T15,
+            T16,
+            T17,
+            T18,
+            T19,
+            T20,
+            T21,
+            T22,
+            T23,
+            T24,
+            T25,
+            T26,
+        >
             PgStatBuilder<(
                 T0,
                 T1,
@@ -6384,35 +6376,35 @@ mod root {
         }
 
         impl<
-                T0,
-                T1,
-                T2,
-                T3,
-                T4,
-                T5,
-                T6,
-                T7,
-                T8,
-                T9,
-                T10,
-                T11,
-                T12,
-                T13,
-                T14,
-                T15,
-                T16,
-                T17,
-                T18,
-                T19,
-                T20,
-                T21,
-                T22,
-                T23,
-                T24,
-                T25,
-                T26,
-                T27,
-            >
+            T0,
+            T1,
+            T2,
+            T3,
+            T4,
+            T5,
+            T6,
+            T7,
+            T8,
+            T9,
+            T10,
+            T11,
+            T12,
+            T13,
+            T14,
+            T15,
+            T16,
+            T17,
+            T18,
+            T19,
+            T20,
+            T21,
+            T22,
+            T23,
+            T24,
+            T25,
+            T26,
+            T27,
+        >
             PgStatBuilder<(
                 T0,
                 T1,
@@ -6561,36 +6553,36 @@ mod root {
         }
 
         impl<
-                T0,
-                T1,
-                T2,
-                T3,
-                T4,
-                T5,
-                T6,
-                T7,
-                T8,
-                T9,
-                T10,
-                T11,
-                T12,
-                T13,
-                T14,
-                T15,
-                T16,
-                T17,
-                T18,
-                T19,
-                T20,
-                T21,
-                T22,
-                T23,
-                T24,
-                T25,
-                T26,
-                T27,
-                T28,
-            >
+            T0,
+            T1,
+            T2,
+            T3,
+            T4,
+            T5,
+            T6,
+            T7,
+            T8,
+            T9,
+            T10,
+            T11,
+            T12,
+            T13,
+            T14,
+            T15,
+            T16,
+            T17,
+            T18,
+            T19,
+            T20,
+            T21,
+            T22,
+            T23,
+            T24,
+            T25,
+            T26,
+            T27,
+            T28,
+        >
             PgStatBuilder<(
                 T0,
                 T1,
@@ -6743,37 +6735,37 @@ mod root {
         }
 
         impl<
-                T0,
-                T1,
-                T2,
-                T3,
-                T4,
-                T5,
-                T6,
-                T7,
-                T8,
-                T9,
-                T10,
-                T11,
-                T12,
-                T13,
-                T14,
-                T15,
-                T16,
-                T17,
-                T18,
-                T19,
-                T20,
-                T21,
-                T22,
-                T23,
-                T24,
-                T25,
-                T26,
-                T27,
-                T28,
-                T29,
-            >
+            T0,
+            T1,
+            T2,
+            T3,
+            T4,
+            T5,
+            T6,
+            T7,
+            T8,
+            T9,
+            T10,
+            T11,
+            T12,
+            T13,
+            T14,
+            T15,
+            T16,
+            T17,
+            T18,
+            T19,
+            T20,
+            T21,
+            T22,
+            T23,
+            T24,
+            T25,
+            T26,
+            T27,
+            T28,
+            T29,
+        >
             PgStatBuilder<(
                 T0,
                 T1,
@@ -6930,38 +6922,38 @@ mod root {
         }
 
         impl<
-                T0,
-                T1,
-                T2,
-                T3,
-                T4,
-                T5,
-                T6,
-                T7,
-                T8,
-                T9,
-                T10,
-                T11,
-                T12,
-                T13,
-                T14,
-                T15,
-                T16,
-                T17,
-                T18,
-                T19,
-                T20,
-                T21,
-                T22,
-                T23,
-                T24,
-                T25,
-                T26,
-                T27,
-                T28,
-                T29,
-                T30,
-            >
+            T0,
+            T1,
+            T2,
+            T3,
+            T4,
+            T5,
+            T6,
+            T7,
+            T8,
+            T9,
+            T10,
+            T11,
+            T12,
+            T13,
+            T14,
+            T15,
+            T16,
+            T17,
+            T18,
+            T19,
+            T20,
+            T21,
+            T22,
+            T23,
+            T24,
+            T25,
+            T26,
+            T27,
+            T28,
+            T29,
+            T30,
+        >
             PgStatBuilder<(
                 T0,
                 T1,
@@ -7122,39 +7114,39 @@ mod root {
         }
 
         impl<
-                T0,
-                T1,
-                T2,
-                T3,
-                T4,
-                T5,
-                T6,
-                T7,
-                T8,
-                T9,
-                T10,
-                T11,
-                T12,
-                T13,
-                T14,
-                T15,
-                T16,
-                T17,
-                T18,
-                T19,
-                T20,
-                T21,
-                T22,
-                T23,
-                T24,
-                T25,
-                T26,
-                T27,
-                T28,
-                T29,
-                T30,
-                T31,
-            >
+            T0,
+            T1,
+            T2,
+            T3,
+            T4,
+            T5,
+            T6,
+            T7,
+            T8,
+            T9,
+            T10,
+            T11,
+            T12,
+            T13,
+            T14,
+            T15,
+            T16,
+            T17,
+            T18,
+            T19,
+            T20,
+            T21,
+            T22,
+            T23,
+            T24,
+            T25,
+            T26,
+            T27,
+            T28,
+            T29,
+            T30,
+            T31,
+        >
             PgStatBuilder<(
                 T0,
                 T1,
@@ -7319,40 +7311,40 @@ mod root {
         }
 
         impl<
-                T0,
-                T1,
-                T2,
-                T3,
-                T4,
-                T5,
-                T6,
-                T7,
-                T8,
-                T9,
-                T10,
-                T11,
-                T12,
-                T13,
-                T14,
-                T15,
-                T16,
-                T17,
-                T18,
-                T19,
-                T20,
-                T21,
-                T22,
-                T23,
-                T24,
-                T25,
-                T26,
-                T27,
-                T28,
-                T29,
-                T30,
-                T31,
-                T32,
-            >
+            T0,
+            T1,
+            T2,
+            T3,
+            T4,
+            T5,
+            T6,
+            T7,
+            T8,
+            T9,
+            T10,
+            T11,
+            T12,
+            T13,
+            T14,
+            T15,
+            T16,
+            T17,
+            T18,
+            T19,
+            T20,
+            T21,
+            T22,
+            T23,
+            T24,
+            T25,
+            T26,
+            T27,
+            T28,
+            T29,
+            T30,
+            T31,
+            T32,
+        >
             PgStatBuilder<(
                 T0,
                 T1,
@@ -7522,41 +7514,41 @@ mod root {
         }
 
         impl<
-                T0,
-                T1,
-                T2,
-                T3,
-                T4,
-                T5,
-                T6,
-                T7,
-                T8,
-                T9,
-                T10,
-                T11,
-                T12,
-                T13,
-                T14,
-                T15,
-                T16,
-                T17,
-                T18,
-                T19,
-                T20,
-                T21,
-                T22,
-                T23,
-                T24,
-                T25,
-                T26,
-                T27,
-                T28,
-                T29,
-                T30,
-                T31,
-                T32,
-                T33,
-            >
+            T0,
+            T1,
+            T2,
+            T3,
+            T4,
+            T5,
+            T6,
+            T7,
+            T8,
+            T9,
+            T10,
+            T11,
+            T12,
+            T13,
+            T14,
+            T15,
+            T16,
+            T17,
+            T18,
+            T19,
+            T20,
+            T21,
+            T22,
+            T23,
+            T24,
+            T25,
+            T26,
+            T27,
+            T28,
+            T29,
+            T30,
+            T31,
+            T32,
+            T33,
+        >
             PgStatBuilder<(
                 T0,
                 T1,
@@ -7730,42 +7722,42 @@ mod root {
         }
 
         impl<
-                T0,
-                T1,
-                T2,
-                T3,
-                T4,
-                T5,
-                T6,
-                T7,
-                T8,
-                T9,
-                T10,
-                T11,
-                T12,
-                T13,
-                T14,
-                T15,
-                T16,
-                T17,
-                T18,
-                T19,
-                T20,
-                T21,
-                T22,
-                T23,
-                T24,
-                T25,
-                T26,
-                T27,
-                T28,
-                T29,
-                T30,
-                T31,
-                T32,
-                T33,
-                T34,
-            >
+            T0,
+            T1,
+            T2,
+            T3,
+            T4,
+            T5,
+            T6,
+            T7,
+            T8,
+            T9,
+            T10,
+            T11,
+            T12,
+            T13,
+            T14,
+            T15,
+            T16,
+            T17,
+            T18,
+            T19,
+            T20,
+            T21,
+            T22,
+            T23,
+            T24,
+            T25,
+            T26,
+            T27,
+            T28,
+            T29,
+            T30,
+            T31,
+            T32,
+            T33,
+            T34,
+        >
             PgStatBuilder<(
                 T0,
                 T1,
@@ -7943,43 +7935,43 @@ mod root {
         }
 
         impl<
-                T0,
-                T1,
-                T2,
-                T3,
-                T4,
-                T5,
-                T6,
-                T7,
-                T8,
-                T9,
-                T10,
-                T11,
-                T12,
-                T13,
-                T14,
-                T15,
-                T16,
-                T17,
-                T18,
-                T19,
-                T20,
-                T21,
-                T22,
-                T23,
-                T24,
-                T25,
-                T26,
-                T27,
-                T28,
-                T29,
-                T30,
-                T31,
-                T32,
-                T33,
-                T34,
-                T35,
-            >
+            T0,
+            T1,
+            T2,
+            T3,
+            T4,
+            T5,
+            T6,
+            T7,
+            T8,
+            T9,
+            T10,
+            T11,
+            T12,
+            T13,
+            T14,
+            T15,
+            T16,
+            T17,
+            T18,
+            T19,
+            T20,
+            T21,
+            T22,
+            T23,
+            T24,
+            T25,
+            T26,
+            T27,
+            T28,
+            T29,
+            T30,
+            T31,
+            T32,
+            T33,
+            T34,
+            T35,
+        >
             PgStatBuilder<(
                 T0,
                 T1,
@@ -8161,44 +8153,44 @@ mod root {
         }
 
         impl<
-                T0,
-                T1,
-                T2,
-                T3,
-                T4,
-                T5,
-                T6,
-                T7,
-                T8,
-                T9,
-                T10,
-                T11,
-                T12,
-                T13,
-                T14,
-                T15,
-                T16,
-                T17,
-                T18,
-                T19,
-                T20,
-                T21,
-                T22,
-                T23,
-                T24,
-                T25,
-                T26,
-                T27,
-                T28,
-                T29,
-                T30,
-                T31,
-                T32,
-                T33,
-                T34,
-                T35,
-                T36,
-            >
+            T0,
+            T1,
+            T2,
+            T3,
+            T4,
+            T5,
+            T6,
+            T7,
+            T8,
+            T9,
+            T10,
+            T11,
+            T12,
+            T13,
+            T14,
+            T15,
+            T16,
+            T17,
+            T18,
+            T19,
+            T20,
+            T21,
+            T22,
+            T23,
+            T24,
+            T25,
+            T26,
+            T27,
+            T28,
+            T29,
+            T30,
+            T31,
+            T32,
+            T33,
+            T34,
+            T35,
+            T36,
+        >
             PgStatBuilder<(
                 T0,
                 T1,
@@ -8384,45 +8376,45 @@ mod root {
         }
 
         impl<
-                T0,
-                T1,
-                T2,
-                T3,
-                T4,
-                T5,
-                T6,
-                T7,
-                T8,
-                T9,
-                T10,
-                T11,
-                T12,
-                T13,
-                T14,
-                T15,
-                T16,
-                T17,
-                T18,
-                T19,
-                T20,
-                T21,
-                T22,
-                T23,
-                T24,
-                T25,
-                T26,
-                T27,
-                T28,
-                T29,
-                T30,
-                T31,
-                T32,
-                T33,
-                T34,
-                T35,
-                T36,
-                T37,
-            >
+            T0,
+            T1,
+            T2,
+            T3,
+            T4,
+            T5,
+            T6,
+            T7,
+            T8,
+            T9,
+            T10,
+            T11,
+            T12,
+            T13,
+            T14,
+            T15,
+            T16,
+            T17,
+            T18,
+            T19,
+            T20,
+            T21,
+            T22,
+            T23,
+            T24,
+            T25,
+            T26,
+            T27,
+            T28,
+            T29,
+            T30,
+            T31,
+            T32,
+            T33,
+            T34,
+            T35,
+            T36,
+            T37,
+        >
             PgStatBuilder<(
                 T0,
                 T1,
@@ -8612,46 +8604,46 @@ mod root {
         }
 
         impl<
-                T0,
-                T1,
-                T2,
-                T3,
-                T4,
-                T5,
-                T6,
-                T7,
-                T8,
-                T9,
-                T10,
-                T11,
-                T12,
-                T13,
-                T14,
-                T15,
-                T16,
-                T17,
-                T18,
-                T19,
-                T20,
-                T21,
-                T22,
-                T23,
-                T24,
-                T25,
-                T26,
-                T27,
-                T28,
-                T29,
-                T30,
-                T31,
-                T32,
-                T33,
-                T34,
-                T35,
-                T36,
-                T37,
-                T38,
-            >
+            T0,
+            T1,
+            T2,
+            T3,
+            T4,
+            T5,
+            T6,
+            T7,
+            T8,
+            T9,
+            T10,
+            T11,
+            T12,
+            T13,
+            T14,
+            T15,
+            T16,
+            T17,
+            T18,
+            T19,
+            T20,
+            T21,
+            T22,
+            T23,
+            T24,
+            T25,
+            T26,
+            T27,
+            T28,
+            T29,
+            T30,
+            T31,
+            T32,
+            T33,
+            T34,
+            T35,
+            T36,
+            T37,
+            T38,
+        >
             PgStatBuilder<(
                 T0,
                 T1,
@@ -8845,47 +8837,47 @@ mod root {
         }
 
         impl<
-                T0,
-                T1,
-                T2,
-                T3,
-                T4,
-                T5,
-                T6,
-                T7,
-                T8,
-                T9,
-                T10,
-                T11,
-                T12,
-                T13,
-                T14,
-                T15,
-                T16,
-                T17,
-                T18,
-                T19,
-                T20,
-                T21,
-                T22,
-                T23,
-                T24,
-                T25,
-                T26,
-                T27,
-                T28,
-                T29,
-                T30,
-                T31,
-                T32,
-                T33,
-                T34,
-                T35,
-                T36,
-                T37,
-                T38,
-                T39,
-            >
+            T0,
+            T1,
+            T2,
+            T3,
+            T4,
+            T5,
+            T6,
+            T7,
+            T8,
+            T9,
+            T10,
+            T11,
+            T12,
+            T13,
+            T14,
+            T15,
+            T16,
+            T17,
+            T18,
+            T19,
+            T20,
+            T21,
+            T22,
+            T23,
+            T24,
+            T25,
+            T26,
+            T27,
+            T28,
+            T29,
+            T30,
+            T31,
+            T32,
+            T33,
+            T34,
+            T35,
+            T36,
+            T37,
+            T38,
+            T39,
+        >
             PgStatBuilder<(
                 T0,
                 T1,
@@ -9083,48 +9075,48 @@ mod root {
         }
 
         impl<
-                T0,
-                T1,
-                T2,
-                T3,
-                T4,
-                T5,
-                T6,
-                T7,
-                T8,
-                T9,
-                T10,
-                T11,
-                T12,
-                T13,
-                T14,
-                T15,
-                T16,
-                T17,
-                T18,
-                T19,
-                T20,
-                T21,
-                T22,
-                T23,
-                T24,
-                T25,
-                T26,
-                T27,
-                T28,
-                T29,
-                T30,
-                T31,
-                T32,
-                T33,
-                T34,
-                T35,
-                T36,
-                T37,
-                T38,
-                T39,
-                T40,
-            >
+            T0,
+            T1,
+            T2,
+            T3,
+            T4,
+            T5,
+            T6,
+            T7,
+            T8,
+            T9,
+            T10,
+            T11,
+            T12,
+            T13,
+            T14,
+            T15,
+            T16,
+            T17,
+            T18,
+            T19,
+            T20,
+            T21,
+            T22,
+            T23,
+            T24,
+            T25,
+            T26,
+            T27,
+            T28,
+            T29,
+            T30,
+            T31,
+            T32,
+            T33,
+            T34,
+            T35,
+            T36,
+            T37,
+            T38,
+            T39,
+            T40,
+        >
             PgStatBuilder<(
                 T0,
                 T1,
@@ -9169,6 +9161,251 @@ mod root {
                 T40,
             )>
         {
+            /// Setter for the [`blocked_by` field](PgStat#structfield.blocked_by).
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn blocked_by<T41>(
+                self,
+                value: T41,
+            ) -> PgStatBuilder<(
+                T0,
+                T1,
+                T2,
+                T3,
+                T4,
+                T5,
+                T6,
+                T7,
+                T8,
+                T9,
+                T10,
+                T11,
+                T12,
+                T13,
+                T14,
+                T15,
+                T16,
+                T17,
+                T18,
+                T19,
+                T20,
+                T21,
+                T22,
+                T23,
+                T24,
+                T25,
+                T26,
+                T27,
+                T28,
+                T29,
+                T30,
+                T31,
+                T32,
+                T33,
+                T34,
+                T35,
+                T36,
+                T37,
+                T38,
+                T39,
+                T40,
+                T41,
+            )>
+            where
+                T41: ::planus::WriteAsOptional<::planus::Offset<[u32]>>,
+            {
+                let (
+                    v0,
+                    v1,
+                    v2,
+                    v3,
+                    v4,
+                    v5,
+                    v6,
+                    v7,
+                    v8,
+                    v9,
+                    v10,
+                    v11,
+                    v12,
+                    v13,
+                    v14,
+                    v15,
+                    v16,
+                    v17,
+                    v18,
+                    v19,
+                    v20,
+                    v21,
+                    v22,
+                    v23,
+                    v24,
+                    v25,
+                    v26,
+                    v27,
+                    v28,
+                    v29,
+                    v30,
+                    v31,
+                    v32,
+                    v33,
+                    v34,
+                    v35,
+                    v36,
+                    v37,
+                    v38,
+                    v39,
+                    v40,
+                ) = self.0;
+                PgStatBuilder((
+                    v0, v1, v2, v3, v4, v5, v6, v7, v8, v9, v10, v11, v12, v13, v14, v15, v16, v17,
+                    v18, v19, v20, v21, v22, v23, v24, v25, v26, v27, v28, v29, v30, v31, v32, v33,
+                    v34, v35, v36, v37, v38, v39, v40, value,
+                ))
+            }
+
+            /// Sets the [`blocked_by` field](PgStat#structfield.blocked_by) to null.
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn blocked_by_as_null(
+                self,
+            ) -> PgStatBuilder<(
+                T0,
+                T1,
+                T2,
+                T3,
+                T4,
+                T5,
+                T6,
+                T7,
+                T8,
+                T9,
+                T10,
+                T11,
+                T12,
+                T13,
+                T14,
+                T15,
+                T16,
+                T17,
+                T18,
+                T19,
+                T20,
+                T21,
+                T22,
+                T23,
+                T24,
+                T25,
+                T26,
+                T27,
+                T28,
+                T29,
+                T30,
+                T31,
+                T32,
+                T33,
+                T34,
+                T35,
+                T36,
+                T37,
+                T38,
+                T39,
+                T40,
+                (),
+            )> {
+                self.blocked_by(())
+            }
+        }
+
+        impl<
+            T0,
+            T1,
+            T2,
+            T3,
+            T4,
+            T5,
+            T6,
+            T7,
+            T8,
+            T9,
+            T10,
+            T11,
+            T12,
+            T13,
+            T14,
+            T15,
+            T16,
+            T17,
+            T18,
+            T19,
+            T20,
+            T21,
+            T22,
+            T23,
+            T24,
+            T25,
+            T26,
+            T27,
+            T28,
+            T29,
+            T30,
+            T31,
+            T32,
+            T33,
+            T34,
+            T35,
+            T36,
+            T37,
+            T38,
+            T39,
+            T40,
+            T41,
+        >
+            PgStatBuilder<(
+                T0,
+                T1,
+                T2,
+                T3,
+                T4,
+                T5,
+                T6,
+                T7,
+                T8,
+                T9,
+                T10,
+                T11,
+                T12,
+                T13,
+                T14,
+                T15,
+                T16,
+                T17,
+                T18,
+                T19,
+                T20,
+                T21,
+                T22,
+                T23,
+                T24,
+                T25,
+                T26,
+                T27,
+                T28,
+                T29,
+                T30,
+                T31,
+                T32,
+                T33,
+                T34,
+                T35,
+                T36,
+                T37,
+                T38,
+                T39,
+                T40,
+                T41,
+            )>
+        {
             /// Finish writing the builder to get an [Offset](::planus::Offset) to a serialized [PgStat].
             #[inline]
             pub fn finish(self, builder: &mut ::planus::Builder) -> ::planus::Offset<PgStat>
@@ -9180,48 +9417,49 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsDefault<i64, i64>,
-                T1: ::planus::WriteAsDefault<u32, u32>,
-                T2: ::planus::WriteAsDefault<u64, u64>,
-                T3: ::planus::WriteAsDefault<u64, u64>,
-                T4: ::planus::WriteAsDefault<u32, u32>,
-                T5: ::planus::WriteAsDefault<u32, u32>,
-                T6: ::planus::WriteAsDefault<u64, u64>,
-                T7: ::planus::WriteAsDefault<u32, u32>,
-                T8: ::planus::WriteAsDefault<u32, u32>,
-                T9: ::planus::WriteAsDefault<u64, u64>,
-                T10: ::planus::WriteAsOptional<::planus::Offset<[u32]>>,
-                T11: ::planus::WriteAsOptional<::planus::Offset<[u32]>>,
-                T12: ::planus::WriteAsDefault<i32, i32>,
-                T13: ::planus::WriteAsDefault<i32, i32>,
-                T14: ::planus::WriteAsDefault<u64, u64>,
-                T15: ::planus::WriteAsDefault<u64, u64>,
-                T16: ::planus::WriteAsDefault<u64, u64>,
-                T17: ::planus::WriteAsDefault<u64, u64>,
-                T18: ::planus::WriteAsDefault<u64, u64>,
-                T19: ::planus::WriteAsDefault<u64, u64>,
-                T20: ::planus::WriteAsDefault<u64, u64>,
-                T21: ::planus::WriteAsDefault<u64, u64>,
-                T22: ::planus::WriteAsDefault<u64, u64>,
-                T23: ::planus::WriteAsDefault<u64, u64>,
-                T24: ::planus::WriteAsDefault<u64, u64>,
-                T25: ::planus::WriteAsDefault<u64, u64>,
-                T26: ::planus::WriteAsDefault<u64, u64>,
-                T27: ::planus::WriteAsDefault<u64, u64>,
-                T28: ::planus::WriteAsDefault<u64, u64>,
-                T29: ::planus::WriteAsDefault<u32, u32>,
-                T30: ::planus::WriteAsDefault<u64, u64>,
-                T31: ::planus::WriteAsDefault<bool, bool>,
-                T32: ::planus::WriteAsDefault<u64, u64>,
-                T33: ::planus::WriteAsDefault<u32, u32>,
-                T34: ::planus::WriteAsDefault<u32, u32>,
-                T35: ::planus::WriteAsDefault<u64, u64>,
-                T36: ::planus::WriteAsDefault<u32, u32>,
-                T37: ::planus::WriteAsDefault<u32, u32>,
-                T38: ::planus::WriteAsDefault<u64, u64>,
-                T39: ::planus::WriteAsDefault<u64, u64>,
-                T40: ::planus::WriteAsOptional<::planus::Offset<[u64]>>,
-            > ::planus::WriteAs<::planus::Offset<PgStat>>
+            T0: ::planus::WriteAsDefault<i64, i64>,
+            T1: ::planus::WriteAsDefault<u32, u32>,
+            T2: ::planus::WriteAsDefault<u64, u64>,
+            T3: ::planus::WriteAsDefault<u64, u64>,
+            T4: ::planus::WriteAsDefault<u32, u32>,
+            T5: ::planus::WriteAsDefault<u32, u32>,
+            T6: ::planus::WriteAsDefault<u64, u64>,
+            T7: ::planus::WriteAsDefault<u32, u32>,
+            T8: ::planus::WriteAsDefault<u32, u32>,
+            T9: ::planus::WriteAsDefault<u64, u64>,
+            T10: ::planus::WriteAsOptional<::planus::Offset<[u32]>>,
+            T11: ::planus::WriteAsOptional<::planus::Offset<[u32]>>,
+            T12: ::planus::WriteAsDefault<i32, i32>,
+            T13: ::planus::WriteAsDefault<i32, i32>,
+            T14: ::planus::WriteAsDefault<u64, u64>,
+            T15: ::planus::WriteAsDefault<u64, u64>,
+            T16: ::planus::WriteAsDefault<u64, u64>,
+            T17: ::planus::WriteAsDefault<u64, u64>,
+            T18: ::planus::WriteAsDefault<u64, u64>,
+            T19: ::planus::WriteAsDefault<u64, u64>,
+            T20: ::planus::WriteAsDefault<u64, u64>,
+            T21: ::planus::WriteAsDefault<u64, u64>,
+            T22: ::planus::WriteAsDefault<u64, u64>,
+            T23: ::planus::WriteAsDefault<u64, u64>,
+            T24: ::planus::WriteAsDefault<u64, u64>,
+            T25: ::planus::WriteAsDefault<u64, u64>,
+            T26: ::planus::WriteAsDefault<u64, u64>,
+            T27: ::planus::WriteAsDefault<u64, u64>,
+            T28: ::planus::WriteAsDefault<u64, u64>,
+            T29: ::planus::WriteAsDefault<u32, u32>,
+            T30: ::planus::WriteAsDefault<u64, u64>,
+            T31: ::planus::WriteAsDefault<bool, bool>,
+            T32: ::planus::WriteAsDefault<u64, u64>,
+            T33: ::planus::WriteAsDefault<u32, u32>,
+            T34: ::planus::WriteAsDefault<u32, u32>,
+            T35: ::planus::WriteAsDefault<u64, u64>,
+            T36: ::planus::WriteAsDefault<u32, u32>,
+            T37: ::planus::WriteAsDefault<u32, u32>,
+            T38: ::planus::WriteAsDefault<u64, u64>,
+            T39: ::planus::WriteAsDefault<u64, u64>,
+            T40: ::planus::WriteAsOptional<::planus::Offset<[u64]>>,
+            T41: ::planus::WriteAsOptional<::planus::Offset<[u32]>>,
+        > ::planus::WriteAs<::planus::Offset<PgStat>>
             for PgStatBuilder<(
                 T0,
                 T1,
@@ -9264,6 +9502,7 @@ mod root {
                 T38,
                 T39,
                 T40,
+                T41,
             )>
         {
             type Prepared = ::planus::Offset<PgStat>;
@@ -9275,48 +9514,49 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsDefault<i64, i64>,
-                T1: ::planus::WriteAsDefault<u32, u32>,
-                T2: ::planus::WriteAsDefault<u64, u64>,
-                T3: ::planus::WriteAsDefault<u64, u64>,
-                T4: ::planus::WriteAsDefault<u32, u32>,
-                T5: ::planus::WriteAsDefault<u32, u32>,
-                T6: ::planus::WriteAsDefault<u64, u64>,
-                T7: ::planus::WriteAsDefault<u32, u32>,
-                T8: ::planus::WriteAsDefault<u32, u32>,
-                T9: ::planus::WriteAsDefault<u64, u64>,
-                T10: ::planus::WriteAsOptional<::planus::Offset<[u32]>>,
-                T11: ::planus::WriteAsOptional<::planus::Offset<[u32]>>,
-                T12: ::planus::WriteAsDefault<i32, i32>,
-                T13: ::planus::WriteAsDefault<i32, i32>,
-                T14: ::planus::WriteAsDefault<u64, u64>,
-                T15: ::planus::WriteAsDefault<u64, u64>,
-                T16: ::planus::WriteAsDefault<u64, u64>,
-                T17: ::planus::WriteAsDefault<u64, u64>,
-                T18: ::planus::WriteAsDefault<u64, u64>,
-                T19: ::planus::WriteAsDefault<u64, u64>,
-                T20: ::planus::WriteAsDefault<u64, u64>,
-                T21: ::planus::WriteAsDefault<u64, u64>,
-                T22: ::planus::WriteAsDefault<u64, u64>,
-                T23: ::planus::WriteAsDefault<u64, u64>,
-                T24: ::planus::WriteAsDefault<u64, u64>,
-                T25: ::planus::WriteAsDefault<u64, u64>,
-                T26: ::planus::WriteAsDefault<u64, u64>,
-                T27: ::planus::WriteAsDefault<u64, u64>,
-                T28: ::planus::WriteAsDefault<u64, u64>,
-                T29: ::planus::WriteAsDefault<u32, u32>,
-                T30: ::planus::WriteAsDefault<u64, u64>,
-                T31: ::planus::WriteAsDefault<bool, bool>,
-                T32: ::planus::WriteAsDefault<u64, u64>,
-                T33: ::planus::WriteAsDefault<u32, u32>,
-                T34: ::planus::WriteAsDefault<u32, u32>,
-                T35: ::planus::WriteAsDefault<u64, u64>,
-                T36: ::planus::WriteAsDefault<u32, u32>,
-                T37: ::planus::WriteAsDefault<u32, u32>,
-                T38: ::planus::WriteAsDefault<u64, u64>,
-                T39: ::planus::WriteAsDefault<u64, u64>,
-                T40: ::planus::WriteAsOptional<::planus::Offset<[u64]>>,
-            > ::planus::WriteAsOptional<::planus::Offset<PgStat>>
+            T0: ::planus::WriteAsDefault<i64, i64>,
+            T1: ::planus::WriteAsDefault<u32, u32>,
+            T2: ::planus::WriteAsDefault<u64, u64>,
+            T3: ::planus::WriteAsDefault<u64, u64>,
+            T4: ::planus::WriteAsDefault<u32, u32>,
+            T5: ::planus::WriteAsDefault<u32, u32>,
+            T6: ::planus::WriteAsDefault<u64, u64>,
+            T7: ::planus::WriteAsDefault<u32, u32>,
+            T8: ::planus::WriteAsDefault<u32, u32>,
+            T9: ::planus::WriteAsDefault<u64, u64>,
+            T10: ::planus::WriteAsOptional<::planus::Offset<[u32]>>,
+            T11: ::planus::WriteAsOptional<::planus::Offset<[u32]>>,
+            T12: ::planus::WriteAsDefault<i32, i32>,
+            T13: ::planus::WriteAsDefault<i32, i32>,
+            T14: ::planus::WriteAsDefault<u64, u64>,
+            T15: ::planus::WriteAsDefault<u64, u64>,
+            T16: ::planus::WriteAsDefault<u64, u64>,
+            T17: ::planus::WriteAsDefault<u64, u64>,
+            T18: ::planus::WriteAsDefault<u64, u64>,
+            T19: ::planus::WriteAsDefault<u64, u64>,
+            T20: ::planus::WriteAsDefault<u64, u64>,
+            T21: ::planus::WriteAsDefault<u64, u64>,
+            T22: ::planus::WriteAsDefault<u64, u64>,
+            T23: ::planus::WriteAsDefault<u64, u64>,
+            T24: ::planus::WriteAsDefault<u64, u64>,
+            T25: ::planus::WriteAsDefault<u64, u64>,
+            T26: ::planus::WriteAsDefault<u64, u64>,
+            T27: ::planus::WriteAsDefault<u64, u64>,
+            T28: ::planus::WriteAsDefault<u64, u64>,
+            T29: ::planus::WriteAsDefault<u32, u32>,
+            T30: ::planus::WriteAsDefault<u64, u64>,
+            T31: ::planus::WriteAsDefault<bool, bool>,
+            T32: ::planus::WriteAsDefault<u64, u64>,
+            T33: ::planus::WriteAsDefault<u32, u32>,
+            T34: ::planus::WriteAsDefault<u32, u32>,
+            T35: ::planus::WriteAsDefault<u64, u64>,
+            T36: ::planus::WriteAsDefault<u32, u32>,
+            T37: ::planus::WriteAsDefault<u32, u32>,
+            T38: ::planus::WriteAsDefault<u64, u64>,
+            T39: ::planus::WriteAsDefault<u64, u64>,
+            T40: ::planus::WriteAsOptional<::planus::Offset<[u64]>>,
+            T41: ::planus::WriteAsOptional<::planus::Offset<[u32]>>,
+        > ::planus::WriteAsOptional<::planus::Offset<PgStat>>
             for PgStatBuilder<(
                 T0,
                 T1,
@@ -9359,6 +9599,7 @@ mod root {
                 T38,
                 T39,
                 T40,
+                T41,
             )>
         {
             type Prepared = ::planus::Offset<PgStat>;
@@ -9373,48 +9614,49 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsDefault<i64, i64>,
-                T1: ::planus::WriteAsDefault<u32, u32>,
-                T2: ::planus::WriteAsDefault<u64, u64>,
-                T3: ::planus::WriteAsDefault<u64, u64>,
-                T4: ::planus::WriteAsDefault<u32, u32>,
-                T5: ::planus::WriteAsDefault<u32, u32>,
-                T6: ::planus::WriteAsDefault<u64, u64>,
-                T7: ::planus::WriteAsDefault<u32, u32>,
-                T8: ::planus::WriteAsDefault<u32, u32>,
-                T9: ::planus::WriteAsDefault<u64, u64>,
-                T10: ::planus::WriteAsOptional<::planus::Offset<[u32]>>,
-                T11: ::planus::WriteAsOptional<::planus::Offset<[u32]>>,
-                T12: ::planus::WriteAsDefault<i32, i32>,
-                T13: ::planus::WriteAsDefault<i32, i32>,
-                T14: ::planus::WriteAsDefault<u64, u64>,
-                T15: ::planus::WriteAsDefault<u64, u64>,
-                T16: ::planus::WriteAsDefault<u64, u64>,
-                T17: ::planus::WriteAsDefault<u64, u64>,
-                T18: ::planus::WriteAsDefault<u64, u64>,
-                T19: ::planus::WriteAsDefault<u64, u64>,
-                T20: ::planus::WriteAsDefault<u64, u64>,
-                T21: ::planus::WriteAsDefault<u64, u64>,
-                T22: ::planus::WriteAsDefault<u64, u64>,
-                T23: ::planus::WriteAsDefault<u64, u64>,
-                T24: ::planus::WriteAsDefault<u64, u64>,
-                T25: ::planus::WriteAsDefault<u64, u64>,
-                T26: ::planus::WriteAsDefault<u64, u64>,
-                T27: ::planus::WriteAsDefault<u64, u64>,
-                T28: ::planus::WriteAsDefault<u64, u64>,
-                T29: ::planus::WriteAsDefault<u32, u32>,
-                T30: ::planus::WriteAsDefault<u64, u64>,
-                T31: ::planus::WriteAsDefault<bool, bool>,
-                T32: ::planus::WriteAsDefault<u64, u64>,
-                T33: ::planus::WriteAsDefault<u32, u32>,
-                T34: ::planus::WriteAsDefault<u32, u32>,
-                T35: ::planus::WriteAsDefault<u64, u64>,
-                T36: ::planus::WriteAsDefault<u32, u32>,
-                T37: ::planus::WriteAsDefault<u32, u32>,
-                T38: ::planus::WriteAsDefault<u64, u64>,
-                T39: ::planus::WriteAsDefault<u64, u64>,
-                T40: ::planus::WriteAsOptional<::planus::Offset<[u64]>>,
-            > ::planus::WriteAsOffset<PgStat>
+            T0: ::planus::WriteAsDefault<i64, i64>,
+            T1: ::planus::WriteAsDefault<u32, u32>,
+            T2: ::planus::WriteAsDefault<u64, u64>,
+            T3: ::planus::WriteAsDefault<u64, u64>,
+            T4: ::planus::WriteAsDefault<u32, u32>,
+            T5: ::planus::WriteAsDefault<u32, u32>,
+            T6: ::planus::WriteAsDefault<u64, u64>,
+            T7: ::planus::WriteAsDefault<u32, u32>,
+            T8: ::planus::WriteAsDefault<u32, u32>,
+            T9: ::planus::WriteAsDefault<u64, u64>,
+            T10: ::planus::WriteAsOptional<::planus::Offset<[u32]>>,
+            T11: ::planus::WriteAsOptional<::planus::Offset<[u32]>>,
+            T12: ::planus::WriteAsDefault<i32, i32>,
+            T13: ::planus::WriteAsDefault<i32, i32>,
+            T14: ::planus::WriteAsDefault<u64, u64>,
+            T15: ::planus::WriteAsDefault<u64, u64>,
+            T16: ::planus::WriteAsDefault<u64, u64>,
+            T17: ::planus::WriteAsDefault<u64, u64>,
+            T18: ::planus::WriteAsDefault<u64, u64>,
+            T19: ::planus::WriteAsDefault<u64, u64>,
+            T20: ::planus::WriteAsDefault<u64, u64>,
+            T21: ::planus::WriteAsDefault<u64, u64>,
+            T22: ::planus::WriteAsDefault<u64, u64>,
+            T23: ::planus::WriteAsDefault<u64, u64>,
+            T24: ::planus::WriteAsDefault<u64, u64>,
+            T25: ::planus::WriteAsDefault<u64, u64>,
+            T26: ::planus::WriteAsDefault<u64, u64>,
+            T27: ::planus::WriteAsDefault<u64, u64>,
+            T28: ::planus::WriteAsDefault<u64, u64>,
+            T29: ::planus::WriteAsDefault<u32, u32>,
+            T30: ::planus::WriteAsDefault<u64, u64>,
+            T31: ::planus::WriteAsDefault<bool, bool>,
+            T32: ::planus::WriteAsDefault<u64, u64>,
+            T33: ::planus::WriteAsDefault<u32, u32>,
+            T34: ::planus::WriteAsDefault<u32, u32>,
+            T35: ::planus::WriteAsDefault<u64, u64>,
+            T36: ::planus::WriteAsDefault<u32, u32>,
+            T37: ::planus::WriteAsDefault<u32, u32>,
+            T38: ::planus::WriteAsDefault<u64, u64>,
+            T39: ::planus::WriteAsDefault<u64, u64>,
+            T40: ::planus::WriteAsOptional<::planus::Offset<[u64]>>,
+            T41: ::planus::WriteAsOptional<::planus::Offset<[u32]>>,
+        > ::planus::WriteAsOffset<PgStat>
             for PgStatBuilder<(
                 T0,
                 T1,
@@ -9457,6 +9699,7 @@ mod root {
                 T38,
                 T39,
                 T40,
+                T41,
             )>
         {
             #[inline]
@@ -9503,11 +9746,12 @@ mod root {
                     v38,
                     v39,
                     v40,
+                    v41,
                 ) = &self.0;
                 PgStat::create(
                     builder, v0, v1, v2, v3, v4, v5, v6, v7, v8, v9, v10, v11, v12, v13, v14, v15,
                     v16, v17, v18, v19, v20, v21, v22, v23, v24, v25, v26, v27, v28, v29, v30, v31,
-                    v32, v33, v34, v35, v36, v37, v38, v39, v40,
+                    v32, v33, v34, v35, v36, v37, v38, v39, v40, v41,
                 )
             }
         }
@@ -9816,6 +10060,14 @@ mod root {
             ) -> ::planus::Result<::core::option::Option<::planus::Vector<'a, u64>>> {
                 self.0.access(40, "PgStat", "purged")
             }
+
+            /// Getter for the [`blocked_by` field](PgStat#structfield.blocked_by).
+            #[inline]
+            pub fn blocked_by(
+                &self,
+            ) -> ::planus::Result<::core::option::Option<::planus::Vector<'a, u32>>> {
+                self.0.access(41, "PgStat", "blocked_by")
+            }
         }
 
         impl<'a> ::core::fmt::Debug for PgStatRef<'a> {
@@ -9867,6 +10119,11 @@ mod root {
                 f.field("objects_repaired", &self.objects_repaired());
                 if let ::core::option::Option::Some(field_purged) = self.purged().transpose() {
                     f.field("purged", &field_purged);
+                }
+                if let ::core::option::Option::Some(field_blocked_by) =
+                    self.blocked_by().transpose()
+                {
+                    f.field("blocked_by", &field_blocked_by);
                 }
                 f.finish()
             }
@@ -9953,6 +10210,13 @@ mod root {
                     } else {
                         ::core::option::Option::None
                     },
+                    blocked_by: if let ::core::option::Option::Some(blocked_by) =
+                        value.blocked_by()?
+                    {
+                        ::core::option::Option::Some(blocked_by.to_vec()?)
+                    } else {
+                        ::core::option::Option::None
+                    },
                 })
             }
         }
@@ -10026,7 +10290,7 @@ mod root {
         /// The table `MarkDown` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MarkDown` in the file `messenger/schema/kermes.fbs:131`
+        /// * Table `MarkDown` in the file `messenger/schema/kermes.fbs:133`
         #[derive(
             Clone,
             Debug,
@@ -10237,11 +10501,11 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsDefault<u32, u32>,
-                T1: ::planus::WriteAsDefault<u32, u32>,
-                T2: ::planus::WriteAsDefault<u32, u32>,
-                T3: ::planus::WriteAsDefault<bool, bool>,
-            > ::planus::WriteAs<::planus::Offset<MarkDown>> for MarkDownBuilder<(T0, T1, T2, T3)>
+            T0: ::planus::WriteAsDefault<u32, u32>,
+            T1: ::planus::WriteAsDefault<u32, u32>,
+            T2: ::planus::WriteAsDefault<u32, u32>,
+            T3: ::planus::WriteAsDefault<bool, bool>,
+        > ::planus::WriteAs<::planus::Offset<MarkDown>> for MarkDownBuilder<(T0, T1, T2, T3)>
         {
             type Prepared = ::planus::Offset<MarkDown>;
 
@@ -10252,11 +10516,11 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsDefault<u32, u32>,
-                T1: ::planus::WriteAsDefault<u32, u32>,
-                T2: ::planus::WriteAsDefault<u32, u32>,
-                T3: ::planus::WriteAsDefault<bool, bool>,
-            > ::planus::WriteAsOptional<::planus::Offset<MarkDown>>
+            T0: ::planus::WriteAsDefault<u32, u32>,
+            T1: ::planus::WriteAsDefault<u32, u32>,
+            T2: ::planus::WriteAsDefault<u32, u32>,
+            T3: ::planus::WriteAsDefault<bool, bool>,
+        > ::planus::WriteAsOptional<::planus::Offset<MarkDown>>
             for MarkDownBuilder<(T0, T1, T2, T3)>
         {
             type Prepared = ::planus::Offset<MarkDown>;
@@ -10271,11 +10535,11 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsDefault<u32, u32>,
-                T1: ::planus::WriteAsDefault<u32, u32>,
-                T2: ::planus::WriteAsDefault<u32, u32>,
-                T3: ::planus::WriteAsDefault<bool, bool>,
-            > ::planus::WriteAsOffset<MarkDown> for MarkDownBuilder<(T0, T1, T2, T3)>
+            T0: ::planus::WriteAsDefault<u32, u32>,
+            T1: ::planus::WriteAsDefault<u32, u32>,
+            T2: ::planus::WriteAsDefault<u32, u32>,
+            T3: ::planus::WriteAsDefault<bool, bool>,
+        > ::planus::WriteAsOffset<MarkDown> for MarkDownBuilder<(T0, T1, T2, T3)>
         {
             #[inline]
             fn prepare(&self, builder: &mut ::planus::Builder) -> ::planus::Offset<MarkDown> {
@@ -10408,7 +10672,7 @@ mod root {
         /// The table `MarkDownAck` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MarkDownAck` in the file `messenger/schema/kermes.fbs:138`
+        /// * Table `MarkDownAck` in the file `messenger/schema/kermes.fbs:140`
         #[derive(
             Clone,
             Debug,
@@ -10706,7 +10970,7 @@ mod root {
         /// The table `AliveRequest` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `AliveRequest` in the file `messenger/schema/kermes.fbs:139`
+        /// * Table `AliveRequest` in the file `messenger/schema/kermes.fbs:141`
         #[derive(
             Clone,
             Debug,
@@ -10889,11 +11153,10 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsDefault<u32, u32>,
-                T1: ::planus::WriteAsDefault<u32, u32>,
-                T2: ::planus::WriteAsDefault<u32, u32>,
-            > ::planus::WriteAs<::planus::Offset<AliveRequest>>
-            for AliveRequestBuilder<(T0, T1, T2)>
+            T0: ::planus::WriteAsDefault<u32, u32>,
+            T1: ::planus::WriteAsDefault<u32, u32>,
+            T2: ::planus::WriteAsDefault<u32, u32>,
+        > ::planus::WriteAs<::planus::Offset<AliveRequest>> for AliveRequestBuilder<(T0, T1, T2)>
         {
             type Prepared = ::planus::Offset<AliveRequest>;
 
@@ -10904,10 +11167,10 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsDefault<u32, u32>,
-                T1: ::planus::WriteAsDefault<u32, u32>,
-                T2: ::planus::WriteAsDefault<u32, u32>,
-            > ::planus::WriteAsOptional<::planus::Offset<AliveRequest>>
+            T0: ::planus::WriteAsDefault<u32, u32>,
+            T1: ::planus::WriteAsDefault<u32, u32>,
+            T2: ::planus::WriteAsDefault<u32, u32>,
+        > ::planus::WriteAsOptional<::planus::Offset<AliveRequest>>
             for AliveRequestBuilder<(T0, T1, T2)>
         {
             type Prepared = ::planus::Offset<AliveRequest>;
@@ -10922,10 +11185,10 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsDefault<u32, u32>,
-                T1: ::planus::WriteAsDefault<u32, u32>,
-                T2: ::planus::WriteAsDefault<u32, u32>,
-            > ::planus::WriteAsOffset<AliveRequest> for AliveRequestBuilder<(T0, T1, T2)>
+            T0: ::planus::WriteAsDefault<u32, u32>,
+            T1: ::planus::WriteAsDefault<u32, u32>,
+            T2: ::planus::WriteAsDefault<u32, u32>,
+        > ::planus::WriteAsOffset<AliveRequest> for AliveRequestBuilder<(T0, T1, T2)>
         {
             #[inline]
             fn prepare(&self, builder: &mut ::planus::Builder) -> ::planus::Offset<AliveRequest> {
@@ -11056,7 +11319,7 @@ mod root {
         /// The table `PgTemp` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgTemp` in the file `messenger/schema/kermes.fbs:141`
+        /// * Table `PgTemp` in the file `messenger/schema/kermes.fbs:143`
         #[derive(
             Clone,
             Debug,
@@ -11215,8 +11478,8 @@ mod root {
             pub fn pgs<T2>(self, value: T2) -> PgTempBuilder<(T0, T1, T2)>
             where
                 T2: ::planus::WriteAsOptional<
-                    ::planus::Offset<[::planus::Offset<self::PgTempEntry>]>,
-                >,
+                        ::planus::Offset<[::planus::Offset<self::PgTempEntry>]>,
+                    >,
             {
                 let (v0, v1) = self.0;
                 PgTempBuilder((v0, v1, value))
@@ -11242,10 +11505,10 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsDefault<u32, u32>,
-                T1: ::planus::WriteAsDefault<u32, u32>,
-                T2: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::PgTempEntry>]>>,
-            > ::planus::WriteAs<::planus::Offset<PgTemp>> for PgTempBuilder<(T0, T1, T2)>
+            T0: ::planus::WriteAsDefault<u32, u32>,
+            T1: ::planus::WriteAsDefault<u32, u32>,
+            T2: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::PgTempEntry>]>>,
+        > ::planus::WriteAs<::planus::Offset<PgTemp>> for PgTempBuilder<(T0, T1, T2)>
         {
             type Prepared = ::planus::Offset<PgTemp>;
 
@@ -11256,10 +11519,10 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsDefault<u32, u32>,
-                T1: ::planus::WriteAsDefault<u32, u32>,
-                T2: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::PgTempEntry>]>>,
-            > ::planus::WriteAsOptional<::planus::Offset<PgTemp>> for PgTempBuilder<(T0, T1, T2)>
+            T0: ::planus::WriteAsDefault<u32, u32>,
+            T1: ::planus::WriteAsDefault<u32, u32>,
+            T2: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::PgTempEntry>]>>,
+        > ::planus::WriteAsOptional<::planus::Offset<PgTemp>> for PgTempBuilder<(T0, T1, T2)>
         {
             type Prepared = ::planus::Offset<PgTemp>;
 
@@ -11273,10 +11536,10 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsDefault<u32, u32>,
-                T1: ::planus::WriteAsDefault<u32, u32>,
-                T2: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::PgTempEntry>]>>,
-            > ::planus::WriteAsOffset<PgTemp> for PgTempBuilder<(T0, T1, T2)>
+            T0: ::planus::WriteAsDefault<u32, u32>,
+            T1: ::planus::WriteAsDefault<u32, u32>,
+            T2: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::PgTempEntry>]>>,
+        > ::planus::WriteAsOffset<PgTemp> for PgTempBuilder<(T0, T1, T2)>
         {
             #[inline]
             fn prepare(&self, builder: &mut ::planus::Builder) -> ::planus::Offset<PgTemp> {
@@ -11413,7 +11676,7 @@ mod root {
         /// The table `PgTempEntry` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgTempEntry` in the file `messenger/schema/kermes.fbs:142`
+        /// * Table `PgTempEntry` in the file `messenger/schema/kermes.fbs:144`
         #[derive(
             Clone,
             Debug,
@@ -11594,11 +11857,10 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsDefault<i64, i64>,
-                T1: ::planus::WriteAsDefault<u32, u32>,
-                T2: ::planus::WriteAsOptional<::planus::Offset<[u32]>>,
-            > ::planus::WriteAs<::planus::Offset<PgTempEntry>>
-            for PgTempEntryBuilder<(T0, T1, T2)>
+            T0: ::planus::WriteAsDefault<i64, i64>,
+            T1: ::planus::WriteAsDefault<u32, u32>,
+            T2: ::planus::WriteAsOptional<::planus::Offset<[u32]>>,
+        > ::planus::WriteAs<::planus::Offset<PgTempEntry>> for PgTempEntryBuilder<(T0, T1, T2)>
         {
             type Prepared = ::planus::Offset<PgTempEntry>;
 
@@ -11609,10 +11871,10 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsDefault<i64, i64>,
-                T1: ::planus::WriteAsDefault<u32, u32>,
-                T2: ::planus::WriteAsOptional<::planus::Offset<[u32]>>,
-            > ::planus::WriteAsOptional<::planus::Offset<PgTempEntry>>
+            T0: ::planus::WriteAsDefault<i64, i64>,
+            T1: ::planus::WriteAsDefault<u32, u32>,
+            T2: ::planus::WriteAsOptional<::planus::Offset<[u32]>>,
+        > ::planus::WriteAsOptional<::planus::Offset<PgTempEntry>>
             for PgTempEntryBuilder<(T0, T1, T2)>
         {
             type Prepared = ::planus::Offset<PgTempEntry>;
@@ -11627,10 +11889,10 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsDefault<i64, i64>,
-                T1: ::planus::WriteAsDefault<u32, u32>,
-                T2: ::planus::WriteAsOptional<::planus::Offset<[u32]>>,
-            > ::planus::WriteAsOffset<PgTempEntry> for PgTempEntryBuilder<(T0, T1, T2)>
+            T0: ::planus::WriteAsDefault<i64, i64>,
+            T1: ::planus::WriteAsDefault<u32, u32>,
+            T2: ::planus::WriteAsOptional<::planus::Offset<[u32]>>,
+        > ::planus::WriteAsOffset<PgTempEntry> for PgTempEntryBuilder<(T0, T1, T2)>
         {
             #[inline]
             fn prepare(&self, builder: &mut ::planus::Builder) -> ::planus::Offset<PgTempEntry> {
@@ -11767,7 +12029,7 @@ mod root {
         /// The table `ScrubOrder` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `ScrubOrder` in the file `messenger/schema/kermes.fbs:145`
+        /// * Table `ScrubOrder` in the file `messenger/schema/kermes.fbs:147`
         #[derive(
             Clone,
             Debug,
@@ -11951,10 +12213,10 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::ScrubPg>]>>,
-                T1: ::planus::WriteAsDefault<bool, bool>,
-                T2: ::planus::WriteAsDefault<bool, bool>,
-            > ::planus::WriteAs<::planus::Offset<ScrubOrder>> for ScrubOrderBuilder<(T0, T1, T2)>
+            T0: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::ScrubPg>]>>,
+            T1: ::planus::WriteAsDefault<bool, bool>,
+            T2: ::planus::WriteAsDefault<bool, bool>,
+        > ::planus::WriteAs<::planus::Offset<ScrubOrder>> for ScrubOrderBuilder<(T0, T1, T2)>
         {
             type Prepared = ::planus::Offset<ScrubOrder>;
 
@@ -11965,10 +12227,10 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::ScrubPg>]>>,
-                T1: ::planus::WriteAsDefault<bool, bool>,
-                T2: ::planus::WriteAsDefault<bool, bool>,
-            > ::planus::WriteAsOptional<::planus::Offset<ScrubOrder>>
+            T0: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::ScrubPg>]>>,
+            T1: ::planus::WriteAsDefault<bool, bool>,
+            T2: ::planus::WriteAsDefault<bool, bool>,
+        > ::planus::WriteAsOptional<::planus::Offset<ScrubOrder>>
             for ScrubOrderBuilder<(T0, T1, T2)>
         {
             type Prepared = ::planus::Offset<ScrubOrder>;
@@ -11983,10 +12245,10 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::ScrubPg>]>>,
-                T1: ::planus::WriteAsDefault<bool, bool>,
-                T2: ::planus::WriteAsDefault<bool, bool>,
-            > ::planus::WriteAsOffset<ScrubOrder> for ScrubOrderBuilder<(T0, T1, T2)>
+            T0: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::ScrubPg>]>>,
+            T1: ::planus::WriteAsDefault<bool, bool>,
+            T2: ::planus::WriteAsDefault<bool, bool>,
+        > ::planus::WriteAsOffset<ScrubOrder> for ScrubOrderBuilder<(T0, T1, T2)>
         {
             #[inline]
             fn prepare(&self, builder: &mut ::planus::Builder) -> ::planus::Offset<ScrubOrder> {
@@ -12129,7 +12391,7 @@ mod root {
         /// The table `ScrubPg` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `ScrubPg` in the file `messenger/schema/kermes.fbs:146`
+        /// * Table `ScrubPg` in the file `messenger/schema/kermes.fbs:148`
         #[derive(
             Clone,
             Debug,
@@ -12422,7 +12684,7 @@ mod root {
         /// The table `ForceOrder` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `ForceOrder` in the file `messenger/schema/kermes.fbs:149`
+        /// * Table `ForceOrder` in the file `messenger/schema/kermes.fbs:151`
         #[derive(
             Clone,
             Debug,
@@ -12606,10 +12868,10 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::ScrubPg>]>>,
-                T1: ::planus::WriteAsDefault<bool, bool>,
-                T2: ::planus::WriteAsDefault<bool, bool>,
-            > ::planus::WriteAs<::planus::Offset<ForceOrder>> for ForceOrderBuilder<(T0, T1, T2)>
+            T0: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::ScrubPg>]>>,
+            T1: ::planus::WriteAsDefault<bool, bool>,
+            T2: ::planus::WriteAsDefault<bool, bool>,
+        > ::planus::WriteAs<::planus::Offset<ForceOrder>> for ForceOrderBuilder<(T0, T1, T2)>
         {
             type Prepared = ::planus::Offset<ForceOrder>;
 
@@ -12620,10 +12882,10 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::ScrubPg>]>>,
-                T1: ::planus::WriteAsDefault<bool, bool>,
-                T2: ::planus::WriteAsDefault<bool, bool>,
-            > ::planus::WriteAsOptional<::planus::Offset<ForceOrder>>
+            T0: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::ScrubPg>]>>,
+            T1: ::planus::WriteAsDefault<bool, bool>,
+            T2: ::planus::WriteAsDefault<bool, bool>,
+        > ::planus::WriteAsOptional<::planus::Offset<ForceOrder>>
             for ForceOrderBuilder<(T0, T1, T2)>
         {
             type Prepared = ::planus::Offset<ForceOrder>;
@@ -12638,10 +12900,10 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::ScrubPg>]>>,
-                T1: ::planus::WriteAsDefault<bool, bool>,
-                T2: ::planus::WriteAsDefault<bool, bool>,
-            > ::planus::WriteAsOffset<ForceOrder> for ForceOrderBuilder<(T0, T1, T2)>
+            T0: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::ScrubPg>]>>,
+            T1: ::planus::WriteAsDefault<bool, bool>,
+            T2: ::planus::WriteAsDefault<bool, bool>,
+        > ::planus::WriteAsOffset<ForceOrder> for ForceOrderBuilder<(T0, T1, T2)>
         {
             #[inline]
             fn prepare(&self, builder: &mut ::planus::Builder) -> ::planus::Offset<ForceOrder> {
@@ -12786,7 +13048,7 @@ mod root {
         /// The table `RotatingKeysRequest` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `RotatingKeysRequest` in the file `messenger/schema/kermes.fbs:151`
+        /// * Table `RotatingKeysRequest` in the file `messenger/schema/kermes.fbs:153`
         #[derive(
             Clone,
             Debug,
@@ -13068,7 +13330,7 @@ mod root {
         /// The table `RotatingKeysReply` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `RotatingKeysReply` in the file `messenger/schema/kermes.fbs:152`
+        /// * Table `RotatingKeysReply` in the file `messenger/schema/kermes.fbs:154`
         #[derive(
             Clone,
             Debug,
@@ -13203,8 +13465,8 @@ mod root {
             pub fn keys<T1>(self, value: T1) -> RotatingKeysReplyBuilder<(T0, T1)>
             where
                 T1: ::planus::WriteAsOptional<
-                    ::planus::Offset<[::planus::Offset<self::RotatingKey>]>,
-                >,
+                        ::planus::Offset<[::planus::Offset<self::RotatingKey>]>,
+                    >,
             {
                 let (v0,) = self.0;
                 RotatingKeysReplyBuilder((v0, value))
@@ -13233,9 +13495,9 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsDefault<u32, u32>,
-                T1: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::RotatingKey>]>>,
-            > ::planus::WriteAs<::planus::Offset<RotatingKeysReply>>
+            T0: ::planus::WriteAsDefault<u32, u32>,
+            T1: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::RotatingKey>]>>,
+        > ::planus::WriteAs<::planus::Offset<RotatingKeysReply>>
             for RotatingKeysReplyBuilder<(T0, T1)>
         {
             type Prepared = ::planus::Offset<RotatingKeysReply>;
@@ -13250,9 +13512,9 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsDefault<u32, u32>,
-                T1: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::RotatingKey>]>>,
-            > ::planus::WriteAsOptional<::planus::Offset<RotatingKeysReply>>
+            T0: ::planus::WriteAsDefault<u32, u32>,
+            T1: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::RotatingKey>]>>,
+        > ::planus::WriteAsOptional<::planus::Offset<RotatingKeysReply>>
             for RotatingKeysReplyBuilder<(T0, T1)>
         {
             type Prepared = ::planus::Offset<RotatingKeysReply>;
@@ -13267,9 +13529,9 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsDefault<u32, u32>,
-                T1: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::RotatingKey>]>>,
-            > ::planus::WriteAsOffset<RotatingKeysReply> for RotatingKeysReplyBuilder<(T0, T1)>
+            T0: ::planus::WriteAsDefault<u32, u32>,
+            T1: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::RotatingKey>]>>,
+        > ::planus::WriteAsOffset<RotatingKeysReply> for RotatingKeysReplyBuilder<(T0, T1)>
         {
             #[inline]
             fn prepare(
@@ -13407,7 +13669,7 @@ mod root {
         /// The table `RotatingKey` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `RotatingKey` in the file `messenger/schema/kermes.fbs:153`
+        /// * Table `RotatingKey` in the file `messenger/schema/kermes.fbs:155`
         #[derive(
             Clone,
             Debug,
@@ -13671,12 +13933,12 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsDefault<u64, u64>,
-                T1: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
-                T2: ::planus::WriteAsDefault<u32, u32>,
-                T3: ::planus::WriteAsDefault<u32, u32>,
-                T4: ::planus::WriteAsDefault<bool, bool>,
-            > ::planus::WriteAs<::planus::Offset<RotatingKey>>
+            T0: ::planus::WriteAsDefault<u64, u64>,
+            T1: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
+            T2: ::planus::WriteAsDefault<u32, u32>,
+            T3: ::planus::WriteAsDefault<u32, u32>,
+            T4: ::planus::WriteAsDefault<bool, bool>,
+        > ::planus::WriteAs<::planus::Offset<RotatingKey>>
             for RotatingKeyBuilder<(T0, T1, T2, T3, T4)>
         {
             type Prepared = ::planus::Offset<RotatingKey>;
@@ -13688,12 +13950,12 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsDefault<u64, u64>,
-                T1: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
-                T2: ::planus::WriteAsDefault<u32, u32>,
-                T3: ::planus::WriteAsDefault<u32, u32>,
-                T4: ::planus::WriteAsDefault<bool, bool>,
-            > ::planus::WriteAsOptional<::planus::Offset<RotatingKey>>
+            T0: ::planus::WriteAsDefault<u64, u64>,
+            T1: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
+            T2: ::planus::WriteAsDefault<u32, u32>,
+            T3: ::planus::WriteAsDefault<u32, u32>,
+            T4: ::planus::WriteAsDefault<bool, bool>,
+        > ::planus::WriteAsOptional<::planus::Offset<RotatingKey>>
             for RotatingKeyBuilder<(T0, T1, T2, T3, T4)>
         {
             type Prepared = ::planus::Offset<RotatingKey>;
@@ -13708,12 +13970,12 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsDefault<u64, u64>,
-                T1: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
-                T2: ::planus::WriteAsDefault<u32, u32>,
-                T3: ::planus::WriteAsDefault<u32, u32>,
-                T4: ::planus::WriteAsDefault<bool, bool>,
-            > ::planus::WriteAsOffset<RotatingKey> for RotatingKeyBuilder<(T0, T1, T2, T3, T4)>
+            T0: ::planus::WriteAsDefault<u64, u64>,
+            T1: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
+            T2: ::planus::WriteAsDefault<u32, u32>,
+            T3: ::planus::WriteAsDefault<u32, u32>,
+            T4: ::planus::WriteAsDefault<bool, bool>,
+        > ::planus::WriteAsOffset<RotatingKey> for RotatingKeyBuilder<(T0, T1, T2, T3, T4)>
         {
             #[inline]
             fn prepare(&self, builder: &mut ::planus::Builder) -> ::planus::Offset<RotatingKey> {
@@ -13866,7 +14128,7 @@ mod root {
         /// The table `Heartbeat` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `Heartbeat` in the file `messenger/schema/kermes.fbs:166`
+        /// * Table `Heartbeat` in the file `messenger/schema/kermes.fbs:168`
         #[derive(
             Clone,
             Debug,
@@ -14047,10 +14309,10 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsDefault<bool, bool>,
-                T1: ::planus::WriteAsDefault<u32, u32>,
-                T2: ::planus::WriteAsDefault<u64, u64>,
-            > ::planus::WriteAs<::planus::Offset<Heartbeat>> for HeartbeatBuilder<(T0, T1, T2)>
+            T0: ::planus::WriteAsDefault<bool, bool>,
+            T1: ::planus::WriteAsDefault<u32, u32>,
+            T2: ::planus::WriteAsDefault<u64, u64>,
+        > ::planus::WriteAs<::planus::Offset<Heartbeat>> for HeartbeatBuilder<(T0, T1, T2)>
         {
             type Prepared = ::planus::Offset<Heartbeat>;
 
@@ -14061,10 +14323,10 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsDefault<bool, bool>,
-                T1: ::planus::WriteAsDefault<u32, u32>,
-                T2: ::planus::WriteAsDefault<u64, u64>,
-            > ::planus::WriteAsOptional<::planus::Offset<Heartbeat>>
+            T0: ::planus::WriteAsDefault<bool, bool>,
+            T1: ::planus::WriteAsDefault<u32, u32>,
+            T2: ::planus::WriteAsDefault<u64, u64>,
+        > ::planus::WriteAsOptional<::planus::Offset<Heartbeat>>
             for HeartbeatBuilder<(T0, T1, T2)>
         {
             type Prepared = ::planus::Offset<Heartbeat>;
@@ -14079,10 +14341,10 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsDefault<bool, bool>,
-                T1: ::planus::WriteAsDefault<u32, u32>,
-                T2: ::planus::WriteAsDefault<u64, u64>,
-            > ::planus::WriteAsOffset<Heartbeat> for HeartbeatBuilder<(T0, T1, T2)>
+            T0: ::planus::WriteAsDefault<bool, bool>,
+            T1: ::planus::WriteAsDefault<u32, u32>,
+            T2: ::planus::WriteAsDefault<u64, u64>,
+        > ::planus::WriteAsOffset<Heartbeat> for HeartbeatBuilder<(T0, T1, T2)>
         {
             #[inline]
             fn prepare(&self, builder: &mut ::planus::Builder) -> ::planus::Offset<Heartbeat> {
@@ -14211,7 +14473,7 @@ mod root {
         /// The table `OsdCores` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `OsdCores` in the file `messenger/schema/kermes.fbs:174`
+        /// * Table `OsdCores` in the file `messenger/schema/kermes.fbs:176`
         #[derive(
             Clone,
             Debug,
@@ -14367,9 +14629,9 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsDefault<u32, u32>,
-                T1: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::Addrs>]>>,
-            > ::planus::WriteAs<::planus::Offset<OsdCores>> for OsdCoresBuilder<(T0, T1)>
+            T0: ::planus::WriteAsDefault<u32, u32>,
+            T1: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::Addrs>]>>,
+        > ::planus::WriteAs<::planus::Offset<OsdCores>> for OsdCoresBuilder<(T0, T1)>
         {
             type Prepared = ::planus::Offset<OsdCores>;
 
@@ -14380,9 +14642,9 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsDefault<u32, u32>,
-                T1: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::Addrs>]>>,
-            > ::planus::WriteAsOptional<::planus::Offset<OsdCores>> for OsdCoresBuilder<(T0, T1)>
+            T0: ::planus::WriteAsDefault<u32, u32>,
+            T1: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::Addrs>]>>,
+        > ::planus::WriteAsOptional<::planus::Offset<OsdCores>> for OsdCoresBuilder<(T0, T1)>
         {
             type Prepared = ::planus::Offset<OsdCores>;
 
@@ -14396,9 +14658,9 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsDefault<u32, u32>,
-                T1: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::Addrs>]>>,
-            > ::planus::WriteAsOffset<OsdCores> for OsdCoresBuilder<(T0, T1)>
+            T0: ::planus::WriteAsDefault<u32, u32>,
+            T1: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::Addrs>]>>,
+        > ::planus::WriteAsOffset<OsdCores> for OsdCoresBuilder<(T0, T1)>
         {
             #[inline]
             fn prepare(&self, builder: &mut ::planus::Builder) -> ::planus::Offset<OsdCores> {
@@ -14527,7 +14789,7 @@ mod root {
         /// The struct `PgHead` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Struct `PgHead` in the file `messenger/schema/kermes.fbs:181`
+        /// * Struct `PgHead` in the file `messenger/schema/kermes.fbs:183`
         #[derive(
             Copy,
             Clone,
@@ -14750,7 +15012,7 @@ mod root {
         /// The struct `Version` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Struct `Version` in the file `messenger/schema/kermes.fbs:187`
+        /// * Struct `Version` in the file `messenger/schema/kermes.fbs:189`
         #[derive(
             Copy,
             Clone,
@@ -14955,7 +15217,7 @@ mod root {
         /// The enum `CopyState` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Enum `CopyState` in the file `messenger/schema/kermes.fbs:190`
+        /// * Enum `CopyState` in the file `messenger/schema/kermes.fbs:192`
         #[derive(
             Copy,
             Clone,
@@ -15128,7 +15390,7 @@ mod root {
         /// The table `CopyInfo` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `CopyInfo` in the file `messenger/schema/kermes.fbs:192`
+        /// * Table `CopyInfo` in the file `messenger/schema/kermes.fbs:194`
         #[derive(
             Clone,
             Debug,
@@ -15354,8 +15616,8 @@ mod root {
             pub fn past<T4>(self, value: T4) -> CopyInfoBuilder<(T0, T1, T2, T3, T4)>
             where
                 T4: ::planus::WriteAsOptional<
-                    ::planus::Offset<[::planus::Offset<self::PastInterval>]>,
-                >,
+                        ::planus::Offset<[::planus::Offset<self::PastInterval>]>,
+                    >,
             {
                 let (v0, v1, v2, v3) = self.0;
                 CopyInfoBuilder((v0, v1, v2, v3, value))
@@ -15403,13 +15665,13 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsDefault<self::CopyState, self::CopyState>,
-                T1: ::planus::WriteAsDefault<u32, u32>,
-                T2: ::planus::WriteAs<self::Version>,
-                T3: ::planus::WriteAs<self::Version>,
-                T4: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::PastInterval>]>>,
-                T5: ::planus::WriteAsDefault<bool, bool>,
-            > ::planus::WriteAs<::planus::Offset<CopyInfo>>
+            T0: ::planus::WriteAsDefault<self::CopyState, self::CopyState>,
+            T1: ::planus::WriteAsDefault<u32, u32>,
+            T2: ::planus::WriteAs<self::Version>,
+            T3: ::planus::WriteAs<self::Version>,
+            T4: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::PastInterval>]>>,
+            T5: ::planus::WriteAsDefault<bool, bool>,
+        > ::planus::WriteAs<::planus::Offset<CopyInfo>>
             for CopyInfoBuilder<(T0, T1, T2, T3, T4, T5)>
         {
             type Prepared = ::planus::Offset<CopyInfo>;
@@ -15421,13 +15683,13 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsDefault<self::CopyState, self::CopyState>,
-                T1: ::planus::WriteAsDefault<u32, u32>,
-                T2: ::planus::WriteAs<self::Version>,
-                T3: ::planus::WriteAs<self::Version>,
-                T4: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::PastInterval>]>>,
-                T5: ::planus::WriteAsDefault<bool, bool>,
-            > ::planus::WriteAsOptional<::planus::Offset<CopyInfo>>
+            T0: ::planus::WriteAsDefault<self::CopyState, self::CopyState>,
+            T1: ::planus::WriteAsDefault<u32, u32>,
+            T2: ::planus::WriteAs<self::Version>,
+            T3: ::planus::WriteAs<self::Version>,
+            T4: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::PastInterval>]>>,
+            T5: ::planus::WriteAsDefault<bool, bool>,
+        > ::planus::WriteAsOptional<::planus::Offset<CopyInfo>>
             for CopyInfoBuilder<(T0, T1, T2, T3, T4, T5)>
         {
             type Prepared = ::planus::Offset<CopyInfo>;
@@ -15442,13 +15704,13 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsDefault<self::CopyState, self::CopyState>,
-                T1: ::planus::WriteAsDefault<u32, u32>,
-                T2: ::planus::WriteAs<self::Version>,
-                T3: ::planus::WriteAs<self::Version>,
-                T4: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::PastInterval>]>>,
-                T5: ::planus::WriteAsDefault<bool, bool>,
-            > ::planus::WriteAsOffset<CopyInfo> for CopyInfoBuilder<(T0, T1, T2, T3, T4, T5)>
+            T0: ::planus::WriteAsDefault<self::CopyState, self::CopyState>,
+            T1: ::planus::WriteAsDefault<u32, u32>,
+            T2: ::planus::WriteAs<self::Version>,
+            T3: ::planus::WriteAs<self::Version>,
+            T4: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::PastInterval>]>>,
+            T5: ::planus::WriteAsDefault<bool, bool>,
+        > ::planus::WriteAsOffset<CopyInfo> for CopyInfoBuilder<(T0, T1, T2, T3, T4, T5)>
         {
             #[inline]
             fn prepare(&self, builder: &mut ::planus::Builder) -> ::planus::Offset<CopyInfo> {
@@ -15615,7 +15877,7 @@ mod root {
         /// The table `PastInterval` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PastInterval` in the file `messenger/schema/kermes.fbs:202`
+        /// * Table `PastInterval` in the file `messenger/schema/kermes.fbs:204`
         #[derive(
             Clone,
             Debug,
@@ -15828,11 +16090,11 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsDefault<u32, u32>,
-                T1: ::planus::WriteAsDefault<u32, u32>,
-                T2: ::planus::WriteAsOptional<::planus::Offset<[u32]>>,
-                T3: ::planus::WriteAsDefault<u32, u32>,
-            > ::planus::WriteAs<::planus::Offset<PastInterval>>
+            T0: ::planus::WriteAsDefault<u32, u32>,
+            T1: ::planus::WriteAsDefault<u32, u32>,
+            T2: ::planus::WriteAsOptional<::planus::Offset<[u32]>>,
+            T3: ::planus::WriteAsDefault<u32, u32>,
+        > ::planus::WriteAs<::planus::Offset<PastInterval>>
             for PastIntervalBuilder<(T0, T1, T2, T3)>
         {
             type Prepared = ::planus::Offset<PastInterval>;
@@ -15844,11 +16106,11 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsDefault<u32, u32>,
-                T1: ::planus::WriteAsDefault<u32, u32>,
-                T2: ::planus::WriteAsOptional<::planus::Offset<[u32]>>,
-                T3: ::planus::WriteAsDefault<u32, u32>,
-            > ::planus::WriteAsOptional<::planus::Offset<PastInterval>>
+            T0: ::planus::WriteAsDefault<u32, u32>,
+            T1: ::planus::WriteAsDefault<u32, u32>,
+            T2: ::planus::WriteAsOptional<::planus::Offset<[u32]>>,
+            T3: ::planus::WriteAsDefault<u32, u32>,
+        > ::planus::WriteAsOptional<::planus::Offset<PastInterval>>
             for PastIntervalBuilder<(T0, T1, T2, T3)>
         {
             type Prepared = ::planus::Offset<PastInterval>;
@@ -15863,11 +16125,11 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsDefault<u32, u32>,
-                T1: ::planus::WriteAsDefault<u32, u32>,
-                T2: ::planus::WriteAsOptional<::planus::Offset<[u32]>>,
-                T3: ::planus::WriteAsDefault<u32, u32>,
-            > ::planus::WriteAsOffset<PastInterval> for PastIntervalBuilder<(T0, T1, T2, T3)>
+            T0: ::planus::WriteAsDefault<u32, u32>,
+            T1: ::planus::WriteAsDefault<u32, u32>,
+            T2: ::planus::WriteAsOptional<::planus::Offset<[u32]>>,
+            T3: ::planus::WriteAsDefault<u32, u32>,
+        > ::planus::WriteAsOffset<PastInterval> for PastIntervalBuilder<(T0, T1, T2, T3)>
         {
             #[inline]
             fn prepare(&self, builder: &mut ::planus::Builder) -> ::planus::Offset<PastInterval> {
@@ -16014,7 +16276,7 @@ mod root {
         /// The table `Blob` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `Blob` in the file `messenger/schema/kermes.fbs:205`
+        /// * Table `Blob` in the file `messenger/schema/kermes.fbs:207`
         #[derive(
             Clone,
             Debug,
@@ -16269,7 +16531,7 @@ mod root {
         /// The table `Pair` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `Pair` in the file `messenger/schema/kermes.fbs:206`
+        /// * Table `Pair` in the file `messenger/schema/kermes.fbs:208`
         #[derive(
             Clone,
             Debug,
@@ -16423,9 +16685,9 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
-                T1: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
-            > ::planus::WriteAs<::planus::Offset<Pair>> for PairBuilder<(T0, T1)>
+            T0: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
+            T1: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
+        > ::planus::WriteAs<::planus::Offset<Pair>> for PairBuilder<(T0, T1)>
         {
             type Prepared = ::planus::Offset<Pair>;
 
@@ -16436,9 +16698,9 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
-                T1: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
-            > ::planus::WriteAsOptional<::planus::Offset<Pair>> for PairBuilder<(T0, T1)>
+            T0: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
+            T1: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
+        > ::planus::WriteAsOptional<::planus::Offset<Pair>> for PairBuilder<(T0, T1)>
         {
             type Prepared = ::planus::Offset<Pair>;
 
@@ -16452,9 +16714,9 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
-                T1: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
-            > ::planus::WriteAsOffset<Pair> for PairBuilder<(T0, T1)>
+            T0: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
+            T1: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
+        > ::planus::WriteAsOffset<Pair> for PairBuilder<(T0, T1)>
         {
             #[inline]
             fn prepare(&self, builder: &mut ::planus::Builder) -> ::planus::Offset<Pair> {
@@ -16575,7 +16837,7 @@ mod root {
         /// The table `PgRequest` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgRequest` in the file `messenger/schema/kermes.fbs:209`
+        /// * Table `PgRequest` in the file `messenger/schema/kermes.fbs:211`
         #[derive(
             Clone,
             Debug,
@@ -16823,7 +17085,7 @@ mod root {
         /// The table `PgWhole` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgWhole` in the file `messenger/schema/kermes.fbs:211`
+        /// * Table `PgWhole` in the file `messenger/schema/kermes.fbs:213`
         #[derive(
             Clone,
             Debug,
@@ -17105,7 +17367,7 @@ mod root {
         /// The table `PgObject` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgObject` in the file `messenger/schema/kermes.fbs:213`
+        /// * Table `PgObject` in the file `messenger/schema/kermes.fbs:215`
         #[derive(
             Clone,
             Debug,
@@ -17350,13 +17612,12 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAs<self::PgHead>,
-                T1: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
-                T2: ::planus::WriteAsDefault<u32, u32>,
-                T3: ::planus::WriteAsDefault<u64, u64>,
-                T4: ::planus::WriteAsDefault<bool, bool>,
-            > ::planus::WriteAs<::planus::Offset<PgObject>>
-            for PgObjectBuilder<(T0, T1, T2, T3, T4)>
+            T0: ::planus::WriteAs<self::PgHead>,
+            T1: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
+            T2: ::planus::WriteAsDefault<u32, u32>,
+            T3: ::planus::WriteAsDefault<u64, u64>,
+            T4: ::planus::WriteAsDefault<bool, bool>,
+        > ::planus::WriteAs<::planus::Offset<PgObject>> for PgObjectBuilder<(T0, T1, T2, T3, T4)>
         {
             type Prepared = ::planus::Offset<PgObject>;
 
@@ -17367,12 +17628,12 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAs<self::PgHead>,
-                T1: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
-                T2: ::planus::WriteAsDefault<u32, u32>,
-                T3: ::planus::WriteAsDefault<u64, u64>,
-                T4: ::planus::WriteAsDefault<bool, bool>,
-            > ::planus::WriteAsOptional<::planus::Offset<PgObject>>
+            T0: ::planus::WriteAs<self::PgHead>,
+            T1: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
+            T2: ::planus::WriteAsDefault<u32, u32>,
+            T3: ::planus::WriteAsDefault<u64, u64>,
+            T4: ::planus::WriteAsDefault<bool, bool>,
+        > ::planus::WriteAsOptional<::planus::Offset<PgObject>>
             for PgObjectBuilder<(T0, T1, T2, T3, T4)>
         {
             type Prepared = ::planus::Offset<PgObject>;
@@ -17387,12 +17648,12 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAs<self::PgHead>,
-                T1: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
-                T2: ::planus::WriteAsDefault<u32, u32>,
-                T3: ::planus::WriteAsDefault<u64, u64>,
-                T4: ::planus::WriteAsDefault<bool, bool>,
-            > ::planus::WriteAsOffset<PgObject> for PgObjectBuilder<(T0, T1, T2, T3, T4)>
+            T0: ::planus::WriteAs<self::PgHead>,
+            T1: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
+            T2: ::planus::WriteAsDefault<u32, u32>,
+            T3: ::planus::WriteAsDefault<u64, u64>,
+            T4: ::planus::WriteAsDefault<bool, bool>,
+        > ::planus::WriteAsOffset<PgObject> for PgObjectBuilder<(T0, T1, T2, T3, T4)>
         {
             #[inline]
             fn prepare(&self, builder: &mut ::planus::Builder) -> ::planus::Offset<PgObject> {
@@ -17535,7 +17796,7 @@ mod root {
         /// The table `PgInfo` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgInfo` in the file `messenger/schema/kermes.fbs:224`
+        /// * Table `PgInfo` in the file `messenger/schema/kermes.fbs:226`
         #[derive(
             Clone,
             Debug,
@@ -17678,9 +17939,9 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAs<self::PgHead>,
-                T1: ::planus::WriteAsOptional<::planus::Offset<self::CopyInfo>>,
-            > ::planus::WriteAs<::planus::Offset<PgInfo>> for PgInfoBuilder<(T0, T1)>
+            T0: ::planus::WriteAs<self::PgHead>,
+            T1: ::planus::WriteAsOptional<::planus::Offset<self::CopyInfo>>,
+        > ::planus::WriteAs<::planus::Offset<PgInfo>> for PgInfoBuilder<(T0, T1)>
         {
             type Prepared = ::planus::Offset<PgInfo>;
 
@@ -17691,9 +17952,9 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAs<self::PgHead>,
-                T1: ::planus::WriteAsOptional<::planus::Offset<self::CopyInfo>>,
-            > ::planus::WriteAsOptional<::planus::Offset<PgInfo>> for PgInfoBuilder<(T0, T1)>
+            T0: ::planus::WriteAs<self::PgHead>,
+            T1: ::planus::WriteAsOptional<::planus::Offset<self::CopyInfo>>,
+        > ::planus::WriteAsOptional<::planus::Offset<PgInfo>> for PgInfoBuilder<(T0, T1)>
         {
             type Prepared = ::planus::Offset<PgInfo>;
 
@@ -17707,9 +17968,9 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAs<self::PgHead>,
-                T1: ::planus::WriteAsOptional<::planus::Offset<self::CopyInfo>>,
-            > ::planus::WriteAsOffset<PgInfo> for PgInfoBuilder<(T0, T1)>
+            T0: ::planus::WriteAs<self::PgHead>,
+            T1: ::planus::WriteAsOptional<::planus::Offset<self::CopyInfo>>,
+        > ::planus::WriteAsOffset<PgInfo> for PgInfoBuilder<(T0, T1)>
         {
             #[inline]
             fn prepare(&self, builder: &mut ::planus::Builder) -> ::planus::Offset<PgInfo> {
@@ -17834,7 +18095,7 @@ mod root {
         /// The table `PgLog` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgLog` in the file `messenger/schema/kermes.fbs:225`
+        /// * Table `PgLog` in the file `messenger/schema/kermes.fbs:227`
         #[derive(
             Clone,
             Debug,
@@ -18032,11 +18293,11 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAs<self::PgHead>,
-                T1: ::planus::WriteAs<::planus::Offset<self::CopyInfo>>,
-                T2: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::Blob>]>>,
-                T3: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::Blob>]>>,
-            > ::planus::WriteAs<::planus::Offset<PgLog>> for PgLogBuilder<(T0, T1, T2, T3)>
+            T0: ::planus::WriteAs<self::PgHead>,
+            T1: ::planus::WriteAs<::planus::Offset<self::CopyInfo>>,
+            T2: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::Blob>]>>,
+            T3: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::Blob>]>>,
+        > ::planus::WriteAs<::planus::Offset<PgLog>> for PgLogBuilder<(T0, T1, T2, T3)>
         {
             type Prepared = ::planus::Offset<PgLog>;
 
@@ -18047,12 +18308,11 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAs<self::PgHead>,
-                T1: ::planus::WriteAs<::planus::Offset<self::CopyInfo>>,
-                T2: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::Blob>]>>,
-                T3: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::Blob>]>>,
-            > ::planus::WriteAsOptional<::planus::Offset<PgLog>>
-            for PgLogBuilder<(T0, T1, T2, T3)>
+            T0: ::planus::WriteAs<self::PgHead>,
+            T1: ::planus::WriteAs<::planus::Offset<self::CopyInfo>>,
+            T2: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::Blob>]>>,
+            T3: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::Blob>]>>,
+        > ::planus::WriteAsOptional<::planus::Offset<PgLog>> for PgLogBuilder<(T0, T1, T2, T3)>
         {
             type Prepared = ::planus::Offset<PgLog>;
 
@@ -18066,11 +18326,11 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAs<self::PgHead>,
-                T1: ::planus::WriteAs<::planus::Offset<self::CopyInfo>>,
-                T2: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::Blob>]>>,
-                T3: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::Blob>]>>,
-            > ::planus::WriteAsOffset<PgLog> for PgLogBuilder<(T0, T1, T2, T3)>
+            T0: ::planus::WriteAs<self::PgHead>,
+            T1: ::planus::WriteAs<::planus::Offset<self::CopyInfo>>,
+            T2: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::Blob>]>>,
+            T3: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::Blob>]>>,
+        > ::planus::WriteAsOffset<PgLog> for PgLogBuilder<(T0, T1, T2, T3)>
         {
             #[inline]
             fn prepare(&self, builder: &mut ::planus::Builder) -> ::planus::Offset<PgLog> {
@@ -18225,7 +18485,7 @@ mod root {
         /// The table `PgPrepare` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgPrepare` in the file `messenger/schema/kermes.fbs:232`
+        /// * Table `PgPrepare` in the file `messenger/schema/kermes.fbs:234`
         #[derive(
             Clone,
             Debug,
@@ -18432,12 +18692,11 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAs<self::PgHead>,
-                T1: ::planus::WriteAsDefault<bool, bool>,
-                T2: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::Blob>]>>,
-                T3: ::planus::WriteAsDefault<bool, bool>,
-            > ::planus::WriteAs<::planus::Offset<PgPrepare>>
-            for PgPrepareBuilder<(T0, T1, T2, T3)>
+            T0: ::planus::WriteAs<self::PgHead>,
+            T1: ::planus::WriteAsDefault<bool, bool>,
+            T2: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::Blob>]>>,
+            T3: ::planus::WriteAsDefault<bool, bool>,
+        > ::planus::WriteAs<::planus::Offset<PgPrepare>> for PgPrepareBuilder<(T0, T1, T2, T3)>
         {
             type Prepared = ::planus::Offset<PgPrepare>;
 
@@ -18448,11 +18707,11 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAs<self::PgHead>,
-                T1: ::planus::WriteAsDefault<bool, bool>,
-                T2: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::Blob>]>>,
-                T3: ::planus::WriteAsDefault<bool, bool>,
-            > ::planus::WriteAsOptional<::planus::Offset<PgPrepare>>
+            T0: ::planus::WriteAs<self::PgHead>,
+            T1: ::planus::WriteAsDefault<bool, bool>,
+            T2: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::Blob>]>>,
+            T3: ::planus::WriteAsDefault<bool, bool>,
+        > ::planus::WriteAsOptional<::planus::Offset<PgPrepare>>
             for PgPrepareBuilder<(T0, T1, T2, T3)>
         {
             type Prepared = ::planus::Offset<PgPrepare>;
@@ -18467,11 +18726,11 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAs<self::PgHead>,
-                T1: ::planus::WriteAsDefault<bool, bool>,
-                T2: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::Blob>]>>,
-                T3: ::planus::WriteAsDefault<bool, bool>,
-            > ::planus::WriteAsOffset<PgPrepare> for PgPrepareBuilder<(T0, T1, T2, T3)>
+            T0: ::planus::WriteAs<self::PgHead>,
+            T1: ::planus::WriteAsDefault<bool, bool>,
+            T2: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::Blob>]>>,
+            T3: ::planus::WriteAsDefault<bool, bool>,
+        > ::planus::WriteAsOffset<PgPrepare> for PgPrepareBuilder<(T0, T1, T2, T3)>
         {
             #[inline]
             fn prepare(&self, builder: &mut ::planus::Builder) -> ::planus::Offset<PgPrepare> {
@@ -18618,7 +18877,7 @@ mod root {
         /// The table `PgPush` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgPush` in the file `messenger/schema/kermes.fbs:234`
+        /// * Table `PgPush` in the file `messenger/schema/kermes.fbs:236`
         #[derive(
             Clone,
             Debug,
@@ -19299,23 +19558,23 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAs<self::PgHead>,
-                T1: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
-                T2: ::planus::WriteAsDefault<u32, u32>,
-                T3: ::planus::WriteAsDefault<bool, bool>,
-                T4: ::planus::WriteAsDefault<bool, bool>,
-                T5: ::planus::WriteAsDefault<bool, bool>,
-                T6: ::planus::WriteAsDefault<u64, u64>,
-                T7: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::Pair>]>>,
-                T8: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
-                T9: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::Pair>]>>,
-                T10: ::planus::WriteAsDefault<u64, u64>,
-                T11: ::planus::WriteAsDefault<u64, u64>,
-                T12: ::planus::WriteAsDefault<bool, bool>,
-                T13: ::planus::WriteAsOptional<::planus::Offset<[u64]>>,
-                T14: ::planus::WriteAsOptional<::planus::Offset<[u64]>>,
-                T15: ::planus::WriteAsOptional<::planus::Offset<self::Beginning>>,
-            > ::planus::WriteAs<::planus::Offset<PgPush>>
+            T0: ::planus::WriteAs<self::PgHead>,
+            T1: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
+            T2: ::planus::WriteAsDefault<u32, u32>,
+            T3: ::planus::WriteAsDefault<bool, bool>,
+            T4: ::planus::WriteAsDefault<bool, bool>,
+            T5: ::planus::WriteAsDefault<bool, bool>,
+            T6: ::planus::WriteAsDefault<u64, u64>,
+            T7: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::Pair>]>>,
+            T8: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
+            T9: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::Pair>]>>,
+            T10: ::planus::WriteAsDefault<u64, u64>,
+            T11: ::planus::WriteAsDefault<u64, u64>,
+            T12: ::planus::WriteAsDefault<bool, bool>,
+            T13: ::planus::WriteAsOptional<::planus::Offset<[u64]>>,
+            T14: ::planus::WriteAsOptional<::planus::Offset<[u64]>>,
+            T15: ::planus::WriteAsOptional<::planus::Offset<self::Beginning>>,
+        > ::planus::WriteAs<::planus::Offset<PgPush>>
             for PgPushBuilder<(
                 T0,
                 T1,
@@ -19344,23 +19603,23 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAs<self::PgHead>,
-                T1: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
-                T2: ::planus::WriteAsDefault<u32, u32>,
-                T3: ::planus::WriteAsDefault<bool, bool>,
-                T4: ::planus::WriteAsDefault<bool, bool>,
-                T5: ::planus::WriteAsDefault<bool, bool>,
-                T6: ::planus::WriteAsDefault<u64, u64>,
-                T7: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::Pair>]>>,
-                T8: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
-                T9: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::Pair>]>>,
-                T10: ::planus::WriteAsDefault<u64, u64>,
-                T11: ::planus::WriteAsDefault<u64, u64>,
-                T12: ::planus::WriteAsDefault<bool, bool>,
-                T13: ::planus::WriteAsOptional<::planus::Offset<[u64]>>,
-                T14: ::planus::WriteAsOptional<::planus::Offset<[u64]>>,
-                T15: ::planus::WriteAsOptional<::planus::Offset<self::Beginning>>,
-            > ::planus::WriteAsOptional<::planus::Offset<PgPush>>
+            T0: ::planus::WriteAs<self::PgHead>,
+            T1: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
+            T2: ::planus::WriteAsDefault<u32, u32>,
+            T3: ::planus::WriteAsDefault<bool, bool>,
+            T4: ::planus::WriteAsDefault<bool, bool>,
+            T5: ::planus::WriteAsDefault<bool, bool>,
+            T6: ::planus::WriteAsDefault<u64, u64>,
+            T7: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::Pair>]>>,
+            T8: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
+            T9: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::Pair>]>>,
+            T10: ::planus::WriteAsDefault<u64, u64>,
+            T11: ::planus::WriteAsDefault<u64, u64>,
+            T12: ::planus::WriteAsDefault<bool, bool>,
+            T13: ::planus::WriteAsOptional<::planus::Offset<[u64]>>,
+            T14: ::planus::WriteAsOptional<::planus::Offset<[u64]>>,
+            T15: ::planus::WriteAsOptional<::planus::Offset<self::Beginning>>,
+        > ::planus::WriteAsOptional<::planus::Offset<PgPush>>
             for PgPushBuilder<(
                 T0,
                 T1,
@@ -19392,23 +19651,23 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAs<self::PgHead>,
-                T1: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
-                T2: ::planus::WriteAsDefault<u32, u32>,
-                T3: ::planus::WriteAsDefault<bool, bool>,
-                T4: ::planus::WriteAsDefault<bool, bool>,
-                T5: ::planus::WriteAsDefault<bool, bool>,
-                T6: ::planus::WriteAsDefault<u64, u64>,
-                T7: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::Pair>]>>,
-                T8: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
-                T9: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::Pair>]>>,
-                T10: ::planus::WriteAsDefault<u64, u64>,
-                T11: ::planus::WriteAsDefault<u64, u64>,
-                T12: ::planus::WriteAsDefault<bool, bool>,
-                T13: ::planus::WriteAsOptional<::planus::Offset<[u64]>>,
-                T14: ::planus::WriteAsOptional<::planus::Offset<[u64]>>,
-                T15: ::planus::WriteAsOptional<::planus::Offset<self::Beginning>>,
-            > ::planus::WriteAsOffset<PgPush>
+            T0: ::planus::WriteAs<self::PgHead>,
+            T1: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
+            T2: ::planus::WriteAsDefault<u32, u32>,
+            T3: ::planus::WriteAsDefault<bool, bool>,
+            T4: ::planus::WriteAsDefault<bool, bool>,
+            T5: ::planus::WriteAsDefault<bool, bool>,
+            T6: ::planus::WriteAsDefault<u64, u64>,
+            T7: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::Pair>]>>,
+            T8: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
+            T9: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::Pair>]>>,
+            T10: ::planus::WriteAsDefault<u64, u64>,
+            T11: ::planus::WriteAsDefault<u64, u64>,
+            T12: ::planus::WriteAsDefault<bool, bool>,
+            T13: ::planus::WriteAsOptional<::planus::Offset<[u64]>>,
+            T14: ::planus::WriteAsOptional<::planus::Offset<[u64]>>,
+            T15: ::planus::WriteAsOptional<::planus::Offset<self::Beginning>>,
+        > ::planus::WriteAsOffset<PgPush>
             for PgPushBuilder<(
                 T0,
                 T1,
@@ -19711,7 +19970,7 @@ mod root {
         /// The table `Beginning` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `Beginning` in the file `messenger/schema/kermes.fbs:260`
+        /// * Table `Beginning` in the file `messenger/schema/kermes.fbs:262`
         #[derive(
             Clone,
             Debug,
@@ -19896,10 +20155,10 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsDefault<u64, u64>,
-                T1: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
-                T2: ::planus::WriteAsOptional<::planus::Offset<[u64]>>,
-            > ::planus::WriteAs<::planus::Offset<Beginning>> for BeginningBuilder<(T0, T1, T2)>
+            T0: ::planus::WriteAsDefault<u64, u64>,
+            T1: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
+            T2: ::planus::WriteAsOptional<::planus::Offset<[u64]>>,
+        > ::planus::WriteAs<::planus::Offset<Beginning>> for BeginningBuilder<(T0, T1, T2)>
         {
             type Prepared = ::planus::Offset<Beginning>;
 
@@ -19910,10 +20169,10 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsDefault<u64, u64>,
-                T1: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
-                T2: ::planus::WriteAsOptional<::planus::Offset<[u64]>>,
-            > ::planus::WriteAsOptional<::planus::Offset<Beginning>>
+            T0: ::planus::WriteAsDefault<u64, u64>,
+            T1: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
+            T2: ::planus::WriteAsOptional<::planus::Offset<[u64]>>,
+        > ::planus::WriteAsOptional<::planus::Offset<Beginning>>
             for BeginningBuilder<(T0, T1, T2)>
         {
             type Prepared = ::planus::Offset<Beginning>;
@@ -19928,10 +20187,10 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsDefault<u64, u64>,
-                T1: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
-                T2: ::planus::WriteAsOptional<::planus::Offset<[u64]>>,
-            > ::planus::WriteAsOffset<Beginning> for BeginningBuilder<(T0, T1, T2)>
+            T0: ::planus::WriteAsDefault<u64, u64>,
+            T1: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
+            T2: ::planus::WriteAsOptional<::planus::Offset<[u64]>>,
+        > ::planus::WriteAsOffset<Beginning> for BeginningBuilder<(T0, T1, T2)>
         {
             #[inline]
             fn prepare(&self, builder: &mut ::planus::Builder) -> ::planus::Offset<Beginning> {
@@ -20070,7 +20329,7 @@ mod root {
         /// The table `PgListed` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgListed` in the file `messenger/schema/kermes.fbs:261`
+        /// * Table `PgListed` in the file `messenger/schema/kermes.fbs:263`
         #[derive(
             Clone,
             Debug,
@@ -20277,11 +20536,11 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAs<self::PgHead>,
-                T1: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
-                T2: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::Blob>]>>,
-                T3: ::planus::WriteAsDefault<bool, bool>,
-            > ::planus::WriteAs<::planus::Offset<PgListed>> for PgListedBuilder<(T0, T1, T2, T3)>
+            T0: ::planus::WriteAs<self::PgHead>,
+            T1: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
+            T2: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::Blob>]>>,
+            T3: ::planus::WriteAsDefault<bool, bool>,
+        > ::planus::WriteAs<::planus::Offset<PgListed>> for PgListedBuilder<(T0, T1, T2, T3)>
         {
             type Prepared = ::planus::Offset<PgListed>;
 
@@ -20292,11 +20551,11 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAs<self::PgHead>,
-                T1: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
-                T2: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::Blob>]>>,
-                T3: ::planus::WriteAsDefault<bool, bool>,
-            > ::planus::WriteAsOptional<::planus::Offset<PgListed>>
+            T0: ::planus::WriteAs<self::PgHead>,
+            T1: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
+            T2: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::Blob>]>>,
+            T3: ::planus::WriteAsDefault<bool, bool>,
+        > ::planus::WriteAsOptional<::planus::Offset<PgListed>>
             for PgListedBuilder<(T0, T1, T2, T3)>
         {
             type Prepared = ::planus::Offset<PgListed>;
@@ -20311,11 +20570,11 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAs<self::PgHead>,
-                T1: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
-                T2: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::Blob>]>>,
-                T3: ::planus::WriteAsDefault<bool, bool>,
-            > ::planus::WriteAsOffset<PgListed> for PgListedBuilder<(T0, T1, T2, T3)>
+            T0: ::planus::WriteAs<self::PgHead>,
+            T1: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
+            T2: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::Blob>]>>,
+            T3: ::planus::WriteAsDefault<bool, bool>,
+        > ::planus::WriteAsOffset<PgListed> for PgListedBuilder<(T0, T1, T2, T3)>
         {
             #[inline]
             fn prepare(&self, builder: &mut ::planus::Builder) -> ::planus::Offset<PgListed> {
@@ -20460,7 +20719,7 @@ mod root {
         /// The table `PgActivate` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgActivate` in the file `messenger/schema/kermes.fbs:262`
+        /// * Table `PgActivate` in the file `messenger/schema/kermes.fbs:264`
         #[derive(
             Clone,
             Debug,
@@ -20656,12 +20915,11 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAs<self::PgHead>,
-                T1: ::planus::WriteAs<self::Version>,
-                T2: ::planus::WriteAsDefault<bool, bool>,
-                T3: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::Blob>]>>,
-            > ::planus::WriteAs<::planus::Offset<PgActivate>>
-            for PgActivateBuilder<(T0, T1, T2, T3)>
+            T0: ::planus::WriteAs<self::PgHead>,
+            T1: ::planus::WriteAs<self::Version>,
+            T2: ::planus::WriteAsDefault<bool, bool>,
+            T3: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::Blob>]>>,
+        > ::planus::WriteAs<::planus::Offset<PgActivate>> for PgActivateBuilder<(T0, T1, T2, T3)>
         {
             type Prepared = ::planus::Offset<PgActivate>;
 
@@ -20672,11 +20930,11 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAs<self::PgHead>,
-                T1: ::planus::WriteAs<self::Version>,
-                T2: ::planus::WriteAsDefault<bool, bool>,
-                T3: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::Blob>]>>,
-            > ::planus::WriteAsOptional<::planus::Offset<PgActivate>>
+            T0: ::planus::WriteAs<self::PgHead>,
+            T1: ::planus::WriteAs<self::Version>,
+            T2: ::planus::WriteAsDefault<bool, bool>,
+            T3: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::Blob>]>>,
+        > ::planus::WriteAsOptional<::planus::Offset<PgActivate>>
             for PgActivateBuilder<(T0, T1, T2, T3)>
         {
             type Prepared = ::planus::Offset<PgActivate>;
@@ -20691,11 +20949,11 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAs<self::PgHead>,
-                T1: ::planus::WriteAs<self::Version>,
-                T2: ::planus::WriteAsDefault<bool, bool>,
-                T3: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::Blob>]>>,
-            > ::planus::WriteAsOffset<PgActivate> for PgActivateBuilder<(T0, T1, T2, T3)>
+            T0: ::planus::WriteAs<self::PgHead>,
+            T1: ::planus::WriteAs<self::Version>,
+            T2: ::planus::WriteAsDefault<bool, bool>,
+            T3: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::Blob>]>>,
+        > ::planus::WriteAsOffset<PgActivate> for PgActivateBuilder<(T0, T1, T2, T3)>
         {
             #[inline]
             fn prepare(&self, builder: &mut ::planus::Builder) -> ::planus::Offset<PgActivate> {
@@ -20844,7 +21102,7 @@ mod root {
         /// The table `PgLook` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgLook` in the file `messenger/schema/kermes.fbs:266`
+        /// * Table `PgLook` in the file `messenger/schema/kermes.fbs:268`
         #[derive(
             Clone,
             Debug,
@@ -21189,15 +21447,15 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAs<self::PgHead>,
-                T1: ::planus::WriteAsDefault<u32, u32>,
-                T2: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
-                T3: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
-                T4: ::planus::WriteAsDefault<bool, bool>,
-                T5: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
-                T6: ::planus::WriteAsDefault<bool, bool>,
-                T7: ::planus::WriteAsDefault<u64, u64>,
-            > ::planus::WriteAs<::planus::Offset<PgLook>>
+            T0: ::planus::WriteAs<self::PgHead>,
+            T1: ::planus::WriteAsDefault<u32, u32>,
+            T2: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
+            T3: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
+            T4: ::planus::WriteAsDefault<bool, bool>,
+            T5: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
+            T6: ::planus::WriteAsDefault<bool, bool>,
+            T7: ::planus::WriteAsDefault<u64, u64>,
+        > ::planus::WriteAs<::planus::Offset<PgLook>>
             for PgLookBuilder<(T0, T1, T2, T3, T4, T5, T6, T7)>
         {
             type Prepared = ::planus::Offset<PgLook>;
@@ -21209,15 +21467,15 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAs<self::PgHead>,
-                T1: ::planus::WriteAsDefault<u32, u32>,
-                T2: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
-                T3: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
-                T4: ::planus::WriteAsDefault<bool, bool>,
-                T5: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
-                T6: ::planus::WriteAsDefault<bool, bool>,
-                T7: ::planus::WriteAsDefault<u64, u64>,
-            > ::planus::WriteAsOptional<::planus::Offset<PgLook>>
+            T0: ::planus::WriteAs<self::PgHead>,
+            T1: ::planus::WriteAsDefault<u32, u32>,
+            T2: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
+            T3: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
+            T4: ::planus::WriteAsDefault<bool, bool>,
+            T5: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
+            T6: ::planus::WriteAsDefault<bool, bool>,
+            T7: ::planus::WriteAsDefault<u64, u64>,
+        > ::planus::WriteAsOptional<::planus::Offset<PgLook>>
             for PgLookBuilder<(T0, T1, T2, T3, T4, T5, T6, T7)>
         {
             type Prepared = ::planus::Offset<PgLook>;
@@ -21232,15 +21490,15 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAs<self::PgHead>,
-                T1: ::planus::WriteAsDefault<u32, u32>,
-                T2: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
-                T3: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
-                T4: ::planus::WriteAsDefault<bool, bool>,
-                T5: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
-                T6: ::planus::WriteAsDefault<bool, bool>,
-                T7: ::planus::WriteAsDefault<u64, u64>,
-            > ::planus::WriteAsOffset<PgLook> for PgLookBuilder<(T0, T1, T2, T3, T4, T5, T6, T7)>
+            T0: ::planus::WriteAs<self::PgHead>,
+            T1: ::planus::WriteAsDefault<u32, u32>,
+            T2: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
+            T3: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
+            T4: ::planus::WriteAsDefault<bool, bool>,
+            T5: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
+            T6: ::planus::WriteAsDefault<bool, bool>,
+            T7: ::planus::WriteAsDefault<u64, u64>,
+        > ::planus::WriteAsOffset<PgLook> for PgLookBuilder<(T0, T1, T2, T3, T4, T5, T6, T7)>
         {
             #[inline]
             fn prepare(&self, builder: &mut ::planus::Builder) -> ::planus::Offset<PgLook> {
@@ -21411,7 +21669,7 @@ mod root {
         /// The table `PgSeen` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgSeen` in the file `messenger/schema/kermes.fbs:278`
+        /// * Table `PgSeen` in the file `messenger/schema/kermes.fbs:280`
         #[derive(
             Clone,
             Debug,
@@ -21632,8 +21890,8 @@ mod root {
             pub fn objects<T4>(self, value: T4) -> PgSeenBuilder<(T0, T1, T2, T3, T4)>
             where
                 T4: ::planus::WriteAsOptional<
-                    ::planus::Offset<[::planus::Offset<self::SeenObject>]>,
-                >,
+                        ::planus::Offset<[::planus::Offset<self::SeenObject>]>,
+                    >,
             {
                 let (v0, v1, v2, v3) = self.0;
                 PgSeenBuilder((v0, v1, v2, v3, value))
@@ -21659,12 +21917,12 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAs<self::PgHead>,
-                T1: ::planus::WriteAsDefault<u32, u32>,
-                T2: ::planus::WriteAsDefault<u64, u64>,
-                T3: ::planus::WriteAsDefault<bool, bool>,
-                T4: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::SeenObject>]>>,
-            > ::planus::WriteAs<::planus::Offset<PgSeen>> for PgSeenBuilder<(T0, T1, T2, T3, T4)>
+            T0: ::planus::WriteAs<self::PgHead>,
+            T1: ::planus::WriteAsDefault<u32, u32>,
+            T2: ::planus::WriteAsDefault<u64, u64>,
+            T3: ::planus::WriteAsDefault<bool, bool>,
+            T4: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::SeenObject>]>>,
+        > ::planus::WriteAs<::planus::Offset<PgSeen>> for PgSeenBuilder<(T0, T1, T2, T3, T4)>
         {
             type Prepared = ::planus::Offset<PgSeen>;
 
@@ -21675,12 +21933,12 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAs<self::PgHead>,
-                T1: ::planus::WriteAsDefault<u32, u32>,
-                T2: ::planus::WriteAsDefault<u64, u64>,
-                T3: ::planus::WriteAsDefault<bool, bool>,
-                T4: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::SeenObject>]>>,
-            > ::planus::WriteAsOptional<::planus::Offset<PgSeen>>
+            T0: ::planus::WriteAs<self::PgHead>,
+            T1: ::planus::WriteAsDefault<u32, u32>,
+            T2: ::planus::WriteAsDefault<u64, u64>,
+            T3: ::planus::WriteAsDefault<bool, bool>,
+            T4: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::SeenObject>]>>,
+        > ::planus::WriteAsOptional<::planus::Offset<PgSeen>>
             for PgSeenBuilder<(T0, T1, T2, T3, T4)>
         {
             type Prepared = ::planus::Offset<PgSeen>;
@@ -21695,12 +21953,12 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAs<self::PgHead>,
-                T1: ::planus::WriteAsDefault<u32, u32>,
-                T2: ::planus::WriteAsDefault<u64, u64>,
-                T3: ::planus::WriteAsDefault<bool, bool>,
-                T4: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::SeenObject>]>>,
-            > ::planus::WriteAsOffset<PgSeen> for PgSeenBuilder<(T0, T1, T2, T3, T4)>
+            T0: ::planus::WriteAs<self::PgHead>,
+            T1: ::planus::WriteAsDefault<u32, u32>,
+            T2: ::planus::WriteAsDefault<u64, u64>,
+            T3: ::planus::WriteAsDefault<bool, bool>,
+            T4: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::SeenObject>]>>,
+        > ::planus::WriteAsOffset<PgSeen> for PgSeenBuilder<(T0, T1, T2, T3, T4)>
         {
             #[inline]
             fn prepare(&self, builder: &mut ::planus::Builder) -> ::planus::Offset<PgSeen> {
@@ -21853,7 +22111,7 @@ mod root {
         /// The table `SeenObject` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `SeenObject` in the file `messenger/schema/kermes.fbs:279`
+        /// * Table `SeenObject` in the file `messenger/schema/kermes.fbs:281`
         #[derive(
             Clone,
             Debug,
@@ -22184,14 +22442,14 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
-                T1: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
-                T2: ::planus::WriteAsDefault<u64, u64>,
-                T3: ::planus::WriteAsDefault<u32, u32>,
-                T4: ::planus::WriteAsDefault<u32, u32>,
-                T5: ::planus::WriteAsDefault<u32, u32>,
-                T6: ::planus::WriteAsDefault<bool, bool>,
-            > ::planus::WriteAs<::planus::Offset<SeenObject>>
+            T0: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
+            T1: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
+            T2: ::planus::WriteAsDefault<u64, u64>,
+            T3: ::planus::WriteAsDefault<u32, u32>,
+            T4: ::planus::WriteAsDefault<u32, u32>,
+            T5: ::planus::WriteAsDefault<u32, u32>,
+            T6: ::planus::WriteAsDefault<bool, bool>,
+        > ::planus::WriteAs<::planus::Offset<SeenObject>>
             for SeenObjectBuilder<(T0, T1, T2, T3, T4, T5, T6)>
         {
             type Prepared = ::planus::Offset<SeenObject>;
@@ -22203,14 +22461,14 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
-                T1: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
-                T2: ::planus::WriteAsDefault<u64, u64>,
-                T3: ::planus::WriteAsDefault<u32, u32>,
-                T4: ::planus::WriteAsDefault<u32, u32>,
-                T5: ::planus::WriteAsDefault<u32, u32>,
-                T6: ::planus::WriteAsDefault<bool, bool>,
-            > ::planus::WriteAsOptional<::planus::Offset<SeenObject>>
+            T0: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
+            T1: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
+            T2: ::planus::WriteAsDefault<u64, u64>,
+            T3: ::planus::WriteAsDefault<u32, u32>,
+            T4: ::planus::WriteAsDefault<u32, u32>,
+            T5: ::planus::WriteAsDefault<u32, u32>,
+            T6: ::planus::WriteAsDefault<bool, bool>,
+        > ::planus::WriteAsOptional<::planus::Offset<SeenObject>>
             for SeenObjectBuilder<(T0, T1, T2, T3, T4, T5, T6)>
         {
             type Prepared = ::planus::Offset<SeenObject>;
@@ -22225,15 +22483,14 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
-                T1: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
-                T2: ::planus::WriteAsDefault<u64, u64>,
-                T3: ::planus::WriteAsDefault<u32, u32>,
-                T4: ::planus::WriteAsDefault<u32, u32>,
-                T5: ::planus::WriteAsDefault<u32, u32>,
-                T6: ::planus::WriteAsDefault<bool, bool>,
-            > ::planus::WriteAsOffset<SeenObject>
-            for SeenObjectBuilder<(T0, T1, T2, T3, T4, T5, T6)>
+            T0: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
+            T1: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
+            T2: ::planus::WriteAsDefault<u64, u64>,
+            T3: ::planus::WriteAsDefault<u32, u32>,
+            T4: ::planus::WriteAsDefault<u32, u32>,
+            T5: ::planus::WriteAsDefault<u32, u32>,
+            T6: ::planus::WriteAsDefault<bool, bool>,
+        > ::planus::WriteAsOffset<SeenObject> for SeenObjectBuilder<(T0, T1, T2, T3, T4, T5, T6)>
         {
             #[inline]
             fn prepare(&self, builder: &mut ::planus::Builder) -> ::planus::Offset<SeenObject> {
@@ -22400,7 +22657,7 @@ mod root {
         /// The table `PgScrubbed` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgScrubbed` in the file `messenger/schema/kermes.fbs:291`
+        /// * Table `PgScrubbed` in the file `messenger/schema/kermes.fbs:293`
         #[derive(
             Clone,
             Debug,
@@ -22543,9 +22800,9 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAs<self::PgHead>,
-                T1: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
-            > ::planus::WriteAs<::planus::Offset<PgScrubbed>> for PgScrubbedBuilder<(T0, T1)>
+            T0: ::planus::WriteAs<self::PgHead>,
+            T1: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
+        > ::planus::WriteAs<::planus::Offset<PgScrubbed>> for PgScrubbedBuilder<(T0, T1)>
         {
             type Prepared = ::planus::Offset<PgScrubbed>;
 
@@ -22556,10 +22813,9 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAs<self::PgHead>,
-                T1: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
-            > ::planus::WriteAsOptional<::planus::Offset<PgScrubbed>>
-            for PgScrubbedBuilder<(T0, T1)>
+            T0: ::planus::WriteAs<self::PgHead>,
+            T1: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
+        > ::planus::WriteAsOptional<::planus::Offset<PgScrubbed>> for PgScrubbedBuilder<(T0, T1)>
         {
             type Prepared = ::planus::Offset<PgScrubbed>;
 
@@ -22573,9 +22829,9 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAs<self::PgHead>,
-                T1: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
-            > ::planus::WriteAsOffset<PgScrubbed> for PgScrubbedBuilder<(T0, T1)>
+            T0: ::planus::WriteAs<self::PgHead>,
+            T1: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
+        > ::planus::WriteAsOffset<PgScrubbed> for PgScrubbedBuilder<(T0, T1)>
         {
             #[inline]
             fn prepare(&self, builder: &mut ::planus::Builder) -> ::planus::Offset<PgScrubbed> {
@@ -22698,7 +22954,7 @@ mod root {
         /// The table `MonBallot` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonBallot` in the file `messenger/schema/kermes.fbs:300`
+        /// * Table `MonBallot` in the file `messenger/schema/kermes.fbs:302`
         #[derive(
             Clone,
             Debug,
@@ -22879,10 +23135,10 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsDefault<u32, u32>,
-                T1: ::planus::WriteAsDefault<u32, u32>,
-                T2: ::planus::WriteAsDefault<u64, u64>,
-            > ::planus::WriteAs<::planus::Offset<MonBallot>> for MonBallotBuilder<(T0, T1, T2)>
+            T0: ::planus::WriteAsDefault<u32, u32>,
+            T1: ::planus::WriteAsDefault<u32, u32>,
+            T2: ::planus::WriteAsDefault<u64, u64>,
+        > ::planus::WriteAs<::planus::Offset<MonBallot>> for MonBallotBuilder<(T0, T1, T2)>
         {
             type Prepared = ::planus::Offset<MonBallot>;
 
@@ -22893,10 +23149,10 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsDefault<u32, u32>,
-                T1: ::planus::WriteAsDefault<u32, u32>,
-                T2: ::planus::WriteAsDefault<u64, u64>,
-            > ::planus::WriteAsOptional<::planus::Offset<MonBallot>>
+            T0: ::planus::WriteAsDefault<u32, u32>,
+            T1: ::planus::WriteAsDefault<u32, u32>,
+            T2: ::planus::WriteAsDefault<u64, u64>,
+        > ::planus::WriteAsOptional<::planus::Offset<MonBallot>>
             for MonBallotBuilder<(T0, T1, T2)>
         {
             type Prepared = ::planus::Offset<MonBallot>;
@@ -22911,10 +23167,10 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsDefault<u32, u32>,
-                T1: ::planus::WriteAsDefault<u32, u32>,
-                T2: ::planus::WriteAsDefault<u64, u64>,
-            > ::planus::WriteAsOffset<MonBallot> for MonBallotBuilder<(T0, T1, T2)>
+            T0: ::planus::WriteAsDefault<u32, u32>,
+            T1: ::planus::WriteAsDefault<u32, u32>,
+            T2: ::planus::WriteAsDefault<u64, u64>,
+        > ::planus::WriteAsOffset<MonBallot> for MonBallotBuilder<(T0, T1, T2)>
         {
             #[inline]
             fn prepare(&self, builder: &mut ::planus::Builder) -> ::planus::Offset<MonBallot> {
@@ -23043,7 +23299,7 @@ mod root {
         /// The table `MonLog` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonLog` in the file `messenger/schema/kermes.fbs:303`
+        /// * Table `MonLog` in the file `messenger/schema/kermes.fbs:305`
         #[derive(
             Clone,
             Debug,
@@ -23766,23 +24022,23 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsDefault<u32, u32>,
-                T1: ::planus::WriteAsDefault<u64, u64>,
-                T2: ::planus::WriteAsDefault<u64, u64>,
-                T3: ::planus::WriteAsDefault<u8, u8>,
-                T4: ::planus::WriteAsOptional<::planus::Offset<self::MonBallot>>,
-                T5: ::planus::WriteAsOptional<::planus::Offset<self::MonBallot>>,
-                T6: ::planus::WriteAsDefault<u64, u64>,
-                T7: ::planus::WriteAsDefault<u64, u64>,
-                T8: ::planus::WriteAsDefault<u64, u64>,
-                T9: ::planus::WriteAsDefault<u64, u64>,
-                T10: ::planus::WriteAsDefault<bool, bool>,
-                T11: ::planus::WriteAsDefault<u64, u64>,
-                T12: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::Blob>]>>,
-                T13: ::planus::WriteAsDefault<u32, u32>,
-                T14: ::planus::WriteAsDefault<bool, bool>,
-                T15: ::planus::WriteAsDefault<u64, u64>,
-            > ::planus::WriteAs<::planus::Offset<MonLog>>
+            T0: ::planus::WriteAsDefault<u32, u32>,
+            T1: ::planus::WriteAsDefault<u64, u64>,
+            T2: ::planus::WriteAsDefault<u64, u64>,
+            T3: ::planus::WriteAsDefault<u8, u8>,
+            T4: ::planus::WriteAsOptional<::planus::Offset<self::MonBallot>>,
+            T5: ::planus::WriteAsOptional<::planus::Offset<self::MonBallot>>,
+            T6: ::planus::WriteAsDefault<u64, u64>,
+            T7: ::planus::WriteAsDefault<u64, u64>,
+            T8: ::planus::WriteAsDefault<u64, u64>,
+            T9: ::planus::WriteAsDefault<u64, u64>,
+            T10: ::planus::WriteAsDefault<bool, bool>,
+            T11: ::planus::WriteAsDefault<u64, u64>,
+            T12: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::Blob>]>>,
+            T13: ::planus::WriteAsDefault<u32, u32>,
+            T14: ::planus::WriteAsDefault<bool, bool>,
+            T15: ::planus::WriteAsDefault<u64, u64>,
+        > ::planus::WriteAs<::planus::Offset<MonLog>>
             for MonLogBuilder<(
                 T0,
                 T1,
@@ -23811,23 +24067,23 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsDefault<u32, u32>,
-                T1: ::planus::WriteAsDefault<u64, u64>,
-                T2: ::planus::WriteAsDefault<u64, u64>,
-                T3: ::planus::WriteAsDefault<u8, u8>,
-                T4: ::planus::WriteAsOptional<::planus::Offset<self::MonBallot>>,
-                T5: ::planus::WriteAsOptional<::planus::Offset<self::MonBallot>>,
-                T6: ::planus::WriteAsDefault<u64, u64>,
-                T7: ::planus::WriteAsDefault<u64, u64>,
-                T8: ::planus::WriteAsDefault<u64, u64>,
-                T9: ::planus::WriteAsDefault<u64, u64>,
-                T10: ::planus::WriteAsDefault<bool, bool>,
-                T11: ::planus::WriteAsDefault<u64, u64>,
-                T12: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::Blob>]>>,
-                T13: ::planus::WriteAsDefault<u32, u32>,
-                T14: ::planus::WriteAsDefault<bool, bool>,
-                T15: ::planus::WriteAsDefault<u64, u64>,
-            > ::planus::WriteAsOptional<::planus::Offset<MonLog>>
+            T0: ::planus::WriteAsDefault<u32, u32>,
+            T1: ::planus::WriteAsDefault<u64, u64>,
+            T2: ::planus::WriteAsDefault<u64, u64>,
+            T3: ::planus::WriteAsDefault<u8, u8>,
+            T4: ::planus::WriteAsOptional<::planus::Offset<self::MonBallot>>,
+            T5: ::planus::WriteAsOptional<::planus::Offset<self::MonBallot>>,
+            T6: ::planus::WriteAsDefault<u64, u64>,
+            T7: ::planus::WriteAsDefault<u64, u64>,
+            T8: ::planus::WriteAsDefault<u64, u64>,
+            T9: ::planus::WriteAsDefault<u64, u64>,
+            T10: ::planus::WriteAsDefault<bool, bool>,
+            T11: ::planus::WriteAsDefault<u64, u64>,
+            T12: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::Blob>]>>,
+            T13: ::planus::WriteAsDefault<u32, u32>,
+            T14: ::planus::WriteAsDefault<bool, bool>,
+            T15: ::planus::WriteAsDefault<u64, u64>,
+        > ::planus::WriteAsOptional<::planus::Offset<MonLog>>
             for MonLogBuilder<(
                 T0,
                 T1,
@@ -23859,23 +24115,23 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsDefault<u32, u32>,
-                T1: ::planus::WriteAsDefault<u64, u64>,
-                T2: ::planus::WriteAsDefault<u64, u64>,
-                T3: ::planus::WriteAsDefault<u8, u8>,
-                T4: ::planus::WriteAsOptional<::planus::Offset<self::MonBallot>>,
-                T5: ::planus::WriteAsOptional<::planus::Offset<self::MonBallot>>,
-                T6: ::planus::WriteAsDefault<u64, u64>,
-                T7: ::planus::WriteAsDefault<u64, u64>,
-                T8: ::planus::WriteAsDefault<u64, u64>,
-                T9: ::planus::WriteAsDefault<u64, u64>,
-                T10: ::planus::WriteAsDefault<bool, bool>,
-                T11: ::planus::WriteAsDefault<u64, u64>,
-                T12: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::Blob>]>>,
-                T13: ::planus::WriteAsDefault<u32, u32>,
-                T14: ::planus::WriteAsDefault<bool, bool>,
-                T15: ::planus::WriteAsDefault<u64, u64>,
-            > ::planus::WriteAsOffset<MonLog>
+            T0: ::planus::WriteAsDefault<u32, u32>,
+            T1: ::planus::WriteAsDefault<u64, u64>,
+            T2: ::planus::WriteAsDefault<u64, u64>,
+            T3: ::planus::WriteAsDefault<u8, u8>,
+            T4: ::planus::WriteAsOptional<::planus::Offset<self::MonBallot>>,
+            T5: ::planus::WriteAsOptional<::planus::Offset<self::MonBallot>>,
+            T6: ::planus::WriteAsDefault<u64, u64>,
+            T7: ::planus::WriteAsDefault<u64, u64>,
+            T8: ::planus::WriteAsDefault<u64, u64>,
+            T9: ::planus::WriteAsDefault<u64, u64>,
+            T10: ::planus::WriteAsDefault<bool, bool>,
+            T11: ::planus::WriteAsDefault<u64, u64>,
+            T12: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::Blob>]>>,
+            T13: ::planus::WriteAsDefault<u32, u32>,
+            T14: ::planus::WriteAsDefault<bool, bool>,
+            T15: ::planus::WriteAsDefault<u64, u64>,
+        > ::planus::WriteAsOffset<MonLog>
             for MonLogBuilder<(
                 T0,
                 T1,
@@ -24157,7 +24413,7 @@ mod root {
         /// The table `MonStanding` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonStanding` in the file `messenger/schema/kermes.fbs:326`
+        /// * Table `MonStanding` in the file `messenger/schema/kermes.fbs:328`
         #[derive(
             Clone,
             Debug,
@@ -24606,17 +24862,17 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsOptional<::planus::Offset<::core::primitive::str>>,
-                T1: ::planus::WriteAsDefault<u32, u32>,
-                T2: ::planus::WriteAsDefault<u64, u64>,
-                T3: ::planus::WriteAsDefault<bool, bool>,
-                T4: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
-                T5: ::planus::WriteAsDefault<u32, u32>,
-                T6: ::planus::WriteAsDefault<u32, u32>,
-                T7: ::planus::WriteAsDefault<u64, u64>,
-                T8: ::planus::WriteAsDefault<u64, u64>,
-                T9: ::planus::WriteAsDefault<u64, u64>,
-            > ::planus::WriteAs<::planus::Offset<MonStanding>>
+            T0: ::planus::WriteAsOptional<::planus::Offset<::core::primitive::str>>,
+            T1: ::planus::WriteAsDefault<u32, u32>,
+            T2: ::planus::WriteAsDefault<u64, u64>,
+            T3: ::planus::WriteAsDefault<bool, bool>,
+            T4: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
+            T5: ::planus::WriteAsDefault<u32, u32>,
+            T6: ::planus::WriteAsDefault<u32, u32>,
+            T7: ::planus::WriteAsDefault<u64, u64>,
+            T8: ::planus::WriteAsDefault<u64, u64>,
+            T9: ::planus::WriteAsDefault<u64, u64>,
+        > ::planus::WriteAs<::planus::Offset<MonStanding>>
             for MonStandingBuilder<(T0, T1, T2, T3, T4, T5, T6, T7, T8, T9)>
         {
             type Prepared = ::planus::Offset<MonStanding>;
@@ -24628,17 +24884,17 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsOptional<::planus::Offset<::core::primitive::str>>,
-                T1: ::planus::WriteAsDefault<u32, u32>,
-                T2: ::planus::WriteAsDefault<u64, u64>,
-                T3: ::planus::WriteAsDefault<bool, bool>,
-                T4: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
-                T5: ::planus::WriteAsDefault<u32, u32>,
-                T6: ::planus::WriteAsDefault<u32, u32>,
-                T7: ::planus::WriteAsDefault<u64, u64>,
-                T8: ::planus::WriteAsDefault<u64, u64>,
-                T9: ::planus::WriteAsDefault<u64, u64>,
-            > ::planus::WriteAsOptional<::planus::Offset<MonStanding>>
+            T0: ::planus::WriteAsOptional<::planus::Offset<::core::primitive::str>>,
+            T1: ::planus::WriteAsDefault<u32, u32>,
+            T2: ::planus::WriteAsDefault<u64, u64>,
+            T3: ::planus::WriteAsDefault<bool, bool>,
+            T4: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
+            T5: ::planus::WriteAsDefault<u32, u32>,
+            T6: ::planus::WriteAsDefault<u32, u32>,
+            T7: ::planus::WriteAsDefault<u64, u64>,
+            T8: ::planus::WriteAsDefault<u64, u64>,
+            T9: ::planus::WriteAsDefault<u64, u64>,
+        > ::planus::WriteAsOptional<::planus::Offset<MonStanding>>
             for MonStandingBuilder<(T0, T1, T2, T3, T4, T5, T6, T7, T8, T9)>
         {
             type Prepared = ::planus::Offset<MonStanding>;
@@ -24653,17 +24909,17 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsOptional<::planus::Offset<::core::primitive::str>>,
-                T1: ::planus::WriteAsDefault<u32, u32>,
-                T2: ::planus::WriteAsDefault<u64, u64>,
-                T3: ::planus::WriteAsDefault<bool, bool>,
-                T4: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
-                T5: ::planus::WriteAsDefault<u32, u32>,
-                T6: ::planus::WriteAsDefault<u32, u32>,
-                T7: ::planus::WriteAsDefault<u64, u64>,
-                T8: ::planus::WriteAsDefault<u64, u64>,
-                T9: ::planus::WriteAsDefault<u64, u64>,
-            > ::planus::WriteAsOffset<MonStanding>
+            T0: ::planus::WriteAsOptional<::planus::Offset<::core::primitive::str>>,
+            T1: ::planus::WriteAsDefault<u32, u32>,
+            T2: ::planus::WriteAsDefault<u64, u64>,
+            T3: ::planus::WriteAsDefault<bool, bool>,
+            T4: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
+            T5: ::planus::WriteAsDefault<u32, u32>,
+            T6: ::planus::WriteAsDefault<u32, u32>,
+            T7: ::planus::WriteAsDefault<u64, u64>,
+            T8: ::planus::WriteAsDefault<u64, u64>,
+            T9: ::planus::WriteAsDefault<u64, u64>,
+        > ::planus::WriteAsOffset<MonStanding>
             for MonStandingBuilder<(T0, T1, T2, T3, T4, T5, T6, T7, T8, T9)>
         {
             #[inline]
@@ -24865,7 +25121,7 @@ mod root {
         /// The table `MonStateRequest` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonStateRequest` in the file `messenger/schema/kermes.fbs:328`
+        /// * Table `MonStateRequest` in the file `messenger/schema/kermes.fbs:330`
         #[derive(
             Clone,
             Debug,
@@ -25142,7 +25398,7 @@ mod root {
         /// The table `MonState` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonState` in the file `messenger/schema/kermes.fbs:330`
+        /// * Table `MonState` in the file `messenger/schema/kermes.fbs:332`
         #[derive(
             Clone,
             Debug,
@@ -25397,13 +25653,12 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsDefault<u32, u32>,
-                T1: ::planus::WriteAsDefault<u64, u64>,
-                T2: ::planus::WriteAsDefault<u64, u64>,
-                T3: ::planus::WriteAsDefault<u64, u64>,
-                T4: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
-            > ::planus::WriteAs<::planus::Offset<MonState>>
-            for MonStateBuilder<(T0, T1, T2, T3, T4)>
+            T0: ::planus::WriteAsDefault<u32, u32>,
+            T1: ::planus::WriteAsDefault<u64, u64>,
+            T2: ::planus::WriteAsDefault<u64, u64>,
+            T3: ::planus::WriteAsDefault<u64, u64>,
+            T4: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
+        > ::planus::WriteAs<::planus::Offset<MonState>> for MonStateBuilder<(T0, T1, T2, T3, T4)>
         {
             type Prepared = ::planus::Offset<MonState>;
 
@@ -25414,12 +25669,12 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsDefault<u32, u32>,
-                T1: ::planus::WriteAsDefault<u64, u64>,
-                T2: ::planus::WriteAsDefault<u64, u64>,
-                T3: ::planus::WriteAsDefault<u64, u64>,
-                T4: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
-            > ::planus::WriteAsOptional<::planus::Offset<MonState>>
+            T0: ::planus::WriteAsDefault<u32, u32>,
+            T1: ::planus::WriteAsDefault<u64, u64>,
+            T2: ::planus::WriteAsDefault<u64, u64>,
+            T3: ::planus::WriteAsDefault<u64, u64>,
+            T4: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
+        > ::planus::WriteAsOptional<::planus::Offset<MonState>>
             for MonStateBuilder<(T0, T1, T2, T3, T4)>
         {
             type Prepared = ::planus::Offset<MonState>;
@@ -25434,12 +25689,12 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsDefault<u32, u32>,
-                T1: ::planus::WriteAsDefault<u64, u64>,
-                T2: ::planus::WriteAsDefault<u64, u64>,
-                T3: ::planus::WriteAsDefault<u64, u64>,
-                T4: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
-            > ::planus::WriteAsOffset<MonState> for MonStateBuilder<(T0, T1, T2, T3, T4)>
+            T0: ::planus::WriteAsDefault<u32, u32>,
+            T1: ::planus::WriteAsDefault<u64, u64>,
+            T2: ::planus::WriteAsDefault<u64, u64>,
+            T3: ::planus::WriteAsDefault<u64, u64>,
+            T4: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
+        > ::planus::WriteAsOffset<MonState> for MonStateBuilder<(T0, T1, T2, T3, T4)>
         {
             #[inline]
             fn prepare(&self, builder: &mut ::planus::Builder) -> ::planus::Offset<MonState> {
@@ -25582,7 +25837,7 @@ mod root {
         /// The table `MonWish` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonWish` in the file `messenger/schema/kermes.fbs:332`
+        /// * Table `MonWish` in the file `messenger/schema/kermes.fbs:334`
         #[derive(
             Clone,
             Debug,
@@ -25802,11 +26057,11 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsOptional<::planus::Offset<::core::primitive::str>>,
-                T1: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
-                T2: ::planus::WriteAsDefault<bool, bool>,
-                T3: ::planus::WriteAsDefault<bool, bool>,
-            > ::planus::WriteAs<::planus::Offset<MonWish>> for MonWishBuilder<(T0, T1, T2, T3)>
+            T0: ::planus::WriteAsOptional<::planus::Offset<::core::primitive::str>>,
+            T1: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
+            T2: ::planus::WriteAsDefault<bool, bool>,
+            T3: ::planus::WriteAsDefault<bool, bool>,
+        > ::planus::WriteAs<::planus::Offset<MonWish>> for MonWishBuilder<(T0, T1, T2, T3)>
         {
             type Prepared = ::planus::Offset<MonWish>;
 
@@ -25817,11 +26072,11 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsOptional<::planus::Offset<::core::primitive::str>>,
-                T1: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
-                T2: ::planus::WriteAsDefault<bool, bool>,
-                T3: ::planus::WriteAsDefault<bool, bool>,
-            > ::planus::WriteAsOptional<::planus::Offset<MonWish>>
+            T0: ::planus::WriteAsOptional<::planus::Offset<::core::primitive::str>>,
+            T1: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
+            T2: ::planus::WriteAsDefault<bool, bool>,
+            T3: ::planus::WriteAsDefault<bool, bool>,
+        > ::planus::WriteAsOptional<::planus::Offset<MonWish>>
             for MonWishBuilder<(T0, T1, T2, T3)>
         {
             type Prepared = ::planus::Offset<MonWish>;
@@ -25836,11 +26091,11 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsOptional<::planus::Offset<::core::primitive::str>>,
-                T1: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
-                T2: ::planus::WriteAsDefault<bool, bool>,
-                T3: ::planus::WriteAsDefault<bool, bool>,
-            > ::planus::WriteAsOffset<MonWish> for MonWishBuilder<(T0, T1, T2, T3)>
+            T0: ::planus::WriteAsOptional<::planus::Offset<::core::primitive::str>>,
+            T1: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
+            T2: ::planus::WriteAsDefault<bool, bool>,
+            T3: ::planus::WriteAsDefault<bool, bool>,
+        > ::planus::WriteAsOffset<MonWish> for MonWishBuilder<(T0, T1, T2, T3)>
         {
             #[inline]
             fn prepare(&self, builder: &mut ::planus::Builder) -> ::planus::Offset<MonWish> {
@@ -25981,7 +26236,7 @@ mod root {
         /// The table `MonCaller` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonCaller` in the file `messenger/schema/kermes.fbs:335`
+        /// * Table `MonCaller` in the file `messenger/schema/kermes.fbs:337`
         #[derive(
             Clone,
             Debug,
@@ -26617,21 +26872,21 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsDefault<u64, u64>,
-                T1: ::planus::WriteAsDefault<bool, bool>,
-                T2: ::planus::WriteAsDefault<u8, u8>,
-                T3: ::planus::WriteAsDefault<i64, i64>,
-                T4: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
-                T5: ::planus::WriteAsDefault<u64, u64>,
-                T6: ::planus::WriteAsDefault<bool, bool>,
-                T7: ::planus::WriteAsOptional<::planus::Offset<::core::primitive::str>>,
-                T8: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
-                T9: ::planus::WriteAsOptional<::planus::Offset<::core::primitive::str>>,
-                T10: ::planus::WriteAsDefault<u64, u64>,
-                T11: ::planus::WriteAsDefault<bool, bool>,
-                T12: ::planus::WriteAsDefault<bool, bool>,
-                T13: ::planus::WriteAsDefault<bool, bool>,
-            > ::planus::WriteAs<::planus::Offset<MonCaller>>
+            T0: ::planus::WriteAsDefault<u64, u64>,
+            T1: ::planus::WriteAsDefault<bool, bool>,
+            T2: ::planus::WriteAsDefault<u8, u8>,
+            T3: ::planus::WriteAsDefault<i64, i64>,
+            T4: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
+            T5: ::planus::WriteAsDefault<u64, u64>,
+            T6: ::planus::WriteAsDefault<bool, bool>,
+            T7: ::planus::WriteAsOptional<::planus::Offset<::core::primitive::str>>,
+            T8: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
+            T9: ::planus::WriteAsOptional<::planus::Offset<::core::primitive::str>>,
+            T10: ::planus::WriteAsDefault<u64, u64>,
+            T11: ::planus::WriteAsDefault<bool, bool>,
+            T12: ::planus::WriteAsDefault<bool, bool>,
+            T13: ::planus::WriteAsDefault<bool, bool>,
+        > ::planus::WriteAs<::planus::Offset<MonCaller>>
             for MonCallerBuilder<(T0, T1, T2, T3, T4, T5, T6, T7, T8, T9, T10, T11, T12, T13)>
         {
             type Prepared = ::planus::Offset<MonCaller>;
@@ -26643,21 +26898,21 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsDefault<u64, u64>,
-                T1: ::planus::WriteAsDefault<bool, bool>,
-                T2: ::planus::WriteAsDefault<u8, u8>,
-                T3: ::planus::WriteAsDefault<i64, i64>,
-                T4: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
-                T5: ::planus::WriteAsDefault<u64, u64>,
-                T6: ::planus::WriteAsDefault<bool, bool>,
-                T7: ::planus::WriteAsOptional<::planus::Offset<::core::primitive::str>>,
-                T8: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
-                T9: ::planus::WriteAsOptional<::planus::Offset<::core::primitive::str>>,
-                T10: ::planus::WriteAsDefault<u64, u64>,
-                T11: ::planus::WriteAsDefault<bool, bool>,
-                T12: ::planus::WriteAsDefault<bool, bool>,
-                T13: ::planus::WriteAsDefault<bool, bool>,
-            > ::planus::WriteAsOptional<::planus::Offset<MonCaller>>
+            T0: ::planus::WriteAsDefault<u64, u64>,
+            T1: ::planus::WriteAsDefault<bool, bool>,
+            T2: ::planus::WriteAsDefault<u8, u8>,
+            T3: ::planus::WriteAsDefault<i64, i64>,
+            T4: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
+            T5: ::planus::WriteAsDefault<u64, u64>,
+            T6: ::planus::WriteAsDefault<bool, bool>,
+            T7: ::planus::WriteAsOptional<::planus::Offset<::core::primitive::str>>,
+            T8: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
+            T9: ::planus::WriteAsOptional<::planus::Offset<::core::primitive::str>>,
+            T10: ::planus::WriteAsDefault<u64, u64>,
+            T11: ::planus::WriteAsDefault<bool, bool>,
+            T12: ::planus::WriteAsDefault<bool, bool>,
+            T13: ::planus::WriteAsDefault<bool, bool>,
+        > ::planus::WriteAsOptional<::planus::Offset<MonCaller>>
             for MonCallerBuilder<(T0, T1, T2, T3, T4, T5, T6, T7, T8, T9, T10, T11, T12, T13)>
         {
             type Prepared = ::planus::Offset<MonCaller>;
@@ -26672,21 +26927,21 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsDefault<u64, u64>,
-                T1: ::planus::WriteAsDefault<bool, bool>,
-                T2: ::planus::WriteAsDefault<u8, u8>,
-                T3: ::planus::WriteAsDefault<i64, i64>,
-                T4: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
-                T5: ::planus::WriteAsDefault<u64, u64>,
-                T6: ::planus::WriteAsDefault<bool, bool>,
-                T7: ::planus::WriteAsOptional<::planus::Offset<::core::primitive::str>>,
-                T8: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
-                T9: ::planus::WriteAsOptional<::planus::Offset<::core::primitive::str>>,
-                T10: ::planus::WriteAsDefault<u64, u64>,
-                T11: ::planus::WriteAsDefault<bool, bool>,
-                T12: ::planus::WriteAsDefault<bool, bool>,
-                T13: ::planus::WriteAsDefault<bool, bool>,
-            > ::planus::WriteAsOffset<MonCaller>
+            T0: ::planus::WriteAsDefault<u64, u64>,
+            T1: ::planus::WriteAsDefault<bool, bool>,
+            T2: ::planus::WriteAsDefault<u8, u8>,
+            T3: ::planus::WriteAsDefault<i64, i64>,
+            T4: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
+            T5: ::planus::WriteAsDefault<u64, u64>,
+            T6: ::planus::WriteAsDefault<bool, bool>,
+            T7: ::planus::WriteAsOptional<::planus::Offset<::core::primitive::str>>,
+            T8: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
+            T9: ::planus::WriteAsOptional<::planus::Offset<::core::primitive::str>>,
+            T10: ::planus::WriteAsDefault<u64, u64>,
+            T11: ::planus::WriteAsDefault<bool, bool>,
+            T12: ::planus::WriteAsDefault<bool, bool>,
+            T13: ::planus::WriteAsDefault<bool, bool>,
+        > ::planus::WriteAsOffset<MonCaller>
             for MonCallerBuilder<(T0, T1, T2, T3, T4, T5, T6, T7, T8, T9, T10, T11, T12, T13)>
         {
             #[inline]
@@ -26929,7 +27184,7 @@ mod root {
         /// The table `MonForward` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonForward` in the file `messenger/schema/kermes.fbs:352`
+        /// * Table `MonForward` in the file `messenger/schema/kermes.fbs:354`
         #[derive(
             Clone,
             Debug,
@@ -27320,16 +27575,16 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsDefault<u64, u64>,
-                T1: ::planus::WriteAsDefault<u64, u64>,
-                T2: ::planus::WriteAsDefault<u16, u16>,
-                T3: ::planus::WriteAsDefault<u64, u64>,
-                T4: ::planus::WriteAsDefault<u16, u16>,
-                T5: ::planus::WriteAsDefault<u16, u16>,
-                T6: ::planus::WriteAsDefault<u16, u16>,
-                T7: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
-                T8: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
-            > ::planus::WriteAs<::planus::Offset<MonForward>>
+            T0: ::planus::WriteAsDefault<u64, u64>,
+            T1: ::planus::WriteAsDefault<u64, u64>,
+            T2: ::planus::WriteAsDefault<u16, u16>,
+            T3: ::planus::WriteAsDefault<u64, u64>,
+            T4: ::planus::WriteAsDefault<u16, u16>,
+            T5: ::planus::WriteAsDefault<u16, u16>,
+            T6: ::planus::WriteAsDefault<u16, u16>,
+            T7: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
+            T8: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
+        > ::planus::WriteAs<::planus::Offset<MonForward>>
             for MonForwardBuilder<(T0, T1, T2, T3, T4, T5, T6, T7, T8)>
         {
             type Prepared = ::planus::Offset<MonForward>;
@@ -27341,16 +27596,16 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsDefault<u64, u64>,
-                T1: ::planus::WriteAsDefault<u64, u64>,
-                T2: ::planus::WriteAsDefault<u16, u16>,
-                T3: ::planus::WriteAsDefault<u64, u64>,
-                T4: ::planus::WriteAsDefault<u16, u16>,
-                T5: ::planus::WriteAsDefault<u16, u16>,
-                T6: ::planus::WriteAsDefault<u16, u16>,
-                T7: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
-                T8: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
-            > ::planus::WriteAsOptional<::planus::Offset<MonForward>>
+            T0: ::planus::WriteAsDefault<u64, u64>,
+            T1: ::planus::WriteAsDefault<u64, u64>,
+            T2: ::planus::WriteAsDefault<u16, u16>,
+            T3: ::planus::WriteAsDefault<u64, u64>,
+            T4: ::planus::WriteAsDefault<u16, u16>,
+            T5: ::planus::WriteAsDefault<u16, u16>,
+            T6: ::planus::WriteAsDefault<u16, u16>,
+            T7: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
+            T8: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
+        > ::planus::WriteAsOptional<::planus::Offset<MonForward>>
             for MonForwardBuilder<(T0, T1, T2, T3, T4, T5, T6, T7, T8)>
         {
             type Prepared = ::planus::Offset<MonForward>;
@@ -27365,16 +27620,16 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsDefault<u64, u64>,
-                T1: ::planus::WriteAsDefault<u64, u64>,
-                T2: ::planus::WriteAsDefault<u16, u16>,
-                T3: ::planus::WriteAsDefault<u64, u64>,
-                T4: ::planus::WriteAsDefault<u16, u16>,
-                T5: ::planus::WriteAsDefault<u16, u16>,
-                T6: ::planus::WriteAsDefault<u16, u16>,
-                T7: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
-                T8: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
-            > ::planus::WriteAsOffset<MonForward>
+            T0: ::planus::WriteAsDefault<u64, u64>,
+            T1: ::planus::WriteAsDefault<u64, u64>,
+            T2: ::planus::WriteAsDefault<u16, u16>,
+            T3: ::planus::WriteAsDefault<u64, u64>,
+            T4: ::planus::WriteAsDefault<u16, u16>,
+            T5: ::planus::WriteAsDefault<u16, u16>,
+            T6: ::planus::WriteAsDefault<u16, u16>,
+            T7: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
+            T8: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
+        > ::planus::WriteAsOffset<MonForward>
             for MonForwardBuilder<(T0, T1, T2, T3, T4, T5, T6, T7, T8)>
         {
             #[inline]
@@ -27556,7 +27811,7 @@ mod root {
         /// The table `MonForwarded` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonForwarded` in the file `messenger/schema/kermes.fbs:365`
+        /// * Table `MonForwarded` in the file `messenger/schema/kermes.fbs:367`
         #[derive(
             Clone,
             Debug,
@@ -27999,17 +28254,17 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsDefault<u64, u64>,
-                T1: ::planus::WriteAsDefault<u64, u64>,
-                T2: ::planus::WriteAsDefault<u64, u64>,
-                T3: ::planus::WriteAsDefault<u16, u16>,
-                T4: ::planus::WriteAsDefault<u64, u64>,
-                T5: ::planus::WriteAsDefault<u16, u16>,
-                T6: ::planus::WriteAsDefault<u16, u16>,
-                T7: ::planus::WriteAsDefault<u16, u16>,
-                T8: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
-                T9: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
-            > ::planus::WriteAs<::planus::Offset<MonForwarded>>
+            T0: ::planus::WriteAsDefault<u64, u64>,
+            T1: ::planus::WriteAsDefault<u64, u64>,
+            T2: ::planus::WriteAsDefault<u64, u64>,
+            T3: ::planus::WriteAsDefault<u16, u16>,
+            T4: ::planus::WriteAsDefault<u64, u64>,
+            T5: ::planus::WriteAsDefault<u16, u16>,
+            T6: ::planus::WriteAsDefault<u16, u16>,
+            T7: ::planus::WriteAsDefault<u16, u16>,
+            T8: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
+            T9: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
+        > ::planus::WriteAs<::planus::Offset<MonForwarded>>
             for MonForwardedBuilder<(T0, T1, T2, T3, T4, T5, T6, T7, T8, T9)>
         {
             type Prepared = ::planus::Offset<MonForwarded>;
@@ -28021,17 +28276,17 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsDefault<u64, u64>,
-                T1: ::planus::WriteAsDefault<u64, u64>,
-                T2: ::planus::WriteAsDefault<u64, u64>,
-                T3: ::planus::WriteAsDefault<u16, u16>,
-                T4: ::planus::WriteAsDefault<u64, u64>,
-                T5: ::planus::WriteAsDefault<u16, u16>,
-                T6: ::planus::WriteAsDefault<u16, u16>,
-                T7: ::planus::WriteAsDefault<u16, u16>,
-                T8: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
-                T9: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
-            > ::planus::WriteAsOptional<::planus::Offset<MonForwarded>>
+            T0: ::planus::WriteAsDefault<u64, u64>,
+            T1: ::planus::WriteAsDefault<u64, u64>,
+            T2: ::planus::WriteAsDefault<u64, u64>,
+            T3: ::planus::WriteAsDefault<u16, u16>,
+            T4: ::planus::WriteAsDefault<u64, u64>,
+            T5: ::planus::WriteAsDefault<u16, u16>,
+            T6: ::planus::WriteAsDefault<u16, u16>,
+            T7: ::planus::WriteAsDefault<u16, u16>,
+            T8: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
+            T9: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
+        > ::planus::WriteAsOptional<::planus::Offset<MonForwarded>>
             for MonForwardedBuilder<(T0, T1, T2, T3, T4, T5, T6, T7, T8, T9)>
         {
             type Prepared = ::planus::Offset<MonForwarded>;
@@ -28046,17 +28301,17 @@ mod root {
         }
 
         impl<
-                T0: ::planus::WriteAsDefault<u64, u64>,
-                T1: ::planus::WriteAsDefault<u64, u64>,
-                T2: ::planus::WriteAsDefault<u64, u64>,
-                T3: ::planus::WriteAsDefault<u16, u16>,
-                T4: ::planus::WriteAsDefault<u64, u64>,
-                T5: ::planus::WriteAsDefault<u16, u16>,
-                T6: ::planus::WriteAsDefault<u16, u16>,
-                T7: ::planus::WriteAsDefault<u16, u16>,
-                T8: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
-                T9: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
-            > ::planus::WriteAsOffset<MonForwarded>
+            T0: ::planus::WriteAsDefault<u64, u64>,
+            T1: ::planus::WriteAsDefault<u64, u64>,
+            T2: ::planus::WriteAsDefault<u64, u64>,
+            T3: ::planus::WriteAsDefault<u16, u16>,
+            T4: ::planus::WriteAsDefault<u64, u64>,
+            T5: ::planus::WriteAsDefault<u16, u16>,
+            T6: ::planus::WriteAsDefault<u16, u16>,
+            T7: ::planus::WriteAsDefault<u16, u16>,
+            T8: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
+            T9: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
+        > ::planus::WriteAsOffset<MonForwarded>
             for MonForwardedBuilder<(T0, T1, T2, T3, T4, T5, T6, T7, T8, T9)>
         {
             #[inline]

@@ -466,6 +466,8 @@ pub struct PgStat {
     pub scrubbed: ScrubTimes,
     /// Snapshots in the map's queue of removed ones whose objects are gone from every member.
     pub purged: SnapSet,
+    /// OSDs that are down and that the PG waits for.
+    pub blocked_by: Vec<OsdId>,
 }
 
 /// The last scrub of a PG and the last deep one: the version that it had then, and when.
@@ -518,6 +520,7 @@ fn pg_stat_to_table(p: &PgStat) -> schema::PgStat {
         deep_scrubbed_sec: p.scrubbed.deep.1,
         deep_scrub_errors: s.num_deep_scrub_errors as u64,
         objects_repaired: s.num_objects_repaired as u64,
+        blocked_by: numbers(&p.blocked_by).filter(|osds| !osds.is_empty()),
         purged: Some(p.purged.ranges().flat_map(|(first, count)| [first, count]).collect()),
     }
 }
@@ -575,6 +578,7 @@ fn pg_stat_from_table(t: schema::PgStat) -> PgStat {
             deep: (version(t.deep_scrubbed_epoch, t.deep_scrubbed_version), t.deep_scrubbed_sec),
         },
         purged: snaps(t.purged),
+        blocked_by: osds(t.blocked_by),
     }
 }
 

@@ -397,6 +397,7 @@ fn our_own_messages_round_trip() {
         acting_primary: None,
         sum: ObjectStatSum { num_objects: 4, num_wr: 7, ..Default::default() },
         stored_bytes: 4096,
+        blocked_by: Vec::new(),
         uncounted: true,
         scrubbed: internal::ScrubTimes {
             light: (EVersion { epoch: 1, version: 2 }, 3),

@@ -391,9 +391,16 @@ fn perf(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     answer(args, json, plain)
 }
 
-fn blocked_by(_: &mut Cx<'_>, args: &Args) -> Outcome {
-    let json = || json!({"pg_ready": true, "osd_blocked_by": {"osd_blocked_by_infos": []}});
-    answer(args, json, || "osd  num_blocked".into())
+fn blocked_by(cx: &mut Cx<'_>, args: &Args) -> Outcome {
+    let mut counts = std::collections::BTreeMap::<u32, u64>::new();
+    for stat in cx.services.stats.all(cx.services.osd.map()).filter_map(|(_, stat)| stat) {
+        stat.blocked_by.iter().for_each(|osd| *counts.entry(osd.0).or_default() += 1);
+    }
+    let infos: Vec<_> =
+        counts.iter().map(|(id, pgs)| json!({"id": id, "num_blocked": pgs})).collect();
+    let json = || json!({"pg_ready": true, "osd_blocked_by": {"osd_blocked_by_infos": infos}});
+    let rows: String = counts.iter().map(|(id, pgs)| format!("\n{id:>3}  {pgs:>11}")).collect();
+    answer(args, json, || format!("osd  num_blocked{rows}"))
 }
 
 fn utilization(cx: &mut Cx<'_>, args: &Args) -> Outcome {

@@ -130,6 +130,7 @@ fn unknown(pgid: PgId) -> PgStat {
         acting_primary: None,
         sum: ObjectStatSum::default(),
         stored_bytes: 0,
+        blocked_by: Vec::new(),
         uncounted: false,
         scrubbed: Default::default(),
         purged: Default::default(),
@@ -184,7 +185,8 @@ pub(super) fn pg_json(p: &PgStat) -> Value {
         "hitset_bytes_stats_invalid": false, "pin_stats_invalid": false,
         "manifest_stats_invalid": false, "snaptrimq_len": 0, "stat_sum": sum_json(&p.sum),
         "up": up, "acting": acting, "avail_no_missing": [], "object_location_counts": [],
-        "blocked_by": [], "up_primary": primary(p.up_primary),
+        "blocked_by": p.blocked_by.iter().map(|osd| osd.0).collect::<Vec<_>>(),
+        "up_primary": primary(p.up_primary),
         "acting_primary": primary(p.acting_primary), "purged_snaps": purged,
     });
     append(&mut head, tail);

@@ -72,6 +72,7 @@ pub fn report(
         acting_primary: Some(OsdId(leader)),
         sum: ObjectStatSum::default(),
         stored_bytes: 0,
+        blocked_by: Vec::new(),
         uncounted: false,
         scrubbed: Default::default(),
         purged: SnapSet::from_iter(trimmed.iter().copied()),

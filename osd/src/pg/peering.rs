@@ -181,7 +181,8 @@ pub struct Progress {
     pub copies: Vec<(OsdId, Option<CopyInfo>)>,
     /// OSDs that have yet to answer.
     pub asked: Vec<OsdId>,
-    /// OSDs that are down and may know of acknowledged writes that no other OSD knows of.
+    /// OSDs that are down and may know of acknowledged writes that no other OSD knows of, or without which there
+    /// are too few members.
     pub blocked_by: Vec<OsdId>,
     /// Objects that are being copied at this moment, with who gets them.
     pub copying: Vec<(OsdId, HObject)>,
@@ -210,6 +211,10 @@ impl Pg {
             Role::Primary(Primary::Peering(p)) => p,
             Role::Primary(Primary::Undersized) => {
                 progress.step = "Peering/Incomplete";
+                let served = self.info.past.intervals.iter().flat_map(|i| i.acting.iter().copied());
+                let down: BTreeSet<OsdId> =
+                    served.filter(|osd| !view.is_up(*osd) && !view.is_lost(*osd)).collect();
+                progress.blocked_by = down.into_iter().collect();
                 return progress;
             }
             _ => {

@@ -58,8 +58,9 @@ fn active_state(slot: &PgSlot) -> u64 {
 }
 
 impl PgSlot {
-    /// What the monitor hears. `epoch`: of the newest map.
-    pub fn stat(&self, (objects, bytes): (u64, u64), now: Now, epoch: Epoch) -> PgStat {
+    /// What the monitor hears.
+    pub fn stat(&self, (objects, bytes): (u64, u64), now: Now, view: &View) -> PgStat {
+        let epoch = view.map.epoch;
         let pg = &self.pg;
         let mapping = pg.mapping();
         let state = match pg.state() {
@@ -110,6 +111,7 @@ impl PgSlot {
                 ..ObjectStatSum::default()
             },
             stored_bytes: bytes,
+            blocked_by: pg.progress(view).blocked_by,
             uncounted: !self.is_counted(),
             scrubbed: self.record.times(),
             purged: self.purged.clone(),
@@ -124,7 +126,7 @@ impl Shard {
         let pg = &slot.pg;
         let counts = slot.counted.unwrap_or(slot.shown);
         Some(PgTold {
-            stat: slot.stat(counts, now, view.map.epoch),
+            stat: slot.stat(counts, now, view),
             epoch: pg.epoch(),
             state_since: slot.state_since,
             log_tail: pg.log().tail(),

@@ -230,6 +230,7 @@ impl Member {
             acting_primary: first,
             sum,
             stored_bytes: 1 << 32,
+            blocked_by: Vec::new(),
             uncounted: false,
             scrubbed: Default::default(),
             purged: Default::default(),

@@ -3,7 +3,6 @@
 use crate::core_stats::{self, CoreStats};
 use crate::node::{Fx, OsdHop, OsdNode};
 use crate::observe::Average;
-use crate::pg::MapView;
 use messenger::messages::TypedMessage;
 use messenger::messages::internal::{OsdStats, PgStat, Space};
 use messenger::messages::op_totals::OpsDone;
@@ -70,7 +69,7 @@ impl OsdNode {
                 if let Some(slot) = shard.pgs.get_mut(&id) {
                     slot.changed = !slot.is_counted();
                     slot.reads_told = slot.reads;
-                    pgs.push(slot.stat((objects, bytes), now, view.epoch()));
+                    pgs.push(slot.stat((objects, bytes), now, view));
                 }
             }
         });

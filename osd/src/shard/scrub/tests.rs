@@ -73,7 +73,7 @@ impl World {
 
     fn state(&self) -> u64 {
         let slot = &self.shard.pgs[&PG];
-        slot.stat((0, 0), NOW, types::Epoch(3)).state
+        slot.stat((0, 0), NOW, &self.view).state
     }
 }
 
