@@ -16,6 +16,8 @@ const BLOCKS_MAX: u64 = 1 << 16;
 const OBJECTS_MAX: usize = 8192;
 /// Objects of which it is not worth it to look which can be forgotten.
 const FEW: usize = 64;
+/// Versions after which that is done however few they are.
+const FORGET_EVERY: u64 = 256;
 
 /// Some blocks of an object's data.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -128,11 +130,15 @@ impl Changed {
         self.objects.insert(object.clone(), object_now);
     }
 
-    /// Every member has everything up to `version`.
+    /// Every member has everything up to `version`. That is forgotten from time to time.
     pub fn forget(&mut self, version: u64) {
-        if self.objects.len() < self.look_at.max(FEW) {
-            return;
+        if self.objects.len() >= self.look_at.max(FEW) || version >= self.since + FORGET_EVERY {
+            self.forget_now(version);
         }
+    }
+
+    /// The same at once. The parts of an object only grow while it is remembered.
+    pub fn forget_now(&mut self, version: u64) {
         self.objects.retain(|_, object| object.last > version);
         self.since = self.since.max(version);
         self.look_at = self.objects.len() * 2;

@@ -567,6 +567,9 @@ impl Pg {
             return;
         }
         if !goes_on {
+            if self.is_whole() {
+                self.changed.forget_now(self.complete);
+            }
             let old = std::mem::replace(&mut self.info.mapping, mapping);
             // A primary that the monitor did not see alive in an interval never served in it.
             let began = |primary| view.up_thru(primary) >= self.info.since;
