@@ -18922,6 +18922,10 @@ mod root {
             pub lost: ::core::option::Option<::planus::alloc::vec::Vec<u64>>,
             /// The field `beginning` in the table `PgPush`
             pub beginning: ::core::option::Option<::planus::alloc::boxed::Box<self::Beginning>>,
+            /// The field `keys_follow` in the table `PgPush`
+            pub keys_follow: bool,
+            /// The field `omap_gone` in the table `PgPush`
+            pub omap_gone: ::core::option::Option<::planus::alloc::vec::Vec<self::Pair>>,
         }
 
         #[allow(clippy::derivable_impls)]
@@ -18944,6 +18948,8 @@ mod root {
                     parts: ::core::default::Default::default(),
                     lost: ::core::default::Default::default(),
                     beginning: ::core::default::Default::default(),
+                    keys_follow: false,
+                    omap_gone: ::core::default::Default::default(),
                 }
             }
         }
@@ -18978,6 +18984,10 @@ mod root {
                 field_parts: impl ::planus::WriteAsOptional<::planus::Offset<[u64]>>,
                 field_lost: impl ::planus::WriteAsOptional<::planus::Offset<[u64]>>,
                 field_beginning: impl ::planus::WriteAsOptional<::planus::Offset<self::Beginning>>,
+                field_keys_follow: impl ::planus::WriteAsDefault<bool, bool>,
+                field_omap_gone: impl ::planus::WriteAsOptional<
+                    ::planus::Offset<[::planus::Offset<self::Pair>]>,
+                >,
             ) -> ::planus::Offset<Self> {
                 let prepared_head = field_head.prepare(builder);
                 let prepared_object = field_object.prepare(builder);
@@ -18995,8 +19005,10 @@ mod root {
                 let prepared_parts = field_parts.prepare(builder);
                 let prepared_lost = field_lost.prepare(builder);
                 let prepared_beginning = field_beginning.prepare(builder);
+                let prepared_keys_follow = field_keys_follow.prepare(builder, &false);
+                let prepared_omap_gone = field_omap_gone.prepare(builder);
 
-                let mut table_writer: ::planus::table_writer::TableWriter<36> =
+                let mut table_writer: ::planus::table_writer::TableWriter<40> =
                     ::core::default::Default::default();
                 table_writer.write_entry::<self::PgHead>(0);
                 if prepared_size.is_some() {
@@ -19032,6 +19044,10 @@ mod root {
                 if prepared_beginning.is_some() {
                     table_writer.write_entry::<::planus::Offset<self::Beginning>>(15);
                 }
+                if prepared_omap_gone.is_some() {
+                    table_writer
+                        .write_entry::<::planus::Offset<[::planus::Offset<self::Pair>]>>(17);
+                }
                 if prepared_first.is_some() {
                     table_writer.write_entry::<bool>(3);
                 }
@@ -19043,6 +19059,9 @@ mod root {
                 }
                 if prepared_keep.is_some() {
                     table_writer.write_entry::<bool>(12);
+                }
+                if prepared_keys_follow.is_some() {
+                    table_writer.write_entry::<bool>(16);
                 }
 
                 unsafe {
@@ -19084,6 +19103,10 @@ mod root {
                         {
                             object_writer.write::<_, _, 4>(&prepared_beginning);
                         }
+                        if let ::core::option::Option::Some(prepared_omap_gone) = prepared_omap_gone
+                        {
+                            object_writer.write::<_, _, 4>(&prepared_omap_gone);
+                        }
                         if let ::core::option::Option::Some(prepared_first) = prepared_first {
                             object_writer.write::<_, _, 1>(&prepared_first);
                         }
@@ -19095,6 +19118,11 @@ mod root {
                         }
                         if let ::core::option::Option::Some(prepared_keep) = prepared_keep {
                             object_writer.write::<_, _, 1>(&prepared_keep);
+                        }
+                        if let ::core::option::Option::Some(prepared_keys_follow) =
+                            prepared_keys_follow
+                        {
+                            object_writer.write::<_, _, 1>(&prepared_keys_follow);
                         }
                     });
                 }
@@ -19144,6 +19172,8 @@ mod root {
                     &self.parts,
                     &self.lost,
                     &self.beginning,
+                    self.keys_follow,
+                    &self.omap_gone,
                 )
             }
         }
@@ -19547,6 +19577,177 @@ mod root {
         impl<T0, T1, T2, T3, T4, T5, T6, T7, T8, T9, T10, T11, T12, T13, T14, T15>
             PgPushBuilder<(T0, T1, T2, T3, T4, T5, T6, T7, T8, T9, T10, T11, T12, T13, T14, T15)>
         {
+            /// Setter for the [`keys_follow` field](PgPush#structfield.keys_follow).
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn keys_follow<T16>(
+                self,
+                value: T16,
+            ) -> PgPushBuilder<(
+                T0,
+                T1,
+                T2,
+                T3,
+                T4,
+                T5,
+                T6,
+                T7,
+                T8,
+                T9,
+                T10,
+                T11,
+                T12,
+                T13,
+                T14,
+                T15,
+                T16,
+            )>
+            where
+                T16: ::planus::WriteAsDefault<bool, bool>,
+            {
+                let (v0, v1, v2, v3, v4, v5, v6, v7, v8, v9, v10, v11, v12, v13, v14, v15) = self.0;
+                PgPushBuilder((
+                    v0, v1, v2, v3, v4, v5, v6, v7, v8, v9, v10, v11, v12, v13, v14, v15, value,
+                ))
+            }
+
+            /// Sets the [`keys_follow` field](PgPush#structfield.keys_follow) to the default value.
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn keys_follow_as_default(
+                self,
+            ) -> PgPushBuilder<(
+                T0,
+                T1,
+                T2,
+                T3,
+                T4,
+                T5,
+                T6,
+                T7,
+                T8,
+                T9,
+                T10,
+                T11,
+                T12,
+                T13,
+                T14,
+                T15,
+                ::planus::DefaultValue,
+            )> {
+                self.keys_follow(::planus::DefaultValue)
+            }
+        }
+
+        impl<T0, T1, T2, T3, T4, T5, T6, T7, T8, T9, T10, T11, T12, T13, T14, T15, T16>
+            PgPushBuilder<(
+                T0,
+                T1,
+                T2,
+                T3,
+                T4,
+                T5,
+                T6,
+                T7,
+                T8,
+                T9,
+                T10,
+                T11,
+                T12,
+                T13,
+                T14,
+                T15,
+                T16,
+            )>
+        {
+            /// Setter for the [`omap_gone` field](PgPush#structfield.omap_gone).
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn omap_gone<T17>(
+                self,
+                value: T17,
+            ) -> PgPushBuilder<(
+                T0,
+                T1,
+                T2,
+                T3,
+                T4,
+                T5,
+                T6,
+                T7,
+                T8,
+                T9,
+                T10,
+                T11,
+                T12,
+                T13,
+                T14,
+                T15,
+                T16,
+                T17,
+            )>
+            where
+                T17: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::Pair>]>>,
+            {
+                let (v0, v1, v2, v3, v4, v5, v6, v7, v8, v9, v10, v11, v12, v13, v14, v15, v16) =
+                    self.0;
+                PgPushBuilder((
+                    v0, v1, v2, v3, v4, v5, v6, v7, v8, v9, v10, v11, v12, v13, v14, v15, v16,
+                    value,
+                ))
+            }
+
+            /// Sets the [`omap_gone` field](PgPush#structfield.omap_gone) to null.
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn omap_gone_as_null(
+                self,
+            ) -> PgPushBuilder<(
+                T0,
+                T1,
+                T2,
+                T3,
+                T4,
+                T5,
+                T6,
+                T7,
+                T8,
+                T9,
+                T10,
+                T11,
+                T12,
+                T13,
+                T14,
+                T15,
+                T16,
+                (),
+            )> {
+                self.omap_gone(())
+            }
+        }
+
+        impl<T0, T1, T2, T3, T4, T5, T6, T7, T8, T9, T10, T11, T12, T13, T14, T15, T16, T17>
+            PgPushBuilder<(
+                T0,
+                T1,
+                T2,
+                T3,
+                T4,
+                T5,
+                T6,
+                T7,
+                T8,
+                T9,
+                T10,
+                T11,
+                T12,
+                T13,
+                T14,
+                T15,
+                T16,
+                T17,
+            )>
+        {
             /// Finish writing the builder to get an [Offset](::planus::Offset) to a serialized [PgPush].
             #[inline]
             pub fn finish(self, builder: &mut ::planus::Builder) -> ::planus::Offset<PgPush>
@@ -19574,6 +19775,8 @@ mod root {
             T13: ::planus::WriteAsOptional<::planus::Offset<[u64]>>,
             T14: ::planus::WriteAsOptional<::planus::Offset<[u64]>>,
             T15: ::planus::WriteAsOptional<::planus::Offset<self::Beginning>>,
+            T16: ::planus::WriteAsDefault<bool, bool>,
+            T17: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::Pair>]>>,
         > ::planus::WriteAs<::planus::Offset<PgPush>>
             for PgPushBuilder<(
                 T0,
@@ -19592,6 +19795,8 @@ mod root {
                 T13,
                 T14,
                 T15,
+                T16,
+                T17,
             )>
         {
             type Prepared = ::planus::Offset<PgPush>;
@@ -19619,6 +19824,8 @@ mod root {
             T13: ::planus::WriteAsOptional<::planus::Offset<[u64]>>,
             T14: ::planus::WriteAsOptional<::planus::Offset<[u64]>>,
             T15: ::planus::WriteAsOptional<::planus::Offset<self::Beginning>>,
+            T16: ::planus::WriteAsDefault<bool, bool>,
+            T17: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::Pair>]>>,
         > ::planus::WriteAsOptional<::planus::Offset<PgPush>>
             for PgPushBuilder<(
                 T0,
@@ -19637,6 +19844,8 @@ mod root {
                 T13,
                 T14,
                 T15,
+                T16,
+                T17,
             )>
         {
             type Prepared = ::planus::Offset<PgPush>;
@@ -19667,6 +19876,8 @@ mod root {
             T13: ::planus::WriteAsOptional<::planus::Offset<[u64]>>,
             T14: ::planus::WriteAsOptional<::planus::Offset<[u64]>>,
             T15: ::planus::WriteAsOptional<::planus::Offset<self::Beginning>>,
+            T16: ::planus::WriteAsDefault<bool, bool>,
+            T17: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::Pair>]>>,
         > ::planus::WriteAsOffset<PgPush>
             for PgPushBuilder<(
                 T0,
@@ -19685,14 +19896,35 @@ mod root {
                 T13,
                 T14,
                 T15,
+                T16,
+                T17,
             )>
         {
             #[inline]
             fn prepare(&self, builder: &mut ::planus::Builder) -> ::planus::Offset<PgPush> {
-                let (v0, v1, v2, v3, v4, v5, v6, v7, v8, v9, v10, v11, v12, v13, v14, v15) =
-                    &self.0;
+                let (
+                    v0,
+                    v1,
+                    v2,
+                    v3,
+                    v4,
+                    v5,
+                    v6,
+                    v7,
+                    v8,
+                    v9,
+                    v10,
+                    v11,
+                    v12,
+                    v13,
+                    v14,
+                    v15,
+                    v16,
+                    v17,
+                ) = &self.0;
                 PgPush::create(
                     builder, v0, v1, v2, v3, v4, v5, v6, v7, v8, v9, v10, v11, v12, v13, v14, v15,
+                    v16, v17,
                 )
             }
         }
@@ -19811,6 +20043,24 @@ mod root {
             ) -> ::planus::Result<::core::option::Option<self::BeginningRef<'a>>> {
                 self.0.access(15, "PgPush", "beginning")
             }
+
+            /// Getter for the [`keys_follow` field](PgPush#structfield.keys_follow).
+            #[inline]
+            pub fn keys_follow(&self) -> ::planus::Result<bool> {
+                ::core::result::Result::Ok(
+                    self.0.access(16, "PgPush", "keys_follow")?.unwrap_or(false),
+                )
+            }
+
+            /// Getter for the [`omap_gone` field](PgPush#structfield.omap_gone).
+            #[inline]
+            pub fn omap_gone(
+                &self,
+            ) -> ::planus::Result<
+                ::core::option::Option<::planus::Vector<'a, ::planus::Result<self::PairRef<'a>>>>,
+            > {
+                self.0.access(17, "PgPush", "omap_gone")
+            }
         }
 
         impl<'a> ::core::fmt::Debug for PgPushRef<'a> {
@@ -19848,6 +20098,11 @@ mod root {
                 if let ::core::option::Option::Some(field_beginning) = self.beginning().transpose()
                 {
                     f.field("beginning", &field_beginning);
+                }
+                f.field("keys_follow", &self.keys_follow());
+                if let ::core::option::Option::Some(field_omap_gone) = self.omap_gone().transpose()
+                {
+                    f.field("omap_gone", &field_omap_gone);
                 }
                 f.finish()
             }
@@ -19894,6 +20149,12 @@ mod root {
                         ::core::option::Option::Some(::planus::alloc::boxed::Box::new(
                             ::core::convert::TryInto::try_into(beginning)?,
                         ))
+                    } else {
+                        ::core::option::Option::None
+                    },
+                    keys_follow: ::core::convert::TryInto::try_into(value.keys_follow()?)?,
+                    omap_gone: if let ::core::option::Option::Some(omap_gone) = value.omap_gone()? {
+                        ::core::option::Option::Some(omap_gone.to_vec_result()?)
                     } else {
                         ::core::option::Option::None
                     },
@@ -19970,7 +20231,7 @@ mod root {
         /// The table `Beginning` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `Beginning` in the file `messenger/schema/kermes.fbs:262`
+        /// * Table `Beginning` in the file `messenger/schema/kermes.fbs:267`
         #[derive(
             Clone,
             Debug,
@@ -20329,7 +20590,7 @@ mod root {
         /// The table `PgListed` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgListed` in the file `messenger/schema/kermes.fbs:263`
+        /// * Table `PgListed` in the file `messenger/schema/kermes.fbs:268`
         #[derive(
             Clone,
             Debug,
@@ -20719,7 +20980,7 @@ mod root {
         /// The table `PgActivate` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgActivate` in the file `messenger/schema/kermes.fbs:264`
+        /// * Table `PgActivate` in the file `messenger/schema/kermes.fbs:269`
         #[derive(
             Clone,
             Debug,
@@ -21102,7 +21363,7 @@ mod root {
         /// The table `PgLook` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgLook` in the file `messenger/schema/kermes.fbs:268`
+        /// * Table `PgLook` in the file `messenger/schema/kermes.fbs:273`
         #[derive(
             Clone,
             Debug,
@@ -21669,7 +21930,7 @@ mod root {
         /// The table `PgSeen` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgSeen` in the file `messenger/schema/kermes.fbs:280`
+        /// * Table `PgSeen` in the file `messenger/schema/kermes.fbs:285`
         #[derive(
             Clone,
             Debug,
@@ -22111,7 +22372,7 @@ mod root {
         /// The table `SeenObject` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `SeenObject` in the file `messenger/schema/kermes.fbs:281`
+        /// * Table `SeenObject` in the file `messenger/schema/kermes.fbs:286`
         #[derive(
             Clone,
             Debug,
@@ -22657,7 +22918,7 @@ mod root {
         /// The table `PgScrubbed` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgScrubbed` in the file `messenger/schema/kermes.fbs:293`
+        /// * Table `PgScrubbed` in the file `messenger/schema/kermes.fbs:298`
         #[derive(
             Clone,
             Debug,
@@ -22954,7 +23215,7 @@ mod root {
         /// The table `MonBallot` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonBallot` in the file `messenger/schema/kermes.fbs:302`
+        /// * Table `MonBallot` in the file `messenger/schema/kermes.fbs:307`
         #[derive(
             Clone,
             Debug,
@@ -23299,7 +23560,7 @@ mod root {
         /// The table `MonLog` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonLog` in the file `messenger/schema/kermes.fbs:305`
+        /// * Table `MonLog` in the file `messenger/schema/kermes.fbs:310`
         #[derive(
             Clone,
             Debug,
@@ -24413,7 +24674,7 @@ mod root {
         /// The table `MonStanding` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonStanding` in the file `messenger/schema/kermes.fbs:328`
+        /// * Table `MonStanding` in the file `messenger/schema/kermes.fbs:333`
         #[derive(
             Clone,
             Debug,
@@ -25121,7 +25382,7 @@ mod root {
         /// The table `MonStateRequest` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonStateRequest` in the file `messenger/schema/kermes.fbs:330`
+        /// * Table `MonStateRequest` in the file `messenger/schema/kermes.fbs:335`
         #[derive(
             Clone,
             Debug,
@@ -25398,7 +25659,7 @@ mod root {
         /// The table `MonState` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonState` in the file `messenger/schema/kermes.fbs:332`
+        /// * Table `MonState` in the file `messenger/schema/kermes.fbs:337`
         #[derive(
             Clone,
             Debug,
@@ -25837,7 +26098,7 @@ mod root {
         /// The table `MonWish` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonWish` in the file `messenger/schema/kermes.fbs:334`
+        /// * Table `MonWish` in the file `messenger/schema/kermes.fbs:339`
         #[derive(
             Clone,
             Debug,
@@ -26236,7 +26497,7 @@ mod root {
         /// The table `MonCaller` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonCaller` in the file `messenger/schema/kermes.fbs:337`
+        /// * Table `MonCaller` in the file `messenger/schema/kermes.fbs:342`
         #[derive(
             Clone,
             Debug,
@@ -27184,7 +27445,7 @@ mod root {
         /// The table `MonForward` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonForward` in the file `messenger/schema/kermes.fbs:354`
+        /// * Table `MonForward` in the file `messenger/schema/kermes.fbs:359`
         #[derive(
             Clone,
             Debug,
@@ -27811,7 +28072,7 @@ mod root {
         /// The table `MonForwarded` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonForwarded` in the file `messenger/schema/kermes.fbs:367`
+        /// * Table `MonForwarded` in the file `messenger/schema/kermes.fbs:372`
         #[derive(
             Clone,
             Debug,

@@ -124,6 +124,10 @@ pub struct Chunk {
     pub lost: Vec<(u64, u64)>,
     /// In the first chunk: what the object may begin with, so that less has to come.
     pub beginning: Option<Box<Beginning>>,
+    /// With `keep`: xattrs and header are all that the object has, and the omap keys that have changed follow.
+    pub keys_follow: bool,
+    /// Ranges of omap keys to remove before `omap` is set: the first key, and the one behind the last.
+    pub omap_gone: Vec<(Bytes, Bytes)>,
 }
 
 /// Data that a member need not get, as it has them or as there are none. It says whether it has begun so.
@@ -448,6 +452,7 @@ fn encode_flat(head: PgHead, body: &Body) -> Vec<u8> {
             let c = chunk;
             let xattrs = put_pairs(b, &c.xattrs);
             let omap = put_pairs(b, &c.omap);
+            let gone = (!c.omap_gone.is_empty()).then(|| put_pairs(b, &c.omap_gone));
             let (object, header) = (object.to_vec(), &c.omap_header[..]);
             let (first, last, absent) = (c.first, c.last, c.absent);
             let flat = |parts: &[(u64, u64)]| -> Vec<u64> {
@@ -459,8 +464,25 @@ fn encode_flat(head: PgHead, body: &Body) -> Vec<u8> {
                 schema::Beginning::create(b, clone.0, &info[..], flat(&beginning.holes))
             });
             let root = schema::PgPush::create(
-                b, h, object, *seq, first, last, absent, c.size, xattrs, header, omap, c.offset,
-                c.as_of, c.keep, parts, lost, beginning,
+                b,
+                h,
+                object,
+                *seq,
+                first,
+                last,
+                absent,
+                c.size,
+                xattrs,
+                header,
+                omap,
+                c.offset,
+                c.as_of,
+                c.keep,
+                parts,
+                lost,
+                beginning,
+                c.keys_follow,
+                gone,
             );
             finish(b, root)
         }
@@ -708,6 +730,8 @@ impl<'a> Front<'a> {
             keep: self.value(t.keep())?,
             parts: self.parts(t.parts())?,
             lost: self.parts(t.lost())?,
+            keys_follow: self.value(t.keys_follow())?,
+            omap_gone: self.list(t.omap_gone(), Self::pair)?,
             beginning: self.value(t.beginning())?.map(|t| self.beginning(t)).transpose()?,
         };
         Ok((t.head(), Body::Push { object, seq: self.value(t.sequence())?, chunk }))

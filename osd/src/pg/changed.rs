@@ -5,7 +5,8 @@
 //! is forgotten. What is said here may be more than what has changed, never less.
 
 use crate::ops::Change;
-use std::collections::BTreeMap;
+use bytes::Bytes;
+use std::collections::{BTreeMap, BTreeSet};
 use types::HObject;
 
 /// Parts are whole blocks of this size, bytes.
@@ -19,13 +20,49 @@ const FEW: usize = 64;
 /// Versions after which that is done however few they are.
 const FORGET_EVERY: u64 = 256;
 
-/// Some blocks of an object's data.
+/// Memory for omap keys of one PG, bytes, and what a key takes beside itself. An object with more is copied whole.
+const KEY_BYTES_MAX: usize = 1 << 20;
+const KEY_OVERHEAD: usize = 64;
+
+/// What has changed of an object's omap.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Keys {
+    /// Keys that were set or removed.
+    pub single: BTreeSet<Bytes>,
+    /// Ranges that were removed. A key that is in one of them now was set later.
+    pub ranges: Vec<(Bytes, Bytes)>,
+    bytes: usize,
+}
+
+impl Keys {
+    /// Keys are copied: they lie in the buffer of a whole message.
+    fn own(&mut self, key: &[u8]) -> Bytes {
+        self.bytes += key.len() + KEY_OVERHEAD;
+        Bytes::copy_from_slice(key)
+    }
+    fn add<'a>(&mut self, keys: impl IntoIterator<Item = &'a Bytes>) {
+        for key in keys {
+            if !self.single.contains(key) {
+                let key = self.own(key);
+                self.single.insert(key);
+            }
+        }
+    }
+    fn add_range(&mut self, first: &[u8], last: &[u8]) {
+        let range = (self.own(first), self.own(last));
+        self.ranges.push(range);
+    }
+}
+
+/// Some blocks of an object's data, and some keys of its omap.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Parts {
     /// One bit a block.
     blocks: Vec<u64>,
     /// Everything from this block on.
     rest: Option<u64>,
+    /// `Some` if the omap or its header has changed, or an xattr was removed.
+    pub keys: Option<Box<Keys>>,
 }
 
 impl Parts {
@@ -38,10 +75,18 @@ impl Parts {
                 Change::Truncate { size } => self.add_rest(size / BLOCK),
                 // All xattrs go with every copy.
                 Change::Touch | Change::SetXattr { .. } => {}
-                _ => return false,
+                Change::RemoveXattr { .. } | Change::OmapSetHeader { .. } => self.keys().add([]),
+                Change::OmapSet { pairs } => self.keys().add(pairs.iter().map(|(key, _)| key)),
+                Change::OmapRemove { keys } => self.keys().add(keys),
+                Change::OmapRemoveRange { first, last } => self.keys().add_range(first, last),
+                Change::OmapClear | Change::Remove | Change::CopyOf { .. } => return false,
             }
             true
         })
+    }
+
+    fn keys(&mut self) -> &mut Keys {
+        self.keys.get_or_insert_default()
     }
 
     /// Adds these bytes of the data.
@@ -95,6 +140,24 @@ struct Object {
     parts: Option<Parts>,
 }
 
+impl Object {
+    fn key_bytes(&self) -> usize {
+        self.parts.as_ref().and_then(|parts| parts.keys.as_ref()).map_or(0, |keys| keys.bytes)
+    }
+
+    /// `key_bytes` is the sum over all objects of the PG.
+    fn note(&mut self, version: u64, changes: Option<&[Change]>, key_bytes: &mut usize) {
+        self.last = version;
+        *key_bytes -= self.key_bytes();
+        let is_part =
+            self.parts.as_mut().zip(changes).is_some_and(|(parts, changes)| parts.add(changes));
+        if !is_part || *key_bytes + self.key_bytes() > KEY_BYTES_MAX {
+            self.parts = None;
+        }
+        *key_bytes += self.key_bytes();
+    }
+}
+
 /// The objects that have changed after a version.
 #[derive(Debug, Default)]
 pub struct Changed {
@@ -102,6 +165,8 @@ pub struct Changed {
     objects: BTreeMap<HObject, Object>,
     /// Number of objects with which to look again which can be forgotten.
     look_at: usize,
+    /// Memory that the omap keys of all objects take.
+    key_bytes: usize,
 }
 
 impl Changed {
@@ -114,20 +179,14 @@ impl Changed {
     /// not count.
     pub fn note(&mut self, version: u64, object: &HObject, changes: Option<&[Change]>) {
         if let Some(known) = self.objects.get_mut(object) {
-            known.last = version;
-            let parts = known.parts.as_mut().zip(changes);
-            if !parts.is_some_and(|(parts, changes)| parts.add(changes)) {
-                known.parts = None;
-            }
-            return;
+            return known.note(version, changes, &mut self.key_bytes);
         }
         if self.objects.len() >= OBJECTS_MAX {
             *self = Self::after_version(version.saturating_sub(1));
         }
-        let mut parts = Parts::default();
-        let is_part = changes.is_some_and(|changes| parts.add(changes));
-        let object_now = Object { last: version, parts: is_part.then_some(parts) };
-        self.objects.insert(object.clone(), object_now);
+        let mut new = Object { last: version, parts: Some(Parts::default()) };
+        new.note(version, changes, &mut self.key_bytes);
+        self.objects.insert(object.clone(), new);
     }
 
     /// Every member has everything up to `version`. That is forgotten from time to time.
@@ -140,6 +199,7 @@ impl Changed {
     /// The same at once. The parts of an object only grow while it is remembered.
     pub fn forget_now(&mut self, version: u64) {
         self.objects.retain(|_, object| object.last > version);
+        self.key_bytes = self.objects.values().map(Object::key_bytes).sum();
         self.since = self.since.max(version);
         self.look_at = self.objects.len() * 2;
     }
@@ -149,7 +209,9 @@ impl Changed {
         let all = std::mem::take(&mut self.objects).into_iter();
         let (theirs, ours) = all.partition(|(object, _)| is_theirs(object));
         self.objects = ours;
-        Self { since: self.since, objects: theirs, look_at: 0 }
+        let key_bytes = theirs.values().map(Object::key_bytes).sum();
+        self.key_bytes -= key_bytes;
+        Self { since: self.since, objects: theirs, look_at: 0, key_bytes }
     }
 
     /// Objects that have changed after `version`; `None` if that is not known.
@@ -172,7 +234,6 @@ impl Changed {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use bytes::Bytes;
     use types::PoolId;
 
     fn named(name: u64) -> HObject {
@@ -243,6 +304,27 @@ mod tests {
                 }
             }
         }
+    }
+
+    #[test]
+    fn parts_that_all_members_have_are_forgotten_in_a_pg_of_few_objects() {
+        let mut changed = Changed::default();
+        changed.note(1, &named(1), None);
+        changed.forget(FORGET_EVERY);
+        changed.note(FORGET_EVERY + 1, &named(1), Some(&[Change::Zero { offset: BLOCK, len: 1 }]));
+        let parts = changed.parts(&named(1), FORGET_EVERY).expect("not the whole object");
+        assert_eq!(parts.next(0, 1 << 20), Some((BLOCK, 2 * BLOCK)));
+    }
+
+    #[test]
+    fn changed_keys_are_remembered_within_a_bound() {
+        let mut changed = Changed::default();
+        let remove = |n: u64| [Change::OmapRemove { keys: vec![format!("{n:01000}").into()] }];
+        changed.note(1, &named(1), Some(&remove(1)));
+        (2..2000).for_each(|n| changed.note(n, &named(2), Some(&remove(n))));
+        assert_eq!(changed.parts(&named(1), 0).unwrap().keys.as_ref().unwrap().single.len(), 1);
+        assert!(changed.parts(&named(2), 0).is_none());
+        assert_eq!(changed.key_bytes, 1000 + KEY_OVERHEAD);
     }
 
     #[test]

@@ -16,6 +16,7 @@ use super::sending::ChunkId;
 use super::{Out, Shard, Then, Turn};
 use crate::ops::info::INFO_XATTR;
 use crate::pg::{Dirt, Input as PgInput};
+use bytes::Bytes;
 use messenger::messages::peer::{Body, Chunk};
 use seastore::{Miss, ObjectName, Transaction, TxnOp};
 use std::rc::Rc;
@@ -97,10 +98,14 @@ impl Shard {
             }
         }
         let o: ObjectName = Rc::new(key.1.clone());
-        let looked = self
-            .becomes(id, &o, &chunk)
-            .and_then(|becomes| Ok((becomes, self.begin_with(id, &o, &chunk)?)));
-        let (becomes, beginning) = match looked {
+        let look = || {
+            Ok((
+                self.becomes(id, &o, &chunk)?,
+                self.begin_with(id, &o, &chunk)?,
+                self.xattrs_gone(&o, &chunk)?,
+            ))
+        };
+        let (becomes, beginning, xattrs_gone) = match look() {
             Ok(looked) => looked,
             Err(miss) => {
                 let since = self.pgs[&id].pg.since();
@@ -112,7 +117,7 @@ impl Shard {
         let last = chunk.last;
         let mut ops = Vec::new();
         let is_begun = match chunk.first {
-            true => beginning.is_some(),
+            true => beginning.is_some() || chunk.keys_follow,
             false => self.receiving.get(&key).is_some_and(|r| r.begun),
         };
         if let Some(beginning) = beginning {
@@ -143,10 +148,14 @@ impl Shard {
                 }
             }
         }
+        ops.extend(xattrs_gone.into_iter().map(|name| TxnOp::RemoveXattr { o: o.clone(), name }));
+        for (first, last) in chunk.omap_gone {
+            ops.push(TxnOp::OmapRemoveRange { o: o.clone(), first, last });
+        }
         for (name, value) in chunk.xattrs {
             ops.push(TxnOp::SetXattr { o: o.clone(), name, value });
         }
-        if !chunk.omap_header.is_empty() {
+        if !chunk.omap_header.is_empty() || chunk.keys_follow {
             ops.push(TxnOp::OmapSetHeader { o: o.clone(), header: chunk.omap_header });
         }
         if !chunk.omap.is_empty() {
@@ -199,6 +208,16 @@ impl Shard {
             Then::ChunkStored { chunk: ChunkId { pg: id, from, object: key.1, seq }, since, last };
         self.perform(turn, id, &mut fx);
         self.submit(txn, then);
+    }
+
+    /// Xattrs that are here and that the sender has removed.
+    fn xattrs_gone(&self, object: &HObject, chunk: &Chunk) -> Result<Vec<Bytes>, Miss> {
+        let mut names = Vec::new();
+        if chunk.keys_follow {
+            self.store.xattrs(object, &mut |name, _| names.push(Bytes::copy_from_slice(name)))?;
+            names.retain(|name| chunk.xattrs.iter().all(|(kept, _)| kept != name));
+        }
+        Ok(names)
     }
 
     /// What becomes of the old contents of `object` when this chunk is stored.

@@ -13,7 +13,7 @@ use super::sharing::{self, Offer};
 use super::{Out, Shard, Turn};
 use crate::ops::Change;
 use crate::pg::Input as PgInput;
-use crate::pg::changed::Parts;
+use crate::pg::changed::{Keys, Parts};
 use bytes::Bytes;
 use messenger::messages::peer::{Body, Chunk};
 use seastore::{Miss, ReadData, ReadError, ReadStart, Store};
@@ -78,6 +78,8 @@ pub(super) struct Transfer {
     pub offset: u64,
     /// Last omap key that was sent; `None` when all were.
     omap_after: Option<Bytes>,
+    /// Changed omap keys that are yet to be sent, to a member that keeps the others.
+    keys: Option<Box<Keys>>,
     sent: Option<Chunk>,
     /// The first chunk, with everything but omap and data, has been made.
     begun: bool,
@@ -194,15 +196,21 @@ fn first_chunk(store: &Store, object: &HObject, t: &mut Transfer) -> Result<Chun
             t.size = stat.size;
             t.keeps = t.parts.is_some();
             chunk.keep = t.keeps;
-            if !chunk.keep {
+            t.keys = t.parts.as_mut().and_then(|parts| parts.keys.take());
+            chunk.keys_follow = t.keys.is_some();
+            chunk.omap_gone = t.keys.iter().flat_map(|keys| keys.ranges.clone()).collect();
+            if !chunk.keep || chunk.keys_follow {
                 chunk.omap_header = copy(store.omap_header(object)?);
+            }
+            if !chunk.keep {
                 t.omap_after = (stat.omap_count > 0).then(Bytes::new);
             }
-            if stat.size > 0 && !(t.keeps && sharing::has_omap(&stat)) {
+            if stat.size > 0 && !chunk.keys_follow && !(t.keeps && sharing::has_omap(&stat)) {
                 t.offer = sharing::find(store, object, stat.size, t.base.filter(|_| t.keeps))?;
                 chunk.beginning = t.offer.as_ref().map(|offer| Box::new(offer.beginning.clone()));
             }
-            chunk.last = t.omap_after.is_none() && t.offer.is_none() && t.is_at_end();
+            chunk.last =
+                t.omap_after.is_none() && t.keys.is_none() && t.offer.is_none() && t.is_at_end();
         }
     }
     t.begun = true;
@@ -225,6 +233,32 @@ fn omap_chunk(store: &Store, object: &HObject, t: &mut Transfer) -> Result<Chunk
     })?;
     t.omap_after = if more { chunk.omap.last().map(|(k, _)| k.clone()) } else { None };
     chunk.last = t.omap_after.is_none() && t.size == 0;
+    Ok(chunk)
+}
+
+/// The next omap keys that have changed: with their values, or as gone.
+fn keys_chunk(store: &Store, object: &HObject, t: &mut Transfer) -> Result<Chunk, Miss> {
+    let (mut chunk, mut bytes) = (Chunk::default(), 0);
+    let Some(keys) = &mut t.keys else { return Ok(chunk) };
+    while let Some(key) = keys.single.first().cloned()
+        && bytes < CHUNK_OMAP_BYTES
+    {
+        let count = chunk.omap.len() + chunk.omap_gone.len();
+        match store.omap_get(object, &key) {
+            Err(miss) if count == 0 => return Err(miss),
+            Ok(Some(value)) if count < CHUNK_PAIRS => {
+                bytes += value.len();
+                chunk.omap.push((key, Bytes::copy_from_slice(value)));
+            }
+            Ok(None) if count < CHUNK_PAIRS => {
+                chunk.omap_gone.push((key.clone(), [&key[..], &[0]].concat().into()))
+            }
+            _ => break,
+        }
+        keys.single.pop_first();
+    }
+    t.keys.take_if(|keys| keys.single.is_empty());
+    chunk.last = t.keys.is_none() && t.is_at_end();
     Ok(chunk)
 }
 
@@ -274,6 +308,7 @@ impl Shard {
             size: 0,
             offset: 0,
             omap_after: None,
+            keys: None,
             sent: None,
             begun: false,
             outdated: false,
@@ -367,6 +402,8 @@ impl Shard {
             let parts = t.base.and_then(|base| pg?.parts_changed(&key.2, base));
             t.parts = parts.cloned();
             first_chunk(&self.store, &key.2, t)
+        } else if t.keys.is_some() {
+            keys_chunk(&self.store, &key.2, t)
         } else if t.omap_after.is_some() {
             omap_chunk(&self.store, &key.2, t)
         } else {
@@ -554,6 +591,10 @@ impl Shard {
         let Some(t) = self.sending.transfers.get_mut(&key) else { return };
         if t.seq != seq || t.sent.is_none() {
             return;
+        }
+        if !begun && t.sent.as_ref().is_some_and(|chunk| chunk.keys_follow) {
+            // A member of an earlier release gets the whole object.
+            return self.start_transfer(turn, pg, from, key.2, None);
         }
         if let Some(offer) = t.offer.take().filter(|_| begun) {
             (t.parts, t.keeps) = (Some(offer.parts), false);

@@ -3,10 +3,10 @@
 use super::Habits;
 use crate::check::linear::{Action, Content, State};
 use bytes::Bytes;
-use messenger::messages::Op;
+use messenger::messages::{Op, OpCode};
 use objecter::{Completion, OpReply};
 use std::collections::{BTreeMap, BTreeSet};
-use types::enc::{Decode, Reader};
+use types::enc::{Decode, Encode, Reader};
 use types::{ObjectLocator, PoolId};
 
 const ENOENT: i32 = -2;
@@ -35,7 +35,11 @@ fn mark(tag: u64, ops: &mut Vec<Op>) {
 pub(super) fn write(tag: u64, bytes: u64, in_parts: bool) -> Vec<Op> {
     let data = data(tag, bytes);
     // The others ask for an object that is there.
-    let mut ops = vec![Op::create(false), Op::omap_clear()];
+    // A member that was away gets the whole object after a clear, and only keys after the removal of a range.
+    let all = (Bytes::new(), Bytes::from_static(&[0xff]));
+    let by_range = Op { input: all.to_vec().into(), ..Op::new(OpCode::OMAP_RM_KEY_RANGE) };
+    let mut ops =
+        vec![Op::create(false), if tag.is_multiple_of(4) { Op::omap_clear() } else { by_range }];
     if in_parts {
         let cut = data.len() / 3;
         ops.push(Op::truncate(0));
