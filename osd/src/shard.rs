@@ -1,7 +1,7 @@
 //! One store shard and the PGs on it: runs clients' operations against the store and performs what
 //! the PGs decide. Start with [`Shard::on_client_op`].
 //!
-//! Reading order: `admit` (from a request to its turn), `read`, `write`, `anywhere` (reads at replicas); `sending`, `receiving` and `sharing` (objects
+//! Reading order: `admit` (from a request to its turn), `read`, `write`, `anywhere` (reads at replicas); `sending`, `receiving`, `places` and `sharing` (objects
 //! between members), `repair`, `scrub`, `look` and `mend`; `load`, `list`, `count`, `room`. What waits for the device goes on in `resume`.
 
 mod admit;
@@ -14,6 +14,7 @@ mod list;
 mod load;
 mod look;
 mod mend;
+mod places;
 mod query;
 mod read;
 mod receiving;
@@ -56,6 +57,7 @@ use mend::Mends;
 use messenger::message::Message;
 use messenger::messages::OsdOpReply;
 use messenger::messages::peer::{Body, PeerMessage, RepAck, Seen};
+use places::Places;
 pub use query::PgTold;
 use read::Job;
 use receiving::Receiving;
@@ -239,6 +241,9 @@ pub struct Shard {
     /// When copies whose PG is elsewhere say next that they are still there.
     strays_at: Instant,
     sending: Sending,
+    places: Places,
+    /// `osd_max_backfills`.
+    pub backfills: usize,
     receiving: BTreeMap<(PgId, HObject), Receiving>,
     /// Objects that another member sends because they cannot be read here; each is held.
     repairs: BTreeMap<(PgId, HObject), Repair>,
@@ -320,6 +325,8 @@ impl Shard {
             next_copy_request: 1,
             strays_at: Instant::ZERO,
             sending: Sending::default(),
+            places: Places::default(),
+            backfills: 1,
             receiving: BTreeMap::new(),
             repairs: BTreeMap::new(),
             scrub: None,
@@ -648,6 +655,7 @@ impl Shard {
         self.repairs.retain(|key, _| !of(key));
         origins.extend(self.mends.take_ops(id).map(|op| op.origin));
         self.mends.forget(id);
+        self.places.forget(id);
         copy_from::drop_all(origins, out);
     }
 
@@ -817,6 +825,7 @@ impl Shard {
             self.strays_at = turn.now.mono + STRAYS_EVERY;
         }
         self.begin_transfers(turn);
+        self.give_places(turn);
         let waits = |pg: &Pg| {
             !pg.is_settled() || pg.is_sweeping() || pg.has_news() || strays && pg.is_stray()
         };

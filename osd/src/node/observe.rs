@@ -33,6 +33,7 @@ impl OsdNode {
         let (limits, tracking) = (config::limits(&self.settings), config::tracking(&self.settings));
         for shard in &mut self.shards {
             shard.limits = limits;
+            shard.backfills = self.settings.number("osd_max_backfills").clamp(1, 64) as usize;
             shard.recorder.follow(tracking.clone());
             shard.scrub_policy = config::scrubs(&self.settings);
             shard.pace.profile = config::pace(&self.settings);

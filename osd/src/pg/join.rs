@@ -135,6 +135,10 @@ impl Pg {
         let full = mapping.acting.len() >= mapping.size as usize;
         full && self.joiners.is_empty() && !mapping.is_lent()
     }
+    /// Members that the PG can lose and still have a copy.
+    pub fn margin(&self) -> usize {
+        self.info.mapping.acting.len().saturating_sub(1)
+    }
     /// Time brings nothing new: it serves, and no member joins.
     pub fn is_settled(&self) -> bool {
         let joins = !self.joiners.is_empty() || self.info.mapping.is_lent();

@@ -1,4 +1,4 @@
-//! PGs that come first when members get what they lack, because an operator wants it.
+//! PGs that come first when members get what they lack: those that an operator wants, then those with few copies.
 //!
 //! Of a shard's objects, few are on their way to joiners at a time, and the others wait in line. There, those of
 //! forced PGs come first; what is on its way is not held up.
@@ -37,19 +37,17 @@ impl Shard {
         }
     }
 
-    /// Forced PGs first.
+    /// Forced PGs first, then those with the fewest copies.
     pub(super) fn sort_line(&mut self) {
         let pgs = &self.pgs;
-        if pgs.values().any(|slot| slot.forced != 0) {
-            self.sending.put_first(|pg| pgs.get(pg).is_some_and(|slot| slot.forced != 0));
-        }
+        self.sending.sort_by(|pg| pgs.get(pg).map(|slot| (slot.forced == 0, slot.pg.margin())));
     }
 }
 
 impl Sending {
-    /// Objects of these PGs go to the front of the line. Otherwise it keeps its order.
-    fn put_first(&mut self, is_first: impl Fn(&PgId) -> bool) {
-        self.later.make_contiguous().sort_by_key(|((pg, ..), _)| !is_first(pg));
+    /// Objects of PGs with a lower rank go to the front of the line. Otherwise it keeps its order.
+    fn sort_by<R: Ord>(&mut self, rank: impl Fn(&PgId) -> R) {
+        self.later.make_contiguous().sort_by_key(|((pg, ..), _)| rank(pg));
     }
 }
 
@@ -67,7 +65,7 @@ mod tests {
             let key = (PgId { seed, ..PG }, OsdId(at as u32), HObject::min());
             sending.later.push_back((key, None));
         }
-        sending.put_first(|pg| pg.seed < 3);
+        sending.sort_by(|pg| pg.seed >= 3);
         let order: Vec<(u32, u32)> =
             sending.later.iter().map(|((pg, osd, _), _)| (pg.seed, osd.0)).collect();
         assert_eq!(order, [(1, 1), (2, 2), (1, 3), (4, 0), (3, 4)]);

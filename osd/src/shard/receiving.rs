@@ -76,9 +76,8 @@ impl Shard {
                     return;
                 }
                 let begun = self.receiving.get(&key).is_some_and(|r| r.begun);
-                let body = Body::PushAck { object: key.1, seq, begun };
-                self.send(turn, id, from, body);
-                return;
+                let chunk_id = ChunkId { pg: id, from, object: key.1, seq };
+                return self.acknowledge_chunk(turn, chunk_id, begun, chunk.last);
             }
             _ => return,
         }
@@ -307,7 +306,12 @@ impl Shard {
         }
         self.note_repair(turn.now, &key);
         let object = key.1;
-        self.send(turn, id, from, Body::PushAck { object: object.clone(), seq, begun });
+        self.acknowledge_chunk(
+            turn,
+            ChunkId { pg: id, from, object: object.clone(), seq },
+            begun,
+            last,
+        );
         if last {
             if let Some(slot) = self.pgs.get_mut(&id) {
                 slot.replaced.remove(&object);

@@ -339,8 +339,8 @@ impl Shard {
         self.recorder.now.mono < self.sending.client_at + CLIENTS_STAY
     }
 
-    fn to_joiners_max(&self) -> usize {
-        if self.has_clients() { TO_JOINERS_BESIDE_CLIENTS } else { TO_JOINERS_MAX }
+    pub(super) fn to_joiners_max(&self) -> usize {
+        self.backfills * if self.has_clients() { TO_JOINERS_BESIDE_CLIENTS } else { TO_JOINERS_MAX }
     }
 
     /// Data of the next chunk. Where it is not for a joiner, clients wait for it.
@@ -602,7 +602,8 @@ impl Shard {
         let (last, bytes) = t.sent.take().map_or((false, 0), |c| (c.last, c.data.len()));
         let sent_at = t.sent_at;
         self.note_copied(key.0, 0, bytes);
-        if self.has_clients() && self.is_to_joiner(&key) {
+        // The time of a first chunk is mostly that of waiting for a place (`places.rs`).
+        if self.has_clients() && self.is_to_joiner(&key) && (seq & 0xffff > 0 || last) {
             self.rest(turn, sent_at);
         }
         let Some(t) = self.sending.transfers.get_mut(&key) else { return };
