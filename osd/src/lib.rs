@@ -21,4 +21,4 @@ pub mod shard;
 pub mod watch;
 
 pub use node::leader::{boot, heartbeat};
-pub use node::{OsdConfig, OsdHop, OsdNode};
+pub use node::{Addresses, OsdConfig, OsdHop, OsdNode};

@@ -66,6 +66,13 @@ const WAITING_FOR_MAP_MAX: usize = 8192;
 /// Of these, of one connection.
 const WAITING_OF_ONE_MAX: usize = 512;
 
+/// Where an OSD listens in one network: as [`OsdConfig::addrs`] and [`OsdConfig::core_addrs`].
+#[derive(Debug, Clone)]
+pub struct Addresses {
+    pub shared: EntityAddrVec,
+    pub of_cores: Vec<EntityAddrVec>,
+}
+
 #[derive(Debug, Clone)]
 pub struct OsdConfig {
     pub superblock: Superblock,
@@ -74,6 +81,8 @@ pub struct OsdConfig {
     /// By core: where only this core listens. Our own clients are told, and dial the core that serves
     /// a PG. The same as `addrs` where there is one core.
     pub core_addrs: Vec<EntityAddrVec>,
+    /// Where other OSDs dial this one, if they have a network of their own.
+    pub cluster: Option<Addresses>,
     pub monitors: Vec<EntityAddrVec>,
     /// Key of `osd.N`; `None`: the cluster runs without authentication.
     pub key: Option<CryptoKey>,
@@ -271,6 +280,11 @@ impl OsdNode {
         m.limits = config.limits.clone();
         m.modes_to_service = config.required.modes.cluster.clone();
         m.also_at = config.core_addrs.get(config.core.0 as usize).cloned().unwrap_or_default();
+        if let Some(cluster) = &config.cluster {
+            let own =
+                cluster.of_cores.get(config.core.0 as usize).into_iter().chain([&cluster.shared]);
+            m.also_at.0.extend(own.flat_map(|addrs| addrs.0.clone()));
+        }
         let mut mon_seed = config.seed;
         mon_seed[0] ^= 0x5a;
         let leader = (config.core.0 == 0).then(|| {
@@ -475,6 +489,7 @@ impl OsdNode {
             }
             Event::Closed { conn, why } => {
                 self.forget_client(conn);
+                self.on_front_closed(conn);
                 self.on_peer_closed(now, conn, why, fx);
             }
             Event::Reset { .. } | Event::AuthFailed { .. } => {}

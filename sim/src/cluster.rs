@@ -289,6 +289,7 @@ impl Cluster {
                 superblock,
                 addrs: addrs.clone(),
                 core_addrs: core_addrs.clone(),
+                cluster: None,
                 monitors: monitors.clone(),
                 key: Some(key),
                 required: Default::default(),

@@ -82,6 +82,16 @@ pub trait Shell {
         Ok(text)
     }
 
+    /// Runs a command again and again until it prints `wanted`, and says how long that took.
+    fn until(&self, seconds: u64, script: &str, wanted: &str) -> anyhow::Result<Duration> {
+        let begin = Instant::now();
+        while let Err(why) = self.prints(script, &[wanted]) {
+            ensure!(begin.elapsed().as_secs() < seconds, "after {seconds} s: {why:#}");
+            std::thread::sleep(Duration::from_millis(200));
+        }
+        Ok(begin.elapsed())
+    }
+
     /// Must fail with this exit code, or any but success when it is 0, and say `wanted`.
     fn fails(&self, script: &str, code: i32, wanted: &str) -> anyhow::Result<()> {
         let output = self.run(script)?;

@@ -35,7 +35,7 @@ const PACKAGES: &[&str] = &[
     "chromium-driver",
     "ceph-grafana-dashboards",
     "systemd-container",
-    "iproute2",
+    "iproute2", "nftables",
     "dpkg-dev",
     "binutils",
 ];

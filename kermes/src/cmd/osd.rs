@@ -4,6 +4,7 @@ mod device;
 mod find;
 mod listeners;
 mod mkfs;
+mod networks;
 mod options;
 mod threads;
 
@@ -24,11 +25,11 @@ use options::{
 };
 use osd::OsdConfig;
 use runtime::cpu_latency::Wanted;
-use std::net::{SocketAddr, TcpListener};
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use threads::run_cores;
+use types::EntityKind;
 use types::node::{CoreId, LogLevel};
-use types::{EntityAddrVec, EntityKind};
 
 /// What is said of a setting that does not fit the device.
 pub(super) const PROTECTED_FILE: &str = "power-loss protection is a setting for block devices and is \
@@ -47,6 +48,9 @@ pub(super) const PROTECTED_FILE: &str = "power-loss protection is a setting for 
 /// their preallocated blocks.
 ///
 /// bdev_power_loss_protected = true|false: as --power-loss-protected.
+///
+/// public_network, cluster_network = 10.1.0.0/24: where clients reach the OSD, and where other OSDs do. It takes
+/// this host's address in each; public_addr and cluster_addr name one.
 ///
 /// ms_bind_port_min, ms_bind_port_max: ports that the OSD may take; 6800 and 7568 by default.
 ///
@@ -97,8 +101,8 @@ pub struct RunArgs {
     pub keyring: Option<PathBuf>,
     /// Address to listen on, which the map shows; port 0 takes the first free one of the range from
     /// ms_bind_port_min to ms_bind_port_max. With several cores each also takes a port of that range
-    /// for itself: `kermes` clients send operations there, to the core that serves them. By default the
-    /// address from which this host reaches the monitors.
+    /// for itself: `kermes` clients send operations there, to the core that serves them. By default this
+    /// host's address in `public network`, or the one from which this host reaches the monitors.
     #[arg(long, value_name = "ADDR:PORT")]
     pub listen: Option<SocketAddr>,
     /// Cores to run on, at most the store's shards.
@@ -199,17 +203,17 @@ fn serve(args: &RunArgs) -> anyhow::Result<i32> {
         AuthMethod::None => None,
     };
     let ports = daemon::osd_ports(&conf, &entity)?;
-    let listen = match args.listen {
+    let listen = match args.listen.or_else(|| networks::PUBLIC.address(&conf, &entity, &mut log)) {
         Some(addr) => addr,
         None => find::own_address(&monitors)?,
     };
-    let listeners = Listeners::open(listen, args.cores, ports, &mut log)?;
-    let at = |l: &TcpListener| anyhow::Ok(EntityAddrVec::one(daemon::address(l.local_addr()?)));
-    let addrs = at(&listeners.shared)?;
-    let core_addrs: Vec<_> = match listeners.of_cores.as_slice() {
-        [] if args.cores == 1 => vec![addrs.clone()],
-        of_cores => of_cores.iter().map(at).collect::<Result<_, _>>()?,
-    };
+    let back =
+        networks::CLUSTER.address(&conf, &entity, &mut log).filter(|back| back.ip() != listen.ip());
+    let open = |at| Listeners::open(at, args.cores, ports.clone(), &mut log);
+    let listeners: Vec<_> =
+        std::iter::once(listen).chain(back).map(open).collect::<Result<_, _>>()?;
+    let public = listeners[0].addresses(args.cores)?;
+    let cluster = listeners.get(1).map(|back| back.addresses(args.cores)).transpose()?;
     let class = device_class(args, path, &conf, &entity)?;
     let cpu_latency = cpu_latency(args, &conf, &entity, &mut log)?;
     let served = served(args, &conf, &entity, &mut log)?;
@@ -219,8 +223,9 @@ fn serve(args: &RunArgs) -> anyhow::Result<i32> {
     for core in 0..args.cores {
         configs.push(OsdConfig {
             superblock,
-            addrs: addrs.clone(),
-            core_addrs: core_addrs.clone(),
+            addrs: public.shared.clone(),
+            core_addrs: public.of_cores.clone(),
+            cluster: cluster.clone(),
             monitors: monitors.clone(),
             key,
             required: required.clone(),

@@ -138,6 +138,8 @@ impl OsdNode {
             }
         } else if let Some(osd) = self.peers.osd_of(conn) {
             self.on_heartbeat_reply(now, osd, beat, fx);
+        } else {
+            self.on_front_reply(now, conn);
         }
     }
 

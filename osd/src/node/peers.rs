@@ -333,7 +333,7 @@ impl OsdNode {
         Some(conn)
     }
 
-    fn dial(&mut self, now: Now, addrs: &EntityAddrVec, fx: &mut Fx) -> Option<ConnId> {
+    pub(super) fn dial(&mut self, now: Now, addrs: &EntityAddrVec, fx: &mut Fx) -> Option<ConnId> {
         let credentials = self.peers.credentials.clone()?;
         self.wake_at(now.mono + REDIAL);
         let kind = EntityKind::Osd;
@@ -360,7 +360,8 @@ impl OsdNode {
     /// What we say to an OSD that has dialled us.
     pub(super) fn cores_of_ours(&self) -> OsdCores {
         let store_shards = self.config.superblock.shards as u32;
-        OsdCores { store_shards, addrs: self.config.core_addrs.clone() }
+        let addrs = self.config.cluster.as_ref().map_or(&self.config.core_addrs, |c| &c.of_cores);
+        OsdCores { store_shards, addrs: addrs.clone() }
     }
 
     fn lose_core(&mut self, now: Now, osd: OsdId, core: u16, fx: &mut Fx) {

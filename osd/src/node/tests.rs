@@ -147,6 +147,7 @@ impl World {
                 superblock,
                 addrs: addr(6800),
                 core_addrs: (0..cores).map(core_addr).collect(),
+                cluster: None,
                 monitors: vec![addr(3300)],
                 key: None,
                 required: Required::nothing(),

@@ -1,6 +1,7 @@
 //! What goes wrong with a cluster, and how it ends.
 
-use super::hosts::Hosts;
+use super::OSDS;
+use super::hosts::{CLUSTER, Hosts, PUBLIC};
 use crate::cluster::{Cluster, Shell, kermes};
 use anyhow::Context;
 use std::collections::BTreeMap;
@@ -19,6 +20,8 @@ pub enum Fault {
     CutOff(u32),
     /// What the first sends to the second is lost.
     OneWay(u32, u32),
+/// It hears no other OSD in one of its networks, and the monitors still hear it.
+Deaf(u32, &'static str),
     /// `kill -9` of the monitor that leads.
     LeaderKilled(String),
     /// `ceph osd out`: its data go elsewhere, and come back.
@@ -36,6 +39,7 @@ impl fmt::Display for Fault {
             Self::CutOff(osd) => write!(f, "osd.{osd} cut off"),
             Self::OneWay(from, to) => write!(f, "osd.{to} does not hear osd.{from}"),
             Self::LeaderKilled(mon) => write!(f, "{mon}, which leads, killed"),
+Self::Deaf(osd, network) => write!(f, "osd.{osd} hears no OSD in {network}.0/24"),
             Self::Out(osd) => write!(f, "osd.{osd} out"),
             Self::DiskLost(osd) => write!(f, "osd.{osd} loses its disk"),
         }
@@ -47,7 +51,7 @@ impl Fault {
     pub fn osds(&self) -> Vec<u32> {
         match self {
             Self::Killed(osds) => osds.clone(),
-            Self::Hung(osd) | Self::CutOff(osd) | Self::Out(osd) | Self::DiskLost(osd) => {
+            Self::Deaf(osd, _) | Self::Hung(osd) | Self::CutOff(osd) | Self::Out(osd) | Self::DiskLost(osd) => {
                 vec![*osd]
             }
             Self::OneWay(from, to) => vec![*from, *to],
@@ -73,13 +77,15 @@ impl<'a> Daemons<'a> {
             if let (true, Some(osd)) = (with_hosts, name.strip_prefix("osd.")) {
                 let osd = osd.parse()?;
                 let listen = words.iter().position(|w| w == "--listen").context("--listen")?;
-                words[listen + 1] = format!("{}:0", Hosts::address_of(osd));
+                words.drain(listen..listen + 2);
                 words.splice(0..0, Hosts::prefix(osd));
             }
             commands.insert(name, words);
         }
         let daemons = Self { cluster, commands };
         if with_hosts {
+let networks = format!("[osd]\npublic network = {PUBLIC}.0/24\ncluster network = {CLUSTER}.0/24");
+cluster.ok(&format!("echo '{networks}' >> ceph.conf"))?;
             let osds: Vec<u32> =
                 (0..).take_while(|n| daemons.commands.contains_key(&osd(*n))).collect();
             osds.iter().try_for_each(|n| daemons.kill(&osd(*n)))?;
@@ -126,7 +132,8 @@ impl<'a> Daemons<'a> {
             Fault::Killed(osds) => osds.iter().try_for_each(|n| self.kill(&osd(*n))),
             Fault::Hung(n) => self.cluster.kill(self.pid(&osd(*n))?, "STOP"),
             Fault::CutOff(n) => Hosts::cut(*n, true),
-            Fault::OneWay(from, to) => Hosts::lose(*from, *to, true),
+            Fault::OneWay(from, to) => Hosts::deafen(*to, CLUSTER, [*from].into_iter()),
+Fault::Deaf(n, network) => Hosts::deafen(*n, network, 0..OSDS),
             Fault::LeaderKilled(mon) => self.kill(mon),
             Fault::Out(n) => self.cluster.ok(&format!("ceph osd out {n}")).map(drop),
             Fault::DiskLost(n) => {
@@ -141,7 +148,7 @@ impl<'a> Daemons<'a> {
             Fault::Killed(osds) => osds.iter().try_for_each(|n| self.start(&osd(*n))),
             Fault::Hung(n) => self.cluster.kill(self.pid(&osd(*n))?, "CONT"),
             Fault::CutOff(n) => Hosts::cut(*n, false),
-            Fault::OneWay(from, to) => Hosts::lose(*from, *to, false),
+            Fault::OneWay(_, n) | Fault::Deaf(n, _) => Hosts::heal(*n),
             Fault::LeaderKilled(mon) => self.start(mon),
             Fault::Out(n) => self.cluster.ok(&format!("ceph osd in {n}")).map(drop),
             Fault::DiskLost(n) => {

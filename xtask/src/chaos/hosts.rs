@@ -1,10 +1,12 @@
-//! Each OSD on a host of its own: a network namespace with one card, all on one bridge with the monitors.
+//! Each OSD on a host of its own: a network namespace with one card, all on one bridge with the monitors. The card
+//! has an address in the public network and one in the cluster network, and nftables drops packets of either.
 
 use anyhow::ensure;
 use std::process::Command;
 
 /// Addresses for tests of networks (RFC 2544), which no real one has.
-const NETWORK: &str = "198.18.77";
+pub const PUBLIC: &str = "198.18.77";
+pub const CLUSTER: &str = "198.18.78";
 const BRIDGE: &str = "kermes-chaos";
 
 pub struct Hosts {
@@ -22,6 +24,8 @@ fn ip(words: &str) -> anyhow::Result<()> {
     Ok(())
 }
 
+fn nft(osd: u32, words: &str) -> anyhow::Result<()> { ip(&format!("netns exec {} nft {words}", name(osd))) }
+
 fn name(osd: u32) -> String {
     format!("{BRIDGE}-{osd}")
 }
@@ -29,10 +33,10 @@ fn name(osd: u32) -> String {
 impl Hosts {
     /// Where the monitors and clients are.
     pub fn address() -> String {
-        format!("{NETWORK}.1")
+        format!("{PUBLIC}.1")
     }
-    pub fn address_of(osd: u32) -> String {
-        format!("{NETWORK}.{}", osd + 10)
+    pub fn address_of(network: &str, osd: u32) -> String {
+        format!("{network}.{}", osd + 10)
     }
 
     /// Fails where this user may not make networks.
@@ -47,7 +51,9 @@ impl Hosts {
             ip(&format!("netns add {host}"))?;
             ip(&format!("link add {card} type veth peer name eth0 netns {host}"))?;
             ip(&format!("link set {card} master {BRIDGE} up"))?;
-            ip(&format!("-n {host} address add {}/24 dev eth0", Self::address_of(osd)))?;
+            for network in [PUBLIC, CLUSTER] { ip(&format!("-n {host} address add {}/24 dev eth0", Self::address_of(network, osd)))?; }
+nft(osd, "add table ip chaos")?;
+nft(osd, "add chain ip chaos in { type filter hook input priority 0 ; }")?;
             ip(&format!("-n {host} link set lo up"))?;
             ip(&format!("-n {host} link set eth0 up"))?;
         }
@@ -64,11 +70,13 @@ impl Hosts {
         ip(&format!("link set kermes-c{osd} {}", if is_cut { "down" } else { "up" }))
     }
 
-    /// Loses what one host sends to another, or ends that. What comes back arrives.
-    pub fn lose(from: u32, to: u32, is_lost: bool) -> anyhow::Result<()> {
-        let verb = if is_lost { "add" } else { "del" };
-        ip(&format!("-n {} route {verb} blackhole {}/32", name(from), Self::address_of(to)))
-    }
+/// The host drops what these others send to it in this network. What it sends arrives.
+pub fn deafen(osd: u32, network: &str, mut others: impl Iterator<Item = u32>) -> anyhow::Result<()> {
+    others.try_for_each(|other| nft(osd, &format!("add rule ip chaos in ip saddr {} drop", Self::address_of(network, other))))
+}
+
+/// The host hears all again.
+pub fn heal(osd: u32) -> anyhow::Result<()> { nft(osd, "flush chain ip chaos in") }
 
     fn remove(&self) {
         for osd in 0..self.count {

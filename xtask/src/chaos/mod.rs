@@ -13,7 +13,7 @@ use anyhow::{Context, ensure};
 use clap::Args;
 use faults::{Daemons, Fault};
 use history::Registers;
-use hosts::Hosts;
+use hosts::{CLUSTER, Hosts, PUBLIC};
 use sim::chance::Chance;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant, SystemTime};
@@ -64,19 +64,20 @@ pub fn run(time: Duration, seed: Option<u64>) -> anyhow::Result<Outcome> {
     let (c, _) = Cluster::up(&directory("chaos"), &args)?;
     let daemons = Daemons::new(&c, hosts.is_ok())?;
     c.wait_healthy(60).context("OSDs on hosts of their own")?;
+if hosts.is_ok() { each_network_is_watched(&daemons)?; }
     let registers = Registers::start(&c)?;
     let (begin, mut chance) = (Instant::now(), Chance::new(seed));
     let (mut rounds, mut objects, mut slowest) = (0, 0, Duration::ZERO);
     while begin.elapsed() < time {
         let name = format!("round-{rounds}");
         let writer = Writer::start(&c, &name, 2)?;
-        let load = Load::start(&c)?;
+        let loads = LOADS.iter().map(|line| Load::start(&c, line)).collect::<Result<Vec<_>, _>>()?;
         one_round(&daemons, &mut chance, hosts.is_ok())
             .with_context(|| format!("round {rounds} of seed {seed}:\n{}", c.last_words()))?;
         let healing = Instant::now();
         c.wait_healthy(HEALTHY_SECONDS)
             .with_context(|| format!("round {rounds} of seed {seed}"))?;
-        load.end()?;
+        loads.into_iter().try_for_each(Load::end)?;
         slowest = slowest.max(writer.slowest()?);
         drop(writer);
         let (count, text) = read_back(&c, &[name])?;
@@ -91,6 +92,24 @@ pub fn run(time: Duration, seed: Option<u64>) -> anyhow::Result<Outcome> {
          slowest write took {}; deep scrub clean",
         ms(slowest)
     )))
+}
+
+/// An OSD that has lost one of its networks is marked down, and stays down until it has it again.
+fn each_network_is_watched(daemons: &Daemons<'_>) -> anyhow::Result<()> {
+    let c = daemons.cluster;
+    for (osd, network) in [(0, CLUSTER), (1, PUBLIC)] {
+        let (fault, line) = (Fault::Deaf(osd, network), format!("ceph osd dump | grep ^osd.{osd}"));
+        c.until(30, &line, &Hosts::address_of(CLUSTER, osd))?;
+        daemons.begin(&fault)?;
+        let took = c.until(30, &line, " down ").with_context(|| fault.to_string())?;
+        std::thread::sleep(Duration::from_secs(3));
+        c.prints(&line, &[" down "])?;
+        c.prints("ceph osd stat", &[&format!("{} up", OSDS - 1)])?;
+        daemons.end(&fault)?;
+        c.wait_healthy(60)?;
+        println!("{fault}: down after {}", ms(took));
+    }
+    Ok(())
 }
 
 /// Faults begin and end; in the end none is left.
@@ -132,7 +151,7 @@ fn choose(
 ) -> anyhow::Result<Fault> {
     let osd = chance.within(0..OSDS.into()) as u32;
     let other = (osd + 1 + chance.within(0..u64::from(OSDS) - 1) as u32) % OSDS;
-    Ok(match chance.within(0..if with_hosts { 12 } else { 8 }) {
+    Ok(match chance.within(0..if with_hosts { 13 } else { 8 }) {
         0 | 1 => Fault::Killed(vec![osd]),
         2 => Fault::Killed(vec![osd, other]),
         3 => Fault::Killed((0..OSDS).collect()),
@@ -141,31 +160,33 @@ fn choose(
         6 => Fault::LeaderKilled(daemons.leader()?),
         7 if is_whole => Fault::DiskLost(osd),
         7 => Fault::Killed(vec![osd]),
+10 => Fault::Deaf(osd, if chance.once_in(2) { PUBLIC } else { CLUSTER }),
         8 | 9 => Fault::CutOff(osd),
         _ => Fault::OneWay(osd, other),
     })
 }
 
-/// Writes and reads at random, each byte compared, for as long as a round.
-struct Load(Child);
+/// Clients that run for `$TIME` seconds of each round. The first compares each byte that it reads.
+const LOADS: [&str; 2] = [
+    "$KERMES bench rados --pool p1 --workload mixed --verify --objects 16 --depth 8 --seconds $TIME",
+    "rados -p p1 bench $TIME write -b 4096 -O 1048576 -t 2",
+];
+
+struct Load(Child, &'static str);
 
 impl Load {
-    fn start(c: &Cluster) -> anyhow::Result<Self> {
-        let seconds = (ROUND.as_secs() - 5).to_string();
-        let log = std::fs::File::create(c.dir.join("log/load"))?;
-        let child = Command::new(kermes())
-            .args(["bench", "rados", "--pool", "p1", "--workload", "mixed", "--verify"])
-            .args(["--objects", "16", "--depth", "8", "--seconds", &seconds, "--conf"])
-            .arg(c.dir.join("ceph.conf"))
-            .stdin(Stdio::null())
-            .stdout(log.try_clone()?)
-            .stderr(log)
-            .spawn()?;
-        Ok(Self(child))
+    fn start(c: &Cluster, line: &'static str) -> anyhow::Result<Self> {
+        let log = std::fs::File::options().create(true).append(true).open(c.dir.join("log/load"))?;
+        let child = Command::new("sh").args(["-c", &format!("exec {line}")])
+            .env("TIME", (ROUND.as_secs() - 5).to_string())
+            .env("KERMES", kermes())
+            .env("CEPH_CONF", c.dir.join("ceph.conf"))
+            .stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log).spawn()?;
+        Ok(Self(child, line))
     }
 
     fn end(mut self) -> anyhow::Result<()> {
-        ensure!(self.0.wait()?.success(), "`kermes bench rados --verify` failed: see log/load");
+        ensure!(self.0.wait()?.success(), "`{}` failed: see log/load", self.1);
         Ok(())
     }
 }

@@ -1,16 +1,18 @@
 //! The sockets at which an OSD is dialled.
 
 use crate::daemon;
+use osd::Addresses;
 use std::net::{SocketAddr, TcpListener};
 use std::ops::RangeInclusive;
+use types::EntityAddrVec;
 use types::node::{CoreId, LogLevel};
 
-/// Where an OSD is dialled.
+/// Where an OSD is dialled, in one network.
 pub struct Listeners {
     /// At the address in the map: every core accepts there, whichever is first.
-    pub shared: TcpListener,
+    shared: TcpListener,
     /// For each core, where it alone accepts; none with one core, and where ports are short.
-    pub of_cores: Vec<TcpListener>,
+    of_cores: Vec<TcpListener>,
 }
 
 impl Listeners {
@@ -37,8 +39,18 @@ impl Listeners {
         Ok(Self { shared, of_cores })
     }
 
+    pub fn addresses(&self, cores: u16) -> std::io::Result<Addresses> {
+        let at = |l: &TcpListener| l.local_addr().map(daemon::address).map(EntityAddrVec::one);
+        let shared = at(&self.shared)?;
+        let of_cores = match cores {
+            1 => vec![shared.clone()],
+            _ => self.of_cores.iter().map(at).collect::<Result<_, _>>()?,
+        };
+        Ok(Addresses { shared, of_cores })
+    }
+
     /// What one core accepts on.
-    pub fn of(&mut self, core: CoreId) -> std::io::Result<Vec<TcpListener>> {
+    pub fn of(&self, core: CoreId) -> std::io::Result<Vec<TcpListener>> {
         let shared = self.shared.try_clone()?;
         let own = self.of_cores.get(core.0 as usize).map(TcpListener::try_clone).transpose()?;
         Ok(std::iter::once(shared).chain(own).collect())

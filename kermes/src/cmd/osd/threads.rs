@@ -102,7 +102,7 @@ fn open_rings(args: &RunArgs, cores: u16) -> anyhow::Result<Vec<Ring>> {
 pub fn run_cores(
     args: &RunArgs,
     configs: Vec<OsdConfig>,
-    mut listeners: Listeners,
+    networks: Vec<Listeners>,
     device: &Device,
     rdma: Option<RdmaConfig>,
     cpu_latency: Option<CpuLatency>,
@@ -127,7 +127,10 @@ pub fn run_cores(
         let name = format!("osd.{}/{}", config.superblock.osd, core.0);
         let cpu = args.cpu_first.map(|first| (first + core.0 as usize) % cpus);
         let device = device.try_clone()?;
-        let listeners = listeners.of(core)?;
+        let mut listeners = Vec::new();
+        for network in &networks {
+            listeners.extend(network.of(core)?);
+        }
         let (log, reactor, ended) = (args.log.into(), args.reactor, ended_tx.clone());
         let ring = rings.next();
         let (rdma, cpu_latency) = (rdma.clone(), cpu_latency.clone());

@@ -261,7 +261,7 @@ impl OsdNode {
         if booted || !due || boot.stop_at.is_some() || epoch.0 == 0 || epoch < boot.newest {
             return;
         }
-        if !boot.configured {
+        if !boot.configured || !leader.heartbeats.is_heard(now.mono) {
             return;
         }
         if !self.auth.has_keys() || !leader.mon.is_ready() {
@@ -277,7 +277,12 @@ impl OsdNode {
             osd: self.me,
             uuid: self.config.superblock.osd_uuid,
             public_addrs: self.config.addrs.clone(),
-            cluster_addrs: self.config.addrs.clone(),
+            cluster_addrs: self
+                .config
+                .cluster
+                .as_ref()
+                .map_or(&self.config.addrs, |c| &c.shared)
+                .clone(),
             shard_addrs: self.config.core_addrs.clone(),
             epoch,
             features: features::PACIFIC | features::JOINS | features::SNAPSHOTS | features::SPLITS,

@@ -1,6 +1,8 @@
 //! Are the other OSDs there? Core 0 asks those with which this OSD shares PGs, and tells the monitor
 //! of those that do not answer. The answers also carry the read lease: a peer that answers with a
 //! map no newer than ours confirms that no newer interval has begun with it.
+//!
+//! An OSD with a cluster network is asked at its address for clients too, its *front*, and is silent if either is.
 
 use crate::node::{Fx, OsdHop, OsdNode};
 use crate::pg::LEASE;
@@ -27,13 +29,26 @@ struct Peer {
     up_from: Epoch,
     first_asked: Instant,
     last_answer: Instant,
+    front: Option<Front>,
     /// How long its answers have taken: the longest one, which counts less with each answer after it.
     late: Duration,
     reported_at: Instant,
     reported: bool,
 }
 
+/// The way to a peer's address for clients, where that is not the one for OSDs.
+#[derive(Debug, Default)]
+struct Front {
+    conn: Option<ConnId>,
+    last_answer: Instant,
+}
+
 impl Peer {
+    /// Since when it has answered in all its networks.
+    fn heard_at(&self) -> Instant {
+        self.front.iter().map(|front| front.last_answer).fold(self.last_answer, Instant::min)
+    }
+
     /// Silence after which it is reported. A machine that is busy answers late before it answers too late.
     fn patience(&self, grace: Duration) -> Duration {
         (grace + self.late * LATE_TIMES).min(grace * PATIENCE_TIMES)
@@ -63,6 +78,18 @@ impl Heartbeats {
     pub fn count(&self) -> usize {
         self.peers.len()
     }
+    /// Whether a third of the peers answer. An OSD that was marked down waits for that before it boots again: with
+    /// only the monitors in reach, each boot would stop its PGs for another grace.
+    pub fn is_heard(&self, now: Instant) -> bool {
+        let answers = |peer: &&Peer| now.since(peer.heard_at()) < INTERVAL * 3 + peer.late;
+        3 * self.peers.values().filter(answers).count() >= self.peers.len()
+    }
+    fn front_of(&mut self, conn: ConnId) -> Option<&mut Front> {
+        self.peers
+            .values_mut()
+            .filter_map(|peer| peer.front.as_mut())
+            .find(|front| front.conn == Some(conn))
+    }
     pub fn next_deadline(&self) -> Instant {
         if self.peers.is_empty() { Instant::NEVER } else { self.look_at }
     }
@@ -84,8 +111,7 @@ impl OsdNode {
     pub(crate) fn heartbeat_tick(&mut self, now: Now, fx: &mut Fx) {
         let (Some(view), Some(leader)) = (self.view.clone(), &mut self.leader) else { return };
         let hb = &mut leader.heartbeats;
-        if !view.booted {
-            hb.peers.clear();
+        if !view.booted && hb.peers.is_empty() {
             return;
         }
         if now.mono < hb.next.min(hb.look_at) {
@@ -99,28 +125,41 @@ impl OsdNode {
         if asks {
             hb.next = now.mono + INTERVAL;
         }
-        let wanted: BTreeSet<OsdId> = hb.neighbours.values().flatten().copied().collect();
-        hb.peers.retain(|osd, _| wanted.contains(osd) && view.map.is_up(*osd));
+        let wanted: BTreeSet<OsdId> = match view.booted {
+            true => hb.neighbours.values().flatten().copied().collect(),
+            false => hb.peers.keys().copied().collect(),
+        };
+        let up_from = |osd: OsdId| view.map.info_of(osd).map_or(Epoch(0), |i| i.up_from);
+        hb.peers.retain(|osd, peer| {
+            let stays =
+                wanted.contains(osd) && view.map.is_up(*osd) && peer.up_from == up_from(*osd);
+            if !stays && let Some(Front { conn: Some(conn), .. }) = peer.front {
+                self.messenger.close(conn, fx);
+            }
+            stays
+        });
         let mut reports = Vec::new();
         let mut ask = Vec::new();
         for osd in wanted.into_iter().filter(|o| view.map.is_up(*o)) {
-            let up_from = view.map.info_of(osd).map_or(Epoch(0), |i| i.up_from);
+            let up_from = up_from(osd);
+            let has_front = view.map.client_addrs(osd) != view.map.cluster_addrs(osd);
             let fresh = || Peer {
                 up_from,
                 first_asked: now.mono,
                 last_answer: Instant::ZERO,
+                front: has_front.then(Front::default),
                 late: Duration::ZERO,
                 reported_at: Instant::ZERO,
                 reported: false,
             };
             let peer = hb.peers.entry(osd).or_insert_with(fresh);
-            if peer.up_from != up_from {
-                *peer = fresh();
+            if !view.booted {
+                // Silence counts from the next boot on.
+                peer.first_asked = now.mono;
+            } else if late > LOOK {
+                peer.first_asked = (peer.heard_at().max(peer.first_asked) + late).min(now.mono);
             }
-            if late > LOOK {
-                peer.first_asked = (peer.last_answer.max(peer.first_asked) + late).min(now.mono);
-            }
-            let silent = now.mono.since(peer.last_answer.max(peer.first_asked));
+            let silent = now.mono.since(peer.heard_at().max(peer.first_asked));
             if silent > peer.patience(grace) && now.mono.since(peer.reported_at) >= REPORT_AGAIN {
                 peer.reported = true;
                 peer.reported_at = now.mono;
@@ -141,6 +180,38 @@ impl OsdNode {
     fn ask(&mut self, now: Now, osd: OsdId, fx: &mut Fx) {
         let beat = Heartbeat { reply: false, epoch: self.history.epoch(), stamp: now.mono.0 };
         self.send_peer_osd(now, osd, beat.into_message(0), fx);
+        if let Some(conn) = self.reach_front(now, osd, fx) {
+            self.messenger.send(now, conn, beat.into_message(0), fx);
+        }
+    }
+
+    fn front(&mut self, osd: OsdId) -> Option<&mut Front> {
+        self.leader.as_mut()?.heartbeats.peers.get_mut(&osd)?.front.as_mut()
+    }
+
+    /// The session with the front of an OSD that has one, dialled if need be.
+    fn reach_front(&mut self, now: Now, osd: OsdId, fx: &mut Fx) -> Option<ConnId> {
+        if self.front(osd)?.conn.is_none() {
+            let addrs = self.view.as_ref()?.map.client_addrs(osd)?.clone();
+            self.front(osd)?.conn = self.dial(now, &addrs, fx);
+        }
+        self.front(osd)?.conn
+    }
+
+    pub(crate) fn on_front_reply(&mut self, now: Now, conn: ConnId) {
+        if let Some(front) =
+            self.leader.as_mut().and_then(|leader| leader.heartbeats.front_of(conn))
+        {
+            front.last_answer = now.mono;
+        }
+    }
+
+    pub(crate) fn on_front_closed(&mut self, conn: ConnId) {
+        if let Some(front) =
+            self.leader.as_mut().and_then(|leader| leader.heartbeats.front_of(conn))
+        {
+            front.conn = None;
+        }
     }
 
     /// A session with an OSD was lost: dials it again, which shows whether it is gone.
@@ -244,7 +315,7 @@ impl OsdNode {
         let Some(peer) = hb.peers.get_mut(&osd) else { return };
         peer.last_answer = now.mono;
         peer.late = now.mono.since(Instant(beat.stamp)).max(peer.late - peer.late / 16);
-        let back = std::mem::take(&mut peer.reported);
+        let back = peer.heard_at() >= peer.reported_at && std::mem::take(&mut peer.reported);
         let up_from = peer.up_from;
         // A newer map there may have begun an interval of which we do not know.
         if beat.epoch <= epoch {
