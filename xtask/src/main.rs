@@ -16,6 +16,7 @@ mod images;
 mod inputs;
 mod library;
 mod links;
+mod losses;
 mod mutants;
 mod observe;
 mod package;

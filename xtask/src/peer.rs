@@ -60,6 +60,15 @@ impl Peer {
         osds.map(|(_, child)| child.id()).collect()
     }
 
+    /// Starts an OSD again that was killed.
+    pub fn restart_osd(&mut self, id: u32) -> anyhow::Result<()> {
+        let name = format!("osd.{id}");
+        for (_, mut child) in self.daemons.extract_if(.., |(of, _)| *of == name) {
+            child.wait()?;
+        }
+        self.spawn(&name, "ceph-osd", &id.to_string())
+    }
+
     fn start(&mut self, options: &PeerOptions<'_>) -> anyhow::Result<()> {
         for folder in ["mon", "mgr", "osd", "log", "run"] {
             std::fs::create_dir(self.dir.join(folder))?;

@@ -2,8 +2,8 @@
 
 use crate::cluster::has;
 use crate::{
-    acceptance, block, chaos, crash, failover, hostile, images, inputs, library, observe, package,
-    page, pg_num, quorum, rdma, rdma_two, real_ceph, released, shapes, strangers, tidy,
+    acceptance, block, chaos, crash, failover, hostile, images, inputs, library, losses, observe,
+    package, page, pg_num, quorum, rdma, rdma_two, real_ceph, released, shapes, strangers, tidy,
 };
 use anyhow::{Context, bail, ensure};
 use clap::Args;
@@ -35,7 +35,8 @@ const PACKAGES: &[&str] = &[
     "chromium-driver",
     "ceph-grafana-dashboards",
     "systemd-container",
-    "iproute2", "nftables",
+    "iproute2",
+    "nftables",
     "dpkg-dev",
     "binutils",
 ];
@@ -130,6 +131,11 @@ const STEPS: &[Step] = &[
     ("failover", "one OSD of three is gone: the others serve, and fill it when it is back", |_| {
         failover::run()
     }),
+    (
+        "losses",
+        "more disks die than a pool can bear: PGs wait, and go on when they are told to",
+        |_| losses::run(),
+    ),
     ("package", "the Debian package on three hosts, by the manual's commands", |args| {
         // It boots three machines with systemd.
         match args.only.iter().any(|step| step == "package") {

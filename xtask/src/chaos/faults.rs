@@ -20,8 +20,8 @@ pub enum Fault {
     CutOff(u32),
     /// What the first sends to the second is lost.
     OneWay(u32, u32),
-/// It hears no other OSD in one of its networks, and the monitors still hear it.
-Deaf(u32, &'static str),
+    /// It hears no other OSD in one of its networks, and the monitors still hear it.
+    Deaf(u32, &'static str),
     /// `kill -9` of the monitor that leads.
     LeaderKilled(String),
     /// `ceph osd out`: its data go elsewhere, and come back.
@@ -39,7 +39,7 @@ impl fmt::Display for Fault {
             Self::CutOff(osd) => write!(f, "osd.{osd} cut off"),
             Self::OneWay(from, to) => write!(f, "osd.{to} does not hear osd.{from}"),
             Self::LeaderKilled(mon) => write!(f, "{mon}, which leads, killed"),
-Self::Deaf(osd, network) => write!(f, "osd.{osd} hears no OSD in {network}.0/24"),
+            Self::Deaf(osd, network) => write!(f, "osd.{osd} hears no OSD in {network}.0/24"),
             Self::Out(osd) => write!(f, "osd.{osd} out"),
             Self::DiskLost(osd) => write!(f, "osd.{osd} loses its disk"),
         }
@@ -51,7 +51,11 @@ impl Fault {
     pub fn osds(&self) -> Vec<u32> {
         match self {
             Self::Killed(osds) => osds.clone(),
-            Self::Deaf(osd, _) | Self::Hung(osd) | Self::CutOff(osd) | Self::Out(osd) | Self::DiskLost(osd) => {
+            Self::Deaf(osd, _)
+            | Self::Hung(osd)
+            | Self::CutOff(osd)
+            | Self::Out(osd)
+            | Self::DiskLost(osd) => {
                 vec![*osd]
             }
             Self::OneWay(from, to) => vec![*from, *to],
@@ -84,8 +88,9 @@ impl<'a> Daemons<'a> {
         }
         let daemons = Self { cluster, commands };
         if with_hosts {
-let networks = format!("[osd]\npublic network = {PUBLIC}.0/24\ncluster network = {CLUSTER}.0/24");
-cluster.ok(&format!("echo '{networks}' >> ceph.conf"))?;
+            let networks =
+                format!("[osd]\npublic network = {PUBLIC}.0/24\ncluster network = {CLUSTER}.0/24");
+            cluster.ok(&format!("echo '{networks}' >> ceph.conf"))?;
             let osds: Vec<u32> =
                 (0..).take_while(|n| daemons.commands.contains_key(&osd(*n))).collect();
             osds.iter().try_for_each(|n| daemons.kill(&osd(*n)))?;
@@ -100,11 +105,11 @@ cluster.ok(&format!("echo '{networks}' >> ceph.conf"))?;
         Ok(found.with_context(|| format!("{name} has no process"))?.1)
     }
 
-    fn kill(&self, name: &str) -> anyhow::Result<()> {
+    pub fn kill(&self, name: &str) -> anyhow::Result<()> {
         self.cluster.kill(self.pid(name)?, "KILL")
     }
 
-    fn start(&self, name: &str) -> anyhow::Result<()> {
+    pub fn start(&self, name: &str) -> anyhow::Result<()> {
         let words = &self.commands[name];
         let log = File::options()
             .append(true)
@@ -133,7 +138,7 @@ cluster.ok(&format!("echo '{networks}' >> ceph.conf"))?;
             Fault::Hung(n) => self.cluster.kill(self.pid(&osd(*n))?, "STOP"),
             Fault::CutOff(n) => Hosts::cut(*n, true),
             Fault::OneWay(from, to) => Hosts::deafen(*to, CLUSTER, [*from].into_iter()),
-Fault::Deaf(n, network) => Hosts::deafen(*n, network, 0..OSDS),
+            Fault::Deaf(n, network) => Hosts::deafen(*n, network, 0..OSDS),
             Fault::LeaderKilled(mon) => self.kill(mon),
             Fault::Out(n) => self.cluster.ok(&format!("ceph osd out {n}")).map(drop),
             Fault::DiskLost(n) => {

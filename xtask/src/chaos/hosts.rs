@@ -24,7 +24,9 @@ fn ip(words: &str) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn nft(osd: u32, words: &str) -> anyhow::Result<()> { ip(&format!("netns exec {} nft {words}", name(osd))) }
+fn nft(osd: u32, words: &str) -> anyhow::Result<()> {
+    ip(&format!("netns exec {} nft {words}", name(osd)))
+}
 
 fn name(osd: u32) -> String {
     format!("{BRIDGE}-{osd}")
@@ -51,9 +53,14 @@ impl Hosts {
             ip(&format!("netns add {host}"))?;
             ip(&format!("link add {card} type veth peer name eth0 netns {host}"))?;
             ip(&format!("link set {card} master {BRIDGE} up"))?;
-            for network in [PUBLIC, CLUSTER] { ip(&format!("-n {host} address add {}/24 dev eth0", Self::address_of(network, osd)))?; }
-nft(osd, "add table ip chaos")?;
-nft(osd, "add chain ip chaos in { type filter hook input priority 0 ; }")?;
+            for network in [PUBLIC, CLUSTER] {
+                ip(&format!(
+                    "-n {host} address add {}/24 dev eth0",
+                    Self::address_of(network, osd)
+                ))?;
+            }
+            nft(osd, "add table ip chaos")?;
+            nft(osd, "add chain ip chaos in { type filter hook input priority 0 ; }")?;
             ip(&format!("-n {host} link set lo up"))?;
             ip(&format!("-n {host} link set eth0 up"))?;
         }
@@ -70,13 +77,24 @@ nft(osd, "add chain ip chaos in { type filter hook input priority 0 ; }")?;
         ip(&format!("link set kermes-c{osd} {}", if is_cut { "down" } else { "up" }))
     }
 
-/// The host drops what these others send to it in this network. What it sends arrives.
-pub fn deafen(osd: u32, network: &str, mut others: impl Iterator<Item = u32>) -> anyhow::Result<()> {
-    others.try_for_each(|other| nft(osd, &format!("add rule ip chaos in ip saddr {} drop", Self::address_of(network, other))))
-}
+    /// The host drops what these others send to it in this network. What it sends arrives.
+    pub fn deafen(
+        osd: u32,
+        network: &str,
+        mut others: impl Iterator<Item = u32>,
+    ) -> anyhow::Result<()> {
+        others.try_for_each(|other| {
+            nft(
+                osd,
+                &format!("add rule ip chaos in ip saddr {} drop", Self::address_of(network, other)),
+            )
+        })
+    }
 
-/// The host hears all again.
-pub fn heal(osd: u32) -> anyhow::Result<()> { nft(osd, "flush chain ip chaos in") }
+    /// The host hears all again.
+    pub fn heal(osd: u32) -> anyhow::Result<()> {
+        nft(osd, "flush chain ip chaos in")
+    }
 
     fn remove(&self) {
         for osd in 0..self.count {

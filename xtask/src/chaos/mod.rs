@@ -1,7 +1,7 @@
 //! Real daemons under chaos: OSDs that die, hang, lose their disk or hear only some of the others, while clients go
 //! on. What was acknowledged is there, what clients saw has one order, and the cluster heals by itself.
 
-mod faults;
+pub mod faults;
 mod history;
 mod hosts;
 
@@ -64,14 +64,17 @@ pub fn run(time: Duration, seed: Option<u64>) -> anyhow::Result<Outcome> {
     let (c, _) = Cluster::up(&directory("chaos"), &args)?;
     let daemons = Daemons::new(&c, hosts.is_ok())?;
     c.wait_healthy(60).context("OSDs on hosts of their own")?;
-if hosts.is_ok() { each_network_is_watched(&daemons)?; }
+    if hosts.is_ok() {
+        each_network_is_watched(&daemons)?;
+    }
     let registers = Registers::start(&c)?;
     let (begin, mut chance) = (Instant::now(), Chance::new(seed));
     let (mut rounds, mut objects, mut slowest) = (0, 0, Duration::ZERO);
     while begin.elapsed() < time {
         let name = format!("round-{rounds}");
         let writer = Writer::start(&c, &name, 2)?;
-        let loads = LOADS.iter().map(|line| Load::start(&c, line)).collect::<Result<Vec<_>, _>>()?;
+        let loads =
+            LOADS.iter().map(|line| Load::start(&c, line)).collect::<Result<Vec<_>, _>>()?;
         one_round(&daemons, &mut chance, hosts.is_ok())
             .with_context(|| format!("round {rounds} of seed {seed}:\n{}", c.last_words()))?;
         let healing = Instant::now();
@@ -160,7 +163,7 @@ fn choose(
         6 => Fault::LeaderKilled(daemons.leader()?),
         7 if is_whole => Fault::DiskLost(osd),
         7 => Fault::Killed(vec![osd]),
-10 => Fault::Deaf(osd, if chance.once_in(2) { PUBLIC } else { CLUSTER }),
+        10 => Fault::Deaf(osd, if chance.once_in(2) { PUBLIC } else { CLUSTER }),
         8 | 9 => Fault::CutOff(osd),
         _ => Fault::OneWay(osd, other),
     })
@@ -176,12 +179,17 @@ struct Load(Child, &'static str);
 
 impl Load {
     fn start(c: &Cluster, line: &'static str) -> anyhow::Result<Self> {
-        let log = std::fs::File::options().create(true).append(true).open(c.dir.join("log/load"))?;
-        let child = Command::new("sh").args(["-c", &format!("exec {line}")])
+        let log =
+            std::fs::File::options().create(true).append(true).open(c.dir.join("log/load"))?;
+        let child = Command::new("sh")
+            .args(["-c", &format!("exec {line}")])
             .env("TIME", (ROUND.as_secs() - 5).to_string())
             .env("KERMES", kermes())
             .env("CEPH_CONF", c.dir.join("ceph.conf"))
-            .stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log).spawn()?;
+            .stdin(Stdio::null())
+            .stdout(log.try_clone()?)
+            .stderr(log)
+            .spawn()?;
         Ok(Self(child, line))
     }
 

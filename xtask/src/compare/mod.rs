@@ -7,6 +7,7 @@
 mod ceph;
 mod document;
 mod echo;
+mod failover;
 mod fio;
 mod stages;
 mod store;
@@ -30,6 +31,8 @@ enum With {
     ///
     /// Writes a table and images into docs/performance/, whole-path.md.
     Ceph(ceph::CephArgs),
+    /// One OSD of three dies, comes back, hangs and is replaced, on our cluster and on real Ceph.
+    Failover(failover::FailoverArgs),
     /// The store by itself beside fio and BlueStore.
     Store(store::StoreArgs),
     /// An OSD with the stages of its operations kept and not, in one process.
@@ -39,6 +42,7 @@ enum With {
 pub fn compare(args: &CompareArgs) -> anyhow::Result<()> {
     match &args.with {
         With::Ceph(args) => ceph::compare(args),
+        With::Failover(args) => failover::compare(args),
         With::Store(args) => store::compare(args),
         With::Stages(args) => stages::compare(args),
     }
