@@ -61,6 +61,8 @@ fn unfound_objects_are_given_up(daemons: &Daemons<'_>) -> anyhow::Result<()> {
     for pg in ["1.0", "2.0"] {
         c.until(PATIENCE, &format!("ceph pg {pg} query"), r#""object": "o"#)?;
     }
+    // Neither may begin to send them when the other is gone.
+    daemons.begin(&Fault::Hung(1))?;
     daemons.begin(&Fault::DiskLost(0))?;
     daemons.begin(&Fault::DiskLost(1))?;
     c.until(PATIENCE, "ceph osd stat", "1 up")?;

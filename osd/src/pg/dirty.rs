@@ -22,10 +22,10 @@ pub(super) const SPARES_MAX: usize = 1024;
 /// How a dirty object differs from what this copy's own log says of it. docs/formats.md#pg
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Dirt {
-    /// In any way.
+    /// It is of another version, as a whole or block by block.
     Lacking,
-    /// The same, but its transfer has begun and has missed no write: it is whole with the last chunk.
-    Arriving,
+    /// Its old contents are gone, and the new ones may have holes.
+    Torn,
     /// Not at all yet.
     Untouched,
     /// Its spare is what the log says.
@@ -37,14 +37,15 @@ pub enum Dirt {
 impl Dirt {
     fn stored(self) -> &'static [u8] {
         match self {
-            Self::Lacking | Self::Arriving => &[],
+            Self::Lacking => &[],
             Self::Untouched => &[1],
             Self::Spared => &[2],
             Self::Added => &[3],
+            Self::Torn => &[4],
         }
     }
     fn from_stored(value: &[u8]) -> Self {
-        let mut known = [Self::Untouched, Self::Spared, Self::Added].into_iter();
+        let mut known = [Self::Untouched, Self::Spared, Self::Added, Self::Torn].into_iter();
         known.find(|dirt| dirt.stored() == value).unwrap_or(Self::Lacking)
     }
 }
@@ -134,8 +135,10 @@ impl Dirty {
     /// No object can be made what it was any more.
     pub fn give_up_old(&mut self) -> Vec<MetaChange> {
         let mut meta: Vec<_> = self.with(Dirt::Spared).map(spare_of).map(discard).collect();
-        for (object, dirt) in self.0.iter_mut().filter(|(_, dirt)| !dirt.stored().is_empty()) {
-            *dirt = Dirt::Lacking;
+        for (object, dirt) in
+            self.0.iter_mut().filter(|(_, dirt)| !matches!(dirt, Dirt::Lacking | Dirt::Torn))
+        {
+            *dirt = if *dirt == Dirt::Untouched { Dirt::Lacking } else { Dirt::Torn };
             meta.push(stored(object, *dirt));
         }
         meta
@@ -166,39 +169,47 @@ impl Pg {
     ) -> Result<(), E> {
         for (object, dirt) in self.dirty.0.iter_mut().filter(|(_, dirt)| **dirt == Dirt::Spared) {
             if !exists(&spare_of(object))? {
-                *dirt = Dirt::Lacking;
+                *dirt = Dirt::Torn;
             }
         }
         Ok(())
     }
 
-    /// The first chunk of `object` is stored next. `becomes`: what it is then, if it is [`Dirt::Untouched`] now.
+    /// The first chunk of `object` is stored next. `becomes`: what it is then, unless it can be undone already.
     pub fn on_first_chunk(&mut self, object: &HObject, becomes: Dirt, fx: &mut Vec<Effect>) {
-        let before = self.dirt(object);
-        if before == Some(Dirt::Untouched) {
+        let joins = self.is_joining() && self.info.state == CopyState::Recovering;
+        if joins {
+            self.arriving.insert(object.clone());
+        }
+        let changes = match self.dirt(object) {
+            Some(Dirt::Untouched) => true,
+            Some(Dirt::Lacking) => becomes == Dirt::Torn,
+            Some(Dirt::Torn | Dirt::Spared | Dirt::Added) => false,
+            None => joins,
+        };
+        if changes {
             let mut meta = vec![self.dirty.set(object, becomes)];
             if becomes == Dirt::Spared {
                 meta.push(MetaChange::CloneObject(Box::new([object.clone(), spare_of(object)])));
             }
             fx.push(Effect::meta(meta, Token::Nothing));
-        } else if self.is_joining() && self.info.state == CopyState::Recovering {
-            let change = self.dirty.set(object, Dirt::Arriving);
-            fx.extend(before.is_none().then(|| Effect::meta(vec![change], Token::Nothing)));
         }
     }
 
-    /// The transfer of `object` and this copy's log are not in step: its end does not make the object whole.
+    /// The transfer of `object` and this copy's log are not in step: at its end the object is of another version.
     pub fn on_out_of_step(&mut self, object: &HObject) {
-        if let Some(dirt @ Dirt::Arriving) = self.dirty.0.get_mut(object) {
-            *dirt = Dirt::Lacking;
-        }
+        self.arriving.remove(object);
     }
 
     /// The last chunk of `object` is durable. A joiner does not need it again in a later interval.
     pub fn on_last_chunk(&mut self, object: &HObject, fx: &mut Vec<Effect>) {
-        if self.dirt(object) == Some(Dirt::Arriving) {
-            fx.push(Effect::meta(self.dirty.remove(object).into_iter().collect(), Token::Nothing));
-        }
+        let was_torn =
+            self.info.state == CopyState::Recovering && self.dirt(object) == Some(Dirt::Torn);
+        let change = match self.arriving.remove(object) {
+            true => self.dirty.remove(object),
+            false => was_torn.then(|| self.dirty.set(object, Dirt::Lacking)),
+        };
+        fx.extend(change.map(|change| Effect::meta(vec![change], Token::Nothing)));
     }
 
     /// Old contents of dirty objects have to make room. Returns what is to be stored before they do.
@@ -208,15 +219,13 @@ impl Pg {
 
     /// Makes objects what this copy's log says, where that can be done: a transaction for each.
     pub(super) fn undo_transfers(&mut self, fx: &mut Vec<Effect>) {
+        self.arriving.clear();
         if self.info.state != CopyState::Recovering {
             return;
         }
         self.dirty.0.retain(|object, dirt| {
             let mut meta = match dirt {
-                Dirt::Lacking | Dirt::Arriving => {
-                    *dirt = Dirt::Lacking;
-                    return true;
-                }
+                Dirt::Lacking | Dirt::Torn => return true,
                 Dirt::Untouched => Vec::new(),
                 Dirt::Added => vec![discard(object.clone())],
                 Dirt::Spared => {

@@ -48,7 +48,7 @@ impl Pg {
     /// A copy of the whole object begins: it is not whole before its end. Returns what is to be stored with that,
     /// each time: the store may have refused it before.
     pub fn begin_object(&mut self, object: &HObject) -> Option<MetaChange> {
-        self.is_kept().then(|| self.dirty.set(object, Dirt::Lacking))
+        self.is_kept().then(|| self.dirty.set(object, Dirt::Torn))
     }
 
     /// What is to be stored with the last part of it.

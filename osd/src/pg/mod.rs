@@ -46,7 +46,7 @@ pub use peering::Progress;
 use replicate::{Answered, InFlight, Parked};
 use seastore::{ObjectName, TxnOp};
 pub use split::Child;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 use types::enc::{Decode, Encode};
 use types::{EVersion, Epoch, HObject, Instant, OsdId, PgId, PoolId, SnapId};
@@ -292,6 +292,8 @@ pub struct Pg {
     log: PgLog,
     changed: Changed,
     dirty: Dirty,
+    /// Of a joiner: objects whose transfer has begun and has missed no write.
+    arriving: BTreeSet<HObject>,
     epoch: Epoch,
     interval_began: Instant,
     role: Role,
@@ -420,6 +422,7 @@ impl Pg {
             changed: Changed::after_version(log.head().version),
             log,
             dirty,
+            arriving: BTreeSet::new(),
             epoch: Epoch(0),
             interval_began: Instant::ZERO,
             role: Role::Member { active: false, parked: BTreeMap::new() },

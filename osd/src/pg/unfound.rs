@@ -6,13 +6,14 @@
 use super::info::CopyState;
 use super::log::{Entry, EntryFields, EntryKind};
 use super::peering::Step;
-use super::{Effect, MapView, MetaChange, Pg, Primary, Role, Token};
+use super::{Dirt, Effect, MapView, MetaChange, Pg, Primary, Role, Token};
 use types::{EVersion, HObject, Instant, OsdId, ReqId};
 
 /// What becomes of unfound objects.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Verdict {
-    /// They stay as this copy has them: older, or absent. One that was on its way may be new in part.
+    /// They stay as this copy has them: older, perhaps with some newer blocks. Those whose older contents are gone
+    /// are deleted.
     Revert,
     Delete,
 }
@@ -48,10 +49,11 @@ impl Pg {
     ) {
         let Some(unfound) = self.unfound() else { return };
         let objects: Vec<HObject> = unfound.cloned().collect();
-        if verdict == Verdict::Delete {
-            let remove = |o: &HObject| vec![MetaChange::RemoveObject(Box::new(o.clone()))];
-            fx.extend(objects.iter().map(|o| Effect::meta(remove(o), Token::Nothing)));
-        }
+        let goes = |o: &HObject| verdict == Verdict::Delete || self.dirt(o) == Some(Dirt::Torn);
+        let remove = |o: &HObject| vec![MetaChange::RemoveObject(Box::new(o.clone()))];
+        fx.extend(
+            objects.iter().filter(|o| goes(o)).map(|o| Effect::meta(remove(o), Token::Nothing)),
+        );
         let next = self.next_version();
         if self.info.state == CopyState::Incomplete {
             // A log that meets no other: each member is made what this copy is.
@@ -62,11 +64,7 @@ impl Pg {
             // An entry for each object tells the other members to get it from here.
             let entries = objects.iter().zip(next.version..).map(|(object, version)| {
                 Entry::new(&EntryFields {
-                    kind: if verdict == Verdict::Delete {
-                        EntryKind::Delete
-                    } else {
-                        EntryKind::Modify
-                    },
+                    kind: if goes(object) { EntryKind::Delete } else { EntryKind::Modify },
                     version: EVersion { version, ..next },
                     prior: EVersion::default(),
                     user_version: 0,
@@ -76,7 +74,8 @@ impl Pg {
                     outcomes: Vec::new(),
                 })
             });
-            self.adopt(self.log.head(), false, entries.collect(), fx);
+            let entries = entries.collect();
+            self.adopt(self.log.head(), false, entries, fx);
         }
         self.start_interval(now, view, fx);
     }

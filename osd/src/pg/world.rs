@@ -282,11 +282,12 @@ impl World {
             Body::Push { object, chunk, .. } => {
                 let is_there = self.visible(to).objects.contains_key(&object);
                 let (pg, mut fx) = (self.pgs[to].as_mut().unwrap(), Vec::new());
-                pg.on_first_chunk(
-                    &object,
-                    if is_there { Dirt::Spared } else { Dirt::Added },
-                    &mut fx,
-                );
+                let becomes = match pg.dirt(&object) {
+                    Some(Dirt::Untouched) if is_there => Dirt::Spared,
+                    Some(Dirt::Untouched) => Dirt::Added,
+                    _ => Dirt::Lacking,
+                };
+                pg.on_first_chunk(&object, becomes, &mut fx);
                 self.perform(to, fx);
                 let mut changes = if chunk.keep { vec![] } else { vec![Change::Remove] };
                 changes.extend(chunk.omap.into_iter().map(|(at, data)| {

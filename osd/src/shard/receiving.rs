@@ -221,8 +221,10 @@ impl Shard {
 
     /// What becomes of the old contents of `object` when this chunk is stored.
     fn becomes(&self, pg: PgId, object: &HObject, chunk: &Chunk) -> Result<Dirt, Miss> {
+        let unspared =
+            if chunk.keep && chunk.beginning.is_none() { Dirt::Lacking } else { Dirt::Torn };
         if self.pgs.get(&pg).and_then(|slot| slot.pg.dirt(object)) != Some(Dirt::Untouched) {
-            return Ok(Dirt::Lacking);
+            return Ok(unspared);
         }
         if !self.store.exists(object)? {
             return Ok(Dirt::Added);
@@ -234,7 +236,7 @@ impl Shard {
         })?;
         let fits = omap <= SPARE_OMAP_BYTES_MAX
             && has_room(&self.store, chunk.size.saturating_add(2 * omap));
-        Ok(if fits { Dirt::Spared } else { Dirt::Lacking })
+        Ok(if fits { Dirt::Spared } else { unspared })
     }
 
     /// Whether the object is here as the sender has it: its info names the change that made it so.
