@@ -132,7 +132,7 @@ impl Parts {
     }
 }
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 struct Object {
     /// Version of its last change.
     last: u64,
@@ -159,7 +159,7 @@ impl Object {
 }
 
 /// The objects that have changed after a version.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub struct Changed {
     since: u64,
     objects: BTreeMap<HObject, Object>,

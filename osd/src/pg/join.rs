@@ -27,7 +27,7 @@ use types::{EVersion, HObject, OsdId};
 /// Ticks without an answer after which something is asked again.
 const IDLE_MAX: u32 = 8;
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct Joiner {
     pub osd: OsdId,
     step: Step,
@@ -37,7 +37,7 @@ pub(super) struct Joiner {
     short: bool,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 enum Step {
     /// It is to say what it has.
     Log,

@@ -21,7 +21,7 @@ pub const KEPT_KEY: &[u8] = b"k";
 const IDLE_MAX: u32 = 8;
 
 /// The primary's objects, page by page.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct Sweep {
     after: HObject,
     idle: u32,

@@ -200,7 +200,7 @@ pub struct PgTxn {
     pub meta: Vec<MetaChange>,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub enum Effect {
     Send {
         to: OsdId,
@@ -265,7 +265,7 @@ impl Effect {
 }
 
 /// What this OSD is to the PG in this interval.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 enum Role {
     /// Replica or stray: does as the primary says.
     Member {
@@ -276,7 +276,7 @@ enum Role {
     Deleting,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 enum Primary {
     /// Fewer members are up than the pool needs.
     Undersized,
@@ -284,7 +284,7 @@ enum Primary {
     Active,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct Pg {
     id: PgId,
     me: OsdId,

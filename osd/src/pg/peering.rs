@@ -28,7 +28,7 @@ use types::{EVersion, HObject, Instant, OsdId};
 /// Objects of one member that are copied at the same time.
 const COPIES_IN_FLIGHT_MAX: usize = 8;
 
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct Peering {
     pub replies: BTreeMap<OsdId, Option<CopyInfo>>,
     pub asked: BTreeSet<OsdId>,
@@ -37,7 +37,7 @@ pub(super) struct Peering {
     pub step: Step,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(super) enum Step {
     #[default]
     Info,
@@ -65,7 +65,7 @@ pub(super) enum Step {
     },
 }
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) enum MemberStep {
     GetLog,
     Copy { keep: EVersion, reset: bool, copy: Copying },
@@ -73,7 +73,7 @@ pub(super) enum MemberStep {
 }
 
 /// Objects on their way to one member (or to us).
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct Copying {
     pub prepared: bool,
     /// What is there is removed first.

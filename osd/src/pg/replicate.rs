@@ -11,7 +11,7 @@ use types::{EVersion, HObject, OsdId, ReqId};
 pub const PARKED_MAX: usize = 4096;
 
 /// A write on its way.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct InFlight {
     version: u64,
     /// Who has not acknowledged: one bit per place in the acting set, then one per joiner.
@@ -28,7 +28,7 @@ const ANSWERED_MAX: usize = 1024;
 const ANSWERED_BYTES_MAX: usize = 8 << 20;
 
 /// For joiners that lack the object.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 struct EntryAlone {
     /// As [`InFlight::waiting`].
     places: u32,
@@ -36,7 +36,7 @@ struct EntryAlone {
 }
 
 /// Writes that clients have the answer of and joiners do not have yet.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct Answered {
     writes: usize,
     /// Data that are kept for joiners.
@@ -57,7 +57,7 @@ impl InFlight {
 }
 
 /// A change that came before what it builds on: its session was opened after one that was lost.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct Parked {
     entry: Entry,
     object: HObject,

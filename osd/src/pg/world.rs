@@ -2,8 +2,10 @@
 //! not durable, disks that are replaced by empty ones. Objects are reduced to a few blocks, and those to the
 //! write that came last.
 //!
-//! [`orders`] goes through all orders that are near the usual one, and not by chance.
+//! [`orders`] goes through all orders of longer stories that are near the usual one, [`every`] through every order of
+//! a short one.
 
+mod every;
 mod orders;
 
 use super::log::EntryKind;
@@ -15,7 +17,7 @@ use std::collections::BTreeMap;
 use types::{EntityName, ReqId};
 
 /// Epoch, mapping, and of each OSD `up_thru` and when it was last marked down.
-#[derive(Clone)]
+#[derive(Debug, Clone)]
 struct Map(Epoch, Mapping, [u32; 3], [u32; 3]);
 
 /// A map of which an OSD hears when it starts, before it is up itself.
@@ -85,19 +87,21 @@ impl MapView for Map {
     }
 }
 
-#[derive(Default, Clone)]
+#[derive(Debug, Default, Clone)]
 struct Disk {
     meta: BTreeMap<Bytes, Bytes>,
     /// By offset.
     objects: BTreeMap<HObject, BTreeMap<u64, Bytes>>,
 }
 
+#[derive(Debug, Clone)]
 enum Then {
     Tell(Token),
     /// A copy of an object came from this OSD in this interval.
     Received(u32, Epoch),
 }
 
+#[derive(Clone)]
 struct World {
     pgs: Vec<Option<Pg>>,
     disks: Vec<Disk>,
@@ -595,4 +599,41 @@ fn acknowledged_writes_survive_every_order_and_crash() {
         assert!(w.pgs.iter().flatten().any(Pg::is_active), "seed {seed}: the PG serves again");
         w.check(seed);
     }
+}
+
+/// osd.2 misses a write. osd.0, which had it, gets an empty disk while osd.1 is down.
+#[test]
+fn an_empty_disk_does_not_answer_for_its_predecessor() {
+    let mut w = World::new(1, 2);
+    w.crash(2);
+    orders::settle(&mut w, 1);
+    w.write(1);
+    orders::settle(&mut w, 1);
+    w.crash(1);
+    w.crash(0);
+    w.replace(0);
+    w.restart(2);
+    orders::settle(&mut w, 3);
+    assert_eq!(w.pgs[0].as_ref().unwrap().progress(&w.map).blocked_by, [OsdId(1)]);
+    w.restart(1);
+    orders::settle(&mut w, 12);
+    assert!(w.is_clean() && w.acked_count == 1, "{}", w.shown());
+    w.check(1);
+}
+
+#[test]
+fn a_stray_is_stored_as_incomplete_before_its_objects_go() {
+    let mut w = World::new(1, 2);
+    let (mut stray, mut fx) = (w.pgs[2].take().unwrap(), Vec::new());
+    w.remap();
+    let drop = Input::Message { from: OsdId(0), epoch: w.map.0, body: Body::Drop };
+    for input in [Input::Map { gap: false }, drop] {
+        stray.handle(Instant(1), &w.map, input, &mut fx);
+    }
+    assert!(matches!(fx.pop(), Some(Effect::Wipe)));
+    w.perform(2, fx);
+    assert_eq!(
+        PgInfo::from_slice(&w.visible(2).meta[INFO_KEY]).unwrap().state,
+        CopyState::Incomplete
+    );
 }

@@ -7,7 +7,7 @@ use super::World;
 #[derive(Debug, Default, Clone)]
 pub(super) struct Order {
     /// Number of a choice, and what is chosen.
-    other: Option<(usize, usize)>,
+    pub other: Option<(usize, usize)>,
     /// Of how many each choice was.
     pub among: Vec<usize>,
 }
@@ -20,7 +20,7 @@ impl Order {
     }
 }
 
-fn settle(w: &mut World, rounds: usize) {
+pub(super) fn settle(w: &mut World, rounds: usize) {
     for _ in 0..rounds {
         while w.step() {}
         w.tick();
