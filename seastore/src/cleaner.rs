@@ -7,6 +7,7 @@
 
 mod cold;
 mod garbage;
+mod gather;
 mod victims;
 
 use crate::event::{Corrupt, StoreEvent};
@@ -40,10 +41,10 @@ struct Candidate {
 }
 
 /// A live block on its way.
-struct Live {
-    moved: Moved,
-    crc: u32,
-    block: Bytes,
+pub(crate) struct Live {
+    pub moved: Moved,
+    pub crc: u32,
+    pub block: Bytes,
 }
 
 /// What went into one record: the place of the first block, and where they were.
@@ -114,10 +115,17 @@ pub(crate) struct Cleaner {
     rewrites: Vec<PageId>,
     /// While segments are cleaned, operations begin until the journal has appended this many blocks.
     allowance: u64,
+    /// While blocks of a read are moved, the segments that they come from. There is no victim then.
+    gathered_from: Vec<u32>,
+    /// Blocks that were gathered since the mount.
+    gathered: u64,
 }
 impl Cleaner {
     pub fn is_cleaning(&self) -> bool {
         !self.victims.is_empty()
+    }
+    fn is_gathering(&self) -> bool {
+        !self.gathered_from.is_empty()
     }
     pub fn waits_for_pages(&self) -> bool {
         self.waits.is_some()
@@ -156,10 +164,17 @@ impl Cleaner {
     fn victim_of(&mut self, segment: u32) -> Option<&mut Victim> {
         self.victims.iter_mut().find(|v| v.segment == segment)
     }
-}
-
-fn by_victim<'a>(segments: &'a Segments, moves: &'a [Moved]) -> impl Iterator<Item = &'a [Moved]> {
-    moves.chunk_by(|a, b| segments.of(a.from) == segments.of(b.from))
+    /// The moves of one change each. Their addresses ascend, and they are of one victim if there are any.
+    fn changes_of<'a>(
+        &self,
+        segments: &'a Segments,
+        moves: &'a [Moved],
+    ) -> impl Iterator<Item = &'a [Moved]> + use<'a> {
+        let is_gathering = self.is_gathering();
+        moves.chunk_by(move |a, b| {
+            a.laddr < b.laddr && (is_gathering || segments.of(a.from) == segments.of(b.from))
+        })
+    }
 }
 
 impl Store {
@@ -186,6 +201,9 @@ impl Store {
     /// Whether there is more to do without waiting.
     fn one_round(&mut self) -> bool {
         let mut goes_on = self.apply_moves();
+        if self.cleaner.is_gathering() {
+            return self.step_gathering() || goes_on;
+        }
         goes_on |= self.step_victims();
         goes_on |= self.write_record(0, false) | self.write_record(1, false);
         goes_on || self.is_short() && self.choose_victim() || self.write_rest()
@@ -464,7 +482,8 @@ impl Store {
     /// `there`: all pages are; otherwise some cannot be read.
     fn apply_part(&mut self, part: &Part, there: bool) {
         let mut to = part.to;
-        let counts: Vec<usize> = by_victim(&self.segments, &part.moves).map(<[_]>::len).collect();
+        let counts: Vec<usize> =
+            self.cleaner.changes_of(&self.segments, &part.moves).map(<[_]>::len).collect();
         let mut rest = &part.moves[..];
         for count in counts {
             let (moves, others) = rest.split_at(count);

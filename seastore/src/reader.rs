@@ -1,19 +1,37 @@
 //! Read path: blocks from memory or the device, every one checked.
 
+use crate::cleaner::Live;
 use crate::event::*;
 use crate::fetch::{FetchError, FetchKey, Waiter};
 use crate::format::BLOCK;
+use crate::journal::change::Moved;
 use crate::segments::Segments;
 use crate::store::{Io, Miss, MissKind, Phase, Store, Waiting};
 use crate::tree::TreeError;
 use crate::txn::ObjectName;
 use bytes::Bytes;
+use std::collections::VecDeque;
 use types::HObject;
 use types::hash::crc32c;
 use types::node::{BLOCK_SIZE, IoError};
 
 /// Neighbouring blocks are read together, up to this many.
 const READ_BLOCKS_MAX: u32 = 1024;
+
+/// Unwanted blocks between two that are read with one request, at most. A request costs about as much as they do.
+const GAP_BLOCKS_MAX: u32 = 4;
+/// The last requests of a plan, which a block may join.
+const REQUESTS_OPEN: usize = 8;
+
+/// What becomes of blocks that were read from the device.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Afterwards {
+    Nothing,
+    /// They are found in memory the next time.
+    Keep,
+    /// If they were scattered, they lie together the next time.
+    Gather,
+}
 
 /// Plans whose memory is kept for later ones, and the most parts that such a plan has.
 const PLANS_KEPT: usize = 64;
@@ -42,6 +60,8 @@ enum Part {
 struct ReadIo {
     place: u32,
     blocks: u32,
+    /// It has blocks that no part wants.
+    has_gaps: bool,
     buf: Option<Bytes>,
 }
 
@@ -50,7 +70,11 @@ struct ReadIo {
 pub(crate) struct Plan {
     parts: Vec<Part>,
     ios: Vec<ReadIo>,
+    /// Indexes of the requests that got a block last.
+    open: VecDeque<usize>,
     crcs: Vec<u32>,
+    /// Beside `crcs`, the logical address of each block.
+    laddrs: Vec<u64>,
 }
 
 /// A read that waits for the device.
@@ -67,8 +91,7 @@ pub(crate) struct PendingRead {
     error: Option<ReadError>,
     /// It waits in the queue for transactions before it.
     queued: bool,
-    /// Its blocks shall be found in memory the next time.
-    keep: bool,
+    afterwards: Afterwards,
 }
 
 impl PendingRead {
@@ -92,7 +115,7 @@ impl Store {
         token: u64,
         fx: &mut Vec<StoreEffect>,
     ) -> Result<ReadStart, ReadError> {
-        self.begin_read(o, (offset, len), token, false, fx)
+        self.begin_read(o, (offset, len), token, Afterwards::Nothing, fx)
     }
 
     /// As [`Store::read`]; the blocks stay in memory, as long as half of the cache's budget has room
@@ -105,7 +128,20 @@ impl Store {
         token: u64,
         fx: &mut Vec<StoreEffect>,
     ) -> Result<ReadStart, ReadError> {
-        self.begin_read(o, (offset, len), token, true, fx)
+        self.begin_read(o, (offset, len), token, Afterwards::Keep, fx)
+    }
+
+    /// As [`Store::read`]; blocks that took many requests are then written side by side, if the store has room and
+    /// time for it. For reads that are likely to come again.
+    pub fn read_and_gather(
+        &mut self,
+        o: &HObject,
+        offset: u64,
+        len: u64,
+        token: u64,
+        fx: &mut Vec<StoreEffect>,
+    ) -> Result<ReadStart, ReadError> {
+        self.begin_read(o, (offset, len), token, Afterwards::Gather, fx)
     }
 
     fn begin_read(
@@ -113,7 +149,7 @@ impl Store {
         o: &HObject,
         (offset, len): (u64, u64),
         token: u64,
-        keep: bool,
+        afterwards: Afterwards,
         fx: &mut Vec<StoreEffect>,
     ) -> Result<ReadStart, ReadError> {
         match &self.phase {
@@ -132,7 +168,7 @@ impl Store {
             waiting: 0,
             error: None,
             queued: false,
-            keep,
+            afterwards,
         };
         // What was submitted before is seen, what comes later is not.
         let result = if self.settled(&read.object).is_err() {
@@ -164,11 +200,7 @@ impl Store {
                     return Some(result);
                 }
                 for (index, io) in plan.ios.iter().enumerate() {
-                    let segment = self.segments.of(io.place);
-                    self.segments.get(segment).readers += 1;
-                    let offset = self.journal.device_offset(io.place);
-                    let len = io.blocks as usize * BLOCK_SIZE;
-                    self.read_device(Io::Read { read: id, index }, offset, len);
+                    self.ask_blocks(Io::Read { read: id, index }, io.place, io.blocks);
                 }
                 read.plan = Some(plan);
             }
@@ -190,6 +222,12 @@ impl Store {
         self.unplanned += !read.is_planned() as usize;
         self.reads.insert(read);
         None
+    }
+
+    fn ask_blocks(&mut self, io: Io, place: u32, blocks: u32) {
+        let segment = self.segments.of(place);
+        self.segments.get(segment).readers += 1;
+        self.read_device(io, self.journal.device_offset(place), blocks as usize * BLOCK_SIZE);
     }
 
     /// Metadata that a read waited for came in, or did not.
@@ -229,25 +267,31 @@ impl Store {
         if small && self.spare_plans.len() < PLANS_KEPT {
             plan.parts.clear();
             plan.ios.clear();
+            plan.open.clear();
             plan.crcs.clear();
+            plan.laddrs.clear();
             self.spare_plans.push(plan);
         }
     }
 
     fn plan_run(&self, plan: &mut Plan, laddr: u64, blocks: u32) -> Result<(), TreeError> {
-        self.meta.blocks(laddr, blocks as u64, &mut |found| match found {
-            None => plan.hole(1),
-            // Not on the device yet, where it would be found to have another checksum.
-            Some((place, crc))
-                if self.incomplete.contains(&place)
-                    && self.journal.fresh_block(place).is_some() =>
-            {
-                plan.parts.push(Part::Lost { place, crc })
+        let mut next = laddr;
+        self.meta.blocks(laddr, blocks as u64, &mut |found| {
+            match found {
+                None => plan.hole(1),
+                // Not on the device yet, where it would be found to have another checksum.
+                Some((place, crc))
+                    if self.incomplete.contains(&place)
+                        && self.journal.fresh_block(place).is_some() =>
+                {
+                    plan.parts.push(Part::Lost { place, crc })
+                }
+                Some((place, crc)) => match self.block_in_memory(place, crc) {
+                    Some(data) => plan.parts.push(Part::Memory(data)),
+                    None => plan.stored(next, place, crc, &self.segments),
+                },
             }
-            Some((place, crc)) => match self.block_in_memory(place, crc) {
-                Some(data) => plan.parts.push(Part::Memory(data)),
-                None => plan.stored(place, crc, &self.segments),
-            },
+            next += 1;
         })
     }
 
@@ -265,6 +309,18 @@ impl Store {
             Ok(buf) => {
                 io.buf = Some(buf);
                 None
+            }
+            // The fault may lie in a gap, where a bad block that was written anew stays for long.
+            Err(_) if io.has_gaps => {
+                let first = plan.ios.len();
+                plan.split(index);
+                let apart: Vec<_> =
+                    plan.ios[first..].iter().map(|io| (io.place, io.blocks)).collect();
+                read.waiting += apart.len() - 1;
+                for (index, (place, blocks)) in (first..).zip(apart) {
+                    self.ask_blocks(Io::Read { read: id, index }, place, blocks);
+                }
+                return self.segments.reader_left(self.segments.of(place));
             }
             Err(error) => Some(error),
         };
@@ -285,6 +341,12 @@ impl Store {
             Some(error) => Err(error),
             None => self.finish_read(&read, &plan),
         };
+        if result.is_ok()
+            && read.afterwards == Afterwards::Gather
+            && self.wants_to_gather(plan.crcs.len(), plan.ios.len())
+        {
+            self.gather(plan.blocks());
+        }
         self.put_aside(plan);
         self.events.push(StoreEvent::ReadDone { token: read.token, result });
     }
@@ -320,7 +382,7 @@ impl Store {
                         let corrupt = Corrupt { object, device_offset, expected, found };
                         return Err(ReadError::Corrupt(corrupt));
                     }
-                    if read.keep {
+                    if read.afterwards == Afterwards::Keep {
                         let places = io.place + at..;
                         let blocks = data.chunks_exact(BLOCK_SIZE).zip(expected);
                         for (place, (block, crc)) in places.zip(blocks) {
@@ -344,30 +406,61 @@ impl Plan {
         }
     }
 
-    /// One block more, in the request before it if it lies behind that.
-    fn stored(&mut self, place: u32, crc: u32, segments: &Segments) {
+    /// One block more, in one of the last requests if it lies close behind that.
+    fn stored(&mut self, laddr: u64, place: u32, crc: u32, segments: &Segments) {
+        let crcs = self.crcs.len();
         self.crcs.push(crc);
-        if let Some(last) = self.ios.last_mut() {
-            let follows = last.place + last.blocks == place
-                && last.blocks < READ_BLOCKS_MAX
-                && segments.of(last.place) == segments.of(place);
-            if follows {
-                last.blocks += 1;
-                let io = self.ios.len() - 1;
-                let at = self.ios[io].blocks - 1;
-                match self.parts.last_mut() {
-                    Some(Part::Stored { io: of, blocks, .. }) if *of == io => *blocks += 1,
-                    _ => {
-                        let crcs = self.crcs.len() - 1;
-                        self.parts.push(Part::Stored { io, at, blocks: 1, crcs });
-                    }
-                }
-                return;
+        self.laddrs.push(laddr);
+        let is_behind = |io: &ReadIo| {
+            place.checked_sub(io.place + io.blocks).is_some_and(|gap| gap <= GAP_BLOCKS_MAX)
+                && place - io.place < READ_BLOCKS_MAX
+                && segments.of(io.place) == segments.of(place)
+        };
+        let open = self.open.iter().rposition(|io| is_behind(&self.ios[*io]));
+        let io = open.and_then(|at| self.open.remove(at)).unwrap_or_else(|| {
+            self.ios.push(ReadIo { place, blocks: 0, has_gaps: false, buf: None });
+            self.ios.len() - 1
+        });
+        if self.open.len() == REQUESTS_OPEN {
+            self.open.pop_front();
+        }
+        self.open.push_back(io);
+        let request = &mut self.ios[io];
+        let at = place - request.place;
+        let follows = at == std::mem::replace(&mut request.blocks, at + 1);
+        request.has_gaps |= !follows;
+        match self.parts.last_mut() {
+            Some(Part::Stored { io: of, blocks, .. }) if *of == io && follows => *blocks += 1,
+            _ => self.parts.push(Part::Stored { io, at, blocks: 1, crcs }),
+        }
+    }
+
+    /// Each part of this request gets a new one of its own.
+    fn split(&mut self, index: usize) {
+        for part in &mut self.parts {
+            if let Part::Stored { io, at, blocks, .. } = part
+                && *io == index
+            {
+                let place = self.ios[index].place + *at;
+                (*io, *at) = (self.ios.len(), 0);
+                self.ios.push(ReadIo { place, blocks: *blocks, has_gaps: false, buf: None });
             }
         }
-        self.ios.push(ReadIo { place, blocks: 1, buf: None });
-        let (io, crcs) = (self.ios.len() - 1, self.crcs.len() - 1);
-        self.parts.push(Part::Stored { io, at: 0, blocks: 1, crcs });
+    }
+
+    /// The blocks that came from the device, in the object's order.
+    fn blocks(&self) -> Vec<Live> {
+        let mut all = Vec::with_capacity(self.crcs.len());
+        for part in &self.parts {
+            let Part::Stored { io, at, blocks, crcs } = *part else { continue };
+            let ReadIo { place, buf: Some(buf), .. } = &self.ios[io] else { continue };
+            all.extend((at..at + blocks).zip(crcs..).map(|(at, index)| Live {
+                moved: Moved { laddr: self.laddrs[index], from: place + at },
+                crc: self.crcs[index],
+                block: buf.slice(at as usize * BLOCK_SIZE..(at as usize + 1) * BLOCK_SIZE),
+            }));
+        }
+        all
     }
 }
 

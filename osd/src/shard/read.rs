@@ -115,7 +115,7 @@ impl Shard {
             let (o, fx) = (&op.request.object, &mut self.store_fx);
             let started = match keep {
                 true => self.store.read_and_keep(o, range.offset, range.len, token, fx),
-                false => self.store.read(o, range.offset, range.len, token, fx),
+                false => self.store.read_and_gather(o, range.offset, range.len, token, fx),
             };
             parts.push(match started {
                 Ok(ReadStart::Ready(data)) => Some(Ok(data)),

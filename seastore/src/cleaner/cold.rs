@@ -1,6 +1,6 @@
 //! Records of moved blocks, and the segments that they are appended to.
 
-use super::{Live, Part, STEP_BLOCKS, by_victim};
+use super::{Live, Part, STEP_BLOCKS};
 use crate::event::StoreError;
 use crate::format::BLOCK;
 use crate::journal::change::{self, Moved};
@@ -98,7 +98,7 @@ impl Store {
         let to = place + header_blocks;
         let mut deltas = Vec::with_capacity(header_blocks as usize * BLOCK_SIZE);
         let mut place_of_next = to;
-        for moves in by_victim(&self.segments, &moves) {
+        for moves in self.cleaner.changes_of(&self.segments, &moves) {
             change::put_move(&mut deltas, place_of_next, moves);
             place_of_next += moves.len() as u32;
         }
@@ -152,24 +152,28 @@ impl Store {
     /// Takes what goes into one record of at most `room` blocks with at most `most` of data, those
     /// that wait longest, and says how many its header takes. In order of their
     /// addresses: neighbours come to lie together, and what the journal is told of them is short;
-    /// for the same reason it is told of each victim's for itself.
+    /// for the same reason it is told of each victim's for itself. Gathered blocks keep their order.
     fn take_record(&mut self, generation: usize, most: usize, room: u32) -> (Vec<Live>, u32) {
-        let (segments, head) = (&self.segments, &mut self.cleaner.heads[generation]);
-        let pool = &mut head.pool;
+        let segments = &self.segments;
+        let mut pool = std::mem::take(&mut self.cleaner.heads[generation].pool);
         let mut count = pool.len().min(most);
         let header_blocks = loop {
-            pool[..count].sort_by_key(|l| (segments.of(l.moved.from), l.moved.laddr));
+            if !self.cleaner.is_gathering() {
+                pool[..count].sort_by_key(|l| (segments.of(l.moved.from), l.moved.laddr));
+            }
             let moves: Vec<Moved> = pool[..count].iter().map(|live| live.moved).collect();
-            let bytes: usize = by_victim(segments, &moves).map(change::move_bytes).sum();
+            let bytes: usize =
+                self.cleaner.changes_of(segments, &moves).map(change::move_bytes).sum();
             let header_blocks = ((HEADER_BYTES + bytes) as u64).div_ceil(BLOCK) as u32;
             if header_blocks + count as u32 <= room {
                 break header_blocks;
             }
             count -= 1;
         };
-        let rest = pool.split_off(count);
-        head.reads_kept = !rest.is_empty() as u32;
-        (std::mem::replace(&mut head.pool, rest), header_blocks)
+        let head = &mut self.cleaner.heads[generation];
+        head.pool = pool.split_off(count);
+        head.reads_kept = !head.pool.is_empty() as u32;
+        (pool, header_blocks)
     }
 
     pub(crate) fn on_cold_written(

@@ -9,6 +9,7 @@ mod discard;
 mod faults;
 mod format;
 mod full;
+mod gather;
 mod group;
 mod large;
 mod limits;

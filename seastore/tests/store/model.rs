@@ -68,7 +68,8 @@ impl Run {
         self.next_read += 1;
         self.operations += 1;
         let (store, fx) = (&mut self.world.store, &mut self.world.waiting);
-        let started = match token % 2 {
+        let started = match token % 3 {
+            1 => store.read_and_gather(&o, offset, len, token, fx),
             0 => store.read(&o, offset, len, token, fx),
             _ => store.read_and_keep(&o, offset, len, token, fx),
         };

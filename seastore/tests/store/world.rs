@@ -276,7 +276,7 @@ impl World {
         self.end_read(started).unwrap();
         ready
     }
-    fn end_read(&mut self, started: ReadStart) -> Result<Bytes, ReadError> {
+    pub fn end_read(&mut self, started: ReadStart) -> Result<Bytes, ReadError> {
         match started {
             ReadStart::Ready(data) => Ok(data.into_bytes()),
             ReadStart::Pending => loop {

@@ -1,0 +1,68 @@
+//! Blocks of an object that small writes have scattered are put side by side again.
+//!
+//! A large read that took many requests has them all in memory, verified. They go the way of any live block that the
+//! cleaner moves, so what clones share stays shared, and nothing is read for it. Data that no client reads in large
+//! pieces are never moved so.
+
+use super::Live;
+use crate::format::BLOCK;
+use crate::store::Store;
+
+/// A read is scattered if it took at least this number of requests, and one for every [`RUN_BLOCKS`] blocks.
+const REQUESTS_MIN: usize = 8;
+const RUN_BLOCKS: usize = 16;
+/// Blocks of one read that are moved, at most.
+const BLOCKS_MAX: usize = 1024;
+/// They go where blocks go that move for the first time.
+const GENERATION: usize = 0;
+
+impl Store {
+    /// Whether a read of this number of blocks and requests is worth it, and now is a time for it.
+    pub(crate) fn wants_to_gather(&self, blocks: usize, requests: usize) -> bool {
+        requests >= REQUESTS_MIN
+            && requests * RUN_BLOCKS >= blocks
+            && !(self.cleaner.is_gathering() || self.cleaner.is_cleaning() || self.config.salvage)
+            // Every block once, and one more for each that is written: write amplification grows by one at most.
+            && self.cleaner.gathered < self.meta.data_blocks + self.counters.user_bytes / BLOCK
+            // In a fuller store each block that is written costs the cleaner several.
+            && self.meta.data_blocks < self.data_blocks_max() / 5 * 4
+            && self.has_room_to_gather()
+    }
+
+    fn has_room_to_gather(&self) -> bool {
+        !self.is_short() && self.can_spare(BLOCK)
+    }
+
+    pub(crate) fn gather(&mut self, mut blocks: Vec<Live>) {
+        blocks.truncate(BLOCKS_MAX);
+        blocks.retain(|live| {
+            let now = self.meta.block(live.moved.laddr).ok().flatten();
+            now.is_some_and(|(place, crc, _)| (place, crc) == (live.moved.from, live.crc))
+        });
+        // A move is known to be outdated by its block's place, so no place may be used again before it is applied.
+        let mut from: Vec<u32> =
+            blocks.iter().map(|live| self.segments.of(live.moved.from)).collect();
+        from.sort_unstable();
+        from.dedup();
+        from.iter().for_each(|segment| self.segments.get(*segment).readers += 1);
+        self.cleaner.gathered_from = from;
+        self.cleaner.gathered += blocks.len() as u64;
+        self.cleaner.heads[GENERATION].pool = blocks;
+    }
+
+    /// Whether there is more to do without waiting.
+    pub(super) fn step_gathering(&mut self) -> bool {
+        if !self.has_room_to_gather() {
+            // Cleaning comes first. The rest stays where it is.
+            self.cleaner.heads[GENERATION].pool.clear();
+        }
+        if !self.cleaner.heads[GENERATION].pool.is_empty() || !self.cleaner.is_still() {
+            return self.write_record(GENERATION, true);
+        }
+        for segment in std::mem::take(&mut self.cleaner.gathered_from) {
+            self.segments.reader_left(segment);
+        }
+        self.reap_segments();
+        true
+    }
+}
