@@ -452,6 +452,25 @@ def lost():
     return "error %d after %.1f s" % (error, took)
 
 
+def comes_back():
+    """A server that the cluster has given up goes on with its requests, and hears what has changed."""
+    sh("rbd create --size 16M i && ceph config set osd osd_client_watch_timeout 3")
+    with Served("rbd/i") as disk:
+        disk.write(0, b"before")
+        sh("ceph config rm osd osd_client_watch_timeout")
+        disk.process.send_signal(signal.SIGSTOP)
+        sh("until rbd status i | grep -q 'Watchers: none'; do sleep 0.5; done")
+        threading.Timer(0.5, disk.process.send_signal, [signal.SIGCONT]).start()
+        disk.write(8 * M, b"meanwhile")
+        sh("until rbd status i | grep -q watcher=; do sleep 0.5; done; rbd snap create i@s")
+        disk.write(0, b"later!")
+        disk.end()
+    same("snapshot", b"before", export("i@s")[:6])
+    same("image", (b"later!", b"meanwhile"), (export("i")[:6], export("i")[8 * M:][:9]))
+    checked("i")
+    sh("rbd snap purge --no-progress i && rbd rm --no-progress i")
+
+
 def limits():
     """Operations a second, from the image's metadata."""
     sh("rbd create --size 16M i && rbd config image set i rbd_qos_write_iops_limit 20")
@@ -467,7 +486,8 @@ def limits():
     return "81 writes took %.1f s" % took
 
 
-CHECKS = [bytes_both_ways, programs, discards, striped, snapshots, clones, side_by_side, turns, limits, lost, dead_holders]
+CHECKS = [bytes_both_ways, programs, discards, striped, snapshots, clones, side_by_side, turns, limits, lost, comes_back,
+          dead_holders]
 
 
 def main():

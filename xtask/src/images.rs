@@ -23,7 +23,7 @@ const OURS: &str = include_str!("../images/ours.sh");
 const DISK: &str = include_str!("../images/disk.py");
 /// Of its checks: what is not here waits for minutes until a dead client is given up.
 const DISK_CHECKS: &str =
-    "bytes_both_ways programs discards striped snapshots clones side_by_side turns lost";
+    "bytes_both_ways programs discards striped snapshots clones side_by_side turns lost comes_back";
 const LOCK: &str = include_str!("../images/lock.py");
 
 pub fn run() -> anyhow::Result<Outcome> {

@@ -1,20 +1,32 @@
 //! What other clients say about the image, and what is to be said to them.
 
-use super::lock::Lock;
+use super::lock::{ENOTCONN, Lock};
 use super::messages::{ClientId, Message, response};
 use super::{Disk, Inner};
-use crate::Cluster;
+use crate::{Cluster, Image};
 use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::stream::{FuturesUnordered, StreamExt};
-use objecter::{Heard, Request, WatchId};
+use objecter::{Completion, Failure, Heard, Request, WatchId};
 
 const EOPNOTSUPP: i32 = -95;
+const ETIMEDOUT: i32 = -110;
 
 enum Event {
     Heard(Heard),
     Say(Message),
+    /// A new watch in place of a lost one.
+    Watched(Result<WatchId, Failure>),
     Done,
+}
+
+pub(super) async fn watch<C: Cluster>(image: &Image<C>) -> Result<WatchId, Failure> {
+    let (pool, nspace) = (image.pool.id, image.pool.namespace.clone());
+    let request = Request::Watch { pool, nspace, object: image.header(), timeout: None };
+    match image.pool.cluster.request(request).await? {
+        Completion::Watching(watch) => Ok(watch),
+        _ => Err(Failure::BadReply),
+    }
 }
 
 impl<C: Cluster> Disk<C> {
@@ -22,12 +34,22 @@ impl<C: Cluster> Disk<C> {
     /// done with the disk; it ends when the disk is closed or lost.
     pub async fn attend(&self) {
         let this = &*self.0;
-        let Some(watch) = this.watch else { return };
+        let Some(mut watch) = this.watch.get() else { return };
         let mut tasks = FuturesUnordered::new();
         tasks.push(this.listen(watch).boxed_local());
         tasks.push(this.next_to_say().boxed_local());
         while let Some(event) = tasks.next().await {
             match event {
+                Event::Heard(Heard::Lost { errno: ENOTCONN | ETIMEDOUT })
+                    if this.state.look(|state| state.lock.lost().is_none()) =>
+                {
+                    tasks.push(this.watch_again().map(Event::Watched).boxed_local());
+                }
+                Event::Watched(Ok(new)) => {
+                    watch = new;
+                    tasks.push(this.listen(watch).boxed_local());
+                }
+                Event::Watched(Err(failure)) => return this.lose(-failure.errno()),
                 Event::Heard(Heard::Lost { errno }) => return this.lose(errno),
                 Event::Heard(Heard::Notify { id, payload, .. }) => {
                     tasks.push(this.listen(watch).boxed_local());
@@ -44,6 +66,28 @@ impl<C: Cluster> Disk<C> {
 }
 
 impl<C: Cluster> Inner<C> {
+    /// The OSD has given the watch up, as it did not hear this client for long. The lock names that watch, so it is
+    /// given up too, and the next change takes it anew. Changes that are under way are safe: a client that breaks the
+    /// lock shuts this one out first.
+    async fn watch_again(&self) -> Result<WatchId, Failure> {
+        self.state.change(|state| state.is_unwatched = true);
+        self.give_up().await;
+        let watch = watch(&self.state.look(|state| state.image().clone())).await?;
+        if let Some(lost) = self.state.look(|state| state.lock.lost()) {
+            let _ = self.cluster.request(Request::Unwatch(watch)).await;
+            return Err(Failure::Errno(-lost.errno()));
+        }
+        self.watch.set(Some(watch));
+        self.state.change(|state| {
+            // Notifications were missed.
+            (state.is_unwatched, state.is_stale) = (false, true);
+            if state.lock == Lock::Yielded {
+                state.lock = Lock::Free;
+            }
+        });
+        Ok(watch)
+    }
+
     async fn listen(&self, watch: WatchId) -> Event {
         Event::Heard(self.cluster.heard(watch).await)
     }
@@ -75,7 +119,7 @@ impl<C: Cluster> Inner<C> {
     /// Whether this client has the lock that `client` asks for. Then no change begins any more.
     fn must_yield(&self, client: ClientId) -> bool {
         self.state.change(|state| {
-            let holds = state.holds_for(self.me, client);
+            let holds = state.holds_for(self.me(), client);
             if holds {
                 state.lock = Lock::Releasing;
             }
@@ -86,9 +130,9 @@ impl<C: Cluster> Inner<C> {
     fn note(&self, message: Message) {
         self.state.change(|state| match message {
             Message::Header => state.is_stale = true,
-            Message::Released(client) if client != self.me => state.released += 1,
+            Message::Released(client) if client != self.me() => state.released += 1,
             // It has what it asked for.
-            Message::Acquired(client) if client != self.me && state.lock == Lock::Yielded => {
+            Message::Acquired(client) if client != self.me() && state.lock == Lock::Yielded => {
                 state.lock = Lock::Free;
             }
             _ => {}

@@ -26,7 +26,7 @@ const YIELD: Duration = Duration::from_secs(1);
 const EEXIST: i32 = -17;
 const EBUSY: i32 = -16;
 const EROFS: i32 = -30;
-const ENOTCONN: i32 = -107;
+pub(super) const ENOTCONN: i32 = -107;
 const EBLOCKLISTED: i32 = -108;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -69,10 +69,13 @@ impl<C: Cluster> Inner<C> {
     /// Waits for the lock, and begins a change of data, to be ended with [`Inner::end`]. Until then the lock is not
     /// given up.
     pub(super) async fn begin(&self) -> Result<Rc<Layers<C>>, IoError> {
-        let watch = self.watch.ok_or(IoError::ReadOnly)?;
+        let watch = || self.watch.get().ok_or(IoError::ReadOnly);
+        watch()?;
         loop {
             self.layers().await?;
             let step = self.state.until(|state| match state.lock {
+                Lock::Lost { errno } => Some(Err(IoError::Lost { errno })),
+                _ if state.is_unwatched => None,
                 Lock::Held | Lock::Needless if state.is_stale => Some(Ok(Step::Refresh)),
                 Lock::Held | Lock::Needless => {
                     state.changes += 1;
@@ -82,13 +85,12 @@ impl<C: Cluster> Inner<C> {
                     state.lock = Lock::Acquiring;
                     Some(Ok(Step::Acquire))
                 }
-                Lock::Lost { errno } => Some(Err(IoError::Lost { errno })),
                 Lock::Yielded | Lock::Acquiring | Lock::Releasing => None,
             });
             match step.await? {
                 Step::Go(layers) => return Ok(layers),
                 Step::Refresh => {}
-                Step::Acquire => self.acquire(watch).await?,
+                Step::Acquire => self.acquire(watch()?).await?,
             }
         }
     }
@@ -138,7 +140,7 @@ impl<C: Cluster> Inner<C> {
             state.map = map;
             if state.lock == Lock::Acquiring {
                 state.lock = Lock::Held;
-                state.said.push_back(Message::Acquired(self.me));
+                state.said.push_back(Message::Acquired(self.me()));
             }
         });
         Ok(())
@@ -162,7 +164,7 @@ impl<C: Cluster> Inner<C> {
             pool: image.pool.id,
             nspace: image.pool.namespace.clone(),
             object: header,
-            payload: Message::Request(self.me).encode(),
+            payload: Message::Request(self.me()).encode(),
             timeout: ANSWER_TIME,
         };
         let Completion::Notified(notified) = self.cluster.request(request).await? else {
@@ -193,7 +195,7 @@ impl<C: Cluster> Inner<C> {
             return Ok(());
         }
         // A lock that this client had by a watch that it lost: what it sent before arrives before what it sends now.
-        let is_own = id.client.num as u64 == self.me.client;
+        let is_own = id.client.num as u64 == self.client;
         if let (Some(sock), false) = (addr.sock, is_own) {
             let cmd = format!(
                 r#"{{"prefix":"osd blocklist","blocklistop":"add","addr":"{sock}/{}"}}"#,
@@ -214,7 +216,7 @@ impl<C: Cluster> Inner<C> {
 
     /// After the lock was set to [`Lock::Releasing`]: gives it up when nothing is under way.
     pub(super) async fn release(&self) {
-        let Some(watch) = self.watch else { return };
+        let Some(watch) = self.watch.get() else { return };
         self.state.until(|state| (state.changes == 0).then_some(())).await;
         let image = self.state.look(|state| state.image().clone());
         self.state.change(|state| state.map = None);
@@ -231,7 +233,7 @@ impl<C: Cluster> Inner<C> {
                 state.lock = Lock::Yielded;
             }
         });
-        self.say(Message::Released(self.me)).await;
+        self.say(Message::Released(self.me())).await;
     }
 
     /// The next client had its time to take the lock.
@@ -244,8 +246,8 @@ impl<C: Cluster> Inner<C> {
         });
     }
 
-    pub(super) async fn close(&self) {
-        let Some(watch) = self.watch else { return };
+    /// Gives the lock up if this client has it, or is just getting it.
+    pub(super) async fn give_up(&self) {
         let held = self.state.until(|state| match state.lock {
             Lock::Acquiring | Lock::Releasing => None,
             Lock::Held => {
@@ -257,6 +259,11 @@ impl<C: Cluster> Inner<C> {
         if held.await {
             self.release().await;
         }
+    }
+
+    pub(super) async fn close(&self) {
+        self.give_up().await;
+        let Some(watch) = self.watch.get() else { return };
         self.lose(ENOTCONN);
         // An OSD forgets it by itself if this fails.
         let _ = self.cluster.request(Request::Unwatch(watch)).await;

@@ -33,6 +33,7 @@ use messages::{ClientId, Message};
 use object_map::ObjectMap;
 use objecter::{Completion, Failure, Request, WatchId};
 use shared::{AtEnd, Shared};
+use std::cell::Cell;
 use std::collections::{BTreeMap, VecDeque};
 use std::pin::pin;
 use std::rc::Rc;
@@ -122,6 +123,8 @@ struct State<C> {
     /// The header has changed since `layers` were read.
     is_stale: bool,
     is_reading: bool,
+    /// The watch is lost and is being made anew: no change begins.
+    is_unwatched: bool,
     lock: Lock,
     /// Changes of data that are under way.
     changes: usize,
@@ -146,8 +149,9 @@ impl<C> Clone for Disk<C> {
 struct Inner<C> {
     cluster: C,
     /// `None`: it is open for reading.
-    watch: Option<WatchId>,
-    me: ClientId,
+    watch: Cell<Option<WatchId>>,
+    /// The global id of this client.
+    client: u64,
     state: Shared<State<C>>,
 }
 
@@ -163,17 +167,8 @@ impl<C: Cluster> Disk<C> {
             Completion::Connected { global_id, .. } => global_id,
             _ => return Err(Failure::BadReply.into()),
         };
-        let request = Request::Watch {
-            pool: pool.id,
-            nspace: pool.namespace.clone(),
-            object: image.header(),
-            timeout: None,
-        };
-        let watch = match cluster.request(request).await? {
-            Completion::Watching(watch) => watch,
-            _ => return Err(Failure::BadReply.into()),
-        };
-        let disk = Self::new(image, Some(watch), ClientId { client, watch: watch.0 }).await;
+        let watch = attend::watch(&image).await?;
+        let disk = Self::new(image, Some(watch), client).await;
         if disk.is_err() {
             let _ = cluster.request(Request::Unwatch(watch)).await;
         }
@@ -187,10 +182,10 @@ impl<C: Cluster> Disk<C> {
         at: At<'_>,
     ) -> Result<Self, IoError> {
         let image = image::open(pool, image, at).await?;
-        Self::new(image, None, ClientId::default()).await
+        Self::new(image, None, 0).await
     }
 
-    async fn new(image: Image<C>, watch: Option<WatchId>, me: ClientId) -> Result<Self, IoError> {
+    async fn new(image: Image<C>, watch: Option<WatchId>, client: u64) -> Result<Self, IoError> {
         if image.has(features::MIGRATING) {
             return Err(IoError::Features(features::MIGRATING));
         }
@@ -202,6 +197,7 @@ impl<C: Cluster> Disk<C> {
             // The header may have changed before it was watched.
             is_stale: watch.is_some(),
             is_reading: false,
+            is_unwatched: false,
             lock,
             changes: 0,
             objects: BTreeMap::new(),
@@ -210,7 +206,12 @@ impl<C: Cluster> Disk<C> {
             said: VecDeque::new(),
             released: 0,
         };
-        Ok(Self(Rc::new(Inner { cluster, watch, me, state: Shared::new(state) })))
+        Ok(Self(Rc::new(Inner {
+            cluster,
+            watch: Cell::new(watch),
+            client,
+            state: Shared::new(state),
+        })))
     }
 
     /// Bytes, as the header says now.
@@ -224,7 +225,7 @@ impl<C: Cluster> Disk<C> {
     }
 
     pub fn is_read_only(&self) -> bool {
-        self.0.watch.is_none()
+        self.0.watch.get().is_none()
     }
 
     /// What is written is on stable media already; an error says that the image was lost.
@@ -239,6 +240,10 @@ impl<C: Cluster> Disk<C> {
 }
 
 impl<C: Cluster> Inner<C> {
+    fn me(&self) -> ClientId {
+        ClientId { client: self.client, watch: self.watch.get().map_or(0, |watch| watch.0) }
+    }
+
     /// The image as its header says now.
     async fn layers(&self) -> Result<Rc<Layers<C>>, IoError> {
         let known = self.state.until(|state| match (state.is_reading, state.is_stale) {

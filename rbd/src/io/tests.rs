@@ -491,15 +491,15 @@ fn the_lock_is_given_up_after_writes_under_way() {
 }
 
 #[test]
-fn a_lost_watch_ends_writes_at_once() {
+fn a_blocklisted_client_ends_its_writes_at_once() {
     let mut world = World::new(Store::new(), |disk| async move {
         let first = disk.write(0, Bytes::from_static(b"one")).await;
         (first, disk.write(0, Bytes::from_static(b"two")).await)
     });
     world.holds = writes_data;
     world.run();
-    world.hear(Heard::Lost { errno: -107 });
-    let lost = Err(IoError::Lost { errno: -107 });
+    world.hear(Heard::Lost { errno: -108 });
+    let lost = Err(IoError::Lost { errno: -108 });
     assert_eq!(world.result, Some((lost.clone(), lost)));
 }
 
