@@ -28,6 +28,7 @@
 //! (its bytes), [`mod@create`], [`trash`] (how it goes), [`snapshot`], [`parent`] (clones), [`diff`].
 
 pub mod calls;
+pub mod copy;
 pub mod create;
 pub mod diff;
 mod error;

@@ -36,7 +36,10 @@ fails() {
 # same ARGUMENTS..: both say the same. Debian's rbd aborts now and then while it ends, and is asked again.
 same() {
     local theirs ours
-    theirs=$(r "$@" 2>&1) || [ $? -lt 128 ] || theirs=$(r "$@" 2>&1)
+    for _ in 1 2 3 4 5; do
+        theirs=$(r "$@" 2>&1)
+        [ $? -lt 128 ] && break
+    done
     theirs=$(sed 's/ *$//' <<< "$theirs")
     ours=$(k "$@" 2>&1 | sed 's/ *$//')
     [ "$theirs" = "$ours" ]
@@ -219,6 +222,21 @@ holds copied "$b"
 fails 17 cp b copied
 for image in imported piped copied; do check "kermes: rm $image" k rm $image; done
 rm -f exported
+
+# Deep copies: of an image that shrinks and grows between its snapshots, and of a clone that does.
+k create --size 16M own && fill own && k snap create own@base && k snap protect own@base && k clone own@base cloned
+for image in cloned own; do
+    fill $image 256K && k snap create $image@one && k image-meta set $image owner me
+    k resize --allow-shrink --size 5M $image && k resize --size 24M $image && k snap create $image@two && fill $image 256K
+    check "kermes: deep cp $image" k deep cp $image deep
+    for at in @one @two ''; do holds deep$at "$(sum $image$at)"; done
+    check 'rbd: the deep copy has the metadata' r image-meta get deep owner
+    check 'rbd: object map of the deep copy' r object-map check --no-progress deep
+    for gone in deep $image; do
+        [ $image = cloned ] || check "rbd: $gone@base is protected" r snap unprotect $gone@base
+        k snap purge $gone && k rm $gone
+    done
+done
 
 # How much space images take: by object maps, by objects, by bytes.
 check 'rbd: create' r create --size 30M usage

@@ -121,6 +121,9 @@ pub enum RbdCommand {
     ImportDiff(diff::ImportDiffArgs),
     #[command(visible_alias = "copy")]
     Cp(transfer::CopyArgs),
+    /// Copy an image with its snapshots
+    #[command(subcommand)]
+    Deep(transfer::DeepCommand),
     /// Images that were removed but can be had back
     #[command(subcommand)]
     Trash(trash::TrashCommand),
@@ -213,6 +216,7 @@ async fn run_command(args: RbdArgs) -> Result<()> {
         RbdCommand::ImportDiff(args) => diff::import(s, args).await,
         RbdCommand::Bench(args) => bench::bench(s, args).await,
         RbdCommand::Import(args) => transfer::import(s, args).await,
+        RbdCommand::Deep(command) => transfer::deep(s, command).await,
         RbdCommand::Cp(args) => transfer::copy(s, args).await,
         RbdCommand::Trash(command) => trash::run(s, command).await,
         RbdCommand::Lock(command) => settings::lock(s, command).await,

@@ -22,7 +22,7 @@ use versions::{Difference, Versions};
 
 /// Of one read, and reads under way.
 const PIECE_BYTES_MAX: u64 = 4 << 20;
-const READS: usize = 8;
+pub(crate) const READS: usize = 8;
 
 /// Two states of an image.
 #[derive(Debug, Clone, Copy)]
@@ -255,7 +255,7 @@ impl<C: Cluster> Diff<'_, C> {
 
 impl Change {
     /// Parts that can be read at once.
-    fn pieces(self) -> impl Iterator<Item = Self> {
+    pub(crate) fn pieces(self) -> impl Iterator<Item = Self> {
         let end = self.offset + self.len;
         let max = if self.kind == Kind::Discarded { self.len.max(1) } else { PIECE_BYTES_MAX };
         let mut offset = self.offset;

@@ -5,7 +5,7 @@ use super::{Opened, Session};
 use crate::cmd::connect::Cluster;
 use anyhow::{Context, Result};
 use bytes::Bytes;
-use clap::Args;
+use clap::{Args, Subcommand};
 use rbd::create::{Options, create};
 use rbd::io::{Disk, IoError, with_disk};
 use rbd::{At, ImageRef, Pool, features, resize};
@@ -236,16 +236,19 @@ pub struct CopyArgs {
     target: String,
 }
 
-pub async fn copy(s: &Session, args: CopyArgs) -> Result<()> {
-    let (from, to) = (s.place.parse(&args.source)?, s.place.parse(&args.target)?);
-    let image = s.open(&from).await?;
-    let pool = s.pool_of(&to).await?;
+fn shape_of(image: &Opened) -> Options {
     let stripe = Some(image.stripe);
     // Those that follow from the rest are added again.
     let features = image.features & features::DEFAULT;
     let data_pool = (image.data.id != image.pool.id).then_some(image.data.id);
-    let options = Options { size: image.size, order: image.order, features, stripe, data_pool };
-    create(&pool, &to.image, &options).await.with_context(|| to.to_string())?;
+    Options { size: image.size, order: image.order, features, stripe, data_pool }
+}
+
+pub async fn copy(s: &Session, args: CopyArgs) -> Result<()> {
+    let (from, to) = (s.place.parse(&args.source)?, s.place.parse(&args.target)?);
+    let image = s.open(&from).await?;
+    let pool = s.pool_of(&to).await?;
+    create(&pool, &to.image, &shape_of(&image)).await.with_context(|| to.to_string())?;
     let progress = s.progress("copying");
     let copied = with_disk(&pool, ImageRef::Name(&to.image), async |disk: &Disk<Cluster>| {
         let (mut source, mut target) = (Source::open(&image).await?, Target::new(disk, 0));
@@ -266,4 +269,27 @@ pub async fn copy(s: &Session, args: CopyArgs) -> Result<()> {
         let _ = rbd::trash::remove_image(&pool, &to.image, &|_, _| ()).await;
     }
     copied.with_context(|| format!("cp {from} {to}"))
+}
+
+#[derive(Debug, Subcommand)]
+pub enum DeepCommand {
+    /// Copy an image with its snapshots and metadata; the copy of a clone has no parent
+    #[command(visible_alias = "copy")]
+    Cp {
+        /// [POOL/[NAMESPACE/]]IMAGE[@SNAPSHOT]; with a snapshot, what is newer is left out
+        source: String,
+        /// [POOL/[NAMESPACE/]]IMAGE
+        target: String,
+        /// Changes nothing; Debian's rbd keeps the parent without it
+        #[arg(long)]
+        flatten: bool,
+    },
+}
+
+pub async fn deep(s: &Session, DeepCommand::Cp { source, target, .. }: DeepCommand) -> Result<()> {
+    let (from, to) = (s.place.parse(&source)?, s.place.without_snapshot(Some(&target))?);
+    let (image, pool) = (s.open(&from).await?, s.pool_of(&to).await?);
+    let id = create(&pool, &to.image, &shape_of(&image)).await.with_context(|| to.to_string())?;
+    let copied = rbd::copy::deep(&image, &pool, &id, &s.progress("copying")).await;
+    copied.with_context(|| format!("deep cp {from} {to}, which is left unfinished"))
 }

@@ -1,0 +1,93 @@
+//! A copy of an image with its snapshots. Each state is made from the one before, so they share what the source's do.
+
+use crate::calls::header;
+use crate::calls::snapshots::{Kind as SnapshotKind, Protection};
+use crate::diff::{Change, Diff, Kind, READS};
+use crate::io::{Disk, IoError, with_disk};
+use crate::{At, Cluster, Error, Image, ImageRef, Pool, Progress, open, parent, resize, snapshot};
+use bytes::Bytes;
+use futures_util::future::join_all;
+use futures_util::stream::{self, StreamExt, TryStreamExt};
+use std::pin::pin;
+use types::SnapId;
+
+/// Makes the new, empty image `id` what `source` is, with its metadata and its snapshots up to the one at which it is
+/// open. The copy of a clone has no parent. `progress` counts bytes of all states.
+pub async fn deep<C: Cluster>(
+    source: &Image<C>,
+    pool: &Pool<C>,
+    id: &str,
+    progress: Progress<'_>,
+) -> Result<(), Error> {
+    let target = async || open(pool, ImageRef::Id(id), At::Head).await;
+    let snapshots = source.snapshots.iter().map(|snapshot| &snapshot.info);
+    let wanted = snapshots.filter(|info| info.kind == SnapshotKind::User && info.id < source.at);
+    let mut states: Vec<(SnapId, u64)> = wanted.map(|info| (info.id, info.size)).collect();
+    states.push((source.at, source.size));
+    states.sort_unstable();
+    let (mut done, all) = (0, states.iter().map(|(_, size)| size).sum());
+    let mut before = None;
+    for (at, size) in states {
+        let state = open(&source.pool, ImageRef::Id(&source.id), At::SnapshotId(at)).await?;
+        resize::resize(&target().await?, state.size, true, &|_, _| ()).await?;
+        let advance = async |disk: &Disk<C>| {
+            advance(disk, before.as_ref(), &state, &|at, _| progress(done + at, all)).await
+        };
+        with_disk(pool, ImageRef::Id(id), advance).await?;
+        if let Some(taken) = source.snapshot(at) {
+            snapshot::create(&target().await?, &taken.info.name).await?;
+            if taken.protection == Protection::Protected {
+                snapshot::protect(&target().await?, &taken.info.name).await?;
+            }
+        }
+        done += size;
+        before = Some(state);
+    }
+    // Last, as they may limit the rate of writes.
+    let metadata = parent::metadata(source).await?.into_iter().collect();
+    Ok(pool.write(&target().await?.header(), vec![header::set_metadata(&metadata)]).await?)
+}
+
+/// Makes `target`, which shows `before`, show `state`.
+async fn advance<C: Cluster>(
+    target: &Disk<C>,
+    before: Option<&Image<C>>,
+    state: &Image<C>,
+    progress: Progress<'_>,
+) -> Result<(), IoError> {
+    let source =
+        Disk::open_read_only(&state.pool, ImageRef::Id(&state.id), At::SnapshotId(state.at))
+            .await?;
+    let diff = Diff { image: state, from: before.map(|image| image.at), whole_objects: false };
+    // A clone's objects do not tell where it has ceased to show its parent: all of it is compared.
+    let compares = before.is_some_and(|image| image.parent.is_some());
+    let changes = match compares {
+        true => {
+            stream::iter([Ok(vec![Change { offset: 0, len: state.size, kind: Kind::Written }])])
+                .left_stream()
+        }
+        false => diff.changes().await?.right_stream(),
+    };
+    let copy = async |Change { offset, len, kind }| {
+        let data =
+            if kind == Kind::Discarded { Bytes::new() } else { source.read(offset, len).await? };
+        let is_zero = data.iter().all(|byte| *byte == 0);
+        progress(offset + len, state.size);
+        if is_zero && before.is_none() || compares && data == target.read(offset, len).await? {
+            return Ok(());
+        }
+        if is_zero { target.discard(offset, len).await } else { target.write(offset, data).await }
+    };
+    let pieces = changes.map_ok(|changes| {
+        stream::iter(changes.into_iter().flat_map(Change::pieces).map(Ok::<_, objecter::Failure>))
+    });
+    let mut batches = pin!(pieces.try_flatten().try_chunks(READS));
+    while let Some(batch) = batches.try_next().await.map_err(|failed| failed.1)? {
+        // All of them, also after an error: a change has to be awaited to its end.
+        join_all(batch.into_iter().map(&copy))
+            .await
+            .into_iter()
+            .collect::<Result<(), IoError>>()?;
+    }
+    Ok(())
+}
