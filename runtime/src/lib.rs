@@ -32,6 +32,7 @@ pub mod signatures;
 pub mod slabs;
 pub mod socket;
 pub mod tokio_driver;
+pub mod ublk;
 pub mod uring;
 mod zones;
 

@@ -1,6 +1,7 @@
 //! `kermes rbd serve`: an image as a block device of other programs.
 
 mod nbd;
+mod ublk;
 mod vhost;
 
 use super::connect::{Cluster, pool_id};
@@ -27,6 +28,7 @@ const LAST_ANSWERS: Duration = Duration::from_secs(1);
 ///   kermes rbd serve rbd/disk --nbd /run/disk.sock
 ///   qemu-img info nbd+unix:///?socket=/run/disk.sock
 ///   kermes rbd serve rbd/disk@monday --nbd 127.0.0.1:10809
+///   kermes rbd serve rbd/disk --ublk
 ///   kermes rbd serve rbd/disk --vhost-user-blk /run/disk.sock
 ///   qemu-system-x86_64 -m 4G -object memory-backend-memfd,id=m,size=4G,share=on -numa node,memdev=m \
 ///     -chardev socket,id=c,path=/run/disk.sock -device vhost-user-blk-pci,chardev=c ...
@@ -45,7 +47,7 @@ pub struct ServeArgs {
     pub image: String,
     #[command(flatten)]
     pub at: Address,
-    /// Queues that a virtual machine may have
+    /// Queues that a virtual machine or the kernel may have
     #[arg(long, value_name = "COUNT", default_value_t = vhost::QUEUES_MAX, conflicts_with = "nbd")]
     #[arg(value_parser = clap::value_parser!(u16).range(1..=i64::from(vhost::QUEUES_MAX)))]
     pub queues: u16,
@@ -64,6 +66,9 @@ pub struct Address {
     /// As the disk of a virtual machine of QEMU or cloud-hypervisor: path of a socket
     #[arg(long, value_name = "SOCKET")]
     pub vhost_user_blk: Option<String>,
+    /// As a disk of this machine, /dev/ublkbN; needs root, Linux 6.5 and the module ublk_drv
+    #[arg(long)]
+    pub ublk: bool,
 }
 
 /// Pool, namespace, image and snapshot.
@@ -93,27 +98,33 @@ pub async fn serve(cluster: Cluster, args: ServeArgs) -> Result<()> {
     let attended = disk.clone();
     let mut attended = tokio::task::spawn_local(async move { attended.attend().await });
     let export = Export { name: args.image, disk: disk.clone() };
-    let served = async {
-        match (&args.at.nbd, &args.at.vhost_user_blk) {
-            (_, Some(path)) => vhost::serve(path, args.queues, &export).await,
-            (Some(at), None) => accept(at, &export).await,
-            (None, None) => unreachable!("clap wants one of them"),
-        }
-    };
     let (mut terminate, mut interrupt) =
         (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
-    let result = tokio::select! {
-        result = served => result,
-        _ = terminate.recv() => Ok(()),
-        _ = interrupt.recv() => Ok(()),
-        _ = &mut attended, if !disk.is_read_only() => {
-            // Clients are told of their errors first.
-            tokio::time::sleep(LAST_ANSWERS).await;
-            disk.flush().await.context("the image is not served any more")
+    let end = async {
+        tokio::select! {
+            _ = terminate.recv() => Ok(()),
+            _ = interrupt.recv() => Ok(()),
+            _ = &mut attended, if !disk.is_read_only() => {
+                // Clients are told of their errors first.
+                tokio::time::sleep(LAST_ANSWERS).await;
+                disk.flush().await.context("the image is not served any more")
+            }
         }
+    };
+    let result = match (&args.at.nbd, &args.at.vhost_user_blk) {
+        (_, Some(path)) => first_of(vhost::serve(path, args.queues, &export), end).await,
+        (Some(at), None) => first_of(accept(at, &export), end).await,
+        (None, None) => ublk::serve(args.queues, &export, end).await,
     };
     disk.close().await;
     result
+}
+
+async fn first_of<T>(one: impl Future<Output = T>, other: impl Future<Output = T>) -> T {
+    tokio::select! {
+        result = one => result,
+        result = other => result,
+    }
 }
 
 /// Zeros that take space.

@@ -2,7 +2,7 @@
 
 use crate::acceptance::directory;
 use crate::block::{no_vm, vm};
-use crate::cluster::{Cluster, Shell, describe, has};
+use crate::cluster::{Cluster, Shell, describe, has, kermes};
 use crate::steps::Outcome;
 use anyhow::{Context, ensure};
 use std::io::{BufRead, BufReader};
@@ -10,6 +10,7 @@ use std::net::{IpAddr, UdpSocket};
 use std::process::Stdio;
 
 const KERNEL: &str = include_str!("../../images/kernel.sh");
+const UBLK: &str = include_str!("../../images/ublk.sh");
 const DISK: &str = include_str!("../../images/disk.sh");
 const PORT: &str = "18600";
 /// Disks by `kermes rbd serve --vhost-user-blk`.
@@ -35,11 +36,16 @@ pub fn step() -> anyhow::Result<Outcome> {
         vm(&[], &["bash", "-c", KERNEL, "kernel.sh", &monitor, &key, "kernel"])?.output()?;
     ensure!(output.status.success(), "the kernel's driver: {}", describe(&output));
     let said = String::from_utf8_lossy(&output.stdout).trim().to_owned();
+    c.ok("rbd create --size 256M ublk")?;
+    let program = kermes().display().to_string();
+    let output =
+        vm(&[], &["bash", "-c", UBLK, "ublk.sh", &program, &monitor, &key, "ublk"])?.output()?;
+    ensure!(output.status.success(), "ublk: {}", describe(&output));
     let killed = killed(&c)?;
     std::fs::write(c.dir.join("vhost.sh"), VHOST)?;
     let vhost = c.run_within(VHOST_SECONDS, "bash vhost.sh")?;
     ensure!(vhost.status.success(), "vhost.sh: {}", describe(&vhost));
-    Ok(Outcome::Passed(format!("{said}; {killed}; without librbd as well")))
+    Ok(Outcome::Passed(format!("{said}; {killed}; ublk and vhost-user disks as well")))
 }
 
 /// Of this machine, and not its loopback: virtual machines reach it. No packet is sent.

@@ -1,0 +1,42 @@
+# `kermes rbd serve --ublk`, in a virtual machine: an image of a cluster outside has a file system, whose files are
+# there when it is served again.
+#   ublk.sh KERMES MONITOR KEY IMAGE
+set -eu
+kermes=$1 image=$4
+export CEPH_CONF=/tmp/ceph.conf
+printf '[global]\nmon host = %s\nkeyring = /tmp/keyring\n' "$2" > $CEPH_CONF
+(umask 077; printf '[client.admin]\nkey = %s\n' "$3" > /tmp/keyring)
+modprobe ublk_drv
+serve() {
+    rm -f /tmp/served
+    "$kermes" rbd serve "$image" --ublk "$@" > /tmp/served &
+    timeout 60 sh -c 'until grep -qs ublkb /tmp/served; do sleep 0.1; done'
+    disk=$(grep -o '/dev/.*' /tmp/served)
+}
+stop() {
+    kill $!
+    wait $!
+    [ ! -e "$disk" ]
+    [ ! -e "${disk/ublkb/ublkc}" ]
+}
+mkdir -p /tmp/image
+serve
+[ "$(ls "/sys/block/${disk#/dev/}/mq" | wc -l)" -gt 1 ]
+mkfs.ext4 -q "$disk"
+mount "$disk" /tmp/image
+head -c 30000000 /dev/urandom | tee /tmp/image/file | sha256sum > /tmp/sum
+fstrim /tmp/image
+umount /tmp/image
+stop
+serve --read-only
+[ "$(blockdev --getro "$disk")" = 1 ]
+e2fsck -fn "$disk" > /tmp/said 2>&1 || { cat /tmp/said; exit 1; }
+mount -o ro "$disk" /tmp/image
+sha256sum < /tmp/image/file | cmp - /tmp/sum
+umount /tmp/image
+stop
+serve
+blkdiscard -f --zeroout --length 1M "$disk" 2> /dev/null
+blkdiscard -f --offset 1M "$disk" 2> /dev/null
+cmp -n 64M "$disk" /dev/zero
+stop
