@@ -265,6 +265,8 @@ pub struct Shard {
     no_room: VecDeque<Box<ClientOp>>,
     /// PGs that may have to acknowledge at the end of the turn.
     touched: Vec<PgId>,
+    /// The room of which all primaries have heard, bytes.
+    room_said: u64,
     store_fx: Vec<StoreEffect>,
     events: Vec<StoreEvent>,
     pg_fx: Vec<PgEffect>,
@@ -340,6 +342,7 @@ impl Shard {
             delayed: VecDeque::new(),
             no_room: VecDeque::new(),
             touched: Vec::new(),
+            room_said: ROOM_CAP,
             store_fx: Vec::new(),
             events: Vec::new(),
             pg_fx: Vec::new(),
@@ -548,6 +551,10 @@ impl Shard {
     fn perform(&mut self, turn: &mut Turn<'_>, id: PgId, fx: &mut Vec<PgEffect>) {
         for effect in fx.drain(..) {
             match effect {
+                PgEffect::Send { to, body: Body::Activated } => {
+                    self.say_room_first(turn, id, to);
+                    self.send(turn, id, to, Body::Activated)
+                }
                 PgEffect::Send { to, body } => self.send(turn, id, to, body),
                 PgEffect::Replicate { to, message } => {
                     turn.out.push(Out::Peer { to, pg: id, message })
@@ -883,6 +890,9 @@ impl Shard {
     pub fn end_of_turn(&mut self, now: Now, view: Option<&View>, out: &mut Vec<Out>) {
         self.recorder.now = now;
         if let Some(view) = view {
+            if !self.touched.is_empty() && room(&self.store) < self.room_said / 4 * 3 {
+                self.say_room();
+            }
             let mut touched = std::mem::take(&mut self.touched);
             touched.sort_unstable();
             touched.dedup();

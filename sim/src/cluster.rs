@@ -433,6 +433,12 @@ fn put(
     kv
 }
 
+/// What the world of a seed is like.
+pub fn plan_of(seed: u64) -> Plan {
+    let splits = Chance::new(seed ^ 0x7370_6c69_7473).once_in(3);
+    Plan { splits, ..Plan::draw(&mut Chance::new(seed ^ 0x0070_6c61_6e73)) }
+}
+
 /// One world from one seed.
 pub fn run(seed: u64, log: LogLevel) -> Outcome {
     run_with(seed, log, Duration::from_secs(*Chance::new(!seed).pick(&CHAOS)))
@@ -450,8 +456,7 @@ pub fn run_plan(
     chaos: Duration,
     change: impl FnOnce(&mut Plan),
 ) -> Outcome {
-    let mut plan = Plan::draw(&mut Chance::new(seed ^ 0x0070_6c61_6e73));
-    plan.splits = Chance::new(seed ^ 0x7370_6c69_7473).once_in(3);
+    let mut plan = plan_of(seed);
     change(&mut plan);
     let mut cluster = Cluster::new(seed, log, &plan, &[]);
     cluster.world.note(cluster.mons[0].host, LogLevel::Info, &format!("{plan:?}"));

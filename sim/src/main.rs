@@ -4,7 +4,7 @@
 //! failed is printed with its seed. `sim --scale 10000` measures what maps of a large cluster cost.
 
 use clap::{Parser, ValueEnum};
-use sim::cluster::{Outcome, run};
+use sim::cluster::{Outcome, plan_of, run};
 use std::process::ExitCode;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
@@ -25,6 +25,9 @@ struct Args {
     seeds: u64,
     #[arg(long, value_name = "SEED", default_value_t = 0)]
     first: u64,
+    /// Pass over seeds whose devices do not fill up.
+    #[arg(long, conflicts_with = "seed")]
+    full: bool,
     /// Run each seed twice and compare the hashes of their traces.
     #[arg(long)]
     twice: bool,
@@ -73,7 +76,11 @@ fn main() -> ExitCode {
     let (mut failed, mut events, mut answered, mut crashes) = (0u64, 0u64, 0u64, 0u64);
     let (mut refused, mut lost, mut snapshots) = (0, 0, 0);
     let count = seeds.end - seeds.start;
-    for seed in seeds {
+    let seeds = (seeds.start..).filter(|seed| !args.full || plan_of(*seed).habits.full);
+    for (done, seed) in (0..count).zip(seeds) {
+        if done > 0 && done.is_multiple_of(100) {
+            eprintln!("{done} of {count} done, {failed} failed");
+        }
         SEED.store(seed, Relaxed);
         let mut outcome = run(seed, level);
         if args.twice && outcome.failures.is_empty() {

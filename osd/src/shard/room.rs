@@ -6,9 +6,10 @@ use super::tell::Said;
 use super::{Out, PgSlot, Shard, Then, Turn};
 use crate::client_op::ClientOp;
 use crate::pg::{PgTxn, Token};
+use messenger::messages::peer::{Body, RepAck};
 use seastore::{Store, Transaction, TxnOp};
 use std::rc::Rc;
-use types::{HObject, PgId};
+use types::{HObject, OsdId, PgId};
 
 /// Members say no more room than this to the primary, bytes: larger differences change nothing.
 pub(super) const ROOM_CAP: u64 = 256 << 20;
@@ -67,13 +68,26 @@ impl Shard {
         self.answer(turn, op, Said { result: ENOSPC, executed: false, ..Said::default() });
     }
 
-    /// Primaries hear of room that has gone or come back without a write of theirs.
+    /// Primaries hear of room that has gone or come back without a write of theirs: at each tick, and when a quarter has
+    /// gone. A write that they let through is logged, and holds up the whole shard if it does not fit.
     pub(super) fn say_room(&mut self) {
         let room = room(&self.store).min(ROOM_CAP);
+        self.room_said = room;
         for (id, slot) in self.pgs.iter_mut().filter(|(_, s)| s.said_room != room) {
             if slot.pg.ack_again() {
                 self.touched.push(*id);
             }
+        }
+    }
+
+    /// A primary takes a member for roomy until it hears otherwise, so it has to before it serves.
+    pub(super) fn say_room_first(&mut self, turn: &mut Turn<'_>, id: PgId, primary: OsdId) {
+        let room = room(&self.store);
+        if room < ROOM_CAP
+            && let Some(slot) = self.pgs.get_mut(&id)
+        {
+            slot.said_room = room;
+            self.send(turn, id, primary, Body::RepAck(RepAck { version: 0, room }));
         }
     }
 

@@ -551,7 +551,13 @@ fn rep_op(entry: &Entry) -> Body {
 #[test]
 fn a_member_acknowledges_again_when_its_session_with_the_primary_was_lost() {
     let mut w = World::with_acting(&[1, 0]);
-    assert_eq!(w.told(activate(&[])), [(PRIMARY, Body::Activated)]);
+    assert!(
+        matches!(
+            w.told(activate(&[]))[..],
+            [(PRIMARY, Body::RepAck(_)), (PRIMARY, Body::Activated)]
+        ),
+        "room first"
+    );
     let acked = w.told(rep_op(&entry(3, 1)));
     let [(PRIMARY, Body::RepAck(RepAck { version: 1, .. }))] = acked[..] else {
         panic!("{acked:?}")
@@ -573,7 +579,13 @@ fn logs_that_cannot_be_are_not_taken_over() {
     for entries in [&[entry(3, 2)][..], &[entry(3, 1), entry(3, 3)], &[entry(3, 1), entry(2, 2)]] {
         assert_eq!(w.told(activate(entries)), [], "{entries:?}");
     }
-    assert_eq!(w.told(activate(&[entry(3, 1)])), [(PRIMARY, Body::Activated)]);
+    assert!(
+        matches!(
+            w.told(activate(&[entry(3, 1)]))[..],
+            [(PRIMARY, Body::RepAck(_)), (PRIMARY, Body::Activated)]
+        ),
+        "room first"
+    );
     assert_eq!(w.told(rep_op(&entry(2, 2))), [], "epochs do not go back");
     assert_eq!(w.told(rep_op(&entry(3, 2))).len(), 1);
 }
