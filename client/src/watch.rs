@@ -7,9 +7,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::Notify;
-
-/// For a watch that is not there.
-const ENOTCONN: i32 = -107;
+use types::errno::ENOTCONN;
 
 /// What watches have heard, for the tasks that ask.
 #[derive(Default)]

@@ -23,6 +23,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 use tickets::{RENEW_SOONEST, Renewal};
 use types::enc::{Decode, DecodeError};
+use types::errno::{EACCES, EAGAIN};
 use types::node::{ConnId, Effect, LogLevel};
 use types::time::Now;
 use types::{EntityAddrVec, EntityKind, EntityName, Fsid, Instant, PoolId};
@@ -36,9 +37,6 @@ const HUNT_BACKOFF_MAX: Duration = Duration::from_secs(10);
 const HUNT_ROUND: Duration = Duration::from_secs(3);
 /// Requests that may be open at once; more are refused with -EAGAIN.
 pub const REQUESTS_MAX: usize = 16 * 1024;
-
-const EAGAIN: i32 = -11;
-const EACCES: i32 = -13;
 
 /// Tickets that clients ask for: monitor, OSD, manager and AUTH itself.
 pub const CLIENT_SERVICES: u32 = 0x35;

@@ -14,10 +14,10 @@ use messenger::message::Data;
 use messenger::messages::WatchNotify;
 use std::collections::{BTreeMap, BTreeSet};
 use types::enc::put_blob;
+use types::errno::ETIMEDOUT;
 use types::node::{ConnId, CoreId};
 use types::{Encode, EntityAddr, EntityName, HObject, Instant, PgId};
 
-const ETIMEDOUT: i32 = -110;
 /// Payloads and answers of notifications that a shard keeps, bytes. Above it clients have to try again.
 const NOTIFIED_BYTES_MAX: usize = 64 << 20;
 

@@ -5,9 +5,8 @@ use crate::calls::Call;
 use messenger::messages::Op;
 use messenger::messages::osd_op::flag;
 use objecter::{Failure, OpReply, OpSpec};
+pub use types::errno::ENOENT;
 use types::{Decode, PoolId, SnapContext};
-
-pub const ENOENT: i32 = -2;
 
 #[derive(Debug, Clone)]
 pub struct Pool<C> {

@@ -11,8 +11,7 @@ use crate::{features, found, guard, parent, resize, trim};
 use messenger::messages::{Op, OpCode};
 use objecter::{Completion, Failure, Request};
 use types::SnapId;
-
-const ESTALE: i32 = -116;
+use types::errno::ESTALE;
 
 fn named<'a, C: Cluster>(image: &'a Image<C>, name: &str) -> Result<&'a Snapshot, Error> {
     image.snapshot_named(name).ok_or(Error::Open(OpenError::NoSuchSnapshot))

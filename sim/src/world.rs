@@ -15,15 +15,13 @@ use process::{Process, Wrap};
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque};
 use std::net::SocketAddr;
 use std::time::Duration;
+use types::errno::{ECONNREFUSED, EIO, ETIMEDOUT};
 use types::hash::crc32c;
 use types::node::{CloseReason, ConnId, Effect, Input, IoError, IoId, KvChange, LogLevel, Node};
 use types::time::{Instant, Now, UTime};
 
 /// Wall clock at the start of every world: 2026-01-01.
 const WALL_START_SEC: u64 = 1_767_225_600;
-const ETIMEDOUT: i32 = 110;
-const ECONNREFUSED: i32 = 111;
-const EIO: i32 = 5;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ProcessId(pub u32);
@@ -405,14 +403,14 @@ impl World {
             }
             Happening::Refused { conn } => {
                 self.fold(id, 3, conn.0);
-                Input::Closed { conn, reason: CloseReason::Os(ECONNREFUSED) }
+                Input::Closed { conn, reason: CloseReason::Os(-ECONNREFUSED) }
             }
             Happening::Unreachable { conn } => {
                 if self.abandoned.remove(&End { process: id, conn }) {
                     return;
                 }
                 self.fold(id, 14, conn.0);
-                Input::Closed { conn, reason: CloseReason::Os(ETIMEDOUT) }
+                Input::Closed { conn, reason: CloseReason::Os(-ETIMEDOUT) }
             }
             Happening::Arrive { link, side, bytes } => {
                 self.fold(id, 4, crc32c(!0, &bytes) as u64);
@@ -446,7 +444,7 @@ impl World {
                 }
                 let result = if refused > 0 {
                     self.host(id).refused_reads.insert(offset, refused - 1);
-                    Err(IoError::Os(EIO))
+                    Err(IoError::Os(-EIO))
                 } else {
                     Ok(self.host(id).disk.read(offset, len))
                 };

@@ -7,6 +7,7 @@
 
 pub mod addr;
 pub mod enc;
+pub mod errno;
 pub mod features;
 pub mod fixed_map;
 pub mod hash;

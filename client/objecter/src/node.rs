@@ -18,6 +18,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::convert::Infallible;
 use std::rc::Rc;
 use std::time::Duration;
+use types::errno::ENOTCONN;
 use types::node::{Effect, Input, Node, ReceiveMemory};
 use types::time::Now;
 use types::{
@@ -265,9 +266,6 @@ impl MonUse {
         }
     }
 }
-
-/// For a watch that is not there.
-const ENOTCONN: i32 = -107;
 
 type Fx<H> = Vec<Effect<H>>;
 

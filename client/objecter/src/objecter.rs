@@ -26,6 +26,7 @@ use messenger::table::Messenger;
 use sessions::{Door, Session};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
+use types::errno::EAGAIN;
 use types::node::{ConnId, Effect, LogLevel};
 use types::time::Now;
 use types::{Epoch, HObject, Instant, OsdId, PgId, PoolId, ReqId, ShardedPgId, features};
@@ -105,9 +106,6 @@ impl Target {
             || self.force_resend != now.force_resend
     }
 }
-
-/// The OSD cannot answer a read that it was sent as any member of the PG: the primary can.
-const EAGAIN: i32 = -11;
 
 #[derive(Debug)]
 struct OpState {

@@ -15,6 +15,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 use types::enc::{Decode, DecodeError, Encode, Reader, Result};
+pub use types::errno::{EACCES, EAGAIN, EINVAL, EPERM};
 use types::{EntityKind, UTime};
 
 /// First byte of AUTH_REQUEST's payload when a monitor is asked for tickets.
@@ -27,11 +28,6 @@ pub const GET_AUTH_SESSION_KEY: u16 = 0x0100;
 pub const GET_PRINCIPAL_SESSION_KEY: u16 = 0x0200;
 /// A service's own secrets, which Ceph's programs ask for under the name of a daemon.
 pub const GET_ROTATING_KEY: u16 = 0x0400;
-
-pub const EPERM: i32 = -1;
-pub const EACCES: i32 = -13;
-pub const EAGAIN: i32 = -11;
-pub const EINVAL: i32 = -22;
 
 /// Why an exchange fails.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -7,9 +7,7 @@ use crate::auth::none::NoneRequest;
 use crate::frame::SecureKeys;
 use rand_chacha::rand_core::RngCore;
 use types::enc::put_blob;
-
-/// "Operation not supported": no method or mode in common.
-const EOPNOTSUPP: i32 = -95;
+use types::errno::EOPNOTSUPP;
 
 /// AUTH_REQUEST as it arrives.
 struct AuthRequest<'a> {

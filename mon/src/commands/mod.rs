@@ -54,22 +54,7 @@ use messenger::messages::pool::pool_op as code;
 use serde_json::Value;
 use types::time::Now;
 
-/// Error numbers that commands answer with, negative as on the wire.
-pub mod errno {
-    pub const EPERM: i32 = -1;
-    pub const ENOENT: i32 = -2;
-    pub const ENOEXEC: i32 = -8;
-    pub const EAGAIN: i32 = -11;
-    pub const EACCES: i32 = -13;
-    pub const EBUSY: i32 = -16;
-    pub const EEXIST: i32 = -17;
-    pub const ENOTDIR: i32 = -20;
-    pub const EINVAL: i32 = -22;
-    pub const ERANGE: i32 = -34;
-    pub const ENOTEMPTY: i32 = -39;
-    pub const EOPNOTSUPP: i32 = -95;
-    pub const EALREADY: i32 = -114;
-}
+pub use types::errno;
 
 /// A command that was carried out: exit code 0 (or a positive result), a line for people, output.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]

@@ -1,8 +1,7 @@
 //! Answers to operators, in the words of Ceph's monitor.
 
 use crate::world::World;
-
-const EINVAL: i32 = -22;
+use types::errno::EINVAL;
 
 #[test]
 fn the_tree_shows_the_osds_in_the_states_asked_for() {

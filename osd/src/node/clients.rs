@@ -15,16 +15,12 @@ use messenger::messages::peer::{Heartbeat, OsdCores, PeerMessage};
 use messenger::messages::{OsdOp, OsdOpHead, OsdOpReply, TypedMessage, kind};
 use messenger::table::PeerInfo;
 use std::collections::VecDeque;
+use types::errno::{EDQUOT, ENOSPC, EPERM, ESHUTDOWN};
 use types::node::{ConnId, Effect, LogLevel};
 use types::time::Now;
 use types::{
     DecodeError, EntityAddr, EntityAddrVec, EntityKind, EntityName, Epoch, Instant, OsdId,
 };
-
-const EPERM: i32 = -1;
-const ENOSPC: i32 = -28;
-const ESHUTDOWN: i32 = -108;
-const EDQUOT: i32 = -122;
 
 /// How a message came.
 #[derive(Debug, Clone, Copy)]

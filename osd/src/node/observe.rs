@@ -11,12 +11,10 @@ use messenger::messages::internal::SlowOps;
 use messenger::messages::{Command, CommandReply, OsdOp, TypedMessage};
 use std::collections::BTreeMap;
 use types::Instant;
+use types::errno::{EBUSY, EINVAL, EPERM};
 use types::node::{ConnId, CoreId, Effect};
 use types::time::Now;
 
-const EPERM: i32 = -1;
-const EINVAL: i32 = -22;
-const EBUSY: i32 = -16;
 /// Commands of clients that wait for other cores.
 const COMMANDS_MAX: usize = 64;
 

@@ -12,6 +12,7 @@ use messenger::messages::peer::{OsdCores, PeerMessage};
 use messenger::table::{CloseCause, Messenger, Policy};
 use std::collections::BTreeMap;
 use std::time::Duration;
+use types::errno::ECONNREFUSED;
 use types::node::{CloseReason, ConnId, Effect, LogLevel};
 use types::shard::CoreAddrs;
 use types::time::Now;
@@ -27,7 +28,6 @@ const SAYS_WITHIN: Duration = Duration::from_secs(2);
 const READY_WITHIN: Duration = Duration::from_secs(5);
 /// A core that was not reached is not dialled for so long, unless its OSD boots again.
 const AVOID: Duration = Duration::from_secs(600);
-const ECONNREFUSED: i32 = 111;
 
 #[derive(Debug, Default)]
 pub(super) struct Peers {
@@ -388,7 +388,7 @@ impl OsdNode {
             _ => self.lose_peer(now, osd, fx),
         }
         // A core's port may be closed to us alone.
-        if why == CloseCause::Transport(CloseReason::Os(ECONNREFUSED)) && line == Line::Map {
+        if why == CloseCause::Transport(CloseReason::Os(-ECONNREFUSED)) && line == Line::Map {
             self.on_peer_refused(now, osd, fx);
         }
     }

@@ -9,14 +9,10 @@ use crate::shard::PgTold;
 use maps::json::pretty;
 use serde_json::{Map, Value, json};
 use std::time::Duration;
+use types::errno::{EBUSY, EINVAL, ENOENT, ENOSYS, ENXIO};
 use types::options::{self, By, Refused, Settings};
 use types::{PgId, PoolId};
 
-const ENOENT: i32 = -2;
-const ENXIO: i32 = -6;
-const EBUSY: i32 = -16;
-const EINVAL: i32 = -22;
-const ENOSYS: i32 = -38;
 /// Version of the admin socket's protocol, which command `0` asks for.
 const PROTOCOL: &str = "2";
 

@@ -12,7 +12,6 @@ mod checksum;
 pub mod copy;
 mod data;
 mod engine;
-pub mod errno;
 pub mod info;
 mod omap;
 pub mod perm;
@@ -41,6 +40,7 @@ use snaps::CloneChange;
 use std::rc::Rc;
 use std::time::Duration;
 pub use store::StoreReader;
+pub use types::errno;
 use types::{EVersion, Encode, EntityAddr, EntityName, HObject, ReqId, SnapContext, SnapId, UTime};
 use watch::WatchEvent;
 

@@ -9,6 +9,7 @@ use crate::pg::{PgTxn, Token};
 use messenger::messages::peer::{Body, RepAck};
 use seastore::{Store, Transaction, TxnOp};
 use std::rc::Rc;
+use types::errno::ENOSPC;
 use types::{HObject, OsdId, PgId};
 
 /// Members say no more room than this to the primary, bytes: larger differences change nothing.
@@ -16,8 +17,6 @@ pub(super) const ROOM_CAP: u64 = 256 << 20;
 
 /// What a write leaves to a joiner that gets it, bytes: clients are not refused for want of it.
 pub(super) const JOINER_ROOM_MIN: u64 = 4 << 20;
-
-const ENOSPC: i32 = -28;
 
 /// Space that only operations which free space may use: what replicas, log and checkpoints need.
 pub(super) const RESERVE_PART: u64 = 20;

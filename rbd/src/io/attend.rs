@@ -8,9 +8,7 @@ use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use objecter::{Completion, Failure, Heard, Request, WatchId};
-
-const EOPNOTSUPP: i32 = -95;
-const ETIMEDOUT: i32 = -110;
+use types::errno::{EOPNOTSUPP, ETIMEDOUT};
 
 enum Event {
     Heard(Heard),

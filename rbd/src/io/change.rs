@@ -13,9 +13,8 @@ use messenger::messages::Op;
 use objecter::Failure;
 use std::collections::{BTreeMap, BTreeSet};
 use types::SnapContext;
+use types::errno::{EBLOCKLISTED, ENOENT};
 
-const ENOENT: i32 = -2;
-const EBLOCKLISTED: i32 = -108;
 /// Zeros in this unit are not copied up.
 const BLOCK: usize = 4096;
 

@@ -12,6 +12,8 @@ use objecter::{Completion, Failure, Request, WatchId, Watchers};
 use std::pin::pin;
 use std::rc::Rc;
 use std::time::Duration;
+pub(super) use types::errno::ENOTCONN;
+use types::errno::{EBLOCKLISTED, EBUSY, EEXIST, EROFS};
 use types::{Decode, EntityAddr};
 
 const TAG: &str = "internal";
@@ -22,12 +24,6 @@ const RELEASE_TIME: Duration = Duration::from_secs(10);
 const RETRY: Duration = Duration::from_secs(1);
 /// Time for the client that asked for the lock to take it, before this one does again.
 const YIELD: Duration = Duration::from_secs(1);
-
-const EEXIST: i32 = -17;
-const EBUSY: i32 = -16;
-const EROFS: i32 = -30;
-pub(super) const ENOTCONN: i32 = -107;
-const EBLOCKLISTED: i32 = -108;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Lock {

@@ -13,9 +13,9 @@ use crate::{Cluster, features, found};
 use futures_util::future::join_all;
 use objecter::Failure;
 use std::collections::BTreeMap;
+use types::errno::EBUSY;
 use types::{Reader, SnapId, enc};
 
-const EBUSY: i32 = -16;
 const INVALID: u64 = features::flag::OBJECT_MAP_INVALID | features::flag::FAST_DIFF_INVALID;
 
 pub struct ObjectMap {

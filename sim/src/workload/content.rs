@@ -7,13 +7,9 @@ use messenger::messages::{Op, OpCode};
 use objecter::{Completion, OpReply};
 use std::collections::{BTreeMap, BTreeSet};
 use types::enc::{Decode, Encode, Reader};
+use types::errno::{ECANCELED, EIO, ENODATA, ENOENT, ENOSPC};
 use types::{ObjectLocator, PoolId};
 
-const ENOENT: i32 = -2;
-const EIO: i32 = -5;
-const ENOSPC: i32 = -28;
-const ENODATA: i32 = -61;
-const ECANCELED: i32 = -125;
 const XATTR: &[u8] = b"tag";
 /// CMPXATTR: equal, compared as strings.
 const EQUAL: u8 = 1;

@@ -5,10 +5,10 @@ use bytes::{Bytes, BytesMut};
 use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::time::Duration;
+use types::errno::ECONNRESET;
 use types::node::{CloseReason, ConnId, Input, recv_room};
 use types::time::Instant;
 
-const ECONNRESET: i32 = 104;
 /// What a connection between frames receives into.
 const RECEIVE_BYTES: usize = 4096;
 
@@ -61,7 +61,7 @@ impl World {
         let ends = link.ends;
         for (side, end) in ends.into_iter().enumerate() {
             if Some(end.process) != except {
-                let reason = CloseReason::Os(ECONNRESET);
+                let reason = CloseReason::Os(-ECONNRESET);
                 let delay = self.net_delay();
                 self.schedule(end.process, delay, Happening::Fin { link: number, side, reason });
             }
@@ -83,7 +83,7 @@ impl World {
             for (side, end) in ends.into_iter().enumerate() {
                 let bound = if side == first { 300 } else { 10_000 };
                 let after = Duration::from_millis(self.chance.within(0..bound));
-                let reason = CloseReason::Os(ECONNRESET);
+                let reason = CloseReason::Os(-ECONNRESET);
                 self.schedule(end.process, after, Happening::Fin { link: number, side, reason });
             }
         }
@@ -169,7 +169,7 @@ impl World {
             // TCP would try for minutes; the worlds are shorter.
             let notice = Duration::from_millis(self.chance.within(100..4000));
             for (side, end) in self.links[&number].ends.into_iter().enumerate() {
-                let reason = CloseReason::Os(ECONNRESET);
+                let reason = CloseReason::Os(-ECONNRESET);
                 self.schedule(end.process, notice, Happening::Fin { link: number, side, reason });
             }
         }

@@ -11,13 +11,10 @@ use messenger::messages::op::watch_op;
 use messenger::messages::{Op, WatchNotify};
 use std::time::Duration;
 use types::Decode;
+use types::errno::{EIO, ENOENT, ENOTCONN, ETIMEDOUT};
 
 /// Time without a word from a watcher after which an OSD gives it up, unless the watch says otherwise.
 const WATCH_TIMEOUT: Duration = Duration::from_secs(30);
-const ENOENT: i32 = -2;
-const EIO: i32 = -5;
-const ENOTCONN: i32 = -107;
-const ETIMEDOUT: i32 = -110;
 
 #[derive(Debug)]
 pub(super) struct Standing {

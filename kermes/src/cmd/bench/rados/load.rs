@@ -22,6 +22,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 use types::PoolId;
+use types::errno::ENOENT;
 use types::node::{Effect, Input, LogLevel, Node, ReceiveMemory};
 use types::time::{Instant, Now};
 
@@ -35,7 +36,6 @@ const PROGRESS_EVERY: Duration = Duration::from_secs(1);
 const ANSWER_PATIENCE: Duration = Duration::from_secs(60);
 /// How often a core looks whether the others are prepared.
 const GATE_EVERY: Duration = Duration::from_millis(2);
-const ENOENT: i32 = -2;
 
 /// Where the cores of a bench wait for each other.
 #[derive(Debug)]

@@ -1,14 +1,12 @@
 //! Files of `export-diff`: docs/formats.md#diffs-of-images
 
 use std::io::{Error, ErrorKind, Read, Result, Write};
+use types::errno::{EBADMSG, EINVAL};
 
 const BANNER: &[u8; 12] = b"rbd diff v1\n";
 const BANNER_V2: &[u8; 12] = b"rbd diff v2\n";
 /// Of the name of a snapshot, bytes.
 const NAME_MAX: u32 = 4096;
-
-const EINVAL: i32 = 22;
-const EBADMSG: i32 = 74;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Record {
@@ -76,7 +74,7 @@ impl<R: Read> Records<R> {
         let banner = exactly(&mut source)?;
         match &banner {
             BANNER | BANNER_V2 => Ok(Self { source, is_v2: &banner == BANNER_V2 }),
-            _ => Err(Error::from_raw_os_error(EINVAL)),
+            _ => Err(Error::from_raw_os_error(-EINVAL)),
         }
     }
 
@@ -98,7 +96,7 @@ impl<R: Read> Records<R> {
                     std::io::copy(&mut (&mut self.source).take(len), &mut std::io::sink())?;
                     continue;
                 }
-                _ => return Err(Error::from_raw_os_error(EBADMSG)),
+                _ => return Err(Error::from_raw_os_error(-EBADMSG)),
             });
         }
     }
@@ -107,7 +105,7 @@ impl<R: Read> Records<R> {
     pub fn data(&mut self, len: u64) -> Result<Vec<u8>> {
         let mut data = Vec::new();
         (&mut self.source).take(len).read_to_end(&mut data)?;
-        if data.len() as u64 == len { Ok(data) } else { Err(Error::from_raw_os_error(EBADMSG)) }
+        if data.len() as u64 == len { Ok(data) } else { Err(Error::from_raw_os_error(-EBADMSG)) }
     }
 
     fn number(&mut self) -> Result<u64> {
@@ -117,17 +115,17 @@ impl<R: Read> Records<R> {
     fn name(&mut self) -> Result<String> {
         let len = u32::from_le_bytes(exactly(&mut self.source)?);
         if len > NAME_MAX {
-            return Err(Error::from_raw_os_error(EBADMSG));
+            return Err(Error::from_raw_os_error(-EBADMSG));
         }
         let name = self.data(len.into())?;
-        String::from_utf8(name).map_err(|_| Error::from_raw_os_error(EBADMSG))
+        String::from_utf8(name).map_err(|_| Error::from_raw_os_error(-EBADMSG))
     }
 }
 
 fn exactly<const N: usize>(source: &mut impl Read) -> Result<[u8; N]> {
     let mut bytes = [0; N];
     source.read_exact(&mut bytes).map_err(|error| match error.kind() {
-        ErrorKind::UnexpectedEof => Error::from_raw_os_error(EBADMSG),
+        ErrorKind::UnexpectedEof => Error::from_raw_os_error(-EBADMSG),
         _ => error,
     })?;
     Ok(bytes)
