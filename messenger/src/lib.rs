@@ -4,9 +4,12 @@ mod api;
 pub mod auth;
 pub mod caps;
 pub mod frame;
+pub mod link;
 pub mod message;
 pub mod messages;
 pub mod mon_client;
-pub mod session;
 pub mod table;
+/// The name of [`link`] in earlier releases.
+#[doc(hidden)]
+pub use link as session;
 pub use message::{Data, Message};

@@ -9,8 +9,8 @@ mod timers;
 
 pub use crate::api::*;
 pub use crate::auth::{AuthServer, ClientAuth, NoServer};
+use crate::link::{Link, LinkContext, LinkEvent};
 use crate::message::Message;
-use crate::session::{Link, LinkContext, LinkEvent};
 use bytes::{Bytes, BytesMut};
 use conn::{Session, Transport, message_bytes};
 use rand_chacha::ChaCha12Rng;

@@ -48,7 +48,7 @@ enum Stage {
 /// One write behind the pages. They are in the order of their places: first copies of changed chunks
 /// and the root, then the second ones.
 #[derive(Debug, Clone)]
-struct Part {
+struct TableWrite {
     place: u32,
     /// Blocks of nothing, between the copies.
     gap: u32,
@@ -57,7 +57,7 @@ struct Part {
     /// Blocks of the root behind them, or none.
     root: u32,
 }
-impl Part {
+impl TableWrite {
     fn blocks(&self) -> u32 {
         self.gap + self.chunks.len() as u32 + self.root
     }
@@ -73,7 +73,7 @@ pub(crate) struct Checkpointer {
     pages_blocks: u64,
     /// Those that have changed.
     chunks: Vec<u32>,
-    parts: VecDeque<Part>,
+    parts: VecDeque<TableWrite>,
     root: Root,
     /// Places that the new checkpoint does not refer to any more: (block, blocks).
     superseded: Vec<(u32, u32)>,
@@ -93,7 +93,7 @@ impl Checkpointer {
     }
 
     /// In one write with the one before, where it lies behind that in the same copy.
-    fn add_part(&mut self, part: Part) {
+    fn add_part(&mut self, part: TableWrite) {
         match self.parts.back_mut() {
             Some(last)
                 if last.root == 0
@@ -326,7 +326,7 @@ impl Store {
                 let (place, _) = self.meta_place(gap, gap)?;
                 // A zone is written without gaps.
                 if self.zones.is_some() {
-                    c.add_part(Part { place, gap, chunks: 0..0, root: 0 });
+                    c.add_part(TableWrite { place, gap, chunks: 0..0, root: 0 });
                 }
             }
             let mut from = 0;
@@ -335,7 +335,7 @@ impl Store {
                 let (place, count) = self.meta_place(1, wanted)?;
                 self.segments.meta_birth(place, count);
                 let run = from..from + count as usize;
-                c.add_part(Part { place, gap: 0, chunks: run, root: 0 });
+                c.add_part(TableWrite { place, gap: 0, chunks: run, root: 0 });
                 for (i, index) in c.chunks[from..].iter().take(count as usize).enumerate() {
                     c.places.chunks[*index as usize].addr[copy] = place + i as u32;
                 }
@@ -343,14 +343,14 @@ impl Store {
             }
             let (place, _) = self.meta_place(blocks, blocks)?;
             self.segments.meta_birth(place, blocks);
-            c.add_part(Part { place, gap: 0, chunks: chunks..chunks, root: blocks });
+            c.add_part(TableWrite { place, gap: 0, chunks: chunks..chunks, root: blocks });
             root.addr[copy] = place;
         }
         c.places.root = Some(root);
         Some(())
     }
 
-    fn write_part(&mut self, c: &mut Checkpointer, part: Part) {
+    fn write_part(&mut self, c: &mut Checkpointer, part: TableWrite) {
         let mut parts = vec![Bytes::from(vec![0; part.gap as usize * BLOCK_SIZE])];
         for index in &c.chunks[part.chunks] {
             let bytes = self.meta.pager.table().encode_chunk(*index);

@@ -48,7 +48,7 @@ pub(crate) struct Live {
 }
 
 /// What went into one record: the place of the first block, and where they were.
-struct Part {
+struct ColdRecord {
     to: u32,
     moves: Vec<Moved>,
     /// Device writes that have not ended.
@@ -104,7 +104,7 @@ pub(crate) struct Cleaner {
     /// own the latter make every cold segment sparse soon.
     heads: [Head; 2],
     /// Written; the journal is to be told.
-    moves: VecDeque<Part>,
+    moves: VecDeque<ColdRecord>,
     sequence: u64,
     /// One at a time: it needs the pages of one step together, which may be more than the cache
     /// holds.
@@ -480,7 +480,7 @@ impl Store {
     }
 
     /// `there`: all pages are; otherwise some cannot be read.
-    fn apply_part(&mut self, part: &Part, there: bool) {
+    fn apply_part(&mut self, part: &ColdRecord, there: bool) {
         let mut to = part.to;
         let counts: Vec<usize> =
             self.cleaner.changes_of(&self.segments, &part.moves).map(<[_]>::len).collect();

@@ -10,7 +10,7 @@ const KEPT: u64 = 256;
 
 /// What an access needs, as coarse as pages are.
 #[derive(Debug, Clone, Copy)]
-pub(crate) enum Part {
+pub(crate) enum Access {
     Onode,
     Omap,
     List,
@@ -56,22 +56,22 @@ impl Misses {
     }
 }
 
-fn key_of(o: &HObject, part: Part) -> u64 {
+fn key_of(o: &HObject, part: Access) -> u64 {
     let names = [&o.nspace, &o.key, &o.name];
     let crc = names.iter().fold(o.hash, |crc, name| types::hash::crc32c(crc, name.as_bytes()));
     let pool = o.pool.0 as u64;
     (crc as u64 | (o.hash as u64) << 32).wrapping_add(pool << 20).wrapping_mul(4)
         + match part {
-            Part::Onode => 0,
-            Part::Omap => 1,
-            Part::List => 2,
+            Access::Onode => 0,
+            Access::Omap => 1,
+            Access::List => 2,
         }
 }
 
 impl Store {
     /// Whether an access to `o`'s `part` goes on.
     #[inline]
-    pub(crate) fn need(&self, o: &HObject, part: Part) -> Result<(), Miss> {
+    pub(crate) fn need(&self, o: &HObject, part: Access) -> Result<(), Miss> {
         match &self.misses {
             None => Ok(()),
             Some(misses) => self.draw_miss(misses, o, part),
@@ -79,7 +79,7 @@ impl Store {
     }
 
     #[cold]
-    fn draw_miss(&self, misses: &RefCell<Misses>, o: &HObject, part: Part) -> Result<(), Miss> {
+    fn draw_miss(&self, misses: &RefCell<Misses>, o: &HObject, part: Access) -> Result<(), Miss> {
         if !matches!(self.phase, Phase::Ready) {
             return Ok(());
         }
@@ -87,7 +87,7 @@ impl Store {
     }
 
     /// As [`Store::need`]; a miss comes after this many items, or after all if there are fewer.
-    pub(crate) fn need_after(&self, o: &HObject, part: Part) -> Option<(usize, Miss)> {
+    pub(crate) fn need_after(&self, o: &HObject, part: Access) -> Option<(usize, Miss)> {
         let miss = self.need(o, part).err()?;
         let items = self.misses.as_ref().map_or(0, |m| m.borrow_mut().draw() % 4);
         Some((items as usize, miss))

@@ -33,12 +33,12 @@ enum Afterwards {
     Gather,
 }
 
-/// Plans whose memory is kept for later ones, and the most parts that such a plan has.
+/// Plans whose memory is kept for later ones, and the most spans that such a plan has.
 const PLANS_KEPT: usize = 64;
-const PLAN_PARTS_KEPT: usize = 64;
+const PLAN_SPANS_KEPT: usize = 64;
 
 /// A run of blocks of the object.
-enum Part {
+enum Span {
     Hole {
         blocks: u32,
     },
@@ -60,7 +60,7 @@ enum Part {
 struct ReadIo {
     place: u32,
     blocks: u32,
-    /// It has blocks that no part wants.
+    /// It has blocks that no span wants.
     has_gaps: bool,
     buf: Option<Bytes>,
 }
@@ -68,7 +68,7 @@ struct ReadIo {
 /// Where the blocks of a read are.
 #[derive(Default)]
 pub(crate) struct Plan {
-    parts: Vec<Part>,
+    spans: Vec<Span>,
     ios: Vec<ReadIo>,
     /// Indexes of the requests that got a block last.
     open: VecDeque<usize>,
@@ -263,9 +263,9 @@ impl Store {
 
     /// Keeps the memory of a plan that is done with for another one.
     fn put_aside(&mut self, mut plan: Plan) {
-        let small = plan.parts.capacity().max(plan.crcs.capacity()) <= PLAN_PARTS_KEPT;
+        let small = plan.spans.capacity().max(plan.crcs.capacity()) <= PLAN_SPANS_KEPT;
         if small && self.spare_plans.len() < PLANS_KEPT {
-            plan.parts.clear();
+            plan.spans.clear();
             plan.ios.clear();
             plan.open.clear();
             plan.crcs.clear();
@@ -284,10 +284,10 @@ impl Store {
                     if self.incomplete.contains(&place)
                         && self.journal.fresh_block(place).is_some() =>
                 {
-                    plan.parts.push(Part::Lost { place, crc })
+                    plan.spans.push(Span::Lost { place, crc })
                 }
                 Some((place, crc)) => match self.block_in_memory(place, crc) {
-                    Some(data) => plan.parts.push(Part::Memory(data)),
+                    Some(data) => plan.spans.push(Span::Memory(data)),
                     None => plan.stored(next, place, crc, &self.segments),
                 },
             }
@@ -354,17 +354,17 @@ impl Store {
     fn finish_read(&mut self, read: &PendingRead, plan: &Plan) -> Result<ReadData, ReadError> {
         let mut out =
             Cut { skip: read.offset % BLOCK, left: read.end - read.offset, pieces: vec![] };
-        for part in &plan.parts {
-            match part {
-                Part::Hole { blocks } => out.zeros(*blocks as u64 * BLOCK),
-                Part::Memory(data) => out.data(data.clone()),
-                Part::Lost { place, crc } => {
+        for span in &plan.spans {
+            match span {
+                Span::Hole { blocks } => out.zeros(*blocks as u64 * BLOCK),
+                Span::Memory(data) => out.data(data.clone()),
+                Span::Lost { place, crc } => {
                     let device_offset = self.journal.device_offset(*place);
                     let (object, expected, found) = (read.object.clone(), *crc, !*crc);
                     let corrupt = Corrupt { object, device_offset, expected, found };
                     return Err(ReadError::Corrupt(corrupt));
                 }
-                Part::Stored { io, at, blocks, crcs } => {
+                Span::Stored { io, at, blocks, crcs } => {
                     let io = &plan.ios[*io];
                     let buf = io.buf.as_ref().expect("every request has ended");
                     let from = *at as usize * BLOCK_SIZE;
@@ -399,10 +399,10 @@ impl Store {
 
 impl Plan {
     fn hole(&mut self, more: u32) {
-        match self.parts.last_mut() {
+        match self.spans.last_mut() {
             _ if more == 0 => {}
-            Some(Part::Hole { blocks }) => *blocks += more,
-            _ => self.parts.push(Part::Hole { blocks: more }),
+            Some(Span::Hole { blocks }) => *blocks += more,
+            _ => self.spans.push(Span::Hole { blocks: more }),
         }
     }
 
@@ -429,16 +429,16 @@ impl Plan {
         let at = place - request.place;
         let follows = at == std::mem::replace(&mut request.blocks, at + 1);
         request.has_gaps |= !follows;
-        match self.parts.last_mut() {
-            Some(Part::Stored { io: of, blocks, .. }) if *of == io && follows => *blocks += 1,
-            _ => self.parts.push(Part::Stored { io, at, blocks: 1, crcs }),
+        match self.spans.last_mut() {
+            Some(Span::Stored { io: of, blocks, .. }) if *of == io && follows => *blocks += 1,
+            _ => self.spans.push(Span::Stored { io, at, blocks: 1, crcs }),
         }
     }
 
-    /// Each part of this request gets a new one of its own.
+    /// Each span of this request gets a new one of its own.
     fn split(&mut self, index: usize) {
-        for part in &mut self.parts {
-            if let Part::Stored { io, at, blocks, .. } = part
+        for span in &mut self.spans {
+            if let Span::Stored { io, at, blocks, .. } = span
                 && *io == index
             {
                 let place = self.ios[index].place + *at;
@@ -451,8 +451,8 @@ impl Plan {
     /// The blocks that came from the device, in the object's order.
     fn blocks(&self) -> Vec<Live> {
         let mut all = Vec::with_capacity(self.crcs.len());
-        for part in &self.parts {
-            let Part::Stored { io, at, blocks, crcs } = *part else { continue };
+        for span in &self.spans {
+            let Span::Stored { io, at, blocks, crcs } = *span else { continue };
             let ReadIo { place, buf: Some(buf), .. } = &self.ios[io] else { continue };
             all.extend((at..at + blocks).zip(crcs..).map(|(at, index)| Live {
                 moved: Moved { laddr: self.laddrs[index], from: place + at },

@@ -28,8 +28,8 @@ mod root {
             pub public_addrs: ::core::option::Option<::planus::alloc::vec::Vec<u8>>,
             /// The field `cluster_addrs` in the table `OsdBoot`
             pub cluster_addrs: ::core::option::Option<::planus::alloc::vec::Vec<u8>>,
-            /// The field `shard_addrs` in the table `OsdBoot`
-            pub shard_addrs: ::core::option::Option<::planus::alloc::vec::Vec<self::Addrs>>,
+            /// The field `core_addrs` in the table `OsdBoot`
+            pub core_addrs: ::core::option::Option<::planus::alloc::vec::Vec<self::Addrs>>,
             /// The field `epoch` in the table `OsdBoot`
             pub epoch: u32,
             /// The field `features` in the table `OsdBoot`
@@ -66,7 +66,7 @@ mod root {
                     uuid: ::core::default::Default::default(),
                     public_addrs: ::core::default::Default::default(),
                     cluster_addrs: ::core::default::Default::default(),
-                    shard_addrs: ::core::default::Default::default(),
+                    core_addrs: ::core::default::Default::default(),
                     epoch: 0,
                     features: 0,
                     store_shards: 0,
@@ -98,7 +98,7 @@ mod root {
                 field_uuid: impl ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
                 field_public_addrs: impl ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
                 field_cluster_addrs: impl ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
-                field_shard_addrs: impl ::planus::WriteAsOptional<
+                field_core_addrs: impl ::planus::WriteAsOptional<
                     ::planus::Offset<[::planus::Offset<self::Addrs>]>,
                 >,
                 field_epoch: impl ::planus::WriteAsDefault<u32, u32>,
@@ -125,7 +125,7 @@ mod root {
                 let prepared_uuid = field_uuid.prepare(builder);
                 let prepared_public_addrs = field_public_addrs.prepare(builder);
                 let prepared_cluster_addrs = field_cluster_addrs.prepare(builder);
-                let prepared_shard_addrs = field_shard_addrs.prepare(builder);
+                let prepared_core_addrs = field_core_addrs.prepare(builder);
                 let prepared_epoch = field_epoch.prepare(builder, &0);
                 let prepared_features = field_features.prepare(builder, &0);
                 let prepared_store_shards = field_store_shards.prepare(builder, &0);
@@ -169,7 +169,7 @@ mod root {
                 if prepared_cluster_addrs.is_some() {
                     table_writer.write_entry::<::planus::Offset<[u8]>>(3);
                 }
-                if prepared_shard_addrs.is_some() {
+                if prepared_core_addrs.is_some() {
                     table_writer
                         .write_entry::<::planus::Offset<[::planus::Offset<self::Addrs>]>>(4);
                 }
@@ -239,10 +239,10 @@ mod root {
                         {
                             object_writer.write::<_, _, 4>(&prepared_cluster_addrs);
                         }
-                        if let ::core::option::Option::Some(prepared_shard_addrs) =
-                            prepared_shard_addrs
+                        if let ::core::option::Option::Some(prepared_core_addrs) =
+                            prepared_core_addrs
                         {
-                            object_writer.write::<_, _, 4>(&prepared_shard_addrs);
+                            object_writer.write::<_, _, 4>(&prepared_core_addrs);
                         }
                         if let ::core::option::Option::Some(prepared_epoch) = prepared_epoch {
                             object_writer.write::<_, _, 4>(&prepared_epoch);
@@ -314,7 +314,7 @@ mod root {
                     &self.uuid,
                     &self.public_addrs,
                     &self.cluster_addrs,
-                    &self.shard_addrs,
+                    &self.core_addrs,
                     self.epoch,
                     self.features,
                     self.store_shards,
@@ -419,10 +419,10 @@ mod root {
         }
 
         impl<T0, T1, T2, T3> OsdBootBuilder<(T0, T1, T2, T3)> {
-            /// Setter for the [`shard_addrs` field](OsdBoot#structfield.shard_addrs).
+            /// Setter for the [`core_addrs` field](OsdBoot#structfield.core_addrs).
             #[inline]
             #[allow(clippy::type_complexity)]
-            pub fn shard_addrs<T4>(self, value: T4) -> OsdBootBuilder<(T0, T1, T2, T3, T4)>
+            pub fn core_addrs<T4>(self, value: T4) -> OsdBootBuilder<(T0, T1, T2, T3, T4)>
             where
                 T4: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::Addrs>]>>,
             {
@@ -430,11 +430,11 @@ mod root {
                 OsdBootBuilder((v0, v1, v2, v3, value))
             }
 
-            /// Sets the [`shard_addrs` field](OsdBoot#structfield.shard_addrs) to null.
+            /// Sets the [`core_addrs` field](OsdBoot#structfield.core_addrs) to null.
             #[inline]
             #[allow(clippy::type_complexity)]
-            pub fn shard_addrs_as_null(self) -> OsdBootBuilder<(T0, T1, T2, T3, ())> {
-                self.shard_addrs(())
+            pub fn core_addrs_as_null(self) -> OsdBootBuilder<(T0, T1, T2, T3, ())> {
+                self.core_addrs(())
             }
         }
 
@@ -1145,14 +1145,14 @@ mod root {
                 self.0.access(3, "OsdBoot", "cluster_addrs")
             }
 
-            /// Getter for the [`shard_addrs` field](OsdBoot#structfield.shard_addrs).
+            /// Getter for the [`core_addrs` field](OsdBoot#structfield.core_addrs).
             #[inline]
-            pub fn shard_addrs(
+            pub fn core_addrs(
                 &self,
             ) -> ::planus::Result<
                 ::core::option::Option<::planus::Vector<'a, ::planus::Result<self::AddrsRef<'a>>>>,
             > {
-                self.0.access(4, "OsdBoot", "shard_addrs")
+                self.0.access(4, "OsdBoot", "core_addrs")
             }
 
             /// Getter for the [`epoch` field](OsdBoot#structfield.epoch).
@@ -1269,10 +1269,10 @@ mod root {
                 {
                     f.field("cluster_addrs", &field_cluster_addrs);
                 }
-                if let ::core::option::Option::Some(field_shard_addrs) =
-                    self.shard_addrs().transpose()
+                if let ::core::option::Option::Some(field_core_addrs) =
+                    self.core_addrs().transpose()
                 {
-                    f.field("shard_addrs", &field_shard_addrs);
+                    f.field("core_addrs", &field_core_addrs);
                 }
                 f.field("epoch", &self.epoch());
                 f.field("features", &self.features());
@@ -1317,10 +1317,10 @@ mod root {
                     uuid: value.uuid()?.map(|v| v.to_vec()),
                     public_addrs: value.public_addrs()?.map(|v| v.to_vec()),
                     cluster_addrs: value.cluster_addrs()?.map(|v| v.to_vec()),
-                    shard_addrs: if let ::core::option::Option::Some(shard_addrs) =
-                        value.shard_addrs()?
+                    core_addrs: if let ::core::option::Option::Some(core_addrs) =
+                        value.core_addrs()?
                     {
-                        ::core::option::Option::Some(shard_addrs.to_vec_result()?)
+                        ::core::option::Option::Some(core_addrs.to_vec_result()?)
                     } else {
                         ::core::option::Option::None
                     },

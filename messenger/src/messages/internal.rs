@@ -233,7 +233,7 @@ pub struct OsdBoot {
     pub public_addrs: EntityAddrVec,
     pub cluster_addrs: EntityAddrVec,
     /// By core; our own clients dial these.
-    pub shard_addrs: Vec<EntityAddrVec>,
+    pub core_addrs: Vec<EntityAddrVec>,
     /// Of the newest map that the OSD has.
     pub epoch: Epoch,
     pub features: u64,
@@ -261,7 +261,7 @@ impl TypedMessage for OsdBoot {
             uuid: Some(self.uuid.to_vec()),
             public_addrs: Some(self.public_addrs.to_vec()),
             cluster_addrs: Some(self.cluster_addrs.to_vec()),
-            shard_addrs: Some(self.shard_addrs.iter().map(addrs_table).collect()),
+            core_addrs: Some(self.core_addrs.iter().map(addrs_table).collect()),
             epoch: self.epoch.0,
             features: self.features,
             store_shards: self.store_shards,
@@ -285,7 +285,7 @@ impl TypedMessage for OsdBoot {
             uuid: nested(t.uuid)?,
             public_addrs: nested(t.public_addrs)?,
             cluster_addrs: nested(t.cluster_addrs)?,
-            shard_addrs: addrs_of(t.shard_addrs)?,
+            core_addrs: addrs_of(t.core_addrs)?,
             epoch: Epoch(t.epoch),
             features: t.features,
             store_shards: t.store_shards,

@@ -359,7 +359,7 @@ fn our_own_messages_round_trip() {
         uuid: fsid(),
         public_addrs: EntityAddrVec::default(),
         cluster_addrs: EntityAddrVec::default(),
-        shard_addrs: vec![EntityAddrVec::default(); 2],
+        core_addrs: vec![EntityAddrVec::default(); 2],
         epoch: Epoch(4),
         features: 5,
         store_shards: 8,

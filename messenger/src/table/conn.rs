@@ -2,8 +2,8 @@
 
 use crate::api::{CloseCause, Limits, PeerInfo, Policy};
 use crate::auth::ClientAuth;
+use crate::link::Link;
 use crate::message::Message;
-use crate::session::Link;
 use bytes::{Bytes, BytesMut};
 use std::collections::VecDeque;
 use std::net::SocketAddr;

@@ -7,7 +7,7 @@
 use super::*;
 use crate::auth::AuthMethod;
 use crate::frame::tag;
-use crate::session::ident::{ClientIdent, FLAG_LOSSY, Reconnect, ServerIdent};
+use crate::link::ident::{ClientIdent, FLAG_LOSSY, Reconnect, ServerIdent};
 use types::enc::Encode;
 use types::features;
 

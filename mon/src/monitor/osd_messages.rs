@@ -105,7 +105,7 @@ impl Monitor {
         let session = &self.sessions[&conn];
         // Where clients of ours find the core that serves a PG (docs/formats.md); strings, as Ceph's
         // metadata are.
-        let shard_addrs: Vec<String> = boot.shard_addrs.iter().map(|a| a.to_string()).collect();
+        let core_addrs: Vec<String> = boot.core_addrs.iter().map(|a| a.to_string()).collect();
         let mut metadata = json!({
             "id": boot.osd.0,
             "hostname": boot.hostname,
@@ -119,7 +119,7 @@ impl Monitor {
             "default_device_class": boot.device_class,
             "bluestore_bdev_size": boot.space.total.to_string(),
             "kermes_store_shards": boot.store_shards.to_string(),
-            "kermes_shard_addrs": shard_addrs.join(" "),
+            "kermes_shard_addrs": core_addrs.join(" "),
             (snaps::FEATURES): beyond_first_release(boot.features),
         });
         if let Some(disk) = boot.device_node.rsplit('/').next().filter(|disk| !disk.is_empty()) {

@@ -35,7 +35,7 @@ fn world() -> World {
         uuid: Fsid([1; 16]),
         public_addrs: addr(6800),
         cluster_addrs: addr(6801),
-        shard_addrs: Vec::new(),
+        core_addrs: Vec::new(),
         epoch: w.epoch(),
         features: 0,
         store_shards: 1,

@@ -32,7 +32,7 @@ pub fn boot(w: &mut World, osd: usize, features: u64) {
         uuid: Fsid([1; 16]),
         public_addrs: addr(6800),
         cluster_addrs: addr(6801),
-        shard_addrs: Vec::new(),
+        core_addrs: Vec::new(),
         epoch: w.epoch(),
         features,
         store_shards: 1,

@@ -259,7 +259,7 @@ impl World {
             }
             kind::OSD_BOOT => {
                 let boot = OsdBoot::from_message(msg).unwrap();
-                self.told_cores = boot.shard_addrs.clone();
+                self.told_cores = boot.core_addrs.clone();
                 self.told_place = (boot.crush_location.clone(), boot.crush_stays);
                 self.map.epoch = self.map.epoch.next();
                 self.map.state[0] = osd_state::EXISTS | osd_state::UP;

@@ -2,7 +2,7 @@
 //! and all that is there is put into it in order.
 
 use super::engine::{PIECES_SHARED, Rdma};
-use super::link::{Key, Landing, Link, Part, State, Work, id};
+use super::link::{InBuffer, Key, Landing, Link, State, Work, id};
 use super::room::Room;
 use super::stream::{Freed, Front, Target};
 use super::verbs::{Context, Registered};
@@ -18,7 +18,7 @@ const ROOM_MAX: usize = 128 << 10;
 /// Makes a piece of the node's memory known to the device.
 fn register(context: &Rc<Context>, start: *mut u8, len: usize) -> Option<Registered> {
     // SAFETY: the holder of the answer has a part of the piece too, which is not freed or moved while
-    // any part is held: `Slabs` drops it before its own handle, and [`Part`] before its bytes. The device
+    // any part is held: `Slabs` drops it before its own handle, and [`InBuffer`] before its bytes. The device
     // writes only where a part was cut off for it.
     unsafe { context.register(start, len, sys::ACCESS_LOCAL_WRITE) }.ok()
 }
@@ -65,7 +65,7 @@ impl Rdma {
                 Some((read, Target::Buffer)) => {
                     let room = recv.as_mut().expect("it has room");
                     let memory = memory.expect("it is registered");
-                    (read, Landing::Part(Part { memory, bytes: room.cut(read.bytes) }))
+                    (read, Landing::InBuffer(InBuffer { memory, bytes: room.cut(read.bytes) }))
                 }
                 Some((read, Target::Piece)) => {
                     let may = pieces + *reads as usize == 0 || lands.in_use < PIECES_SHARED;
@@ -81,7 +81,7 @@ impl Rdma {
                 Landing::Piece(piece) => {
                     (id::pack(id::READ, key, *piece), lands.address(*piece), lands.lkey(*piece))
                 }
-                Landing::Part(part) => (
+                Landing::InBuffer(part) => (
                     id::pack(id::DIRECT, key, read.id as u32),
                     part.bytes.as_ptr() as u64,
                     part.memory.lkey,
@@ -101,7 +101,7 @@ impl Rdma {
             }
             let target = match landing {
                 Landing::Piece(_) => Target::Piece,
-                Landing::Part(_) => Target::Buffer,
+                Landing::InBuffer(_) => Target::Buffer,
             };
             stream.read_begun(read.id, target);
             *reads += 1;
@@ -122,7 +122,7 @@ impl Rdma {
             }
             return;
         }
-        if let Landing::Part(Part { bytes, .. }) = &mut landing {
+        if let Landing::InBuffer(InBuffer { bytes, .. }) = &mut landing {
             // SAFETY: the read was as long as the part, and has brought all of it.
             unsafe { bytes.set_len(bytes.capacity()) };
         }
@@ -160,7 +160,7 @@ impl Rdma {
                     room.copy(&unsafe { self.lands.bytes(*piece) }[at..at + bytes])
                 }
                 Front::Placed { id, bytes } => {
-                    let Some(Landing::Part(part)) = landed.remove(&id) else {
+                    let Some(Landing::InBuffer(part)) = landed.remove(&id) else {
                         unreachable!("it went to the node's buffer")
                     };
                     room.join(part.bytes);

@@ -68,17 +68,17 @@ pub enum Work {
 /// Where the bytes of a read go, or have gone.
 pub enum Landing {
     Piece(u32),
-    Part(Part),
+    InBuffer(InBuffer),
 }
 
 /// A part of the buffer that the node has lent. Fields drop in this order: what the device knows of the
 /// memory goes before the memory may.
-pub struct Part {
+pub struct InBuffer {
     pub memory: Rc<Registered>,
     pub bytes: BytesMut,
 }
 
-/// Of the node's memory, what the peer may read where it is. Fields drop in this order, as in [`Part`].
+/// Of the node's memory, what the peer may read where it is. Fields drop in this order, as in [`InBuffer`].
 pub struct Held {
     pub memory: Rc<Registered>,
     pub bytes: Bytes,

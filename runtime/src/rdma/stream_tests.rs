@@ -19,7 +19,7 @@ impl Dice {
 /// Where a read goes.
 enum Landing {
     Piece(Vec<u8>),
-    Part(BytesMut),
+    InBuffer(BytesMut),
 }
 
 /// One end: its stream, its memory, and what is on its way to it.
@@ -146,7 +146,7 @@ impl Peer {
             Target::Buffer => {
                 let (room, ..) = self.room.as_mut().expect("it has room");
                 self.direct += read.bytes;
-                Landing::Part(room.cut(read.bytes))
+                Landing::InBuffer(room.cut(read.bytes))
             }
         };
         self.stream.read_begun(read.id, target);
@@ -171,7 +171,7 @@ impl Peer {
                     room.copy(&piece[at..at + bytes])
                 }
                 Front::Placed { id, bytes } => {
-                    let Some(Landing::Part(part)) = self.landed.remove(&id) else {
+                    let Some(Landing::InBuffer(part)) = self.landed.remove(&id) else {
                         panic!("no part")
                     };
                     assert_eq!(part.len(), bytes);
@@ -231,7 +231,7 @@ fn fetch(reader: &mut Peer, owner: &Peer) {
     assert_eq!(bytes.len(), read.bytes);
     match &mut landing {
         Landing::Piece(piece) => piece.extend(bytes),
-        Landing::Part(part) => {
+        Landing::InBuffer(part) => {
             assert_eq!((part.len(), part.capacity()), (0, bytes.len()));
             part.extend_from_slice(bytes);
         }

@@ -1,6 +1,6 @@
 //! Records of moved blocks, and the segments that they are appended to.
 
-use super::{Live, Part, STEP_BLOCKS};
+use super::{ColdRecord, Live, STEP_BLOCKS};
 use crate::event::StoreError;
 use crate::format::BLOCK;
 use crate::journal::change::{self, Moved};
@@ -28,7 +28,7 @@ pub(super) struct Head {
     /// The reads that the pool keeps in memory, about.
     pub reads_kept: u32,
     /// In order. One in each segment: it is appended to in order on every kind of device.
-    pub writing: VecDeque<Part>,
+    pub writing: VecDeque<ColdRecord>,
 }
 
 impl Head {
@@ -76,7 +76,7 @@ impl Store {
         let (room, most) = head.room(blocks);
         let enough = head.pool.len() >= most || head.reads_kept >= READS_KEPT_MAX || rest;
         let segments = &self.segments;
-        let is_here = |part: &Part| head.at.is_some_and(|(s, _)| s == segments.of(part.to));
+        let is_here = |part: &ColdRecord| head.at.is_some_and(|(s, _)| s == segments.of(part.to));
         let busy = left > 0 && head.writing.iter().any(is_here);
         if busy || head.pool.is_empty() || !enough || !matches!(self.phase, Phase::Ready) {
             return false;
@@ -145,7 +145,7 @@ impl Store {
         s.last_sequence = newest;
         let head = &mut self.cleaner.heads[generation];
         head.at = Some((segment, at + header_blocks + moves.len() as u32));
-        head.writing.push_back(Part { to, moves, waiting });
+        head.writing.push_back(ColdRecord { to, moves, waiting });
         true
     }
 

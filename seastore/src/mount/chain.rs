@@ -29,10 +29,10 @@ const PIECES_BYTES: usize = 1 << 20;
 struct Window {
     segment: u32,
     /// By first block within the segment; without gaps.
-    parts: BTreeMap<u32, Part>,
+    parts: BTreeMap<u32, JournalRead>,
 }
 
-struct Part {
+struct JournalRead {
     blocks: u32,
     io: usize,
     buf: Option<Result<Bytes, IoError>>,
@@ -328,7 +328,7 @@ impl Store {
             chain.next_io += 1;
             let window =
                 if segment == chain.window.segment { &mut chain.window } else { &mut chain.beyond };
-            window.parts.insert(from, Part { blocks, io, buf: None });
+            window.parts.insert(from, JournalRead { blocks, io, buf: None });
             self.read_for_mount(self.segments.start(segment) + from, blocks, io);
             from += blocks;
         }

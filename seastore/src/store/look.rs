@@ -5,7 +5,7 @@ use super::{Miss, MissKind, Store};
 use crate::event::ObjectInfo;
 use crate::meta::key;
 use crate::meta::onode::OnodeRef;
-use crate::misses::Part;
+use crate::misses::Access;
 use crate::txn::ObjectName;
 use types::{HObject, PgId};
 
@@ -19,7 +19,7 @@ impl Store {
 
     pub(crate) fn onode(&self, o: &HObject) -> Result<Option<OnodeRef<'_>>, Miss> {
         self.settled(o)?;
-        self.need(o, Part::Onode)?;
+        self.need(o, Access::Onode)?;
         Ok(self.meta.onode_ref(o)?)
     }
 
@@ -50,7 +50,7 @@ impl Store {
     /// Visits names and values in order of name; none of a missing object.
     pub fn xattrs(&self, o: &HObject, visit: &mut dyn FnMut(&[u8], &[u8])) -> Result<(), Miss> {
         self.settled(o)?;
-        let missing = self.need_after(o, Part::Onode);
+        let missing = self.need_after(o, Access::Onode);
         let limit = missing.as_ref().map_or(usize::MAX, |(items, _)| *items);
         if let Some(onode) = self.meta.onode_ref(o)? {
             onode.xattrs().take(limit).for_each(|(name, value)| visit(name, value));
@@ -59,7 +59,7 @@ impl Store {
     }
 
     pub fn omap_get(&self, o: &HObject, key: &[u8]) -> Result<Option<&[u8]>, Miss> {
-        self.need(o, Part::Omap)?;
+        self.need(o, Access::Omap)?;
         match self.omap_of(o)? {
             Some(onode) => Ok(self.meta.omap_value(onode.omap_id(), Some(key))?),
             None => Ok(None),
@@ -68,7 +68,7 @@ impl Store {
 
     /// Empty if there is none.
     pub fn omap_header(&self, o: &HObject) -> Result<&[u8], Miss> {
-        self.need(o, Part::Omap)?;
+        self.need(o, Access::Omap)?;
         match self.omap_of(o)?.filter(|onode| onode.omap_header_bytes() > 0) {
             Some(onode) => Ok(self.meta.omap_value(onode.omap_id(), None)?.unwrap_or(&[])),
             None => Ok(&[]),
@@ -84,7 +84,7 @@ impl Store {
         prefix: &[u8],
         visit: &mut dyn FnMut(&[u8], &[u8]) -> bool,
     ) -> Result<(), Miss> {
-        let missing = self.need_after(o, Part::Omap);
+        let missing = self.need_after(o, Access::Omap);
         let mut left = missing.as_ref().map_or(usize::MAX, |(items, _)| *items);
         let answer = missing.map_or(Ok(()), |(_, miss)| Err(miss));
         let Some(onode) = self.omap_of(o)? else { return answer };
@@ -123,7 +123,7 @@ impl Store {
         if !self.queue.is_empty() {
             return Err(Miss(MissKind::Queue));
         }
-        self.need(start, Part::List)?;
+        self.need(start, Access::List)?;
         let mut found = Vec::new();
         if max == 0 {
             return Ok(found);

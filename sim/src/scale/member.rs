@@ -99,7 +99,7 @@ impl Member {
             uuid: self.config.uuid,
             public_addrs: self.config.addrs.clone(),
             cluster_addrs: self.config.addrs.clone(),
-            shard_addrs: vec![self.config.addrs.clone()],
+            core_addrs: vec![self.config.addrs.clone()],
             epoch: self.epoch,
             features: features::PACIFIC | features::JOINS | features::SNAPSHOTS | features::SPLITS,
             store_shards: 8,

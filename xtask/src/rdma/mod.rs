@@ -47,7 +47,7 @@ pub struct RdmaArgs {
     store: Vec<String>,
     /// Check only these, in this order.
     #[arg(long, value_enum, value_delimiter = ',', value_name = "PART")]
-    only: Vec<Part>,
+    only: Vec<Subject>,
 }
 
 /// `cargo xtask test --only rdma-vm`.
@@ -62,7 +62,7 @@ pub fn vm() -> anyhow::Result<Outcome> {
 
 /// What is checked.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-enum Part {
+enum Subject {
     /// Every byte, opening and closing, idling, and peers that are killed
     Bytes,
     /// Peers that do wrong, whose connections run out of retries
@@ -79,7 +79,7 @@ enum Part {
 
 /// `cargo xtask rdma`.
 pub fn rdma(args: &RdmaArgs) -> anyhow::Result<()> {
-    let parts = if args.only.is_empty() { Part::value_variants() } else { &args.only[..] };
+    let parts = if args.only.is_empty() { Subject::value_variants() } else { &args.only[..] };
     let begin = held(&args.device)?;
     for part in parts {
         args.part(*part)?;
@@ -90,34 +90,34 @@ pub fn rdma(args: &RdmaArgs) -> anyhow::Result<()> {
 }
 
 impl RdmaArgs {
-    fn part(&self, part: Part) -> anyhow::Result<()> {
+    fn part(&self, part: Subject) -> anyhow::Result<()> {
         match part {
-            Part::Bytes => {
+            Subject::Bytes => {
                 for way in WAYS {
                     let said = self.way(way).with_context(|| format!("connections by {way}"))?;
                     println!("{way}: {said}");
                 }
             }
-            Part::Faults => {
+            Subject::Faults => {
                 for way in WAYS {
                     let said = self.faults(way).with_context(|| format!("wrong peers by {way}"))?;
                     println!("{way}: {said}");
                 }
             }
-            Part::FallBack => self.fall_back().context("falling back to TCP")?,
-            Part::Cores => {
+            Subject::FallBack => self.fall_back().context("falling back to TCP")?,
+            Subject::Cores => {
                 for way in WAYS {
                     let said = self.cores(way).with_context(|| format!("cores, by {way}"))?;
                     println!("{way}: {said}");
                 }
             }
-            Part::Cluster => {
+            Subject::Cluster => {
                 for way in WAYS {
                     let said = self.cluster(way).with_context(|| format!("a cluster, by {way}"))?;
                     println!("{way}: cluster: {said}");
                 }
             }
-            Part::Port => {
+            Subject::Port => {
                 for way in WAYS {
                     self.renew()?;
                     let took =

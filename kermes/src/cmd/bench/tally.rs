@@ -77,7 +77,7 @@ pub struct Interval {
 }
 
 /// What the current interval has counted.
-struct Part {
+struct Counted {
     begun: Instant,
     until: Instant,
     ops: u64,
@@ -93,7 +93,7 @@ pub struct Tally {
     counting: bool,
     begun: Instant,
     cpu_begun: Duration,
-    part: Part,
+    part: Counted,
 }
 
 impl Tally {
@@ -111,7 +111,7 @@ impl Tally {
             counting: false,
             begun: Instant::ZERO,
             cpu_begun: Duration::ZERO,
-            part: Part {
+            part: Counted {
                 begun: Instant::ZERO,
                 until: Instant::NEVER,
                 ops: 0,

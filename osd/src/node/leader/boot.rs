@@ -283,7 +283,7 @@ impl OsdNode {
                 .as_ref()
                 .map_or(&self.config.addrs, |c| &c.shared)
                 .clone(),
-            shard_addrs: self.config.core_addrs.clone(),
+            core_addrs: self.config.core_addrs.clone(),
             epoch,
             features: features::PACIFIC | features::JOINS | features::SNAPSHOTS | features::SPLITS,
             store_shards: self.config.superblock.shards as u32,
