@@ -129,6 +129,13 @@ enum Exchange {
     ServiceChallenged { challenge: u64, mode: Mode },
 }
 
+/// What a buffer holds next.
+pub enum Next {
+    Event(LinkEvent),
+    /// No event before the buffer holds this number of bytes.
+    Wants(usize),
+}
+
 pub struct Link {
     accepted: bool,
     state: State,
@@ -257,7 +264,7 @@ impl Link {
         &mut self,
         cx: &mut LinkContext<'_>,
         buf: &mut BytesMut,
-    ) -> Result<Result<LinkEvent, usize>, CloseCause> {
+    ) -> Result<Next, CloseCause> {
         loop {
             match self.state {
                 State::Banner => {
@@ -267,7 +274,7 @@ impl Link {
                         return Err(broken("banner"));
                     }
                     if buf.len() < BANNER.len() + 2 {
-                        return Ok(Err(BANNER.len() + 2));
+                        return Ok(Next::Wants(BANNER.len() + 2));
                     }
                     let len = u16::from_le_bytes([buf[8], buf[9]]) as usize;
                     if !(16..=1024).contains(&len) {
@@ -279,7 +286,7 @@ impl Link {
                 }
                 State::BannerPayload { len } => {
                     if buf.len() < len {
-                        return Ok(Err(len));
+                        return Ok(Next::Wants(len));
                     }
                     let payload = buf.split_to(len);
                     self.log_received(&payload)?;
@@ -297,7 +304,7 @@ impl Link {
                 }
                 _ => {
                     if buf.len() < self.wanted {
-                        return Ok(Err(self.wanted));
+                        return Ok(Next::Wants(self.wanted));
                     }
                     let logged = matches!(self.state, State::Hello | State::Auth);
                     // Segments share the buffer, so what is signed is copied before it is cut.
@@ -309,11 +316,11 @@ impl Link {
                         Err(e) => return Err(e.into()),
                         Ok(Step::Need(bytes)) => {
                             self.wanted = bytes;
-                            return Ok(Err(bytes));
+                            return Ok(Next::Wants(bytes));
                         }
                         Ok(Step::Aborted) => *cx.frames_aborted += 1,
                         Ok(Step::Frame(frame)) if ready && frame.tag == tag::MESSAGE => {
-                            return Ok(Ok(message_from(frame)));
+                            return Ok(Next::Event(message_from(frame)));
                         }
                         Ok(Step::Frame(frame)) => {
                             if let Some(before) = before {
@@ -321,7 +328,7 @@ impl Link {
                                 self.log_received(&before[..used])?;
                             }
                             if let Some(event) = self.on_frame(cx, frame)? {
-                                return Ok(Ok(event));
+                                return Ok(Next::Event(event));
                             }
                         }
                     }

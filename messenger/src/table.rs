@@ -9,7 +9,7 @@ mod timers;
 
 pub use crate::api::*;
 pub use crate::auth::{AuthServer, ClientAuth, NoServer};
-use crate::link::{Link, LinkContext, LinkEvent};
+use crate::link::{Link, LinkContext, LinkEvent, Next};
 use crate::message::Message;
 use bytes::{Bytes, BytesMut};
 use conn::{Session, Transport, message_bytes};
@@ -350,13 +350,13 @@ impl Messenger {
             let step = t.link.next(&mut cx, &mut buf);
             give(&mut self.counters, conn, t, &mut out, fx);
             let outcome = match step {
-                Ok(Err(wanted)) => break wanted,
-                Ok(Ok(LinkEvent::Message { seq, ack_seq, msg })) => {
+                Ok(Next::Wants(wanted)) => break wanted,
+                Ok(Next::Event(LinkEvent::Message { seq, ack_seq, msg })) => {
                     let since = std::mem::replace(&mut t.frame_since, now.mono);
                     let id = t.session.expect("messages come on ready sessions");
                     self.on_message(id, since, (seq, ack_seq), msg, events)
                 }
-                Ok(Ok(event)) => self.on_link_event(now, conn, event, events, fx),
+                Ok(Next::Event(event)) => self.on_link_event(now, conn, event, events, fx),
                 Err(why) => Err(why),
             };
             if let Err(why) = outcome {

@@ -277,8 +277,7 @@ fn has_zones(traits: &Traits) -> bool {
 fn zones_of(file: &File, size: u64, traits: &Traits, path: &Path) -> Result<ZoneTraits, OpenError> {
     let refused = |why: String| OpenError::Zoned { path: path.to_path_buf(), why };
     zones::traits(file.as_raw_fd(), size, traits.active_zones_max)
-        .map_err(|error| refused(error.to_string()))?
-        .map_err(|why| refused(why.to_owned()))
+        .map_err(|error| refused(error.to_string()))
 }
 
 pub fn os_error(e: &io::Error) -> IoError {

@@ -126,13 +126,9 @@ fn zone_from(raw: &RawZone) -> Zone {
 }
 
 /// How all zones of a device of `size` bytes are; `Err` with the reason where they are not alike.
-pub fn traits(
-    fd: RawFd,
-    size: u64,
-    active_max: u32,
-) -> io::Result<Result<ZoneTraits, &'static str>> {
+pub fn traits(fd: RawFd, size: u64, active_max: u32) -> io::Result<ZoneTraits> {
     let all = raw_report(fd, 0, size)?;
-    Ok(traits_of(&all, active_max))
+    traits_of(&all, active_max).map_err(io::Error::other)
 }
 
 fn traits_of(all: &[RawZone], active_max: u32) -> Result<ZoneTraits, &'static str> {

@@ -15,8 +15,13 @@ use types::enc::Decode;
 use types::time::Now;
 use types::{DecodeError, PgId};
 
-/// A PG, and what it remembers of its scrubs.
-type Loaded = (Pg, Option<Bytes>);
+/// What the store has of a PG.
+enum Loaded {
+    /// With what it remembers of its scrubs.
+    Whole(Box<Pg>, Option<Bytes>),
+    Damaged(DecodeError),
+    Nothing,
+}
 
 /// A PG on its way into memory.
 #[derive(Debug)]
@@ -86,11 +91,10 @@ impl Shard {
                 let task = Task { work: Work::LoadPg(loading), said };
                 self.wait_task(&miss, task, out);
             }
-            Ok(Some(Ok(loaded))) => {
+            Ok(Loaded::Whole(pg, record)) => {
                 let late = self.mounted;
                 let waiting = self.unloaded.remove(&id).unwrap_or_default();
-                let (pg, record) = *loaded;
-                self.pgs.insert(id, PgSlot::new(pg, now.wall));
+                self.pgs.insert(id, PgSlot::new(*pg, now.wall));
                 // One that was never scrubbed becomes due from now on.
                 match record.and_then(|record| Record::from_slice(&record).ok()) {
                     Some(record) => self.note_record(id, record),
@@ -104,19 +108,16 @@ impl Shard {
                     self.run_all(&mut Turn { now, view, out }, waiting);
                 }
             }
-            Ok(Some(Err(e))) => {
+            Ok(Loaded::Damaged(e)) => {
                 out.push(Out::Alarm(format!("pg {id}: its log cannot be read: {e}")));
                 self.on_absent(now, view, id, out);
             }
-            Ok(None) => self.on_absent(now, view, id, out),
+            Ok(Loaded::Nothing) => self.on_absent(now, view, id, out),
         }
     }
 
-    /// `None`: there is nothing of it. What was read before a miss is kept in `loading`.
-    fn try_load(
-        &self,
-        loading: &mut Loading,
-    ) -> Result<Option<Result<Box<Loaded>, DecodeError>>, Miss> {
+    /// What was read before a miss is kept in `loading`.
+    fn try_load(&self, loading: &mut Loading) -> Result<Loaded, Miss> {
         let meta = meta_object(loading.pg);
         let after = loading.last.clone();
         let Loading { entries, last, .. } = loading;
@@ -125,7 +126,9 @@ impl Shard {
             *last = Some(Bytes::copy_from_slice(key));
             true
         })?;
-        let Some(info) = self.store.omap_get(&meta, pg::INFO_KEY)? else { return Ok(None) };
+        let Some(info) = self.store.omap_get(&meta, pg::INFO_KEY)? else {
+            return Ok(Loaded::Nothing);
+        };
         let mut dirty = Vec::new();
         let copy = Bytes::copy_from_slice;
         self.store.omap_scan(&meta, None, pg::DIRTY_PREFIX, &mut |key, value| {
@@ -133,16 +136,13 @@ impl Shard {
             true
         })?;
         let mut pg =
-            Pg::load(loading.pg, self.me, info, dirty.into_iter(), entries.iter().cloned());
-        if let Ok(pg) = &mut pg {
-            pg.check_spares(|spare| self.store.exists(spare))?;
-        }
-        let record = self.store.omap_get(&meta, RECORD_KEY)?.map(copy);
-        let kept = self.store.omap_get(&meta, pg::KEPT_KEY)?.is_some();
-        Ok(Some(pg.map(|mut pg| {
-            pg.set_kept(kept);
-            Box::new((pg, record))
-        })))
+            match Pg::load(loading.pg, self.me, info, dirty.into_iter(), entries.iter().cloned()) {
+                Ok(pg) => Box::new(pg),
+                Err(e) => return Ok(Loaded::Damaged(e)),
+            };
+        pg.check_spares(|spare| self.store.exists(spare))?;
+        pg.set_kept(self.store.omap_get(&meta, pg::KEPT_KEY)?.is_some());
+        Ok(Loaded::Whole(pg, self.store.omap_get(&meta, RECORD_KEY)?.map(copy)))
     }
 
     /// The other members still have theirs; this copy counts as absent.

@@ -32,6 +32,12 @@ struct Window {
     parts: BTreeMap<u32, JournalRead>,
 }
 
+/// The next step, and when it can be taken.
+enum Next {
+    Now(Step),
+    AfterRead(Step),
+}
+
 struct JournalRead {
     blocks: u32,
     io: usize,
@@ -410,32 +416,32 @@ impl Store {
                 Step::Follow => {
                     let (segment, block) = (mount.chain.head.segment, mount.chain.head.block);
                     match self.look(&mut mount.chain, segment, block)? {
-                        None => Err(Step::Follow),
+                        None => Next::AfterRead(Step::Follow),
                         Some(Looked::Record(record)) => {
                             self.follow(mount, record);
-                            Ok(Step::Follow)
+                            Next::Now(Step::Follow)
                         }
-                        Some(Looked::Damaged) => Ok(Step::Superseded {
+                        Some(Looked::Damaged) => Next::Now(Step::Superseded {
                             broken: Broken::Deltas { segment, block },
                             index: 0,
                         }),
-                        Some(Looked::Nothing) => Ok(Step::Cross),
+                        Some(Looked::Nothing) => Next::Now(Step::Cross),
                     }
                 }
                 Step::Cross => {
                     let segment = mount.chain.head.next;
                     match self.look(&mut mount.chain, segment, 0)? {
-                        None => Err(Step::Cross),
+                        None => Next::AfterRead(Step::Cross),
                         Some(Looked::Record(record)) => {
                             self.follow(mount, record);
-                            Ok(Step::Follow)
+                            Next::Now(Step::Follow)
                         }
                         Some(Looked::Damaged) => {
                             let broken = Broken::Deltas { segment, block: 0 };
-                            Ok(Step::Superseded { broken, index: 0 })
+                            Next::Now(Step::Superseded { broken, index: 0 })
                         }
                         Some(Looked::Nothing) => {
-                            Ok(Step::Superseded { broken: Broken::Nothing, index: 0 })
+                            Next::Now(Step::Superseded { broken: Broken::Nothing, index: 0 })
                         }
                     }
                 }
@@ -445,14 +451,14 @@ impl Store {
                     let (segment, next) = (mount.chain.head.segment, mount.chain.head.next);
                     let block = mount.chain.head.block;
                     match self.look(&mut mount.chain, next, 0)? {
-                        None => Err(Step::Resumed { broken }),
+                        None => Next::AfterRead(Step::Resumed { broken }),
                         Some(Looked::Record(r)) if r.header.flags & RESUMED != 0 => {
                             self.follow(mount, r);
-                            Ok(Step::Follow)
+                            Next::Now(Step::Follow)
                         }
                         Some(_) => {
                             mount.chain.ahead = AHEAD_MAX;
-                            Ok(Step::Claims { broken, segment, block, later: false })
+                            Next::Now(Step::Claims { broken, segment, block, later: false })
                         }
                     }
                 }
@@ -462,8 +468,8 @@ impl Store {
                 Step::Ended => return Ok(Followed::ToTheEnd),
             };
             match next {
-                Ok(step) => mount.chain.step = step,
-                Err(step) => {
+                Next::Now(step) => mount.chain.step = step,
+                Next::AfterRead(step) => {
                     mount.chain.step = step;
                     return Ok(Followed::Waits);
                 }
@@ -481,17 +487,19 @@ impl Store {
         mount: &mut Mount,
         broken: Broken,
         index: usize,
-    ) -> Result<Result<Step, Step>, StoreError> {
+    ) -> Result<Next, StoreError> {
         let chain = &mut mount.chain;
         let waiting = chain.pending.get(index).filter(|_| self.zones.is_some());
-        let Some(waiting) = waiting.map(|p| p.segment) else { return Ok(Ok(verify(broken))) };
+        let Some(waiting) = waiting.map(|p| p.segment) else {
+            return Ok(Next::Now(verify(broken)));
+        };
         let before = match index.checked_sub(1) {
             None => chain.settled,
             Some(index) => after(&chain.pending[index]),
         };
         let step = |index| Step::Superseded { broken, index };
         if before.segment != waiting || before.next == waiting {
-            return Ok(Ok(step(index + 1)));
+            return Ok(Next::Now(step(index + 1)));
         }
         let end = std::mem::replace(&mut chain.head, before);
         let looked = self.look(chain, before.next, 0)?;
@@ -499,11 +507,15 @@ impl Store {
             Some(Looked::Record(r)) if r.header.flags & RESUMED != 0 => {
                 chain.pending.truncate(index);
                 self.follow(mount, r);
-                Ok(Ok(Step::Follow))
+                Ok(Next::Now(Step::Follow))
             }
             found => {
                 chain.head = end;
-                Ok(if found.is_some() { Ok(step(index + 1)) } else { Err(step(index)) })
+                Ok(if found.is_some() {
+                    Next::Now(step(index + 1))
+                } else {
+                    Next::AfterRead(step(index))
+                })
             }
         }
     }
@@ -515,37 +527,37 @@ impl Store {
         broken: Broken,
         done: u32,
         mut crc: u32,
-    ) -> Result<Result<Step, Step>, StoreError> {
+    ) -> Result<Next, StoreError> {
         let chain = &mut mount.chain;
         let Some(first) = chain.pending.front() else {
             if self.zones.is_some() {
-                return Ok(Ok(Step::Resumed { broken }));
+                return Ok(Next::Now(Step::Resumed { broken }));
             }
             let segment = chain.head.segment;
             let block = chain.head.block;
             chain.ahead = AHEAD_MAX;
-            return Ok(Ok(Step::Claims { broken, segment, block, later: false }));
+            return Ok(Next::Now(Step::Claims { broken, segment, block, later: false }));
         };
         let (header, segment, block) = (first.header, first.segment, first.block);
         if done < header.data_blocks {
             let blocks = PART_BLOCKS.min(header.data_blocks - done);
             let at = block + header.header_blocks + done;
             let Some(data) = self.journal_blocks(chain, (segment, at), blocks)? else {
-                return Ok(Err(Step::Verify { broken, done, crc }));
+                return Ok(Next::AfterRead(Step::Verify { broken, done, crc }));
             };
             for block in data.chunks_exact(BLOCK_SIZE) {
                 crc = crc32c(crc, &crc32c(!0, block).to_le_bytes());
             }
-            return Ok(Ok(Step::Verify { broken, done: done + blocks, crc }));
+            return Ok(Next::Now(Step::Verify { broken, done: done + blocks, crc }));
         }
         if crc == header.data_crc {
             self.count_first(mount);
-            return Ok(Ok(verify(broken)));
+            return Ok(Next::Now(verify(broken)));
         }
         // The chain ended before this record, unless a later one says that it was durable.
         chain.head = chain.settled;
         chain.pending.clear();
-        Ok(Ok(verify(Broken::Data)))
+        Ok(Next::Now(verify(Broken::Data)))
     }
 
     /// Looks behind the chain's end for records of this journal from the head's sequence on, and for
@@ -557,7 +569,7 @@ impl Store {
         segment: u32,
         block: u32,
         mut later: bool,
-    ) -> Result<Result<Step, Step>, StoreError> {
+    ) -> Result<Next, StoreError> {
         let head = mount.chain.head;
         let sequence = head.sequence;
         let all = self.readable_blocks(segment);
@@ -565,7 +577,7 @@ impl Store {
         while at < all {
             let blocks = PART_BLOCKS.min(all - at);
             let Some(bytes) = self.journal_blocks(&mut mount.chain, (segment, at), blocks)? else {
-                return Ok(Err(Step::Claims { broken, segment, block: at, later }));
+                return Ok(Next::AfterRead(Step::Claims { broken, segment, block: at, later }));
             };
             for (i, bytes) in bytes.chunks_exact(BLOCK_SIZE).enumerate() {
                 let home = self.journal.home(self.segments.start(segment) + at + i as u32);
@@ -575,16 +587,16 @@ impl Store {
                 }
                 later |= h.sequence >= sequence;
                 if h.sequence > sequence && h.durable >= sequence {
-                    return self.take_claimed(mount, broken).map(Ok);
+                    return self.take_claimed(mount, broken).map(Next::Now);
                 }
             }
             at += blocks;
         }
         if segment == head.segment && head.next != segment {
-            return Ok(Ok(Step::Claims { broken, segment: head.next, block: 0, later }));
+            return Ok(Next::Now(Step::Claims { broken, segment: head.next, block: 0, later }));
         }
         mount.report.tail_cut = later || mount.chain.has_open_group();
-        Ok(Ok(Step::Ended))
+        Ok(Next::Now(Step::Ended))
     }
 
     /// The record at the head was durable, and it is damaged.

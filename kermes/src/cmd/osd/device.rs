@@ -12,18 +12,20 @@ use types::zone::ZoneOp;
 /// How long an OSD waits for its device when an earlier run has just ended.
 const DEVICE_PATIENCE: Duration = Duration::from_secs(3);
 
-/// What the first and last block say; the outer error is the device's.
-pub(super) fn read_superblock(device: &Device) -> anyhow::Result<Result<Superblock, ProbeError>> {
+/// What the first and last block say. The error is a [`ProbeError`] if they could be read.
+pub(super) fn read_superblock(device: &Device) -> anyhow::Result<Superblock> {
     let size = device.size();
     if size < 2 * BLOCK_SIZE as u64 {
-        return Ok(Err(ProbeError::TooSmall { device_bytes: size, needed: 2 * BLOCK_SIZE as u64 }));
+        return Err(
+            ProbeError::TooSmall { device_bytes: size, needed: 2 * BLOCK_SIZE as u64 }.into()
+        );
     }
     let read = |offset| read_block(device, offset).context("cannot read the superblock");
     let [first, last] = match device.zones() {
         None => seastore::superblock_offsets(size),
         Some(zones) => seastore::zoned_superblock_offsets(zones.bytes),
     };
-    Ok(seastore::probe(size, &read(first)?, &read(last)?))
+    Ok(seastore::probe(size, &read(first)?, &read(last)?)?)
 }
 
 /// The block at the start of a zone; where nothing is written, which not all devices can read, zeros.
@@ -56,7 +58,7 @@ pub(super) fn open_device(path: &Path) -> Result<Device, OpenError> {
 /// Opens a prepared device and checks whose it is.
 pub fn open_store(path: &Path, cluster: Option<Fsid>) -> anyhow::Result<(Device, Superblock)> {
     let device = open_device(path)?;
-    let superblock = read_superblock(&device)?.with_context(|| format!("{}", path.display()))?;
+    let superblock = read_superblock(&device).with_context(|| format!("{}", path.display()))?;
     let sizes = |zones: types::zone::ZoneTraits| (zones.bytes, zones.capacity);
     ensure!(
         superblock.zones.map(sizes) == device.zones().map(sizes),

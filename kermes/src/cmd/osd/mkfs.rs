@@ -91,17 +91,20 @@ pub fn check_unused(path: &Path) -> anyhow::Result<()> {
 /// If anything is on the device, by name, or if it cannot be told.
 fn refuse_if_used(device: &Device, path: &Path) -> anyhow::Result<()> {
     let path = path.display();
-    let own = match read_superblock(device)? {
-        // Nothing fits there, and nothing is written: the plan says what would do.
-        Err(ProbeError::TooSmall { .. }) if device.size() < 2 * BLOCK_SIZE as u64 => return Ok(()),
-        Err(why @ (ProbeError::Blank | ProbeError::Foreign)) => why,
+    let own: ProbeError = match read_superblock(device) {
         Ok(sb) => bail!(
             "{path} holds the store of osd.{} of cluster {}; --force overwrites it",
             sb.osd,
             sb.cluster
         ),
-        Err(why) => bail!("{path}: {why}; --force overwrites it"),
+        Err(why) => why.downcast()?,
     };
+    match own {
+        // Nothing fits there, and nothing is written: the plan says what would do.
+        ProbeError::TooSmall { .. } if device.size() < 2 * BLOCK_SIZE as u64 => return Ok(()),
+        ProbeError::Blank | ProbeError::Foreign => {}
+        _ => bail!("{path}: {own}; --force overwrites it"),
+    }
     let found = signatures::find(device)
         .with_context(|| format!("cannot tell what {path} holds, which --force overwrites"))?;
     if !found.is_empty() {

@@ -283,7 +283,7 @@ impl Export {
     fn blocks(&mut self, shard: &mut Shard<'_>, o: &ObjectName, from: u64, end: u64) -> Result<()> {
         for offset in (from..end).step_by(BLOCK_SIZE) {
             let len = (BLOCK_SIZE as u64).min(end - offset);
-            match shard.read(o, offset, len)? {
+            match shard.read(o, offset, len)?.result {
                 Ok(data) => self.pieces(offset, data.pieces)?,
                 Err(error) => {
                     let finding = finding_of(o, offset, &error);

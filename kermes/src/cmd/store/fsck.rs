@@ -170,7 +170,7 @@ impl Fsck {
     fn name_blocks(&mut self, shard: &mut Shard<'_>, o: &ObjectName, from: u64) -> Result<()> {
         let mut last = None;
         for offset in (from..from + READ_BYTES).step_by(BLOCK_SIZE) {
-            let Err(error) = shard.read(o, offset, BLOCK_SIZE as u64)? else { continue };
+            let Err(error) = shard.read(o, offset, BLOCK_SIZE as u64)?.result else { continue };
             let finding = finding_of(o, offset, &error);
             // Metadata that are lost concern many blocks; the check has named their page.
             if last.as_ref() != Some(&finding.device_offset) {

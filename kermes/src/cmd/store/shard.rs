@@ -328,14 +328,9 @@ impl<'a> Shard<'a> {
         }
     }
     /// One read, while no other is under way.
-    pub fn read(
-        &mut self,
-        o: &HObject,
-        offset: u64,
-        len: u64,
-    ) -> Result<Result<ReadData, ReadError>> {
+    pub fn read(&mut self, o: &HObject, offset: u64, len: u64) -> Result<Done> {
         self.begin_read(o, offset, len, ALONE);
-        Ok(self.next_read()?.result)
+        self.next_read()
     }
 
     /// Submits and returns when it is on stable media.
