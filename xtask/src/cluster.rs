@@ -187,6 +187,15 @@ impl Cluster {
         Ok(pids)
     }
 
+    pub fn osd_pids(&self) -> anyhow::Result<Vec<u32>> {
+        Ok(self
+            .pids()?
+            .into_iter()
+            .filter(|(name, _)| name.starts_with("osd."))
+            .map(|(_, pid)| pid)
+            .collect())
+    }
+
     /// Sends a signal. Of one that is killed nothing is left when this returns.
     pub fn kill(&self, pid: u32, signal: &str) -> anyhow::Result<()> {
         self.ok(&format!("kill -{signal} {pid}"))?;

@@ -302,6 +302,7 @@ fn one(args: &CephArgs, side: &Side, load: &Load) -> anyhow::Result<Option<Sampl
     ))?;
     let number = |key: &str| all[key].as_f64().with_context(|| format!("{key} in {all}"));
     Ok(Some(Sample {
+        mean_us: 0.0,
         iops: number("iops")?,
         cpu_us_per_op: number("cpu_us_per_op")?,
         client_cpu_us_per_op: number("client_cpu_us_per_op")?,

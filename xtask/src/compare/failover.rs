@@ -46,15 +46,10 @@ pub struct FailoverArgs {
 
 pub fn compare(args: &FailoverArgs) -> anyhow::Result<()> {
     println!("Kermes");
-    let up = ["--port", "23600", "--osd-size", "4GiB", "--pool", "p1:3:32"];
+    let up = ["--port", "23600", "--osd-size", "4GiB", "--pool", "p1:3:32", "--preallocate"];
     let (c, _) = Cluster::up(&args.dir.join("kermes-failover"), &up)?;
     let daemons = Daemons::new(&c, false)?;
-    let pids: Vec<u32> = c
-        .pids()?
-        .into_iter()
-        .filter(|(name, _)| name.starts_with("osd."))
-        .map(|(_, pid)| pid)
-        .collect();
+    let pids = c.osd_pids()?;
     let at = Folder(c.dir.clone());
     killed(args, &at, pids[2], 20, || daemons.start("osd.2"))?;
     hung(args, &at, pids[1], 12)?;
@@ -71,13 +66,17 @@ pub fn compare(args: &FailoverArgs) -> anyhow::Result<()> {
         size: 3,
         pools: &[("p1", 32)],
         osd_gib: 4,
-        preallocate: false,
+        preallocate: true,
     };
     let mut ceph = Peer::up(&args.dir.join("ceph-failover"), &options)?;
     ceph.ok("for kind in hdd ssd hybrid; do ceph config set osd osd_recovery_sleep_$kind 0; done")?;
     let (at, pids) = (Folder(ceph.dir().to_owned()), ceph.osd_pids());
     killed(args, &at, pids[2], 70, || ceph.restart_osd(2))?;
-    hung(args, &at, pids[1], 30)
+    // The load gives up after a minute without an answer, which is a result too.
+    if let Err(why) = hung(args, &at, pids[1], 30) {
+        println!("  SIGSTOP: the load has failed: {why:#}");
+    }
+    Ok(())
 }
 
 /// A cluster of either kind, for clients.
@@ -174,7 +173,6 @@ fn replaced(daemons: &Daemons<'_>) -> anyhow::Result<()> {
     daemons.begin(&Fault::DiskLost(2))?;
     c.until(30, "ceph pg stat", "32 active+undersized")?;
     let (file, mib) = (c.dir.join("fio"), FILLED * 4);
-    // As sparse as the OSD's file.
     std::fs::File::create(&file)?.set_len(mib << 20)?;
     let job = fio::Job { rw: "write", bs: "1M", depth: 8, seconds: None, mib };
     let fio = fio::on_files(std::slice::from_ref(&file), &job, true)?.iops;

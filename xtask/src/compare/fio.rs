@@ -55,6 +55,26 @@ pub fn on_pool(conf: &Path, pool: &str, job: &Job<'_>, osds: &[u32]) -> anyhow::
     command.args(["--ioengine=rados", "--clientname=admin", "--file_service_type=random"]);
     command.arg(format!("--conf={}", conf.display())).arg(format!("--pool={pool}"));
     command.args([format!("--nrfiles={}", job.mib / 4), "--filesize=4M".to_owned()]);
+    with_cpu_of(command, osds)
+}
+
+/// On an image of the pool rbd, with librbd and without its cache. `more`: other options of fio.
+pub fn on_image(
+    conf: &Path,
+    image: &str,
+    job: &Job<'_>,
+    more: &[&str],
+    osds: &[u32],
+) -> anyhow::Result<Sample> {
+    let mut command = command(job);
+    command.env("CEPH_CONF", conf).env("CEPH_ARGS", "--rbd-cache=false");
+    command
+        .args(["--ioengine=rbd", "--clientname=admin", "--pool=rbd", &format!("--rbdname={image}")])
+        .args(more);
+    with_cpu_of(command, osds)
+}
+
+fn with_cpu_of(mut command: Command, osds: &[u32]) -> anyhow::Result<Sample> {
     command.arg("--name=fio");
     let before = cpu_us(osds)?;
     let all = json_of(command)?;
@@ -73,7 +93,8 @@ fn sample(all: &Value) -> anyhow::Result<(Sample, f64)> {
     // From submission to completion.
     let us = |key: &str| job[side]["clat_ns"]["percentile"][key].as_f64().unwrap_or(0.0) / 1e3;
     let (p50_us, p99_us) = (us("50.000000"), us("99.000000"));
-    Ok((Sample { iops, p50_us, p99_us, ..Sample::default() }, count(side)))
+    let mean_us = job[side]["lat_ns"]["mean"].as_f64().unwrap_or(0.0) / 1e3;
+    Ok((Sample { iops, mean_us, p50_us, p99_us, ..Sample::default() }, count(side)))
 }
 
 #[cfg(test)]

@@ -9,6 +9,7 @@ mod document;
 mod echo;
 mod failover;
 mod fio;
+mod images;
 mod stages;
 mod store;
 mod svg;
@@ -33,6 +34,8 @@ enum With {
     Ceph(ceph::CephArgs),
     /// One OSD of three dies, comes back, hangs and is replaced, on our cluster and on real Ceph.
     Failover(failover::FailoverArgs),
+    /// Block images with fio and librbd, on our cluster and on real Ceph.
+    Images(images::ImagesArgs),
     /// The store by itself beside fio and BlueStore.
     Store(store::StoreArgs),
     /// An OSD with the stages of its operations kept and not, in one process.
@@ -43,6 +46,7 @@ pub fn compare(args: &CompareArgs) -> anyhow::Result<()> {
     match &args.with {
         With::Ceph(args) => ceph::compare(args),
         With::Failover(args) => failover::compare(args),
+        With::Images(args) => images::compare(args),
         With::Store(args) => store::compare(args),
         With::Stages(args) => stages::compare(args),
     }
@@ -56,6 +60,8 @@ struct Sample {
     cpu_us_per_op: f64,
     /// 0: not known.
     client_cpu_us_per_op: f64,
+    /// Of fio alone.
+    mean_us: f64,
     p50_us: f64,
     p99_us: f64,
 }
