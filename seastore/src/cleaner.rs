@@ -17,7 +17,7 @@ use crate::journal::change::reader::ChangeReader;
 use crate::journal::change::{Change, Moved};
 use crate::journal::record::{HEADER_BYTES, RAW, RecordHeader};
 use crate::meta::touch::{Needs, Toucher};
-use crate::segments::Segments;
+use crate::segments::{Segments, VISITS_MAX};
 use crate::space::{RESERVE_CLEANER, RESERVE_FREEING};
 use crate::store::{Io, Phase, Store};
 use crate::tree::TreeError;
@@ -439,15 +439,19 @@ impl Store {
             let block = buf.slice(from..from + BLOCK_SIZE);
             let found = crc32c(!0, &block);
             if found != crc {
-                victim.bad = true;
                 let device_offset = self.journal.device_offset(c.place);
                 let object = no_object();
                 let corrupt = Corrupt { object, device_offset, expected: crc, found };
                 self.events.push(StoreEvent::CorruptFound(corrupt));
-                continue;
+                // The next read may be good. In the end the block is moved as it is, or it would
+                // hold its whole segment. The tree keeps the checksum that tells readers of it.
+                if self.segments.all[victim.segment as usize].visits + 1 < VISITS_MAX {
+                    victim.bad = true;
+                    continue;
+                }
             }
             let moved = Moved { laddr: c.laddr, from: c.place };
-            self.cleaner.heads[generation].pool.push(Live { moved, crc, block });
+            self.cleaner.heads[generation].pool.push(Live { moved, crc: found, block });
         }
         let head = &mut self.cleaner.heads[generation];
         let found = (head.pool.len() - before) as u32;

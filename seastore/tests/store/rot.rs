@@ -4,7 +4,7 @@ use crate::common::{BLOCK, Disk, Model, Rng, collections_object, long_run, name,
 use crate::world::{World, aged, apply_to_model, is_lost, random_op};
 use bytes::Bytes;
 use seastore::*;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use types::HObject;
 
 /// A store after checkpoints and with some journal behind the last one.
@@ -321,8 +321,8 @@ fn a_mount_names_each_part_of_the_checkpoint() {
 
 /// Records rot while the cleaner goes through them: headers, changes and data.
 #[test]
-fn the_cleaner_passes_over_rot_and_says_so() {
-    let mut found = 0;
+fn the_cleaner_tells_of_rot_and_moves_it_in_the_end() {
+    let (mut found, mut moved) = (0, 0);
     for seed in seed_range(2) {
         let what = format!("seed {seed}");
         let (mut world, mut model) = aged();
@@ -346,9 +346,18 @@ fn the_cleaner_passes_over_rot_and_says_so() {
                 spoilt.extend(spoil(&mut world.disk, block, rot, &mut rng));
             }
         }
+        let rot: BTreeSet<_> = spoilt.iter().map(|b| world.disk.blocks[b].to_vec()).collect();
+        let mut follow = |disk: &Disk, spoilt: &mut Vec<u64>| {
+            for (block, bytes) in &disk.blocks {
+                if rot.contains(&bytes[..]) && !spoilt.contains(block) {
+                    moved += bytes.iter().any(|byte| *byte != 0) as u32;
+                    spoilt.push(*block);
+                }
+            }
+        };
         let before = world.store.counters().segments_cleaned;
         for step in 0..3_000 {
-            if world.store.counters().segments_cleaned > before + 12 {
+            if world.store.counters().segments_cleaned > before + 40 {
                 break;
             }
             // Whole blocks, which need nothing old.
@@ -361,6 +370,9 @@ fn the_cleaner_passes_over_rot_and_says_so() {
             for event in std::mem::take(&mut world.events) {
                 match event {
                     StoreEvent::CorruptFound(c) => {
+                        if !names(c.device_offset, &spoilt) {
+                            follow(&world.disk, &mut spoilt);
+                        }
                         assert!(names(c.device_offset, &spoilt), "{what}: {c}");
                         found += 1;
                     }
@@ -369,7 +381,8 @@ fn the_cleaner_passes_over_rot_and_says_so() {
                 }
             }
         }
-        assert!(world.store.counters().segments_cleaned > before + 12, "{what}: it does not clean");
+        assert!(world.store.counters().segments_cleaned > before + 40, "{what}: it does not clean");
+        follow(&world.disk, &mut spoilt);
         world.assert_consistent(&what);
         look_at_all(&mut world, &model, &spoilt, &what);
         // Records that a checkpoint has not passed are needed.
@@ -380,7 +393,7 @@ fn the_cleaner_passes_over_rot_and_says_so() {
             Err(e) => panic!("{what}: {e}"),
         }
     }
-    assert!(found > 0, "the cleaner met nothing");
+    assert!(found > 0 && moved > 0, "the cleaner met {found} rotten blocks and moved {moved}");
 }
 
 /// The blocks of the record that was written last, by its sequence.
