@@ -14,6 +14,7 @@ mod list;
 mod load;
 mod look;
 mod mend;
+mod new_map;
 mod places;
 mod query;
 mod read;
@@ -42,8 +43,7 @@ use crate::ops::{Limits, Op, txn_op};
 use crate::pace::{Pace, Profile};
 use crate::pg::queue::ObjectQueues;
 use crate::pg::{
-    self, Effect as PgEffect, Input as PgInput, MapView, MetaChange, Pg, PgState, PgTxn,
-    meta_object,
+    self, Effect as PgEffect, Input as PgInput, MetaChange, Pg, PgState, PgTxn, meta_object,
 };
 use crate::scrub::{Findings, Policy, Record};
 use crate::watch::{Told, Watches};
@@ -77,9 +77,8 @@ use std::rc::Rc;
 use std::time::Duration;
 use sweep::{Page, Sweeping};
 use types::node::{ConnId, CoreId, StageProbes, WriteMemory};
-use types::shard::shard_of;
 use types::time::Now;
-use types::{Epoch, FixedMap, HObject, Instant, OsdId, PgId, PoolId, UTime};
+use types::{Epoch, FixedMap, HObject, Instant, OsdId, PgId, UTime};
 use write::Waiting;
 
 /// A primary tells strays to go when it starts, and some are down then or do not hear it.
@@ -664,63 +663,6 @@ impl Shard {
         self.mends.forget(id);
         self.places.forget(id);
         copy_from::drop_all(origins, out);
-    }
-
-    /// A new map: existing PGs hear of it, and those that are now ours are made.
-    pub fn on_map(
-        &mut self,
-        now: Now,
-        view: &View,
-        gap: bool,
-        new_pools: &[PoolId],
-        mine: &[PgId],
-        out: &mut Vec<Out>,
-    ) {
-        let turn = &mut Turn { now, view, out };
-        if !view.booted {
-            // Primaries give up what they get from an OSD that is down, also within an interval.
-            self.sending.transfers.clear();
-        }
-        let ids: Vec<PgId> = self.pgs.keys().copied().collect();
-        for id in ids {
-            self.map_input(turn, id, gap);
-        }
-        // The clients' maps may show them another primary, or us after one: they send again.
-        let waiting = self.unloaded.values_mut().flat_map(std::mem::take);
-        let origins = waiting.map(|op| op.origin).collect();
-        copy_from::drop_all(origins, turn.out);
-        let unknown =
-            |id: &&PgId| !self.pgs.contains_key(id) && self.unloaded_holder(**id).is_none();
-        for id in mine.iter().filter(unknown).copied().collect::<Vec<_>>() {
-            let known_new = new_pools.contains(&id.pool);
-            self.create_pg(turn, id, known_new);
-        }
-        self.resend_copies(turn.now, turn.out);
-        self.end_watches(turn);
-    }
-
-    /// Whether this shard is where a copy of the PG belongs.
-    fn is_home_of(&self, view: &View, id: PgId) -> bool {
-        shard_of(view.map.home_of(id), self.shards) == self.index
-    }
-
-    /// Makes a PG that this OSD serves and has no copy of, where no later map may say so.
-    fn create_if_served(&mut self, turn: &mut Turn<'_>, id: PgId) {
-        if turn.view.mapping(id).is_some_and(|mapping| mapping.names(self.me)) {
-            self.create_pg(turn, id, false);
-        }
-    }
-
-    fn create_pg(&mut self, turn: &mut Turn<'_>, id: PgId, known_new: bool) {
-        let mut fx = Vec::new();
-        let Some(pg) = Pg::create(id, self.me, turn.now.mono, turn.view, known_new, &mut fx) else {
-            return;
-        };
-        let bits = maps::pool::split_bits(id.seed, pg.mapping().pg_num) as u8;
-        self.submit(vec![TxnOp::CreateCollection { pg: id, bits }].into(), Then::Nothing);
-        self.pgs.insert(id, PgSlot::new(pg, turn.now.wall));
-        self.perform(turn, id, &mut fx);
-        turn.out.push(Out::StateChanged);
     }
 
     /// From another OSD. Its epoch is not newer than ours.

@@ -17,7 +17,7 @@ use messenger::messages::peer::RepOp;
 use seastore::{MkfsParams, mkfs_plan, probe, superblock_offsets};
 use std::collections::BTreeMap;
 use types::node::aligned_buf;
-use types::{EVersion, EntityName, Fsid, ObjectLocator, ReqId, SnapContext, SnapId};
+use types::{EVersion, EntityName, Fsid, ObjectLocator, PoolId, ReqId, SnapContext, SnapId};
 
 const DEVICE: u64 = 64 << 20;
 pub(super) const PG: PgId = PgId { pool: PoolId(1), seed: 0 };
