@@ -9,7 +9,7 @@ use super::log::Entry;
 use super::{Effect, KEPT_KEY, MetaChange, Pg, log_key};
 use bytes::Bytes;
 use maps::pool::{child_seeds, parent_seed};
-use types::{HObject, PgId};
+use types::{Epoch, HObject, PgId};
 
 /// A new PG, and what is to be stored in its meta object.
 #[derive(Debug)]
@@ -26,9 +26,9 @@ impl Pg {
     /// Gives objects to the PGs that there are beside this one where the pool has `pg_num`. Returns these, and what is
     /// to be stored of this one in the same transaction; nothing if it keeps all that it has. The next map begins an
     /// interval for all of them.
-    pub fn split(&mut self, pg_num: u32) -> (Vec<Child>, Vec<MetaChange>) {
+    pub fn split(&mut self, epoch: Epoch, pg_num: u32) -> (Vec<Child>, Vec<MetaChange>) {
         let before = self.info.mapping.pg_num;
-        if self.is_deleting() || pg_num <= before {
+        if self.is_deleting() || pg_num <= before || epoch < self.info.since {
             return Default::default();
         }
         let seeds: Vec<u32> = child_seeds(self.id.seed, before, pg_num).collect();
@@ -39,16 +39,16 @@ impl Pg {
         self.is_split = true;
         let mut meta = Vec::new();
         let was_dirty = !self.dirty.is_empty();
-        let children = seeds.into_iter().map(|seed| self.give(seed, &mut meta)).collect();
+        let children = seeds.into_iter().map(|seed| self.give(epoch, seed, &mut meta)).collect();
         if was_dirty {
             meta.extend(self.dirty.store_all());
         }
-        meta.push(self.info_change());
+        meta.push(self.reshaped_info(epoch));
         (children, meta)
     }
 
     /// The PG `seed` with its objects. What changes here is added to `meta`.
-    fn give(&mut self, seed: u32, meta: &mut Vec<MetaChange>) -> Child {
+    fn give(&mut self, epoch: Epoch, seed: u32, meta: &mut Vec<MetaChange>) -> Child {
         let pg_num = self.info.mapping.pg_num;
         let is_theirs = |object: &HObject| parent_seed(object.hash, pg_num) == seed;
         let (log, given) = self.log.split(is_theirs);
@@ -74,8 +74,19 @@ impl Pg {
         if pg.kept {
             theirs.push(MetaChange::Set { key: Bytes::from_static(KEPT_KEY), value: Bytes::new() });
         }
-        theirs.push(pg.info_change());
+        theirs.push(pg.reshaped_info(epoch));
         Child { pg, meta: theirs }
+    }
+
+    /// The info to store with a new range of objects. It names the map of that range, as the transaction that notes the
+    /// new interval may be lost: a start goes on from an older map, in which this PG may not exist.
+    pub(super) fn reshaped_info(&mut self, epoch: Epoch) -> MetaChange {
+        let before = self.info.clone();
+        self.info.past.add(before.since, self.epoch, &before.mapping);
+        (self.info.since, self.info.past.unknown) = (epoch, true);
+        let change = self.info_change();
+        self.info = before;
+        change
     }
 
     /// Removes its objects if its parent was about to: that goes on with what the parent keeps.

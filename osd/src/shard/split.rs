@@ -30,7 +30,7 @@ impl Shard {
         let Some(pool) = turn.view.map.pools.get(&id.pool) else { return Vec::new() };
         let Some(slot) = self.pgs.get_mut(&id) else { return Vec::new() };
         let pg_num = pool.pg_num;
-        let (children, meta) = slot.pg.split(pg_num);
+        let (children, meta) = slot.pg.split(turn.view.map.epoch, pg_num);
         if children.is_empty() {
             return Vec::new();
         }
