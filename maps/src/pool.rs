@@ -97,7 +97,7 @@ pub enum PoolOption {
     Float(f64),
 }
 
-/// What is known of the last merge of two PGs of the pool.
+/// What is known of the last merge of PGs of the pool. docs/formats.md#merges
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PgMerge {
     pub source: PgId,
@@ -316,6 +316,44 @@ impl PgPool {
         self.pg_num_pending = pg_num;
     }
 
+    /// The fewest PGs that merges can leave: the two of a pair must lie in one store shard.
+    pub fn pg_num_least(&self, store_shards: u32) -> u32 {
+        let home = self.properties.get(HOME_PG_NUM).and_then(|text| text.parse().ok());
+        home.unwrap_or(u32::MAX).min(store_shards).min(self.pg_num).max(1)
+    }
+
+    /// From `epoch` on the PGs that are merged to leave `pg_num` take no requests.
+    pub fn seal(&mut self, id: PoolId, pg_num: u32, epoch: Epoch) {
+        let source = PgId { pool: id, seed: self.pg_num - 1 };
+        self.last_pg_merge = PgMerge { source, last_epoch_started: epoch, ..PgMerge::default() };
+        self.set_pending(pg_num, epoch);
+    }
+
+    /// The sealed PGs serve again as they were.
+    pub fn unseal(&mut self, epoch: Epoch) {
+        self.set_pending(self.pg_num, epoch);
+    }
+
+    /// The sealed PGs are merged in `epoch`.
+    pub fn merge(&mut self, epoch: Epoch) {
+        (self.pg_num, self.last_pg_merge.ready_epoch) = (self.pg_num_pending, epoch);
+        self.set_pending(self.pg_num, epoch);
+    }
+
+    /// Intervals begin with this. Not all clients see that by themselves, so they are told to send again.
+    fn set_pending(&mut self, pg_num: u32, epoch: Epoch) {
+        self.pg_num_pending = pg_num;
+        self.last_force_op_resend = epoch;
+        self.last_force_op_resend_prenautilus = epoch;
+        self.last_force_op_resend_preluminous = epoch;
+    }
+
+    /// Whether the PG is one of a pair that is about to be merged.
+    pub fn is_sealed(&self, seed: u32) -> bool {
+        (1..self.pg_num).contains(&self.pg_num_pending)
+            && is_merged(seed, self.pg_num, self.pg_num_pending)
+    }
+
     /// How many low bits of an object's hash tell that it is in the PG `seed`. Objects with those
     /// bits are one contiguous range in order of bit-reversed hash; the range is
     /// `reverse_bits(seed) .. + 2^(32 - bits)`. `seed` is below `pg_num`.
@@ -348,6 +386,11 @@ pub fn child_seeds(seed: u32, before: u32, after: u32) -> impl Iterator<Item = u
     let step = 1u64 << split_bits(seed, before);
     let seeds = (seed as u64..after as u64).step_by(step as usize).map(|child| child as u32);
     seeds.filter(move |child| *child >= before)
+}
+
+/// Whether the PG goes into another, or takes one in, when `before` PGs become `after`.
+pub fn is_merged(seed: u32, before: u32, after: u32) -> bool {
+    seed >= after || child_seeds(seed, after, before).next().is_some()
 }
 
 /// The objects of a PG in order of bit-reversed hash: first and last reversed hash, both inclusive.

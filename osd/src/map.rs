@@ -182,6 +182,7 @@ impl MapView for View {
             pg_num: pool.pg_num,
             needed: pool.members_needed(self.all_join),
             announced: self.all_join,
+            sealed: pool.is_sealed(pg.seed),
         })
     }
     fn is_up(&self, osd: OsdId) -> bool {

@@ -14,6 +14,7 @@ mod list;
 mod load;
 mod look;
 mod mend;
+mod merge;
 mod new_map;
 mod places;
 mod query;
@@ -221,6 +222,8 @@ pub struct Shard {
     /// PGs that the store has and that are not loaded: no OSD hears of them. With each, what clients
     /// have asked of it.
     unloaded: BTreeMap<PgId, VecDeque<Box<ClientOp>>>,
+    /// PGs that count as not loaded, because one that they are merged with is not.
+    unmerged: Vec<PgSlot>,
     stored_map: Option<Bytes>,
     /// What the device refused; tried again at each tick.
     later: Vec<Task>,
@@ -310,6 +313,7 @@ impl Shard {
             mounted: false,
             loading: None,
             unloaded: BTreeMap::new(),
+            unmerged: Vec::new(),
             stored_map: None,
             later: Vec::new(),
             pgs: BTreeMap::new(),
@@ -679,7 +683,7 @@ impl Shard {
         let PeerMessage { pg: id, epoch, body } = message;
         let Some(slot) = self.pgs.get(&id) else {
             // Of a copy that is not loaded, nothing is said.
-            if matches!(body, Body::Query) && self.unloaded_holder(id).is_none() {
+            if matches!(body, Body::Query) && self.unloaded_holder(view, id).is_none() {
                 let body = Body::Info { info: None };
                 turn.out.push(Out::Peer {
                     to: from,

@@ -24,6 +24,8 @@ pub const JOINS: u64 = 1 << 62;
 pub const SNAPSHOTS: u64 = 1 << 63;
 /// Not of Ceph: an OSD says at boot that it splits PGs. The bit goes no further than that message.
 pub const SPLITS: u64 = 1 << 55;
+/// The same for merging PGs.
+pub const MERGES: u64 = 1 << 54;
 /// What clients must have to read our maps (jewel tunables, hashpspool, straw2, msgr2 addresses).
 pub const REQUIRED_OF_CLIENTS: u64 = 0x0c01_0200_4204_0000;
 

@@ -29,6 +29,8 @@ pub struct Mapping {
     pub needed: u32,
     /// Primaries have the monitor note that they are alive (`up_thru`) before they serve.
     pub announced: bool,
+    /// It is about to be merged: it peers, and takes no requests. This is not stored.
+    pub sealed: bool,
 }
 
 impl Mapping {
@@ -51,12 +53,12 @@ impl Mapping {
     }
 }
 
-/// True when `a` and `b` belong to one interval, unless the PG is split between them.
+/// True when `a` and `b` belong to one interval, unless the PG is split or merged between them.
 pub fn same_interval(a: &Mapping, b: &Mapping) -> bool {
-    // Another number of PGs concerns only those that are split.
-    let Mapping { up, acting, primary, size, pg_num: _, needed, announced } = a;
+    // Another number of PGs concerns only those that are split or merged.
+    let Mapping { up, acting, primary, size, pg_num: _, needed, announced, sealed } = a;
     let served = *up == b.up && *acting == b.acting && *primary == b.primary;
-    served && (*size, *needed, *announced) == (b.size, b.needed, b.announced)
+    served && (*size, *needed, *announced, *sealed) == (b.size, b.needed, b.announced, b.sealed)
 }
 
 /// Intervals since the PG was last known to serve, as far as they may have served themselves.
@@ -125,7 +127,7 @@ impl Decode for PastIntervals {
     }
 }
 
-/// Without the last two fields, which the info of a PG has behind all others; as it reads, each member
+/// Without `needed` and `announced`, which the info of a PG has behind all others; as it reads, each member
 /// is needed.
 impl Encode for Mapping {
     fn encode(&self, out: &mut Vec<u8>) {
@@ -149,7 +151,16 @@ impl Decode for Mapping {
         };
         let (up, acting, primary) = (set()?, set()?, r.get()?);
         let (size, pg_num) = (r.get()?, r.get()?);
-        Ok(Self { up, acting, primary, size, pg_num, needed: size, announced: false })
+        Ok(Self {
+            up,
+            acting,
+            primary,
+            size,
+            pg_num,
+            needed: size,
+            announced: false,
+            sealed: false,
+        })
     }
 }
 
@@ -170,6 +181,7 @@ pub(crate) mod tests {
             pg_num: 8,
             needed: size,
             announced: false,
+            sealed: false,
         }
     }
 

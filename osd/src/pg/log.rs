@@ -307,6 +307,35 @@ impl PgLog {
         (theirs, given)
     }
 
+    /// The log of two PGs that become one in `epoch`. It has the last requests of both under new versions, and meets
+    /// no earlier log. Its head follows from theirs alone, as members may have trimmed differently.
+    pub fn merged(logs: [&Self; 2], epoch: u32) -> Self {
+        let mut entries = Vec::new();
+        for log in logs {
+            let asked = log.entries.iter().rev().filter(|entry| entry.reqid != ReqId::default());
+            entries.extend(asked.take(ENTRIES_KEPT).enumerate());
+        }
+        // The oldest of each are trimmed first.
+        entries.sort_by_key(|(age, _)| std::cmp::Reverse(*age));
+        let [one, other] = logs;
+        let head = one.head().version.max(other.head().version) + 2 * ENTRIES_KEPT as u64 + 1;
+        let mut log = Self::new(EVersion { epoch, version: head - entries.len() as u64 });
+        for (_, entry) in entries {
+            log.append(Entry::new(&EntryFields {
+                kind: entry.kind,
+                version: EVersion { epoch, version: log.head().version + 1 },
+                prior: entry.prior,
+                user_version: entry.user_version,
+                result: entry.result,
+                reqid: entry.reqid,
+                object: &entry.object(),
+                outcomes: entry.outcomes(),
+            }));
+        }
+        log.raise_user_version(one.last_user_version.max(other.last_user_version));
+        log
+    }
+
     fn find_requests(&mut self) {
         self.requests = FixedMap::default();
         let asked = self.entries.iter().filter(|entry| entry.reqid != ReqId::default());

@@ -4,7 +4,7 @@
 //! Reading order: [`interval`] (when a PG begins anew), [`log`], [`changed`], [`peering`] and `authority` (agreeing before
 //! serving), `dirty` and `unfound` (objects that a copy lacks),
 //! [`replicate`] (one write), [`join`] (members that are not whole yet), [`keep`] (what they have
-//! already), [`queue`] (order per object), [`split`] (objects that go to new PGs). What members say to each other is in
+//! already), [`queue`] (order per object), [`split`] and `merge` (a pool gets more PGs, or fewer). What members say to each other is in
 //! [`messenger::messages::peer`].
 //!
 //! The rule that everything here serves: a write is acknowledged when it is durable on *every*
@@ -19,6 +19,7 @@ pub mod interval;
 mod join;
 mod keep;
 pub mod log;
+mod merge;
 pub mod peering;
 pub mod queue;
 mod repair;
@@ -281,6 +282,8 @@ enum Primary {
     /// Fewer members are up than the pool needs.
     Undersized,
     Peering(Box<Peering>),
+    /// All members have one log, which stays as it is until the PG is merged.
+    Sealed,
     Active,
 }
 
@@ -325,7 +328,7 @@ pub struct Pg {
     /// Interval in which the copy was last emptied to be filled anew.
     wiped_in: Epoch,
     /// Since the last map: it has other objects, and so the next one begins an interval.
-    is_split: bool,
+    is_reshaped: bool,
 }
 
 /// What [`Pg::state`] says.
@@ -337,6 +340,8 @@ pub enum PgState {
     Down,
     Peering,
     Recovering,
+    /// It has peered, and waits to be merged.
+    Sealed,
     /// It serves, and lacks members or has some that are not whole.
     Active,
     ActiveClean,
@@ -441,7 +446,7 @@ impl Pg {
             dropping: false,
             wiping: false,
             wiped_in: Epoch(0),
-            is_split: false,
+            is_reshaped: false,
         }
     }
 
@@ -496,11 +501,16 @@ impl Pg {
     pub fn is_deleting(&self) -> bool {
         matches!(self.role, Role::Deleting)
     }
+    /// Its objects are being removed.
+    pub fn is_wiping(&self) -> bool {
+        self.wiping
+    }
     pub fn state(&self) -> PgState {
         match &self.role {
             Role::Member { .. } | Role::Deleting => PgState::Replica,
             Role::Primary(Primary::Undersized) => PgState::Undersized,
             Role::Primary(Primary::Peering(p)) => p.state(),
+            Role::Primary(Primary::Sealed) => PgState::Sealed,
             Role::Primary(Primary::Active) if self.is_whole() => PgState::ActiveClean,
             Role::Primary(Primary::Active) => PgState::Active,
         }
@@ -558,8 +568,8 @@ impl Pg {
         };
         let last = self.epoch;
         self.epoch = self.epoch.max(view.epoch());
-        let is_split = std::mem::take(&mut self.is_split);
-        let goes_on = same_interval(&self.info.mapping, &mapping) && !gap && !is_split;
+        let is_reshaped = std::mem::take(&mut self.is_reshaped);
+        let goes_on = same_interval(&self.info.mapping, &mapping) && !gap && !is_reshaped;
         if goes_on {
             self.info.mapping.pg_num = mapping.pg_num;
         }

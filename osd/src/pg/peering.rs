@@ -541,6 +541,10 @@ impl Pg {
         }
         let strays: Vec<OsdId> =
             replies.iter().filter(|(_, i)| i.is_some()).map(|(osd, _)| *osd).collect();
+        if self.info.mapping.sealed {
+            self.role = Role::Primary(Primary::Sealed);
+            return;
+        }
         self.role = Role::Primary(Primary::Active);
         self.start_joins(fx);
         // While the PG lacks members, what was left elsewhere may still be of use.

@@ -18,7 +18,7 @@ pub struct Child {
     pub meta: Vec<MetaChange>,
 }
 
-fn set_entry(entry: &Entry) -> MetaChange {
+pub(super) fn set_entry(entry: &Entry) -> MetaChange {
     MetaChange::Set { key: log_key(entry.version.version), value: entry.bytes().clone() }
 }
 
@@ -36,7 +36,7 @@ impl Pg {
             return Default::default();
         }
         self.info.mapping.pg_num = pg_num;
-        self.is_split = true;
+        self.is_reshaped = true;
         let mut meta = Vec::new();
         let was_dirty = !self.dirty.is_empty();
         let children = seeds.into_iter().map(|seed| self.give(epoch, seed, &mut meta)).collect();
@@ -66,7 +66,7 @@ impl Pg {
             dropping: self.dropping,
             wiping: self.wiping,
             wiped_in: self.wiped_in,
-            is_split: true,
+            is_reshaped: true,
             ..Self::with(id, self.me, self.info.clone(), log, dirty)
         };
         let mut theirs: Vec<MetaChange> = pg.log.after(0).map(set_entry).collect();

@@ -98,6 +98,18 @@ impl Policy {
 }
 
 impl Record {
+    /// Of two PGs that become one: it is due when the first of them was.
+    pub fn merged(&self, other: &Self) -> Self {
+        let older = |one: (EVersion, UTime), other| std::cmp::min_by_key(one, other, |(_, at)| *at);
+        Self {
+            light: older(self.light, other.light),
+            deep: older(self.deep, other.deep),
+            light_errors: self.light_errors + other.light_errors,
+            deep_errors: self.deep_errors + other.deep_errors,
+            repaired: self.repaired + other.repaired,
+        }
+    }
+
     /// Of a PG that was never scrubbed: as if it had been just now.
     pub fn new(now: UTime) -> Self {
         let never = (EVersion::default(), now);

@@ -63,7 +63,7 @@ impl Shard {
     /// it again when the PG is there.
     fn wait_for_load(&mut self, turn: &mut Turn<'_>, op: Box<ClientOp>) {
         let ours = turn.view.mapping(op.pg).is_some_and(|m| m.primary == Some(self.me));
-        let holder = self.unloaded_holder(op.pg);
+        let holder = self.unloaded_holder(turn.view, op.pg);
         match holder.and_then(|holder| self.unloaded.get_mut(&holder)) {
             Some(waiting) if ours => waiting.push_back(op),
             _ => self.not_ours(turn, op),

@@ -163,7 +163,7 @@ impl Shard {
     }
 
     pub(super) fn wipe_step(&mut self, turn: &mut Turn<'_>, id: PgId, said: bool) {
-        let Some(slot) = self.pgs.get_mut(&id) else { return };
+        let Some(slot) = self.pgs.get_mut(&id).filter(|slot| slot.pg.is_wiping()) else { return };
         slot.forget_count();
         let (start, end) = range_of(id, slot.pg.mapping().pg_num);
         let found = match self.store.list(&start, &end, WIPE_STEP + 1) {

@@ -1,15 +1,17 @@
 //! What was stored: the map of this OSD, and its PGs. A PG that cannot be read now is loaded later.
 
 use super::bench::bench_object;
+use super::merge::target_of;
 use super::resume::{Task, Work};
 use super::{Out, PgSlot, Shard, Turn};
+use crate::client_op::ClientOp;
 use crate::map::View;
 use crate::pg;
 use crate::pg::{Pg, meta_object};
 use crate::scrub::{RECORD_KEY, Record};
 use bytes::Bytes;
 use seastore::{Miss, MountReport, TxnOp};
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::rc::Rc;
 use types::enc::Decode;
 use types::time::Now;
@@ -102,10 +104,7 @@ impl Shard {
                 }
                 self.on_loaded(out);
                 if let Some(view) = view.filter(|_| late) {
-                    // Maps have come and gone since the start.
-                    self.map_input(&mut Turn { now, view, out }, id, true);
-                    self.create_children_of(&mut Turn { now, view, out }, id);
-                    self.run_all(&mut Turn { now, view, out }, waiting);
+                    self.catch_up(&mut Turn { now, view, out }, id, waiting);
                 }
             }
             Ok(Loaded::Damaged(e)) => {
@@ -157,9 +156,29 @@ impl Shard {
         let waiting = self.unloaded.remove(&id).unwrap_or_default();
         self.on_loaded(out);
         if let Some(view) = view.filter(|_| late) {
-            self.create_if_served(&mut Turn { now, view, out }, id);
-            self.create_children_of(&mut Turn { now, view, out }, id);
-            self.run_all(&mut Turn { now, view, out }, waiting);
+            self.catch_up(&mut Turn { now, view, out }, id, waiting);
         }
+    }
+
+    /// A PG is loaded, or found absent, after maps have come and gone. So are those that waited for it.
+    fn catch_up(&mut self, turn: &mut Turn<'_>, id: PgId, mut waiting: VecDeque<Box<ClientOp>>) {
+        let mut late = BTreeSet::from([id]);
+        for slot in std::mem::take(&mut self.unmerged) {
+            waiting.extend(self.unloaded.remove(&slot.pg.id()).unwrap_or_default());
+            late.insert(slot.pg.id());
+            self.pgs.insert(slot.pg.id(), slot);
+        }
+        late.extend(self.merge_all(turn));
+        for id in late {
+            self.map_input(turn, id, true);
+            self.go_on_wiping(turn, id);
+            let target = target_of(turn.view, id);
+            if !self.pgs.contains_key(&target) && self.unloaded_holder(turn.view, target).is_none()
+            {
+                self.create_if_served(turn, target);
+            }
+            self.create_children_of(turn, id);
+        }
+        self.run_all(turn, waiting);
     }
 }

@@ -24,6 +24,7 @@ impl Shard {
             // Primaries give up what they get from an OSD that is down, also within an interval.
             self.sending.transfers.clear();
         }
+        self.merge_all(turn);
         let ids: Vec<PgId> = self.pgs.keys().copied().collect();
         for id in ids {
             self.map_input(turn, id, gap);
@@ -33,7 +34,7 @@ impl Shard {
         let origins = waiting.map(|op| op.origin).collect();
         copy_from::drop_all(origins, turn.out);
         let unknown =
-            |id: &&PgId| !self.pgs.contains_key(id) && self.unloaded_holder(**id).is_none();
+            |id: &&PgId| !self.pgs.contains_key(id) && self.unloaded_holder(view, **id).is_none();
         for id in mine.iter().filter(unknown).copied().collect::<Vec<_>>() {
             let known_new = new_pools.contains(&id.pool);
             self.create_pg(turn, id, known_new);
@@ -55,6 +56,9 @@ impl Shard {
     }
 
     pub(super) fn create_pg(&mut self, turn: &mut Turn<'_>, id: PgId, known_new: bool) {
+        if self.is_merged_here(id) {
+            return;
+        }
         let mut fx = Vec::new();
         let Some(pg) = Pg::create(id, self.me, turn.now.mono, turn.view, known_new, &mut fx) else {
             return;

@@ -69,6 +69,7 @@ impl PgSlot {
             PgState::Undersized => pg_state::UNDERSIZED | pg_state::DEGRADED | pg_state::PEERED,
             PgState::Down if pg.unfound().is_some() => pg_state::DOWN | pg_state::RECOVERY_UNFOUND,
             PgState::Down => pg_state::DOWN,
+            PgState::Sealed => pg_state::PEERED | pg_state::PREMERGE,
             PgState::Recovering => pg_state::PEERED | pg_state::RECOVERING,
             PgState::Peering | PgState::Replica => pg_state::PEERING,
         };

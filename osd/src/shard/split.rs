@@ -4,7 +4,9 @@
 //! The new PGs stay in this shard: so the store has nothing to move, and one transaction makes them and changes their
 //! parent.
 
+use super::merge::target_of;
 use super::{Out, PgSlot, Shard, Then, Turn, add_meta_ops};
+use crate::map::View;
 use crate::pg::{Child, Input as PgInput, MapView};
 use crate::scrub::RECORD_KEY;
 use bytes::Bytes;
@@ -19,11 +21,15 @@ impl Shard {
         self.pg_input(turn, id, PgInput::Map { gap });
         for child in children {
             self.pg_input(turn, child, PgInput::Map { gap });
-            let Some(slot) = self.pgs.get(&child) else { continue };
-            let mut fx = Vec::new();
-            slot.pg.go_on(&mut fx);
-            self.perform(turn, child, &mut fx);
+            self.go_on_wiping(turn, child);
         }
+    }
+
+    pub(super) fn go_on_wiping(&mut self, turn: &mut Turn<'_>, id: PgId) {
+        let Some(slot) = self.pgs.get(&id) else { return };
+        let mut fx = Vec::new();
+        slot.pg.go_on(&mut fx);
+        self.perform(turn, id, &mut fx);
     }
 
     fn split(&mut self, turn: &mut Turn<'_>, id: PgId) -> Vec<PgId> {
@@ -67,14 +73,14 @@ impl Shard {
     }
 
     /// The PG that has this one's objects in the store and is not loaded: what it knows of them is not known yet.
-    pub(super) fn unloaded_holder(&self, id: PgId) -> Option<PgId> {
+    pub(super) fn unloaded_holder(&self, view: &View, id: PgId) -> Option<PgId> {
         if self.unloaded.is_empty() || self.unloaded.contains_key(&id) {
             return self.unloaded.contains_key(&id).then_some(id);
         }
         let holds = |(pg, bits): &(PgId, u8)| {
             let mask = (1u64 << bits) as u32 - 1;
             let is_parent = pg.pool == id.pool && pg.seed & mask == id.seed & mask;
-            is_parent && self.unloaded.contains_key(pg)
+            (is_parent || target_of(view, *pg) == id) && self.unloaded.contains_key(pg)
         };
         self.store.collections().find(holds).map(|(pg, _)| pg)
     }
@@ -89,7 +95,7 @@ impl Shard {
         };
         let waited: Vec<PgId> = all.filter(waited).collect();
         for pg in waited {
-            if self.unloaded_holder(pg).is_none() {
+            if self.unloaded_holder(turn.view, pg).is_none() {
                 self.create_pg(turn, pg, false);
             }
         }

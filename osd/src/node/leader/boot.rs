@@ -285,7 +285,11 @@ impl OsdNode {
                 .clone(),
             core_addrs: self.config.core_addrs.clone(),
             epoch,
-            features: features::PACIFIC | features::JOINS | features::SNAPSHOTS | features::SPLITS,
+            features: features::PACIFIC
+                | features::JOINS
+                | features::SNAPSHOTS
+                | features::SPLITS
+                | features::MERGES,
             store_shards: self.config.superblock.shards as u32,
             space,
             hostname: self.config.hostname.clone(),

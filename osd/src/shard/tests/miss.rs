@@ -325,10 +325,13 @@ fn a_pg_is_listed_and_wiped() {
         assert_eq!(listed.len(), 100);
         assert!(listed.is_sorted());
         let mut out = Vec::new();
-        w.shard.wipe_step(&mut Turn { now: NOW, view: &view, out: &mut out }, PG, false);
+        let map = Rc::make_mut(&mut w.view.map);
+        map.epoch = map.epoch.next();
+        map.pools.remove(&PG.pool);
+        w.shard.on_map(NOW, &w.view, false, &[], &[], &mut out);
         w.take(out);
         w.settle();
-        assert_eq!(w.shard.store.statfs().objects, 1, "its meta object is left");
+        assert_eq!(w.shard.store.statfs().objects, 0);
     }
 }
 

@@ -1,14 +1,29 @@
-//! PGs that are split, on one shard.
+//! PGs that are split and merged, on one shard.
 
 use super::*;
 use crate::pg::PgState;
+use maps::PgPool;
 
 impl World {
     /// The next map: the pool has `pg_num` PGs.
     fn grow(&mut self, pg_num: u32) {
+        self.change_pool(|pool, _| pool.grow(pg_num, 1));
+    }
+    /// Two maps: the pool has `pg_num` PGs, at least half as many.
+    fn shrink(&mut self, pg_num: u32) {
+        self.change_pool(|pool, epoch| pool.seal(PG.pool, pg_num, epoch));
+        self.change_pool(PgPool::merge);
+    }
+    fn of_eight_pgs() -> Self {
+        let mut w = Self::new();
+        w.grow(8);
+        w.check(15);
+        w
+    }
+    fn change_pool(&mut self, change: impl Fn(&mut PgPool, Epoch)) {
         let mut map = (*self.view.map).clone();
         map.epoch = map.epoch.next();
-        map.pools.get_mut(&PG.pool).unwrap().grow(pg_num, 1);
+        change(map.pools.get_mut(&PG.pool).unwrap(), map.epoch);
         let all: Vec<PgId> = map.pgs_of_pool(PG.pool).collect();
         map.pg_temp = all.iter().map(|pg| (*pg, vec![0])).collect();
         self.view = View::new(Rc::new(map), true, Default::default());
@@ -122,4 +137,56 @@ fn a_pg_that_is_not_split_goes_on_serving() {
     w.grow(5);
     let since = |w: &World| w.shard.pgs.values().map(|s| s.pg.since().0).collect::<Vec<_>>();
     assert_eq!(since(&w), [5, 4, 4, 4, 5]);
+}
+
+#[test]
+fn a_merged_pg_has_the_objects_and_answered_requests_of_both() {
+    let mut w = World::of_eight_pgs();
+    for pg_num in [7, 4, 2, 1] {
+        w.shrink(pg_num);
+        w.check(15);
+        w = w.restarted();
+        w.map_all();
+        assert_eq!(w.shard.store.collections().count() as u32, pg_num);
+        w.check(15);
+    }
+    w.grow(3);
+    w.check(15);
+}
+
+#[test]
+fn a_sealed_pg_takes_no_write_until_the_merge_is_called_off() {
+    let mut w = World::of_eight_pgs();
+    w.change_pool(|pool, epoch| pool.seal(PG.pool, 4, epoch));
+    w.replies.clear();
+    w.send(99, "o1", Op::append(Bytes::from_static(b"more")));
+    w.settle();
+    assert!(w.replies.is_empty());
+    w.change_pool(PgPool::unseal);
+    w.check(15);
+}
+
+#[test]
+fn a_copy_that_was_not_sealed_is_incomplete_after_the_merge() {
+    let mut w = World::of_eight_pgs();
+    let disk = w.disk.clone();
+    w.shrink(4);
+    let mut late = World::start(disk, w.superblock, w.view.clone(), 3);
+    late.settle();
+    late.map_all();
+    assert_eq!(late.shard.pgs.len(), 4);
+    assert!(late.shard.pgs.values().all(|slot| slot.pg.is_being_copied()));
+}
+
+#[test]
+fn maps_from_before_a_merge_do_not_undo_it() {
+    let mut w = World::of_eight_pgs();
+    let old = w.view.clone();
+    w.shrink(4);
+    let mut again = World::start(w.disk.clone(), w.superblock, old, 3);
+    again.settle();
+    again.map_all();
+    assert_eq!(again.shard.pgs.len(), 4);
+    again.shrink(4);
+    again.check(15);
 }

@@ -1,0 +1,60 @@
+//! Two PGs become one, because the pool has fewer. Start with [`Pg::merge`]; docs/design/0012 has the steps.
+//!
+//! The *source* goes into the *target*, from which a split would make it. Both were sealed before, so every member has
+//! the same two logs and makes the same one of them. Any other copy becomes an incomplete one of the target.
+
+use super::changed::Changed;
+use super::dirty::Dirty;
+use super::info::CopyState;
+use super::log::PgLog;
+use super::split::set_entry;
+use super::{MetaChange, Pg, log_key};
+use maps::PgPool;
+use maps::pool::{PgMerge, child_seeds, is_merged};
+use types::{Epoch, PgId};
+
+impl Pg {
+    /// Whether this copy is a source or a target by the map of `epoch`.
+    pub fn has_to_merge(&self, epoch: Epoch, pg_num: u32) -> bool {
+        let is_news = epoch >= self.info.since && !self.is_deleting();
+        is_news && is_merged(self.id.seed, self.info.mapping.pg_num, pg_num)
+    }
+
+    /// Whether it has all that the PG had when it was sealed for this merge.
+    fn was_sealed(&self, merge: &PgMerge) -> bool {
+        let sealed = merge.last_epoch_started..merge.ready_epoch;
+        self.info.state == CopyState::Complete && sealed.contains(&self.info.last_started)
+    }
+
+    /// A target for this source, on an OSD that has none.
+    pub fn empty_target(&self, id: PgId) -> Self {
+        let mut pg = Self::with(id, self.me, self.info.clone(), PgLog::default(), Dirty::default());
+        (pg.epoch, pg.info.state) = (self.epoch, CopyState::Incomplete);
+        pg
+    }
+
+    /// Takes in the sources that this OSD has. Returns what is to be stored, in the transaction that removes their
+    /// meta objects. The next map begins an interval.
+    pub fn merge(&mut self, sources: Vec<Self>, epoch: Epoch, pool: &PgPool) -> Vec<MetaChange> {
+        let (merge, before) = (&pool.last_pg_merge, self.info.mapping.pg_num);
+        let has_all =
+            child_seeds(self.id.seed, pool.pg_num, before).eq(sources.iter().map(|pg| pg.id.seed));
+        let mut meta = Vec::new();
+        match &sources[..] {
+            [source] if has_all && self.was_sealed(merge) && source.was_sealed(merge) => {
+                self.log = PgLog::merged([&self.log, &source.log], merge.ready_epoch.0);
+                meta.push(MetaChange::RemoveRange { first: log_key(0), last: log_key(u64::MAX) });
+                meta.extend(self.log.after(0).map(set_entry));
+            }
+            _ => {
+                meta.extend(sources.into_iter().flat_map(|mut source| source.dirty.clear()));
+                meta.extend(self.forget_log(false));
+            }
+        }
+        let head = self.log.head().version;
+        (self.complete, self.durable, self.changed) = (head, head, Changed::after_version(head));
+        (self.info.mapping.pg_num, self.is_reshaped) = (pool.pg_num, true);
+        meta.push(self.reshaped_info(epoch));
+        meta
+    }
+}
