@@ -285,6 +285,7 @@ impl Monitor {
         let services = &mut self.services;
         services.snap_purge.on_tick(now.mono, &mut services.osd, &services.stats);
         services.osd.follow_pg_targets(&services.stats);
+        services.osd.follow_merges(now.mono, &services.stats);
         services.balancer.on_tick(now, &mut services.osd, &services.stats, &services.config);
         for line in autoscaler::on_tick(now, &mut self.services) {
             self.note(now, priority::INFO, line);

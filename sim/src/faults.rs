@@ -13,8 +13,8 @@ use std::time::Duration;
 use types::node::LogLevel;
 use types::zone::ZoneTraits;
 
-/// A pool whose PGs are split gets no more.
-const PGS_MAX: u32 = 32;
+/// PGs of a pool in which they are split and merged.
+const PGS: std::ops::RangeInclusive<u32> = 2..=32;
 
 /// A kind of misfortune.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -93,7 +93,7 @@ pub struct Plan {
     pub scrubs: bool,
     /// Monitors keep few epochs: an OSD that was away finds its maps trimmed.
     pub trims: bool,
-    /// The pool gets more PGs meanwhile.
+    /// The pool gets more PGs meanwhile, and fewer.
     pub splits: bool,
     /// One in this many accesses to metadata misses in the OSDs' stores; 0 for none.
     pub miss_one_in: u32,
@@ -192,7 +192,7 @@ impl Plan {
             return c.crash(victim);
         }
         if self.splits && c.world.chance.once_in(8) {
-            return split(c, report);
+            return change_pg_num(c, report);
         }
         if self.faults.is_empty() || c.world.chance.once_in(6) {
             return c.world.cut.clear();
@@ -283,12 +283,16 @@ impl Plan {
     }
 }
 
-/// The pool is to have more PGs, up to twice as many.
-fn split(c: &mut Cluster, report: &SharedReport) {
+/// The pool is to have more PGs, up to twice as many, or fewer, down to half.
+fn change_pg_num(c: &mut Cluster, report: &SharedReport) {
     let mut report = report.borrow_mut();
-    let pg_num = report.pg_num + c.world.chance.within(1..report.pg_num as u64 + 1) as u32;
-    if pg_num <= PGS_MAX && report.orders.len() < 4 {
-        report.pg_num = pg_num;
+    let step = c.world.chance.within(1..report.pg_num as u64 + 1) as u32;
+    let pg_num = match c.world.chance.once_in(3) {
+        true => report.pg_num + step,
+        false => report.pg_num - step.div_ceil(2),
+    };
+    if PGS.contains(&pg_num) && report.orders.len() < 4 {
+        (report.pg_num, report.pg_num_changes) = (pg_num, true);
         c.world.note(c.mons[0].host, LogLevel::Info, &format!("the pool is to have {pg_num} PGs"));
         report.orders.push_back(pool_set("pg_num", pg_num as u64));
     }

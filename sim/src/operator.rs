@@ -29,6 +29,8 @@ pub struct Report {
     pub done: Vec<(serde_json::Value, Bytes)>,
     /// Of the pool, as it was ordered last.
     pub pg_num: u32,
+    /// Another number was ordered at some time.
+    pub pg_num_changes: bool,
 }
 impl Default for Report {
     fn default() -> Self {
@@ -40,6 +42,7 @@ impl Default for Report {
             orders: VecDeque::new(),
             done: Vec::new(),
             pg_num: PGS,
+            pg_num_changes: false,
         }
     }
 }
@@ -134,8 +137,9 @@ impl Operator {
         let wanted = self.report.borrow().pg_num;
         let pools = dump["pools"].as_array().into_iter().flatten();
         let mut pool = pools.filter(|pool| pool["pool_name"] == self.pool.as_str());
-        self.is_grown =
-            pool.all(|pool| ["pg_num", "pg_placement_num"].iter().all(|name| pool[name] == wanted));
+        self.is_grown = pool.all(|pool| {
+            ["pg_num", "pg_num_pending", "pg_placement_num"].iter().all(|name| pool[name] == wanted)
+        });
     }
 
     fn on_status(&mut self, now: Now, text: &[u8], fx: &mut Fx) {
@@ -159,7 +163,7 @@ impl Operator {
         report.whole = self.created
             && report.orders.is_empty()
             && self.order.is_none()
-            && (report.pg_num == PGS || self.is_grown)
+            && (!report.pg_num_changes || self.is_grown)
             && up == self.osds as u64
             && pgs > 0
             && whole == pgs;
@@ -189,7 +193,7 @@ impl Node for Operator {
                 let order = self.report.borrow_mut().orders.pop_front();
                 self.order = order.map(|o| (self.command(now, o.clone(), fx), o));
             }
-            let is_asked = self.report.borrow().pg_num != PGS;
+            let is_asked = self.report.borrow().pg_num_changes;
             if is_asked && self.dump.is_none() {
                 let cmd = serde_json::json!({ "prefix": "osd dump", "format": "json" });
                 self.dump = Some(self.command(now, cmd, fx));

@@ -1,4 +1,4 @@
-//! A pool gets more placement groups while clients write to it and OSDs come and go.
+//! A pool gets more placement groups, and fewer, while clients write to it and OSDs come and go.
 
 use crate::acceptance::directory;
 use crate::acked::{Writer, read_back};
@@ -47,20 +47,38 @@ pub fn run() -> anyhow::Result<Outcome> {
     c.wait_healthy(120)?;
     check_small(&c)?;
     let (objects, text) = read_back(&c, &["split".to_owned()])?;
-    check_counts(&c)?;
-    scrub(&c)?;
-    c.fails("ceph osd pool set p1 pg_num 32", 95, "PGs are not merged")?;
+    check_counts(&c, 64)?;
+    let merged = merge(&mut c)?;
 
     // What is stored is whole without what was in memory.
     c.stop()?;
     c.start()?;
     c.wait_healthy(60)?;
-    read_back(&c, &["split".to_owned()])?;
+    read_back(&c, &["split", "merge"].map(str::to_owned))?;
     check_small(&c)?;
     Ok(Outcome::Passed(format!(
-        "8 to 64: {text}; the slowest write of {objects} took {}",
-        ms(pause)
+        "8 to 64: {text}; the slowest write of {objects} took {}; back to 40: {}",
+        ms(pause),
+        ms(merged)
     )))
+}
+
+/// Both pools get fewer PGs, one of them with an exception to CRUSH. Returns the time of the slowest write.
+fn merge(c: &mut Cluster) -> anyhow::Result<Duration> {
+    c.fails("ceph osd pool set p1 pg_num 1", 95, "PGs of different store shards are not merged")?;
+    let writer = Writer::start(c, "merge", DEPTH)?;
+    c.ok("ceph osd set-require-min-compat-client luminous && ceph osd pg-upmap 1.3f 3 2 1")?;
+    c.ok("ceph osd pool set p1 pg_num 40 && ceph osd pool set small pg_num 7")?;
+    for (pool, wanted) in [("p1", 40), ("small", 7)] {
+        wait_until(c, pool, "pg_num", |found| found == wanted)?;
+    }
+    writer.goes_on(PATIENCE).context("after merges")?;
+    let pause = writer.slowest()?;
+    drop(writer);
+    c.wait_healthy(120)?;
+    check_counts(c, 40)?;
+    scrub(c)?;
+    Ok(pause)
 }
 
 fn kill(c: &Cluster, name: &str) -> anyhow::Result<()> {
@@ -71,16 +89,25 @@ fn kill(c: &Cluster, name: &str) -> anyhow::Result<()> {
 
 /// Waits until the pool has as many as it is to have.
 fn wait_for(c: &Cluster, pool: &str, what: &str, wanted: u32) -> anyhow::Result<()> {
+    wait_until(c, pool, what, |found| found >= wanted)
+}
+
+fn wait_until(
+    c: &Cluster,
+    pool: &str,
+    what: &str,
+    is_there: impl Fn(u32) -> bool,
+) -> anyhow::Result<()> {
     let begin = Instant::now();
     loop {
         let text = c.ok(&format!("ceph osd pool get {pool} {what}"))?;
         let found: u32 = text.rsplit(' ').next().unwrap_or_default().parse()?;
-        if found >= wanted {
+        if is_there(found) {
             println!("{pool}: {what} {found} after {}", ms(begin.elapsed()));
             return Ok(());
         }
         if begin.elapsed() > Duration::from_secs(300) {
-            bail!("{pool}: {what} is {found}, not {wanted}:\n{}", c.last_words());
+            bail!("{pool}: {what} stays {found}:\n{}", c.last_words());
         }
         std::thread::sleep(Duration::from_millis(200));
     }
@@ -100,7 +127,7 @@ fn check_small(c: &Cluster) -> anyhow::Result<()> {
 }
 
 /// The placement groups count all objects, each once.
-fn check_counts(c: &Cluster) -> anyhow::Result<()> {
+fn check_counts(c: &Cluster, pgs: u32) -> anyhow::Result<()> {
     let listed = c.ok("rados -p p1 ls | sort -u | wc -l")?;
     let begin = Instant::now();
     let counted = "ceph pg dump -f json 2>/dev/null | python3 -c 'import json, sys
@@ -108,7 +135,7 @@ pgs = [pg for pg in json.load(sys.stdin)[\"pg_map\"][\"pg_stats\"] if pg[\"pgid\
 print(len(pgs), sum(pg[\"stat_sum\"][\"num_objects\"] for pg in pgs))'";
     loop {
         let text = c.ok(counted)?;
-        if text == format!("64 {listed}") {
+        if text == format!("{pgs} {listed}") {
             return Ok(());
         }
         ensure!(begin.elapsed() < Duration::from_secs(90), "{listed} objects, pg dump has {text}");

@@ -359,13 +359,19 @@ pub fn set_pg_num(
         ));
     }
     let n = n as u32;
-    if n < pool.pg_num {
+    let least = pool.pg_num_least(services.osd.store_shards_max());
+    if n < least {
         return Err(Failure::new(
             errno::EOPNOTSUPP,
-            format!(
-                "PGs are not merged: pg_num of a pool can grow, and this one has {}",
-                pool.pg_num
-            ),
+            format!("pg_num {n} is below {least}: PGs of different store shards are not merged"),
+        ));
+    }
+    if n < pool.pg_num
+        && let Some(osd) = services.osd.osds_without_merges().first()
+    {
+        return Err(Failure::new(
+            errno::EPERM,
+            format!("osd.{osd} cannot merge PGs: it has to run this release first"),
         ));
     }
     if n > pool.pg_num_target {
@@ -387,7 +393,7 @@ pub fn set_pg_num(
     if let Some(max) = bound("pg_num_max").filter(|max| n as i64 > *max) {
         return Err(Failure::invalid(format!("specified pg_num {n} > pg_num_max {max}")));
     }
-    if pool.pg_num_target == pool.pgp_num_target {
+    if pool.pg_num_target == pool.pgp_num_target || n < pool.pgp_num_target {
         pool.pgp_num_target = n;
     }
     pool.pg_num_target = n;

@@ -22,7 +22,11 @@ use types::{DecodeError, EntityKind, features};
 
 /// What an OSD with these features can do that those of the first release cannot.
 fn beyond_first_release(features: u64) -> String {
-    let all = [(features::SNAPSHOTS, snaps::SNAPSHOTS), (features::SPLITS, snaps::SPLITS)];
+    let all = [
+        (features::SNAPSHOTS, snaps::SNAPSHOTS),
+        (features::SPLITS, snaps::SPLITS),
+        (features::MERGES, snaps::MERGES),
+    ];
     let said = all.into_iter().filter(|(bit, _)| features::has(features, *bit));
     said.map(|(_, name)| name).collect::<Vec<_>>().join(" ")
 }
@@ -233,6 +237,10 @@ impl Monitor {
             slow: stats.slow,
             done: stats.done,
         };
+        // Clients of sealed PGs wait for the merge.
+        if stats.pgs.iter().any(|pg| pg.state & crate::pg_stats::pg_state::PREMERGE != 0) {
+            self.next_tick = now.mono;
+        }
         self.services.stats.on_report(now, stats.osd, stat, stats.pgs);
         // One who lags without following the map is told. Its own monitor knows what it follows.
         let follows = is_remote(conn) || self.sessions[&conn].subscriptions.contains_key("osdmap");

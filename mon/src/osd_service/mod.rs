@@ -7,6 +7,7 @@
 mod diff;
 mod lent;
 pub mod liveness;
+mod merges;
 mod pg_num;
 pub mod snaps;
 mod subtree;
@@ -53,6 +54,7 @@ pub struct OsdService {
     pub epochs_kept: u32,
     pub liveness: Liveness,
     joins: lent::Joins,
+    merges: merges::Merges,
     purged: snaps::Purged,
 }
 
@@ -129,6 +131,7 @@ impl OsdService {
             epochs_kept: EPOCHS_KEPT,
             liveness: Liveness::default(),
             joins: lent::Joins::default(),
+            merges: merges::Merges::default(),
             purged: snaps::Purged::load(store),
         })
     }

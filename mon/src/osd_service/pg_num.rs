@@ -3,11 +3,13 @@
 //! PGs are split first, each in two at most in one map. A new PG lies where its parent does, until `pgp_num` has it lie
 //! elsewhere: that follows in small steps, so that little is copied and stored twice at a time.
 //!
-//! PGs are split when all of the pool serve, also while OSDs are away, and moved when all are clean.
+//! PGs are split when all of the pool serve, also while OSDs are away, and moved when all are clean. For fewer PGs
+//! `pgp_num` goes first, and `merges.rs` follows.
 
 use super::OsdService;
-use super::snaps::SPLITS;
+use super::snaps::{MERGES, SPLITS};
 use crate::pg_stats::{PgStats, pg_state};
+use maps::pool::is_merged;
 use maps::{OsdMap, PgPool};
 use types::{OsdId, PoolId};
 
@@ -18,26 +20,33 @@ const MOVED_ONE_IN: u32 = 8;
 
 /// The next step of a pool, if it is not where it is to be.
 fn step(pool: &PgPool, store_shards: u32) -> Option<PgPool> {
+    if pool.pg_num_pending < pool.pg_num {
+        return None;
+    }
     let mut next = pool.clone();
     if pool.pg_num < pool.pg_num_target {
         let twice = pool.pg_num.saturating_mul(2);
         next.grow(pool.pg_num_target.min(twice), store_shards);
         return Some(next);
     }
-    let (now, target) = (pool.pgp_num, pool.pgp_num_target.min(pool.pg_num));
+    let (now, target) = (pool.pgp_num, pool.pgp_num_target.min(pool.pg_num_target));
     let most = (pool.pg_num / MOVED_ONE_IN).max(1);
     next.pgp_num = target.clamp(now.saturating_sub(most), now.saturating_add(most));
     (next.pgp_num != now).then_some(next)
 }
 
 /// Whether every PG of the pool is in this state where the map has it.
-fn are_all(map: &OsdMap, stats: &PgStats, pool: PoolId, state: u64) -> bool {
+pub(super) fn are_all(map: &OsdMap, stats: &PgStats, pool: PoolId, state: u64) -> bool {
+    let PgPool { last_pg_merge: merge, pg_num, .. } = &map.pools[&pool];
     map.pgs_of_pool(pool).all(|pg| {
         let Some(stat) = stats.pg(map, pg) else { return false };
         let mapping = map.pg_to_up_acting(pg);
         let is_there = stat.up.iter().copied().eq(mapping.up_osds())
             && stat.acting.iter().copied().eq(mapping.acting_osds());
-        stat.state & (state | pg_state::STALE) == state && is_there
+        // OSDs need what the map says of the last merge until its PGs have served.
+        let is_old = stat.interval_first < merge.ready_epoch
+            && is_merged(pg.seed, merge.source.seed + 1, *pg_num);
+        stat.state & (state | pg_state::STALE) == state && is_there && !is_old
     })
 }
 
@@ -66,13 +75,21 @@ impl OsdService {
 
     /// OSDs that cannot split PGs, being of an earlier release. One that is down is asked for too: it has copies.
     pub fn osds_without_splits(&self) -> Vec<OsdId> {
+        self.osds_without(SPLITS)
+    }
+    /// The same for merges.
+    pub fn osds_without_merges(&self) -> Vec<OsdId> {
+        self.osds_without(MERGES)
+    }
+
+    fn osds_without(&self, feature: &str) -> Vec<OsdId> {
         let has_booted = |osd: &OsdId| self.latest_metadata(*osd).is_some();
         let all = self.view().osds().filter(has_booted);
-        all.filter(|osd| !self.has_feature(*osd, SPLITS)).collect()
+        all.filter(|osd| !self.has_feature(*osd, feature)).collect()
     }
 
     /// Store shards of the OSD that has most.
-    fn store_shards_max(&self) -> u32 {
+    pub fn store_shards_max(&self) -> u32 {
         let said = |osd| {
             let shards = self.latest_metadata(osd)?.get("kermes_store_shards")?.as_str()?;
             shards.parse().ok()

@@ -21,6 +21,8 @@ pub const FEATURES: &str = "kermes_features";
 pub const SNAPSHOTS: &str = "snapshots";
 /// Among them: it splits PGs.
 pub const SPLITS: &str = "splits";
+/// Among them: it merges PGs.
+pub const MERGES: &str = "merges";
 
 /// Why a request about snapshots of a pool is refused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

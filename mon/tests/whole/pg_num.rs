@@ -38,8 +38,8 @@ fn pgs_are_split_when_all_of_the_pool_serve() {
     w.after(Duration::from_secs(3));
     assert_eq!(counts(&w), [4, 2, 7, 7], "the new ones have yet to serve");
 
-    let why = "PGs are not merged: pg_num of a pool can grow, and this one has 4";
-    assert_eq!(set(&mut w, peer, "pg_num", 3), (-95, why.to_owned()));
+    let why = "osd.0 cannot merge PGs: it has to run this release first";
+    assert_eq!(set(&mut w, peer, "pg_num", 3), (-1, why.to_owned()));
     assert_eq!(set(&mut w, peer, "pg_num", 4).0, 0, "it goes no further");
     assert_eq!(counts(&w), [4, 2, 4, 4]);
     let why = "specified pgp_num 5 > pg_num 4";
