@@ -2,6 +2,7 @@
 //! PG and no OSD how it is until it reports again, only how much there was ([`kept`]).
 
 pub mod history;
+pub mod images;
 pub mod kept;
 pub mod progress;
 pub mod rates;
@@ -91,6 +92,7 @@ pub struct PgStats {
     counters: BTreeMap<PgId, (OsdId, ClientIo)>,
     rates: Rates,
     pub history: History,
+    pub images: images::Images,
     /// What clients did and what was copied at the PGs that each OSD leads, since this monitor started.
     led: BTreeMap<u32, ClientIo>,
     /// While objects are copied to members that lack them.
@@ -203,6 +205,7 @@ impl PgStats {
 
     pub fn on_tick(&mut self, now: Now) {
         self.rates.on_tick(now.mono);
+        self.images.on_tick(now.mono);
         self.history.on_tick(now, self.rates.of(None));
         let missing = self.recovering.values().copied().reduce(|sum, more| sum + more);
         let before = self.progress;

@@ -35,6 +35,7 @@ use messenger::auth::required::Required;
 use messenger::auth::{AuthName, ClientAuth};
 use messenger::message::Message;
 use messenger::messages::force::ForceOrder;
+use messenger::messages::image_stats::ImageStats;
 use messenger::messages::internal::{PgStat, RotatingKeysReply, Space};
 use messenger::messages::peer::{Heartbeat, PeerMessage};
 use messenger::messages::scrub::ScrubOrder;
@@ -161,6 +162,7 @@ pub enum OsdHop {
     Stats {
         pgs: Vec<PgStat>,
         core: CoreStats,
+        images: Option<Box<ImageStats>>,
     },
     ClientOp(Box<ClientOp>),
     Reply {
@@ -244,6 +246,8 @@ pub struct OsdNode {
     pub(crate) stats_at: Instant,
     pub(crate) stats_soon: bool,
     pub(crate) stats_full_at: Instant,
+    /// When images were last reported.
+    images_told_at: Instant,
     /// All commits that had been counted at the last report.
     pub(crate) commits_before: Average,
 }
@@ -332,6 +336,7 @@ impl OsdNode {
             stats_at: Instant::NEVER,
             stats_soon: false,
             stats_full_at: Instant::ZERO,
+            images_told_at: Instant::ZERO,
             commits_before: Average::default(),
             settings: Settings::new(By::OSD, &config.options),
             commands: observe::Commands::default(),
@@ -542,7 +547,9 @@ impl OsdNode {
             OsdHop::Answered { osd, at } => self.note_answered(osd, at),
             OsdHop::Neighbours(osds) => self.on_neighbours(from, osds),
             OsdHop::Wishes(wishes) => self.on_wishes(now, wishes, fx),
-            OsdHop::Stats { pgs, core } => self.on_core_stats(now, from, pgs, core, fx),
+            OsdHop::Stats { pgs, core, images } => {
+                self.on_core_stats(now, from, pgs, core, images.map(|images| *images), fx)
+            }
             OsdHop::ClientOp(op) => self.run_op(now, op, fx),
             OsdHop::Reply { origin, reply } => self.reply(now, origin, reply, fx),
             OsdHop::Dropped { origin } => self.dropped(origin, fx),

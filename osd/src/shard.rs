@@ -10,6 +10,7 @@ mod bench;
 mod copy_from;
 mod count;
 mod force;
+mod images;
 mod list;
 mod load;
 mod look;
@@ -224,6 +225,7 @@ pub struct Shard {
     unloaded: BTreeMap<PgId, VecDeque<Box<ClientOp>>>,
     /// PGs that count as not loaded, because one that they are merged with is not.
     unmerged: Vec<PgSlot>,
+    images: images::Images,
     stored_map: Option<Bytes>,
     /// What the device refused; tried again at each tick.
     later: Vec<Task>,
@@ -314,6 +316,7 @@ impl Shard {
             loading: None,
             unloaded: BTreeMap::new(),
             unmerged: Vec::new(),
+            images: images::Images::default(),
             stored_map: None,
             later: Vec::new(),
             pgs: BTreeMap::new(),

@@ -340,6 +340,18 @@ const showPools = ({ pools, capacity }) => {
   });
 };
 
+const showImages = ({ images = [] }) => {
+  $("images-section").hidden = images.length === 0;
+  const spec = (image) => [image.pool, image.namespace, image.name].filter(Boolean).join("/");
+  const create = () => make("tr", "", Object.assign(make("th"), { scope: "row" }), ...numbers(false, false, true, true, true));
+  sync($("images"), images, spec, create, (row, image) => {
+    const latencies = [image.read_us, image.write_us].map((us) => (us ? micros(us) : ""));
+    const data = rate(image.read_bytes_per_second + image.write_bytes_per_second);
+    const values = [spec(image), count(image.reads_per_second), count(image.writes_per_second), data, ...latencies];
+    values.forEach((value, index) => text(row.children[index], value));
+  });
+};
+
 // Asking.
 
 let answered = 0;
@@ -376,6 +388,7 @@ const show = (now) => {
   showSlow(now);
   showTree(now);
   showPools(now);
+  showImages(now);
   const marks = { HEALTH_OK: "", HEALTH_WARN: "▲ ", HEALTH_ERR: "■ " };
   document.title = `${marks[now.health.status]}${headline(now)} – Kermes`;
 };

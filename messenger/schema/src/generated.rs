@@ -2258,6 +2258,8 @@ mod root {
             pub writes: ::core::option::Option<::planus::alloc::boxed::Box<self::OpTotals>>,
             /// The field `read_writes` in the table `OsdStats`
             pub read_writes: ::core::option::Option<::planus::alloc::boxed::Box<self::OpTotals>>,
+            /// The field `images` in the table `OsdStats`
+            pub images: ::core::option::Option<::planus::alloc::boxed::Box<self::ImageStats>>,
         }
 
         #[allow(clippy::derivable_impls)]
@@ -2279,6 +2281,7 @@ mod root {
                     reads: ::core::default::Default::default(),
                     writes: ::core::default::Default::default(),
                     read_writes: ::core::default::Default::default(),
+                    images: ::core::default::Default::default(),
                 }
             }
         }
@@ -2310,6 +2313,7 @@ mod root {
                 field_reads: impl ::planus::WriteAsOptional<::planus::Offset<self::OpTotals>>,
                 field_writes: impl ::planus::WriteAsOptional<::planus::Offset<self::OpTotals>>,
                 field_read_writes: impl ::planus::WriteAsOptional<::planus::Offset<self::OpTotals>>,
+                field_images: impl ::planus::WriteAsOptional<::planus::Offset<self::ImageStats>>,
             ) -> ::planus::Offset<Self> {
                 let prepared_osd = field_osd.prepare(builder, &0);
                 let prepared_epoch = field_epoch.prepare(builder, &0);
@@ -2326,8 +2330,9 @@ mod root {
                 let prepared_reads = field_reads.prepare(builder);
                 let prepared_writes = field_writes.prepare(builder);
                 let prepared_read_writes = field_read_writes.prepare(builder);
+                let prepared_images = field_images.prepare(builder);
 
-                let mut table_writer: ::planus::table_writer::TableWriter<34> =
+                let mut table_writer: ::planus::table_writer::TableWriter<36> =
                     ::core::default::Default::default();
                 if prepared_sequence.is_some() {
                     table_writer.write_entry::<u64>(3);
@@ -2374,6 +2379,9 @@ mod root {
                 }
                 if prepared_read_writes.is_some() {
                     table_writer.write_entry::<::planus::Offset<self::OpTotals>>(14);
+                }
+                if prepared_images.is_some() {
+                    table_writer.write_entry::<::planus::Offset<self::ImageStats>>(15);
                 }
 
                 unsafe {
@@ -2437,6 +2445,9 @@ mod root {
                         {
                             object_writer.write::<_, _, 4>(&prepared_read_writes);
                         }
+                        if let ::core::option::Option::Some(prepared_images) = prepared_images {
+                            object_writer.write::<_, _, 4>(&prepared_images);
+                        }
                     });
                 }
                 builder.current_offset()
@@ -2484,6 +2495,7 @@ mod root {
                     &self.reads,
                     &self.writes,
                     &self.read_writes,
+                    &self.images,
                 )
             }
         }
@@ -2874,6 +2886,69 @@ mod root {
         impl<T0, T1, T2, T3, T4, T5, T6, T7, T8, T9, T10, T11, T12, T13, T14>
             OsdStatsBuilder<(T0, T1, T2, T3, T4, T5, T6, T7, T8, T9, T10, T11, T12, T13, T14)>
         {
+            /// Setter for the [`images` field](OsdStats#structfield.images).
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn images<T15>(
+                self,
+                value: T15,
+            ) -> OsdStatsBuilder<(
+                T0,
+                T1,
+                T2,
+                T3,
+                T4,
+                T5,
+                T6,
+                T7,
+                T8,
+                T9,
+                T10,
+                T11,
+                T12,
+                T13,
+                T14,
+                T15,
+            )>
+            where
+                T15: ::planus::WriteAsOptional<::planus::Offset<self::ImageStats>>,
+            {
+                let (v0, v1, v2, v3, v4, v5, v6, v7, v8, v9, v10, v11, v12, v13, v14) = self.0;
+                OsdStatsBuilder((
+                    v0, v1, v2, v3, v4, v5, v6, v7, v8, v9, v10, v11, v12, v13, v14, value,
+                ))
+            }
+
+            /// Sets the [`images` field](OsdStats#structfield.images) to null.
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn images_as_null(
+                self,
+            ) -> OsdStatsBuilder<(
+                T0,
+                T1,
+                T2,
+                T3,
+                T4,
+                T5,
+                T6,
+                T7,
+                T8,
+                T9,
+                T10,
+                T11,
+                T12,
+                T13,
+                T14,
+                (),
+            )> {
+                self.images(())
+            }
+        }
+
+        impl<T0, T1, T2, T3, T4, T5, T6, T7, T8, T9, T10, T11, T12, T13, T14, T15>
+            OsdStatsBuilder<(T0, T1, T2, T3, T4, T5, T6, T7, T8, T9, T10, T11, T12, T13, T14, T15)>
+        {
             /// Finish writing the builder to get an [Offset](::planus::Offset) to a serialized [OsdStats].
             #[inline]
             pub fn finish(self, builder: &mut ::planus::Builder) -> ::planus::Offset<OsdStats>
@@ -2900,8 +2975,26 @@ mod root {
             T12: ::planus::WriteAsOptional<::planus::Offset<self::OpTotals>>,
             T13: ::planus::WriteAsOptional<::planus::Offset<self::OpTotals>>,
             T14: ::planus::WriteAsOptional<::planus::Offset<self::OpTotals>>,
+            T15: ::planus::WriteAsOptional<::planus::Offset<self::ImageStats>>,
         > ::planus::WriteAs<::planus::Offset<OsdStats>>
-            for OsdStatsBuilder<(T0, T1, T2, T3, T4, T5, T6, T7, T8, T9, T10, T11, T12, T13, T14)>
+            for OsdStatsBuilder<(
+                T0,
+                T1,
+                T2,
+                T3,
+                T4,
+                T5,
+                T6,
+                T7,
+                T8,
+                T9,
+                T10,
+                T11,
+                T12,
+                T13,
+                T14,
+                T15,
+            )>
         {
             type Prepared = ::planus::Offset<OsdStats>;
 
@@ -2927,8 +3020,26 @@ mod root {
             T12: ::planus::WriteAsOptional<::planus::Offset<self::OpTotals>>,
             T13: ::planus::WriteAsOptional<::planus::Offset<self::OpTotals>>,
             T14: ::planus::WriteAsOptional<::planus::Offset<self::OpTotals>>,
+            T15: ::planus::WriteAsOptional<::planus::Offset<self::ImageStats>>,
         > ::planus::WriteAsOptional<::planus::Offset<OsdStats>>
-            for OsdStatsBuilder<(T0, T1, T2, T3, T4, T5, T6, T7, T8, T9, T10, T11, T12, T13, T14)>
+            for OsdStatsBuilder<(
+                T0,
+                T1,
+                T2,
+                T3,
+                T4,
+                T5,
+                T6,
+                T7,
+                T8,
+                T9,
+                T10,
+                T11,
+                T12,
+                T13,
+                T14,
+                T15,
+            )>
         {
             type Prepared = ::planus::Offset<OsdStats>;
 
@@ -2957,14 +3068,33 @@ mod root {
             T12: ::planus::WriteAsOptional<::planus::Offset<self::OpTotals>>,
             T13: ::planus::WriteAsOptional<::planus::Offset<self::OpTotals>>,
             T14: ::planus::WriteAsOptional<::planus::Offset<self::OpTotals>>,
+            T15: ::planus::WriteAsOptional<::planus::Offset<self::ImageStats>>,
         > ::planus::WriteAsOffset<OsdStats>
-            for OsdStatsBuilder<(T0, T1, T2, T3, T4, T5, T6, T7, T8, T9, T10, T11, T12, T13, T14)>
+            for OsdStatsBuilder<(
+                T0,
+                T1,
+                T2,
+                T3,
+                T4,
+                T5,
+                T6,
+                T7,
+                T8,
+                T9,
+                T10,
+                T11,
+                T12,
+                T13,
+                T14,
+                T15,
+            )>
         {
             #[inline]
             fn prepare(&self, builder: &mut ::planus::Builder) -> ::planus::Offset<OsdStats> {
-                let (v0, v1, v2, v3, v4, v5, v6, v7, v8, v9, v10, v11, v12, v13, v14) = &self.0;
+                let (v0, v1, v2, v3, v4, v5, v6, v7, v8, v9, v10, v11, v12, v13, v14, v15) =
+                    &self.0;
                 OsdStats::create(
-                    builder, v0, v1, v2, v3, v4, v5, v6, v7, v8, v9, v10, v11, v12, v13, v14,
+                    builder, v0, v1, v2, v3, v4, v5, v6, v7, v8, v9, v10, v11, v12, v13, v14, v15,
                 )
             }
         }
@@ -3081,6 +3211,14 @@ mod root {
             ) -> ::planus::Result<::core::option::Option<self::OpTotalsRef<'a>>> {
                 self.0.access(14, "OsdStats", "read_writes")
             }
+
+            /// Getter for the [`images` field](OsdStats#structfield.images).
+            #[inline]
+            pub fn images(
+                &self,
+            ) -> ::planus::Result<::core::option::Option<self::ImageStatsRef<'a>>> {
+                self.0.access(15, "OsdStats", "images")
+            }
         }
 
         impl<'a> ::core::fmt::Debug for OsdStatsRef<'a> {
@@ -3110,6 +3248,9 @@ mod root {
                     self.read_writes().transpose()
                 {
                     f.field("read_writes", &field_read_writes);
+                }
+                if let ::core::option::Option::Some(field_images) = self.images().transpose() {
+                    f.field("images", &field_images);
                 }
                 f.finish()
             }
@@ -3162,6 +3303,13 @@ mod root {
                     {
                         ::core::option::Option::Some(::planus::alloc::boxed::Box::new(
                             ::core::convert::TryInto::try_into(read_writes)?,
+                        ))
+                    } else {
+                        ::core::option::Option::None
+                    },
+                    images: if let ::core::option::Option::Some(images) = value.images()? {
+                        ::core::option::Option::Some(::planus::alloc::boxed::Box::new(
+                            ::core::convert::TryInto::try_into(images)?,
                         ))
                     } else {
                         ::core::option::Option::None
@@ -3236,10 +3384,1326 @@ mod root {
             }
         }
 
+        /// The table `ImageStats` in the namespace `kermes`
+        ///
+        /// Generated from these locations:
+        /// * Table `ImageStats` in the file `messenger/schema/kermes.fbs:74`
+        #[derive(
+            Clone,
+            Debug,
+            PartialEq,
+            PartialOrd,
+            Eq,
+            Ord,
+            Hash,
+            ::serde::Serialize,
+            ::serde::Deserialize,
+        )]
+        pub struct ImageStats {
+            /// The field `core` in the table `ImageStats`
+            pub core: u16,
+            /// The field `span_ms` in the table `ImageStats`
+            pub span_ms: u32,
+            /// The field `used` in the table `ImageStats`
+            pub used: ::core::option::Option<::planus::alloc::vec::Vec<self::ImageUse>>,
+            /// The field `directories` in the table `ImageStats`
+            pub directories:
+                ::core::option::Option<::planus::alloc::vec::Vec<self::ImageDirectory>>,
+        }
+
+        #[allow(clippy::derivable_impls)]
+        impl ::core::default::Default for ImageStats {
+            fn default() -> Self {
+                Self {
+                    core: 0,
+                    span_ms: 0,
+                    used: ::core::default::Default::default(),
+                    directories: ::core::default::Default::default(),
+                }
+            }
+        }
+
+        impl ImageStats {
+            /// Creates a [ImageStatsBuilder] for serializing an instance of this table.
+            #[inline]
+            pub fn builder() -> ImageStatsBuilder<()> {
+                ImageStatsBuilder(())
+            }
+
+            #[allow(clippy::too_many_arguments)]
+            pub fn create(
+                builder: &mut ::planus::Builder,
+                field_core: impl ::planus::WriteAsDefault<u16, u16>,
+                field_span_ms: impl ::planus::WriteAsDefault<u32, u32>,
+                field_used: impl ::planus::WriteAsOptional<
+                    ::planus::Offset<[::planus::Offset<self::ImageUse>]>,
+                >,
+                field_directories: impl ::planus::WriteAsOptional<
+                    ::planus::Offset<[::planus::Offset<self::ImageDirectory>]>,
+                >,
+            ) -> ::planus::Offset<Self> {
+                let prepared_core = field_core.prepare(builder, &0);
+                let prepared_span_ms = field_span_ms.prepare(builder, &0);
+                let prepared_used = field_used.prepare(builder);
+                let prepared_directories = field_directories.prepare(builder);
+
+                let mut table_writer: ::planus::table_writer::TableWriter<12> =
+                    ::core::default::Default::default();
+                if prepared_span_ms.is_some() {
+                    table_writer.write_entry::<u32>(1);
+                }
+                if prepared_used.is_some() {
+                    table_writer
+                        .write_entry::<::planus::Offset<[::planus::Offset<self::ImageUse>]>>(2);
+                }
+                if prepared_directories.is_some() {
+                    table_writer
+                        .write_entry::<::planus::Offset<[::planus::Offset<self::ImageDirectory>]>>(
+                            3,
+                        );
+                }
+                if prepared_core.is_some() {
+                    table_writer.write_entry::<u16>(0);
+                }
+
+                unsafe {
+                    table_writer.finish(builder, |object_writer| {
+                        if let ::core::option::Option::Some(prepared_span_ms) = prepared_span_ms {
+                            object_writer.write::<_, _, 4>(&prepared_span_ms);
+                        }
+                        if let ::core::option::Option::Some(prepared_used) = prepared_used {
+                            object_writer.write::<_, _, 4>(&prepared_used);
+                        }
+                        if let ::core::option::Option::Some(prepared_directories) =
+                            prepared_directories
+                        {
+                            object_writer.write::<_, _, 4>(&prepared_directories);
+                        }
+                        if let ::core::option::Option::Some(prepared_core) = prepared_core {
+                            object_writer.write::<_, _, 2>(&prepared_core);
+                        }
+                    });
+                }
+                builder.current_offset()
+            }
+        }
+
+        impl ::planus::WriteAs<::planus::Offset<ImageStats>> for ImageStats {
+            type Prepared = ::planus::Offset<Self>;
+
+            #[inline]
+            fn prepare(&self, builder: &mut ::planus::Builder) -> ::planus::Offset<ImageStats> {
+                ::planus::WriteAsOffset::prepare(self, builder)
+            }
+        }
+
+        impl ::planus::WriteAsOptional<::planus::Offset<ImageStats>> for ImageStats {
+            type Prepared = ::planus::Offset<Self>;
+
+            #[inline]
+            fn prepare(
+                &self,
+                builder: &mut ::planus::Builder,
+            ) -> ::core::option::Option<::planus::Offset<ImageStats>> {
+                ::core::option::Option::Some(::planus::WriteAsOffset::prepare(self, builder))
+            }
+        }
+
+        impl ::planus::WriteAsOffset<ImageStats> for ImageStats {
+            #[inline]
+            fn prepare(&self, builder: &mut ::planus::Builder) -> ::planus::Offset<ImageStats> {
+                ImageStats::create(builder, self.core, self.span_ms, &self.used, &self.directories)
+            }
+        }
+
+        /// Builder for serializing an instance of the [ImageStats] type.
+        ///
+        /// Can be created using the [ImageStats::builder] method.
+        #[derive(Debug)]
+        #[must_use]
+        pub struct ImageStatsBuilder<State>(State);
+
+        impl ImageStatsBuilder<()> {
+            /// Setter for the [`core` field](ImageStats#structfield.core).
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn core<T0>(self, value: T0) -> ImageStatsBuilder<(T0,)>
+            where
+                T0: ::planus::WriteAsDefault<u16, u16>,
+            {
+                ImageStatsBuilder((value,))
+            }
+
+            /// Sets the [`core` field](ImageStats#structfield.core) to the default value.
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn core_as_default(self) -> ImageStatsBuilder<(::planus::DefaultValue,)> {
+                self.core(::planus::DefaultValue)
+            }
+        }
+
+        impl<T0> ImageStatsBuilder<(T0,)> {
+            /// Setter for the [`span_ms` field](ImageStats#structfield.span_ms).
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn span_ms<T1>(self, value: T1) -> ImageStatsBuilder<(T0, T1)>
+            where
+                T1: ::planus::WriteAsDefault<u32, u32>,
+            {
+                let (v0,) = self.0;
+                ImageStatsBuilder((v0, value))
+            }
+
+            /// Sets the [`span_ms` field](ImageStats#structfield.span_ms) to the default value.
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn span_ms_as_default(self) -> ImageStatsBuilder<(T0, ::planus::DefaultValue)> {
+                self.span_ms(::planus::DefaultValue)
+            }
+        }
+
+        impl<T0, T1> ImageStatsBuilder<(T0, T1)> {
+            /// Setter for the [`used` field](ImageStats#structfield.used).
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn used<T2>(self, value: T2) -> ImageStatsBuilder<(T0, T1, T2)>
+            where
+                T2: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::ImageUse>]>>,
+            {
+                let (v0, v1) = self.0;
+                ImageStatsBuilder((v0, v1, value))
+            }
+
+            /// Sets the [`used` field](ImageStats#structfield.used) to null.
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn used_as_null(self) -> ImageStatsBuilder<(T0, T1, ())> {
+                self.used(())
+            }
+        }
+
+        impl<T0, T1, T2> ImageStatsBuilder<(T0, T1, T2)> {
+            /// Setter for the [`directories` field](ImageStats#structfield.directories).
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn directories<T3>(self, value: T3) -> ImageStatsBuilder<(T0, T1, T2, T3)>
+            where
+                T3: ::planus::WriteAsOptional<
+                        ::planus::Offset<[::planus::Offset<self::ImageDirectory>]>,
+                    >,
+            {
+                let (v0, v1, v2) = self.0;
+                ImageStatsBuilder((v0, v1, v2, value))
+            }
+
+            /// Sets the [`directories` field](ImageStats#structfield.directories) to null.
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn directories_as_null(self) -> ImageStatsBuilder<(T0, T1, T2, ())> {
+                self.directories(())
+            }
+        }
+
+        impl<T0, T1, T2, T3> ImageStatsBuilder<(T0, T1, T2, T3)> {
+            /// Finish writing the builder to get an [Offset](::planus::Offset) to a serialized [ImageStats].
+            #[inline]
+            pub fn finish(self, builder: &mut ::planus::Builder) -> ::planus::Offset<ImageStats>
+            where
+                Self: ::planus::WriteAsOffset<ImageStats>,
+            {
+                ::planus::WriteAsOffset::prepare(&self, builder)
+            }
+        }
+
+        impl<
+            T0: ::planus::WriteAsDefault<u16, u16>,
+            T1: ::planus::WriteAsDefault<u32, u32>,
+            T2: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::ImageUse>]>>,
+            T3: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::ImageDirectory>]>>,
+        > ::planus::WriteAs<::planus::Offset<ImageStats>> for ImageStatsBuilder<(T0, T1, T2, T3)>
+        {
+            type Prepared = ::planus::Offset<ImageStats>;
+
+            #[inline]
+            fn prepare(&self, builder: &mut ::planus::Builder) -> ::planus::Offset<ImageStats> {
+                ::planus::WriteAsOffset::prepare(self, builder)
+            }
+        }
+
+        impl<
+            T0: ::planus::WriteAsDefault<u16, u16>,
+            T1: ::planus::WriteAsDefault<u32, u32>,
+            T2: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::ImageUse>]>>,
+            T3: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::ImageDirectory>]>>,
+        > ::planus::WriteAsOptional<::planus::Offset<ImageStats>>
+            for ImageStatsBuilder<(T0, T1, T2, T3)>
+        {
+            type Prepared = ::planus::Offset<ImageStats>;
+
+            #[inline]
+            fn prepare(
+                &self,
+                builder: &mut ::planus::Builder,
+            ) -> ::core::option::Option<::planus::Offset<ImageStats>> {
+                ::core::option::Option::Some(::planus::WriteAsOffset::prepare(self, builder))
+            }
+        }
+
+        impl<
+            T0: ::planus::WriteAsDefault<u16, u16>,
+            T1: ::planus::WriteAsDefault<u32, u32>,
+            T2: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::ImageUse>]>>,
+            T3: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::ImageDirectory>]>>,
+        > ::planus::WriteAsOffset<ImageStats> for ImageStatsBuilder<(T0, T1, T2, T3)>
+        {
+            #[inline]
+            fn prepare(&self, builder: &mut ::planus::Builder) -> ::planus::Offset<ImageStats> {
+                let (v0, v1, v2, v3) = &self.0;
+                ImageStats::create(builder, v0, v1, v2, v3)
+            }
+        }
+
+        /// Reference to a deserialized [ImageStats].
+        #[derive(Copy, Clone)]
+        pub struct ImageStatsRef<'a>(#[allow(dead_code)] ::planus::table_reader::Table<'a>);
+
+        impl<'a> ImageStatsRef<'a> {
+            /// Getter for the [`core` field](ImageStats#structfield.core).
+            #[inline]
+            pub fn core(&self) -> ::planus::Result<u16> {
+                ::core::result::Result::Ok(self.0.access(0, "ImageStats", "core")?.unwrap_or(0))
+            }
+
+            /// Getter for the [`span_ms` field](ImageStats#structfield.span_ms).
+            #[inline]
+            pub fn span_ms(&self) -> ::planus::Result<u32> {
+                ::core::result::Result::Ok(self.0.access(1, "ImageStats", "span_ms")?.unwrap_or(0))
+            }
+
+            /// Getter for the [`used` field](ImageStats#structfield.used).
+            #[inline]
+            pub fn used(
+                &self,
+            ) -> ::planus::Result<
+                ::core::option::Option<
+                    ::planus::Vector<'a, ::planus::Result<self::ImageUseRef<'a>>>,
+                >,
+            > {
+                self.0.access(2, "ImageStats", "used")
+            }
+
+            /// Getter for the [`directories` field](ImageStats#structfield.directories).
+            #[inline]
+            pub fn directories(
+                &self,
+            ) -> ::planus::Result<
+                ::core::option::Option<
+                    ::planus::Vector<'a, ::planus::Result<self::ImageDirectoryRef<'a>>>,
+                >,
+            > {
+                self.0.access(3, "ImageStats", "directories")
+            }
+        }
+
+        impl<'a> ::core::fmt::Debug for ImageStatsRef<'a> {
+            fn fmt(&self, f: &mut ::core::fmt::Formatter<'_>) -> ::core::fmt::Result {
+                let mut f = f.debug_struct("ImageStatsRef");
+                f.field("core", &self.core());
+                f.field("span_ms", &self.span_ms());
+                if let ::core::option::Option::Some(field_used) = self.used().transpose() {
+                    f.field("used", &field_used);
+                }
+                if let ::core::option::Option::Some(field_directories) =
+                    self.directories().transpose()
+                {
+                    f.field("directories", &field_directories);
+                }
+                f.finish()
+            }
+        }
+
+        impl<'a> ::core::convert::TryFrom<ImageStatsRef<'a>> for ImageStats {
+            type Error = ::planus::Error;
+
+            #[allow(unreachable_code)]
+            fn try_from(value: ImageStatsRef<'a>) -> ::planus::Result<Self> {
+                ::core::result::Result::Ok(Self {
+                    core: ::core::convert::TryInto::try_into(value.core()?)?,
+                    span_ms: ::core::convert::TryInto::try_into(value.span_ms()?)?,
+                    used: if let ::core::option::Option::Some(used) = value.used()? {
+                        ::core::option::Option::Some(used.to_vec_result()?)
+                    } else {
+                        ::core::option::Option::None
+                    },
+                    directories: if let ::core::option::Option::Some(directories) =
+                        value.directories()?
+                    {
+                        ::core::option::Option::Some(directories.to_vec_result()?)
+                    } else {
+                        ::core::option::Option::None
+                    },
+                })
+            }
+        }
+
+        impl<'a> ::planus::TableRead<'a> for ImageStatsRef<'a> {
+            #[inline]
+            fn from_buffer(
+                buffer: ::planus::SliceWithStartOffset<'a>,
+                offset: usize,
+            ) -> ::core::result::Result<Self, ::planus::errors::ErrorKind> {
+                ::core::result::Result::Ok(Self(::planus::table_reader::Table::from_buffer(
+                    buffer, offset,
+                )?))
+            }
+        }
+
+        impl<'a> ::planus::VectorReadInner<'a> for ImageStatsRef<'a> {
+            type Error = ::planus::Error;
+            const STRIDE: usize = 4;
+
+            unsafe fn from_buffer(
+                buffer: ::planus::SliceWithStartOffset<'a>,
+                offset: usize,
+            ) -> ::planus::Result<Self> {
+                ::planus::TableRead::from_buffer(buffer, offset).map_err(|error_kind| {
+                    error_kind.with_error_location(
+                        "[ImageStatsRef]",
+                        "get",
+                        buffer.offset_from_start,
+                    )
+                })
+            }
+        }
+
+        /// # Safety
+        /// The planus compiler generates implementations that initialize
+        /// the bytes in `write_values`.
+        unsafe impl ::planus::VectorWrite<::planus::Offset<ImageStats>> for ImageStats {
+            type Value = ::planus::Offset<ImageStats>;
+            const STRIDE: usize = 4;
+            #[inline]
+            fn prepare(&self, builder: &mut ::planus::Builder) -> Self::Value {
+                ::planus::WriteAs::prepare(self, builder)
+            }
+
+            #[inline]
+            unsafe fn write_values(
+                values: &[::planus::Offset<ImageStats>],
+                bytes: *mut ::core::mem::MaybeUninit<u8>,
+                buffer_position: u32,
+            ) {
+                let bytes = bytes as *mut [::core::mem::MaybeUninit<u8>; 4];
+                for (i, v) in ::core::iter::Iterator::enumerate(values.iter()) {
+                    ::planus::WriteAsPrimitive::write(
+                        v,
+                        ::planus::Cursor::new(unsafe { &mut *bytes.add(i) }),
+                        buffer_position - (Self::STRIDE * i) as u32,
+                    );
+                }
+            }
+        }
+
+        impl<'a> ::planus::ReadAsRoot<'a> for ImageStatsRef<'a> {
+            fn read_as_root(slice: &'a [u8]) -> ::planus::Result<Self> {
+                ::planus::TableRead::from_buffer(
+                    ::planus::SliceWithStartOffset { buffer: slice, offset_from_start: 0 },
+                    0,
+                )
+                .map_err(|error_kind| {
+                    error_kind.with_error_location("[ImageStatsRef]", "read_as_root", 0)
+                })
+            }
+        }
+
+        /// The table `ImageUse` in the namespace `kermes`
+        ///
+        /// Generated from these locations:
+        /// * Table `ImageUse` in the file `messenger/schema/kermes.fbs:81`
+        #[derive(
+            Clone,
+            Debug,
+            PartialEq,
+            PartialOrd,
+            Eq,
+            Ord,
+            Hash,
+            ::serde::Serialize,
+            ::serde::Deserialize,
+        )]
+        pub struct ImageUse {
+            /// The field `pool` in the table `ImageUse`
+            pub pool: i64,
+            /// The field `nspace` in the table `ImageUse`
+            pub nspace: ::core::option::Option<::planus::alloc::string::String>,
+            /// The field `id` in the table `ImageUse`
+            pub id: ::core::option::Option<::planus::alloc::string::String>,
+            /// The field `reads` in the table `ImageUse`
+            pub reads: ::core::option::Option<::planus::alloc::boxed::Box<self::OpTotals>>,
+            /// The field `writes` in the table `ImageUse`
+            pub writes: ::core::option::Option<::planus::alloc::boxed::Box<self::OpTotals>>,
+        }
+
+        #[allow(clippy::derivable_impls)]
+        impl ::core::default::Default for ImageUse {
+            fn default() -> Self {
+                Self {
+                    pool: 0,
+                    nspace: ::core::default::Default::default(),
+                    id: ::core::default::Default::default(),
+                    reads: ::core::default::Default::default(),
+                    writes: ::core::default::Default::default(),
+                }
+            }
+        }
+
+        impl ImageUse {
+            /// Creates a [ImageUseBuilder] for serializing an instance of this table.
+            #[inline]
+            pub fn builder() -> ImageUseBuilder<()> {
+                ImageUseBuilder(())
+            }
+
+            #[allow(clippy::too_many_arguments)]
+            pub fn create(
+                builder: &mut ::planus::Builder,
+                field_pool: impl ::planus::WriteAsDefault<i64, i64>,
+                field_nspace: impl ::planus::WriteAsOptional<::planus::Offset<::core::primitive::str>>,
+                field_id: impl ::planus::WriteAsOptional<::planus::Offset<::core::primitive::str>>,
+                field_reads: impl ::planus::WriteAsOptional<::planus::Offset<self::OpTotals>>,
+                field_writes: impl ::planus::WriteAsOptional<::planus::Offset<self::OpTotals>>,
+            ) -> ::planus::Offset<Self> {
+                let prepared_pool = field_pool.prepare(builder, &0);
+                let prepared_nspace = field_nspace.prepare(builder);
+                let prepared_id = field_id.prepare(builder);
+                let prepared_reads = field_reads.prepare(builder);
+                let prepared_writes = field_writes.prepare(builder);
+
+                let mut table_writer: ::planus::table_writer::TableWriter<14> =
+                    ::core::default::Default::default();
+                if prepared_pool.is_some() {
+                    table_writer.write_entry::<i64>(0);
+                }
+                if prepared_nspace.is_some() {
+                    table_writer.write_entry::<::planus::Offset<str>>(1);
+                }
+                if prepared_id.is_some() {
+                    table_writer.write_entry::<::planus::Offset<str>>(2);
+                }
+                if prepared_reads.is_some() {
+                    table_writer.write_entry::<::planus::Offset<self::OpTotals>>(3);
+                }
+                if prepared_writes.is_some() {
+                    table_writer.write_entry::<::planus::Offset<self::OpTotals>>(4);
+                }
+
+                unsafe {
+                    table_writer.finish(builder, |object_writer| {
+                        if let ::core::option::Option::Some(prepared_pool) = prepared_pool {
+                            object_writer.write::<_, _, 8>(&prepared_pool);
+                        }
+                        if let ::core::option::Option::Some(prepared_nspace) = prepared_nspace {
+                            object_writer.write::<_, _, 4>(&prepared_nspace);
+                        }
+                        if let ::core::option::Option::Some(prepared_id) = prepared_id {
+                            object_writer.write::<_, _, 4>(&prepared_id);
+                        }
+                        if let ::core::option::Option::Some(prepared_reads) = prepared_reads {
+                            object_writer.write::<_, _, 4>(&prepared_reads);
+                        }
+                        if let ::core::option::Option::Some(prepared_writes) = prepared_writes {
+                            object_writer.write::<_, _, 4>(&prepared_writes);
+                        }
+                    });
+                }
+                builder.current_offset()
+            }
+        }
+
+        impl ::planus::WriteAs<::planus::Offset<ImageUse>> for ImageUse {
+            type Prepared = ::planus::Offset<Self>;
+
+            #[inline]
+            fn prepare(&self, builder: &mut ::planus::Builder) -> ::planus::Offset<ImageUse> {
+                ::planus::WriteAsOffset::prepare(self, builder)
+            }
+        }
+
+        impl ::planus::WriteAsOptional<::planus::Offset<ImageUse>> for ImageUse {
+            type Prepared = ::planus::Offset<Self>;
+
+            #[inline]
+            fn prepare(
+                &self,
+                builder: &mut ::planus::Builder,
+            ) -> ::core::option::Option<::planus::Offset<ImageUse>> {
+                ::core::option::Option::Some(::planus::WriteAsOffset::prepare(self, builder))
+            }
+        }
+
+        impl ::planus::WriteAsOffset<ImageUse> for ImageUse {
+            #[inline]
+            fn prepare(&self, builder: &mut ::planus::Builder) -> ::planus::Offset<ImageUse> {
+                ImageUse::create(
+                    builder,
+                    self.pool,
+                    &self.nspace,
+                    &self.id,
+                    &self.reads,
+                    &self.writes,
+                )
+            }
+        }
+
+        /// Builder for serializing an instance of the [ImageUse] type.
+        ///
+        /// Can be created using the [ImageUse::builder] method.
+        #[derive(Debug)]
+        #[must_use]
+        pub struct ImageUseBuilder<State>(State);
+
+        impl ImageUseBuilder<()> {
+            /// Setter for the [`pool` field](ImageUse#structfield.pool).
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn pool<T0>(self, value: T0) -> ImageUseBuilder<(T0,)>
+            where
+                T0: ::planus::WriteAsDefault<i64, i64>,
+            {
+                ImageUseBuilder((value,))
+            }
+
+            /// Sets the [`pool` field](ImageUse#structfield.pool) to the default value.
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn pool_as_default(self) -> ImageUseBuilder<(::planus::DefaultValue,)> {
+                self.pool(::planus::DefaultValue)
+            }
+        }
+
+        impl<T0> ImageUseBuilder<(T0,)> {
+            /// Setter for the [`nspace` field](ImageUse#structfield.nspace).
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn nspace<T1>(self, value: T1) -> ImageUseBuilder<(T0, T1)>
+            where
+                T1: ::planus::WriteAsOptional<::planus::Offset<::core::primitive::str>>,
+            {
+                let (v0,) = self.0;
+                ImageUseBuilder((v0, value))
+            }
+
+            /// Sets the [`nspace` field](ImageUse#structfield.nspace) to null.
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn nspace_as_null(self) -> ImageUseBuilder<(T0, ())> {
+                self.nspace(())
+            }
+        }
+
+        impl<T0, T1> ImageUseBuilder<(T0, T1)> {
+            /// Setter for the [`id` field](ImageUse#structfield.id).
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn id<T2>(self, value: T2) -> ImageUseBuilder<(T0, T1, T2)>
+            where
+                T2: ::planus::WriteAsOptional<::planus::Offset<::core::primitive::str>>,
+            {
+                let (v0, v1) = self.0;
+                ImageUseBuilder((v0, v1, value))
+            }
+
+            /// Sets the [`id` field](ImageUse#structfield.id) to null.
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn id_as_null(self) -> ImageUseBuilder<(T0, T1, ())> {
+                self.id(())
+            }
+        }
+
+        impl<T0, T1, T2> ImageUseBuilder<(T0, T1, T2)> {
+            /// Setter for the [`reads` field](ImageUse#structfield.reads).
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn reads<T3>(self, value: T3) -> ImageUseBuilder<(T0, T1, T2, T3)>
+            where
+                T3: ::planus::WriteAsOptional<::planus::Offset<self::OpTotals>>,
+            {
+                let (v0, v1, v2) = self.0;
+                ImageUseBuilder((v0, v1, v2, value))
+            }
+
+            /// Sets the [`reads` field](ImageUse#structfield.reads) to null.
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn reads_as_null(self) -> ImageUseBuilder<(T0, T1, T2, ())> {
+                self.reads(())
+            }
+        }
+
+        impl<T0, T1, T2, T3> ImageUseBuilder<(T0, T1, T2, T3)> {
+            /// Setter for the [`writes` field](ImageUse#structfield.writes).
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn writes<T4>(self, value: T4) -> ImageUseBuilder<(T0, T1, T2, T3, T4)>
+            where
+                T4: ::planus::WriteAsOptional<::planus::Offset<self::OpTotals>>,
+            {
+                let (v0, v1, v2, v3) = self.0;
+                ImageUseBuilder((v0, v1, v2, v3, value))
+            }
+
+            /// Sets the [`writes` field](ImageUse#structfield.writes) to null.
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn writes_as_null(self) -> ImageUseBuilder<(T0, T1, T2, T3, ())> {
+                self.writes(())
+            }
+        }
+
+        impl<T0, T1, T2, T3, T4> ImageUseBuilder<(T0, T1, T2, T3, T4)> {
+            /// Finish writing the builder to get an [Offset](::planus::Offset) to a serialized [ImageUse].
+            #[inline]
+            pub fn finish(self, builder: &mut ::planus::Builder) -> ::planus::Offset<ImageUse>
+            where
+                Self: ::planus::WriteAsOffset<ImageUse>,
+            {
+                ::planus::WriteAsOffset::prepare(&self, builder)
+            }
+        }
+
+        impl<
+            T0: ::planus::WriteAsDefault<i64, i64>,
+            T1: ::planus::WriteAsOptional<::planus::Offset<::core::primitive::str>>,
+            T2: ::planus::WriteAsOptional<::planus::Offset<::core::primitive::str>>,
+            T3: ::planus::WriteAsOptional<::planus::Offset<self::OpTotals>>,
+            T4: ::planus::WriteAsOptional<::planus::Offset<self::OpTotals>>,
+        > ::planus::WriteAs<::planus::Offset<ImageUse>> for ImageUseBuilder<(T0, T1, T2, T3, T4)>
+        {
+            type Prepared = ::planus::Offset<ImageUse>;
+
+            #[inline]
+            fn prepare(&self, builder: &mut ::planus::Builder) -> ::planus::Offset<ImageUse> {
+                ::planus::WriteAsOffset::prepare(self, builder)
+            }
+        }
+
+        impl<
+            T0: ::planus::WriteAsDefault<i64, i64>,
+            T1: ::planus::WriteAsOptional<::planus::Offset<::core::primitive::str>>,
+            T2: ::planus::WriteAsOptional<::planus::Offset<::core::primitive::str>>,
+            T3: ::planus::WriteAsOptional<::planus::Offset<self::OpTotals>>,
+            T4: ::planus::WriteAsOptional<::planus::Offset<self::OpTotals>>,
+        > ::planus::WriteAsOptional<::planus::Offset<ImageUse>>
+            for ImageUseBuilder<(T0, T1, T2, T3, T4)>
+        {
+            type Prepared = ::planus::Offset<ImageUse>;
+
+            #[inline]
+            fn prepare(
+                &self,
+                builder: &mut ::planus::Builder,
+            ) -> ::core::option::Option<::planus::Offset<ImageUse>> {
+                ::core::option::Option::Some(::planus::WriteAsOffset::prepare(self, builder))
+            }
+        }
+
+        impl<
+            T0: ::planus::WriteAsDefault<i64, i64>,
+            T1: ::planus::WriteAsOptional<::planus::Offset<::core::primitive::str>>,
+            T2: ::planus::WriteAsOptional<::planus::Offset<::core::primitive::str>>,
+            T3: ::planus::WriteAsOptional<::planus::Offset<self::OpTotals>>,
+            T4: ::planus::WriteAsOptional<::planus::Offset<self::OpTotals>>,
+        > ::planus::WriteAsOffset<ImageUse> for ImageUseBuilder<(T0, T1, T2, T3, T4)>
+        {
+            #[inline]
+            fn prepare(&self, builder: &mut ::planus::Builder) -> ::planus::Offset<ImageUse> {
+                let (v0, v1, v2, v3, v4) = &self.0;
+                ImageUse::create(builder, v0, v1, v2, v3, v4)
+            }
+        }
+
+        /// Reference to a deserialized [ImageUse].
+        #[derive(Copy, Clone)]
+        pub struct ImageUseRef<'a>(#[allow(dead_code)] ::planus::table_reader::Table<'a>);
+
+        impl<'a> ImageUseRef<'a> {
+            /// Getter for the [`pool` field](ImageUse#structfield.pool).
+            #[inline]
+            pub fn pool(&self) -> ::planus::Result<i64> {
+                ::core::result::Result::Ok(self.0.access(0, "ImageUse", "pool")?.unwrap_or(0))
+            }
+
+            /// Getter for the [`nspace` field](ImageUse#structfield.nspace).
+            #[inline]
+            pub fn nspace(
+                &self,
+            ) -> ::planus::Result<::core::option::Option<&'a ::core::primitive::str>> {
+                self.0.access(1, "ImageUse", "nspace")
+            }
+
+            /// Getter for the [`id` field](ImageUse#structfield.id).
+            #[inline]
+            pub fn id(
+                &self,
+            ) -> ::planus::Result<::core::option::Option<&'a ::core::primitive::str>> {
+                self.0.access(2, "ImageUse", "id")
+            }
+
+            /// Getter for the [`reads` field](ImageUse#structfield.reads).
+            #[inline]
+            pub fn reads(&self) -> ::planus::Result<::core::option::Option<self::OpTotalsRef<'a>>> {
+                self.0.access(3, "ImageUse", "reads")
+            }
+
+            /// Getter for the [`writes` field](ImageUse#structfield.writes).
+            #[inline]
+            pub fn writes(
+                &self,
+            ) -> ::planus::Result<::core::option::Option<self::OpTotalsRef<'a>>> {
+                self.0.access(4, "ImageUse", "writes")
+            }
+        }
+
+        impl<'a> ::core::fmt::Debug for ImageUseRef<'a> {
+            fn fmt(&self, f: &mut ::core::fmt::Formatter<'_>) -> ::core::fmt::Result {
+                let mut f = f.debug_struct("ImageUseRef");
+                f.field("pool", &self.pool());
+                if let ::core::option::Option::Some(field_nspace) = self.nspace().transpose() {
+                    f.field("nspace", &field_nspace);
+                }
+                if let ::core::option::Option::Some(field_id) = self.id().transpose() {
+                    f.field("id", &field_id);
+                }
+                if let ::core::option::Option::Some(field_reads) = self.reads().transpose() {
+                    f.field("reads", &field_reads);
+                }
+                if let ::core::option::Option::Some(field_writes) = self.writes().transpose() {
+                    f.field("writes", &field_writes);
+                }
+                f.finish()
+            }
+        }
+
+        impl<'a> ::core::convert::TryFrom<ImageUseRef<'a>> for ImageUse {
+            type Error = ::planus::Error;
+
+            #[allow(unreachable_code)]
+            fn try_from(value: ImageUseRef<'a>) -> ::planus::Result<Self> {
+                ::core::result::Result::Ok(Self {
+                    pool: ::core::convert::TryInto::try_into(value.pool()?)?,
+                    nspace: value.nspace()?.map(::core::convert::Into::into),
+                    id: value.id()?.map(::core::convert::Into::into),
+                    reads: if let ::core::option::Option::Some(reads) = value.reads()? {
+                        ::core::option::Option::Some(::planus::alloc::boxed::Box::new(
+                            ::core::convert::TryInto::try_into(reads)?,
+                        ))
+                    } else {
+                        ::core::option::Option::None
+                    },
+                    writes: if let ::core::option::Option::Some(writes) = value.writes()? {
+                        ::core::option::Option::Some(::planus::alloc::boxed::Box::new(
+                            ::core::convert::TryInto::try_into(writes)?,
+                        ))
+                    } else {
+                        ::core::option::Option::None
+                    },
+                })
+            }
+        }
+
+        impl<'a> ::planus::TableRead<'a> for ImageUseRef<'a> {
+            #[inline]
+            fn from_buffer(
+                buffer: ::planus::SliceWithStartOffset<'a>,
+                offset: usize,
+            ) -> ::core::result::Result<Self, ::planus::errors::ErrorKind> {
+                ::core::result::Result::Ok(Self(::planus::table_reader::Table::from_buffer(
+                    buffer, offset,
+                )?))
+            }
+        }
+
+        impl<'a> ::planus::VectorReadInner<'a> for ImageUseRef<'a> {
+            type Error = ::planus::Error;
+            const STRIDE: usize = 4;
+
+            unsafe fn from_buffer(
+                buffer: ::planus::SliceWithStartOffset<'a>,
+                offset: usize,
+            ) -> ::planus::Result<Self> {
+                ::planus::TableRead::from_buffer(buffer, offset).map_err(|error_kind| {
+                    error_kind.with_error_location("[ImageUseRef]", "get", buffer.offset_from_start)
+                })
+            }
+        }
+
+        /// # Safety
+        /// The planus compiler generates implementations that initialize
+        /// the bytes in `write_values`.
+        unsafe impl ::planus::VectorWrite<::planus::Offset<ImageUse>> for ImageUse {
+            type Value = ::planus::Offset<ImageUse>;
+            const STRIDE: usize = 4;
+            #[inline]
+            fn prepare(&self, builder: &mut ::planus::Builder) -> Self::Value {
+                ::planus::WriteAs::prepare(self, builder)
+            }
+
+            #[inline]
+            unsafe fn write_values(
+                values: &[::planus::Offset<ImageUse>],
+                bytes: *mut ::core::mem::MaybeUninit<u8>,
+                buffer_position: u32,
+            ) {
+                let bytes = bytes as *mut [::core::mem::MaybeUninit<u8>; 4];
+                for (i, v) in ::core::iter::Iterator::enumerate(values.iter()) {
+                    ::planus::WriteAsPrimitive::write(
+                        v,
+                        ::planus::Cursor::new(unsafe { &mut *bytes.add(i) }),
+                        buffer_position - (Self::STRIDE * i) as u32,
+                    );
+                }
+            }
+        }
+
+        impl<'a> ::planus::ReadAsRoot<'a> for ImageUseRef<'a> {
+            fn read_as_root(slice: &'a [u8]) -> ::planus::Result<Self> {
+                ::planus::TableRead::from_buffer(
+                    ::planus::SliceWithStartOffset { buffer: slice, offset_from_start: 0 },
+                    0,
+                )
+                .map_err(|error_kind| {
+                    error_kind.with_error_location("[ImageUseRef]", "read_as_root", 0)
+                })
+            }
+        }
+
+        /// The table `ImageDirectory` in the namespace `kermes`
+        ///
+        /// Generated from these locations:
+        /// * Table `ImageDirectory` in the file `messenger/schema/kermes.fbs:89`
+        #[derive(
+            Clone,
+            Debug,
+            PartialEq,
+            PartialOrd,
+            Eq,
+            Ord,
+            Hash,
+            ::serde::Serialize,
+            ::serde::Deserialize,
+        )]
+        pub struct ImageDirectory {
+            /// The field `pool` in the table `ImageDirectory`
+            pub pool: i64,
+            /// The field `nspace` in the table `ImageDirectory`
+            pub nspace: ::core::option::Option<::planus::alloc::string::String>,
+            /// The field `ids` in the table `ImageDirectory`
+            pub ids:
+                ::core::option::Option<::planus::alloc::vec::Vec<::planus::alloc::string::String>>,
+            /// The field `names` in the table `ImageDirectory`
+            pub names:
+                ::core::option::Option<::planus::alloc::vec::Vec<::planus::alloc::string::String>>,
+        }
+
+        #[allow(clippy::derivable_impls)]
+        impl ::core::default::Default for ImageDirectory {
+            fn default() -> Self {
+                Self {
+                    pool: 0,
+                    nspace: ::core::default::Default::default(),
+                    ids: ::core::default::Default::default(),
+                    names: ::core::default::Default::default(),
+                }
+            }
+        }
+
+        impl ImageDirectory {
+            /// Creates a [ImageDirectoryBuilder] for serializing an instance of this table.
+            #[inline]
+            pub fn builder() -> ImageDirectoryBuilder<()> {
+                ImageDirectoryBuilder(())
+            }
+
+            #[allow(clippy::too_many_arguments)]
+            pub fn create(
+                builder: &mut ::planus::Builder,
+                field_pool: impl ::planus::WriteAsDefault<i64, i64>,
+                field_nspace: impl ::planus::WriteAsOptional<::planus::Offset<::core::primitive::str>>,
+                field_ids: impl ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<str>]>>,
+                field_names: impl ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<str>]>>,
+            ) -> ::planus::Offset<Self> {
+                let prepared_pool = field_pool.prepare(builder, &0);
+                let prepared_nspace = field_nspace.prepare(builder);
+                let prepared_ids = field_ids.prepare(builder);
+                let prepared_names = field_names.prepare(builder);
+
+                let mut table_writer: ::planus::table_writer::TableWriter<12> =
+                    ::core::default::Default::default();
+                if prepared_pool.is_some() {
+                    table_writer.write_entry::<i64>(0);
+                }
+                if prepared_nspace.is_some() {
+                    table_writer.write_entry::<::planus::Offset<str>>(1);
+                }
+                if prepared_ids.is_some() {
+                    table_writer.write_entry::<::planus::Offset<[::planus::Offset<str>]>>(2);
+                }
+                if prepared_names.is_some() {
+                    table_writer.write_entry::<::planus::Offset<[::planus::Offset<str>]>>(3);
+                }
+
+                unsafe {
+                    table_writer.finish(builder, |object_writer| {
+                        if let ::core::option::Option::Some(prepared_pool) = prepared_pool {
+                            object_writer.write::<_, _, 8>(&prepared_pool);
+                        }
+                        if let ::core::option::Option::Some(prepared_nspace) = prepared_nspace {
+                            object_writer.write::<_, _, 4>(&prepared_nspace);
+                        }
+                        if let ::core::option::Option::Some(prepared_ids) = prepared_ids {
+                            object_writer.write::<_, _, 4>(&prepared_ids);
+                        }
+                        if let ::core::option::Option::Some(prepared_names) = prepared_names {
+                            object_writer.write::<_, _, 4>(&prepared_names);
+                        }
+                    });
+                }
+                builder.current_offset()
+            }
+        }
+
+        impl ::planus::WriteAs<::planus::Offset<ImageDirectory>> for ImageDirectory {
+            type Prepared = ::planus::Offset<Self>;
+
+            #[inline]
+            fn prepare(&self, builder: &mut ::planus::Builder) -> ::planus::Offset<ImageDirectory> {
+                ::planus::WriteAsOffset::prepare(self, builder)
+            }
+        }
+
+        impl ::planus::WriteAsOptional<::planus::Offset<ImageDirectory>> for ImageDirectory {
+            type Prepared = ::planus::Offset<Self>;
+
+            #[inline]
+            fn prepare(
+                &self,
+                builder: &mut ::planus::Builder,
+            ) -> ::core::option::Option<::planus::Offset<ImageDirectory>> {
+                ::core::option::Option::Some(::planus::WriteAsOffset::prepare(self, builder))
+            }
+        }
+
+        impl ::planus::WriteAsOffset<ImageDirectory> for ImageDirectory {
+            #[inline]
+            fn prepare(&self, builder: &mut ::planus::Builder) -> ::planus::Offset<ImageDirectory> {
+                ImageDirectory::create(builder, self.pool, &self.nspace, &self.ids, &self.names)
+            }
+        }
+
+        /// Builder for serializing an instance of the [ImageDirectory] type.
+        ///
+        /// Can be created using the [ImageDirectory::builder] method.
+        #[derive(Debug)]
+        #[must_use]
+        pub struct ImageDirectoryBuilder<State>(State);
+
+        impl ImageDirectoryBuilder<()> {
+            /// Setter for the [`pool` field](ImageDirectory#structfield.pool).
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn pool<T0>(self, value: T0) -> ImageDirectoryBuilder<(T0,)>
+            where
+                T0: ::planus::WriteAsDefault<i64, i64>,
+            {
+                ImageDirectoryBuilder((value,))
+            }
+
+            /// Sets the [`pool` field](ImageDirectory#structfield.pool) to the default value.
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn pool_as_default(self) -> ImageDirectoryBuilder<(::planus::DefaultValue,)> {
+                self.pool(::planus::DefaultValue)
+            }
+        }
+
+        impl<T0> ImageDirectoryBuilder<(T0,)> {
+            /// Setter for the [`nspace` field](ImageDirectory#structfield.nspace).
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn nspace<T1>(self, value: T1) -> ImageDirectoryBuilder<(T0, T1)>
+            where
+                T1: ::planus::WriteAsOptional<::planus::Offset<::core::primitive::str>>,
+            {
+                let (v0,) = self.0;
+                ImageDirectoryBuilder((v0, value))
+            }
+
+            /// Sets the [`nspace` field](ImageDirectory#structfield.nspace) to null.
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn nspace_as_null(self) -> ImageDirectoryBuilder<(T0, ())> {
+                self.nspace(())
+            }
+        }
+
+        impl<T0, T1> ImageDirectoryBuilder<(T0, T1)> {
+            /// Setter for the [`ids` field](ImageDirectory#structfield.ids).
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn ids<T2>(self, value: T2) -> ImageDirectoryBuilder<(T0, T1, T2)>
+            where
+                T2: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<str>]>>,
+            {
+                let (v0, v1) = self.0;
+                ImageDirectoryBuilder((v0, v1, value))
+            }
+
+            /// Sets the [`ids` field](ImageDirectory#structfield.ids) to null.
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn ids_as_null(self) -> ImageDirectoryBuilder<(T0, T1, ())> {
+                self.ids(())
+            }
+        }
+
+        impl<T0, T1, T2> ImageDirectoryBuilder<(T0, T1, T2)> {
+            /// Setter for the [`names` field](ImageDirectory#structfield.names).
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn names<T3>(self, value: T3) -> ImageDirectoryBuilder<(T0, T1, T2, T3)>
+            where
+                T3: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<str>]>>,
+            {
+                let (v0, v1, v2) = self.0;
+                ImageDirectoryBuilder((v0, v1, v2, value))
+            }
+
+            /// Sets the [`names` field](ImageDirectory#structfield.names) to null.
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn names_as_null(self) -> ImageDirectoryBuilder<(T0, T1, T2, ())> {
+                self.names(())
+            }
+        }
+
+        impl<T0, T1, T2, T3> ImageDirectoryBuilder<(T0, T1, T2, T3)> {
+            /// Finish writing the builder to get an [Offset](::planus::Offset) to a serialized [ImageDirectory].
+            #[inline]
+            pub fn finish(self, builder: &mut ::planus::Builder) -> ::planus::Offset<ImageDirectory>
+            where
+                Self: ::planus::WriteAsOffset<ImageDirectory>,
+            {
+                ::planus::WriteAsOffset::prepare(&self, builder)
+            }
+        }
+
+        impl<
+            T0: ::planus::WriteAsDefault<i64, i64>,
+            T1: ::planus::WriteAsOptional<::planus::Offset<::core::primitive::str>>,
+            T2: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<str>]>>,
+            T3: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<str>]>>,
+        > ::planus::WriteAs<::planus::Offset<ImageDirectory>>
+            for ImageDirectoryBuilder<(T0, T1, T2, T3)>
+        {
+            type Prepared = ::planus::Offset<ImageDirectory>;
+
+            #[inline]
+            fn prepare(&self, builder: &mut ::planus::Builder) -> ::planus::Offset<ImageDirectory> {
+                ::planus::WriteAsOffset::prepare(self, builder)
+            }
+        }
+
+        impl<
+            T0: ::planus::WriteAsDefault<i64, i64>,
+            T1: ::planus::WriteAsOptional<::planus::Offset<::core::primitive::str>>,
+            T2: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<str>]>>,
+            T3: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<str>]>>,
+        > ::planus::WriteAsOptional<::planus::Offset<ImageDirectory>>
+            for ImageDirectoryBuilder<(T0, T1, T2, T3)>
+        {
+            type Prepared = ::planus::Offset<ImageDirectory>;
+
+            #[inline]
+            fn prepare(
+                &self,
+                builder: &mut ::planus::Builder,
+            ) -> ::core::option::Option<::planus::Offset<ImageDirectory>> {
+                ::core::option::Option::Some(::planus::WriteAsOffset::prepare(self, builder))
+            }
+        }
+
+        impl<
+            T0: ::planus::WriteAsDefault<i64, i64>,
+            T1: ::planus::WriteAsOptional<::planus::Offset<::core::primitive::str>>,
+            T2: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<str>]>>,
+            T3: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<str>]>>,
+        > ::planus::WriteAsOffset<ImageDirectory> for ImageDirectoryBuilder<(T0, T1, T2, T3)>
+        {
+            #[inline]
+            fn prepare(&self, builder: &mut ::planus::Builder) -> ::planus::Offset<ImageDirectory> {
+                let (v0, v1, v2, v3) = &self.0;
+                ImageDirectory::create(builder, v0, v1, v2, v3)
+            }
+        }
+
+        /// Reference to a deserialized [ImageDirectory].
+        #[derive(Copy, Clone)]
+        pub struct ImageDirectoryRef<'a>(#[allow(dead_code)] ::planus::table_reader::Table<'a>);
+
+        impl<'a> ImageDirectoryRef<'a> {
+            /// Getter for the [`pool` field](ImageDirectory#structfield.pool).
+            #[inline]
+            pub fn pool(&self) -> ::planus::Result<i64> {
+                ::core::result::Result::Ok(self.0.access(0, "ImageDirectory", "pool")?.unwrap_or(0))
+            }
+
+            /// Getter for the [`nspace` field](ImageDirectory#structfield.nspace).
+            #[inline]
+            pub fn nspace(
+                &self,
+            ) -> ::planus::Result<::core::option::Option<&'a ::core::primitive::str>> {
+                self.0.access(1, "ImageDirectory", "nspace")
+            }
+
+            /// Getter for the [`ids` field](ImageDirectory#structfield.ids).
+            #[inline]
+            pub fn ids(
+                &self,
+            ) -> ::planus::Result<
+                ::core::option::Option<
+                    ::planus::Vector<'a, ::planus::Result<&'a ::core::primitive::str>>,
+                >,
+            > {
+                self.0.access(2, "ImageDirectory", "ids")
+            }
+
+            /// Getter for the [`names` field](ImageDirectory#structfield.names).
+            #[inline]
+            pub fn names(
+                &self,
+            ) -> ::planus::Result<
+                ::core::option::Option<
+                    ::planus::Vector<'a, ::planus::Result<&'a ::core::primitive::str>>,
+                >,
+            > {
+                self.0.access(3, "ImageDirectory", "names")
+            }
+        }
+
+        impl<'a> ::core::fmt::Debug for ImageDirectoryRef<'a> {
+            fn fmt(&self, f: &mut ::core::fmt::Formatter<'_>) -> ::core::fmt::Result {
+                let mut f = f.debug_struct("ImageDirectoryRef");
+                f.field("pool", &self.pool());
+                if let ::core::option::Option::Some(field_nspace) = self.nspace().transpose() {
+                    f.field("nspace", &field_nspace);
+                }
+                if let ::core::option::Option::Some(field_ids) = self.ids().transpose() {
+                    f.field("ids", &field_ids);
+                }
+                if let ::core::option::Option::Some(field_names) = self.names().transpose() {
+                    f.field("names", &field_names);
+                }
+                f.finish()
+            }
+        }
+
+        impl<'a> ::core::convert::TryFrom<ImageDirectoryRef<'a>> for ImageDirectory {
+            type Error = ::planus::Error;
+
+            #[allow(unreachable_code)]
+            fn try_from(value: ImageDirectoryRef<'a>) -> ::planus::Result<Self> {
+                ::core::result::Result::Ok(Self {
+                    pool: ::core::convert::TryInto::try_into(value.pool()?)?,
+                    nspace: value.nspace()?.map(::core::convert::Into::into),
+                    ids: if let ::core::option::Option::Some(ids) = value.ids()? {
+                        ::core::option::Option::Some(ids.to_vec_result()?)
+                    } else {
+                        ::core::option::Option::None
+                    },
+                    names: if let ::core::option::Option::Some(names) = value.names()? {
+                        ::core::option::Option::Some(names.to_vec_result()?)
+                    } else {
+                        ::core::option::Option::None
+                    },
+                })
+            }
+        }
+
+        impl<'a> ::planus::TableRead<'a> for ImageDirectoryRef<'a> {
+            #[inline]
+            fn from_buffer(
+                buffer: ::planus::SliceWithStartOffset<'a>,
+                offset: usize,
+            ) -> ::core::result::Result<Self, ::planus::errors::ErrorKind> {
+                ::core::result::Result::Ok(Self(::planus::table_reader::Table::from_buffer(
+                    buffer, offset,
+                )?))
+            }
+        }
+
+        impl<'a> ::planus::VectorReadInner<'a> for ImageDirectoryRef<'a> {
+            type Error = ::planus::Error;
+            const STRIDE: usize = 4;
+
+            unsafe fn from_buffer(
+                buffer: ::planus::SliceWithStartOffset<'a>,
+                offset: usize,
+            ) -> ::planus::Result<Self> {
+                ::planus::TableRead::from_buffer(buffer, offset).map_err(|error_kind| {
+                    error_kind.with_error_location(
+                        "[ImageDirectoryRef]",
+                        "get",
+                        buffer.offset_from_start,
+                    )
+                })
+            }
+        }
+
+        /// # Safety
+        /// The planus compiler generates implementations that initialize
+        /// the bytes in `write_values`.
+        unsafe impl ::planus::VectorWrite<::planus::Offset<ImageDirectory>> for ImageDirectory {
+            type Value = ::planus::Offset<ImageDirectory>;
+            const STRIDE: usize = 4;
+            #[inline]
+            fn prepare(&self, builder: &mut ::planus::Builder) -> Self::Value {
+                ::planus::WriteAs::prepare(self, builder)
+            }
+
+            #[inline]
+            unsafe fn write_values(
+                values: &[::planus::Offset<ImageDirectory>],
+                bytes: *mut ::core::mem::MaybeUninit<u8>,
+                buffer_position: u32,
+            ) {
+                let bytes = bytes as *mut [::core::mem::MaybeUninit<u8>; 4];
+                for (i, v) in ::core::iter::Iterator::enumerate(values.iter()) {
+                    ::planus::WriteAsPrimitive::write(
+                        v,
+                        ::planus::Cursor::new(unsafe { &mut *bytes.add(i) }),
+                        buffer_position - (Self::STRIDE * i) as u32,
+                    );
+                }
+            }
+        }
+
+        impl<'a> ::planus::ReadAsRoot<'a> for ImageDirectoryRef<'a> {
+            fn read_as_root(slice: &'a [u8]) -> ::planus::Result<Self> {
+                ::planus::TableRead::from_buffer(
+                    ::planus::SliceWithStartOffset { buffer: slice, offset_from_start: 0 },
+                    0,
+                )
+                .map_err(|error_kind| {
+                    error_kind.with_error_location("[ImageDirectoryRef]", "read_as_root", 0)
+                })
+            }
+        }
+
         /// The table `OpTotals` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `OpTotals` in the file `messenger/schema/kermes.fbs:73`
+        /// * Table `OpTotals` in the file `messenger/schema/kermes.fbs:96`
         #[derive(
             Clone,
             Debug,
@@ -3674,7 +5138,7 @@ mod root {
         /// The table `PgStat` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgStat` in the file `messenger/schema/kermes.fbs:81`
+        /// * Table `PgStat` in the file `messenger/schema/kermes.fbs:104`
         #[derive(
             Clone,
             Debug,
@@ -10290,7 +11754,7 @@ mod root {
         /// The table `MarkDown` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MarkDown` in the file `messenger/schema/kermes.fbs:133`
+        /// * Table `MarkDown` in the file `messenger/schema/kermes.fbs:156`
         #[derive(
             Clone,
             Debug,
@@ -10672,7 +12136,7 @@ mod root {
         /// The table `MarkDownAck` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MarkDownAck` in the file `messenger/schema/kermes.fbs:140`
+        /// * Table `MarkDownAck` in the file `messenger/schema/kermes.fbs:163`
         #[derive(
             Clone,
             Debug,
@@ -10970,7 +12434,7 @@ mod root {
         /// The table `AliveRequest` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `AliveRequest` in the file `messenger/schema/kermes.fbs:141`
+        /// * Table `AliveRequest` in the file `messenger/schema/kermes.fbs:164`
         #[derive(
             Clone,
             Debug,
@@ -11319,7 +12783,7 @@ mod root {
         /// The table `PgTemp` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgTemp` in the file `messenger/schema/kermes.fbs:143`
+        /// * Table `PgTemp` in the file `messenger/schema/kermes.fbs:166`
         #[derive(
             Clone,
             Debug,
@@ -11676,7 +13140,7 @@ mod root {
         /// The table `PgTempEntry` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgTempEntry` in the file `messenger/schema/kermes.fbs:144`
+        /// * Table `PgTempEntry` in the file `messenger/schema/kermes.fbs:167`
         #[derive(
             Clone,
             Debug,
@@ -12029,7 +13493,7 @@ mod root {
         /// The table `ScrubOrder` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `ScrubOrder` in the file `messenger/schema/kermes.fbs:147`
+        /// * Table `ScrubOrder` in the file `messenger/schema/kermes.fbs:170`
         #[derive(
             Clone,
             Debug,
@@ -12391,7 +13855,7 @@ mod root {
         /// The table `ScrubPg` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `ScrubPg` in the file `messenger/schema/kermes.fbs:148`
+        /// * Table `ScrubPg` in the file `messenger/schema/kermes.fbs:171`
         #[derive(
             Clone,
             Debug,
@@ -12684,7 +14148,7 @@ mod root {
         /// The table `ForceOrder` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `ForceOrder` in the file `messenger/schema/kermes.fbs:151`
+        /// * Table `ForceOrder` in the file `messenger/schema/kermes.fbs:174`
         #[derive(
             Clone,
             Debug,
@@ -13048,7 +14512,7 @@ mod root {
         /// The table `RotatingKeysRequest` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `RotatingKeysRequest` in the file `messenger/schema/kermes.fbs:153`
+        /// * Table `RotatingKeysRequest` in the file `messenger/schema/kermes.fbs:176`
         #[derive(
             Clone,
             Debug,
@@ -13330,7 +14794,7 @@ mod root {
         /// The table `RotatingKeysReply` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `RotatingKeysReply` in the file `messenger/schema/kermes.fbs:154`
+        /// * Table `RotatingKeysReply` in the file `messenger/schema/kermes.fbs:177`
         #[derive(
             Clone,
             Debug,
@@ -13669,7 +15133,7 @@ mod root {
         /// The table `RotatingKey` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `RotatingKey` in the file `messenger/schema/kermes.fbs:155`
+        /// * Table `RotatingKey` in the file `messenger/schema/kermes.fbs:178`
         #[derive(
             Clone,
             Debug,
@@ -14128,7 +15592,7 @@ mod root {
         /// The table `Heartbeat` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `Heartbeat` in the file `messenger/schema/kermes.fbs:168`
+        /// * Table `Heartbeat` in the file `messenger/schema/kermes.fbs:191`
         #[derive(
             Clone,
             Debug,
@@ -14473,7 +15937,7 @@ mod root {
         /// The table `OsdCores` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `OsdCores` in the file `messenger/schema/kermes.fbs:176`
+        /// * Table `OsdCores` in the file `messenger/schema/kermes.fbs:199`
         #[derive(
             Clone,
             Debug,
@@ -14789,7 +16253,7 @@ mod root {
         /// The struct `PgHead` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Struct `PgHead` in the file `messenger/schema/kermes.fbs:183`
+        /// * Struct `PgHead` in the file `messenger/schema/kermes.fbs:206`
         #[derive(
             Copy,
             Clone,
@@ -15012,7 +16476,7 @@ mod root {
         /// The struct `Version` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Struct `Version` in the file `messenger/schema/kermes.fbs:189`
+        /// * Struct `Version` in the file `messenger/schema/kermes.fbs:212`
         #[derive(
             Copy,
             Clone,
@@ -15217,7 +16681,7 @@ mod root {
         /// The enum `CopyState` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Enum `CopyState` in the file `messenger/schema/kermes.fbs:192`
+        /// * Enum `CopyState` in the file `messenger/schema/kermes.fbs:215`
         #[derive(
             Copy,
             Clone,
@@ -15390,7 +16854,7 @@ mod root {
         /// The table `CopyInfo` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `CopyInfo` in the file `messenger/schema/kermes.fbs:194`
+        /// * Table `CopyInfo` in the file `messenger/schema/kermes.fbs:217`
         #[derive(
             Clone,
             Debug,
@@ -15877,7 +17341,7 @@ mod root {
         /// The table `PastInterval` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PastInterval` in the file `messenger/schema/kermes.fbs:204`
+        /// * Table `PastInterval` in the file `messenger/schema/kermes.fbs:227`
         #[derive(
             Clone,
             Debug,
@@ -16276,7 +17740,7 @@ mod root {
         /// The table `Blob` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `Blob` in the file `messenger/schema/kermes.fbs:207`
+        /// * Table `Blob` in the file `messenger/schema/kermes.fbs:230`
         #[derive(
             Clone,
             Debug,
@@ -16531,7 +17995,7 @@ mod root {
         /// The table `Pair` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `Pair` in the file `messenger/schema/kermes.fbs:208`
+        /// * Table `Pair` in the file `messenger/schema/kermes.fbs:231`
         #[derive(
             Clone,
             Debug,
@@ -16837,7 +18301,7 @@ mod root {
         /// The table `PgRequest` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgRequest` in the file `messenger/schema/kermes.fbs:211`
+        /// * Table `PgRequest` in the file `messenger/schema/kermes.fbs:234`
         #[derive(
             Clone,
             Debug,
@@ -17085,7 +18549,7 @@ mod root {
         /// The table `PgWhole` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgWhole` in the file `messenger/schema/kermes.fbs:213`
+        /// * Table `PgWhole` in the file `messenger/schema/kermes.fbs:236`
         #[derive(
             Clone,
             Debug,
@@ -17367,7 +18831,7 @@ mod root {
         /// The table `PgObject` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgObject` in the file `messenger/schema/kermes.fbs:215`
+        /// * Table `PgObject` in the file `messenger/schema/kermes.fbs:238`
         #[derive(
             Clone,
             Debug,
@@ -17796,7 +19260,7 @@ mod root {
         /// The table `PgInfo` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgInfo` in the file `messenger/schema/kermes.fbs:226`
+        /// * Table `PgInfo` in the file `messenger/schema/kermes.fbs:249`
         #[derive(
             Clone,
             Debug,
@@ -18095,7 +19559,7 @@ mod root {
         /// The table `PgLog` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgLog` in the file `messenger/schema/kermes.fbs:227`
+        /// * Table `PgLog` in the file `messenger/schema/kermes.fbs:250`
         #[derive(
             Clone,
             Debug,
@@ -18485,7 +19949,7 @@ mod root {
         /// The table `PgPrepare` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgPrepare` in the file `messenger/schema/kermes.fbs:234`
+        /// * Table `PgPrepare` in the file `messenger/schema/kermes.fbs:257`
         #[derive(
             Clone,
             Debug,
@@ -18877,7 +20341,7 @@ mod root {
         /// The table `PgPush` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgPush` in the file `messenger/schema/kermes.fbs:236`
+        /// * Table `PgPush` in the file `messenger/schema/kermes.fbs:259`
         #[derive(
             Clone,
             Debug,
@@ -20231,7 +21695,7 @@ mod root {
         /// The table `Beginning` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `Beginning` in the file `messenger/schema/kermes.fbs:267`
+        /// * Table `Beginning` in the file `messenger/schema/kermes.fbs:290`
         #[derive(
             Clone,
             Debug,
@@ -20590,7 +22054,7 @@ mod root {
         /// The table `PgListed` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgListed` in the file `messenger/schema/kermes.fbs:268`
+        /// * Table `PgListed` in the file `messenger/schema/kermes.fbs:291`
         #[derive(
             Clone,
             Debug,
@@ -20980,7 +22444,7 @@ mod root {
         /// The table `PgActivate` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgActivate` in the file `messenger/schema/kermes.fbs:269`
+        /// * Table `PgActivate` in the file `messenger/schema/kermes.fbs:292`
         #[derive(
             Clone,
             Debug,
@@ -21363,7 +22827,7 @@ mod root {
         /// The table `PgLook` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgLook` in the file `messenger/schema/kermes.fbs:273`
+        /// * Table `PgLook` in the file `messenger/schema/kermes.fbs:296`
         #[derive(
             Clone,
             Debug,
@@ -21930,7 +23394,7 @@ mod root {
         /// The table `PgSeen` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgSeen` in the file `messenger/schema/kermes.fbs:285`
+        /// * Table `PgSeen` in the file `messenger/schema/kermes.fbs:308`
         #[derive(
             Clone,
             Debug,
@@ -22372,7 +23836,7 @@ mod root {
         /// The table `SeenObject` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `SeenObject` in the file `messenger/schema/kermes.fbs:286`
+        /// * Table `SeenObject` in the file `messenger/schema/kermes.fbs:309`
         #[derive(
             Clone,
             Debug,
@@ -22918,7 +24382,7 @@ mod root {
         /// The table `PgScrubbed` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgScrubbed` in the file `messenger/schema/kermes.fbs:298`
+        /// * Table `PgScrubbed` in the file `messenger/schema/kermes.fbs:321`
         #[derive(
             Clone,
             Debug,
@@ -23215,7 +24679,7 @@ mod root {
         /// The table `MonBallot` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonBallot` in the file `messenger/schema/kermes.fbs:307`
+        /// * Table `MonBallot` in the file `messenger/schema/kermes.fbs:330`
         #[derive(
             Clone,
             Debug,
@@ -23560,7 +25024,7 @@ mod root {
         /// The table `MonLog` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonLog` in the file `messenger/schema/kermes.fbs:310`
+        /// * Table `MonLog` in the file `messenger/schema/kermes.fbs:333`
         #[derive(
             Clone,
             Debug,
@@ -24674,7 +26138,7 @@ mod root {
         /// The table `MonStanding` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonStanding` in the file `messenger/schema/kermes.fbs:333`
+        /// * Table `MonStanding` in the file `messenger/schema/kermes.fbs:356`
         #[derive(
             Clone,
             Debug,
@@ -25382,7 +26846,7 @@ mod root {
         /// The table `MonStateRequest` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonStateRequest` in the file `messenger/schema/kermes.fbs:335`
+        /// * Table `MonStateRequest` in the file `messenger/schema/kermes.fbs:358`
         #[derive(
             Clone,
             Debug,
@@ -25659,7 +27123,7 @@ mod root {
         /// The table `MonState` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonState` in the file `messenger/schema/kermes.fbs:337`
+        /// * Table `MonState` in the file `messenger/schema/kermes.fbs:360`
         #[derive(
             Clone,
             Debug,
@@ -26098,7 +27562,7 @@ mod root {
         /// The table `MonWish` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonWish` in the file `messenger/schema/kermes.fbs:339`
+        /// * Table `MonWish` in the file `messenger/schema/kermes.fbs:362`
         #[derive(
             Clone,
             Debug,
@@ -26497,7 +27961,7 @@ mod root {
         /// The table `MonCaller` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonCaller` in the file `messenger/schema/kermes.fbs:342`
+        /// * Table `MonCaller` in the file `messenger/schema/kermes.fbs:365`
         #[derive(
             Clone,
             Debug,
@@ -27445,7 +28909,7 @@ mod root {
         /// The table `MonForward` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonForward` in the file `messenger/schema/kermes.fbs:359`
+        /// * Table `MonForward` in the file `messenger/schema/kermes.fbs:382`
         #[derive(
             Clone,
             Debug,
@@ -28072,7 +29536,7 @@ mod root {
         /// The table `MonForwarded` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonForwarded` in the file `messenger/schema/kermes.fbs:372`
+        /// * Table `MonForwarded` in the file `messenger/schema/kermes.fbs:395`
         #[derive(
             Clone,
             Debug,

@@ -6,6 +6,7 @@
 //! they are plain types.
 
 use super::TypedMessage;
+use super::image_stats::ImageStats;
 use super::op_totals::{OpTotals, OpsDone};
 use super::pool::ObjectStatSum;
 use crate::message::{Data, Message, priority};
@@ -436,6 +437,7 @@ pub struct OsdStats {
     pub pgs: Vec<PgStat>,
     pub slow: SlowOps,
     pub done: OpsDone,
+    pub images: Option<ImageStats>,
 }
 
 /// What a primary knows of its PG.
@@ -601,6 +603,7 @@ impl TypedMessage for OsdStats {
             reads: self.done.reads.to_table(),
             writes: self.done.writes.to_table(),
             read_writes: self.done.read_writes.to_table(),
+            images: self.images.as_ref().map(ImageStats::to_table),
         };
         build(&table, out);
     }
@@ -616,6 +619,7 @@ impl TypedMessage for OsdStats {
             apply_latency_us: t.apply_latency_us,
             pgs: t.pgs.unwrap_or_default().into_iter().map(pg_stat_from_table).collect(),
             slow: SlowOps { count: t.slow_ops, oldest: Duration::from_millis(t.slow_op_oldest_ms) },
+            images: t.images.map(|images| ImageStats::of_table(*images)),
             done: OpsDone {
                 reads: OpTotals::of_table(t.reads),
                 writes: OpTotals::of_table(t.writes),

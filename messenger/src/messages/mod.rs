@@ -7,6 +7,7 @@
 
 pub mod command;
 pub mod force;
+pub mod image_stats;
 pub mod internal;
 pub mod mon;
 pub mod op;

@@ -415,6 +415,7 @@ fn our_own_messages_round_trip() {
         space,
         commit_latency_us: 10,
         apply_latency_us: 5,
+        images: None,
         pgs: vec![stat],
         slow: internal::SlowOps { count: 3, oldest: std::time::Duration::from_millis(31_500) },
         done: OpsDone {

@@ -19,9 +19,10 @@ pub enum Format {
 }
 
 impl Args {
-    /// Reads the vector of a MON_COMMAND: one JSON object, possibly in several pieces.
+    /// Reads the vector of a MON_COMMAND: one JSON object, possibly in several pieces. What follows it is
+    /// ignored, as in Ceph: `rbd perf image` sends a stray quote.
     pub fn parse(pieces: &[String]) -> Option<Self> {
-        match serde_json::from_str(&pieces.concat()) {
+        match serde_json::Deserializer::from_str(&pieces.concat()).into_iter().next()? {
             Ok(Value::Object(values)) => Some(Self { values }),
             _ => None,
         }

@@ -14,6 +14,7 @@ mod crush_edit;
 mod crush_show;
 mod devices;
 mod force;
+mod image_stats;
 mod iostat;
 pub mod local;
 mod logs;

@@ -4,9 +4,9 @@
 
 use super::{
     Handler, absent, auth, autoscale, balancer, config, crash, crush, crush_edit, crush_show,
-    devices, force, iostat, logs, mgr, mon, mute, osd, osd_create, osd_flags, osd_groups,
-    osd_guards, osd_show, pg, pg_ls, pool, pool_app, pool_snaps, pool_vars, report, reweight,
-    scrub, status, telemetry,
+    devices, force, image_stats, iostat, logs, mgr, mon, mute, osd, osd_create, osd_flags,
+    osd_groups, osd_guards, osd_show, pg, pg_ls, pool, pool_app, pool_snaps, pool_vars, report,
+    reweight, scrub, status, telemetry,
 };
 use serde_json::{Map, Value, json};
 
@@ -61,6 +61,7 @@ const TABLES: &[&[Spec]] = &[
     balancer::COMMANDS,
     crash::COMMANDS,
     devices::COMMANDS,
+    image_stats::COMMANDS,
     iostat::COMMANDS,
     telemetry::COMMANDS,
     osd_show::COMMANDS,

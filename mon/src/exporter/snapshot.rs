@@ -14,6 +14,8 @@ use types::{OsdId, UTime};
 
 /// Lines of detail of one check: the first say what it is about.
 const DETAIL_MAX: usize = 20;
+/// Images that are shown: the busiest.
+const IMAGES_MAX: usize = 50;
 
 /// Numbers are in bytes, operations a second, microseconds and seconds, as their names end.
 pub fn snapshot(s: &Services, now: UTime) -> Value {
@@ -38,6 +40,7 @@ pub fn snapshot(s: &Services, now: UTime) -> Value {
         ("pgs", pgs(s)),
         ("osds", osds(s)),
         ("pools", pools(s)),
+        ("images", images(s)),
         ("history", history_json(s)),
     ];
     for (name, part) in parts {
@@ -205,6 +208,23 @@ fn pools(s: &Services) -> Value {
         })
     };
     pool_spaces(s).into_iter().map(pool).collect()
+}
+
+fn images(s: &Services) -> Value {
+    let rows = s.stats.images.all().into_iter().filter_map(|image| {
+        Some(json!({
+            "pool": s.osd.map().pool_name(image.namespace.0)?,
+            "namespace": image.namespace.1,
+            "name": image.name,
+            "reads_per_second": image.reads.operations.ceil() as u64,
+            "writes_per_second": image.writes.operations.ceil() as u64,
+            "read_bytes_per_second": image.reads.bytes as u64,
+            "write_bytes_per_second": image.writes.bytes as u64,
+            "read_us": image.reads.latency_ns() as u64 / 1000,
+            "write_us": image.writes.latency_ns() as u64 / 1000,
+        }))
+    });
+    rows.take(IMAGES_MAX).collect()
 }
 
 /// A list for each figure, the oldest first: a third of the size of a list of objects.

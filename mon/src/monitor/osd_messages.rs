@@ -237,6 +237,9 @@ impl Monitor {
             slow: stats.slow,
             done: stats.done,
         };
+        if let Some(images) = stats.images {
+            self.services.stats.images.on_report(now.mono, stats.osd, images);
+        }
         // Clients of sealed PGs wait for the merge.
         if stats.pgs.iter().any(|pg| pg.state & crate::pg_stats::pg_state::PREMERGE != 0) {
             self.next_tick = now.mono;

@@ -126,6 +126,7 @@ impl Kept {
                 space: Space { total: stat.total, used: stat.used, available: stat.available },
                 commit_latency_us: 0,
                 apply_latency_us: 0,
+                images: None,
                 pgs: by_osd.remove(&osd).unwrap_or_default(),
                 slow: Default::default(),
                 done: Default::default(),

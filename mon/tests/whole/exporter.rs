@@ -67,6 +67,7 @@ fn world() -> World {
             space,
             commit_latency_us: 1500,
             apply_latency_us: 1500,
+            images: None,
             pgs: Vec::new(),
             slow: SlowOps { count: 3, oldest: Duration::from_secs(31) },
             done: OpsDone {

@@ -85,6 +85,7 @@ pub fn report(
         space: Space { total: 1 << 40, used: 0, available: 1 << 40 },
         commit_latency_us: 0,
         apply_latency_us: 0,
+        images: None,
         pgs: trimmed.into_iter().enumerate().map(stat).collect(),
         slow: Default::default(),
         done: Default::default(),

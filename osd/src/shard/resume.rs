@@ -29,6 +29,8 @@ pub(super) enum ReadTarget {
         index: usize,
     },
     Task(Task),
+    /// Nothing waits: a later look finds them in memory.
+    Cache,
 }
 
 /// Work that goes on when the metadata that it missed are in memory.
@@ -95,7 +97,7 @@ impl Shard {
             Some(ReadTarget::Job { job, part }) => self.on_job_read(turn, job, part, result),
             Some(ReadTarget::Transfer(key)) => self.on_transfer_read(turn, key, token, result),
             Some(ReadTarget::Look { id, index }) => self.on_looked(turn, (id, index), result),
-            Some(ReadTarget::Task(_)) | None => {}
+            Some(ReadTarget::Task(_) | ReadTarget::Cache) | None => {}
         }
     }
 
@@ -134,7 +136,7 @@ impl Shard {
             (ReadTarget::Transfer(key), Some(view)) => {
                 self.on_transfer_metadata(&mut Turn { now, view, out }, key, token, result)
             }
-            (ReadTarget::Look { .. }, Some(_)) | (_, None) => {}
+            (ReadTarget::Look { .. } | ReadTarget::Cache, Some(_)) | (_, None) => {}
         }
     }
 

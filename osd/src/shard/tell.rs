@@ -36,12 +36,14 @@ impl Shard {
         if op.trims.is_some() {
             self.note_trimmed(op.pg);
         }
+        let out_bytes = outcomes.iter().map(|outcome| outcome.output.len() as u64).sum();
         if op.origin.conn != INTERNAL {
-            self.note_latency(turn.now, op.track.stamps.received());
+            let received = op.track.stamps.received();
+            self.note_latency(turn.now, received);
+            self.images.note(&op, out_bytes, turn.now.mono.since(received));
         }
         let kept = self.recorder.keeps(&op.track).then(|| Box::new(op.kept(None)));
         let Said { result, executed, versions } = said;
-        let out_bytes = outcomes.iter().map(|outcome| outcome.output.len() as u64).sum();
         let reply = op.reply(turn.view.map.epoch, result, executed, versions, outcomes);
         self.recorder.finish(op.track, out_bytes, kept);
         turn.out.push(Out::Reply { origin: op.origin, reply });

@@ -200,6 +200,7 @@ impl Member {
             space: SPACE,
             commit_latency_us: 100,
             apply_latency_us: 100,
+            images: None,
             pgs,
             slow: Default::default(),
             done: Default::default(),

@@ -34,9 +34,11 @@ pub fn run() -> anyhow::Result<Outcome> {
         .map(|program| Prometheus::start(&program, &c.dir, PAGE_PORT, PROMETHEUS_PORT))
         .transpose()?;
     c.ok("ceph osd pool application enable rbd rbd")?;
+    c.ok("rbd namespace create rbd/guests && rbd create -s 64M rbd/guests/busy && rbd create -s 1M idle")?;
     c.ok(
         "rados -p rbd bench 3 write -b 4096 -t 16 --no-cleanup && rados -p rbd bench 3 rand -t 16",
     )?;
+    image_rates(&c)?;
     let asked = match &prometheus {
         Some(prometheus) => ask_dashboards(&c, prometheus)?,
         None => "dashboards not asked: prometheus is not there".into(),
@@ -87,6 +89,11 @@ fn page(c: &Cluster, browser: &Browser) -> anyhow::Result<Duration> {
     let rows = |id: &str| browser.value(&format!("document.querySelectorAll('#{id} tr').length"));
     // A root and a host above them.
     ensure!(rows("tree")? == 5 && rows("pools")? == pgs["num_pools"], "rows of OSDs and pools");
+    let images = browser.value("document.getElementById('images').innerText")?.to_string();
+    ensure!(
+        images.contains("rbd/guests/busy") && images.contains("rbd/idle"),
+        "the images are {images}"
+    );
     let drawn =
         "[...document.querySelectorAll('path:not(.area)')].filter(p => p.getAttribute('d')).length";
     ensure!(browser.value(drawn)? == 6, "lines are missing from the graphs");
@@ -100,4 +107,14 @@ fn page(c: &Cluster, browser: &Browser) -> anyhow::Result<Duration> {
     c.kill(pid("mon.a")?, "KILL")?;
     browser.wait_for("The monitor does not answer", patience)?;
     Ok(noticed)
+}
+
+/// Debian's `rbd` shows the image that is written, by name and with the size of its writes, and not the other.
+fn image_rates(c: &Cluster) -> anyhow::Result<()> {
+    let line = "rbd bench --rbd-cache=false --io-type write --io-pattern rand --io-size 8K --io-total 1M \
+                --rbd-io-scheduler=none rbd/guests/busy > /dev/null; \
+                timeout 2 rbd perf image iostat rbd/guests --iterations 1 --format json | \
+                jq -c 'map([.image, (.write_bytes / .write_ops / 1024 | round), .write_latency > 0])'";
+    c.until(40, line, r#"[["busy",8,true]]"#)?;
+    Ok(())
 }

@@ -4,6 +4,7 @@ use crate::core_stats::{self, CoreStats};
 use crate::node::{Fx, OsdHop, OsdNode};
 use crate::observe::Average;
 use messenger::messages::TypedMessage;
+use messenger::messages::image_stats::ImageStats;
 use messenger::messages::internal::{OsdStats, PgStat, Space};
 use messenger::messages::op_totals::OpsDone;
 use std::time::Duration;
@@ -73,13 +74,31 @@ impl OsdNode {
                 }
             }
         });
-        let core = self.own_stats(now);
+        let (core, images) = (self.own_stats(now), self.image_stats(now, all, fx));
         if let Some(leader) = &mut self.leader {
             leader.core_stats.insert(self.config.core, core);
-            self.send_core_stats(now, pgs, fx);
+            self.send_core_stats(now, pgs, images, fx);
         } else {
-            fx.push(Effect::Hop { to: CoreId(0), msg: OsdHop::Stats { pgs, core } });
+            fx.push(Effect::Hop {
+                to: CoreId(0),
+                msg: OsdHop::Stats { pgs, core, images: images.map(Box::new) },
+            });
         }
+    }
+
+    /// `None` if there is nothing to say, or if too little time has passed for rates.
+    fn image_stats(&mut self, now: Now, all: bool, fx: &mut Fx) -> Option<ImageStats> {
+        if all {
+            self.each_shard(now, fx, |shard, _, view, _| shard.tell_all_directories(view));
+        }
+        let span = now.mono.since(self.images_told_at);
+        if span < STATS_EVERY / 5 {
+            return None;
+        }
+        self.images_told_at = now.mono;
+        let mut stats = ImageStats { core: self.config.core.0, span, ..ImageStats::default() };
+        self.each_shard(now, fx, |shard, _, view, out| shard.tell_images(view, &mut stats, out));
+        (!stats.used.is_empty() || !stats.directories.is_empty()).then_some(stats)
     }
 
     pub(crate) fn on_core_stats(
@@ -88,17 +107,24 @@ impl OsdNode {
         from: CoreId,
         pgs: Vec<PgStat>,
         core: CoreStats,
+        images: Option<ImageStats>,
         fx: &mut Fx,
     ) {
         if let Some(leader) = &mut self.leader {
             leader.core_stats.insert(from, core);
         }
-        if !pgs.is_empty() {
-            self.send_core_stats(now, pgs, fx);
+        if !pgs.is_empty() || images.is_some() {
+            self.send_core_stats(now, pgs, images, fx);
         }
     }
 
-    fn send_core_stats(&mut self, now: Now, pgs: Vec<PgStat>, fx: &mut Fx) {
+    fn send_core_stats(
+        &mut self,
+        now: Now,
+        pgs: Vec<PgStat>,
+        images: Option<ImageStats>,
+        fx: &mut Fx,
+    ) {
         let up_from =
             self.view.as_ref().and_then(|v| v.map.info_of(self.me)).map_or(Epoch(0), |i| i.up_from);
         let all = self.all_stats();
@@ -116,6 +142,7 @@ impl OsdNode {
             pgs,
             slow: all.slow,
             done: all.done,
+            images,
         };
         if !self.send_mon(now, stats.into_message(0), fx) {
             self.stats_full_at = Instant::ZERO;
