@@ -1,5 +1,7 @@
 //! Three monitors: one dies, two die, one loses its store, one is all that is left, none is left.
 
+mod cut;
+
 use crate::acceptance::directory;
 use crate::cluster::{Cluster, Shell, has, kermes};
 use crate::steps::Outcome;
@@ -116,6 +118,7 @@ pub fn run() -> anyhow::Result<Outcome> {
         return Ok(Outcome::Skipped("python3-rados is not there".into()));
     }
     grows().context("a monitor and two more")?;
+    println!("{}", cut::run().context("a leader that is cut off")?);
     let args = ["--port", "18900", "--mons", "3", "--pool", "p1:3:16", "--osd-size", "2GiB"];
     let (mut c, _) = Cluster::up(&directory("quorum"), &args)?;
     wait_for(&c, "a,b,c")?;

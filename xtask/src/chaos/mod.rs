@@ -3,7 +3,7 @@
 
 pub mod faults;
 mod history;
-mod hosts;
+pub mod hosts;
 
 use crate::acceptance::directory;
 use crate::acked::{Writer, read_back};
