@@ -187,6 +187,8 @@ pub struct PgSlot {
     record: Record,
     /// Removed snapshots of which no clone is left, as far as they were looked for in this interval.
     pub purged: SnapSet,
+    /// Nothing is trimmed before.
+    trims_from: Instant,
     /// Of the last scrub, while this OSD leads the PG.
     findings: Option<Findings>,
     /// Objects that could not be read when they were to be copied from here in this interval.
@@ -924,6 +926,7 @@ impl PgSlot {
             record: Record::new(wall),
             findings: None,
             purged: SnapSet::default(),
+            trims_from: Instant::ZERO,
             unreadable: BTreeMap::new(),
             scrubbing: 0,
             forced: 0,

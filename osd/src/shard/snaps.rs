@@ -30,6 +30,9 @@ const AT_ONCE: usize = 16;
 const REST_BESIDE_CLIENTS: Duration = Duration::from_millis(50);
 const REST: Duration = Duration::from_millis(2);
 
+/// After this a PG is looked through again in which an object could not be trimmed.
+const AGAIN_AFTER: Duration = Duration::from_secs(3);
+
 /// A PG that is looked through for clones of removed snapshots.
 #[derive(Debug)]
 pub(super) struct Trimming {
@@ -40,6 +43,8 @@ pub(super) struct Trimming {
     after: Option<HObject>,
     /// Objects that are being trimmed.
     pending: u32,
+    /// One could not be read, or found no room.
+    has_failed: bool,
     /// Goes on then.
     rests_until: Instant,
 }
@@ -162,10 +167,11 @@ impl Shard {
         }
     }
 
-    /// An object of this PG has been trimmed, and that is durable.
-    pub(super) fn note_trimmed(&mut self, pg: PgId) {
+    /// An object of this PG has been trimmed, and that is durable; or `result` says why not.
+    pub(super) fn note_trimmed(&mut self, pg: PgId, result: i32) {
         if let Some(trimming) = self.trimming.as_mut().filter(|trimming| trimming.pg == pg) {
             trimming.pending = trimming.pending.saturating_sub(1);
+            trimming.has_failed |= matches!(result, errno::EIO | errno::ENOSPC);
         }
     }
 
@@ -202,10 +208,14 @@ impl Shard {
         }
         let (pg, since) = (trimming.pg, trimming.since);
         let Some(after) = trimming.after.clone() else {
-            let removed = std::mem::take(&mut trimming.removed);
+            let (removed, has_failed) =
+                (std::mem::take(&mut trimming.removed), trimming.has_failed);
             self.trimming = None;
             if let Some(slot) = self.pgs.get_mut(&pg) {
-                slot.purged = removed;
+                match has_failed {
+                    true => slot.trims_from = now + AGAIN_AFTER,
+                    false => slot.purged = removed,
+                }
                 slot.changed = true;
                 turn.out.push(Out::StateChanged);
             }
@@ -239,12 +249,21 @@ impl Shard {
         let next = self.pgs.iter().find_map(|(id, slot)| {
             let removed = map.removed_snaps_queue.get(&id.pool)?;
             let serves = slot.pg.is_active() && !slot.purged.contains_all(removed);
-            serves.then(|| (*id, slot.pg.since(), removed.clone()))
+            (serves && slot.trims_from <= turn.now.mono)
+                .then(|| (*id, slot.pg.since(), removed.clone()))
         });
         let Some((pg, since, removed)) = next else { return };
         let after = pg_range(turn.view, pg).map(|(start, _)| start);
         let rests_until = turn.now.mono;
-        self.trimming = Some(Trimming { pg, since, removed, after, pending: 0, rests_until });
+        self.trimming = Some(Trimming {
+            pg,
+            since,
+            removed,
+            after,
+            pending: 0,
+            has_failed: false,
+            rests_until,
+        });
     }
 
     /// Trims the next objects that have clones.

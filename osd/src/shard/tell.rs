@@ -34,7 +34,7 @@ impl Shard {
         outcomes: Vec<Outcome>,
     ) {
         if op.trims.is_some() {
-            self.note_trimmed(op.pg);
+            self.note_trimmed(op.pg, said.result);
         }
         let out_bytes = outcomes.iter().map(|outcome| outcome.output.len() as u64).sum();
         if op.origin.conn != INTERNAL {
