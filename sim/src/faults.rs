@@ -191,8 +191,11 @@ impl Plan {
             let victim = some_osd(c);
             return c.crash(victim);
         }
-        if self.splits && c.world.chance.once_in(8) {
-            return change_pg_num(c, report);
+        if self.splits && c.world.chance.once_in(3) {
+            change_pg_num(c, report);
+            if c.world.chance.once_in(2) {
+                wait_for_merge(c);
+            }
         }
         if self.faults.is_empty() || c.world.chance.once_in(6) {
             return c.world.cut.clear();
@@ -295,6 +298,24 @@ fn change_pg_num(c: &mut Cluster, report: &SharedReport) {
         (report.pg_num, report.pg_num_changes) = (pg_num, true);
         c.world.note(c.mons[0].host, LogLevel::Info, &format!("the pool is to have {pg_num} PGs"));
         report.orders.push_back(pool_set("pg_num", pg_num as u64));
+    }
+}
+
+/// Lets the cluster heal until PGs are sealed, and a moment longer. Merges are too short to be hit by chance.
+fn wait_for_merge(c: &mut Cluster) {
+    c.world.cut.clear();
+    c.restart_some(1);
+    for _ in 0..4000 {
+        let mut monitors = c.mons.iter().filter_map(|mon| c.world.node::<mon::Monitor>(mon.host));
+        let is_sealed = |pool: &maps::PgPool| pool.pg_num_pending < pool.pg_num;
+        if monitors.any(|mon| mon.services().osd.map().pools.values().any(is_sealed)) {
+            c.world.note(c.mons[0].host, LogLevel::Info, "PGs are sealed");
+            let most = 1 << c.world.chance.within(3..11);
+            let moment = Duration::from_millis(c.world.chance.within(0..most));
+            c.world.run_for(moment);
+            return;
+        }
+        c.world.run_for(Duration::from_millis(5));
     }
 }
 

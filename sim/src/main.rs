@@ -28,6 +28,9 @@ struct Args {
     /// Pass over seeds whose devices do not fill up.
     #[arg(long, conflicts_with = "seed")]
     full: bool,
+    /// Pass over seeds whose pool keeps its number of PGs.
+    #[arg(long, conflicts_with = "seed")]
+    pg_num: bool,
     /// Run each seed twice and compare the hashes of their traces.
     #[arg(long)]
     twice: bool,
@@ -77,6 +80,7 @@ fn main() -> ExitCode {
     let (mut refused, mut lost, mut snapshots) = (0, 0, 0);
     let count = seeds.end - seeds.start;
     let seeds = (seeds.start..).filter(|seed| !args.full || plan_of(*seed).habits.full);
+    let seeds = seeds.filter(|seed| !args.pg_num || plan_of(*seed).splits);
     for (done, seed) in (0..count).zip(seeds) {
         if done > 0 && done.is_multiple_of(100) {
             eprintln!("{done} of {count} done, {failed} failed");

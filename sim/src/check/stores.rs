@@ -7,6 +7,7 @@ use crate::disk::Disk;
 use bytes::Bytes;
 use osd::ops::snaps::{CLONES_XATTR, Clones};
 use osd::pg::info::{CopyState, PgInfo};
+use osd::pg::interval::same_interval;
 use osd::pg::log::Entry;
 use osd::pg::{INFO_KEY, meta_object};
 use seastore::{
@@ -323,6 +324,8 @@ fn compare(pg: PgId, members: &BTreeMap<OsdId, PgCopy>, findings: &mut Vec<Strin
         let objects = copy.objects.len();
         findings.push(format!("pg {pg}: osd.{} is no member and holds {objects} objects", osd.0));
     }
+    // The stored number of PGs may be an old one that gives the same objects.
+    let bits = |copy: &PgCopy| maps::pool::split_bits(pg.seed, copy.info.mapping.pg_num);
     let mut reference: Option<(OsdId, &PgCopy)> = None;
     for osd in acting {
         let Some(copy) = members.get(&osd) else {
@@ -332,7 +335,8 @@ fn compare(pg: PgId, members: &BTreeMap<OsdId, PgCopy>, findings: &mut Vec<Strin
         // Where epochs were never seen, an interval seems to begin later.
         let started = copy.info.last_started == copy.info.since;
         if copy.info.state != CopyState::Complete
-            || copy.info.mapping != newest.info.mapping
+            || !same_interval(&copy.info.mapping, &newest.info.mapping)
+            || bits(copy) != bits(newest)
             || !started
         {
             let (state, since) = (copy.info.state, copy.info.since);
