@@ -104,7 +104,8 @@ impl Shard {
         // Each of them twice: a request or its answer may get lost.
         let mend = self.mends.now.get(&key);
         let others: Vec<OsdId> = match mend {
-            Some(mend) => mend.right.clone(),
+            // A client may fail to read the copy here after the scrub has found it right.
+            Some(mend) => mend.right.iter().copied().filter(|osd| *osd != self.me).collect(),
             None => slot.pg.others().collect(),
         };
         let is_replaced = mend.is_some_and(|m| m.is_sure) || slot.replaced.contains(object);
