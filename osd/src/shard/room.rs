@@ -5,7 +5,7 @@ use super::resume::Work;
 use super::tell::Said;
 use super::{Out, PgSlot, Shard, Then, Turn};
 use crate::client_op::ClientOp;
-use crate::pg::{PgTxn, Token};
+use crate::pg::{MetaChange, PgTxn, Token};
 use messenger::messages::peer::{Body, RepAck};
 use seastore::{Store, Transaction, TxnOp};
 use std::rc::Rc;
@@ -114,10 +114,12 @@ impl Shard {
             return;
         }
         let meta = slot.pg.give_up_old();
+        let had_spares = meta.iter().any(|change| matches!(change, MetaChange::RemoveObject(_)));
         if !meta.is_empty() {
-            // The spares may make enough room.
-            return self.persist(id, PgTxn { meta, ..PgTxn::default() }, Token::Nothing);
+            self.persist(id, PgTxn { meta, ..PgTxn::default() }, Token::Nothing);
         }
+        // The spares may make enough room.
+        let Some(slot) = self.pgs.get_mut(&id).filter(|_| !had_spares) else { return };
         let (mut ops, mut missed) = (Vec::new(), None);
         let untouched = |o: &&HObject| !self.receiving.contains_key(&(id, (*o).clone()));
         let dirty = slot.pg.dirty().filter(|o| after.as_ref().is_none_or(|after| *o > after));

@@ -87,6 +87,7 @@ fn a_lost_block_is_unreadable_in_the_new_copy_and_nothing_else() {
         let acked = w.told(Body::Push { object: object(), seq, chunk });
         assert_eq!(acked, [(PRIMARY, Body::PushAck { object: object(), seq, begun: false })]);
     }
+    w.told(activate(&[]));
     let mut w = w.restarted();
     let mut all = Vec::new();
     for _ in 0..TRANSFERS {
