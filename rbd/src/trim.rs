@@ -67,7 +67,15 @@ pub async fn trim<C: Cluster>(
     let objects = (size / set * image.stripe.count..count)
         .filter(|index| present.as_ref().is_none_or(|map| map.state(*index) != Some(State::Absent)))
         .filter(shrinks);
+    let present = &present;
     for_each(objects, count, progress, |index| async move {
+        // An object that stays in the map differs from the last snapshot from now on: diffs go by that.
+        let is_clean =
+            present.as_ref().is_some_and(|map| map.state(index) == Some(State::ExistsClean));
+        if is_clean && index < image.object_count(size) {
+            let op = object_map::update(index, index + 1, State::Exists, None);
+            image.pool.write(&object_map::object(&image.id, SnapId::HEAD), vec![op]).await?;
+        }
         let op = match len(index, size) {
             0 => Op::delete(),
             len => Op::truncate(len),
