@@ -1,5 +1,8 @@
 //! The one binary: monitors, OSDs, clusters for development, and client commands.
 
+// Doc comments here are texts of --help, in which brackets mark what is optional.
+#![allow(rustdoc::broken_intra_doc_links)]
+
 mod admin;
 mod cmd;
 mod crush_hook;

@@ -1,7 +1,7 @@
 //! The monitor: maps, authentication, configuration and commands, as services over a replicated log.
 //!
 //! Reading order: [`monitor`] (connections, messages and turns), [`log`] (how a change becomes
-//! committed), [`services`] and one file per service, [`commands`] (the text interface), [`mkfs`].
+//! committed), [`services`] and one file per service, [`commands`] (the text interface), [`mod@mkfs`].
 //! Everything is a pure state machine behind [`types::node::Node`]; drivers own sockets and the store.
 
 pub mod auth_service;

@@ -1,10 +1,10 @@
 //! The monitor as a node: connections, messages, turns.
 //!
-//! One monitor leads and carries out requests; the others pass theirs on to it ([`route`]) and answer
+//! One monitor leads and carries out requests; the others pass theirs on to it (`route`) and answer
 //! what the committed state answers. At the leader, what changes state waits in `queue` while a log
 //! entry is in flight; at the end of a turn everything that was edited becomes one entry. Replies to
 //! what edited are held until the entry is committed and its maps are on their way to those who follow
-//! them, so that a client never hears of an epoch before the map. [`peers`] has how monitors find each
+//! them, so that a client never hears of an epoch before the map. `peers` has how monitors find each
 //! other, come to the quorum and get the state.
 
 use crate::auth_service::{AuthConfig, AuthService};
@@ -185,7 +185,7 @@ fn load_services(
 }
 
 impl Monitor {
-    /// `store` is everything that [`crate::mkfs`] and later [`Effect::Persist`]s wrote.
+    /// `store` is everything that [`crate::mkfs()`] and later [`Effect::Persist`]s wrote.
     pub fn new(config: Config, store: KvMap, seed: [u8; 32]) -> Result<Self, StartError> {
         let mut renewal_seed = seed;
         renewal_seed[0] ^= 0xa5;

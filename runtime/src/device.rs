@@ -18,7 +18,7 @@ pub enum OpenError {
         path: PathBuf,
         error: io::Error,
     },
-    /// `by`: what the kernel names, see [`holders::of_path`].
+    /// `by`: what the kernel names, see `holders::of_path`.
     InUse {
         path: PathBuf,
         by: Vec<String>,

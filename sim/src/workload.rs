@@ -2,7 +2,7 @@
 //!
 //! Data, xattr and omap of an object name the same tags, so that one read shows a write that was
 //! torn, lost in part or applied twice. The requests and how an answer is understood are in
-//! [`content`].
+//! `content`.
 
 mod content;
 mod snapshots;

@@ -2,7 +2,7 @@
 //!
 //! Peering and recovery are FlatBuffers (`messenger/schema/kermes.fbs`), so that later releases can
 //! add fields. [`RepOp`] and [`RepAck`] go with every write and have fixed headers
-//! ([`super::replication`]). Bytes of objects are in the data segment. docs/formats.md
+//! (`super::replication`). Bytes of objects are in the data segment. docs/formats.md
 
 pub use super::replication::{Change, RepAck, RepOp};
 pub use super::scrub::{Look, Place, Seen, SeenObject};

@@ -3,7 +3,7 @@
 //!
 //! An OSD's share of a pool is that of its weight. A PG moves from an OSD with more to one with less while they are
 //! more than one PG apart; then among OSDs that have a pool's PGs evenly, so that their sums over all pools are even
-//! too. The rule holds: members stay in different failure domains ([`super::places`]).
+//! too. The rule holds: members stay in different failure domains (`super::places`).
 
 use super::places::{Place, places};
 use maps::osd_map::UpmapItems;

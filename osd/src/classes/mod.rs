@@ -2,7 +2,7 @@
 //!
 //! A class is a file with a [`Class`]: its name, and for each method what it may do and the function
 //! that does it. `hello` is the one to copy. A function reads and changes the object through
-//! [`Call`], takes its arguments from a [`Reader`] and returns its answer; where it fails, nothing of
+//! `Call`, takes its arguments from a [`Reader`] and returns its answer; where it fails, nothing of
 //! the message is applied. It may be run again from its start when something has to be read from the
 //! device first, so it keeps nothing between runs.
 //!

@@ -1,11 +1,10 @@
 //! One placement group as a state machine. Start with [`Pg::handle`]; client writes come in by
 //! [`Pg::submit`].
 //!
-//! Reading order: [`interval`] (when a PG begins anew), [`log`], [`changed`], [`peering`] and `authority` (agreeing before
-//! serving), `dirty` and `unfound` (objects that a copy lacks),
-//! [`replicate`] (one write), [`join`] (members that are not whole yet), [`keep`] (what they have
-//! already), [`queue`] (order per object), [`split`] and `merge` (a pool gets more PGs, or fewer). What members say to each other is in
-//! [`messenger::messages::peer`].
+//! Reading order: [`interval`] (when a PG begins anew), [`log`], [`changed`], [`peering`] and `authority` (agreeing
+//! before serving), `dirty` and `unfound` (objects that a copy lacks), [`replicate`] (one write), `join` (members that
+//! are not whole yet), `keep` (what they have already), [`queue`] (order per object), `split` and `merge` (a pool gets
+//! more PGs, or fewer). What members say to each other is in [`messenger::messages::peer`].
 //!
 //! The rule that everything here serves: a write is acknowledged when it is durable on *every*
 //! member of the acting set, and the pool says how many that are at least. So any one member of the

@@ -31,7 +31,7 @@ pub(crate) struct Queued {
 
 impl Store {
     /// Takes `txn`, whole or not at all. [`StoreEvent::Durable`] with `token` follows; tokens come
-    /// back in the order of submission. Accesses see it at once, or answer [`Miss`] until it is
+    /// back in the order of submission. Accesses see it at once, or answer [`crate::Miss`] until it is
     /// applied.
     pub fn submit(&mut self, mut txn: Transaction, token: u64) -> Result<(), SubmitError> {
         self.try_submit(&mut txn, token)
