@@ -10,9 +10,8 @@ pub use header::{MESSAGE_HEADER, MessageHeader};
 
 use crate::api::Limits;
 use crate::message::Data;
-use aes_gcm::aead::{AeadInPlace, KeyInit};
-use aes_gcm::{Aes128Gcm, Nonce};
 use bytes::{Buf, Bytes, BytesMut};
+use ring::aead::{AES_128_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
 use std::fmt;
 use types::hash::crc32c;
 
@@ -112,7 +111,8 @@ fn padded(len: usize) -> usize {
 
 /// One direction's AES-128-GCM state.
 struct Gcm {
-    cipher: Aes128Gcm,
+    /// "Less safe" means that the caller counts the nonces.
+    cipher: LessSafeKey,
     prefix: [u8; 4],
     counter: u64,
     used_up: bool,
@@ -121,7 +121,7 @@ impl Gcm {
     fn new(key: &[u8; 16], nonce: &[u8; 12]) -> Self {
         let (prefix, counter) = nonce.split_at(4);
         Self {
-            cipher: Aes128Gcm::new(key.into()),
+            cipher: LessSafeKey::new(UnboundKey::new(&AES_128_GCM, key).expect("16 bytes")),
             prefix: prefix.try_into().expect("4 bytes"),
             counter: u64::from_le_bytes(counter.try_into().expect("8 bytes")),
             used_up: false,
@@ -144,9 +144,9 @@ impl Gcm {
     /// Decrypts `bytes`, which ends with the tag, in place.
     fn open(&mut self, bytes: &mut [u8]) -> Result<(), FrameError> {
         let nonce = self.nonce()?;
-        let (body, tag) = bytes.split_at_mut(bytes.len() - GCM_TAG);
         self.cipher
-            .decrypt_in_place_detached(Nonce::from_slice(&nonce), b"", body, (&*tag).into())
+            .open_in_place(Nonce::assume_unique_for_key(nonce), Aad::empty(), bytes)
+            .map(drop)
             .map_err(|_| FrameError::Tampered)
     }
 
@@ -155,9 +155,13 @@ impl Gcm {
         let nonce = self.nonce()?;
         let tag = self
             .cipher
-            .encrypt_in_place_detached(Nonce::from_slice(&nonce), b"", &mut out[start..])
+            .seal_in_place_separate_tag(
+                Nonce::assume_unique_for_key(nonce),
+                Aad::empty(),
+                &mut out[start..],
+            )
             .map_err(|_| FrameError::CounterWrapped)?;
-        out.extend_from_slice(&tag);
+        out.extend_from_slice(tag.as_ref());
         Ok(())
     }
 }

@@ -1,7 +1,6 @@
 //! Primitives of cephx: keys, AES-128-CBC sealing, HMAC (docs/ceph-protocol.md section 3).
 //!
-//! RustCrypto's `aes` and `aes-gcm` choose AES-NI and CLMUL at run time and fall back to constant-time
-//! software, build without a C compiler and have no `unsafe` in our code.
+//! RustCrypto's `aes` chooses AES-NI at run time and falls back to constant-time software.
 
 use aes::cipher::block_padding::{NoPadding, Pkcs7};
 use aes::cipher::{BlockDecryptMut, BlockEncryptMut, KeyIvInit};
