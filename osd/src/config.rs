@@ -2,7 +2,7 @@
 
 use crate::observe::Tracking;
 use crate::ops::Limits;
-use crate::pace::Profile;
+use crate::scheduler::Profile;
 use crate::scrub::Policy;
 use serde_json::{Map, Value, json};
 use std::time::Duration;

@@ -16,6 +16,7 @@ pub mod observe;
 pub mod ops;
 pub mod pace;
 pub mod pg;
+pub mod scheduler;
 pub mod scrub;
 pub mod shard;
 pub mod watch;

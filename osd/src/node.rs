@@ -24,7 +24,8 @@ use crate::client_op::{ClientOp, Origin};
 use crate::core_stats::CoreStats;
 use crate::map::{Answered, MapHistory, View};
 use crate::observe::{Average, HopCounts, Part, Question};
-use crate::shard::{Out, Shard};
+use crate::scheduler::Scheduler;
+use crate::shard::{Out, Shard, Step};
 use crate::watch::Told;
 use clients::{Came, Session};
 use leader::Leader;
@@ -222,6 +223,8 @@ pub struct OsdNode {
     /// The first epoch after the last ones that were skipped.
     gap_end: Epoch,
     pub(crate) shards: Vec<Shard>,
+    /// Steps of the shards, each with its index in `shards`.
+    scheduler: Scheduler<(usize, Step)>,
     pub(crate) settings: Settings,
     commands: observe::Commands,
     bench: Option<bench::Benching>,
@@ -321,6 +324,7 @@ impl OsdNode {
             gap_next: false,
             gap_end: Epoch(0),
             shards,
+            scheduler: Scheduler::default(),
             device_failed: false,
             sessions: FixedMap::default(),
             hops: HopCounts::default(),
@@ -410,6 +414,10 @@ impl OsdNode {
                 Out::Fetch { request, source, ops } => {
                     self.fetch(now, slot, request, source, ops, fx)
                 }
+                Out::Background { class, bytes, step } => {
+                    self.scheduler.push(now.mono, class, bytes, (slot, step))
+                }
+                Out::Answered { received } => self.scheduler.on_answered(now, received),
                 Out::StateChanged => self.stats_soon = true,
                 Out::Alive(epoch) => self.wishes.alive = self.wishes.alive.max(epoch),
                 Out::Lend { pg, acting } => drop(self.wishes.lend.insert(pg, acting)),
@@ -603,10 +611,28 @@ impl OsdNode {
         self.each_shard(now, fx, |shard, now, view, out| shard.order_first(now, view, order, out));
     }
 
+    /// Takes the steps of background work that are due.
+    fn run_background(&mut self, now: Now, fx: &mut Fx) {
+        for shard in &mut self.shards {
+            shard.clients_until = self.scheduler.clients_until();
+            shard.measured_until = self.scheduler.measured_until();
+        }
+        while let Some(view) = &self.view
+            && let Some((slot, step)) = self.scheduler.next(now)
+        {
+            self.shards[slot].on_step(now, view, step, &mut self.outs);
+            self.perform(now, slot, fx);
+        }
+    }
+
     /// When a shard wants to go on with what it does beside clients.
     fn shards_wake_at(&self) -> Instant {
-        let at = self.shards.iter().map(Shard::wake_at).min();
-        if self.device_failed { Instant::NEVER } else { at.unwrap_or(Instant::NEVER) }
+        let at = self
+            .shards
+            .iter()
+            .map(Shard::wake_at)
+            .fold(self.scheduler.next_deadline(), Instant::min);
+        if self.device_failed { Instant::NEVER } else { at }
     }
 
     fn on_tick(&mut self, now: Now, fx: &mut Fx) {
@@ -679,6 +705,7 @@ impl Node for OsdNode {
         if !self.watchers_closed.is_empty() {
             self.say_watchers_closed(now, fx);
         }
+        self.run_background(now, fx);
         let view = self.view.clone();
         for slot in 0..self.shards.len() {
             let mut outs = std::mem::take(&mut self.outs);

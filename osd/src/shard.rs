@@ -2,10 +2,12 @@
 //! the PGs decide. Start with [`Shard::on_client_op`].
 //!
 //! Reading order: `admit` (from a request to its turn), `read`, `write`, `anywhere` (reads at replicas); `sending`, `receiving`, `places` and `sharing` (objects
-//! between members), `repair`, `scrub`, `look` and `mend`; `load`, `list`, `count`, `room`. What waits for the device goes on in `resume`.
+//! between members), `repair`, `scrub`, `look` and `mend`; `load`, `list`, `count`, `room`. What waits for the device goes on in `resume`,
+//! what waits for the scheduler in `background`.
 
 mod admit;
 mod anywhere;
+mod background;
 mod bench;
 mod copy_from;
 mod count;
@@ -42,13 +44,14 @@ use crate::map::View;
 use crate::observe::Recorder;
 use crate::ops::copy::CopySource;
 use crate::ops::{Limits, Op, txn_op};
-use crate::pace::{Pace, Profile};
 use crate::pg::queue::ObjectQueues;
 use crate::pg::{
     self, Effect as PgEffect, Input as PgInput, MetaChange, Pg, PgState, PgTxn, meta_object,
 };
+use crate::scheduler::Class;
 use crate::scrub::{Findings, Policy, Record};
 use crate::watch::{Told, Watches};
+pub use background::Step;
 use bench::Bench;
 use bytes::Bytes;
 use copy_from::Copying;
@@ -121,6 +124,16 @@ pub enum Out {
         request: u64,
         source: CopySource,
         ops: Vec<Op>,
+    },
+    /// A step for the scheduler; it comes back by [`Shard::on_step`].
+    Background {
+        class: Class,
+        bytes: u64,
+        step: Step,
+    },
+    /// For the scheduler: a client's operation is answered.
+    Answered {
+        received: Instant,
     },
     /// A PG changed its state.
     StateChanged,
@@ -260,9 +273,9 @@ pub struct Shard {
     scrubs_wanted: BTreeMap<PgId, Wanted>,
     pub scrub_policy: Policy,
     mends: Mends,
-    /// Of copies beside clients, and of scrubs.
-    pub pace: Pace,
-    scrub_pace: Pace,
+    /// As the core's scheduler has them.
+    pub(crate) clients_until: Instant,
+    pub(crate) measured_until: Instant,
     /// Answers to questions of scrubs whose data are being read.
     looks: FixedMap<u64, Looking>,
     /// Transactions that the store had no room for, in order.
@@ -344,8 +357,8 @@ impl Shard {
             scrubs_wanted: BTreeMap::new(),
             scrub_policy: Policy::default(),
             mends: Mends::default(),
-            pace: Pace::default(),
-            scrub_pace: Pace::new(Profile::of_scrubs()),
+            clients_until: Instant::ZERO,
+            measured_until: Instant::ZERO,
             looks: FixedMap::default(),
             delayed: VecDeque::new(),
             no_room: VecDeque::new(),
@@ -527,7 +540,7 @@ impl Shard {
                     self.note_durable(token, write_id, since);
                     self.pg_input(turn, pg, PgInput::Durable(of))
                 }
-                Then::Wiped(pg) => self.wipe_step(turn, pg, false),
+                Then::Wiped(pg) => self.on_wipe_step(turn, pg),
                 Then::Swept(sweeping) => self.sweep_on(turn, *sweeping),
                 Then::Benched => self.on_block_durable(),
                 Then::ChunkStored { chunk, since, last } => {
@@ -805,26 +818,9 @@ impl Shard {
         self.say_room();
     }
 
-    /// A client's operation has been answered: how long it took matters to what is done beside clients.
-    fn note_latency(&mut self, now: Now, received: Instant) {
-        let (copies, scrubs) = (!self.sending.transfers.is_empty(), self.scrub.is_some());
-        if !copies && !scrubs {
-            return;
-        }
-        let latency = now.mono.since(received);
-        let came = UTime::from_duration(now.wall.to_duration().saturating_sub(latency));
-        if copies {
-            self.pace.note(came, latency);
-        }
-        if scrubs {
-            self.scrub_pace.note(came, latency);
-        }
-    }
-
     /// When this shard has to be woken for what it does beside clients.
     pub fn wake_at(&self) -> Instant {
-        let copies = self.scrub_at().min(self.sending_at());
-        copies.min(self.watches.next_deadline()).min(self.trims_at())
+        self.scrub_at().min(self.watches.next_deadline()).min(self.trims_at())
     }
 
     pub fn on_wake(&mut self, now: Now, view: &View, out: &mut Vec<Out>) {
@@ -834,7 +830,6 @@ impl Shard {
         if now.mono >= self.trims_at() {
             self.trims(&mut Turn { now, view, out });
         }
-        self.end_rest(&mut Turn { now, view, out });
         self.on_scrub_time(now, view, out);
     }
 

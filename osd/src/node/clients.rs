@@ -304,6 +304,7 @@ impl OsdNode {
             self.park(Parked::Op(op), fx);
             return;
         };
+        self.scheduler.on_client(now.mono);
         let mut outs = std::mem::take(&mut self.outs);
         self.shards[slot].on_client_op(now, &view, op, &mut outs);
         self.outs = outs;

@@ -34,8 +34,8 @@ impl OsdNode {
             shard.backfills = self.settings.number("osd_max_backfills").clamp(1, 64) as usize;
             shard.recorder.follow(tracking.clone());
             shard.scrub_policy = config::scrubs(&self.settings);
-            shard.pace.profile = config::pace(&self.settings);
         }
+        self.scheduler.profile = config::pace(&self.settings);
     }
 
     pub(super) fn on_ask(&mut self, now: Now, from: CoreId, id: u64, ask: Question, fx: &mut Fx) {

@@ -29,7 +29,6 @@ impl Shard {
         let turn = &mut Turn { now, view, out };
         self.recorder.now = turn.now;
         self.recorder.on_came(&mut op.track);
-        self.sending.client_at = turn.now.mono;
         let Some(slot) = self.pgs.get_mut(&op.pg) else {
             return self.wait_for_load(turn, op);
         };

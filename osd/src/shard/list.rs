@@ -1,7 +1,9 @@
 //! Objects of a PG one after the other: for clients, for the PG itself or another member, and to remove them.
 
+use super::background::{OBJECT_BYTES, Step};
 use super::read::Goal;
 use super::resume::{Task, Work};
+use super::room::{ROOM_CAP, room};
 use super::tell::Said;
 use super::write::bytes_of;
 use super::{Out, Shard, Then, Turn};
@@ -10,6 +12,7 @@ use crate::map::View;
 use crate::ops::info::{INFO_XATTR, ObjectInfo};
 use crate::ops::pgls;
 use crate::pg::Input as PgInput;
+use crate::scheduler::Class;
 use crate::scrub::tell;
 use bytes::Bytes;
 use maps::pool::reversed_hash_range;
@@ -160,6 +163,17 @@ impl Shard {
         let done = found.len() <= PAGE;
         let objects = found.iter().filter(|o| ***o > *after && !o.name.is_empty());
         Ok((objects.map(|o| (**o).clone()).collect(), done))
+    }
+
+    /// Some objects are removed. The next ones go at once if the PG waits for that, or if room is short.
+    pub(super) fn on_wipe_step(&mut self, turn: &mut Turn<'_>, id: PgId) {
+        let Some(pg) = self.pgs.get(&id).map(|slot| &slot.pg) else { return };
+        let has_left = pg.is_deleting() || !pg.mapping().names(self.me);
+        if has_left && room(&self.store) >= ROOM_CAP {
+            self.schedule(turn, Class::Removal, WIPE_STEP as u64 * OBJECT_BYTES, Step::Wipe(id));
+        } else {
+            self.wipe_step(turn, id, false);
+        }
     }
 
     pub(super) fn wipe_step(&mut self, turn: &mut Turn<'_>, id: PgId, said: bool) {

@@ -13,7 +13,7 @@ use types::{HObject, Instant, PgId};
 
 /// Places, as a multiple of the objects that one primary's shard sends at a time.
 const SENDERS: usize = 2;
-/// A place is given to another object when no chunk has come for this long: four of a sender's longest rests.
+/// A place is given to another object when no chunk has come for this long. A sender's reservation brings one sooner.
 const SILENCE: Duration = Duration::from_secs(1);
 
 /// An acknowledgement that waits for a place.

@@ -1,17 +1,19 @@
 //! Scrubs of the PGs that this OSD leads: asks all members for a few objects at a time, and compares.
 //!
-//! One PG of a shard at a time, and only where all members are there. No client waits for it, and beside clients it
-//! rests (`pace.rs`). A question whose answers are not all of the same version is asked again.
+//! One PG of a shard at a time, and only where all members are there. No client waits for it, and the scheduler gives it
+//! its turns (`background.rs`). A question whose answers are not all of the same version is asked again.
 
 #[cfg(test)]
 mod tests;
 
+use super::background::{OBJECT_BYTES, Step as Background};
 use super::list::pg_range;
 use super::look::{LOOK_BYTES, LOOK_PAIRS, Question};
 use super::resume::Work;
 use super::{Out, PgSlot, Shard, Then, Turn};
 use crate::map::View;
 use crate::pg::PgState;
+use crate::scheduler::Class;
 use crate::scrub::{Findings, Kind, RECORD_KEY, Record, compare};
 use bytes::Bytes;
 use maps::pool::pool_flags;
@@ -64,7 +66,6 @@ pub(super) struct Scrub {
     next: Option<(HObject, Option<Place>)>,
     answers: BTreeMap<OsdId, Seen>,
     tries: u32,
-    asked_at: Instant,
     go_on_at: Instant,
     findings: Findings,
 }
@@ -213,7 +214,6 @@ impl Shard {
             next: None,
             answers: BTreeMap::new(),
             tries: 0,
-            asked_at: turn.now.mono,
             go_on_at: turn.now.mono,
             findings: Findings::default(),
         });
@@ -288,7 +288,6 @@ impl Shard {
         scrub.number = number;
         scrub.next = Some(next);
         scrub.answers.clear();
-        scrub.asked_at = turn.now.mono;
         scrub.go_on_at = turn.now.mono + PATIENCE;
         for osd in others {
             self.send(turn, id, osd, Body::Look { number, look: look.clone() });
@@ -306,7 +305,6 @@ impl Shard {
         number: u32,
         seen: Seen,
     ) {
-        let has_clients = self.has_clients();
         let Some(slot) = self.pgs.get(&id) else { return };
         let Some(scrub) = &mut self.scrub else { return };
         if (scrub.pg, scrub.number) != (id, number) {
@@ -327,6 +325,9 @@ impl Shard {
             scrub.go_on_at = turn.now.mono + AGAIN;
             return;
         }
+        let objects = answers.values().map(|seen| seen.objects.len() as u64).max().unwrap_or(0);
+        let reads = scrub.wanted.kind == Kind::Deep && objects > 0;
+        let bytes = if reads { LOOK_BYTES } else { (objects * OBJECT_BYTES).min(LOOK_BYTES) };
         for (object, finding) in differences(answers) {
             let text = format!("pg {id}: copies of {object} are not the same: {finding}");
             turn.out.push(Out::Alarm(text));
@@ -336,11 +337,17 @@ impl Shard {
             (scrub.after, scrub.from) = (after, from);
         }
         scrub.tries = 0;
-        // Always by a timer: a question that is answered at once would ask the next one from within.
-        let took = turn.now.mono.since(scrub.asked_at);
-        let rest =
-            if has_clients { self.scrub_pace.rest(turn.now.wall, took) } else { Duration::ZERO };
-        scrub.go_on_at = turn.now.mono + rest;
+        scrub.go_on_at = Instant::NEVER;
+        self.schedule(turn, Class::Scrub, bytes, Background::Scrub(id, number));
+    }
+
+    /// Goes on by the timer: a question that is answered at once would ask the next one from within.
+    pub(super) fn go_on_scrubbing(&mut self, now: Instant, pg: PgId, number: u32) {
+        if self.is_scrubbing(pg, number)
+            && let Some(scrub) = &mut self.scrub
+        {
+            scrub.go_on_at = now;
+        }
     }
 
     /// Everything has been compared.

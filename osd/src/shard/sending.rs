@@ -6,20 +6,21 @@
 //!
 //! Of an object that the member has as it once was, only what has changed since is sent (`pg/changed.rs`).
 //!
-//! Beside clients, chunks to joiners rest in between (`pace.rs`).
+//! Beside clients, chunks to joiners wait for the scheduler (`background.rs`).
 
+use super::background::Step;
 use super::resume::ReadTarget;
 use super::sharing::{self, Offer};
 use super::{Out, Shard, Turn};
 use crate::ops::Change;
 use crate::pg::Input as PgInput;
 use crate::pg::changed::{Keys, Parts};
+use crate::scheduler::Class;
 use bytes::Bytes;
 use messenger::messages::peer::{Body, Chunk};
 use seastore::{Miss, ReadData, ReadError, ReadStart, Store};
 use std::collections::{BTreeMap, VecDeque};
-use std::time::Duration;
-use types::{HObject, Instant, OsdId, PgId};
+use types::{HObject, OsdId, PgId};
 
 /// Data of one chunk, bytes.
 const CHUNK_BYTES: u64 = 1 << 20;
@@ -34,9 +35,6 @@ const TO_JOINERS_MAX: usize = 8;
 const CHUNK_BYTES_BESIDE_CLIENTS: u64 = 128 << 10;
 
 const TO_JOINERS_BESIDE_CLIENTS: usize = 1;
-
-/// Clients use a shard for so long after an operation.
-const CLIENTS_STAY: Duration = Duration::from_millis(100);
 
 /// Unchanged data that are read with what has changed on both sides of them, at most.
 const GAP_BYTES_MAX: u64 = 64 << 10;
@@ -93,8 +91,6 @@ pub(super) struct Transfer {
     pub reads_failed: u32,
     /// What the next chunk waits for.
     token: Option<u64>,
-    /// When the last one was sent.
-    sent_at: Instant,
 }
 
 /// All objects on their way from here.
@@ -107,11 +103,6 @@ pub(super) struct Sending {
     pub stalled: Vec<TransferKey>,
     /// Number of the last transfer.
     last: u16,
-    /// When a client's operation came last.
-    pub client_at: Instant,
-    /// Before this, no chunk to a joiner is made beside clients, and these wait for it.
-    rests_until: Instant,
-    resting: Vec<TransferKey>,
 }
 
 impl Sending {
@@ -124,6 +115,19 @@ impl Sending {
 }
 
 impl Transfer {
+    fn is_between_chunks(&self) -> bool {
+        self.sent.is_none() && self.token.is_none()
+    }
+
+    /// About how much the next chunk reads.
+    fn next_bytes(&mut self) -> u64 {
+        if self.keys.is_some() || self.omap_after.is_some() {
+            return self.chunk_bytes;
+        }
+        self.look_for_parts();
+        self.chunk_bytes.min(self.size.saturating_sub(self.offset))
+    }
+
     /// No data are left to be sent.
     fn is_at_end(&self) -> bool {
         match &self.parts {
@@ -316,10 +320,9 @@ impl Shard {
             chunk_bytes: self.chunk_bytes(held.is_some()),
             reads_failed: 0,
             token: None,
-            sent_at: turn.now.mono,
         };
         self.sending.transfers.insert(key.clone(), transfer);
-        self.next_chunk(turn, key);
+        self.schedule_chunk(turn, key);
     }
 
     /// A client changes an object that may be on its way to joiners.
@@ -333,10 +336,6 @@ impl Shard {
                 t.note(changes);
             }
         }
-    }
-
-    pub(super) fn has_clients(&self) -> bool {
-        self.recorder.now.mono < self.sending.client_at + CLIENTS_STAY
     }
 
     pub(super) fn to_joiners_max(&self) -> usize {
@@ -366,8 +365,7 @@ impl Shard {
             return;
         }
         for key in std::mem::take(&mut self.sending.stalled) {
-            let waits = |t: &Transfer| t.sent.is_none() && t.token.is_none();
-            if self.sending.transfers.get(&key).is_some_and(waits) {
+            if self.sending.transfers.get(&key).is_some_and(Transfer::is_between_chunks) {
                 self.next_chunk(turn, key);
             }
         }
@@ -380,7 +378,6 @@ impl Shard {
         let Some(t) = self.sending.transfers.get_mut(&key) else { return };
         let Some(chunk) = t.sent.clone() else { return };
         (t.outdated, t.overtaken) = (false, false);
-        t.sent_at = turn.now.mono;
         let body = Body::Push { object: key.2, seq: t.seq, chunk: Chunk { as_of, ..chunk } };
         self.send(turn, pg, to, body);
     }
@@ -390,10 +387,6 @@ impl Shard {
         if !self.delayed.is_empty() {
             // The object may be without a write that the log has.
             return self.sending.stalled.push(key);
-        }
-        if turn.now.mono < self.sending.rests_until && self.has_clients() && self.is_to_joiner(&key)
-        {
-            return self.sending.resting.push(key);
         }
         let Some(t) = self.sending.transfers.get_mut(&key) else { return };
         let first = !t.begun;
@@ -518,29 +511,22 @@ impl Shard {
         self.pgs.get(&key.0).and_then(|slot| slot.pg.held_by(key.1)).is_some()
     }
 
-    /// When this shard has to be woken for its copies.
-    pub(super) fn sending_at(&self) -> Instant {
-        if self.sending.resting.is_empty() { Instant::NEVER } else { self.sending.rests_until }
+    /// Makes the next chunk: at once if clients wait for it.
+    fn schedule_chunk(&mut self, turn: &mut Turn<'_>, key: TransferKey) {
+        let class = match self.pgs.get(&key.0).and_then(|slot| slot.pg.held_by(key.1)) {
+            None => return self.next_chunk(turn, key),
+            Some(maps::map_flags::NORECOVER) => Class::Recovery,
+            Some(_) => Class::Backfill,
+        };
+        let Some(t) = self.sending.transfers.get_mut(&key) else { return };
+        let (bytes, seq) = (t.next_bytes(), t.seq);
+        self.schedule(turn, class, bytes, Step::Chunk(Box::new(key), seq));
     }
 
-    /// Goes on after a rest.
-    pub(super) fn end_rest(&mut self, turn: &mut Turn<'_>) {
-        if turn.now.mono < self.sending_at() {
-            return;
+    pub(super) fn go_on_sending(&mut self, turn: &mut Turn<'_>, key: TransferKey, seq: u32) {
+        if self.sending.transfers.get(&key).is_some_and(|t| t.seq == seq && t.is_between_chunks()) {
+            self.next_chunk(turn, key);
         }
-        for key in std::mem::take(&mut self.sending.resting) {
-            let waits = |t: &Transfer| t.sent.is_none() && t.token.is_none();
-            if self.sending.transfers.get(&key).is_some_and(waits) {
-                self.next_chunk(turn, key);
-            }
-        }
-    }
-
-    /// A joiner has taken a chunk that was sent at `sent_at`.
-    fn rest(&mut self, turn: &Turn<'_>, sent_at: Instant) {
-        let took = turn.now.mono.since(sent_at);
-        let rest = self.pace.rest(turn.now.wall, took);
-        self.sending.rests_until = turn.now.mono + rest;
     }
 
     /// Sends what there is of the next data, and goes on behind them.
@@ -600,17 +586,12 @@ impl Shard {
             (t.parts, t.keeps) = (Some(offer.parts), false);
         }
         let (last, bytes) = t.sent.take().map_or((false, 0), |c| (c.last, c.data.len()));
-        let sent_at = t.sent_at;
         self.note_copied(key.0, 0, bytes);
-        // The time of a first chunk is mostly that of waiting for a place (`places.rs`).
-        if self.has_clients() && self.is_to_joiner(&key) && (seq & 0xffff > 0 || last) {
-            self.rest(turn, sent_at);
-        }
         let Some(t) = self.sending.transfers.get_mut(&key) else { return };
         if last {
             return self.end_of_transfer(turn, key);
         }
         t.seq += 1;
-        self.next_chunk(turn, key);
+        self.schedule_chunk(turn, key);
     }
 }

@@ -5,6 +5,7 @@
 //! forgets them object by object, beside clients. When it has come to the end, it tells the monitor, which
 //! takes a snapshot off the queue when all PGs have said so.
 
+use super::background::{OBJECT_BYTES, Step};
 use super::list::pg_range;
 use super::read::Goal;
 use super::resume::Work;
@@ -14,6 +15,7 @@ use crate::client_op::ClientOp;
 use crate::ops::snaps::{At, CloneChange, find, trim};
 use crate::ops::{Disposition, StoreReader, errno};
 use crate::pg::replicate::NewWrite;
+use crate::scheduler::Class;
 use maps::map_flags;
 use maps::pool::pool_flags;
 use maps::snaps::SnapSet;
@@ -26,8 +28,9 @@ use types::{Epoch, HObject, Instant, PgId, ReqId, SnapId};
 const PAGE: usize = 256;
 /// Objects that are trimmed before the next rest.
 const AT_ONCE: usize = 16;
-/// A rest, while clients use the shard and while none does.
-const REST_BESIDE_CLIENTS: Duration = Duration::from_millis(50);
+/// Between two looks at whether the store takes changes again.
+const REST_WHILE_DELAYED: Duration = Duration::from_millis(50);
+/// Between two looks at whether those objects are done.
 const REST: Duration = Duration::from_millis(2);
 
 /// After this a PG is looked through again in which an object could not be trimmed.
@@ -185,7 +188,7 @@ impl Shard {
         // What is delayed is not in the store yet, and may be a clone.
         if !self.delayed.is_empty() {
             if let Some(trimming) = &mut self.trimming {
-                trimming.rests_until = turn.now.mono + REST_BESIDE_CLIENTS;
+                trimming.rests_until = turn.now.mono + REST_WHILE_DELAYED;
             }
             return;
         }
@@ -200,9 +203,7 @@ impl Shard {
             self.trimming = None;
             return;
         }
-        let rest = if self.has_clients() { REST_BESIDE_CLIENTS } else { REST };
-        let Some(trimming) = &mut self.trimming else { return };
-        trimming.rests_until = now + rest;
+        trimming.rests_until = now + REST;
         if trimming.pending > 0 {
             return;
         }
@@ -222,12 +223,19 @@ impl Shard {
             // The next PG does not wait for the next tick.
             return self.start_trimming(turn);
         };
-        if let Err(miss) = self.trim_after(turn, pg, &after) {
-            // Until its metadata are there.
-            if let Some(trimming) = &mut self.trimming {
-                trimming.rests_until = Instant::NEVER;
+        trimming.rests_until = Instant::NEVER;
+        match self.trim_after(turn, pg, &after) {
+            Ok(()) => {
+                let objects = self.trimming.as_ref().map_or(0, |trimming| trimming.pending);
+                self.schedule(turn, Class::Removal, u64::from(objects) * OBJECT_BYTES, Step::Trim)
             }
-            self.wait_task(&miss, Work::Trim { pg, since }.into(), turn.out);
+            Err(miss) => self.wait_task(&miss, Work::Trim { pg, since }.into(), turn.out),
+        }
+    }
+
+    pub(super) fn go_on_trimming(&mut self, now: Instant) {
+        if let Some(trimming) = &mut self.trimming {
+            trimming.rests_until = now + REST;
         }
     }
 

@@ -39,7 +39,7 @@ impl Shard {
         let out_bytes = outcomes.iter().map(|outcome| outcome.output.len() as u64).sum();
         if op.origin.conn != INTERNAL {
             let received = op.track.stamps.received();
-            self.note_latency(turn.now, received);
+            self.note_latency(turn, received);
             self.images.note(&op, out_bytes, turn.now.mono.since(received));
         }
         let kept = self.recorder.keeps(&op.track).then(|| Box::new(op.kept(None)));
