@@ -13,6 +13,7 @@ pub mod leader;
 mod maps_in;
 mod observe;
 mod peers;
+mod placed;
 #[cfg(test)]
 mod tests;
 mod transports;
@@ -217,6 +218,7 @@ pub struct OsdNode {
     pub(crate) leader: Option<Box<Leader>>,
     pub(crate) history: MapHistory,
     pub(crate) view: Option<View>,
+    placed: placed::Placed,
     pub(crate) answered: Answered,
     /// Epochs were skipped because a map could not be read.
     gap_next: bool,
@@ -320,6 +322,7 @@ impl OsdNode {
             leader,
             history: MapHistory::default(),
             view: None,
+            placed: placed::Placed::default(),
             answered: Answered::default(),
             gap_next: false,
             gap_end: Epoch(0),

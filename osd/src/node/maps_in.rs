@@ -81,24 +81,21 @@ impl OsdNode {
 
     /// PGs of this core's shards of which this OSD has a copy or is to have one, and the OSDs it shares
     /// them with.
-    fn mine(&self, view: &View) -> (Vec<PgId>, Vec<OsdId>) {
+    fn mine(&mut self, view: &View) -> (Vec<PgId>, Vec<OsdId>) {
         let mut scratch = maps::Scratch::new();
         let mut mine = Vec::new();
         let mut neighbours = BTreeSet::new();
         let me = self.me.0 as i32;
-        for (id, pool) in &view.map.pools {
-            if !pool.is_replicated() {
-                continue;
-            }
-            for pg in view.map.pgs_of_pool(*id).filter(|pg| self.is_core(self.place_of(*pg).0)) {
-                let mapping = view.map.pg_to_up_acting_with(pg, &mut scratch);
-                if mapping.acting.contains(&me) || mapping.up.contains(&me) {
-                    let all = mapping.acting_osds().chain(mapping.up_osds());
-                    neighbours.extend(all.filter(|o| *o != self.me));
-                    mine.push(pg);
-                }
+        let mut placed = std::mem::take(&mut self.placed);
+        for pg in placed.candidates(&view.map, self.me, |pg| self.is_core(self.place_of(pg).0)) {
+            let mapping = view.map.pg_to_up_acting_with(pg, &mut scratch);
+            if mapping.acting.contains(&me) || mapping.up.contains(&me) {
+                let all = mapping.acting_osds().chain(mapping.up_osds());
+                neighbours.extend(all.filter(|o| *o != self.me));
+                mine.push(pg);
             }
         }
+        self.placed = placed;
         (mine, neighbours.into_iter().collect())
     }
 }
