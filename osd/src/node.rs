@@ -125,6 +125,12 @@ pub enum OsdHop {
     StoredMap(bytes::Bytes),
     /// From core 0: an OSD_MAP message.
     Maps(Message),
+    /// From core 0: the OSD at the other end has maps that we lack.
+    AskForMaps {
+        conn: ConnId,
+    },
+    /// To core 0: an OSD_MAP message of another OSD.
+    PeerMaps(Message),
     /// From core 0: what to show to other OSDs.
     Credentials(Box<ClientAuth>),
     /// From core 0: secrets of tickets.
@@ -310,6 +316,7 @@ impl OsdNode {
                 ),
                 boot: Boot::default(),
                 heartbeats: Heartbeats::default(),
+                lag: Default::default(),
                 cores_mounted: 0,
                 core_stats: BTreeMap::new(),
                 stats_sequence: 0,
@@ -362,6 +369,10 @@ impl OsdNode {
         let home = self.view.as_ref().map_or(pg, |view| view.map.home_of(pg));
         let shard = shard_of(home, self.config.superblock.shards);
         (CoreId(core_of(shard, self.config.cores)), (shard / self.config.cores) as usize)
+    }
+    /// Of the newest map that this core has.
+    pub fn epoch(&self) -> Epoch {
+        self.history.epoch()
     }
     /// What is known of PGs of this core that are not clean, a text for each.
     pub fn unclean_pgs(&self) -> Vec<String> {
@@ -542,6 +553,8 @@ impl OsdNode {
             }
             OsdHop::StoredMap(bytes) => self.on_stored_map(&bytes, fx),
             OsdHop::Maps(message) => self.on_maps_message(now, &message, fx),
+            OsdHop::AskForMaps { conn } => self.ask_for_maps(now, conn, fx),
+            OsdHop::PeerMaps(message) => self.on_peer_maps(now, message, fx),
             OsdHop::Credentials(auth) => self.peers.credentials = Some(*auth),
             OsdHop::Secrets(reply) => {
                 self.auth.take(&reply);
@@ -551,6 +564,7 @@ impl OsdNode {
             OsdHop::Force(order) => self.order_first(now, &order, fx),
             OsdHop::Lease(until) => self.on_lease(now, until, fx),
             OsdHop::Asked { conn, osd, beat } => {
+                self.note_peer_epoch(now, from, conn, beat.epoch, fx);
                 let beat = self.confirm(now, osd, beat, fx);
                 fx.push(Effect::Hop { to: from, msg: OsdHop::Answer { conn, beat } });
             }

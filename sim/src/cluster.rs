@@ -4,6 +4,8 @@
 //! must become active+clean and every operation must be answered (progress).
 
 mod losses;
+#[cfg(test)]
+mod tests;
 
 use crate::chance::Chance;
 use crate::check::monitors::Epochs;

@@ -106,6 +106,10 @@ impl OsdNode {
             kind::OSD_OP_REPLY if self.peers.osd_of(conn).is_some() => {
                 self.on_fetch_reply(now, &mut message, fx)
             }
+            kind::MON_SUBSCRIBE if self.is_osd(conn) => {
+                self.on_maps_wanted(now, conn, &message, fx)
+            }
+            kind::OSD_MAP if self.is_osd(conn) => self.on_peer_maps(now, message, fx),
             internal::HEARTBEAT => self.on_heartbeat(now, conn, &message, fx),
             internal::OSD_CORES => {
                 if let Ok(said) = OsdCores::from_message(&message) {
@@ -120,13 +124,22 @@ impl OsdNode {
                 let from = OsdId(session.name.num as u32);
                 self.on_peer_message(now, from, message, fx);
             }
-            // Our own map is newer, or comes from the monitor; other messages are not ours.
             _ => {}
         }
     }
 
+    /// Whether an OSD is at the other end, whichever end has dialled.
+    fn is_osd(&self, conn: ConnId) -> bool {
+        let accepted =
+            self.sessions.get(&conn).is_some_and(|s| s.name.kind == EntityKind::Osd as u8);
+        accepted || self.peers.osd_of(conn).is_some()
+    }
+
     fn on_heartbeat(&mut self, now: Now, conn: ConnId, message: &Message, fx: &mut Fx) {
         let Ok(beat) = Heartbeat::from_message(message) else { return };
+        if self.is_osd(conn) {
+            self.note_peer_epoch(now, self.config.core, conn, beat.epoch, fx);
+        }
         if !beat.reply {
             let Some(session) = self.sessions.get(&conn) else { return };
             if session.name.kind == EntityKind::Osd as u8 && session.name.num >= 0 {

@@ -1,8 +1,9 @@
 //! What core 0 does for the whole OSD: the session with the monitor and the start ([`boot`]), watch over other
-//! OSDs ([`heartbeat`]), and statistics.
+//! OSDs ([`heartbeat`]), maps from them ([`relay`]), and statistics.
 
 pub mod boot;
 pub mod heartbeat;
+pub mod relay;
 mod stats;
 
 use crate::core_stats::CoreStats;
@@ -18,6 +19,7 @@ pub(crate) struct Leader {
     pub mon: MonClient,
     pub boot: Boot,
     pub heartbeats: Heartbeats,
+    pub lag: relay::Lag,
     pub cores_mounted: u16,
     /// What each core said last, this one too.
     pub core_stats: BTreeMap<CoreId, CoreStats>,

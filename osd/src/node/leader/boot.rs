@@ -210,7 +210,7 @@ impl OsdNode {
             .then(|| format!("the cluster knows osd.{} as {known}, the store is {ours}", self.me))
     }
 
-    fn on_osd_maps(&mut self, now: Now, update: OsdMapUpdate, fx: &mut Fx) {
+    pub(super) fn on_osd_maps(&mut self, now: Now, update: OsdMapUpdate, fx: &mut Fx) {
         if let Some(why) = self.stranger(&update) {
             return Self::leave(why, fx);
         }
