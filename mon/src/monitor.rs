@@ -110,6 +110,7 @@ pub struct Monitor {
     sessions: Sessions,
     peers: Peers,
     route: Route,
+    spread: spread::Spread,
     queue: VecDeque<Waiting>,
     /// Answers that wait for the entry that is being made, and for the one in flight.
     held: Vec<(ConnId, Held)>,
@@ -211,6 +212,7 @@ impl Monitor {
             sessions: Sessions::default(),
             peers: Peers::default(),
             route: Route::default(),
+            spread: spread::Spread::default(),
             queue: VecDeque::new(),
             held: Vec::new(),
             in_flight: Vec::new(),
@@ -526,6 +528,7 @@ impl Monitor {
         let Some(session) = self.sessions.get_mut(conn) else { return };
         let subscriptions = std::mem::take(&mut session.subscriptions);
         let maps_follow = now.mono < session.maps_until;
+        let is_osd = session.osd().is_some();
         let mut keep = BTreeMap::new();
         // Clients leave a monitor at the first MonMap without it, and miss the answers that are on their way.
         let is_removed = self.services.mon.map.rank_of(&self.services.mon.name).is_none();
@@ -533,6 +536,11 @@ impl Monitor {
             let newest = self.versions(&what).0;
             let is_late = what == "monmap" && is_removed;
             if what != "config" && item.start > newest || is_late {
+                keep.insert(what, item);
+                continue;
+            }
+            if what == "osdmap" && is_osd && !item.once {
+                self.spread.add(conn);
                 keep.insert(what, item);
                 continue;
             }
@@ -602,6 +610,7 @@ impl Monitor {
         for conn in conns {
             self.publish_to(now, conn, fx);
         }
+        self.spread_maps(now, fx);
     }
 
     fn on_command(
@@ -844,6 +853,7 @@ mod osd_messages;
 mod peers;
 mod pool_ops;
 mod route;
+mod spread;
 
 impl Node for Monitor {
     type Hop = ();
@@ -880,6 +890,7 @@ impl Node for Monitor {
         if self.started && !self.stopping {
             self.review_role(now, fx);
         }
+        self.spread_maps(now, fx);
         self.send_orders(now, fx);
         // A member of a quorum leaves nothing behind that the others lack.
         let may_leave = self.leaving && !self.log.is_alone();
@@ -905,7 +916,8 @@ impl Node for Monitor {
         if self.stopping || self.leaving {
             Instant::NEVER
         } else {
-            self.messenger.next_deadline().min(self.next_tick).min(self.log.next_deadline())
+            let own = self.next_tick.min(self.spread.next_deadline());
+            self.messenger.next_deadline().min(own).min(self.log.next_deadline())
         }
     }
 }

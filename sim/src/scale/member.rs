@@ -1,5 +1,8 @@
 //! An OSD as its monitor sees it: it boots, follows the maps, reports its PGs and OSDs that are silent. It
 //! has no store and no clients, so that 10,000 fit in one process; they share what they know of the map.
+//!
+//! Sessions between OSDs would be a million, and are left out. A member reads its peers' epochs where a real OSD hears
+//! them in heartbeats, decides by the same [`Lag`], and has their maps a moment later.
 
 use super::Known;
 use maps::{Incremental, OsdMap};
@@ -11,6 +14,7 @@ use messenger::messages::internal::{
 use messenger::messages::{OsdMapUpdate, SubscribeItem, TypedMessage};
 use messenger::mon_client::{CLIENT_SERVICES, MonClient, MonClientConfig, MonEvent};
 use messenger::table::{Event, Messenger, MessengerConfig};
+use osd::node::leader::relay::Lag;
 use std::cell::RefCell;
 use std::convert::Infallible;
 use std::rc::Rc;
@@ -24,6 +28,9 @@ const STATS_EVERY: Duration = Duration::from_secs(5);
 /// As OSDs have it: silence after which one is reported, and the time between two reports.
 const GRACE: Duration = Duration::from_secs(6);
 const REPORT_AGAIN: Duration = Duration::from_secs(5);
+/// OSDs whose heartbeats one hears, and the time that one of them takes to send maps.
+const PEERS: usize = 100;
+const RELAY: Duration = Duration::from_millis(20);
 const SPACE: Space = Space { total: 1 << 40, used: 1 << 38, available: 3 << 38 };
 
 type Fx = Vec<Effect<Infallible>>;
@@ -47,6 +54,9 @@ pub struct Member {
     mon: MonClient,
     known: Rc<RefCell<Known>>,
     epoch: Epoch,
+    lag: Lag,
+    /// Maps on their way from a peer: when they come, and the epochs after the first up to the second.
+    relayed: Option<(Instant, Epoch, Epoch)>,
     next_tick: Instant,
     stats_at: Instant,
     report_at: Instant,
@@ -71,6 +81,8 @@ impl Member {
             mon: MonClient::new(mon, mon_seed),
             known,
             epoch: config.epoch,
+            lag: Lag::default(),
+            relayed: None,
             next_tick: Instant::ZERO,
             stats_at: Instant::ZERO,
             report_at: Instant::ZERO,
@@ -134,7 +146,46 @@ impl Member {
             }
         }
         drop(known);
+        self.on_epoch();
+    }
+
+    fn on_epoch(&mut self) {
         self.mon.got("osdmap", self.epoch.0 as u64);
+        if self.is_up() {
+            self.known.borrow_mut().epochs[self.config.id.0 as usize] = self.epoch;
+        }
+    }
+
+    /// Peers send heartbeats when their map shows this OSD as up.
+    fn hear_peers(&mut self, now: Now) {
+        let (known, id) = (self.known.borrow(), self.config.id);
+        let map = known.map.as_ref().filter(|map| map.is_up(id));
+        let Some(info) = map.and_then(|map| map.info_of(id)) else { return };
+        let peers =
+            (1..=PEERS).map(|n| known.epochs[(id.0 as usize + n * 7919) % known.epochs.len()]);
+        for theirs in peers.filter(|theirs| *theirs >= info.up_from) {
+            if self.lag.asks(now.mono, self.epoch, theirs) {
+                self.relayed = Some((now.mono + RELAY, self.epoch, theirs));
+            }
+        }
+    }
+
+    fn take_relayed(&mut self, now: Now, fx: &mut Fx) {
+        let Some((_, after, last)) = self.relayed.take_if(|(at, ..)| *at <= now.mono) else {
+            return;
+        };
+        let new = u64::from(last.0.saturating_sub(self.epoch.0));
+        let mut known = self.known.borrow_mut();
+        known.received += new;
+        known.relayed += new;
+        known.repeated += u64::from(last.0 - after.0) - new;
+        drop(known);
+        if new > 0 {
+            self.epoch = last;
+            self.on_epoch();
+            let item = SubscribeItem { start: last.next().0.into(), once: false };
+            self.mon.subscribe(now, &mut self.messenger, "osdmap", item, fx);
+        }
     }
 
     fn on_event(&mut self, now: Now, event: Event, fx: &mut Fx) {
@@ -158,6 +209,7 @@ impl Member {
 
     fn on_tick(&mut self, now: Now, fx: &mut Fx) {
         self.next_tick = now.mono + TICK;
+        self.hear_peers(now);
         if !self.mon.is_ready() {
             return;
         }
@@ -293,13 +345,15 @@ impl Node for Member {
         events.into_iter().for_each(|event| self.on_event(now, event, fx));
         match left {
             Some(Input::Start) => {
-                self.next_tick = now.mono + TICK;
+                // Machines that start together do not tick in the same millisecond.
+                self.next_tick = now.mono + TICK + TICK * (self.config.id.0 * 7919 % 1000) / 1000;
                 let start = if self.epoch.0 == 0 { 0 } else { self.epoch.0 as u64 + 1 };
                 let item = SubscribeItem { start, once: false };
                 self.mon.subscribe(now, &mut self.messenger, "osdmap", item, fx);
                 self.mon.start(now, &mut self.messenger, fx);
             }
             Some(Input::Tick) => {
+                self.take_relayed(now, fx);
                 if now.mono >= self.mon.next_deadline() {
                     let mut out = Vec::new();
                     self.mon.on_tick(now, &mut self.messenger, &mut out, fx);
@@ -315,6 +369,7 @@ impl Node for Member {
     fn end_of_turn(&mut self, _: Now, _: &mut Fx) {}
 
     fn next_deadline(&self) -> Instant {
-        self.messenger.next_deadline().min(self.mon.next_deadline()).min(self.next_tick)
+        let own = self.relayed.map_or(self.next_tick, |(at, ..)| at.min(self.next_tick));
+        self.messenger.next_deadline().min(self.mon.next_deadline()).min(own)
     }
 }

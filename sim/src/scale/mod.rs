@@ -43,6 +43,10 @@ pub struct Known {
     /// Epochs that came as incrementals and were new, and those that an OSD had already.
     pub received: u64,
     pub repeated: u64,
+    /// New ones that came from another OSD.
+    pub relayed: u64,
+    /// By OSD: its epoch, once that shows it as up.
+    pub epochs: Vec<Epoch>,
     /// Full maps.
     pub wholes: u64,
     /// Bytes of the largest incremental.
@@ -196,8 +200,9 @@ impl Cluster {
         world.start(mon, Timed::new(node.expect("its store is whole")));
         let hosts = (0..osds)
             .map(|osd| world.add_host(&format!("osd.{osd}"), Disk::new(0), Some(addr_of(osd, 0))));
+        let epochs = vec![Epoch(0); osds as usize];
         let osds = hosts.collect();
-        let known = Known { map: Some(map), ..Known::default() };
+        let known = Known { map: Some(map), epochs, ..Known::default() };
         let known = Rc::new(RefCell::new(known));
         Self { world, known, mon, mon_addr, osds, key, starts: 0, passed: Duration::ZERO }
     }

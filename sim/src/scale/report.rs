@@ -68,11 +68,22 @@ pub fn run(osds: u32, log: LogLevel, mut tell: impl FnMut(&Figure)) -> Vec<Figur
     say("an incremental of one OSD is read and applied in", apply_one(map), "ms", Some(0.1));
 
     (0..osds).for_each(|osd| cluster.start(osd, Epoch(1)));
-    let Work { took, busy, epochs, .. } =
-        cluster.measure(Duration::from_secs(120), |c| c.is_up(0..osds));
-    say("all OSDs boot at once: up after", took.as_secs_f64(), "s", Some(30.0));
+    let Work { took, busy, epochs, .. } = cluster.measure(Duration::from_secs(120), |c| {
+        c.is_up(0..osds) && c.known.borrow().epochs.iter().all(|e| *e == c.epoch())
+    });
+    say(
+        "all OSDs boot at once: all know that all are up after",
+        took.as_secs_f64(),
+        "s",
+        Some(30.0),
+    );
     say("  epochs", epochs as f64, "", None);
     say("  work of the monitor", busy.as_secs_f64(), "s", None);
+    let known = cluster.known.borrow();
+    let of_all = |epochs: u64| 100.0 * epochs as f64 / known.received as f64;
+    say("  epochs that an OSD got from another one", of_all(known.relayed), "%", None);
+    say("  epochs that it got again", of_all(known.repeated), "%", Some(20.0));
+    drop(known);
 
     let partners = cluster.deal(0..RACK.min(osds / 2));
     cluster.measure(Duration::from_secs(10), |_| false);
