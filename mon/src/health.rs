@@ -13,6 +13,7 @@ use maps::{OsdMap, PgPool, map_flags, osd_state, pool_flags};
 use messenger::messages::ObjectStatSum;
 use messenger::messages::quorum::DiskRoom;
 use serde_json::{Map, Value, json};
+use std::collections::BTreeMap;
 use types::{OsdId, PoolId};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -61,7 +62,7 @@ pub fn checks(s: &Services) -> Vec<Check> {
     fullness(map, &mut out);
     pgs(s, map, &mut out);
     let patience = s.config.scrub_patience();
-    health_scrubs::checks(s.stats.stamp, &patience, &s.stats, map, &mut out);
+    health_scrubs::checks(s.stats.stamp, &patience, &s.stats, &mut out);
     pools(s, map, &mut out);
     pg_counts(s, map, &mut out);
     out.extend(s.crashes.check());
@@ -245,7 +246,7 @@ fn osds(s: &Services, map: &OsdMap, out: &mut Vec<Check>) {
         for (name, members) in crate::placement::subtrees(crush, type_name) {
             let members: Vec<OsdId> =
                 members.into_iter().filter(|o| map.exists(*o) && map.is_in(*o)).collect();
-            if !members.is_empty() && members.iter().all(|o| down.contains(o)) {
+            if !members.is_empty() && members.iter().all(|o| down.binary_search(o).is_ok()) {
                 detail.push(format!("{type_name} {name} ({} osds) is down", members.len()));
             }
         }
@@ -341,69 +342,44 @@ fn fullness(map: &OsdMap, out: &mut Vec<Check>) {
     }
 }
 
-/// What an active PG may be besides, and nothing is wrong.
-const WELL: u64 = pg_state::CLEAN;
 /// Lines of detail per check about PGs.
 const PG_DETAIL_MAX: usize = 50;
 
-fn pgs(s: &Services, map: &OsdMap, out: &mut Vec<Check>) {
-    let mut inactive = 0u64;
-    let mut words = std::collections::BTreeMap::<&str, u64>::new();
-    let mut availability = Vec::new();
-    let mut degraded = Vec::new();
-    let mut degraded_words = std::collections::BTreeMap::<&str, u64>::new();
-    let mut damaged = Vec::new();
-    let (mut toofull, mut blocked) = (0, Vec::new());
-    for (pg, stat) in s.stats.all(map) {
-        // Nearly all, and there may be a million.
-        if stat.as_ref().is_some_and(|stat| stat.state & !WELL == pg_state::ACTIVE) {
-            continue;
-        }
+/// A line for each of the first PGs whose state passes `test`.
+fn pg_lines(s: &Services, test: impl Fn(u64) -> bool) -> Vec<String> {
+    let line = |pg| {
+        let stat = s.stats.pg(s.osd.map(), pg);
         let (state, acting) =
             stat.as_ref().map_or((0, String::new()), |s| (s.state, set_text(&s.acting)));
-        let name = state_name(state);
-        let mut bad = state & pg_state::ACTIVE == 0;
-        if bad {
-            inactive += 1;
-        }
-        for (bit, word) in [
-            (pg_state::DOWN, "down"),
-            (pg_state::INCOMPLETE, "incomplete"),
-            (pg_state::PEERING, "peering"),
-            (pg_state::STALE, "stale"),
-        ] {
-            if state & bit != 0 {
-                *words.entry(word).or_default() += 1;
-                bad = true;
-            }
-        }
-        if bad && availability.len() < PG_DETAIL_MAX {
-            let down: Vec<String> =
-                stat.iter().flat_map(|s| &s.blocked_by).map(|osd| format!("osd.{osd}")).collect();
-            let waits = if down.is_empty() { "" } else { "; it waits for " };
-            availability
-                .push(format!("pg {pg} is {name}, acting [{acting}]{waits}{}", down.join(" or ")));
-        }
-        for (bit, word) in [(pg_state::DEGRADED, "degraded"), (pg_state::UNDERSIZED, "undersized")]
-        {
-            if state & bit != 0 {
-                *degraded_words.entry(word).or_default() += 1;
-            }
-        }
-        let lacks = state & (pg_state::DEGRADED | pg_state::UNDERSIZED) != 0;
-        if lacks && degraded.len() < PG_DETAIL_MAX {
-            degraded.push(format!("pg {pg} is {name}, acting [{acting}]"));
-        }
-        if state & pg_state::INCONSISTENT != 0 && damaged.len() < PG_DETAIL_MAX {
-            damaged.push(format!("pg {pg} is {name}, acting [{acting}]"));
-        }
-        if state & pg_state::BACKFILL_TOOFULL != 0 {
-            toofull += 1;
-            if blocked.len() < PG_DETAIL_MAX {
-                blocked.push(format!("pg {pg} is {name}, acting [{acting}]"));
-            }
-        }
-    }
+        let down: Vec<String> =
+            stat.iter().flat_map(|s| &s.blocked_by).map(|osd| format!("osd.{osd}")).collect();
+        let waits = if down.is_empty() { "" } else { "; it waits for " };
+        format!("pg {pg} is {}, acting [{acting}]{waits}{}", state_name(state), down.join(" or "))
+    };
+    s.stats.first_with_state(s.osd.map(), PG_DETAIL_MAX, test).into_iter().map(line).collect()
+}
+
+fn pgs(s: &Services, map: &OsdMap, out: &mut Vec<Check>) {
+    use pg_state::{
+        ACTIVE, BACKFILL_TOOFULL, DEGRADED, DOWN, INCOMPLETE, INCONSISTENT, PEERING, STALE,
+        UNDERSIZED,
+    };
+    let states = s.stats.by_state(map);
+    let count = |test: &dyn Fn(u64) -> bool| -> u64 {
+        states.iter().filter(|(state, _)| test(*state)).map(|(_, n)| *n as u64).sum()
+    };
+    let counts = |bits: &[u64]| -> BTreeMap<String, u64> {
+        let all = bits.iter().map(|bit| (state_name(*bit), count(&|state| state & bit != 0)));
+        all.filter(|(_, n)| *n > 0).collect()
+    };
+    let (inactive, toofull) =
+        (count(&|state| state & ACTIVE == 0), count(&|state| state & BACKFILL_TOOFULL != 0));
+    let (words, degraded_words) =
+        (counts(&[DOWN, INCOMPLETE, PEERING, STALE]), counts(&[DEGRADED, UNDERSIZED]));
+    let availability =
+        pg_lines(s, |state| state & (ACTIVE | DOWN | INCOMPLETE | PEERING | STALE) != ACTIVE);
+    let [degraded, damaged, blocked] = [DEGRADED | UNDERSIZED, INCONSISTENT, BACKFILL_TOOFULL]
+        .map(|bits| pg_lines(s, |state| state & bits != 0));
     if toofull > 0 {
         let summary = format!(
             "Low space hindering backfill (add storage if this doesn't resolve itself): {} \
@@ -419,11 +395,9 @@ fn pgs(s: &Services, map: &OsdMap, out: &mut Vec<Check>) {
             s.stats.stamp.to_duration().saturating_sub(p.create_time.to_duration()).as_secs() < 5
         })
     };
-    let old_inactive = inactive > 0
-        && s.stats.all(map).any(|(pg, stat)| {
-            stat.is_none_or(|s| s.state & pg_state::ACTIVE == 0) && !young(pg.pool)
-        });
-    if (inactive > 0 && old_inactive) || words.contains_key("stale") {
+    let old_inactive =
+        s.stats.with_state(map, |state| state & ACTIVE == 0).any(|pg| !young(pg.pool));
+    if old_inactive || words.contains_key("stale") {
         let mut parts = Vec::new();
         if inactive > 0 {
             parts.push(plural(inactive, "pg inactive", "pgs inactive"));
@@ -463,7 +437,7 @@ fn pgs(s: &Services, map: &OsdMap, out: &mut Vec<Check>) {
         push(out, "OSD_SCRUB_ERRORS", Severity::Err, summary, Vec::new());
     }
     if !damaged.is_empty() {
-        let n = damaged.len() as u64;
+        let n = count(&|state| state & INCONSISTENT != 0);
         let summary =
             format!("Possible data damage: {}", plural(n, "pg inconsistent", "pgs inconsistent"));
         push(out, "PG_DAMAGED", Severity::Err, summary, damaged);

@@ -3,7 +3,7 @@
 use crate::health::{Check, Severity};
 use crate::pg_stats::PgStats;
 use crate::text::stamp;
-use maps::OsdMap;
+use std::collections::BTreeSet;
 use types::{PgId, UTime};
 
 /// PGs that a check names.
@@ -17,34 +17,29 @@ pub struct Patience {
     pub deep: (f64, f64),
 }
 
-pub fn checks(
-    now: UTime,
-    patience: &Patience,
-    stats: &PgStats,
-    map: &OsdMap,
-    out: &mut Vec<Check>,
-) {
-    let times = || {
-        let reported = stats.all(map).filter_map(|(pg, stat)| Some((pg, stat?.scrubbed)));
-        reported.map(|(pg, times)| (pg, times.light.1, times.deep.1))
-    };
-    let light = late(now, patience.light, times().map(|(pg, light, _)| (pg, light)));
+pub fn checks(now: UTime, patience: &Patience, stats: &PgStats, out: &mut Vec<Check>) {
+    let [light, deep] = &stats.index.scrubbed;
+    let light = late(now, patience.light, light);
     out.extend(check("PG_NOT_SCRUBBED", "scrubbed", &light));
-    let deep = late(now, patience.deep, times().map(|(pg, _, deep)| (pg, deep)));
+    let deep = late(now, patience.deep, deep);
     out.extend(check("PG_NOT_DEEP_SCRUBBED", "deep-scrubbed", &deep));
 }
 
-/// PGs whose last scrub is too long ago, and when it was. Of those with 0 it is not known.
+/// PGs whose last scrub is too long ago, and when it was. The oldest comes first.
 fn late(
     now: UTime,
     (interval, more): (f64, f64),
-    scrubbed: impl Iterator<Item = (PgId, u32)>,
+    scrubbed: &BTreeSet<(u32, PgId)>,
 ) -> Vec<(PgId, u32)> {
     if interval <= 0.0 || more <= 0.0 {
         return Vec::new();
     }
     let oldest = f64::from(now.sec) - interval * (1.0 + more);
-    scrubbed.filter(|(_, at)| *at > 0 && f64::from(*at) < oldest).collect()
+    scrubbed
+        .iter()
+        .take_while(|(at, _)| f64::from(*at) < oldest)
+        .map(|(at, pg)| (*pg, *at))
+        .collect()
 }
 
 fn check(code: &'static str, what: &str, late: &[(PgId, u32)]) -> Option<Check> {
@@ -69,7 +64,7 @@ mod tests {
     fn a_pg_is_late_after_its_interval_and_the_part_that_is_granted() {
         let now = UTime { sec: 1000, nsec: 0 };
         let pg = |seed| PgId { pool: PoolId(1), seed };
-        let late = |wanted| late(now, wanted, [(pg(0), 849), (pg(1), 850), (pg(2), 0)].into_iter());
+        let late = |wanted| late(now, wanted, &[(849, pg(0)), (850, pg(1))].into());
         assert_eq!(late((100.0, 0.5)), [(pg(0), 849)]);
         assert_eq!(late((100.0, 0.0)), []);
         assert_eq!(late((0.0, 0.5)), []);

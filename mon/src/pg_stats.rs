@@ -3,6 +3,7 @@
 
 pub mod history;
 pub mod images;
+pub mod index;
 pub mod kept;
 pub mod progress;
 pub mod rates;
@@ -18,8 +19,7 @@ use messenger::messages::op_totals::OpsDone;
 use progress::{Completed, Progress};
 use rates::{ClientIo, Rates};
 use std::borrow::Cow;
-use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use types::node::KvChange;
 use types::time::Now;
 use types::{Epoch, OsdId, PgId, PoolId, UTime};
@@ -53,7 +53,7 @@ impl OsdStat {
     }
 }
 
-/// PGs that are summed up together.
+/// PGs that are counted together, to find those that have not reported.
 const BLOCK: u32 = 1024;
 /// States of PGs that make copies, or wait for their turn to.
 const COPIES: u64 = pg_state::RECOVERING
@@ -102,8 +102,11 @@ pub struct PgStats {
     kept: Kept,
     /// PGs and OSDs of the last map.
     of_map: Option<Extent>,
-    /// Sums of [`BLOCK`] PGs each, until one of them has something new to say.
-    sums: RefCell<BTreeMap<(PoolId, u32), PoolSum>>,
+    /// Over `pgs` and the kept ones; `bytes_raw` is of one copy.
+    sums: BTreeMap<PoolId, PoolSum>,
+    /// How many of each [`BLOCK`] are in `pgs`.
+    reported: BTreeMap<(PoolId, u32), u32>,
+    pub index: index::Index,
     /// Objects to copy, of PGs that do it.
     recovering: BTreeMap<PgId, u64>,
     /// Grows with every report: the version that `pg dump` shows.
@@ -113,7 +116,11 @@ pub struct PgStats {
 
 impl PgStats {
     pub fn load(store: &KvMap) -> Self {
-        Self { kept: Kept::load(store), ..Self::default() }
+        let mut stats = Self { kept: Kept::load(store), ..Self::default() };
+        for (pg, stat) in &stats.kept.pgs {
+            stats.sums.entry(pg.pool).or_default().add(PoolSum::of(stat));
+        }
+        stats
     }
 
     /// Takes one OSD's report. Reports of a PG that are older than what is known are dropped, and so is what is
@@ -178,9 +185,23 @@ impl PgStats {
         } else {
             self.recovering.remove(&stat.pgid);
         }
-        self.sums.get_mut().remove(&(stat.pgid.pool, stat.pgid.seed / BLOCK));
-        self.pgs.insert(stat.pgid, stat);
+        self.replace(stat.pgid, Some(stat));
         gained
+    }
+
+    /// Changes or forgets what is known of a PG, and all that follows from it.
+    fn replace(&mut self, pg: PgId, new: Option<PgStat>) {
+        let (old, kept) = (self.pgs.get(&pg), self.kept.pgs.remove(&pg));
+        let sum = self.sums.entry(pg.pool).or_default();
+        sum.subtract(old.or(kept.as_ref()).map(PoolSum::of).unwrap_or_default());
+        sum.add(new.as_ref().map(PoolSum::of).unwrap_or_default());
+        let count = self.reported.entry((pg.pool, pg.seed / BLOCK)).or_default();
+        *count = *count + u32::from(new.is_some()) - u32::from(old.is_some());
+        self.index.replace(pg, old, new.as_ref());
+        match new {
+            Some(stat) => self.pgs.insert(pg, stat),
+            None => self.pgs.remove(&pg),
+        };
     }
 
     /// What clients do in one pool, or in all, per second.
@@ -227,7 +248,8 @@ impl PgStats {
     }
     /// What is kept for the next start.
     pub fn stage(&mut self, out: &mut Vec<KvChange>) {
-        self.kept.stage(&self.osds, &self.pgs, out);
+        let led_by = |osd| self.index.led_by(osd).map(|pg| self.pgs[pg].clone()).collect();
+        self.kept.stage(&self.osds, led_by, out);
     }
 
     /// Forgets PGs and OSDs that the map does not have.
@@ -237,13 +259,20 @@ impl PgStats {
         if self.of_map.as_ref() == Some(&extent) {
             return;
         }
-        self.sums.get_mut().clear();
-        self.pgs.retain(|pg, _| extent.has_pg(*pg));
+        let beyond = self.sums.keys().flat_map(|pool| {
+            let range = pgs_from(*pool, extent.pg_nums.get(pool).copied().unwrap_or(0));
+            self.pgs.range(range.clone()).chain(self.kept.pgs.range(range)).map(|(pg, _)| *pg)
+        });
+        for pg in beyond.collect::<Vec<_>>() {
+            self.replace(pg, None);
+            self.counters.remove(&pg);
+        }
+        self.sums.retain(|pool, _| map.pools.contains_key(pool));
+        self.reported.retain(|_, count| *count > 0);
         self.recovering.retain(|pg, _| extent.has_pg(*pg));
         self.of_map = Some(extent);
         self.osds.retain(|osd, _| map.exists(OsdId(*osd)));
         self.led.retain(|osd, _| map.exists(OsdId(*osd)));
-        self.counters.retain(|pg, _| self.pgs.contains_key(pg));
         self.kept.on_map(map);
     }
 
@@ -273,14 +302,61 @@ impl PgStats {
     }
 
     fn of_pool(&self, pool: PoolId) -> impl Iterator<Item = (&PgId, &PgStat)> {
-        self.pgs.range(pgs_of(pool))
+        self.pgs.range(pgs_from(pool, 0))
+    }
+
+    /// The PGs whose state passes `test`, in no order. Those that have not reported have the state 0.
+    pub fn with_state(
+        &self,
+        map: &OsdMap,
+        test: impl Fn(u64) -> bool,
+    ) -> impl Iterator<Item = PgId> {
+        let unknown = test(0).then(|| self.unknown(map)).into_iter().flatten();
+        let groups = self.index.groups(map).filter(move |(state, _)| test(*state));
+        groups.flat_map(|(_, pgs)| pgs).copied().chain(unknown)
+    }
+
+    /// The first `count` of them, in order.
+    pub fn first_with_state(
+        &self,
+        map: &OsdMap,
+        count: usize,
+        test: impl Fn(u64) -> bool,
+    ) -> BTreeSet<PgId> {
+        let mut first: BTreeSet<PgId> =
+            self.unknown(map).take(if test(0) { count } else { 0 }).collect();
+        for (_, pgs) in self.index.groups(map).filter(|(state, _)| test(*state)) {
+            for pg in pgs {
+                first.insert(*pg);
+                if first.len() > count && first.pop_last() == Some(*pg) {
+                    break;
+                }
+            }
+        }
+        first
+    }
+
+    /// PGs that have not reported, in order.
+    fn unknown(&self, map: &OsdMap) -> impl Iterator<Item = PgId> {
+        let candidates = map.pools.iter().flat_map(move |(&pool, settings)| {
+            (0..settings.pg_num.div_ceil(BLOCK)).flat_map(move |block| {
+                let seeds = block * BLOCK..settings.pg_num.min((block + 1) * BLOCK);
+                let is_complete = self.reported.get(&(pool, block)) == Some(&(seeds.len() as u32));
+                seeds.take_while(move |_| !is_complete).map(move |seed| PgId { pool, seed })
+            })
+        });
+        candidates.filter(|pg| !self.pgs.contains_key(pg))
     }
 
     /// State -> number of PGs, the most frequent first.
     pub fn by_state(&self, map: &OsdMap) -> Vec<(u64, usize)> {
         let mut counts: BTreeMap<u64, usize> = BTreeMap::new();
-        for (_, stat) in self.all(map) {
-            *counts.entry(stat.map_or(0, |s| s.state)).or_default() += 1;
+        for (state, pgs) in self.index.groups(map) {
+            *counts.entry(state).or_default() += pgs.len();
+        }
+        let all: usize = map.pools.values().map(|pool| pool.pg_num as usize).sum();
+        if all > self.pgs.len() {
+            *counts.entry(0).or_default() += all - self.pgs.len();
         }
         let mut counts: Vec<_> = counts.into_iter().collect();
         counts.sort_by_key(|(state, count)| (std::cmp::Reverse(*count), *state));
@@ -291,33 +367,13 @@ impl PgStats {
     /// last.
     pub fn sum(&self, map: &OsdMap, pool: Option<PoolId>) -> PoolSum {
         let Some(pool) = pool else {
-            let all = map.pools.keys().map(|pool| self.sum(map, Some(*pool)));
-            return all.fold(PoolSum::default(), PoolSum::plus);
+            let mut all = PoolSum::default();
+            map.pools.keys().for_each(|pool| all.add(self.sum(map, Some(*pool))));
+            return all;
         };
         let Some(settings) = map.pools.get(&pool) else { return PoolSum::default() };
-        let mut sums = self.sums.borrow_mut();
-        let blocks = (0..settings.pg_num.div_ceil(BLOCK)).map(|block| {
-            *sums.entry((pool, block)).or_insert_with(|| self.sum_of_block(pool, block))
-        });
-        let sum = blocks.fold(PoolSum::default(), PoolSum::plus);
-        PoolSum { bytes_raw: sum.bytes_raw * settings.size as u64, ..sum }
-    }
-
-    /// Of one copy, as far as `bytes_raw` is concerned.
-    fn sum_of_block(&self, pool: PoolId, block: u32) -> PoolSum {
-        let pg = |seed| PgId { pool, seed };
-        let range = pg(block * BLOCK)..=pg(block * BLOCK + (BLOCK - 1));
-        let kept = self.kept.pgs.range(range.clone()).filter(|(pg, _)| !self.pgs.contains_key(pg));
-        let mut sum = PoolSum::default();
-        for (_, stat) in self.pgs.range(range).chain(kept) {
-            sum.counts.add(&stat.sum);
-            sum.log_entries += stat.log_entries;
-            sum.up += stat.up.len() as u64;
-            sum.acting += stat.acting.len() as u64;
-            sum.stored_raw += stat.stored_bytes * stat.acting.len().max(1) as u64;
-            sum.bytes_raw += stat.sum.num_bytes.max(0) as u64;
-        }
-        sum
+        let sum = self.sums.get(&pool).copied().unwrap_or_default();
+        PoolSum { bytes_raw: sum.bytes_raw.saturating_mul(settings.size.into()), ..sum }
     }
 
     /// Space of each OSD as it said last, perhaps when this monitor ran before.
@@ -355,8 +411,8 @@ impl PgStats {
     }
 }
 
-fn pgs_of(pool: PoolId) -> std::ops::RangeInclusive<PgId> {
-    PgId { pool, seed: 0 }..=PgId { pool, seed: u32::MAX }
+fn pgs_from(pool: PoolId, seed: u32) -> std::ops::RangeInclusive<PgId> {
+    PgId { pool, seed }..=PgId { pool, seed: u32::MAX }
 }
 
 /// What a PG's primary has said, with `stale` added when that is gone.
@@ -381,14 +437,30 @@ pub struct PoolSum {
 }
 
 impl PoolSum {
-    fn plus(mut self, other: Self) -> Self {
+    fn of(stat: &PgStat) -> Self {
+        Self {
+            counts: stat.sum,
+            log_entries: stat.log_entries,
+            up: stat.up.len() as u64,
+            acting: stat.acting.len() as u64,
+            stored_raw: stat.stored_bytes.saturating_mul(stat.acting.len().max(1) as u64),
+            bytes_raw: stat.sum.num_bytes.max(0) as u64,
+        }
+    }
+    fn add(&mut self, other: Self) {
         self.counts.add(&other.counts);
-        self.log_entries += other.log_entries;
-        self.up += other.up;
-        self.acting += other.acting;
-        self.stored_raw += other.stored_raw;
-        self.bytes_raw += other.bytes_raw;
-        self
+        self.combine(other, u64::wrapping_add);
+    }
+    fn subtract(&mut self, other: Self) {
+        self.counts.subtract(&other.counts);
+        self.combine(other, u64::wrapping_sub);
+    }
+    fn combine(&mut self, other: Self, f: fn(u64, u64) -> u64) {
+        self.log_entries = f(self.log_entries, other.log_entries);
+        self.up = f(self.up, other.up);
+        self.acting = f(self.acting, other.acting);
+        self.stored_raw = f(self.stored_raw, other.stored_raw);
+        self.bytes_raw = f(self.bytes_raw, other.bytes_raw);
     }
 
     /// Best estimate of bytes on devices.
@@ -489,6 +561,48 @@ mod tests {
         report(&mut stats, 35, Some(6), 45);
         assert_eq!((of(&stats), stats.space().used), ((6, 185), 7));
         assert!(stats.is_complete(&map));
+    }
+
+    #[test]
+    fn the_index_and_the_sums_say_what_a_walk_over_all_pgs_finds() {
+        use rand_chacha::rand_core::{RngCore, SeedableRng};
+        let mut rng = rand_chacha::ChaCha12Rng::seed_from_u64(1);
+        let mut below = |end: u32| rng.next_u32() % end;
+        let (mut map, mut stats) = (map(), PgStats::default());
+        report(&mut stats, 1, Some(0), 0);
+        let model = stats.pgs[&PG].clone();
+        for _ in 0..60 {
+            map.pools.get_mut(&POOL).unwrap().pg_num = 1 + below(3 * BLOCK);
+            stats.on_map(&map);
+            let pgs = (below(9)..below(3 * BLOCK)).map(|seed| PgStat {
+                pgid: PgId { seed, ..PG },
+                state: [pg_state::ACTIVE, pg_state::PEERING][below(2) as usize],
+                acting_primary: Some(OsdId(below(2))),
+                log_entries: below(100).into(),
+                ..model.clone()
+            });
+            stats.on_report(at(1), OsdId(0), OsdStat::default(), pgs.collect());
+            let mut walked: BTreeMap<u64, BTreeSet<PgId>> = BTreeMap::new();
+            for (pg, stat) in stats.all(&map) {
+                walked.entry(stat.map_or(0, |stat| stat.state)).or_default().insert(pg);
+            }
+            assert_eq!(stats.by_state(&map).len(), walked.len());
+            for (state, count) in stats.by_state(&map) {
+                assert_eq!(count, walked[&state].len());
+                assert_eq!(
+                    BTreeSet::from_iter(stats.with_state(&map, |s| s == state)),
+                    walked[&state]
+                );
+            }
+            assert!(
+                stats
+                    .first_with_state(&map, 50, |_| true)
+                    .into_iter()
+                    .eq(map.pgs_of_pool(POOL).take(50))
+            );
+            let entries = stats.all(&map).filter_map(|(_, stat)| Some(stat?.log_entries));
+            assert_eq!(stats.sum(&map, None).log_entries, entries.sum::<u64>());
+        }
     }
 
     #[test]

@@ -122,6 +122,9 @@ macro_rules! stat_sum {
             pub fn add(&mut self, other: &Self) {
                 $(self.$field = self.$field.wrapping_add(other.$field);)*
             }
+            pub fn subtract(&mut self, other: &Self) {
+                $(self.$field = self.$field.wrapping_sub(other.$field);)*
+            }
             /// Every counter by name.
             pub fn fields(&self) -> impl Iterator<Item = (&'static str, i64)> {
                 [$((stringify!($field), i64::from(self.$field))),*].into_iter()

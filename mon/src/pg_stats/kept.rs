@@ -16,6 +16,9 @@ const SECTION: &str = "osdstats";
 /// While things change.
 const KEEP_EVERY: Duration = Duration::from_secs(60);
 
+/// Reports in one log entry, at most: changes of the map wait for it.
+const OSDS_PER_TICK: usize = 50;
+
 #[derive(Debug, Default)]
 pub struct Kept {
     /// Of the run before this one.
@@ -28,7 +31,9 @@ pub struct Kept {
     /// OSDs that are gone.
     gone: BTreeSet<u32>,
     next: Instant,
-    due: bool,
+    /// OSDs of this round that wait for their tick, and those of the next log entry.
+    round: BTreeSet<u32>,
+    due: BTreeSet<u32>,
 }
 
 impl Kept {
@@ -74,7 +79,6 @@ impl Kept {
     }
 
     pub fn on_map(&mut self, map: &OsdMap) {
-        self.pgs.retain(|pg, _| map.pools.get(&pg.pool).is_some_and(|p| pg.seed < p.pg_num));
         self.osds.retain(|osd, _| map.exists(OsdId(*osd)));
         let gone = self.stored.iter().filter(|osd| !map.exists(OsdId(**osd)));
         self.gone.extend(gone);
@@ -82,41 +86,31 @@ impl Kept {
     }
 
     pub fn on_tick(&mut self, now: Instant) {
-        if now >= self.next && !self.changed.is_empty() {
+        if now >= self.next && self.round.is_empty() && !self.changed.is_empty() {
             self.next = now + KEEP_EVERY;
-            self.due = true;
+            self.round = std::mem::take(&mut self.changed);
         }
+        self.due.extend(std::iter::from_fn(|| self.round.pop_first()).take(OSDS_PER_TICK));
     }
     /// The monitor stops: the next log entry is the last.
     pub fn on_stop(&mut self) {
-        self.due = !self.changed.is_empty();
+        self.due.append(&mut self.round);
+        self.due.append(&mut self.changed);
     }
 
     pub fn has_staged(&self) -> bool {
-        self.due || !self.gone.is_empty()
+        !self.due.is_empty() || !self.gone.is_empty()
     }
 
     pub fn stage(
         &mut self,
         osds: &BTreeMap<u32, OsdStat>,
-        pgs: &BTreeMap<PgId, PgStat>,
+        led_by: impl Fn(OsdId) -> Vec<PgStat>,
         out: &mut Vec<KvChange>,
     ) {
         let gone = std::mem::take(&mut self.gone).into_iter();
         out.extend(gone.map(|osd| kv::delete(SECTION, &osd.to_string())));
-        if !std::mem::take(&mut self.due) {
-            return;
-        }
-        let mut by_osd: BTreeMap<u32, Vec<PgStat>> = BTreeMap::new();
-        for stat in pgs.values() {
-            let Some(primary) = stat.acting_primary else { continue };
-            if self.changed.contains(&primary.0) {
-                // What it has trimmed it says again.
-                let stat = PgStat { purged: Default::default(), ..stat.clone() };
-                by_osd.entry(primary.0).or_default().push(stat);
-            }
-        }
-        for osd in std::mem::take(&mut self.changed) {
+        for osd in std::mem::take(&mut self.due) {
             let Some(stat) = osds.get(&osd) else { continue };
             let stats = OsdStats {
                 osd: OsdId(osd),
@@ -127,7 +121,11 @@ impl Kept {
                 commit_latency_us: 0,
                 apply_latency_us: 0,
                 images: None,
-                pgs: by_osd.remove(&osd).unwrap_or_default(),
+                // What a PG has trimmed it says again.
+                pgs: led_by(OsdId(osd))
+                    .into_iter()
+                    .map(|pg| PgStat { purged: Default::default(), ..pg })
+                    .collect(),
                 slow: Default::default(),
                 done: Default::default(),
             };
