@@ -5,6 +5,9 @@
 //! forgets them object by object, beside clients. When it has come to the end, it tells the monitor, which
 //! takes a snapshot off the queue when all PGs have said so.
 
+#[cfg(test)]
+mod tests;
+
 use super::background::{OBJECT_BYTES, Step};
 use super::list::pg_range;
 use super::read::Goal;
@@ -12,7 +15,7 @@ use super::resume::Work;
 use super::tell::Said;
 use super::{Out, Shard, Turn};
 use crate::client_op::ClientOp;
-use crate::ops::snaps::{At, CloneChange, find, trim};
+use crate::ops::snaps::{At, CLONES_XATTR, CloneChange, Clones, find, trim};
 use crate::ops::{Disposition, StoreReader, errno};
 use crate::pg::replicate::NewWrite;
 use crate::scheduler::Class;
@@ -22,7 +25,7 @@ use maps::snaps::SnapSet;
 use messenger::messages::osd_op::flag;
 use seastore::Miss;
 use std::time::Duration;
-use types::{Epoch, HObject, Instant, PgId, ReqId, SnapId};
+use types::{Decode, Epoch, HObject, Instant, PgId, ReqId, SnapId};
 
 /// Objects that are listed at once to find clones.
 const PAGE: usize = 256;
@@ -274,20 +277,40 @@ impl Shard {
         });
     }
 
+    /// A head may name a clone that is gone: each has a log entry of its own, and an interval can end between them.
+    fn names_clones(&self, head: &HObject) -> Result<bool, Miss> {
+        let stored = self.store.xattr(head, CLONES_XATTR)?;
+        Ok(stored
+            .and_then(|bytes| Clones::from_slice(bytes).ok())
+            .is_some_and(|has| !has.clones.is_empty()))
+    }
+
     /// Trims the next objects that have clones.
     fn trim_after(&mut self, turn: &mut Turn<'_>, pg: PgId, after: &HObject) -> Result<(), Miss> {
         let Some((_, end)) = pg_range(turn.view, pg) else { return Ok(()) };
         let found = self.store.list(after, &end, PAGE)?;
         let mut next = (found.len() == PAGE).then(|| found.last().map(|o| (**o).clone())).flatten();
         let mut objects: Vec<(HObject, Vec<u64>)> = Vec::new();
-        for object in found.iter().filter(|o| !o.name.is_empty() && is_snapshot(o.snap)) {
+        for (index, object) in found.iter().filter(|o| !o.name.is_empty()).enumerate() {
             let head = HObject { snap: SnapId::HEAD, ..(**object).clone() };
+            let clone = is_snapshot(object.snap).then_some(object.snap.0);
             if let Some((last, seen)) = objects.last_mut()
                 && *last == head
             {
-                seen.push(object.snap.0);
-            } else if objects.len() < AT_ONCE {
-                objects.push((head, vec![object.snap.0]));
+                seen.extend(clone);
+                continue;
+            }
+            match clone.map_or_else(|| self.names_clones(&head), |_| Ok(true)) {
+                Ok(true) => {}
+                Ok(false) => continue,
+                Err(miss) if index == 0 => return Err(miss),
+                Err(_) => {
+                    next = Some(head);
+                    break;
+                }
+            }
+            if objects.len() < AT_ONCE {
+                objects.push((head, Vec::from_iter(clone)));
             } else {
                 // The clones of one object follow each other, and it is behind them.
                 next = objects.last().map(|(last, _)| last.clone());
