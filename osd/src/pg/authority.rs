@@ -57,7 +57,9 @@ impl Pg {
         let past = self.knowledge(p).past;
         let mut wanted: BTreeSet<OsdId> =
             past.intervals.iter().flat_map(|i| i.acting.clone()).collect();
-        if past.unknown {
+        // A member mostly knows who has served, and then the rest of the cluster is not asked.
+        let mut members = self.info.mapping.acting.iter().filter(|m| m.osd != self.me);
+        if past.unknown && members.all(|m| p.replies.contains_key(&m.osd)) {
             wanted.extend(view.osds());
         }
         wanted.retain(|osd| view.is_up(*osd));

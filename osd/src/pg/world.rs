@@ -637,3 +637,25 @@ fn a_stray_is_stored_as_incomplete_before_its_objects_go() {
         CopyState::Incomplete
     );
 }
+
+#[test]
+fn a_new_primary_asks_other_osds_only_if_no_member_knows_the_past() {
+    let mut w = World::new(1, 2);
+    w.map.1.acting.truncate(2);
+    let asked = |fx: &mut Vec<Effect>| -> Vec<u32> {
+        let to = |effect| match effect {
+            Effect::Send { to, body: Body::Query } => Some(to.0),
+            _ => None,
+        };
+        fx.drain(..).filter_map(to).collect()
+    };
+    let known = w.pgs[1].as_ref().unwrap().copy_info();
+    for (info, others) in [(Some(known.into()), vec![]), (None, vec![2])] {
+        let mut fx = Vec::new();
+        let mut pg = Pg::create(ID, OsdId(0), Instant(1), &w.map, false, &mut fx).unwrap();
+        assert_eq!(asked(&mut fx), [1]);
+        let answer = Input::Message { from: OsdId(1), epoch: w.map.0, body: Body::Info { info } };
+        pg.handle(Instant(1), &w.map, answer, &mut fx);
+        assert_eq!(asked(&mut fx), others);
+    }
+}
