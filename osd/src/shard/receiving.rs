@@ -36,6 +36,8 @@ pub(super) struct Receiving {
     stored: u32,
     /// It has begun with what the first chunk offered.
     begun: bool,
+    /// The newest chunk has no write that this copy's log lacks.
+    is_in_step: bool,
     /// The last chunk is durable.
     pub is_whole: bool,
 }
@@ -78,6 +80,15 @@ impl Shard {
                 let begun = self.receiving.get(&key).is_some_and(|r| r.begun);
                 let chunk_id = ChunkId { pg: id, from, object: key.1, seq };
                 return self.acknowledge_chunk(turn, chunk_id, begun, chunk.last);
+            }
+            // The object is whole and forgotten, and the answer was lost.
+            None if chunk.last && slot.pg.is_joining() && slot.pg.may_have(&key.1) => {
+                return self.acknowledge_chunk(
+                    turn,
+                    ChunkId { pg: id, from, object: key.1, seq },
+                    false,
+                    true,
+                );
             }
             _ => return,
         }
@@ -189,7 +200,8 @@ impl Shard {
         if chunk.first {
             slot.pg.on_first_chunk(&key.1, becomes, &mut fx);
         }
-        if chunk.as_of != slot.pg.log().head().version {
+        let is_in_step = chunk.as_of == slot.pg.log().head().version;
+        if !is_in_step {
             slot.pg.on_out_of_step(&key.1);
         }
         let begun = if seq & 0xffff == 0 { slot.pg.begin_object(&key.1) } else { None };
@@ -201,7 +213,8 @@ impl Shard {
         slot.forget_count();
         let since = slot.pg.since();
         let stored = if seq & 0xffff == 0 { seq } else { stored };
-        let receiving = Receiving { next: seq + 1, stored, begun: is_begun, is_whole: false };
+        let receiving =
+            Receiving { next: seq + 1, stored, begun: is_begun, is_in_step, is_whole: false };
         self.receiving.insert(key.clone(), receiving);
         let then =
             Then::ChunkStored { chunk: ChunkId { pg: id, from, object: key.1, seq }, since, last };
@@ -284,6 +297,16 @@ impl Shard {
         true
     }
 
+    /// A PG that is filled may have millions of objects, so those that are whole are forgotten. A first chunk that comes
+    /// late is then either older than the log, or finds the object as it says.
+    fn forget_received(&mut self, key: (PgId, HObject)) {
+        let compares =
+            self.pgs.get(&key.0).is_some_and(|s| s.pg.is_joining() && s.pg.may_have(&key.1));
+        if compares && self.receiving.get(&key).is_some_and(|r| r.is_whole && r.is_in_step) {
+            self.receiving.remove(&key);
+        }
+    }
+
     pub(super) fn on_chunk_stored(
         &mut self,
         turn: &mut Turn<'_>,
@@ -319,6 +342,7 @@ impl Shard {
                 slot.replaced.remove(&object);
                 slot.pg.end_object(&object);
             }
+            self.forget_received((id, object.clone()));
             self.end_repair(turn, (id, object.clone()));
             self.end_mend_here(turn, (id, object.clone()), from);
             self.pg_input(turn, id, PgInput::Received { object });

@@ -167,3 +167,22 @@ fn a_wipe_finds_what_was_delayed() {
     assert_eq!(w.told(body), [(PRIMARY, Body::Prepared)]);
     assert!(!w.holds("late"));
 }
+
+#[test]
+fn a_joiner_forgets_whole_objects_and_still_knows_their_chunks() {
+    let mut w = World::with_acting(&[1, 0]);
+    w.told(Body::Prepare { wipe: true, objects: vec![], keep: true });
+    w.told(Body::Follow { keep: Default::default(), reset: true, entries: vec![] });
+    let xattrs = vec![(Bytes::from_static(INFO_XATTR), Bytes::from_static(b"a version"))];
+    let (begin, end) = (1 << 16, 1 << 16 | 1);
+    let (first, last) = (Chunk { xattrs, ..first() }, Chunk { last: true, ..data(end) });
+    assert_eq!(w.told(push(begin, first.clone())), ack(begin));
+    assert_eq!(w.told(push(end, last.clone())), ack(end));
+    assert!(w.shard.receiving.is_empty());
+    assert_eq!(w.told(push(end, last)), ack(end));
+    assert_eq!(
+        w.told(push(begin, first)),
+        [(PRIMARY, Body::Have { object: named("new"), seq: begin })]
+    );
+    assert_eq!(w.shard.store.statfs().data, MIB as u64);
+}
