@@ -34,6 +34,9 @@ struct Args {
     /// Run each seed twice and compare the hashes of their traces.
     #[arg(long)]
     twice: bool,
+    /// Print the hash of each seed's trace, to compare it with another run.
+    #[arg(long)]
+    traces: bool,
     /// Simulate the maps of a cluster of N OSDs instead, and print what they cost.
     #[arg(long, value_name = "OSDS", conflicts_with_all = ["seed", "seeds", "first", "twice"])]
     scale: Option<u32>,
@@ -102,7 +105,7 @@ fn main() -> ExitCode {
         snapshots += outcome.snapshots;
         lost += outcome.lost;
         crashes += outcome.crashes as u64;
-        if args.seed.is_some() || !outcome.failures.is_empty() {
+        if args.seed.is_some() || args.traces || !outcome.failures.is_empty() {
             print(&outcome, if args.seed.is_some() { usize::MAX } else { FAILURES_SHOWN });
         }
         failed += u64::from(!outcome.failures.is_empty());
