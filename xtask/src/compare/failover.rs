@@ -33,6 +33,9 @@ pub struct FailoverArgs {
     /// Where the clusters' files go: 12 GiB at most.
     #[arg(long, value_name = "DIR", default_value = "/dev/shm")]
     dir: PathBuf,
+    /// A folder on a disk: an empty OSD is filled there too. 4 GiB.
+    #[arg(long, value_name = "DIR", default_value = "/var/tmp")]
+    disk: PathBuf,
     /// Objects of 4 MiB that clients write to.
     #[arg(long, value_name = "N", default_value_t = 128)]
     objects: u64,
@@ -53,7 +56,10 @@ pub fn compare(args: &FailoverArgs) -> anyhow::Result<()> {
     let at = Folder(c.dir.clone());
     killed(args, &at, pids[2], 20, || daemons.start("osd.2"))?;
     hung(args, &at, pids[1], 12)?;
-    replaced(&daemons)?;
+    c.ok(WAIT_CLEAN)?;
+    c.ok(&format!("rados -p p1 ls | xargs rados -p p1 rm && rados -p p1 bench 100 write --no-cleanup --max-objects {FILLED}"))?;
+    replaced(&daemons, &args.dir)?;
+    replaced(&daemons, &args.disk)?;
     drop(c);
     if let Some(why) = peer::missing().or(args.alone.then(|| "--alone".into())) {
         println!("without real Ceph: {why}");
@@ -70,13 +76,11 @@ pub fn compare(args: &FailoverArgs) -> anyhow::Result<()> {
     };
     let mut ceph = Peer::up(&args.dir.join("ceph-failover"), &options)?;
     ceph.ok("for kind in hdd ssd hybrid; do ceph config set osd osd_recovery_sleep_$kind 0; done")?;
+    // Ceph wants reports from two hosts, and there is one.
+    ceph.ok("ceph config set mon mon_osd_reporter_subtree_level osd")?;
     let (at, pids) = (Folder(ceph.dir().to_owned()), ceph.osd_pids());
     killed(args, &at, pids[2], 70, || ceph.restart_osd(2))?;
-    // The load gives up after a minute without an answer, which is a result too.
-    if let Err(why) = hung(args, &at, pids[1], 30) {
-        println!("  SIGSTOP: the load has failed: {why:#}");
-    }
-    Ok(())
+    hung(args, &at, pids[1], 35)
 }
 
 /// A cluster of either kind, for clients.
@@ -166,23 +170,25 @@ fn hung(args: &FailoverArgs, at: &Folder, pid: u32, seconds: usize) -> anyhow::R
     Ok(())
 }
 
-fn replaced(daemons: &Daemons<'_>) -> anyhow::Result<()> {
+/// An OSD gets an empty file in `folder`. fio writes such a file first.
+fn replaced(daemons: &Daemons<'_>, folder: &Path) -> anyhow::Result<()> {
     let c = daemons.cluster;
-    c.ok(WAIT_CLEAN)?;
-    c.ok(&format!("rados -p p1 ls | xargs rados -p p1 rm && rados -p p1 bench 100 write --no-cleanup --max-objects {FILLED}"))?;
     daemons.begin(&Fault::DiskLost(2))?;
     c.until(30, "ceph pg stat", "32 active+undersized")?;
-    let (file, mib) = (c.dir.join("fio"), FILLED * 4);
+    let (file, mib) = (std::path::absolute(folder)?.join("kermes-new-disk"), FILLED * 4);
     std::fs::File::create(&file)?.set_len(mib << 20)?;
     let job = fio::Job { rw: "write", bs: "1M", depth: 8, seconds: None, mib };
     let fio = fio::on_files(std::slice::from_ref(&file), &job, true)?.iops;
-    std::fs::remove_file(file)?;
+    std::fs::remove_file(&file)?;
+    std::os::unix::fs::symlink(&file, c.dir.join("osd.2/block"))?;
     daemons.end(&Fault::DiskLost(2))?;
     let begin = Instant::now();
     c.ok(WAIT_CLEAN)?;
     let rate = mib as f64 / begin.elapsed().as_secs_f64();
+    std::fs::remove_file(file)?;
     println!(
-        "  an empty OSD is filled at {rate:.0} MiB/s, {:.0} % of fio's {fio:.0}",
+        "  an empty OSD in {} is filled at {rate:.0} MiB/s, {:.0} % of fio's {fio:.0}",
+        folder.display(),
         100.0 * rate / fio
     );
     Ok(())
