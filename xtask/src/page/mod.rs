@@ -116,5 +116,9 @@ fn image_rates(c: &Cluster) -> anyhow::Result<()> {
                 timeout 2 rbd perf image iostat rbd/guests --iterations 1 --format json | \
                 jq -c 'map([.image, (.write_bytes / .write_ops / 1024 | round), .write_latency > 0])'";
     c.until(40, line, r#"[["busy",8,true]]"#)?;
+    // iotop draws on a terminal, until it gets a q.
+    let iotop = "rbd bench --io-type write --io-total 1M rbd/guests/busy > /dev/null; (sleep 2; echo q) | TERM=xterm \
+                 timeout 20 script -qc 'stty cols 160 rows 20; rbd perf image iotop rbd/guests' /dev/null";
+    c.until(40, iotop, "busy")?;
     Ok(())
 }
