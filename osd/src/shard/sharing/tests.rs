@@ -142,3 +142,41 @@ fn a_clone_that_is_not_whole_is_no_beginning() {
     assert!(sent >= 1000 * KIB, "{sent} bytes");
     assert!(member.content(&objects[1]) == source.content(&objects[1]));
 }
+
+#[test]
+fn a_member_that_has_an_object_gets_only_the_keys_that_have_changed() {
+    let pair = |key: u32, value: u8| (Bytes::from(format!("k{key}")), Bytes::from(vec![value]));
+    let object = HObject::head(PG.pool, "", "", "o");
+    let (mut source, mut member) = (World::new(), World::with_acting(&[1, 0]));
+    member.told(Body::Prepare { wipe: false, objects: vec![object.clone()], keep: false });
+    source.send(1, "o", Op::omap_set_vals(&Vec::from_iter((0..500).map(|key| pair(key, 0)))));
+    source.settle();
+    send(&mut source, &mut member, &object, true);
+    // An object whose making is remembered goes as a whole.
+    let mut source = source.restarted();
+    member.shard.receiving.clear();
+    source.send(2, "o", Op::omap_set_vals(&[pair(7, 1), pair(900, 1)]));
+    source.send(3, "o", Op::omap_rm_keys(&[pair(8, 0).0]));
+    source.settle();
+    let (mut said, mut sent) =
+        (source.told(Body::Pull { object: object.clone(), base: Some(1) }), 0);
+    while let Some((_, push)) = said.pop() {
+        if let Body::Push { chunk, .. } = &push {
+            sent += chunk.omap.len() + chunk.omap_gone.len();
+        }
+        said = source.told(member.told(push).remove(0).1);
+    }
+    let [theirs, ours] = [source, member].map(|w| {
+        let mut pairs = Vec::new();
+        w.shard
+            .store
+            .omap_scan(&object, None, b"", &mut |key, value| {
+                pairs.push([key, value].concat());
+                true
+            })
+            .unwrap();
+        pairs
+    });
+    assert!(theirs.len() == 500 && theirs == ours);
+    assert_eq!(sent, 3);
+}
