@@ -469,7 +469,7 @@ impl Monitor {
 
     /// To a client of this monitor, or of another one that has asked for it.
     pub(crate) fn send(&mut self, now: Now, conn: ConnId, msg: Message, fx: &mut Fx) {
-        match route::is_remote(conn) {
+        match callers::is_remote(conn) {
             true => self.send_back(now, conn, 0, Some(msg), fx),
             false => self.messenger.send(now, conn, msg, fx),
         }
@@ -848,6 +848,7 @@ impl Monitor {
     }
 }
 
+mod callers;
 mod direct;
 mod osd_messages;
 mod peers;

@@ -1,6 +1,6 @@
 //! What OSDs say to the monitor, and tickets that are renewed on an open session.
 
-use super::route::is_remote;
+use super::callers::is_remote;
 use super::{Fx, Held, Monitor};
 use crate::commands::errno;
 use crate::log_service::priority;

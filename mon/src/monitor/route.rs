@@ -5,6 +5,7 @@
 //! gone. At the leader, a session at another monitor is one like its own, under an id that no connection
 //! has. An answer reaches the client once its own monitor has the state that makes it true.
 
+use super::callers::{Callers, is_remote};
 use super::{Fx, Held, Monitor, Waiting};
 use crate::commands::Args;
 use crate::session::{Session, parse_caps};
@@ -19,16 +20,9 @@ use types::node::{ConnId, LogLevel};
 use types::time::Now;
 use types::{Instant, PgId};
 
-/// In ids of sessions at other monitors. Neither the driver nor the messenger makes such ids.
-const REMOTE: u64 = 1 << 62;
 /// Sessions with open requests are closed after so long without a leader: their clients look for a
 /// monitor that has one.
 const PATIENCE: Duration = Duration::from_secs(3);
-
-/// Whether a session is one of another monitor.
-pub(super) fn is_remote(conn: ConnId) -> bool {
-    !conn.is_accepted() && conn.0 & REMOTE != 0
-}
 
 struct Open {
     conn: ConnId,
@@ -46,25 +40,6 @@ impl Report {
     fn message(&self) -> Message {
         let pgs = self.pgs.values().cloned().collect();
         OsdStats { pgs, ..self.last.clone() }.into_message(0)
-    }
-}
-
-/// Requests that are remembered of each monitor.
-const SEEN_MAX: usize = 1 << 14;
-
-/// Numbers of requests that came from one monitor. It sends those again whose fate it does not know, with their
-/// old numbers, behind newer ones that the leader may have.
-#[derive(Default)]
-struct Seen(BTreeSet<u64>);
-
-impl Seen {
-    /// Whether the request is new.
-    fn note(&mut self, number: u64) -> bool {
-        let is_new = self.0.insert(number);
-        if self.0.len() > SEEN_MAX {
-            self.0.pop_first();
-        }
-        is_new
     }
 }
 
@@ -93,11 +68,7 @@ pub(super) struct Route {
     reports: BTreeMap<ConnId, Report>,
     /// Answers that are ahead of the state here, and the entry that they need.
     early: VecDeque<(u64, ConnId, Message)>,
-    /// At the leader: whose session it is, the monitor's connection and its number there.
-    callers: BTreeMap<ConnId, (ConnId, u64)>,
-    last_caller: u64,
-    /// Requests of each other monitor in this term: what comes again is dropped.
-    seen: BTreeMap<ConnId, Seen>,
+    callers: Callers,
 }
 
 impl Monitor {
@@ -334,19 +305,13 @@ impl Monitor {
     // At the leader.
 
     pub(super) fn on_caller(&mut self, peer: ConnId, caller: Caller) {
-        let known = self.caller_conn(peer, caller.session);
         if caller.gone {
-            if let Some(conn) = known {
-                self.route.callers.remove(&conn);
+            if let Some(conn) = self.route.callers.remove((peer, caller.session)) {
                 self.forget(conn);
             }
             return;
         }
-        let conn = known.unwrap_or_else(|| {
-            self.route.last_caller += 1;
-            ConnId(REMOTE | self.route.last_caller)
-        });
-        self.route.callers.insert(conn, (peer, caller.session));
+        let conn = self.route.callers.add((peer, caller.session));
         let peer = PeerInfo {
             name: caller.name,
             auth_name: caller.auth_name,
@@ -372,21 +337,14 @@ impl Monitor {
             maps_until: Instant::ZERO,
             config_sent: None,
         };
-        if !session.manager {
+        if !session.manager && !self.sessions.contains_key(&conn) {
             self.services.mon.on_session(session.kind(), session.peer.features);
         }
         self.sessions.insert(conn, session);
     }
 
-    fn caller_conn(&self, peer: ConnId, session: u64) -> Option<ConnId> {
-        self.route.callers.iter().find(|(_, of)| **of == (peer, session)).map(|(conn, _)| *conn)
-    }
-
     pub(super) fn on_forward(&mut self, peer: ConnId, forward: Forward) {
-        if !self.route.seen.entry(peer).or_default().note(forward.number) {
-            return;
-        }
-        if let Some(conn) = self.caller_conn(peer, forward.session) {
+        if let Some(conn) = self.route.callers.take((peer, forward.session), forward.number) {
             let Forward { number, message, .. } = forward;
             self.queue.push_back(Waiting { conn, msg: message, number });
         }
@@ -394,20 +352,16 @@ impl Monitor {
 
     /// Another monitor has gone, or is a new process: its sessions are no more.
     pub(super) fn forget_callers_of(&mut self, peer: ConnId) {
-        let gone = self.route.callers.iter().filter(|(_, (of, _))| *of == peer);
-        for conn in gone.map(|(conn, _)| *conn).collect::<Vec<_>>() {
-            self.route.callers.remove(&conn);
+        for conn in self.route.callers.remove_all(|of| of == peer) {
             self.forget(conn);
         }
-        self.route.seen.remove(&peer);
     }
 
     fn forget_callers(&mut self) {
         self.queue.retain(|waiting| !is_remote(waiting.conn));
-        for conn in std::mem::take(&mut self.route.callers).into_keys() {
+        for conn in self.route.callers.remove_all(|_| true) {
             self.forget(conn);
         }
-        self.route.seen.clear();
     }
 
     /// To a session at another monitor. With `number`, that request is dealt with.
@@ -419,7 +373,7 @@ impl Monitor {
         message: Option<Message>,
         fx: &mut Fx,
     ) {
-        let Some((peer, session)) = self.route.callers.get(&conn).copied() else { return };
+        let Some((peer, session)) = self.route.callers.origin_of(conn) else { return };
         let committed = self.log.committed();
         let forwarded = Forwarded { session, number, committed, message };
         self.messenger.send(now, peer, forwarded.into_message(0), fx);
@@ -474,17 +428,5 @@ fn caller(conn: ConnId, session: &Session) -> Caller {
         method: peer.method,
         mode: peer.mode,
         manager: session.manager,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_request_is_taken_once_also_behind_a_later_one() {
-        let mut seen = Seen::default();
-        let taken = [5, 4, 5, 4, 6].map(|number| seen.note(number));
-        assert_eq!(taken, [true, true, false, false, true]);
     }
 }
