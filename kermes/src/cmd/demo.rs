@@ -80,7 +80,7 @@ pub fn run(args: &DemoArgs) -> anyhow::Result<i32> {
         "one monitor and {OSDS} OSDs, all placement groups active+clean after {:.2} s\n",
         begin.elapsed().as_secs_f64()
     );
-    let result = show(args, &dir);
+    let result = show(args, &started, &dir);
     if args.keep && result.is_ok() {
         started.keep();
         println!("\nThe cluster runs on: export CEPH_CONF={}", dir.join("ceph.conf").display());
@@ -95,14 +95,14 @@ pub fn run(args: &DemoArgs) -> anyhow::Result<i32> {
     result.map(|()| 0)
 }
 
-fn show(args: &DemoArgs, dir: &Path) -> anyhow::Result<()> {
+fn show(args: &DemoArgs, started: &dev::Started, dir: &Path) -> anyhow::Result<()> {
     // A real file: this program.
     let file = std::env::current_exe()?;
     let back = dir.join("back");
-    kermes(dir, &["put", "program", &file.display().to_string()])?;
-    kermes(dir, &["ls"])?;
-    kermes(dir, &["stat", "program"])?;
-    kermes(dir, &["get", "program", &back.display().to_string()])?;
+    kermes(started, dir, &["put", "program", &file.display().to_string()])?;
+    kermes(started, dir, &["ls"])?;
+    kermes(started, dir, &["stat", "program"])?;
+    kermes(started, dir, &["get", "program", &back.display().to_string()])?;
     let (sent, got) = (std::fs::read(&file)?, std::fs::read(&back)?);
     ensure!(sent == got, "what came back differs from what was put");
     println!("{} bytes came back as they were put\n", got.len());
@@ -134,14 +134,11 @@ fn show(args: &DemoArgs, dir: &Path) -> anyhow::Result<()> {
 }
 
 /// Runs `kermes rados -p demo ...` as a user would, showing the command.
-fn kermes(dir: &Path, args: &[&str]) -> anyhow::Result<()> {
+fn kermes(started: &dev::Started, dir: &Path, args: &[&str]) -> anyhow::Result<()> {
     println!("$ kermes rados -p demo {}", args.join(" "));
-    let status = Command::new(std::env::current_exe()?)
-        .args(["rados", "-c"])
-        .arg(dir.join("ceph.conf"))
-        .args(["-p", "demo"])
-        .args(args)
-        .status()?;
+    let mut command = Command::new(std::env::current_exe()?);
+    command.args(["rados", "-c"]).arg(dir.join("ceph.conf")).args(["-p", "demo"]).args(args);
+    let status = started.run(&mut command)?;
     ensure!(status.success(), "kermes rados {}: {status}", args.join(" "));
     Ok(())
 }

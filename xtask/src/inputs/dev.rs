@@ -66,6 +66,7 @@ fn interrupted(c: &Cluster) -> anyhow::Result<()> {
              kill -{signal} $p; ! wait $p; rm -rf d"
         ))?;
         c.ok(NONE_LEFT)?;
+        c.ok("! pgrep -f '[r]ados -c d/ceph.conf'")?;
     }
     Ok(())
 }

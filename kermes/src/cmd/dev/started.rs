@@ -2,18 +2,26 @@
 
 use super::process::{self, Daemon};
 use std::path::PathBuf;
+use std::process::{Child, Command, ExitStatus};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
 
 #[derive(Debug, Default)]
 struct State {
     daemons: Vec<Daemon>,
+    /// A client of theirs, which would wait for them for ever.
+    client: Option<Child>,
     /// Removed too when the command is interrupted.
     folder: Option<PathBuf>,
 }
 
 impl State {
     fn stop(&mut self) {
+        if let Some(client) = &mut self.client {
+            // It may have ended already.
+            let _ = client.kill();
+        }
         if let Err(e) = process::stop(&std::mem::take(&mut self.daemons)) {
             eprintln!("kermes: {e:#}");
         }
@@ -27,7 +35,7 @@ pub struct Started(Arc<Mutex<State>>);
 impl Started {
     /// `folder`: removed when the command is interrupted.
     pub fn new(folder: Option<PathBuf>) -> std::io::Result<Self> {
-        let state = Arc::new(Mutex::new(State { daemons: Vec::new(), folder }));
+        let state = Arc::new(Mutex::new(State { folder, ..State::default() }));
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let context = runtime.enter();
         // Caught from here on, whatever this command is at.
@@ -62,6 +70,21 @@ impl Started {
         let daemon = start()?;
         state.daemons.push(daemon.clone());
         Ok(daemon)
+    }
+
+    /// Runs a client to its end.
+    pub fn run(&self, client: &mut Command) -> std::io::Result<ExitStatus> {
+        let mut state = lock(&self.0);
+        state.client = Some(client.spawn()?);
+        loop {
+            if let Some(status) = state.client.as_mut().expect("set above").try_wait()? {
+                return Ok(status);
+            }
+            // An interruption needs the state meanwhile.
+            drop(state);
+            std::thread::sleep(Duration::from_millis(5));
+            state = lock(&self.0);
+        }
     }
 
     /// They run on.
