@@ -1,7 +1,7 @@
-//! Maps of a large cluster: a real monitor, and OSDs as far as it has to do with them ([`member`]).
+//! Maps of a large cluster: a real quorum, and OSDs as far as it has to do with them ([`member`]).
 //!
 //! `sim --scale 10000` prints what maps cost and fails where a bound does not hold. Time is virtual, but for
-//! the monitor's: what a turn takes on this machine passes in the world too, so that it does not answer
+//! a monitor's: what a turn takes on this machine passes in the world too, so that it does not answer
 //! faster than it can.
 
 pub mod member;
@@ -30,6 +30,7 @@ use types::{EntityAddr, EntityAddrVec, Epoch, Fsid, Instant, OsdId, PgId, PoolId
 const OSDS_PER_HOST: u32 = 20;
 const OSDS_PER_RACK: u32 = 200;
 const PGS_PER_OSD: u32 = 100;
+const MONS: [&str; 3] = ["a", "b", "c"];
 const COPIES: u8 = 3;
 /// So often the monitor's work is made to pass in the world.
 const STEP: Duration = Duration::from_millis(1);
@@ -134,16 +135,16 @@ fn fill(map: &mut OsdMap, osds: u32) {
 pub struct Cluster {
     world: World,
     known: Rc<RefCell<Known>>,
-    mon: ProcessId,
-    mon_addr: EntityAddrVec,
+    mons: [ProcessId; MONS.len()],
+    mon_addrs: Vec<EntityAddrVec>,
     osds: Vec<ProcessId>,
     key: CryptoKey,
     starts: u32,
-    /// The monitor's work that has passed in the world.
-    passed: Duration,
+    /// Each monitor's work that has passed in the world.
+    passed: [Duration; MONS.len()],
 }
 
-/// What a stretch of time was for the monitor.
+/// What a stretch of time was for the busiest monitor.
 #[derive(Debug, Clone, Copy)]
 pub struct Work {
     pub took: Duration,
@@ -159,8 +160,8 @@ impl Cluster {
         world.log = log;
         let mut chance = Chance::new(2);
         let key = CryptoKey::new(NOW, [7; 16]);
-        let sock = SocketAddr::from(([10, 0, 0, 1], 3300));
-        let mon_addr = addrs(sock, 0);
+        let sock = |rank: usize| SocketAddr::from(([10, 0, 0, 1 + rank as u8], 3300));
+        let mon_addrs: Vec<_> = (0..MONS.len()).map(|rank| addrs(sock(rank), 0)).collect();
         let uuid = |osd: u32| {
             let mut bytes = [9; 16];
             bytes[..4].copy_from_slice(&osd.to_le_bytes());
@@ -169,7 +170,7 @@ impl Cluster {
         let changes = mon::mkfs(&mon::MkfsParams {
             fsid: Fsid([1; 16]),
             now: NOW,
-            mons: vec![("a".into(), mon_addr.clone())],
+            mons: MONS.into_iter().map(String::from).zip(mon_addrs.clone()).collect(),
             admin_key: key,
             mon_key: key,
             osds: (0..osds).map(|id| mon::NewOsd { id, uuid: uuid(id), key }).collect(),
@@ -187,24 +188,30 @@ impl Cluster {
         let mut map = OsdMap::decode(first).expect("mkfs wrote it");
         fill(&mut map, osds);
         *first = map.encode();
-        let mon = world.add_host("mon.a", Disk::new(0), Some(sock));
-        let config = mon::Config {
-            name: "a".into(),
-            addrs: mon_addr.clone(),
-            auth: Default::default(),
-            hostname: "host".into(),
-            options: BTreeMap::from([("osd_pool_default_size".into(), COPIES.to_string())]),
-        };
-        let node = mon::Monitor::new(config, store.clone(), chance.seed());
-        world.host(mon).kv = store;
-        world.start(mon, Timed::new(node.expect("its store is whole")));
+        let mons = std::array::from_fn(|rank| {
+            let mon =
+                world.add_host(&format!("mon.{}", MONS[rank]), Disk::new(0), Some(sock(rank)));
+            let config = mon::Config {
+                name: MONS[rank].into(),
+                addrs: mon_addrs[rank].clone(),
+                auth: Default::default(),
+                hostname: "host".into(),
+                options: BTreeMap::from([("osd_pool_default_size".into(), COPIES.to_string())]),
+            };
+            let node = mon::Monitor::new(config, store.clone(), chance.seed());
+            world.host(mon).kv = store.clone();
+            world.start(mon, Timed::new(node.expect("its store is whole")));
+            mon
+        });
+        // The election is not what is measured.
+        world.run_for(Duration::from_secs(3));
         let hosts = (0..osds)
             .map(|osd| world.add_host(&format!("osd.{osd}"), Disk::new(0), Some(addr_of(osd, 0))));
         let epochs = vec![Epoch(0); osds as usize];
         let osds = hosts.collect();
         let known = Known { map: Some(map), epochs, ..Known::default() };
         let known = Rc::new(RefCell::new(known));
-        Self { world, known, mon, mon_addr, osds, key, starts: 0, passed: Duration::ZERO }
+        Self { world, known, mons, mon_addrs, osds, key, starts: 0, passed: Default::default() }
     }
 
     /// Starts an OSD whose store has the map of `epoch`.
@@ -217,7 +224,7 @@ impl Cluster {
             uuid,
             key: self.key,
             addrs: addrs(addr_of(osd, 0), self.starts),
-            monitors: vec![self.mon_addr.clone()],
+            monitors: self.mon_addrs.clone(),
             location: format!("root=default rack=rack{rack} host=host{host}"),
             epoch,
         };
@@ -226,32 +233,35 @@ impl Cluster {
         self.world.start(host, Member::new(config, seed, self.known.clone()));
     }
 
-    fn monitor(&self) -> &Timed<mon::Monitor> {
-        self.world.node(self.mon).expect("the monitor runs")
+    fn monitors(&self) -> [&Timed<mon::Monitor>; MONS.len()] {
+        self.mons.map(|mon| self.world.node(mon).expect("monitors run"))
     }
 
     pub fn epoch(&self) -> Epoch {
-        self.monitor().node.services().osd.epoch()
+        self.map().epoch
     }
 
     /// Runs until `done` says so, at most for `patience`.
     pub fn measure(&mut self, patience: Duration, done: impl Fn(&Self) -> bool) -> Work {
         let (began, epoch) = (self.world.now(), self.epoch());
-        let busy = self.monitor().busy;
+        let before = self.passed;
         let mut longest = Duration::ZERO;
         while self.world.now() < began + patience && !done(self) {
             self.world.run_for(STEP);
-            let now_busy = self.monitor().busy;
-            let more = now_busy - self.passed;
-            self.passed = now_busy;
-            longest = longest.max(more);
-            if more > STEP {
-                self.world.pause(self.mon, more);
+            for (rank, busy) in self.monitors().map(|mon| mon.busy).into_iter().enumerate() {
+                let more = busy - std::mem::replace(&mut self.passed[rank], busy);
+                longest = longest.max(more);
+                if more > STEP {
+                    self.world.pause(self.mons[rank], more);
+                }
             }
         }
         Work {
             took: self.world.now().since(began),
-            busy: self.monitor().busy - busy,
+            busy: (0..MONS.len())
+                .map(|rank| self.passed[rank] - before[rank])
+                .max()
+                .unwrap_or_default(),
             longest,
             epochs: self.epoch().0 - epoch.0,
         }
@@ -266,8 +276,10 @@ impl Cluster {
         osds.into_iter().all(|osd| map.is_down(OsdId(osd)))
     }
 
+    /// The newest that is committed.
     fn map(&self) -> &OsdMap {
-        self.monitor().node.services().osd.map()
+        let maps = self.monitors().map(|mon| mon.node.services().osd.map());
+        maps.into_iter().max_by_key(|map| map.epoch).expect("there are monitors")
     }
 
     /// These OSDs lose their power; `partners` notice it.

@@ -78,7 +78,7 @@ pub fn run(osds: u32, log: LogLevel, mut tell: impl FnMut(&Figure)) -> Vec<Figur
         Some(30.0),
     );
     say("  epochs", epochs as f64, "", None);
-    say("  work of the monitor", busy.as_secs_f64(), "s", None);
+    say("  work of the busiest monitor", busy.as_secs_f64(), "s", None);
     let known = cluster.known.borrow();
     let of_all = |epochs: u64| 100.0 * epochs as f64 / known.received as f64;
     say("  epochs that an OSD got from another one", of_all(known.relayed), "%", None);
@@ -88,7 +88,12 @@ pub fn run(osds: u32, log: LogLevel, mut tell: impl FnMut(&Figure)) -> Vec<Figur
     let partners = cluster.deal(0..RACK.min(osds / 2));
     cluster.measure(Duration::from_secs(10), |_| false);
     let work = cluster.measure(Duration::from_secs(10), |_| false);
-    say("nothing happens: work of the monitor in a second", ms(work.busy) / 10.0, "ms", None);
+    say(
+        "nothing happens: work of the busiest monitor in a second",
+        ms(work.busy) / 10.0,
+        "ms",
+        None,
+    );
     say("  without a pause, at most", ms(work.longest), "ms", None);
 
     let (mut slowest, mut busy) = (Duration::ZERO, Duration::ZERO);
@@ -97,7 +102,8 @@ pub fn run(osds: u32, log: LogLevel, mut tell: impl FnMut(&Figure)) -> Vec<Figur
         cluster.known.borrow_mut().to_confirm = Some(OsdId(osd));
         cluster.measure(Duration::from_secs(5), |c| c.known.borrow().to_confirm.is_none());
         let work = cluster.measure(Duration::from_secs(5), |c| c.epoch() > epoch);
-        slowest = slowest.max(work.took);
+        // Work passes in the world after what it has sent, and so partly after the commit.
+        slowest = slowest.max(work.took + work.busy);
         busy += work.busy;
         let all_have_it = |c: &Cluster| c.known.borrow().received >= received + osds as u64;
         busy += cluster.measure(Duration::from_secs(5), all_have_it).busy;
@@ -112,7 +118,7 @@ pub fn run(osds: u32, log: LogLevel, mut tell: impl FnMut(&Figure)) -> Vec<Figur
     say("a rack loses its power: all down after", work.took.as_secs_f64(), "s", Some(30.0));
     say("  epochs", work.epochs as f64, "", Some(20.0));
     say("  reports of failures", cluster.known.borrow().reports as f64, "", None);
-    say("  work of the monitor", work.busy.as_secs_f64(), "s", None);
+    say("  work of the busiest monitor", work.busy.as_secs_f64(), "s", None);
     say("  without a pause, at most", ms(work.longest), "ms", None);
 
     let known = cluster.known.borrow();
