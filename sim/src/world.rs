@@ -512,7 +512,10 @@ impl World {
         let deadline = process.next_deadline();
         let effects = std::mem::take(&mut host.fx);
         for effect in effects {
-            self.perform(id, effect);
+            // What follows an exit in the same turn does not happen.
+            if self.is_running(id) {
+                self.perform(id, effect);
+            }
         }
         let host = self.host(id);
         if deadline != Instant::NEVER && host.process.is_some() && !host.turn_scheduled {
@@ -572,6 +575,7 @@ impl World {
             Effect::Exit { code } => {
                 self.host(id).exit = Some(code);
                 self.host(id).disk.complete_all();
+                self.host(id).kv_pending.clear();
                 self.end(id);
             }
         }
