@@ -3,9 +3,9 @@
 use super::*;
 use serde_json::json;
 
-/// A clean cluster of three OSDs and one monitor.
-fn clean(seed: u64, cores_max: u16) -> (Cluster, SharedReport) {
-    let plan = Plan { osds: 3, size: 3, mons: 1, shards: 2, cores_max, trims: false, ..plan_of(1) };
+/// A clean cluster of three OSDs.
+fn clean(seed: u64, cores_max: u16, mons: usize) -> (Cluster, SharedReport) {
+    let plan = Plan { osds: 3, size: 3, mons, shards: 2, cores_max, trims: false, ..plan_of(1) };
     let mut cluster = Cluster::new(seed, LogLevel::Error, &plan, &[]);
     let report = cluster.add_operator(&plan);
     cluster.world.run_for(Duration::from_secs(10));
@@ -16,7 +16,7 @@ fn clean(seed: u64, cores_max: u16) -> (Cluster, SharedReport) {
 #[test]
 fn an_osd_that_no_monitor_reaches_gets_maps_from_its_peers() {
     for seed in 0..6 {
-        let (mut c, report) = clean(seed, 2);
+        let (mut c, report) = clean(seed, 2, 1);
         let (mon, osd) = (c.mons[0].host, c.osds[0].host);
         let newest =
             |c: &Cluster| c.world.node::<mon::Monitor>(mon).unwrap().services().osd.epoch();
@@ -28,4 +28,23 @@ fn an_osd_that_no_monitor_reaches_gets_maps_from_its_peers() {
         let cores = c.world.node::<Cores>(osd).unwrap().nodes();
         assert!(cores.iter().all(|core| core.epoch() == newest(&c)), "seed {seed}");
     }
+}
+
+#[test]
+fn a_new_disk_is_not_turned_away_by_a_monitor_that_lags() {
+    let (mut c, report) = clean(1, 1, 3);
+    let [lags, others @ ..] = [0, 1, 2].map(|rank| c.mons[rank].host);
+    c.world.cut.extend(others.iter().flat_map(|other| [(lags, *other), (*other, lags)]));
+    c.lose_disk();
+    let new = c.osds.iter().map(|osd| osd.host).find(|host| c.losses.keeps_down(*host)).unwrap();
+    c.world.cut.extend(others.map(|other| (new, other)));
+    for seconds in [30, 15] {
+        c.replace(&report, 1);
+        c.restart_some(1);
+        c.world.run_for(Duration::from_secs(seconds));
+    }
+    assert!(c.world.node::<osd::OsdNode>(new).expect("it runs").epoch().0 > 0);
+    c.world.cut.clear();
+    c.world.run_for(Duration::from_secs(60));
+    assert!(report.borrow().clean, "{}", report.borrow().last);
 }

@@ -41,6 +41,8 @@ pub struct Boot {
     started: bool,
     /// The newest epoch that the monitor spoke of.
     newest: Epoch,
+    /// The leader's epoch, if it was asked.
+    confirmed: Option<Epoch>,
     sent_at: Option<Instant>,
     was_up: bool,
     /// The central configuration has come: it says where the OSD belongs.
@@ -131,6 +133,12 @@ impl OsdNode {
                 }
             }
             MonEvent::OsdMap(update) => self.on_osd_maps(now, update, fx),
+            MonEvent::Version { newest, .. } => {
+                if let Some(leader) = &mut self.leader {
+                    leader.boot.confirmed = Some(Epoch(newest as u32));
+                }
+                self.check_identity(now, fx);
+            }
             MonEvent::AuthFailed { errno } => {
                 let text = format!("the monitor refuses osd.{}: errno {errno}", self.me);
                 log(fx, LogLevel::Error, text);
@@ -195,33 +203,30 @@ impl OsdNode {
         self.send_mon(now, request.into_message(0), fx);
     }
 
-    /// Why the store is not the one that the cluster knows under this OSD's number, if it is not.
-    /// `/etc/ceph/ceph.conf` need not name the cluster, so a device may come as far as here.
-    fn stranger(&self, update: &OsdMapUpdate) -> Option<String> {
-        let sb = &self.config.superblock;
-        if update.fsid != sb.cluster {
-            let (ours, theirs) = (sb.cluster, update.fsid);
-            return Some(format!("the store belongs to cluster {ours}, the monitor to {theirs}"));
-        }
+    /// Why the store is not the one that the map knows under this OSD's number, if it is not.
+    fn stranger(&self) -> Option<String> {
         let map = self.history.map()?;
         let known = *map.uuid.get(self.me.0 as usize)?;
-        let ours = sb.osd_uuid;
+        let ours = self.config.superblock.osd_uuid;
         (map.exists(self.me) && known != Fsid::default() && known != ours)
             .then(|| format!("the cluster knows osd.{} as {known}, the store is {ours}", self.me))
     }
 
     pub(super) fn on_osd_maps(&mut self, now: Now, update: OsdMapUpdate, fx: &mut Fx) {
-        if let Some(why) = self.stranger(&update) {
-            return Self::leave(why, fx);
+        // `/etc/ceph/ceph.conf` need not name the cluster, so a device may come as far as here.
+        let (ours, theirs) = (self.config.superblock.cluster, update.fsid);
+        if ours != theirs {
+            return Self::leave(
+                format!("the store belongs to cluster {ours}, the monitor to {theirs}"),
+                fx,
+            );
         }
         let message = update.clone().into_message(0);
         self.to_others(fx, || OsdHop::Maps(message.clone()));
         let pgs_before = self.history.map().map(|map| pg_nums(map));
         let whole = self.apply_maps(now, &update, fx);
         let has_new_pgs = self.history.map().map(|map| pg_nums(map)) != pgs_before;
-        if let Some(why) = self.stranger(&update) {
-            return Self::leave(why, fx);
-        }
+        self.check_identity(now, fx);
         let epoch = self.history.epoch();
         let booted = self.booted();
         let Some(leader) = &mut self.leader else { return };
@@ -246,12 +251,28 @@ impl OsdNode {
         self.try_exit(now, fx);
     }
 
+    /// Leaves if the leader's map knows another store under this number. A monitor that lags may show the disk that this
+    /// one replaces.
+    fn check_identity(&mut self, now: Now, fx: &mut Fx) {
+        let (Some(why), Some(leader)) = (self.stranger(), &mut self.leader) else { return };
+        match leader.boot.confirmed {
+            Some(epoch) if self.history.epoch() >= epoch => Self::leave(why, fx),
+            Some(_) => {}
+            None => {
+                leader.mon.get_version(now, &mut self.messenger, "osdmap", fx);
+            }
+        }
+    }
+
     fn leave(why: String, fx: &mut Fx) {
         log(fx, LogLevel::Error, why);
         fx.push(Effect::Exit { code: EXIT_NOT_OURS });
     }
 
     fn try_boot(&mut self, now: Now, fx: &mut Fx) {
+        if self.stranger().is_some() {
+            return;
+        }
         let booted = self.booted();
         let epoch = self.history.epoch();
         let space = self.all_stats().space;
@@ -305,7 +326,9 @@ impl OsdNode {
 
     /// Stores the newest map, so that a restart asks only for what came since.
     fn store_map(&mut self, now: Now, at_once: bool) {
-        let Some(map) = self.history.map().cloned() else { return };
+        let Some(map) = self.history.map().filter(|_| self.stranger().is_none()).cloned() else {
+            return;
+        };
         let Some(leader) = &mut self.leader else { return };
         let boot = &mut leader.boot;
         if map.epoch == boot.stored || (!at_once && now.mono < boot.store_at) {
