@@ -31,6 +31,7 @@ mod sending;
 mod sharing;
 mod snaps;
 mod split;
+mod suspects;
 mod sweep;
 mod tell;
 #[cfg(test)]
@@ -273,6 +274,7 @@ pub struct Shard {
     scrubs_wanted: BTreeMap<PgId, Wanted>,
     pub scrub_policy: Policy,
     mends: Mends,
+    suspects: BTreeSet<HObject>,
     /// As the core's scheduler has them.
     pub(crate) clients_until: Instant,
     pub(crate) measured_until: Instant,
@@ -357,6 +359,7 @@ impl Shard {
             scrubs_wanted: BTreeMap::new(),
             scrub_policy: Policy::default(),
             mends: Mends::default(),
+            suspects: BTreeSet::new(),
             clients_until: Instant::ZERO,
             measured_until: Instant::ZERO,
             looks: FixedMap::default(),
@@ -499,8 +502,12 @@ impl Shard {
                         self.run_no_room(&mut Turn { now, view, out });
                     }
                 }
-                StoreEvent::CorruptFound(c) => out.push(Out::Alarm(c.to_string())),
+                StoreEvent::CorruptFound(c) => {
+                    self.suspect(&c.object);
+                    out.push(Out::Alarm(c.to_string()));
+                }
                 StoreEvent::Unreadable { object, device_offset, error } => {
+                    self.suspect(&object);
                     let text = format!("object {object}: read at {device_offset:#x}: {error}");
                     out.push(Out::Alarm(text));
                 }
@@ -738,6 +745,7 @@ impl Shard {
                 );
             }
             Body::Seen { number, seen } if current => self.on_seen(turn, id, from, number, seen),
+            Body::Mend { number: 0, .. } if current => self.on_suspect(id),
             Body::Mend { object, number } if current => {
                 self.on_mend(turn, id, (from, number), object)
             }
@@ -813,6 +821,7 @@ impl Shard {
         self.copies_tick(turn.now, turn.out);
         self.repairs_tick(turn);
         self.mends_tick(turn);
+        self.suspects_tick(turn);
         self.trims(turn);
         self.on_scrub_time(turn.now, turn.view, turn.out);
         self.say_room();

@@ -558,6 +558,13 @@ pub(crate) fn heal(
         let some = history.unanswered().take(3);
         failures.extend(some.map(|(object, o)| format!("object{object}: no answer to {o:?}")));
     }
+    if cluster.world.has_spoiled_block {
+        // An OSD that crashes before the repair leaves it to the next deep scrub, which is days away.
+        let repair =
+            |osd: &Osd| serde_json::json!({ "prefix": "osd repair", "who": osd.id.to_string() });
+        report.borrow_mut().orders.extend(cluster.osds.iter().map(repair));
+        cluster.world.run_for(QUIET);
+    }
     cluster.world.run_for(QUIET);
     // A scrub or the balancer may have begun meanwhile.
     while !clean(report) && cluster.world.now() < patience {

@@ -180,6 +180,8 @@ pub struct World {
     pub alarms: Vec<String>,
     /// What scrubs found that should not be.
     pub different: Vec<String>,
+    /// A write has met a block that could not be read.
+    pub has_spoiled_block: bool,
     /// The last lines that processes logged.
     pub tail: VecDeque<String>,
 }
@@ -207,6 +209,7 @@ impl World {
             log: LogLevel::Error,
             alarms: Vec::new(),
             different: Vec::new(),
+            has_spoiled_block: false,
             tail: VecDeque::new(),
         }
     }
@@ -593,6 +596,7 @@ impl World {
         {
             self.different.push(line.clone());
         }
+        self.has_spoiled_block |= text.starts_with("object ") && text.contains(": read at ");
         if level == LogLevel::Error && self.alarms.len() < TAIL_LINES {
             self.alarms.push(line.clone());
         }

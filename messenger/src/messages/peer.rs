@@ -230,6 +230,8 @@ pub enum Body {
     },
     /// Primary: your copy of this object is wrong. Ask me for it, and say when you have it. Nothing else runs on it
     /// until then; later requests have greater numbers.
+    ///
+    /// Another member, with the number 0: some of my copy is lost.
     Mend {
         object: HObject,
         number: u32,

@@ -137,6 +137,9 @@ impl Shard {
         let deep = question.look.deep;
         let alone = question.look.after == question.look.upto;
         let offset = if alone { question.look.from.offset } else { 0 };
+        if deep {
+            self.suspects.retain(|o| *o <= question.look.after || *o > question.look.upto);
+        }
         let mut looking = Looking { question, seen, reads: 0 };
         for (index, object) in looking.seen.objects.iter_mut().enumerate() {
             if !deep || offset >= object.size {

@@ -97,3 +97,19 @@ fn info_of(w: &World) -> (Bytes, Bytes) {
     let value = w.shard.store().xattr(&object, name).unwrap().unwrap();
     (Bytes::from_static(name), Bytes::copy_from_slice(value))
 }
+
+#[test]
+fn a_write_that_meets_a_rotten_block_brings_a_scrub_with_repair() {
+    for is_here in [true, false] {
+        let mut w = World::damaged();
+        if is_here {
+            w.send(2, "x", Op::write(100, Bytes::from_static(b"a part")));
+            w.settle();
+        } else {
+            w.told(Body::Mend { object: HObject::min(), number: 0 });
+        }
+        w.shard.on_tick(NOW, &w.view, &mut Vec::new());
+        assert!(w.shard.scrub.as_ref().is_some_and(|scrub| scrub.wanted.repair), "{:?}", w.alarms);
+        assert!(w.shard.suspects.is_empty(), "it has been looked at");
+    }
+}
