@@ -8,7 +8,7 @@ mod losses;
 mod tests;
 
 use crate::chance::Chance;
-use crate::check::monitors::Epochs;
+use crate::check::monitors::{self, Epochs};
 use crate::check::{linear, stores};
 use crate::cores::{Cores, SharedHops};
 use crate::disk::Disk;
@@ -486,7 +486,7 @@ pub fn run_plan(
     let clean = heal(&mut cluster, &plan, &history, &report, &mut failures);
     check(&history, &mut failures);
     epochs.compare(&cluster, &mut failures);
-    crate::check::monitors::has_all_changes(&cluster, &report.borrow(), &mut failures);
+    monitors::has_all_changes(&cluster, &report.borrow(), &mut failures);
     failures.append(&mut cluster.world.different);
     let history = history.borrow();
     check_stores(&cluster, seed, clean.then_some(&history), &mut failures);
@@ -558,6 +558,7 @@ pub(crate) fn heal(
         let some = history.unanswered().take(3);
         failures.extend(some.map(|(object, o)| format!("object{object}: no answer to {o:?}")));
     }
+    let epoch = monitors::newest(cluster).map(|(_, epoch)| epoch).max().unwrap_or_default();
     if cluster.world.has_spoiled_block {
         // An OSD that crashes before the repair leaves it to the next deep scrub, which is days away.
         let repair =
@@ -570,6 +571,8 @@ pub(crate) fn heal(
     while !clean(report) && cluster.world.now() < patience {
         cluster.world.run_for(QUIET);
     }
+    let behind = monitors::newest(cluster).filter(|(_, has)| *has < epoch);
+    failures.extend(behind.map(|(name, has)| format!("{name} stays at epoch {has} of {epoch}")));
     let clean = clean(report);
     if !clean {
         let report = report.borrow();

@@ -235,7 +235,14 @@ impl Quorum {
                 if ballot == self.promise() && ballot.member == message.from {
                     self.leases.grant(now, ballot);
                     self.say(message.from, LogBody::Lease { ballot, time });
+                } else if ballot < self.promise() {
+                    self.say(message.from, LogBody::NotAccepted { ballot: self.promise() });
                 }
+            }
+            // That member has promised a ballot that never led, and can follow no lower one. OmniPaxos leaves it out until
+            // the next election.
+            LogBody::NotAccepted { ballot } if ballot > self.promise() && self.is_leader(now) => {
+                self.paxos.try_become_leader()
             }
             LogBody::Lease { ballot, time } => {
                 if ballot == self.promise() && ballot.member == self.me {

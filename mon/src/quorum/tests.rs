@@ -419,3 +419,21 @@ fn a_leader_that_dies_is_replaced_within_a_second_and_a_half() {
         }
     }
 }
+
+#[test]
+fn a_member_that_has_promised_a_ballot_that_never_led_comes_back() {
+    for seed in 300..306 {
+        let mut world = World::new(seed, 3);
+        world.heal();
+        let leader = world.leader().expect("one leads");
+        let name = world.names.iter().find(|name| **name != leader).unwrap().clone();
+        world.crash(&name);
+        // As if it had stood for leader, and no other had heard of it.
+        let disk = &mut world.members.get_mut(&name).unwrap().disk;
+        let members = Members::load(disk, &name).unwrap();
+        let me = members.number_of(&name).unwrap();
+        let mut candidate = super::Quorum::new(&members, me, disk, 0, Instant::ZERO, true).unwrap();
+        apply(disk, candidate.take_changes());
+        world.heal();
+    }
+}

@@ -3,6 +3,7 @@
 use crate::cluster::Cluster;
 use crate::operator::Report;
 use std::collections::BTreeMap;
+use types::Epoch;
 
 const INCREMENTALS: &[u8] = b"osdmap/inc";
 
@@ -35,4 +36,13 @@ pub fn has_all_changes(cluster: &Cluster, report: &Report, failures: &mut Vec<St
             }
         }
     }
+}
+
+/// The newest epoch that each monitor has.
+pub fn newest(cluster: &Cluster) -> impl Iterator<Item = (&str, Epoch)> {
+    cluster.mons.iter().map(|mon| {
+        let epoch =
+            cluster.world.node::<mon::Monitor>(mon.host).map(|mon| mon.services().osd.epoch());
+        (cluster.world.hosts[mon.host.0 as usize].name.as_str(), epoch.unwrap_or_default())
+    })
 }
