@@ -24,6 +24,9 @@ use types::{Instant, PgId};
 /// monitor that has one.
 const PATIENCE: Duration = Duration::from_secs(3);
 
+/// The same for sessions that only follow the OSDMap: a majority elsewhere may have newer ones.
+const PATIENCE_OF_FOLLOWERS: Duration = Duration::from_secs(10);
+
 struct Open {
     conn: ConnId,
     msg: Message,
@@ -57,6 +60,8 @@ enum Role {
 pub(super) struct Route {
     role: Role,
     looks_since: Instant,
+    /// Since when sessions have followed the maps of this monitor without a leader.
+    followed_since: Instant,
     /// Requests of this monitor's own sessions, by number.
     open: BTreeMap<u64, Open>,
     last: u64,
@@ -214,7 +219,9 @@ impl Monitor {
         }
         self.route.role = role.clone();
         match role {
-            Role::Looks => self.route.looks_since = now.mono,
+            Role::Looks => {
+                (self.route.looks_since, self.route.followed_since) = (now.mono, now.mono)
+            }
             Role::Leads => {
                 if !self.services.mon.leads() {
                     self.reload_services(now, fx);
@@ -289,12 +296,22 @@ impl Monitor {
 
     /// Clients of a monitor that is cut off find one that is not.
     fn leave_the_lost(&mut self, now: Now, fx: &mut Fx) {
-        let is_lost = self.route.role == Role::Looks && !self.route.open.is_empty();
-        if !is_lost || now.mono < self.route.looks_since + PATIENCE {
+        if self.route.role != Role::Looks {
             return;
         }
-        self.route.looks_since = now.mono;
-        let conns: BTreeSet<ConnId> = self.route.open.values().map(|open| open.conn).collect();
+        let mut conns = BTreeSet::new();
+        if !self.route.open.is_empty() && now.mono >= self.route.looks_since + PATIENCE {
+            self.route.looks_since = now.mono;
+            conns.extend(self.route.open.values().map(|open| open.conn));
+        }
+        if now.mono >= self.route.followed_since + PATIENCE_OF_FOLLOWERS {
+            self.route.followed_since = now.mono;
+            let followers = self
+                .sessions
+                .iter()
+                .filter(|(_, session)| session.subscriptions.contains_key("osdmap"));
+            conns.extend(followers.map(|(conn, _)| *conn));
+        }
         for conn in conns {
             self.messenger.close(conn, fx);
             self.forget(conn);

@@ -48,3 +48,21 @@ fn a_new_disk_is_not_turned_away_by_a_monitor_that_lags() {
     c.world.run_for(Duration::from_secs(60));
     assert!(report.borrow().clean, "{}", report.borrow().last);
 }
+
+#[test]
+fn clients_leave_a_monitor_that_has_lost_the_others() {
+    let (mut c, _) = clean(1, 1, 3);
+    let [alone, others @ ..] = [0, 1, 2].map(|rank| c.mons[rank].host);
+    let host = c.world.add_host("client", Disk::new(0), None);
+    let config =
+        ClientConfig { monitors: vec![c.mons[0].addr.clone()], ..c.client_config("client") };
+    c.world.start(host, objecter::ClientNode::new(config, [1; 32]));
+    let epoch =
+        |c: &Cluster| c.world.node::<objecter::ClientNode>(host).unwrap().map().unwrap().epoch;
+    c.world.run_for(Duration::from_secs(1));
+    let before = epoch(&c);
+    c.world.cut.extend(others.iter().flat_map(|other| [(alone, *other), (*other, alone)]));
+    c.crash(c.osds[0].host);
+    c.world.run_for(Duration::from_secs(60));
+    assert!(epoch(&c) > before);
+}
