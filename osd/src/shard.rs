@@ -763,6 +763,10 @@ impl Shard {
                 if let Body::RepOp(op) = &body {
                     self.recorder.on_subop(op.data_bytes());
                 }
+                if current && matches!(body, Body::Prepare { .. } | Body::Activate { .. }) {
+                    // The primary may have given up what it was getting from here.
+                    self.sending.transfers.retain(|(pg, ..), _| *pg != id);
+                }
                 let input = PgInput::Message { from, epoch, body };
                 self.pg_input(turn, id, input)
             }

@@ -52,6 +52,14 @@ impl Pg {
         others.chain([(self.me, self.copy_info())]).collect()
     }
 
+    /// Other OSDs that have said that they have all that was acknowledged.
+    pub(super) fn whole_others(&self, p: &Peering) -> impl Iterator<Item = OsdId> {
+        let started = self.knowledge(p).started;
+        p.replies
+            .iter()
+            .filter_map(move |(osd, copy)| is_whole_since(copy.as_ref()?, started).then_some(*osd))
+    }
+
     /// OSDs that must answer before the authority is known.
     fn wanted(&self, view: &dyn MapView, p: &Peering) -> BTreeSet<OsdId> {
         let past = self.knowledge(p).past;
@@ -115,7 +123,17 @@ impl Pg {
             // A fill may have only just begun: an old copy is better, an empty one is not.
             let has_all = copy.state != CopyState::Incomplete && copy.head.version > 0;
             let is_whole = copy.state == CopyState::Complete;
-            (has_all, copy.head, is_whole, *osd == self.me, self.info.mapping.contains(*osd))
+            // Where nothing is lost, each copy that counts has all that was acknowledged.
+            let is_enough = lost_from.is_none() && usual.is_some();
+            let is_avoided = is_enough && self.damaged.is_some_and(|(damaged, _)| damaged == *osd);
+            (
+                !is_avoided,
+                has_all,
+                copy.head,
+                is_whole,
+                *osd == self.me,
+                self.info.mapping.contains(*osd),
+            )
         };
         copies
             .into_iter()

@@ -217,6 +217,12 @@ impl Pg {
         self.dirty.give_up_old()
     }
 
+    /// Whether [`Self::undo_transfers`] leaves a whole copy.
+    pub(super) fn can_undo(&self) -> bool {
+        let is_gone = |dirt: &Dirt| matches!(dirt, Dirt::Lacking | Dirt::Torn);
+        self.info.state != CopyState::Incomplete && !self.dirty.0.values().any(is_gone)
+    }
+
     /// Makes objects what this copy's log says, where that can be done: a transaction for each.
     pub(super) fn undo_transfers(&mut self, fx: &mut Vec<Effect>) {
         self.arriving.clear();

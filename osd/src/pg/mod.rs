@@ -2,7 +2,7 @@
 //! [`Pg::submit`].
 //!
 //! Reading order: [`interval`] (when a PG begins anew), [`log`], [`changed`], [`peering`] and `authority` (agreeing
-//! before serving), `dirty` and `unfound` (objects that a copy lacks), [`replicate`] (one write), `join` (members that
+//! before serving), `dirty`, `damaged` and `unfound` (objects that a copy lacks), [`replicate`] (one write), `join` (members that
 //! are not whole yet), `keep` (what they have already), [`queue`] (order per object), `split` and `merge` (a pool gets
 //! more PGs, or fewer). What members say to each other is in [`messenger::messages::peer`].
 //!
@@ -12,6 +12,7 @@
 
 mod authority;
 pub mod changed;
+mod damaged;
 mod dirty;
 pub mod info;
 pub mod interval;
@@ -301,6 +302,8 @@ pub struct Pg {
     role: Role,
     /// The monitor has noted that we were alive in this interval.
     announced: bool,
+    /// An authority that could not read an object, and in which interval. Until the next activation.
+    damaged: Option<(OsdId, Epoch)>,
     /// Of an active primary.
     joiners: Vec<Joiner>,
     /// Writes that are not yet durable everywhere, oldest first.
@@ -431,6 +434,7 @@ impl Pg {
             interval_began: Instant::ZERO,
             role: Role::Member { active: false, parked: BTreeMap::new() },
             announced: false,
+            damaged: None,
             joiners: Vec::new(),
             in_flight: VecDeque::new(),
             answered: Answered::default(),
@@ -899,6 +903,7 @@ impl Pg {
     fn adopt(&mut self, keep: EVersion, reset: bool, entries: Vec<Entry>, fx: &mut Vec<Effect>) {
         self.info.last_started = self.info.since;
         self.info.past.clear();
+        self.damaged = None;
         let meta = self.become_whole(keep, reset, entries);
         fx.push(Effect::meta(meta, Token::Activated(self.info.since)));
     }

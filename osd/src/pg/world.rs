@@ -124,6 +124,8 @@ struct World {
     acked_count: usize,
     /// Copies of objects that were not whole, because the member had the rest.
     parts_sent: usize,
+    /// This OSD cannot read what it is to send.
+    damaged: Option<usize>,
     random: u64,
     /// In place of chance.
     order: Option<orders::Order>,
@@ -160,6 +162,16 @@ impl World {
                 }
                 Effect::Persist { txn, token } => {
                     self.pending[osd].push_back((txn, Then::Tell(token)));
+                }
+                Effect::Push { to, .. } if self.damaged == Some(osd) => {
+                    let (primary, mut fx) = (self.map.1.primary.unwrap(), Vec::new());
+                    let pg = self.pgs[primary.0 as usize].as_mut().unwrap();
+                    let is_avoided = match to == primary {
+                        true => pg.on_source_damage(Instant(1), &self.map, &mut fx),
+                        false => pg.on_own_damage(&mut fx),
+                    };
+                    assert!(is_avoided, "a bad block replaces a good one");
+                    self.perform(primary.0 as usize, fx);
                 }
                 Effect::Push { to, object, base } => {
                     // One chunk has all that is sent, with offsets in place of keys.
@@ -450,6 +462,7 @@ impl World {
             acked: BTreeMap::new(),
             acked_count: 0,
             parts_sent: 0,
+            damaged: None,
             random: seed,
             order: None,
         };
@@ -657,5 +670,27 @@ fn a_new_primary_asks_other_osds_only_if_no_member_knows_the_past() {
         let answer = Input::Message { from: OsdId(1), epoch: w.map.0, body: Body::Info { info } };
         pg.handle(Instant(1), &w.map, answer, &mut fx);
         assert_eq!(asked(&mut fx), others);
+    }
+}
+
+/// The power fails when one member alone has a write, and then that member cannot read the object.
+#[test]
+fn a_longer_log_with_a_bad_block_gives_way_to_a_whole_copy() {
+    for osd in 0..3 {
+        let mut w = World::new(1, 2);
+        w.write(1);
+        orders::settle(&mut w, 1);
+        w.write(1 + OBJECTS);
+        for (epoch, body) in w.wire.remove(&(0, osd as u32)).into_iter().flatten() {
+            w.deliver(0, osd, epoch, body);
+        }
+        w.disks[osd] = w.visible(osd);
+        w.damaged = Some(osd);
+        (0..3).for_each(|osd| w.crash(osd));
+        (0..3).for_each(|osd| w.restart(osd));
+        orders::settle(&mut w, 12);
+        assert!(w.is_clean() && w.acked_count == 1, "{}", w.shown());
+        assert_eq!(w.visible(osd).objects[&object_of(1)].len(), 1, "the last write is undone");
+        w.check(1);
     }
 }

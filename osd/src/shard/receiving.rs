@@ -92,6 +92,10 @@ impl Shard {
             }
             _ => return,
         }
+        let mut fx = Vec::new();
+        if !chunk.lost.is_empty() && slot.pg.on_source_damage(turn.now.mono, turn.view, &mut fx) {
+            return self.perform(turn, id, &mut fx);
+        }
         if chunk.first && slot.pg.may_have(&key.1) && !slot.replaced.contains(&key.1) {
             let since = slot.pg.since();
             match self.has_same(&key.1, &chunk) {
@@ -196,7 +200,6 @@ impl Shard {
             return self.refuse_chunk(id, &key.1, turn.out);
         }
         let Some(slot) = self.pgs.get_mut(&id) else { return };
-        let mut fx = Vec::new();
         if chunk.first {
             slot.pg.on_first_chunk(&key.1, becomes, &mut fx);
         }

@@ -1,7 +1,8 @@
 //! Objects that are to be copied from here, and whose data the device does not give back.
 //!
-//! While the PG serves, another member that has the object replaces it here, and then the copy is made. Where none has
-//! it, or where the PG does not serve yet, what can be read is copied, and the rest is said to be lost: the new copy
+//! While the PG serves, another member that has the object replaces it here, and then the copy is made. Before it serves,
+//! another whole copy becomes the authority (`pg/damaged.rs`). Where there is none,
+//! what can be read is copied, and the rest is said to be lost: the new copy
 //! cannot be read there either. So one bad block keeps neither its PG from serving nor other objects from being copied,
 //! and what is read is what was written, or an error. A scrub with repair follows when all members are there, as one of
 //! them may still have the block. A write of the whole block makes it good.
@@ -81,6 +82,11 @@ impl Shard {
             return self.end_transfer(&key, error, turn.out);
         }
         if found.transfers < TRANSFERS || self.mends.has(*pg, object) {
+            return self.end_transfer(&key, error, turn.out);
+        }
+        let mut fx = Vec::new();
+        if slot.pg.on_own_damage(&mut fx) {
+            self.perform(turn, *pg, &mut fx);
             return self.end_transfer(&key, error, turn.out);
         }
         found.has_lost = true;
