@@ -312,8 +312,9 @@ impl PgLog {
     pub fn merged(logs: [&Self; 2], epoch: u32) -> Self {
         let mut entries = Vec::new();
         for log in logs {
-            let asked = log.entries.iter().rev().filter(|entry| entry.reqid != ReqId::default());
-            entries.extend(asked.take(ENTRIES_KEPT).enumerate());
+            // Every member has these, however far it has trimmed.
+            let last = log.entries.iter().rev().take(ENTRIES_KEPT);
+            entries.extend(last.filter(|entry| entry.reqid != ReqId::default()).enumerate());
         }
         // The oldest of each are trimmed first.
         entries.sort_by_key(|(age, _)| std::cmp::Reverse(*age));
@@ -408,6 +409,21 @@ pub(crate) mod tests {
         }
         log
     }
+
+    #[test]
+    fn members_that_have_trimmed_differently_merge_to_the_same_log() {
+        let end = ENTRIES_KEPT as u64 + 100;
+        let merged = |tail: u64| {
+            let mut log = PgLog::new(EVersion { epoch: 1, version: tail });
+            (tail + 1..=end).for_each(|version| {
+                log.append(entry(1, version, ["a", "b", "b"][version as usize % 3]))
+            });
+            let (theirs, _) = log.split(|object| object.name == "b");
+            PgLog::merged([&log, &theirs], 2).entries
+        };
+        assert!(merged(0) == merged(100));
+    }
+
     fn names(repair: Repair) -> (u64, Vec<String>) {
         match repair {
             Repair::Objects { common, objects, .. } => {
