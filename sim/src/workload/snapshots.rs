@@ -26,6 +26,8 @@ struct Object {
     newest: u64,
     /// A request is under way: what it is to the checker, and what the object holds after it.
     next: Option<(Action, Content)>,
+    /// That request is a rollback to this snapshot.
+    rolls_back_to: Option<u64>,
 }
 
 #[derive(Debug, Default)]
@@ -123,6 +125,7 @@ impl Snapshots {
             (1, _) if !object.snapshots.is_empty() => {
                 let all: Vec<u64> = object.snapshots.keys().copied().collect();
                 let snap = *chance.pick(&all);
+                object.rolls_back_to = Some(snap);
                 let mut op = Op::new(OpCode::ROLLBACK);
                 op.args[..8].copy_from_slice(&snap.to_le_bytes());
                 (object.snapshots[&snap], vec![op])
@@ -142,7 +145,9 @@ impl Snapshots {
     /// Removes the snapshots of half of the objects.
     pub fn remove_half(&mut self, now: Now, client: &mut ClientNode, pool: PoolId, fx: &mut Fx) {
         for object in self.objects.iter_mut().step_by(2) {
-            self.unheard.extend(std::mem::take(&mut object.snapshots).into_keys());
+            let unused =
+                object.snapshots.extract_if(.., |snap, _| Some(*snap) != object.rolls_back_to);
+            self.unheard.extend(unused.map(|(snap, _)| snap));
         }
         self.remove(now, client, pool, fx);
     }
@@ -174,6 +179,7 @@ impl Snapshots {
         if let Some(index) = self.changes.remove(&request) {
             let object = &mut self.objects[index];
             let (action, next) = object.next.take().expect("it was begun");
+            object.rolls_back_to = None;
             // An object that is deleted stays in its snapshots, which may need room.
             let is_refused = habits.full && content::is_refused(completion);
             let understood = match is_refused {
