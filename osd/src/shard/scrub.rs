@@ -31,6 +31,9 @@ use types::{Epoch, HObject, Instant, OsdId, PgId};
 /// Objects of one question, whose data and omap are looked at or not.
 const OBJECTS_DEEP: usize = 64;
 const OBJECTS_LIGHT: usize = 256;
+/// After this many, a question ends at an object whose metadata are not in memory. A plan begins anew when they have
+/// been fetched, and a small cache may never hold those of a whole question.
+const OBJECTS_AT_HAND: usize = 16;
 
 /// Silence after which members are asked again.
 const PATIENCE: Duration = Duration::from_secs(3);
@@ -120,9 +123,12 @@ impl Shard {
         let (mut upto, mut rest) = (None, None);
         let (mut bytes, mut pairs) = (0, 0);
         let is_new = |o: &&seastore::ObjectName| ***o > scrub.after && !o.name.is_empty();
-        for object in found.iter().filter(is_new) {
+        for (index, object) in found.iter().filter(is_new).enumerate() {
             if deep {
-                let stat = self.store.stat(object)?;
+                let stat = match self.store.stat(object) {
+                    Err(_) if index >= OBJECTS_AT_HAND => break,
+                    stat => stat?,
+                };
                 let extent = stat.map_or((0, 0), |stat| (stat.size, stat.omap_count));
                 bytes += extent.0;
                 pairs += extent.1;

@@ -160,7 +160,7 @@ impl World {
 
     /// Until the device has nothing more to do.
     pub(super) fn settle(&mut self) {
-        loop {
+        for _ in 0..1_000_000 {
             let mut out = Vec::new();
             self.shard.end_of_turn(NOW, Some(&self.view), &mut out);
             self.take(out);
@@ -168,6 +168,7 @@ impl World {
                 return;
             }
         }
+        panic!("the device is asked without end");
     }
 
     /// Completes the oldest device request, if there is one.

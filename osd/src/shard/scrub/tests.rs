@@ -137,3 +137,15 @@ fn copies_without_a_majority_stay_as_they_are() {
     assert!(w.alarms[0].ends_with("no two members have the same"), "{:?}", w.alarms);
     assert!(w.shard.mends.now.is_empty());
 }
+
+#[test]
+fn a_deep_scrub_ends_although_memory_holds_fewer_objects_than_a_question() {
+    let mut w = World::missing(&[0], 1);
+    for tid in 1..100 {
+        w.send(tid, &format!("o{tid}"), Op::write_full(Bytes::from_static(b"x")));
+        w.settle();
+    }
+    w.order(false);
+    (1..20).for_each(|ms| w.go_on(ms));
+    assert_eq!(w.shard.pgs[&PG].record.deep.0.version, 99);
+}
