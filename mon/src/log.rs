@@ -114,6 +114,13 @@ pub(crate) fn committed_in(state: &KvMap) -> u64 {
         .map_or(0, u64::from_le_bytes)
 }
 
+/// The index for which an entry was proposed: its last change says it.
+pub(crate) fn index_of(changes: &[KvChange]) -> Option<u64> {
+    let KvChange::Put { key, value } = changes.last()? else { return None };
+    let index = u64::from_le_bytes(value.as_slice().try_into().ok()?);
+    (*key == kv::key("log", "committed")).then_some(index)
+}
+
 fn committed_change(index: u64) -> KvChange {
     kv::put("log", "committed", index.to_le_bytes().to_vec())
 }

@@ -48,13 +48,19 @@ fn decode_ballot(bytes: &[u8]) -> Result<Ballot, DecodeError> {
 }
 
 impl Kept {
-    /// `decided`: entries of this configuration's log whose changes the state has.
-    pub fn load(store: &KvMap, decided: usize) -> Result<Self, DecodeError> {
+    /// `base`: entries before this configuration's log. `decided`: entries of it whose changes the state has.
+    pub fn load(store: &KvMap, base: u64, decided: usize) -> Result<Self, DecodeError> {
         let ballot =
             |name| store.get(&kv::key(SECTION, name)).map(|v| decode_ballot(v)).transpose();
-        let entries: Result<Vec<Entry>, DecodeError> =
-            kv::scan(store, ENTRIES).map(|(_, value)| Entry::from_slice(value)).collect();
-        let entries = entries?;
+        let (mut entries, mut changes) = (Vec::new(), Vec::new());
+        for (name, value) in kv::scan(store, ENTRIES) {
+            let entry = Entry::from_slice(value)?;
+            // A monitor that took another's state while it had no vote still has those of an earlier log.
+            match crate::log::index_of(&entry.0).is_some_and(|index| index <= base) {
+                true => changes.push(kv::delete(ENTRIES, name)),
+                false => entries.push(entry),
+            }
+        }
         if entries.len() < decided {
             let what = "number of log entries";
             return Err(DecodeError::Invalid { what, value: entries.len() as u64 });
@@ -64,7 +70,7 @@ impl Kept {
             promise: ballot("promise")?,
             accepted: ballot("accepted")?,
             decided,
-            changes: Vec::new(),
+            changes,
         })
     }
 

@@ -46,8 +46,9 @@ pub fn alone(
     now: UTime,
 ) -> Result<(Vec<KvChange>, Vec<String>), AloneError> {
     // An entry that this member has accepted may have been decided: it counts.
-    let decided = crate::log::committed_in(store).saturating_sub(Members::load(store, name)?.base);
-    let kept = Kept::load(store, decided as usize)?;
+    let base = Members::load(store, name)?.base;
+    let decided = crate::log::committed_in(store).saturating_sub(base);
+    let kept = Kept::load(store, base, decided as usize)?;
     let later = kept.entries.iter().skip(decided as usize);
     let mut changes: Vec<KvChange> = later.flat_map(|entry| entry.0.iter().cloned()).collect();
     let mut state = store.clone();
@@ -125,7 +126,7 @@ impl Quorum {
         now: Instant,
         first: bool,
     ) -> Result<Self, DecodeError> {
-        let kept = Kept::load(store, decided as usize)?;
+        let kept = Kept::load(store, members.base, decided as usize)?;
         let restarted = !kept.entries.is_empty() || store.keys().any(|key| Kept::owns(key));
         let kept = SharedKept(std::rc::Rc::new(std::cell::RefCell::new(kept)));
         let config = OmniPaxosConfig {

@@ -437,3 +437,37 @@ fn a_member_that_has_promised_a_ballot_that_never_led_comes_back() {
         world.heal();
     }
 }
+
+impl World {
+    /// The leader commits this many entries.
+    fn commit(&mut self, entries: u64) {
+        let end = self.acknowledged + entries;
+        for _ in 0..20_000 {
+            self.step();
+            if self.acknowledged == end {
+                return;
+            }
+            self.propose(|_| {});
+        }
+        panic!("too little is committed");
+    }
+}
+
+#[test]
+fn entries_of_an_earlier_log_that_a_store_still_has_do_not_count() {
+    let mut world = World::new(1, 3);
+    world.commit(10);
+    world.heal();
+    let mut old = world.members["a"].disk.clone();
+    old.retain(|key, _| key.starts_with(b"paxos/entry"));
+    assert!(world.propose(|members| members.add("a")));
+    world.heal();
+    let committed = world.truth.len();
+    for name in world.names.clone() {
+        world.crash(&name);
+        let disk = &mut world.members.get_mut(&name).unwrap().disk;
+        *disk = old.clone().into_iter().chain(disk.clone()).collect();
+    }
+    world.heal();
+    assert_eq!(world.truth.len(), committed + 1);
+}
