@@ -17,6 +17,10 @@ use types::{DecodeError, Instant};
 /// Entries after which a quorum's log begins anew. A member that missed that gets the state instead.
 const ENTRIES_MAX: usize = 2048;
 
+/// In a new store: the configuration in which this monitor must not vote. It may have had a store before, and has
+/// forgotten what it promised and accepted then.
+const ABSTAINS: &[u8] = b"paxos/abstains";
+
 /// One committed entry.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Entry {
@@ -78,7 +82,7 @@ pub struct Log {
     name: String,
     /// The committed state, without what belongs to this monitor alone.
     state: KvMap,
-    /// What the store has of the quorum's log, until that starts.
+    /// What the store has of the quorum's log, until this monitor takes part in it.
     kept: KvMap,
     committed: u64,
     members: Members,
@@ -155,8 +159,9 @@ impl Log {
     }
 
     fn start_quorum(&mut self, now: Instant, first: bool) -> Result<(), DecodeError> {
-        let kept = std::mem::take(&mut self.kept);
-        let me = self.members.number_of(&self.name).filter(|_| self.members.names.len() > 1);
+        let me =
+            self.members.number_of(&self.name).filter(|_| self.is_member() && !self.is_alone());
+        let kept = if self.is_member() { std::mem::take(&mut self.kept) } else { KvMap::new() };
         let decided = self.committed.saturating_sub(self.members.base);
         let start = |me| Quorum::new(&self.members, me, &kept, decided, now, first);
         self.quorum = me.map(start).transpose()?;
@@ -182,7 +187,11 @@ impl Log {
     }
 
     pub fn is_member(&self) -> bool {
-        self.members.number_of(&self.name).is_some()
+        let abstains = self
+            .kept
+            .get(ABSTAINS)
+            .is_some_and(|config| *config == self.members.config.to_le_bytes());
+        self.members.number_of(&self.name).is_some() && !abstains
     }
 
     /// This monitor may answer for all and propose.
@@ -402,7 +411,9 @@ impl Log {
 
     /// The committed state for another monitor.
     pub fn snapshot(&self) -> Bytes {
-        let state = self.state.iter();
+        // A monitor without a vote has decided entries alone.
+        let entries = self.kept.iter().filter(|(key, _)| key.starts_with(b"paxos/entry"));
+        let state = self.state.iter().chain(entries);
         let mut all: Vec<KvChange> = state
             .map(|(key, value)| KvChange::Put { key: key.clone(), value: value.clone() })
             .collect();
@@ -416,11 +427,11 @@ impl Log {
         if self.writes.iter().any(|(_, write)| matches!(write, Write::State(_))) {
             return Ok(());
         }
-        let changes = state_in(snapshot)?;
+        let changes = changes_in(snapshot)?;
         let mut store = KvMap::new();
         apply(&mut store, &changes);
         let own = self.quorum.take().map(|quorum| quorum.clearing_changes()).unwrap_or_default();
-        let old = self.state.keys().filter(|key| !store.contains_key(*key));
+        let old = self.state.keys().chain(self.kept.keys()).filter(|key| !store.contains_key(*key));
         let gone = old.map(|key| KvChange::Delete { key: key.clone() });
         let all = own.into_iter().chain(gone).chain(changes).collect();
         self.later.clear();
@@ -431,7 +442,14 @@ impl Log {
     }
 }
 
-/// What [`Log::snapshot`] holds, for a new store.
+/// What a new store begins with, from a [`Log::snapshot`]. Its monitor asks the others for a new vote.
 pub fn state_in(snapshot: &[u8]) -> Result<Vec<KvChange>, DecodeError> {
+    let mut changes = changes_in(snapshot)?;
+    let config = Members::in_changes(&changes).transpose()?.map_or(0, |members| members.config);
+    changes.push(KvChange::Put { key: ABSTAINS.to_vec(), value: config.to_le_bytes().to_vec() });
+    Ok(changes)
+}
+
+fn changes_in(snapshot: &[u8]) -> Result<Vec<KvChange>, DecodeError> {
     QuorumEntry::from_slice(snapshot).map(|entry| entry.0.to_vec())
 }

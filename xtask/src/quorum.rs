@@ -152,6 +152,7 @@ pub fn run() -> anyhow::Result<Outcome> {
 
     // A monitor gets a new store from the others.
     kill(&c, "c")?;
+    wait_for(&c, "a,b")?;
     let kermes = kermes();
     let kermes = kermes.display();
     c.ok("rm mon.c/store.redb")?;

@@ -4,6 +4,7 @@
 //! |-------------------|--------------------------------------------------------------|
 //! | `paxos/promise`   | the ballot that this member has promised to follow           |
 //! | `paxos/accepted`  | the ballot under which its last entries were accepted        |
+//! | `paxos/abstains`  | of a new store: the configuration in which it has no vote    |
 //! | `paxos/entry/N`   | entry N of this configuration's log, from 0                  |
 //!
 //! How far it is decided is `log/committed`, which counts over all configurations.

@@ -471,3 +471,24 @@ fn entries_of_an_earlier_log_that_a_store_still_has_do_not_count() {
     world.heal();
     assert_eq!(world.truth.len(), committed + 1);
 }
+
+#[test]
+fn a_rebuilt_member_and_one_that_lags_are_no_majority() {
+    let mut world = World::new(1, 3);
+    world.heal();
+    world.crash("c");
+    world.commit(5);
+    world.run(Duration::from_secs(1));
+    let state = crate::log::state_in(&world.members["b"].log.as_ref().unwrap().snapshot());
+    ["a", "b"].into_iter().for_each(|name| world.crash(name));
+    let disk = &mut world.members.get_mut("a").unwrap().disk;
+    disk.clear();
+    apply(disk, state.unwrap());
+    ["a", "c"].into_iter().for_each(|name| world.start(name));
+    world.run(Duration::from_secs(5));
+    assert_eq!(world.leader(), None);
+    world.start("b");
+    world.commit(1);
+    assert!(world.propose(|members| members.add("a")));
+    world.heal();
+}
