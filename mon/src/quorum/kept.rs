@@ -81,6 +81,11 @@ impl Kept {
         entries.map(|(at, entry)| kv::put_number(ENTRIES, at as u64, entry.to_vec())).collect()
     }
 
+    /// Whether this member has followed a leader of this log.
+    pub fn has_accepted(&self) -> bool {
+        self.accepted.is_some()
+    }
+
     /// Removes all of it from the store.
     pub fn clearing_changes(&self) -> Vec<KvChange> {
         let entries = (0..self.entries.len()).map(|at| kv::delete_number(ENTRIES, at as u64));

@@ -230,7 +230,7 @@ impl Quorum {
         }
         match message.body {
             LogBody::HeartbeatRequest { .. } | LogBody::HeartbeatReply { .. } => {
-                self.take(&message)?;
+                self.take(message)?;
             }
             LogBody::LeaseRequest { ballot, time } => {
                 if ballot == self.promise() && ballot.member == message.from {
@@ -257,7 +257,7 @@ impl Quorum {
                     self.inbox.push_back(message);
                 }
             }
-            _ => self.take(&message)?,
+            _ => self.take(message)?,
         }
         self.collect(now);
         Ok(())
@@ -268,8 +268,14 @@ impl Quorum {
         self.writing || !self.kept.0.borrow().changes.is_empty()
     }
 
-    fn take(&mut self, message: &LogMessage) -> Result<(), DecodeError> {
-        if let LogBody::AcceptSync { entries, .. } = &message.body {
+    fn take(&mut self, mut message: LogMessage) -> Result<(), DecodeError> {
+        if let LogBody::AcceptSync { entries, .. } = &mut message.body {
+            // Entries that came with another's state were accepted under no ballot, and the leader may send them again.
+            let known = self.paxos.get_decided_idx().saturating_sub(entries.after as usize);
+            if !self.kept.0.borrow().has_accepted() && known <= entries.entries.len() {
+                entries.entries.drain(..known);
+                entries.after += known as u64;
+            }
             // Entries follow something that this member has, and leave alone what is decided. Others come
             // with a repeated message whose first one has been taken.
             let fits = self.paxos.get_decided_idx()..=self.paxos.get_accepted_idx();
@@ -277,7 +283,7 @@ impl Quorum {
                 return Ok(());
             }
         }
-        if let Some(message) = wire::decode(message)? {
+        if let Some(message) = wire::decode(&message)? {
             self.paxos.handle_incoming(message);
         }
         Ok(())
@@ -374,7 +380,7 @@ impl Quorum {
         while !self.must_write()
             && let Some(message) = self.inbox.pop_front()
         {
-            self.take(&message)?;
+            self.take(message)?;
             self.collect(now);
         }
         Ok(())

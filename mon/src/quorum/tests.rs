@@ -492,3 +492,20 @@ fn a_rebuilt_member_and_one_that_lags_are_no_majority() {
     assert!(world.propose(|members| members.add("a")));
     world.heal();
 }
+
+#[test]
+fn a_member_that_takes_the_state_in_the_middle_of_a_log_follows_it() {
+    for seed in 400..404 {
+        let mut world = World::new(seed, 5);
+        world.heal();
+        world.crash("a");
+        world.commit(1);
+        assert!(world.propose(|members| members.remove("b")));
+        world.commit(5);
+        world.start("a");
+        world.run(Duration::from_secs(2));
+        world.commit(1);
+        world.run(Duration::from_secs(1));
+        assert_eq!(world.members["a"].log.as_ref().unwrap().committed(), world.truth.len() as u64);
+    }
+}
