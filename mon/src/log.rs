@@ -379,6 +379,12 @@ impl Log {
                 self.later.extend(quorum.clearing_changes());
             }
             self.members = members;
+            // The end of these says nothing of what the next log has to keep.
+            for (_, write) in
+                self.writes.iter_mut().filter(|(_, write)| matches!(write, Write::Member))
+            {
+                *write = Write::Later;
+            }
             self.start_quorum(now, leads)?;
         }
         self.entries.push(Entry { index: self.committed, changes });

@@ -323,6 +323,7 @@ impl Monitor {
 
     /// The state is another monitor's now.
     pub(super) fn on_state_replaced(&mut self, now: Now, fx: &mut Fx) {
+        self.take_back();
         self.reload_services(now, fx);
         self.publish(now, fx);
         self.release_answers(now, fx);
