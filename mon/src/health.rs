@@ -389,7 +389,7 @@ fn pgs(s: &Services, map: &OsdMap, out: &mut Vec<Check>) {
         let (code, severity) = ("PG_BACKFILL_FULL", Severity::Warn);
         out.push(Check { code, severity, summary, count: toofull, detail: blocked });
     }
-    // A pool that was made a moment ago is not worth a warning; its PGs report within seconds.
+    // PGs of a pool that was made a moment ago are worth a warning only if they cannot go on by themselves.
     let young = |pool: PoolId| {
         map.pools.get(&pool).is_some_and(|p| {
             s.stats.stamp.to_duration().saturating_sub(p.create_time.to_duration()).as_secs() < 5
@@ -397,7 +397,7 @@ fn pgs(s: &Services, map: &OsdMap, out: &mut Vec<Check>) {
     };
     let old_inactive =
         s.stats.with_state(map, |state| state & ACTIVE == 0).any(|pg| !young(pg.pool));
-    if old_inactive || words.contains_key("stale") {
+    if old_inactive || count(&|state| state & (DOWN | INCOMPLETE | STALE) != 0) > 0 {
         let mut parts = Vec::new();
         if inactive > 0 {
             parts.push(plural(inactive, "pg inactive", "pgs inactive"));

@@ -50,15 +50,21 @@ pub fn boot(w: &mut World, osd: usize, features: u64) {
 }
 
 /// The OSD says what two PGs have trimmed, and who leads them.
-pub fn report(
+pub fn report(w: &mut World, osd: usize, from: (u64, u32), trimmed: [&[(u64, u64)]; 2]) {
+    report_state(w, osd, pg_state::ACTIVE | pg_state::CLEAN, from, trimmed);
+}
+
+/// As [`report`], with any state.
+pub fn report_state(
     w: &mut World,
     osd: usize,
+    state: u64,
     (sequence, leader): (u64, u32),
     trimmed: [&[(u64, u64)]; 2],
 ) {
     let stat = |(seed, trimmed): (usize, &[(u64, u64)])| PgStat {
         pgid: PgId { pool: POOL, seed: seed as u32 },
-        state: pg_state::ACTIVE | pg_state::CLEAN,
+        state,
         state_since_sec: 0,
         version: Default::default(),
         reported_epoch: w.epoch(),
