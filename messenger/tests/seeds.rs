@@ -214,7 +214,8 @@ fn messages() {
     let place = Place { session: 1, counter: 2 };
     let body = LogBody::AcceptSync { ballot, place, decided: 7, entries };
     let log = LogMessage { config: 1, from: 2, to: 3, body };
-    let forward = Forward { session: 9, number: 4, message: command.clone().into_message(5) };
+    let forward =
+        Forward { session: 9, number: 4, term: 0, message: command.clone().into_message(5) };
     if std::env::var_os("UPDATE_SEEDS").is_some() {
         for (name, message) in [
             ("mon-log", log.into_message(1)),

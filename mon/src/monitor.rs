@@ -901,6 +901,7 @@ impl Node for Monitor {
         let leads = self.started && self.log.leads(now.mono) && !may_leave;
         // A new leader begins when its term is committed, which shows that it has everything.
         if leads && !self.leaving && self.services.mon.leads() {
+            self.queue_forwarded(now);
             self.run_queue(now, fx);
             self.bury_osds(now);
         }

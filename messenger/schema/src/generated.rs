@@ -28940,6 +28940,8 @@ mod root {
             pub front: ::core::option::Option<::planus::alloc::vec::Vec<u8>>,
             /// The field `middle` in the table `MonForward`
             pub middle: ::core::option::Option<::planus::alloc::vec::Vec<u8>>,
+            /// The field `term` in the table `MonForward`
+            pub term: u32,
         }
 
         #[allow(clippy::derivable_impls)]
@@ -28955,6 +28957,7 @@ mod root {
                     compat: 0,
                     front: ::core::default::Default::default(),
                     middle: ::core::default::Default::default(),
+                    term: 0,
                 }
             }
         }
@@ -28978,6 +28981,7 @@ mod root {
                 field_compat: impl ::planus::WriteAsDefault<u16, u16>,
                 field_front: impl ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
                 field_middle: impl ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
+                field_term: impl ::planus::WriteAsDefault<u32, u32>,
             ) -> ::planus::Offset<Self> {
                 let prepared_session = field_session.prepare(builder, &0);
                 let prepared_number = field_number.prepare(builder, &0);
@@ -28988,8 +28992,9 @@ mod root {
                 let prepared_compat = field_compat.prepare(builder, &0);
                 let prepared_front = field_front.prepare(builder);
                 let prepared_middle = field_middle.prepare(builder);
+                let prepared_term = field_term.prepare(builder, &0);
 
-                let mut table_writer: ::planus::table_writer::TableWriter<22> =
+                let mut table_writer: ::planus::table_writer::TableWriter<24> =
                     ::core::default::Default::default();
                 if prepared_session.is_some() {
                     table_writer.write_entry::<u64>(0);
@@ -29005,6 +29010,9 @@ mod root {
                 }
                 if prepared_middle.is_some() {
                     table_writer.write_entry::<::planus::Offset<[u8]>>(8);
+                }
+                if prepared_term.is_some() {
+                    table_writer.write_entry::<u32>(9);
                 }
                 if prepared_kind.is_some() {
                     table_writer.write_entry::<u16>(2);
@@ -29035,6 +29043,9 @@ mod root {
                         }
                         if let ::core::option::Option::Some(prepared_middle) = prepared_middle {
                             object_writer.write::<_, _, 4>(&prepared_middle);
+                        }
+                        if let ::core::option::Option::Some(prepared_term) = prepared_term {
+                            object_writer.write::<_, _, 4>(&prepared_term);
                         }
                         if let ::core::option::Option::Some(prepared_kind) = prepared_kind {
                             object_writer.write::<_, _, 2>(&prepared_kind);
@@ -29089,6 +29100,7 @@ mod root {
                     self.compat,
                     &self.front,
                     &self.middle,
+                    self.term,
                 )
             }
         }
@@ -29289,6 +29301,34 @@ mod root {
         }
 
         impl<T0, T1, T2, T3, T4, T5, T6, T7, T8> MonForwardBuilder<(T0, T1, T2, T3, T4, T5, T6, T7, T8)> {
+            /// Setter for the [`term` field](MonForward#structfield.term).
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn term<T9>(
+                self,
+                value: T9,
+            ) -> MonForwardBuilder<(T0, T1, T2, T3, T4, T5, T6, T7, T8, T9)>
+            where
+                T9: ::planus::WriteAsDefault<u32, u32>,
+            {
+                let (v0, v1, v2, v3, v4, v5, v6, v7, v8) = self.0;
+                MonForwardBuilder((v0, v1, v2, v3, v4, v5, v6, v7, v8, value))
+            }
+
+            /// Sets the [`term` field](MonForward#structfield.term) to the default value.
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn term_as_default(
+                self,
+            ) -> MonForwardBuilder<(T0, T1, T2, T3, T4, T5, T6, T7, T8, ::planus::DefaultValue)>
+            {
+                self.term(::planus::DefaultValue)
+            }
+        }
+
+        impl<T0, T1, T2, T3, T4, T5, T6, T7, T8, T9>
+            MonForwardBuilder<(T0, T1, T2, T3, T4, T5, T6, T7, T8, T9)>
+        {
             /// Finish writing the builder to get an [Offset](::planus::Offset) to a serialized [MonForward].
             #[inline]
             pub fn finish(self, builder: &mut ::planus::Builder) -> ::planus::Offset<MonForward>
@@ -29309,8 +29349,9 @@ mod root {
             T6: ::planus::WriteAsDefault<u16, u16>,
             T7: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
             T8: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
+            T9: ::planus::WriteAsDefault<u32, u32>,
         > ::planus::WriteAs<::planus::Offset<MonForward>>
-            for MonForwardBuilder<(T0, T1, T2, T3, T4, T5, T6, T7, T8)>
+            for MonForwardBuilder<(T0, T1, T2, T3, T4, T5, T6, T7, T8, T9)>
         {
             type Prepared = ::planus::Offset<MonForward>;
 
@@ -29330,8 +29371,9 @@ mod root {
             T6: ::planus::WriteAsDefault<u16, u16>,
             T7: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
             T8: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
+            T9: ::planus::WriteAsDefault<u32, u32>,
         > ::planus::WriteAsOptional<::planus::Offset<MonForward>>
-            for MonForwardBuilder<(T0, T1, T2, T3, T4, T5, T6, T7, T8)>
+            for MonForwardBuilder<(T0, T1, T2, T3, T4, T5, T6, T7, T8, T9)>
         {
             type Prepared = ::planus::Offset<MonForward>;
 
@@ -29354,13 +29396,14 @@ mod root {
             T6: ::planus::WriteAsDefault<u16, u16>,
             T7: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
             T8: ::planus::WriteAsOptional<::planus::Offset<[u8]>>,
+            T9: ::planus::WriteAsDefault<u32, u32>,
         > ::planus::WriteAsOffset<MonForward>
-            for MonForwardBuilder<(T0, T1, T2, T3, T4, T5, T6, T7, T8)>
+            for MonForwardBuilder<(T0, T1, T2, T3, T4, T5, T6, T7, T8, T9)>
         {
             #[inline]
             fn prepare(&self, builder: &mut ::planus::Builder) -> ::planus::Offset<MonForward> {
-                let (v0, v1, v2, v3, v4, v5, v6, v7, v8) = &self.0;
-                MonForward::create(builder, v0, v1, v2, v3, v4, v5, v6, v7, v8)
+                let (v0, v1, v2, v3, v4, v5, v6, v7, v8, v9) = &self.0;
+                MonForward::create(builder, v0, v1, v2, v3, v4, v5, v6, v7, v8, v9)
             }
         }
 
@@ -29422,6 +29465,12 @@ mod root {
             pub fn middle(&self) -> ::planus::Result<::core::option::Option<&'a [u8]>> {
                 self.0.access(8, "MonForward", "middle")
             }
+
+            /// Getter for the [`term` field](MonForward#structfield.term).
+            #[inline]
+            pub fn term(&self) -> ::planus::Result<u32> {
+                ::core::result::Result::Ok(self.0.access(9, "MonForward", "term")?.unwrap_or(0))
+            }
         }
 
         impl<'a> ::core::fmt::Debug for MonForwardRef<'a> {
@@ -29440,6 +29489,7 @@ mod root {
                 if let ::core::option::Option::Some(field_middle) = self.middle().transpose() {
                     f.field("middle", &field_middle);
                 }
+                f.field("term", &self.term());
                 f.finish()
             }
         }
@@ -29459,6 +29509,7 @@ mod root {
                     compat: ::core::convert::TryInto::try_into(value.compat()?)?,
                     front: value.front()?.map(|v| v.to_vec()),
                     middle: value.middle()?.map(|v| v.to_vec()),
+                    term: ::core::convert::TryInto::try_into(value.term()?)?,
                 })
             }
         }
@@ -29536,7 +29587,7 @@ mod root {
         /// The table `MonForwarded` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonForwarded` in the file `messenger/schema/kermes.fbs:395`
+        /// * Table `MonForwarded` in the file `messenger/schema/kermes.fbs:397`
         #[derive(
             Clone,
             Debug,

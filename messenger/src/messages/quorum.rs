@@ -467,6 +467,8 @@ pub struct Forward {
     pub session: u64,
     /// Names the request in [`Forwarded::number`].
     pub number: u64,
+    /// The leader's term, as the sender knows it; 0: not said.
+    pub term: u32,
     pub message: Message,
 }
 impl TypedMessage for Forward {
@@ -477,6 +479,7 @@ impl TypedMessage for Forward {
         let table = schema::MonForward {
             session: self.session,
             number: self.number,
+            term: self.term,
             kind: m.kind,
             tid: m.tid,
             priority: m.priority,
@@ -490,7 +493,7 @@ impl TypedMessage for Forward {
     fn decode_front(r: &mut Reader<'_>, _: &Message, data: Data) -> Result<Self> {
         let t: schema::MonForward = flat::<schema::MonForwardRef<'_>, _>(r.rest(), "forward")?;
         let message = carried!(t, data);
-        Ok(Self { session: t.session, number: t.number, message })
+        Ok(Self { session: t.session, number: t.number, term: t.term, message })
     }
     fn take_data(&mut self) -> Data {
         std::mem::take(&mut self.message.data)

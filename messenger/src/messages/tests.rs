@@ -70,7 +70,7 @@ fn what_monitors_say_to_each_other_arrives_as_it_was() {
     round_trip(Caller { session: 5, global_id: 6, ..Caller::default() });
     let mut message = MonGetMap.into_message(9);
     message.data = bytes.into();
-    round_trip(Forward { session: 1, number: 2, message: message.clone() });
+    round_trip(Forward { session: 1, number: 2, term: 3, message: message.clone() });
     round_trip(Forwarded { session: 1, number: 2, committed: 3, message: Some(message) });
     round_trip(Forwarded { session: 1, number: 0, committed: 3, message: None });
 }

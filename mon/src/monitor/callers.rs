@@ -1,5 +1,7 @@
 //! Sessions at other monitors, as the leader knows them.
 
+use super::Waiting;
+use messenger::messages::quorum::Forward;
 use std::collections::{BTreeMap, BTreeSet};
 use types::node::ConnId;
 
@@ -40,6 +42,8 @@ pub(super) struct Callers {
     last: u64,
     /// Requests of each other monitor in this term: what comes again is dropped.
     seen: BTreeMap<ConnId, Seen>,
+    /// Requests of each other monitor that have not been taken yet.
+    arrived: BTreeMap<ConnId, Vec<Forward>>,
 }
 
 impl Callers {
@@ -66,30 +70,60 @@ impl Callers {
     /// Forgets the sessions and requests of the monitors that `is_gone` names. Returns the sessions.
     pub fn remove_all(&mut self, is_gone: impl Fn(ConnId) -> bool) -> Vec<ConnId> {
         self.seen.retain(|peer, _| !is_gone(*peer));
+        self.arrived.retain(|peer, _| !is_gone(*peer));
         self.ids.retain(|(peer, _), _| !is_gone(*peer));
         self.origins.extract_if(.., |_, (peer, _)| is_gone(*peer)).map(|(id, _)| id).collect()
     }
 
-    /// The session of a request that is to be carried out. One of an unknown session does not count as seen: a monitor
-    /// forgets sessions when it begins to lead, and both come again with its term.
-    pub fn take(&mut self, origin: Origin, number: u64) -> Option<ConnId> {
-        let id = *self.ids.get(&origin)?;
-        self.seen.entry(origin.0).or_default().note(number).then_some(id)
+    pub fn on_forward(&mut self, peer: ConnId, forward: Forward) {
+        self.arrived.entry(peer).or_default().push(forward);
+    }
+
+    pub fn has_arrived(&self) -> bool {
+        !self.arrived.is_empty()
+    }
+
+    /// The requests of a monitor that are to be carried out. Those of an earlier term or an unknown session do not count as
+    /// seen: with each term a monitor sends its sessions and open requests again.
+    pub fn take(&mut self, peer: ConnId, term: u32) -> Vec<Waiting> {
+        let arrived = self.arrived.remove(&peer).unwrap_or_default().into_iter();
+        let current = arrived.filter(|forward| forward.term == 0 || forward.term >= term);
+        let new = current.filter_map(|Forward { session, number, message, .. }| {
+            let conn = *self.ids.get(&(peer, session))?;
+            self.seen.entry(peer).or_default().note(number).then_some(Waiting {
+                conn,
+                msg: message,
+                number,
+            })
+        });
+        new.collect()
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use messenger::messages::TypedMessage;
+    use messenger::messages::quorum::StateRequest;
 
     const ORIGIN: Origin = (ConnId(1), 7);
+    const TERM: u32 = 2;
+
+    fn arrive(callers: &mut Callers, number: u64, term: u32) {
+        let message = StateRequest { offset: 0 }.into_message(0);
+        callers.on_forward(ORIGIN.0, Forward { session: ORIGIN.1, number, term, message });
+    }
+
+    fn taken(callers: &mut Callers) -> Vec<u64> {
+        callers.take(ORIGIN.0, TERM).iter().map(|waiting| waiting.number).collect()
+    }
 
     #[test]
     fn a_request_is_taken_once_also_behind_a_later_one() {
         let mut callers = Callers::default();
         callers.add(ORIGIN);
-        let taken = [5, 4, 5, 4, 6].map(|number| callers.take(ORIGIN, number).is_some());
-        assert_eq!(taken, [true, true, false, false, true]);
+        [5, 4, 5, 4, 6].into_iter().for_each(|number| arrive(&mut callers, number, TERM));
+        assert_eq!(taken(&mut callers), [5, 4, 6]);
     }
 
     #[test]
@@ -97,8 +131,29 @@ mod tests {
         let mut callers = Callers::default();
         let before = callers.add(ORIGIN);
         assert_eq!(callers.remove_all(|_| true), [before]);
-        assert_eq!(callers.take(ORIGIN, 5), None);
-        let id = callers.add(ORIGIN);
-        assert_eq!(callers.take(ORIGIN, 5), Some(id));
+        arrive(&mut callers, 5, TERM);
+        assert!(taken(&mut callers).is_empty());
+        callers.add(ORIGIN);
+        arrive(&mut callers, 5, TERM);
+        assert_eq!(taken(&mut callers), [5]);
+    }
+
+    #[test]
+    fn a_request_whose_session_has_ended_meanwhile_is_dropped() {
+        let mut callers = Callers::default();
+        callers.add(ORIGIN);
+        arrive(&mut callers, 5, TERM);
+        callers.remove(ORIGIN);
+        assert!(taken(&mut callers).is_empty());
+    }
+
+    #[test]
+    fn a_request_of_an_earlier_term_counts_only_if_it_is_sent_again() {
+        let mut callers = Callers::default();
+        callers.add(ORIGIN);
+        for (number, term) in [(4, TERM - 1), (5, TERM - 1), (5, TERM), (6, 0)] {
+            arrive(&mut callers, number, term);
+        }
+        assert_eq!(taken(&mut callers), [5, 6]);
     }
 }

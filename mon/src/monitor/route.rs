@@ -67,7 +67,9 @@ pub(super) struct Route {
     last: u64,
     /// Those that have not been sent on their way.
     waiting: BTreeSet<u64>,
-    /// Sessions that the leader knows.
+    /// The leader that was followed last. It may still lead while it is not heard.
+    followed: String,
+    /// Sessions that it knows.
     introduced: BTreeSet<ConnId>,
     /// What the OSDs connected here have reported last, for a new leader: they repeat only what changes.
     reports: BTreeMap<ConnId, Report>,
@@ -151,7 +153,8 @@ impl Monitor {
                 None => self.queue.push_back(Waiting { conn, msg: message, number }),
                 Some(leader) => {
                     self.introduce(now, leader, conn, fx);
-                    let forward = Forward { session: conn.0, number, message };
+                    let term = self.services.mon.term.number;
+                    let forward = Forward { session: conn.0, number, term, message };
                     self.messenger.send(now, leader, forward.into_message(0), fx);
                 }
             }
@@ -184,8 +187,7 @@ impl Monitor {
         self.route.early.retain(|(_, to, _)| *to != conn);
         self.route.reports.remove(&conn);
         if self.route.introduced.remove(&conn)
-            && let Role::Follows(leader, _) = &self.route.role
-            && let Some(peer) = self.peers.conn_of(leader)
+            && let Some(peer) = self.peers.conn_of(&self.route.followed)
         {
             let caller = Caller { session: conn.0, gone: true, ..Caller::default() };
             self.messenger.send(now, peer, caller.into_message(0), fx);
@@ -237,6 +239,7 @@ impl Monitor {
                 }
             }
             Role::Follows(leader, _) => {
+                self.route.followed.clone_from(&leader);
                 self.held.clear();
                 self.forget_callers();
                 self.send_again(now, &leader, fx);
@@ -282,8 +285,8 @@ impl Monitor {
         let Some(peer) = self.peers.conn_of(leader) else { return };
         for (conn, report) in &self.route.reports {
             self.route.last += 1;
-            let (session, number) = (conn.0, self.route.last);
-            let forward = Forward { session, number, message: report.message() };
+            let (session, number, term) = (conn.0, self.route.last, self.services.mon.term.number);
+            let forward = Forward { session, number, term, message: report.message() };
             self.messenger.send(now, peer, forward.into_message(0), fx);
         }
     }
@@ -361,9 +364,17 @@ impl Monitor {
     }
 
     pub(super) fn on_forward(&mut self, peer: ConnId, forward: Forward) {
-        if let Some(conn) = self.route.callers.take((peer, forward.session), forward.number) {
-            let Forward { number, message, .. } = forward;
-            self.queue.push_back(Waiting { conn, msg: message, number });
+        self.route.callers.on_forward(peer, forward);
+    }
+
+    /// Queues the requests of monitors that have answered lately. Those of one that was cut off may be old: their clients
+    /// have asked elsewhere and gone on. The end of their sessions arrives before that monitor's next answer.
+    pub(super) fn queue_forwarded(&mut self, now: Now) {
+        if !self.route.callers.has_arrived() {
+            return;
+        }
+        for peer in self.log.present(now.mono).iter().filter_map(|name| self.peers.conn_of(name)) {
+            self.queue.extend(self.route.callers.take(peer, self.services.mon.term.number));
         }
     }
 

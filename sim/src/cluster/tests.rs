@@ -66,3 +66,27 @@ fn clients_leave_a_monitor_that_has_lost_the_others() {
     c.world.run_for(Duration::from_secs(60));
     assert!(epoch(&c) > before);
 }
+
+#[test]
+fn a_command_that_a_cut_has_delayed_does_not_undo_a_later_one() {
+    for (seed, rank) in (0..3).flat_map(|seed| (0..3).map(move |rank| (seed, rank))) {
+        let (mut c, report) = clean(seed, 1, 3);
+        let [alone, others @ ..] = [0, 1, 2].map(|step| c.mons[(rank + step) % 3].host);
+        c.world.cut.extend(others.iter().flat_map(|other| [(alone, *other), (*other, alone)]));
+        let orders =
+            ["osd set", "osd unset"].map(|prefix| json!({ "prefix": prefix, "key": "noout" }));
+        report.borrow_mut().orders.extend(orders.clone());
+        while report.borrow().done.last().is_none_or(|(order, _)| *order != orders[1]) {
+            assert!(c.world.now() < Instant::ZERO + HEAL_PATIENCE, "seed {seed}: no answer");
+            c.world.run_for(Duration::from_millis(100));
+        }
+        let flags = |c: &Cluster| {
+            c.world.node::<mon::Monitor>(others[0]).unwrap().services().osd.map().flags
+        };
+        c.world.run_for(Duration::from_millis(500));
+        let ordered = flags(&c);
+        c.world.cut.clear();
+        c.world.run_for(Duration::from_secs(20));
+        assert_eq!(flags(&c), ordered, "seed {seed}, monitor {rank}");
+    }
+}
