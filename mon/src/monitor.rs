@@ -239,6 +239,7 @@ impl Monitor {
                 self.services = services;
                 self.started_at = now.mono;
             }
+            Err(StartError::NotInMonMap { .. }) => self.on_removed(now, fx),
             Err(e) => self.fail(e.to_string(), fx),
         }
     }

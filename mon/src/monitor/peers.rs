@@ -219,6 +219,8 @@ impl Monitor {
             kind::MON_STATE => self.on_state(now, conn, StatePart::from_message(&msg)?, fx),
             // Only a leader can grant it, and one who wishes asks again.
             kind::MON_WISH if self.log.leads(now.mono) => {
+                // A monitor without a vote gets no entries, so not the one that removes it.
+                self.send_standing(now, conn, fx);
                 self.queue.push_back(Waiting { conn, msg, number: 0 });
             }
             kind::MON_CALLER => self.on_caller(conn, Caller::from_message(&msg)?),
@@ -336,12 +338,16 @@ impl Monitor {
             Some(rank) => {
                 self.messenger.set_name(EntityName::new(EntityKind::Mon, rank as i64));
             }
-            None if self.removed_until == Instant::NEVER => {
-                let text = format!("mon.{} has been removed from the cluster", mon.name);
-                self.removed_until = now.mono + REMOVED_STAYS;
-                self.log_line(LogLevel::Info, text, fx);
-            }
-            None => {}
+            None => self.on_removed(now, fx),
+        }
+    }
+
+    /// The MonMap does not name this monitor any more.
+    pub(super) fn on_removed(&mut self, now: Now, fx: &mut Fx) {
+        if self.removed_until == Instant::NEVER {
+            let text = format!("mon.{} has been removed from the cluster", self.services.mon.name);
+            self.removed_until = now.mono + REMOVED_STAYS;
+            self.log_line(LogLevel::Info, text, fx);
         }
     }
 }

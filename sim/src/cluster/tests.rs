@@ -90,3 +90,19 @@ fn a_command_that_a_cut_has_delayed_does_not_undo_a_later_one() {
         assert_eq!(flags(&c), ordered, "seed {seed}, monitor {rank}");
     }
 }
+
+#[test]
+fn a_rebuilt_monitor_that_is_removed_before_it_has_a_vote_ends() {
+    let (mut c, report) = clean(1, 1, 3);
+    let host = c.mons[0].host;
+    c.lose_mon_store(host);
+    while c.losses.keeps_down(host) {
+        assert!(c.world.now() < Instant::ZERO + HEAL_PATIENCE, "it gets no state");
+        c.replace(&report, 1);
+        c.world.run_for(Duration::from_millis(10));
+    }
+    c.restart_some(1);
+    report.borrow_mut().orders.push_back(json!({ "prefix": "mon rm", "name": "a" }));
+    c.world.run_for(Duration::from_secs(5));
+    assert_eq!(c.world.host(host).exit, Some(0));
+}
