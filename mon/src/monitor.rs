@@ -110,7 +110,8 @@ pub struct Monitor {
     sessions: Sessions,
     peers: Peers,
     route: Route,
-    spread: spread::Spread,
+    /// Sessions of OSDs that may lack a map.
+    spread: turns::Turns,
     queue: VecDeque<Waiting>,
     /// Answers that wait for the entry that is being made, and for the one in flight.
     held: Vec<(ConnId, Held)>,
@@ -212,7 +213,7 @@ impl Monitor {
             sessions: Sessions::default(),
             peers: Peers::default(),
             route: Route::default(),
-            spread: spread::Spread::default(),
+            spread: turns::Turns::default(),
             queue: VecDeque::new(),
             held: Vec::new(),
             in_flight: Vec::new(),
@@ -856,6 +857,7 @@ mod peers;
 mod pool_ops;
 mod route;
 mod spread;
+mod turns;
 
 impl Node for Monitor {
     type Hop = ();
