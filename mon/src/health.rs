@@ -559,6 +559,13 @@ pub fn set_full_states(s: &mut Services) -> Vec<(u16, String)> {
         let has_quota = pool.quota_max_bytes > 0 || pool.quota_max_objects > 0;
         let sum = has_quota.then(|| s.stats.sum(&map, Some(*id)).counts);
         let reached = sum.and_then(|sum| reached_quota(pool, &sum));
+        if reached.is_none()
+            && has_quota
+            && pool.has_flag(pool_flags::FULL_QUOTA)
+            && !s.stats.has_sums()
+        {
+            continue;
+        }
         let bits = match &reached {
             Some(_) => pool_flags::FULL | pool_flags::FULL_QUOTA,
             None => by_osds,

@@ -282,6 +282,7 @@ impl Monitor {
         let present = self.log.present(now.mono);
         self.services.mon.review_term(now.wall, &present);
         self.services.auth.rotate(now.wall);
+        self.services.stats.load_more(self.log.state());
         self.services.stats.on_tick(now);
         for line in self.services.osd.on_tick(now) {
             self.note(now, priority::INFO, line);

@@ -117,10 +117,29 @@ pub struct PgStats {
 impl PgStats {
     pub fn load(store: &KvMap) -> Self {
         let mut stats = Self { kept: Kept::load(store), ..Self::default() };
-        for (pg, stat) in &stats.kept.pgs {
-            stats.sums.entry(pg.pool).or_default().add(PoolSum::of(stat));
-        }
+        stats.load_more(store);
         stats
+    }
+
+    /// Takes the next of the kept PGs, unless something newer is known of them.
+    pub fn load_more(&mut self, store: &KvMap) {
+        let age = |stat: &PgStat| (stat.reported_epoch, stat.reported_sequence);
+        for stat in self.kept.read_more(store) {
+            let (pg, other) = (stat.pgid, self.kept.pgs.get(&stat.pgid));
+            let is_old =
+                self.pgs.contains_key(&pg) || other.is_some_and(|other| age(other) > age(&stat));
+            if !is_old && self.of_map.as_ref().is_none_or(|extent| extent.has_pg(pg)) {
+                let sum = self.sums.entry(pg.pool).or_default();
+                sum.subtract(other.map(PoolSum::of).unwrap_or_default());
+                sum.add(PoolSum::of(&stat));
+                self.kept.pgs.insert(pg, stat);
+            }
+        }
+    }
+
+    /// Whether sums cover all that is kept. In a large cluster they are too low for a leader's first seconds.
+    pub fn has_sums(&self) -> bool {
+        self.kept.is_read()
     }
 
     /// Takes one OSD's report. Reports of a PG that are older than what is known are dropped, and so is what is
@@ -470,7 +489,7 @@ impl PoolSum {
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use super::*;
     use maps::PgPool;
     use types::{Fsid, Instant};
@@ -480,6 +499,31 @@ mod tests {
 
     fn at(s: u64) -> Now {
         Now { mono: Instant(s * 1_000_000_000), wall: UTime { sec: s as u32, nsec: 0 } }
+    }
+
+    /// A PG that osd.0 leads.
+    pub fn active(seed: u32) -> PgStat {
+        PgStat {
+            pgid: PgId { seed, ..PG },
+            state: pg_state::ACTIVE,
+            state_since_sec: 0,
+            version: Default::default(),
+            reported_epoch: Epoch(1),
+            reported_sequence: 0,
+            last_clean_epoch: Epoch(1),
+            interval_first: Epoch(1),
+            log_entries: 0,
+            up: vec![OsdId(0)],
+            acting: vec![OsdId(0)],
+            up_primary: Some(OsdId(0)),
+            acting_primary: Some(OsdId(0)),
+            sum: Default::default(),
+            stored_bytes: 0,
+            blocked_by: Vec::new(),
+            uncounted: false,
+            scrubbed: Default::default(),
+            purged: Default::default(),
+        }
     }
 
     /// What osd.0 says of the PG at `s` seconds: objects, unless it has yet to count them, and writes
@@ -492,27 +536,8 @@ mod tests {
             num_wr: writes,
             ..Default::default()
         };
-        let stat = PgStat {
-            pgid: PG,
-            state: pg_state::ACTIVE,
-            state_since_sec: 0,
-            version: Default::default(),
-            reported_epoch: Epoch(1),
-            reported_sequence: s,
-            last_clean_epoch: Epoch(1),
-            interval_first: Epoch(1),
-            log_entries: 0,
-            up: vec![OsdId(0)],
-            acting: vec![OsdId(0)],
-            up_primary: Some(OsdId(0)),
-            acting_primary: Some(OsdId(0)),
-            sum,
-            stored_bytes: 0,
-            blocked_by: Vec::new(),
-            uncounted: objects.is_none(),
-            scrubbed: Default::default(),
-            purged: Default::default(),
-        };
+        let stat =
+            PgStat { reported_sequence: s, sum, uncounted: objects.is_none(), ..active(PG.seed) };
         stats.on_report(at(s), OsdId(0), osd, vec![stat]);
     }
 
@@ -603,6 +628,31 @@ mod tests {
             let entries = stats.all(&map).filter_map(|(_, stat)| Some(stat?.log_entries));
             assert_eq!(stats.sum(&map, None).log_entries, entries.sum::<u64>());
         }
+    }
+
+    #[test]
+    fn many_kept_pgs_are_read_in_parts_and_give_way_to_reported_ones() {
+        const EACH: u32 = 10_000;
+        let tell = |stats: &mut PgStats, osd: u32, num_objects| {
+            let sum = ObjectStatSum { num_objects, ..Default::default() };
+            let stat = |seed| PgStat {
+                acting_primary: Some(OsdId(osd)),
+                sum,
+                ..active(osd * EACH + seed)
+            };
+            stats.on_report(at(1), OsdId(osd), OsdStat::default(), (0..EACH).map(stat).collect());
+        };
+        let (mut stats, mut changes, mut store) = (PgStats::default(), Vec::new(), KvMap::new());
+        (0..4).for_each(|osd| tell(&mut stats, osd, 1));
+        stats.on_stop();
+        stats.stage(&mut changes);
+        crate::log::apply(&mut store, &changes);
+        let of = |stats: &PgStats| (stats.sum(&map(), None).counts.num_objects, stats.has_sums());
+        let mut stats = PgStats::load(&store);
+        assert_eq!(of(&stats), (20_000, false));
+        tell(&mut stats, 3, 2);
+        stats.load_more(&store);
+        assert_eq!(of(&stats), (50_000, true));
     }
 
     #[test]

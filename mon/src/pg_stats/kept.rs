@@ -18,6 +18,8 @@ const KEEP_EVERY: Duration = Duration::from_secs(60);
 
 /// Reports in one log entry, at most: changes of the map wait for it.
 const OSDS_PER_TICK: usize = 50;
+/// PGs that are read at a time: a million would take a new leader longer than its lease lasts.
+const PGS_READ: usize = 16_384;
 
 #[derive(Debug, Default)]
 pub struct Kept {
@@ -26,6 +28,8 @@ pub struct Kept {
     pub pgs: BTreeMap<PgId, PgStat>,
     /// OSDs whose reports are in the store.
     stored: BTreeSet<u32>,
+    /// Those of them that have yet to be read.
+    unread: BTreeSet<u32>,
     /// Those that have reported something new since.
     changed: BTreeSet<u32>,
     /// OSDs that are gone.
@@ -38,28 +42,31 @@ pub struct Kept {
 
 impl Kept {
     pub fn load(store: &KvMap) -> Self {
-        let mut kept = Self::default();
-        for (name, value) in kv::scan(store, SECTION) {
+        let stored: BTreeSet<u32> =
+            kv::scan(store, SECTION).filter_map(|(name, _)| name.parse().ok()).collect();
+        Self { unread: stored.clone(), stored, ..Self::default() }
+    }
+
+    pub fn is_read(&self) -> bool {
+        self.unread.is_empty()
+    }
+
+    /// Reads the next reports, and returns their PGs.
+    pub fn read_more(&mut self, store: &KvMap) -> Vec<PgStat> {
+        let mut pgs = Vec::new();
+        while pgs.len() < PGS_READ
+            && let Some(osd) = self.unread.pop_first()
+        {
+            let Some(value) = store.get(&kv::key(SECTION, &osd.to_string())) else { continue };
             let front = bytes::Bytes::copy_from_slice(value);
             let message = Message { kind: kind::OSD_STATS, front, ..Message::default() };
-            let (Ok(osd), Ok(stats)) = (name.parse(), OsdStats::from_message(&message)) else {
-                continue;
-            };
-            kept.stored.insert(osd);
+            let Ok(stats) = OsdStats::from_message(&message) else { continue };
             let Space { total, used, available } = stats.space;
-            kept.osds.insert(osd, OsdStat { total, used, available, ..OsdStat::default() });
-            for stat in stats.pgs {
-                let older = kept.pgs.get(&stat.pgid).is_none_or(|known| {
-                    (known.reported_epoch, known.reported_sequence)
-                        <= (stat.reported_epoch, stat.reported_sequence)
-                });
-                if older {
-                    kept.pgs.insert(stat.pgid, stat);
-                }
-            }
+            self.osds.insert(osd, OsdStat { total, used, available, ..OsdStat::default() });
+            pgs.extend(stats.pgs);
         }
         // Only how much there is holds from one run to the next.
-        for stat in kept.pgs.values_mut() {
+        for stat in &mut pgs {
             let sum = stat.sum;
             stat.sum = ObjectStatSum {
                 num_objects: sum.num_objects,
@@ -71,7 +78,7 @@ impl Kept {
                 ..ObjectStatSum::default()
             };
         }
-        kept
+        pgs
     }
 
     pub fn note_change(&mut self, osd: u32) {
@@ -82,6 +89,7 @@ impl Kept {
         self.osds.retain(|osd, _| map.exists(OsdId(*osd)));
         let gone = self.stored.iter().filter(|osd| !map.exists(OsdId(**osd)));
         self.gone.extend(gone);
+        self.unread.retain(|osd| map.exists(OsdId(*osd)));
         self.stored.retain(|osd| map.exists(OsdId(*osd)));
     }
 
