@@ -856,6 +856,7 @@ mod direct;
 mod osd_messages;
 mod peers;
 mod pool_ops;
+mod reports;
 mod route;
 mod spread;
 mod turns;
@@ -894,6 +895,7 @@ impl Node for Monitor {
     fn end_of_turn(&mut self, now: Now, fx: &mut Fx) {
         if self.started && !self.stopping {
             self.review_role(now, fx);
+            self.send_reports(now, fx);
         }
         self.spread_maps(now, fx);
         self.send_orders(now, fx);
@@ -922,7 +924,7 @@ impl Node for Monitor {
         if self.stopping || self.leaving {
             Instant::NEVER
         } else {
-            let own = self.next_tick.min(self.spread.next_deadline());
+            let own = self.next_tick.min(self.spread.next_deadline()).min(self.reports_deadline());
             self.messenger.next_deadline().min(own).min(self.log.next_deadline())
         }
     }

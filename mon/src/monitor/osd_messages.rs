@@ -226,6 +226,9 @@ impl Monitor {
         if current && map.is_up(stats.osd) {
             self.services.osd.on_beacon(now, stats.osd);
         }
+        if stats.sequence == super::reports::BEACON {
+            return;
+        }
         let stat = OsdStat {
             up_from: stats.up_from,
             sequence: stats.sequence,

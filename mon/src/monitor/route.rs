@@ -6,19 +6,20 @@
 //! has. An answer reaches the client once its own monitor has the state that makes it true.
 
 use super::callers::{Callers, is_remote};
+use super::reports::Reports;
 use super::{Fx, Held, Monitor, Waiting};
 use crate::commands::Args;
 use crate::session::{Session, parse_caps};
 use messenger::Message;
-use messenger::messages::internal::{OsdStats, PgStat, kind as internal};
+use messenger::messages::internal::{OsdStats, kind as internal};
 use messenger::messages::quorum::{Caller, Forward, Forwarded};
 use messenger::messages::{TypedMessage, kind};
 use messenger::table::{PeerInfo, Policy};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
+use types::Instant;
 use types::node::{ConnId, LogLevel};
 use types::time::Now;
-use types::{Instant, PgId};
 
 /// Sessions with open requests are closed after so long without a leader: their clients look for a
 /// monitor that has one.
@@ -33,17 +34,11 @@ struct Open {
     charge: usize,
 }
 
-/// All that an OSD has said of itself and of the PGs that it leads.
-struct Report {
-    last: OsdStats,
-    pgs: BTreeMap<PgId, PgStat>,
-}
-
-impl Report {
-    fn message(&self) -> Message {
-        let pgs = self.pgs.values().cloned().collect();
-        OsdStats { pgs, ..self.last.clone() }.into_message(0)
-    }
+/// Where the leader is.
+#[derive(Clone, Copy)]
+enum Way {
+    Here,
+    To(ConnId),
 }
 
 /// Who leads, as this monitor has acted on it.
@@ -71,8 +66,7 @@ pub(super) struct Route {
     followed: String,
     /// Sessions that it knows.
     introduced: BTreeSet<ConnId>,
-    /// What the OSDs connected here have reported last, for a new leader: they repeat only what changes.
-    reports: BTreeMap<ConnId, Report>,
+    reports: Reports,
     /// Answers that are ahead of the state here, and the entry that they need.
     early: VecDeque<(u64, ConnId, Message)>,
     callers: Callers,
@@ -107,8 +101,17 @@ impl Monitor {
         charge: usize,
         fx: &mut Fx,
     ) {
-        if msg.kind == internal::OSD_STATS && !self.log.is_alone() {
-            self.remember_report(conn, &msg);
+        if msg.kind == internal::OSD_STATS
+            && !self.log.is_alone()
+            && let Ok(stats) = OsdStats::from_message(&msg)
+            && self.sessions.get(&conn).and_then(Session::osd) == Some(stats.osd)
+        {
+            self.route.reports.add(conn, stats);
+            self.send_reports(now, fx);
+            if let (Some(way), Some(beacon)) = (self.way(), self.route.reports.beacon(conn)) {
+                self.pass_report(now, way, conn, beacon, fx);
+            }
+            return self.messenger.release(conn, charge, fx);
         }
         // While an entry is being made answers wait for it, and go with it if another monitor leads by then: who asked
         // has to be remembered.
@@ -124,41 +127,49 @@ impl Monitor {
         self.send_open(now, fx);
     }
 
-    fn remember_report(&mut self, conn: ConnId, msg: &Message) {
-        let Ok(mut stats) = OsdStats::from_message(msg) else { return };
-        let pgs = std::mem::take(&mut stats.pgs);
-        let report = self
-            .route
-            .reports
-            .entry(conn)
-            .or_insert_with(|| Report { last: stats.clone(), pgs: BTreeMap::new() });
-        report.last = stats;
-        report.pgs.extend(pgs.into_iter().map(|pg| (pg.pgid, pg)));
+    fn way(&self) -> Option<Way> {
+        match &self.route.role {
+            Role::Looks => None,
+            Role::Leads => Some(Way::Here),
+            Role::Follows(leader, _) => self.peers.conn_of(leader).map(Way::To),
+        }
+    }
+
+    fn pass_on(&mut self, now: Now, way: Way, request: Waiting, fx: &mut Fx) {
+        let Way::To(leader) = way else { return self.queue.push_back(request) };
+        let Waiting { conn, msg: message, number } = request;
+        self.introduce(now, leader, conn, fx);
+        let term = self.services.mon.term.number;
+        let forward = Forward { session: conn.0, number, term, message };
+        self.messenger.send(now, leader, forward.into_message(0), fx);
     }
 
     /// Sends each request that waits on its way, if there is one.
     fn send_open(&mut self, now: Now, fx: &mut Fx) {
-        let leader = match &self.route.role {
-            Role::Looks => return,
-            Role::Leads => None,
-            Role::Follows(leader, _) => match self.peers.conn_of(leader) {
-                Some(peer) => Some(peer),
-                None => return,
-            },
-        };
+        let Some(way) = self.way() else { return };
         for number in std::mem::take(&mut self.route.waiting) {
             let Some(open) = self.route.open.get(&number) else { continue };
-            let (conn, message) = (open.conn, open.msg.clone());
-            match leader {
-                None => self.queue.push_back(Waiting { conn, msg: message, number }),
-                Some(leader) => {
-                    self.introduce(now, leader, conn, fx);
-                    let term = self.services.mon.term.number;
-                    let forward = Forward { session: conn.0, number, term, message };
-                    self.messenger.send(now, leader, forward.into_message(0), fx);
-                }
-            }
+            let request = Waiting { conn: open.conn, msg: open.msg.clone(), number };
+            self.pass_on(now, way, request, fx);
         }
+    }
+
+    /// The same for the reports whose turn has come.
+    pub(super) fn send_reports(&mut self, now: Now, fx: &mut Fx) {
+        let Some(way) = self.way() else { return };
+        while let Some((conn, stats)) = self.route.reports.next(now.mono) {
+            self.pass_report(now, way, conn, stats, fx);
+        }
+    }
+
+    fn pass_report(&mut self, now: Now, way: Way, conn: ConnId, stats: OsdStats, fx: &mut Fx) {
+        self.route.last += 1;
+        let request = Waiting { conn, msg: stats.into_message(0), number: self.route.last };
+        self.pass_on(now, way, request, fx);
+    }
+
+    pub(super) fn reports_deadline(&self) -> Instant {
+        self.way().map_or(Instant::NEVER, |_| self.route.reports.next_deadline())
     }
 
     /// Tells the leader of a session, once.
@@ -185,7 +196,7 @@ impl Monitor {
     pub(super) fn say_gone(&mut self, now: Now, conn: ConnId, fx: &mut Fx) {
         self.route.open.retain(|_, open| open.conn != conn);
         self.route.early.retain(|(_, to, _)| *to != conn);
-        self.route.reports.remove(&conn);
+        self.route.reports.remove(conn);
         if self.route.introduced.remove(&conn)
             && let Some(peer) = self.peers.conn_of(&self.route.followed)
         {
@@ -232,11 +243,8 @@ impl Monitor {
                     self.services.mon.review_term(now.wall, &present);
                 }
                 self.services.auth.rotate(now.wall);
+                self.services.osd.forget_beacons();
                 self.take_up();
-                for (conn, report) in &self.route.reports {
-                    let msg = report.message();
-                    self.queue.push_back(Waiting { conn: *conn, msg, number: 0 });
-                }
             }
             Role::Follows(leader, _) => {
                 self.route.followed.clone_from(&leader);
@@ -256,8 +264,9 @@ impl Monitor {
         }
     }
 
-    /// Requests that are neither done nor in an entry under way look for their way again.
+    /// Requests that are neither done nor in an entry under way look for their way again, and so do all reports.
     fn take_up(&mut self) {
+        self.route.reports.repeat();
         self.queue.retain(|waiting| is_remote(waiting.conn));
         self.route.waiting = self.route.open.keys().copied().collect();
         for (conn, held) in &self.in_flight {
@@ -276,18 +285,6 @@ impl Monitor {
             }
             self.take_up();
             self.send_open(now, fx);
-            self.send_reports(now, name, fx);
-        }
-    }
-
-    /// Behind the requests, whose numbers are lower.
-    fn send_reports(&mut self, now: Now, leader: &str, fx: &mut Fx) {
-        let Some(peer) = self.peers.conn_of(leader) else { return };
-        for (conn, report) in &self.route.reports {
-            self.route.last += 1;
-            let (session, number, term) = (conn.0, self.route.last, self.services.mon.term.number);
-            let forward = Forward { session, number, term, message: report.message() };
-            self.messenger.send(now, peer, forward.into_message(0), fx);
         }
     }
 

@@ -21,6 +21,9 @@ impl Turns {
     pub fn add(&mut self, conn: ConnId) {
         self.behind.insert(conn);
     }
+    pub fn waits(&self, conn: ConnId) -> bool {
+        self.behind.contains(&conn)
+    }
     pub fn next_deadline(&self) -> Instant {
         if self.behind.is_empty() { Instant::NEVER } else { self.paid_at }
     }

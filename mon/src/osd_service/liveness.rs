@@ -294,6 +294,11 @@ impl OsdService {
         goes
     }
 
+    /// This monitor has taken no reports for a while: every OSD has its full time again.
+    pub fn forget_beacons(&mut self) {
+        self.liveness.beacons.clear();
+    }
+
     pub fn on_beacon(&mut self, now: Now, id: OsdId) {
         self.liveness.beacons.insert(id.0, now.mono);
     }

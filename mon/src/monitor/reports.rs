@@ -1,0 +1,143 @@
+//! Statistics of this monitor's OSDs, on their way to the leader of a quorum.
+//!
+//! OSDs repeat only what changes, so all of it is kept for the next leader. It is passed on at a bounded rate: a million
+//! PGs at once take a leader longer than its lease lasts, and then the next one. What waits is replaced by what is newer.
+
+use super::turns::Turns;
+use messenger::messages::image_stats::ImageStats;
+use messenger::messages::internal::{OsdStats, PgStat};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+use types::node::ConnId;
+use types::{Instant, PgId};
+
+/// The time that is left for each PG, about ten times what it takes the leader.
+const PER_PG: Duration = Duration::from_micros(25);
+/// The same for the rest of a report.
+const PER_REPORT: Duration = Duration::from_micros(100);
+
+/// The sequence of a report that only says that its OSD is alive. OSDs count from 1.
+pub(super) const BEACON: u64 = 0;
+
+/// All that an OSD has said of itself and of the PGs that it leads.
+struct Report {
+    last: OsdStats,
+    pgs: BTreeMap<PgId, PgStat>,
+    /// The PGs that the leader lacks; `None`: all.
+    unsent: Option<BTreeSet<PgId>>,
+    /// What the leader lacks of images. Each core reports its own.
+    images: Vec<ImageStats>,
+}
+
+#[derive(Default)]
+pub(super) struct Reports {
+    by_session: BTreeMap<ConnId, Report>,
+    due: Turns,
+}
+
+impl Reports {
+    pub fn add(&mut self, conn: ConnId, mut stats: OsdStats) {
+        let pgs = std::mem::take(&mut stats.pgs);
+        let first = || Report {
+            last: stats.clone(),
+            pgs: BTreeMap::new(),
+            unsent: None,
+            images: Vec::new(),
+        };
+        let report = self.by_session.entry(conn).or_insert_with(first);
+        if let Some(images) = stats.images.take() {
+            report.images.retain(|older| older.core != images.core);
+            report.images.push(images);
+        }
+        report.last = stats;
+        if let Some(unsent) = &mut report.unsent {
+            unsent.extend(pgs.iter().map(|pg| pg.pgid));
+        }
+        report.pgs.extend(pgs.into_iter().map(|pg| (pg.pgid, pg)));
+        self.due.add(conn);
+    }
+
+    pub fn remove(&mut self, conn: ConnId) {
+        self.by_session.remove(&conn);
+    }
+
+    /// The leader may have none of it.
+    pub fn repeat(&mut self) {
+        for (conn, report) in &mut self.by_session {
+            report.unsent = None;
+            self.due.add(*conn);
+        }
+    }
+
+    pub fn next_deadline(&self) -> Instant {
+        self.due.next_deadline()
+    }
+
+    /// What goes ahead of a report that has to wait: the leader marks an OSD down that it does not hear of.
+    pub fn beacon(&self, conn: ConnId) -> Option<OsdStats> {
+        let report = self.by_session.get(&conn).filter(|_| self.due.waits(conn))?;
+        Some(OsdStats { sequence: BEACON, ..report.last.clone() })
+    }
+
+    /// A report whose turn has come.
+    pub fn next(&mut self, now: Instant) -> Option<(ConnId, OsdStats)> {
+        loop {
+            let conn = self.due.next(now)?;
+            let Some(report) = self.by_session.get_mut(&conn) else { continue };
+            let pgs: Vec<PgStat> = match report.unsent.replace(BTreeSet::new()) {
+                Some(unsent) => unsent.iter().map(|pg| report.pgs[pg].clone()).collect(),
+                None => report.pgs.values().cloned().collect(),
+            };
+            self.due.pay(now, PER_REPORT + PER_PG * pgs.len() as u32);
+            let images = report.images.pop();
+            if !report.images.is_empty() {
+                self.due.add(conn);
+            }
+            return Some((conn, OsdStats { pgs, images, ..report.last.clone() }));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::pg_stats::tests::active;
+    use types::{Epoch, OsdId};
+
+    fn stats(seeds: std::ops::Range<u32>) -> OsdStats {
+        OsdStats {
+            osd: OsdId(0),
+            epoch: Epoch(1),
+            up_from: Epoch(1),
+            sequence: 1,
+            space: Default::default(),
+            commit_latency_us: 0,
+            apply_latency_us: 0,
+            pgs: seeds.map(active).collect(),
+            slow: Default::default(),
+            done: Default::default(),
+            images: None,
+        }
+    }
+
+    /// How many PGs the reports have that go at the next deadline.
+    fn sent(reports: &mut Reports) -> Vec<usize> {
+        let now = reports.next_deadline();
+        std::iter::from_fn(|| reports.next(now)).map(|(_, stats)| stats.pgs.len()).collect()
+    }
+
+    #[test]
+    fn a_leader_gets_what_has_changed_and_the_next_one_all_a_little_at_a_time() {
+        let mut reports = Reports::default();
+        (0..3).for_each(|conn| reports.add(ConnId(conn), stats(0..300)));
+        assert_eq!([sent(&mut reports), sent(&mut reports)], [vec![300, 300], vec![300]]);
+        reports.add(ConnId(2), stats(0..2));
+        reports.add(ConnId(2), stats(1..3));
+        assert_eq!([1, 2].map(|conn| reports.beacon(ConnId(conn)).is_some()), [false, true]);
+        assert_eq!(sent(&mut reports), [3]);
+        reports.repeat();
+        reports.remove(ConnId(0));
+        assert_eq!(sent(&mut reports), [300, 300]);
+        assert_eq!(reports.next_deadline(), Instant::NEVER);
+    }
+}
