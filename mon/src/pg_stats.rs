@@ -165,7 +165,8 @@ impl PgStats {
             let newer = self.pgs.get(&stat.pgid).is_none_or(|known| {
                 (stat.reported_epoch, stat.reported_sequence)
                     >= (known.reported_epoch, known.reported_sequence)
-                    || stat.acting_primary != known.acting_primary
+                    || stat.reported_epoch == known.reported_epoch
+                        && stat.acting_primary != known.acting_primary
             });
             if newer {
                 gained.push((stat.pgid.pool, self.on_pg(osd, stat)));
@@ -653,6 +654,16 @@ pub(crate) mod tests {
         tell(&mut stats, 3, 2);
         stats.load_more(&store);
         assert_eq!(of(&stats), (50_000, true));
+    }
+
+    #[test]
+    fn a_former_primary_does_not_replace_what_its_successor_has_said() {
+        let mut stats = PgStats::default();
+        let newer =
+            PgStat { reported_epoch: Epoch(2), acting_primary: Some(OsdId(1)), ..active(0) };
+        stats.on_report(at(1), OsdId(1), OsdStat::default(), vec![newer.clone()]);
+        report(&mut stats, 2, Some(0), 0);
+        assert_eq!(stats.reported(PG), Some(&newer));
     }
 
     #[test]
