@@ -195,9 +195,12 @@ impl Member {
             match event {
                 MonEvent::OsdMap(update) => self.on_maps(update),
                 MonEvent::Ready { .. } => {
+                    self.reported_in = Epoch(0);
                     let service = EntityKind::Osd as u32;
                     self.send(now, RotatingKeysRequest { service }, fx);
-                    self.boot(now, fx);
+                    if !self.is_up() {
+                        self.boot(now, fx);
+                    }
                 }
                 _ => {}
             }

@@ -233,8 +233,33 @@ impl Cluster {
         self.world.start(host, Member::new(config, seed, self.known.clone()));
     }
 
-    fn monitors(&self) -> [&Timed<mon::Monitor>; MONS.len()] {
-        self.mons.map(|mon| self.world.node(mon).expect("monitors run"))
+    /// By rank, those that run.
+    fn monitors(&self) -> [Option<&Timed<mon::Monitor>>; MONS.len()] {
+        self.mons.map(|mon| self.world.node(mon))
+    }
+
+    /// The monitor that has begun the newest term, with its rank.
+    fn leader(&self) -> Option<(usize, &mon::Monitor)> {
+        let running = self
+            .monitors()
+            .into_iter()
+            .enumerate()
+            .filter_map(|(rank, mon)| Some((rank, &mon?.node)));
+        running
+            .filter(|(_, mon)| mon.services().mon.leads())
+            .max_by_key(|(_, mon)| mon.services().mon.term.number)
+    }
+
+    fn term(&self) -> u32 {
+        self.leader().map_or(0, |(_, mon)| mon.services().mon.term.number)
+    }
+
+    /// The leader has the state of every PG.
+    fn knows_all_pgs(&self) -> bool {
+        self.leader().map(|(_, mon)| mon.services()).is_some_and(|s| {
+            s.stats.is_complete(s.osd.map())
+                && s.stats.by_state(s.osd.map()).iter().all(|(state, _)| *state != 0)
+        })
     }
 
     pub fn epoch(&self) -> Epoch {
@@ -248,7 +273,8 @@ impl Cluster {
         let mut longest = Duration::ZERO;
         while self.world.now() < began + patience && !done(self) {
             self.world.run_for(STEP);
-            for (rank, busy) in self.monitors().map(|mon| mon.busy).into_iter().enumerate() {
+            for (rank, busy) in self.monitors().map(|mon| Some(mon?.busy)).into_iter().enumerate() {
+                let Some(busy) = busy else { continue };
                 let more = busy - std::mem::replace(&mut self.passed[rank], busy);
                 longest = longest.max(more);
                 if more > STEP {
@@ -278,8 +304,8 @@ impl Cluster {
 
     /// The newest that is committed.
     fn map(&self) -> &OsdMap {
-        let maps = self.monitors().map(|mon| mon.node.services().osd.map());
-        maps.into_iter().max_by_key(|map| map.epoch).expect("there are monitors")
+        let maps = self.monitors().into_iter().flatten().map(|mon| mon.node.services().osd.map());
+        maps.max_by_key(|map| map.epoch).expect("there are monitors")
     }
 
     /// These OSDs lose their power; `partners` notice it.

@@ -86,7 +86,10 @@ pub fn run(osds: u32, log: LogLevel, mut tell: impl FnMut(&Figure)) -> Vec<Figur
     drop(known);
 
     let partners = cluster.deal(0..RACK.min(osds / 2));
-    cluster.measure(Duration::from_secs(10), |_| false);
+    let work = cluster.measure(Duration::from_secs(120), Cluster::knows_all_pgs);
+    say("  the leader has the state of all PGs after", work.took.as_secs_f64(), "s", Some(60.0));
+    say("  epochs meanwhile", work.epochs as f64, "", Some(0.0));
+    cluster.measure(Duration::from_secs(5), |_| false);
     let work = cluster.measure(Duration::from_secs(10), |_| false);
     say(
         "nothing happens: work of the busiest monitor in a second",
@@ -110,6 +113,17 @@ pub fn run(osds: u32, log: LogLevel, mut tell: impl FnMut(&Figure)) -> Vec<Figur
     }
     say("the least change of the map is committed after, at most", ms(slowest), "ms", Some(100.0));
     say("  work until all OSDs have it", ms(busy) / 10.0, "ms", None);
+
+    let term = cluster.term();
+    let (rank, _) = cluster.leader().expect("changes were committed");
+    cluster.world.crash(cluster.mons[rank]);
+    let work = cluster.measure(Duration::from_secs(60), |c| c.term() > term);
+    say("the leader dies: the next one commits after", ms(work.took), "ms", Some(1500.0));
+    let work = cluster.measure(Duration::from_secs(120), Cluster::knows_all_pgs);
+    say("  it has the state of all PGs after", work.took.as_secs_f64(), "s", Some(60.0));
+    say("  epochs meanwhile", work.epochs as f64, "", Some(0.0));
+    say("  leaders until then", cluster.term().saturating_sub(term) as f64, "", Some(1.0));
+    say("  work without a pause, at most", ms(work.longest), "ms", None);
 
     let rack = 0..RACK.min(osds / 2);
     cluster.silence(rack.clone(), partners);
