@@ -11,18 +11,22 @@ use types::{Instant, OsdId};
 impl Pg {
     /// This primary cannot read what a member is to get. True if nothing is to be sent.
     ///
-    /// Members have begun to give up objects, and get them back with a new interval. So one of them is made the primary.
-    pub fn on_own_damage(&mut self, fx: &mut Vec<Effect>) -> bool {
+    /// Members have begun to give up objects, and get them back with a new interval. So an OSD with a whole copy is made
+    /// the primary: a member, or else one that was a member before.
+    pub fn on_own_damage(&mut self, view: &dyn MapView, fx: &mut Vec<Effect>) -> bool {
         let Role::Primary(Primary::Peering(p)) = &self.role else { return false };
         let (mapping, mark) = (&self.info.mapping, (self.me, self.info.since));
         if !mapping.announced || self.damaged.is_some_and(|damaged| damaged != mark) {
             return false;
         }
-        let Some(other) = self.whole_others(p).find(|osd| mapping.contains(*osd)) else {
+        let whole = self.whole_others(p).filter(|osd| view.is_up(*osd));
+        let Some(other) = whole.min_by_key(|osd| !mapping.contains(*osd)) else {
             return false;
         };
         let mut acting: Vec<OsdId> = mapping.acting.iter().map(|m| m.osd).collect();
-        acting.sort_by_key(|osd| *osd != other);
+        acting.retain(|osd| *osd != other);
+        acting.insert(0, other);
+        acting.truncate(mapping.size as usize);
         fx.push(Effect::Lend { acting });
         self.damaged = Some(mark);
         true

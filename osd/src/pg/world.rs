@@ -168,7 +168,7 @@ impl World {
                     let pg = self.pgs[primary.0 as usize].as_mut().unwrap();
                     let is_avoided = match to == primary {
                         true => pg.on_source_damage(Instant(1), &self.map, &mut fx),
-                        false => pg.on_own_damage(&mut fx),
+                        false => pg.on_own_damage(&self.map, &mut fx),
                     };
                     assert!(is_avoided, "a bad block replaces a good one");
                     self.perform(primary.0 as usize, fx);
@@ -693,4 +693,21 @@ fn a_longer_log_with_a_bad_block_gives_way_to_a_whole_copy() {
         assert_eq!(w.visible(osd).objects[&object_of(1)].len(), 1, "the last write is undone");
         w.check(1);
     }
+}
+
+/// The primary cannot read what its only member has missed. The OSD that has it too does not serve any more.
+#[test]
+fn a_primary_with_a_bad_block_gives_way_to_a_former_member() {
+    let mut w = World::new(1, 2);
+    w.write(1);
+    orders::settle(&mut w, 1);
+    w.crash(1);
+    orders::settle(&mut w, 12);
+    w.write(1 + OBJECTS);
+    orders::settle(&mut w, 1);
+    (w.damaged, w.lent) = (Some(0), vec![OsdId(0), OsdId(1)]);
+    w.restart(1);
+    orders::settle(&mut w, 12);
+    assert!(w.is_clean() && w.acked_count == 2, "{}", w.shown());
+    w.check(1);
 }

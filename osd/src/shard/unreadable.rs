@@ -85,7 +85,7 @@ impl Shard {
             return self.end_transfer(&key, error, turn.out);
         }
         let mut fx = Vec::new();
-        if slot.pg.on_own_damage(&mut fx) {
+        if slot.pg.on_own_damage(turn.view, &mut fx) {
             self.perform(turn, *pg, &mut fx);
             return self.end_transfer(&key, error, turn.out);
         }
