@@ -1,8 +1,7 @@
 //! Edits compared with Ceph's `crushtool`, map for map and byte for byte, and the rules that hold
 //! for every edit.
 
-mod common;
-use common::*;
+use crate::common::*;
 use crush::builder::{EditError, Location};
 use crush::*;
 use types::enc::{Decode, Encode};

@@ -1,8 +1,7 @@
 //! Maps from outside: no bytes make decoding panic, and no decoded map makes placement, text or
 //! encoding panic or run on.
 
-mod common;
-use common::*;
+use crate::common::*;
 use crush::*;
 use proptest::prelude::*;
 use types::enc::{Decode, Encode};

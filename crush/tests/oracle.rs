@@ -1,7 +1,6 @@
 //! Mappings compared with Ceph's `crushtool --test`, over maps of every kind of bucket.
 
-mod common;
-use common::*;
+use crate::common::*;
 use crush::*;
 use types::enc::{Decode, Encode};
 

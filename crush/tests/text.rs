@@ -1,7 +1,6 @@
 //! The text form compared with Ceph's `crushtool -d` and `crushtool -c`, byte for byte.
 
-mod common;
-use common::*;
+use crate::common::*;
 use crush::*;
 use types::enc::{Decode, Encode};
 

@@ -7,8 +7,7 @@ use serde_json::Value;
 use std::collections::BTreeSet;
 use types::enc::Decode;
 
-mod common;
-use common::{testdata, tool};
+use crate::common::{testdata, tool};
 
 /// Numbers by value: Ceph writes more digits of the same double. Key order counts, except in the
 /// blocklists, which Ceph lists in the order of its hash table.

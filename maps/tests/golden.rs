@@ -10,8 +10,7 @@ use maps::{Incremental, MonMap, OsdMap, PgPool, pool_flags};
 use types::enc::{Decode, Encode};
 use types::{Epoch, Fsid, UTime};
 
-mod common;
-use common::{incrementals, testdata};
+use crate::common::{incrementals, testdata};
 
 #[test]
 fn full_maps_round_trip() {

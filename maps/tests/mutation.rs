@@ -8,8 +8,7 @@ use proptest::prelude::*;
 use types::enc::Decode;
 use types::hash::crc32c;
 
-mod common;
-use common::{incrementals, testdata};
+use crate::common::{incrementals, testdata};
 
 /// Where the checksum lies, `tail` bytes before the end.
 fn fix_checksum(bytes: &mut [u8], tail: usize) {

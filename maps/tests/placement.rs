@@ -10,8 +10,7 @@ use std::fmt::Write;
 use types::enc::Encode;
 use types::{AddrKind, EntityAddr, EntityAddrVec, Epoch, Fsid, ObjectLocator, PgId, PoolId, UTime};
 
-mod common;
-use common::{TempDir, run, tool};
+use crate::common::{TempDir, run, tool};
 
 const NOW: UTime = UTime { sec: 1_800_000_000, nsec: 123_456_000 };
 

@@ -1,11 +1,7 @@
 //! Messages between OSDs: round trips of every kind, damaged input, and what the fixed headers look
 //! like.
 
-#[path = "../fuzz/bodies.rs"]
-mod bodies;
-#[path = "../fuzz/harness.rs"]
-mod harness;
-
+use crate::{bodies, harness};
 use bodies::{bodies, bytes, changes, message};
 use bytes::Bytes;
 use harness::check_peer as check;

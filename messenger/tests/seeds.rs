@@ -2,11 +2,7 @@
 //! of sessions and frames anew from two messengers that talk to each other, and adds those of messages
 //! between OSDs that are not there.
 
-#[path = "../fuzz/bodies.rs"]
-mod bodies;
-#[path = "../fuzz/harness.rs"]
-mod harness;
-
+use crate::{bodies, harness};
 use bytes::{Bytes, BytesMut};
 use harness::{NOW, OneKey, connect, end};
 use messenger::Message;

@@ -1,0 +1,4 @@
+//! The integration tests of the `kermes` program. They are one program, because each program is compiled and linked separately.
+
+mod probes;
+mod store;

@@ -1,0 +1,7 @@
+//! The integration tests of the maps. They are one program, because each program is compiled and linked separately.
+
+mod common;
+mod dump;
+mod golden;
+mod mutation;
+mod placement;

@@ -1,0 +1,10 @@
+//! The integration tests of the messenger. They are one program, because each program is compiled and linked separately.
+
+#[path = "../fuzz/bodies.rs"]
+mod bodies;
+#[path = "../fuzz/harness.rs"]
+mod harness;
+
+mod lossless;
+mod peer;
+mod seeds;

@@ -1,0 +1,6 @@
+//! The integration tests of the simulator. They are one program, because each program is compiled and linked separately.
+
+mod cores;
+mod fills;
+mod scale;
+mod strangers;
