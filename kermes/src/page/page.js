@@ -180,7 +180,7 @@ class Graph {
 }
 
 const graphs = [
-  new Graph($("ops"), "Operations a second", [["read", "Reads", "reads_per_second"], ["write", "Writes", "writes_per_second"]], count, 1000),
+  new Graph($("ops"), "Operations per second", [["read", "Reads", "reads_per_second"], ["write", "Writes", "writes_per_second"]], count, 1000),
   new Graph($("bytes"), "Throughput", [["read", "Read", "read_bytes_per_second"], ["write", "Written", "write_bytes_per_second"]], rate, 1024),
   new Graph($("latency"), "Latency", [["read", "Reads", "read_us"], ["write", "Writes", "write_us"]], micros, 1000),
 ];
@@ -189,7 +189,7 @@ const graphs = [
 
 const headline = ({ health, complete }) => {
   const failing = health.checks.filter((check) => !check.muted).length;
-  if (!complete && health.status === "HEALTH_OK") return "OSDs have yet to report";
+  if (!complete && health.status === "HEALTH_OK") return "Waiting for OSDs to report";
   if (health.status === "HEALTH_OK") return "All is well";
   if (health.status === "HEALTH_ERR") return "Something is broken";
   return failing === 1 ? "One thing needs attention" : `${failing} things need attention`;
@@ -209,7 +209,7 @@ const showHealth = (now) => {
   const copying = recovery.progress !== null || recovery.bytes_per_second > 0;
   $("recovery").hidden = !copying;
   const done = recovery.progress === null ? "" : `, ${percent(recovery.progress)} done`;
-  text($("recovery"), copying ? `Copies are being made: ${rate(recovery.bytes_per_second)}${done}` : "");
+  text($("recovery"), copying ? `Recovery and backfill: ${rate(recovery.bytes_per_second)}${done}` : "");
   const create = () => {
     const more = make("details", "", make("summary"), make("ul"));
     return make("li", "", make("b"), make("p"), more);
@@ -234,7 +234,7 @@ const showCapacity = ({ capacity }) => {
   sync($("used"), [`${bytes(used)} `, `of ${bytes(total)} used`], (_, index) => index, (part) => make(part.startsWith("of") ? "small" : "span"), text);
   bar($("capacity"), [[share, level]]);
   $("capacity").setAttribute("aria-label", `${percent(share)} of the space is used`);
-  text($("capacity-note"), `${percent(share)} used. OSDs are near full at ${percent(near)} and take no writes from ${percent(full)} on.`);
+  text($("capacity-note"), `${percent(share)} used. An OSD is nearfull at ${percent(near)} and stops accepting writes at ${percent(full)}.`);
 };
 
 // What a state means for those who look for trouble.
@@ -253,13 +253,13 @@ const showPgs = ({ pgs }) => {
   const words = pgs.states.map(({ state, count: n }) => `${n} ${state}`);
   $("pg-bar").setAttribute("aria-label", words.join(", ") || "no placement groups");
   const notes = [
-    ["degraded", "copies are missing"],
-    ["misplaced", "copies are to move"],
-    ["unfound", "objects are not to be found"],
+    ["degraded", "object replicas are degraded"],
+    ["misplaced", "object replicas are misplaced"],
+    ["unfound", "objects are unfound"],
   ];
   const lines = pgs.states.length > 1 ? pgs.states.map(({ state, count: n }) => [tone(state), `${n} ${state}`]) : [];
   for (const [name, what] of notes) {
-    if (pgs[name] > 0) lines.push([name === "unfound" ? "bad" : "warn", `${count(pgs[name])} of ${count(pgs.copies)} ${what}`]);
+    if (pgs[name] > 0) lines.push([name === "unfound" ? "bad" : "warn", `${count(pgs[name])} of ${count(name === "unfound" ? pgs.objects : pgs.copies)} ${what}`]);
   }
   sync($("pg-states"), lines, (_, index) => index, () => make("li"), (node, [name, line]) => {
     node.className = name;
@@ -274,7 +274,7 @@ const showSlow = ({ osds }) => {
   sync($("slow-list"), slow.slice(0, 8), (osd) => osd.name, () => make("li", "warn"), (node, osd) => {
     text(node, `${osd.name}: ${osd.slow_ops}, the oldest for ${plural(osd.slow_op_oldest_seconds, "second")}`);
   });
-  const where = slow.length ? `\`ceph tell ${slow[0].name} dump_historic_slow_ops\` says where the time went.` : "No request waits for longer than it should.";
+  const where = slow.length ? `\`ceph tell ${slow[0].name} dump_historic_slow_ops\` shows where the time went.` : "No request is waiting longer than the slow-operation threshold.";
   prose($("slow-note"), where);
 };
 
@@ -375,7 +375,7 @@ const show = (now) => {
       const host = leader.address.includes(":") ? `[${leader.address}]` : leader.address;
       link.href = `${location.protocol}//${host}:${location.port || 80}/`;
     }
-    alarm(`mon.${now.monitor} does not lead the monitors. Ask `, now.leader ? link : "again in a moment", ".");
+    alarm(`mon.${now.monitor} is not the leader. Try `, now.leader ? link : "again in a moment", ".");
     $("main").classList.add("old");
     return;
   }
@@ -410,10 +410,10 @@ const ask = async () => {
   } catch (error) {
     if (!failing) console.warn(error);
     failing = true;
-    const since = answered ? ` What you see is as it was at ${new Date(answered).toLocaleTimeString()}.` : "";
+    const since = answered ? ` This page shows the state at ${new Date(answered).toLocaleTimeString()}.` : "";
     alarm(`The monitor does not answer.${since}`);
     $("main").classList.toggle("old", true);
-    document.title = "No answer – Kermes";
+    document.title = "No reply – Kermes";
   }
   freshness();
 };
