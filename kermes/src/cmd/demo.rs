@@ -1,5 +1,7 @@
 //! `kermes demo`: a cluster, a file, a benchmark, in under a minute.
 
+mod disk;
+
 use super::connect::{ConnectArgs, Pool, block_on};
 use super::rados::bench::{BenchArgs, Pattern, Summary, measure};
 use super::{dev, osd};
@@ -11,27 +13,29 @@ use std::time::{Duration, Instant};
 
 const OSDS: u32 = 3;
 const BLOCK: u64 = 4096;
+/// How long each of the disk's own workloads runs.
+const BASELINE_DURATION: Duration = Duration::from_secs(1);
 
-/// Bring up a cluster, put a file in and get it back, measure, and stop.
+/// Start a cluster, store a file and read it back, run a benchmark, and stop.
 ///
-/// Three OSDs on sparse files, three copies of each object, everything in a folder that is removed at
-/// the end, also after Ctrl-C. What a new user would do by hand, with each command shown. A cluster that
-/// is in the folder already is used and stays.
+/// Runs three OSDs on sparse files with three replicas of each object, and prints each command as a user
+/// would type it. The disk is also measured by itself, for comparison. The cluster's directory is removed
+/// at the end, also after Ctrl-C. If the directory already holds a cluster, that cluster is used and kept.
 #[derive(Debug, Args)]
 pub struct DemoArgs {
-    /// Folder for the cluster; a new one under the system's folder for temporary files by default.
+    /// Directory for the cluster; by default a new one in the system's temporary directory.
     #[arg(long, value_name = "DIR")]
     dir: Option<PathBuf>,
-    /// Seconds of each load.
+    /// Duration of each workload, in seconds.
     #[arg(long, value_name = "N", default_value_t = 10)]
     seconds: u64,
-    /// Operations under way.
+    /// Queue depth: the number of operations in flight.
     #[arg(long, value_name = "N", default_value_t = 16)]
     depth: usize,
-    /// Port of the monitor; 3300 by default, or another that is free.
+    /// Port of the monitor; by default 3300, or a free one if that is in use.
     #[arg(long, value_name = "PORT")]
     port: Option<u16>,
-    /// What drives the OSDs' cores.
+    /// Event loop of the OSDs' cores.
     #[arg(long, value_enum, default_value_t = osd::Reactor::Auto)]
     reactor: osd::Reactor,
     /// Leave the cluster running.
@@ -83,7 +87,10 @@ pub fn run(args: &DemoArgs) -> anyhow::Result<i32> {
     let result = show(args, &started, &dir);
     if args.keep && result.is_ok() {
         started.keep();
-        println!("\nThe cluster runs on: export CEPH_CONF={}", dir.join("ceph.conf").display());
+        println!(
+            "\nThe cluster is still running: export CEPH_CONF={}",
+            dir.join("ceph.conf").display()
+        );
         println!("Stop it with: kermes dev down --dir {} --wipe", dir.display());
         return Ok(0);
     }
@@ -104,7 +111,7 @@ fn show(args: &DemoArgs, started: &dev::Started, dir: &Path) -> anyhow::Result<(
     kermes(started, dir, &["stat", "program"])?;
     kermes(started, dir, &["get", "program", &back.display().to_string()])?;
     let (sent, got) = (std::fs::read(&file)?, std::fs::read(&back)?);
-    ensure!(sent == got, "what came back differs from what was put");
+    ensure!(sent == got, "the object that was read differs from the file that was stored");
     println!("{} bytes came back as they were put\n", got.len());
     let rows = block_on(async {
         let cluster =
@@ -123,13 +130,13 @@ fn show(args: &DemoArgs, started: &dev::Started, dir: &Path) -> anyhow::Result<(
             };
             let before = osd_cpu_us(dir)?;
             let summary = measure(&pool, &load).await?;
-            ensure!(summary.wrong == 0, "{} reads were wrong", summary.wrong);
-            ensure!(summary.operations > 0, "nothing was done in {} s", args.seconds);
+            ensure!(summary.wrong == 0, "{} reads returned wrong data", summary.wrong);
+            ensure!(summary.operations > 0, "no operation completed in {} s", args.seconds);
             rows.push((osd_cpu_us(dir)? - before, summary));
         }
         anyhow::Ok(rows)
     })?;
-    print_table(args, &rows);
+    print_table(args, &rows, disk::measure(dir, args.depth, BASELINE_DURATION));
     Ok(())
 }
 
@@ -154,21 +161,44 @@ fn osd_cpu_us(dir: &Path) -> anyhow::Result<f64> {
     Ok(all.as_secs_f64() * 1e6)
 }
 
-fn print_table(args: &DemoArgs, rows: &[(f64, Summary)]) {
-    println!("4 KiB objects, {} under way, {OSDS} copies, {} s each:\n", args.depth, args.seconds);
-    println!("| load  |    IOPS |   MB/s |  p50 ms |  p99 ms | p99.9 ms | OSD CPU us/op |");
-    println!("| ----- | ------: | -----: | ------: | ------: | -------: | ------------: |");
+fn print_table(args: &DemoArgs, rows: &[(f64, Summary)], baseline: anyhow::Result<disk::Baseline>) {
+    println!(
+        "4 KiB objects, queue depth {}, {OSDS} replicas, {} s each:\n",
+        args.depth, args.seconds
+    );
+    println!(
+        "| workload          |    IOPS |   MB/s |  p50 ms |  p99 ms | p99.9 ms | OSD CPU us/op |"
+    );
+    println!(
+        "| ----------------- | ------: | -----: | ------: | ------: | -------: | ------------: |"
+    );
     for (cpu_us, summary) in rows {
-        let name = if summary.pattern == Pattern::Write { "write" } else { "read" };
-        println!(
-            "| {name:<5} | {:>7.0} | {:>6.1} | {:>7.3} | {:>7.3} | {:>8.3} | {:>13.1} |",
-            summary.iops(),
-            summary.megabytes_per_second(),
-            summary.latency_ms(0.5),
-            summary.latency_ms(0.99),
-            summary.latency_ms(0.999),
-            cpu_us / summary.operations as f64,
-        );
+        print_row("Kermes", summary, &format!("{:.1}", cpu_us / summary.operations as f64));
+    }
+    if let Ok(baseline) = &baseline {
+        print_row("disk alone", &baseline.write, "");
+        print_row("disk alone", &baseline.read, "");
     }
     println!("\nOSD CPU is the sum over all {OSDS} OSDs.");
+    match baseline {
+        Ok(baseline) => println!(
+            "\"disk alone\" is one preallocated file in the same directory, at queue depth {}, with\n\
+             fdatasync after each write. All {OSDS} OSDs share that disk, and each stores every write.",
+            baseline.write.threads
+        ),
+        Err(e) => println!("The disk could not be measured by itself: {e:#}"),
+    }
+}
+
+fn print_row(subject: &str, summary: &Summary, cpu_us_per_op: &str) {
+    let workload = if summary.pattern == Pattern::Write { "write" } else { "read" };
+    println!(
+        "| {:<17} | {:>7.0} | {:>6.1} | {:>7.3} | {:>7.3} | {:>8.3} | {cpu_us_per_op:>13} |",
+        format!("{subject}, {workload}"),
+        summary.iops(),
+        summary.megabytes_per_second(),
+        summary.latency_ms(0.5),
+        summary.latency_ms(0.99),
+        summary.latency_ms(0.999),
+    );
 }
