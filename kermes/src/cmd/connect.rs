@@ -25,13 +25,13 @@ pub struct ConnectArgs {
     /// Configuration file. Without it: $CEPH_CONF, /etc/ceph/ceph.conf, ~/.ceph/config, ./ceph.conf
     #[arg(short = 'c', long, global = true, value_name = "FILE")]
     pub conf: Option<PathBuf>,
-    /// Name of the cluster, $cluster in the configuration; NAME where that is NAME.conf
+    /// Cluster name, $cluster in the configuration; by default the NAME of the file NAME.conf
     #[arg(long, global = true, value_name = "NAME")]
     pub cluster: Option<String>,
-    /// Who to be; client.admin by default
+    /// Name to authenticate as; client.admin by default
     #[arg(short = 'n', long, global = true)]
     pub name: Option<String>,
-    /// As --name, without "client."
+    /// Same as --name, without "client."
     #[arg(long, global = true, conflicts_with = "name")]
     pub id: Option<String>,
     /// Keyring with the key of that name; overrides the configuration's
@@ -43,7 +43,7 @@ pub struct ConnectArgs {
     /// Seconds to wait for the cluster
     #[arg(long, global = true, default_value_t = 30)]
     pub connect_timeout: u64,
-    /// Print what the client does on stderr
+    /// Log the client's activity to stderr
     #[arg(short = 'v', long, global = true)]
     pub verbose: bool,
     /// Do as CEPH_ARGS and CEPH_KEYRING say where no option does.
@@ -54,7 +54,7 @@ pub struct ConnectArgs {
 /// How results are printed.
 #[derive(Debug, Clone, Copy, Args)]
 pub struct FormatArgs {
-    /// How results are printed
+    /// Output format
     #[arg(short = 'f', long, global = true, value_enum, default_value_t = Format::Plain)]
     pub format: Format,
 }
@@ -138,7 +138,7 @@ pub async fn ask_monitor(cluster: &Cluster, cmd: String) -> Result<(i32, String,
 }
 
 pub fn unexpected(completion: Completion) -> anyhow::Error {
-    anyhow!("answer of another kind: {completion:?}")
+    anyhow!("unexpected reply: {completion:?}")
 }
 
 pub async fn pool_id(cluster: &Cluster, name: &str) -> Result<PoolId> {

@@ -24,18 +24,18 @@ const SHORT: &[(&str, &str)] = &[
     ("perf histogram", "perf histogram dump"),
 ];
 
-/// Ask a daemon on this machine what it does, over its admin socket.
+/// Inspect a daemon on this machine through its admin socket.
 ///
-/// `kermes daemon osd.0 help` lists the commands. Among them: `ops` (under way), `historic-ops` (the
-/// slowest of the last ten minutes), `slow-ops`, `stages` (where the time goes: percentiles per
-/// stage), `perf dump`, `perf histogram dump`, `perf reset all`, `config show`, `config get NAME`,
+/// `kermes daemon osd.0 help` lists the commands. They include `ops` (operations in flight),
+/// `historic-ops` (the slowest of the last ten minutes), `slow-ops`, `stages` (latency percentiles per
+/// stage), `perf dump`, `perf histogram dump`, `perf reset all`, `config show`, `config get NAME` and
 /// `config set NAME VALUE`. `ceph daemon osd.0 ...` does the same.
 #[derive(Debug, Args)]
 pub struct DaemonArgs {
     /// osd.N or mon.NAME, whose socket ceph.conf names, or the path of a socket.
     #[arg(value_name = "DAEMON|PATH")]
     daemon: String,
-    /// Configuration with `admin_socket`; as for other commands by default ($CEPH_CONF, ...).
+    /// Configuration file that sets `admin_socket`; by default found as for other commands ($CEPH_CONF, ...).
     #[arg(short, long, value_name = "FILE")]
     conf: Option<PathBuf>,
     /// Print JSON on one line.
@@ -57,7 +57,7 @@ pub fn run(args: &DaemonArgs) -> anyhow::Result<i32> {
     let words = long_form(&args.words);
     let descriptions = ask(&path, r#"{"prefix": "get_command_descriptions"}"#, PATIENCE)?;
     let descriptions = serde_json::from_str(&descriptions)
-        .with_context(|| format!("{}: no daemon answers there", path.display()))?;
+        .with_context(|| format!("{}: no daemon replies on this socket", path.display()))?;
     let mut command = match command(&descriptions, &words) {
         Some(command) => command,
         None => bail!("no command '{}'; try `kermes daemon {} help`", words.join(" "), args.daemon),
@@ -86,7 +86,7 @@ fn socket_path(args: &DaemonArgs) -> anyhow::Result<PathBuf> {
         "mon" => EntityKind::Mon,
         _ => bail!("{}: neither osd.N, mon.NAME nor a path", args.daemon),
     };
-    ensure!(!id.is_empty(), "{}: which one? osd.0, mon.a", args.daemon);
+    ensure!(!id.is_empty(), "{}: the daemon's ID is missing, as in osd.0 or mon.a", args.daemon);
     let entity = files::entity(AuthName::new(kind, id));
     let path = conf.admin_socket(&entity);
     Ok(path.with_context(|| format!("{}: admin_socket is empty", args.daemon))?.into())
@@ -130,7 +130,7 @@ fn command(descriptions: &Value, words: &[String]) -> Option<Map<String, Value>>
 
 /// What the daemon whose admin socket is `path` answers to `command`, a JSON object, within `patience`.
 pub fn ask(path: &Path, command: &str, patience: Duration) -> anyhow::Result<String> {
-    let what = || format!("cannot ask {} (does the daemon run?)", path.display());
+    let what = || format!("cannot connect to {} (does the daemon run?)", path.display());
     let mut stream = UnixStream::connect(path).with_context(what)?;
     stream.set_read_timeout(Some(patience))?;
     stream.set_write_timeout(Some(patience))?;
@@ -139,7 +139,7 @@ pub fn ask(path: &Path, command: &str, patience: Duration) -> anyhow::Result<Str
     let mut length = [0; 4];
     stream.read_exact(&mut length).with_context(what)?;
     let length = u32::from_be_bytes(length);
-    ensure!(length <= ANSWER_MAX, "{}: an answer of {length} bytes", path.display());
+    ensure!(length <= ANSWER_MAX, "{}: a reply of {length} bytes is too long", path.display());
     let mut answer = vec![0; length as usize];
     stream.read_exact(&mut answer).with_context(what)?;
     Ok(String::from_utf8_lossy(&answer).into_owned())

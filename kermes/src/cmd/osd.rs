@@ -37,25 +37,26 @@ pub(super) const PROTECTED_FILE: &str = "power-loss protection is a setting for 
 
 /// Serve placement groups from one device.
 ///
-/// `kermes osd mkfs` makes the store once; `kermes osd --device PATH` then serves it until it is
-/// told to stop (SIGTERM or Ctrl-C). Who the OSD is stands on the device; where the monitors are
-/// and the key come from ceph.conf and a keyring.
+/// `kermes osd mkfs` creates the store once. `kermes osd --device PATH` then serves it until SIGTERM or
+/// Ctrl-C. The OSD's ID is read from the device, the monitors' addresses from ceph.conf, and its key
+/// from a keyring.
 ///
 /// Settings in ceph.conf under [osd.N], [osd] or [global]:
 ///
-/// bdev_enable_discard = true|false: whether the device is told of segments that become free. By
-/// default yes for block devices that discard and do not rotate, no for files, which would lose
-/// their preallocated blocks.
+/// bdev_enable_discard = true|false: discard segments when they become free. The default is true for
+/// non-rotational block devices that support discard, and false for files, which would lose their
+/// preallocated blocks.
 ///
-/// bdev_power_loss_protected = true|false: as --power-loss-protected.
+/// bdev_power_loss_protected = true|false: same as --power-loss-protected.
 ///
-/// public_network, cluster_network = 10.1.0.0/24: where clients reach the OSD, and where other OSDs do. It takes
-/// this host's address in each; public_addr and cluster_addr name one.
+/// public_network, cluster_network = 10.1.0.0/24: the networks for client traffic and for traffic between
+/// OSDs. The OSD listens on this host's address in each; public_addr and cluster_addr set the addresses
+/// directly.
 ///
-/// ms_bind_port_min, ms_bind_port_max: ports that the OSD may take; 6800 and 7568 by default.
+/// ms_bind_port_min, ms_bind_port_max: the OSD's port range, 6800 to 7568 by default.
 ///
-/// What the OSD does can be seen while it runs: `kermes daemon osd.N help`, over the socket that
-/// `admin_socket` names, and with --metrics-listen (or `metrics_listen = ADDR:PORT`) by Prometheus.
+/// To inspect a running OSD, use its admin socket (`kermes daemon osd.N help`), or its Prometheus metrics
+/// (--metrics-listen, or `metrics_listen = ADDR:PORT`).
 #[derive(Debug, Args)]
 #[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
 pub struct OsdArgs {
@@ -67,17 +68,17 @@ pub struct OsdArgs {
 
 #[derive(Debug, Subcommand)]
 enum OsdCommand {
-    /// Make an empty store on a block device or file.
+    /// Create an empty store on a block device or file.
     Mkfs(MkfsArgs),
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Reactor {
-    /// uring, or tokio where the kernel refuses io_uring.
+    /// uring, or tokio if io_uring is not available.
     Auto,
-    /// Our own loop on io_uring.
+    /// The built-in io_uring event loop.
     Uring,
-    /// Without io_uring, slower and without RDMA: for containers that forbid it.
+    /// For containers that forbid io_uring. Slower, and without RDMA.
     Tokio,
     /// A glommio executor per core.
     #[cfg(feature = "glommio")]
@@ -89,8 +90,8 @@ pub struct RunArgs {
     /// Block device or file that `kermes osd mkfs` has prepared.
     #[arg(long, value_name = "PATH", required_unless_present = "id")]
     pub device: Option<PathBuf>,
-    /// Number of the OSD: N of osd.N. Its device is the one that says so, whatever the kernel names it;
-    /// with --device, that one has to say so.
+    /// OSD ID, the N of osd.N. Without --device, the device that holds this OSD's store is found
+    /// automatically. With --device, the store must have this ID.
     #[arg(long, value_name = "N")]
     pub id: Option<u32>,
     /// Configuration with the monitors' addresses.
@@ -99,35 +100,35 @@ pub struct RunArgs {
     /// Keyring with the key of osd.N.
     #[arg(long, value_name = "FILE")]
     pub keyring: Option<PathBuf>,
-    /// Address to listen on, which the map shows; port 0 takes the first free one of the range from
-    /// ms_bind_port_min to ms_bind_port_max. With several cores each also takes a port of that range
-    /// for itself: `kermes` clients send operations there, to the core that serves them. By default this
-    /// host's address in `public network`, or the one from which this host reaches the monitors.
+    /// Address to listen on and publish in the OSD map. Port 0 selects the first free port from
+    /// ms_bind_port_min to ms_bind_port_max. With several cores, each also listens on its own port in that
+    /// range, so that `kermes` clients can send operations directly to the core that serves them. The default
+    /// is this host's address in `public network`, or else the address from which it reaches the monitors.
     #[arg(long, value_name = "ADDR:PORT")]
     pub listen: Option<SocketAddr>,
-    /// Cores to run on, at most the store's shards.
+    /// Number of cores to run on, at most the number of store shards.
     #[arg(long, value_name = "N", default_value_t = 1)]
     pub cores: u16,
-    /// Pin the cores to CPUs, beginning with this one.
+    /// Pin the cores to consecutive CPUs, starting with this one.
     #[arg(long, value_name = "CPU")]
     pub cpu_first: Option<usize>,
-    /// What drives the cores.
+    /// Event loop of the cores.
     #[arg(long, value_enum, default_value_t = Reactor::Auto)]
     pub reactor: Reactor,
-    /// The block device's cache survives a power cut: a write is durable when it completes, and no
-    /// flush is asked for. WARNING: where that is not so, a power cut loses acknowledged writes and may
-    /// leave a store that cannot be mounted, on all OSDs that lose power together. Needless
-    /// where the kernel knows (`write through` in /sys/block/DISK/queue/write_cache).
+    /// Declare that the block device's write cache survives a power cut, so that no flushes are issued.
+    /// WARNING: if that is not true, a power cut loses acknowledged writes and may leave the store
+    /// unmountable, on all OSDs that lose power together. Not needed if the kernel reports `write through`
+    /// in /sys/block/DISK/queue/write_cache.
     #[arg(long)]
     pub power_loss_protected: bool,
-    /// Device class for CRUSH: hdd, ssd or nvme by the kind of device unless this, or
-    /// `crush device class` in ceph.conf, says another.
+    /// CRUSH device class. The default is `crush device class` in ceph.conf, or else hdd, ssd or nvme
+    /// according to the device.
     #[arg(long, value_name = "NAME")]
     pub class: Option<String>,
-    /// While a core is busy, CPUs are to wake up from idling within this many microseconds, which takes
-    /// most of the waiting out of operations that have few beside them. auto: 2, or 0 in a virtual
-    /// machine, where then no idle CPU halts; off: as the kernel does by itself. Needs write access to
-    /// /dev/cpu_dma_latency. `cpu latency` in ceph.conf says the same.
+    /// Limit the wake-up latency of idle CPUs to this many microseconds while a core is busy, which lowers
+    /// latency at low queue depth. auto: 2, or 0 in a virtual machine, where idle CPUs then never halt.
+    /// off: leave it to the kernel. Needs write access to /dev/cpu_dma_latency. Same as `cpu latency` in
+    /// ceph.conf.
     #[arg(long, value_name = "auto|off|US")]
     pub cpu_latency: Option<Wanted>,
     #[command(flatten)]
@@ -135,7 +136,7 @@ pub struct RunArgs {
     /// Serve metrics in Prometheus's text format at http://ADDR:PORT/metrics; off by default.
     #[arg(long, value_name = "ADDR:PORT")]
     pub metrics_listen: Option<SocketAddr>,
-    /// Least severe lines to log.
+    /// Lowest severity to log.
     #[arg(long, value_enum, default_value_t = daemon::Verbosity::Info)]
     pub log: daemon::Verbosity,
 }
@@ -167,7 +168,7 @@ fn serve(args: &RunArgs) -> anyhow::Result<i32> {
     }
     ensure!(
         args.cores >= 1 && args.cores <= superblock.shards,
-        "{} cores: must be from 1 to {}, the store's shards",
+        "{} cores: must be from 1 to {}, the number of store shards",
         args.cores,
         superblock.shards
     );

@@ -28,7 +28,7 @@ use types::{Decode, HObject, UTime};
 ///   kermes rados -p mypool -N tenant1 ls
 ///   kermes rados -p mypool bench 10 write -b 4K -t 16 --no-cleanup
 ///
-/// Exit code: 0 done, 1 an error, 2 wrong usage. Works with any cluster that speaks Ceph's protocol.
+/// Exit code: 0 success, 1 error, 2 wrong usage. Works with any cluster that speaks Ceph's protocol.
 #[derive(Debug, Args)]
 #[command(verbatim_doc_comment)]
 pub struct RadosArgs {
@@ -48,7 +48,7 @@ pub struct RadosArgs {
 
 #[derive(Debug, Subcommand)]
 pub enum RadosCommand {
-    /// Store FILE as an object, replacing what was there
+    /// Store FILE as an object, replacing its data
     Put { object: String, file: String },
     /// Fetch an object into FILE
     Get { object: String, file: String },
@@ -59,40 +59,40 @@ pub enum RadosCommand {
     },
     /// List the objects of the namespace, one per line, in no particular order
     Ls {
-        /// Of every namespace: namespace, tab, object
+        /// List all namespaces; each line is the namespace, a tab and the object
         #[arg(long)]
         all: bool,
     },
-    /// Size and time of the last change
+    /// Show an object's size and modification time
     Stat { object: String },
     /// Add FILE to the end of an object
     Append { object: String, file: String },
-    /// Cut an object, or extend it with zeros, to SIZE bytes
+    /// Truncate an object, or extend it with zeros, to SIZE bytes
     Truncate { object: String, size: u64 },
-    /// Make an empty object; fails if it exists
+    /// Create an empty object; fails if it exists
     Create { object: String },
-    /// Attributes: small values by name
+    /// Read and change an object's extended attributes
     #[command(subcommand)]
     Xattr(keys::XattrCommand),
-    /// The sorted map of keys and values of an object
+    /// Read and change an object's omap, its sorted key-value map
     #[command(subcommand)]
     Omap(keys::OmapCommand),
-    /// Print the messages that clients send about an object with 'notify', until a line comes on stdin
+    /// Watch an object and print its notifications, until a line is read from stdin
     Watch { object: String },
-    /// Send a message to those who watch an object, and wait up to 10 s for their answers
+    /// Notify an object's watchers, and wait up to 10 s for their replies
     Notify { object: String, message: String },
-    /// List those who watch an object
+    /// List an object's watchers
     #[command(name = "listwatchers")]
     ListWatchers { object: String },
-    /// Names of all pools
+    /// List the pools
     Lspools,
-    /// Usage by pool and of the cluster
+    /// Show space usage per pool and in total
     Df,
     /// Measure reads or writes of whole objects
     Bench(bench::BenchArgs),
     /// Remove the objects that `bench --no-cleanup` left
     Cleanup {
-        /// The run's name
+        /// Name of the benchmark run
         #[arg(long, default_value = bench::RUN_NAME)]
         run_name: String,
     },
@@ -112,7 +112,7 @@ pub fn run(args: RadosArgs) -> Result<ExitCode> {
             RadosCommand::Lspools => usage::lspools(&cluster, format).await?,
             RadosCommand::Df => usage::df(&cluster, format).await?,
             command => {
-                let name = args.pool.ok_or_else(|| anyhow!("which pool? give -p POOL"))?;
+                let name = args.pool.ok_or_else(|| anyhow!("no pool specified; use -p POOL"))?;
                 let mut pool = Pool::find(&cluster, &name).await?;
                 pool.nspace = args.namespace;
                 run_in_pool(&pool, &name, command, format).await?;

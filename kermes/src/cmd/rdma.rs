@@ -10,7 +10,7 @@ const FAULT: &str = "KERMES_RDMA_FAULT";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Setup {
-    /// rdma_cm, at the port that TCP has too
+    /// rdma_cm, on the same port number as TCP
     Cm,
     /// Queue-pair data exchanged over a TCP connection
     Tcp,
@@ -19,33 +19,33 @@ pub enum Setup {
 #[derive(Debug, Clone, Default, Args)]
 #[command(next_help_heading = "RDMA")]
 pub struct RdmaArgs {
-    /// Device for connections over RDMA, as `rdma link` names it. Both ends need one; where a peer does
-    /// not answer over RDMA, or the device is not there, TCP takes its place
+    /// RDMA device, as `rdma link` names it. Both ends need one. Connections fall back to TCP if the device
+    /// is missing or the peer does not respond over RDMA
     #[arg(long, value_name = "NAME")]
     pub rdma_device: Option<String>,
     /// Port of the device [default: 1]
     #[arg(long, value_name = "N", requires = "rdma_device")]
     pub rdma_port: Option<u8>,
-    /// How two ends find each other's queue pairs; the same on both [default: cm]
+    /// How connections are set up; must be the same on both ends [default: cm]
     #[arg(long, value_enum, value_name = "WAY", requires = "rdma_device")]
     pub rdma_setup: Option<Setup>,
-    /// Index of the GID, with --rdma-setup tcp; by default the one that belongs to the address in use
+    /// GID index, with --rdma-setup tcp; by default the GID of the address in use
     #[arg(long, value_name = "N", requires = "rdma_device")]
     pub rdma_gid_index: Option<u8>,
     /// Traffic class of the packets: four times the DSCP [default: 0]
     #[arg(long, value_name = "N", requires = "rdma_device")]
     pub rdma_traffic_class: Option<u8>,
-    /// Longest packet, bytes: 256, 512, 1024, 2048 or 4096; by default the port's
+    /// Path MTU in bytes: 256, 512, 1024, 2048 or 4096; by default the port's
     #[arg(long, value_name = "BYTES", requires = "rdma_device")]
     pub rdma_mtu: Option<u32>,
-    /// Buffers of 8 KiB kept for what each peer sends before it is taken: 4 to 1024 [default: 16]
+    /// Receive buffers of 8 KiB per connection: 4 to 1024 [default: 16]
     #[arg(long, value_name = "N", requires = "rdma_device")]
     pub rdma_buffers: Option<u16>,
-    /// How long an acknowledgement is waited for before packets are sent again, up to six times: 4.096 us
-    /// * 2^N, 8 to 20. Longer where a busy machine answers late, as soft RoCE does [default: 14, 67 ms]
+    /// Retransmission timeout, as N in 4.096 us * 2^N: 8 to 20. Packets are resent up to six times. Raise
+    /// it for peers that respond late under load, as soft RoCE does [default: 14, 67 ms]
     #[arg(long, value_name = "N", requires = "rdma_device")]
     pub rdma_timeout: Option<u8>,
-    /// Payloads from this length on are fetched by RDMA READ, shorter ones sent [default: 16384]
+    /// Payloads of at least this size are fetched by RDMA READ, smaller ones use SEND [default: 16384]
     #[arg(long, value_name = "BYTES", requires = "rdma_device")]
     pub rdma_rendezvous: Option<usize>,
 }
@@ -54,37 +54,32 @@ pub struct RdmaArgs {
 pub fn metrics(daemon: &str) -> String {
     let all = [
         ("queue_pairs", "gauge", "Queue pairs", &counters::QUEUE_PAIRS),
-        ("registered_bytes", "gauge", "Memory that devices know", &counters::REGISTERED_BYTES),
+        ("registered_bytes", "gauge", "Registered memory", &counters::REGISTERED_BYTES),
         ("connections", "counter", "Connections made over RDMA", &counters::CONNECTIONS),
         ("fallbacks", "counter", "Connections that fell back to TCP", &counters::FALLBACKS),
         (
             "malformed",
             "counter",
-            "Connections closed as a message came cut short, twice or not as it was sent",
+            "Connections closed because a message was truncated, duplicated or corrupt",
             &counters::MALFORMED,
         ),
-        (
-            "direct_bytes",
-            "counter",
-            "Bytes that the device has brought to where they are used",
-            &counters::DIRECT_BYTES,
-        ),
+        ("direct_bytes", "counter", "Bytes received without a copy", &counters::DIRECT_BYTES),
         (
             "copied_bytes",
             "counter",
-            "Bytes that were copied out of the device's memory",
+            "Bytes received and then copied out of registered buffers",
             &counters::COPIED_BYTES,
         ),
         (
             "offered_direct_bytes",
             "counter",
-            "Bytes that peers were offered where they lay",
+            "Bytes offered to peers for RDMA READ without a copy",
             &counters::OFFERED_DIRECT_BYTES,
         ),
         (
             "offered_copied_bytes",
             "counter",
-            "Bytes that were copied to be offered",
+            "Bytes copied to be offered for RDMA READ",
             &counters::OFFERED_COPIED_BYTES,
         ),
     ];

@@ -7,8 +7,8 @@ use std::process::ExitCode;
 
 /// Health, daemons, capacity and placement groups of a cluster
 ///
-/// Works with any cluster that speaks Ceph's protocol. Exit code 0 when the cluster answered,
-/// whatever its health; 1 when it did not.
+/// Works with any cluster that speaks Ceph's protocol. The exit code is 0 if the cluster replied,
+/// whatever its health, and 1 if it did not.
 #[derive(Debug, Args)]
 pub struct StatusArgs {
     #[command(flatten)]

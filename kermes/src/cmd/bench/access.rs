@@ -8,15 +8,15 @@ const MIXED_READS: u64 = 70;
 /// The order in which blocks are read and written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Access {
-    /// Read at random
+    /// Random reads
     Randread,
-    /// Overwrite at random
+    /// Random overwrites
     Randwrite,
-    /// 70 reads and 30 writes of a hundred, at random
+    /// 70% random reads, 30% random writes
     Mixed,
-    /// Read one object after another, and begin again
+    /// Sequential reads, wrapping around after the last object
     Seqread,
-    /// Write one object after another, and begin again
+    /// Sequential writes, wrapping around after the last object
     Seqwrite,
 }
 

@@ -6,21 +6,20 @@ use serde_json::Value;
 use std::cmp::Ordering;
 use std::path::{Path, PathBuf};
 
-/// Compare two results that a bench printed with --json
+/// Compare two results that a benchmark printed with --json
 ///
-/// A figure is better or worse only where it stands out from what a run does by itself: nearly all
-/// seconds of one run lie above those of the other (rank-sum test, 1%; runs of five seconds at
-/// least), and the medians differ by more than --least. CPU has one value for each run, and counts
-/// from --least on. p99.99 and the longest operation, which a single stall decides, are shown and
-/// not judged.
+/// A figure is called better or worse only if the difference is significant: the per-second samples of
+/// the runs differ by a rank-sum test at the 1% level, which needs runs of at least five seconds, and the
+/// medians differ by more than --least. CPU has one value per run, so only --least applies to it. p99.99
+/// and the maximum latency are shown but not judged, because a single stall decides them.
 ///
-/// Exit codes: 0 nothing is worse; 1 something is, or the files cannot be compared.
+/// Exit code: 0 if nothing is worse; 1 if something is, or if the files cannot be compared.
 #[derive(Debug, Args)]
 pub struct CompareArgs {
     before: PathBuf,
     after: PathBuf,
-    /// Differences of fewer hundredths are none. Runs of the same one after the other differ by up to 9
-    /// on machines that share their hardware
+    /// Ignore differences below this percentage. Consecutive identical runs differ by up to 9% on shared
+    /// hardware
     #[arg(long, value_name = "PERCENT", default_value_t = 10.0)]
     least: f64,
 }
@@ -70,7 +69,12 @@ enum Verdict {
 
 pub fn run(args: &CompareArgs) -> anyhow::Result<i32> {
     let (a, b) = (read(&args.before)?, read(&args.after)?);
-    ensure!(a["bench"] == b["bench"], "results of {} and {}", a["bench"], b["bench"]);
+    ensure!(
+        a["bench"] == b["bench"],
+        "cannot compare results of different benchmarks: {} and {}",
+        a["bench"],
+        b["bench"]
+    );
     let different = |name: &&&str| a[**name] != b[**name];
     let different: Vec<String> = SETTINGS
         .iter()

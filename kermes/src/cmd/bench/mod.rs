@@ -18,11 +18,10 @@ use std::io::{IsTerminal, Write};
 use std::thread::JoinHandle;
 use types::node::LogLevel;
 
-/// Measure a cluster, or parts of Kermes by themselves.
+/// Benchmark a cluster, or the object store or the messenger alone.
 ///
-/// What is kept under way (--bs, --depth, --rate), for how long (--seconds, --warm-up), and where
-/// results go (--json, --hdr, --plot) means the same for all of them. `kermes bench compare` puts two
-/// results of --json side by side.
+/// All benchmarks share the options for load (--bs, --depth, --rate), duration (--seconds, --warm-up) and
+/// output (--json, --hdr, --plot). `kermes bench compare` compares two --json results.
 #[derive(Debug, Args)]
 pub struct BenchArgs {
     #[command(subcommand)]

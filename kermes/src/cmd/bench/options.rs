@@ -13,17 +13,17 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use types::Instant;
 
-/// What is kept under way, and for how long.
+/// The load and its duration.
 #[derive(Debug, Clone, Args)]
 pub struct LoadArgs {
-    /// Bytes of one operation, or of data in one message
+    /// Block size: bytes per operation, or bytes of data per message
     #[arg(long, value_name = "SIZE", default_value = "4k", value_parser = parse_bytes)]
     pub bs: u64,
-    /// Operations under way (msgr: messages, on each connection); 1 is one after the other
+    /// Queue depth: operations in flight (msgr: messages in flight per connection)
     #[arg(long, value_name = "N", default_value_t = 32)]
     pub depth: usize,
-    /// Begin N operations each second, whether or not earlier ones are done. A latency counts from when
-    /// its operation was due, so that a pause does not hide itself (no coordinated omission)
+    /// Start N operations per second, whether or not earlier ones have completed. Latency is measured from
+    /// the time an operation was due, which avoids coordinated omission
     #[arg(long, value_name = "N")]
     pub rate: Option<f64>,
     /// How long to measure
@@ -32,8 +32,8 @@ pub struct LoadArgs {
     /// Seconds of the same load before the measurement begins
     #[arg(long, value_name = "N", default_value_t = 1)]
     pub warm_up: u64,
-    /// Print the figures of every N seconds of the measurement as well; without this, files and
-    /// --json have those of every second
+    /// Also print figures for every N seconds. Without this option, --plot and --json use intervals of one
+    /// second
     #[arg(long, value_name = "N")]
     pub interval: Option<u64>,
     #[command(flatten)]
@@ -63,14 +63,14 @@ impl LoadArgs {
     }
     /// `--rate` in words, for a headline.
     pub fn at_rate(&self) -> String {
-        self.rate.map_or(String::new(), |rate| format!(", {rate} each second"))
+        self.rate.map_or(String::new(), |rate| format!(", {rate} per second"))
     }
 }
 
 /// What runs it.
 #[derive(Debug, Clone, Copy, Args)]
 pub struct CoresArgs {
-    /// Cores, which share the connections, or the objects
+    /// Number of cores; the connections or objects are divided among them
     #[arg(long, value_name = "N", default_value_t = 1)]
     cores: u16,
     /// First CPU to run on; the scheduler chooses by default
@@ -91,8 +91,8 @@ impl CoresArgs {
 /// How soon CPUs wake up.
 #[derive(Debug, Clone, Copy, Args)]
 pub struct CpuLatencyArgs {
-    /// While this program is busy, CPUs of its machine are to wake up from idling within this many
-    /// microseconds; auto: 2, or 0 in a virtual machine. See `kermes osd --help`
+    /// Limit the wake-up latency of this machine's idle CPUs to this many microseconds while the benchmark
+    /// is busy; auto: 2, or 0 in a virtual machine. See `kermes osd --help`
     #[arg(long, value_name = "auto|off|US", default_value_t = Wanted::Off)]
     cpu_latency: Wanted,
 }
@@ -111,7 +111,7 @@ pub struct OutputArgs {
     /// Print one JSON object
     #[arg(long)]
     pub json: bool,
-    /// Write the distribution of latencies, microseconds, for HdrHistogram's plotters
+    /// Write the latency distribution, in microseconds, in the format of HdrHistogram's plotters
     #[arg(long, value_name = "FILE")]
     pub hdr: Option<PathBuf>,
     /// Draw an SVG image: latency by percentile, and latencies and rate over time

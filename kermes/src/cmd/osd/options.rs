@@ -53,8 +53,8 @@ pub fn cpu_latency(
         Ok(Some(latency)) => {
             format!("CPUs wake up within {} us while a core is busy", latency.micros())
         }
-        Ok(None) => "CPUs idle as the kernel has them".to_owned(),
-        Err(e) => format!("CPUs idle as the kernel has them, and wake up late: {e}"),
+        Ok(None) => "CPU wake-up latency is left to the kernel".to_owned(),
+        Err(e) => format!("cannot limit CPU wake-up latency: {e}"),
     };
     log(runtime::clock::Clock::new().now(), LogLevel::Info, &text);
     Ok(opened.unwrap_or(None))

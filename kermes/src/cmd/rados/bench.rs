@@ -1,4 +1,4 @@
-//! `kermes rados bench`: whole objects, a fixed number under way, latencies in a histogram.
+//! `kermes rados bench`: whole objects, a fixed queue depth, latencies in a histogram.
 
 use super::super::connect::{Format, Pool, human_bytes, parse_bytes};
 use anyhow::{Context, Result, anyhow, bail};
@@ -15,17 +15,17 @@ pub const RUN_NAME: &str = "kermes_bench";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Pattern {
-    /// New objects, one after another
+    /// Write new objects
     Write,
-    /// Objects of an earlier write run, in order
+    /// Read the objects of an earlier write run, in order
     Seq,
-    /// Objects of an earlier write run, at random
+    /// Read the objects of an earlier write run, at random
     Rand,
 }
 
 /// Measure reads or writes of whole objects
 ///
-/// `seq` and `rand` read what `write --no-cleanup` of the same run name left.
+/// `seq` and `rand` read the objects that `write --no-cleanup` left under the same run name.
 #[derive(Debug, Clone, Args)]
 pub struct BenchArgs {
     /// How long to measure
@@ -35,13 +35,13 @@ pub struct BenchArgs {
     /// Size of an object (4K, 1M, ...)
     #[arg(short = 'b', long, default_value = "4M", value_parser = parse_bytes)]
     pub block_size: u64,
-    /// Operations under way
+    /// Queue depth: the number of operations in flight
     #[arg(short = 't', long, default_value_t = 16)]
     pub threads: usize,
     /// Leave the objects for `seq` and `rand`
     #[arg(long)]
     pub no_cleanup: bool,
-    /// Tells runs apart
+    /// Name of the run, which prefixes its objects
     #[arg(long, default_value = RUN_NAME)]
     pub run_name: String,
     /// Stop after N operations
@@ -123,7 +123,7 @@ pub async fn run(pool: &Pool, args: BenchArgs, format: Format) -> Result<()> {
     let summary = measure(pool, &args).await?;
     report(&summary, format);
     if summary.wrong > 0 {
-        bail!("{} reads were wrong", summary.wrong);
+        bail!("{} reads returned wrong data", summary.wrong);
     }
     Ok(())
 }
@@ -131,7 +131,7 @@ pub async fn run(pool: &Pool, args: BenchArgs, format: Format) -> Result<()> {
 /// Runs the load and, after writes that are not to be kept, removes the objects.
 pub async fn measure(pool: &Pool, args: &BenchArgs) -> Result<Summary> {
     if args.threads == 0 || args.block_size == 0 || args.block_size > 128 << 20 {
-        bail!("--threads is at least 1 and --block-size from 1 byte to 128M");
+        bail!("--threads must be at least 1, and --block-size from 1 byte to 128M");
     }
     let (objects, size) = match args.pattern {
         Pattern::Write => (u64::MAX, args.block_size),
@@ -260,7 +260,7 @@ async fn progress(tally: Rc<Tally>, size: u64, threads: usize) {
         let rate = (done - before) as f64 / now.duration_since(at).as_secs_f64();
         let p50 = tally.latency_us.borrow().value_at_quantile(0.5);
         let line = format!(
-            "{:>4} s  {threads} under way  {done:>9} done  {rate:>9.0} IOPS  {:>8.1} MB/s  p50 {} ms",
+            "{:>4} s  {threads} in flight  {done:>9} done  {rate:>9.0} IOPS  {:>8.1} MB/s  p50 {} ms",
             tally.started.elapsed().as_secs(),
             rate * size as f64 / 1e6,
             p50 as f64 / 1e3,
@@ -297,7 +297,7 @@ fn report(summary: &Summary, format: Format) {
         ),
         Format::Plain => {
             println!(
-                "{:?}, objects of {}, {threads} under way",
+                "{:?}, objects of {}, queue depth {threads}",
                 summary.pattern,
                 human_bytes(size)
             );

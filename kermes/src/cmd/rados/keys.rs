@@ -14,7 +14,7 @@ use types::{Decode, DecodeError, Reader};
 pub enum XattrCommand {
     /// Print the value of an attribute, byte for byte
     Get { object: String, attribute: String },
-    /// Set an attribute; the object is created if there is none
+    /// Set an attribute; creates the object if it does not exist
     Set {
         object: String,
         attribute: String,
@@ -33,7 +33,7 @@ pub enum XattrCommand {
 pub enum OmapCommand {
     /// Print the value of a key, byte for byte
     Get { object: String, key: String },
-    /// Set a key; the object is created if there is none
+    /// Set a key; creates the object if it does not exist
     Set {
         object: String,
         key: String,

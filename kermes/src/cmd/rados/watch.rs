@@ -87,7 +87,7 @@ pub async fn notify(pool: &Pool, object: &str, message: String, format: Format) 
         }
     }
     if !notified.missed.is_empty() {
-        bail!("{} watchers did not answer", notified.missed.len());
+        bail!("{} watchers did not reply", notified.missed.len());
     }
     Ok(())
 }

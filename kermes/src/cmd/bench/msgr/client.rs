@@ -353,11 +353,11 @@ impl Client {
         let conn = &mut self.conns[index];
         conn.asked = conn.asked.map(|ahead| ahead.saturating_sub(1));
         let Some((expected, due)) = conn.due.pop_front() else {
-            return self.fail("an answer came that was not asked for".into(), fx);
+            return self.fail("received a reply without a request".into(), fx);
         };
         if tid.is_some_and(|tid| tid != expected) {
             let tid = tid.unwrap_or_default();
-            return self.fail(format!("answer {tid} came where {expected} was due"), fx);
+            return self.fail(format!("received reply {tid}, expected {expected}"), fx);
         }
         self.under_way -= 1;
         self.tally.record(now.mono, due, false);
@@ -371,7 +371,8 @@ impl Client {
                 .ok()
                 .and_then(|reply| Stats::decode(&reply.output.to_bytes()));
             let Some(stats) = stats else {
-                return self.fail("the server does not know the bench's commands".into(), fx);
+                return self
+                    .fail("the server does not support the benchmark's commands".into(), fx);
             };
             return match self.phase {
                 Phase::Connect => self.on_ready(now, index),
@@ -380,11 +381,11 @@ impl Client {
         }
         match OsdOpReply::from_message(msg) {
             Ok(reply) if self.plan.verify && !self.is_what_was_sent(msg.tid, &reply) => {
-                self.fail(format!("message {} came back with other data", msg.tid), fx)
+                self.fail(format!("message {} came back with different data", msg.tid), fx)
             }
             Ok(reply) if reply.result == 0 => self.on_answer(now, index, Some(msg.tid), fx),
-            Ok(reply) => self.fail(format!("the server answers {}", reply.result), fx),
-            Err(e) => self.fail(format!("an answer of kind {}: {e}", msg.kind), fx),
+            Ok(reply) => self.fail(format!("the server returned {}", reply.result), fx),
+            Err(e) => self.fail(format!("cannot decode a reply of type {}: {e}", msg.kind), fx),
         }
     }
 
@@ -429,7 +430,7 @@ impl Client {
         let quiet = now.mono - self.heard > ANSWER_PATIENCE;
         if quiet && self.under_way > 0 && self.phase != Phase::Over {
             let seconds = ANSWER_PATIENCE.as_secs();
-            return self.fail(format!("no answer for {seconds} s"), fx);
+            return self.fail(format!("no reply for {seconds} s"), fx);
         }
         if self.until > now.mono {
             return;
@@ -452,7 +453,7 @@ impl Client {
                 self.until = now.mono + ANSWER_PATIENCE;
                 self.ask_or_look(now, fx);
             }
-            Phase::Begin | Phase::End => self.fail("the server gives no figures".into(), fx),
+            Phase::Begin | Phase::End => self.fail("the server sent no statistics".into(), fx),
             Phase::Over => self.until = Instant::NEVER,
         }
     }

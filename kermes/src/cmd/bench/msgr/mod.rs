@@ -29,23 +29,23 @@ use types::{EntityAddr, EntityAddrVec};
 /// Key of secure mode where none is given: a bench guards nothing.
 const KEY: [u8; 16] = *b"kermes bench key";
 
-/// Measure the messenger: what Ceph's perf_msgr measures, and how
+/// Benchmark the messenger, as Ceph's perf_msgr does
 ///
-/// The server answers each operation (a MOSDOp with a write of --bs bytes) at once. The client keeps
-/// --depth of them under way on each connection, or sends at a fixed --rate, and says how many went
-/// to and fro, how long each took, and the CPU that each cost on either side.
+/// The server replies immediately to each operation (a MOSDOp with a write of --bs bytes). The client
+/// keeps --depth operations in flight on each connection, or sends at a fixed --rate. It reports round
+/// trips per second, their latency, and the CPU time per message on both sides.
 ///
-/// Two terminals:
+/// In two terminals:
 ///
 ///   kermes bench msgr server --listen 127.0.0.1:6900
 ///   kermes bench msgr client 127.0.0.1:6900 --bs 4k --depth 32 --seconds 10
 ///
-/// How far that is from what the reactor and the kernel cost by themselves: both with --mode bare,
-/// which sends as many bytes with no messenger around them. Ping-pong: --depth 1. How far one reactor is
-/// from another: the server with --reactor.
+/// For the baseline cost of the event loop and the kernel, run both with --mode bare, which sends the
+/// same number of bytes without a messenger. For ping-pong latency, use --depth 1. To compare event
+/// loops, run the server with --reactor.
 ///
-/// Over RDMA, on two machines whose devices reach each other: --transport rdma --rdma-device NAME on
-/// both sides, and --verify on the client's, which compares every byte after its way to and fro.
+/// Over RDMA, add --transport rdma --rdma-device NAME on both machines. --verify on the client compares
+/// every byte after its round trip.
 #[derive(Debug, Args)]
 #[command(verbatim_doc_comment)]
 pub struct MsgrArgs {
@@ -65,16 +65,16 @@ enum Mode {
     Crc,
     /// msgr2, AES-128-GCM (cephx)
     Secure,
-    /// As many bytes, and no messenger
+    /// The same number of bytes, without a messenger
     Bare,
-    /// As bare, and the server checksums what arrives
+    /// Like bare, but the server checksums the data it receives
     Summed,
 }
 
 /// What moves the server's bytes. The client is always on io_uring.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum Reactor {
-    /// Our own loop on io_uring
+    /// The built-in io_uring event loop
     Uring,
     /// A glommio executor per core
     #[cfg(feature = "glommio")]
@@ -90,18 +90,18 @@ enum Transport {
     Rdma,
 }
 
-/// Answer what clients send, until a signal comes
+/// Reply to clients until stopped by a signal
 #[derive(Debug, Args)]
 struct ServerArgs {
     /// Address to listen on
     #[arg(long, value_name = "ADDR", default_value = "127.0.0.1:6900")]
     listen: SocketAddr,
-    /// The clients' mode
+    /// Connection mode; must match the clients'
     #[arg(long, value_enum, default_value_t = Mode::Crc)]
     mode: Mode,
     #[arg(long, value_enum, default_value_t = Reactor::Uring)]
     reactor: Reactor,
-    /// Key of secure mode, as in a keyring; one that is known to all by default
+    /// Key for secure mode, in keyring format; by default a fixed, publicly known key
     #[arg(long, value_name = "BASE64")]
     key: Option<String>,
     #[command(flatten)]
@@ -121,7 +121,7 @@ pub struct ClientArgs {
     server: String,
     #[arg(long, value_enum, default_value_t = Mode::Crc)]
     mode: Mode,
-    /// Key of secure mode, as the server has it
+    /// Key for secure mode; must match the server's
     #[arg(long, value_name = "BASE64")]
     key: Option<String>,
     #[command(flatten)]
@@ -130,13 +130,13 @@ pub struct ClientArgs {
     connections: usize,
     #[command(flatten)]
     cores: CoresArgs,
-    /// Ask for no answers
+    /// Request no replies
     #[arg(long, conflicts_with = "rate")]
     one_way: bool,
-    /// Process whose CPU is the server's, on this machine: for servers that are not ours
+    /// Local process whose CPU time to report as the server's, for servers other than Kermes
     #[arg(long, value_name = "PID", conflicts_with = "one_way")]
     server_pid: Option<u32>,
-    /// Every message is different and comes back with its answer, which must be the same byte for byte
+    /// Send different data in every message, have the server echo it, and compare every byte
     #[arg(long, conflicts_with = "one_way")]
     verify: bool,
     #[arg(long, value_enum, default_value_t = Transport::Tcp)]
@@ -296,12 +296,12 @@ fn report<'a>(args: &'a ClientArgs, outcome: &'a Outcome) -> Report<'a> {
     }
     let server = outcome.server.filter(|s| s.messages > 0);
     let server_us = server.map(|s| s.cpu_ns as f64 / 1e3 / s.messages as f64);
-    let cpu = |name, key, us_per_op| Cpu { name, key, us_per_op, of: "a message".into() };
+    let cpu = |name, key, us_per_op| Cpu { name, key, us_per_op, of: "per message".into() };
     Report {
         bench: "msgr",
         unit: Unit::Messages,
         headline: format!(
-            "{transport}, {mode}, {} of data, {} connections on {} cores, {} under way on each{}",
+            "{transport}, {mode}, {} of data, {} connections on {} cores, queue depth {} on each{}",
             human_bytes(args.load.bs),
             args.connections,
             args.cores.count(),
@@ -344,11 +344,14 @@ fn plan(args: &ClientArgs) -> anyhow::Result<Plan> {
         "--connections {}: must be from the number of cores to {most}",
         args.connections
     );
-    ensure!(args.connections.is_multiple_of(cores), "--connections: each core as many");
+    ensure!(args.connections.is_multiple_of(cores), "--connections: must be a multiple of --cores");
     let is_bare = matches!(args.mode, Mode::Bare | Mode::Summed);
-    ensure!(!args.verify || !is_bare, "--verify: the bare server answers zeros");
+    ensure!(
+        !args.verify || !is_bare,
+        "--verify does not work with a bare server, which replies with zeros"
+    );
     if is_bare && args.one_way {
-        bail!("--one-way: the bare server answers always");
+        bail!("--one-way does not work with a bare server, which always replies");
     }
     let mut addrs = args.server.to_socket_addrs().with_context(|| args.server.clone())?;
     Ok(Plan {

@@ -103,7 +103,7 @@ impl Server {
                         self.messenger.send(now, conn, reply.into_message(tid), fx);
                     }
                     Err(e) => {
-                        let text = format!("an operation that is none: {e}");
+                        let text = format!("cannot decode an operation: {e}");
                         fx.push(Effect::Log { level: LogLevel::Warn, text });
                         self.messenger.close(conn, fx);
                     }
@@ -129,7 +129,7 @@ impl Server {
             }
             Some(wire::STATS) => {}
             _ => {
-                let status = "not a command of the bench".to_owned();
+                let status = "not a benchmark command".to_owned();
                 return CommandReply { result: -22, status, output: Bytes::new().into() };
             }
         }

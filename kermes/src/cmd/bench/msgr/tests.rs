@@ -124,8 +124,8 @@ fn what_cannot_be_is_said() {
     assert!(why.contains("refuse") || why.contains("lost"), "{why}");
     for (more, word) in [
         ("--depth 0", "--depth 0"),
-        ("--cores 2 --connections 3", "each core as many"),
-        ("--mode bare --one-way", "answers always"),
+        ("--cores 2 --connections 3", "a multiple of --cores"),
+        ("--mode bare --one-way", "always replies"),
         ("--key AAAA", "--mode secure"),
         ("--mode secure --key AAAA", "not a key"),
         ("--rate 0", "--rate"),

@@ -45,9 +45,7 @@ pub fn panels(series: &[Interval], unit: &str, has_latencies: bool) -> Vec<Panel
 fn scale(series: &[Interval]) -> (fn(&Interval) -> f64, f64, &'static str) {
     let last = series.last();
     let (x, name): (fn(&Interval) -> f64, _) = match last {
-        Some(last) if last.overwrites > 0.0 => {
-            (|p| p.overwrites, "times all data were written over")
-        }
+        Some(last) if last.overwrites > 0.0 => (|p| p.overwrites, "full overwrites of the data"),
         _ => (|p| p.seconds, "seconds"),
     };
     (x, last.map_or(1.0, x).max(1e-9), name)

@@ -340,7 +340,7 @@ impl Load {
             Completion::Pool(pool) => return self.on_pool(now, pool),
             Completion::Op(reply) => reply,
             Completion::Failed(failure) => return self.fail(failure.to_string(), fx),
-            other => return self.fail(format!("an answer of another kind: {other:?}"), fx),
+            other => return self.fail(format!("unexpected reply: {other:?}"), fx),
         };
         let Some(UnderWay { task, due }) = self.under_way.remove(&id) else { return };
         self.progress_ops += 1;
@@ -418,7 +418,7 @@ impl Load {
         match found {
             None => format!("{name}: at {offset}: not what any bench has written there"),
             Some((least, most)) => format!(
-                "{name}: at {offset}: of the writes {least} to {most} where {wanted} was acknowledged"
+                "{name}: at {offset}: found data of writes {least} to {most}, but {wanted} was acknowledged"
             ),
         }
     }
@@ -574,7 +574,7 @@ impl Load {
             let waits = !self.under_way.is_empty();
             if waits && now.mono - self.heard > ANSWER_PATIENCE {
                 let seconds = ANSWER_PATIENCE.as_secs();
-                return self.fail(format!("no answer for {seconds} s"), fx);
+                return self.fail(format!("no reply for {seconds} s"), fx);
             }
             let since = PROGRESS_EVERY + (now.mono - self.progress_at);
             let text = self.progress(now, since);
@@ -603,7 +603,7 @@ impl Load {
                 let bs = self.plan.load.bs;
                 progress(self.tally.measured(), since, Unit::Operations, rate, bs)
             }
-            Phase::Drain => "waiting for what is under way".to_owned(),
+            Phase::Drain => "waiting for operations in flight".to_owned(),
             Phase::Check => format!("comparing: object {object} of {objects}"),
             Phase::Remove => format!("removing: object {object} of {objects}"),
             Phase::Over => String::new(),

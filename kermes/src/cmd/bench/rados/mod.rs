@@ -19,17 +19,17 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use types::node::LogLevel;
 
-/// Measure a cluster, ours or Ceph's: blocks of objects of 4 MiB
+/// Benchmark a Kermes or Ceph cluster with block I/O to 4 MiB objects
 ///
-/// The client is the one of `kermes rados`. Objects are written whole first, unless an earlier run has
-/// left them; then --depth operations are kept under way for --seconds. A write counts when all replicas
-/// have it on stable media.
+/// The objects are first written in full, unless an earlier run left them. Then --depth operations are
+/// kept in flight for --seconds, by the same client as `kermes rados` uses. A write completes when it is
+/// durable on all replicas.
 ///
-/// Where the OSDs run on this machine, their CPU for each operation is measured too, summed over their
-/// processes: it is far steadier than operations a second where a machine is shared.
+/// If the OSDs run on this machine, their total CPU time per operation is measured too. On a shared
+/// machine it is far steadier than IOPS.
 ///
-/// With --verify each byte that is read must be what was written there last, or is being written; and
-/// after a run that wrote, all that it wrote is read and compared.
+/// With --verify, every byte read must match the last acknowledged write or a write in flight. After a
+/// run that wrote, all the data it wrote is read back and compared.
 ///
 ///   kermes dev up --dir d --osds 1 --pool p1:1:32
 ///   kermes bench rados --conf d/ceph.conf --pool p1 --workload randwrite --verify
@@ -45,25 +45,25 @@ pub struct RadosArgs {
     workload: Access,
     #[command(flatten)]
     load: LoadArgs,
-    /// Objects of 4 MiB to work on
+    /// Number of 4 MiB objects
     #[arg(long, value_name = "N", conflicts_with = "size", default_value_t = 256)]
     objects: u64,
-    /// Bytes of all objects (1G, ...), instead of their number
+    /// Total size of the objects (1G, ...), instead of their number
     #[arg(long, value_name = "SIZE", value_parser = parse_bytes)]
     size: Option<u64>,
     #[command(flatten)]
     cores: CoresArgs,
-    /// Send everything to the addresses in the map, as Ceph's clients do, and not to the cores that OSDs
-    /// tell of: what hops between their cores cost
+    /// Send all operations to the addresses in the OSD map, as Ceph's clients do, instead of to each core's
+    /// own port. This shows the cost of hops between cores
     #[arg(long)]
     map_addresses: bool,
-    /// Compare what is read with what was written
+    /// Verify the data that is read
     #[arg(long)]
     verify: bool,
-    /// Remove the objects in the end
+    /// Remove the objects afterwards
     #[arg(long)]
     cleanup: bool,
-    /// OSD processes whose CPU counts; by default those of this machine that listen where the map says
+    /// OSD processes whose CPU time is measured; by default the local ones that listen on the map's addresses
     #[arg(long, value_name = "PID,..", value_delimiter = ',')]
     pids: Option<Vec<u32>>,
     #[command(flatten)]
@@ -83,7 +83,7 @@ impl RadosArgs {
         ensure!((1..=most).contains(&self.objects()), "--objects, --size: 1 to {most} of 4 MiB");
         ensure!(
             self.objects() >= cores as u64 && self.load.depth >= cores,
-            "--cores {cores}: each needs an object and an operation"
+            "--cores {cores}: must not exceed --objects or --depth"
         );
         Ok(())
     }
@@ -119,7 +119,7 @@ fn report<'a>(args: &'a RadosArgs, outcome: &'a Outcome) -> Report<'a> {
         bench: "rados",
         unit: Unit::Operations,
         headline: format!(
-            "{workload}, {} each, {} under way{}, {} objects of 4 MiB, {} OSDs, pool of size {}",
+            "{workload}, {} each, queue depth {}{}, {} objects of 4 MiB, {} OSDs, pool of size {}",
             human_bytes(args.load.bs),
             args.load.depth,
             args.load.at_rate(),
@@ -135,13 +135,13 @@ fn report<'a>(args: &'a RadosArgs, outcome: &'a Outcome) -> Report<'a> {
                 name: "OSD CPU",
                 key: "cpu_us_per_op",
                 us_per_op: outcome.osd_cpu.map(|cpu| measured.us_per_op(cpu)),
-                of: format!("an operation, sum of {processes} processes"),
+                of: format!("per operation, sum of {processes} processes"),
             },
             Cpu {
                 name: "client CPU",
                 key: "client_cpu_us_per_op",
                 us_per_op: Some(measured.us_per_op(measured.cpu)),
-                of: "an operation".into(),
+                of: "per operation".into(),
             },
         ],
         settings: object(json!({

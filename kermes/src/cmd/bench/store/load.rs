@@ -541,7 +541,7 @@ impl Load {
                 let bs = self.plan.load.bs;
                 progress(self.tally.measured(), since, Unit::Operations, rate, bs)
             }
-            Phase::Drain => "waiting for what is under way".to_owned(),
+            Phase::Drain => "waiting for operations in flight".to_owned(),
         }
     }
 }

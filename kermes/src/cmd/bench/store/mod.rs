@@ -18,17 +18,17 @@ use runtime::uring::Resources;
 use serde_json::json;
 use std::path::PathBuf;
 
-/// Measure the object store on a device
+/// Benchmark the object store on a device
 ///
-/// Runs the store as an OSD's core does, on one io_uring and one CPU, with no cluster and no network
-/// around it. Each write is a transaction of its own and counts when it is on stable media.
+/// Runs the store as one core of an OSD does, on one io_uring and one CPU, without a cluster or a
+/// network. Each write is its own transaction and completes when it is durable.
 ///
-/// First the objects (4 MiB each) are written, unless an earlier run has left them; then --depth
-/// operations are kept under way for --seconds. Write amplification is what the store wrote to the
-/// device over what it was asked to write: 1 is the least, checkpoints and cleaning add to it. It
-/// settles only after the device has been overwritten a few times: see --warm-up.
+/// The objects (4 MiB each) are written first, unless an earlier run left them. Then --depth operations
+/// are kept in flight for --seconds. Write amplification is the bytes written to the device divided by
+/// the bytes of the workload. It is at least 1; checkpoints and cleaning add to it. It settles only after
+/// the device has been overwritten a few times: see --warm-up.
 ///
-/// A device to play with, and a run:
+/// Example with a file as the device:
 ///
 ///   fallocate -l 4G /tmp/device
 ///   kermes bench store --device /tmp/device --mkfs --workload randwrite
@@ -45,31 +45,31 @@ pub struct StoreArgs {
     workload: Workload,
     #[command(flatten)]
     load: LoadArgs,
-    /// Bytes of all objects (1G, ...): 70% of what the store holds by default; for omap
-    /// 20% and at most 64M
+    /// Total size of the objects (1G, ...). The default is 70% of the store's capacity; for omap it is 20%,
+    /// and at most 64M
     #[arg(long, value_name = "SIZE", value_parser = parse_bytes)]
     size: Option<u64>,
-    /// Compare what is read with what was written
+    /// Verify the data that is read
     #[arg(long)]
     verify: bool,
-    /// Store shards to use, all on one core; with --mkfs, to make. Each has its part of the device:
-    /// `kermes osd mkfs` makes 8
+    /// Number of store shards to use, all on one core; with --mkfs, also the number to create.
+    /// `kermes osd mkfs` creates 8
     #[arg(long, value_name = "N", default_value_t = 1)]
     shards: u16,
-    /// Make an empty store first
+    /// Create an empty store first
     #[arg(long)]
     mkfs: bool,
-    /// Go on although the device holds data; --mkfs overwrites it
+    /// Continue even if the device holds data; --mkfs overwrites it
     #[arg(long)]
     force: bool,
     /// CPU to run on; the last one by default
     #[arg(long, value_name = "CPU")]
     cpu: Option<usize>,
-    /// The block device's cache survives a power cut: ask for no flush, as `kermes osd` does with it
+    /// Declare that the block device's write cache survives a power cut, and issue no flushes
     #[arg(long)]
     power_loss_protected: bool,
-    /// Tell the device about segments that become free, as `kermes osd` does: yes for a block
-    /// device that discards and does not rotate, unless this says another
+    /// Discard segments when they become free. As for `kermes osd`, the default is true for non-rotational
+    /// block devices that support discard
     #[arg(long, value_name = "BOOL")]
     discard: Option<bool>,
     #[command(flatten)]
@@ -79,19 +79,19 @@ pub struct StoreArgs {
 /// What is done, by name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Workload {
-    /// Read at random
+    /// Random reads
     Randread,
-    /// Overwrite at random
+    /// Random overwrites
     Randwrite,
-    /// 70 reads and 30 writes of a hundred, at random
+    /// 70% random reads, 30% random writes
     Mixed,
-    /// Read one object after another, and begin again
+    /// Sequential reads, wrapping around after the last object
     Seqread,
-    /// Write one object after another, and begin again
+    /// Sequential writes, wrapping around after the last object
     Seqwrite,
-    /// Set a key of an object's omap, at random; --bs is the size of the value
+    /// Set random omap keys; --bs is the size of the value
     Omap,
-    /// Nothing but the mount; the journal grows by an empty record
+    /// Only mount the store, which adds one empty record to the journal
     Mount,
 }
 
@@ -140,7 +140,7 @@ fn report<'a>(args: &'a StoreArgs, outcome: &'a Outcome) -> Report<'a> {
     }
     let steps: Vec<String> = outcome.room.utilisation.iter().map(u32::to_string).collect();
     after.push(format!(
-        "segments     {:>12}   of {} free; those of records by tenths that live: {}",
+        "segments     {:>12}   of {} free; record segments by live data, in steps of 10%: {}",
         outcome.room.segments_free,
         outcome.room.segments,
         steps.join(" ")
@@ -149,7 +149,7 @@ fn report<'a>(args: &'a StoreArgs, outcome: &'a Outcome) -> Report<'a> {
         bench: "store",
         unit: Unit::Operations,
         headline: format!(
-            "{workload}, {} each, {} under way{}, {} objects, store {:.0}% full",
+            "{workload}, {} each, queue depth {}{}, {} objects, store {:.0}% full",
             human_bytes(args.load.bs),
             args.load.depth,
             args.load.at_rate(),
@@ -353,7 +353,7 @@ mod tests {
         let args = file.args("--workload randwrite --seconds 3 --interval 1");
         let report = report(&args, &outcome);
         let image = report.image().draw();
-        assert!(image.contains("times all data were written over"), "{image}");
+        assert!(image.contains("full overwrites of the data"), "{image}");
         assert!(image.contains("write amplification") && !image.contains("NaN"), "{image}");
         let json = report.json();
         assert!(json["write_amplification"].as_f64().unwrap() >= 1.0, "{json}");
