@@ -42,10 +42,15 @@ pub struct Usage {
 
 impl Store {
     pub fn usage(&self) -> Usage {
-        let StatFs { available, data, metadata, .. } = self.statfs();
+        let StatFs { available, data, .. } = self.statfs();
         let capacity = self.data_blocks_of_empty() * BLOCK;
-        let used = data + metadata + self.meta.pager.fresh_bytes() as u64;
+        let used = data + self.meta.pager.projected_blocks() * BLOCK;
         Usage { capacity, used: used.min(capacity.saturating_sub(available)), available }
+    }
+
+    /// The usage of the whole device, as far as it limits what this shard can store.
+    pub fn device_usage(&self) -> Usage {
+        self.usage()
     }
 
     pub fn space_report(&self) -> SpaceReport {

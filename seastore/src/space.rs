@@ -1,5 +1,7 @@
 //! Space: what a transaction may take, what is kept back, and when operations wait.
 
+mod class;
+
 use crate::checkpointer::COPIES_APART;
 use crate::event::{StoreEvent, SubmitError};
 use crate::format::BLOCK;
@@ -7,6 +9,7 @@ use crate::meta::touch::Takes;
 use crate::store::{Phase, Store, StoreConfig};
 use crate::tree::table::CHUNK_ENTRIES;
 use crate::txn::{Transaction, TxnOp};
+use class::{Class, SMALL_BYTES_MAX, created_if_missing};
 
 /// Free segments that only the cleaner and checkpoints may use, on top of a checkpoint's own.
 pub(crate) const RESERVE_CLEANER: u64 = 2;
@@ -16,9 +19,6 @@ pub(crate) const RESERVE_FREEING: u64 = 1;
 /// a third of a second. Small changes of metadata reach them long before the journal is full, and so do
 /// small writes all over a region whose LBA tree has more than some 20,000 pages.
 pub(crate) const REPLAY_STEPS: u64 = 250_000;
-/// A transaction that frees space may log at most this much while it draws on the reserve, bytes. So
-/// may one that changes metadata alone where objects have all that there is for them.
-const SMALL_BYTES_MAX: u64 = 256 << 10;
 /// Segments of the room for cleaning that small changes of metadata may take. The owner has to say of
 /// itself what it does also when a store is full, or has become smaller by a segment that went bad.
 const SMALL_SEGMENTS: u64 = 2;
@@ -30,17 +30,18 @@ pub(crate) struct Admitted {
     pub bytes: u64,
     data_blocks: u64,
     delta_bytes: u64,
-    /// It changes metadata alone, and few.
-    small: bool,
-    /// It frees space besides.
-    freeing: bool,
+    class: Class,
     /// What it copies is not told by its operations.
     copies: bool,
 }
 
 impl Admitted {
+    /// Whether it may use [`RESERVE_FREEING`].
+    fn is_urgent(&self) -> bool {
+        self.class.is_exempt() && self.delta_bytes <= SMALL_BYTES_MAX
+    }
     fn reserve(&self) -> u64 {
-        if self.freeing { RESERVE_CLEANER } else { RESERVE_CLEANER + RESERVE_FREEING }
+        if self.is_urgent() { RESERVE_CLEANER } else { RESERVE_CLEANER + RESERVE_FREEING }
     }
 }
 
@@ -48,7 +49,7 @@ impl Store {
     /// Whether there is space for `txn` and whether it can be written right away.
     pub(crate) fn admit(&self, txn: &Transaction) -> Result<Admitted, SubmitError> {
         let (mut data, mut edges, mut deltas) = (0, 0, 0);
-        let (mut frees, mut copies) = (false, false);
+        let mut copies = false;
         for (index, op) in txn.ops.iter().enumerate() {
             op.check(index)?;
             // Blocks at both ends may be written in part.
@@ -63,20 +64,23 @@ impl Store {
             };
             edges += op.edge_blocks_max();
             deltas += op.delta_bytes_max();
-            frees |= op.frees();
             copies |= matches!(op, TxnOp::Clone { .. });
         }
         // What the deltas tell of becomes pages, which a checkpoint has to write.
         let bytes = (data + edges) * BLOCK + 2 * deltas + 2 * BLOCK;
         // An object's copy shares its data. Whether it has an omap, which is copied, is known later.
-        let small = data == 0 && deltas <= SMALL_BYTES_MAX;
-        let (data_blocks, delta_bytes, freeing) = (data, deltas, frees && small && !copies);
-        let admitted = Admitted { bytes, data_blocks, delta_bytes, small, freeing, copies };
+        let class = Class::of(txn, data, deltas);
+        let mut admitted =
+            Admitted { bytes, data_blocks: data, delta_bytes: deltas, class, copies };
+        if class == Class::Freeing && self.available_blocks(0) < 0 && self.creates_object(txn) {
+            admitted.class = Class::Small;
+        }
         if self.is_full(&admitted, 0) {
             return Err(self.full_or_soon_not(&admitted, 0));
         }
         let wanted = self.queued_bytes + bytes;
-        let blocked = !freeing && self.must_wait();
+        let frees = admitted.class == Class::Freeing && admitted.is_urgent();
+        let blocked = !frees && self.must_wait();
         if wanted > self.writable_bytes(admitted.reserve()) || blocked {
             self.room_wanted.set(self.room_wanted.get().max(bytes));
             return Err(SubmitError::Busy);
@@ -84,30 +88,41 @@ impl Store {
         Ok(admitted)
     }
 
-    /// Whether objects have what there is for them. The transaction makes `more` bytes of pages.
+    /// Whether a transaction that looks as if it frees space is known to create an object.
+    fn creates_object(&self, txn: &Transaction) -> bool {
+        created_if_missing(txn).any(|o| matches!(self.meta.onode_ref(o), Ok(None)))
+    }
+
+    /// Whether the transaction exceeds what its class may use. It makes `more` bytes of pages.
     fn is_full(&self, txn: &Admitted, more: u64) -> bool {
-        self.is_full_without(0, txn, more)
+        self.missing_blocks(txn, more) > 0
     }
-    /// The same, but for `pages` blocks of pages.
-    fn is_full_without(&self, pages: u64, txn: &Admitted, more: u64) -> bool {
-        let data_blocks = self.meta.data_blocks + txn.data_blocks;
-        let beyond = if txn.small { SMALL_SEGMENTS * self.segments.blocks() as u64 } else { 0 };
-        // Where there is no room, metadata alone have it all.
-        let room = self.room_for_data(pages, txn.delta_bytes + more);
-        !txn.freeing && room.is_none_or(|room| data_blocks > room + beyond)
+    /// By how many blocks it does.
+    fn missing_blocks(&self, txn: &Admitted, more: u64) -> i64 {
+        let beyond = match txn.class {
+            Class::Upkeep | Class::Freeing => return 0,
+            Class::Small => SMALL_SEGMENTS * self.segments.blocks() as u64,
+            Class::Bulk => 0,
+        };
+        txn.data_blocks as i64 - beyond as i64 - self.available_blocks(txn.delta_bytes + more)
     }
-    /// What a transaction is told for which there is no room, or none before what was removed in
-    /// the background is gone and a checkpoint has given up its pages.
+    /// The answer to a transaction that does not fit: `Busy` while more space is on its way.
     fn full_or_soon_not(&self, txn: &Admitted, more: u64) -> SubmitError {
-        if !self.collects_garbage() {
-            let freed = self.meta.pager.freed_blocks();
-            if freed == 0 || self.is_full_without(freed, txn, more) {
-                return SubmitError::Full;
-            }
-            self.pages_wanted.set(true);
+        let level = self.available_blocks(0) + self.missing_blocks(txn, more);
+        if !self.may_reach(level) {
+            return SubmitError::Full;
         }
-        self.room_wanted.set(self.room_wanted.get().max(txn.bytes));
+        self.space_wanted.set(Some(level));
         SubmitError::Busy
+    }
+    /// Whether `level` blocks may become available without another transaction.
+    fn may_reach(&self, _level: i64) -> bool {
+        self.collects_garbage()
+    }
+    /// Whether a transaction waits for space that is on its way.
+    pub(crate) fn waits_for_space(&self) -> bool {
+        let waits = |level| self.available_blocks(0) < level && self.may_reach(level);
+        self.space_wanted.get().is_some_and(waits)
     }
 
     /// Whether the reserves are so near that what a transaction takes has to be known exactly.
@@ -120,7 +135,8 @@ impl Store {
     /// without touching the reserves: pages that become dirty are what the next checkpoint writes,
     /// and an omap that is copied goes through the journal.
     pub(crate) fn fits(&self, txn: &Admitted, mut takes: Takes) -> Result<(), SubmitError> {
-        let txn = &Admitted { small: txn.small && takes.copied <= SMALL_BYTES_MAX, ..*txn };
+        let class = if takes.copied > SMALL_BYTES_MAX { Class::Bulk } else { txn.class };
+        let txn = &Admitted { class, ..*txn };
         let more = takes.dirtied(&self.meta) + takes.copied;
         let bytes = txn.bytes + takes.copied;
         if takes.copied > 0 && self.is_full(txn, takes.copied) {
@@ -157,7 +173,6 @@ impl Store {
     /// Whether it is time for a checkpoint.
     pub(crate) fn checkpoint_due(&self) -> bool {
         self.checkpoint_wanted
-            || self.pages_wanted.get()
             || self.journal.blocks * BLOCK >= self.config.journal_bytes()
             || self.meta.replay_steps() >= REPLAY_STEPS
             || self.meta.pager.dirty_bytes() >= self.dirty_bytes_wanted()
@@ -193,27 +208,38 @@ impl Store {
     /// Blocks that objects may hold. The rest is for metadata, two checkpoints, the reserves, and
     /// room that keeps cleaning possible.
     pub(crate) fn data_blocks_max(&self) -> u64 {
-        self.room_for_data(0, 0).unwrap_or(0)
+        self.room_for_data(0).max(0) as u64
     }
-    /// The same, once metadata have given up `pages` blocks and grown by `more_meta` bytes. `None` if
-    /// they leave nothing.
-    fn room_for_data(&self, pages: u64, more_meta: u64) -> Option<u64> {
-        let placed = self.meta.pager.placed_blocks().saturating_sub(pages);
-        self.room_beside(placed * 5 / 4 + more_meta / BLOCK, self.dirty_bytes_max(0, 2))
+    /// Blocks of data that can be added once metadata have grown by `more_meta` bytes. Negative
+    /// while transactions use the space beyond the limit.
+    pub(crate) fn available_blocks(&self, more_meta: u64) -> i64 {
+        self.room_for_data(more_meta) - self.meta.data_blocks as i64
     }
-    /// The same for a store that holds nothing.
+    fn room_for_data(&self, more_meta: u64) -> i64 {
+        self.room_beside(self.meta_footprint(more_meta), self.dirty_bytes_max(0, 2))
+    }
+    /// Blocks of segments that all pages occupy, also those that no checkpoint has written yet.
+    fn meta_footprint(&self, more_bytes: u64) -> u64 {
+        let pager = &self.meta.pager;
+        // A page of b blocks meets the end of a segment of s with probability b / s, and the rest of
+        // that segment stays empty.
+        let tails = 2 * pager.placed_blocks_squared() / self.segments.blocks() as u64;
+        // The cleaner leaves a segment of pages alone while three quarters of it are live.
+        (pager.projected_blocks() + more_bytes / BLOCK) * 4 / 3 + tails
+    }
+    /// [`Store::data_blocks_max`] of a store that holds nothing.
     pub(crate) fn data_blocks_of_empty(&self) -> u64 {
         let growth = 2 * self.config.superblock.segment_bytes as u64;
         let dirty = growth.min(2 * self.dirty_bytes_wanted() as u64);
-        self.room_beside(0, dirty).unwrap_or(0)
+        self.room_beside(0, dirty).max(0) as u64
     }
-    /// Beside these blocks of metadata, and checkpoints of these dirty bytes.
-    fn room_beside(&self, meta: u64, dirty_bytes: u64) -> Option<u64> {
+    /// Blocks left for data beside these blocks of metadata, and checkpoints of these dirty bytes.
+    fn room_beside(&self, meta: u64, dirty_bytes: u64) -> i64 {
         let blocks = self.segments.blocks() as u64;
         let own = RESERVE_CLEANER + RESERVE_FREEING + 5;
         let checkpoint = 2 * dirty_bytes / BLOCK + 2 * blocks;
-        let all = self.segments.sound_count().saturating_sub(own) * blocks;
-        all.checked_sub(meta + checkpoint).map(|room| room / 32 * 31)
+        let all = self.segments.sound_count() * blocks;
+        (all as i64 - (own * blocks + meta + checkpoint) as i64) / 32 * 31
     }
 
     /// What can be written before fewer free segments than `reserve` plus a checkpoint's are left.
@@ -270,11 +296,21 @@ impl Store {
     pub(crate) fn can_spare(&self, bytes: u64) -> bool {
         self.has_room(self.room_wanted.get().max(bytes))
     }
+    /// Reports [`StoreEvent::Room`] if a caller waits and another try will get a different answer.
     pub(crate) fn say_room(&mut self) {
         let wanted = self.room_wanted.get();
-        if wanted > 0 && self.has_room(wanted) {
-            self.room_wanted.set(0);
-            self.events.push(StoreEvent::Room);
+        let waits_for_space = self.waits_for_space();
+        let is_due = match wanted {
+            0 => self.space_wanted.get().is_some() && !waits_for_space,
+            _ => self.has_room(wanted),
+        };
+        if !is_due {
+            return;
         }
+        self.room_wanted.set(0);
+        if !waits_for_space {
+            self.space_wanted.set(None);
+        }
+        self.events.push(StoreEvent::Room);
     }
 }

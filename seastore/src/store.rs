@@ -1,6 +1,7 @@
 //! [`Store`]: one shard. What callers see; the parts are in `resolve`, `fetch`, `reader`,
 //! `checkpointer`, `cleaner` and `mount`.
 
+mod allocated;
 mod device;
 mod look;
 mod queue;
@@ -162,8 +163,6 @@ pub struct Store {
     pub(crate) bad_anchors: Vec<u64>,
     /// Copies of parts of the newest checkpoint that the mount could not use.
     pub(crate) bad_copies: Vec<BadCopy>,
-    /// A caller waits for room that the pages have that the next checkpoint gives up.
-    pub(crate) pages_wanted: Cell<bool>,
     /// Something cannot go on before the next checkpoint.
     pub(crate) checkpoint_wanted: bool,
     /// Where checkpoints append: segment and block.
@@ -179,7 +178,10 @@ pub struct Store {
     pub(crate) events: Vec<StoreEvent>,
     /// Effects of calls that are given no place for them.
     pub(crate) out: Vec<StoreEffect>,
+    /// Bytes of free segments that a caller waits for.
     pub(crate) room_wanted: Cell<u64>,
+    /// The number of available blocks that a caller waits for.
+    pub(crate) space_wanted: Cell<Option<i64>>,
     pub(crate) counters: StoreCounters,
 }
 
@@ -252,7 +254,6 @@ impl Store {
             bad_anchors: Vec::new(),
             bad_copies: Vec::new(),
             checkpoint_wanted: false,
-            pages_wanted: Cell::new(false),
             meta_head: None,
             cleaner: Cleaner::default(),
             // A zone is reset instead.
@@ -267,6 +268,7 @@ impl Store {
             events: Vec::new(),
             out: Vec::new(),
             room_wanted: Cell::new(0),
+            space_wanted: Cell::new(None),
             counters: StoreCounters::default(),
         }
     }

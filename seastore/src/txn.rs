@@ -223,7 +223,6 @@ impl TxnOp {
                 | Self::OmapRemove { .. }
                 | Self::OmapRemoveRange { .. }
                 | Self::RemoveXattr { .. }
-                | Self::RemoveCollection { .. }
         )
     }
 

@@ -80,6 +80,11 @@ pub(crate) struct Pager {
     reusable: Vec<PageId>,
     /// Freed since the last freeze.
     freed: Vec<PageId>,
+    /// Blocks of the places of those.
+    freed_blocks: u64,
+    freed_blocks_squared: u64,
+    /// Blocks of all pages once the frozen ones are placed, estimated at the freeze.
+    frozen_blocks: u64,
     /// Freed before the freeze of the checkpoint under way.
     freed_frozen: Vec<PageId>,
     checkpointing: bool,
@@ -115,6 +120,9 @@ impl Pager {
             unsettled: None,
             reusable,
             freed: Vec::new(),
+            freed_blocks: 0,
+            freed_blocks_squared: 0,
+            frozen_blocks: 0,
             freed_frozen: Vec::new(),
             checkpointing: false,
             unplaced: 0,
@@ -191,10 +199,15 @@ impl Pager {
         self.changed
     }
 
-    /// Blocks of pages that are of no more use once a checkpoint has passed.
-    pub fn freed_blocks(&self) -> u64 {
-        let freed = self.freed.iter().chain(&self.freed_frozen);
-        freed.filter_map(|id| self.table.get(*id)).map(|place| place.blocks as u64).sum()
+    /// Blocks that all pages will occupy once checkpoints have caught up.
+    pub fn projected_blocks(&self) -> u64 {
+        let placed = self.table.blocks();
+        let frozen = if self.unplaced > 0 { placed.max(self.frozen_blocks) } else { placed };
+        (frozen + self.fresh_bytes() as u64 / BLOCK).saturating_sub(self.freed_blocks)
+    }
+    /// The sum of the squares of the blocks of all pages that have a place and are in use.
+    pub fn placed_blocks_squared(&self) -> u64 {
+        self.table.blocks_squared().saturating_sub(self.freed_blocks_squared)
     }
 
     /// Where to read a page that is not in memory.
@@ -256,6 +269,8 @@ impl Pager {
         assert!(!self.checkpointing, "one checkpoint at a time");
         self.settle();
         self.checkpointing = true;
+        self.frozen_blocks = self.projected_blocks();
+        (self.freed_blocks, self.freed_blocks_squared) = (0, 0);
         let mut pages = Vec::new();
         for id in std::mem::take(&mut self.dirty) {
             let slot = &mut self.slots[id.0 as usize];
@@ -397,6 +412,9 @@ impl Pages for Pager {
             self.fresh_bytes -= slot.fresh();
         }
         self.cache.remove(id);
+        let blocks = self.table.get(id).map_or(0, |place| place.blocks as u64);
+        self.freed_blocks += blocks;
+        self.freed_blocks_squared += blocks * blocks;
         self.freed.push(id);
     }
     fn is_resident(&self, id: PageId) -> bool {

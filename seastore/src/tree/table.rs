@@ -52,6 +52,7 @@ pub(crate) struct PageTable {
     dirty: BTreeSet<u32>,
     /// Of all pages.
     blocks: u64,
+    blocks_squared: u64,
 }
 
 impl PageTable {
@@ -69,10 +70,18 @@ impl PageTable {
             self.places.resize(i + 1, None);
         }
         self.dirty.insert((i / CHUNK_ENTRIES) as u32);
+        self.replace(i, place)
+    }
+    fn replace(&mut self, i: usize, place: Option<Place>) -> Option<Place> {
         let old = std::mem::replace(&mut self.places[i], place);
-        self.blocks += place.map_or(0, |p| p.blocks as u64);
-        self.blocks -= old.map_or(0, |p| p.blocks as u64);
+        let [added, removed] = [place, old].map(|p| p.map_or(0, |p| p.blocks as u64));
+        self.blocks = self.blocks + added - removed;
+        self.blocks_squared = self.blocks_squared + added * added - removed * removed;
         old
+    }
+    /// The sum of the squares of each page's blocks.
+    pub fn blocks_squared(&self) -> u64 {
+        self.blocks_squared
     }
     /// Blocks of all pages.
     pub fn blocks(&self) -> u64 {
@@ -159,12 +168,9 @@ impl PageTable {
         if self.places.len() < end {
             self.places.resize(end, None);
         }
-        let blocks = |places: &[Option<Place>]| -> u64 {
-            places.iter().flatten().map(|p| p.blocks as u64).sum()
-        };
-        self.blocks -= blocks(&self.places[first..end]);
-        self.blocks += blocks(&places);
-        self.places[first..end].copy_from_slice(&places);
+        for (i, place) in (first..).zip(places) {
+            self.replace(i, place);
+        }
         Ok(())
     }
 }

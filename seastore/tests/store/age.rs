@@ -108,10 +108,14 @@ impl Bench {
     /// `Busy` waits; anything else is the answer.
     pub fn submit(&mut self, op: TxnOp) -> Result<(), SubmitError> {
         let begins = !matches!(op, TxnOp::Remove { .. });
+        self.submit_all(vec![op], begins)
+    }
+    /// With `begins` it first waits until the store accepts new operations, as a client's write does.
+    pub fn submit_all(&mut self, ops: Vec<TxnOp>, begins: bool) -> Result<(), SubmitError> {
         let mut tries = 0;
         loop {
             if !begins || self.store.accepting() {
-                let answer = self.store.submit(vec![op.clone()].into(), 0);
+                let answer = self.store.submit(ops.clone().into(), 0);
                 if answer != Err(SubmitError::Busy) {
                     return answer;
                 }

@@ -16,6 +16,7 @@ mod limits;
 mod memory;
 mod model;
 mod mount;
+mod reserves;
 mod rot;
 mod world;
 mod zoned;
