@@ -23,6 +23,8 @@ pub struct Called<'a> {
     pub kind: Option<EntityKind>,
 }
 
+// A method that is left out would get the trait's default instead of the wrapped server's answer.
+#[deny(clippy::missing_trait_methods)]
 impl AuthServer for Called<'_> {
     fn methods(&mut self, peer: EntityKind) -> Vec<AuthMethod> {
         self.auth.methods(peer)
@@ -35,6 +37,9 @@ impl AuthServer for Called<'_> {
     }
     fn service_secret(&mut self, service: EntityKind, id: u64) -> Option<CryptoKey> {
         self.auth.service_secret(service, id)
+    }
+    fn takes_untagged(&mut self, service: EntityKind, id: u64) -> bool {
+        self.auth.takes_untagged(service, id)
     }
     fn current_secret(&mut self, service: EntityKind) -> Option<(u64, CryptoKey)> {
         self.auth.current_secret(service)

@@ -1,6 +1,7 @@
 //! Two nodes in memory whose byte streams are chopped at random and cut at chosen places.
 
 mod called;
+mod upgrade;
 
 use super::*;
 use crate::auth::cephx::tests::Keys;

@@ -22,6 +22,7 @@ struct Map(Epoch, Mapping, [u32; 3], [u32; 3]);
 
 /// A map of which an OSD hears when it starts, before it is up itself.
 struct Past<'a>(&'a Map);
+#[deny(clippy::missing_trait_methods)]
 impl MapView for Past<'_> {
     fn epoch(&self) -> Epoch {
         self.0.epoch()
@@ -40,6 +41,9 @@ impl MapView for Past<'_> {
     }
     fn is_dead(&self, osd: OsdId) -> bool {
         self.0.is_dead(osd)
+    }
+    fn is_lost(&self, osd: OsdId) -> bool {
+        self.0.is_lost(osd)
     }
     fn answered_at(&self, osd: OsdId) -> Instant {
         self.0.answered_at(osd)

@@ -2,8 +2,9 @@
 
 use std::fs::File;
 use std::os::unix::fs::FileExt;
+use std::rc::Rc;
 use std::time::{Duration, Instant as Clock};
-use types::node::{Effect, Input, Node};
+use types::node::{Effect, Input, Node, ReceiveMemory, StageProbes, Transports, WriteMemory};
 use types::time::{Instant, Now};
 
 /// The time for which this thread has had a CPU. Where Linux does not say, time as it passes.
@@ -39,8 +40,25 @@ impl<N> Timed<N> {
     }
 }
 
+#[deny(clippy::missing_trait_methods)]
 impl<N: Node> Node for Timed<N> {
     type Hop = N::Hop;
+
+    fn use_memory(&mut self, memory: Rc<dyn WriteMemory>) {
+        self.node.use_memory(memory);
+    }
+
+    fn use_receive_memory(&mut self, memory: Rc<dyn ReceiveMemory>) {
+        self.node.use_receive_memory(memory);
+    }
+
+    fn use_probes(&mut self, probes: Rc<dyn StageProbes>) {
+        self.node.use_probes(probes);
+    }
+
+    fn use_transports(&mut self, transports: Rc<dyn Transports>) {
+        self.node.use_transports(transports);
+    }
 
     fn handle(&mut self, now: Now, input: Input<N::Hop>, effects: &mut Vec<Effect<N::Hop>>) {
         let begin = self.cpu.time();
