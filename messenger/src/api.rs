@@ -30,6 +30,7 @@ pub struct Limits {
     pub send_queue_bytes: usize,
     /// Connections that were accepted and still exist.
     pub accepted_max: usize,
+    /// Segments of one message. A longer message is discarded and refused ([`crate::oversized`]).
     pub front_bytes_max: u32,
     pub middle_bytes_max: u32,
     pub data_bytes_max: u32,
@@ -44,6 +45,15 @@ pub struct Limits {
     /// Lossless peers redial after this, doubled at each failure up to `backoff_max`.
     pub backoff_min: Duration,
     pub backoff_max: Duration,
+}
+impl Limits {
+    /// Whether a message with a front, middle and data of these lengths may be buffered. `bytes_max` bounds
+    /// their sum.
+    pub(crate) fn admits(&self, lens: [usize; 3], bytes_max: Option<usize>) -> bool {
+        let bounds = [self.front_bytes_max, self.middle_bytes_max, self.data_bytes_max];
+        lens.iter().zip(bounds).all(|(len, bound)| *len <= bound as usize)
+            && bytes_max.is_none_or(|max| lens.iter().sum::<usize>() <= max)
+    }
 }
 impl Default for Limits {
     fn default() -> Self {
@@ -85,6 +95,8 @@ pub struct MessengerConfig {
     pub features: u64,
     /// Features that clients must have to be let in. Peers that are daemons need only MSG_ADDR2.
     pub features_required_of_clients: u64,
+    /// Bound of one message from a client, all segments together, if it is to be below `limits`.
+    pub client_message_bytes_max: Option<usize>,
     /// Kinds of peers with which accepted sessions are lossless; every other is lossy.
     pub lossless_peers: Vec<EntityKind>,
     /// First id for connections that this messenger dials: nodes with several messengers give each
@@ -104,6 +116,7 @@ impl MessengerConfig {
             modes_to_service: vec![Mode::Crc, Mode::Secure],
             features: features::PACIFIC,
             features_required_of_clients: features::MSG_ADDR2,
+            client_message_bytes_max: None,
             lossless_peers: Vec::new(),
             first_conn: 1,
             limits: Limits::default(),

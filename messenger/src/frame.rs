@@ -10,6 +10,7 @@ pub use header::{MESSAGE_HEADER, MessageHeader};
 
 use crate::api::Limits;
 use crate::message::Data;
+use crate::oversized::Discard;
 use bytes::{Buf, Bytes, BytesMut};
 use ring::aead::{AES_128_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
 use std::fmt;
@@ -191,7 +192,10 @@ struct Head {
     tag: u8,
     count: usize,
     lens: [usize; 4],
+    /// Bytes to buffer: the whole frame, or an oversized MESSAGE up to the end of its header.
     total: usize,
+    /// Bytes of an oversized MESSAGE after its header; 0 for every other frame.
+    excess: usize,
 }
 
 /// A frame. Segments share the receive buffer's memory.
@@ -217,6 +221,8 @@ pub enum Step {
     Frame(Frame),
     /// The sender gave this frame up; it was dropped.
     Aborted,
+    /// A MESSAGE above the limits. Its header is verified; the rest was discarded as it arrived.
+    Oversized(MessageHeader),
     /// Nothing more until the buffer holds this many bytes.
     Need(usize),
 }
@@ -231,9 +237,18 @@ pub struct FrameReader {
     /// bytes nothing has to be checked again.
     known: Option<[u8; PREAMBLE]>,
     head: Head,
+    /// Bound of front, middle and data together, if there is one besides the limits of each.
+    message_bytes_max: Option<usize>,
+    discard: Option<Discard>,
 }
 
 impl FrameReader {
+    /// Treats messages with more than `bytes` of front, middle and data together as oversized.
+    pub fn limit_messages(&mut self, bytes: usize) {
+        self.message_bytes_max = Some(bytes);
+        self.known = None;
+    }
+
     /// From the next frame on the stream is encrypted. `server`: this end accepted the connection.
     pub fn secure(&mut self, keys: &SecureKeys, server: bool) {
         let nonce = if server { &keys.to_server } else { &keys.to_client };
@@ -261,6 +276,9 @@ impl FrameReader {
         limits: &Limits,
         messages: bool,
     ) -> Result<Step, FrameError> {
+        if self.discard.is_some() {
+            return Ok(self.discard(buf));
+        }
         if !self.begun {
             let wanted = if self.gcm.is_some() { SECURE_HEAD } else { PREAMBLE };
             if buf.len() < wanted {
@@ -272,7 +290,8 @@ impl FrameReader {
             let bytes = buf.first_chunk().expect("it is long enough");
             if self.known.as_ref() != Some(bytes) {
                 self.known = None;
-                self.head = parse_preamble(bytes, self.gcm.is_some(), limits)?;
+                self.head =
+                    parse_preamble(bytes, self.gcm.is_some(), limits, self.message_bytes_max)?;
                 self.known = Some(*bytes);
             }
             if self.head.tag == tag::MESSAGE && !messages {
@@ -285,14 +304,43 @@ impl FrameReader {
             return Ok(Step::Need(head.total));
         }
         let frame = buf.split_to(head.total);
+        if head.excess > 0 {
+            self.begin_discard(&frame)?;
+            return Ok(self.discard(buf));
+        }
         match &mut self.gcm {
             Some(gcm) => secure_frame(gcm, frame, head),
             None => crc_frame(frame, head),
         }
     }
+
+    /// `start` is an oversized MESSAGE up to the end of its header.
+    #[cold]
+    fn begin_discard(&mut self, start: &[u8]) -> Result<(), FrameError> {
+        let (header, crc) =
+            start[PREAMBLE..].split_first_chunk().expect("parse_preamble checked it");
+        match &mut self.gcm {
+            // The header was authenticated with the preamble. The discarded rest has one nonce.
+            Some(gcm) => drop(gcm.nonce()?),
+            None if crc == crc32c(!0, header).to_le_bytes() => {}
+            None => return Err(FrameError::SegmentCrc { segment: 0 }),
+        }
+        self.discard = Some(Discard::new(MessageHeader::decode(header), self.head.excess));
+        Ok(())
+    }
+
+    #[cold]
+    fn discard(&mut self, buf: &mut BytesMut) -> Step {
+        Discard::advance(&mut self.discard, buf).map_or(Step::Need(1), Step::Oversized)
+    }
 }
 
-fn parse_preamble(p: &[u8; PREAMBLE], secure: bool, limits: &Limits) -> Result<Head, FrameError> {
+fn parse_preamble(
+    p: &[u8; PREAMBLE],
+    secure: bool,
+    limits: &Limits,
+    message_bytes_max: Option<usize>,
+) -> Result<Head, FrameError> {
     let crc = u32::from_le_bytes(p[28..32].try_into().expect("4 bytes"));
     if crc32c(0, &p[..28]) != crc {
         return Err(FrameError::PreambleCrc);
@@ -307,27 +355,15 @@ fn parse_preamble(p: &[u8; PREAMBLE], secure: bool, limits: &Limits) -> Result<H
     if p[26] != 0 {
         return Err(FrameError::Flags(p[26]));
     }
-    let bounds = match tag {
-        tag::MESSAGE => [
-            MESSAGE_HEADER as u32,
-            limits.front_bytes_max,
-            limits.middle_bytes_max,
-            limits.data_bytes_max,
-        ],
-        _ => [CONTROL_BYTES_MAX as u32, 0, 0, 0],
-    };
     let count = count as usize;
     let mut lens = [0; 4];
-    for segment in 0..4 {
+    for (segment, len) in lens.iter_mut().enumerate().take(count) {
         let at = 2 + 6 * segment;
         let bytes = u32::from_le_bytes(p[at..at + 4].try_into().expect("4 bytes"));
-        if segment >= count {
-            continue;
-        }
-        if bytes > bounds[segment] {
+        if segment == 0 && bytes as usize > CONTROL_BYTES_MAX {
             return Err(FrameError::TooLong { segment, bytes });
         }
-        lens[segment] = bytes as usize;
+        *len = bytes as usize;
     }
     if tag == tag::MESSAGE && lens[0] != MESSAGE_HEADER {
         return Err(FrameError::TooLong { segment: 0, bytes: lens[0] as u32 });
@@ -351,7 +387,12 @@ fn parse_preamble(p: &[u8; PREAMBLE], secure: bool, limits: &Limits) -> Result<H
             total += lens[1..count].iter().sum::<usize>() + EPILOGUE_CRC;
         }
     }
-    Ok(Head { tag, count, lens, total })
+    let payload = [lens[1], lens[2], lens[3]];
+    if !limits.admits(payload, message_bytes_max) {
+        let start = if secure { SECURE_HEAD } else { PREAMBLE + MESSAGE_HEADER + 4 };
+        return Ok(Head { tag, count, lens, total: start, excess: total - start });
+    }
+    Ok(Head { tag, count, lens, total, excess: 0 })
 }
 
 fn late_status(status: u8) -> Result<bool, FrameError> {

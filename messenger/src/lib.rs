@@ -8,6 +8,7 @@ pub mod link;
 pub mod message;
 pub mod messages;
 pub mod mon_client;
+pub mod oversized;
 pub mod table;
 /// The name of [`link`] in earlier releases.
 #[doc(hidden)]

@@ -94,6 +94,8 @@ pub enum LinkEvent {
         ack_seq: u64,
         msg: Message,
     },
+    /// A message above the limits was discarded.
+    Oversized(MessageHeader),
     Ack {
         seq: u64,
     },
@@ -319,6 +321,9 @@ impl Link {
                             return Ok(Next::Wants(bytes));
                         }
                         Ok(Step::Aborted) => *cx.frames_aborted += 1,
+                        Ok(Step::Oversized(header)) => {
+                            return Ok(Next::Event(LinkEvent::Oversized(header)));
+                        }
                         Ok(Step::Frame(frame)) if ready && frame.tag == tag::MESSAGE => {
                             return Ok(Next::Event(message_from(frame)));
                         }
@@ -437,6 +442,11 @@ impl Link {
     pub fn set_ready(&mut self) {
         debug_assert_eq!(self.state, State::Ident);
         self.state = State::Ready;
+    }
+
+    /// Treats messages with more than `bytes` in all segments together as oversized.
+    pub fn limit_messages(&mut self, bytes: usize) {
+        self.reader.limit_messages(bytes);
     }
 
     pub fn send_keepalive(&mut self, now: Now, out: &mut Vec<Bytes>) -> Result<(), CloseCause> {

@@ -1,9 +1,11 @@
 //! All connections of one node.
 //!
 //! Start with [`Messenger::handle`]. `conn.rs` has what is kept per connection and per session,
-//! `sessions.rs` decides what IDENT and SESSION_* frames mean, `timers.rs` what happens with time.
+//! `sessions.rs` decides what IDENT and SESSION_* frames mean, `timers.rs` what happens with time,
+//! `oversized.rs` what becomes of a message above the limits.
 
 mod conn;
+mod oversized;
 mod sessions;
 mod timers;
 
@@ -150,16 +152,13 @@ impl Messenger {
     }
 
     /// Sends, or queues while the session is not ready. Dropped if the session is gone.
-    pub fn send<H>(&mut self, _now: Now, conn: ConnId, mut msg: Message, fx: &mut Vec<Effect<H>>) {
+    pub fn send<H>(&mut self, now: Now, conn: ConnId, mut msg: Message, fx: &mut Vec<Effect<H>>) {
         let Some(s) = self.sessions.get_mut(&conn) else { return };
         let transport = s.transport.and_then(|t| Some((t, self.transports.get_mut(&t)?)));
         let unsent = transport.as_ref().map_or(0, |(_, t)| t.unsent);
         let bytes = message_bytes(&msg);
         if s.queued(unsent) + bytes > 2 * self.config.limits.send_queue_bytes {
-            self.counters.send_queue_full += 1;
-            self.end_session(conn, fx);
-            self.pending.push(Event::Closed { conn, why: CloseCause::SendQueueFull });
-            return;
+            return self.on_send_queue_overflow(now, conn, &msg, fx);
         }
         match transport {
             // A ready session has nothing that waits, unless its key is used up.

@@ -55,6 +55,10 @@ const HEALTH_AT_LAST: Duration = Duration::from_secs(20);
 /// PGs that health looks at in a second: with more of them it is compared less often.
 const HEALTH_PGS: u32 = 200_000;
 
+/// Largest request of a client. Requests travel on between monitors, inside forwarded messages and log entries,
+/// and those must stay far below the messenger's limits.
+const REQUEST_BYTES_MAX: usize = 16 << 20;
+
 /// What a monitor is started with.
 #[derive(Debug, Clone)]
 pub struct Config {
@@ -197,6 +201,7 @@ impl Monitor {
         let manager = manager::addrs(&config.addrs);
         let mut messenger_config = MessengerConfig::new(name, config.addrs.clone());
         messenger_config.features_required_of_clients = types::features::REQUIRED_OF_CLIENTS;
+        messenger_config.client_message_bytes_max = Some(REQUEST_BYTES_MAX);
         messenger_config.lossless_peers = vec![EntityKind::Mon];
         messenger_config.limits.backoff_max = peers::REDIAL;
         if let Some(addrs) = manager {
@@ -473,7 +478,10 @@ impl Monitor {
     /// To a client of this monitor, or of another one that has asked for it.
     pub(crate) fn send(&mut self, now: Now, conn: ConnId, msg: Message, fx: &mut Fx) {
         match callers::is_remote(conn) {
-            true => self.send_back(now, conn, 0, Some(msg), fx),
+            true => {
+                let msg = messenger::oversized::fit_reply(msg, &self.messenger.config().limits);
+                self.send_back(now, conn, 0, Some(msg), fx)
+            }
             false => self.messenger.send(now, conn, msg, fx),
         }
     }

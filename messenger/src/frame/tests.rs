@@ -181,14 +181,11 @@ fn lengths_are_refused_before_anything_is_allocated() {
         buf.extend_from_slice(&preamble(tag, count, lens));
         FrameReader::default().next(&mut buf, &limits, true).unwrap_err()
     };
-    assert_eq!(
-        refused(tag::MESSAGE, 4, [41, 0, 0, 101]),
-        FrameError::TooLong { segment: 3, bytes: 101 }
-    );
-    assert_eq!(
-        refused(tag::MESSAGE, 2, [41, (112 << 20) + 1, 0, 0]),
-        FrameError::TooLong { segment: 1, bytes: (112 << 20) + 1 }
-    );
+    for (count, lens) in [(4, [41, 0, 0, 101]), (2, [41, (112 << 20) + 1, 0, 0])] {
+        let mut buf = BytesMut::from(&preamble(tag::MESSAGE, count, lens)[..]);
+        let step = FrameReader::default().next(&mut buf, &limits, true);
+        assert_eq!(step, Ok(Step::Need(PREAMBLE + MESSAGE_HEADER + 4)), "only the header");
+    }
     assert_eq!(
         refused(tag::MESSAGE, 1, [40, 0, 0, 0]),
         FrameError::TooLong { segment: 0, bytes: 40 }

@@ -68,6 +68,7 @@ impl Messenger {
     ) -> Result<(), CloseCause> {
         match event {
             LinkEvent::Message { .. } => unreachable!("on_received takes messages"),
+            LinkEvent::Oversized(header) => self.on_oversized(now, conn, header, events, fx),
             LinkEvent::ClientIdent(ident) => self.on_client_ident(conn, ident, events, fx),
             LinkEvent::Reconnect(reconnect) => self.on_reconnect(conn, reconnect, events, fx),
             LinkEvent::AuthRefused { errno, methods, modes } => {
@@ -465,6 +466,9 @@ impl Messenger {
         let socket = t.socket;
         let identity = t.link.identity().expect("authenticated").clone();
         let s = self.sessions.get_mut(&id).expect("it is being handled");
+        if let (EntityKind::Client, Some(bytes)) = (s.kind, self.config.client_message_bytes_max) {
+            t.link.limit_messages(bytes);
+        }
         s.ready = true;
         s.backoff = std::time::Duration::ZERO;
         let num = match s.kind {

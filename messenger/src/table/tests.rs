@@ -1,6 +1,7 @@
 //! Two nodes in memory whose byte streams are chopped at random and cut at chosen places.
 
 mod called;
+mod oversized;
 mod upgrade;
 
 use super::*;
