@@ -50,7 +50,18 @@ impl EntityAddr {
     pub fn msgr2(sock: SocketAddr, nonce: u32) -> Self {
         Self { kind: AddrKind::Msgr2, nonce, sock: Some(sock) }
     }
+    /// An address of the legacy protocol, msgr v1.
+    pub fn legacy(sock: SocketAddr, nonce: u32) -> Self {
+        Self { kind: AddrKind::Legacy, nonce, sock: Some(sock) }
+    }
 }
+
+/// The default ports of a monitor, for msgr2 and for the legacy protocol.
+pub const MON_PORT: u16 = 3300;
+pub const MON_PORT_LEGACY: u16 = 6789;
+
+/// Length of an address in its legacy encoding: type, nonce and `sockaddr_storage`.
+pub const LEGACY_ADDR_BYTES: usize = 136;
 
 const FAMILY_INET: u16 = 2;
 const FAMILY_INET6: u16 = 10;
@@ -80,6 +91,37 @@ impl Encode for EntityAddr {
                 }
             }
         })
+    }
+}
+
+impl EntityAddr {
+    /// Appends the encoding that the legacy protocol's banner has. It does not keep the kind.
+    pub fn encode_legacy(&self, out: &mut Vec<u8>) {
+        let end = out.len() + LEGACY_ADDR_BYTES;
+        0u32.encode(out);
+        self.nonce.encode(out);
+        match self.sock {
+            None => {}
+            Some(SocketAddr::V4(a)) => {
+                out.extend_from_slice(&FAMILY_INET.to_be_bytes());
+                out.extend_from_slice(&a.port().to_be_bytes());
+                out.extend_from_slice(&a.ip().octets());
+            }
+            Some(SocketAddr::V6(a)) => {
+                out.extend_from_slice(&FAMILY_INET6.to_be_bytes());
+                out.extend_from_slice(&a.port().to_be_bytes());
+                a.flowinfo().encode(out);
+                out.extend_from_slice(&a.ip().octets());
+                a.scope_id().encode(out);
+            }
+        }
+        out.resize(end, 0);
+    }
+
+    /// Reads the encoding of [`Self::encode_legacy`]. The type field is ignored, as peers disagree about it.
+    pub fn decode_legacy(r: &mut Reader<'_>) -> Result<Self> {
+        r.skip("legacy address", 1)?;
+        Self::decode_after(0, r)
     }
 }
 
@@ -180,8 +222,31 @@ impl EntityAddrVec {
     pub fn msgr2(&self) -> Option<&EntityAddr> {
         self.0.iter().find(|a| a.kind == AddrKind::Msgr2)
     }
+    /// The address of the legacy protocol, if there is one.
+    pub fn legacy(&self) -> Option<&EntityAddr> {
+        self.0.iter().find(|a| a.kind == AddrKind::Legacy)
+    }
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
+    }
+    /// The addresses of a new monitor whose msgr2 address is `sock`. On the default port its legacy port is the
+    /// default too. Otherwise both protocols share the port, so that clusters on one machine do not collide.
+    pub fn of_monitor(sock: SocketAddr) -> Self {
+        let mut legacy = sock;
+        if sock.port() == MON_PORT {
+            legacy.set_port(MON_PORT_LEGACY);
+        }
+        Self(vec![EntityAddr::msgr2(sock, 0), EntityAddr::legacy(legacy, 0)])
+    }
+    /// Parses one address, or a list such as `[v2:10.0.0.1:3300,v1:10.0.0.1:6789]`. An address without a prefix
+    /// is one of msgr2.
+    pub fn parse(text: &str) -> Option<Self> {
+        let one = |text: &str| EntityAddr::parse(text.trim(), AddrKind::Msgr2);
+        // An IPv6 address begins with a bracket too.
+        one(text).map(Self::one).or_else(|| {
+            let list = text.trim().strip_prefix('[')?.strip_suffix(']')?;
+            list.split(',').map(one).collect::<Option<_>>().map(Self)
+        })
     }
 }
 impl Encode for EntityAddrVec {
@@ -209,6 +274,45 @@ impl fmt::Display for EntityAddrVec {
                 }
                 write!(f, "]")
             }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn address_vectors_are_parsed_in_order() {
+        for (text, shown) in [
+            ("10.0.0.1:3300", "v2:10.0.0.1:3300/0"),
+            ("[fd00::1]:3300", "v2:[fd00::1]:3300/0"),
+            ("[v1:10.0.0.1:6789, v2:10.0.0.1:3300/5]", "[v1:10.0.0.1:6789/0,v2:10.0.0.1:3300/5]"),
+            ("[v2:[fd00::1]:3300,v1:[fd00::1]:6789]", "[v2:[fd00::1]:3300/0,v1:[fd00::1]:6789/0]"),
+        ] {
+            assert_eq!(EntityAddrVec::parse(text).unwrap().to_string(), shown);
+        }
+        for text in ["", "[]", "10.0.0.1", "[v2:10.0.0.1:3300", "[v2:10.0.0.1:3300,v3:10.0.0.1:1]"]
+        {
+            assert_eq!(EntityAddrVec::parse(text), None, "{text}");
+        }
+    }
+
+    #[test]
+    fn only_a_monitor_on_the_default_port_takes_the_default_legacy_port() {
+        let of = |sock: &str| EntityAddrVec::of_monitor(sock.parse().unwrap()).to_string();
+        assert_eq!(of("10.0.0.1:3300"), "[v2:10.0.0.1:3300/0,v1:10.0.0.1:6789/0]");
+        assert_eq!(of("10.0.0.1:4400"), "[v2:10.0.0.1:4400/0,v1:10.0.0.1:4400/0]");
+    }
+
+    #[test]
+    fn the_legacy_encoding_has_a_big_endian_family() {
+        for (sock, family) in [("10.0.0.1:6789", 2), ("[fd00::1]:6789", 10)] {
+            let addr = EntityAddr::legacy(sock.parse().unwrap(), 7);
+            let mut bytes = Vec::new();
+            addr.encode_legacy(&mut bytes);
+            assert_eq!(bytes[..12], [0, 0, 0, 0, 7, 0, 0, 0, 0, family, 0x1a, 0x85]);
+            assert_eq!(EntityAddr::from_slice(&bytes), Ok(addr));
         }
     }
 }

@@ -4,6 +4,10 @@
 /// Exactly what Pacific (16.2.15) daemons and clients advertise.
 pub const PACIFIC: u64 = 0x3f01_cfbd_fffd_ffff;
 pub const MSG_ADDR2: u64 = 1 << 59;
+/// Messages of the legacy protocol have a signature in their footer.
+pub const MSG_AUTH: u64 = 1 << 23;
+/// Authorizers are challenged, and signatures cover the lengths of segments.
+pub const CEPHX_V2: u64 = 1 << 61 | INCARNATION_2;
 pub const CRUSH_TUNABLES: u64 = 1 << 18;
 pub const CRUSH_TUNABLES2: u64 = 1 << 25;
 pub const OSDHASHPSPOOL: u64 = 1 << 30;
