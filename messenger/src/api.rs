@@ -82,6 +82,7 @@ pub struct MessengerConfig {
     /// ([`crate::table::Messenger::set_name`]).
     pub name: EntityName,
     /// Where we listen, as peers know it from maps (kind, port and nonce included). Empty for clients.
+    /// With a legacy address among them, clients may speak msgr v1 on its port.
     pub addrs: EntityAddrVec,
     /// Where else we can be dialled. Peers that do so know the address from elsewhere than maps.
     pub also_at: EntityAddrVec,

@@ -1,9 +1,10 @@
-//! msgr2 frames and sessions, cephx, and every message.
+//! msgr2 frames and sessions, the legacy protocol for clients, cephx, and every message.
 
 mod api;
 pub mod auth;
 pub mod caps;
 pub mod frame;
+pub mod legacy;
 pub mod link;
 pub mod message;
 pub mod messages;

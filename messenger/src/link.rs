@@ -3,6 +3,9 @@
 //!
 //! What IDENT and SESSION_* frames mean is decided by the table, which knows the other connections;
 //! here they are only read and written.
+//!
+//! On the port of our legacy address the client's banner chooses the protocol. If it is that of msgr v1, the
+//! connection is handed to [`crate::legacy`].
 
 pub mod called;
 mod handshake;
@@ -14,6 +17,7 @@ use crate::auth::cephx::mon::MonExchange;
 use crate::auth::crypto::CryptoKey;
 use crate::auth::{AuthMethod, AuthName, AuthReply, AuthServer, ClientAuth, Mode, PeerCaps};
 use crate::frame::{Frame, FrameError, FrameReader, FrameWriter, MessageHeader, Step, tag};
+use crate::legacy::{self, LegacyLink};
 use crate::message::{Data, Message};
 use bytes::{Bytes, BytesMut};
 use called::{AlsoAs, Called, called_as};
@@ -73,6 +77,8 @@ pub enum LinkEvent {
         modes: Vec<u32>,
     },
     ClientIdent(ClientIdent),
+    /// A client of the legacy protocol is authenticated. It has been told that its session is ready.
+    LegacyClient(Box<legacy::Client>),
     Reconnect(Reconnect),
     ServerIdent(ServerIdent),
     ReconnectOk {
@@ -104,6 +110,12 @@ pub enum LinkEvent {
 /// Which frame is expected next.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum State {
+    /// Accepting: the client's banner decides between msgr2 and the legacy protocol.
+    EitherBanner,
+    /// [`Link::legacy`] has the connection.
+    Legacy {
+        ready: bool,
+    },
     Banner,
     BannerPayload {
         len: usize,
@@ -165,6 +177,8 @@ pub struct Link {
     identity: Option<Identity>,
     /// A monitor's challenge, once it is out.
     challenge: u64,
+    /// Present while the connection is, or may turn out to be, one of the legacy protocol.
+    legacy: Option<Box<LegacyLink>>,
 }
 
 fn broken(rule: &'static str) -> CloseCause {
@@ -180,6 +194,11 @@ impl Link {
     /// The accepting end. `socket`: the peer's TCP address.
     pub fn accept(socket: EntityAddr) -> Self {
         Self::new(true, socket, None, None, Vec::new())
+    }
+
+    /// The accepting end on a port that serves both protocols.
+    pub(crate) fn accept_either(socket: EntityAddr, legacy: LegacyLink) -> Self {
+        Self { state: State::EitherBanner, legacy: Some(Box::new(legacy)), ..Self::accept(socket) }
     }
 
     /// The dialling end; `modes` best first.
@@ -220,11 +239,16 @@ impl Link {
             our_addr: None,
             identity: None,
             challenge: 0,
+            legacy: None,
         }
     }
 
-    /// Call once when TCP stands: the banner goes out at once, both ends alike.
+    /// Call once when TCP stands: the banner goes out at once, both ends alike. On a port of both protocols
+    /// it waits for the client's, which clients of either protocol send without waiting.
     pub fn start(&mut self, out: &mut Vec<Bytes>) {
+        if self.state == State::EitherBanner {
+            return;
+        }
         let mut banner = BANNER.to_vec();
         16u16.encode(&mut banner);
         REVISION_1.encode(&mut banner);
@@ -234,7 +258,7 @@ impl Link {
     }
 
     pub fn is_ready(&self) -> bool {
-        self.state == State::Ready
+        matches!(self.state, State::Ready | State::Legacy { ready: true })
     }
     /// From HELLO.
     pub fn peer_kind(&self) -> Option<EntityKind> {
@@ -257,7 +281,10 @@ impl Link {
 
     /// Where the data of the frame that has begun lie in it.
     pub fn data_at(&self) -> Option<usize> {
-        self.reader.data_at()
+        match &self.legacy {
+            Some(legacy) => legacy.stream().data_at(),
+            None => self.reader.data_at(),
+        }
     }
 
     /// The next event in `buf`, or how many bytes `buf` must hold before there can be one.
@@ -269,6 +296,12 @@ impl Link {
     ) -> Result<Next, CloseCause> {
         loop {
             match self.state {
+                State::EitherBanner => {
+                    if !self.choose_protocol(buf, cx.out) {
+                        return Ok(Next::Wants(legacy::BANNER.len()));
+                    }
+                }
+                State::Legacy { .. } => return self.next_legacy(cx, buf),
                 State::Banner => {
                     let at = buf.len().min(BANNER.len());
                     // A stranger is told from the first wrong byte, without waiting for eight.
@@ -342,6 +375,38 @@ impl Link {
         }
     }
 
+    /// Answers the banner that `buf` begins with. Returns false if it is too short to tell.
+    #[cold]
+    fn choose_protocol(&mut self, buf: &[u8], out: &mut Vec<Bytes>) -> bool {
+        match &self.legacy {
+            Some(legacy) if buf.starts_with(legacy::BANNER) => {
+                self.state = State::Legacy { ready: false };
+                legacy.start(out);
+            }
+            _ if legacy::BANNER.starts_with(buf) => return false,
+            _ => {
+                (self.state, self.legacy) = (State::Banner, None);
+                self.start(out);
+            }
+        }
+        true
+    }
+
+    /// Not inlined, to keep the loop of msgr2 small.
+    #[inline(never)]
+    fn next_legacy(
+        &mut self,
+        cx: &mut LinkContext<'_>,
+        buf: &mut BytesMut,
+    ) -> Result<Next, CloseCause> {
+        let next = self.legacy.as_mut().expect("the state says so").next(cx, buf)?;
+        if let Next::Event(LinkEvent::LegacyClient(client)) = &next {
+            self.peer_kind = Some(EntityKind::Client);
+            self.identity = Some(client.identity.clone());
+        }
+        Ok(next)
+    }
+
     fn send_hello(&mut self, kind: EntityKind, out: &mut Vec<Bytes>) -> Result<(), CloseCause> {
         let mut hello = vec![kind as u8];
         self.socket.encode(&mut hello);
@@ -371,7 +436,10 @@ impl Link {
         frame: Frame,
     ) -> Result<Option<LinkEvent>, CloseCause> {
         match self.state {
-            State::Banner | State::BannerPayload { .. } => unreachable!("no frames before HELLO"),
+            State::EitherBanner
+            | State::Legacy { .. }
+            | State::Banner
+            | State::BannerPayload { .. } => unreachable!("no frames before HELLO"),
             State::Hello | State::Auth | State::Signature => self.on_handshake(cx, frame),
             State::Ident => self.on_ident(frame).map(Some),
             State::Ready => self.on_ready(cx, frame),
@@ -440,13 +508,21 @@ impl Link {
 
     /// The session stands: messages may flow from now on.
     pub fn set_ready(&mut self) {
-        debug_assert_eq!(self.state, State::Ident);
-        self.state = State::Ready;
+        self.state = match self.state {
+            State::Legacy { .. } => State::Legacy { ready: true },
+            state => {
+                debug_assert_eq!(state, State::Ident);
+                State::Ready
+            }
+        };
     }
 
     /// Treats messages with more than `bytes` in all segments together as oversized.
     pub fn limit_messages(&mut self, bytes: usize) {
-        self.reader.limit_messages(bytes);
+        match &mut self.legacy {
+            Some(legacy) => legacy.stream_mut().limit_messages(Some(bytes)),
+            None => self.reader.limit_messages(bytes),
+        }
     }
 
     pub fn send_keepalive(&mut self, now: Now, out: &mut Vec<Bytes>) -> Result<(), CloseCause> {
@@ -465,6 +541,10 @@ impl Link {
         msg: &Message,
         out: &mut Vec<Bytes>,
     ) -> Result<usize, CloseCause> {
+        if let Some(legacy) = &mut self.legacy {
+            // It numbers messages itself, as it may have sent some before the session was ready.
+            return Ok(legacy.stream_mut().send(msg, out));
+        }
         let &Message { tid, kind, priority, version, compat, .. } = msg;
         let header = MessageHeader { seq, tid, kind, priority, version, compat, ack_seq };
         Ok(self.writer.message(&header, &msg.front, &msg.middle, &msg.data, out)?)

@@ -11,6 +11,7 @@ mod timers;
 
 pub use crate::api::*;
 pub use crate::auth::{AuthServer, ClientAuth, NoServer};
+use crate::legacy::LegacyLink;
 use crate::link::{Link, LinkContext, LinkEvent, Next};
 use crate::message::Message;
 use bytes::{Bytes, BytesMut};
@@ -225,7 +226,7 @@ impl Messenger {
     ) -> Option<Input<H>> {
         events.append(&mut self.pending);
         match input {
-            Input::Accepted { conn, peer, .. } => self.on_accepted(now, conn, peer, fx),
+            Input::Accepted { conn, local, peer } => self.on_accepted(now, conn, local, peer, fx),
             Input::Connected { conn, .. } if self.transports.contains_key(&conn) => {
                 self.on_connected(now, conn, fx)
             }
@@ -285,6 +286,7 @@ impl Messenger {
         &mut self,
         now: Now,
         conn: ConnId,
+        local: SocketAddr,
         peer: SocketAddr,
         fx: &mut Vec<Effect<H>>,
     ) {
@@ -295,7 +297,11 @@ impl Messenger {
             return;
         }
         self.accepted_count += 1;
-        let link = Link::accept(EntityAddr::msgr2(peer, 0));
+        let socket = EntityAddr::msgr2(peer, 0);
+        let link = match LegacyLink::accept(&self.config, local, peer) {
+            Some(legacy) => Link::accept_either(socket, legacy),
+            None => Link::accept(socket),
+        };
         self.transports.insert(conn, Transport::new(link, None, peer, now.mono));
         self.arm_transport(conn);
         self.on_connected(now, conn, fx);

@@ -4,7 +4,10 @@
 mod bodies;
 #[path = "../fuzz/harness.rs"]
 mod harness;
+#[path = "../fuzz/legacy_server.rs"]
+mod legacy_server;
 
+mod legacy;
 mod lossless;
 mod peer;
 mod seeds;

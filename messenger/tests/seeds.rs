@@ -2,7 +2,7 @@
 //! of sessions and frames anew from two messengers that talk to each other, and adds those of messages
 //! between OSDs that are not there.
 
-use crate::{bodies, harness};
+use crate::{bodies, harness, legacy, legacy_server};
 use bytes::{Bytes, BytesMut};
 use harness::{NOW, OneKey, connect, end};
 use messenger::Message;
@@ -131,6 +131,24 @@ fn sessions() {
         harness::session(bytes);
     };
     run(target, &seeds("session"), 4000);
+}
+
+#[test]
+fn legacy_sessions() {
+    if std::env::var_os("UPDATE_SEEDS").is_some() {
+        for (service, method) in legacy::SESSIONS {
+            let name = format!("{}-{method:?}", service.name()).to_lowercase();
+            let choice = [u8::from(service == types::EntityKind::Osd), 2];
+            save("legacy", &name, &[&choice, &legacy::record(service, method)[..]].concat());
+        }
+    }
+    for (n, seed) in seeds("legacy").iter().enumerate() {
+        assert_eq!(legacy_server::run(seed), 3, "seed {n}");
+    }
+    let target = |bytes: &[u8]| {
+        legacy_server::run(bytes);
+    };
+    run(target, &seeds("legacy"), 8000);
 }
 
 #[test]

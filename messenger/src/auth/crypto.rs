@@ -3,7 +3,7 @@
 //! RustCrypto's `aes` chooses AES-NI at run time and falls back to constant-time software.
 
 use aes::cipher::block_padding::{NoPadding, Pkcs7};
-use aes::cipher::{BlockDecryptMut, BlockEncryptMut, KeyIvInit};
+use aes::cipher::{BlockDecryptMut, BlockEncrypt, BlockEncryptMut, KeyIvInit};
 use hmac::Mac;
 use std::fmt;
 use types::UTime;
@@ -201,6 +201,31 @@ impl CryptoKey {
         }
     }
 }
+
+/// Signs messages of the legacy protocol. It holds the expanded session key, as it is used for every message.
+pub struct MessageSigner(aes::Aes128Enc);
+
+impl MessageSigner {
+    pub fn new(key: &CryptoKey) -> Self {
+        Self(aes::cipher::KeyInit::new(&key.secret.into()))
+    }
+
+    /// The CEPHX_V2 signature: `words` are encrypted as [`CryptoKey::encrypt`] does, without padding, and the
+    /// four 64-bit words of the result are XORed.
+    pub fn sign(&self, words: [u32; 8]) -> u64 {
+        let mut chain = u128::from_le_bytes(*IV);
+        let mut folded = 0;
+        for half in words.chunks_exact(4) {
+            let plain = half.iter().rev().fold(0, |block, word| block << 32 | u128::from(*word));
+            let mut block = (plain ^ chain).to_le_bytes().into();
+            self.0.encrypt_block(&mut block);
+            chain = u128::from_le_bytes(block.into());
+            folded ^= chain;
+        }
+        folded as u64 ^ (folded >> 64) as u64
+    }
+}
+
 /// What the next block of a chain depends on.
 fn last_block(sealed: &[u8]) -> [u8; BLOCK] {
     *sealed.last_chunk().expect("at least the version and the magic were sealed")

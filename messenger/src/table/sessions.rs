@@ -70,6 +70,13 @@ impl Messenger {
             LinkEvent::Message { .. } => unreachable!("on_received takes messages"),
             LinkEvent::Oversized(header) => self.on_oversized(now, conn, header, events, fx),
             LinkEvent::ClientIdent(ident) => self.on_client_ident(conn, ident, events, fx),
+            LinkEvent::LegacyClient(client) => {
+                self.sessions.insert(conn, Session::new(Policy::Lossy, EntityKind::Client, 0));
+                self.bind(conn, conn, fx);
+                let addrs = EntityAddrVec::one(client.addr);
+                self.become_ready(conn, conn, addrs, -1, client.features, events);
+                Ok(())
+            }
             LinkEvent::Reconnect(reconnect) => self.on_reconnect(conn, reconnect, events, fx),
             LinkEvent::AuthRefused { errno, methods, modes } => {
                 if let Some(id) = self.transports[&conn].session {

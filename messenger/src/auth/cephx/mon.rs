@@ -286,6 +286,28 @@ pub fn check(
     payload: &[u8],
     secret_len: usize,
 ) -> std::result::Result<Proven, CephxError> {
+    check_for(auth, now, rng, (name, GlobalId::Claimed(claimed_id)), challenge, payload, secret_len)
+}
+
+/// The global id under which a principal authenticates.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum GlobalId {
+    /// The principal asks for this id, which its old ticket must prove; 0 asks for a new one.
+    Claimed(u64),
+    /// The monitor has assigned this unused id. The legacy protocol announces it with the challenge.
+    Assigned(u64),
+}
+
+/// As [`check`], also for an id that is assigned already.
+pub fn check_for(
+    auth: &mut dyn AuthServer,
+    now: UTime,
+    rng: &mut ChaCha12Rng,
+    (name, id): (&AuthName, GlobalId),
+    challenge: u64,
+    payload: &[u8],
+    secret_len: usize,
+) -> std::result::Result<Proven, CephxError> {
     let garbled = |_| CephxError::Refused(EPERM);
     let mut r = Reader::new(payload);
     if r.u16().map_err(garbled)? != GET_AUTH_SESSION_KEY {
@@ -305,10 +327,11 @@ pub fn check(
         .then(|| open_ticket(auth, EntityKind::Auth, &answer.old_ticket).ok())
         .flatten()
         .filter(|info| info.ticket.name == *name);
-    let global_id = match (claimed_id, &old) {
-        (0, None) => auth.new_global_id().ok_or(CephxError::Refused(EAGAIN))?,
-        (0, Some(info)) => info.ticket.global_id,
-        (id, Some(info)) if info.ticket.global_id == id => id,
+    let global_id = match (id, &old) {
+        (GlobalId::Assigned(id), _) => id,
+        (GlobalId::Claimed(0), None) => auth.new_global_id().ok_or(CephxError::Refused(EAGAIN))?,
+        (GlobalId::Claimed(0), Some(info)) => info.ticket.global_id,
+        (GlobalId::Claimed(id), Some(info)) if info.ticket.global_id == id => id,
         // CVE-2021-20288: an id is only given again to who shows that it was theirs.
         _ => return Err(refused),
     };
