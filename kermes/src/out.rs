@@ -6,7 +6,7 @@ use std::io::{ErrorKind, Stdout, Write};
 const CLOSED: i32 = 141;
 
 /// Ends the program quietly where `println!` would panic because its reader is gone. Other
-/// panics are reported as ever.
+/// panics are reported and abort the process in every profile, so that no daemon goes on without one of its threads.
 pub fn end_quietly_when_closed() {
     let report = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |info| {
@@ -15,6 +15,7 @@ pub fn end_quietly_when_closed() {
             std::process::exit(CLOSED);
         }
         report(info);
+        std::process::abort();
     }));
 }
 
