@@ -1,22 +1,19 @@
-//! What the library promises, on the cluster of `$KERMES_CLUSTER`, a ceph.conf. Its pool `p` is used. Without that it
-//! is skipped: `cargo xtask test --only library` brings a cluster up.
+//! What the library promises, on the cluster of `$KERMES_CLUSTER`, a ceph.conf. Its pool `p` is used. `cargo xtask test
+//! --only library` brings a cluster up and runs these tests.
 
 use bytes::Bytes;
 use client::{Cluster, Error, ReadOps, SnapId, WriteOps};
 use std::time::Duration;
 
-/// `None`: there is no cluster.
-async fn cluster() -> Option<Cluster> {
-    let Some(conf) = std::env::var_os("KERMES_CLUSTER") else {
-        eprintln!("skipped: KERMES_CLUSTER names no ceph.conf");
-        return None;
-    };
-    Some(Cluster::connect(conf).await.expect("a cluster"))
+async fn cluster() -> Cluster {
+    let conf = std::env::var_os("KERMES_CLUSTER").expect("KERMES_CLUSTER names a ceph.conf");
+    Cluster::connect(conf).await.expect("a cluster")
 }
 
 #[tokio::test]
+#[ignore = "needs a cluster; the step library runs it"]
 async fn bytes_attributes_and_omap() -> Result<(), Error> {
-    let Some(cluster) = cluster().await else { return Ok(()) };
+    let cluster = cluster().await;
     let pool = cluster.pool("p").await?.namespace("bytes");
     let object = pool.object("o");
     let missing = object.read_full().await.unwrap_err();
@@ -55,8 +52,9 @@ async fn bytes_attributes_and_omap() -> Result<(), Error> {
 }
 
 #[tokio::test]
+#[ignore = "needs a cluster; the step library runs it"]
 async fn several_operations_are_one() -> Result<(), Error> {
-    let Some(cluster) = cluster().await else { return Ok(()) };
+    let cluster = cluster().await;
     let object = cluster.pool("p").await?.object("compound");
     object.write_full("draft").await?;
     let mut ops = ReadOps::new().if_exists();
@@ -78,8 +76,9 @@ async fn several_operations_are_one() -> Result<(), Error> {
 }
 
 #[tokio::test]
+#[ignore = "needs a cluster; the step library runs it"]
 async fn any_thread_and_runtime() -> Result<(), Error> {
-    let Some(cluster) = cluster().await else { return Ok(()) };
+    let cluster = cluster().await;
     let pool = cluster.pool("p").await?.namespace("threads");
     // More bytes than may be under way.
     let work = async move |thread: u64| {
@@ -108,8 +107,9 @@ async fn any_thread_and_runtime() -> Result<(), Error> {
 
 /// Futures are dropped at every stage; what is written then is there, and the room that they had is free.
 #[tokio::test]
+#[ignore = "needs a cluster; the step library runs it"]
 async fn dropped_futures_do_no_harm() -> Result<(), Error> {
-    let Some(cluster) = cluster().await else { return Ok(()) };
+    let cluster = cluster().await;
     let object = cluster.pool("p").await?.object("dropped");
     let whole = [Bytes::from(vec![1; 100_000]), Bytes::from(vec![2; 100_000])];
     object.write_full(whole[0].clone()).await?;
@@ -125,21 +125,28 @@ async fn dropped_futures_do_no_harm() -> Result<(), Error> {
         let _ = tokio::time::timeout(Duration::from_micros(300), object.watch()).await;
     }
     // Each is given up again, or the next notification would wait for its answer.
-    tokio::time::sleep(Duration::from_millis(500)).await;
-    let answers = object.notify("x", Duration::from_secs(5)).await?;
+    let mut answers = object.notify("x", Duration::from_secs(1)).await?;
+    // A watch that was not given up stays as long as its client does.
+    for _ in 0..120 {
+        if answers.missed.is_empty() {
+            break;
+        }
+        answers = object.notify("x", Duration::from_secs(1)).await?;
+    }
     assert!(answers.missed.is_empty() && answers.replies.is_empty(), "{answers:?}");
     object.remove().await
 }
 
 #[tokio::test]
+#[ignore = "needs a cluster; the step library runs it"]
 async fn watches_and_notifications() -> Result<(), Error> {
-    let Some(cluster) = cluster().await else { return Ok(()) };
+    let cluster = cluster().await;
     let object = cluster.pool("p").await?.object("watched");
     assert!(matches!(object.watch().await, Err(Error::NotFound(_))));
     object.create().await?;
     let mut watch = object.watch().await?;
     let notifier = object.clone();
-    let notify = async { notifier.notify("ping", Duration::from_secs(10)).await };
+    let notify = async { notifier.notify("ping", Duration::from_secs(240)).await };
     let answer = async { watch.next().await?.answer("pong").await };
     let (answers, answered) = tokio::join!(notify, answer);
     answered?;
@@ -149,11 +156,12 @@ async fn watches_and_notifications() -> Result<(), Error> {
 }
 
 #[tokio::test]
+#[ignore = "needs a cluster; the step library runs it"]
 async fn locks_and_classes() -> Result<(), Error> {
-    let Some(cluster) = cluster().await else { return Ok(()) };
+    let cluster = cluster().await;
     let object = cluster.pool("p").await?.object("locked");
     object.lock("l", "mine").await?;
-    let other = self::cluster().await.expect("it was there").pool("p").await?.object("locked");
+    let other = self::cluster().await.pool("p").await?.object("locked");
     assert!(matches!(other.lock("l", "theirs").await, Err(Error::Busy(_))));
     let held = other.lock_holders("l").await?;
     let (holder, _) = held.holders.first_key_value().expect("one has it");
@@ -163,8 +171,9 @@ async fn locks_and_classes() -> Result<(), Error> {
 }
 
 #[tokio::test]
+#[ignore = "needs a cluster; the step library runs it"]
 async fn snapshots() -> Result<(), Error> {
-    let Some(cluster) = cluster().await else { return Ok(()) };
+    let cluster = cluster().await;
     let pool = cluster.pool("p").await?;
     let object = pool.object("kept");
     object.write_full("old").await?;

@@ -106,10 +106,8 @@ fn exercise(both: &mut Both) {
 }
 
 #[test]
+#[ignore = "needs crushtool; the step oracles runs it"]
 fn edits_equal_crushtools() {
-    if !crushtool_present("edits_equal_crushtools") {
-        return;
-    }
     // Uniform buckets refuse odd weights; crushtool writes stray memory into growing trees and dies
     // when a list bucket becomes empty.
     for alg in [4, 5] {
@@ -118,10 +116,8 @@ fn edits_equal_crushtools() {
 }
 
 #[test]
+#[ignore = "needs crushtool; the step oracles runs it"]
 fn edits_with_classes_equal_crushtools() {
-    if !crushtool_present("edits_with_classes_equal_crushtools") {
-        return;
-    }
     for alg in [4, 5] {
         let mut map = base_map(alg);
         for osd in 20..26 {
@@ -157,10 +153,8 @@ fn exercise_with_classes(both: &mut Both) {
 }
 
 #[test]
+#[ignore = "needs crushtool; the step oracles runs it"]
 fn edits_with_weight_sets_equal_crushtools() {
-    if !crushtool_present("edits_with_weight_sets_equal_crushtools") {
-        return;
-    }
     let mut map = base_map(5);
     for osd in 20..26 {
         let host = format!("h{}", osd % 3);

@@ -46,10 +46,8 @@ fn compare(map: &CrushMap, weights: &[u32], sizes: [usize; 2], count: u32, what:
 }
 
 #[test]
+#[ignore = "needs crushtool; the step oracles runs it"]
 fn mappings_equal_crushtool() {
-    if !crushtool_present("mappings_equal_crushtool") {
-        return;
-    }
     let profiles = [
         ("argonaut", Tunables::ARGONAUT),
         ("firefly", Tunables::FIREFLY),

@@ -36,19 +36,15 @@ fn check_source(dir: &TempDir, source: &str, what: &str) -> CrushMap {
 }
 
 #[test]
+#[ignore = "needs crushtool; the step oracles runs it"]
 fn golden_text_equals_crushtools() {
-    if !crushtool_present("golden_text_equals_crushtools") {
-        return;
-    }
     let map = CrushMap::from_slice(include_bytes!("../testdata/crushmap.bin")).expect("decodes");
     check(&TempDir::new("text-golden"), &map, "golden");
 }
 
 #[test]
+#[ignore = "needs crushtool; the step oracles runs it"]
 fn generated_maps_equal_crushtools() {
-    if !crushtool_present("generated_maps_equal_crushtools") {
-        return;
-    }
     let dir = TempDir::new("text-generated");
     for seed in 0..24 {
         let tunables = [Tunables::ARGONAUT, Tunables::FIREFLY, Tunables::JEWEL][seed as usize % 3];
@@ -63,10 +59,8 @@ fn generated_maps_equal_crushtools() {
 }
 
 #[test]
+#[ignore = "needs crushtool; the step oracles runs it"]
 fn maps_with_classes_equal_crushtools() {
-    if !crushtool_present("maps_with_classes_equal_crushtools") {
-        return;
-    }
     let dir = TempDir::new("text-classes");
     for seed in 0..12 {
         let tunables = if seed % 2 == 0 { Tunables::JEWEL } else { Tunables::ARGONAUT };
@@ -132,10 +126,8 @@ choose_args 3 { }
 ";
 
 #[test]
+#[ignore = "needs crushtool; the step oracles runs it"]
 fn text_by_hand_compiles_as_crushtool_does() {
-    if !crushtool_present("text_by_hand_compiles_as_crushtool_does") {
-        return;
-    }
     let dir = TempDir::new("text-by-hand");
     // crushtool keeps a weight set of a bucket that is not straw2 until the map is read again, so
     // the hand-written one names a straw2 bucket.
@@ -148,8 +140,8 @@ fn text_by_hand_compiles_as_crushtool_does() {
     check_source(&dir, "device 3 osd.3\ntype 1 device\n", "no bucket");
 }
 
-#[test]
-fn both_refuse_the_same_texts() {
+/// Returns texts with one mistake each, and the mistake.
+fn wrong_texts() -> Vec<(String, &'static str)> {
     let refused = [
         ("tunable nonsense 1", "tunable choose_total_tries 1"),
         ("item osd.7 weight 2\n", "item osd.7 weight 2.5\n"),
@@ -170,17 +162,29 @@ fn both_refuse_the_same_texts() {
         ("item osd.0 weight 0.5", "item osd.0 weight 100.1"),
         ("item h1 item h2", "item h1 item h9"),
     ];
-    let with_tool = crushtool_present("both_refuse_the_same_texts");
-    let dir = TempDir::new("text-refused");
-    for (from, to) in refused.iter().skip(1) {
+    let edit = |(from, to): &(&str, &'static str)| {
         let source = BY_HAND.replacen(from, to, 1);
         assert_ne!(source, BY_HAND, "{from}");
-        assert!(CrushMap::from_text(&source).is_err(), "{to}");
-        if with_tool {
-            let (txt, bin) = (dir.write("source", &source), dir.file("compiled"));
-            let output = crushtool(&["-c", text(&txt), "-o", text(&bin)]);
-            assert!(!output.status.success(), "{to}");
-        }
+        (source, *to)
+    };
+    refused.iter().skip(1).map(edit).collect()
+}
+
+#[test]
+#[ignore = "needs crushtool; the step oracles runs it"]
+fn crushtool_refuses_the_wrong_texts() {
+    let dir = TempDir::new("text-refused");
+    for (source, mistake) in wrong_texts() {
+        let (txt, bin) = (dir.write("source", &source), dir.file("compiled"));
+        let output = crushtool(&["-c", text(&txt), "-o", text(&bin)]);
+        assert!(!output.status.success(), "{mistake}");
+    }
+}
+
+#[test]
+fn wrong_texts_are_refused() {
+    for (source, mistake) in wrong_texts() {
+        assert!(CrushMap::from_text(&source).is_err(), "{mistake}");
     }
     let error = CrushMap::from_text("tunable nonsense 1").expect_err("is no tunable");
     assert_eq!(error.to_string(), "line 1: there is no tunable 'nonsense'");

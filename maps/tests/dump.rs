@@ -7,7 +7,7 @@ use serde_json::Value;
 use std::collections::BTreeSet;
 use types::enc::Decode;
 
-use crate::common::{testdata, tool};
+use crate::common::testdata;
 
 /// Numbers by value: Ceph writes more digits of the same double. Key order counts, except in the
 /// blocklists, which Ceph lists in the order of its hash table.
@@ -72,17 +72,17 @@ fn mon_maps_dump_as_in_ceph() {
 }
 
 #[test]
+#[ignore = "needs osdmaptool; the step oracles runs it"]
 fn every_few_epochs_dump_as_osdmaptool_does() {
-    let Some(osdmaptool) = tool("osdmaptool") else { return };
     let dir = common::TempDir::new("dump");
     for (epoch, map) in common::history() {
         if epoch % 9 != 3 {
             continue;
         }
         let file = dir.write("map", &map.encode());
-        let json = common::run(&osdmaptool, &["--dump", "json", &file]);
+        let json = common::run("osdmaptool", &["--dump", "json", &file]);
         assert_same(&epoch.to_string(), &map.dump(), &serde_json::from_str(&json).unwrap());
-        let plain = common::run(&osdmaptool, &["--print", &file]);
+        let plain = common::run("osdmaptool", &["--print", &file]);
         assert_eq!(lines(&map.print()), lines(&plain), "epoch {epoch}");
     }
 }

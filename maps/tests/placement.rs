@@ -10,7 +10,7 @@ use std::fmt::Write;
 use types::enc::Encode;
 use types::{AddrKind, EntityAddr, EntityAddrVec, Epoch, Fsid, ObjectLocator, PgId, PoolId, UTime};
 
-use crate::common::{TempDir, run, tool};
+use crate::common::{TempDir, run};
 
 const NOW: UTime = UTime { sec: 1_800_000_000, nsec: 123_456_000 };
 
@@ -241,14 +241,14 @@ fn dump_all(map: &OsdMap) -> (String, usize) {
 }
 
 #[test]
+#[ignore = "needs osdmaptool; the step oracles runs it"]
 fn generated_maps_place_as_osdmaptool_does() {
-    let Some(osdmaptool) = tool("osdmaptool") else { return };
     let dir = TempDir::new("place");
     let mut compared = 0;
     for seed in 0..12 {
         let map = generated(seed);
         let file = dir.write("map", &map.encode());
-        let theirs = run(&osdmaptool, &["--test-map-pgs-dump-all", &file]);
+        let theirs = run("osdmaptool", &["--test-map-pgs-dump-all", &file]);
         let (ours, count) = dump_all(&map);
         compared += count;
         for (ours, theirs) in ours.lines().zip(theirs.lines()) {
@@ -261,12 +261,12 @@ fn generated_maps_place_as_osdmaptool_does() {
 }
 
 #[test]
+#[ignore = "needs osdmaptool; the step oracles runs it"]
 fn a_real_clusters_epochs_place_as_osdmaptool_does() {
-    let Some(osdmaptool) = tool("osdmaptool") else { return };
     let dir = TempDir::new("place-real");
     for (epoch, map) in common::history().into_iter().step_by(7) {
         let file = dir.write("map", &map.encode());
-        let theirs = run(&osdmaptool, &["--test-map-pgs-dump-all", &file]);
+        let theirs = run("osdmaptool", &["--test-map-pgs-dump-all", &file]);
         for (ours, theirs) in dump_all(&map).0.lines().zip(theirs.lines()) {
             assert_eq!(ours, theirs, "epoch {epoch}");
         }
@@ -274,15 +274,15 @@ fn a_real_clusters_epochs_place_as_osdmaptool_does() {
 }
 
 #[test]
+#[ignore = "needs osdmaptool; the step oracles runs it"]
 fn objects_map_as_osdmaptool_maps_them() {
-    let Some(osdmaptool) = tool("osdmaptool") else { return };
     let dir = TempDir::new("object");
     let map = generated(4);
     let file = dir.write("map", &map.encode());
     let names = ["", "a", "foo", "rbd_data.1234.0000000000000000", "exactly-twelve-bytes-24b", "ü"];
     for (name, pool) in names.iter().skip(1).flat_map(|name| [(name, 2), (name, 3), (name, 9)]) {
         let args = ["--test-map-object", name, "--pool", &pool.to_string(), &file];
-        let theirs = run(&osdmaptool, &args);
+        let theirs = run("osdmaptool", &args);
         let pg = map.object_to_pg(&ObjectLocator::new(PoolId(pool), ""), name).unwrap();
         let acting = map.pg_to_up_acting(pg).acting;
         let ours = format!(" object '{name}' -> {pg} -> {}\n", maps::text::list(acting));
@@ -291,17 +291,17 @@ fn objects_map_as_osdmaptool_maps_them() {
 }
 
 #[test]
+#[ignore = "needs osdmaptool; the step oracles runs it"]
 fn osdmaptool_prints_our_map_as_we_do() {
-    let Some(osdmaptool) = tool("osdmaptool") else { return };
     let dir = TempDir::new("print");
     let map = generated(7);
     let file = dir.write("map", &map.encode());
-    assert_eq!(run(&osdmaptool, &["--print", &file]).trim_end(), map.print().trim_end());
+    assert_eq!(run("osdmaptool", &["--print", &file]).trim_end(), map.print().trim_end());
 }
 
 #[test]
+#[ignore = "needs monmaptool; the step oracles runs it"]
 fn monmaptool_prints_our_map_as_we_do() {
-    let Some(monmaptool) = tool("monmaptool") else { return };
     let dir = TempDir::new("monmap");
     let mut map = MonMap::new(Fsid([7; 16]), NOW);
     for (name, port) in [("c", 3300), ("a", 3301), ("b", 3302)] {
@@ -313,7 +313,7 @@ fn monmaptool_prints_our_map_as_we_do() {
     map.epoch = Epoch(1);
     map.min_mon_release = maps::Release::PACIFIC;
     let file = dir.write("map", &map.to_vec());
-    let theirs = run(&monmaptool, &["--print", &file]);
+    let theirs = run("monmaptool", &["--print", &file]);
     assert_eq!(theirs.split_once('\n').unwrap().1, map.print());
 }
 

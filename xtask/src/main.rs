@@ -1,103 +1,72 @@
-//! Developer commands: `cargo xtask test`, `cargo xtask tidy`, `cargo xtask codegen`.
+//! Developer commands: `cargo xtask test`, `cargo xtask tidy` and others.
+//!
+//! This program links no crate of the product, so it starts within seconds of a fresh clone. Commands that run
+//! clusters are in the program `scenarios` (tests/), which this one builds and starts.
 
-mod acceptance;
-mod acked;
-mod bench_rados;
-mod block;
-mod chaos;
-mod cluster;
+mod cargo;
 mod codegen;
-mod compare;
-mod crash;
-mod crowd;
-mod failover;
-mod hostile;
-mod images;
-mod inputs;
-mod library;
 mod links;
-mod losses;
 mod mutants;
-mod observe;
-mod package;
-mod page;
-mod peer;
-mod pg_num;
-mod quorum;
-mod rdma;
-mod rdma_two;
-mod real_ceph;
-mod released;
-mod rot;
-mod shapes;
-mod steps;
-mod strangers;
+mod suite;
 mod tidy;
 
-use clap::{Parser, Subcommand};
-use std::process::ExitCode;
+use clap::{Args, Parser};
+use std::ffi::OsString;
+use std::os::unix::process::CommandExt;
+use std::process::{Command, ExitCode};
 
 /// Developer commands of Kermes.
 #[derive(Debug, Parser)]
 #[command(name = "cargo xtask", bin_name = "cargo xtask")]
 enum Xtask {
-    #[command(flatten)]
-    Command(Command),
-}
-
-#[derive(Debug, Subcommand)]
-enum Command {
-    /// Run the tests: style, units, oracles, simulation, and real Ceph programs against a cluster.
+    /// Run the tests: style, unit tests, simulation, and real Ceph programs against clusters.
     ///
-    /// Without --install-deps it uses what is there and says what it skips and why.
-    Test(steps::TestArgs),
-    /// Measure ours beside others: the whole path and real Ceph, the store and fio.
-    Compare(compare::CompareArgs),
-    /// Break rules of the object store one at a time and see its tests fail.
+    /// Steps run side by side, and each writes its output to target/test-logs/STEP.log. Without
+    /// --install-deps, a step that needs a missing program is reported as skipped.
+    Test(suite::TestArgs),
+    /// Run test scripts, each against a new cluster.
+    Scripts(Forwarded),
+    /// Measure Kermes beside others: the whole path beside Ceph, the store beside fio.
+    Compare(Forwarded),
+    /// Break safety rules one at a time, and check that a test fails for each.
     Mutants(mutants::MutantsArgs),
-    /// Let daemons die, hang, lose disks and networks for hours while clients go on, and check all that
-    /// these were told.
-    ///
-    /// `cargo xtask test --only chaos` does it for two minutes. Networks are cut where `ip netns` may make them.
-    Chaos(chaos::ChaosArgs),
-    /// Check the store on block devices, whose contents are lost: mkfs, writes that are verified,
-    /// `kill -9`, fsck, discards, and when it flushes.
-    ///
-    /// `cargo xtask test --only block,block-vm` does it on loop devices and in a virtual machine.
-    Block(block::BlockArgs),
-    /// Check connections over RDMA on this machine's device, with itself: every byte, closing, kills,
-    /// a port that goes down, fall-back to TCP, and a cluster.
-    ///
-    /// `cargo xtask test --only rdma-vm` does it on soft RoCE in a virtual machine.
-    Rdma(rdma::RdmaArgs),
-    /// Check connections over soft RoCE between two virtual machines, over a network that loses and
-    /// delays packets, ends, or filters RDMA: every byte, and when each end knows.
-    ///
-    /// KERMES_VM says how to run one: see CONTRIBUTING.md. The long version: --loss 0,0.1,1 --seconds 60
-    RdmaTwoVms(rdma_two::TwoVmsArgs),
-    /// Make a Debian package of the optimised binary, and say where it is.
-    ///
-    /// Needs Debian's dpkg-dev and binutils. docs/install.md is the manual of the package.
-    Package(package::PackageArgs),
-    /// Check the layering: dependency direction, unsafe outside runtime/, files too long, leftovers.
+    /// Kill, stop and cut off daemons for hours under load, and verify every reply.
+    Chaos(Forwarded),
+    /// Test the store on block devices. Their contents are lost.
+    Block(Forwarded),
+    /// Test connections and a cluster over this machine's RDMA device.
+    Rdma(Forwarded),
+    /// Test soft RoCE between two virtual machines, over a network that loses packets.
+    RdmaTwoVms(Forwarded),
+    /// Build a Debian package with the profile `dist`, and print its path.
+    Package(Forwarded),
+    /// Check dependency direction, file lengths, leftovers and links.
     Tidy,
     /// Generate the FlatBuffers code of our own messages from messenger/schema.
     Codegen,
 }
 
+/// The arguments of a command that `scenarios` parses and explains.
+#[derive(Debug, Args)]
+#[command(disable_help_flag = true)]
+struct Forwarded {
+    #[arg(allow_hyphen_values = true, trailing_var_arg = true)]
+    arguments: Vec<OsString>,
+}
+
 fn main() -> ExitCode {
-    let Xtask::Command(command) = Xtask::parse();
-    let result = match command {
-        Command::Test(args) => steps::test(&args),
-        Command::Compare(args) => compare::compare(&args),
-        Command::Mutants(args) => mutants::mutants(&args),
-        Command::Chaos(args) => chaos::chaos(&args),
-        Command::Block(args) => block::block(&args),
-        Command::Rdma(args) => rdma::rdma(&args),
-        Command::RdmaTwoVms(args) => rdma_two::run(&args),
-        Command::Package(args) => package::package(&args),
-        Command::Tidy => tidy::tidy(),
-        Command::Codegen => codegen::codegen(),
+    let result = match Xtask::parse() {
+        Xtask::Test(args) => suite::test(&args),
+        Xtask::Mutants(args) => mutants::mutants(&args),
+        Xtask::Tidy => tidy::tidy(),
+        Xtask::Codegen => codegen::codegen(),
+        Xtask::Scripts(_)
+        | Xtask::Compare(_)
+        | Xtask::Chaos(_)
+        | Xtask::Block(_)
+        | Xtask::Rdma(_)
+        | Xtask::RdmaTwoVms(_)
+        | Xtask::Package(_) => forward(),
     };
     match result {
         Ok(()) => ExitCode::SUCCESS,
@@ -106,4 +75,11 @@ fn main() -> ExitCode {
             ExitCode::FAILURE
         }
     }
+}
+
+/// Builds `scenarios` and replaces this process with it. It returns only with an error.
+fn forward() -> anyhow::Result<()> {
+    let status = Command::new("cargo").args(cargo::BUILD_PROGRAMS).status()?;
+    anyhow::ensure!(status.success(), "the build failed: {status}");
+    Err(Command::new(cargo::program("scenarios")).args(std::env::args_os().skip(1)).exec().into())
 }

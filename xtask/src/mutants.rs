@@ -55,7 +55,7 @@ impl Of {
     fn tests(self) -> &'static [&'static [&'static str]] {
         match self {
             Self::Seastore => &[&["--test", "store"], &["--lib"]],
-            Self::Messenger => &[&["--lib"], &["--test", "lossless"], &["--test", "seeds"]],
+            Self::Messenger => &[&["--lib"], &["--test", "messenger-tests"]],
             // Small worlds of PGs, and shards one by one.
             Self::Osd => &[&["--lib", "pg::"], &["--lib", "shard::"]],
         }

@@ -121,7 +121,7 @@ fn check_file(file: &Path, findings: &mut Vec<String>) -> anyhow::Result<()> {
 }
 
 /// Files that git tracks.
-fn tracked(pattern: &str) -> anyhow::Result<Vec<PathBuf>> {
+pub fn tracked(pattern: &str) -> anyhow::Result<Vec<PathBuf>> {
     let output = Command::new("git").args(["ls-files", "--", pattern]).output()?;
     ensure!(output.status.success(), "git ls-files failed");
     let text = String::from_utf8(output.stdout)?;

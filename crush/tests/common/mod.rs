@@ -6,15 +6,6 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 use types::enc::Encode;
 
-/// Says whether Ceph's `crushtool` is there; prints why a test is skipped when it is not.
-pub fn crushtool_present(test: &str) -> bool {
-    let present = Command::new("crushtool").arg("--help").output().is_ok();
-    if !present {
-        println!("{test}: skipped, crushtool (Debian package ceph-base) is not installed");
-    }
-    present
-}
-
 /// A directory that goes away with the value.
 pub struct TempDir(PathBuf);
 

@@ -35,16 +35,6 @@ pub fn history() -> Vec<(u32, OsdMap)> {
     all
 }
 
-/// Path of a program of Ceph's, or `None` after saying that the test is skipped.
-pub fn tool(name: &str) -> Option<String> {
-    let path = std::env::var("PATH").unwrap_or_default();
-    let found = std::env::split_paths(&path).map(|dir| dir.join(name)).find(|p| p.is_file());
-    if found.is_none() {
-        eprintln!("skipped: {name} is not installed");
-    }
-    found.map(|p| p.to_string_lossy().into_owned())
-}
-
 /// What a program prints on its standard output. It must succeed.
 pub fn run(program: &str, args: &[&str]) -> String {
     let out = Command::new(program).args(args).output().unwrap();

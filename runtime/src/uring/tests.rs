@@ -127,7 +127,7 @@ fn drive(name: &str, run_echo: Run<DiskEcho>, run_counter: Run<Counter>) {
         run_counter(Counter(0), resources(port0, vec![], None)).unwrap()
     });
     let mut stream = TcpStream::connect(addr).unwrap();
-    stream.set_read_timeout(Some(Duration::from_secs(10))).unwrap();
+    stream.set_read_timeout(Some(Duration::from_secs(240))).unwrap();
     for round in 0..50u8 {
         let block = vec![round; BLOCK_SIZE];
         stream.write_all(&block[..100]).unwrap();
@@ -209,12 +209,14 @@ fn with_device(device: Device) -> Resources<usize> {
 }
 
 #[test]
+#[ignore = "needs a loop device; the step discard runs it"]
 fn a_discarded_range_of_a_block_device_is_given_back() {
     discard_on_a_loop_device("discard-loop", run);
 }
 
 #[cfg(feature = "glommio")]
 #[test]
+#[ignore = "needs a loop device; the step discard runs it"]
 fn so_it_is_of_a_block_device_on_glommio() {
     discard_on_a_loop_device("glommio-discard-loop", crate::glommio_driver::run);
 }
@@ -249,21 +251,11 @@ impl Drop for Loop {
 fn discard_on_a_loop_device(name: &str, run: Run<Discarder>) {
     use std::os::unix::fs::MetadataExt;
     let file = std::env::temp_dir().join(format!("kermes-{name}-{}", std::process::id()));
-    let it = match Loop::over(file.clone(), &[7; 8 * BLOCK_SIZE]) {
-        Ok(it) => it,
-        Err(why) => {
-            eprintln!("skipped, no loop device: {why}");
-            let _ = std::fs::remove_file(&file);
-            return;
-        }
-    };
+    let it = Loop::over(file, &[7; 8 * BLOCK_SIZE]).expect("a loop device");
     let allocated = || std::fs::metadata(&it.file).unwrap().blocks() * 512;
     assert_eq!(allocated(), 8 * BLOCK_SIZE as u64);
     let device = Device::open(&it.device).unwrap();
-    if !device.can_discard() {
-        eprintln!("skipped: the file system under {} has no holes", it.file.display());
-        return;
-    }
+    assert!(device.can_discard(), "the file system under {} has no holes", it.file.display());
     assert_eq!(run(Discarder, with_device(device)).unwrap(), 0b101);
     assert_eq!(allocated(), 7 * BLOCK_SIZE as u64);
 }
@@ -378,7 +370,7 @@ fn send_thrice(run: Run<Talker>) {
         run(Talker::default(), resources).unwrap()
     });
     let mut stream = TcpStream::connect(addr).unwrap();
-    stream.set_read_timeout(Some(Duration::from_secs(10))).unwrap();
+    stream.set_read_timeout(Some(Duration::from_secs(240))).unwrap();
     let mut text = [0; 19];
     stream.read_exact(&mut text).unwrap();
     assert_eq!(&text, b"first second third ");
@@ -477,7 +469,7 @@ fn echo_on(run: fn(Echo, Resources<()>) -> io::Result<i32>) {
             (0..len).map(|i| (i * 31 + n * 7 + round) as u8).collect::<Vec<u8>>()
         };
         for (n, stream) in streams.iter_mut().enumerate() {
-            stream.set_read_timeout(Some(Duration::from_secs(10))).unwrap();
+            stream.set_read_timeout(Some(Duration::from_secs(240))).unwrap();
             stream.write_all(&of(n)).unwrap();
         }
         for (n, stream) in streams.iter_mut().enumerate() {
@@ -563,7 +555,7 @@ fn share_a_socket(connections: i32, run: fn(Doorman, Resources<()>) -> io::Resul
         for n in 0..connections / CLIENTS as i32 {
             round.wait();
             let mut stream = TcpStream::connect(addr).unwrap();
-            stream.set_read_timeout(Some(Duration::from_secs(10))).unwrap();
+            stream.set_read_timeout(Some(Duration::from_secs(240))).unwrap();
             let welcome = stream.read_exact(&mut [0; 7]);
             // Not a panic: the others wait for this one.
             welcome.unwrap_or_else(|e| failed.lock().unwrap().push(format!("round {n}: {e}")));

@@ -1,0 +1,96 @@
+//! Tests and comparisons that run real clusters. `cargo xtask` builds this program and starts it.
+
+mod acceptance;
+mod acked;
+mod bench_rados;
+mod block;
+mod chaos;
+mod cluster;
+mod compare;
+mod cpu_latency;
+mod crash;
+mod crowd;
+mod failover;
+mod hostile;
+mod images;
+mod inputs;
+mod library;
+mod losses;
+mod observe;
+mod package;
+mod page;
+mod peer;
+mod pg_num;
+mod ports;
+mod program;
+mod quorum;
+mod rdma;
+mod rdma_two;
+mod real_ceph;
+mod released;
+mod rot;
+mod scripts;
+mod shapes;
+mod steps;
+mod strangers;
+
+use clap::Parser;
+use std::process::ExitCode;
+
+/// The developer commands that run clusters.
+#[derive(Debug, Parser)]
+#[command(name = "cargo xtask", bin_name = "cargo xtask")]
+enum Command {
+    /// Run one step of `cargo xtask test`.
+    #[command(hide = true)]
+    Step(steps::StepArgs),
+    /// Run test scripts, each against a new cluster. docs/testing.md says what a script may expect.
+    Scripts(scripts::ScriptsArgs),
+    /// Measure Kermes beside others: the whole path beside Ceph, the store beside fio.
+    ///
+    /// It builds and measures the profile `dist`.
+    Compare(compare::CompareArgs),
+    /// Kill, stop and cut off daemons for hours under load, and verify every reply.
+    ///
+    /// `cargo xtask test --only chaos` does it for two minutes. Network faults need `ip netns`.
+    Chaos(chaos::ChaosArgs),
+    /// Test the store on block devices, whose contents are lost: mkfs, verified writes, `kill -9`,
+    /// fsck, discards and flushes.
+    ///
+    /// `cargo xtask test --only block,block-vm` does it on loop devices and in a virtual machine.
+    Block(block::BlockArgs),
+    /// Test connections over this machine's RDMA device, with itself: every byte, closing, kills,
+    /// a port that goes down, the fallback to TCP, and a cluster.
+    ///
+    /// `cargo xtask test --only rdma-vm` does it on soft RoCE in a virtual machine.
+    Rdma(rdma::RdmaArgs),
+    /// Test soft RoCE between two virtual machines, over a network that loses and delays packets,
+    /// goes down, or filters RDMA.
+    ///
+    /// KERMES_VM says how to run one: see docs/testing.md. The long form: --loss 0,0.1,1 --seconds 60
+    RdmaTwoVms(rdma_two::TwoVmsArgs),
+    /// Build a Debian package with the profile `dist`, and print its path.
+    ///
+    /// It needs Debian's dpkg-dev and binutils. docs/install.md is the manual of the package.
+    Package(package::PackageArgs),
+}
+
+fn main() -> ExitCode {
+    let passed = |()| ExitCode::SUCCESS;
+    let result = match Command::parse() {
+        Command::Step(args) => steps::run(&args).map(steps::Outcome::report),
+        Command::Scripts(args) => scripts::run(&args.paths).map(steps::Outcome::report),
+        Command::Compare(args) => {
+            program::build_dist().and_then(|()| compare::compare(&args)).map(passed)
+        }
+        Command::Chaos(args) => chaos::chaos(&args).map(steps::Outcome::report),
+        Command::Block(args) => block::block(&args).map(passed),
+        Command::Rdma(args) => rdma::rdma(&args).map(passed),
+        Command::RdmaTwoVms(args) => rdma_two::run(&args).map(passed),
+        Command::Package(args) => package::package(&args).map(passed),
+    };
+    result.unwrap_or_else(|e| {
+        eprintln!("cargo xtask: {e:#}");
+        ExitCode::FAILURE
+    })
+}

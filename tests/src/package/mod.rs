@@ -1,0 +1,144 @@
+//! `cargo xtask package`: a Debian package of the optimised binary, made of what lies in `deploy/`.
+
+pub mod hosts;
+pub mod trial;
+
+use crate::program::{build_dist, choose_dist, kermes, target};
+use anyhow::{Context, ensure};
+use clap::Args;
+use std::fmt::Write;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+#[derive(Debug, Args)]
+pub struct PackageArgs {
+    /// Version of the package: that of the workspace unless given.
+    #[arg(long, value_name = "VERSION")]
+    version: Option<String>,
+    /// Take the binary that is built already.
+    #[arg(long)]
+    no_build: bool,
+}
+
+/// Files of `deploy/`, where they belong, and their modes.
+const FILES: &[(&str, &str, u32)] = &[
+    ("systemd/kermes.target", "usr/lib/systemd/system/kermes.target", 0o644),
+    ("systemd/kermes-mon@.service", "usr/lib/systemd/system/kermes-mon@.service", 0o644),
+    ("systemd/kermes-osd@.service", "usr/lib/systemd/system/kermes-osd@.service", 0o644),
+    ("debian/60-kermes.rules", "usr/lib/udev/rules.d/60-kermes.rules", 0o644),
+    ("debian/kermes.default", "etc/default/kermes", 0o644),
+    ("ceph.conf", "usr/share/doc/kermes/examples/ceph.conf", 0o644),
+    ("container/seccomp.json", "usr/share/doc/kermes/examples/seccomp.json", 0o644),
+    ("debian/copyright", "usr/share/doc/kermes/copyright", 0o644),
+    ("debian/postinst", "DEBIAN/postinst", 0o755),
+    ("debian/prerm", "DEBIAN/prerm", 0o755),
+    ("debian/postrm", "DEBIAN/postrm", 0o755),
+];
+const SETTINGS: &str = "/etc/default/kermes\n";
+
+pub fn package(args: &PackageArgs) -> anyhow::Result<()> {
+    choose_dist();
+    if !args.no_build {
+        build_dist()?;
+    }
+    let version = args.version.as_deref().unwrap_or(env!("CARGO_PKG_VERSION"));
+    println!("{}", make(version)?.display());
+    Ok(())
+}
+
+/// Packages the binary that is built, and says where the package is.
+pub fn make(version: &str) -> anyhow::Result<PathBuf> {
+    let folder = target().join("package");
+    let root = folder.join("root");
+    let _ = std::fs::remove_dir_all(&root);
+    let program = root.join("usr/bin/kermes");
+    put(&program, &std::fs::read(kermes()).context("the optimised binary")?, 0o755)?;
+    run(Command::new("strip").args(["--strip-unneeded"]).arg(&program))?;
+    for (from, to, mode) in FILES {
+        let path = Path::new("deploy").join(from);
+        let bytes = std::fs::read(&path).with_context(|| path.display().to_string())?;
+        put(&root.join(to), &bytes, *mode)?;
+    }
+    // Shared with Ceph's packages: a folder may belong to several.
+    std::fs::create_dir_all(root.join("etc/ceph"))?;
+    run(Command::new(&program).arg("help-files").arg(root.join("usr/share")))?;
+    run(Command::new("sh").args(["-c", "gzip -9n usr/share/man/man1/*"]).current_dir(&root))?;
+
+    let architecture = output(Command::new("dpkg").arg("--print-architecture"))?;
+    let control =
+        control(version, &architecture, &libraries(&folder, &program)?, size_kib(&root)?)?;
+    put(&root.join("DEBIAN/control"), control.as_bytes(), 0o644)?;
+    put(&root.join("DEBIAN/conffiles"), SETTINGS.as_bytes(), 0o644)?;
+    let package = folder.join(format!("kermes_{version}_{architecture}.deb"));
+    // Debian 12 reads zstd only in part; xz is what its own packages have.
+    run(Command::new("dpkg-deb")
+        .args(["--root-owner-group", "-Zxz", "-z1", "--build"])
+        .args([&root, &package]))?;
+    std::fs::remove_dir_all(&root)?;
+    Ok(package)
+}
+
+fn control(
+    version: &str,
+    architecture: &str,
+    libraries: &str,
+    size_kib: u64,
+) -> anyhow::Result<String> {
+    let mut text = String::new();
+    for (name, value) in [
+        ("Package", "kermes"),
+        ("Version", version),
+        ("Architecture", architecture),
+        ("Maintainer", "The developers of Kermes <kermes@localhost>"),
+        ("Installed-Size", &size_kib.to_string()),
+        ("Depends", &format!("{libraries}, adduser, libblkid1")),
+        ("Recommends", "ceph-common"),
+        ("Suggests", "ibverbs-providers, librdmacm1"),
+        ("Section", "admin"),
+        ("Priority", "optional"),
+        ("Description", "RADOS cluster that unmodified Ceph clients use"),
+    ] {
+        writeln!(text, "{name}: {value}")?;
+    }
+    text += " Monitors and OSDs with io_uring on raw block devices, and commands for them.\n \
+             rados, rbd, ceph and everything else on librados and librbd work with it.\n";
+    Ok(text)
+}
+
+/// The packages whose libraries the program is linked with, in the versions that it needs.
+fn libraries(folder: &Path, program: &Path) -> anyhow::Result<String> {
+    // The tool reads what source packages have.
+    put(
+        &folder.join("debian/control"),
+        b"Source: kermes\n\nPackage: kermes\nArchitecture: any\n",
+        0o644,
+    )?;
+    let program = format!("-e{}", program.display());
+    let text = output(Command::new("dpkg-shlibdeps").args(["-O", &program]).current_dir(folder))?;
+    std::fs::remove_dir_all(folder.join("debian"))?;
+    let depends = text.strip_prefix("shlibs:Depends=").context("what dpkg-shlibdeps says")?;
+    Ok(depends.to_owned())
+}
+
+fn size_kib(root: &Path) -> anyhow::Result<u64> {
+    let text = output(Command::new("du").args(["-sk", "--apparent-size"]).arg(root))?;
+    Ok(text.split_whitespace().next().unwrap_or_default().parse()?)
+}
+
+fn put(path: &Path, bytes: &[u8], mode: u32) -> anyhow::Result<()> {
+    std::fs::create_dir_all(path.parent().context("a folder")?)?;
+    std::fs::write(path, bytes).with_context(|| path.display().to_string())?;
+    Ok(std::fs::set_permissions(path, std::fs::Permissions::from_mode(mode))?)
+}
+
+fn run(command: &mut Command) -> anyhow::Result<()> {
+    output(command).map(drop)
+}
+
+/// What a command prints, which must succeed.
+fn output(command: &mut Command) -> anyhow::Result<String> {
+    let output = command.output().with_context(|| format!("{command:?}"))?;
+    ensure!(output.status.success(), "{command:?}: {}", crate::cluster::describe(&output));
+    Ok(String::from_utf8(output.stdout)?.trim().to_owned())
+}

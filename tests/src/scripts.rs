@@ -1,0 +1,127 @@
+//! Test scripts in Python and bash, each of which gets a new cluster. docs/testing.md has their contract.
+
+use crate::acceptance::directory;
+use crate::cluster::{Cluster, Shell};
+use crate::ports;
+use crate::program::{kermes, target};
+use crate::steps::{Outcome, SKIPPED};
+use anyhow::{Context, ensure};
+use clap::Args;
+use std::fs::File;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::time::Instant;
+
+const EDGES: &str = "tests/edges";
+/// The scripts that only `--long` runs.
+pub const LONG: &str = "tests/edges/long";
+/// A script that takes longer than this hangs.
+const HANG_SECONDS: &str = "1800";
+
+#[derive(Debug, Args)]
+pub struct ScriptsArgs {
+    /// Scripts, or directories of them.
+    #[arg(required = true)]
+    pub paths: Vec<PathBuf>,
+}
+
+/// Runs the scripts of every area but the long ones.
+pub fn edges() -> anyhow::Result<Outcome> {
+    let mut areas = entries(Path::new(EDGES))?;
+    areas.retain(|area| area.is_dir() && area != Path::new(LONG));
+    run(&areas)
+}
+
+/// Runs all scripts, also after one has failed.
+pub fn run(paths: &[PathBuf]) -> anyhow::Result<Outcome> {
+    let mut scripts = Vec::new();
+    for path in paths {
+        match path.is_dir() {
+            true => scripts.extend(entries(path)?.into_iter().filter(|path| is_test(path))),
+            false => scripts.push(path.clone()),
+        }
+    }
+    ensure!(!scripts.is_empty(), "there is no script in {paths:?}");
+    let (mut failed, mut skipped) = (Vec::new(), Vec::new());
+    for script in &scripts {
+        let (begin, name) = (Instant::now(), script.display());
+        match run_one(script) {
+            Ok(Outcome::Passed(_)) => {
+                println!("ok      {:>4} s  {name}", begin.elapsed().as_secs())
+            }
+            Ok(Outcome::Skipped(why)) => skipped.push(format!("{name}: {why}")),
+            Err(e) => {
+                println!("FAILED  {:>4} s  {name}: {e:#}", begin.elapsed().as_secs());
+                failed.push(name.to_string());
+            }
+        }
+    }
+    ensure!(failed.is_empty(), "these scripts failed: {}", failed.join(", "));
+    let passed = format!("{} scripts passed", scripts.len() - skipped.len());
+    Ok(match skipped.is_empty() {
+        true => Outcome::Passed(passed),
+        false => Outcome::Skipped(format!("{}; {passed}", skipped.join("; "))),
+    })
+}
+
+fn entries(directory: &Path) -> anyhow::Result<Vec<PathBuf>> {
+    let entries = std::fs::read_dir(directory).with_context(|| directory.display().to_string())?;
+    let mut paths = entries.map(|entry| Ok(entry?.path())).collect::<anyhow::Result<Vec<_>>>()?;
+    paths.sort();
+    Ok(paths)
+}
+
+/// Whether this is a script. One whose name begins with `_` is a module of others.
+fn is_test(path: &Path) -> bool {
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    !name.starts_with('_') && (name.ends_with(".py") || name.ends_with(".sh"))
+}
+
+/// The working directory of a script. Dropping it stops the clusters that the script has started in it.
+struct Workspace(PathBuf);
+
+impl Drop for Workspace {
+    fn drop(&mut self) {
+        let stop = r#"find "$1" -maxdepth 4 -type d -name pids -printf '%h\n' |
+                      while read -r dir; do "$2" dev down --dir "$dir"; done"#;
+        let _ = Command::new("sh").args(["-c", stop, "stop"]).args([&self.0, &kermes()]).output();
+        let _ = std::fs::remove_dir_all(&self.0);
+    }
+}
+
+fn run_one(script: &Path) -> anyhow::Result<Outcome> {
+    let script = script.canonicalize()?;
+    let workspace = Workspace(directory("script"));
+    let dir = &workspace.0;
+    std::fs::create_dir(dir)?;
+    std::fs::set_permissions(dir, std::fs::Permissions::from_mode(0o755))?;
+    let web_port = ports::at(ports::HTTP).to_string();
+    let args = ["--osd-size", "2GiB", "--pool", "rbd:3:8", "--web-port", &web_port];
+    let (c, _) = Cluster::up(&dir.join("c"), &args)?;
+    c.ok("rbd pool init rbd")?;
+    let is_python = script.extension().is_some_and(|extension| extension == "py");
+    // The output goes to a file, because a daemon that the script starts would keep a pipe open.
+    let out = File::create(dir.join("out"))?;
+    let status = Command::new("timeout")
+        .args([HANG_SECONDS, if is_python { "/usr/bin/python3" } else { "bash" }])
+        .arg(&script)
+        .current_dir(dir)
+        .env("KERMES", kermes())
+        .env("KERMES_RELEASES", target().join("releases"))
+        .env("CEPH_CONF", c.dir.join("ceph.conf"))
+        .env("PORT", ports::at(ports::SECOND).to_string())
+        .env("TMPDIR", dir)
+        .env("PYTHONDONTWRITEBYTECODE", "1")
+        .stdin(Stdio::null())
+        .stdout(out.try_clone()?)
+        .stderr(out)
+        .status()?;
+    let text = String::from_utf8_lossy(&std::fs::read(dir.join("out"))?).into_owned();
+    let last_line = text.lines().last().unwrap_or_default().to_owned();
+    if status.code() == Some(SKIPPED.into()) {
+        return Ok(Outcome::Skipped(last_line));
+    }
+    ensure!(status.success(), "{status}\n{text}");
+    Ok(Outcome::Passed(last_line))
+}

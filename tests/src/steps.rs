@@ -1,0 +1,96 @@
+//! The scenarios behind the cluster steps of `cargo xtask test`.
+//!
+//! xtask/src/suite/steps.rs has what each needs of the machine, and checks that before it starts one.
+
+use crate::{
+    acceptance, block, chaos, cpu_latency, crash, failover, hostile, images, inputs, library,
+    losses, observe, package, page, pg_num, ports, quorum, rdma, rdma_two, real_ceph, released,
+    scripts, strangers,
+};
+use anyhow::Context;
+use clap::Args;
+use std::process::ExitCode;
+use std::time::Duration;
+
+/// The exit code of a test that cannot run here, as Automake defines it.
+pub const SKIPPED: u8 = 77;
+
+#[derive(Debug, Args)]
+pub struct StepArgs {
+    name: String,
+    #[arg(long, default_value_t = 6)]
+    crash_rounds: u32,
+    #[arg(long, default_value_t = 20)]
+    stranger_seconds: u64,
+}
+
+/// How a step ended when it did not fail.
+pub enum Outcome {
+    Passed(String),
+    Skipped(String),
+}
+
+impl Outcome {
+    /// Prints the summary as one last line, and returns the exit code.
+    pub fn report(self) -> ExitCode {
+        let (text, code) = match self {
+            Self::Passed(text) => (text, 0),
+            Self::Skipped(why) => (why, SKIPPED),
+        };
+        println!("{}", text.trim().replace('\n', "; "));
+        code.into()
+    }
+}
+
+type Scenario = fn(&StepArgs) -> anyhow::Result<Outcome>;
+
+/// A scenario's place in this list selects its ports.
+const SCENARIOS: &[(&str, Scenario)] = &[
+    ("acceptance", |_| acceptance::run("uring")),
+    ("acceptance-glommio", |_| acceptance::run("glommio")),
+    ("block", |_| block::loops()),
+    ("block-vm", |_| block::vm_step()),
+    ("chaos", |_| chaos::run(Duration::from_secs(100), None)),
+    ("cores", |_| acceptance::adoption()),
+    ("cpu-latency", |_| cpu_latency::run()),
+    ("crash", |args| crash::run(args.crash_rounds)),
+    ("differential", |_| acceptance::differential()),
+    ("disks", |_| inputs::disks::run()),
+    ("disks-zfs", |_| inputs::disks::zfs()),
+    ("edges", |_| scripts::edges()),
+    ("edges-long", |_| scripts::run(&[scripts::LONG.into()])),
+    ("failover", |_| failover::run()),
+    ("hostile", |_| hostile::run()),
+    ("images", |_| images::run()),
+    ("images-cli", |_| images::beside_librbd()),
+    ("images-kills", |_| images::with_kills()),
+    ("images-vm", |_| images::vm::step()),
+    ("inputs", |_| inputs::run()),
+    ("library", |_| library::run()),
+    ("losses", |_| losses::run()),
+    ("observe", |_| observe::run()),
+    ("package", |_| package::trial::run()),
+    ("page", |_| page::run()),
+    ("pg-num", |_| pg_num::run()),
+    ("quorum", |_| quorum::run()),
+    ("quorum-cut", |_| quorum::cut::run()),
+    ("rdma-two-vms", |_| rdma_two::step()),
+    ("rdma-vm", |_| rdma::vm()),
+    ("real-ceph", |_| real_ceph::run()),
+    ("released", |_| released::run()),
+    ("strangers", |args| strangers::run(args.stranger_seconds)),
+];
+const _: () = assert!(SCENARIOS.len() < ports::RANGES as usize);
+
+pub fn run(args: &StepArgs) -> anyhow::Result<Outcome> {
+    let found = SCENARIOS.iter().zip(1..).find(|((name, _), _)| *name == args.name);
+    let ((_, scenario), range) =
+        found.with_context(|| format!("no step is named {}", args.name))?;
+    ports::select(range);
+    scenario(args)
+}
+
+/// Formats a duration in milliseconds.
+pub fn ms(duration: Duration) -> String {
+    format!("{:.0} ms", duration.as_secs_f64() * 1e3)
+}

@@ -1,0 +1,300 @@
+//! The table of test steps. Steps with clusters are implemented in tests/, under the same names.
+
+use super::job::Job;
+use super::needs::Need::{self, Data, Installed, Programs, Python, Root, VirtualMachine};
+use super::{Outcome, install, lint, needs, unit};
+use crate::cargo;
+use anyhow::{Context, ensure};
+
+/// The step of `--install-deps`. Every step that has needs waits for it.
+pub const INSTALL: &str = "install";
+/// The commits of released versions, from which upgrades are tested.
+const RELEASES: &[&str] = &["f04e123", "f925792"];
+/// The exit code with which a scenario reports that it cannot run here.
+const SKIPPED: i32 = 77;
+
+/// The smallest suite that has a step. Each suite contains the ones before it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Suite {
+    Quick,
+    Full,
+    Long,
+}
+
+impl Suite {
+    pub fn flag(self) -> &'static str {
+        match self {
+            Self::Quick => "--quick",
+            Self::Full => "",
+            Self::Long => "--long",
+        }
+    }
+}
+
+/// What a step occupies, which decides what may run beside it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Load {
+    /// It takes seconds, or waits for downloads.
+    Light,
+    /// It keeps all CPUs busy.
+    Cpu,
+    /// It runs a cluster on ports of its own.
+    Cluster,
+    /// It runs a cluster in network namespaces or virtual machines, which have fixed addresses.
+    Hosts,
+    /// It observes a setting of the whole machine that any other cluster would change.
+    OnlyCluster,
+}
+
+impl Load {
+    pub fn has_cluster(self) -> bool {
+        !matches!(self, Self::Light | Self::Cpu)
+    }
+}
+
+type Run = fn(&Job<'_>) -> anyhow::Result<Outcome>;
+
+pub struct Step {
+    pub name: &'static str,
+    pub about: &'static str,
+    pub suite: Suite,
+    pub load: Load,
+    /// The steps that must have passed before it. They stand above it in [`STEPS`].
+    pub after: &'static [&'static str],
+    pub needs: &'static [Need],
+    pub run: Run,
+}
+
+impl Step {
+    const fn cpu(name: &'static str, about: &'static str, run: Run) -> Self {
+        Self { name, about, suite: Suite::Full, load: Load::Cpu, after: &[], needs: &[], run }
+    }
+    const fn cluster(name: &'static str, about: &'static str) -> Self {
+        Self::cpu(name, about, scenario).load(Load::Cluster).after(&["build"]).needs(&[CEPH, RADOS])
+    }
+    const fn vm(name: &'static str, about: &'static str) -> Self {
+        let needs = &[VirtualMachine, CEPH, Programs("qemu-system-x86_64")];
+        Self::cluster(name, about).long().load(Load::Hosts).needs(needs)
+    }
+    const fn quick(self) -> Self {
+        Self { suite: Suite::Quick, ..self }
+    }
+    const fn long(self) -> Self {
+        Self { suite: Suite::Long, ..self }
+    }
+    const fn load(self, load: Load) -> Self {
+        Self { load, ..self }
+    }
+    const fn after(self, after: &'static [&'static str]) -> Self {
+        Self { after, ..self }
+    }
+    const fn needs(self, needs: &'static [Need]) -> Self {
+        Self { needs, ..self }
+    }
+}
+
+const CEPH: Need = Programs("ceph rados rbd jq bc ss pgrep");
+const RADOS: Need = Python("rados");
+const IMAGES: &[Need] = &[CEPH, Python("rbd"), Programs("fio qemu-img nbdcopy")];
+const HOSTS: Need = Programs("ip nft");
+
+/// Of the steps that may start, the first in this list does. Long ones come first, so that they end with the others.
+pub const STEPS: &[Step] = &[
+    Step::cpu(INSTALL, "the programs that steps use, with --install-deps", install::install)
+        .load(Load::Light),
+    Step::cpu("build", "the programs, with the test profile", build).quick(),
+    Step::cpu("build-tests", "the test programs of the crates", unit::build).quick(),
+    Step::cpu("style", "rustfmt, clippy, the layering and links", style).quick(),
+    Step::cpu("unit", "the tests of every crate", unit::run).quick().after(&["build-tests"]),
+    Step::cpu("sim", "simulated clusters under faults", sim).quick().after(&["build"]),
+    Step::cpu("oracles", "CRUSH and maps, compared with Ceph's tools", |job| {
+        unit::run_ignored(job, &["crush-tests", "maps-tests"])
+    })
+    .after(&["build-tests"])
+    .needs(&[Programs("crushtool osdmaptool monmaptool")]),
+    Step::cpu("discard", "discards on loop devices", |job| unit::run_ignored(job, &["runtime"]))
+        .after(&["build-tests"])
+        .needs(&[Root, Programs("losetup")]),
+    Step::cpu("lint", "ruff, mypy and shellcheck on new scripts", lint::lint)
+        .load(Load::Light)
+        .needs(&[Programs("ruff mypy shellcheck")]),
+    Step::cpu("deny", "licences and sources of dependencies", deny)
+        .load(Load::Light)
+        .needs(&[Programs("cargo-deny")]),
+    Step::cluster("cpu-latency", "OSDs keep CPUs out of deep idle states only under load")
+        .load(Load::OnlyCluster)
+        .needs(&[Root, CEPH]),
+    Step::cluster("images-cli", "kermes rbd and rbd serve beside librbd").needs(IMAGES),
+    Step::cluster("chaos", "OSDs die, hang, lose disks and networks under load")
+        .load(Load::Hosts)
+        .needs(&[CEPH, RADOS, HOSTS]),
+    Step::cluster("edges", "tests/edges: full clusters, damage, images, access, commands")
+        .needs(IMAGES),
+    Step::cluster("real-ceph", "our client on real Ceph, and our JSON beside real Ceph's")
+        .needs(&[CEPH, Programs("ceph-mon ceph-mgr ceph-osd monmaptool ceph-authtool setpriv")]),
+    Step::cluster("acceptance", "Debian's ceph and rados on a cluster, io_uring reactor"),
+    Step::cluster("acceptance-glommio", "the same with the glommio reactor"),
+    Step::cluster("images", "Debian's rbd and qemu-img print what they print on Ceph")
+        .needs(IMAGES),
+    Step::cluster("images-kills", "librbd and fio verify every byte while OSDs are killed")
+        .needs(IMAGES),
+    Step::cluster("failover", "one OSD of three fails, the others serve, and it recovers"),
+    Step::cluster("pg-num", "PGs split and merge while clients write and OSDs are killed"),
+    Step::cluster("inputs", "configurations, commands and restricted environments").needs(&[
+        Root,
+        CEPH,
+        RADOS,
+        Programs("crushtool python3 setpriv iconv"),
+    ]),
+    Step::cluster("observe", "admin sockets, ceph tell and metrics").needs(&[
+        CEPH,
+        Programs("nc"),
+        Python("prometheus_client"),
+    ]),
+    Step::cluster("quorum", "monitors die, lose their stores, join and leave"),
+    Step::cluster("hostile", "garbage, wrong keys and wrong devices"),
+    Step::cluster("crash", "kill -9 under load loses no acknowledged write"),
+    Step::cluster("cores", "one store of 4 shards on 1, 2 and 4 cores"),
+    Step::cluster("page", "the web page in Chromium, and the metrics for Ceph's dashboards").needs(
+        &[
+            CEPH,
+            Programs("chromium chromedriver prometheus promtool script"),
+            Installed("/etc/grafana/dashboards/ceph-dashboard"),
+        ],
+    ),
+    Step::cluster("block", "the store on loop devices").needs(&[Root, Programs("losetup")]),
+    Step::cluster("losses", "more disks fail than a pool can bear"),
+    Step::cluster("quorum-cut", "the leading monitor is cut off from the others")
+        .load(Load::Hosts)
+        .needs(&[CEPH, HOSTS]),
+    Step::cluster("strangers", "mutated requests of clients with valid keys, then fsck --deep"),
+    Step::cluster("differential", "every object operation answers as Ceph's OSD does").quick(),
+    Step::cluster("library", "kermes-client and kermes-rbd on a cluster, and their examples")
+        .after(&["build", "build-tests"])
+        .needs(&[]),
+    Step::cluster("disks", "mkfs refuses disks that hold something else").needs(&[
+        Root,
+        Programs("mkfs.btrfs mkfs.ext4 mkfs.xfs mkswap sfdisk cryptsetup pvcreate"),
+        Programs("make-bcache ceph-osd losetup"),
+    ]),
+    Step::cluster("released", "clusters that released versions stored").needs(&[
+        Data("../shared/released/open.sh"),
+        CEPH,
+        Python("rbd"),
+    ]),
+    Step::cpu("releases", "the programs of released versions, from git history", releases).long(),
+    Step::cluster("edges-long", "tests/edges/long, with upgrades from released versions")
+        .long()
+        .after(&["build", "releases"])
+        .needs(IMAGES),
+    Step::cluster("disks-zfs", "mkfs refuses a disk of a ZFS pool")
+        .long()
+        .needs(&[Root, Programs("zfs-fuse zpool")]),
+    Step::vm("block-vm", "the store on NVMe and zoned devices in a virtual machine"),
+    Step::vm("rdma-vm", "connections over RDMA in a virtual machine"),
+    Step::vm("rdma-two-vms", "the same between two, over a network that loses packets"),
+    Step::vm("images-vm", "an image as a guest's disk, and with the kernel's driver"),
+    Step::cluster("package", "the Debian package on three hosts, by the manual's commands")
+        .long()
+        .load(Load::Hosts)
+        .needs(&[Root, CEPH, Programs("systemd-nspawn nsenter ip losetup dpkg-shlibdeps strip")]),
+    Step::cpu("store-long", "the store when it is old and when it is large", |job| {
+        unit::run_ignored(job, &["store"])
+    })
+    .long()
+    .after(&["build-tests"]),
+    Step::cpu("mutants", "each broken safety rule fails a test", |job| mutants(job, &[])).long(),
+];
+
+pub fn named(name: &str) -> anyhow::Result<&'static Step> {
+    // The comparison of commands shares its cluster of real Ceph with the other comparisons.
+    let name = if name == "oracle-commands" { "real-ceph" } else { name };
+    let step = STEPS.iter().find(|step| step.name == name);
+    step.with_context(|| format!("no step is named {name}; --list names them"))
+}
+
+fn build(job: &Job<'_>) -> anyhow::Result<Outcome> {
+    job.run("cargo", cargo::BUILD_PROGRAMS)?;
+    Ok(Outcome::Passed(String::new()))
+}
+
+fn style(job: &Job<'_>) -> anyhow::Result<Outcome> {
+    job.run("cargo", &["fmt", "--all", "--check"])?;
+    job.run(own_program(), &["tidy"])?;
+    // Each mutant names lines of the source, and goes stale when they change.
+    mutants(job, &["--list"])?;
+    job.run("cargo", &["clippy", "--workspace", "--all-targets", "--", "-D", "warnings"])?;
+    Ok(Outcome::Passed(String::new()))
+}
+
+fn mutants(job: &Job<'_>, args: &[&str]) -> anyhow::Result<Outcome> {
+    for of in ["seastore", "messenger", "osd"] {
+        job.run(own_program(), &[&["mutants", "--of", of], args].concat())?;
+    }
+    Ok(Outcome::Passed(String::new()))
+}
+
+/// Returns a path of this program that stays valid when a build replaces its file.
+fn own_program() -> String {
+    format!("/proc/{}/exe", std::process::id())
+}
+
+fn deny(job: &Job<'_>) -> anyhow::Result<Outcome> {
+    // The check also covers crates for other platforms, which a build does not download.
+    job.run("cargo", &["fetch", "--quiet", "--locked"])?;
+    // The advisory database is not always within reach, so only the offline checks run.
+    let deny = needs::find("cargo-deny").context("cargo-deny")?;
+    job.run(deny, &["--offline", "check", "bans", "licenses", "sources"])?;
+    Ok(Outcome::Passed(String::new()))
+}
+
+/// Runs each seed twice, with the seeds divided among the CPUs.
+fn sim(job: &Job<'_>) -> anyhow::Result<Outcome> {
+    let seeds = job.args.seeds.unwrap_or(if job.args.quick { 4 } else { 40 });
+    let parts = (std::thread::available_parallelism()?.get() as u32).clamp(1, seeds.max(1));
+    let mut children = Vec::new();
+    for index in 0..parts {
+        let (first, end) = (seeds * index / parts, seeds * (index + 1) / parts);
+        let range = [format!("--first={first}"), format!("--seeds={}", end - first)];
+        children.push(job.command(cargo::program("sim"))?.arg("--twice").args(range).spawn()?);
+    }
+    let mut all_passed = true;
+    for child in children {
+        all_passed &= job.wait(child)?.success();
+    }
+    ensure!(all_passed, "seeds failed; `cargo run -p kermes-sim -- SEED` replays one");
+    Ok(Outcome::Passed(format!("{seeds} seeds, each twice")))
+}
+
+/// Builds `target/releases/COMMIT/kermes` for each release that is not there yet.
+fn releases(job: &Job<'_>) -> anyhow::Result<Outcome> {
+    const BUILD: &str = r#"
+        mkdir -p "$2/source"
+        git archive "$1" | tar -x -m -C "$2/source"
+        (cd "$2/source"; CARGO_TARGET_DIR=target cargo build --locked -p kermes)
+        mv "$2/source/target/debug/kermes" "$2/kermes"
+        rm -r "$2/source""#;
+    for commit in RELEASES {
+        let directory = cargo::target().join("releases").join(commit);
+        if !directory.join("kermes").exists() {
+            let mut bash = job.command("bash")?;
+            bash.args(["-eo", "pipefail", "-c", BUILD, "build", commit]).arg(directory);
+            job.succeed(bash.env("CARGO_PROFILE_DEV_DEBUG", "false"))?;
+        }
+    }
+    Ok(Outcome::Passed(RELEASES.join(", ")))
+}
+
+/// Runs the scenario with the step's name. Its last line is its summary, or the reason why it cannot run.
+fn scenario(job: &Job<'_>) -> anyhow::Result<Outcome> {
+    let mut command = job.command(cargo::program("scenarios"))?;
+    command.args(["step", job.step.name]);
+    command.arg(format!("--crash-rounds={}", job.args.crash_rounds));
+    command.arg(format!("--stranger-seconds={}", job.args.stranger_seconds));
+    let status = job.wait(command.spawn()?)?;
+    Ok(match status.code() {
+        Some(0) => Outcome::Passed(job.last_line()?),
+        Some(SKIPPED) => Outcome::Skipped(job.last_line()?),
+        _ => Outcome::Failed(format!("see {}", super::job::log_path(job.step).display())),
+    })
+}
