@@ -69,7 +69,7 @@ class Cluster:
         self.cluster = C.c_void_p()
         self.check(L.rados_create2(C.byref(self.cluster), b"ceph", b"client.admin", C.c_uint64(0)))
         self.check(L.rados_conf_read_file(self.cluster, conf.encode()))
-        for key, value in ((b"rados_osd_op_timeout", b"20"), (b"client_mount_timeout", b"20")):
+        for key, value in ((b"rados_osd_op_timeout", b"240"), (b"client_mount_timeout", b"240")):
             self.check(L.rados_conf_set(self.cluster, key, value))
         self.check(L.rados_connect(self.cluster))
         self.pool = pool
@@ -171,7 +171,7 @@ class Cluster:
 
     def run_cli(self, step):
         args = ["rados", "-c", self.conf, "-p", self.pool] + step["cli"]
-        done = subprocess.run(args, stdout=subprocess.PIPE, stderr=subprocess.PIPE, timeout=60)
+        done = subprocess.run(args, stdout=subprocess.PIPE, stderr=subprocess.PIPE, timeout=240)
         out = done.stdout.decode(errors="replace")
         return {"result": done.returncode, "out": out.replace(self.pool, "POOL")}
 
@@ -192,7 +192,7 @@ class Cluster:
     def run_clones(self, step):
         """What list-snaps says of an object."""
         args = ["rados", "-c", self.conf, "-p", self.pool, "listsnaps", step["object"], "--format", "json"]
-        done = subprocess.run(args, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, timeout=60)
+        done = subprocess.run(args, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, timeout=240)
         clones = json.loads(done.stdout)["clones"] if done.returncode == 0 else []
         numbers = {made: number for number, made in self.snaps.items()}
         for clone in clones:

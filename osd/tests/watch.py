@@ -16,12 +16,14 @@ import time
 
 import rados
 
-OBJECT, TIMEOUT = "watched", 5
+# The watch of the client that is killed expires soon. The other one outlasts the test, so only the blocklist ends it.
+OBJECT, SHORT_TIMEOUT, LONG_TIMEOUT = "watched", 20, 3600
+PATIENCE = 240
 
 
 def connect():
     cluster = rados.Rados(conffile=os.environ["CEPH_CONF"])
-    cluster.connect(timeout=20)
+    cluster.connect(timeout=PATIENCE)
     return cluster
 
 
@@ -29,7 +31,7 @@ def shell(command, **variables):
     return subprocess.run(command, shell=True, check=True, stdout=subprocess.PIPE, env={**os.environ, **variables}).stdout.decode()
 
 
-def until(what, holds, seconds=40):
+def until(what, holds, seconds=PATIENCE):
     begin = time.monotonic()
     while not holds():
         if time.monotonic() - begin > seconds:
@@ -39,11 +41,11 @@ def until(what, holds, seconds=40):
 
 
 class Watcher:
-    def __init__(self, pool):
+    def __init__(self, pool, timeout):
         self.heard, self.errors = [], []
         self.cluster = connect()
         self.ioctx = self.cluster.open_ioctx(pool)
-        self.watch = self.ioctx.watch(OBJECT, lambda notify, by, watch, data: self.heard.append(data), lambda *error: self.errors.append(error), TIMEOUT)
+        self.watch = self.ioctx.watch(OBJECT, lambda notify, by, watch, data: self.heard.append(data), lambda *error: self.errors.append(error), timeout)
 
 
 def watch_until_killed(pool):
@@ -61,7 +63,7 @@ def main():
     parser.add_argument("--only-watch", action="store_true")
     args = parser.parse_args()
     if args.only_watch:
-        watcher = Watcher(args.pool)
+        watcher = Watcher(args.pool, SHORT_TIMEOUT)
         print("ready", flush=True)
         return time.sleep(600)
     cluster = connect()
@@ -73,13 +75,13 @@ def main():
 
     def notify(text, expect=True):
         try:
-            answered = ioctx.notify(OBJECT, text, 3000)
+            answered = ioctx.notify(OBJECT, text, PATIENCE * 1000 if expect else 1000)
         except rados.TimedOut:
             answered = False
         if answered != expect:
             sys.exit("notification %r: all have answered: %s" % (text, answered))
 
-    one = Watcher(args.pool)
+    one = Watcher(args.pool, LONG_TIMEOUT)
     two = watch_until_killed(args.pool)
     until("two watch", lambda: watchers() == 2)
     notify("first")
@@ -87,7 +89,7 @@ def main():
         mapped = json.loads(shell("ceph osd map %s %s -f json" % (args.pool, OBJECT)))
         primary = str(mapped["acting_primary"])
         shell(args.kill, OSD=primary)
-        pause = until("heard without osd.%s" % primary, lambda: ioctx.notify(OBJECT, "without", 3000))
+        pause = until("heard without osd.%s" % primary, lambda: ioctx.notify(OBJECT, "without", PATIENCE * 1000))
         print("heard %.1f s after the primary was killed" % pause)
         if watchers() != 2:
             sys.exit("watchers are lost with the primary")
@@ -106,9 +108,9 @@ def main():
     if [text for text in heard if text in wanted] != wanted:
         sys.exit("heard %s, not %s" % (heard, wanted))
     address = re.search(r"[0-9.]+:\d+/\d+", one.cluster.get_addrs()).group()
-    shell("ceph osd blocklist add %s 60" % address)
+    shell("ceph osd blocklist add %s 3600" % address)
     # Real Ceph looks at them when the next map comes.
-    until("the blocklisted one is gone", lambda: watchers() == 0, TIMEOUT - 1)
+    until("the blocklisted one is gone", lambda: watchers() == 0)
     shell("ceph osd blocklist rm %s" % address)
     ioctx.remove_object(OBJECT)
     print("%d notifications heard" % len(heard))

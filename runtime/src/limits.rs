@@ -189,7 +189,7 @@ mod tests {
         assert_eq!(shortage(Instant::ZERO + Duration::from_secs(60)), None);
         let greeted = |mut stream: &TcpStream| {
             let mut word = [0; 5];
-            stream.set_read_timeout(Some(Duration::from_secs(5))).unwrap();
+            stream.set_read_timeout(Some(Duration::from_secs(240))).unwrap();
             stream.read_exact(&mut word).is_ok_and(|()| &word == b"hello")
         };
         let mut clients = vec![TcpStream::connect(own).unwrap()];

@@ -89,8 +89,10 @@ mod tests {
         while cpu_time() < end {
             x = std::hint::black_box(x.wrapping_mul(3));
         }
-        let (seen, own) = (cpu_time_of(std::process::id()).unwrap(), cpu_time());
-        assert!(own.abs_diff(seen) < Duration::from_millis(40), "{seen:?} {own:?}");
+        // Other tests use CPU meanwhile, and /proc counts in ticks.
+        let (before, seen) = (cpu_time(), cpu_time_of(std::process::id()).unwrap());
+        let (after, ticks) = (cpu_time(), Duration::from_millis(40));
+        assert!(before < seen + ticks && seen < after + ticks, "{before:?} {seen:?} {after:?}");
         assert!(cpu_time_of(u32::MAX).is_err());
     }
 
