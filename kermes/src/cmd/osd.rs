@@ -6,9 +6,10 @@ mod listeners;
 mod mkfs;
 mod networks;
 mod options;
+mod scan;
 mod threads;
 
-pub use device::open_store;
+pub use device::{check_not_reused, open_store};
 pub use mkfs::{MkfsArgs, check_unused, mkfs};
 
 use super::rdma::RdmaArgs;
@@ -94,6 +95,10 @@ pub struct RunArgs {
     /// automatically. With --device, the store must have this ID.
     #[arg(long, value_name = "N")]
     pub id: Option<u32>,
+    /// Rewrite a damaged superblock even if the device looks wiped or reused. WARNING: this destroys
+    /// the partition table or file system that the device may hold now.
+    #[arg(long, requires = "device")]
+    pub repair_superblock: bool,
     /// Configuration with the monitors' addresses.
     #[arg(short, long, value_name = "FILE")]
     pub conf: Option<PathBuf>,
@@ -158,7 +163,7 @@ fn serve(args: &RunArgs) -> anyhow::Result<i32> {
     };
     let path = match (&args.device, args.id) {
         (Some(path), _) => path.clone(),
-        (None, id) => find::device_of(id.expect("clap requires one of them"), cluster)?,
+        (None, id) => scan::device_of(id.expect("clap requires one of them"), cluster)?,
     };
     let path = path.as_path();
     let (mut device, superblock) = open_store(path, cluster)?;
@@ -173,7 +178,8 @@ fn serve(args: &RunArgs) -> anyhow::Result<i32> {
         superblock.shards
     );
     let mut log = daemon::logger(format!("osd.{}", superblock.osd), args.log.into());
-    device::mend_superblock(&device, &superblock, &mut log)?;
+    device::repair_superblock(&device, &superblock, args.repair_superblock, &mut log)
+        .with_context(|| path.display().to_string())?;
     let now = runtime::clock::Clock::new().now();
     runtime::process::make_all_private();
     for (level, text) in private::close(&[path]) {

@@ -1,7 +1,8 @@
-//! The device of an OSD: opened, and its superblock read and mended.
+//! The device of an OSD: opened, and its superblock read and repaired.
 
-use anyhow::{Context, ensure};
+use anyhow::{Context, bail, ensure};
 use runtime::device::{Device, OpenError};
+use runtime::signatures::{self, Signature};
 use seastore::{ProbeError, Superblock};
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -11,6 +12,10 @@ use types::zone::ZoneOp;
 
 /// How long an OSD waits for its device when an earlier run has just ended.
 const DEVICE_PATIENCE: Duration = Duration::from_secs(3);
+/// The part of a disk's first sector that lies before its partition table.
+const BOOT_CODE_BYTES: usize = 440;
+/// A superblock that differs in more bytes was overwritten on purpose, for all that an OSD can tell.
+const ROTTEN_BYTES_MAX: usize = 16;
 
 /// What the first and last block say. The error is a [`ProbeError`] if they could be read.
 pub(super) fn read_superblock(device: &Device) -> anyhow::Result<Superblock> {
@@ -25,7 +30,22 @@ pub(super) fn read_superblock(device: &Device) -> anyhow::Result<Superblock> {
         None => seastore::superblock_offsets(size),
         Some(zones) => seastore::zoned_superblock_offsets(zones.bytes),
     };
-    Ok(seastore::probe(size, &read(first)?, &read(last)?)?)
+    Ok(probe(size, &read(first)?, (last, &read(last)?))?)
+}
+
+/// As [`seastore::probe`], but the last copy counts only at the offset where its store put it. A
+/// partition that ends where its disk ends shares its last block with the disk.
+pub(super) fn probe(
+    device_bytes: u64,
+    first: &[u8],
+    (offset, last): (u64, &[u8]),
+) -> Result<Superblock, ProbeError> {
+    match Superblock::decode(last) {
+        Ok(found) if found.offsets()[1] != offset && Superblock::decode(first).is_err() => {
+            Err(ProbeError::Foreign)
+        }
+        _ => seastore::probe(device_bytes, first, last),
+    }
 }
 
 /// The block at the start of a zone; where nothing is written, which not all devices can read, zeros.
@@ -71,23 +91,147 @@ pub fn open_store(path: &Path, cluster: Option<Fsid>) -> anyhow::Result<(Device,
     Ok((device, superblock))
 }
 
-/// Writes a copy of the superblock that is damaged again from the whole one, and says so. A device
-/// with one copy left would be lost with the next bad block.
-pub(super) fn mend_superblock(
+/// The copies of the superblock that are not as the store wrote them: where, and what is wrong.
+fn damaged_copies(device: &Device, sb: &Superblock) -> anyhow::Result<Vec<(u64, ProbeError)>> {
+    let mut damaged = Vec::new();
+    for offset in sb.offsets() {
+        let block = read_block(device, offset).context("cannot read the superblock")?;
+        match Superblock::decode(&block) {
+            Err(why) => damaged.push((offset, why)),
+            // Partitioning tools keep the first bytes as boot code, and the superblock with them.
+            Ok(_) if block[BOOT_CODE_BYTES..] != sb.encode()[BOOT_CODE_BYTES..] => {
+                damaged.push((offset, ProbeError::Foreign));
+            }
+            Ok(_) => {}
+        }
+    }
+    Ok(damaged)
+}
+
+/// Refuses a device that may have been put to another use. Wiping or partitioning a disk changes only
+/// its first and last blocks, so one copy of the superblock and most of the store can outlive that.
+///
+/// Signatures are looked for only where a copy is damaged: in an intact store they are clients' data.
+pub fn check_not_reused(device: &Device, sb: &Superblock) -> anyhow::Result<()> {
+    const HOW: &str = "nothing was written; if the device is still this OSD's, start it once with --repair-superblock";
+    let damaged = damaged_copies(device, sb)?;
+    if damaged.is_empty() || device.zones().is_some() {
+        return Ok(());
+    }
+    let osd = sb.osd;
+    let found = signatures::find(device).with_context(|| {
+        format!("a superblock of osd.{osd} is damaged, and the device cannot be examined; {HOW}")
+    })?;
+    if !found.is_empty() {
+        let found: Vec<_> = found.iter().map(Signature::to_string).collect();
+        bail!("the device was osd.{osd} and now holds {}; {HOW}", found.join(" and "));
+    }
+    let first = read_block(device, 0).context("cannot read the superblock")?;
+    let differing = first.iter().zip(sb.encode()).filter(|(found, own)| **found != *own).count();
+    ensure!(
+        Superblock::decode(&first).is_ok() || differing <= ROTTEN_BYTES_MAX,
+        "the first superblock of osd.{osd} has been wiped or overwritten; {HOW}"
+    );
+    Ok(())
+}
+
+/// Rewrites a damaged copy of the superblock from the intact one, and logs it. A device with one copy
+/// left would be lost with the next bad block. With `force` the device may look reused.
+pub(super) fn repair_superblock(
     device: &Device,
     superblock: &Superblock,
+    force: bool,
     log: &mut runtime::LogSink,
 ) -> anyhow::Result<()> {
-    for offset in superblock.offsets() {
-        let block = read_block(device, offset).context("cannot read the superblock")?;
-        let Err(why) = Superblock::decode(&block) else { continue };
+    if !force {
+        check_not_reused(device, superblock)?;
+    }
+    for (offset, why) in damaged_copies(device, superblock)? {
+        // A later release has begun to convert the store.
+        if matches!(why, ProbeError::WrongVersion { .. }) {
+            return Err(why.into());
+        }
         let of_zone = |op| superblock.zones.map_or(Ok(()), |z| device.zone_op(offset, z.bytes, op));
         of_zone(ZoneOp::Reset)
             .and_then(|()| device.write(offset, &superblock.encode(), true))
             .and_then(|()| of_zone(ZoneOp::Finish))
-            .with_context(|| format!("cannot mend the superblock at {offset}"))?;
+            .with_context(|| format!("cannot repair the superblock at {offset}"))?;
         let text = format!("the superblock at {offset} was damaged and is whole again: {why}");
         log(runtime::clock::Clock::new().now(), LogLevel::Warn, &text);
     }
     Ok(())
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use super::*;
+    use crate::cmd::osd::{MkfsArgs, mkfs};
+    use std::fs::File;
+    use std::os::unix::fs::FileExt;
+    use std::path::PathBuf;
+
+    pub const STORE_BYTES: u64 = 512 << 20;
+
+    /// A directory of sparse files that stand for devices.
+    pub struct Scratch(pub PathBuf);
+    impl Scratch {
+        pub fn new(name: &str) -> Self {
+            let path = std::env::temp_dir().join(format!("kermes-{name}-{}", std::process::id()));
+            std::fs::create_dir(&path).unwrap();
+            Self(path)
+        }
+        pub fn store(&self, name: &str, id: u32) {
+            let device = self.0.join(name);
+            File::create(&device).unwrap().set_len(STORE_BYTES).unwrap();
+            let fsid = Fsid([1; 16]);
+            mkfs(&MkfsArgs { device, id, fsid, osd_uuid: None, shards: Some(1), force: true })
+                .unwrap();
+        }
+        pub fn overwrite(&self, name: &str, offset: u64, bytes: &[u8]) {
+            let file = File::options().write(true).open(self.0.join(name)).unwrap();
+            file.write_all_at(bytes, offset).unwrap();
+        }
+    }
+    impl Drop for Scratch {
+        fn drop(&mut self) {
+            let _ = std::fs::remove_dir_all(&self.0);
+        }
+    }
+
+    #[test]
+    fn a_superblock_is_repaired_unless_the_device_looks_reused() {
+        let mut table = [0; 66];
+        table[..16].copy_from_slice(&[0, 0, 0, 0, 0x83, 0, 0, 0, 0, 8, 0, 0, 0, 0, 1, 0]);
+        table[64..].copy_from_slice(&[0x55, 0xaa]);
+        let (zeros, last) = ([0; BLOCK_SIZE], STORE_BYTES - BLOCK_SIZE as u64);
+        let raid = [0xfc, 0x4e, 0x2b, 0xa9, 0, 0, 0, 0, 90];
+        type Writes<'a> = &'a [(u64, &'a [u8])];
+        let cases: [(Writes<'_>, Option<&str>); 8] = [
+            (&[(40, &[0xff; 2])], None),
+            (&[(0, b"K")], None),
+            (&[(last, &zeros)], None),
+            (&[(0, &zeros)], Some("has been wiped or overwritten")),
+            (&[(0, &[7; BLOCK_SIZE])], Some("has been wiped or overwritten")),
+            (&[(0, &zeros), (446, &table)], Some("now holds a partition table (dos)")),
+            (&[(446, &table)], Some("now holds a partition table (dos)")),
+            (&[(last, &zeros), (STORE_BYTES - 65536, &raid)], Some("now holds linux_raid_member")),
+        ];
+        let scratch = Scratch::new("repair-superblock");
+        let mut log: runtime::LogSink = Box::new(|_, _, _| {});
+        for (writes, refusal) in cases {
+            scratch.store("disk", 7);
+            writes.iter().for_each(|(offset, bytes)| scratch.overwrite("disk", *offset, bytes));
+            let (device, sb) = open_store(&scratch.0.join("disk"), None).unwrap();
+            let copies = || sb.offsets().map(|offset| read_block(&device, offset).unwrap());
+            let before = copies();
+            let repaired = repair_superblock(&device, &sb, false, &mut log);
+            if let Some(refusal) = refusal {
+                let why = repaired.expect_err(refusal).to_string();
+                assert!(why.contains(refusal), "{why}");
+                assert_eq!(copies(), before);
+                repair_superblock(&device, &sb, true, &mut log).unwrap();
+            }
+            assert_eq!(copies(), [sb.encode(), sb.encode()]);
+        }
+    }
 }

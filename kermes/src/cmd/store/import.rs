@@ -26,6 +26,7 @@ struct Verified {
 
 pub fn import(args: &DeviceArgs, path: &Path, force: bool) -> Result<i32> {
     let (device, sb) = crate::cmd::osd::open_store(&args.device, None)?;
+    crate::cmd::osd::check_not_reused(&device, &sb)?;
     let at = || format!("{}", path.display());
     let open = || -> Result<(Frames<File>, Begin)> {
         let file = File::open(path).context("cannot be opened")?;

@@ -1,0 +1,231 @@
+//! The search for an OSD's device among the host's block devices, for `kermes osd --id`.
+//!
+//! Images and other network devices are never opened. A read of an image of the OSD's own cluster may
+//! wait for this very OSD, and a guest can write anything into its image, a superblock included.
+
+use super::device::probe;
+use anyhow::{Context, bail};
+use seastore::Superblock;
+use std::fs::File;
+use std::io::{self, ErrorKind};
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
+use std::sync::mpsc;
+use std::time::{Duration, Instant};
+use types::Fsid;
+use types::node::BLOCK_SIZE;
+
+const SECTOR: u64 = 512;
+/// The kernel's names for images and other network devices, RAM disks, and optical and floppy drives.
+const NEVER_READ: [&str; 7] = ["rbd", "nbd", "ublkb", "drbd", "zram", "sr", "fd"];
+/// How long the scan waits for all devices if it has not found the OSD's, and if it has.
+const PATIENCE: Duration = Duration::from_secs(60);
+const PATIENCE_ONCE_FOUND: Duration = Duration::from_secs(3);
+
+/// The block device that holds the store of osd.`id`, of this cluster if it is given.
+///
+/// # Errors
+/// If there is none, or more than one, as when a disk was copied.
+pub fn device_of(id: u32, cluster: Option<Fsid>) -> anyhow::Result<PathBuf> {
+    scan(Path::new("/sys/class/block"), Path::new("/dev"), id, cluster)
+}
+
+fn scan(sys: &Path, dev: &Path, id: u32, cluster: Option<Fsid>) -> anyhow::Result<PathBuf> {
+    let (sender, results) = mpsc::channel();
+    let mut silent = Vec::new();
+    for entry in sys.read_dir().with_context(|| sys.display().to_string())? {
+        let about = entry?.path();
+        // A device that the device mapper holds is reached through it: the paths of a multipath device, for one.
+        if entries(&about.join("holders")).next().is_some() || must_not_be_read(&about) {
+            continue;
+        }
+        let path = dev.join(name(&about).replace('!', "/"));
+        silent.push(path.clone());
+        // Each device has a thread, so that one that hangs does not hold up the others.
+        let sender = sender.clone();
+        std::thread::Builder::new()
+            .spawn(move || drop(sender.send((superblock(&about, &path), path))))?;
+    }
+    drop(sender);
+
+    let (mut found, mut refused) = (Vec::new(), Vec::new());
+    let mut deadline = Instant::now() + PATIENCE;
+    while let Ok((read, path)) =
+        results.recv_timeout(deadline.saturating_duration_since(Instant::now()))
+    {
+        silent.retain(|other| *other != path);
+        match read {
+            Ok(Some((sb, copy))) if sb.osd.0 == id && cluster.is_none_or(|c| c == sb.cluster) => {
+                found.push((copy, path));
+                deadline = deadline.min(Instant::now() + PATIENCE_ONCE_FOUND);
+            }
+            Err(e) if e.kind() == ErrorKind::PermissionDenied => refused.push(path),
+            _ => {}
+        }
+    }
+    // A replaced disk that was wiped still has its last superblock; it counts only if nothing else does.
+    let best = found.iter().map(|(copy, _)| *copy).min();
+    let found = found.into_iter().filter(|(copy, _)| Some(*copy) == best).map(|(_, path)| path);
+    let mut found: Vec<PathBuf> = found.collect();
+
+    let list = |paths: &[PathBuf]| {
+        let mut names: Vec<_> = paths.iter().map(|path| path.display().to_string()).collect();
+        names.sort();
+        names.join(", ")
+    };
+    let of = cluster.map(|c| format!(" of cluster {c}")).unwrap_or_default();
+    match found.len() {
+        1 => Ok(found.remove(0)),
+        0 => {
+            let unread = [("permission denied", refused), ("no response", silent)];
+            let unread = unread.iter().filter(|(_, paths)| !paths.is_empty());
+            let unread: String =
+                unread.map(|(why, paths)| format!("; {why}: {}", list(paths))).collect();
+            bail!("no local block device holds the store of osd.{id}{of}{unread}")
+        }
+        _ => {
+            bail!("{} each hold the store of osd.{id}{of}; choose one with --device", list(&found))
+        }
+    }
+}
+
+fn name(about: &Path) -> String {
+    about.file_name().unwrap_or_default().to_string_lossy().into_owned()
+}
+
+fn entries(directory: &Path) -> impl Iterator<Item = PathBuf> + use<> {
+    directory.read_dir().into_iter().flatten().flatten().map(|entry| entry.path())
+}
+
+fn attribute(about: &Path, name: &str) -> String {
+    std::fs::read_to_string(about.join(name)).unwrap_or_default().trim().to_owned()
+}
+
+/// Whether a device is one of [`NEVER_READ`], a partition of one, or stacked on one. `about` is its
+/// directory in sysfs.
+fn must_not_be_read(about: &Path) -> bool {
+    let is_excluded = |name: &str| {
+        let number = |kind: &&str| name.strip_prefix(*kind);
+        NEVER_READ
+            .iter()
+            .filter_map(number)
+            .any(|rest| rest.starts_with(|c: char| c.is_ascii_digit()))
+    };
+    let disk = about.join("partition").exists().then(|| about.join("..").canonicalize().ok());
+    is_excluded(&name(about))
+        || attribute(about, "loop/backing_file").strip_prefix("/dev/").is_some_and(is_excluded)
+        || attribute(about, "dm/suspended") == "1"
+        || entries(&about.join("slaves"))
+            .chain(disk.flatten())
+            .any(|lower| must_not_be_read(&lower))
+}
+
+/// Which copy of its superblock identified a device.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum FoundBy {
+    First,
+    LastOnly,
+}
+
+/// Reads a device's superblock without claiming the device.
+fn superblock(about: &Path, path: &Path) -> io::Result<Option<(Superblock, FoundBy)>> {
+    let sectors = |name| attribute(about, name).parse::<u64>().unwrap_or(0);
+    let bytes = sectors("size") * SECTOR;
+    if bytes < 2 * BLOCK_SIZE as u64 {
+        return Ok(None);
+    }
+    let offsets = match attribute(about, "queue/zoned").as_str() {
+        "host-managed" => {
+            seastore::zoned_superblock_offsets(sectors("queue/chunk_sectors") * SECTOR)
+        }
+        _ => seastore::superblock_offsets(bytes),
+    };
+    let device = File::open(path)?;
+    let [first, last] = offsets.map(|offset| {
+        let mut block = vec![0; BLOCK_SIZE];
+        // One readable copy is enough.
+        if device.read_exact_at(&mut block, offset).is_ok() { block } else { vec![0; BLOCK_SIZE] }
+    });
+    let by = if Superblock::decode(&first).is_ok() { FoundBy::First } else { FoundBy::LastOnly };
+    Ok(probe(bytes, &first, (offsets[1], &last)).ok().map(|sb| (sb, by)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::device::tests::{STORE_BYTES, Scratch};
+    use super::*;
+    use std::os::unix::fs::symlink;
+
+    /// A mock of /sys/class/block and /dev, whose devices are files.
+    struct Host(Scratch);
+    impl Host {
+        fn add(&self, name: &str, bytes: u64) -> PathBuf {
+            let about = self.0.0.join("sys").join(name);
+            std::fs::create_dir_all(about.join("slaves")).unwrap();
+            std::fs::write(about.join("size"), (bytes / SECTOR).to_string()).unwrap();
+            about
+        }
+        fn with_store(&self, name: &str, osd: u32) -> PathBuf {
+            self.0.store(name, osd);
+            self.add(name, STORE_BYTES)
+        }
+        fn find(&self, osd: u32) -> Result<String, String> {
+            let found = scan(&self.0.0.join("sys"), &self.0.0, osd, None);
+            found.map(|path| name(&path)).map_err(|e| e.to_string())
+        }
+    }
+
+    #[test]
+    fn images_and_what_is_stacked_on_them_are_not_read() {
+        let host = Host(Scratch::new("scan-images"));
+        host.with_store("nvme0n1", 0);
+        for image in ["rbd0", "rbd0p1", "nbd12", "ublkb0"] {
+            host.with_store(image, 1);
+        }
+        for (upper, lower) in [("dm-0", "rbd0p1"), ("md0", "dm-0")] {
+            let about = host.with_store(upper, 1);
+            symlink(about.with_file_name(lower), about.join("slaves").join(lower)).unwrap();
+        }
+        assert_eq!(host.find(0).as_deref(), Ok("nvme0n1"));
+        assert_eq!(host.find(1).unwrap_err(), "no local block device holds the store of osd.1");
+    }
+
+    #[test]
+    fn a_partition_that_ends_where_its_disk_ends_is_found_and_the_disk_is_not() {
+        let host = Host(Scratch::new("scan-partition"));
+        host.with_store("sda1", 0);
+        let mut last = vec![0; BLOCK_SIZE];
+        let partition = File::open(host.0.0.join("sda1")).unwrap();
+        partition.read_exact_at(&mut last, STORE_BYTES - BLOCK_SIZE as u64).unwrap();
+        let disk_bytes = STORE_BYTES + (1 << 20);
+        let disk = File::create(host.0.0.join("sda")).unwrap();
+        disk.write_all_at(&last, disk_bytes - BLOCK_SIZE as u64).unwrap();
+        host.add("sda", disk_bytes);
+        assert_eq!(host.find(0).as_deref(), Ok("sda1"));
+        let whole_disk = super::super::open_store(&host.0.0.join("sda"), None);
+        assert!(whole_disk.is_err());
+    }
+
+    #[test]
+    fn a_wiped_disk_gives_way_to_its_replacement_and_a_copy_does_not() {
+        let host = Host(Scratch::new("scan-wiped"));
+        host.with_store("sda", 0);
+        host.0.overwrite("sda", 0, &[0; BLOCK_SIZE]);
+        assert_eq!(host.find(0).as_deref(), Ok("sda"));
+        host.with_store("sdb", 0);
+        assert_eq!(host.find(0).as_deref(), Ok("sdb"));
+        host.with_store("sdc", 0);
+        assert!(host.find(0).unwrap_err().contains("sdc each hold the store of osd.0"));
+    }
+
+    #[test]
+    fn a_device_that_hangs_does_not_hold_up_the_scan() {
+        let host = Host(Scratch::new("scan-hang"));
+        host.with_store("sda", 0);
+        host.add("loop0", STORE_BYTES);
+        // Opening a FIFO blocks until it has a writer.
+        let made = std::process::Command::new("mkfifo").arg(host.0.0.join("loop0")).status();
+        assert!(made.unwrap().success());
+        assert_eq!(host.find(0).as_deref(), Ok("sda"));
+    }
+}
