@@ -3,9 +3,9 @@
 
 use anyhow::Context;
 use std::fmt::Write;
-use std::fs::{DirBuilder, Permissions};
-use std::io::ErrorKind;
-use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
+use std::fs::{DirBuilder, File, Permissions};
+use std::io::{self, ErrorKind};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use types::node::LogLevel;
 
@@ -22,6 +22,31 @@ pub fn make_folder(path: &Path) -> anyhow::Result<()> {
         Err(e) if e.kind() == ErrorKind::AlreadyExists && path.is_dir() => Ok(()),
         made => made.with_context(|| format!("cannot make {}", path.display())),
     }
+}
+
+/// Gives a file that root has just created in `directory` to that directory's owner. Files of other
+/// users stay theirs.
+pub fn give_to_owner_of(directory: &Path, file: &File) -> io::Result<()> {
+    let directory = directory.metadata()?;
+    if file.metadata()?.uid() != 0 || directory.uid() == 0 {
+        return Ok(());
+    }
+    std::os::unix::fs::fchown(file, Some(directory.uid()), Some(directory.gid()))
+}
+
+/// Makes a new file durable together with its name, and with the directories above it, which may be
+/// new too. It stops at a directory that this user cannot read, and so has not made, or at a mount point.
+pub fn sync_with_directories(path: &Path) -> io::Result<()> {
+    let path = path.canonicalize()?;
+    let file_system = path.metadata()?.dev();
+    for step in path.ancestors() {
+        match File::open(step) {
+            Ok(file) if file.metadata()?.dev() == file_system => file.sync_all()?,
+            Err(e) if e.kind() != ErrorKind::PermissionDenied => return Err(e),
+            _ => break,
+        }
+    }
+    Ok(())
 }
 
 /// Closes files and folders to all but their owner. Block devices are the system's and stay as

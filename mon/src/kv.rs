@@ -28,6 +28,9 @@
 use std::collections::BTreeMap;
 use types::node::KvChange;
 
+/// The version of this layout. It is raised when an earlier release would misread a store.
+pub const FORMAT_VERSION: u32 = 1;
+
 /// The loaded store.
 pub type KvMap = BTreeMap<Vec<u8>, Vec<u8>>;
 

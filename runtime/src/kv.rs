@@ -1,38 +1,78 @@
-//! The monitors' store: a redb database with one table, changed in atomic durable batches.
+//! The monitors' store: a redb database that is changed in atomic, durable batches.
+//!
+//! redb keeps a checksum of every page but verifies them only on request. A monitor reads its store
+//! once, at the start, so that is when all of them are verified.
 
-use redb::{Database, ReadableDatabase, ReadableTable, TableDefinition};
+use redb::{Database, ReadableDatabase, ReadableTable, TableDefinition, WriteTransaction};
 use std::collections::BTreeMap;
-use std::fs::OpenOptions;
-use std::os::unix::fs::OpenOptionsExt;
+use std::fmt;
+use std::fs::{File, OpenOptions};
 use std::path::Path;
 use types::node::{IoError, KvChange};
 
 const TABLE: TableDefinition<&[u8], &[u8]> = TableDefinition::new("kermes");
+/// One row: the format version, and the release that wrote it. Stores without this table have version 1.
+const FORMAT: TableDefinition<(), (u32, &str)> = TableDefinition::new("format");
 
-#[derive(Debug)]
-pub struct KvError {
-    text: String,
-    /// The operating system's error number, if it is its error.
-    os: Option<i32>,
+/// The layout of keys and values that a program writes, which is also the newest that it reads.
+#[derive(Debug, Clone, Copy)]
+pub struct Format {
+    pub version: u32,
+    /// The program's release, which an older program names when it refuses the store.
+    pub release: &'static str,
 }
+
+/// Why a store cannot be opened, read or written.
+#[derive(Debug)]
+pub enum KvError {
+    /// Another process has the store open.
+    InUse,
+    /// A checksum or the structure of the file is wrong.
+    Damaged(String),
+    /// A later release has written a format that this one does not know.
+    Newer {
+        found: u32,
+        release: String,
+        known: u32,
+    },
+    Io(std::io::Error),
+    Other(String),
+}
+
 impl KvError {
     pub fn io_error(&self) -> IoError {
-        IoError::Os(self.os.unwrap_or(libc::EIO))
+        match self {
+            Self::Io(e) => crate::device::os_error(e),
+            _ => IoError::Os(libc::EIO),
+        }
     }
 }
-impl std::fmt::Display for KvError {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(&self.text)
+
+impl fmt::Display for KvError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::InUse => write!(f, "the store is in use (is the monitor running?)"),
+            Self::Damaged(why) => write!(f, "the store is damaged ({why})"),
+            Self::Newer { found, release, known } => write!(
+                f,
+                "the store has format {found}, written by {release}; this release reads formats up to {known}"
+            ),
+            Self::Io(e) => e.fmt(f),
+            Self::Other(why) => f.write_str(why),
+        }
     }
 }
 impl std::error::Error for KvError {}
+
 fn kv_error(e: impl Into<redb::Error>) -> KvError {
-    let e = e.into();
-    let os = match &e {
-        redb::Error::Io(e) => e.raw_os_error(),
-        _ => None,
-    };
-    KvError { text: e.to_string(), os }
+    match e.into() {
+        redb::Error::DatabaseAlreadyOpen => KvError::InUse,
+        redb::Error::Corrupted(why) => KvError::Damaged(why),
+        // redb reports a bad magic number, and a page beyond the end of the file, as I/O errors.
+        redb::Error::Io(e) if e.raw_os_error().is_none() => KvError::Damaged(e.to_string()),
+        redb::Error::Io(e) => KvError::Io(e),
+        other => KvError::Other(other.to_string()),
+    }
 }
 
 pub struct Kv {
@@ -40,14 +80,43 @@ pub struct Kv {
 }
 
 impl Kv {
-    /// Opens the database at `path`, making it for its owner alone if it is not there. Fails while
-    /// another process has it open.
-    pub fn open(path: &Path) -> Result<Self, KvError> {
-        let mut options = OpenOptions::new();
-        options.read(true).write(true).create(true).truncate(false).mode(0o600);
-        let file = options.open(path).map_err(kv_error)?;
-        let db = Database::builder().create_file(file).map_err(kv_error)?;
-        Ok(Self { db })
+    /// Makes a store in an empty file.
+    pub fn create(file: File, format: Format) -> Result<Self, KvError> {
+        let kv = Self { db: Database::builder().create_file(file).map_err(kv_error)? };
+        kv.stamp(format)?;
+        Ok(kv)
+    }
+
+    /// Opens the store at `path` and verifies all its checksums. A store of an older format is marked
+    /// with `format`, because the caller will write that.
+    pub fn open(path: &Path, format: Format) -> Result<Self, KvError> {
+        let file = OpenOptions::new().read(true).write(true).open(path).map_err(KvError::Io)?;
+        if file.metadata().map_err(KvError::Io)?.len() == 0 {
+            return Err(KvError::Damaged("the file is empty".into()));
+        }
+        let mut db = Database::builder().create_file(file).map_err(kv_error)?;
+        // A repair can only be of the free-page accounting: redb never rolls back a two-phase commit.
+        db.check_integrity().map_err(kv_error)?;
+        let kv = Self { db };
+        match kv.format()? {
+            Some((found, release)) if found > format.version => {
+                return Err(KvError::Newer { found, release, known: format.version });
+            }
+            Some((found, _)) if found == format.version => {}
+            _ => kv.stamp(format)?,
+        }
+        Ok(kv)
+    }
+
+    /// Takes the lock of the store at `path` without reading it, so that a damaged store can be
+    /// replaced. No monitor can open the store while the returned file is open.
+    pub fn lock(path: &Path) -> Result<File, KvError> {
+        let file = File::open(path).map_err(KvError::Io)?;
+        match file.try_lock() {
+            Ok(()) => Ok(file),
+            Err(std::fs::TryLockError::WouldBlock) => Err(KvError::InUse),
+            Err(std::fs::TryLockError::Error(e)) => Err(KvError::Io(e)),
+        }
     }
 
     pub fn load(&self) -> Result<BTreeMap<Vec<u8>, Vec<u8>>, KvError> {
@@ -70,7 +139,7 @@ impl Kv {
         &self,
         changes: impl IntoIterator<Item = &'a KvChange>,
     ) -> Result<(), KvError> {
-        let txn = self.db.begin_write().map_err(kv_error)?;
+        let txn = self.begin_write()?;
         {
             let mut table = txn.open_table(TABLE).map_err(kv_error)?;
             for change in changes {
@@ -86,26 +155,101 @@ impl Kv {
         }
         txn.commit().map_err(kv_error)
     }
+
+    /// Commits have two phases. With one, redb takes a bad checksum after a crash for a torn write and
+    /// silently goes back one commit, which would drop an acknowledged change or a Paxos promise.
+    fn begin_write(&self) -> Result<WriteTransaction, KvError> {
+        let mut txn = self.db.begin_write().map_err(kv_error)?;
+        txn.set_two_phase_commit(true);
+        Ok(txn)
+    }
+
+    fn format(&self) -> Result<Option<(u32, String)>, KvError> {
+        let txn = self.db.begin_read().map_err(kv_error)?;
+        let table = match txn.open_table(FORMAT) {
+            Ok(table) => table,
+            Err(redb::TableError::TableDoesNotExist(_)) => return Ok(None),
+            Err(e) => return Err(kv_error(e)),
+        };
+        let row = table.get(()).map_err(kv_error)?;
+        Ok(row.map(|row| (row.value().0, row.value().1.to_owned())))
+    }
+
+    fn stamp(&self, format: Format) -> Result<(), KvError> {
+        let txn = self.begin_write()?;
+        let mut table = txn.open_table(FORMAT).map_err(kv_error)?;
+        table.insert((), (format.version, format.release)).map_err(kv_error)?;
+        drop(table);
+        txn.commit().map_err(kv_error)
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::os::unix::fs::PermissionsExt;
+    use std::path::PathBuf;
+
+    const FIRST: Format = Format { version: 1, release: "kermes 1" };
+
+    /// A store in a file that is removed with this.
+    struct Scratch(PathBuf);
+    impl Scratch {
+        fn new(name: &str) -> (Self, Kv) {
+            let path =
+                std::env::temp_dir().join(format!("kermes-kv-{name}-{}", std::process::id()));
+            let kv = Kv::create(File::create_new(&path).unwrap(), FIRST).unwrap();
+            (Self(path), kv)
+        }
+    }
+    impl Drop for Scratch {
+        fn drop(&mut self) {
+            let _ = std::fs::remove_file(&self.0);
+        }
+    }
+
+    fn put(key: &str, value: &str) -> KvChange {
+        KvChange::Put { key: key.into(), value: value.into() }
+    }
 
     #[test]
     fn changes_survive_reopening() {
-        let path = std::env::temp_dir().join(format!("kermes-kv-{}", std::process::id()));
-        let put = |k: &str, v: &str| KvChange::Put { key: k.into(), value: v.into() };
-        {
-            let kv = Kv::open(&path).unwrap();
-            assert!(kv.load().unwrap().is_empty());
-            kv.apply(&[put("a", "1"), put("b", "2")]).unwrap();
-            kv.apply(&[KvChange::Delete { key: "a".into() }]).unwrap();
-        }
-        let kv = Kv::open(&path).unwrap();
+        let (file, kv) = Scratch::new("reopen");
+        assert!(kv.load().unwrap().is_empty());
+        kv.apply(&[put("a", "1"), put("b", "2")]).unwrap();
+        kv.apply(&[KvChange::Delete { key: "a".into() }]).unwrap();
+        assert!(matches!(Kv::lock(&file.0), Err(KvError::InUse)));
+        drop(kv);
+        let lock = Kv::lock(&file.0).unwrap();
+        assert!(matches!(Kv::open(&file.0, FIRST), Err(KvError::InUse)));
+        drop(lock);
+        let kv = Kv::open(&file.0, FIRST).unwrap();
         assert_eq!(kv.load().unwrap(), BTreeMap::from([(b"b".to_vec(), b"2".to_vec())]));
-        assert_eq!(path.metadata().unwrap().permissions().mode() & 0o777, 0o600);
-        std::fs::remove_file(&path).unwrap();
+    }
+
+    #[test]
+    fn a_flipped_bit_in_the_last_commit_is_refused_after_a_stop_and_after_a_crash() {
+        let (file, kv) = Scratch::new("flip");
+        kv.apply(&[put("k", "older")]).unwrap();
+        kv.apply(&[put("k", "passphrase")]).unwrap();
+        let crashed = std::fs::read(&file.0).unwrap();
+        drop(kv);
+        for mut bytes in [std::fs::read(&file.0).unwrap(), crashed] {
+            let at = bytes.windows(10).position(|w| w == b"passphrase").unwrap();
+            bytes[at] ^= 1;
+            std::fs::write(&file.0, bytes).unwrap();
+            let loaded = Kv::open(&file.0, FIRST).and_then(|kv| kv.load());
+            assert!(matches!(loaded, Err(KvError::Damaged(_))), "{loaded:?}");
+        }
+    }
+
+    #[test]
+    fn a_store_of_a_later_release_is_refused_by_name() {
+        let (file, kv) = Scratch::new("newer");
+        drop(kv);
+        drop(Kv::open(&file.0, Format { version: 2, release: "kermes 2" }).unwrap());
+        assert_eq!(
+            Kv::open(&file.0, FIRST).err().unwrap().to_string(),
+            "the store has format 2, written by kermes 2; this release reads formats up to 1"
+        );
     }
 }

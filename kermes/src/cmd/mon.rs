@@ -1,6 +1,7 @@
 //! `kermes mon mkfs` and `kermes mon`.
 
 mod rebuild;
+mod store;
 mod web;
 
 use crate::admin::{self, Question, Served};
@@ -14,13 +15,12 @@ use messenger::auth::AuthName;
 use messenger::auth::crypto::CryptoKey;
 use messenger::auth::required::Required;
 use messenger::messages::quorum::DiskRoom;
-use runtime::kv::Kv;
 use runtime::tokio_driver;
 use serde_json::json;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
-use types::node::{KvChange, LogLevel};
+use types::node::LogLevel;
 use types::{EntityAddr, EntityAddrVec, EntityKind, Fsid};
 
 /// How often the monitor hears how much room there is for its store.
@@ -157,19 +157,7 @@ pub fn make_store(data: &Path, params: &mon::MkfsParams) -> anyhow::Result<()> {
     if path.exists() {
         bail!("{} is there already; a new cluster needs an empty folder", path.display());
     }
-    write_store(data, &mon::mkfs(params)?)
-}
-
-/// Writes a new store into `data`.
-fn write_store(data: &Path, changes: &[KvChange]) -> anyhow::Result<()> {
-    private::make_folder(data)?;
-    let path = store_path(data);
-    let kv = Kv::open(&path).with_context(|| path.display().to_string())?;
-    kv.apply(changes).with_context(|| path.display().to_string())?;
-    for (_, text) in private::close_store(data, &path) {
-        eprintln!("{text}");
-    }
-    Ok(())
+    store::write(data, &mon::mkfs(params)?)
 }
 
 pub fn run(args: &MonArgs) -> anyhow::Result<i32> {
@@ -205,6 +193,8 @@ fn mkfs(args: &MkfsArgs) -> anyhow::Result<()> {
     make_store(&args.data, &params)?;
     let admin = AuthName::new(EntityKind::Client, "admin");
     files::write_private(&args.keyring, &files::keyring(&admin, &params.admin_key))?;
+    private::sync_with_directories(&args.keyring)
+        .with_context(|| format!("cannot write {}", args.keyring.display()))?;
     println!("cluster {fsid}: start it with `kermes mon --data {}`", args.data.display());
     Ok(())
 }
@@ -223,6 +213,7 @@ async fn join(args: &JoinArgs) -> anyhow::Result<()> {
         "{} is there already; --force replaces it, once the monitor does not run",
         path.display()
     );
+    let _lock = store::lock(&args.data)?;
     let connect = ConnectArgs {
         conf: args.conf.clone(),
         environment: true,
@@ -242,12 +233,7 @@ async fn join(args: &JoinArgs) -> anyhow::Result<()> {
     }
     let state = order(&cluster, json!({"prefix": mon::STATE_COMMAND})).await?;
     let changes = mon::log::state_in(&state)?;
-    if path.exists() {
-        // Fails if the monitor runs: its store is locked.
-        drop(Kv::open(&path).with_context(|| path.display().to_string())?);
-        std::fs::remove_file(&path)?;
-    }
-    write_store(&args.data, &changes)?;
+    store::write(&args.data, &changes)?;
     println!(
         "mon.{name} has a store: start it with `kermes mon --name {name} --data {}`",
         args.data.display(),
@@ -259,10 +245,7 @@ async fn join(args: &JoinArgs) -> anyhow::Result<()> {
 fn alone(args: &AloneArgs) -> anyhow::Result<()> {
     let path = store_path(&args.data);
     ensure!(path.exists(), "{} is not there", path.display());
-    let kv = Kv::open(&path).with_context(|| {
-        format!("{}: cannot be opened (is the monitor running?)", path.display())
-    })?;
-    let store = kv.load().with_context(|| path.display().to_string())?;
+    let (kv, store) = store::open(&args.data)?;
     let (changes, gone) = mon::quorum::alone(&store, &args.name, daemon::wall_now())?;
     kv.apply(&changes).with_context(|| path.display().to_string())?;
     match gone.is_empty() {
@@ -303,10 +286,7 @@ fn serve(args: &RunArgs) -> anyhow::Result<i32> {
     for (level, text) in private::close_store(data, &path) {
         log(runtime::clock::Clock::new().now(), level, &text);
     }
-    let kv = Kv::open(&path).with_context(|| {
-        format!("{}: cannot be opened (is the monitor running?)", path.display())
-    })?;
-    let store = kv.load().with_context(|| path.display().to_string())?;
+    let (kv, store) = store::open(data)?;
     let conf = files::read_conf(args.conf.as_deref())?;
     let entity = files::entity(AuthName::new(EntityKind::Mon, &args.name));
     let required = Required::read(|name| conf.as_ref()?.get(&entity, name))?;

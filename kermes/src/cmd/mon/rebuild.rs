@@ -1,6 +1,6 @@
 //! `kermes mon rebuild`.
 
-use super::{new_key, store_path, write_store};
+use super::{new_key, store_path};
 use crate::cmd::store;
 use crate::daemon;
 use anyhow::{Context, ensure};
@@ -52,7 +52,7 @@ pub fn run(args: &RebuildArgs) -> anyhow::Result<()> {
         keyring,
         new_key: new_key()?,
     })?;
-    write_store(&args.data, &rebuilt.changes)?;
+    super::store::write(&args.data, &rebuilt.changes)?;
     println!(
         "cluster {}: the map of epoch {} is epoch {} now",
         rebuilt.cluster, rebuilt.found, rebuilt.epoch
