@@ -224,7 +224,9 @@ fn ok_to(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     if let Some(unknown) = told.iter().find(|name| !names.contains(name)) {
         return Err(Failure::not_found(format!("mon.{unknown} does not exist")));
     }
-    let left = names.iter().filter(|name| !told.contains(name)).count();
+    // A monitor that is out of quorum is no help.
+    let quorum = cx.services.mon.term.quorum.iter().filter(|name| names.contains(name));
+    let left = quorum.filter(|name| !told.contains(name)).count();
     let (members, why) = match args.prefix() {
         "mon ok-to-stop" => (names.len(), "not enough monitors would be available"),
         "mon ok-to-rm" => (names.len() - 1, "removing it would break quorum"),

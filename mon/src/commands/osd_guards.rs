@@ -1,9 +1,13 @@
-//! Questions before an OSD is stopped or destroyed. What is not known is no "yes".
+//! The checks before an OSD is stopped or destroyed.
+//!
+//! PG reports lag behind the map by seconds, and scripts act on the first "yes". So a report counts only
+//! if it describes the PG as the newest map places it; any other PG is unknown, and that means "no".
 
 use super::table::{Spec, cmd};
 use super::{Args, Cx, Failure, Format, Outcome, Reply, answer, errno};
-use crate::pg_stats::pg_state;
+use crate::pg_stats::{PgStat, pg_state};
 use crate::services::Services;
+use maps::OsdMap;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use types::OsdId;
@@ -27,11 +31,12 @@ pub const COMMANDS: &[Spec] = &[
     ),
 ];
 
-fn osd_args(cx: &Cx<'_>, args: &Args) -> Result<BTreeSet<OsdId>, Failure> {
+/// The OSDs that the argument `ids` names.
+pub fn osd_args(cx: &Cx<'_>, args: &Args) -> Result<BTreeSet<OsdId>, Failure> {
     let mut osds = BTreeSet::new();
     for text in args.list("ids") {
         if ["all", "any", "*"].contains(&text.as_str()) {
-            osds.extend(cx.services.osd.map().osds());
+            osds.extend(cx.services.osd.view().osds());
             continue;
         }
         let id = super::args::parse_osd(&text)
@@ -39,6 +44,17 @@ fn osd_args(cx: &Cx<'_>, args: &Args) -> Result<BTreeSet<OsdId>, Failure> {
         osds.insert(OsdId(id));
     }
     Ok(osds)
+}
+
+/// Whether a report shows its PG in `state`, on the OSDs where `map` places it, and since their last boots.
+fn is_reported(map: &OsdMap, stat: &PgStat, state: u64) -> bool {
+    let mapping = map.pg_to_up_acting(stat.pgid);
+    let knows_boot =
+        |osd: &OsdId| map.info_of(*osd).is_some_and(|i| i.up_from <= stat.reported_epoch);
+    stat.state & (state | pg_state::STALE) == state
+        && stat.up.iter().copied().eq(mapping.up_osds())
+        && stat.acting.iter().copied().eq(mapping.acting_osds())
+        && stat.acting.iter().all(knows_boot)
 }
 
 /// PGs by what becomes of them without some OSDs.
@@ -52,15 +68,13 @@ struct Without {
 
 impl Without {
     fn new(services: &Services, osds: &BTreeSet<OsdId>) -> Self {
-        let map = services.osd.map();
+        let map = services.osd.view();
         let mut without = Self::default();
         for (pg, stat) in services.stats.all(map) {
             let acting: Vec<OsdId> = map.pg_to_up_acting(pg).acting_osds().collect();
             let left = acting.iter().filter(|osd| !osds.contains(osd)).count();
             let needed = map.members_needed(&map.pools[&pg.pool]) as usize;
-            let is_active = stat.is_some_and(|stat| {
-                stat.state & pg_state::ACTIVE != 0 && stat.state & pg_state::STALE == 0
-            });
+            let is_active = stat.is_some_and(|stat| is_reported(map, &stat, pg_state::ACTIVE));
             let group = match (left < acting.len(), left < needed) {
                 _ if !is_active || acting.len() < needed => &mut without.inactive_already,
                 (false, _) => continue,
@@ -131,11 +145,12 @@ struct Needs {
 
 impl Needs {
     fn new(services: &Services, osds: &BTreeSet<OsdId>) -> Self {
-        let (map, stats) = (services.osd.map(), &services.stats);
-        let whole = pg_state::ACTIVE | pg_state::CLEAN;
-        let all_clean = stats.all(map).all(|(_, stat)| {
-            stat.is_some_and(|s| s.state & whole == whole && s.state & pg_state::STALE == 0)
-        });
+        let (map, stats) = (services.osd.view(), &services.stats);
+        let is_clean = |stat: &PgStat| {
+            is_reported(map, stat, pg_state::ACTIVE | pg_state::CLEAN)
+                && stat.acting.len() >= map.pools[&stat.pgid.pool].size as usize
+        };
+        let all_clean = stats.all(map).all(|(_, stat)| stat.is_some_and(|stat| is_clean(&stat)));
         let mut needs = Self::default();
         for osd in osds {
             let holds = |set: &Vec<i32>| set.contains(&(osd.0 as i32));
