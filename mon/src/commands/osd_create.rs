@@ -1,14 +1,14 @@
 //! New OSDs, and old ones that go for good.
 
-use super::args::parse_osd;
-use super::osd_guards::check_needed;
+use super::osd_guards::{check_needed, osd_args};
 use super::table::{Spec, cmd};
 use super::{Args, Cx, Failure, Outcome, Reply, answer, errno};
 use maps::{WEIGHT_IN, osd_state};
 use messenger::auth::crypto::CryptoKey;
 use messenger::auth::{AuthName, EntityAuth};
-use serde_json::{Value, json};
-use types::{EntityKind, Fsid, OsdId};
+use serde_json::json;
+use std::collections::BTreeMap;
+use types::{EntityKind, Epoch, Fsid, OsdId};
 
 pub const COMMANDS: &[Spec] = &[
     cmd(
@@ -42,6 +42,14 @@ pub const COMMANDS: &[Spec] = &[
         "osd",
         "rw",
         "remove an OSD with its key and its place",
+        purge,
+    ),
+    cmd(
+        "osd purge-new",
+        "id:OsdName yes_i_really_mean_it:Bool,req=false",
+        "osd",
+        "rw",
+        "remove an OSD that has never booted",
         purge,
     ),
 ];
@@ -108,37 +116,103 @@ fn new(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let uuid =
         uuid(args)?.ok_or_else(|| Failure::invalid("requires the OSD UUID to be specified."))?;
     let (id, exists) = choose(cx, Some(uuid), args.osd("id")?)?;
-    let key = match input_secret(cx)? {
-        Some(key) => key,
-        None => cx.services.auth.new_key(cx.now.wall),
-    };
-    if exists {
-        return answer_id(args, id);
-    }
-    make(cx, id, uuid);
+    let secrets = Secrets::parse(&cx.input)?;
     let name = AuthName::new(EntityKind::Osd, &id.to_string());
-    cx.services.auth.set(name, EntityAuth { key, caps: crate::mkfs::osd_caps() });
+    let known = cx.services.auth.get(&name).map(|entity| entity.key).filter(|_| exists);
+    let exists_as = |name: &AuthName| {
+        Failure::new(errno::EEXIST, format!("entity {name} exists but key does not match"))
+    };
+    if known.zip(secrets.cephx).is_some_and(|(known, given)| known != given) {
+        return Err(exists_as(&name));
+    }
+    if let Some((key, passphrase)) = secrets.lockbox {
+        let (lockbox, luks) = (lockbox_name(uuid), format!("{}luks", dm_crypt_prefix(uuid)));
+        if cx.services.auth.get(&lockbox).is_some_and(|known| known.key != key) {
+            return Err(exists_as(&lockbox));
+        }
+        if cx.services.config.key(&luks).is_some_and(|known| known != passphrase.as_bytes()) {
+            return Err(Failure::new(
+                errno::EEXIST,
+                "dm-crypt key already exists and does not match",
+            ));
+        }
+        let may_read = format!(r#"allow command "config-key get" with key="{luks}""#);
+        cx.services.auth.set(lockbox, EntityAuth { key, caps: [("mon".into(), may_read)].into() });
+        cx.services.config.set_key(&luks, Some(passphrase.into_bytes()));
+    }
+    if !exists {
+        make(cx, id, uuid);
+    }
+    if known.is_none() && (!exists || secrets.cephx.is_some()) {
+        let key = secrets.cephx.unwrap_or_else(|| cx.services.auth.new_key(cx.now.wall));
+        cx.services.auth.set(name, EntityAuth { key, caps: crate::mkfs::osd_caps() });
+    }
     answer_id(args, id)
 }
 
-/// `{"cephx_secret": KEY}` as `ceph osd new UUID -i FILE` gives it.
-fn input_secret(cx: &Cx<'_>) -> Result<Option<CryptoKey>, Failure> {
-    if cx.input.is_empty() {
-        return Ok(None);
-    }
-    let bad = |what: &str| Failure::invalid(what.to_owned());
-    let value: Value = serde_json::from_slice(&cx.input).map_err(|_| bad("input is not JSON"))?;
-    match value.get("cephx_secret").and_then(Value::as_str) {
-        None => Ok(None),
-        Some(text) => {
-            CryptoKey::from_base64(text).map(Some).map_err(|e| bad(&format!("cephx_secret: {e}")))
+/// The JSON input of `ceph osd new UUID -i FILE`, as ceph-volume writes it.
+#[derive(Default)]
+struct Secrets {
+    cephx: Option<CryptoKey>,
+    /// For an encrypted OSD: the key with which its host may read the passphrase, and that passphrase.
+    lockbox: Option<(CryptoKey, String)>,
+}
+
+impl Secrets {
+    /// Refuses what it would not store: the caller may have no other copy.
+    fn parse(input: &[u8]) -> Result<Self, Failure> {
+        if input.is_empty() {
+            return Ok(Self::default());
         }
+        let mut fields: BTreeMap<String, Option<String>> = serde_json::from_slice(input)
+            .map_err(|_| Failure::invalid("input is not a JSON object of strings"))?;
+        let mut key = |name: &str| {
+            let key = fields.remove(name).flatten().map(|text| CryptoKey::from_base64(&text));
+            key.transpose().map_err(|e| Failure::invalid(format!("{name}: {e}")))
+        };
+        let (cephx, lockbox) = (key("cephx_secret")?, key("cephx_lockbox_secret")?);
+        let passphrase = fields.remove("dmcrypt_key").flatten();
+        // An OSD reports its class when it boots.
+        if let Some(name) = fields.keys().find(|name| *name != "crush_device_class") {
+            return Err(Failure::invalid(format!("unknown field '{name}' in the input")));
+        }
+        match (cephx, lockbox, passphrase) {
+            (_, None, None) => Ok(Self { cephx, lockbox: None }),
+            (None, ..) => Err(Failure::invalid("requires a cephx secret.")),
+            (_, Some(key), Some(passphrase)) => {
+                Ok(Self { cephx, lockbox: Some((key, passphrase)) })
+            }
+            _ => Err(Failure::invalid("requires both a cephx lockbox secret and a dm-crypt key.")),
+        }
+    }
+}
+
+fn lockbox_name(uuid: Fsid) -> AuthName {
+    AuthName::new(EntityKind::Client, &format!("osd-lockbox.{uuid}"))
+}
+
+fn dm_crypt_prefix(uuid: Fsid) -> String {
+    format!("dm-crypt/osd/{uuid}/")
+}
+
+/// Removes an OSD's keys, its passphrase and its private config-keys.
+fn remove_secrets(cx: &mut Cx<'_>, osd: OsdId) {
+    let uuid = cx.services.osd.view().uuid[osd.0 as usize];
+    cx.services.auth.remove(AuthName::new(EntityKind::Osd, &osd.to_string()));
+    cx.services.auth.remove(lockbox_name(uuid));
+    let prefixes = [dm_crypt_prefix(uuid), format!("daemon-private/osd.{osd}/")];
+    let keys = cx.services.config.keys().map(|(key, _)| key);
+    let own: Vec<String> =
+        keys.filter(|k| prefixes.iter().any(|p| k.starts_with(p))).cloned().collect();
+    for key in own {
+        cx.services.config.set_key(&key, None);
     }
 }
 
 fn create(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let uuid = uuid(args)?;
-    let (id, exists) = choose(cx, uuid, args.osd("id")?)?;
+    let chosen = choose(cx, uuid, args.osd("id")?);
+    let (id, exists) = chosen.map_err(|failure| Failure::invalid(failure.status))?;
     if !exists {
         make(cx, id, uuid.unwrap_or_default());
     }
@@ -155,25 +229,19 @@ fn forget(cx: &mut Cx<'_>, osd: OsdId) {
 }
 
 fn rm(cx: &mut Cx<'_>, args: &Args) -> Outcome {
+    let osds = osd_args(cx, args)?;
+    // Nothing is removed unless all can be.
+    if let Some(osd) = osds.iter().find(|osd| cx.services.osd.view().is_up(**osd)) {
+        let text = format!("osd.{osd} is still up; must be down before removal. ");
+        return Err(Failure::new(errno::EBUSY, text));
+    }
     let mut status = Vec::new();
-    for text in args.list("ids") {
-        let id = parse_osd(&text).ok_or_else(|| {
-            Failure::invalid(format!(
-                "Expected option value to be integer, got '{text}'invalid osd id-1"
-            ))
-        })?;
-        let osd = OsdId(id);
-        let map = cx.services.osd.view();
-        if !map.exists(osd) {
-            status.push(format!("osd.{osd} does not exist. "));
-        } else if map.is_up(osd) {
-            return Err(Failure::new(
-                errno::EBUSY,
-                format!("osd.{osd} is still up; must be down before removal. "),
-            ));
-        } else {
+    for osd in osds {
+        if cx.services.osd.view().exists(osd) {
             forget(cx, osd);
             status.push(format!("removed osd.{osd}"));
+        } else {
+            status.push(format!("osd.{osd} does not exist. "));
         }
     }
     Ok(Reply::status(status.concat()))
@@ -211,10 +279,10 @@ fn destroy(cx: &mut Cx<'_>, args: &Args) -> Outcome {
         return Ok(Reply::status(format!("osd.{osd} does not exist")));
     }
     not_up(cx, osd)?;
+    remove_secrets(cx, osd);
     let map = cx.services.osd.edit();
     map.state[osd.0 as usize] |= osd_state::DESTROYED;
     map.uuid[osd.0 as usize] = Fsid::default();
-    cx.services.auth.remove(AuthName::new(EntityKind::Osd, &osd.to_string()));
     Ok(Reply::status(format!("destroyed osd.{osd}")))
 }
 
@@ -225,12 +293,18 @@ fn purge(cx: &mut Cx<'_>, args: &Args) -> Outcome {
         return Ok(Reply::status(format!("osd.{osd} does not exist.")));
     }
     not_up(cx, osd)?;
+    // `profile bootstrap-osd` allows this form, so it must not reach an OSD that holds data.
+    let has_booted = cx.services.osd.view().info[osd.0 as usize].up_from > Epoch(0);
+    let is_new = cx.services.osd.view().state[osd.0 as usize] & osd_state::NEW != 0;
+    if args.prefix() == "osd purge-new" && has_booted && !is_new {
+        return Err(Failure::new(errno::EPERM, format!("osd.{osd} is not new")));
+    }
+    remove_secrets(cx, osd);
     forget(cx, osd);
     let mut crush = cx.services.osd.crush_view().clone();
     // An OSD that never booted has no place in the CRUSH map.
     if crush.remove_item(osd.0 as i32, false).is_ok() {
         *cx.services.osd.edit_crush() = crush;
     }
-    cx.services.auth.remove(AuthName::new(EntityKind::Osd, &osd.to_string()));
     Ok(Reply::status(format!("purged osd.{osd}")))
 }

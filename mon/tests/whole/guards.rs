@@ -1,0 +1,137 @@
+//! The checks before an OSD is stopped or destroyed, when PG reports lag behind the map.
+
+use crate::world::World;
+use messenger::auth::Mode;
+use messenger::messages::TypedMessage;
+use messenger::messages::internal::{OsdBoot, OsdStats, PgStat, Space, pg_state};
+use types::errno::EBUSY;
+use types::{EntityAddr, EntityAddrVec, Fsid, OsdId, PgId, PoolId, features};
+
+const PG: PgId = PgId { pool: PoolId(1), seed: 0 };
+const SPACE: Space = Space { total: 1 << 40, used: 0, available: 1 << 40 };
+
+/// Connects an OSD and boots it. Returns its peer.
+pub fn boot(w: &mut World, id: u32) -> usize {
+    let peer = w.add_as(&format!("osd.{id}"), vec![Mode::Secure]);
+    send_boot(w, peer, id);
+    peer
+}
+
+pub fn send_boot(w: &mut World, peer: usize, id: u32) {
+    let sock = ([127, 0, 0, 1], 6800 + id as u16).into();
+    let addrs = EntityAddrVec::one(EntityAddr::msgr2(sock, 1));
+    let boot = OsdBoot {
+        osd: OsdId(id),
+        uuid: Fsid([id as u8 + 1; 16]),
+        public_addrs: addrs.clone(),
+        cluster_addrs: addrs,
+        core_addrs: Vec::new(),
+        epoch: w.epoch(),
+        features: features::JOINS | features::SNAPSHOTS,
+        store_shards: 1,
+        space: SPACE,
+        hostname: "h".into(),
+        version: "v".into(),
+        device_class: String::new(),
+        crush_location: String::new(),
+        crush_stays: false,
+        crush_weight: -1.0,
+        device_node: String::new(),
+    };
+    w.send(peer, boot.into_message(0));
+    w.run();
+}
+
+/// A cluster with one PG, an administrator and the OSDs' peers.
+fn cluster(osds: u32, size: u32) -> (World, usize, Vec<usize>) {
+    let mut w = World::new(osds);
+    let admin = w.add_client();
+    let peers = (0..osds).map(|id| boot(&mut w, id)).collect();
+    let create = format!(r#"{{"prefix":"osd pool create","pool":"p","pg_num":1,"size":{size}}}"#);
+    assert_eq!(w.command(admin, &create).0, 0);
+    (w, admin, peers)
+}
+
+/// The PG's primary reports it clean where the current map has it. Returns the acting set.
+fn report_clean(w: &mut World, peers: &[usize]) -> Vec<OsdId> {
+    let map = w.monitor().services().osd.map().clone();
+    let mapping = map.pg_to_up_acting(PG);
+    let acting: Vec<OsdId> = mapping.acting_osds().collect();
+    let stat = PgStat {
+        pgid: PG,
+        state: pg_state::ACTIVE | pg_state::CLEAN,
+        state_since_sec: 0,
+        version: Default::default(),
+        reported_epoch: map.epoch,
+        reported_sequence: 1,
+        last_clean_epoch: map.epoch,
+        interval_first: map.epoch,
+        log_entries: 0,
+        up: mapping.up_osds().collect(),
+        acting: acting.clone(),
+        up_primary: mapping.primary(),
+        acting_primary: mapping.primary(),
+        sum: Default::default(),
+        stored_bytes: 0,
+        blocked_by: Vec::new(),
+        uncounted: false,
+        scrubbed: Default::default(),
+        purged: Default::default(),
+    };
+    let stats = OsdStats {
+        osd: acting[0],
+        epoch: map.epoch,
+        up_from: map.info[acting[0].0 as usize].up_from,
+        sequence: 1,
+        space: SPACE,
+        commit_latency_us: 0,
+        apply_latency_us: 0,
+        pgs: vec![stat],
+        slow: Default::default(),
+        done: Default::default(),
+        images: None,
+    };
+    w.send(peers[acting[0].0 as usize], stats.into_message(0));
+    w.run();
+    acting
+}
+
+fn ask(w: &mut World, admin: usize, verb: &str, osd: OsdId) -> i32 {
+    w.command(admin, &format!(r#"{{"prefix":"osd {verb}","ids":["{osd}"],"id":{osd}}}"#)).0
+}
+
+#[test]
+fn an_osd_that_was_just_marked_out_is_not_safe_to_destroy() {
+    let (mut w, admin, peers) = cluster(4, 3);
+    let holder = report_clean(&mut w, &peers)[0];
+    assert_eq!(ask(&mut w, admin, "out", holder), 0);
+    for verb in ["safe-to-destroy", "destroy", "purge"] {
+        assert_eq!(ask(&mut w, admin, verb, holder), EBUSY, "{verb}");
+    }
+    assert_eq!(ask(&mut w, admin, "ok-to-stop", holder), EBUSY);
+    assert!(!report_clean(&mut w, &peers).contains(&holder));
+    assert_eq!(ask(&mut w, admin, "safe-to-destroy", holder), 0);
+    assert_eq!(ask(&mut w, admin, "ok-to-stop", holder), 0);
+}
+
+#[test]
+fn an_osd_that_has_just_booted_does_not_make_it_ok_to_stop_the_next() {
+    let (mut w, admin, peers) = cluster(3, 3);
+    let acting = report_clean(&mut w, &peers);
+    assert_eq!(ask(&mut w, admin, "ok-to-stop", acting[1]), 0);
+    assert_eq!(ask(&mut w, admin, "down", acting[2]), 0);
+    send_boot(&mut w, peers[acting[2].0 as usize], acting[2].0);
+    assert_eq!(ask(&mut w, admin, "ok-to-stop", acting[1]), EBUSY);
+    report_clean(&mut w, &peers);
+    assert_eq!(ask(&mut w, admin, "ok-to-stop", acting[1]), 0);
+}
+
+#[test]
+fn osd_rm_removes_all_or_none_and_purge_new_spares_osds_that_have_booted() {
+    let (mut w, admin, _) = cluster(4, 3);
+    assert_eq!(ask(&mut w, admin, "down", OsdId(0)), 0);
+    assert_eq!(w.command(admin, r#"{"prefix":"osd rm","ids":["0","1"]}"#).0, EBUSY);
+    let purge_new = r#"{"prefix":"osd purge-new","id":0,"yes_i_really_mean_it":true}"#;
+    assert_eq!(w.command(admin, purge_new), (types::errno::EPERM, "osd.0 is not new".into()));
+    assert!(w.monitor().services().osd.map().exists(OsdId(0)));
+}
