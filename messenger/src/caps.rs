@@ -1,10 +1,12 @@
-//! Capabilities: the text in keyrings and tickets, parsed, and the checks that monitors ([`MonCaps`])
-//! and OSDs ([`OsdCaps`]) make with it (Ceph doc/rados/operations/user-management.rst; decisions as
-//! in src/mon/MonCap.cc and src/osd/OSDCap.cc).
+//! Capabilities: the text in keyrings and tickets, parsed, and the checks that monitors ([`MonCaps`]),
+//! the manager ([`MgrCaps`]) and OSDs ([`OsdCaps`]) make with it. They grant what Ceph 16.2.15 grants
+//! (Ceph doc/rados/operations/user-management.rst).
 
+mod mgr;
 mod mon;
 mod osd;
 
+pub use mgr::{MgrAccess, MgrCaps};
 pub use mon::{MonAccess, MonCaps};
 pub use osd::{ClassAccess, ObjectAccess, OsdCaps};
 

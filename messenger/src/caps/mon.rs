@@ -5,23 +5,23 @@ use crate::auth::AuthName;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-const R: u8 = 1;
-const W: u8 = 2;
-const X: u8 = 4;
+pub(super) const R: u8 = 1;
+pub(super) const W: u8 = 2;
+pub(super) const X: u8 = 4;
 /// Everything that a service knows.
 const ALL: u8 = R | W | X;
 /// `*`: everything there is, also where ALL is not enough.
-const ANY: u8 = 0xff;
+pub(super) const ANY: u8 = 0xff;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum Constraint {
+pub(super) enum Constraint {
     Equal(String),
     Prefix(String),
     /// POSIX extended; must match the whole argument.
     Regex(String),
 }
 impl Constraint {
-    fn holds(&self, value: &str) -> bool {
+    pub(super) fn holds(&self, value: &str) -> bool {
         match self {
             Self::Equal(wanted) => wanted == value,
             Self::Prefix(wanted) => value.starts_with(wanted),
@@ -222,9 +222,9 @@ fn profile_grants(profile: &str, name: &AuthName) -> Vec<Grant> {
         }
         "fs-client" => services(&[("mon", R), ("mds", R), ("osd", R), ("pg", R)]),
         "simple-rados-client" => services(&[("mon", R), ("osd", R), ("pg", R)]),
+        "simple-rados-client-with-blocklist" => services(&[("mon", R), ("osd", R), ("pg", R)]),
         "crash" => {
             services(&[("mon", R)]);
-            // A command of managers there.
             grants.push(command("crash post", &[]));
         }
         "role-definer" => services(&[("mon", R), ("auth", ALL)]),
@@ -237,6 +237,8 @@ fn profile_grants(profile: &str, name: &AuthName) -> Vec<Grant> {
     }
     if profile.starts_with("rbd") {
         grants.extend([("mon", R), ("osd", R), ("pg", R)].map(|(name, r)| service(name, r)));
+    }
+    if profile.starts_with("rbd") || profile == "simple-rados-client-with-blocklist" {
         // A dead lock holder is fenced off by its address and nonce; none is let in again.
         let addr = Constraint::Regex("[^/]+/[0-9]+".to_owned());
         for (name, verb) in [("osd blocklist", "blocklistop"), ("osd blacklist", "blacklistop")] {
@@ -255,7 +257,7 @@ fn profile_grants(profile: &str, name: &AuthName) -> Vec<Grant> {
     grants
 }
 
-fn rwx(c: &mut Cursor<'_>) -> Option<u8> {
+pub(super) fn rwx(c: &mut Cursor<'_>) -> Option<u8> {
     if c.wildcard() {
         return Some(ANY);
     }
@@ -311,23 +313,21 @@ fn command_grant(c: &mut Cursor<'_>) -> Option<Grant> {
     let head = c.eat("allow") && c.spaced("command") && c.equals_or_spaces();
     let command = head.then(|| c.string(false))??;
     let mut args = BTreeMap::new();
-    let mut with = *c;
-    if with.spaced("with") {
-        loop {
-            let mut pair = with;
-            let Some((name, constraint)) = pair.spaces().then(|| argument(&mut pair)).flatten()
-            else {
-                break;
-            };
-            args.insert(name, constraint);
-            with = pair;
-        }
-        if args.is_empty() {
-            return None;
-        }
-        *c = with;
+    if c.spaced("with") {
+        args = Some(arguments(c)).filter(|all| !all.is_empty())?;
     }
     Some(Grant { scope: Scope::Command { command, args }, allow: 0, network: c.network() })
+}
+
+/// As many constraints as follow, each after blanks.
+pub(super) fn arguments(c: &mut Cursor<'_>) -> BTreeMap<String, Constraint> {
+    let mut all = BTreeMap::new();
+    let mut next = *c;
+    while let Some((name, constraint)) = next.spaces().then(|| argument(&mut next)).flatten() {
+        all.insert(name, constraint);
+        *c = next;
+    }
+    all
 }
 
 fn argument(c: &mut Cursor<'_>) -> Option<(String, Constraint)> {

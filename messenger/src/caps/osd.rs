@@ -196,6 +196,9 @@ impl Tag {
 fn profile_grants(profile: &str, pool: &str, namespace: Option<&str>) -> Vec<(Match, Spec)> {
     let scope = Match::in_pool(pool, namespace);
     let class = |method: &str| Spec::Class { class: "rbd".to_owned(), method: method.to_owned() };
+    // librbd reads the pool's settings from this object, whichever namespace an image is in.
+    let pool_settings =
+        Match { object_prefix: "rbd_info".into(), ..Match::in_pool(pool, Some("")) };
     match profile {
         "read-only" => vec![(scope, Spec::Bits(R))],
         "read-write" => vec![(scope, Spec::Bits(R | W))],
@@ -203,12 +206,13 @@ fn profile_grants(profile: &str, pool: &str, namespace: Option<&str>) -> Vec<(Ma
             (Match::prefixed("rbd_info"), Spec::Bits(R)),
             (Match::prefixed("rbd_children"), Spec::Bits(CLASS_R)),
             (Match::prefixed("rbd_mirroring"), Spec::Bits(CLASS_R)),
-            (Match::in_pool(pool, None), class("metadata_list")),
+            (pool_settings, class("metadata_list")),
             (scope, Spec::Bits(R | W | X)),
         ],
         "rbd-read-only" => {
             let header = Match { object_prefix: "rbd_header.".to_owned(), ..scope.clone() };
             vec![
+                (pool_settings, class("metadata_list")),
                 (scope, Spec::Bits(R | CLASS_R)),
                 (header.clone(), class("child_attach")),
                 (header, class("child_detach")),

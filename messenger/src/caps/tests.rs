@@ -277,3 +277,38 @@ fn snapshots_need_a_grant_to_write_for_all_objects_or_one_that_names_the_pool() 
         );
     }
 }
+
+#[test]
+fn an_rbd_profile_for_a_namespace_reads_the_pools_settings_and_no_other_images() {
+    for profile in ["rbd", "rbd-read-only"] {
+        let list = |namespace, object| {
+            let class = Some(("rbd", "metadata_list", "r"));
+            let want = Want { pool: "p", namespace, object, rw: "", class };
+            osd(&format!("profile {profile} pool=p namespace=own"), want)
+        };
+        assert!(list("", "rbd_info") && list("own", "rbd_header.1"), "{profile}");
+        assert!(!list("", "rbd_header.1") && !list("other", "rbd_header.1"), "{profile}");
+    }
+}
+
+/// What `ceph auth caps` of 16.2.15 said to each text.
+#[test]
+fn the_managers_grammar_agrees_with_a_real_monitor() {
+    for (good, text) in [
+        (false, ""),
+        (false, "allow"),
+        (false, "allow junk"),
+        (true, "allow module rbd_support r"),
+        (true, "allow module=rbd_support with pool=a rw"),
+        (true, "allow command x with a prefix b"),
+        (true, "allow service x r"),
+        (true, "allow r network 10.0.0.0/8"),
+        (true, "allow profile osd"),
+        (true, "profile rbd pool=a namespace=b"),
+        (false, "profile rbd pool a"),
+        (false, "profile rbd foo=a"),
+        (false, "profile nonsense"),
+    ] {
+        assert_eq!(MgrCaps::parse(text).is_ok(), good, "mgr {text:?}");
+    }
+}
