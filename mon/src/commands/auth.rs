@@ -4,9 +4,10 @@ use super::table::{Spec, cmd};
 use super::{Args, Cx, Failure, Format, Outcome, Reply, answer};
 use crate::auth_service::AuthService;
 use maps::json::pretty;
-use messenger::auth::keyring::Keyring;
+use messenger::auth::crypto::CryptoKey;
+use messenger::auth::keyring::{Keyring, KeyringEntry};
 use messenger::auth::{AuthName, EntityAuth};
-use messenger::caps::{CapsError, MonCaps, OsdCaps};
+use messenger::caps::{CapsError, MgrCaps, MonCaps, OsdCaps};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
@@ -167,7 +168,8 @@ fn check_cap(service: &str, text: &str) -> Result<(), Failure> {
     match service {
         "mon" => MonCaps::parse(text).map(|_| ()).map_err(stopped),
         "osd" => OsdCaps::parse(text).map(|_| ()).map_err(stopped),
-        "mgr" | "mds" => match text.starts_with("allow") || text.starts_with("profile") {
+        "mgr" => MgrCaps::parse(text).map(|_| ()).map_err(stopped),
+        "mds" => match text.starts_with("allow") || text.starts_with("profile") {
             true => Ok(()),
             false => Err(stopped(CapsError { at: 0 })),
         },
@@ -175,10 +177,15 @@ fn check_cap(service: &str, text: &str) -> Result<(), Failure> {
     }
 }
 
-/// The key that the caller gives with `-i`, or a new one.
-fn given_key(cx: &mut Cx<'_>, name: &AuthName) -> Result<Option<EntityAuth>, Failure> {
+/// The key that the caller gives with `-i`, and the capabilities of that keyring or of the command.
+fn wanted(
+    cx: &Cx<'_>,
+    args: &Args,
+    name: &AuthName,
+) -> Result<(Option<CryptoKey>, BTreeMap<String, String>), Failure> {
+    let caps = parse_caps(args)?;
     if cx.input.is_empty() {
-        return Ok(None);
+        return Ok((None, caps));
     }
     let text =
         std::str::from_utf8(&cx.input).map_err(|_| Failure::invalid("error decoding keyring"))?;
@@ -186,46 +193,51 @@ fn given_key(cx: &mut Cx<'_>, name: &AuthName) -> Result<Option<EntityAuth>, Fai
     let entry = ring.entries.get(name);
     let entry = entry
         .ok_or_else(|| Failure::invalid(format!("key for {name} not found in provided keyring")))?;
-    Ok(Some(EntityAuth { key: entry.key, caps: entry.caps.clone() }))
+    if entry.caps.is_empty() || entry.caps == caps {
+        return Ok((Some(entry.key), caps));
+    }
+    if !caps.is_empty() {
+        return Err(Failure::invalid("caps cannot be specified both in keyring and in command"));
+    }
+    entry.caps.iter().try_for_each(|(service, text)| check_cap(service, text))?;
+    Ok((Some(entry.key), entry.caps.clone()))
 }
 
 fn make(
     cx: &mut Cx<'_>,
     name: &AuthName,
+    key: Option<CryptoKey>,
     caps: BTreeMap<String, String>,
-) -> Result<EntityAuth, Failure> {
-    let entity = match given_key(cx, name)? {
-        Some(given) if caps.is_empty() => given,
-        Some(given) => EntityAuth { key: given.key, caps },
-        None => EntityAuth { key: cx.services.auth.new_key(cx.now.wall), caps },
-    };
+) -> EntityAuth {
+    let key = key.unwrap_or_else(|| cx.services.auth.new_key(cx.now.wall));
+    let entity = EntityAuth { key, caps };
     cx.services.auth.set(name.clone(), entity.clone());
-    Ok(entity)
+    entity
 }
 
 fn add(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let name = name(args)?;
-    let caps = parse_caps(args)?;
-    if let Some(known) = cx.services.auth.get(&name).cloned() {
-        let given = given_key(cx, &name)?;
-        let same_key = given.as_ref().is_none_or(|g| g.key == known.key);
-        return match same_key && known.caps == caps {
-            true => Ok(Reply::default()),
-            false if !same_key => {
-                Err(Failure::invalid(format!("entity {name} exists but key does not match")))
-            }
-            false => Err(Failure::invalid(format!("entity {name} exists but caps do not match"))),
-        };
+    let (key, caps) = wanted(cx, args, &name)?;
+    match cx.services.auth.get(&name) {
+        Some(known) if key.is_some_and(|key| key != known.key) => {
+            Err(Failure::invalid(format!("entity {name} exists but key does not match")))
+        }
+        Some(known) if known.caps != caps => {
+            Err(Failure::invalid(format!("entity {name} exists but caps do not match")))
+        }
+        Some(_) => Ok(Reply::default()),
+        None => {
+            make(cx, &name, key, caps);
+            Ok(Reply::status(format!("added key for {name}")))
+        }
     }
-    make(cx, &name, caps)?;
-    Ok(Reply::status(format!("added key for {name}")))
 }
 
 fn get_or_create(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let name = name(args)?;
-    let caps = parse_caps(args)?;
+    let (key, caps) = wanted(cx, args, &name)?;
     let entity = match cx.services.auth.get(&name).cloned() {
-        None => make(cx, &name, caps)?,
+        None => make(cx, &name, key, caps),
         Some(known) => {
             let differs =
                 caps.iter().find(|(service, text)| known.caps.get(*service) != Some(*text));
@@ -268,6 +280,13 @@ fn import(cx: &mut Cx<'_>, _: &Args) -> Outcome {
     }
     let ring = Keyring::parse(&text)
         .map_err(|e| Failure::invalid(format!("error decoding keyring: {e}")))?;
+    // `auth get-or-create` writes keyrings without capabilities; importing one would revoke them all.
+    let would_revoke = |(name, entry): (&AuthName, &KeyringEntry)| {
+        entry.caps.is_empty() && cx.services.auth.get(name).is_some_and(|e| !e.caps.is_empty())
+    };
+    if ring.entries.iter().any(would_revoke) {
+        return Err(Failure::invalid("auth import: no caps supplied"));
+    }
     for (service, text) in ring.entries.values().flat_map(|e| &e.caps) {
         check_cap(service, text)?;
     }
