@@ -17,6 +17,7 @@ pub const EINVAL: i32 = -22;
 pub const EFBIG: i32 = -27;
 pub const ENOSPC: i32 = -28;
 pub const EROFS: i32 = -30;
+pub const EDOM: i32 = -33;
 pub const ERANGE: i32 = -34;
 pub const ENAMETOOLONG: i32 = -36;
 pub const ENOSYS: i32 = -38;

@@ -2,11 +2,13 @@
 //! follows them. Start with [`find`]; [`OptionInfo::normal`] is the one reader of their values.
 
 mod followed;
+mod inject;
 mod settings;
 mod value;
 
 pub use followed::FOLLOWED;
-pub use settings::{Refused, Settings};
+pub use inject::{BadInjection, injected};
+pub use settings::{Override, OverrideError, Refused, Settings};
 pub use value::{BadValue, Kind, boolean, size};
 
 use std::fmt::Write;

@@ -1,8 +1,10 @@
 //! Values of options for one daemon, by where they come from. The later wins: default, central
 //! configuration, ceph.conf, and what was set while the daemon runs.
 
-use super::{BadValue, By, FOLLOWED, OptionInfo, When, find};
+use super::{BadValue, By, FOLLOWED, OptionInfo, When, find, normal_name};
+use crate::errno;
 use std::collections::BTreeMap;
+use std::fmt;
 
 type Values = BTreeMap<String, String>;
 
@@ -14,6 +16,67 @@ pub enum Refused {
     /// It is read when the daemon starts.
     NeedsRestart,
 }
+
+/// A checked value that `config set` or `injectargs` gives to a running daemon.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Override {
+    pub name: String,
+    pub value: String,
+    /// False for an option of Ceph that this daemon stores and never reads.
+    pub has_effect: bool,
+}
+
+impl Override {
+    /// Checks `name` and `value`, as an operator wrote them, for a daemon that is one of `who`.
+    pub fn check(who: By, name: &str, value: &str) -> Result<Self, OverrideError> {
+        let name = normal_name(name);
+        let has_effect = find(&name).is_some_and(|option| option.by.meets(who));
+        match Settings::check(who, &name, value) {
+            Ok(value) => Ok(Self { name, value, has_effect }),
+            Err(why) => Err(OverrideError { name, value: value.to_owned(), why }),
+        }
+    }
+}
+
+impl fmt::Display for Override {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let remark = if self.has_effect { "" } else { "(not used by this daemon of Kermes) " };
+        write!(f, "{} = '{}' {remark}", self.name, self.value)
+    }
+}
+
+/// An override that a running daemon refuses.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct OverrideError {
+    name: String,
+    value: String,
+    why: Refused,
+}
+
+impl OverrideError {
+    /// The command's result, a negative errno.
+    pub fn code(&self) -> i32 {
+        match self.why {
+            Refused::Unknown => errno::ENOENT,
+            Refused::Value(_) => errno::EINVAL,
+            Refused::NeedsRestart => errno::ENOSYS,
+        }
+    }
+}
+
+impl fmt::Display for OverrideError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "error setting '{}' to '{}': ", self.name, self.value)?;
+        match &self.why {
+            Refused::Unknown => write!(f, "(2) No such file or directory"),
+            Refused::Value(why) => write!(f, "(22) Invalid argument: {why}"),
+            Refused::NeedsRestart => {
+                write!(f, "it is read when the daemon starts; change it in ceph.conf and restart")
+            }
+        }
+    }
+}
+impl std::error::Error for OverrideError {}
 
 /// Names are in the form `osd_max_write_size`, values in that of [`OptionInfo::normal`]. A value that
 /// cannot be read counts as not given.
@@ -49,11 +112,13 @@ impl Settings {
         find(name).filter(|option| option.by.meets(self.who))
     }
 
-    /// Whether [`Settings::set`] would take it, and the value as it is then shown.
-    pub fn check(who: By, name: &str, text: &str) -> Result<String, Refused> {
-        let option = find(name).filter(|option| option.by.meets(who)).ok_or(Refused::Unknown)?;
+    /// Whether [`Settings::set`] would take it, and the value as it is then shown. Every option of
+    /// Ceph is accepted, because run books set unused options together with others.
+    fn check(who: By, name: &str, text: &str) -> Result<String, Refused> {
+        let option = find(name).ok_or(Refused::Unknown)?;
         let normal = option.normal(text).map_err(Refused::Value)?;
-        if option.when == When::AnyTime { Ok(normal) } else { Err(Refused::NeedsRestart) }
+        let needs_restart = option.by.meets(who) && option.when != When::AnyTime;
+        if needs_restart { Err(Refused::NeedsRestart) } else { Ok(normal) }
     }
     /// Until the process ends.
     pub fn set(&mut self, name: &str, text: &str) -> Result<(), Refused> {
@@ -138,7 +203,8 @@ mod tests {
     fn what_cannot_be_set_says_why() {
         let mut settings = Settings::new(By::OSD, &Values::new());
         assert_eq!(settings.set("nowhere", "1"), Err(Refused::Unknown));
-        assert_eq!(settings.set("osd_pool_default_size", "1"), Err(Refused::Unknown));
+        let unused = Override::check(By::OSD, "mon-lease", "6").unwrap().to_string();
+        assert_eq!(unused, "mon_lease = '6.000000' (not used by this daemon of Kermes) ");
         assert_eq!(
             settings.set("fsid", "6d2c5e9e-0001-4001-8001-000000000001"),
             Err(Refused::NeedsRestart)

@@ -167,7 +167,7 @@ pub fn size(text: &str) -> Option<u64> {
     number.checked_mul(1024i128.pow(power))?.try_into().ok()
 }
 
-/// Things: `1K` is 1000, `1Ki` is 1024.
+/// A number of things: `1K` is 1000, `1Ki` is 1024.
 fn count(text: &str) -> Option<i128> {
     let (number, power, rest) = split_unit(text)?;
     let step = match (power, rest) {
