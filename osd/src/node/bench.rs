@@ -19,12 +19,13 @@ pub(super) struct Benching {
 impl OsdNode {
     /// One at a time; another is answered without a report.
     pub(super) fn start_bench(&mut self, now: Now, from: CoreId, id: u64, load: Load, fx: &mut Fx) {
-        let block_bytes = load.block_bytes as usize;
-        let room = self.shards.iter().all(|shard| shard.has_room_for_bench(block_bytes));
-        if self.bench.is_some() || self.device_failed || !self.booted() || !room {
+        let all = self.config.superblock.shards;
+        let (block_bytes, span_bytes) = (load.block_bytes as usize, load.span_bytes(all));
+        let room = self.shards.iter().all(|shard| shard.has_room_for_bench(span_bytes as usize));
+        let is_allowed = load.check(&self.settings).is_ok();
+        if !is_allowed || self.bench.is_some() || self.device_failed || !self.booted() || !room {
             return self.tell_state(now, from, id, None, fx);
         }
-        let all = self.config.superblock.shards;
         let mut shards_left = 0;
         for shard in &mut self.shards {
             let blocks = load.blocks_of(shard.index, all);

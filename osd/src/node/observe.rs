@@ -13,6 +13,7 @@ use std::collections::BTreeMap;
 use types::Instant;
 use types::errno::{EBUSY, EINVAL, EPERM};
 use types::node::{ConnId, CoreId, Effect};
+use types::options::Override;
 use types::time::Now;
 
 /// Commands of clients that wait for other cores.
@@ -135,6 +136,7 @@ impl OsdNode {
             sessions: self.sessions.len() as u64,
             transports: self.sessions_by_transport(),
             heartbeat_peers: self.leader.as_ref().map_or(0, |l| l.heartbeats.count()) as u64,
+            stats_sequence: self.leader.as_ref().map_or(0, |l| l.stats_sequence),
             parked: self.parked.len() as u64,
             messenger: *self.messenger.counters(),
             hops: self.hops,
@@ -197,12 +199,13 @@ impl OsdNode {
                 self.shards.iter_mut().for_each(|shard| shard.recorder.reset());
             }
             Change::Set(pairs) => {
-                for (name, value) in pairs {
+                for Override { name, value, .. } in pairs {
                     // It was checked when the command was read.
                     let _ = self.settings.set(name, value);
                 }
                 self.follow_settings();
             }
+            Change::FlushStats => (self.stats_soon, self.stats_full_at) = (true, Instant::ZERO),
             // It has effects, and follows the answer.
             Change::Verdict(..) => {}
             Change::Unset(name) => {

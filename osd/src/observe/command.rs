@@ -1,16 +1,16 @@
 //! Commands as text: what there is, reading one, and answering it from what the cores said.
 
 use super::dump;
-use super::part::{Change, Level, Load, Part, Question};
-use super::{perf, pg, prometheus};
+use super::part::{Change, Level, Part, Question};
+use super::{Load, perf, pg, prometheus, refused};
 use crate::config;
 use crate::pg::Verdict;
 use crate::shard::PgTold;
 use maps::json::pretty;
 use serde_json::{Map, Value, json};
 use std::time::Duration;
-use types::errno::{EBUSY, EINVAL, ENOENT, ENOSYS, ENXIO};
-use types::options::{self, By, Refused, Settings};
+use types::errno::{EBUSY, EINVAL, ENOENT, ENOSYS, ENXIO, EOPNOTSUPP};
+use types::options::{self, By, Override, normal_name};
 use types::{PgId, PoolId};
 
 /// Version of the admin socket's protocol, which command `0` asks for.
@@ -40,6 +40,7 @@ impl Reply {
             ENOENT => "No such file or directory",
             EINVAL => "Invalid argument",
             ENOSYS => "Function not implemented",
+            EOPNOTSUPP => "Operation not supported",
             _ => "failed",
         };
         format!("ERROR: ({}) {why}\n{}\n", -self.result, self.status)
@@ -75,6 +76,8 @@ enum Command {
     InjectArgs,
     PgQuery,
     Bench,
+    CacheDrop,
+    FlushStats,
 }
 
 /// Words, arguments as `name`, `name?` for one that may be left out, `name*` and `name?*` for those
@@ -91,10 +94,11 @@ const TABLE: &[Row] = &[
     ("2", "", Command::PerfSchema, ""),
     (
         "bench",
-        "count?:Int size?:Int",
+        "count?:Int size?:Int object_size?:Int object_num?:Int",
         Command::Bench,
         "write count bytes (1 GiB) to the store in blocks of size (4 MiB) and tell how fast it was",
     ),
+    ("cache drop", "", Command::CacheDrop, "do nothing: OSDs cache no object data"),
     ("config diff", "", Command::ConfigDiff, "options that are not at their default"),
     ("config diff get", "var", Command::ConfigDiffGet, "where one option's value comes from"),
     ("config get", "var", Command::ConfigGet, "the value of one option"),
@@ -111,10 +115,23 @@ const TABLE: &[Row] = &[
     ),
     ("dump_historic_slow_ops", FILTER, Command::SlowOps, "the last ops slower than a threshold"),
     ("dump_ops_in_flight", FILTER, Command::Ops, "ops under way"),
+    (
+        "flush_pg_stats",
+        "",
+        Command::FlushStats,
+        "report PGs now; prints what `osd last-stat-seq` will reach",
+    ),
     ("get_command_descriptions", "", Command::Descriptions, "commands, for programs"),
     ("git_version", "", Command::GitVersion, "what the program was built from"),
     ("help", "", Command::Help, "commands, for people"),
     ("injectargs", "injected_args*", Command::InjectArgs, "set options given as --name=value"),
+    ("list_unfound", "pgid?:Pgid offset?", Command::PgQuery, "the unfound objects of a PG"),
+    (
+        "mark_unfound_lost",
+        "pgid?:Pgid mulcmd",
+        Command::PgQuery,
+        "give up the unfound objects of a PG: revert or delete",
+    ),
     ("metrics", "", Command::Metrics, "counters and stages in Prometheus's text format"),
     ("ops", FILTER, Command::Ops, "ops under way"),
     ("perf dump", LOGGER, Command::PerfDump, "values of the counters"),
@@ -127,8 +144,11 @@ const TABLE: &[Row] = &[
     ("perf histogram schema", "", Command::HistogramSchema, "what histograms there are"),
     ("perf reset", "var", Command::PerfReset, "begin the counters of ops anew: all"),
     ("perf schema", "", Command::PerfSchema, "what counters there are"),
+    ("perfcounters_dump", "", Command::PerfDump, ""),
+    ("perfcounters_schema", "", Command::PerfSchema, ""),
     ("pg", "pgid:Pgid cmd mulcmd?", Command::PgQuery, ""),
     ("query", "", Command::PgQuery, "how a PG is, of which this OSD is the primary"),
+    ("send_beacon", "", Command::FlushStats, "report to the monitor now"),
     ("stages", "", Command::Stages, "where the time of ops goes: percentiles per stage, us"),
     ("status", "", Command::Status, "who this OSD is and how it is"),
     ("version", "", Command::Version, "version of the protocol that clients see"),
@@ -146,7 +166,7 @@ impl Command {
             Self::PerfDump | Self::PerfSchema | Self::HistogramDump | Self::HistogramSchema => {
                 Level::Counters
             }
-            Self::PerfReset => Level::State,
+            Self::PerfReset | Self::CacheDrop | Self::FlushStats => Level::State,
             Self::Stages | Self::Metrics => Level::Counters,
             // The request says which PG and which load.
             Self::PgQuery | Self::Bench => Level::State,
@@ -177,7 +197,11 @@ fn argument(text: &str) -> Value {
 /// What `get_command_descriptions` answers: each command's words and arguments.
 pub fn descriptions() -> Value {
     let mut out = Map::new();
-    for (index, (words, arguments, _, help)) in TABLE.iter().enumerate() {
+    let implemented = TABLE.iter().map(|(words, arguments, _, help)| (words, *arguments, help));
+    let refused = refused::REFUSED
+        .iter()
+        .flat_map(|(why, all)| all.iter().map(move |words| (words, "rest?*", why)));
+    for (index, (words, arguments, help)) in implemented.chain(refused).enumerate() {
         let mut sig: Vec<Value> = words.split(' ').map(Value::from).collect();
         sig.extend(arguments.split_whitespace().map(argument));
         out.insert(format!("cmd{index:03}"), json!({"sig": sig, "help": help}));
@@ -209,8 +233,17 @@ impl Request {
         };
         let prefix = values.get("prefix").and_then(Value::as_str).unwrap_or_default();
         let Some((_, _, command, _)) = TABLE.iter().find(|(words, ..)| *words == prefix) else {
-            return Err(Reply::refused(EINVAL, format!("unknown command prefix {prefix}")));
+            return Err(match refused::reason(prefix) {
+                Some(why) => Reply::refused(EOPNOTSUPP, why),
+                None => Reply::refused(EINVAL, format!("unknown command prefix {prefix}")),
+            });
         };
+        if values.get("format").and_then(Value::as_str).is_some_and(|f| f.starts_with("xml")) {
+            return Err(Reply::refused(
+                EOPNOTSUPP,
+                "commands of daemons have no XML form: use JSON",
+            ));
+        }
         let level = command.level();
         let mut request = Self { command: *command, values, change: None, level };
         request.change = request.read_change()?;
@@ -254,11 +287,22 @@ impl Request {
         self.word(name).ok_or_else(missing)
     }
 
-    /// `pg PGID query` and `query` with the PG's id.
+    /// What is asked of a PG, in either form: `pg PGID VERB`, or `VERB` with the PG's id.
+    fn pg_verb(&self) -> String {
+        self.word("cmd").or_else(|| self.word("prefix")).unwrap_or_default()
+    }
+
     fn read_pg(&self) -> Result<PgId, Reply> {
-        let known = ["query", "list_unfound", "list_missing", "mark_unfound_lost"];
-        if let Some(other) = self.word("cmd").filter(|cmd| !known.contains(&cmd.as_str())) {
-            return Err(Reply::refused(EINVAL, format!("pg PGID {other} is not supported")));
+        let verb = self.pg_verb();
+        if !["query", "list_unfound", "list_missing", "mark_unfound_lost"].contains(&verb.as_str())
+        {
+            return Err(match refused::reason(&verb) {
+                Some(why) => Reply::refused(EOPNOTSUPP, why),
+                None => Reply::refused(EINVAL, format!("pg PGID {verb} is not supported")),
+            });
+        }
+        if self.word("offset").is_some() {
+            return Err(Reply::refused(EOPNOTSUPP, "unfound objects are listed without an offset"));
         }
         let text = self.word("pgid").ok_or_else(|| Reply::refused(EINVAL, "no pgid specified"))?;
         let parse = |text: &str| {
@@ -269,28 +313,19 @@ impl Request {
         parse(&text).ok_or_else(|| Reply::refused(EINVAL, format!("couldn't parse pgid '{text}'")))
     }
 
-    /// Held to what a slow disk writes in half a minute, as Ceph does.
     fn read_load(&self) -> Result<Load, Reply> {
-        const BLOCK_MAX: u64 = 64 << 20;
-        const SECONDS: u64 = 30;
         let number = |name, default| match self.word(name) {
             None => Ok(default),
             Some(text) => text
                 .parse::<u64>()
                 .map_err(|_| Reply::refused(EINVAL, format!("{name} = {text}: must be a number"))),
         };
-        let (bytes, block) = (number("count", 1 << 30)?, number("size", 4 << 20)?);
-        if !(1..=BLOCK_MAX).contains(&block) {
-            let text = format!("size = {block}: must be from 1 to {BLOCK_MAX}");
-            return Err(Reply::refused(EINVAL, text));
+        let (bytes, block_bytes) = (number("count", 1 << 30)?, number("size", 4 << 20)?);
+        if block_bytes == 0 {
+            return Err(Reply::refused(EINVAL, "size = 0: must be at least 1"));
         }
-        let a_second = if block < 1 << 20 { 100 * block } else { 100 << 20 };
-        if bytes > a_second * SECONDS {
-            let most = a_second * SECONDS;
-            let text = format!("count = {bytes}: must be at most {most} in blocks of {block}");
-            return Err(Reply::refused(EINVAL, text));
-        }
-        Ok(Load { blocks: bytes.div_ceil(block), block_bytes: block as u32 })
+        let working_set_bytes = number("object_size", 0)?.saturating_mul(number("object_num", 0)?);
+        Ok(Load { bytes, block_bytes, working_set_bytes })
     }
 
     fn read_change(&self) -> Result<Option<Change>, Reply> {
@@ -304,14 +339,9 @@ impl Request {
                 Some(Change::Reset)
             }
             Command::ConfigSet => {
-                let (name, value) = (self.need("var")?, self.words("val").join(" "));
-                let normal = Settings::check(By::OSD, &name, &value);
-                Some(Change::Set(vec![(
-                    name.clone(),
-                    normal.map_err(|e| refusal(&name, &value, e))?,
-                )]))
+                Some(overrides(&[(self.need("var")?, self.words("val").join(" "))])?)
             }
-            Command::PgQuery if self.word("cmd").as_deref() == Some("mark_unfound_lost") => {
+            Command::PgQuery if self.pg_verb() == "mark_unfound_lost" => {
                 let verdict = match self.word("mulcmd").as_deref() {
                     Some("revert") => Verdict::Revert,
                     Some("delete") => Verdict::Delete,
@@ -325,31 +355,21 @@ impl Request {
                 };
                 Some(Change::Verdict(self.read_pg()?, verdict))
             }
-            Command::ConfigUnset => Some(Change::Unset(self.need("var")?)),
-            Command::InjectArgs => Some(Change::Set(self.injected()?)),
+            Command::ConfigUnset => {
+                let name = normal_name(&self.need("var")?);
+                if options::find(&name).is_none() {
+                    let text = format!("error unsetting '{name}': no such option");
+                    return Err(Reply::refused(EINVAL, text));
+                }
+                Some(Change::Unset(name))
+            }
+            Command::InjectArgs => {
+                let pairs = options::injected(&self.words("injected_args").join(" "));
+                Some(overrides(&pairs.map_err(|why| Reply::refused(EINVAL, why.to_string()))?)?)
+            }
+            Command::FlushStats => Some(Change::FlushStats),
             _ => None,
         })
-    }
-
-    /// `--name=value` or `--name value`, several of them in one text or several.
-    fn injected(&self) -> Result<Vec<(String, String)>, Reply> {
-        let text = self.words("injected_args").join(" ");
-        let mut words = text.split_whitespace();
-        let mut out = Vec::new();
-        while let Some(word) = words.next() {
-            let Some(word) = word.strip_prefix("--") else {
-                return Err(Reply::refused(EINVAL, format!("{word} is not --name=value")));
-            };
-            let (name, value) = match word.split_once('=') {
-                Some((name, value)) => (name, value),
-                None => (word, words.next().unwrap_or_default()),
-            };
-            let name = name.replace('-', "_");
-            let normal =
-                Settings::check(By::OSD, &name, value).map_err(|e| refusal(&name, value, e))?;
-            out.push((name, normal));
-        }
-        Ok(out)
     }
 
     /// The answer from those of all cores, the first being core 0's.
@@ -357,6 +377,15 @@ impl Request {
         match self.command {
             Command::Protocol => Reply { output: PROTOCOL.into(), ..Reply::default() },
             Command::Metrics => Reply { output: prometheus::exposition(parts), ..Reply::default() },
+            Command::CacheDrop => {
+                let status = "nothing dropped: OSDs of Kermes cache metadata, and no object data";
+                Reply { status: status.into(), output: "{}\n".into(), ..Reply::default() }
+            }
+            Command::FlushStats => {
+                // Each core sends at most one report for the flush.
+                let sequence = parts.first().map_or(0, |first| first.stats_sequence);
+                Reply { output: (sequence + parts.len() as u64).to_string(), ..Reply::default() }
+            }
             Command::PgQuery if self.change.is_some() => {
                 let status = match self.find_pg(parts) {
                     Err(refused) => return refused,
@@ -420,7 +449,7 @@ impl Request {
                 Value::Object(all)
             }
             Command::ConfigGet => {
-                let name = self.need("var")?;
+                let name = normal_name(&self.need("var")?);
                 let wrong = || {
                     let text = format!("error getting '{name}': (2) No such file or directory");
                     Reply::refused(ENOENT, text)
@@ -431,16 +460,18 @@ impl Request {
             }
             Command::ConfigDiff => json!({"diff": config::diff(&first.settings)}),
             Command::ConfigDiffGet => {
-                let name = self.need("var")?;
+                let name = normal_name(&self.need("var")?);
                 let diff = config::diff(&first.settings);
                 let one = diff.into_iter().filter(|(key, _)| *key == name).collect();
                 json!({"diff": Value::Object(one)})
             }
             Command::ConfigUnset => json!({}),
             Command::ConfigSet | Command::InjectArgs => json!({"success": self.was_set()}),
-            Command::Protocol | Command::Metrics => json!({}),
-            Command::PgQuery => match self.word("cmd").as_deref() {
-                Some("list_unfound" | "list_missing") => pg::unfound(self.find_pg(parts)?),
+            Command::Protocol | Command::Metrics | Command::CacheDrop | Command::FlushStats => {
+                json!({})
+            }
+            Command::PgQuery => match self.pg_verb().as_str() {
+                "list_unfound" | "list_missing" => pg::unfound(self.find_pg(parts)?),
                 _ => pg::query(self.find_pg(parts)?),
             },
             Command::Bench => self.benched(parts)?,
@@ -458,44 +489,33 @@ impl Request {
         let Level::Bench(load) = self.level else { return Ok(json!({})) };
         let mut took = Duration::ZERO;
         for part in parts {
+            load.check(&part.settings).map_err(|why| Reply::refused(EINVAL, why))?;
             let none = || {
-                let text = "no room for a benchmark, or another is under way";
+                let text = "not enough free space for a benchmark, or another one is running";
                 Reply::refused(EBUSY, text)
             };
             took = took.max(part.bench.ok_or_else(none)?.took);
         }
         let seconds = took.as_secs_f64().max(1e-9);
-        let bytes = load.blocks * load.block_bytes as u64;
+        let bytes = load.blocks() * load.block_bytes;
         Ok(json!({
             "bytes_written": bytes,
             "blocksize": load.block_bytes,
             "elapsed_sec": seconds,
             "bytes_per_sec": bytes as f64 / seconds,
-            "iops": load.blocks as f64 / seconds,
+            "iops": load.blocks() as f64 / seconds,
         }))
     }
 
     fn was_set(&self) -> String {
         let Some(Change::Set(pairs)) = &self.change else { return String::new() };
-        pairs.iter().map(|(name, value)| format!("{name} = '{value}' ")).collect()
+        pairs.iter().map(Override::to_string).collect()
     }
 }
 
-fn refusal(name: &str, value: &str, why: Refused) -> Reply {
-    let head = format!("error setting '{name}' to '{value}'");
-    match why {
-        Refused::Unknown if options::find(name).is_some() => {
-            Reply::refused(ENOSYS, format!("{head}: no OSD of Kermes follows it"))
-        }
-        Refused::Unknown => {
-            Reply::refused(ENOENT, format!("{head}: (2) No such file or directory"))
-        }
-        Refused::Value(_) => Reply::refused(EINVAL, format!("{head}: (22) Invalid argument")),
-        Refused::NeedsRestart => Reply::refused(
-            ENOSYS,
-            format!(
-                "{head}: it is read when the daemon starts; change it in ceph.conf and restart"
-            ),
-        ),
-    }
+/// Checks all values before any is set.
+fn overrides(pairs: &[(String, String)]) -> Result<Change, Reply> {
+    let checked = pairs.iter().map(|(name, value)| Override::check(By::OSD, name, value));
+    let checked: Result<Vec<_>, _> = checked.collect();
+    checked.map(Change::Set).map_err(|why| Reply::refused(why.code(), why.to_string()))
 }

@@ -5,6 +5,7 @@
 //! with a [`Part`], a copy of plain data; the asker puts the parts together ([`Gather`]), so that
 //! no core waits for another and nothing is shared. `docs/design/0005-observability.md`
 
+mod bench;
 mod command;
 mod dump;
 mod gather;
@@ -13,15 +14,16 @@ mod perf;
 mod pg;
 mod prometheus;
 mod recorder;
+mod refused;
 mod stage;
 #[cfg(test)]
 mod tests;
 
+pub use bench::Load;
 pub use command::{Reply, Request, descriptions};
 pub use gather::Gather;
-pub use part::{
-    BenchReport, Change, HopCounts, Level, Load, OPS_TOLD_MAX, Part, Question, ShardPart,
-};
+pub use part::{BenchReport, Change, HopCounts, Level, OPS_TOLD_MAX, Part, Question, ShardPart};
 pub use prometheus::exposition;
 pub use recorder::{Average, Kept, Recorder, Stats, Tracking};
+pub use refused::REFUSED;
 pub use stage::{Kind, Stage, Stamps, Track};

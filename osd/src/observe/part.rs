@@ -1,12 +1,13 @@
 //! What a core is asked, and what it answers.
 
+use super::Load;
 use super::recorder::{Kept, Stats, Tracking};
 use crate::pg::Verdict;
 use crate::shard::PgTold;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use types::node::Transport;
-use types::options::Settings;
+use types::options::{Override, Settings};
 use types::time::Now;
 use types::{Epoch, Fsid, OsdId, PgId};
 
@@ -34,20 +35,6 @@ pub enum Level {
     Bench(Load),
 }
 
-/// What a benchmark writes, all shards of an OSD together.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Load {
-    pub blocks: u64,
-    pub block_bytes: u32,
-}
-impl Load {
-    /// The part of one shard among `shards`.
-    pub fn blocks_of(&self, shard: u16, shards: u16) -> u64 {
-        let (each, more) = (self.blocks / shards as u64, self.blocks % shards as u64);
-        each + u64::from((shard as u64) < more)
-    }
-}
-
 /// One core has written its part.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct BenchReport {
@@ -59,9 +46,11 @@ pub struct BenchReport {
 pub enum Change {
     /// Counters and histograms begin anew.
     Reset,
-    /// Values that [`Settings::check`] has taken.
-    Set(Vec<(String, String)>),
+    /// Values that have been checked.
+    Set(Vec<Override>),
     Unset(String),
+    /// Every core reports all of its PGs to the monitor at once.
+    FlushStats,
     /// Unfound objects of a PG are given up. The answer tells how it was before.
     Verdict(PgId, Verdict),
 }
@@ -100,6 +89,8 @@ pub struct Part {
     pub transports: BTreeMap<(OsdId, Transport), u64>,
     /// OSDs that this one asks for a sign of life; core 0 knows.
     pub heartbeat_peers: u64,
+    /// Number of the last report to the monitor; core 0 knows.
+    pub stats_sequence: u64,
     /// Messages that wait for a newer map.
     pub parked: u64,
     pub messenger: messenger::table::Counters,

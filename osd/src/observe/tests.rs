@@ -2,7 +2,7 @@ use super::*;
 use serde_json::Value;
 use std::time::Duration;
 use types::node::Transport;
-use types::options::{By, Settings};
+use types::options::{By, Override, Settings};
 use types::time::Now;
 use types::{EntityName, Epoch, Fsid, Instant, OsdId, UTime};
 
@@ -64,6 +64,7 @@ fn part(core: u16) -> Part {
         sessions: 1,
         transports: [((OsdId(4), Transport::Rdma), 2), ((OsdId(4), Transport::Tcp), 0)].into(),
         heartbeat_peers: 0,
+        stats_sequence: 7,
         parked: 0,
         messenger: Default::default(),
         hops: HopCounts { ops: 5, peers: 2 },
@@ -104,7 +105,8 @@ fn every_command_answers_or_says_what_it_lacks() {
         let reply = ask(&format!("{{\"prefix\": \"{prefix}\"}}"));
         let changes_nothing = prefix == "injectargs";
         // `ceph tell PGID query` says the PG without declaring it.
-        let needs = needs || prefix == "query";
+        let needs = needs || prefix == "query" || prefix == "list_unfound";
+        let needs = needs || refused::reason(&prefix).is_some();
         assert_eq!(reply.result != 0, needs && !changes_nothing, "{prefix}: {reply:?}");
         assert!(!reply.clone().into_text().is_empty(), "{prefix}");
     }
@@ -217,7 +219,7 @@ fn a_benchmark_is_as_fast_as_the_slowest_core() {
     let reply = ask(many, [None; 2]);
     assert_eq!(reply.result, -22);
     assert!(reply.status.contains("at most 12288000"), "{}", reply.status);
-    let load = Load { blocks: 11, block_bytes: 1 };
+    let load = Load { bytes: 11, block_bytes: 1, working_set_bytes: 0 };
     assert_eq!((0..4).map(|shard| load.blocks_of(shard, 4)).collect::<Vec<_>>(), [3, 3, 3, 2]);
 }
 
@@ -225,7 +227,7 @@ fn a_benchmark_is_as_fast_as_the_slowest_core() {
 fn a_pg_is_told_by_its_primary_alone() {
     assert_eq!(ask(r#"{"prefix": "pg", "pgid": "2.1f", "cmd": "query"}"#).result, -6);
     assert_eq!(ask(r#"{"prefix": "query"}"#).status, "no pgid specified");
-    assert_eq!(ask(r#"{"prefix": "pg", "pgid": "2.0", "cmd": "scrub"}"#).result, -22);
+    assert_eq!(ask(r#"{"prefix": "pg", "pgid": "2.0", "cmd": "scrub"}"#).result, -95);
     assert_eq!(ask(r#"{"prefix": "query", "pgid": "2"}"#).status, "couldn't parse pgid '2'");
 }
 
@@ -238,7 +240,7 @@ fn settings_are_set_or_the_refusal_says_why() {
     let request = r#"{"prefix": "injectargs", "injected_args": ["--osd-op-history-size=25 --osd_op_complaint_time 31"]}"#;
     let change = Request::parse(request).unwrap().question().change;
     let pairs = [("osd_op_history_size", "25"), ("osd_op_complaint_time", "31.000000")];
-    let pairs = pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).to_vec();
+    let pairs = pairs.map(|(name, value)| Override::check(By::OSD, name, value).unwrap()).to_vec();
     assert_eq!(change, Some(Change::Set(pairs)));
     assert_eq!(set("osd_op_history_size", "x").result, -22);
     assert_eq!(set("nowhere", "x").result, -2);
