@@ -39,7 +39,7 @@ impl Place {
         Ok(Self { location: location.join(" "), stays: false, weight })
     }
 
-    /// For an OSD whose options cannot be followed.
+    /// For an OSD that has taken its place already, or whose options cannot be followed.
     pub fn unchanged() -> Self {
         Self { stays: true, weight: -1.0, ..Self::default() }
     }

@@ -45,6 +45,8 @@ pub struct Boot {
     confirmed: Option<Epoch>,
     sent_at: Option<Instant>,
     was_up: bool,
+    /// This process has been up. From then on its CRUSH location is the operator's to change.
+    is_placed: bool,
     /// The central configuration has come: it says where the OSD belongs.
     configured: bool,
     stored: Epoch,
@@ -240,6 +242,7 @@ impl OsdNode {
         let was_up = std::mem::replace(&mut leader.boot.was_up, booted);
         if booted && !was_up {
             leader.boot.sent_at = None;
+            leader.boot.is_placed = true;
             log(fx, LogLevel::Info, format!("osd.{} is up at epoch {epoch}", self.me));
             self.stats_soon = true;
         } else if !booted && was_up {
@@ -289,7 +292,8 @@ impl OsdNode {
             return;
         }
         boot.sent_at = Some(now.mono);
-        let place = Place::of(&self.settings).unwrap_or_else(|why| {
+        let place = if boot.is_placed { Ok(Place::unchanged()) } else { Place::of(&self.settings) };
+        let place = place.unwrap_or_else(|why| {
             let text = format!("osd.{} stays where it is in the CRUSH map: {why}", self.me);
             log(fx, LogLevel::Error, text);
             Place::unchanged()
