@@ -219,6 +219,9 @@ fn may_move(map: &OsdMap, stats: &PgStats, settings: &Settings) -> Result<(), St
             return Err(format!("The flag {name} is set"));
         }
     }
+    if map.require_min_compat_client < maps::Release::LUMINOUS {
+        return Err("pg-upmap needs `ceph osd set-require-min-compat-client luminous`".into());
+    }
     let states = stats.by_state(map);
     let share = |test: &dyn Fn(u64) -> bool| {
         let all: usize = states.iter().map(|(_, count)| count).sum();

@@ -4,7 +4,8 @@ use super::args::parse_osd;
 use super::table::{Spec, cmd};
 use super::{Args, Cx, Failure, Outcome, Reply, errno};
 use crate::text;
-use maps::{AFFINITY_DEFAULT, WEIGHT_IN, WEIGHT_OUT, osd_state};
+use maps::{AFFINITY_DEFAULT, Release, WEIGHT_IN, WEIGHT_OUT, osd_state};
+use std::collections::BTreeMap;
 use types::{OsdId, PgId, PoolId};
 
 pub const COMMANDS: &[Spec] = &[
@@ -25,6 +26,14 @@ pub const COMMANDS: &[Spec] = &[
         "rw",
         "share of its weight that an OSD takes",
         reweight,
+    ),
+    cmd(
+        "osd reweightn",
+        "weights:String",
+        "osd",
+        "rw",
+        "reweight several OSDs at once: {\"ID\": \"WEIGHT\", ...}, where 65536 is 1",
+        reweight_many,
     ),
     cmd(
         "osd primary-affinity",
@@ -146,7 +155,8 @@ fn mark_out(cx: &mut Cx<'_>, args: &Args) -> Outcome {
         }
         let now = cx.now.wall;
         let map = cx.services.osd.edit();
-        map.weight[osd.0 as usize] = WEIGHT_OUT;
+        let i = osd.0 as usize;
+        map.xinfo[i].old_weight = std::mem::replace(&mut map.weight[i], WEIGHT_OUT);
         map.last_in_change = now;
         format!("marked out osd.{osd}. ")
     })
@@ -155,13 +165,17 @@ fn mark_out(cx: &mut Cx<'_>, args: &Args) -> Outcome {
 fn mark_down(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let map = cx.services.osd.view();
     let targets = targets(cx, args, |o| map.is_up(o))?;
+    let is_dead = args.flag("definitely_dead");
     each(cx, targets, |cx, osd| {
-        if cx.services.osd.view().is_down(osd) {
-            return format!("osd.{osd} is already down. ");
+        let was_down = cx.services.osd.view().is_down(osd);
+        match is_dead {
+            true => cx.services.osd.mark_dead(cx.now, osd),
+            false => cx.services.osd.mark_down(cx.now, osd),
         }
-        let now = cx.now;
-        cx.services.osd.mark_down(now, osd);
-        format!("marked down osd.{osd}. ")
+        match was_down {
+            true => format!("osd.{osd} is already down. "),
+            false => format!("marked down osd.{osd}. "),
+        }
     })
 }
 
@@ -185,6 +199,28 @@ fn weight(args: &Args) -> Result<(f64, u32), Failure> {
 fn reweight(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let (shown, weight) = weight(args)?;
     let osd = existing(cx, args)?;
+    set_weight(cx, osd, weight);
+    Ok(Reply::status(format!("reweighted osd.{osd} to {} ({weight:x})", text::general(shown))))
+}
+
+fn reweight_many(cx: &mut Cx<'_>, args: &Args) -> Outcome {
+    let text = args.need("weights")?;
+    let unreadable = || Failure::invalid(format!("unable to parse 'weights' value '{text}'"));
+    let given: BTreeMap<String, String> = serde_json::from_str(&text).map_err(|_| unreadable())?;
+    let mut weights = Vec::new();
+    for (osd, weight) in &given {
+        let osd = OsdId(parse_osd(osd).ok_or_else(unreadable)?);
+        if !cx.services.osd.view().exists(osd) {
+            return Err(Failure::not_found(format!("osd.{osd} does not exist")));
+        }
+        let weight = weight.parse().ok().filter(|weight| *weight <= WEIGHT_IN);
+        weights.push((osd, weight.ok_or_else(unreadable)?));
+    }
+    weights.into_iter().for_each(|(osd, weight)| set_weight(cx, osd, weight));
+    Ok(Reply::default())
+}
+
+fn set_weight(cx: &mut Cx<'_>, osd: OsdId, weight: u32) {
     let now = cx.now.wall;
     let map = cx.services.osd.edit();
     let i = osd.0 as usize;
@@ -196,7 +232,6 @@ fn reweight(cx: &mut Cx<'_>, args: &Args) -> Outcome {
         map.state[i] &= !(osd_state::AUTOOUT | osd_state::NEW);
         map.xinfo[i].old_weight = 0;
     }
-    Ok(Reply::status(format!("reweighted osd.{osd} to {} ({weight:x})", text::general(shown))))
 }
 
 fn affinity(cx: &mut Cx<'_>, args: &Args) -> Outcome {
@@ -232,8 +267,13 @@ fn lost(cx: &mut Cx<'_>, args: &Args) -> Outcome {
 
 fn setmaxosd(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let max = args.int("newmax")?.unwrap_or(-1);
-    if !(0..=10_000_000).contains(&max) {
+    if max < 0 {
         return Err(Failure::invalid(format!("{max} is not a number of OSDs")));
+    }
+    let limit = cx.services.config.number("mon_max_osd").min(maps::OSD_COUNT_MAX as u64);
+    if max as u64 > limit {
+        let text = format!("cannot set max_osd to {max} which is > conf.mon_max_osd ({limit})");
+        return Err(Failure::new(errno::ERANGE, text));
     }
     let map = cx.services.osd.view();
     if let Some(osd) = map.osds().find(|o| o.0 as i64 >= max) {
@@ -278,26 +318,61 @@ fn osd_list(cx: &Cx<'_>, args: &Args) -> Result<Vec<i32>, Failure> {
         .collect()
 }
 
+/// The items in order, each only once.
+fn distinct<T: PartialEq>(items: impl IntoIterator<Item = T>) -> Vec<T> {
+    let mut out = Vec::new();
+    for item in items {
+        if !out.contains(&item) {
+            out.push(item);
+        }
+    }
+    out
+}
+
+/// The distinct OSDs of the argument `id`, which must be able to serve `pg`.
+fn replica_set(cx: &Cx<'_>, args: &Args, pg: PgId) -> Result<Vec<i32>, Failure> {
+    let osds = distinct(osd_list(cx, args)?);
+    let pool = &cx.services.osd.view().pools[&pg.pool];
+    let (count, min, max) = (osds.len(), pool.min_size as usize, pool.size as usize);
+    if count < min {
+        return Err(Failure::invalid(format!("num of osds ({count}) < pool min size ({min})")));
+    }
+    if count > max {
+        return Err(Failure::invalid(format!("num of osds ({count}) > pool size ({max})")));
+    }
+    Ok(osds)
+}
+
 fn pg_temp(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let pg = need_pg(cx, args)?;
-    let osds = osd_list(cx, args)?;
+    if args.list("id").is_empty() {
+        cx.services.osd.edit().pg_temp.remove(&pg);
+        return Ok(Reply::status(format!("done cleaning up pg_temp of {pg}")));
+    }
+    let osds = replica_set(cx, args, pg)?;
     let status = format!("set {pg} pg_temp mapping to {}", maps::text::list(&osds));
-    let map = cx.services.osd.edit();
-    if osds.is_empty() {
-        map.pg_temp.remove(&pg)
-    } else {
-        map.pg_temp.insert(pg, osds)
-    };
+    cx.services.osd.edit().pg_temp.insert(pg, osds);
     Ok(Reply::status(status))
 }
 
-fn pg_upmap(cx: &mut Cx<'_>, args: &Args) -> Outcome {
-    let pg = need_pg(cx, args)?;
-    let osds = osd_list(cx, args)?;
-    let size = cx.services.osd.view().pools[&pg.pool].size as usize;
-    if osds.is_empty() || osds.len() > size {
-        return Err(Failure::invalid(format!("num of osds ({}) > pool size ({size})", osds.len())));
+/// Clients older than Luminous ignore upmap entries and would send requests to the wrong OSDs.
+fn check_upmap_allowed(cx: &Cx<'_>) -> Result<(), Failure> {
+    let oldest = cx.services.osd.view().require_min_compat_client;
+    if oldest >= Release::LUMINOUS {
+        return Ok(());
     }
+    let text = format!(
+        "min_compat_client {} < luminous, which is required for pg-upmap: run `ceph osd \
+         set-require-min-compat-client luminous` first",
+        oldest.name()
+    );
+    Err(Failure::new(errno::EPERM, text))
+}
+
+fn pg_upmap(cx: &mut Cx<'_>, args: &Args) -> Outcome {
+    check_upmap_allowed(cx)?;
+    let pg = need_pg(cx, args)?;
+    let osds = replica_set(cx, args, pg)?;
     let status = format!("set {pg} pg_upmap mapping to {}", maps::text::list(&osds));
     cx.services.osd.edit().pg_upmap.insert(pg, osds);
     Ok(Reply::status(status))
@@ -310,12 +385,20 @@ fn rm_pg_upmap(cx: &mut Cx<'_>, args: &Args) -> Outcome {
 }
 
 fn pg_upmap_items(cx: &mut Cx<'_>, args: &Args) -> Outcome {
+    check_upmap_allowed(cx)?;
     let pg = need_pg(cx, args)?;
     let osds = osd_list(cx, args)?;
     if osds.is_empty() || !osds.len().is_multiple_of(2) {
         return Err(Failure::invalid("you must specify pairs of OSDs"));
     }
-    let pairs: Vec<(i32, i32)> = osds.chunks(2).map(|p| (p[0], p[1])).collect();
+    let pairs = distinct(osds.chunks(2).map(|p| (p[0], p[1])).filter(|(from, to)| from != to));
+    let (count, size) = (pairs.len(), cx.services.osd.view().pools[&pg.pool].size as usize);
+    if count == 0 {
+        return Err(Failure::invalid("no valid upmap items: each pair names one OSD twice"));
+    }
+    if count > size {
+        return Err(Failure::invalid(format!("num of osd pairs ({count}) > pool size ({size})")));
+    }
     let shown: Vec<String> = pairs.iter().map(|(a, b)| format!("{a}->{b}")).collect();
     cx.services.osd.edit().pg_upmap_items.insert(pg, pairs);
     Ok(Reply::status(format!("set {pg} pg_upmap_items mapping to [{}]", shown.join(","))))

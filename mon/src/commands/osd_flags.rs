@@ -182,6 +182,27 @@ fn set_min_client(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let version = args.need("version")?;
     let release = Release::from_name(&version)
         .ok_or_else(|| Failure::invalid(format!("version {version} is not recognized")))?;
+    let needed = cx.services.osd.view().min_compat_client();
+    if release < needed {
+        let text = format!(
+            "osdmap current utilizes features that require {}; cannot set \
+             require_min_compat_client below that to {version}",
+            needed.name()
+        );
+        return Err(Failure::new(errno::EPERM, text));
+    }
+    // Jewel's clients are the only supported ones that a newer requirement can lock out.
+    let clients = cx.services.mon.sessions.get("client").into_iter().flatten();
+    let is_old =
+        |(bits, _): &(&u64, &u32)| !types::features::has(**bits, types::features::SERVER_LUMINOUS);
+    let old: u32 = clients.filter(is_old).map(|(_, count)| count).sum();
+    if old > 0 && release >= Release::LUMINOUS && !args.flag("yes_i_really_mean_it") {
+        let text = format!(
+            "cannot set require_min_compat_client to {version}: {old} connected client(s) look \
+             older than luminous; add --yes-i-really-mean-it to do it anyway"
+        );
+        return Err(Failure::new(errno::EPERM, text));
+    }
     cx.services.osd.edit().require_min_compat_client = release;
     Ok(Reply::status(format!("set require_min_compat_client to {version}")))
 }

@@ -4,7 +4,7 @@ use super::args::parse_osd;
 use super::table::{Spec, cmd};
 use super::{Args, Cx, Failure, Outcome, Reply};
 use maps::osd_state;
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use types::OsdId;
 
 const GROUP: &str = "flags:String who:String,n=N";
@@ -33,32 +33,32 @@ fn bit(name: &str) -> Option<u32> {
     })
 }
 
-/// OSDs by number, by bucket and by device class.
-fn members(cx: &Cx<'_>, who: &[String]) -> Result<BTreeSet<OsdId>, Failure> {
+/// What carries a flag in the OSDMap.
+enum Holder {
+    Osd(OsdId),
+    Bucket(i32),
+    Class(i32),
+}
+
+/// Resolves names of OSDs, buckets and device classes. Unlike Ceph, which skips a name that it does
+/// not know and succeeds, this fails: an operator who mistypes a host must not believe it protected.
+fn holders(cx: &Cx<'_>, who: &[String]) -> Result<Vec<Holder>, Failure> {
     let (map, crush) = (cx.services.osd.view(), cx.services.osd.crush_view());
-    let mut osds = BTreeSet::new();
+    let mut holders = Vec::new();
     for text in who {
-        let found = match (parse_osd(text), crush.item_id(text)) {
-            _ if ["all", "any", "*"].contains(&text.as_str()) => map.osds().collect(),
-            (Some(id), _) => vec![OsdId(id)],
-            (None, Some(bucket)) => {
-                let below = crush.devices_below(bucket).into_iter();
-                below.filter_map(|id| u32::try_from(id).ok()).map(OsdId).collect()
+        let bucket = crush.item_id(text).filter(|id| *id < 0);
+        match (parse_osd(text).map(OsdId), bucket, crush.class_id(text)) {
+            _ if ["all", "any", "*"].contains(&text.as_str()) => {
+                holders.extend(map.osds().map(Holder::Osd));
             }
-            (None, None) => {
-                let of_class = crush.devices_of_class(text).into_iter();
-                of_class.filter_map(|id| u32::try_from(id).ok()).map(OsdId).collect()
-            }
-        };
-        if found.is_empty() {
-            return Err(Failure::invalid(format!("invalid osd id, node or class '{text}'")));
+            (_, Some(bucket), _) => holders.push(Holder::Bucket(bucket)),
+            (_, _, Some(class)) => holders.push(Holder::Class(class)),
+            (Some(osd), ..) if map.exists(osd) => holders.push(Holder::Osd(osd)),
+            (Some(osd), ..) => return Err(Failure::not_found(format!("osd.{osd} does not exist"))),
+            _ => return Err(Failure::invalid(format!("invalid osd id, node or class '{text}'"))),
         }
-        if let Some(missing) = found.iter().find(|osd| !map.exists(**osd)) {
-            return Err(Failure::not_found(format!("osd.{missing} does not exist")));
-        }
-        osds.extend(found);
     }
-    Ok(osds)
+    Ok(holders)
 }
 
 fn set(cx: &mut Cx<'_>, args: &Args) -> Outcome {
@@ -71,11 +71,20 @@ fn set(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     for name in flags.split(',') {
         bits |= bit(name).ok_or_else(|| Failure::invalid(format!("unrecognized flag '{name}'")))?;
     }
-    let osds = members(cx, &who)?;
+    let holders = holders(cx, &who)?;
+    let is_set = verb == "set-group" || verb.starts_with("add-");
+    let change = |flags: &mut u32| *flags = if is_set { *flags | bits } else { *flags & !bits };
+    let change_entry = |all: &mut BTreeMap<i32, u32>, id| {
+        change(all.entry(id).or_default());
+        all.retain(|_, flags| *flags != 0);
+    };
     let map = cx.services.osd.edit();
-    for osd in osds {
-        let state = &mut map.state[osd.0 as usize];
-        *state = if verb.starts_with(['s', 'a']) { *state | bits } else { *state & !bits };
+    for holder in holders {
+        match holder {
+            Holder::Osd(osd) => change(&mut map.state[osd.0 as usize]),
+            Holder::Bucket(id) => change_entry(&mut map.crush_node_flags, id),
+            Holder::Class(id) => change_entry(&mut map.device_class_flags, id),
+        }
     }
     Ok(Reply::default())
 }

@@ -2,7 +2,7 @@
 //! `reweight`. The balancer does it more evenly; this works for clients without exceptions to CRUSH too.
 
 use super::table::{Spec, cmd};
-use super::{Args, Cx, Failure, Outcome, Reply, answer};
+use super::{Args, Cx, Failure, Outcome, Reply, answer, errno};
 use crate::placement::rule_weights;
 use crate::services::Services;
 use crate::text::{general, number};
@@ -177,6 +177,26 @@ fn compare(
     (json, text)
 }
 
+/// With little data or few PGs, differences between OSDs are noise, and reweighting would add to them.
+fn check_sample(s: &Services, by_pg: bool, counts: &BTreeMap<OsdId, u64>) -> Result<(), Failure> {
+    let (total, osds, unit, option) = match by_pg {
+        true => {
+            let osds = counts.values().filter(|pgs| **pgs > 0).count();
+            (counts.values().sum(), osds, "PGs", "mon_reweight_min_pgs_per_osd")
+        }
+        false => {
+            let osds = s.stats.spaces().count();
+            (s.stats.space().used, osds, "bytes used", "mon_reweight_min_bytes_per_osd")
+        }
+    };
+    if total / osds.max(1) as u64 >= s.config.number(option) {
+        return Ok(());
+    }
+    let text =
+        format!("Refusing to reweight: we only have {total} {unit} across {osds} osds ({option})");
+    Err(Failure::new(errno::EDOM, text))
+}
+
 fn run(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let limits = limits(args)?;
     let s = &mut *cx.services;
@@ -189,8 +209,9 @@ fn run(cx: &mut Cx<'_>, args: &Args) -> Outcome {
         pools = map.pools.keys().copied().collect();
     }
     let (counts, up) = survey(&map, &pools);
-    let loads =
-        if args.prefix().ends_with("by-pg") { by_pg(&map, &pools, &counts) } else { by_space(s) };
+    let is_by_pg = args.prefix().ends_with("by-pg");
+    check_sample(s, is_by_pg, &counts)?;
+    let loads = if is_by_pg { by_pg(&map, &pools, &counts) } else { by_space(s) };
     let weights = new_weights(&map, &loads, &limits);
     let mut then = (*map).clone();
     for (osd, _, new) in &weights {

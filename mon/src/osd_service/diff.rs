@@ -37,6 +37,11 @@ pub(super) fn removed<'a, K: Ord + Clone, V>(
     old.keys().filter(|k| !new.contains_key(*k)).cloned()
 }
 
+/// An incremental removes an entry by setting its flags to zero.
+fn changed_flags(old: &BTreeMap<i32, u32>, new: &BTreeMap<i32, u32>) -> BTreeMap<i32, u32> {
+    changed(old, new).into_iter().chain(removed(old, new).map(|id| (id, 0))).collect()
+}
+
 fn cluster(old: &OsdMap, new: &OsdMap, inc: &mut Incremental) {
     fn differs<T: PartialEq + Copy>(old: T, new: T) -> Option<T> {
         (old != new).then_some(new)
@@ -55,6 +60,8 @@ fn cluster(old: &OsdMap, new: &OsdMap, inc: &mut Incremental) {
     inc.new_erasure_code_profiles = changed(&old.erasure_code_profiles, &new.erasure_code_profiles);
     inc.old_erasure_code_profiles =
         removed(&old.erasure_code_profiles, &new.erasure_code_profiles).collect();
+    inc.new_crush_node_flags = changed_flags(&old.crush_node_flags, &new.crush_node_flags);
+    inc.new_device_class_flags = changed_flags(&old.device_class_flags, &new.device_class_flags);
     inc.new_blocklist = changed(&old.blocklist, &new.blocklist);
     inc.old_blocklist = removed(&old.blocklist, &new.blocklist).collect();
     if old.last_up_change != new.last_up_change {

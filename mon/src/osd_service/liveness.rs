@@ -2,8 +2,9 @@
 //! entries. Times of beacons and reports are soft state: a monitor that starts gives every OSD a
 //! full grace period.
 
+use super::group_flags::{Transition, is_forbidden};
 use super::{OsdService, subtree};
-use maps::{OsdAddrs, WEIGHT_IN, map_flags, osd_state};
+use maps::{OsdAddrs, WEIGHT_IN, osd_state};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -137,7 +138,7 @@ impl OsdService {
         if expected != Fsid::default() && expected != boot.uuid {
             return Err(BootRefused::OtherUuid { expected });
         }
-        if map.has_flag(map_flags::NOUP) || map.state[i] & osd_state::NOUP != 0 {
+        if is_forbidden(self, id, Transition::Up) {
             return Err(BootRefused::NoUp);
         }
         if boot.addrs.client.is_empty() || boot.addrs.cluster.is_empty() {
@@ -157,8 +158,10 @@ impl OsdService {
             }
             return Ok(());
         }
-        let bring_in = !map.has_flag(map_flags::NOIN)
-            && map.state[i] & osd_state::NOIN == 0
+        // A process that was only marked down asks for no place. It got its class when it started,
+        // and an operator may have removed that since.
+        let is_same_process = map.addrs[i] == boot.addrs && boot.location.is_empty();
+        let bring_in = !is_forbidden(self, id, Transition::In)
             && map.weight[i] == 0
             && map.state[i] & (osd_state::AUTOOUT | osd_state::NEW) != 0;
         self.liveness.beacons.insert(id.0, now.mono);
@@ -188,7 +191,7 @@ impl OsdService {
         if !boot.location.is_empty() {
             self.create_or_move(id, boot.weight, &boot.location);
         }
-        if !boot.device_class.is_empty() {
+        if !is_same_process && !boot.device_class.is_empty() {
             self.set_first_class(id, &boot.device_class);
         }
         Ok(())
@@ -268,7 +271,7 @@ impl OsdService {
     }
 
     /// Marks an OSD down whose process has ended, and its read leases with it.
-    fn mark_dead(&mut self, now: Now, id: OsdId) {
+    pub fn mark_dead(&mut self, now: Now, id: OsdId) {
         self.mark_down(now, id);
         let epoch = self.next_epoch();
         let extra = &mut self.edit().xinfo[id.0 as usize];
@@ -277,10 +280,7 @@ impl OsdService {
     }
 
     fn may_go_down(&self, id: OsdId) -> bool {
-        let map = self.view();
-        map.is_up(id)
-            && !map.has_flag(map_flags::NODOWN)
-            && map.state[id.0 as usize] & osd_state::NODOWN == 0
+        self.view().is_up(id) && !is_forbidden(self, id, Transition::Down)
     }
 
     /// The OSD itself says that it stops; `dead`: it answers no reads already. True: it will be down.
@@ -435,8 +435,8 @@ impl OsdService {
         if map.is_out(id)
             || out_after.is_zero()
             || now.mono.since(since) < out_after
-            || map.has_flag(map_flags::NOOUT)
-            || map.state[i] & (osd_state::NOOUT | osd_state::NEW) != 0
+            || map.state[i] & osd_state::NEW != 0
+            || is_forbidden(self, id, Transition::Out)
         {
             return;
         }

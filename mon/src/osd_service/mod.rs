@@ -5,6 +5,7 @@
 //! come and go is in [`liveness`], who serves a PG meanwhile in `lent`, how pools get more PGs in `pg_num`, snapshots are in [`snaps`].
 
 mod diff;
+mod group_flags;
 mod lent;
 pub mod liveness;
 mod merges;
@@ -67,6 +68,8 @@ struct Proposed {
 struct Edited {
     map: OsdMap,
     crush: CrushMap,
+    /// The incremental carries the CRUSH map even if that is unchanged.
+    renews_crush: bool,
 }
 
 /// Why a stored or committed map cannot be used.
@@ -176,10 +179,15 @@ impl OsdService {
     pub fn edit_crush(&mut self) -> &mut CrushMap {
         &mut self.edited().crush
     }
+    /// Gives the CRUSH map a new version in the next epoch, even if it is unchanged.
+    pub fn renew_crush(&mut self) {
+        self.edited().renews_crush = true;
+    }
     fn edited(&mut self) -> &mut Edited {
         self.edited.get_or_insert_with(|| Edited {
             map: (*self.map).clone(),
             crush: (*self.crush).clone(),
+            renews_crush: false,
         })
     }
 
@@ -217,8 +225,15 @@ impl OsdService {
         let Some(mut edited) = self.edited.take() else { return Ok(()) };
         if edited.crush != *self.crush {
             edited.map.crush_raw = edited.crush.to_vec().into();
+            // Ids are reused, so a later bucket must not inherit the flags of one that was removed.
+            edited.map.crush_node_flags.retain(|id, _| edited.crush.bucket(*id).is_some());
         }
-        let Some(mut inc) = diff::diff(&self.map, &edited.map, now) else { return Ok(()) };
+        let mut inc = diff::diff(&self.map, &edited.map, now);
+        if edited.renews_crush {
+            let empty = || Incremental::new(self.map.fsid, self.next_epoch(), now);
+            inc.get_or_insert_with(empty).crush = edited.map.crush_raw.clone();
+        }
+        let Some(mut inc) = inc else { return Ok(()) };
         let mut next = (*self.map).clone();
         next.apply(&inc).map_err(|_| OsdStoreError::Broken { epoch: inc.epoch })?;
         let (full, crc) = next.encode_with_crc();
