@@ -1,10 +1,15 @@
 //! Central configuration: options by target (`global`, `osd`, `osd.1`, `client.admin`), sent to
 //! whom they concern, and the few that the monitor itself obeys.
 
+mod target;
+
+pub use target::{KINDS, Placement, Target};
+
 use crate::config_log::{Change, ConfigLog, Edit};
 use crate::health_scrubs::Patience;
 use crate::kv::{self, KvMap};
 use crate::osd_service::liveness::LivenessConfig;
+use crush::CrushMap;
 use messenger::auth::AuthName;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,11 +17,19 @@ use types::node::KvChange;
 use types::options::{self, BadValue, By, Settings, When, normal_name};
 use types::{EntityKind, UTime};
 
-/// Kinds of daemons that are targets by themselves.
-const KINDS: [&str; 5] = ["mon", "osd", "mds", "mgr", "client"];
-
 /// How the names of options begin that Ceph's managers follow, and here the monitor.
-const MANAGERS: [&str; 2] = ["mgr/", "target_max_misplaced_ratio"];
+const MANAGERS: [&str; 10] = [
+    "mgr/",
+    "mon_pg_stuck_threshold",
+    "mon_pg_warn_",
+    "mon_reweight_",
+    "mon_target_pg_per_osd",
+    "mon_warn_on_misplaced",
+    "mon_warn_on_pool_no_app",
+    "mon_warn_pg_not_deep_scrubbed_ratio",
+    "mon_warn_pg_not_scrubbed_ratio",
+    "target_max_misplaced_ratio",
+];
 
 /// Why a setting is refused.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -28,14 +41,18 @@ pub enum ConfigError {
     OnlyInFiles,
 }
 
+/// Option -> the target from which its value comes, and the value.
+pub type Resolved<'a> = BTreeMap<&'a str, (&'a Target, &'a str)>;
+
 #[derive(Debug)]
 pub struct ConfigService {
     /// This monitor.
     name: AuthName,
+    placement: Placement,
     /// What it obeys.
     settings: Settings,
     /// Target -> option -> value.
-    options: BTreeMap<String, BTreeMap<String, String>>,
+    options: BTreeMap<Target, BTreeMap<String, String>>,
     keys: BTreeMap<String, Vec<u8>>,
     staged: Vec<KvChange>,
     pub log: ConfigLog,
@@ -48,6 +65,7 @@ impl ConfigService {
     pub fn load(store: &KvMap, name: &str, file: &BTreeMap<String, String>) -> Self {
         let mut service = Self {
             name: AuthName::new(EntityKind::Mon, name),
+            placement: Placement::default(),
             settings: Settings::new(By::MON, file),
             options: BTreeMap::new(),
             keys: BTreeMap::new(),
@@ -63,9 +81,9 @@ impl ConfigService {
 
     /// Takes one committed change.
     pub fn apply(&mut self, key: &[u8], value: Option<&[u8]>) {
-        if let Some((who, name)) = kv::name_in(key, "config").and_then(|n| n.split_once('/')) {
+        if let Some((who, name)) = kv::name_in(key, "config").and_then(Target::split_key) {
             self.version += 1;
-            let of_target = self.options.entry(who.to_owned()).or_default();
+            let of_target = self.options.entry(who).or_default();
             match value {
                 Some(value) => {
                     let text = String::from_utf8_lossy(value).into_owned();
@@ -91,10 +109,10 @@ impl ConfigService {
 
     /// What is set for this monitor, and for managers, whose work it does.
     fn own(&self) -> BTreeMap<String, String> {
-        let of_managers = self.options.get("mgr").into_iter().flatten();
+        let of_managers = self.options.get(&Target::section("mgr")).into_iter().flatten();
         let of_managers =
             of_managers.filter(|(name, _)| MANAGERS.iter().any(|n| name.starts_with(n)));
-        let own = self.for_entity(&self.name);
+        let own = self.for_placed(&self.name, &self.placement);
         let own = own.iter().map(|(name, (_, text))| ((*name).to_owned(), (*text).to_owned()));
         own.chain(of_managers.map(|(name, text)| (name.clone(), text.clone()))).collect()
     }
@@ -116,8 +134,8 @@ impl ConfigService {
             KvChange::Delete { key } => (key, None),
         };
         let name = kv::name_in(key, "config")?;
-        let (who, option) = name.split_once('/')?;
-        let before = self.options.get(who).and_then(|of_target| of_target.get(option)).cloned();
+        let (who, option) = Target::split_key(name)?;
+        let before = self.options.get(&who).and_then(|of_target| of_target.get(option)).cloned();
         (before != after).then(|| Edit { name: name.to_owned(), before, after })
     }
 
@@ -142,7 +160,7 @@ impl ConfigService {
         unknown: bool,
     ) -> Result<(), ConfigError> {
         let name = normal_name(name);
-        let who = target(who).ok_or(ConfigError::UnknownTarget)?;
+        let who = Target::parse(who).ok_or(ConfigError::UnknownTarget)?;
         let value = match options::find(&name) {
             Some(option) if option.when == When::File => return Err(ConfigError::OnlyInFiles),
             Some(option) => option.normal(value).map_err(ConfigError::Value)?,
@@ -154,7 +172,7 @@ impl ConfigService {
     }
 
     pub fn remove(&mut self, who: &str, name: &str) -> Result<(), ConfigError> {
-        let who = target(who).ok_or(ConfigError::UnknownTarget)?;
+        let who = Target::parse(who).ok_or(ConfigError::UnknownTarget)?;
         self.staged.push(kv::delete("config", &format!("{who}/{}", normal_name(name))));
         Ok(())
     }
@@ -173,26 +191,69 @@ impl ConfigService {
     }
 
     /// All settings, general targets first: `(target, option, value)`.
-    pub fn dump(&self) -> Vec<(&str, &str, &str)> {
+    pub fn dump(&self) -> Vec<(&Target, &str, &str)> {
         let mut all: Vec<_> = self
             .options
             .iter()
-            .flat_map(|(who, o)| o.iter().map(move |(n, v)| (who.as_str(), n.as_str(), v.as_str())))
+            .flat_map(|(who, o)| o.iter().map(move |(n, v)| (who, n.as_str(), v.as_str())))
             .collect();
-        all.sort_by_key(|(who, name, _)| (rank(who), *who, *name));
+        all.sort_by_key(|(who, name, _)| (who.depth(), &who.section, *name));
         all
     }
 
-    /// Settings that hold for one entity, with the target each comes from.
-    pub fn for_entity(&self, name: &AuthName) -> BTreeMap<&str, (&str, &str)> {
-        let kind = name.kind.name();
-        let full = name.to_string();
+    /// Settings that hold for an entity whose place is unknown, with the target each comes from.
+    pub fn for_entity(&self, name: &AuthName) -> Resolved<'_> {
+        self.for_placed(name, &Placement::default())
+    }
+
+    /// Settings that hold for an entity on the host `hostname`, which may be empty.
+    pub fn resolve(&self, crush: &CrushMap, name: &AuthName, hostname: &str) -> Resolved<'_> {
+        self.for_placed(name, &self.placement_of(crush, name, hostname))
+    }
+
+    /// This runs for every session after every commit, so the CRUSH map is searched only if needed.
+    fn placement_of(&self, crush: &CrushMap, name: &AuthName, hostname: &str) -> Placement {
+        match self.options.keys().any(Target::has_mask) {
+            true => Placement::of(crush, name, hostname),
+            false => Placement::default(),
+        }
+    }
+
+    fn for_placed(&self, name: &AuthName, placement: &Placement) -> Resolved<'_> {
         let mut out = BTreeMap::new();
-        for who in ["global", kind, full.as_str()] {
-            let Some((who, options)) = self.options.get_key_value(who) else { continue };
-            out.extend(options.iter().map(|(n, v)| (n.as_str(), (who.as_str(), v.as_str()))));
+        for section in target::sections_of(name) {
+            let targets = self.options.range(Target::section(&section)..);
+            let mut matching: Vec<_> = targets
+                .take_while(|(who, _)| who.section == section)
+                .filter_map(|(who, options)| Some((who.precision(placement)?, who, options)))
+                .collect();
+            matching.sort_by_key(|(precision, ..)| *precision);
+            for (_, who, options) in matching {
+                out.extend(options.iter().map(|(n, v)| (n.as_str(), (who, v.as_str()))));
+            }
         }
         out
+    }
+
+    /// Applies masks to this monitor itself, which runs on `hostname`.
+    pub fn locate_self(&mut self, crush: &CrushMap, hostname: &str) {
+        let placement = self.placement_of(crush, &self.name, hostname);
+        if placement != self.placement {
+            self.placement = placement;
+            self.settings.follow(&self.own());
+        }
+    }
+
+    /// Changes what `config set` and `injectargs` have set on this monitor alone.
+    pub fn overrides(&mut self) -> &mut Settings {
+        self.version += 1;
+        &mut self.settings
+    }
+
+    /// Keeps the overrides of the service that this one replaces in the same process.
+    pub fn keep_overrides(&mut self, previous: &Self) {
+        self.settings = previous.settings.clone();
+        self.settings.follow(&self.own());
     }
 
     /// What this monitor obeys.
@@ -217,12 +278,12 @@ impl ConfigService {
 
     /// An option that Ceph's OSDs obey, and here the monitor: it may be set for them.
     fn number_of_osds(&self, name: &str) -> u64 {
-        let set = self.options.get("osd").and_then(|of_osds| of_osds.get(name));
+        let set = self.options.get(&Target::section("osd")).and_then(|of_osds| of_osds.get(name));
         set.and_then(|text| text.parse().ok()).unwrap_or_else(|| self.number(name))
     }
 
     fn seconds_of_osds(&self, name: &str) -> f64 {
-        let set = self.options.get("osd").and_then(|of_osds| of_osds.get(name));
+        let set = self.options.get(&Target::section("osd")).and_then(|of_osds| of_osds.get(name));
         set.map_or_else(|| self.value(name), String::as_str).parse().unwrap_or_default()
     }
 
@@ -255,24 +316,6 @@ impl ConfigService {
     }
 }
 
-/// A target's canonical form.
-pub fn target(who: &str) -> Option<String> {
-    if who == "global" || KINDS.contains(&who) {
-        return Some(who.to_owned());
-    }
-    let (kind, id) = who.split_once('.')?;
-    let ok = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_');
-    (KINDS.contains(&kind) && !id.is_empty() && id.chars().all(ok)).then(|| who.to_owned())
-}
-
-fn rank(who: &str) -> u8 {
-    match who {
-        "global" => 0,
-        kind if KINDS.contains(&kind) => 1,
-        _ => 2,
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -302,7 +345,7 @@ mod tests {
         commit(&mut config);
         let value = |who| config.for_entity(&AuthName::parse(who).unwrap())["osd_max_backfills"].1;
         assert_eq!((value("osd.1"), value("osd.2"), value("client.x")), ("3", "2", "1"));
-        let order: Vec<_> = config.dump().iter().map(|(who, ..)| *who).collect();
+        let order: Vec<_> = config.dump().iter().map(|(who, ..)| who.to_string()).collect();
         assert_eq!(order, ["global", "osd", "osd.1"]);
         config.remove("osd.1", "osd_max_backfills").unwrap();
         commit(&mut config);
@@ -330,7 +373,7 @@ mod tests {
         commit(&mut config);
         config.reset(1);
         commit(&mut config);
-        assert_eq!(config.dump(), [("osd", "osd_max_backfills", "1")]);
+        assert_eq!(config.dump(), [(&Target::section("osd"), "osd_max_backfills", "1")]);
         let back = "osd.1/osd_max_backfills 3 -, osd/osd_max_backfills - 1";
         assert_eq!((config.log.last(), &*log(&config)), (4, back));
     }
@@ -356,8 +399,8 @@ mod tests {
         let KvChange::Put { key, value } = old else { unreachable!() };
         config.apply(&key, Some(&value));
         let expected = [
-            ("mon", "osd_pool_default_flag_nodelete", "true"),
-            ("osd", "osd_max_object_size", "268435456"),
+            (&Target::section("mon"), "osd_pool_default_flag_nodelete", "true"),
+            (&Target::section("osd"), "osd_max_object_size", "268435456"),
         ];
         assert_eq!(config.dump(), expected);
         assert!(config.flag("osd_pool_default_flag_nodelete"));

@@ -10,9 +10,11 @@ const FIRST_EPOCH: u32 = 2;
 const NONCE: u32 = 0x6d67_7200;
 
 /// Ceph's modules whose commands work here: those that it cannot be without, and one that it can.
-pub const ALWAYS_ON: [&str; 6] =
-    ["balancer", "crash", "devicehealth", "progress", "status", "telemetry"];
+pub const ALWAYS_ON: [&str; 7] =
+    ["balancer", "crash", "devicehealth", "pg_autoscaler", "progress", "status", "telemetry"];
 pub const ENABLED: [&str; 1] = ["iostat"];
+/// The module that counts as enabled while the leader serves metrics.
+pub const PROMETHEUS: &str = "prometheus";
 
 /// Where the manager is, for a monitor at `addrs`: `None` for one without a msgr2 address.
 pub fn addrs(addrs: &EntityAddrVec) -> Option<EntityAddrVec> {
@@ -25,10 +27,21 @@ pub fn epoch(mon: &MonService) -> Epoch {
     Epoch(FIRST_EPOCH + mon.term.number - 1)
 }
 
+/// Where the leader serves metrics. Only the leader knows, and it answers `ceph status`.
+fn metrics_url(mon: &MonService, leader: &EntityAddrVec) -> Option<String> {
+    let mut addr = mon.metrics_addr.filter(|_| mon.leads())?;
+    if addr.ip().is_unspecified() {
+        addr.set_ip(leader.msgr2()?.sock?.ip());
+    }
+    Some(format!("http://{addr}/"))
+}
+
 /// The leader as the manager.
 pub fn map(mon: &MonService) -> MgrMap {
     let leader = mon.map.mons.get(&mon.term.leader);
     let active_addrs = leader.and_then(|leader| addrs(&leader.addrs)).unwrap_or_default();
+    let metrics = metrics_url(mon, &active_addrs).map(|url| (PROMETHEUS.to_owned(), url));
+    let modules = ENABLED.into_iter().chain(metrics.is_some().then_some(PROMETHEUS));
     MgrMap {
         epoch: epoch(mon),
         available: !active_addrs.0.is_empty(),
@@ -38,7 +51,8 @@ pub fn map(mon: &MonService) -> MgrMap {
         active_gid: 1,
         active_name: mon.term.leader.clone(),
         active_change: mon.term.since,
-        modules: ENABLED.map(str::to_owned).into(),
+        modules: modules.map(str::to_owned).collect(),
+        services: metrics.into_iter().collect(),
         ..MgrMap::default()
     }
 }

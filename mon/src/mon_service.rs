@@ -60,6 +60,8 @@ pub struct MonService {
     pub name: String,
     /// The machine it runs on; empty if unknown.
     pub hostname: String,
+    /// Where it serves metrics, if it does.
+    pub metrics_addr: Option<std::net::SocketAddr>,
     pub term: Term,
     /// Soft state of the leader.
     pub clocks: Clocks,
@@ -95,6 +97,7 @@ impl MonService {
             map,
             name: name.to_owned(),
             hostname: String::new(),
+            metrics_addr: None,
             term: term?,
             clocks: Clocks::default(),
             rooms: Rooms::new(),

@@ -242,6 +242,9 @@ impl Monitor {
                 services.auth.keep_ids(&self.services.auth);
                 services.mon.sessions = std::mem::take(&mut self.services.mon.sessions);
                 services.mon.rooms = std::mem::take(&mut self.services.mon.rooms);
+                services.mon.metrics_addr = self.services.mon.metrics_addr;
+                services.config.keep_overrides(&self.services.config);
+                services.obey_configuration();
                 self.services = services;
                 self.started_at = now.mono;
             }
@@ -253,6 +256,11 @@ impl Monitor {
     /// Carries out a command of the admin socket and returns the answer as the socket sends it.
     pub fn local_command(&mut self, now: Now, text: &str) -> String {
         commands::local::text(self.local(now, text))
+    }
+
+    /// Has `ceph status` and `ceph mgr services` announce where this monitor serves metrics.
+    pub fn announce_metrics(&mut self, addr: std::net::SocketAddr) {
+        self.services.mon.metrics_addr = Some(addr);
     }
 
     /// The state, for tests and tools that look inside.
@@ -517,12 +525,15 @@ impl Monitor {
 
     fn on_subscribe(&mut self, now: Now, conn: ConnId, wanted: messages::Subscribe, fx: &mut Fx) {
         let Some(session) = self.sessions.get_mut(conn) else { return };
+        session.hostname = wanted.hostname;
         for (what, mut item) in wanted.what {
             if log_service::followed(&what).is_some() && session.may_follow_log() {
                 // Who does not say from where on follows from now on.
                 if item.start == 0 {
                     item.start = self.services.log.newest() + 1;
                 }
+                // A session follows the log at one level, the last that it asked for.
+                session.subscriptions.retain(|other, _| log_service::followed(other).is_none());
                 session.subscriptions.insert(what, item);
             } else if matches!(what.as_str(), "osdmap" | "monmap" | "config" | "mgrmap") {
                 if what == "osdmap" {
@@ -603,7 +614,7 @@ impl Monitor {
         let options: BTreeMap<String, String> = self
             .services
             .config
-            .for_entity(&session.peer.auth_name)
+            .resolve(self.services.osd.crush(), &session.peer.auth_name, &session.hostname)
             .into_iter()
             .map(|(name, (_, value))| (name.to_owned(), value.to_owned()))
             .collect();
@@ -673,7 +684,7 @@ impl Monitor {
             caller: &caller,
             input: command.input.to_bytes(),
         };
-        (spec.run)(&mut cx, &args)
+        spec.execute(&mut cx, &args)
     }
 
     fn on_statfs(&mut self, now: Now, conn: ConnId, q: messages::Statfs, tid: u64, fx: &mut Fx) {

@@ -75,6 +75,7 @@ impl Services {
 
     /// What the services take from the configuration.
     pub fn obey_configuration(&mut self) {
+        self.config.locate_self(self.osd.crush(), &self.mon.hostname);
         self.osd.liveness.config = self.config.liveness();
         self.osd.epochs_kept = self.config.number("mon_min_osdmap_epochs").max(1) as u32;
         self.auth.set_validity(self.config.ticket_validity());

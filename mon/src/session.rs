@@ -28,6 +28,8 @@ pub struct Session {
     pub maps_until: Instant,
     /// The options that were sent last.
     pub config_sent: Option<BTreeMap<String, String>>,
+    /// The host that it reported when it subscribed, for masks of the central configuration.
+    pub hostname: String,
     /// It came to the manager.
     pub manager: bool,
 }
@@ -160,6 +162,7 @@ mod tests {
             subscriptions: BTreeMap::new(),
             maps_until: Instant::ZERO,
             config_sent: None,
+            hostname: String::new(),
             manager: false,
         }
     }

@@ -1,9 +1,9 @@
 //! Central configuration: `config ...` and `config-key ...`.
 
 use super::table::{Spec, cmd};
-use super::{Args, Cx, Failure, Outcome, Reply, answer, answer_json};
+use super::{Args, Cx, Failure, Outcome, Reply, answer, answer_json, errno};
 use crate::config_log::{Change, Edit};
-use crate::config_service::{ConfigError, target};
+use crate::config_service::{ConfigError, KINDS, Resolved, Target};
 use crate::text::{Align, Table, stamp};
 use messenger::auth::AuthName;
 use serde_json::{Map, Value, json};
@@ -95,9 +95,6 @@ fn refused(e: ConfigError, who: &str, name: &str) -> Failure {
         ConfigError::UnknownOption => {
             format!("unrecognized config option '{name}'; --force keeps it all the same")
         }
-        ConfigError::UnknownTarget if who.contains('/') => {
-            format!("'{who}' has a mask, and Kermes has none: set the option for each OSD")
-        }
         ConfigError::UnknownTarget => format!("unrecognized config target '{who}'"),
         ConfigError::Value(why) => format!("error parsing value: {why}"),
         ConfigError::OnlyInFiles => {
@@ -118,7 +115,7 @@ fn set(cx: &mut Cx<'_>, args: &Args) -> Outcome {
 fn remark(option: OptionInfo) -> String {
     let name = option.name;
     if option.by == By::NONE {
-        return format!("{name} is kept, but nothing in Kermes follows it");
+        return format!("{name} is stored, but Kermes does not use it");
     }
     match option.when {
         When::Early if option.by != By::CLIENTS => {
@@ -213,12 +210,18 @@ fn show(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let (settings, remark) = match name {
         Some(name) if name == own => (config.settings().clone(), String::new()),
         Some(name) if up(&name) => {
-            let central = config.for_entity(&name).into_iter();
+            let central = resolve(cx, &name).into_iter();
             let central = central.map(|(name, (_, text))| (name.to_owned(), text.to_owned()));
             let mut settings = Settings::new(By::OSD, &Default::default());
             settings.follow(&central.collect());
             let more = format!("`ceph tell {who} config show` adds what its own ceph.conf says");
             (settings, more)
+        }
+        Some(name)
+            if name.kind == EntityKind::Mon && cx.services.mon.map.mons.contains_key(&name.id) =>
+        {
+            let text = format!("only {who} knows its settings: use `ceph tell {who} config show`");
+            return Err(Failure::new(errno::EOPNOTSUPP, text));
         }
         _ => return Err(Failure::not_found(format!("no config state for daemon {who}"))),
     };
@@ -255,62 +258,82 @@ fn show(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     Ok(answer(args, json, plain)?.with_status(remark))
 }
 
-fn table(rows: Vec<(String, &str, &str)>) -> String {
-    use Align::Left;
+/// The central settings of an entity. Masks see an OSD's place, and this monitor's host.
+fn resolve<'a>(cx: &'a Cx<'_>, name: &AuthName) -> Resolved<'a> {
+    let s = &*cx.services;
+    let is_self = name.kind == EntityKind::Mon && name.id == s.mon.name;
+    s.config.resolve(s.osd.crush(), name, if is_self { &s.mon.hostname } else { "" })
+}
+
+fn is_runtime(name: &str) -> bool {
+    options::find(name).is_none_or(|option| option.when == When::AnyTime)
+}
+
+/// `indent`: sections are indented by how specific they are.
+fn table<'a>(rows: impl Iterator<Item = (&'a Target, &'a str, &'a str)>, indent: bool) -> String {
     let mut table = Table::default();
     for heading in ["WHO", "MASK", "LEVEL", "OPTION", "VALUE", "RO"] {
-        table = table.column(heading, Left, Left);
+        table = table.column(heading, Align::Left, Align::Left);
     }
     for (who, name, value) in rows {
-        table.row([who, "".into(), "advanced".into(), name.into(), value.into(), " ".into()]);
+        let section = "  ".repeat(if indent { who.depth() } else { 0 }) + &who.section;
+        let read_only = if is_runtime(name) { " " } else { "*" };
+        table.row([&section, &who.mask(), "advanced", name, value, read_only].map(str::to_owned));
     }
     table.render()
 }
 
+fn mask_json(who: &Target) -> Map<String, Value> {
+    let mut out = Map::new();
+    if let Some((kind, name)) = &who.location {
+        out.insert("location_type".into(), kind.as_str().into());
+        out.insert("location_value".into(), name.as_str().into());
+    }
+    out.extend(who.class.as_deref().map(|class| ("device_class".into(), class.into())));
+    out
+}
+
 fn dump(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let all = cx.services.config.dump();
-    let json = || {
-        all.iter()
-            .map(|(who, name, value)| {
-                json!({
-                    "section": who, "name": name, "value": value, "level": "advanced",
-                    "can_update_at_runtime": true, "mask": "",
-                })
-            })
-            .collect()
+    let entry = |(who, name, value): &(&Target, &str, &str)| {
+        let mut entry = json!({
+            "section": who.section, "name": name, "value": value, "level": "advanced",
+            "can_update_at_runtime": is_runtime(name), "mask": who.mask(),
+        });
+        entry.as_object_mut().expect("made as an object").extend(mask_json(who));
+        entry
     };
-    // Targets are indented by how special they are.
-    let indent = |who: &str| match who {
-        "global" => who.to_owned(),
-        kind if !kind.contains('.') => format!("  {kind}"),
-        _ => format!("    {who}"),
-    };
-    answer(args, json, || table(all.iter().map(|(w, n, v)| (indent(w), *n, *v)).collect()))
+    answer(args, || all.iter().map(entry).collect(), || table(all.iter().copied(), true))
 }
 
 fn get(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let who = args.need("who")?;
     let full = if who.contains('.') { who.clone() } else { format!("{who}.") };
     let name = AuthName::parse(&full)
-        .filter(|_| target(&who).is_some())
+        .filter(|name| KINDS.contains(&name.kind.name()) && !who.contains('/'))
         .ok_or_else(|| Failure::invalid(format!("unrecognized entity '{who}'")))?;
-    let options = cx.services.config.for_entity(&name);
+    let options = resolve(cx, &name);
     let Some(key) = args.text("key") else {
-        let json = || {
-            let entry = |section: &str, value: &str| json!({"value": value, "section": section, "mask": {}, "can_update_at_runtime": true});
-            options
-                .iter()
-                .map(|(n, (w, v))| ((*n).to_owned(), entry(w, v)))
-                .collect::<Map<_, _>>()
-                .into()
+        let rows = || options.iter().map(|(name, (who, value))| (*who, *name, *value));
+        let entry = |(who, name, value): (&Target, &str, &str)| {
+            let entry = json!({
+                "value": value, "section": who.section, "mask": mask_json(who),
+                "can_update_at_runtime": is_runtime(name),
+            });
+            (name.to_owned(), entry)
         };
-        return answer(args, json, || {
-            table(options.iter().map(|(n, (w, v))| ((*w).to_owned(), *n, *v)).collect())
-        });
+        return answer(
+            args,
+            || Value::Object(rows().map(entry).collect()),
+            || table(rows(), false),
+        );
     };
     let key = normal_name(&key);
     if key == "fsid" {
         return Ok(Reply::data(format!("{}\n", cx.services.mon.map.fsid)));
+    }
+    if options::find(&key).is_some_and(|option| option.when == When::File) {
+        return Err(refused(ConfigError::OnlyInFiles, &who, &key));
     }
     let set = options.get(key.as_str()).map(|(_, v)| (*v).to_owned());
     let value = set.or_else(|| options::find(&key).map(|option| option.default.to_owned()));
@@ -318,23 +341,25 @@ fn get(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     Ok(Reply::data(format!("{value}\n")))
 }
 
+/// A value of an option with the option's type; an empty text stays one.
+pub(super) fn json_value(option: &OptionInfo, text: &str) -> Value {
+    let typed = match option.kind {
+        Kind::Text | Kind::Uuid | Kind::Level => None,
+        _ => serde_json::from_str(text).ok(),
+    };
+    typed.unwrap_or_else(|| text.into())
+}
+
 fn help(_: &mut Cx<'_>, args: &Args) -> Outcome {
     let key = normal_name(&args.need("key")?);
     let option = options::find(&key).ok_or_else(|| {
         Failure::not_found(format!("configuration option '{key}' not recognized"))
     })?;
-    let number = || option.default.parse::<f64>().map_or(Value::Null, Value::from);
-    let default = match option.kind {
-        Kind::Int | Kind::Uint | Kind::Size | Kind::Secs | Kind::Millisecs => {
-            option.default.parse::<u64>().map_or_else(|_| number(), Value::from)
-        }
-        Kind::Float => number(),
-        Kind::Bool => (option.default == "true").into(),
-        Kind::Text | Kind::Uuid | Kind::Level => option.default.into(),
-    };
+    let default = json_value(&option, option.default);
+    let (min, max) = option.limits.split_once("..").unwrap_or_default();
     let at_run_time = option.when == When::AnyTime;
     let about = match (option.help, option.by) {
-        ("", By::NONE) => "nothing in Kermes follows it",
+        ("", By::NONE) => "not used by Kermes",
         ("", _) => "for clients",
         (help, _) => help,
     };
@@ -342,13 +367,17 @@ fn help(_: &mut Cx<'_>, args: &Args) -> Outcome {
         json!({
             "name": option.name, "type": option.kind.name(), "level": "advanced",
             "desc": about, "long_desc": "", "default": default, "daemon_default": "",
-            "tags": [], "services": [], "see_also": [], "can_update_at_runtime": at_run_time,
+            "tags": [], "services": [], "see_also": [], "min": json_value(&option, min),
+            "max": json_value(&option, max), "can_update_at_runtime": at_run_time,
             "flags": [if at_run_time { "runtime" } else { "startup" }],
         })
     };
     let plain = || {
+        let limits =
+            [("Minimum", min), ("Maximum", max)].into_iter().filter(|(_, n)| !n.is_empty());
+        let limits: String = limits.map(|(what, n)| format!("  {what}: {n}\n")).collect();
         format!(
-            "{} - {about}\n  ({}, advanced)\n  Default: {}\n  Can update at runtime: {at_run_time}",
+            "{} - {about}\n  ({}, advanced)\n  Default: {}\n{limits}  Can update at runtime: {at_run_time}",
             option.name,
             option.kind.name(),
             option.default
@@ -393,10 +422,7 @@ fn key_set(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let key = args.need("key")?;
     let value = args.text("val").map_or_else(|| cx.input.to_vec(), String::into_bytes);
     if value.len() > 64 << 10 {
-        return Err(Failure::new(
-            -27,
-            "error: entry size limited to 65536 bytes. Use 'mon config key max entry size' to manually adjust",
-        ));
+        return Err(Failure::new(errno::EFBIG, "error: entry size limited to 65536 bytes"));
     }
     cx.services.config.set_key(&key, Some(value));
     Ok(Reply::status(format!("set {key}")))

@@ -1,12 +1,15 @@
 //! Commands of the admin socket: what this monitor says of itself, and the commands of the table that
 //! only read. What changes state needs the log, and comes over the network (`ceph ...`).
 
+use super::absent::ANYTHING;
+use super::config::json_value;
 use super::{Args, Cx, Failure, Outcome, Reply, errno, table};
 use crate::mon_service::feature_names;
 use messenger::auth::AuthName;
 use messenger::table::Counters;
 use serde_json::{Map, Value, json};
 use types::EntityKind;
+use types::options::{self, By, Override};
 
 /// What the monitor's services do not know.
 #[derive(Debug, Clone)]
@@ -23,18 +26,42 @@ const COMMANDS: &[(&str, &str, &str)] = &[
     ("0", "", ""),
     ("1", "", ""),
     ("2", "", ""),
+    ("config diff", "", "options that are not at their default"),
+    ("config diff get", "var:String", "where one option's value comes from"),
     ("config get", "var:String", "the value of one option"),
+    ("config set", "var:String val:String,n=N", "set an option until the daemon exits"),
     ("config show", "", "every option and its value"),
+    ("config unset", "var:String", "undo config set"),
     ("get_command_descriptions", "", "commands, for programs"),
     ("git_version", "", "what the program was built from"),
     ("help", "", "commands, for people"),
+    ("injectargs", "injected_args:String,n=N", "set options given as --name=value"),
     ("mon_status", "", "who this monitor is and how it is"),
     ("perf dump", "logger:String,req=false counter:String,req=false", "values of the counters"),
     ("perf schema", "", "what counters there are"),
+    ("perfcounters_dump", "", ""),
+    ("perfcounters_schema", "", ""),
     ("quorum_status", "", "who is in the quorum"),
     ("sessions", "", "who is connected"),
     ("status", "", "state of the cluster"),
     ("version", "", "version of the protocol that clients see"),
+];
+
+/// Commands of Ceph's monitor that this one refuses, by reason.
+#[rustfmt::skip]
+pub const REFUSED: &[(&str, &[&str])] = &[
+    ("Kermes has no debugging hooks of Ceph's runtime", &["abort", "assert", "dump_mempools", "heap", "leak_some_memory"]),
+    ("Kermes monitors find each other through the MonMap: see `kermes mon join`",
+        &["add_bootstrap_peer_hint", "add_bootstrap_peer_hintv", "sync_force"]),
+    ("Kermes has no RocksDB to compact", &["compact"]),
+    ("Kermes has one description of each option: use `ceph config help`", &["config help"]),
+    ("Kermes elects monitors without connection scores", &["connection scores dump", "connection scores reset"]),
+    ("Kermes monitors do not track requests", &["dump_historic_ops", "dump_historic_slow_ops", "ops"]),
+    ("Kermes does not buffer or reopen its log", &["log dump", "log flush", "log reopen"]),
+    ("Kermes monitors have no histograms, and their counters cannot be reset",
+        &["perf histogram dump", "perf histogram schema", "perf reset"]),
+    ("Kermes monitors take part in the quorum while they run: stop or start the service", &["quorum enter", "quorum exit"]),
+    ("Kermes does not monitor the health of devices: use smartctl", &["smart"]),
 ];
 
 /// Carries out a command as the admin socket has it: a JSON object with a `prefix`, or bare words.
@@ -45,6 +72,15 @@ pub fn run(cx: &mut Cx<'_>, local: &Local, text: &str) -> Outcome {
         false => json!({"prefix": text}).to_string(),
     };
     let args = Args::parse(&[object]).ok_or_else(|| Failure::invalid("invalid json"))?;
+    if let Some((why, _)) = REFUSED.iter().find(|(_, all)| all.contains(&args.prefix())) {
+        return Err(Failure::new(errno::EOPNOTSUPP, *why));
+    }
+    if args.text("format").is_some_and(|format| format.starts_with("xml")) {
+        return Err(Failure::new(
+            errno::EOPNOTSUPP,
+            "commands of daemons have no XML form: use JSON",
+        ));
+    }
     let unknown = || Failure::invalid(format!("unknown command prefix {}", args.prefix()));
     let (prefix, ..) = COMMANDS.iter().find(|(p, ..)| *p == args.prefix()).ok_or_else(unknown)?;
     let value = match *prefix {
@@ -64,16 +100,32 @@ pub fn run(cx: &mut Cx<'_>, local: &Local, text: &str) -> Outcome {
             Value::Array(local.sessions.iter().map(session).collect())
         }
         "config show" => Value::Object(settings(cx)),
+        "config diff" | "config diff get" => json!({"diff": diff(cx, &args)}),
+        "config set" => set(cx, &[(args.need("var")?, args.list("val").join(" "))])?,
+        "injectargs" => {
+            let pairs = options::injected(&args.list("injected_args").join(" "));
+            set(cx, &pairs.map_err(|why| Failure::invalid(why.to_string()))?)?
+        }
+        "config unset" => {
+            let name = options::normal_name(&args.need("var")?);
+            if options::find(&name).is_none() {
+                return Err(Failure::invalid(format!("error unsetting '{name}': no such option")));
+            }
+            cx.services.config.overrides().unset(&name);
+            cx.services.obey_configuration();
+            json!({})
+        }
         "config get" => {
-            let name = types::options::normal_name(&args.need("var")?);
+            let name = options::normal_name(&args.need("var")?);
             let missing = || {
                 let text = format!("error getting '{name}': (2) No such file or directory");
                 Failure::new(errno::ENOENT, text)
             };
-            let value = settings(cx).remove(&name).ok_or_else(missing)?;
+            let default = || Some(options::find(&name)?.default.into());
+            let value = settings(cx).remove(&name).or_else(default).ok_or_else(missing)?;
             Value::Object(Map::from_iter([(name, value)]))
         }
-        "perf schema" | "2" => counters(cx, local, &args, |counter| {
+        "perf schema" | "perfcounters_schema" | "2" => counters(cx, local, &args, |counter| {
             let (bits, metric) = if counter.grows { (10, "counter") } else { (2, "gauge") };
             json!({
                 "type": bits,
@@ -90,6 +142,34 @@ pub fn run(cx: &mut Cx<'_>, local: &Local, text: &str) -> Outcome {
     super::answer_json(&args, value)
 }
 
+/// Overrides options on this monitor: all of them, or none if one is refused.
+fn set(cx: &mut Cx<'_>, pairs: &[(String, String)]) -> Result<Value, Failure> {
+    let checked = pairs.iter().map(|(name, value)| Override::check(By::MON, name, value));
+    let checked: Result<Vec<_>, _> = checked.collect();
+    let checked = checked.map_err(|why| Failure::new(why.code(), why.to_string()))?;
+    for Override { name, value, .. } in &checked {
+        cx.services.config.overrides().set(name, value).expect("it has been checked");
+    }
+    cx.services.obey_configuration();
+    Ok(json!({"success": checked.iter().map(Override::to_string).collect::<String>()}))
+}
+
+/// For each option that is set: its default, the value from each source, and the final value.
+fn diff(cx: &Cx<'_>, args: &Args) -> Map<String, Value> {
+    let settings = cx.services.config.settings();
+    let only = args.text("var").map(|name| options::normal_name(&name));
+    let entry = |name: &str| {
+        let option =
+            options::find(name).filter(|_| only.as_ref().is_none_or(|only| only == name))?;
+        let given: Vec<_> = settings.given(name).collect();
+        let last = ("final", given.first()?.1);
+        let all = [("default", option.default)].into_iter().chain(given.into_iter().rev());
+        let typed = |(source, text): (&str, &str)| (source.into(), json_value(&option, text));
+        Some((name.to_owned(), Value::Object(all.chain([last]).map(typed).collect())))
+    };
+    settings.names().into_iter().filter_map(entry).collect()
+}
+
 /// A command of the table, as a client that may read everything.
 fn from_table(cx: &mut Cx<'_>, prefix: &str) -> Outcome {
     let text = json!({"prefix": prefix, "format": "json-pretty"}).to_string();
@@ -98,12 +178,15 @@ fn from_table(cx: &mut Cx<'_>, prefix: &str) -> Outcome {
     (spec.run)(cx, &args)
 }
 
-fn descriptions() -> Value {
-    let each = COMMANDS.iter().enumerate().map(|(index, (prefix, args, help))| {
-        let mut sig: Vec<Value> = prefix.split(' ').map(Value::from).collect();
-        sig.extend(args.split_whitespace().map(table::describe));
-        (format!("cmd{index:03}"), json!({"sig": sig, "help": help}))
-    });
+/// The reply to `get_command_descriptions`, refused commands included.
+pub fn descriptions() -> Value {
+    let refused = REFUSED.iter().flat_map(|(why, all)| all.iter().map(|p| (*p, ANYTHING, *why)));
+    let each =
+        COMMANDS.iter().copied().chain(refused).enumerate().map(|(index, (prefix, args, help))| {
+            let mut sig: Vec<Value> = prefix.split(' ').map(Value::from).collect();
+            sig.extend(args.split_whitespace().map(table::describe));
+            (format!("cmd{index:03}"), json!({"sig": sig, "help": help}))
+        });
     Value::Object(each.collect())
 }
 
@@ -216,6 +299,7 @@ pub fn text(outcome: Outcome) -> String {
             let why = match code {
                 errno::ENOENT => "No such file or directory",
                 errno::EINVAL => "Invalid argument",
+                errno::EOPNOTSUPP => "Operation not supported",
                 _ => "failed",
             };
             format!("ERROR: ({}) {why}\n{status}\n", -code)

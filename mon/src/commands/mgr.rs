@@ -1,7 +1,7 @@
 //! `mgr ...`: the manager, which is this monitor ([`crate::manager`]).
 
 use super::table::{Spec, cmd};
-use super::{Args, Cx, Failure, Outcome, VERSION, answer_json, errno};
+use super::{Args, Cx, Failure, Outcome, Reply, VERSION, answer_json, errno};
 use crate::manager::{self, ALWAYS_ON};
 use crate::services::Services;
 use maps::dump::addrvec;
@@ -12,6 +12,22 @@ pub const COMMANDS: &[Spec] = &[
     cmd("mgr stat", "", "mgr", "r", "whether a manager is active", stat),
     cmd("mgr services", "", "mgr", "r", "services of the active manager", services),
     cmd("mgr module ls", "", "mgr", "r", "modules of the active manager", modules),
+    cmd(
+        "mgr module enable",
+        "module:String force:Choices,req=false,strings=--force",
+        "mgr",
+        "rw",
+        "succeed if a module is enabled; modules cannot be switched",
+        switch_module,
+    ),
+    cmd(
+        "mgr module disable",
+        "module:String",
+        "mgr",
+        "rw",
+        "succeed if a module is not enabled; modules cannot be switched",
+        switch_module,
+    ),
     cmd("mgr versions", "", "mgr", "r", "versions of running managers", versions),
     cmd(
         "mgr metadata",
@@ -36,8 +52,9 @@ fn dump(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     if args.int("epoch")?.is_some_and(|epoch| epoch != 0 && epoch != map.epoch.0 as i64) {
         return Err(Failure::not_found("there is no map for that epoch"));
     }
-    let module = |name: &&str| json!({"name": name, "can_run": true, "error_string": "", "module_options": {}});
-    let modules: Vec<Value> = ALWAYS_ON.iter().chain(&manager::ENABLED).map(module).collect();
+    let module = |name: &str| json!({"name": name, "can_run": true, "error_string": "", "module_options": {}});
+    let modules: Vec<Value> =
+        ALWAYS_ON.into_iter().chain(map.modules.iter().map(String::as_str)).map(module).collect();
     answer_json(
         args,
         json!({
@@ -81,6 +98,23 @@ fn modules(cx: &mut Cx<'_>, args: &Args) -> Outcome {
         args,
         json!({"always_on_modules": ALWAYS_ON, "enabled_modules": enabled, "disabled_modules": []}),
     )
+}
+
+/// Orchestrators repeat these commands, so asking for the state that a module has succeeds.
+fn switch_module(cx: &mut Cx<'_>, args: &Args) -> Outcome {
+    let module = args.need("module")?;
+    let is_enabled = ALWAYS_ON.contains(&module.as_str())
+        || manager::map(&cx.services.mon).modules.contains(&module);
+    let why = match (args.prefix().ends_with("enable"), is_enabled) {
+        (true, true) => return Ok(Reply::status(format!("module '{module}' is already enabled"))),
+        (false, false) => return Ok(Reply::status(format!("module '{module}' is already disabled"))),
+        _ if module == manager::PROMETHEUS => {
+            "monitors serve metrics if mgr/prometheus/server_port or metrics_listen is set when they start".into()
+        }
+        (true, false) => format!("Kermes has no module '{module}'"),
+        (false, true) => format!("module '{module}' is part of the monitor and cannot be disabled"),
+    };
+    Err(Failure::new(errno::EOPNOTSUPP, why))
 }
 
 /// Version -> how many managers have it.

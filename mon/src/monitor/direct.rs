@@ -35,6 +35,7 @@ impl Monitor {
             subscriptions: BTreeMap::new(),
             maps_until: types::Instant::ZERO,
             config_sent: None,
+            hostname: String::new(),
             manager,
         }
     }

@@ -353,6 +353,7 @@ impl Monitor {
             subscriptions: BTreeMap::new(),
             maps_until: Instant::ZERO,
             config_sent: None,
+            hostname: String::new(),
         };
         if !session.manager && !self.sessions.contains_key(&conn) {
             self.services.mon.on_session(session.kind(), session.peer.features);
