@@ -18,6 +18,9 @@ use types::{Instant, OsdId, PoolId};
 pub const WARN: u8 = 1;
 pub const ON: u8 = 2;
 
+/// The option that suspends the autoscaler for all pools.
+pub const NOAUTOSCALE: &str = "mgr/pg_autoscaler/noautoscale";
+
 const EVERY: Duration = Duration::from_secs(60);
 /// A pool is changed when it should have this many times more PGs than it has, or fewer.
 const THRESHOLD: f64 = 3.0;
@@ -68,7 +71,8 @@ struct Subtree {
     served: usize,
 }
 
-fn number(pool: &PgPool, name: &str) -> f64 {
+/// The value of a numeric pool option; 0 if it is not set.
+pub(crate) fn number(pool: &PgPool, name: &str) -> f64 {
     match pool_options::find(name).and_then(|(id, _)| pool.options.get(&id)) {
         Some(PoolOption::Int(n)) => *n as f64,
         Some(PoolOption::Float(n)) => *n,
@@ -270,7 +274,7 @@ pub fn on_tick(now: Now, s: &mut Services) -> Vec<String> {
     let map = s.osd.map();
     let is_wanted = map.pools.values().any(|pool| pool.pg_autoscale_mode == ON);
     let is_held = map.has_flag(map_flags::NORECOVER) || !s.stats.is_complete(map);
-    if now.mono < s.autoscaler.next || !is_wanted || is_held {
+    if now.mono < s.autoscaler.next || !is_wanted || is_held || s.config.flag(NOAUTOSCALE) {
         return Vec::new();
     }
     s.autoscaler.next = now.mono + EVERY;

@@ -1,19 +1,54 @@
-//! `osd pool autoscale-status`.
+//! `osd pool autoscale-status`, and the switch for all pools, `noautoscale`.
 
 use super::table::{Spec, cmd};
-use super::{Args, Cx, Outcome, answer};
-use crate::autoscaler::{Target, targets_now};
+use super::{Args, Cx, Outcome, Reply, answer};
+use crate::autoscaler::{NOAUTOSCALE, Target, targets_now};
 use crate::text::{Align, Table};
 use serde_json::{Value, json};
 
-pub const COMMANDS: &[Spec] = &[cmd(
-    "osd pool autoscale-status",
-    "",
-    "mgr",
-    "r",
-    "how many PGs pools have, and how many they should have",
-    status,
-)];
+pub const COMMANDS: &[Spec] = &[
+    cmd(
+        "osd pool autoscale-status",
+        "",
+        "mgr",
+        "r",
+        "how many PGs pools have, and how many they should have",
+        status,
+    ),
+    cmd(
+        "osd pool get noautoscale",
+        "",
+        "mgr",
+        "r",
+        "whether the autoscaler is suspended",
+        get_switch,
+    ),
+    cmd(
+        "osd pool set noautoscale",
+        "",
+        "mgr",
+        "w",
+        "suspend the autoscaler for all pools",
+        set_switch,
+    ),
+    cmd("osd pool unset noautoscale", "", "mgr", "w", "resume the autoscaler", set_switch),
+];
+
+fn get_switch(cx: &mut Cx<'_>, _: &Args) -> Outcome {
+    let state = if cx.services.config.flag(NOAUTOSCALE) { "on" } else { "off" };
+    Ok(Reply::status(format!("noautoscale is {state}")))
+}
+
+/// Pools keep their own modes, as in Ceph since Reef. Pacific overwrites them, so that `unset` turns
+/// the autoscaler on for pools that never had it.
+fn set_switch(cx: &mut Cx<'_>, args: &Args) -> Outcome {
+    let (value, status) = match args.prefix() {
+        "osd pool set noautoscale" => ("true", "noautoscale is set, no pool is scaled"),
+        _ => ("false", "noautoscale is unset, each pool follows its pg_autoscale_mode"),
+    };
+    cx.services.config.set("mgr", NOAUTOSCALE, value, false).expect("a boolean for a known option");
+    Ok(Reply::status(status))
+}
 
 const MODES: [&str; 3] = ["off", "warn", "on"];
 

@@ -78,11 +78,11 @@ fn info(cx: &mut Cx<'_>, args: &Args) -> Outcome {
 }
 
 fn json_report(cx: &mut Cx<'_>, args: &Args) -> Outcome {
-    if args.int("hours")?.is_none() {
-        return Err(Failure::invalid("<hours> argument must be integer"));
-    }
+    let hours = args.int("hours").ok().flatten().and_then(|hours| u32::try_from(hours).ok());
+    let hours = hours.ok_or_else(|| Failure::invalid("<hours> argument must be integer"))?;
+    let since = cx.now.wall.sec.saturating_sub(hours.saturating_mul(3600));
     let mut counts = BTreeMap::<&str, u64>::new();
-    for crash in cx.services.crashes.all() {
+    for crash in cx.services.crashes.all().filter(|crash| crash.at.sec >= since) {
         *counts.entry(crash.text("process_name").unwrap_or("unknown")).or_default() += 1;
     }
     Ok(Reply::status(json!(counts).to_string()))

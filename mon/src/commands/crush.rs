@@ -319,43 +319,59 @@ fn usage(s: &Services, osds: impl IntoIterator<Item = u32>) -> Usage {
     sum
 }
 
+/// The part of the tree that `filter` selects: a bucket, an OSD, the OSDs of a device class, or
+/// those that a pool's rule can choose.
+fn df_nodes(s: &Services, filter: &str, filter_by: Option<String>) -> Result<Vec<Node>, Failure> {
+    let (map, crush) = (s.osd.map(), s.osd.crush());
+    let by_class = filter_by.as_deref() == Some("class");
+    let item = crush.item_id(filter).filter(|_| !by_class);
+    let pool = map.pool_id(filter).filter(|_| !by_class);
+    let osds: BTreeSet<i32> = match (item, crush.class_id(filter), pool) {
+        _ if filter.is_empty() => return Ok(walk(crush, false)),
+        (Some(..0), ..) => return below(crush, filter),
+        (Some(osd), ..) => [osd].into(),
+        (_, Some(_), _) => crush.devices_of_class(filter).into_iter().collect(),
+        (_, _, Some(pool)) => {
+            let rule = map.pools[&pool].crush_rule.into();
+            let weights = crate::placement::rule_weights(crush, rule, |_| WEIGHT_IN);
+            weights.keys().map(|osd| osd.0 as i32).collect()
+        }
+        _ => {
+            let text = format!("'{filter}' not a pool, crush node or device class name");
+            return Err(Failure::invalid(text));
+        }
+    };
+    let mut nodes = walk(crush, false);
+    nodes
+        .retain(|node| osds.contains(&node.id) || !crush.devices_below(node.id).is_disjoint(&osds));
+    Ok(nodes)
+}
+
 fn osd_df(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let s = &*cx.services;
     let map = s.osd.map();
     let crush = s.osd.crush();
     let tree = args.text("output_method").as_deref() == Some("tree");
-    let filter = args.text("filter").unwrap_or_default();
-    let is_known = match args.text("filter_by").as_deref() {
-        Some("class") => crush.class_id(&filter).is_some(),
-        Some("name") => crush.item_id(&filter).is_some() || map.pool_id(&filter).is_some(),
-        _ => filter.is_empty(),
-    };
-    if !is_known {
-        let text = format!("'{filter}' not a pool, crush node or device class name");
-        return Err(Failure::invalid(text));
-    }
-    let under = crush.item_id(&filter).map(|id| crush.devices_below(id)).unwrap_or_default();
-    let wanted = |id: i32| match args.text("filter_by").as_deref() {
-        Some("class") => crush.device_class(id) == Some(filter.as_str()),
-        Some("name") => under.contains(&id) || name(crush, id) == filter,
-        _ => true,
-    };
-    let mut nodes = walk(crush, false);
-    nodes.retain(|n| if n.id >= 0 { map.exists(OsdId(n.id as u32)) && wanted(n.id) } else { tree });
+    let mut nodes = df_nodes(s, &args.text("filter").unwrap_or_default(), args.text("filter_by"))?;
+    nodes.retain(|n| if n.id >= 0 { map.exists(OsdId(n.id as u32)) } else { tree });
     if !tree {
         nodes.sort_by_key(|n| n.id);
         nodes.dedup_by_key(|n| n.id);
     }
+    let devices: BTreeSet<u32> = nodes.iter().filter_map(|n| u32::try_from(n.id).ok()).collect();
     let below = |node: &Node| -> Usage {
         match u32::try_from(node.id) {
             Ok(osd) => usage(s, [osd]),
             Err(_) => usage(
                 s,
-                crush.devices_below(node.id).into_iter().filter_map(|d| u32::try_from(d).ok()),
+                crush
+                    .devices_below(node.id)
+                    .into_iter()
+                    .filter_map(|d| u32::try_from(d).ok())
+                    .filter(|d| devices.contains(d)),
             ),
         }
     };
-    let devices: BTreeSet<u32> = nodes.iter().filter_map(|n| u32::try_from(n.id).ok()).collect();
     let total = usage(s, devices.iter().copied());
     let average = total.percent();
     let var = |u: &Usage| if average > 0.0 { u.percent() / average } else { 0.0 };

@@ -6,10 +6,10 @@ use super::{Args, Cx, Failure, Outcome, Reply, errno};
 use crate::text::general;
 use crush::CrushMap;
 use crush::builder::{EditError, weight_from_f64};
-use maps::PgPool;
+use maps::{PgPool, PoolKind};
 use std::collections::BTreeMap;
+use types::OsdId;
 use types::enc::Decode;
-use types::{OsdId, PoolId};
 
 pub const COMMANDS: &[Spec] = &[
     cmd(
@@ -198,6 +198,14 @@ pub const COMMANDS: &[Spec] = &[
         rm_class,
     ),
     cmd(
+        "osd crush set-tunable",
+        "tunable:Choices,strings=straw_calc_version value:Int",
+        "osd",
+        "rw",
+        "set one tunable",
+        set_tunable,
+    ),
+    cmd(
         "osd crush tunables",
         "profile:Choices,strings=legacy|argonaut|bobtail|firefly|hammer|jewel|optimal|default",
         "osd",
@@ -218,7 +226,8 @@ fn failure(e: EditError) -> Failure {
         EditError::NameInUse { .. } | EditError::IdInUse { .. } => errno::EEXIST,
         EditError::NoSuchName { .. }
         | EditError::NoSuchItem { .. }
-        | EditError::NoSuchRule { .. } => errno::ENOENT,
+        | EditError::NoSuchRule { .. }
+        | EditError::NoSuchClass { .. } => errno::ENOENT,
         _ => errno::EINVAL,
     };
     Failure::new(code, e.to_string())
@@ -232,9 +241,26 @@ fn with_copy<T>(
     let mut copy = cx.services.osd.crush_view().clone();
     let done = edit(&mut copy).map_err(failure)?;
     if copy != *cx.services.osd.crush_view() {
-        *cx.services.osd.edit_crush() = copy;
+        replace(cx, copy)?;
     }
     Ok(done)
+}
+
+/// Installs a map unless it needs newer clients than `require_min_compat_client` admits.
+fn replace(cx: &mut Cx<'_>, crush: CrushMap) -> Result<(), Failure> {
+    let mut trial = cx.services.osd.view().clone();
+    let (admitted, before) = (trial.require_min_compat_client, trial.min_compat_client());
+    trial.crush = crush;
+    let needed = trial.min_compat_client();
+    if needed > admitted.max(before) {
+        return Err(Failure::invalid(format!(
+            "new crush map requires client version {} but require_min_compat_client is {}",
+            needed.name(),
+            admitted.name()
+        )));
+    }
+    *cx.services.osd.edit_crush() = trial.crush;
+    Ok(())
 }
 
 fn location(args: &Args) -> Result<Location, Failure> {
@@ -332,7 +358,7 @@ fn move_item(cx: &mut Cx<'_>, args: &Args) -> Outcome {
             "no need to move item id {id} name '{name}' to location {at} in crush map"
         )));
     }
-    let invalid = |_| Failure::invalid("(22) Invalid argument");
+    let invalid = |e| Failure::invalid(format!("cannot move '{name}' to {at}: {e}"));
     let mut copy = map.clone();
     match id {
         0.. => drop(copy.create_or_move_item(id, 0, &name, &loc).map_err(invalid)?),
@@ -485,7 +511,18 @@ fn rule_create(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     if let Some(class) = class.as_deref().filter(|c| map.class_id(c).is_none()) {
         return Err(Failure::invalid(format!("device class {class} does not exist")));
     }
-    with_copy(cx, |map| map.create_replicated_rule(&name, &root, &kind, class.as_deref()))?;
+    let is_indep = args.text("mode").as_deref() == Some("indep");
+    with_copy(cx, |map| {
+        if !is_indep {
+            return map.create_replicated_rule(&name, &root, &kind, class.as_deref());
+        }
+        // The steps and sizes of an erasure rule, for replicated pools.
+        let id = map.create_erasure_rule(&name, &root, &kind, None)?;
+        map.rules[id as usize]
+            .iter_mut()
+            .for_each(|rule| rule.mask.kind = PoolKind::Replicated as u8);
+        Ok(id)
+    })?;
     Ok(Reply::default())
 }
 
@@ -583,6 +620,10 @@ fn remove_class(cx: &mut Cx<'_>, args: &Args) -> Outcome {
 
 fn rename_class(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let (from, to) = (args.need("srcname")?, args.need("dstname")?);
+    let map = cx.services.osd.crush_view();
+    if map.class_id(&from).is_none() && map.class_id(&to).is_some() {
+        return Ok(Reply::status(format!("already renamed to '{to}'")));
+    }
     with_copy(cx, |map| map.rename_class(&from, &to))?;
     Ok(Reply::status(format!("rename class '{from}' to '{to}'")))
 }
@@ -608,8 +649,20 @@ fn tunables(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let tunables = cx.services.osd.crush_view().tunables.with_profile(&profile);
     let tunables =
         tunables.ok_or_else(|| Failure::invalid(format!("unrecognized profile '{profile}'")))?;
-    cx.services.osd.edit_crush().tunables = tunables;
+    replace(cx, CrushMap { tunables, ..cx.services.osd.crush_view().clone() })?;
     Ok(Reply::status(format!("adjusted tunables profile to {profile}")))
+}
+
+fn set_tunable(cx: &mut Cx<'_>, args: &Args) -> Outcome {
+    let (tunable, value) = (args.need("tunable")?, args.int("value")?.unwrap_or(-1));
+    if tunable != "straw_calc_version" {
+        return Err(Failure::invalid(format!("unrecognized tunable '{tunable}'")));
+    }
+    if !(0..=1).contains(&value) {
+        return Err(Failure::invalid(format!("value must be 0 or 1; got {value}")));
+    }
+    cx.services.osd.edit_crush().tunables.straw_calc_version = value as u8;
+    Ok(Reply::status(format!("adjusted tunable {tunable} to {value}")))
 }
 
 /// A map as `crushtool -c` makes it, or the text that it makes it of.
@@ -639,27 +692,31 @@ fn setmap(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let map = read_map(&cx.input)
         .map_err(|why| Failure::invalid(format!("Failed to parse crushmap: {why}")))?;
     for (id, pool) in &cx.services.osd.view().pools {
-        fits(&map, *id, pool).map_err(Failure::invalid)?;
+        check_rule(&map, pool).map_err(|e| Failure::invalid(format!("pool {id} {}", e.status)))?;
     }
-    *cx.services.osd.edit_crush() = map;
+    replace(cx, map)?;
+    // Callers chain updates by the version, so it grows even if the map is the same.
+    cx.services.osd.renew_crush();
     Ok(Reply::status((version + 1).to_string()))
 }
 
-/// Whether a pool can go on with a new map.
-fn fits(map: &CrushMap, id: PoolId, pool: &PgPool) -> Result<(), String> {
+/// Checks that the pool's rule is for pools of its type and size. CRUSH maps no PG of any other pool.
+pub(super) fn check_rule(map: &CrushMap, pool: &PgPool) -> Result<(), Failure> {
     let number = pool.crush_rule;
     let Some(Some(rule)) = map.rules.get(number as usize) else {
-        return Err(format!("pool {id} references crush_rule {number} but it is not present"));
+        return Err(Failure::invalid(format!(
+            "references crush_rule {number} but it is not present"
+        )));
     };
     let mask = rule.mask;
     if mask.kind != pool.kind as u8 {
-        return Err(format!("pool {id} type does not match rule {number}"));
+        return Err(Failure::invalid(format!("type does not match rule {number}")));
     }
     if !(mask.size_min..=mask.size_max).contains(&pool.size) {
-        return Err(format!(
-            "pool {id} size {} does not fall within rule {number} min_size {} and max_size {}",
+        return Err(Failure::invalid(format!(
+            "size {} does not fall within rule {number} min_size {} and max_size {}",
             pool.size, mask.size_min, mask.size_max
-        ));
+        )));
     }
     Ok(())
 }

@@ -286,11 +286,7 @@ fn rule_by_class(cx: &mut Cx<'_>, args: &Args) -> Outcome {
 
 fn class_ls(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let map = cx.services.osd.crush();
-    let used = |class: &str| !map.devices_of_class(class).is_empty();
-    answer_json(
-        args,
-        map.class_names.values().filter(|n| used(n)).map(|n| Value::from(n.as_str())).collect(),
-    )
+    answer_json(args, map.class_names.values().map(|name| Value::from(name.as_str())).collect())
 }
 
 fn class_ls_osd(cx: &mut Cx<'_>, args: &Args) -> Outcome {
@@ -307,13 +303,9 @@ fn get_class(cx: &mut Cx<'_>, args: &Args) -> Outcome {
         found.push((id, map.device_class(id as i32).unwrap_or("").to_owned()));
     }
     let json = || found.iter().map(|(o, c)| json!({"osd": o, "device_class": c})).collect();
-    answer(args, json, || {
-        found
-            .iter()
-            .map(|(_, c)| format!("{c}\n"))
-            .collect::<String>()
-            .trim_start_matches('\n')
-            .into()
+    answer(args, json, || match &found[..] {
+        [(_, class)] => class.clone(),
+        several => several.iter().map(|(osd, class)| format!("osd.{osd} {class}\n")).collect(),
     })
 }
 

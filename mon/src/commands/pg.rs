@@ -11,7 +11,7 @@ use messenger::messages::ObjectStatSum;
 use serde_json::{Value, json};
 use std::borrow::Cow;
 use std::time::Duration;
-use types::{OsdId, PgId, UTime};
+use types::{OsdId, PgId, PoolId, UTime};
 
 const DUMP: &str =
     "dumpcontents:Choices,n=N,req=false,strings=all|summary|sum|delta|pools|osds|pgs|pgs_brief";
@@ -267,7 +267,19 @@ pub fn dump_json(s: &Services, what: &str) -> Value {
             json!({"pg_ready": true, "pg_stats": all(s).iter().map(brief).collect::<Vec<_>>()})
         }
         "pools" => json!({"pg_ready": true, "pool_stats": pools_json(s)}),
-        "osds" => json!({"pg_ready": true, "osd_stats": osds_json(s)}),
+        "osds" => {
+            json!({"pg_ready": true, "osd_stats": osds_json(s), "pool_statfs": pool_statfs_json(s)})
+        }
+        "sum" | "summary" => {
+            let mut dump = dump_json(s, "all");
+            let sections = dump["pg_map"].as_object_mut().expect("made as an object");
+            sections.retain(|_, section| !section.is_array());
+            dump
+        }
+        "delta" => {
+            let delta = dump_json(s, "all")["pg_map"]["pg_stats_delta"].take();
+            json!({"pg_ready": true, "delta": {"pg_stats_delta": delta}})
+        }
         _ => {
             let sum = s.stats.sum(s.osd.map(), None);
             let space = s.stats.space();
@@ -432,7 +444,7 @@ pub(super) fn ls_table(pgs: &[PgStat], now: UTime) -> String {
     table.render()
 }
 
-fn brief_table(pgs: &[PgStat]) -> String {
+pub(super) fn brief_table(pgs: &[PgStat]) -> String {
     use Align::{Left, Right};
     let mut table = Table::default().column("PG_STAT", Left, Left);
     for heading in ["STATE", "UP", "UP_PRIMARY", "ACTING", "ACTING_PRIMARY"] {
@@ -482,7 +494,8 @@ fn osds_table(s: &Services) -> String {
     table.render()
 }
 
-fn pools_table(s: &Services) -> String {
+/// A row for each of `pools`; `None` is the sum of all.
+fn pools_table(s: &Services, pools: impl IntoIterator<Item = Option<PoolId>>) -> String {
     use Align::{Left, Right};
     let mut table = Table::default();
     for heading in [
@@ -501,11 +514,10 @@ fn pools_table(s: &Services) -> String {
         table = table.column(heading, Left, Right);
     }
     let map = s.osd.map();
-    for id in map.pools.keys() {
-        let sum = s.stats.sum(map, Some(*id));
+    for pool in pools {
+        let sum = s.stats.sum(map, pool);
         let c = &sum.counts;
         let cells = [
-            id.0,
             c.num_objects,
             c.num_objects_missing_on_primary,
             c.num_objects_degraded,
@@ -517,30 +529,49 @@ fn pools_table(s: &Services) -> String {
             sum.log_entries as i64,
             sum.log_entries as i64,
         ];
-        table.row(cells.iter().map(i64::to_string));
+        let name = pool.map_or("sum".into(), |id| id.0.to_string());
+        table.row([name].into_iter().chain(cells.iter().map(i64::to_string)));
     }
     table.render()
 }
 
-fn dump(cx: &mut Cx<'_>, args: &Args) -> Outcome {
-    let s = &*cx.services;
-    let what = args.list("dumpcontents").into_iter().next().unwrap_or_else(|| "all".into());
-    let plain = || match what.as_str() {
+/// The sections that are asked for. `all` includes every other.
+fn contents(args: &Args) -> Vec<String> {
+    let asked = args.list("dumpcontents");
+    if asked.is_empty() || asked.iter().any(|what| what == "all") {
+        vec!["all".into()]
+    } else {
+        asked
+    }
+}
+
+fn contents_json(s: &Services, contents: &[String]) -> Value {
+    let mut out = json!({});
+    contents.iter().for_each(|what| append(&mut out, dump_json(s, what)));
+    out
+}
+
+fn dump_plain(s: &Services, what: &str) -> String {
+    let head = || {
+        let (version, at, epoch) = (s.stats.version, stamp(s.stats.stamp), s.osd.epoch());
+        format!("version {version}\nstamp {at}\nlast_osdmap_epoch {epoch}\nlast_pg_scan 0\n")
+    };
+    match what {
         "pgs_brief" => brief_table(&all(s)),
         "pgs" => pgs_table(&all(s)),
         "osds" => osds_table(s),
-        "pools" => pools_table(s),
-        _ => format!(
-            "version {}\nstamp {}\nlast_osdmap_epoch {}\nlast_pg_scan 0\n{}\n{}\n{}",
-            s.stats.version,
-            stamp(s.stats.stamp),
-            s.osd.epoch(),
-            pgs_table(&all(s)),
-            pools_table(s),
-            osds_table(s)
-        ),
-    };
-    Ok(answer(args, || dump_json(s, &what), plain)?.with_status(format!("dumped {what}")))
+        "pools" => pools_table(s, s.osd.map().pools.keys().copied().map(Some)),
+        "sum" | "summary" => head() + &pools_table(s, [None]),
+        "delta" => String::new(),
+        _ => head() + &["pgs", "pools", "osds"].map(|what| dump_plain(s, what)).join("\n"),
+    }
+}
+
+fn dump(cx: &mut Cx<'_>, args: &Args) -> Outcome {
+    let (s, contents) = (&*cx.services, contents(args));
+    let plain = || contents.iter().map(|what| dump_plain(s, what)).collect();
+    let reply = answer(args, || contents_json(s, &contents), plain)?;
+    Ok(reply.with_status(format!("dumped {}", contents.join(","))))
 }
 
 fn map(cx: &mut Cx<'_>, args: &Args) -> Outcome {
@@ -570,8 +601,7 @@ fn map(cx: &mut Cx<'_>, args: &Args) -> Outcome {
 }
 
 fn dump_as_json(cx: &mut Cx<'_>, args: &Args) -> Outcome {
-    let what = args.list("dumpcontents").into_iter().next().unwrap_or_else(|| "all".into());
-    answer_json(args, dump_json(cx.services, &what))
+    answer_json(args, contents_json(cx.services, &contents(args)))
 }
 
 fn dump_pools(cx: &mut Cx<'_>, args: &Args) -> Outcome {

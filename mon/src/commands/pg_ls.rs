@@ -1,6 +1,6 @@
 //! Lists of placement groups: `pg ls|ls-by-...|dump_stuck`.
 
-use super::pg::{all, ls_table, pg_json};
+use super::pg::{all, brief_table, ls_table, pg_json};
 use super::table::{Spec, cmd};
 use super::{Args, Cx, Failure, Outcome, answer, errno};
 use crate::pg_stats::{PgStat, pg_state};
@@ -43,25 +43,32 @@ pub const COMMANDS: &[Spec] = &[
     ),
 ];
 
-/// PGs that pass the filter of `states` too.
+/// The PGs that pass `filter`, are in any of the `states` given, and belong to the `pool` given.
 fn list(cx: &Cx<'_>, args: &Args, filter: impl Fn(&PgStat) -> bool) -> Outcome {
+    let pool = args.int("pool")?.map(PoolId);
+    if let Some(pool) = pool.filter(|pool| cx.services.osd.map().pool(*pool).is_none()) {
+        return Err(Failure::not_found(format!("pool {pool} does not exist")));
+    }
+    let states = args.list("states");
     let mut wanted = 0;
-    for name in args.list("states").iter().filter(|name| *name != "all") {
+    for name in states.iter().filter(|name| !matches!(name.as_str(), "all" | "unknown")) {
         wanted |= pg_state::by_name(name).ok_or_else(|| {
             let all = pg_state::state_name(u64::MAX);
             Failure::invalid(format!("'{name}' is not a valid pg state, available choices: {all}"))
         })?;
     }
+    let is_named = |word: &str| states.iter().any(|name| name == word);
+    let (any, unknown) = (states.is_empty() || is_named("all"), is_named("unknown"));
     let mut pgs = all(cx.services);
-    pgs.retain(|pg| pg.state & wanted == wanted && filter(pg));
+    pgs.retain(|pg| any || pg.state & wanted != 0 || unknown && pg.state == 0);
+    pgs.retain(|pg| pool.is_none_or(|pool| pool == pg.pgid.pool) && filter(pg));
     let json =
         || json!({"pg_ready": true, "pg_stats": pgs.iter().map(pg_json).collect::<Vec<_>>()});
     answer(args, json, || ls_table(&pgs, cx.now.wall))
 }
 
 fn ls(cx: &mut Cx<'_>, args: &Args) -> Outcome {
-    let pool = args.int("pool")?.map(PoolId);
-    list(cx, args, |pg| pool.is_none_or(|pool| pool == pg.pgid.pool))
+    list(cx, args, |_| true)
 }
 
 fn ls_by_pool(cx: &mut Cx<'_>, args: &Args) -> Outcome {
@@ -76,23 +83,18 @@ fn ls_by_osd(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     if !cx.services.osd.map().is_up(osd) {
         return Err(Failure::new(errno::EAGAIN, format!("osd {osd} is not up")));
     }
-    let pool = args.int("pool")?.map(PoolId);
     let leads = args.prefix() == "pg ls-by-primary";
-    list(cx, args, |pg| {
-        let is_of_osd = match leads {
-            true => pg.acting_primary == Some(osd),
-            false => pg.acting.contains(&osd) || pg.up.contains(&osd),
-        };
-        is_of_osd && pool.is_none_or(|pool| pool == pg.pgid.pool)
+    list(cx, args, |pg| match leads {
+        true => pg.acting_primary == Some(osd),
+        false => pg.acting.contains(&osd) || pg.up.contains(&osd),
     })
 }
 
-/// Ceph's `mon_pg_stuck_threshold`, seconds.
-const STUCK_AFTER: i64 = 60;
-
 fn dump_stuck(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let kinds = args.list("stuckops");
-    let after = args.int("threshold")?.unwrap_or(STUCK_AFTER);
+    let after = args
+        .int("threshold")?
+        .unwrap_or(cx.services.config.number("mon_pg_stuck_threshold") as i64);
     let is_bad = |pg: &PgStat| {
         let has = |bit| pg.state & bit != 0;
         let is = |kind: &str| match kind {
@@ -107,7 +109,8 @@ fn dump_stuck(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let mut pgs = all(cx.services);
     let now = i64::from(cx.now.wall.sec);
     pgs.retain(|pg| is_bad(pg) && now - i64::from(pg.state_since_sec) >= after);
-    let json = || json!({"stuck_pg_stats": pgs.iter().map(pg_json).collect::<Value>()});
-    let plain = || if pgs.is_empty() { String::new() } else { ls_table(&pgs, cx.now.wall) };
+    let json =
+        || json!({"pg_ready": true, "stuck_pg_stats": pgs.iter().map(pg_json).collect::<Value>()});
+    let plain = || if pgs.is_empty() { String::new() } else { brief_table(&pgs) };
     Ok(answer(args, json, plain)?.with_status("ok"))
 }

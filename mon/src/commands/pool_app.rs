@@ -53,6 +53,7 @@ pub const COMMANDS: &[Spec] = &[
 type Apps = BTreeMap<String, BTreeMap<String, String>>;
 
 const APPS_MAX: usize = 4;
+const KEYS_MAX: usize = 64;
 const NAME_MAX: usize = 128;
 
 fn edit(cx: &mut Cx<'_>, id: PoolId, change: impl FnOnce(&mut Apps)) {
@@ -130,6 +131,21 @@ fn set(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let (pool, id, app) = target(cx, args)?;
     need_app(cx, &pool, id, &app)?;
     let (key, value) = (args.need("key")?, args.need("value")?);
+    // In capabilities, `all` matches every key or value.
+    if let Some((what, _)) =
+        [("key", &key), ("value", &value)].iter().find(|(_, text)| *text == "all")
+    {
+        return Err(Failure::invalid(format!("{what} cannot be 'all'")));
+    }
+    if let Some(long) = [&key, &value].into_iter().find(|text| text.len() > NAME_MAX) {
+        return Err(Failure::invalid(format!("'{long}' too long; max length {NAME_MAX}")));
+    }
+    let keys = &cx.services.osd.view().pools[&id].applications[&app];
+    if keys.len() >= KEYS_MAX && !keys.contains_key(&key) {
+        let text =
+            format!("too many keys set for application '{app}' on pool '{pool}'; max {KEYS_MAX}");
+        return Err(Failure::invalid(text));
+    }
     let status = format!("set application '{app}' key '{key}' to '{value}' on pool '{pool}'");
     edit(cx, id, |apps| drop(apps.entry(app).or_default().insert(key, value)));
     Ok(Reply::status(status))

@@ -1,14 +1,14 @@
 //! `osd pool get` and `osd pool set`.
 
+use super::crush_edit::check_rule;
 use super::pool::{autoscale, check_pg_count, find};
+use super::pool_options::{self as options, parse_int};
 use super::table::{Spec, cmd};
 use super::{Args, Cx, Failure, Outcome, Reply, answer, errno};
 use crate::services::Services;
-use crate::text;
 use crush::CrushMap;
 use maps::pool::PoolOption;
-use maps::pool_options::{self, OptionKind};
-use maps::{PgPool, pool_flags};
+use maps::{PgPool, pool_flags, pool_options};
 use serde_json::{Map, Value};
 use types::PoolId;
 
@@ -99,14 +99,6 @@ fn basic(pool: &PgPool, crush: &CrushMap, var: &str) -> Option<(Value, String)> 
     }
 }
 
-fn option_value(option: &PoolOption) -> (Value, String) {
-    match option {
-        PoolOption::Text(text) => (text.clone().into(), text.clone()),
-        PoolOption::Int(n) => ((*n).into(), n.to_string()),
-        PoolOption::Float(f) => (text::number(*f), text::general(*f)),
-    }
-}
-
 const ALL: [&str; 16] = [
     "size",
     "min_size",
@@ -135,8 +127,8 @@ fn get(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let mut found: Vec<(String, (Value, String))> = Vec::new();
     if var == "all" {
         found.extend(ALL.iter().filter_map(|v| Some(((*v).to_owned(), basic(pool, crush, v)?))));
-        let options = pool_options::by_name(&pool.options);
-        found.extend(options.into_iter().map(|(n, o)| (n.to_owned(), option_value(o))));
+        let set = pool_options::by_name(&pool.options);
+        found.extend(set.into_iter().map(|(n, o)| (n.to_owned(), options::show(n, o))));
     } else if let Some(value) = basic(pool, crush, &var) {
         found.push((var.clone(), value));
     } else if TIER_ONLY.contains(&var.as_str()) {
@@ -151,7 +143,7 @@ fn get(cx: &mut Cx<'_>, args: &Args) -> Outcome {
         ));
     } else if let Some((id, _)) = pool_options::find(&var) {
         match pool.options.get(&id) {
-            Some(option) => found.push((var.clone(), option_value(option))),
+            Some(option) => found.push((var.clone(), options::show(&var, option))),
             None => {
                 return Err(Failure::not_found(format!(
                     "option '{var}' is not set on pool '{name}'"
@@ -171,10 +163,12 @@ fn get(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     answer(args, json, || found.iter().map(|(n, (_, plain))| format!("{n}: {plain}\n")).collect())
 }
 
-fn parse_int(text: &str) -> Result<i64, Failure> {
-    text.trim().parse().map_err(|_| {
-        Failure::invalid(format!("error parsing integer value '{text}': Expected option value to be integer, got '{text}'"))
-    })
+fn parse_bool(text: &str) -> Result<bool, Failure> {
+    match text {
+        "true" | "1" => Ok(true),
+        "false" | "0" => Ok(false),
+        _ => Err(Failure::invalid("expecting value 'true', 'false', '0', or '1'")),
+    }
 }
 
 fn set(cx: &mut Cx<'_>, args: &Args) -> Outcome {
@@ -190,17 +184,23 @@ fn set(cx: &mut Cx<'_>, args: &Args) -> Outcome {
             return Ok(Reply::status(""));
         }
     } else {
-        change(cx, &mut pool, &name, &var, &val, sure)?;
+        change(cx, (id, &name), &mut pool, &var, &val, sure)?;
     }
     pool.last_change = cx.services.osd.next_epoch();
     cx.services.osd.edit().pools.insert(id, pool);
-    Ok(Reply::status(format!("set pool {id} {var} to {val}")))
+    Ok(Reply::status(match options::why_unused(&var) {
+        _ if val.eq_ignore_ascii_case("unset") && var != "crush_rule" => {
+            format!("unset pool {id} {var}")
+        }
+        Some(why) => format!("set pool {id} {var} to {val} (stored, but {why})"),
+        None => format!("set pool {id} {var} to {val}"),
+    }))
 }
 
 fn change(
     cx: &Cx<'_>,
+    (id, name): (PoolId, &str),
     pool: &mut PgPool,
-    name: &str,
     var: &str,
     val: &str,
     sure: bool,
@@ -212,26 +212,23 @@ fn change(
                 "are you SURE?  this will remap all placement groups in this pool, this triggers large data movement, pass --yes-i-really-mean-it if you really do.",
             ));
         }
-        return match val {
-            "true" | "1" => {
-                pool.flags |= bit;
-                Ok(())
-            }
-            "false" | "0" => {
-                pool.flags &= !bit;
-                Ok(())
-            }
-            _ => Err(Failure::invalid("expecting value 'true', 'false', '0', or '1'")),
-        };
+        pool.flags = if parse_bool(val)? { pool.flags | bit } else { pool.flags & !bit };
+        return Ok(());
     }
-    if TIER_ONLY.contains(&var) {
+    if TIER_ONLY.contains(&var) || var == "use_gmt_hitset" {
         return Err(Failure::new(
             errno::EACCES,
             format!("pool '{name}' is not a tier pool: variable not applicable"),
         ));
     }
     match var {
-        "size" => set_size(cx, pool, parse_int(val)?, sure),
+        "size" | "min_size" if pool.has_flag(pool_flags::NOSIZECHANGE) => Err(Failure::new(
+            errno::EPERM,
+            format!(
+                "pool {var} change is disabled; you must unset nosizechange flag for the pool first"
+            ),
+        )),
+        "size" => set_size(cx, id, pool, parse_int(val)?, sure),
         "min_size" => {
             let n = parse_int(val)?;
             if n < 1 || n > pool.size as i64 {
@@ -274,7 +271,7 @@ fn change(
                 .and_then(|id| u8::try_from(id).ok())
                 .ok_or_else(|| Failure::not_found(format!("crush rule {val} does not exist")))?;
             pool.crush_rule = id;
-            Ok(())
+            check_rule(crush, pool)
         }
         "pg_autoscale_mode" => {
             pool.pg_autoscale_mode = autoscale(val)
@@ -285,28 +282,18 @@ fn change(
             Err(Failure::invalid("ec overwrites can only be enabled for an erasure coded pool"))
         }
         "fast_read" => Err(Failure::invalid("fast read is not supported in replication pool")),
-        "use_gmt_hitset" => {
-            pool.use_gmt_hitset = matches!(val, "true" | "1");
-            Ok(())
-        }
         "bulk" => {
             pool.flags &= !(pool_flags::BULK | BULK_AT_FIRST);
-            if matches!(val, "true" | "1") {
+            if parse_bool(val)? {
                 pool.flags |= pool_flags::BULK;
             }
             Ok(())
         }
-        _ => set_option(pool, var, val),
+        _ => options::set(cx.services.osd.view(), pool, var, val),
     }
 }
 
-fn set_size(cx: &Cx<'_>, pool: &mut PgPool, n: i64, sure: bool) -> Result<(), Failure> {
-    if pool.has_flag(pool_flags::NOSIZECHANGE) {
-        return Err(Failure::new(
-            errno::EPERM,
-            "pool size change is disabled; you must unset nosizechange flag for the pool first",
-        ));
-    }
+fn set_size(cx: &Cx<'_>, id: PoolId, pool: &mut PgPool, n: i64, sure: bool) -> Result<(), Failure> {
     if !(1..=10).contains(&n) {
         return Err(Failure::invalid("pool size must be between 1 and 10"));
     }
@@ -324,7 +311,15 @@ fn set_size(cx: &Cx<'_>, pool: &mut PgPool, n: i64, sure: bool) -> Result<(), Fa
             ));
         }
     }
+    // Orchestrators repeat this command, which must not undo a min_size that was set since.
+    if n == i64::from(pool.size) {
+        return Ok(());
+    }
+    if n > i64::from(pool.size) {
+        check_pg_count(cx.services, Some(id), pool.pg_num_target.into(), n as u64)?;
+    }
     pool.size = n as u8;
+    check_rule(cx.services.osd.crush_view(), pool)?;
     let min_size = cx.services.config.number("osd_pool_default_min_size");
     pool.min_size = match min_size {
         0 => pool.size - pool.size / 2,
@@ -397,64 +392,5 @@ pub fn set_pg_num(
         pool.pgp_num_target = n;
     }
     pool.pg_num_target = n;
-    Ok(())
-}
-
-fn unrecognized(what: &str, val: &str) -> Failure {
-    Failure::invalid(format!("unrecognized {what} '{val}'"))
-}
-
-/// A text that has to be one of a few.
-fn chosen(var: &str, val: &str) -> Result<String, Failure> {
-    let (what, known): (_, &[&str]) = match var {
-        "compression_mode" => ("compression mode", &["none", "passive", "aggressive", "force"]),
-        "compression_algorithm" => {
-            ("compression algorithm", &["none", "snappy", "zlib", "zstd", "lz4"])
-        }
-        _ => return Ok(val.to_owned()),
-    };
-    match val.is_empty() || known.contains(&val) {
-        true => Ok(val.to_owned()),
-        false => Err(unrecognized(what, val)),
-    }
-}
-
-fn set_option(pool: &mut PgPool, var: &str, val: &str) -> Result<(), Failure> {
-    let (id, kind) = pool_options::find(var)
-        .ok_or_else(|| Failure::invalid(format!("unrecognized variable '{var}'")))?;
-    let value = match kind {
-        OptionKind::Text if var == "compression_mode" && val == "unset" => {
-            pool.options.remove(&id);
-            return Ok(());
-        }
-        OptionKind::Text => PoolOption::Text(chosen(var, val)?),
-        OptionKind::Int if var == "csum_type" => {
-            let names = ["none", "xxhash32", "xxhash64", "crc32c", "crc32c_16", "crc32c_8"];
-            let number = names.iter().position(|name| *name == val).map(|at| at as i64 + 1);
-            let number = number.or_else(|| val.parse().ok().filter(|n| (1..=6).contains(n)));
-            PoolOption::Int(number.ok_or_else(|| unrecognized("checksum type", val))?)
-        }
-        OptionKind::Int => match types::options::size(val) {
-            Some(n) => PoolOption::Int(n as i64),
-            None => PoolOption::Int(parse_int(val)?),
-        },
-        OptionKind::Float => {
-            let f: f64 = val.parse().ok().filter(|f: &f64| f.is_finite()).ok_or_else(|| {
-                Failure::invalid(format!("error parsing floating point value '{val}'"))
-            })?;
-            PoolOption::Float(f)
-        }
-    };
-    // Zero and an empty text take the option away.
-    let unset = match &value {
-        PoolOption::Text(text) => text.is_empty(),
-        PoolOption::Int(n) => *n == 0,
-        PoolOption::Float(f) => *f == 0.0,
-    };
-    if unset {
-        pool.options.remove(&id)
-    } else {
-        pool.options.insert(id, value)
-    };
     Ok(())
 }
