@@ -1,10 +1,13 @@
-//! Parts of Ceph that Kermes does not have. Each of their commands is known, and answered in one sentence.
+//! Commands of Ceph that Kermes does not have. Each is known by name and refused with a reason.
+//!
+//! An entry also covers every longer command that begins with its words, so `orch` covers
+//! `orch host ls`. An implemented command takes precedence over this table.
 
 use super::table::{Spec, cmd};
 use super::{Args, Cx, Failure, Outcome, errno};
 
 /// Any arguments behind the words.
-const ANYTHING: &str = "rest:String,n=N,req=false";
+pub const ANYTHING: &str = "rest:String,n=N,req=false";
 
 /// `SENTENCE: COMMAND, ..;` The sentence is the command's help too.
 macro_rules! absent {
@@ -13,38 +16,69 @@ macro_rules! absent {
     };
 }
 
+#[rustfmt::skip]
 pub const COMMANDS: &[Spec] = absent! {
-    "Kermes has no cache tiers: make the pool of fast devices, with a rule for their class":
-        "osd tier", "osd tier add", "osd tier add-cache", "osd tier cache-mode", "osd tier remove",
-        "osd tier remove-overlay", "osd tier rm", "osd tier rm-overlay", "osd tier set-overlay";
-    "Kermes has no orchestrator: daemons are started by the host, as its manual shows": "orch", "cephadm";
-    "The manager of Kermes is the monitor: it has no modules to turn on or off, and nothing to fail over to":
-        "mgr fail", "mgr module enable", "mgr module disable", "dashboard", "insights", "restful", "prometheus", "zabbix";
-    "Kermes does not watch the health of devices: smartctl does":
-        "device check-health", "device get-health-metrics", "device monitoring", "device scrape-health-metrics",
-        "device scrape-daemon-health-metrics", "device predict-life-expectancy", "device set-life-expectancy",
-        "device rm-life-expectancy";
-    "Kermes has no file systems": "fs dump", "fs new", "fs rm", "fs set", "fs status", "fs volume", "fs subvolume",
-        "fs subvolumegroup", "nfs";
-    "Kermes evens out OSDs by exceptions to CRUSH: `ceph balancer status`":
-        "balancer eval-verbose", "balancer dump", "osd crush weight-set create", "osd crush weight-set create-compat",
+    "Kermes has no cache tiers: put the pool on fast devices with a rule for their class": "osd tier";
+    "Kermes has no orchestrator: systemd starts its daemons on each host": "orch", "cephadm", "test_orchestrator";
+    "Kermes has no manager daemon to fail over: the leading monitor does the manager's work": "mgr fail";
+    "Kermes has no such manager module; the monitor serves a web page and Prometheus metrics":
+        "alerts", "dashboard", "healthcheck history", "influx", "insights", "mgr self-test", "prometheus", "restful",
+        "telegraf", "zabbix";
+    "Kermes does not monitor the health of devices: use smartctl":
+        "device check-health", "device get-health-metrics", "device monitoring", "device predict-life-expectancy",
+        "device query-daemon-health-metrics", "device rm-life-expectancy", "device scrape-daemon-health-metrics",
+        "device scrape-health-metrics", "device set-life-expectancy";
+    "Kermes does not control the lights of devices: use ledctl": "device light";
+    "Kermes sends no telemetry": "telemetry on", "telemetry send";
+    "Kermes has no file systems":
+        "fs add_data_pool", "fs authorize", "fs clone", "fs compat", "fs dump", "fs fail", "fs feature", "fs flag",
+        "fs mirror", "fs new", "fs perf", "fs required_client_features", "fs reset", "fs rm", "fs rm_data_pool", "fs set",
+        "fs set-default", "fs set_default", "fs snap-schedule", "fs snapshot", "fs status", "fs subvolume",
+        "fs subvolumegroup", "fs volume", "mds compat", "mds count-metadata", "mds fail", "mds freeze", "mds metadata",
+        "mds ok-to-stop", "mds repaired", "mds rm", "mds rmfailed", "mds set_state", "mds versions", "nfs";
+    "Kermes has no erasure-coded pools":
+        "osd crush rule create-erasure", "osd erasure-code-profile rm", "osd erasure-code-profile set";
+    "Kermes balances with pg-upmap, not with weight sets: see `ceph balancer status`":
+        "balancer dump", "balancer eval-verbose", "osd crush weight-set create", "osd crush weight-set create-compat",
         "osd crush weight-set dump", "osd crush weight-set reweight", "osd crush weight-set reweight-compat",
         "osd crush weight-set rm", "osd crush weight-set rm-compat";
-    "Kermes has no erasure coded pools": "osd crush rule create-erasure",
-        "osd erasure-code-profile rm", "osd erasure-code-profile set";
-    "Kermes has PGs peer again when something changes, and no sooner": "pg repeer", "osd primary-temp";
-    "Kermes makes no PG anew whose copies are gone: a pool that lost them is deleted and restored":
-        "osd force-create-pg";
-    "Kermes keeps the CRUSH map's tunables and buckets as they are: `ceph osd setcrushmap` changes them":
-        "osd crush set-tunable", "osd crush set-all-straw-buckets-to-straw2", "osd crush swap-bucket";
+    "Kermes peers a PG only when its mapping changes: `ceph osd down` on its primary forces that": "pg repeer";
+    "Kermes has no primary_temp override: use `ceph osd primary-affinity`": "osd primary-temp";
+    "Kermes does not recreate a PG whose replicas are all lost: delete the pool and restore it": "osd force-create-pg";
+    "Kermes does not stop OSDs through the map: stop the OSD's service on its host": "osd stop";
+    "Kermes has no such internal step: use `ceph osd destroy` or `ceph osd purge`":
+        "osd destroy-actual", "osd purge-actual", "osd purge-new";
+    "Kermes does not rewrite buckets in place: edit the map with crushtool and `ceph osd setcrushmap`":
+        "osd crush set-all-straw-buckets-to-straw2", "osd crush swap-bucket";
+    "Kermes has no stretch mode":
+        "mon enable_stretch_mode", "mon set_location", "mon set_new_tiebreaker", "osd force_healthy_stretch_mode",
+        "osd force_recovery_stretch_mode";
+    "Kermes has one election strategy, in which ranks and weights cannot be set":
+        "mon add disallowed_leader", "mon rm disallowed_leader", "mon set election_strategy", "mon set-rank",
+        "mon set-weight";
+    "Kermes monitors always have msgr2 and every feature of Pacific": "mon enable-msgr2", "mon feature set";
+    "Kermes cannot change the address of a monitor: remove the monitor and add it again": "mon set-addrs";
+    "Kermes does not compare the stores of monitors": "mon scrub";
+    "Kermes always tracks progress": "progress off", "progress on";
     // ceph-csi removes an image itself when it reads the first words, which are those of Ceph's manager.
-    "No handler found: Kermes leaves work on images to clients":
-        "rbd task add flatten", "rbd task add remove", "rbd task add trash remove", "rbd task add migration execute",
-        "rbd task add migration commit", "rbd task add migration abort", "rbd task list", "rbd task cancel";
-    "Kermes has no PGMap to give away: `ceph pg dump -f json` has what is in it": "pg getmap";
+    "No handler found: Kermes leaves work on images to clients": "rbd task";
+    "Kermes does not mirror images": "rbd mirror";
+    "Kermes does not schedule purges: run `rbd trash purge` from a timer": "rbd trash purge schedule";
+    "Kermes keeps rates for each image, not totals: use `rbd perf image iostat`": "rbd perf image counters";
+    "Kermes has no encoded PGMap: use `ceph pg dump --format json`": "pg getmap";
 };
 
+/// The entry that covers the command with these words.
+pub fn find(prefix: &str) -> Option<&'static Spec> {
+    let covers = |spec: &&Spec| {
+        prefix
+            .strip_prefix(spec.prefix)
+            .is_some_and(|rest| rest.is_empty() || rest.starts_with(' '))
+    };
+    COMMANDS.iter().find(covers)
+}
+
 fn refuse(_: &mut Cx<'_>, args: &Args) -> Outcome {
-    let spec = COMMANDS.iter().find(|spec| spec.prefix == args.prefix());
-    Err(Failure::new(errno::EOPNOTSUPP, spec.expect("it is of this table").help))
+    let spec = find(args.prefix()).expect("it is of this table");
+    Err(Failure::new(errno::EOPNOTSUPP, spec.help))
 }

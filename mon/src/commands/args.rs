@@ -10,7 +10,7 @@ pub struct Args {
     values: Map<String, Value>,
 }
 
-/// What the caller wants to read.
+/// The format in which a handler replies. XML is made from JSON (`Spec::execute`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Format {
     Plain,
@@ -34,10 +34,17 @@ impl Args {
 
     pub fn format(&self) -> Format {
         match self.values.get("format").and_then(Value::as_str) {
-            Some("json" | "xml" | "xml-pretty") => Format::Json,
+            Some("json") => Format::Json,
             Some("json-pretty") => Format::JsonPretty,
             _ => Format::Plain,
         }
+    }
+
+    /// The same command with another output format.
+    pub fn with_format(&self, format: &str) -> Self {
+        let mut values = self.values.clone();
+        values.insert("format".into(), format.into());
+        Self { values }
     }
 
     /// Arguments as capabilities see them, `allow command X with NAME=VALUE`: text by name, without

@@ -2,7 +2,7 @@
 //! `sda=VENDOR_MODEL_SERIAL,..`). One on a file has none.
 
 use super::table::{Spec, cmd};
-use super::{Args, Cx, Failure, Outcome, answer, answer_text, errno};
+use super::{Args, Cx, Failure, Outcome, answer, answer_text};
 use crate::services::Services;
 use crate::text::{Align::Left, Table};
 use serde_json::{Value, json};
@@ -15,14 +15,6 @@ pub const COMMANDS: &[Spec] = &[
     cmd("device ls-by-host", "host:String", "mgr", "r", "devices of a host", ls_by_host),
     cmd("device ls-lights", "", "mgr", "r", "devices whose light is on", lights),
     cmd("device info", "devid:String", "mgr", "r", "one device", info),
-    cmd(
-        "device light",
-        "enable:Choices,strings=on|off devid:String light_type:Choices,strings=ident|fault,req=false force:Bool,req=false",
-        "mgr",
-        "rw",
-        "refused: Kermes has no hand at the light of a device",
-        light,
-    ),
 ];
 
 #[derive(Default)]
@@ -125,11 +117,4 @@ fn info(cx: &mut Cx<'_>, args: &Args) -> Outcome {
         format!("device {id}\nattachment {at}\ndaemons {daemons}\n")
     };
     answer(args, || json_of((&id, device)), plain)
-}
-
-fn light(_: &mut Cx<'_>, _: &Args) -> Outcome {
-    Err(Failure::new(
-        errno::EOPNOTSUPP,
-        "Kermes has no hand at the light of a device: ledctl does it",
-    ))
 }

@@ -31,6 +31,7 @@ mod pg;
 mod pg_ls;
 mod pool;
 mod pool_app;
+mod pool_options;
 mod pool_snaps;
 mod pool_vars;
 mod report;
@@ -39,6 +40,7 @@ mod scrub;
 mod status;
 pub mod table;
 mod telemetry;
+mod xml;
 
 pub use args::{Args, Format};
 pub(crate) use crush::{kind, name, walk};

@@ -3,10 +3,10 @@
 //! No command carries the flag that would send it to a manager (bit 3): clients bring everything here.
 
 use super::{
-    Handler, absent, auth, autoscale, balancer, config, crash, crush, crush_edit, crush_show,
-    devices, force, image_stats, iostat, logs, mgr, mon, mute, osd, osd_create, osd_flags,
-    osd_groups, osd_guards, osd_show, pg, pg_ls, pool, pool_app, pool_snaps, pool_vars, report,
-    reweight, scrub, status, telemetry,
+    Args, Cx, Handler, Outcome, Reply, absent, auth, autoscale, balancer, config, crash, crush,
+    crush_edit, crush_show, devices, force, image_stats, iostat, logs, mgr, mon, mute, osd,
+    osd_create, osd_flags, osd_groups, osd_guards, osd_show, pg, pg_ls, pool, pool_app, pool_snaps,
+    pool_vars, report, reweight, scrub, status, telemetry, xml,
 };
 use serde_json::{Map, Value, json};
 
@@ -32,6 +32,32 @@ impl Spec {
     /// The command changes something: it waits for its turn in the log.
     pub fn writes(&self) -> bool {
         self.perm.contains('w')
+    }
+
+    /// Runs the handler, and converts its output if the caller asked for XML.
+    pub fn execute(&self, cx: &mut Cx<'_>, args: &Args) -> Outcome {
+        let format = args.text("format").unwrap_or_default();
+        if !matches!(format.as_str(), "xml" | "xml-pretty") {
+            return (self.run)(cx, args);
+        }
+        if !xml::exists_for(self.prefix) {
+            // Ceph prints the plain form of these commands too.
+            let reply = (self.run)(cx, &args.with_format("plain"))?;
+            return Ok(match reply.status.is_empty() && !reply.data.is_empty() {
+                true => reply.with_status(format!("`{}` has no XML form", self.prefix)),
+                false => reply,
+            });
+        }
+        let reply = (self.run)(cx, &args.with_format("json"))?;
+        // Bare values, such as that of `config get WHO KEY`, are the same in every format.
+        let is_bare = args.has("key");
+        let json = serde_json::from_slice(&reply.data).ok();
+        let json =
+            json.filter(|_| !is_bare || matches!(self.prefix, "config help" | "config-key dump"));
+        Ok(match json.and_then(|json| xml::render(args, &json, format == "xml-pretty")) {
+            Some(text) => Reply { data: text.into_bytes(), ..reply },
+            None => reply,
+        })
     }
 
     fn flags(&self) -> u32 {
@@ -85,17 +111,23 @@ const TABLES: &[&[Spec]] = &[
     auth::COMMANDS,
     config::COMMANDS,
     logs::COMMANDS,
-    absent::COMMANDS,
 ];
 
-pub fn all() -> impl Iterator<Item = &'static Spec> {
+pub fn implemented() -> impl Iterator<Item = &'static Spec> {
     TABLES.iter().flat_map(|table| table.iter())
 }
 
-/// The command with these words. Where two share them (`osd crush set`), `accepts` decides.
+/// The commands that are implemented, then those that are refused by name.
+pub fn all() -> impl Iterator<Item = &'static Spec> {
+    let is_refused = |absent: &&Spec| implemented().all(|spec| spec.prefix != absent.prefix);
+    implemented().chain(absent::COMMANDS.iter().filter(is_refused))
+}
+
+/// The command with these words, or its refusal. Where two share them (`osd crush set`), `has_arg`
+/// decides.
 pub fn find(prefix: &str, has_arg: impl Fn(&str) -> bool) -> Option<&'static Spec> {
-    let mut candidates = all().filter(|spec| spec.prefix == prefix);
-    let first = candidates.next()?;
+    let mut candidates = implemented().filter(|spec| spec.prefix == prefix);
+    let Some(first) = candidates.next() else { return absent::find(prefix) };
     match candidates.next() {
         Some(second) if !first_arg(first).is_some_and(&has_arg) => Some(second),
         _ => Some(first),

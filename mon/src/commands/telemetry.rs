@@ -1,7 +1,7 @@
 //! `telemetry ...`: Kermes sends no reports, so there is nothing to show and nothing to turn on.
 
 use super::table::{Spec, cmd};
-use super::{Args, Cx, Failure, Outcome, Reply, answer_text, errno};
+use super::{Args, Cx, Outcome, Reply, answer_text};
 use maps::json::pretty;
 use serde_json::json;
 
@@ -18,22 +18,6 @@ pub const COMMANDS: &[Spec] = &[
     cmd("telemetry show-device", "", "mgr", "r", "what would be sent of devices: nothing", show),
     cmd("telemetry show-all", "", "mgr", "r", "what would be sent at all: nothing", show),
     cmd("telemetry off", "", "mgr", "rw", "send no reports", off),
-    cmd(
-        "telemetry on",
-        "license:String,req=false",
-        "mgr",
-        "rw",
-        "refused: Kermes sends no reports",
-        refuse,
-    ),
-    cmd(
-        "telemetry send",
-        "rest:String,n=N,req=false",
-        "mgr",
-        "rw",
-        "refused: Kermes sends no reports",
-        refuse,
-    ),
 ];
 
 fn status(_: &mut Cx<'_>, _: &Args) -> Outcome {
@@ -50,8 +34,4 @@ fn show(_: &mut Cx<'_>, _: &Args) -> Outcome {
 
 fn off(_: &mut Cx<'_>, _: &Args) -> Outcome {
     Ok(Reply::default())
-}
-
-fn refuse(_: &mut Cx<'_>, _: &Args) -> Outcome {
-    Err(Failure::new(errno::EOPNOTSUPP, "Kermes sends no reports"))
 }
