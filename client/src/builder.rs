@@ -7,7 +7,7 @@ use messenger::auth::crypto::CryptoKey;
 use messenger::auth::required::Required;
 use messenger::auth::{AuthMethod, AuthName};
 use objecter::ClientConfig;
-use objecter::conf::parse_mon_host;
+use objecter::conf::{Conf, Entity, parse_mon_host};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -106,6 +106,14 @@ pub struct Settled {
     pub remark: Option<String>,
 }
 
+/// The configuration of a client, and where it was looked for.
+struct Sources {
+    entity: Entity,
+    places: Places,
+    conf: Conf,
+    is_found: bool,
+}
+
 impl Builder {
     /// The configuration file.
     pub fn conf(mut self, path: impl AsRef<Path>) -> Self {
@@ -179,18 +187,7 @@ impl Builder {
     /// # Errors
     /// What does not serve.
     pub fn settle(&self) -> Result<Settled, SetupError> {
-        let environment =
-            if self.heeds_environment { Environment::read()? } else { Environment::default() };
-        let name = self.name.clone().or(environment.name.clone());
-        let name = name.unwrap_or_else(|| "client.admin".into());
-        let name = AuthName::parse(&name).ok_or(SetupError::Name(name))?;
-        let entity = files::entity(name);
-        let places = Places::new(self.conf.as_deref(), self.cluster.as_deref(), &environment);
-        let found = places.read(&environment)?;
-        let is_found = found.is_some();
-        let mut conf = found.unwrap_or_default();
-        conf.given.clone_from(&environment.options);
-        conf.given.extend(self.options.clone());
+        let Sources { entity, places, conf, is_found } = self.sources()?;
         if !is_found && self.monitors.is_none() && !conf.given.contains_key("mon_host") {
             return Err(SetupError::NoConfiguration { places: places.list() });
         }
@@ -216,6 +213,31 @@ impl Builder {
             to_cores: true,
         };
         Ok(Settled { config, remark })
+    }
+
+    /// The options that the configuration file, the environment and [`Builder::option`] set for this client, without
+    /// its key. This reads files, and blocks the thread.
+    ///
+    /// # Errors
+    /// The file or the environment cannot be read.
+    pub fn local_options(&self) -> Result<BTreeMap<String, String>, SetupError> {
+        self.sources().map(|sources| sources.conf.options(&sources.entity))
+    }
+
+    fn sources(&self) -> Result<Sources, SetupError> {
+        let environment =
+            if self.heeds_environment { Environment::read()? } else { Environment::default() };
+        let name = self.name.clone().or(environment.name.clone());
+        let name = name.unwrap_or_else(|| "client.admin".into());
+        let name = AuthName::parse(&name).ok_or(SetupError::Name(name))?;
+        let entity = files::entity(name);
+        let places = Places::new(self.conf.as_deref(), self.cluster.as_deref(), &environment);
+        let found = places.read(&environment)?;
+        let is_found = found.is_some();
+        let mut conf = found.unwrap_or_default();
+        conf.given.clone_from(&environment.options);
+        conf.given.extend(self.options.clone());
+        Ok(Sources { entity, places, conf, is_found })
     }
 }
 

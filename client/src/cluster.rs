@@ -8,8 +8,10 @@ use bytes::Bytes;
 use maps::OsdMap;
 use messenger::message::Data;
 use objecter::{
-    ClientConfig, Completion, Failure, Heard, OpReply, OpSpec, Request, WatchId, cluster,
+    ClientConfig, ClientNode, Completion, Failure, Heard, OpReply, OpSpec, Request, WatchId,
+    cluster,
 };
+use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::path::Path;
 use std::pin::Pin;
@@ -213,8 +215,24 @@ impl Cluster {
         &self,
         look: impl FnOnce(Option<&OsdMap>) -> T + Send + 'static,
     ) -> Result<T, Failure> {
+        self.look_at_client(|client| look(client.map())).await
+    }
+
+    /// The options that the monitors' configuration database (`ceph config set`) has for this client. In Ceph's
+    /// programs, [`Builder::local_options`] override them.
+    ///
+    /// # Errors
+    /// [`Failure::Stopped`].
+    pub async fn central_options(&self) -> Result<BTreeMap<String, String>, Failure> {
+        self.look_at_client(|client| client.central_options().clone()).await
+    }
+
+    async fn look_at_client<T: Send + 'static>(
+        &self,
+        look: impl FnOnce(&ClientNode) -> T + Send + 'static,
+    ) -> Result<T, Failure> {
         let (seen, answer) = oneshot::channel();
-        let look = move |map: Option<&OsdMap>| drop(seen.send(look(map)));
+        let look = move |client: &ClientNode| drop(seen.send(look(client)));
         self.0.line.ask(Ask::Look(Box::new(look)));
         answer.await.map_err(|_| Failure::Stopped)
     }

@@ -4,7 +4,6 @@
 
 use crate::post::{self, Post};
 use crate::watch::Ears;
-use maps::OsdMap;
 use objecter::{ClientConfig, ClientNode, Completion, Request, RequestId};
 use runtime::hop::{self, Port};
 use runtime::tokio_driver;
@@ -20,8 +19,8 @@ use types::time::{Instant, Now};
 /// Hears what the client has to say of itself.
 pub type Log = Arc<dyn Fn(LogLevel, &str) + Send + Sync>;
 
-/// A look at the map at hand.
-type Look = Box<dyn FnOnce(Option<&OsdMap>) + Send>;
+/// A look at the client's state.
+type Look = Box<dyn FnOnce(&ClientNode) + Send>;
 
 pub(crate) enum Ask {
     /// Without `reply` it does not matter how it ends.
@@ -109,7 +108,7 @@ impl Engine {
                     }
                 }
                 Ask::GiveUp => self.give_up(),
-                Ask::Look(look) => look(self.client.map()),
+                Ask::Look(look) => look(&self.client),
                 Ask::Stop => self.client.on_input(now, Input::Stop, fx),
             }
         }

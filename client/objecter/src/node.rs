@@ -229,6 +229,7 @@ pub struct ClientNode {
     mon_requests: BTreeMap<MonRequestId, MonUse>,
     completions: VecDeque<(RequestId, Completion)>,
     notices: VecDeque<(WatchId, Heard)>,
+    central_options: BTreeMap<String, String>,
     connect_by: Instant,
     connect_timeout: Duration,
     /// The monitors refused us before anything worked.
@@ -296,6 +297,7 @@ impl ClientNode {
             mon_requests: BTreeMap::new(),
             completions: VecDeque::new(),
             notices: VecDeque::new(),
+            central_options: BTreeMap::new(),
             connect_by: Instant::NEVER,
             connect_timeout: config.connect_timeout,
             dead: None,
@@ -307,6 +309,11 @@ impl ClientNode {
 
     pub fn map(&self) -> Option<&OsdMap> {
         self.objecter.map()
+    }
+
+    /// The options that the monitors' configuration database sets for this client. They arrive before the first map.
+    pub fn central_options(&self) -> &BTreeMap<String, String> {
+        &self.central_options
     }
 
     /// What has been answered since the last call.
@@ -585,11 +592,8 @@ impl ClientNode {
                 }
                 self.answer(id, Completion::Failed(Failure::Errno(errno)))
             }
-            MonEvent::Lost
-            | MonEvent::MonMap(_)
-            | MonEvent::MgrMap(_)
-            | MonEvent::Config(_)
-            | MonEvent::Other(_) => {}
+            MonEvent::Config(update) => self.central_options = update.options,
+            MonEvent::Lost | MonEvent::MonMap(_) | MonEvent::MgrMap(_) | MonEvent::Other(_) => {}
         }
     }
 
