@@ -44,7 +44,7 @@ pub async fn deep<C: Cluster>(
         before = Some(state);
     }
     // Last, as they may limit the rate of writes.
-    let metadata = parent::metadata(source).await?.into_iter().collect();
+    let metadata = parent::inherited_metadata(source).await?;
     Ok(pool.write(&target().await?.header(), vec![header::set_metadata(&metadata)]).await?)
 }
 

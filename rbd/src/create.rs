@@ -46,6 +46,10 @@ impl Options {
         if self.data_pool.is_some() {
             self.features |= features::DATA_POOL;
         }
+        // librbd enables these two together.
+        if self.has_object_map() {
+            self.features |= features::FAST_DIFF;
+        }
         let known = features::DEFAULT | DERIVED;
         if self.features & !known != 0 {
             return Err(Error::Features(self.features & !known));
@@ -81,7 +85,8 @@ pub async fn create<C: Cluster>(
     options: &Options,
 ) -> Result<String, Error> {
     check_name(name)?;
-    let options = options.clone().checked()?;
+    let data_pool = options.data_pool.filter(|data_pool| *data_pool != pool.id);
+    let options = Options { data_pool, ..options.clone() }.checked()?;
     pools::prepare(pool).await?;
     let data_pool = options.data_pool.unwrap_or(pool.id);
     pools::prepare(&Pool { id: data_pool, ..pool.clone() }).await?;

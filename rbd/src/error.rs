@@ -15,7 +15,7 @@ pub enum Error {
     BadStripe,
     /// Beyond what object maps can have.
     TooManyObjects,
-    /// These features can only be had with others.
+    /// These features can only be had with others. If `feature` is 0, the operation itself needs them.
     FeatureNeeds {
         feature: u64,
         needs: u64,
@@ -95,6 +95,7 @@ impl Error {
             Self::ImageExists | Self::SnapshotExists | Self::NamespaceExists => 17,
             Self::OldClones => 18,
             Self::BadName | Self::BadOrder(_) | Self::BadStripe | Self::TooManyObjects => 22,
+            Self::FeatureNeeds { feature: 0, .. } => 38,
             Self::FeatureNeeds { .. } | Self::FeatureNeeded { .. } | Self::Features(_) => 22,
             Self::AlreadySo(_) | Self::Shrinks { .. } | Self::NotProtected => 22,
             Self::InGroup => 31,
@@ -103,6 +104,7 @@ impl Error {
             Self::ChangedMeanwhile => 116,
             Self::SnapshotLimit => 122,
             Self::NoParent => 22,
+            Self::Io(IoError::Features(refused)) if refused & features::MIGRATING != 0 => 16,
             Self::Io(error) => error.errno(),
             Self::Cluster(failure) => failure.errno(),
         }
@@ -129,6 +131,9 @@ impl std::fmt::Display for Error {
             }
             Self::TooManyObjects => {
                 write!(f, "more than 256000000 objects; larger objects are fewer")
+            }
+            Self::FeatureNeeds { feature: 0, needs } => {
+                write!(f, "this needs the feature {}", names(*needs))
             }
             Self::FeatureNeeds { feature, needs } => {
                 write!(f, "{} needs {}", names(*feature), names(*needs))
@@ -181,6 +186,9 @@ impl std::fmt::Display for Error {
     }
 }
 impl std::error::Error for Error {}
+
+/// The error of protecting a snapshot, or of cloning, without the feature layering.
+pub const NEEDS_LAYERING: Error = Error::FeatureNeeds { feature: 0, needs: features::LAYERING };
 
 /// Gives the errors of a class their meaning for one call.
 pub fn means<T>(result: Result<T, Failure>, meanings: &[(i32, Error)]) -> Result<T, Error> {

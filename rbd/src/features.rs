@@ -2,7 +2,8 @@
 
 use crate::calls::header;
 use crate::calls::object_map::{self, State};
-use crate::{Cluster, Error, Image, guard};
+use crate::maintenance::{Operation, perform};
+use crate::{Cluster, Error, Image};
 use types::SnapId;
 
 pub const LAYERING: u64 = 1 << 0;
@@ -74,70 +75,92 @@ pub fn check_needs(features: u64) -> Result<(), Error> {
 const SWITCHED_ON: u64 = EXCLUSIVE_LOCK | OBJECT_MAP | FAST_DIFF;
 const SWITCHED_OFF: u64 = SWITCHED_ON | DEEP_FLATTEN;
 
-fn check_switch<C: Cluster>(image: &Image<C>, changed: u64, allowed: u64) -> Result<(), Error> {
-    if changed & !allowed != 0 {
-        return Err(Error::Features(changed & !allowed));
+/// The features that enabling `added` adds. As in librbd, object-map and fast-diff bring each other along.
+fn check_enable<C: Cluster>(image: &Image<C>, mut added: u64) -> Result<u64, Error> {
+    if added & !SWITCHED_ON != 0 {
+        return Err(Error::Features(added & !SWITCHED_ON));
     }
-    if changed & image.features == if allowed == SWITCHED_ON { 0 } else { changed } {
-        return Ok(());
+    if added & image.features != 0 {
+        return Err(Error::AlreadySo(added & image.features));
     }
-    let already = if allowed == SWITCHED_ON { image.features } else { !image.features };
-    Err(Error::AlreadySo(changed & already))
+    if added & (OBJECT_MAP | FAST_DIFF) != 0 {
+        added |= (OBJECT_MAP | FAST_DIFF) & !image.features;
+    }
+    check_needs(image.features | added)?;
+    let is_too_large = |(_, size)| image.object_count(size) > crate::create::OBJECTS_MAX;
+    if added & OBJECT_MAP != 0 && sizes(image).any(is_too_large) {
+        return Err(Error::TooManyObjects);
+    }
+    Ok(added)
+}
+
+/// The features that disabling `removed` removes. As in librbd, object-map and fast-diff go together.
+fn check_disable<C: Cluster>(image: &Image<C>, mut removed: u64) -> Result<u64, Error> {
+    if removed & !SWITCHED_OFF != 0 {
+        return Err(Error::Features(removed & !SWITCHED_OFF));
+    }
+    if removed & !image.features != 0 {
+        return Err(Error::AlreadySo(removed & !image.features));
+    }
+    if removed & (OBJECT_MAP | FAST_DIFF) != 0 {
+        removed |= image.features & (OBJECT_MAP | FAST_DIFF);
+    }
+    match check_needs(image.features & !removed) {
+        Err(Error::FeatureNeeds { feature, needs }) => {
+            Err(Error::FeatureNeeded { feature: needs, by: feature })
+        }
+        _ => Ok(removed),
+    }
+}
+
+/// The flags that belong to these features.
+pub(crate) fn invalid_flags(features: u64) -> u64 {
+    let flag = |feature, flag| if features & feature != 0 { flag } else { 0 };
+    flag(OBJECT_MAP, flag::OBJECT_MAP_INVALID) | flag(FAST_DIFF, flag::FAST_DIFF_INVALID)
 }
 
 /// Maps that are made here say nothing of objects: they are invalid until `rbd object-map rebuild`.
 pub async fn enable<C: Cluster>(image: &Image<C>, added: u64) -> Result<(), Error> {
-    check_switch(image, added, SWITCHED_ON)?;
-    check_needs(image.features | added)?;
-    guard::locked(image, async {
-        let mut flags = 0;
-        if added & OBJECT_MAP != 0 {
-            flags |= flag::OBJECT_MAP_INVALID;
-            for (at, size) in sizes(image) {
-                let op = object_map::resize(image.object_count(size), State::Absent);
-                image.pool.write(&object_map::object(&image.id, at), vec![op]).await?;
-            }
+    let operation = Operation::Features { bits: check_enable(image, added)?, enable: true };
+    perform(image, operation, &|_, _| ()).await.map(drop)
+}
+
+pub(crate) async fn enable_locked<C: Cluster>(image: &Image<C>, added: u64) -> Result<(), Error> {
+    let added = check_enable(image, added)?;
+    if added & OBJECT_MAP != 0 {
+        for (at, size) in sizes(image) {
+            let object = object_map::object(&image.id, at);
+            // An interrupted `disable` may have left a map of another size.
+            image.pool.remove(&object).await?;
+            let op = object_map::resize(image.object_count(size), State::Absent);
+            image.pool.write(&object, vec![op]).await?;
         }
-        if added & FAST_DIFF != 0 {
-            flags |= flag::FAST_DIFF_INVALID;
-        }
-        // An image that has not had a byte written is the same with maps that say so.
-        let mut ops = vec![header::set_features(added, added)];
-        ops.extend(
-            sizes(image).filter(|_| flags != 0).map(|(at, _)| header::set_flags(at, flags, flags)),
-        );
-        Ok(image.pool.write(&image.header(), ops).await?)
-    })
-    .await
+    }
+    let flags = invalid_flags(added);
+    let mut ops = vec![header::set_features(added, added)];
+    ops.extend(
+        sizes(image).filter(|_| flags != 0).map(|(at, _)| header::set_flags(at, flags, flags)),
+    );
+    Ok(image.pool.write(&image.header(), ops).await?)
 }
 
 pub async fn disable<C: Cluster>(image: &Image<C>, removed: u64) -> Result<(), Error> {
-    check_switch(image, removed, SWITCHED_OFF)?;
-    let left = image.features & !removed;
-    if let Err(Error::FeatureNeeds { feature, needs }) = check_needs(left) {
-        return Err(Error::FeatureNeeded { feature: needs, by: feature });
+    let operation = Operation::Features { bits: check_disable(image, removed)?, enable: false };
+    perform(image, operation, &|_, _| ()).await.map(drop)
+}
+
+pub(crate) async fn disable_locked<C: Cluster>(image: &Image<C>, bits: u64) -> Result<(), Error> {
+    let removed = check_disable(image, bits)?;
+    let flags = invalid_flags(removed);
+    let mut ops = vec![header::set_features(0, removed)];
+    ops.extend(sizes(image).filter(|_| flags != 0).map(|(at, _)| header::set_flags(at, 0, flags)));
+    image.pool.write(&image.header(), ops).await?;
+    if removed & OBJECT_MAP != 0 {
+        for (at, _) in sizes(image) {
+            image.pool.remove(&object_map::object(&image.id, at)).await?;
+        }
     }
-    guard::locked(image, async {
-        let mut flags = 0;
-        if removed & OBJECT_MAP != 0 {
-            flags |= flag::OBJECT_MAP_INVALID;
-        }
-        if removed & FAST_DIFF != 0 {
-            flags |= flag::FAST_DIFF_INVALID;
-        }
-        let mut ops = vec![header::set_features(0, removed)];
-        ops.extend(
-            sizes(image).filter(|_| flags != 0).map(|(at, _)| header::set_flags(at, 0, flags)),
-        );
-        image.pool.write(&image.header(), ops).await?;
-        if removed & OBJECT_MAP != 0 {
-            for (at, _) in sizes(image) {
-                image.pool.remove(&object_map::object(&image.id, at)).await?;
-            }
-        }
-        Ok(())
-    })
-    .await
+    Ok(())
 }
 
 /// The image and its snapshots, with their sizes.

@@ -5,10 +5,10 @@ use crate::io::{Disk, with_disk};
 use crate::{Cluster, Error, Image, ImageRef, Pool, features};
 use bytes::Bytes;
 use messenger::messages::Op;
-use objecter::{Failure, Request, Watcher, Watchers};
+use objecter::{Completion, Failure, Request, Watcher, Watchers};
 use std::time::Duration;
 use types::enc::versioned;
-use types::{Decode, Encode};
+use types::{Decode, Encode, EntityAddr};
 
 /// For other clients to read the header again.
 const PATIENCE: Duration = Duration::from_secs(5);
@@ -19,6 +19,7 @@ pub async fn locked<C: Cluster, T>(
     image: &Image<C>,
     work: impl Future<Output = Result<T, Error>>,
 ) -> Result<T, Error> {
+    crate::support::check_maintenance(image)?;
     let result = if image.has(features::EXCLUSIVE_LOCK) {
         with_disk(&image.pool, ImageRef::Id(&image.id), async |disk: &Disk<C>| {
             disk.locked(async |now: &Image<C>| {
@@ -66,6 +67,22 @@ pub async fn watchers<C: Cluster>(pool: &Pool<C>, id: &str) -> Result<Vec<Watche
     let reply = pool.read(&object, vec![Op::list_watchers()]).await?;
     let watchers = Watchers::from_slice(&reply.output(0).to_bytes());
     watchers.map(|watchers| watchers.0).map_err(|_| Failure::BadReply)
+}
+
+/// Blocklists the client at `addr`, and waits for the map that says so. A lock is broken only after this: otherwise
+/// its holder would go on writing beside the next one.
+pub async fn blocklist<C: Cluster>(cluster: &C, addr: &EntityAddr) -> Result<(), Failure> {
+    let Some(sock) = addr.sock else { return Ok(()) };
+    let nonce = addr.nonce;
+    let cmd =
+        format!(r#"{{"prefix":"osd blocklist","blocklistop":"add","addr":"{sock}/{nonce}"}}"#);
+    match cluster.request(Request::Command { cmd, input: Default::default() }).await? {
+        Completion::Command { result: 0.., .. } => {}
+        Completion::Command { result, .. } => return Err(Failure::Errno(result)),
+        _ => return Err(Failure::BadReply),
+    }
+    // What this client sends from now on tells OSDs of the map that has it.
+    cluster.request(Request::NewestMap).await.map(drop)
 }
 
 /// Puts a lock on a header that a user asks for. `shared`: others may have it with the same tag.

@@ -25,7 +25,8 @@
 //! ```
 //!
 //! Reading order: [`Pool`] (where objects are), [`calls`] (what classes are asked), [`image`] (an open image), [`io`]
-//! (its bytes), [`mod@create`], [`trash`] (how it goes), [`snapshot`], [`parent`] (clones), [`diff`].
+//! (its bytes), [`mod@create`], [`trash`] (how it goes), [`snapshot`], [`parent`] (clones), [`diff`], [`support`]
+//! (which images are refused).
 
 pub mod calls;
 pub mod copy;
@@ -36,12 +37,14 @@ pub mod features;
 pub mod guard;
 pub mod image;
 pub mod io;
+mod maintenance;
 pub mod parent;
 mod pool;
 pub mod pools;
 mod procedure;
 pub mod resize;
 pub mod snapshot;
+pub mod support;
 #[cfg(test)]
 mod tests;
 pub mod trash;

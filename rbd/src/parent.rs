@@ -8,14 +8,15 @@
 use crate::calls::clones::{self as calls, CHILDREN, Child, ParentImage};
 use crate::calls::directory::{self, DIRECTORY};
 use crate::calls::header;
-use crate::calls::snapshots::{self, Kind, Protection};
+use crate::calls::snapshots::{self, Protection};
 use crate::create::{Options, create};
-use crate::error::means;
+use crate::error::{NEEDS_LAYERING, means};
 use crate::features::operation;
 use crate::image::{Snapshot, header_object};
-use crate::io::{Disk, with_disk};
+use crate::io::{Disk, IoError};
+use crate::maintenance::{Operation, perform};
 use crate::{At, Cluster, Error, Image, ImageRef, Pool, Progress};
-use crate::{features, found, guard, open, pools, snapshot, trash, trim};
+use crate::{features, found, guard, open, pools, snapshot, support, trash, trim};
 use messenger::Data;
 use objecter::{Completion, Failure, Request};
 use std::collections::BTreeMap;
@@ -46,6 +47,18 @@ async fn knows_new_lists<C: Cluster>(cluster: &C) -> Result<bool, Failure> {
     }
 }
 
+/// Where a clone is listed: `rbd_default_clone_format`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Format {
+    /// Version 2 if the cluster admits only clients that know it.
+    Auto,
+    /// In `rbd_children`. The snapshot must be protected.
+    V1,
+    /// In the parent's header.
+    V2,
+}
+
 /// Makes an image that shows `parent`, which is open at a snapshot. Its size is the snapshot's.
 pub async fn clone<C: Cluster>(
     parent: &Image<C>,
@@ -53,16 +66,35 @@ pub async fn clone<C: Cluster>(
     name: &str,
     options: &Options,
 ) -> Result<String, Error> {
+    clone_as(parent, pool, name, options, Format::Auto).await
+}
+
+/// Like [`clone`], in the given format.
+pub async fn clone_as<C: Cluster>(
+    parent: &Image<C>,
+    pool: &Pool<C>,
+    name: &str,
+    options: &Options,
+    format: Format,
+) -> Result<String, Error> {
     let snapshot = parent.snapshot(parent.at).ok_or(crate::OpenError::NoSuchSnapshot)?;
-    if !parent.has(features::LAYERING) || options.features & features::LAYERING == 0 {
-        return Err(Error::Features(features::LAYERING));
+    support::check_read(parent)?;
+    if !parent.has(features::LAYERING) {
+        return Err(NEEDS_LAYERING);
     }
-    let is_new = knows_new_lists(&pool.cluster).await?;
+    let is_new = match format {
+        Format::Auto => knows_new_lists(&pool.cluster).await?,
+        Format::V1 => false,
+        Format::V2 => true,
+    };
     if !is_new && snapshot.protection != Protection::Protected {
         return Err(Error::NotProtected);
     }
     if !is_new && pool.namespace != parent.pool.namespace {
         return Err(Error::OldClones);
+    }
+    if options.features & features::LAYERING == 0 {
+        return Err(NEEDS_LAYERING);
     }
     let id = create(pool, name, &Options { size: parent.size, ..options.clone() }).await?;
     let child = Child { pool: pool.id, namespace: pool.namespace.clone(), id: id.clone() };
@@ -85,7 +117,7 @@ async fn attach<C: Cluster>(
     if is_new {
         ops.push(header::set_operations(operation::CLONE_CHILD, operation::CLONE_CHILD));
     }
-    let metadata: BTreeMap<String, String> = metadata(parent).await?.into_iter().collect();
+    let metadata = inherited_metadata(parent).await?;
     if !metadata.is_empty() {
         ops.push(header::set_metadata(&metadata));
     }
@@ -110,6 +142,13 @@ pub async fn metadata<C: Cluster>(image: &Image<C>) -> Result<Vec<(String, Strin
     let page =
         async |after: &str, max| image.pool.ask(&object, header::list_metadata(after, max)).await;
     pools::all(page, |(key, _)| key).await
+}
+
+/// The metadata that a clone or a copy gets. Keys that begin with `.rbd` are librbd's state of that one image.
+pub async fn inherited_metadata<C: Cluster>(
+    image: &Image<C>,
+) -> Result<BTreeMap<String, String>, Failure> {
+    Ok(metadata(image).await?.into_iter().filter(|(key, _)| !key.starts_with(".rbd")).collect())
 }
 
 /// The clones of a snapshot in all pools, in order of pool.
@@ -152,23 +191,22 @@ pub async fn detach_child<C: Cluster>(image: &Image<C>, parent: &ParentImage) ->
     }
     let pool = Pool::new(image.pool.cluster.clone(), parent.pool, &parent.namespace);
     let op = calls::detach_child(parent.snapshot, &image.as_child());
-    found(pool.write_when_full(&header_object(&parent.id), vec![op]).await)?;
+    match pool.write_when_full(&header_object(&parent.id), vec![op]).await {
+        Err(Failure::NoSuchPool) => return Ok(()),
+        detached => found(detached)?,
+    };
     let parent_image = match open(&pool, ImageRef::Id(&parent.id), At::Head).await {
         Err(crate::OpenError::NoSuchImage) => return Ok(()),
         image => image?,
     };
-    match parent_image.snapshot(parent.snapshot) {
-        Some(hidden) if is_left_over(hidden) => {
-            // A parent can be a clone itself.
-            let removed = guard::locked(&parent_image, snapshot::remove_id(&parent_image, hidden));
-            Box::pin(removed).await
-        }
-        _ => Ok(guard::changed(&parent_image).await?),
+    let hidden = parent_image.snapshot(parent.snapshot).filter(|s| snapshot::is_left_over(s));
+    let Some(hidden) = hidden else { return Ok(guard::changed(&parent_image).await?) };
+    match snapshot::remove_left_over(&parent_image, hidden).await {
+        // The snapshot stays hidden, and goes when its image is removed.
+        Err(Error::Locked | Error::Io(IoError::Features(_))) => Ok(()),
+        Ok(()) => Box::pin(trash::remove_unused_parent(&pool, &parent.id)).await,
+        failed => failed,
     }
-}
-
-fn is_left_over(snapshot: &Snapshot) -> bool {
-    matches!(snapshot.info.kind, Kind::Trash { .. }) && snapshot.info.child_count == 0
 }
 
 /// Before a snapshot of a clone goes: if it is the last that shows the parent, the parent has one clone less.
@@ -191,24 +229,39 @@ pub(crate) async fn detach_snapshot<C: Cluster>(
 
 /// Gives a clone all data of its own, after which it shows nothing of its parent.
 pub async fn flatten<C: Cluster>(image: &Image<C>, progress: Progress<'_>) -> Result<(), Error> {
-    let Some(parent) = &image.parent else { return Err(Error::NoParent) };
-    let count = image.object_count(parent.overlap);
-    with_disk(&image.pool, ImageRef::Id(&image.id), async |disk: &Disk<C>| {
-        trim::for_each(0..count, count, progress, |object| disk.copy_up(object)).await?;
-        disk.locked(async |image: &Image<C>| detach(image).await).await
-    })
-    .await?;
-    Ok(guard::changed(image).await?)
+    attached_parent(image).await?.ok_or(Error::NoParent)?;
+    perform(image, Operation::Flatten, progress).await.map(drop)
+}
+
+/// The parent of the image itself, also if the image has shrunk to show none of it.
+async fn attached_parent<C: Cluster>(image: &Image<C>) -> Result<Option<ParentImage>, Failure> {
+    let header = image.header();
+    if image.pool.ask(&header, calls::get_overlap(SnapId::HEAD)).await?.is_none() {
+        return Ok(None);
+    }
+    Ok(Some(image.pool.ask(&header, calls::get_parent()).await?).filter(ParentImage::exists))
+}
+
+/// Flattens an image that may be in use: writes pause only while the parent is detached.
+pub(crate) async fn flatten_disk<C: Cluster>(
+    disk: &Disk<C>,
+    progress: Progress<'_>,
+) -> Result<(), Error> {
+    let image = disk.image().await?;
+    attached_parent(&image).await?.ok_or(Error::NoParent)?;
+    let count = image.object_count(image.parent.as_ref().map_or(0, |parent| parent.overlap));
+    trim::for_each(0..count, count, progress, |object| disk.copy_up(object)).await?;
+    disk.paused(async |image: &Image<C>| detach(image).await).await
 }
 
 /// For an image whose own objects have all data: nothing of it shows its parent any more, but for snapshots
 /// without the feature deep-flatten.
 async fn detach<C: Cluster>(image: &Image<C>) -> Result<(), Error> {
-    let Some(parent) = &image.parent else { return Ok(()) };
+    let Some(parent) = attached_parent(image).await? else { return Ok(()) };
     let is_shown = !image.has(features::DEEP_FLATTEN)
         && image.snapshots.iter().any(|snapshot| snapshot.overlap.is_some());
     if !is_shown {
-        detach_child(image, &parent.image).await?;
+        detach_child(image, &parent).await?;
     }
     Ok(found(image.pool.write(&image.header(), vec![calls::detach_parent()]).await).map(drop)?)
 }

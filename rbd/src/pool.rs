@@ -65,9 +65,22 @@ impl<C: Cluster> Pool<C> {
         self.cluster.op(spec).await.map(drop)
     }
 
-    /// Removes an object. It does not matter if there is none.
+    /// Removes an object, also from a full cluster. It does not matter if there is none.
     pub async fn remove(&self, object: &str) -> Result<(), Failure> {
-        found(self.write(object, vec![Op::delete()]).await).map(drop)
+        self.free_under(object, SnapContext::default(), Op::delete()).await
+    }
+
+    /// Deletes or truncates an object if it exists. A full cluster accepts this, as it is the way to free space.
+    pub(crate) async fn free_under(
+        &self,
+        object: &str,
+        snapshots: SnapContext,
+        op: Op,
+    ) -> Result<(), Failure> {
+        let mut spec = self.spec(object, vec![op]);
+        spec.flags |= flag::WRITE | flag::FULL_TRY;
+        spec.snapc = snapshots;
+        found(self.cluster.op(spec).await).map(drop)
     }
 }
 

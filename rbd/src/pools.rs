@@ -1,11 +1,13 @@
 //! What a pool needs before it has images, and its namespaces.
 
-use crate::calls::directory::{self, DIRECTORY, INFO, NAMESPACES, State, TRASH};
+use crate::calls::directory::{self, DIRECTORY, INFO, NAMESPACES, Source, State, TRASH};
+use crate::calls::header;
 use crate::error::means;
 use crate::{Cluster, Error, Pool, found};
 use bytes::Bytes;
 use messenger::messages::Op;
 use objecter::{Completion, Failure, Request};
+use std::collections::BTreeMap;
 
 /// What [`INFO`] says of a pool that has proved to take overwrites and snapshots of single objects.
 const VALID: &[u8] = b"overwrite validated";
@@ -50,10 +52,25 @@ pub(crate) async fn all<T>(
     }
 }
 
-/// Names and ids of the images, in order of name.
+/// Names and ids of the images, in order of name. As in librbd, an image whose removal was interrupted is included,
+/// because it still takes space and has to be removed again.
 pub async fn images<C: Cluster>(pool: &Pool<C>) -> Result<Vec<(String, String)>, Failure> {
     let page = async |after: &str, max| pool.ask(DIRECTORY, directory::list(after, max)).await;
-    all(page, |(name, _)| name).await
+    let mut images: BTreeMap<String, String> =
+        all(page, |(name, _)| name).await?.into_iter().collect();
+    for (id, removed) in crate::trash::list(pool).await? {
+        if removed.source == Source::Removing {
+            images.entry(removed.name).or_insert(id);
+        }
+    }
+    Ok(images.into_iter().collect())
+}
+
+/// The pool's metadata. Keys that begin with `conf_` are the settings of `rbd config pool set`.
+pub async fn metadata<C: Cluster>(pool: &Pool<C>) -> Result<Vec<(String, String)>, Failure> {
+    let pool = Pool { namespace: String::new(), ..pool.clone() };
+    let page = async |after: &str, max| pool.ask(INFO, header::list_metadata(after, max)).await;
+    all(page, |(key, _)| key).await
 }
 
 pub async fn namespaces<C: Cluster>(pool: &Pool<C>) -> Result<Vec<String>, Failure> {

@@ -166,7 +166,9 @@ impl Store {
                 out
             }
             "metadata_list" => 0u32.to_vec(),
-            "dir_get_name" | "children_list" | "get_children" => return Err(-2),
+            "dir_get_name" | "mirror_image_get" | "children_list" | "get_children" => {
+                return Err(-2);
+            }
             _ => Vec::new(),
         })
     }
@@ -298,7 +300,8 @@ fn an_id_that_is_not_used_is_given_back() {
     let mut store = Store::new();
     store.failing.insert("snapshot_add", (-116, 1));
     assert_eq!(store.run(take), Ok(SnapId(9)));
-    let steps = ["make id 8", "remove id 8", "make id 9", "snapshot_add"];
+    // The store has no object map to copy, so the snapshot's is flagged as invalid.
+    let steps = ["make id 8", "remove id 8", "make id 9", "snapshot_add", "set_flags"];
     assert_eq!(store.log, steps);
 
     let mut store = Store::new();

@@ -2,10 +2,11 @@
 
 use crate::calls::object_map::{self, Map, State};
 use crate::image::Stripe;
-use crate::{Cluster, Image, Progress, features, found};
-use futures_util::{StreamExt, TryStreamExt, stream};
+use crate::{Cluster, Image, Progress, features};
+use futures_util::{StreamExt, stream};
 use messenger::messages::Op;
 use objecter::Failure;
+use std::cell::Cell;
 use types::SnapId;
 
 /// Requests under way at once.
@@ -21,13 +22,21 @@ pub async fn for_each<F, E>(
 where
     F: Future<Output = Result<(), E>>,
 {
-    let work = &work;
-    let under_way = objects.map(|index| async move { work(index).await.map(|()| index) });
-    let mut done = stream::iter(under_way).buffered(CONCURRENT);
-    while let Some(index) = done.try_next().await? {
-        progress(index + 1, count);
+    let (work, has_failed) = (&work, Cell::new(false));
+    let objects = objects.take_while(|_| !has_failed.get());
+    let in_flight = objects.map(|index| async move { work(index).await.map(|()| index) });
+    let (mut done, mut result) = (stream::iter(in_flight).buffered(CONCURRENT), Ok(()));
+    // Work in flight is awaited also after an error: a change that is dropped keeps the exclusive lock.
+    while let Some(next) = done.next().await {
+        match next {
+            Ok(index) => progress(index + 1, count),
+            Err(error) => {
+                has_failed.set(true);
+                result = result.and(Err(error));
+            }
+        }
     }
-    Ok(())
+    result
 }
 
 /// `None`: there is no map that can be trusted.
@@ -74,14 +83,15 @@ pub async fn trim<C: Cluster>(
             present.as_ref().is_some_and(|map| map.state(index) == Some(State::ExistsClean));
         if is_clean && index < image.object_count(size) {
             let op = object_map::update(index, index + 1, State::Exists, None);
-            image.pool.write(&object_map::object(&image.id, SnapId::HEAD), vec![op]).await?;
+            let map = object_map::object(&image.id, SnapId::HEAD);
+            image.pool.write_when_full(&map, vec![op]).await?;
         }
         let op = match len(index, size) {
             0 => Op::delete(),
             len => Op::truncate(len),
         };
         let object = image.data_object(index);
-        found(image.data.write_under(&object, image.context.clone(), vec![op]).await).map(drop)
+        image.data.free_under(&object, image.context.clone(), op).await
     })
     .await
 }

@@ -11,6 +11,14 @@ pub const NAMESPACES: &str = "rbd_namespace";
 /// Says that the pool can be used for images.
 pub const INFO: &str = "rbd_info";
 
+/// Lists the images that are mirrored to or from another cluster.
+pub(crate) const MIRRORING: &str = "rbd_mirroring";
+
+/// To [`MIRRORING`]. ENOENT for an image that is not mirrored.
+pub(crate) fn get_mirroring(id: &str) -> Call<super::object_map::Rest> {
+    read("mirror_image_get", input![*id])
+}
+
 /// The object that holds the id of the image `name`.
 pub fn id_object(name: &str) -> String {
     format!("rbd_id.{name}")

@@ -3,7 +3,7 @@
 use super::{Call, change, input, read};
 use messenger::messages::Op;
 use types::enc::{self, versioned};
-use types::{Decode, Encode, Reader, SnapContext, SnapId, UTime};
+use types::{Decode, Reader, SnapContext, SnapId, UTime};
 
 /// What a snapshot is for (`SnapshotNamespace`).
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -38,6 +38,22 @@ impl Kind {
             Self::Other(3) => "mirror",
             Self::Other(_) => "unknown",
         }
+    }
+}
+
+impl Kind {
+    /// Appends the `SnapshotNamespace`. The details of [`Kind::Other`] are not known, and are left out.
+    pub(crate) fn put(&self, out: &mut Vec<u8>) {
+        versioned(out, 1, 1, |out| {
+            out.extend(match self {
+                Self::User => input![Self::USER],
+                Self::Group { pool, group, snapshot } => {
+                    input![Self::GROUP, *pool, *group, *snapshot]
+                }
+                Self::Trash { name, kind } => input![Self::TRASH, *name, *kind],
+                Self::Other(kind) => input![*kind],
+            });
+        });
     }
 }
 
@@ -116,7 +132,7 @@ pub fn set_protection(id: SnapId, protection: Protection) -> Op {
 /// A snapshot of a user. `id` is one that the cluster has just made: ESTALE if another client's is newer.
 pub fn add(name: &str, id: SnapId) -> Op {
     let mut input = input![*name, id];
-    versioned(&mut input, 1, 1, |out| Kind::USER.encode(out));
+    Kind::User.put(&mut input);
     change("snapshot_add", input)
 }
 /// EBUSY for one that is protected or has clones.

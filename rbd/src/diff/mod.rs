@@ -140,6 +140,10 @@ impl<C: Cluster> Diff<'_, C> {
     pub async fn changes(
         &self,
     ) -> Result<impl Stream<Item = Result<Vec<Change>, Failure>>, Failure> {
+        // The objects of a migrating image do not tell what it holds.
+        if crate::support::check_read(self.image).is_err() {
+            return Err(Failure::Errno(types::errno::EOPNOTSUPP));
+        }
         let maps = self.maps().await?;
         let count = self.image.object_count(self.image.size);
         let count = if self.from == Some(self.image.at) { 0 } else { count };

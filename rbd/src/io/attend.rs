@@ -49,9 +49,9 @@ impl<C: Cluster> Disk<C> {
                 }
                 Event::Watched(Err(failure)) => return this.lose(-failure.errno()),
                 Event::Heard(Heard::Lost { errno }) => return this.lose(errno),
-                Event::Heard(Heard::Notify { id, payload, .. }) => {
+                Event::Heard(Heard::Notify { id, notifier, payload }) => {
                     tasks.push(this.listen(watch).boxed_local());
-                    tasks.push(this.answer(watch, id, payload).boxed_local());
+                    tasks.push(self.answer(watch, id, notifier, payload).boxed_local());
                 }
                 Event::Say(message) => {
                     tasks.push(this.next_to_say().boxed_local());
@@ -60,6 +60,34 @@ impl<C: Cluster> Disk<C> {
                 Event::Done => {}
             }
         }
+    }
+
+    async fn answer(&self, watch: WatchId, notify: u64, notifier: u64, payload: Bytes) -> Event {
+        let this = &*self.0;
+        let message = Message::decode(&payload).unwrap_or(Message::Other);
+        let (reply, has_work) = match message {
+            Message::Request(client) if this.must_yield(client) => (response(0), true),
+            Message::Perform(id, _) => this.admit(id),
+            // A client that gets this reply requests the lock, and runs the operation itself.
+            Message::Other if this.state.look(|state| state.lock == Lock::Held) => {
+                (response(EOPNOTSUPP), false)
+            }
+            _ => (Bytes::new(), false),
+        };
+        this.note(&message);
+        if message == Message::Header && notifier != this.client {
+            this.drain_unlocked_changes().await;
+        }
+        let _ = this.cluster.request(Request::NotifyAck { watch, notify, reply }).await;
+        match message {
+            Message::Request(_) if has_work => {
+                this.release(Lock::Yielded).await;
+                this.end_yield().await;
+            }
+            Message::Perform(id, operation) if has_work => self.run_requested(id, &operation).await,
+            _ => {}
+        }
+        Event::Done
     }
 }
 
@@ -94,24 +122,15 @@ impl<C: Cluster> Inner<C> {
         Event::Say(self.state.until(|state| state.said.pop_front()).await)
     }
 
-    async fn answer(&self, watch: WatchId, notify: u64, payload: Bytes) -> Event {
-        let message = Message::decode(&payload).unwrap_or(Message::Other);
-        let is_asked = matches!(message, Message::Request(client) if self.must_yield(client));
-        let reply = match message {
-            _ if is_asked => response(0),
-            // Who asks for more than the lock asks for that next, and does the rest itself.
-            Message::Other if self.state.look(|state| state.lock == Lock::Held) => {
-                response(EOPNOTSUPP)
-            }
-            _ => Bytes::new(),
-        };
-        self.note(message);
-        let _ = self.cluster.request(Request::NotifyAck { watch, notify, reply }).await;
-        if is_asked {
-            self.release().await;
-            self.end_yield().await;
+    /// Waits for the changes that began under the old header, if no lock keeps them apart from the notifier's work. That
+    /// client may rebuild the object map next, and must find their objects.
+    async fn drain_unlocked_changes(&self) {
+        if self.state.look(|state| state.lock != Lock::Needless) {
+            return;
         }
-        Event::Done
+        self.state.change(|state| state.pauses += 1);
+        self.state.until(|state| (state.changes == 0).then_some(())).await;
+        self.state.change(|state| state.pauses -= 1);
     }
 
     /// Whether this client has the lock that `client` asks for. Then no change begins any more.
@@ -125,8 +144,10 @@ impl<C: Cluster> Inner<C> {
         })
     }
 
-    fn note(&self, message: Message) {
-        self.state.change(|state| match message {
+    fn note(&self, message: &Message) {
+        self.state.change(|state| match *message {
+            Message::Progress { id, done, total } => state.requests.on_progress(id, done, total),
+            Message::Complete { id, result } => state.requests.on_complete(id, result),
             Message::Header => state.is_stale = true,
             Message::Released(client) if client != self.me() => state.released += 1,
             // It has what it asked for.

@@ -5,7 +5,7 @@ use super::messages::{self, ClientId, Message};
 use super::{AtEnd, Inner, IoError, Layers, object_map};
 use crate::calls::lock::{self, HolderId, Kind, NAME};
 use crate::image::Image;
-use crate::{Cluster, features, found};
+use crate::{Cluster, features, found, guard, support};
 use futures_util::future::select;
 use messenger::messages::Op;
 use objecter::{Completion, Failure, Request, WatchId, Watchers};
@@ -13,7 +13,7 @@ use std::pin::pin;
 use std::rc::Rc;
 use std::time::Duration;
 pub(super) use types::errno::ENOTCONN;
-use types::errno::{EBLOCKLISTED, EBUSY, EEXIST, EROFS};
+use types::errno::{EBLOCKLISTED, EBUSY, EEXIST, EROFS, ETIMEDOUT};
 use types::{Decode, EntityAddr};
 
 const TAG: &str = "internal";
@@ -57,6 +57,15 @@ enum Step<C> {
     Go(Rc<Layers<C>>),
 }
 
+/// What a client does about a live holder of the lock.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Manner {
+    /// It requests the lock, and waits for it.
+    Request,
+    /// It leaves the lock there.
+    Try,
+}
+
 fn cookie(watch: WatchId) -> String {
     format!("auto {}", watch.0)
 }
@@ -65,17 +74,31 @@ impl<C: Cluster> Inner<C> {
     /// Waits for the lock, and begins a change of data, to be ended with [`Inner::end`]. Until then the lock is not
     /// given up.
     pub(super) async fn begin(&self) -> Result<Rc<Layers<C>>, IoError> {
+        self.begin_if(Manner::Request).await?.ok_or(IoError::Locked)
+    }
+
+    /// Takes the lock unless a live client holds it. Returns whether this client may change the image now.
+    pub(super) async fn try_lock(&self) -> Result<bool, IoError> {
+        Ok(self.begin_if(Manner::Try).await?.map(|_| self.end()).is_some())
+    }
+
+    async fn begin_if(&self, manner: Manner) -> Result<Option<Rc<Layers<C>>>, IoError> {
         let watch = || self.watch.get().ok_or(IoError::ReadOnly);
         watch()?;
         loop {
-            self.layers().await?;
+            // A feature that was enabled since the image was opened may rule writing out.
+            support::check_write(&self.layers().await?[0])?;
             let step = self.state.until(|state| match state.lock {
                 Lock::Lost { errno } => Some(Err(IoError::Lost { errno })),
-                _ if state.is_unwatched => None,
-                Lock::Held | Lock::Needless if state.is_stale => Some(Ok(Step::Refresh)),
+                _ if state.is_unwatched || state.pauses > 0 => None,
+                Lock::Held | Lock::Needless if state.is_stale || state.is_reading => {
+                    Some(Ok(Step::Refresh))
+                }
                 Lock::Held | Lock::Needless => {
-                    state.changes += 1;
-                    Some(Ok(Step::Go(state.layers.clone())))
+                    Some(support::check_write(state.image()).map(|()| {
+                        state.changes += 1;
+                        Step::Go(state.layers.clone())
+                    }))
                 }
                 Lock::Free => {
                     state.lock = Lock::Acquiring;
@@ -84,9 +107,9 @@ impl<C: Cluster> Inner<C> {
                 Lock::Yielded | Lock::Acquiring | Lock::Releasing => None,
             });
             match step.await? {
-                Step::Go(layers) => return Ok(layers),
-                Step::Refresh => {}
-                Step::Acquire => self.acquire(watch()?).await?,
+                Step::Go(layers) => return Ok(Some(layers)),
+                Step::Acquire if !self.acquire(watch()?, manner).await? => return Ok(None),
+                Step::Acquire | Step::Refresh => {}
             }
         }
     }
@@ -105,7 +128,8 @@ impl<C: Cluster> Inner<C> {
         });
     }
 
-    async fn acquire(&self, watch: WatchId) -> Result<(), IoError> {
+    /// Returns false if the lock was left with its holder.
+    async fn acquire(&self, watch: WatchId, manner: Manner) -> Result<bool, IoError> {
         let _end = AtEnd(|| {
             self.state.change(|state| {
                 if state.lock == Lock::Acquiring {
@@ -120,7 +144,14 @@ impl<C: Cluster> Inner<C> {
             match image.pool.write_when_full(&header, vec![op]).await {
                 // An attempt whose answer was not waited for.
                 Ok(()) | Err(Failure::Errno(EEXIST)) => break,
-                Err(Failure::Errno(EBUSY)) => self.make_way(&image).await?,
+                Err(Failure::Errno(EBUSY)) => {
+                    if self.has_live_holder(&image).await? {
+                        match manner {
+                            Manner::Request => self.request_lock().await?,
+                            Manner::Try => return Ok(false),
+                        }
+                    }
+                }
                 Err(Failure::Errno(errno @ EBLOCKLISTED)) => {
                     self.lose(errno);
                     return Err(IoError::Lost { errno });
@@ -129,51 +160,85 @@ impl<C: Cluster> Inner<C> {
             }
         }
         // The last holder may have changed everything.
-        self.state.change(|state| state.is_stale = true);
-        let layers = self.layers().await?;
-        let map = object_map::open(&layers[0]).await?;
+        let is_needed = self.reload().await;
+        if is_needed != Ok(true) {
+            self.abandon().await;
+            return is_needed.map(|_| true);
+        }
         self.state.change(|state| {
-            state.map = map;
             if state.lock == Lock::Acquiring {
                 state.lock = Lock::Held;
                 state.said.push_back(Message::Acquired(self.me()));
             }
         });
-        Ok(())
+        Ok(true)
     }
 
-    /// Asks the holder for the lock, or breaks it if that is dead.
-    async fn make_way(&self, image: &Image<C>) -> Result<(), IoError> {
+    /// Reads the header and the object map again, as the holder of the lock. Returns whether the image still has the
+    /// feature exclusive-lock. Unless it returns true, the lock has to be abandoned.
+    pub(super) async fn reload(&self) -> Result<bool, IoError> {
+        self.state.change(|state| state.is_stale = true);
+        let image = self.layers().await?[0].clone();
+        support::check_write(&image)?;
+        let map = object_map::open(&image).await?;
+        self.state.change(|state| state.map = map);
+        Ok(image.has(features::EXCLUSIVE_LOCK))
+    }
+
+    /// Releases a lock that this client cannot use, although no other client has requested it.
+    pub(super) async fn abandon(&self) {
+        let is_ours = self.state.change(|state| {
+            let is_ours = matches!(state.lock, Lock::Acquiring | Lock::Held);
+            if is_ours {
+                state.lock = Lock::Releasing;
+            }
+            is_ours
+        });
+        if is_ours {
+            self.release(Lock::Free).await;
+        }
+    }
+
+    /// Whether a client that still watches the image holds the lock. The lock of a dead one is broken.
+    async fn has_live_holder(&self, image: &Image<C>) -> Result<bool, IoError> {
         let header = image.header();
-        let Some((id, addr)) = holder(image).await? else { return Ok(()) };
+        let Some((id, addr)) = holder(image).await? else { return Ok(false) };
         let watchers = image.pool.read(&header, vec![Op::list_watchers()]).await?;
         let Watchers(watchers) =
             Watchers::from_slice(&watchers.output(0).to_bytes()).map_err(|_| Failure::BadReply)?;
         let is_it = |cookie: u64, at: &EntityAddr| {
             id.cookie == self::cookie(WatchId(cookie)) && is_same(at, &addr)
         };
-        if !watchers.iter().any(|watcher| is_it(watcher.cookie, &watcher.addr)) {
-            return self.break_lock(image, &id, &addr).await;
+        let is_alive = watchers.iter().any(|watcher| is_it(watcher.cookie, &watcher.addr));
+        if !is_alive {
+            self.break_lock(image, &id, &addr).await?;
         }
+        Ok(is_alive)
+    }
+
+    /// Sends a request that only the holder replies to. Returns its reply: 0 or a negative errno.
+    pub(super) async fn ask_holder(&self, message: Message) -> Result<Option<i32>, IoError> {
+        match self.notify(message).await {
+            Ok(Completion::Notified(notified)) => {
+                let reply = notified.replies.values().find(|reply| !reply.is_empty());
+                Ok(reply.and_then(|reply| messages::read_response(reply).ok()))
+            }
+            Ok(_) => Err(Failure::BadReply.into()),
+            Err(Failure::TimedOut | Failure::Errno(ETIMEDOUT)) => Ok(None),
+            Err(other) => Err(other.into()),
+        }
+    }
+
+    /// Asks the holder for the lock, and waits until it is worth trying again.
+    async fn request_lock(&self) -> Result<(), IoError> {
         let released = self.state.look(|state| state.released);
-        let request = Request::Notify {
-            pool: image.pool.id,
-            nspace: image.pool.namespace.clone(),
-            object: header,
-            payload: Message::Request(self.me()).encode(),
-            timeout: ANSWER_TIME,
-        };
-        let Completion::Notified(notified) = self.cluster.request(request).await? else {
-            return Err(Failure::BadReply.into());
-        };
-        let answer = notified.replies.values().find(|reply| !reply.is_empty());
-        match answer.map(|answer| messages::read_response(answer)) {
-            Some(Ok(0)) => {
+        match self.ask_holder(Message::Request(self.me())).await? {
+            Some(0) => {
                 let is_released = |released: u64, before| (released != before).then_some(());
                 let released = self.state.until(|state| is_released(state.released, released));
                 select(pin!(released), pin!(self.cluster.sleep(RELEASE_TIME))).await;
             }
-            Some(Ok(EROFS)) => return Err(IoError::Locked),
+            Some(EROFS) => return Err(IoError::Locked),
             // One that does not answer is alive only as long as it watches.
             _ => self.cluster.sleep(RETRY).await,
         }
@@ -192,26 +257,15 @@ impl<C: Cluster> Inner<C> {
         }
         // A lock that this client had by a watch that it lost: what it sent before arrives before what it sends now.
         let is_own = id.client.num as u64 == self.client;
-        if let (Some(sock), false) = (addr.sock, is_own) {
-            let cmd = format!(
-                r#"{{"prefix":"osd blocklist","blocklistop":"add","addr":"{sock}/{}"}}"#,
-                addr.nonce
-            );
-            let request = Request::Command { cmd, input: Default::default() };
-            match self.cluster.request(request).await? {
-                Completion::Command { result: 0.., .. } => {}
-                Completion::Command { result, .. } => return Err(Failure::Errno(result).into()),
-                _ => return Err(Failure::BadReply.into()),
-            }
-            // What this client sends from now on tells OSDs of the map that has it.
-            self.cluster.request(Request::NewestMap).await?;
+        if !is_own {
+            guard::blocklist(&self.cluster, addr).await?;
         }
         found(image.pool.write_when_full(&image.header(), vec![lock::break_lock(NAME, id)]).await)?;
         Ok(())
     }
 
-    /// After the lock was set to [`Lock::Releasing`]: gives it up when nothing is under way.
-    pub(super) async fn release(&self) {
+    /// After the lock was set to [`Lock::Releasing`]: gives it up when nothing is under way, and sets it to `then`.
+    pub(super) async fn release(&self, then: Lock) {
         let Some(watch) = self.watch.get() else { return };
         self.state.until(|state| (state.changes == 0).then_some(())).await;
         let image = self.state.look(|state| state.image().clone());
@@ -226,7 +280,8 @@ impl<C: Cluster> Inner<C> {
         }
         self.state.change(|state| {
             if state.lock == Lock::Releasing {
-                state.lock = Lock::Yielded;
+                state.lock = then;
+                state.follow_features();
             }
         });
         self.say(Message::Released(self.me())).await;
@@ -253,7 +308,7 @@ impl<C: Cluster> Inner<C> {
             _ => Some(false),
         });
         if held.await {
-            self.release().await;
+            self.release(Lock::Yielded).await;
         }
     }
 
@@ -267,6 +322,10 @@ impl<C: Cluster> Inner<C> {
 
     /// Tells the other clients. Those that do not answer are not waited for long.
     pub(super) async fn say(&self, message: Message) {
+        let _ = self.notify(message).await;
+    }
+
+    async fn notify(&self, message: Message) -> Result<Completion, Failure> {
         let image = self.state.look(|state| state.image().clone());
         let request = Request::Notify {
             pool: image.pool.id,
@@ -275,11 +334,22 @@ impl<C: Cluster> Inner<C> {
             payload: message.encode(),
             timeout: ANSWER_TIME,
         };
-        let _ = self.cluster.request(request).await;
+        self.cluster.request(request).await
     }
 }
 
 impl<C> super::State<C> {
+    /// Starts or stops using the lock after the feature exclusive-lock was enabled or disabled. A client that went on
+    /// without the lock would not maintain the object map, and snapshots would miss its writes.
+    pub(super) fn follow_features(&mut self) {
+        let has_feature = self.image().features & features::EXCLUSIVE_LOCK != 0;
+        self.lock = match (self.lock, has_feature) {
+            (Lock::Needless, true) => Lock::Free,
+            (Lock::Free | Lock::Yielded, false) => Lock::Needless,
+            (lock, _) => lock,
+        };
+    }
+
     /// Whether another client has to ask this one.
     pub(super) fn holds_for(&self, me: ClientId, asks: ClientId) -> bool {
         self.lock == Lock::Held && asks != me
@@ -287,7 +357,9 @@ impl<C> super::State<C> {
 }
 
 /// Who has the lock. An error if that is no client that gives it up.
-async fn holder<C: Cluster>(image: &Image<C>) -> Result<Option<(HolderId, EntityAddr)>, IoError> {
+pub async fn holder<C: Cluster>(
+    image: &Image<C>,
+) -> Result<Option<(HolderId, EntityAddr)>, IoError> {
     let Some(lock) = found(image.pool.ask(&image.header(), lock::get_info(NAME)).await)? else {
         return Ok(None);
     };

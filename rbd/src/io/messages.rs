@@ -1,18 +1,45 @@
 //! What clients of an image tell each other by notifications about its header (librbd's `NotifyMessage` and
 //! `ResponseMessage`).
 
+use crate::calls::snapshots::Kind;
+use crate::features;
+use crate::maintenance::Operation;
 use bytes::Bytes;
+use objecter::class_input as fields;
 use types::enc::{self, versioned};
-use types::{Encode, Reader};
+use types::{Decode, Encode, Reader};
+
+/// The version of Ceph 16, in which every request has an ID.
+const VERSION: u8 = 7;
+/// A flag of a snapshot request, with which deep copies write the snapshot's object map themselves.
+const SKIP_OBJECT_MAP: u64 = 1;
 
 /// A client that has the image open: its global id, and the cookie of its watch.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub struct ClientId {
     pub client: u64,
     pub watch: u64,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// Identifies a request to the lock's holder (`AsyncRequestId`).
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct RequestId {
+    pub client: ClientId,
+    pub number: u64,
+}
+
+impl Encode for RequestId {
+    fn encode(&self, out: &mut Vec<u8>) {
+        ((self.client.client, self.client.watch), self.number).encode(out);
+    }
+}
+impl Decode for RequestId {
+    fn decode(r: &mut Reader<'_>) -> enc::Result<Self> {
+        Ok(Self { client: ClientId { client: r.u64()?, watch: r.u64()? }, number: r.u64()? })
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Message {
     /// The lock has a new holder.
     Acquired(ClientId),
@@ -21,9 +48,20 @@ pub enum Message {
     Request(ClientId),
     /// The header is another now.
     Header,
-    /// How far the holder is with what another client asked of it.
-    Progress,
-    /// Something that the holder is to do.
+    /// A request that the holder run this operation.
+    Perform(RequestId, Operation),
+    /// How far the holder is with a request.
+    Progress {
+        id: RequestId,
+        done: u64,
+        total: u64,
+    },
+    /// The result of a request: 0 or a negative errno.
+    Complete {
+        id: RequestId,
+        result: i32,
+    },
+    /// A request that is not implemented here. It is never sent.
     Other,
 }
 
@@ -34,29 +72,31 @@ mod op {
     pub const HEADER: u32 = 3;
     pub const PROGRESS: u32 = 4;
     pub const COMPLETE: u32 = 5;
+    pub const FLATTEN: u32 = 6;
+    pub const RESIZE: u32 = 7;
+    pub const SNAP_CREATE: u32 = 8;
+    pub const SNAP_REMOVE: u32 = 9;
+    pub const REBUILD_OBJECT_MAP: u32 = 10;
+    pub const RENAME: u32 = 14;
+    pub const UPDATE_FEATURES: u32 = 15;
+    pub const METADATA_UPDATE: u32 = 20;
 }
 
 impl Message {
-    /// `Progress` and `Other` are not sent.
-    pub fn encode(self) -> Bytes {
-        let (op, client) = match self {
-            Self::Acquired(client) => (op::ACQUIRED, Some(client)),
-            Self::Released(client) => (op::RELEASED, Some(client)),
-            Self::Request(client) => (op::REQUEST, Some(client)),
-            Self::Header => (op::HEADER, None),
-            Self::Progress | Self::Other => unreachable!("only holders that do this send it"),
+    pub fn encode(&self) -> Bytes {
+        let body = match self {
+            Self::Acquired(id) => fields![op::ACQUIRED, id.client, id.watch],
+            Self::Released(id) => fields![op::RELEASED, id.client, id.watch],
+            // Not by force: the holder may refuse.
+            Self::Request(id) => fields![op::REQUEST, id.client, id.watch, false],
+            Self::Header => fields![op::HEADER],
+            Self::Perform(id, operation) => encode_request(*id, operation),
+            Self::Progress { id, done, total } => fields![op::PROGRESS, *id, *done, *total],
+            Self::Complete { id, result } => fields![op::COMPLETE, *id, *result],
+            Self::Other => unreachable!("it is only received"),
         };
         let mut out = Vec::new();
-        versioned(&mut out, 3, 1, |out| {
-            op.encode(out);
-            if let Some(client) = client {
-                (client.client, client.watch).encode(out);
-            }
-            if op == op::REQUEST {
-                // Not by force: the holder may refuse.
-                false.encode(out);
-            }
-        });
+        versioned(&mut out, VERSION, 1, |out| out.extend(body));
         out.into()
     }
 
@@ -65,7 +105,7 @@ impl Message {
         if payload.is_empty() {
             return Ok(Self::Header);
         }
-        let (version, mut r) = Reader::new(payload).versioned("NotifyMessage", 3)?;
+        let (version, mut r) = Reader::new(payload).versioned("NotifyMessage", VERSION)?;
         let op = r.u32()?;
         let mut client = || match version {
             0 | 1 => Ok(ClientId::default()),
@@ -76,10 +116,77 @@ impl Message {
             op::RELEASED => Self::Released(client()?),
             op::REQUEST => Self::Request(client()?),
             op::HEADER => Self::Header,
-            op::PROGRESS | op::COMPLETE => Self::Progress,
-            _ => Self::Other,
+            op::PROGRESS => Self::Progress { id: r.get()?, done: r.u64()?, total: r.u64()? },
+            op::COMPLETE => Self::Complete { id: r.get()?, result: r.i32()? },
+            _ if version < VERSION => Self::Other,
+            _ => decode_request(op, &mut r)?,
         })
     }
+}
+
+fn encode_request(id: RequestId, operation: &Operation) -> Vec<u8> {
+    let snapshot = |op: u32, name: &str, kind: &Kind| {
+        let mut out = fields![op, *name];
+        kind.put(&mut out);
+        id.encode(&mut out);
+        out
+    };
+    match operation {
+        Operation::Flatten => fields![op::FLATTEN, id],
+        Operation::Resize { size, may_shrink } => fields![op::RESIZE, *size, id, *may_shrink],
+        // Without flags, the holder has the image's users quiesce first.
+        Operation::CreateSnapshot { name } => {
+            [snapshot(op::SNAP_CREATE, name, &Kind::User), fields![0u64]].concat()
+        }
+        Operation::RemoveSnapshot { name, kind } => snapshot(op::SNAP_REMOVE, name, kind),
+        Operation::Features { bits, enable } => fields![op::UPDATE_FEATURES, *bits, *enable, id],
+        Operation::RebuildObjectMap => fields![op::REBUILD_OBJECT_MAP, id],
+        Operation::Rename { name } => fields![op::RENAME, *name, id],
+        Operation::Metadata { key, value } => fields![op::METADATA_UPDATE, *key, *value, id],
+    }
+}
+
+/// Requests for snapshots of groups and of mirroring, and for features that only librbd has, are [`Message::Other`].
+fn decode_request(op: u32, r: &mut Reader<'_>) -> enc::Result<Message> {
+    let (id, operation) = match op {
+        op::FLATTEN => (r.get()?, Operation::Flatten),
+        op::RESIZE => {
+            let (size, id) = r.get()?;
+            (id, Operation::Resize { size, may_shrink: r.bool()? })
+        }
+        op::SNAP_CREATE => {
+            let ((name, kind), (id, flags)): ((String, Kind), (RequestId, u64)) = r.get()?;
+            if kind != Kind::User || flags & SKIP_OBJECT_MAP != 0 {
+                return Ok(Message::Other);
+            }
+            (id, Operation::CreateSnapshot { name })
+        }
+        op::SNAP_REMOVE => {
+            let ((name, kind), id) = r.get()?;
+            if !matches!(kind, Kind::User | Kind::Trash { .. }) {
+                return Ok(Message::Other);
+            }
+            (id, Operation::RemoveSnapshot { name, kind })
+        }
+        op::UPDATE_FEATURES => {
+            let ((bits, enable), id): ((u64, bool), RequestId) = r.get()?;
+            if bits & !features::DEFAULT != 0 {
+                return Ok(Message::Other);
+            }
+            (id, Operation::Features { bits, enable })
+        }
+        op::REBUILD_OBJECT_MAP => (r.get()?, Operation::RebuildObjectMap),
+        op::RENAME => {
+            let (name, id) = r.get()?;
+            (id, Operation::Rename { name })
+        }
+        op::METADATA_UPDATE => {
+            let ((key, value), id) = r.get()?;
+            (id, Operation::Metadata { key, value })
+        }
+        _ => return Ok(Message::Other),
+    };
+    Ok(Message::Perform(id, operation))
 }
 
 /// The answer of the lock's holder: 0 or a negative errno. Others answer with nothing.
@@ -107,7 +214,22 @@ mod tests {
             Message::Request(client),
             Message::Header,
         ];
-        for message in all {
+        let id = RequestId { client, number: 9 };
+        let name = || "name".to_owned();
+        let operations = [
+            Operation::Flatten,
+            Operation::Resize { size: 5, may_shrink: true },
+            Operation::CreateSnapshot { name: name() },
+            Operation::RemoveSnapshot { name: name(), kind: Kind::Trash { name: name(), kind: 0 } },
+            Operation::Features { bits: features::FAST_DIFF, enable: false },
+            Operation::RebuildObjectMap,
+            Operation::Rename { name: name() },
+            Operation::Metadata { key: name(), value: None },
+        ];
+        let requests = operations.map(|operation| Message::Perform(id, operation));
+        let replies =
+            [Message::Progress { id, done: 1, total: 2 }, Message::Complete { id, result: -2 }];
+        for message in all.into_iter().chain(requests).chain(replies) {
             assert_eq!(Message::decode(&message.encode()), Ok(message));
         }
         assert_eq!(Message::decode(b""), Ok(Message::Header));

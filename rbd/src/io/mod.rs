@@ -10,6 +10,7 @@
 
 mod attend;
 mod change;
+mod forward;
 mod limits;
 mod lock;
 mod messages;
@@ -21,11 +22,13 @@ pub(crate) mod stripe;
 mod tests;
 mod whole;
 
+pub(crate) use lock::holder as lock_holder;
+pub(crate) use object_map::invalidate as invalidate_map;
 pub use whole::with_disk;
 
 use crate::calls::header;
 use crate::image::{self, At, Image, ImageRef, OpenError, Parent};
-use crate::{Cluster, Pool, features};
+use crate::{Cluster, Pool, features, support};
 use futures_util::future::{Either, select};
 use limits::{Limits, Way};
 use lock::Lock;
@@ -40,16 +43,6 @@ use std::rc::Rc;
 use std::time::Duration;
 use stripe::Layout;
 use types::SnapId;
-
-/// What a client has to know to write an image. Others are for reading only.
-const WRITABLE: u64 = features::LAYERING
-    | features::STRIPING
-    | features::EXCLUSIVE_LOCK
-    | features::OBJECT_MAP
-    | features::FAST_DIFF
-    | features::DEEP_FLATTEN
-    | features::DATA_POOL
-    | features::OPERATIONS;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum IoError {
@@ -96,10 +89,7 @@ impl std::fmt::Display for IoError {
         match self {
             Self::OutOfRange => write!(f, "beyond the end of the image"),
             Self::ReadOnly => write!(f, "the image is open for reading only"),
-            Self::Features(unknown) => {
-                write!(f, "the image has features that are not supported here: ")?;
-                write!(f, "{}", features::names(*unknown).join(", "))
-            }
+            Self::Features(refused) => support::describe(*refused, f),
             Self::Locked => write!(f, "another client has locked the image"),
             Self::Lost { errno } => {
                 write!(
@@ -128,6 +118,11 @@ struct State<C> {
     lock: Lock,
     /// Changes of data that are under way.
     changes: usize,
+    /// While this is not 0, no change begins.
+    pauses: usize,
+    /// A maintenance operation has its turn ([`Disk::paused`]).
+    is_maintained: bool,
+    requests: forward::Requests,
     objects: BTreeMap<u64, change::Use>,
     /// While the lock is held, and the map can be trusted.
     map: Option<ObjectMap>,
@@ -159,9 +154,7 @@ impl<C: Cluster> Disk<C> {
     /// For reading and writing. [`Disk::attend`] has to run as long as it is open.
     pub async fn open(pool: &Pool<C>, image: ImageRef<'_>) -> Result<Self, IoError> {
         let image = image::open(pool, image, At::Head).await?;
-        if image.features & !WRITABLE != 0 {
-            return Err(IoError::Features(image.features & !WRITABLE));
-        }
+        support::check_write(&image)?;
         let cluster = pool.cluster.clone();
         let client = match cluster.request(Request::Connect).await? {
             Completion::Connected { global_id, .. } => global_id,
@@ -186,9 +179,6 @@ impl<C: Cluster> Disk<C> {
     }
 
     async fn new(image: Image<C>, watch: Option<WatchId>, client: u64) -> Result<Self, IoError> {
-        if image.has(features::MIGRATING) {
-            return Err(IoError::Features(features::MIGRATING));
-        }
         let cluster = image.pool.cluster.clone();
         let lock = if image.has(features::EXCLUSIVE_LOCK) { Lock::Free } else { Lock::Needless };
         let limits = read_limits(&image).await?;
@@ -200,6 +190,9 @@ impl<C: Cluster> Disk<C> {
             is_unwatched: false,
             lock,
             changes: 0,
+            pauses: 0,
+            is_maintained: false,
+            requests: forward::Requests::default(),
             objects: BTreeMap::new(),
             map: None,
             limits,
@@ -217,6 +210,24 @@ impl<C: Cluster> Disk<C> {
     /// Bytes, as the header says now.
     pub async fn size(&self) -> Result<u64, IoError> {
         Ok(self.0.layers().await?[0].size)
+    }
+
+    /// Waits until the size is no longer `known`, and returns the new one. A disk that is open for reading is not
+    /// notified of changes.
+    pub async fn resized(&self, known: u64) -> Result<u64, IoError> {
+        loop {
+            let may_differ = |state: &State<C>| state.is_stale || state.image().size != known;
+            self.0.state.until(|state| may_differ(state).then_some(())).await;
+            let size = self.size().await?;
+            if size != known {
+                return Ok(size);
+            }
+        }
+    }
+
+    /// The image as its header says now.
+    pub(crate) async fn image(&self) -> Result<Rc<Image<C>>, IoError> {
+        Ok(self.0.layers().await?[0].clone())
     }
 
     /// The largest pieces that lie in one object.
@@ -258,30 +269,25 @@ impl<C: Cluster> Inner<C> {
             Ok(layers) => return Ok(layers),
             Err(old) => old,
         };
-        let mut layers = None;
+        let is_read = Cell::new(false);
+        // If this fails or is dropped, the next caller reads the header again.
         let _end = AtEnd(|| {
-            self.state.change(|state| state.is_reading = false);
+            self.state.change(|state| {
+                state.is_reading = false;
+                state.is_stale |= !is_read.get();
+            });
         });
-        let read = async {
-            let mut image = Image::clone(&old[0]);
-            image.refresh().await?;
-            let limits = read_limits(&image).await?;
-            Ok((read_layers(image, &old).await?, limits))
-        };
-        let result: Result<_, IoError> = read.await;
-        self.state.change(|state| match result {
-            Ok((read, limits)) => {
-                state.layers = Rc::new(read);
-                state.limits.replace(limits);
-                layers = Some(state.layers.clone());
-                Ok(())
-            }
-            Err(error) => {
-                state.is_stale = true;
-                Err(error)
-            }
-        })?;
-        Ok(layers.expect("it was read"))
+        let mut image = Image::clone(&old[0]);
+        image.refresh().await?;
+        let limits = read_limits(&image).await?;
+        let layers = Rc::new(read_layers(image, &old).await?);
+        self.state.change(|state| {
+            state.layers = layers.clone();
+            state.limits.replace(limits);
+            state.follow_features();
+        });
+        is_read.set(true);
+        Ok(layers)
     }
 
     /// Waits for the turn of a request under the image's limits.
@@ -326,6 +332,7 @@ async fn read_layers<C: Cluster>(
     image: Image<C>,
     known: &[Rc<Image<C>>],
 ) -> Result<Layers<C>, IoError> {
+    support::check_read(&image)?;
     let mut layers = vec![Rc::new(image)];
     while let Some(Parent { image, .. }) = layers[layers.len() - 1].parent.clone() {
         let depth = layers.len();
@@ -337,7 +344,9 @@ async fn read_layers<C: Cluster>(
         let pool = &layers[0].pool;
         let pool = Pool::new(pool.cluster.clone(), image.pool, &image.namespace);
         let at = At::SnapshotId(image.snapshot);
-        layers.push(Rc::new(image::open(&pool, ImageRef::Id(&image.id), at).await?));
+        let parent = image::open(&pool, ImageRef::Id(&image.id), at).await?;
+        support::check_read(&parent)?;
+        layers.push(Rc::new(parent));
     }
     Ok(layers)
 }

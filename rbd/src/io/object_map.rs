@@ -16,8 +16,6 @@ use std::collections::BTreeMap;
 use types::errno::EBUSY;
 use types::{Reader, SnapId, enc};
 
-const INVALID: u64 = features::flag::OBJECT_MAP_INVALID | features::flag::FAST_DIFF_INVALID;
-
 pub struct ObjectMap {
     count: u64,
     /// Two bits for each object, from the highest of each byte down.
@@ -94,9 +92,9 @@ pub async fn close<C: Cluster>(image: &Image<C>) -> Result<(), Failure> {
     Ok(())
 }
 
-async fn invalidate<C: Cluster>(image: &Image<C>, at: SnapId) -> Result<(), Failure> {
-    let mask =
-        if image.has(features::FAST_DIFF) { INVALID } else { features::flag::OBJECT_MAP_INVALID };
+/// Flags the map of the image or of a snapshot as invalid, so that no client trusts it until it is rebuilt.
+pub async fn invalidate<C: Cluster>(image: &Image<C>, at: SnapId) -> Result<(), Failure> {
+    let mask = features::invalid_flags(image.features);
     image.pool.write_when_full(&image.header(), vec![header::set_flags(at, mask, mask)]).await
 }
 
