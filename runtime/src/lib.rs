@@ -33,6 +33,7 @@ pub mod slabs;
 pub mod socket;
 pub mod tokio_driver;
 pub mod ublk;
+pub mod unix;
 pub mod uring;
 mod zones;
 

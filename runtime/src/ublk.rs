@@ -43,6 +43,16 @@ fn laid_out<const N: usize>(fields: &[(usize, &[u8])]) -> [u8; N] {
     all
 }
 
+/// Keeps the memory allocations of this thread, and of the threads that it starts later, from waiting for block I/O.
+/// Otherwise reclaim could wait for a write to the very device that they serve. It needs CAP_SYS_RESOURCE.
+pub fn become_io_flusher() -> io::Result<()> {
+    const PR_SET_IO_FLUSHER: libc::c_int = 57;
+    let (on, unused): (libc::c_ulong, libc::c_ulong) = (1, 0);
+    // SAFETY: this option of prctl takes only numbers, and touches no memory of the process.
+    let result = unsafe { libc::prctl(PR_SET_IO_FLUSHER, on, unused, unused, unused) };
+    if result < 0 { Err(io::Error::last_os_error()) } else { Ok(()) }
+}
+
 /// A device that this process has added. Dropping it removes the device, and waits for its [`Queues`] to be dropped.
 pub struct Control {
     file: File,

@@ -1,6 +1,7 @@
 //! `kermes rbd`: block images, from the command line.
 
 mod bench;
+mod defaults;
 mod diff;
 mod images;
 mod info;
@@ -19,6 +20,7 @@ use crate::progress::Progress;
 use anyhow::{Context, Result};
 use clap::{Args, Subcommand};
 use client::{Completion, Failure, Request};
+use defaults::Defaults;
 use names::{Name, Place, Usage};
 use rbd::io::IoError;
 use rbd::{At, Image, ImageRef, OpenError, Pool};
@@ -152,6 +154,7 @@ pub enum RbdCommand {
 struct Session {
     cluster: Cluster,
     place: Place,
+    defaults: Defaults,
     format: Format,
     no_progress: bool,
 }
@@ -189,9 +192,16 @@ fn exit_code(error: &anyhow::Error) -> u8 {
 }
 
 async fn run_command(args: RbdArgs) -> Result<()> {
+    if let RbdCommand::Serve(serve) = &args.command {
+        serve.prepare_process();
+    }
+    let cluster = args.connect.connect().await?;
+    let defaults = Defaults::read(&args.connect, &cluster).await?;
+    let pool = args.place.pool.or_else(|| defaults.pool().map(Into::into));
     let session = Session {
-        cluster: args.connect.connect().await?,
-        place: args.place,
+        cluster,
+        place: Place { pool, ..args.place },
+        defaults,
         format: args.format.format,
         no_progress: args.no_progress,
     };
@@ -224,7 +234,11 @@ async fn run_command(args: RbdArgs) -> Result<()> {
         RbdCommand::ImageMeta(command) => settings::metadata(s, command).await,
         RbdCommand::Config(command) => settings::config(s, command).await,
         RbdCommand::Namespace(command) => pools::namespace(s, command).await,
-        RbdCommand::Serve(args) => rbd_serve::serve(s.cluster.clone(), args).await,
+        RbdCommand::Serve(args) => {
+            let name = s.place.parse(&args.image)?;
+            let pool = s.pool_of(&name).await?;
+            rbd_serve::serve(&pool, &name.image, name.snapshot.as_deref(), args).await
+        }
         RbdCommand::Pool(command) => pools::pool(s, command).await,
     }
 }
@@ -249,6 +263,22 @@ impl Session {
         let pool = self.pool_of(name).await?;
         let image = rbd::open(&pool, ImageRef::Name(&name.image), At::Head).await;
         image.with_context(|| name.to_string())
+    }
+
+    /// An image of [`rbd::pools::images`], or `None` if it has just been removed.
+    async fn open_listed(
+        &self,
+        pool: &Pool<Cluster>,
+        name: &str,
+        id: &str,
+    ) -> Result<Option<Opened>> {
+        match rbd::open(pool, ImageRef::Id(id), At::Head).await {
+            Err(OpenError::NoSuchImage) => Ok(None),
+            // The directory has no name for an image whose removal was interrupted.
+            image => {
+                Ok(Some(Image { name: name.into(), ..image.with_context(|| name.to_owned())? }))
+            }
+        }
     }
 
     async fn pool_names(&self) -> Result<BTreeMap<PoolId, String>> {

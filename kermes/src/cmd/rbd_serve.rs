@@ -4,16 +4,16 @@ mod nbd;
 mod ublk;
 mod vhost;
 
-use super::connect::{Cluster, pool_id};
-use anyhow::{Context, Result, anyhow};
+use super::connect::Cluster;
+use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
 use clap::Args;
 use nbd::Export;
 use rbd::io::{Disk, IoError};
 use rbd::{At, ImageRef, Pool};
-use std::fs::Permissions;
+use std::fs::{Metadata, Permissions};
 use std::io::ErrorKind;
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::{FileTypeExt, MetadataExt, PermissionsExt};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, UnixListener};
@@ -47,10 +47,10 @@ pub struct ServeArgs {
     pub image: String,
     #[command(flatten)]
     pub at: Address,
-    /// Queues that a virtual machine or the kernel may have
-    #[arg(long, value_name = "COUNT", default_value_t = vhost::QUEUES_MAX, conflicts_with = "nbd")]
+    /// The most queues that a virtual machine (256 by default) or the kernel (8 by default) may have
+    #[arg(long, value_name = "COUNT", conflicts_with = "nbd")]
     #[arg(value_parser = clap::value_parser!(u16).range(1..=i64::from(vhost::QUEUES_MAX)))]
-    pub queues: u16,
+    pub queues: Option<u16>,
     /// Refuse writes
     #[arg(long)]
     pub read_only: bool,
@@ -71,28 +71,30 @@ pub struct Address {
     pub ublk: bool,
 }
 
-/// Pool, namespace, image and snapshot.
-fn parse(spec: &str) -> Result<(&str, &str, &str, Option<&str>)> {
-    let (path, snapshot) = match spec.split_once('@') {
-        Some((path, snapshot)) => (path, Some(snapshot)),
-        None => (spec, None),
-    };
-    match path.split('/').collect::<Vec<_>>()[..] {
-        [image] => Ok(("rbd", "", image, snapshot)),
-        [pool, image] => Ok((pool, "", image, snapshot)),
-        [pool, namespace, image] => Ok((pool, namespace, image, snapshot)),
-        _ => Err(anyhow!("'{spec}' is not POOL/[NAMESPACE/]IMAGE[@SNAPSHOT]")),
+impl ServeArgs {
+    /// To be called before the process starts a thread.
+    pub fn prepare_process(&self) {
+        if self.at.ublk
+            && let Err(e) = runtime::ublk::become_io_flusher()
+        {
+            eprintln!(
+                "kermes: PR_SET_IO_FLUSHER needs CAP_SYS_RESOURCE; the device may deadlock when memory is low: {e}"
+            );
+        }
     }
 }
 
-pub async fn serve(cluster: Cluster, args: ServeArgs) -> Result<()> {
-    let (pool, namespace, name, snapshot) = parse(&args.image)?;
-    let id = pool_id(&cluster, pool).await?;
-    let (pool, image) = (Pool::new(cluster, id, namespace), ImageRef::Name(name));
+pub async fn serve(
+    pool: &Pool<Cluster>,
+    name: &str,
+    snapshot: Option<&str>,
+    args: ServeArgs,
+) -> Result<()> {
+    let image = ImageRef::Name(name);
     let disk = match snapshot {
-        Some(snapshot) => Disk::open_read_only(&pool, image, At::Snapshot(snapshot)).await,
-        None if args.read_only => Disk::open_read_only(&pool, image, At::Head).await,
-        None => Disk::open(&pool, image).await,
+        Some(snapshot) => Disk::open_read_only(pool, image, At::Snapshot(snapshot)).await,
+        None if args.read_only => Disk::open_read_only(pool, image, At::Head).await,
+        None => Disk::open(pool, image).await,
     };
     let disk = disk.with_context(|| args.image.clone())?;
     let attended = disk.clone();
@@ -112,9 +114,12 @@ pub async fn serve(cluster: Cluster, args: ServeArgs) -> Result<()> {
         }
     };
     let result = match (&args.at.nbd, &args.at.vhost_user_blk) {
-        (_, Some(path)) => first_of(vhost::serve(path, args.queues, &export), end).await,
+        (_, Some(path)) => {
+            let queues = args.queues.unwrap_or(vhost::QUEUES_MAX);
+            first_of(vhost::serve(path, queues, &export), end).await
+        }
         (Some(at), None) => first_of(accept(at, &export), end).await,
-        (None, None) => ublk::serve(args.queues, &export, end).await,
+        (None, None) => ublk::serve(args.queues.unwrap_or(ublk::QUEUES), &export, end).await,
     };
     disk.close().await;
     result
@@ -144,30 +149,40 @@ fn is_path(at: &str) -> bool {
     at.contains('/') || !at.contains(':')
 }
 
-/// Goes with its server.
-struct SocketFile<'a>(&'a str);
+/// The file of a socket, which is removed with its server unless something else has taken its path.
+struct SocketFile<'a> {
+    path: &'a str,
+    inode: u64,
+}
 impl Drop for SocketFile<'_> {
     fn drop(&mut self) {
-        let _ = std::fs::remove_file(self.0);
+        let is_ours = |file: Metadata| file.file_type().is_socket() && file.ino() == self.inode;
+        if std::fs::symlink_metadata(self.path).is_ok_and(is_ours) {
+            let _ = std::fs::remove_file(self.path);
+        }
     }
 }
 
-/// For this user alone. The socket of a server that is gone is replaced.
-fn bind(path: &str) -> std::io::Result<UnixListener> {
-    if let Err(e) = std::os::unix::net::UnixStream::connect(path)
-        && e.kind() == ErrorKind::ConnectionRefused
-    {
-        std::fs::remove_file(path)?;
+/// Listens for this user alone. The socket of a dead server is replaced, and any other file is left alone.
+fn bind(path: &str) -> Result<(UnixListener, SocketFile<'_>)> {
+    if let Ok(existing) = std::fs::symlink_metadata(path) {
+        // A connection to a regular file is refused just like one to a dead socket.
+        ensure!(existing.file_type().is_socket(), "it exists and is not a socket");
+        if let Err(e) = std::os::unix::net::UnixStream::connect(path)
+            && e.kind() == ErrorKind::ConnectionRefused
+        {
+            std::fs::remove_file(path)?;
+        }
     }
     let listener = UnixListener::bind(path)?;
+    let file = SocketFile { path, inode: std::fs::symlink_metadata(path)?.ino() };
     std::fs::set_permissions(path, Permissions::from_mode(0o600))?;
-    Ok(listener)
+    Ok((listener, file))
 }
 
 async fn accept(at: &str, export: &Export) -> Result<()> {
     if is_path(at) {
-        let listener = bind(at).with_context(|| at.to_owned())?;
-        let _file = SocketFile(at);
+        let (listener, _file) = bind(at).with_context(|| at.to_owned())?;
         println!("serving {} at nbd+unix:///?socket={at}", export.name);
         loop {
             let (stream, _) = listener.accept().await?;
@@ -195,16 +210,4 @@ fn attend(
             eprintln!("kermes: a client of the block device: {e:#}");
         }
     });
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn images_are_named_as_rbd_names_them() {
-        assert_eq!(parse("disk").unwrap(), ("rbd", "", "disk", None));
-        assert_eq!(parse("p/n/disk@s").unwrap(), ("p", "n", "disk", Some("s")));
-        assert!(parse("a/b/c/d").is_err());
-    }
 }

@@ -1,12 +1,13 @@
 //! Images come, change and go.
 
-use super::Session;
 use super::names::{Name, usage};
+use super::{Opened, Session};
+use crate::cmd::connect::Cluster;
 use anyhow::{Context, Result};
 use clap::Args;
 use rbd::create::Options;
 use rbd::image::Stripe;
-use rbd::{features, parent, resize as sizes, trash};
+use rbd::{Pool, features, parent, resize as sizes, trash};
 
 /// `10G`, `512M`, `1.5T` is not taken; a number alone is in MiB, as rbd has it.
 pub fn parse_size(text: &str) -> Result<u64, String> {
@@ -16,7 +17,7 @@ pub fn parse_size(text: &str) -> Result<u64, String> {
     }
 }
 
-/// What an image is made of, for `create` and `clone`.
+/// What an image is made of, for the commands that create one.
 #[derive(Debug, Args)]
 pub struct ShapeArgs {
     /// Bytes of a data object: 4K to 32M, a power of two; 4M by default
@@ -44,22 +45,40 @@ pub fn parse_feature(name: &str) -> Result<u64, String> {
 }
 
 impl ShapeArgs {
-    pub async fn options(&self, s: &Session, size: u64, order: u8) -> Result<Options> {
-        let order = match self.object_size {
-            None => order,
-            Some(bytes) if bytes.is_power_of_two() => bytes.ilog2() as u8,
-            Some(bytes) => return usage(format!("--object-size {bytes} is not a power of two")),
+    /// The options for a new image in `pool`. What is not specified is taken from `model`, the parent or source of the
+    /// image, or else from the settings. As in librbd, the data pool is never taken from `model`.
+    pub(super) async fn options(
+        &self,
+        s: &Session,
+        pool: &Pool<Cluster>,
+        size: u64,
+        model: Option<&Opened>,
+    ) -> Result<Options> {
+        let defaults = s.defaults.in_pool(pool).await?;
+        let order = match (self.object_size, model) {
+            (Some(bytes), _) if bytes.is_power_of_two() => bytes.ilog2() as u8,
+            (Some(bytes), _) => {
+                return usage(format!("--object-size {bytes} is not a power of two"));
+            }
+            (None, Some(model)) => model.order,
+            (None, None) => defaults.order()?,
         };
-        let features = match &self.image_feature[..] {
-            [] => features::DEFAULT,
-            some => some.iter().fold(0, |all, feature| all | feature),
+        let features = match (&self.image_feature[..], model) {
+            ([], Some(model)) => model.features & features::DEFAULT,
+            ([], None) => defaults.features()?,
+            (some, _) => some.iter().fold(0, |all, feature| all | feature),
         };
-        let data_pool = match &self.data_pool {
+        let data_pool = match self.data_pool.as_deref().or(defaults.data_pool()) {
             Some(name) => Some(s.pool(name, "").await?.id),
             None => None,
         };
-        let stripe = self.stripe_unit.zip(self.stripe_count);
-        let stripe = stripe.map(|(unit, count)| Stripe { unit, count });
+        let stripe = match (self.stripe_unit.zip(self.stripe_count), model) {
+            (Some((unit, count)), _) => Some(Stripe { unit, count }),
+            (None, Some(model)) => Some(model.stripe).filter(|stripe| {
+                model.has(features::STRIPING) && stripe.unit.ilog2() <= u32::from(order)
+            }),
+            (None, None) => defaults.stripe()?,
+        };
         Ok(Options { size, order, features, stripe, data_pool })
     }
 }
@@ -79,7 +98,7 @@ pub struct CreateArgs {
 pub async fn create(s: &Session, args: CreateArgs) -> Result<()> {
     let name = s.place.without_snapshot(args.image.as_deref())?;
     let pool = s.pool_of(&name).await?;
-    let options = args.shape.options(s, args.size, 22).await?;
+    let options = args.shape.options(s, &pool, args.size, None).await?;
     let made = rbd::create::create(&pool, &name.image, &options).await;
     made.with_context(|| format!("create {name}")).map(drop)
 }
@@ -87,7 +106,15 @@ pub async fn create(s: &Session, args: CreateArgs) -> Result<()> {
 pub async fn remove(s: &Session, image: Option<&str>) -> Result<()> {
     let name = s.place.without_snapshot(image)?;
     let pool = s.pool_of(&name).await?;
-    let removed = trash::remove_image(&pool, &name.image, &s.progress("removing")).await;
+    let remove = async || trash::remove_image(&pool, &name.image, &s.progress("removing")).await;
+    let removed = match s.defaults.in_pool(&pool).await?.keep_removed()? {
+        Some(keep) => match trash::move_image(&pool, &name.image, keep).await {
+            // Only the rest of an interrupted removal can have this name.
+            Err(rbd::Error::Open(rbd::OpenError::NoSuchImage)) => remove().await,
+            moved => moved,
+        },
+        None => remove().await,
+    };
     removed.with_context(|| format!("rm {name}"))
 }
 
@@ -140,7 +167,9 @@ pub async fn clone(s: &Session, args: CloneArgs) -> Result<()> {
     let (from, _) = s.place.with_snapshot(Some(&args.parent))?;
     let name = s.place.parse(&args.clone)?;
     let image = s.open(&from).await?;
-    let options = args.shape.options(s, image.size, image.order).await?;
-    let made = parent::clone(&image, &s.pool_of(&name).await?, &name.image, &options).await;
+    let pool = s.pool_of(&name).await?;
+    let options = args.shape.options(s, &pool, image.size, Some(&image)).await?;
+    let format = s.defaults.in_pool(&pool).await?.clone_format()?;
+    let made = parent::clone_as(&image, &pool, &name.image, &options, format).await;
     made.with_context(|| format!("clone {from} {name}")).map(drop)
 }

@@ -7,7 +7,7 @@ use client::Watcher;
 use rbd::calls::lock::{self, Kind as LockKind};
 use rbd::calls::snapshots::{Kind, Protection};
 use rbd::calls::{clones::ParentImage, header};
-use rbd::{At, ImageRef, OpenError, Pool, features, guard, parent, pools};
+use rbd::{At, ImageRef, Pool, features, guard, parent, pools};
 use serde_json::{Map, Value, json};
 
 fn operations(bits: u64) -> Vec<&'static str> {
@@ -166,11 +166,7 @@ pub async fn list(s: &Session, pool: Option<&str>, long: bool) -> Result<()> {
     }
     let (mut values, mut rows) = (Vec::new(), Vec::new());
     for (name, id) in images {
-        let image = match rbd::open(&pool, ImageRef::Id(&id), At::Head).await {
-            // It has just gone.
-            Err(OpenError::NoSuchImage) => continue,
-            image => image.with_context(|| name.clone())?,
-        };
+        let Some(image) = s.open_listed(&pool, &name, &id).await? else { continue };
         let lock = pool.ask(&image.header(), lock::get_info(lock::NAME)).await?;
         let lock = match lock.kind {
             _ if lock.holders.is_empty() => "",

@@ -23,7 +23,7 @@ pub fn usage<T>(text: impl Into<String>) -> Result<T> {
 /// some of them, so these have ids of their own.
 #[derive(Debug, Clone, clap::Args)]
 pub struct Place {
-    /// Pool of images whose names do not say one; 'rbd' by default
+    /// Pool of images whose names do not say one; by default the setting rbd_default_pool, or 'rbd'
     #[arg(id = "pool_option", short = 'p', long = "pool", value_name = "POOL", global = true)]
     pub pool: Option<String>,
     /// Namespace within the pool

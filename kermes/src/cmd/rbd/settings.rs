@@ -8,7 +8,7 @@ use clap::Subcommand;
 use client::Failure;
 use rbd::calls::header;
 use rbd::calls::lock::{self as locks, Kind, NAME};
-use rbd::{features, found, guard, parent};
+use rbd::{features, found, guard, parent, support};
 use serde_json::{Map, Value, json};
 
 #[derive(Debug, Subcommand)]
@@ -24,7 +24,7 @@ pub enum LockCommand {
     /// List the locks of an image
     #[command(visible_alias = "list")]
     Ls { image: Option<String> },
-    /// Take a lock away; `lock ls` says who has it
+    /// Blocklist the holder of a lock and remove the lock; `lock ls` shows the holder
     #[command(visible_alias = "remove")]
     Rm {
         #[arg(value_names = ["IMAGE", "LOCK_ID", "LOCKER"], num_args = 2..=3, required = true)]
@@ -54,6 +54,10 @@ pub async fn lock(s: &Session, command: LockCommand) -> Result<()> {
             let holder = lock.holders.keys().find(is_it).ok_or(Failure::Errno(-2));
             let holder =
                 holder.with_context(|| format!("lock rm {name}: {locker} has no '{id}'"))?;
+            if s.defaults.in_pool(&image.pool).await?.blocklists_on_break_lock()? {
+                let fenced = guard::blocklist(&s.cluster, &lock.holders[holder].addr).await;
+                fenced.with_context(|| format!("lock rm {name}: blocklist {locker}"))?;
+            }
             let op = locks::break_lock(NAME, holder);
             Ok(image.pool.write(&image.header(), vec![op]).await?)
         }
@@ -147,6 +151,7 @@ pub enum MetaCommand {
 }
 
 async fn set(image: &Opened, key: &str, value: &str) -> Result<()> {
+    support::check_header_change(image).await.map_err(rbd::Error::from)?;
     let values = [(key.to_owned(), value.to_owned())].into();
     image.pool.write(&image.header(), vec![header::set_metadata(&values)]).await?;
     Ok(guard::changed(image).await?)
@@ -158,6 +163,7 @@ async fn get(image: &Opened, key: &str) -> Result<Option<String>> {
 
 /// ENOENT for a key that is not there, which the cluster does not mind.
 async fn unset(image: &Opened, key: &str) -> Result<()> {
+    support::check_header_change(image).await.map_err(rbd::Error::from)?;
     if get(image, key).await?.is_none() {
         return Err(Failure::Errno(-2).into());
     }

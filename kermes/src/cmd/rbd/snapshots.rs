@@ -110,6 +110,7 @@ async fn rename(s: &Session, from: &str, to: &str) -> Result<()> {
 async fn set_limit(s: &Session, image: Option<&str>, limit: u64) -> Result<()> {
     let name = s.place.without_snapshot(image)?;
     let image = s.open(&name).await?;
+    rbd::support::check_header_change(&image).await.map_err(rbd::Error::from)?;
     let set = image.pool.write(&image.header(), vec![calls::set_limit(limit)]).await;
     set.with_context(|| format!("snap limit {name}"))?;
     Ok(guard::changed(&image).await?)

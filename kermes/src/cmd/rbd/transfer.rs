@@ -1,14 +1,16 @@
 //! Whole images, from and to files and other images.
 
-use super::names::usage;
+use super::images::ShapeArgs;
+use super::names::{Name, usage};
 use super::{Opened, Session};
 use crate::cmd::connect::Cluster;
 use anyhow::{Context, Result};
 use bytes::Bytes;
 use clap::{Args, Subcommand};
-use rbd::create::{Options, create};
+use rbd::calls::header;
+use rbd::create::create;
 use rbd::io::{Disk, IoError, with_disk};
-use rbd::{At, ImageRef, Pool, features, resize};
+use rbd::{At, ImageRef, Pool, parent, resize};
 use std::collections::VecDeque;
 use std::fs::File;
 use std::io::{Read, Seek, SeekFrom, Write};
@@ -149,7 +151,7 @@ pub struct ImportArgs {
     /// [POOL/[NAMESPACE/]]IMAGE; by default the file's name
     target: Option<String>,
     #[command(flatten)]
-    shape: super::images::ShapeArgs,
+    shape: ShapeArgs,
 }
 
 fn read_chunk(source: &mut dyn Read) -> std::io::Result<Bytes> {
@@ -176,7 +178,7 @@ pub async fn import(s: &Session, args: ImportArgs) -> Result<()> {
         }
     };
     let pool = s.pool_of(&name).await?;
-    let options = args.shape.options(s, size.unwrap_or(FIRST_SIZE), 22).await?;
+    let options = args.shape.options(s, &pool, size.unwrap_or(FIRST_SIZE), None).await?;
     let id = create(&pool, &name.image, &options).await.with_context(|| name.to_string())?;
     let progress = s.progress("importing");
     let filled = fill(&pool, &id, &mut *source, size, &progress).await;
@@ -234,21 +236,28 @@ pub struct CopyArgs {
     source: String,
     /// [POOL/[NAMESPACE/]]IMAGE
     target: String,
+    #[command(flatten)]
+    shape: ShapeArgs,
 }
 
-fn shape_of(image: &Opened) -> Options {
-    let stripe = Some(image.stripe);
-    // Those that follow from the rest are added again.
-    let features = image.features & features::DEFAULT;
-    let data_pool = (image.data.id != image.pool.id).then_some(image.data.id);
-    Options { size: image.size, order: image.order, features, stripe, data_pool }
+/// Opens the source of a copy, and creates the empty target. Returns the source, and the target's pool and ID.
+async fn begin_copy(
+    s: &Session,
+    from: &Name,
+    to: &Name,
+    shape: &ShapeArgs,
+) -> Result<(Opened, Pool<Cluster>, String)> {
+    let (image, pool) = (s.open(from).await?, s.pool_of(to).await?);
+    // A source that cannot be read must not leave a target behind.
+    Source::open(&image).await.with_context(|| from.to_string())?;
+    let options = shape.options(s, &pool, image.size, Some(&image)).await?;
+    let id = create(&pool, &to.image, &options).await.with_context(|| to.to_string())?;
+    Ok((image, pool, id))
 }
 
 pub async fn copy(s: &Session, args: CopyArgs) -> Result<()> {
     let (from, to) = (s.place.parse(&args.source)?, s.place.parse(&args.target)?);
-    let image = s.open(&from).await?;
-    let pool = s.pool_of(&to).await?;
-    create(&pool, &to.image, &shape_of(&image)).await.with_context(|| to.to_string())?;
+    let (image, pool, id) = begin_copy(s, &from, &to, &args.shape).await?;
     let progress = s.progress("copying");
     let copied = with_disk(&pool, ImageRef::Name(&to.image), async |disk: &Disk<Cluster>| {
         let (mut source, mut target) = (Source::open(&image).await?, Target::new(disk, 0));
@@ -262,7 +271,10 @@ pub async fn copy(s: &Session, args: CopyArgs) -> Result<()> {
             progress(target.offset, image.size);
         }
         let finished = target.finish().await;
-        result.and(finished)
+        result.and(finished)?;
+        // Metadata come last, because they may limit the rate of writes.
+        let metadata = header::set_metadata(&parent::inherited_metadata(&image).await?);
+        anyhow::Ok(pool.write(&rbd::image::header_object(&id), vec![metadata]).await?)
     })
     .await;
     if copied.is_err() {
@@ -283,13 +295,15 @@ pub enum DeepCommand {
         /// Changes nothing; Debian's rbd keeps the parent without it
         #[arg(long)]
         flatten: bool,
+        #[command(flatten)]
+        shape: ShapeArgs,
     },
 }
 
-pub async fn deep(s: &Session, DeepCommand::Cp { source, target, .. }: DeepCommand) -> Result<()> {
+pub async fn deep(s: &Session, command: DeepCommand) -> Result<()> {
+    let DeepCommand::Cp { source, target, shape, .. } = command;
     let (from, to) = (s.place.parse(&source)?, s.place.without_snapshot(Some(&target))?);
-    let (image, pool) = (s.open(&from).await?, s.pool_of(&to).await?);
-    let id = create(&pool, &to.image, &shape_of(&image)).await.with_context(|| to.to_string())?;
+    let (image, pool, id) = begin_copy(s, &from, &to, &shape).await?;
     let copied = rbd::copy::deep(&image, &pool, &id, &s.progress("copying")).await;
     copied.with_context(|| format!("deep cp {from} {to}, which is left unfinished"))
 }

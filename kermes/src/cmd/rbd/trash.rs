@@ -3,8 +3,9 @@
 use super::{Session, print};
 use anyhow::{Context, Result};
 use clap::Subcommand;
+use client::Failure;
 use rbd::calls::directory::{Removed, Source};
-use rbd::trash;
+use rbd::{Error, trash};
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -46,7 +47,7 @@ pub enum TrashCommand {
         #[arg(long)]
         force: bool,
     },
-    /// Remove all images whose time is over
+    /// Remove all images that users have moved to the trash and whose time is over
     Purge {
         /// [POOL[/NAMESPACE]]
         pool: Option<String>,
@@ -66,13 +67,13 @@ pub async fn run(s: &Session, command: TrashCommand) -> Result<()> {
             let name = s.place.parse(&image_id)?;
             let pool = s.pool_of(&name).await?;
             let restored = trash::restore(&pool, &name.image, s.place.image.as_deref()).await;
-            restored.with_context(|| format!("trash restore {name}"))
+            restored.map_err(explain).with_context(|| format!("trash restore {name}"))
         }
         TrashCommand::Rm { image_id, force } => {
             let name = s.place.parse(&image_id)?;
             let pool = s.pool_of(&name).await?;
             let removed = trash::remove(&pool, &name.image, force, &s.progress("removing")).await;
-            removed.with_context(|| format!("trash rm {name}"))
+            removed.map_err(explain).with_context(|| format!("trash rm {name}"))
         }
         TrashCommand::Purge { pool } => purge(s, pool.as_deref()).await,
     }
@@ -83,14 +84,54 @@ async fn purge(s: &Session, pool: Option<&str>) -> Result<()> {
     let pool = s.pool(&pool, &namespace).await?;
     let now = rbd::Cluster::now(&s.cluster);
     let progress = s.progress("removing images");
-    let images = trash::list(&pool).await?;
-    let due: Vec<_> = images.iter().filter(|(_, removed)| removed.until <= now).collect();
-    for (done, (id, removed)) in (1..).zip(&due) {
-        let gone = trash::remove(&pool, id, false, &|_, _| ()).await;
-        gone.with_context(|| format!("trash purge: {id}, {}", removed.name))?;
-        progress(done, due.len() as u64);
+    let mut due = trash::list(&pool).await?;
+    // Other entries belong to a migration, to mirroring, or to a removal in progress.
+    due.retain(|(_, removed)| is_users(removed) && removed.until <= now);
+    let total = due.len() as u64;
+    let mut done = 0;
+    // A parent can be removed only after its clones, so images that were refused are tried again.
+    loop {
+        let (before, mut refused, mut errors) = (done, Vec::new(), Vec::new());
+        for (id, removed) in due {
+            match trash::remove(&pool, &id, false, &|_, _| ()).await {
+                Ok(()) | Err(Error::NotInTrash) => {
+                    done += 1;
+                    progress(done, total);
+                }
+                Err(error) => {
+                    errors.push(
+                        explain(error).context(format!("trash purge: {id}, {}", removed.name)),
+                    );
+                    refused.push((id, removed));
+                }
+            }
+        }
+        if done == before || refused.is_empty() {
+            let mut errors = errors.into_iter();
+            let first = errors.next();
+            errors.for_each(|error| eprintln!("kermes: {error:#}"));
+            return first.map_or(Ok(()), Err);
+        }
+        due = refused;
     }
-    Ok(())
+}
+
+fn is_users(removed: &Removed) -> bool {
+    matches!(removed.source, Source::User | Source::UserParent)
+}
+
+/// Adds the reason to the bare errors with which the state of a trash entry is refused.
+fn explain(error: Error) -> anyhow::Error {
+    let reason = match error {
+        Error::Cluster(Failure::Errno(-117)) => {
+            "its move to the trash has not finished; repeat that"
+        }
+        Error::Cluster(Failure::Errno(-16 | -22)) => {
+            "a move, restore or removal of it has not finished; repeat that"
+        }
+        _ => return error.into(),
+    };
+    anyhow::Error::from(error).context(reason)
 }
 
 fn source(source: Source) -> &'static str {
@@ -107,8 +148,7 @@ fn source(source: Source) -> &'static str {
 async fn list(s: &Session, pool: Option<&str>, all: bool, long: bool) -> Result<()> {
     let (pool, namespace) = s.place.pool_and_namespace(pool)?;
     let mut images = trash::list(&s.pool(&pool, &namespace).await?).await?;
-    images
-        .retain(|(_, removed)| all || matches!(removed.source, Source::User | Source::UserParent));
+    images.retain(|(_, removed)| all || is_users(removed));
     let now = rbd::Cluster::now(&s.cluster);
     let status = |removed: &Removed| match removed.until > now {
         true => format!("protected until {}", print::time(removed.until)),

@@ -59,11 +59,11 @@ pub async fn usage_of(s: &Session, args: UsageArgs) -> Result<()> {
         used.with_context(|| format!("du {name}"))?;
     } else {
         for (name, id) in pools::images(&pool).await.context("du")? {
-            let image = match rbd::open(&pool, ImageRef::Id(&id), At::Head).await {
-                // It has just gone.
-                Err(OpenError::NoSuchImage) => continue,
-                image => image.with_context(|| name.clone())?,
-            };
+            let Some(image) = s.open_listed(&pool, &name, &id).await? else { continue };
+            if let Err(why) = rbd::support::check_read(&image) {
+                eprintln!("warning: {name} is not counted: {why}");
+                continue;
+            }
             report.add(&image, None, &args).await.with_context(|| format!("du {name}"))?;
         }
     }
@@ -74,6 +74,7 @@ pub async fn usage_of(s: &Session, args: UsageArgs) -> Result<()> {
 impl Report {
     /// An image with its snapshots, or those up to `last`.
     async fn add(&mut self, image: &Opened, last: Option<&str>, args: &UsageArgs) -> Result<()> {
+        rbd::support::check_read(image)?;
         let find = |name: &str| image.snapshot_named(name).ok_or(OpenError::NoSuchSnapshot);
         let id_of = |name: Option<&str>| name.map(|name| find(name).map(|s| s.info.id)).transpose();
         let last = id_of(last)?;

@@ -7,7 +7,7 @@ use bytes::{Bytes, BytesMut};
 use rbd::io::{Disk, IoError};
 use std::sync::Arc;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader, BufWriter};
-use tokio::sync::{Semaphore, mpsc};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
 /// The most that one request may read or write.
 const PAYLOAD_MAX: u32 = 32 << 20;
@@ -89,13 +89,14 @@ pub async fn serve(
     if !negotiate(&mut read, &mut write, &export).await? {
         return Ok(());
     }
-    let (replies, mut to_write) = mpsc::unbounded_channel::<(Bytes, Bytes)>();
+    let (replies, mut to_write) = mpsc::unbounded_channel::<Reply>();
     let writer = tokio::task::spawn_local(async move {
         let mut write = BufWriter::with_capacity(64 << 10, write);
         while let Some(mut reply) = to_write.recv().await {
             loop {
-                write.write_all(&reply.0).await?;
-                write.write_all(&reply.1).await?;
+                write.write_all(&reply.head).await?;
+                write.write_all(&reply.data).await?;
+                drop(reply);
                 // Replies that are there together leave together.
                 let Ok(next) = to_write.try_recv() else { break };
                 reply = next;
@@ -215,11 +216,19 @@ struct Request {
     len: u32,
 }
 
+struct Reply {
+    head: Vec<u8>,
+    data: Bytes,
+    /// The request's share of [`PAGES_MAX`]. It is held until the reply is written, so that a client that reads slowly
+    /// cannot make replies pile up.
+    _pages: OwnedSemaphorePermit,
+}
+
 /// Takes requests, and runs them side by side.
 async fn transmit(
     read: &mut (impl AsyncRead + Unpin),
     export: &Export,
-    replies: &mpsc::UnboundedSender<(Bytes, Bytes)>,
+    replies: &mpsc::UnboundedSender<Reply>,
 ) -> Result<()> {
     let room = Arc::new(Semaphore::new(PAGES_MAX as usize));
     loop {
@@ -262,8 +271,7 @@ async fn transmit(
             head.extend(REPLY_MAGIC.to_be_bytes());
             head.extend(errno.to_be_bytes());
             head.extend(handle.to_be_bytes());
-            let _ = replies.send((head.into(), data));
-            drop(taken);
+            let _ = replies.send(Reply { head, data, _pages: taken });
         });
     }
 }

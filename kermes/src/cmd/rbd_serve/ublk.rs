@@ -11,6 +11,9 @@ use std::rc::Rc;
 use std::sync::Arc;
 use tokio::task::{JoinSet, spawn_blocking};
 
+/// The default number of queues.
+pub const QUEUES: u16 = 8;
+
 /// Serves until `end`, and after it until the kernel has written what it has cached.
 pub async fn serve(
     queues: u16,

@@ -1,67 +1,72 @@
 //! A disk of a virtual machine: virtio-blk (Virtio 1.2, 5.2) over vhost-user (QEMU's docs/interop/vhost-user.rst).
 //!
-//! The threads of `vhost-user-backend` talk with the machine's monitor and wait for the guest. They pass on that
+//! One thread talks with the machine's monitor and waits for the guest (`connection.rs`). It passes on that
 //! there are requests; the thread of the image's client takes them from the rings and puts them back, so that
 //! nothing of a request crosses threads. Data are copied once, between the guest's memory and a buffer of the client.
 
+mod connection;
 mod device;
+mod inflight;
 mod request;
 mod rings;
 
+use super::bind;
 use super::nbd::Export;
-use super::{SocketFile, bind};
 use anyhow::{Context, Result, anyhow};
-use device::{Device, Memory};
+use connection::Device;
+use device::Memory;
 use rings::Rings;
 use std::rc::Rc;
+use std::time::Duration;
 use tokio::sync::mpsc;
-use vhost::vhost_user::{Error as ProtocolError, Listener};
-use vhost_user_backend::{Error, VhostUserDaemon};
+use vhost::vhost_user::Error;
 use vm_memory::GuestMemoryMmap;
 
-/// Queues of one machine.
-pub const QUEUES_MAX: u16 = 8;
+/// Queues of one machine. QEMU wants one for each CPU, and vhost-user numbers them with eight bits.
+pub const QUEUES_MAX: u16 = 256;
 /// Events on their way to the client's thread. Threads that have more wait.
 const EVENTS_MAX: usize = 64;
+/// The delay before a header that could not be read is read again.
+const RETRY: Duration = Duration::from_secs(1);
 
 /// Serves one machine after the other.
 pub async fn serve(path: &str, queues: u16, export: &Export) -> Result<()> {
-    let listener = bind(path).with_context(|| path.to_owned())?.into_std()?;
-    listener.set_nonblocking(false)?;
-    let _file = SocketFile(path);
-    let mut listener = Listener::from(listener);
+    let (listener, _file) = bind(path).with_context(|| path.to_owned())?;
     println!("serving {} at {path} (vhost-user-blk)", export.name);
     loop {
+        let socket = listener.accept().await?.0.into_std()?;
+        socket.set_nonblocking(false)?;
         let (events, mut received) = mpsc::channel(EVENTS_MAX);
         let memory = Memory::new(GuestMemoryMmap::new());
-        let device = Device::new(&export.disk, queues, events);
-        let rings = Rc::new(Rings::new(export, queues, memory.clone()));
+        let device = Device::new(export.disk.is_read_only(), queues, memory.clone(), events)?;
+        let rings = Rc::new(Rings::new(export, queues, memory));
+        let resizes = tokio::task::spawn_local(announce_resizes(export.clone(), rings.clone()));
         // A thread of its own, and not one of the runtime, which would wait for it when the program ends.
-        let machine = std::thread::spawn(move || {
-            let result = attend(&mut listener, device, memory);
-            (listener, result)
-        });
+        let machine = std::thread::spawn(move || connection::serve(socket, device));
         while let Some(event) = received.recv().await {
             rings.handle(event);
         }
+        resizes.abort();
         // Writes of a machine that is gone end before the next one reads.
         rings.idle().await;
-        let (returned, result) = machine.join().map_err(|_| anyhow!("vhost-user has failed"))?;
-        result?;
-        listener = returned;
+        match machine.join().map_err(|_| anyhow!("vhost-user has failed"))? {
+            Ok(()) | Err(Error::Disconnected | Error::PartialMessage) => {}
+            Err(error) => eprintln!("kermes: a virtual machine with the image: {error}"),
+        }
     }
 }
 
-/// Waits for a machine, and until it leaves.
-fn attend(listener: &mut Listener, device: Device, memory: Memory) -> Result<()> {
-    let failed = |error: Error| anyhow!("vhost-user: {error}");
-    let mut daemon = VhostUserDaemon::new("vhost-user".into(), device, memory).map_err(failed)?;
-    daemon.start(listener).map_err(failed)?;
-    match daemon.wait() {
-        Ok(())
-        | Err(Error::HandleRequest(ProtocolError::Disconnected | ProtocolError::PartialMessage)) => {
+async fn announce_resizes(export: Export, rings: Rc<Rings>) {
+    let mut known = None;
+    loop {
+        let size = match known {
+            None => export.disk.size().await,
+            Some(known) => export.disk.resized(known).await,
+        };
+        match size {
+            Ok(size) if known.replace(size).is_some() => rings.announce_resize(),
+            Ok(_) => {}
+            Err(_) => tokio::time::sleep(RETRY).await,
         }
-        Err(error) => eprintln!("kermes: a virtual machine with the image: {error}"),
     }
-    Ok(())
 }

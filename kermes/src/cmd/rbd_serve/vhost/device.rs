@@ -1,19 +1,13 @@
 //! What a machine's monitor is told of the disk, and what the client's thread is told of the machine.
 
-use super::super::super::connect::Cluster;
+use super::inflight::Record;
 use super::request::{DISCARD_MAX, SECTOR, SEGMENT_BYTES_MAX, SEGMENTS_MAX};
-use rbd::io::Disk;
-use std::io;
+use std::os::unix::net::UnixStream;
 use std::sync::mpsc as replies;
-use tokio::sync::mpsc;
-use vhost::vhost_user::message::{VhostUserProtocolFeatures, VhostUserVirtioFeatures};
-use vhost_user_backend::{VhostUserBackend, VringMutex};
+use vhost::vhost_user::message::VhostUserVirtioFeatures;
+use vhost_user_backend::VringMutex;
 use virtio_bindings::{virtio_blk as blk, virtio_config, virtio_ring};
 use vm_memory::{GuestMemoryAtomic, GuestMemoryMmap};
-use vmm_sys_util::epoll::EventSet;
-use vmm_sys_util::event::{
-    EventConsumer, EventFlag, EventNotifier, new_event_consumer_and_notifier,
-};
 
 pub type Memory = GuestMemoryAtomic<GuestMemoryMmap>;
 pub type Ring = VringMutex<Memory>;
@@ -31,29 +25,13 @@ pub enum Event {
     Stop { queue: usize, done: replies::Sender<()> },
     /// Bytes of the image.
     Size(replies::Sender<u64>),
+    /// Where each queue records its requests in flight.
+    Records(Vec<Record>),
+    /// The socket for requests to the monitor.
+    Channel(UnixStream),
 }
 
-/// The disk of one machine.
-#[derive(Clone)]
-pub struct Device {
-    features: u64,
-    queues: u16,
-    events: mpsc::Sender<Event>,
-}
-
-impl Device {
-    pub fn new(disk: &Disk<Cluster>, queues: u16, events: mpsc::Sender<Event>) -> Self {
-        Self { features: features(disk.is_read_only()), queues, events }
-    }
-
-    fn ask<T>(&self, question: impl FnOnce(replies::Sender<T>) -> Event) -> Option<T> {
-        let (reply, answer) = replies::channel();
-        self.events.blocking_send(question(reply)).ok()?;
-        answer.recv().ok()
-    }
-}
-
-fn features(is_read_only: bool) -> u64 {
+pub fn features(is_read_only: bool) -> u64 {
     let changes = [blk::VIRTIO_BLK_F_DISCARD, blk::VIRTIO_BLK_F_WRITE_ZEROES];
     let all = [
         virtio_config::VIRTIO_F_VERSION_1,
@@ -71,7 +49,7 @@ fn features(is_read_only: bool) -> u64 {
 }
 
 /// `struct virtio_blk_config` up to the fields of discards and zeros (Virtio 1.2, 5.2.4), little endian.
-fn configuration(size: u64, queues: u16) -> Vec<u8> {
+pub fn configuration(size: u64, queues: u16) -> Vec<u8> {
     let sectors_max = (DISCARD_MAX / SECTOR) as u32;
     let mut config = (size / SECTOR).to_le_bytes().to_vec();
     config.extend(SEGMENT_BYTES_MAX.to_le_bytes());
@@ -89,70 +67,6 @@ fn configuration(size: u64, queues: u16) -> Vec<u8> {
     // Zeros: the longest, segments, and that they may take no space.
     [sectors_max, 1, 1].iter().for_each(|field: &u32| config.extend(field.to_le_bytes()));
     config
-}
-
-impl VhostUserBackend for Device {
-    type Bitmap = ();
-    type Vring = Ring;
-
-    fn num_queues(&self) -> usize {
-        self.queues.into()
-    }
-
-    fn max_queue_size(&self) -> usize {
-        RING_MAX
-    }
-
-    fn features(&self) -> u64 {
-        self.features
-    }
-
-    fn protocol_features(&self) -> VhostUserProtocolFeatures {
-        VhostUserProtocolFeatures::CONFIG
-            | VhostUserProtocolFeatures::MQ
-            | VhostUserProtocolFeatures::REPLY_ACK
-            | VhostUserProtocolFeatures::CONFIGURE_MEM_SLOTS
-    }
-
-    /// Rings know it themselves.
-    fn set_event_idx(&self, _enabled: bool) {}
-
-    /// Rings and requests look it up.
-    fn update_memory(&self, _memory: Memory) -> io::Result<()> {
-        Ok(())
-    }
-
-    /// Fields that are not known are zeros. An answer that is empty is an error.
-    fn get_config(&self, offset: u32, size: u32) -> Vec<u8> {
-        let Some(bytes) = self.ask(Event::Size) else { return Vec::new() };
-        let config = configuration(bytes, self.queues);
-        let known = config.into_iter().chain(std::iter::repeat(0));
-        known.skip(offset as usize).take(size as usize).collect()
-    }
-
-    fn exit_event(&self, _thread: usize) -> Option<(EventConsumer, EventNotifier)> {
-        new_event_consumer_and_notifier(EventFlag::NONBLOCK | EventFlag::CLOEXEC).ok()
-    }
-
-    fn stop_vring(&self, queue: u32) -> io::Result<()> {
-        self.ask(|done| Event::Stop { queue: queue as usize, done });
-        Ok(())
-    }
-
-    fn handle_event(
-        &self,
-        queue: u16,
-        _events: EventSet,
-        rings: &[Ring],
-        _thread: usize,
-    ) -> io::Result<()> {
-        let queue = usize::from(queue);
-        if let Some(ring) = rings.get(queue) {
-            // Without the client's thread the program ends.
-            let _ = self.events.blocking_send(Event::Kick { queue, ring: ring.clone() });
-        }
-        Ok(())
-    }
 }
 
 #[cfg(test)]

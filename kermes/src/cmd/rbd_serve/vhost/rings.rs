@@ -2,14 +2,20 @@
 
 use super::super::nbd::Export;
 use super::device::{Event, Memory, RING_MAX, Ring};
+use super::inflight::Record;
 use super::request::{Chain, Target};
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
+use std::io::Write;
+use std::os::unix::net::UnixStream;
 use std::rc::Rc;
 use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use vhost_user_backend::VringT;
-use virtio_queue::QueueT;
-use vm_memory::GuestAddressSpace;
+use vhost::vhost_user::message::BackendReq;
+use vhost_user_backend::{VringState, VringT};
+use virtio_queue::{QueueOwnedT, QueueT};
+use vm_memory::{
+    Address, Bytes, GuestAddress, GuestAddressSpace, GuestMemoryBackend, GuestRegionMmap,
+};
 
 /// Requests of one queue that are under way: a full ring, and one that is given back but still has to tell the guest.
 const UNDER_WAY_MAX: usize = RING_MAX + 1;
@@ -18,6 +24,7 @@ pub struct Rings {
     target: Target,
     memory: Memory,
     queues: Vec<Queue>,
+    channel: RefCell<Option<UnixStream>>,
 }
 
 struct Queue {
@@ -25,6 +32,10 @@ struct Queue {
     slots: Arc<Semaphore>,
     /// A request is about to tell the guest of all that were given back.
     is_telling: Cell<bool>,
+    /// `None` if the monitor does not track requests in flight.
+    record: RefCell<Option<Record>>,
+    /// The record was consulted since the ring was started.
+    is_recovered: Cell<bool>,
 }
 
 impl Rings {
@@ -32,8 +43,11 @@ impl Rings {
         let queue = |_| Queue {
             slots: Arc::new(Semaphore::new(UNDER_WAY_MAX)),
             is_telling: Cell::new(false),
+            record: RefCell::new(None),
+            is_recovered: Cell::new(false),
         };
-        Self { target: Target::new(export), memory, queues: (0..queues).map(queue).collect() }
+        let queues = (0..queues).map(queue).collect();
+        Self { target: Target::new(export), memory, queues, channel: RefCell::new(None) }
     }
 
     pub fn handle(self: &Rc<Self>, event: Event) {
@@ -43,9 +57,15 @@ impl Rings {
                 let rings = self.clone();
                 tokio::task::spawn_local(async move {
                     rings.queues[queue].idle().await;
+                    rings.queues[queue].is_recovered.set(false);
                     let _ = done.send(());
                 });
             }
+            Event::Records(records) => {
+                let mut records = records.into_iter();
+                self.queues.iter().for_each(|queue| *queue.record.borrow_mut() = records.next());
+            }
+            Event::Channel(channel) => *self.channel.borrow_mut() = Some(channel),
             Event::Size(reply) => {
                 let disk = self.target.disk.clone();
                 tokio::task::spawn_local(async move {
@@ -58,6 +78,54 @@ impl Rings {
         }
     }
 
+    /// Tells the monitor to read the configuration again. It then interrupts the guest, which sees the new capacity.
+    pub fn announce_resize(&self) {
+        let Some(channel) = &mut *self.channel.borrow_mut() else { return };
+        // Version 1 of the protocol, without a payload or a reply.
+        let header = [u32::from(BackendReq::CONFIG_CHANGE_MSG), 1, 0];
+        if let Err(e) = channel.write_all(header.map(u32::to_ne_bytes).as_flattened()) {
+            eprintln!("kermes: the virtual machine was not notified of the new size: {e}");
+        }
+    }
+
+    /// Starts the requests again that an earlier server took from the ring and did not complete.
+    fn recover(self: &Rc<Self>, queue: usize, ring: &Ring, state: &mut VringState<Memory>) {
+        let used = state.get_queue().next_used();
+        let record = self.queues[queue].record.borrow();
+        let Some(heads) = record.as_ref().and_then(|record| record.recover(used)) else { return };
+        // The monitor only knows how many requests were completed.
+        state.get_queue_mut().set_next_avail(used.wrapping_add(heads.len() as u16));
+        let chains = self.chains(state.get_queue(), &heads).unwrap_or_default();
+        if chains.len() != heads.len() {
+            eprintln!("kermes: the requests in flight in queue {queue} cannot be recovered");
+        }
+        for chain in chains {
+            let Ok(slot) = self.queues[queue].slots.clone().try_acquire_owned() else { break };
+            tokio::task::spawn_local(self.clone().run(queue, ring.clone(), chain, slot));
+        }
+        // The earlier server may have died between completing a request and interrupting the guest.
+        let _ = state.signal_used_queue();
+    }
+
+    /// The descriptor chains of `queue` that begin at `heads`. `virtio-queue` makes chains only from an available ring,
+    /// so this puts the heads in a private one beyond the end of the guest's memory.
+    fn chains(&self, queue: &virtio_queue::Queue, heads: &[u16]) -> Option<Vec<Chain>> {
+        let guest = self.memory.memory();
+        let start =
+            GuestAddress(guest.last_addr().0.checked_add(1)?.checked_next_multiple_of(4096)?);
+        let region = GuestRegionMmap::from_range(start, 4 * RING_MAX, None).ok()?;
+        let memory = Memory::new(guest.insert_region(Arc::new(region)).ok()?).memory();
+        // The ring's flags, its index, and its entries.
+        for (at, field) in (0..).zip([0, heads.len() as u16].iter().chain(heads)) {
+            memory.write_obj(field.to_le(), start.checked_add(2 * at)?).ok()?;
+        }
+        let mut private = virtio_queue::Queue::new(queue.size()).ok()?;
+        private.try_set_desc_table_address(GuestAddress(queue.desc_table())).ok()?;
+        private.try_set_avail_ring_address(start).ok()?;
+        private.set_ready(true);
+        Some(private.iter(memory).ok()?.collect())
+    }
+
     /// Waits until none of the machine's requests is under way.
     pub async fn idle(&self) {
         for queue in &self.queues {
@@ -68,8 +136,11 @@ impl Rings {
     /// Starts all requests that are in the ring.
     fn take(self: &Rc<Self>, queue: usize, ring: &Ring) {
         let mut state = ring.get_mut();
-        if !state.is_enabled() {
+        if !state.is_enabled() || !state.get_queue().ready() {
             return;
+        }
+        if !self.queues[queue].is_recovered.replace(true) {
+            self.recover(queue, ring, &mut state);
         }
         let mut is_first = true;
         loop {
@@ -80,6 +151,7 @@ impl Rings {
                 && let Some(chain) =
                     state.get_queue_mut().pop_descriptor_chain(self.memory.memory())
             {
+                self.queues[queue].note(|record| record.taken(chain.head_index()));
                 tokio::task::spawn_local(self.clone().run(queue, ring.clone(), chain, slot));
                 taken += 1;
             }
@@ -102,7 +174,14 @@ impl Rings {
         let head = chain.head_index();
         let written = self.target.run(chain).await;
         // What the guest named as a request may be none: there is nothing to give back then.
-        if ring.add_used(head, written).is_ok() {
+        let is_returned = {
+            let mut state = ring.get_mut();
+            self.queues[queue].note(|record| record.completing(head));
+            let added = state.add_used(head, written);
+            self.queues[queue].note(|record| record.completed(head, state.get_queue().next_used()));
+            added.is_ok()
+        };
+        if is_returned {
             self.queues[queue].tell(&ring).await;
         }
         drop(slot);
@@ -110,6 +189,12 @@ impl Rings {
 }
 
 impl Queue {
+    fn note(&self, change: impl FnOnce(&Record)) {
+        if let Some(record) = &*self.record.borrow() {
+            change(record);
+        }
+    }
+
     async fn idle(&self) {
         let all = self.slots.acquire_many(UNDER_WAY_MAX as u32).await;
         drop(all.expect("it is never closed"));

@@ -1,0 +1,377 @@
+//! The connection to a virtual machine monitor: one thread that serves its messages and waits for the guest's kicks.
+//!
+//! The crate `vhost` parses the messages. The event loop of `vhost-user-backend` is not used, because it is limited to
+//! 64 queues and supports neither in-flight tracking nor configuration changes.
+
+use super::device::{self, Event, Memory, RING_MAX, Ring};
+use super::inflight::{self, Record};
+use std::fs::File;
+use std::io::{self, Write};
+use std::os::fd::{AsRawFd, OwnedFd};
+use std::os::unix::net::UnixStream;
+use std::sync::{Arc, Mutex, mpsc as replies};
+use tokio::sync::mpsc;
+use vhost::VhostUserMemoryRegionBase;
+use vhost::vhost_user::message::{
+    FrontendReq, VhostTransferStateDirection, VhostTransferStatePhase, VhostUserConfigFlags,
+    VhostUserHeaderFlag, VhostUserInflight, VhostUserLog, VhostUserMemoryRegion,
+    VhostUserProtocolFeatures, VhostUserShMemConfig, VhostUserSharedMsg,
+    VhostUserSingleMemoryRegion, VhostUserVirtioFeatures, VhostUserVringAddrFlags,
+    VhostUserVringState,
+};
+use vhost::vhost_user::{
+    BackendReqHandler, Error, GpuBackend, Result, VhostUserBackendReqHandlerMut,
+};
+use vhost_user_backend::VringT;
+use virtio_bindings::virtio_ring::VIRTIO_RING_F_EVENT_IDX;
+use virtio_queue::QueueT;
+use vm_memory::{GuestAddress, GuestAddressSpace, GuestMemoryMmap, GuestRegionMmap};
+use vmm_sys_util::epoll::{ControlOperation, Epoll, EpollEvent, EventSet};
+use vmm_sys_util::sock_ctrl_msg::ScmSocket;
+
+/// The epoll token of the socket. The token of a kick is the number of its queue.
+const SOCKET: u64 = u64::MAX;
+/// The limit of memory regions that KVM has.
+const REGIONS_MAX: u64 = 509;
+const UNSUPPORTED: Error = Error::InvalidOperation("not supported");
+
+/// Serves a monitor until it disconnects.
+pub fn serve(socket: UnixStream, device: Device) -> Result<()> {
+    let epoll = device.epoll.clone();
+    let readable = EpollEvent::new(EventSet::IN, SOCKET);
+    epoll.ctl(ControlOperation::Add, socket.as_raw_fd(), readable).map_err(Error::SocketError)?;
+    let device = Arc::new(Mutex::new(device));
+    let locked = || device.lock().expect("only this thread uses it");
+    let stream = socket.try_clone().map_err(Error::SocketError)?;
+    let mut messages = BackendReqHandler::from_stream(stream, device.clone());
+    loop {
+        // One event at a time, because a message may replace the descriptor that the next event is for.
+        let mut event = [EpollEvent::default()];
+        match epoll.wait(-1, &mut event) {
+            Err(e) if e.kind() == io::ErrorKind::Interrupted => continue,
+            waited => waited.map_err(Error::SocketError)?,
+        };
+        match event[0].data() {
+            SOCKET => match receive_channel(&socket).map_err(Error::SocketError)? {
+                Some(channel) => locked().send(Event::Channel(channel)),
+                None => messages.handle_request()?,
+            },
+            queue => locked().on_kick(queue as u32)?,
+        }
+    }
+}
+
+/// Receives the next message if it carries the channel for requests to the monitor. `vhost` would keep the channel to
+/// itself, and cannot send a configuration change on it.
+fn receive_channel(mut socket: &UnixStream) -> io::Result<Option<UnixStream>> {
+    let request = u32::from(FrontendReq::SET_BACKEND_REQ_FD);
+    let mut header = [0; 12];
+    let len = runtime::unix::peek(socket, &mut header)?;
+    let field = |at: usize| u32::from_ne_bytes(header[at..at + 4].try_into().expect("four bytes"));
+    if len != header.len() || field(0) != request || field(8) != 0 {
+        return Ok(None);
+    }
+    let needs_reply = field(4) & VhostUserHeaderFlag::NEED_REPLY.bits() != 0;
+    let (_, file) = socket.recv_with_fd(&mut header)?;
+    let channel = UnixStream::from(OwnedFd::from(file.ok_or(io::ErrorKind::InvalidData)?));
+    channel.set_nonblocking(true)?;
+    if needs_reply {
+        // Version 1 of the protocol, and eight bytes of zeros for success.
+        let reply = [request, 1 | VhostUserHeaderFlag::REPLY.bits(), 8, 0, 0];
+        socket.write_all(reply.map(u32::to_ne_bytes).as_flattened())?;
+    }
+    Ok(Some(channel))
+}
+
+/// What a monitor has set up.
+pub struct Device {
+    features: u64,
+    memory: Memory,
+    /// Where the monitor has the guest's memory: it names rings by its own addresses.
+    regions: Vec<VhostUserMemoryRegion>,
+    rings: Vec<Ring>,
+    epoll: Arc<Epoll>,
+    events: mpsc::Sender<Event>,
+}
+
+impl Device {
+    pub fn new(
+        is_read_only: bool,
+        queues: u16,
+        memory: Memory,
+        events: mpsc::Sender<Event>,
+    ) -> io::Result<Self> {
+        let ring = |_| Ring::new(memory.clone(), RING_MAX as u16).map_err(io::Error::other);
+        let rings = (0..queues).map(ring).collect::<io::Result<_>>()?;
+        let (features, epoll) = (device::features(is_read_only), Arc::new(Epoll::new()?));
+        Ok(Self { features, memory, regions: Vec::new(), rings, epoll, events })
+    }
+
+    fn send(&self, event: Event) {
+        // Without the client's thread the program ends.
+        let _ = self.events.blocking_send(event);
+    }
+
+    fn ask<T>(&self, question: impl FnOnce(replies::Sender<T>) -> Event) -> Result<T> {
+        let (reply, answer) = replies::channel();
+        self.send(question(reply));
+        answer.recv().map_err(|_| Error::BackendInternalError)
+    }
+
+    fn ring(&self, queue: impl Into<u32>) -> Result<&Ring> {
+        self.rings.get(queue.into() as usize).ok_or(Error::InvalidParam)
+    }
+
+    fn on_kick(&self, queue: u32) -> Result<()> {
+        match self.ring(queue)?.read_kick() {
+            Err(e) if e.kind() != io::ErrorKind::WouldBlock => Err(Error::ReqHandlerError(e)),
+            _ => self.poll(queue),
+        }
+    }
+
+    /// Has the client's thread look for requests, if the ring is started.
+    fn poll(&self, queue: u32) -> Result<()> {
+        let ring = self.ring(queue)?;
+        let is_started = ring.get_ref().get_queue().ready();
+        if is_started {
+            self.send(Event::Kick { queue: queue as usize, ring: ring.clone() });
+        }
+        Ok(())
+    }
+
+    /// Closing the old descriptor would not take it out of the epoll set, because the monitor still has it open.
+    fn replace_kick(&self, queue: u32, kick: Option<File>) -> Result<()> {
+        let ring = self.ring(queue)?;
+        let control = |operation| {
+            let Some(fd) = ring.get_ref().get_kick().as_ref().map(AsRawFd::as_raw_fd) else {
+                return Ok(());
+            };
+            let event = EpollEvent::new(EventSet::IN, queue.into());
+            self.epoll.ctl(operation, fd, event).map_err(Error::ReqHandlerError)
+        };
+        control(ControlOperation::Delete)?;
+        ring.set_kick(kick);
+        control(ControlOperation::Add)
+    }
+
+    fn guest_address(&self, address: u64) -> Result<u64> {
+        let within = |region: &VhostUserMemoryRegion| {
+            let offset = address.checked_sub(region.user_addr)?;
+            (offset < region.memory_size).then(|| region.guest_phys_addr.checked_add(offset))?
+        };
+        self.regions.iter().find_map(within).ok_or(Error::InvalidParam)
+    }
+
+    fn replace_memory(&self, memory: GuestMemoryMmap) {
+        self.memory.lock().expect("only this thread locks it").replace(memory);
+    }
+}
+
+fn map(region: &VhostUserMemoryRegion, file: File) -> Result<GuestRegionMmap> {
+    let address = GuestAddress(region.guest_phys_addr);
+    GuestRegionMmap::new(region.mmap_region(file)?, address).ok_or(Error::InvalidParam)
+}
+
+fn failed(error: impl std::error::Error + Send + Sync + 'static) -> Error {
+    Error::ReqHandlerError(io::Error::other(error))
+}
+
+impl VhostUserBackendReqHandlerMut for Device {
+    fn set_owner(&mut self) -> Result<()> {
+        Ok(())
+    }
+
+    fn reset_owner(&mut self) -> Result<()> {
+        Ok(())
+    }
+
+    fn get_features(&mut self) -> Result<u64> {
+        Ok(self.features)
+    }
+
+    fn set_features(&mut self, features: u64) -> Result<()> {
+        if features & !self.features != 0 {
+            return Err(Error::InvalidParam);
+        }
+        for ring in &self.rings {
+            ring.set_queue_event_idx(features & 1 << VIRTIO_RING_F_EVENT_IDX != 0);
+            // Without protocol features there is no message that enables a ring.
+            if features & VhostUserVirtioFeatures::PROTOCOL_FEATURES.bits() == 0 {
+                ring.set_enabled(true);
+            }
+        }
+        Ok(())
+    }
+
+    fn get_protocol_features(&mut self) -> Result<VhostUserProtocolFeatures> {
+        Ok(VhostUserProtocolFeatures::CONFIG
+            | VhostUserProtocolFeatures::MQ
+            | VhostUserProtocolFeatures::REPLY_ACK
+            | VhostUserProtocolFeatures::CONFIGURE_MEM_SLOTS
+            | VhostUserProtocolFeatures::BACKEND_REQ
+            | VhostUserProtocolFeatures::INFLIGHT_SHMFD)
+    }
+
+    fn set_protocol_features(&mut self, _features: u64) -> Result<()> {
+        Ok(())
+    }
+
+    fn get_queue_num(&mut self) -> Result<u64> {
+        Ok(self.rings.len() as u64)
+    }
+
+    /// Fields that are not known are zeros.
+    fn get_config(&mut self, offset: u32, size: u32, _: VhostUserConfigFlags) -> Result<Vec<u8>> {
+        let config = device::configuration(self.ask(Event::Size)?, self.rings.len() as u16);
+        let known = config.into_iter().chain(std::iter::repeat(0));
+        Ok(known.skip(offset as usize).take(size as usize).collect())
+    }
+
+    fn set_config(&mut self, _offset: u32, _data: &[u8], _: VhostUserConfigFlags) -> Result<()> {
+        Ok(())
+    }
+
+    fn get_max_mem_slots(&mut self) -> Result<u64> {
+        Ok(REGIONS_MAX)
+    }
+
+    fn set_mem_table(
+        &mut self,
+        regions: &[VhostUserMemoryRegion],
+        files: Vec<File>,
+        _postcopy: Option<bool>,
+    ) -> Result<Option<Vec<VhostUserMemoryRegionBase>>> {
+        let mut memory = GuestMemoryMmap::new();
+        for (region, file) in regions.iter().zip(files) {
+            memory = memory.insert_region(Arc::new(map(region, file)?)).map_err(failed)?;
+        }
+        self.replace_memory(memory);
+        self.regions = regions.to_vec();
+        Ok(None)
+    }
+
+    fn add_mem_region(
+        &mut self,
+        region: &VhostUserSingleMemoryRegion,
+        file: File,
+        _postcopy: Option<bool>,
+    ) -> Result<Option<VhostUserMemoryRegionBase>> {
+        let memory = self.memory.memory().insert_region(Arc::new(map(region, file)?));
+        self.replace_memory(memory.map_err(failed)?);
+        self.regions.push(**region);
+        Ok(None)
+    }
+
+    fn remove_mem_region(&mut self, region: &VhostUserSingleMemoryRegion) -> Result<()> {
+        let (address, size) = (region.guest_phys_addr, region.memory_size);
+        let removed = self.memory.memory().remove_region(GuestAddress(address), size);
+        self.replace_memory(removed.map_err(failed)?.0);
+        self.regions.retain(|other| { other.guest_phys_addr } != address);
+        Ok(())
+    }
+
+    fn get_inflight_fd(&mut self, shape: &VhostUserInflight) -> Result<(VhostUserInflight, File)> {
+        let size = inflight::size_bytes(shape) as u64;
+        let shape = VhostUserInflight::new(size, 0, shape.num_queues, shape.queue_size);
+        Ok((shape, runtime::unix::memory_file(size).map_err(Error::ReqHandlerError)?))
+    }
+
+    fn set_inflight_fd(&mut self, shape: &VhostUserInflight, file: File) -> Result<()> {
+        self.send(Event::Records(Record::map(shape, file).map_err(Error::ReqHandlerError)?));
+        Ok(())
+    }
+
+    fn set_vring_num(&mut self, queue: u32, size: u32) -> Result<()> {
+        let size = u16::try_from(size).map_err(failed)?;
+        self.ring(queue)?.get_mut().get_queue_mut().try_set_size(size).map_err(failed)
+    }
+
+    fn set_vring_addr(
+        &mut self,
+        queue: u32,
+        _flags: VhostUserVringAddrFlags,
+        descriptors: u64,
+        used: u64,
+        available: u64,
+        _log: u64,
+    ) -> Result<()> {
+        let ring = self.ring(queue)?;
+        let [descriptors, used, available] =
+            [descriptors, used, available].map(|address| self.guest_address(address));
+        ring.set_queue_info(descriptors?, available?, used?).map_err(failed)?;
+        ring.set_queue_next_used(ring.queue_used_idx().map_err(failed)?);
+        Ok(())
+    }
+
+    fn set_vring_base(&mut self, queue: u32, base: u32) -> Result<()> {
+        self.ring(queue)?.set_queue_next_avail(base as u16);
+        Ok(())
+    }
+
+    /// Stops the ring, after its requests have completed.
+    fn get_vring_base(&mut self, queue: u32) -> Result<VhostUserVringState> {
+        let ring = self.ring(queue)?;
+        ring.set_queue_ready(false);
+        self.replace_kick(queue, None)?;
+        self.ask(|done| Event::Stop { queue: queue as usize, done })?;
+        ring.set_call(None);
+        Ok(VhostUserVringState::new(queue, ring.queue_next_avail().into()))
+    }
+
+    /// Starts the ring. It is polled at once, because an earlier server may have consumed the guest's last kick.
+    fn set_vring_kick(&mut self, queue: u8, kick: Option<File>) -> Result<()> {
+        self.replace_kick(queue.into(), kick)?;
+        self.ring(queue)?.set_queue_ready(true);
+        self.poll(queue.into())
+    }
+
+    /// The guest is interrupted once, because requests may have completed while there was no way to tell it.
+    fn set_vring_call(&mut self, queue: u8, call: Option<File>) -> Result<()> {
+        let ring = self.ring(queue)?;
+        ring.set_call(call);
+        let is_started = ring.get_ref().get_queue().ready();
+        if is_started { ring.signal_used_queue().map_err(Error::ReqHandlerError) } else { Ok(()) }
+    }
+
+    fn set_vring_err(&mut self, queue: u8, _err: Option<File>) -> Result<()> {
+        self.ring(queue).map(drop)
+    }
+
+    fn set_vring_enable(&mut self, queue: u32, enable: bool) -> Result<()> {
+        self.ring(queue)?.set_enabled(enable);
+        self.poll(queue)
+    }
+
+    fn reset_device(&mut self) -> Result<()> {
+        Err(UNSUPPORTED)
+    }
+
+    fn set_gpu_socket(&mut self, _: GpuBackend) -> Result<()> {
+        Err(UNSUPPORTED)
+    }
+
+    fn get_shared_object(&mut self, _: VhostUserSharedMsg) -> Result<File> {
+        Err(UNSUPPORTED)
+    }
+
+    fn set_device_state_fd(
+        &mut self,
+        _: VhostTransferStateDirection,
+        _: VhostTransferStatePhase,
+        _: File,
+    ) -> Result<Option<File>> {
+        Err(UNSUPPORTED)
+    }
+
+    fn check_device_state(&mut self) -> Result<()> {
+        Err(UNSUPPORTED)
+    }
+
+    fn get_shmem_config(&mut self) -> Result<VhostUserShMemConfig> {
+        Err(UNSUPPORTED)
+    }
+
+    fn set_log_base(&mut self, _: &VhostUserLog, _: File) -> Result<()> {
+        Err(UNSUPPORTED)
+    }
+}

@@ -1,0 +1,28 @@
+//! System calls that a vhost-user back end needs, and that the standard library has no stable interface for.
+
+use std::fs::File;
+use std::io;
+use std::os::fd::{AsRawFd, FromRawFd};
+use std::os::unix::net::UnixStream;
+
+/// Copies the next bytes of `socket` to `buf` and leaves them, with any file descriptors, to be received.
+pub fn peek(socket: &UnixStream, buf: &mut [u8]) -> io::Result<usize> {
+    // SAFETY: the kernel writes at most `buf.len()` bytes to `buf`, which is borrowed for the call.
+    let len = unsafe {
+        libc::recv(socket.as_raw_fd(), buf.as_mut_ptr().cast(), buf.len(), libc::MSG_PEEK)
+    };
+    usize::try_from(len).map_err(|_| io::Error::last_os_error())
+}
+
+/// Creates an anonymous file of zeros in memory, which another process can map.
+pub fn memory_file(size_bytes: u64) -> io::Result<File> {
+    // SAFETY: the name is a C string that outlives the call.
+    let fd = unsafe { libc::memfd_create(c"kermes".as_ptr(), libc::MFD_CLOEXEC) };
+    if fd < 0 {
+        return Err(io::Error::last_os_error());
+    }
+    // SAFETY: the descriptor was just created, and has no other owner.
+    let file = unsafe { File::from_raw_fd(fd) };
+    file.set_len(size_bytes)?;
+    Ok(file)
+}
