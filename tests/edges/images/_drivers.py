@@ -1,0 +1,234 @@
+"""Each operation of the differential test, once through librbd and once through Kermes.
+
+A driver works in one RADOS namespace. It keeps images open after I/O, so that it still holds their exclusive locks when the
+other driver comes to them. A method returns what is to be compared, or raises an error with an errno."""
+import struct
+
+from _clients import Nbd, kermes
+from _state import RBD, image_ids
+
+import rbd
+
+FEATURES = {1: "layering", 4: "exclusive-lock", 8: "object-map", 16: "fast-diff", 32: "deep-flatten"}
+
+
+def feature_names(bits):
+    return ",".join(name for bit, name in FEATURES.items() if bits & bit)
+
+
+class Driver:
+    def __init__(self, io):
+        self.io, self.handles = io, {}
+
+    def disk(self, name):
+        if name not in self.handles:
+            self.handles[name] = self.open(name)
+        return self.handles[name]
+
+    def close(self):
+        while self.handles:
+            self.handles.popitem()[1].close()
+
+    def write(self, name, offset, data):
+        self.disk(name).write(data, offset)
+
+    def zero(self, name, offset, size):
+        self.disk(name).write_zeroes(offset, size)
+
+    def read(self, name, offset, size):
+        return self.disk(name).read(offset, size)
+
+    def backup(self, name, start, end):
+        """Returns the data at `end`, rebuilt from the data at `start` and the diff between them."""
+        size, changes = self.diff(name, start, end)
+        data = bytearray(self.export(name, start) if start else b"")[:size].ljust(size, b"\0")
+        for offset, piece in changes:
+            data[offset:offset + len(piece)] = piece
+        return bytes(data)
+
+    def trash_id(self, name):
+        return image_ids(self.io)["trash/" + name]
+
+
+class Librbd(Driver):
+    def open(self, name):
+        return rbd.Image(self.io, name)
+
+    def disk(self, name):
+        image = super().disk(name)
+        # librbd checks the range of a request before it reads a header that another client has changed.
+        image.size()
+        return image
+
+    def on(self, name, method, *arguments):
+        if name in self.handles:
+            getattr(self.handles[name], method)(*arguments)
+        else:
+            with self.open(name) as image:
+                getattr(image, method)(*arguments)
+
+    def create(self, name, size, shape):
+        RBD.create(self.io, name, size, **shape)
+
+    def clone(self, name, snapshot, child, shape):
+        RBD.clone(self.io, name, snapshot, self.io, child, **shape)
+
+    def copy(self, name, target):
+        # While librbd holds a clone's lock, its copy skips what only the parent has.
+        with rbd.Image(self.io, name, read_only=True) as image:
+            image.copy(self.io, target)
+
+    def remove(self, name):
+        RBD.remove(self.io, name)
+
+    def rename(self, name, target):
+        RBD.rename(self.io, name, target)
+
+    def resize(self, name, size, may_shrink):
+        self.on(name, "resize", size, may_shrink)
+
+    def flatten(self, name):
+        self.on(name, "flatten")
+
+    def features(self, name, bits, enable):
+        self.on(name, "update_features", bits, enable)
+
+    def snap(self, name, verb, snapshot):
+        self.on(name, {"rm": "remove_snap"}.get(verb, verb + "_snap"), snapshot)
+
+    def snap_rename(self, name, snapshot, target):
+        self.on(name, "rename_snap", snapshot, target)
+
+    def snap_limit(self, name, limit):
+        self.on(name, "set_snap_limit", limit)
+
+    def rollback(self, name, snapshot):
+        self.on(name, "rollback_to_snap", snapshot)
+
+    def metadata(self, name, key, value):
+        self.on(name, *(["metadata_set", key, value] if value else ["metadata_remove", key]))
+
+    def trash_move(self, name, seconds):
+        RBD.trash_move(self.io, name, seconds)
+
+    def trash_restore(self, name):
+        RBD.trash_restore(self.io, self.trash_id(name), name)
+
+    def trash_remove(self, name, force):
+        RBD.trash_remove(self.io, self.trash_id(name), force)
+
+    def trash_purge(self):
+        RBD.trash_purge(self.io)
+
+    def export(self, name, snapshot):
+        with rbd.Image(self.io, name, snapshot, read_only=True) as image:
+            return image.read(0, image.size()) if image.size() else b""
+
+    def diff(self, name, start, end):
+        data, extents = self.export(name, end), []
+        with rbd.Image(self.io, name, end, read_only=True) as image:
+            image.diff_iterate(0, len(data), start, lambda *extent: extents.append(extent))
+        return len(data), [(at, data[at:at + size] if exists else bytes(size)) for at, size, exists in extents]
+
+    # Kermes has no commands for the operations below, but it must cope with what they leave.
+
+    def rebuild(self, name):
+        self.on(name, "rebuild_object_map")
+
+    def sparsify(self, name):
+        self.on(name, "sparsify", 4096)
+
+    def migration_prepare(self, name, target):
+        RBD.migration_prepare(self.io, name, self.io, target)
+
+    def migration_finish(self, name, commit):
+        if commit:
+            RBD.migration_execute(self.io, name)
+            RBD.migration_commit(self.io, name)
+        else:
+            RBD.migration_abort(self.io, name)
+
+
+class Kermes(Driver):
+    def place(self):
+        return f"{self.io.name}/{self.io.nspace}"
+
+    def spec(self, name, snapshot=None):
+        return f"{self.place()}/{name}" + (f"@{snapshot}" if snapshot else "")
+
+    def open(self, name):
+        return Nbd(self.spec(name))
+
+    @staticmethod
+    def flags(shape):
+        special = {"features": lambda bits: f"--image-feature={feature_names(bits)}", "order": lambda order: f"--object-size={1 << order}"}
+        return [special[key](value) if key in special else f"--{key.replace('_', '-')}={value}" for key, value in shape.items()]
+
+    def create(self, name, size, shape):
+        kermes("create", self.spec(name), f"--size={size >> 10}K", *self.flags(shape))
+
+    def clone(self, name, snapshot, child, shape):
+        kermes("clone", self.spec(name, snapshot), self.spec(child), *self.flags(shape))
+
+    def copy(self, name, target):
+        kermes("cp", self.spec(name), self.spec(target))
+
+    def remove(self, name):
+        kermes("rm", self.spec(name))
+
+    def rename(self, name, target):
+        kermes("mv", self.spec(name), target)
+
+    def resize(self, name, size, may_shrink):
+        kermes("resize", self.spec(name), f"--size={size >> 10}K", *["--allow-shrink"] * may_shrink)
+
+    def flatten(self, name):
+        kermes("flatten", self.spec(name))
+
+    def features(self, name, bits, enable):
+        kermes("feature", "enable" if enable else "disable", self.spec(name), feature_names(bits))
+
+    def snap(self, name, verb, snapshot):
+        kermes("snap", verb, self.spec(name, snapshot))
+
+    def snap_rename(self, name, snapshot, target):
+        kermes("snap", "rename", self.spec(name, snapshot), self.spec(name, target))
+
+    def snap_limit(self, name, limit):
+        kermes("snap", "limit", "set", self.spec(name), f"--limit={limit}")
+
+    def rollback(self, name, snapshot):
+        self.snap(name, "rollback", snapshot)
+
+    def metadata(self, name, key, value):
+        kermes("image-meta", *(["set", self.spec(name), key, value] if value else ["remove", self.spec(name), key]))
+
+    def trash_move(self, name, seconds):
+        kermes("trash", "mv", self.spec(name), f"--expires-at={seconds}s")
+
+    def trash_restore(self, name):
+        kermes("trash", "restore", self.spec(self.trash_id(name)))
+
+    def trash_remove(self, name, force):
+        kermes("trash", "rm", self.spec(self.trash_id(name)), *["--force"] * force)
+
+    def trash_purge(self):
+        kermes("trash", "purge", self.place())
+
+    def export(self, name, snapshot):
+        return kermes("export", self.spec(name, snapshot), "-")
+
+    def diff(self, name, start, end):
+        stream = kermes("export-diff", self.spec(name, end), "-", *([f"--from-snap={start}"] if start else []))
+        at, size, changes = len(b"rbd diff v1\n"), None, []
+        while (tag := chr(stream[at])) != "e":
+            at += 1
+            if tag in "ft":
+                at += 4 + struct.unpack_from("<I", stream, at)[0]
+            elif tag == "s":
+                size, at = struct.unpack_from("<Q", stream, at)[0], at + 8
+            else:
+                offset, length = struct.unpack_from("<QQ", stream, at)
+                changes.append((offset, stream[at + 16:at + 16 + length] if tag == "w" else bytes(length)))
+                at += 16 + length * (tag == "w")
+        return size, changes
