@@ -98,18 +98,26 @@ impl<'c, 'a> Call<'c, 'a> {
         self.context.request.now
     }
 
-    /// Letters and digits that no other message makes.
-    pub fn unique_tag(&self) -> String {
-        let (id, now) = (&self.context.request.reqid, self.now());
-        format!("{:x}-{:x}-{:x}-{:x}{:08x}", id.name.num, id.inc, id.tid, now.sec, now.nsec)
+    /// Letters and digits that no other call returns, in this message or in any other. The tags of one message sort
+    /// in the order in which they were made.
+    pub fn unique_tag(&mut self) -> String {
+        let number = self.next_name();
+        let (id, UTime { sec, nsec }) = (&self.context.request.reqid, self.now());
+        format!("{:x}-{:x}-{:x}-{sec:x}{nsec:08x}.{number:08x}", id.name.num, id.inc, id.tid)
     }
 
     /// The same in the form of a UUID.
-    pub fn unique_uuid(&self) -> String {
+    pub fn unique_uuid(&mut self) -> String {
+        let number = self.next_name();
         let (id, UTime { sec, nsec }) = (&self.context.request.reqid, self.now());
-        let (client, tid) = (id.name.num as u32, id.tid as u32);
+        let (client, tid, nsec) = (id.name.num as u32, id.tid as u32, nsec.wrapping_add(number));
         let digits = format!("{sec:08x}{nsec:08x}{client:08x}{tid:08x}");
         [0..8, 8..12, 12..16, 16..20, 20..32].map(|part| &digits[part]).join("-")
+    }
+
+    fn next_name(&mut self) -> u32 {
+        self.context.names_made += 1;
+        self.context.names_made - 1
     }
 
     pub fn exists(&self) -> bool {

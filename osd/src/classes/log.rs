@@ -86,11 +86,11 @@ fn add(object: &mut Call<'_, '_>, input: &mut Reader<'_>) -> Answer {
     let never_back = if version >= 2 { r.bool()? } else { true };
     let mut header = header(object)?;
     let mut pairs = Vec::new();
-    for (index, mut entry) in entries.into_iter().enumerate() {
+    for mut entry in entries {
         let time = if never_back { entry.time.max(header.time) } else { entry.time };
         header.time = header.time.max(time);
         if entry.id.is_empty() {
-            let own = format!("{}.{index:06}", object.unique_tag());
+            let own = object.unique_tag();
             entry.id = [&time_key(time)[..], own.as_bytes()].concat().into();
         }
         if entry.id > header.key {

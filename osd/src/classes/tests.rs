@@ -14,6 +14,32 @@ fn a_method_that_fails_changes_nothing() {
     assert!(object.memory.object.is_none());
 }
 
+#[test]
+fn log_entries_of_one_message_with_the_same_time_are_all_kept_in_order() {
+    use types::enc::{Encode, versioned};
+    let add = |name: &[u8]| {
+        let mut input = Vec::new();
+        versioned(&mut input, 1, 1, |out| {
+            1u32.encode(out);
+            versioned(out, 1, 1, |out| {
+                types::enc::put_blob(out, b"section");
+                types::enc::put_blob(out, name);
+                types::UTime { sec: 1_700_000_000, nsec: 0 }.encode(out);
+                types::enc::put_blob(out, b"data");
+            });
+        });
+        Op::call("log", "add", &input)
+    };
+    let names: Vec<String> = (0..20).map(|n| format!("<entry {n}>")).collect();
+    let mut object = Object::new();
+    assert_eq!(object.run(names.iter().map(|name| add(name.as_bytes())).collect()).result, 0);
+    let stored = &object.memory.object.as_ref().expect("it was created").omap;
+    assert_eq!(stored.len(), names.len());
+    for (value, name) in stored.values().zip(&names) {
+        assert!(String::from_utf8_lossy(value).contains(name), "{name} is out of order");
+    }
+}
+
 /// Largest object that a method may make of a short input: the object map of the largest image.
 const OBJECT_BYTES_MAX: usize = 65 << 20;
 

@@ -88,8 +88,8 @@ fn set(object: &mut Call<'_, '_>, input: &mut Reader<'_>) -> Answer {
 
 /// An object without a version gets one first, with a tag that no other has.
 fn increment(object: &mut Call<'_, '_>, input: &mut Reader<'_>) -> Answer {
-    let new = || Version { number: 1, tag: object.unique_tag() };
-    let mut version = current(object)?.unwrap_or_else(new);
+    let known = current(object)?;
+    let mut version = known.unwrap_or_else(|| Version { number: 1, tag: object.unique_tag() });
     check_conditions(input, &version)?;
     version.number += 1;
     object.set_xattr(ATTRIBUTE, version.to_vec())?;

@@ -68,6 +68,8 @@ pub(crate) struct Context<'a> {
     pub events: Vec<WatchEvent>,
     /// Bytes that a rollback has changed.
     pub rolled_back: SnapSet,
+    /// How many unique names the message's class methods have made.
+    pub names_made: u32,
 }
 
 impl Context<'_> {
@@ -365,6 +367,7 @@ pub(super) fn run(
         watchers: None,
         events: Vec::new(),
         rolled_back: SnapSet::default(),
+        names_made: 0,
     };
     let mut ops = vec![OpOutcome::default(); request.ops.len()];
     let valid = match &request.snap_context {
