@@ -102,7 +102,10 @@ pub fn bodies() -> Vec<Body> {
     vec![
         Body::RepOp(RepOp { entry: b("entry"), complete: 4, changes: changes() }),
         Body::RepOp(RepOp { entry: b(""), complete: u64::MAX, changes: vec![] }),
-        Body::RepAck(RepAck { version: 8, room: 9 }),
+        Body::RepAck(RepAck {
+            version: 8,
+            space: messenger::messages::peer::SpaceReport::with_room(9),
+        }),
         Body::Query,
         Body::Info { info: None },
         Body::Info { info: Some(info.clone()) },

@@ -79,8 +79,13 @@ fn the_fixed_headers_have_their_layout() {
     assert_eq!(encoded.front, expected);
     assert_eq!(encoded.data.to_bytes(), "hello");
 
-    let encoded = message(Body::RepAck(RepAck { version: 3, room: 0x0102 })).encode();
-    let mut expected = vec![1, 0, 0, 0, 5, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 4, 0, 0, 0, 0, 0, 0, 0];
+    let room = messenger::messages::peer::SpaceReport::with_room(0x0102);
+    let space =
+        messenger::messages::peer::SpaceReport { is_full: true, refuses_transfers: true, ..room };
+    let ack = Body::RepAck(RepAck { version: 3, space });
+    let encoded = message(ack.clone()).encode();
+    assert_eq!(PeerMessage::decode(&encoded).map(|decoded| decoded.body), Ok(ack));
+    let mut expected = vec![1, 0, 0, 0, 5, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 4, 0, 0, 0, 5, 0, 0, 0];
     expected.extend([3, 0, 0, 0, 0, 0, 0, 0, 2, 1, 0, 0, 0, 0, 0, 0]);
     assert_eq!(encoded.front, expected);
 

@@ -1,6 +1,6 @@
 //! A client's request on its way through the OSD, and its reply.
 
-use crate::classes::{op_is_small, op_writes};
+use crate::classes::{op_frees, op_is_small, op_is_unwatch, op_writes};
 use crate::observe::{Kept, Kind, Stage, Track};
 use crate::ops::{Caller, Change, DataRange, OpRequest, copy::Copied};
 use crate::shard::Damage;
@@ -38,6 +38,11 @@ const FLAGS: &[(u32, &str)] = &[
 
 /// In place of a connection: the request is this OSD's own.
 pub const INTERNAL: ConnId = ConnId(u64::MAX);
+
+/// Whether a client holds a request with these flags back while its pool is full, and sends it again afterwards.
+pub fn is_paused_when_full(flags: u32) -> bool {
+    flags & (flag::WRITE | flag::FULL_TRY | flag::FULL_FORCE) == flag::WRITE
+}
 
 /// Where a request came in, and what it holds there.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -236,13 +241,18 @@ impl ClientOp {
         let copied: u64 = self.copied.values().map(Copied::bytes).sum();
         copied + self.request.ops.iter().map(|o| o.input.len() as u64).sum::<u64>()
     }
-    /// Its client means to make room, and it takes next to none itself.
+    /// It is a step towards freeing space, and takes next to none itself.
     pub fn is_small(&self) -> bool {
-        self.request.flags & flag::FULL_TRY != 0 && self.request.ops.iter().all(op_is_small)
+        let is_small =
+            if self.request.flags & flag::FULL_TRY != 0 { op_is_small } else { op_frees };
+        self.request.ops.iter().all(is_small)
     }
     /// A write that takes no space: it goes through on a full device.
     pub fn only_frees(&self) -> bool {
-        self.request.ops.iter().all(|o| o.code == OpCode::DELETE || !op_writes(o))
+        self.request
+            .ops
+            .iter()
+            .all(|o| o.code == OpCode::DELETE || op_is_unwatch(o) || !op_writes(o))
     }
     /// Listings act on the PG. Clients do not always set the message's PGOP flag.
     pub fn is_pg_op(&self) -> bool {

@@ -1,13 +1,24 @@
 //! What the cores of an OSD tell core 0 for its reports to the monitor.
 
 use crate::observe::Average;
+use maps::fullness::FullRatios;
 use messenger::messages::internal::{SlowOps, Space};
 use messenger::messages::op_totals::OpsDone;
+
+const MILLION: u64 = 1_000_000;
+
+/// Millionths of `usage` that are not available, rounded up.
+pub fn fullness_ppm(usage: seastore::Usage) -> u64 {
+    let free = u128::from(usage.available) * u128::from(MILLION);
+    free.checked_div(usage.capacity.into()).map_or(0, |free| MILLION.saturating_sub(free as u64))
+}
 
 /// One core's, or the sum of several.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct CoreStats {
     pub space: Space,
+    /// Millionths of its space that are not available to the fullest shard.
+    pub fullest_ppm: u64,
     pub slow: SlowOps,
     /// Writes that became durable since the core's last report, and for how long the device had them.
     pub commits: Average,
@@ -20,9 +31,22 @@ impl CoreStats {
         self.space.total += other.space.total;
         self.space.used += other.space.used;
         self.space.available += other.space.available;
+        self.fullest_ppm = self.fullest_ppm.max(other.fullest_ppm);
         self.slow.merge(other.slow);
         self.commits.merge(&other.commits);
         self.done = self.done.plus(other.done);
+    }
+
+    /// The space that the monitor is to judge. Where shards cannot share their space, as on a zoned device, the OSD
+    /// is as full as its fullest shard once that has reached a ratio, because writes wait for that shard.
+    pub fn judged_space(&self, ratios: &FullRatios) -> Space {
+        let free_ppm = MILLION.saturating_sub(self.fullest_ppm);
+        if ratios.state(MILLION, free_ppm) == 0 {
+            return self.space;
+        }
+        let most =
+            (u128::from(self.space.total) * u128::from(free_ppm) / u128::from(MILLION)) as u64;
+        Space { available: self.space.available.min(most), ..self.space }
     }
 
     /// Of an average write, us; 0 for none. What `ceph osd perf` shows.
@@ -50,6 +74,7 @@ mod tests {
         let space = Space { total: 10, used: 4, available: 6 };
         let one = CoreStats {
             space,
+            fullest_ppm: 0,
             slow: SlowOps { count: 2, oldest: Duration::from_secs(31) },
             commits: Average { count: 3, sum_ns: 300_000 },
             done: OpsDone::default(),

@@ -12,6 +12,7 @@ mod bench;
 mod copy_from;
 mod count;
 mod force;
+mod full_waits;
 mod images;
 mod list;
 mod load;
@@ -30,6 +31,7 @@ mod scrub;
 mod sending;
 mod sharing;
 mod snaps;
+mod space;
 mod split;
 mod suspects;
 mod sweep;
@@ -44,6 +46,7 @@ use crate::client_op::{ClientOp, Origin};
 use crate::map::View;
 use crate::observe::Recorder;
 use crate::ops::copy::CopySource;
+use crate::ops::usage::Usage;
 use crate::ops::{Limits, Op, txn_op};
 use crate::pg::queue::ObjectQueues;
 use crate::pg::{
@@ -57,12 +60,14 @@ use bench::Bench;
 use bytes::Bytes;
 use copy_from::Copying;
 use count::Counting;
+use full_waits::{FullWaits, Line};
 use look::{Looking, Question};
+use maps::fullness::FullRatios;
 use maps::snaps::SnapSet;
 use mend::Mends;
 use messenger::message::Message;
 use messenger::messages::OsdOpReply;
-use messenger::messages::peer::{Body, PeerMessage, RepAck, Seen};
+use messenger::messages::peer::{Body, PeerMessage, RepAck, Seen, SpaceReport};
 use places::Places;
 pub use query::PgTold;
 use read::Job;
@@ -70,7 +75,7 @@ use receiving::Receiving;
 pub use repair::Damage;
 use repair::Repair;
 use resume::{ReadTarget, Task};
-use room::{JOINER_ROOM_MIN, ROOM_CAP, room};
+use room::AMPLE;
 use scrub::{Scrub, Wanted};
 use seastore::{
     IoCompletion, MountReport, ObjectName, Store, StoreConfig, StoreEffect, StoreError, StoreEvent,
@@ -183,10 +188,12 @@ pub struct PgSlot {
     waiting: VecDeque<Box<ClientOp>>,
     /// Reads that wait for the lease; each holds its object.
     no_lease: VecDeque<Box<ClientOp>>,
-    /// Primary: room of the other members' shards as they last said, bytes, at most [`ROOM_CAP`].
-    rooms: BTreeMap<OsdId, u64>,
-    /// Member: what was said last.
-    said_room: u64,
+    /// Primary: the last report of each replica.
+    rooms: BTreeMap<OsdId, SpaceReport>,
+    /// Replica: its own last report.
+    reported: SpaceReport,
+    /// The last chunk that came was refused for lack of space.
+    refuses_transfers: bool,
     /// Member: objects of which the old contents are gone and the new ones are not whole.
     replaced: BTreeSet<HObject>,
     /// There was no room for a chunk of a copy; said once per interval.
@@ -194,10 +201,10 @@ pub struct PgSlot {
     /// The device did not let us list the PG; said once per interval.
     list_refused: bool,
     /// Objects and bytes: counted once, then carried over every write.
-    counted: Option<(u64, u64)>,
+    counted: Option<Usage>,
     counting: Option<Counting>,
     /// The last count, which may be past.
-    shown: (u64, u64),
+    shown: Usage,
     record: Record,
     /// Removed snapshots of which no clone is left, as far as they were looked for in this interval.
     pub purged: SnapSet,
@@ -286,8 +293,11 @@ pub struct Shard {
     no_room: VecDeque<Box<ClientOp>>,
     /// PGs that may have to acknowledge at the end of the turn.
     touched: Vec<PgId>,
-    /// The room of which all primaries have heard, bytes.
-    room_said: u64,
+    full_waits: FullWaits,
+    /// Of the newest map.
+    ratios: FullRatios,
+    /// The device's fullness state and space, as all primaries have heard them.
+    space_reported: (u32, SpaceReport),
     store_fx: Vec<StoreEffect>,
     events: Vec<StoreEvent>,
     pg_fx: Vec<PgEffect>,
@@ -366,7 +376,9 @@ impl Shard {
             delayed: VecDeque::new(),
             no_room: VecDeque::new(),
             touched: Vec::new(),
-            room_said: ROOM_CAP,
+            full_waits: FullWaits::default(),
+            ratios: FullRatios::default(),
+            space_reported: (0, AMPLE),
             store_fx: Vec::new(),
             events: Vec::new(),
             pg_fx: Vec::new(),
@@ -580,7 +592,7 @@ impl Shard {
         for effect in fx.drain(..) {
             match effect {
                 PgEffect::Send { to, body: Body::Activated } => {
-                    self.say_room_first(turn, id, to);
+                    self.report_space_first(turn, id, to);
                     self.send(turn, id, to, Body::Activated)
                 }
                 PgEffect::Send { to, body } => self.send(turn, id, to, body),
@@ -655,7 +667,8 @@ impl Shard {
         origins.extend(slot.waiting.drain(..).map(|op| op.origin));
         origins.extend(slot.no_lease.drain(..).map(|op| op.origin));
         slot.rooms.clear();
-        slot.said_room = ROOM_CAP;
+        slot.reported = AMPLE;
+        slot.refuses_transfers = false;
         slot.replaced.clear();
         slot.copy_refused = false;
         slot.list_refused = false;
@@ -669,6 +682,8 @@ impl Shard {
                 self.no_room.push_back(op);
             }
         }
+        let lines = self.full_waits.take(|line| line.first.pg == id);
+        origins.extend(lines.into_iter().flat_map(Line::into_ops).map(|op| op.origin));
         slot.forget_count();
         let lost: Vec<u64> =
             self.writes.iter().filter(|(_, w)| w.pg == id).map(|(t, _)| *t).collect();
@@ -720,11 +735,10 @@ impl Shard {
         };
         let since = slot.pg.since();
         let current = epoch >= since;
-        if let Body::RepAck(RepAck { room, .. }) = body
+        if let Body::RepAck(RepAck { space, .. }) = body
             && current
-            && let Some(slot) = self.pgs.get_mut(&id)
         {
-            slot.rooms.insert(from, room);
+            self.on_space_report(id, from, space, turn.out);
         }
         match body {
             Body::Push { object, seq, chunk } if current => {
@@ -828,7 +842,10 @@ impl Shard {
         self.suspects_tick(turn);
         self.trims(turn);
         self.on_scrub_time(turn.now, turn.view, turn.out);
-        self.say_room();
+        self.full_waits.on_tick(turn.now.mono);
+        if self.mounted {
+            self.report_space(true, turn.out);
+        }
     }
 
     /// When this shard has to be woken for what it does beside clients.
@@ -849,8 +866,9 @@ impl Shard {
     pub fn end_of_turn(&mut self, now: Now, view: Option<&View>, out: &mut Vec<Out>) {
         self.recorder.now = now;
         if let Some(view) = view {
-            if !self.touched.is_empty() && room(&self.store) < self.room_said / 4 * 3 {
-                self.say_room();
+            self.run_full_waits(&mut Turn { now, view, out });
+            if !self.touched.is_empty() {
+                self.report_space(false, out);
             }
             let mut touched = std::mem::take(&mut self.touched);
             touched.sort_unstable();
@@ -858,14 +876,7 @@ impl Shard {
             for id in touched.drain(..) {
                 let Some(slot) = self.pgs.get_mut(&id) else { continue };
                 if let Some((to, version)) = slot.pg.take_ack() {
-                    let room = room(&self.store).min(ROOM_CAP);
-                    slot.said_room = room;
-                    self.send(
-                        &mut Turn { now, view, out },
-                        id,
-                        to,
-                        Body::RepAck(RepAck { version, room }),
-                    );
+                    self.send_rep_ack(&mut Turn { now, view, out }, id, to, version);
                 }
             }
             self.touched = touched;
@@ -924,13 +935,14 @@ impl PgSlot {
             waiting: VecDeque::new(),
             no_lease: VecDeque::new(),
             rooms: BTreeMap::new(),
-            said_room: ROOM_CAP,
+            reported: AMPLE,
+            refuses_transfers: false,
             replaced: BTreeSet::new(),
             copy_refused: false,
             list_refused: false,
             counted: None,
             counting: None,
-            shown: (0, 0),
+            shown: Usage::default(),
             record: Record::new(wall),
             findings: None,
             purged: SnapSet::default(),

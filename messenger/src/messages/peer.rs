@@ -4,7 +4,7 @@
 //! add fields. [`RepOp`] and [`RepAck`] go with every write and have fixed headers
 //! (`super::replication`). Bytes of objects are in the data segment. docs/formats.md
 
-pub use super::replication::{Change, RepAck, RepOp};
+pub use super::replication::{Change, RepAck, RepOp, SpaceReport};
 pub use super::scrub::{Look, Place, Seen, SeenObject};
 
 use super::internal::{addrs_of, addrs_table, build, flat, kind};

@@ -95,15 +95,33 @@ impl RepOp {
 /// ```text
 /// | offset | size | front, little endian                                    |
 /// |      0 |   20 | as RepOp                                                |
-/// |     20 |    4 | 0                                                       |
+/// |     20 |    4 | flags: 1 is_full, 2 is_exhausted, 4 refuses_transfers   |
 /// |     24 |    8 | version                                                 |
 /// |     32 |    8 | room                                                    |
 /// ```
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RepAck {
     pub version: u64,
-    /// Bytes that the sender's store shard can take above its reserve.
+    pub space: SpaceReport,
+}
+
+/// Free space of a replica's device. Earlier releases send no flags, and ignore them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct SpaceReport {
+    /// Bytes that the device can take above its reserve.
     pub room: u64,
+    /// The device has reached the full ratio.
+    pub is_full: bool,
+    /// Most of the reserve is used too.
+    pub is_exhausted: bool,
+    /// Backfill or recovery of this PG waits for free space.
+    pub refuses_transfers: bool,
+}
+
+impl SpaceReport {
+    pub const fn with_room(room: u64) -> Self {
+        Self { room, is_full: false, is_exhausted: false, refuses_transfers: false }
+    }
 }
 
 const REP_OP_HEADER: usize = 32;
@@ -173,17 +191,23 @@ impl RepOp {
 impl RepAck {
     pub(super) fn encode(&self, head: PgHead) -> Vec<u8> {
         let mut out = Vec::with_capacity(REP_ACK_SIZE);
-        put_head(head, 0, &mut out);
+        let SpaceReport { room, is_full, is_exhausted, refuses_transfers } = self.space;
+        let flags =
+            u32::from(is_full) | u32::from(is_exhausted) << 1 | u32::from(refuses_transfers) << 2;
+        put_head(head, flags, &mut out);
         self.version.encode(&mut out);
-        self.room.encode(&mut out);
+        room.encode(&mut out);
         debug_assert_eq!(out.len(), REP_ACK_SIZE);
         out
     }
 
     pub(super) fn decode(front: &[u8]) -> Result<(PgHead, Self)> {
         let mut r = Reader::new(front);
-        let (head, _) = get_head(&mut r)?;
-        let ack = Self { version: r.u64()?, room: r.u64()? };
+        let (head, flags) = get_head(&mut r)?;
+        let (version, room) = (r.u64()?, r.u64()?);
+        let [is_full, is_exhausted, refuses_transfers] = [1, 2, 4].map(|bit| flags & bit != 0);
+        let ack =
+            Self { version, space: SpaceReport { room, is_full, is_exhausted, refuses_transfers } };
         r.finish("replication acknowledgement")?;
         Ok((head, ack))
     }

@@ -1,21 +1,18 @@
 //! Sessions of clients: what they may do, which maps they have, and their requests.
 
 use super::{Fx, OsdHop, OsdNode, Parked, WAITING_FOR_MAP_MAX, WAITING_OF_ONE_MAX, log};
-use crate::classes::{op_is_small, op_writes};
-use crate::client_op::{Arrival, ClientOp, INTERNAL, Origin};
+use crate::classes::op_writes;
+use crate::client_op::{Arrival, ClientOp, INTERNAL, Origin, is_paused_when_full};
 use crate::ops::perm;
-use maps::osd_map::map_flags;
-use maps::pool::pool_flags;
 use messenger::caps::{ObjectAccess, OsdCaps};
 use messenger::message::Message;
 use messenger::messages::internal::kind as internal;
 use messenger::messages::op::{Op, OpCode};
-use messenger::messages::osd_op::flag;
 use messenger::messages::peer::{Heartbeat, OsdCores, PeerMessage};
 use messenger::messages::{OsdOp, OsdOpHead, OsdOpReply, TypedMessage, kind};
 use messenger::table::PeerInfo;
 use std::collections::VecDeque;
-use types::errno::{EDQUOT, ENOSPC, EPERM, ESHUTDOWN};
+use types::errno::{EPERM, ESHUTDOWN};
 use types::node::{ConnId, Effect, LogLevel};
 use types::time::Now;
 use types::{
@@ -286,20 +283,12 @@ impl OsdNode {
                 return Verdict::Refuse(EPERM);
             }
         }
-        let full = map.flags & map_flags::FULL != 0;
-        let pool_full = pool.flags & (pool_flags::FULL | pool_flags::FULL_QUOTA) != 0;
-        if needed.changes() && (full || pool_full) && !op.has_flag(flag::FULL_FORCE) {
-            let frees = |o: &OpCode| *o == OpCode::DELETE || *o == OpCode::TRUNCATE;
-            let is_small = op.has_flag(flag::FULL_TRY) && op.ops.iter().all(op_is_small);
-            if is_small || op.ops.iter().all(|o| frees(&o.code) || !op_writes(o)) {
-                return Verdict::Run;
-            }
-            if !op.has_flag(flag::FULL_TRY) && op.has_flag(flag::WRITE) {
-                // The client sends what it takes for a write again when the map shows room.
-                return Verdict::Drop;
-            }
-            let quota = pool.flags & pool_flags::FULL_QUOTA != 0;
-            return Verdict::Refuse(if quota { EDQUOT } else { ENOSPC });
+        // The client sends it again when a map shows free space. The PG decides about all other writes.
+        if map.is_pool_full(pool_id)
+            && is_paused_when_full(op.head.flags)
+            && op.ops.iter().any(op_writes)
+        {
+            return Verdict::Drop;
         }
         Verdict::Run
     }

@@ -68,6 +68,8 @@ pub(crate) struct Context<'a> {
     pub events: Vec<WatchEvent>,
     /// Bytes that a rollback has changed.
     pub rolled_back: SnapSet,
+    /// [`snaps::Clones::unshared_bytes`] after the message.
+    pub unshared_bytes: u64,
     /// How many unique names the message's class methods have made.
     pub names_made: u32,
 }
@@ -296,7 +298,7 @@ fn check_request(request: &OpRequest, limits: &Limits) -> Result<(), i32> {
     Ok(())
 }
 
-fn change_bytes(change: &Change) -> u64 {
+pub(super) fn change_bytes(change: &Change) -> u64 {
     let len = match change {
         Change::Write { data, .. } => data.len(),
         Change::SetXattr { name, value } => name.len() + value.len(),
@@ -321,7 +323,7 @@ fn refused(request: &OpRequest, result: i32) -> Execution {
         ops: vec![OpOutcome::default(); request.ops.len()],
         disposition: Disposition::Refused,
         user_version: 0,
-        size_before: None,
+        usage: Default::default(),
         events: Vec::new(),
         clones: Vec::new(),
     }
@@ -367,6 +369,7 @@ pub(super) fn run(
         watchers: None,
         events: Vec::new(),
         rolled_back: SnapSet::default(),
+        unshared_bytes: 0,
         names_made: 0,
     };
     let mut ops = vec![OpOutcome::default(); request.ops.len()];
@@ -393,7 +396,7 @@ pub(super) fn run(
             ops,
             disposition: Disposition::Read,
             user_version,
-            size_before: None,
+            usage: Default::default(),
             events,
             clones: Vec::new(),
         });
@@ -407,7 +410,7 @@ pub(super) fn run(
             ops,
             disposition: Disposition::LogOnly,
             user_version,
-            size_before: None,
+            usage: Default::default(),
             events,
             clones: Vec::new(),
         });
@@ -441,7 +444,7 @@ fn finish_write(
                 ops,
                 disposition: Disposition::Read,
                 user_version: 0,
-                size_before: None,
+                usage: Default::default(),
                 events: Vec::new(),
                 clones: Vec::new(),
             });
@@ -464,6 +467,7 @@ fn finish_write(
             return Ok(refused(context.request, errno));
         }
     };
+    let usage = context.measure(stored.as_ref()).map_err(Need::Metadata)?;
     let info = (context.exists || context.info.is_whiteout).then(|| {
         context.info.dirty = !context.undirty;
         if context.mtime != UTime::default() {
@@ -471,7 +475,6 @@ fn finish_write(
         }
         context.info
     });
-    let size_before = stored.as_ref().map(|info| info.size);
     let mutation = Mutation {
         changes: context.changes,
         info,
@@ -484,13 +487,5 @@ fn finish_write(
         },
     };
     let disposition = Disposition::Write(mutation);
-    Ok(Execution {
-        result,
-        ops,
-        disposition,
-        user_version,
-        size_before,
-        events: context.events,
-        clones,
-    })
+    Ok(Execution { result, ops, disposition, user_version, usage, events: context.events, clones })
 }

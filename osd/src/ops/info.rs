@@ -31,7 +31,8 @@ const SIZE: usize = 120;
 /// |    8 | expected_object_size                                              |
 /// |    8 | expected_write_size                                               |
 /// |    4 | alloc_hint_flags                                                  |
-/// |    4 | flags: 1 has_omap, 2 dirty, 4 has_clones, 8 is_whiteout           |
+/// |    4 | flags: 1 has_omap, 2 dirty, 4 has_clones, 8 is_whiteout,          |
+/// |      | 16 is_measured, 32 has_usage                                      |
 /// |   27 | last_reqid (Ceph's osd_reqid_t)                                   |
 /// ```
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -57,6 +58,10 @@ pub struct ObjectInfo {
     pub has_clones: bool,
     /// Deleted; only its clones are left.
     pub is_whiteout: bool,
+    /// Its last write kept track of its space ([`super::usage`]). Earlier releases clear this flag when they write.
+    pub is_measured: bool,
+    /// It has a [`super::usage::Record`].
+    pub has_usage: bool,
     pub last_reqid: ReqId,
 }
 
@@ -74,7 +79,14 @@ impl Encode for ObjectInfo {
         self.expected_object_size.encode(out);
         self.expected_write_size.encode(out);
         self.alloc_hint_flags.encode(out);
-        let flags = [self.has_omap, self.dirty, self.has_clones, self.is_whiteout];
+        let flags = [
+            self.has_omap,
+            self.dirty,
+            self.has_clones,
+            self.is_whiteout,
+            self.is_measured,
+            self.has_usage,
+        ];
         let bits = flags.iter().enumerate().map(|(bit, flag)| u32::from(*flag) << bit);
         bits.sum::<u32>().encode(out);
         self.last_reqid.encode(out);
@@ -111,6 +123,8 @@ impl Decode for ObjectInfo {
         info.dirty = flags & 2 != 0;
         info.has_clones = flags & 4 != 0;
         info.is_whiteout = flags & 8 != 0;
+        info.is_measured = flags & 16 != 0;
+        info.has_usage = flags & 32 != 0;
         info.last_reqid = r.get()?;
         Ok(info)
     }
@@ -147,6 +161,8 @@ mod tests {
             dirty: true,
             has_clones: true,
             is_whiteout: true,
+            is_measured: true,
+            has_usage: true,
             last_reqid: ReqId { name: EntityName::client(4100), tid: 15, inc: 16 },
         };
         let bytes = info.to_xattr();

@@ -23,6 +23,7 @@ mod store;
 #[cfg(test)]
 pub(crate) mod tests;
 mod tmap;
+pub mod usage;
 pub mod watch;
 
 use bytes::Bytes;
@@ -187,6 +188,24 @@ pub trait ObjectReader {
         let _ = snap;
         Ok(None)
     }
+    /// What is known of the space of the object, or of its clone `snap`, which has this `info`.
+    fn usage(&self, snap: SnapId, info: &ObjectInfo) -> Result<usage::Record, Miss> {
+        let _ = (snap, info);
+        Ok(usage::Record::default())
+    }
+    /// Bytes of `range` that are not holes. It begins and ends at block boundaries.
+    fn allocated_bytes(&self, range: DataRange) -> Result<u64, Miss> {
+        Ok(range.len)
+    }
+    /// Number of keys in the omap.
+    fn omap_count(&self) -> Result<u64, Miss> {
+        let mut count = 0;
+        self.omap_scan(None, b"", &mut |_, _| {
+            count += 1;
+            true
+        })?;
+        Ok(count)
+    }
     /// The source of the copy-from at `op_index`, once the caller has fetched it.
     fn copied(&self, op_index: usize) -> Option<&copy::Copied> {
         let _ = op_index;
@@ -288,9 +307,9 @@ impl Mutation {
     pub fn object_remains(&self) -> bool {
         self.info.is_some()
     }
-    /// The object's size after the message, bytes; `None` when it is gone.
-    pub fn size(&self) -> Option<u64> {
-        self.info.as_ref().map(|info| info.size)
+    /// Bytes of data, xattrs and omap that the message stores.
+    pub fn written_bytes(&self) -> u64 {
+        self.changes.iter().map(engine::change_bytes).sum()
     }
     /// Completes the changes with the object info at `version`.
     ///
@@ -365,8 +384,8 @@ pub struct Execution {
     pub disposition: Disposition,
     /// The object's user version before the message; 0 when it did not exist or a read failed.
     pub user_version: u64,
-    /// The object's size before a message that changes it, bytes; `None` when it did not exist.
-    pub size_before: Option<u64>,
+    /// The space that the object takes before and after a message that changes it.
+    pub usage: usage::UsageChange,
     /// What it means for those who watch the object, once it is durable.
     pub events: Vec<WatchEvent>,
     /// What becomes of its clones, before all else.

@@ -4,6 +4,7 @@
 //! which no client sees.
 
 use super::engine::{Context, DONE, Fail, OpResult};
+use super::usage::{self, Usage, UsageChange};
 use super::*;
 use crate::pg::log::EntryKind;
 use maps::snaps::SnapSet;
@@ -84,6 +85,12 @@ impl Clones {
         }
     }
 
+    /// Bytes of the clones that the next newer clone, or the head, does not have too. Holes are included.
+    pub fn unshared_bytes(&self) -> u64 {
+        let shared = |clone: &Clone| clone.overlap.ranges().map(|(_, len)| len).sum();
+        self.clones.iter().map(|clone| clone.size.saturating_sub(shared(clone))).sum()
+    }
+
     /// These bytes of the head are not what the newest clone has.
     fn changed(&mut self, ranges: &Ranges) {
         if let Some(newest) = self.clones.last_mut() {
@@ -104,19 +111,35 @@ pub struct CloneChange {
     pub prior: EVersion,
     /// The clone's, without its version.
     info: Option<ObjectInfo>,
-    pub size_before: Option<u64>,
+    pub usage: UsageChange,
 }
 
 impl CloneChange {
     /// The object as it is becomes a clone.
-    fn made(id: u64, head: &ObjectInfo) -> Self {
+    fn made(id: u64, head: &ObjectInfo, after: Usage) -> Self {
         let info = Some(ObjectInfo { has_clones: false, ..head.clone() });
         let (kind, prior) = (EntryKind::Modify, EVersion::default());
-        Self { snap: SnapId(id), kind, prior, info, size_before: None }
+        Self {
+            snap: SnapId(id),
+            kind,
+            prior,
+            info,
+            usage: UsageChange { after, ..UsageChange::default() },
+        }
     }
-    fn removed(id: u64, size: u64) -> Self {
-        let (kind, prior) = (EntryKind::Delete, EVersion::default());
-        Self { snap: SnapId(id), kind, prior, info: None, size_before: Some(size) }
+    fn removed(object: &dyn ObjectReader, id: u64) -> Result<Self, Miss> {
+        let (snap, kind, prior) = (SnapId(id), EntryKind::Delete, EVersion::default());
+        let before = match object.clone_info(snap)? {
+            Some(info) => object.usage(snap, &info)?.of_clone(),
+            None => Usage::default(),
+        };
+        Ok(Self {
+            snap,
+            kind,
+            prior,
+            info: None,
+            usage: UsageChange { before, ..UsageChange::default() },
+        })
     }
     pub fn size(&self) -> Option<u64> {
         self.info.as_ref().map(|info| info.size)
@@ -189,11 +212,13 @@ impl Context<'_> {
         if let Some(before) = self.before.as_ref().filter(|_| !newer.is_empty()) {
             let (id, size) = (context.seq, before.size);
             clones.clones.push(Clone { id, size, snaps: newer, overlap: whole(size) });
-            made = Some(CloneChange::made(id, before));
+            let usage = self.object.usage(SnapId::HEAD, before)?.of_clone();
+            made = Some(CloneChange::made(id, before, usage));
         }
         clones.seq = clones.seq.max(context.seq);
         let size = self.before.as_ref().map_or(0, |info| info.size);
         clones.changed(&self.changed_ranges(size));
+        self.unshared_bytes = clones.unshared_bytes();
         let is_new = |change: &Change| matches!(change, Change::Remove | Change::CopyOf { .. });
         let lost = !self.exists || self.changes.iter().any(is_new);
         self.info.has_clones = self.exists || !clones.clones.is_empty();
@@ -288,19 +313,24 @@ pub fn trim(object: &dyn ObjectReader, removed: &SnapSet, seen: &[u64]) -> Resul
     // A clone that its head does not know was made for a write that did not come.
     let unknown = |id: &u64| before.clones.iter().all(|clone| clone.id != *id);
     let lost = seen.iter().filter(|id| unknown(id) && removed.contains(**id));
-    let mut gone: Vec<CloneChange> = lost.map(|id| CloneChange::removed(*id, 0)).collect();
+    let mut gone =
+        lost.map(|id| CloneChange::removed(object, *id)).collect::<Result<Vec<_>, _>>()?;
     while let Some(at) = clones.clones.iter().position(|clone| clone.snaps.is_empty()) {
         let clone = clones.clones.remove(at);
         // The one before it is next to the one behind it now.
         if let Some(older) = at.checked_sub(1).and_then(|older| clones.clones.get_mut(older)) {
             older.overlap.intersect(&clone.overlap);
         }
-        gone.push(CloneChange::removed(clone.id, clone.size));
+        gone.push(CloneChange::removed(object, clone.id)?);
     }
     let user_version = stored.as_ref().map_or(0, |info| info.user_version);
-    let size_before = stored.as_ref().map(|info| info.size);
+    let mut usage = UsageChange::default();
     let disposition = match stored {
-        Some(info) if clones != before => Disposition::Write(trimmed(info, &clones)),
+        Some(info) if clones != before => {
+            let mut mutation = trimmed(info.clone(), &clones);
+            usage = usage::after_trim(object, &info, clones.unshared_bytes(), &mut mutation)?;
+            Disposition::Write(mutation)
+        }
         _ if gone.is_empty() => Disposition::Read,
         _ => Disposition::LogOnly,
     };
@@ -309,7 +339,7 @@ pub fn trim(object: &dyn ObjectReader, removed: &SnapSet, seen: &[u64]) -> Resul
         ops: Vec::new(),
         disposition,
         user_version,
-        size_before,
+        usage,
         events: Vec::new(),
         clones: gone,
     })

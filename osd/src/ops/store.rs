@@ -1,7 +1,7 @@
 //! [`ObjectReader`] over the store of this core.
 
 use super::copy::Copied;
-use super::{DataRange, NeedData, ObjectInfo, ObjectReader, ObjectState, info};
+use super::{DataRange, NeedData, ObjectInfo, ObjectReader, ObjectState, info, usage};
 use bytes::{Bytes, BytesMut};
 use seastore::{Miss, Store};
 use std::collections::BTreeMap;
@@ -64,6 +64,20 @@ impl ObjectReader for StoreReader<'_> {
         let clone = HObject { snap, ..self.object.clone() };
         let stored = self.store.xattr(&clone, info::INFO_XATTR)?;
         Ok(stored.and_then(|bytes| ObjectInfo::from_slice(bytes).ok()))
+    }
+    fn usage(&self, snap: SnapId, info: &ObjectInfo) -> Result<usage::Record, Miss> {
+        match snap == self.object.snap {
+            true => usage::Record::read(self.store, self.object, info),
+            false => {
+                usage::Record::read(self.store, &HObject { snap, ..self.object.clone() }, info)
+            }
+        }
+    }
+    fn allocated_bytes(&self, range: DataRange) -> Result<u64, Miss> {
+        self.store.allocated_bytes(self.object, range.offset, range.len)
+    }
+    fn omap_count(&self) -> Result<u64, Miss> {
+        Ok(self.store.stat(self.object)?.map_or(0, |stat| stat.omap_count as u64))
     }
     fn copied(&self, op_index: usize) -> Option<&Copied> {
         self.copied.get(&op_index)

@@ -480,6 +480,10 @@ impl Pg {
     pub fn is_being_copied(&self) -> bool {
         self.info.state != CopyState::Complete
     }
+    /// This copy is being backfilled.
+    pub fn is_incomplete(&self) -> bool {
+        self.info.state == CopyState::Incomplete
+    }
     /// Objects that are being replaced, one by one.
     pub fn dirty(&self) -> impl Iterator<Item = &HObject> {
         self.dirty.iter()

@@ -239,7 +239,7 @@ impl World {
         let ack = pg.take_ack();
         self.perform(osd, fx);
         if let Some((to, version)) = ack {
-            self.post(osd, to, Body::RepAck(RepAck { version, room: 1 << 30 }));
+            self.post(osd, to, Body::RepAck(RepAck { version, space: Default::default() }));
         }
     }
     /// The next objects after this one, and whether they are the last.

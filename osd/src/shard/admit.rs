@@ -2,7 +2,6 @@
 
 use super::read::Goal;
 use super::repair::Damage;
-use super::room::{has_room, has_room_for_little};
 use super::tell::Said;
 use super::write::{Answer, Waiting, logged_answer, told};
 use super::{Out, PgSlot, Shard, Turn};
@@ -128,7 +127,11 @@ impl Shard {
     }
 
     /// The object's queue has let it through.
-    pub(super) fn run(&mut self, turn: &mut Turn<'_>, mut op: Box<ClientOp>) {
+    pub(super) fn run(&mut self, turn: &mut Turn<'_>, op: Box<ClientOp>) {
+        if self.full_waits.was_reset(&op.origin) {
+            return turn.out.push(Out::Dropped { origin: op.origin });
+        }
+        let Some(mut op) = self.full_waits.pass(op) else { return };
         let is_write = op.is_write();
         op.request.now = turn.now.wall;
         if !self.number_notifications(turn, &mut op) {
@@ -171,12 +174,10 @@ impl Shard {
             }
             // What is delayed is not in the store yet: an operation would see the object without it.
             if !op.only_frees() && !self.store.accepting() || !self.delayed.is_empty() {
-                let little = op.is_small() && has_room_for_little(&self.store);
-                if !op.only_frees() && !little && !has_room(&self.store, op.input_bytes()) {
-                    self.refuse_full(turn, op);
-                    return;
+                let Some(op) = self.admit_unexecuted(turn, op) else { return };
+                if let Some(slot) = self.pgs.get_mut(&op.pg) {
+                    slot.queues.hold(op.hash);
                 }
-                slot.queues.hold(op.hash);
                 self.no_room.push_back(op);
                 return;
             }

@@ -39,7 +39,7 @@ impl Bench {
 
 impl Shard {
     pub fn has_room_for_bench(&self, block_bytes: usize) -> bool {
-        super::room::has_room(&self.store, SPAN.max(block_bytes as u64))
+        self.space().fits(SPAN.max(block_bytes as u64))
     }
 
     /// Writes `blocks` blocks of `block_bytes`. [`Shard::take_benched`] says when that is done.

@@ -4,6 +4,7 @@ use super::list::pg_range;
 use super::resume::Work;
 use super::{Out, PgSlot, Shard};
 use crate::map::View;
+use crate::ops::usage::{self, Usage, UsageChange};
 use seastore::{Miss, ObjectName};
 use std::rc::Rc;
 use types::{HObject, PgId};
@@ -16,21 +17,19 @@ const COUNT_PAGE: usize = 1024;
 pub struct Counting {
     /// Everything up to this object is in the sums.
     upto: ObjectName,
-    pub(super) objects: u64,
-    pub(super) bytes: u64,
+    pub(super) usage: Usage,
 }
 
 impl PgSlot {
-    /// Carries the count over a change of `object`, which had `before` bytes and has `after`.
-    pub(super) fn recount(&mut self, object: &HObject, before: Option<u64>, after: Option<u64>) {
-        let (objects, bytes) = match (&mut self.counted, &mut self.counting) {
-            (Some((objects, bytes)), _) => (objects, bytes),
-            (None, Some(c)) if *object <= *c.upto => (&mut c.objects, &mut c.bytes),
+    /// Carries the count over a change of `object`.
+    pub(super) fn recount(&mut self, object: &HObject, change: UsageChange) {
+        let usage = match (&mut self.counted, &mut self.counting) {
+            (Some(usage), _) => usage,
+            (None, Some(c)) if *object <= *c.upto => &mut c.usage,
             // What is counted later is counted as it is then.
             _ => return,
         };
-        *objects = (*objects + after.is_some() as u64).saturating_sub(before.is_some() as u64);
-        *bytes = (*bytes + after.unwrap_or(0)).saturating_sub(before.unwrap_or(0));
+        *usage = usage.plus(change.after).minus(change.before);
     }
     /// Whether [`Shard::count`] says what is true now.
     pub fn is_counted(&self) -> bool {
@@ -53,8 +52,7 @@ fn count_all(store: &seastore::Store, c: &mut Counting, end: &HObject) -> Result
                 continue;
             }
             if !o.name.is_empty() {
-                c.bytes += store.stat(&o)?.map_or(0, |s| s.size);
-                c.objects += 1;
+                c.usage = c.usage.plus(usage::of_stored(store, &o)?);
             }
             c.upto = o;
         }
@@ -67,15 +65,15 @@ fn count_all(store: &seastore::Store, c: &mut Counting, end: &HObject) -> Result
 impl Shard {
     /// Objects and bytes of a PG; a scan only after a copy, a wipe or a new interval. While one is
     /// under way, what was true before; [`Out::StateChanged`] follows then.
-    pub fn count(&mut self, view: &View, id: PgId, out: &mut Vec<Out>) -> (u64, u64) {
-        let Some(slot) = self.pgs.get_mut(&id) else { return (0, 0) };
+    pub fn count(&mut self, view: &View, id: PgId, out: &mut Vec<Out>) -> Usage {
+        let Some(slot) = self.pgs.get_mut(&id) else { return Usage::default() };
         // The store does not show what is delayed.
         if slot.counted.is_none() && slot.counting.is_none() && self.delayed.is_empty() {
-            let Some((start, _)) = pg_range(view, id) else { return (0, 0) };
-            slot.counting = Some(Counting { upto: Rc::new(start), objects: 0, bytes: 0 });
+            let Some((start, _)) = pg_range(view, id) else { return Usage::default() };
+            slot.counting = Some(Counting { upto: Rc::new(start), usage: Usage::default() });
             self.count_on(view, id, out);
         }
-        let Some(slot) = self.pgs.get_mut(&id) else { return (0, 0) };
+        let Some(slot) = self.pgs.get_mut(&id) else { return Usage::default() };
         slot.shown = slot.counted.unwrap_or(slot.shown);
         slot.shown
     }
@@ -88,7 +86,7 @@ impl Shard {
         };
         match count_all(&self.store, counting, &end) {
             Ok(()) => {
-                slot.counted = Some((counting.objects, counting.bytes));
+                slot.counted = Some(counting.usage);
                 slot.counting = None;
                 true
             }

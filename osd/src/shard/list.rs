@@ -3,7 +3,7 @@
 use super::background::{OBJECT_BYTES, Step};
 use super::read::Goal;
 use super::resume::{Task, Work};
-use super::room::{ROOM_CAP, room};
+use super::space::ROOM_CAP;
 use super::tell::Said;
 use super::write::bytes_of;
 use super::{Out, Shard, Then, Turn};
@@ -169,7 +169,7 @@ impl Shard {
     pub(super) fn on_wipe_step(&mut self, turn: &mut Turn<'_>, id: PgId) {
         let Some(pg) = self.pgs.get(&id).map(|slot| &slot.pg) else { return };
         let has_left = pg.is_deleting() || !pg.mapping().names(self.me);
-        if has_left && room(&self.store) >= ROOM_CAP {
+        if has_left && self.space().room() >= ROOM_CAP && self.space().state() == 0 {
             self.schedule(turn, Class::Removal, WIPE_STEP as u64 * OBJECT_BYTES, Step::Wipe(id));
         } else {
             self.wipe_step(turn, id, false);

@@ -3,6 +3,7 @@
 use super::{Out, PgSlot, Shard, Then, Turn, copy_from};
 use crate::map::View;
 use crate::pg::{MapView, Pg};
+use maps::fullness::FullRatios;
 use seastore::TxnOp;
 use types::shard::shard_of;
 use types::time::Now;
@@ -20,6 +21,7 @@ impl Shard {
         out: &mut Vec<Out>,
     ) {
         let turn = &mut Turn { now, view, out };
+        self.ratios = FullRatios::of(&view.map);
         if !view.booted {
             // Primaries give up what they get from an OSD that is down, also within an interval.
             self.sending.transfers.clear();
@@ -41,6 +43,7 @@ impl Shard {
         }
         self.resend_copies(turn.now, turn.out);
         self.end_watches(turn);
+        self.report_space(false, turn.out);
     }
 
     /// Whether this shard is where a copy of the PG belongs.

@@ -1,7 +1,8 @@
 //! How a PG is: for the monitor's statistics and for `ceph pg N query`.
 
-use super::{JOINER_ROOM_MIN, PgSlot, Shard};
+use super::{PgSlot, Shard};
 use crate::map::View;
+use crate::ops::usage::Usage;
 use crate::pg::interval::Member;
 use crate::pg::{Pg, PgState, Progress};
 use messenger::messages::ObjectStatSum;
@@ -35,7 +36,6 @@ fn osds(set: &[Member]) -> Vec<OsdId> {
 /// Of a PG that serves and is not clean.
 fn active_state(slot: &PgSlot) -> u64 {
     let pg = &slot.pg;
-    let short = |(osd, room): (&OsdId, &u64)| !pg.needs_room_of(*osd) && *room < JOINER_ROOM_MIN;
     let mapping = pg.mapping();
     let mut state = pg_state::ACTIVE;
     if mapping.acting.len() < mapping.size as usize {
@@ -44,8 +44,9 @@ fn active_state(slot: &PgSlot) -> u64 {
     if mapping.is_lent() {
         state |= pg_state::REMAPPED;
     }
-    if slot.rooms.iter().any(short) {
-        state |= pg_state::BACKFILL_TOOFULL;
+    if slot.has_too_full_target() {
+        state |=
+            if pg.is_filling() { pg_state::BACKFILL_TOOFULL } else { pg_state::RECOVERY_TOOFULL };
     } else if pg.joiners().next().is_some() {
         state |= match (pg.is_filling(), slot.in_line) {
             (false, false) => pg_state::RECOVERING,
@@ -59,7 +60,8 @@ fn active_state(slot: &PgSlot) -> u64 {
 
 impl PgSlot {
     /// What the monitor hears.
-    pub fn stat(&self, (objects, bytes): (u64, u64), now: Now, view: &View) -> PgStat {
+    pub fn stat(&self, usage: Usage, now: Now, view: &View) -> PgStat {
+        let objects = usage.objects;
         let epoch = view.map.epoch;
         let pg = &self.pg;
         let mapping = pg.mapping();
@@ -70,6 +72,9 @@ impl PgSlot {
             PgState::Down if pg.unfound().is_some() => pg_state::DOWN | pg_state::RECOVERY_UNFOUND,
             PgState::Down => pg_state::DOWN,
             PgState::Sealed => pg_state::PEERED | pg_state::PREMERGE,
+            PgState::Recovering if self.has_too_full_target() => {
+                pg_state::PEERED | pg_state::RECOVERY_TOOFULL
+            }
             PgState::Recovering => pg_state::PEERED | pg_state::RECOVERING,
             PgState::Peering | PgState::Replica => pg_state::PEERING,
         };
@@ -95,7 +100,9 @@ impl PgSlot {
             acting_primary: mapping.primary,
             sum: ObjectStatSum {
                 num_objects: objects as i64,
-                num_bytes: bytes as i64,
+                num_bytes: usage.data_bytes as i64,
+                num_omap_bytes: usage.omap_bytes as i64,
+                num_omap_keys: usage.omap_keys as i64,
                 num_rd: self.reads as i64,
                 num_rd_kb: (self.read_bytes >> 10) as i64,
                 num_wr: self.writes as i64,
@@ -111,7 +118,7 @@ impl PgSlot {
                 num_objects_repaired: self.record.repaired as i64,
                 ..ObjectStatSum::default()
             },
-            stored_bytes: bytes,
+            stored_bytes: usage.allocated_bytes + usage.omap_bytes,
             blocked_by: pg.progress(view).blocked_by,
             uncounted: !self.is_counted(),
             scrubbed: self.record.times(),

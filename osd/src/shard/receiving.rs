@@ -11,7 +11,6 @@
 mod tests;
 
 use super::resume::Work;
-use super::room::has_room;
 use super::sending::ChunkId;
 use super::{Out, Shard, Then, Turn};
 use crate::ops::info::INFO_XATTR;
@@ -196,8 +195,8 @@ impl Shard {
             }
         }
         let txn = Transaction::from(ops);
-        if !self.has_room_for_copy(&txn) {
-            return self.refuse_chunk(id, &key.1, turn.out);
+        if !self.admit_chunk(turn, &key, &txn, last) {
+            return;
         }
         let Some(slot) = self.pgs.get_mut(&id) else { return };
         if chunk.first {
@@ -250,8 +249,8 @@ impl Shard {
             omap += (key.len() + value.len()) as u64;
             omap <= SPARE_OMAP_BYTES_MAX
         })?;
-        let fits = omap <= SPARE_OMAP_BYTES_MAX
-            && has_room(&self.store, chunk.size.saturating_add(2 * omap));
+        let fits =
+            omap <= SPARE_OMAP_BYTES_MAX && self.space().fits(chunk.size.saturating_add(2 * omap));
         Ok(if fits { Dirt::Spared } else { unspared })
     }
 

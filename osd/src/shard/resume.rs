@@ -271,7 +271,7 @@ impl Shard {
                 if let Some(slot) = self.pgs.get_mut(&pg)
                     && let Some(c) = slot.counting.take()
                 {
-                    slot.counted = Some((c.objects, c.bytes));
+                    slot.counted = Some(c.usage);
                 }
             }
         }

@@ -293,7 +293,8 @@ impl Shard {
         }
         let held = self.pgs.get(&pg).and_then(|slot| slot.pg.held_by(to));
         if held.is_some_and(|flags| {
-            self.sending.transfers.len() >= self.to_joiners_max()
+            !self.has_free_transfer()
+                || self.waits_for_space(pg, to)
                 || turn.view.map.flags & flags != 0
         }) {
             if !self.sending.later.iter().any(|(later, _)| *later == key) {
@@ -342,6 +343,22 @@ impl Shard {
         self.backfills * if self.has_clients() { TO_JOINERS_BESIDE_CLIENTS } else { TO_JOINERS_MAX }
     }
 
+    /// Transfers to an OSD that is too full do not count, or they would stop the recovery of all other PGs.
+    fn has_free_transfer(&self) -> bool {
+        let is_stuck =
+            |(pg, to, _): &TransferKey| self.pgs.get(pg).is_some_and(|s| s.is_too_full(*to));
+        let (transfers, most) = (&self.sending.transfers, self.to_joiners_max());
+        transfers.len() < most
+            || transfers.keys().filter(|key| !is_stuck(key)).nth(most.saturating_sub(1)).is_none()
+    }
+
+    /// Whether `to` is too full for this PG, and a transfer is in flight already that will find out when that ends.
+    fn waits_for_space(&self, pg: PgId, to: OsdId) -> bool {
+        let mut of_target = self.sending.transfers.range((pg, to, HObject::min())..);
+        self.pgs.get(&pg).is_some_and(|slot| slot.is_too_full(to))
+            && of_target.next().is_some_and(|((of, osd, _), _)| (*of, *osd) == (pg, to))
+    }
+
     /// Data of the next chunk. Where it is not for a joiner, clients wait for it.
     fn chunk_bytes(&self, to_joiner: bool) -> u64 {
         if to_joiner && self.has_clients() { CHUNK_BYTES_BESIDE_CLIENTS } else { CHUNK_BYTES }
@@ -351,7 +368,7 @@ impl Shard {
     pub(super) fn begin_transfers(&mut self, turn: &mut Turn<'_>) {
         self.sort_line();
         for _ in 0..self.sending.later.len() {
-            if self.sending.transfers.len() >= self.to_joiners_max() {
+            if !self.has_free_transfer() {
                 return;
             }
             let Some(((pg, to, object), base)) = self.sending.later.pop_front() else { return };

@@ -132,7 +132,7 @@ impl Shard {
         let Some(slot) = self.pgs.get_mut(&pg) else { return };
         let version = slot.pg.next_version();
         let object = HObject { snap: change.snap, ..head.clone() };
-        slot.recount(&object, change.size_before, change.size());
+        slot.recount(&object, change.usage);
         let write = NewWrite {
             kind: change.kind,
             version,

@@ -100,6 +100,7 @@ impl Shard {
             .chain(no_lease.map(said("waiting for readable")))
             .chain(queued.map(said("waiting for rw locks")))
             .chain(self.no_room.iter().map(said("waiting for room")))
+            .chain(self.full_waits.ops().map(said("waiting for free space")))
             .chain(copies.map(said("waiting for the source of a copy")))
             .chain(repairs)
     }

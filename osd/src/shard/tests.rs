@@ -2,6 +2,7 @@
 
 mod miss;
 mod split;
+mod usage;
 
 use super::*;
 use crate::observe::{Kind, Track};
@@ -34,10 +35,10 @@ pub(super) struct World {
     /// Device requests that have not completed.
     due: VecDeque<StoreEffect>,
     pub(super) replies: Vec<(u64, OsdOpReply)>,
-    dropped: Vec<u64>,
+    pub(super) dropped: Vec<u64>,
     pub(super) sent: Vec<(OsdId, Body)>,
     /// Of the requests that are sent.
-    flags: u32,
+    pub(super) flags: u32,
     pub(super) snap_context: SnapContext,
     /// Requests for sources that have no answer yet.
     fetches: VecDeque<(u64, CopySource, Vec<Op>)>,
@@ -61,7 +62,7 @@ impl World {
     }
 
     /// All OSDs have said that they have these features.
-    fn with_features(acting: &[i32], miss_one_in: u32, features: u64) -> Self {
+    pub(super) fn with_features(acting: &[i32], miss_one_in: u32, features: u64) -> Self {
         let params = MkfsParams {
             cluster: Fsid([1; 16]),
             osd: OsdId(0),
@@ -133,7 +134,7 @@ impl World {
         world
     }
 
-    fn map(&mut self) {
+    pub(super) fn map(&mut self) {
         let mut out = Vec::new();
         self.shard.on_map(NOW, &self.view, false, &[PG.pool], &[PG], &mut out);
         self.take(out);
@@ -203,7 +204,7 @@ impl World {
         self.send_ops(7, tid, name, vec![op]);
     }
 
-    fn send_ops(&mut self, client: u64, tid: u64, name: &str, ops: Vec<Op>) {
+    pub(super) fn send_ops(&mut self, client: u64, tid: u64, name: &str, ops: Vec<Op>) {
         let object = HObject::head(PG.pool, "", "", name);
         let client = EntityName::client(client);
         let pool = &self.view.map.pools[&PG.pool];
@@ -361,68 +362,6 @@ fn a_new_interval_drops_what_is_parked() {
     assert!(w.dropped.contains(&tid));
     w.settle();
     assert_eq!(w.shard.store.exists(&HObject::head(PG.pool, "", "", "x")), Ok(false));
-}
-
-#[test]
-fn a_full_member_refuses_writes_and_not_deletes() {
-    let mut w = World::new();
-    w.send(1, "x", Op::append(Bytes::from_static(b"a")));
-    w.settle();
-    let ack = |room| PeerMessage {
-        pg: PG,
-        epoch: Epoch(3),
-        body: Body::RepAck(RepAck { version: 0, room }),
-    };
-    let mut out = Vec::new();
-    w.shard.on_peer(NOW, &w.view, OsdId(5), ack(0), &mut out);
-    w.send(2, "x", Op::append(Bytes::from_static(b"b")));
-    w.send(3, "x", Op::delete());
-    w.settle();
-    w.shard.on_peer(NOW, &w.view, OsdId(5), ack(4096), &mut out);
-    w.send(4, "x", Op::append(Bytes::from_static(b"c")));
-    w.settle();
-    assert_eq!(w.results(), [(1, 0), (2, -28), (3, 0), (4, 0)]);
-}
-
-#[test]
-fn a_full_device_says_so_and_recovers() {
-    let mut w = World::new();
-    let data = Bytes::from(vec![5; 1 << 20]);
-    let mut last = 0;
-    for tid in 1..200 {
-        w.send(tid, &format!("f{tid}"), Op::write_full(data.clone()));
-        w.settle();
-        last = tid;
-        if w.replies.last().is_none_or(|(_, r)| r.result != 0) {
-            break;
-        }
-    }
-    assert_eq!(w.replies.last().map(|(t, r)| (*t, r.result)), Some((last, -28)), "after {last}");
-    for n in 1..last {
-        w.send(1000 + n, &format!("f{n}"), Op::delete());
-        w.settle();
-    }
-    w.send(2000, "again", Op::write_full(data));
-    w.settle();
-    let after = w.results().split_off(last as usize);
-    assert!(after.iter().all(|(_, result)| *result == 0), "{after:?}");
-    assert_eq!(after.len() as u64, last);
-}
-
-#[test]
-fn counts_follow_writes_without_a_new_scan() {
-    let mut w = World::new();
-    let view = w.view.clone();
-    assert_eq!(w.shard.count(&view, PG, &mut Vec::new()), (0, 0));
-    w.send(1, "a", Op::write_full(Bytes::from_static(b"12345")));
-    w.send(2, "b", Op::append(Bytes::from_static(b"123")));
-    w.send(3, "b", Op::append(Bytes::from_static(b"45")));
-    w.send(4, "c", Op::append(Bytes::from_static(b"xyz")));
-    w.send(5, "c", Op::delete());
-    w.settle();
-    assert_eq!(w.shard.pgs[&PG].counted, Some((2, 10)));
-    w.shard.pgs.get_mut(&PG).unwrap().counted = None;
-    assert_eq!(w.shard.count(&view, PG, &mut Vec::new()), (2, 10));
 }
 
 #[test]

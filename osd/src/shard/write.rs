@@ -1,6 +1,5 @@
 //! A write of a client: its transaction, and what follows when that is durable on every member.
 
-use super::room::{ROOM_CAP, has_room, has_room_for_little};
 use super::tell::Said;
 use super::{PgSlot, Shard, Turn};
 use crate::client_op::{ClientOp, ReplyVersions};
@@ -83,25 +82,11 @@ pub(super) fn floor_versions(slot: &PgSlot) -> ReplyVersions {
 }
 
 impl Shard {
-    pub(super) fn commit(
-        &mut self,
-        turn: &mut Turn<'_>,
-        mut op: Box<ClientOp>,
-        execution: Execution,
-    ) {
+    pub(super) fn commit(&mut self, turn: &mut Turn<'_>, op: Box<ClientOp>, execution: Execution) {
+        let Some(mut op) = self.admit_executed(turn, op, &execution) else { return };
         let writes_bytes = op.input_bytes();
         op.track.in_bytes = writes_bytes;
         op.copied.clear();
-        // What a snapshot keeps is not freed, and takes metadata.
-        let is_kept = execution.clones.iter().any(|change| change.size().is_some());
-        if let Disposition::Write(mutation) = &execution.disposition
-            && mutation.object_remains()
-            && (!op.only_frees() || is_kept)
-            && !((op.is_small() || op.only_frees()) && has_room_for_little(&self.store))
-            && !self.has_room_everywhere(op.pg, writes_bytes)
-        {
-            return self.refuse_full(turn, op);
-        }
         for change in &execution.clones {
             self.commit_clone(turn, op.pg, &op.request.object, change);
         }
@@ -109,12 +94,10 @@ impl Shard {
         let version = slot.pg.next_version();
         let last_user_version = slot.pg.log().last_user_version();
         let result = execution.result;
-        let (size_before, mut size_after) = (execution.size_before, None);
         let (kind, prior, user_version, changes, user) = match execution.disposition {
             Disposition::Write(mutation) => {
                 let kind =
                     if mutation.object_remains() { EntryKind::Modify } else { EntryKind::Delete };
-                size_after = mutation.size();
                 let done =
                     mutation.finish(version, last_user_version, op.request.reqid, turn.now.wall);
                 let user = done.user_version;
@@ -162,7 +145,7 @@ impl Shard {
         self.note_change(op.pg, &op.request.object, &write.changes);
         let Some(slot) = self.pgs.get_mut(&op.pg) else { return };
         let mut fx = std::mem::take(&mut self.pg_fx);
-        slot.recount(&op.request.object, size_before, size_after);
+        slot.recount(&op.request.object, execution.usage);
         slot.note_joiners_room(writes_bytes);
         slot.pg.submit(write, &mut fx);
         // The request's data are in the transaction turn.now.
@@ -183,18 +166,6 @@ impl Shard {
             // A count under way would not see the change in the store.
             slot.counting = None;
         }
-    }
-
-    /// Whether every member has room for a write of this size.
-    fn has_room_everywhere(&self, pg: PgId, bytes: u64) -> bool {
-        let Some(slot) = self.pgs.get(&pg) else { return false };
-        let least = slot.least_room();
-        let fits = || {
-            // Members say what they have when a write is there: others are on their way.
-            let on_their_way = self.writes.values().map(|w| w.op.track.in_bytes);
-            least > (on_their_way.sum::<u64>() + bytes).saturating_mul(2)
-        };
-        has_room(&self.store, bytes) && (least >= ROOM_CAP || fits())
     }
 
     /// Durable on every member: the client hears of it, and reads that waited go on.

@@ -3,6 +3,7 @@
 use crate::core_stats::{self, CoreStats};
 use crate::node::{Fx, OsdHop, OsdNode};
 use crate::observe::Average;
+use maps::fullness::FullRatios;
 use messenger::messages::TypedMessage;
 use messenger::messages::image_stats::ImageStats;
 use messenger::messages::internal::{OsdStats, PgStat, Space};
@@ -39,7 +40,10 @@ impl OsdNode {
         }
         let before = std::mem::replace(&mut self.commits_before, commits);
         let commits = core_stats::since(commits, before);
-        CoreStats { space: self.own_space(), slow, commits, done }
+        let usages =
+            self.shards.iter().filter(|s| s.is_mounted()).map(|s| s.store().device_usage());
+        let fullest_ppm = usages.map(core_stats::fullness_ppm).max().unwrap_or(0);
+        CoreStats { space: self.own_space(), fullest_ppm, slow, commits, done }
     }
 
     /// Of all cores, as they said last.
@@ -49,6 +53,16 @@ impl OsdNode {
             sum.merge(core);
         }
         sum
+    }
+
+    /// The state that the monitor gives to this OSD for what its cores have reported.
+    fn fullness(&self) -> u32 {
+        let Space { total, available, .. } = self.all_stats().judged_space(&self.ratios());
+        self.ratios().state(total, available)
+    }
+
+    fn ratios(&self) -> FullRatios {
+        self.view.as_ref().map_or_else(FullRatios::default, |view| FullRatios::of(&view.map))
     }
 
     pub(super) fn send_stats(&mut self, now: Now, fx: &mut Fx) {
@@ -66,11 +80,11 @@ impl OsdNode {
             let due = |s: &crate::shard::PgSlot| s.pg.is_primary() && (all || new(s));
             let ids: Vec<_> = shard.pgs.iter().filter(|(_, s)| due(s)).map(|(id, _)| *id).collect();
             for id in ids {
-                let (objects, bytes) = shard.count(view, id, out);
+                let usage = shard.count(view, id, out);
                 if let Some(slot) = shard.pgs.get_mut(&id) {
                     slot.changed = !slot.is_counted();
                     slot.reads_told = slot.reads;
-                    pgs.push(slot.stat((objects, bytes), now, view));
+                    pgs.push(slot.stat(usage, now, view));
                 }
             }
         });
@@ -110,10 +124,11 @@ impl OsdNode {
         images: Option<ImageStats>,
         fx: &mut Fx,
     ) {
+        let fullness = self.fullness();
         if let Some(leader) = &mut self.leader {
             leader.core_stats.insert(from, core);
         }
-        if !pgs.is_empty() || images.is_some() {
+        if !pgs.is_empty() || images.is_some() || self.fullness() != fullness {
             self.send_core_stats(now, pgs, images, fx);
         }
     }
@@ -128,6 +143,7 @@ impl OsdNode {
         let up_from =
             self.view.as_ref().and_then(|v| v.map.info_of(self.me)).map_or(Epoch(0), |i| i.up_from);
         let all = self.all_stats();
+        let space = all.judged_space(&self.ratios());
         let Some(leader) = &mut self.leader else { return };
         leader.stats_sequence += 1;
         let stats = OsdStats {
@@ -135,7 +151,7 @@ impl OsdNode {
             epoch: self.history.epoch(),
             up_from,
             sequence: leader.stats_sequence,
-            space: all.space,
+            space,
             // What is applied is durable, as with BlueStore.
             commit_latency_us: all.commit_latency_us(),
             apply_latency_us: all.commit_latency_us(),

@@ -80,10 +80,12 @@ fn a_copy_without_room_waits_alone_and_old_contents_make_room() {
     }
     assert!(seq & 0xffff > 20, "{seq:#x}");
     let total = w.shard.store.statfs().total as usize;
-    assert!(w.available() > total / 40, "{} of {total}", w.available());
+    assert!(w.available() > total / 100, "{} of {total}", w.available());
     assert!(!w.holds("old"));
     assert_eq!(w.prepare(), [(PRIMARY, Body::Prepared)], "other transactions go on");
-    assert_eq!(w.told(push(seq, data(seq))), ack(seq));
+    let said = w.told(push(seq, data(seq)));
+    let [(PRIMARY, Body::RepAck(report)), stored] = &said[..] else { panic!("{said:?}") };
+    assert!(!report.space.refuses_transfers && *stored == ack(seq)[0]);
     assert!(w.shard.is_quiet());
 }
 
@@ -97,7 +99,7 @@ fn old_contents_make_room_when_their_metadata_have_been_fetched() {
             seq += 1;
         }
         assert!(seq & 0xffff > 20, "{seq:#x}");
-        assert_eq!(w.told(push(seq, data(seq))), ack(seq), "1 in {rate}");
+        assert_eq!(w.told(push(seq, data(seq))).last(), ack(seq).last(), "1 in {rate}");
     }
 }
 
@@ -106,10 +108,10 @@ fn a_chunk_in_line_gives_way_when_the_store_is_full_at_its_turn() {
     let mut w = World::prepared();
     assert_eq!(w.told(push(1 << 16, first())), ack(1 << 16));
     let total = w.shard.store.statfs().total as usize;
-    while w.available() > total / 40 + 4 * MIB {
+    while w.available() > total / 60 + 4 * MIB {
         w.put(&format!("f{}", w.available()), MIB);
     }
-    w.delay(write("large", w.available() - total / 40 - MIB / 2));
+    w.delay(write("large", w.available() - total / 60 - MIB / 2));
     let seq = 1 << 16 | 1;
     assert_eq!(w.told(push(seq, data(seq))), []);
     assert!(w.shard.is_quiet() && w.holds("large"));
@@ -185,4 +187,30 @@ fn a_joiner_forgets_whole_objects_and_still_knows_their_chunks() {
         [(PRIMARY, Body::Have { object: named("new"), seq: begin })]
     );
     assert_eq!(w.shard.store.statfs().data, MIB as u64);
+}
+
+/// Returns the share of the device, in percent, at which it refuses chunks, and what it says then.
+fn refuses_at(mut w: World) -> (u64, Vec<(OsdId, Body)>) {
+    w.told(push(1 << 16, Chunk { size: 1 << 30, ..first() }));
+    for seq in 1 << 16 | 1.. {
+        let said = w.told(push(seq, Chunk { data: Bytes::from(vec![9; MIB / 4]), ..data(seq) }));
+        if !said.contains(&ack(seq)[0]) {
+            let usage = w.shard.store.device_usage();
+            return (100 - usage.available * 100 / usage.capacity, said);
+        }
+    }
+    unreachable!("the device is finite")
+}
+
+#[test]
+fn backfill_stops_at_the_backfillfull_ratio_and_recovery_below_the_full_ratio() {
+    for (wipe, ratio) in [(true, 90), (false, 95)] {
+        let mut w = World::with_acting(&[1, 0]);
+        w.told(Body::Prepare { wipe, objects: vec![named("new")], keep: true });
+        w.told(Body::Follow { keep: Default::default(), reset: true, entries: vec![] });
+        let (percent, said) = refuses_at(w);
+        assert!((ratio - 1..=ratio).contains(&percent), "{percent}% for a ratio of {ratio}%");
+        let [(PRIMARY, Body::RepAck(ack))] = &said[..] else { panic!("{said:?}") };
+        assert!(ack.space.refuses_transfers && !ack.space.is_full);
+    }
 }

@@ -20,7 +20,7 @@ impl World {
         w.shard.lease.until.insert(REPLICA, NOW.mono + Duration::from_secs(1000));
         w.send(1, "x", Op::write_full(Bytes::from(vec![7; BYTES])));
         w.settle();
-        w.told(Body::RepAck(RepAck { version: 1, room: 1 << 30 }));
+        w.told(Body::RepAck(RepAck { version: 1, space: crate::shard::room::AMPLE }));
         let block = w.disk.chunks_exact_mut(4096).find(|block| block.iter().all(|b| *b == 7));
         block.expect("it was written")[9] = 8;
         w.sent.clear();

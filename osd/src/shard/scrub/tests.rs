@@ -19,7 +19,7 @@ impl World {
         for (tid, (name, len)) in (1..).zip(objects) {
             w.send(tid, name, Op::write_full(Bytes::from(vec![7; *len])));
             w.settle();
-            w.told(Body::RepAck(RepAck { version: tid, room: 1 << 30 }));
+            w.told(Body::RepAck(RepAck { version: tid, space: crate::shard::room::AMPLE }));
         }
         w.sent.clear();
         w
@@ -73,7 +73,7 @@ impl World {
 
     fn state(&self) -> u64 {
         let slot = &self.shard.pgs[&PG];
-        slot.stat((0, 0), NOW, &self.view).state
+        slot.stat(Default::default(), NOW, &self.view).state
     }
 }
 

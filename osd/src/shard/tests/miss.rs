@@ -239,7 +239,11 @@ fn a_count_is_right_whatever_is_written_meanwhile() {
         w.settle();
         let counted = w.shard.count(&view, PG, &mut Vec::new());
         assert!(w.shard.pgs[&PG].is_counted());
-        assert_eq!(counted, (70, 20 * 5 + 10 * 7 + 40 * 2), "1 in {rate}");
+        assert_eq!(
+            (counted.objects, counted.data_bytes),
+            (70, 20 * 5 + 10 * 7 + 40 * 2),
+            "1 in {rate}"
+        );
     }
 }
 

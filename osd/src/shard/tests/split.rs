@@ -61,7 +61,7 @@ impl World {
             self.take(out);
         }
         self.settle();
-        let counts = ids.iter().map(|pg| self.shard.count(&view, *pg, &mut Vec::new()).0);
+        let counts = ids.iter().map(|pg| self.shard.count(&view, *pg, &mut Vec::new()).objects);
         assert_eq!(counts.sum::<u64>(), objects);
         assert!(self.shard.pgs.values().all(|slot| slot.pg.state() == PgState::ActiveClean));
     }
