@@ -1,16 +1,15 @@
 //! Health checks (Ceph doc/rados/operations/health-checks.rst), computed from the committed map and
-//! the reports of OSDs when a client asks; and the full flags, which the monitor keeps in the map.
+//! the reports of OSDs when a client asks.
 
 use crate::autoscaler;
 use crate::disk_room;
+pub use crate::fullness::{pool_available, set_full_states};
 use crate::health_mutes::Mutes;
 use crate::health_scrubs;
-use crate::log_service::priority;
 use crate::pg_stats::{OsdStat, SlowOps, pg_state, state_name};
 use crate::services::Services;
 use crate::text;
-use maps::{OsdMap, PgPool, map_flags, osd_state, pool_flags};
-use messenger::messages::ObjectStatSum;
+use maps::{OsdMap, map_flags, osd_state};
 use messenger::messages::quorum::DiskRoom;
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
@@ -59,7 +58,7 @@ pub fn checks(s: &Services) -> Vec<Check> {
     disks(s, &mut out);
     osds(s, map, &mut out);
     slow_ops(s, map, &mut out);
-    fullness(map, &mut out);
+    crate::fullness::checks(map, &mut out);
     pgs(s, map, &mut out);
     let patience = s.config.scrub_patience();
     health_scrubs::checks(s.stats.stamp, &patience, &s.stats, &mut out);
@@ -292,56 +291,6 @@ fn slow_ops(s: &Services, map: &OsdMap, out: &mut Vec<Check>) {
     });
 }
 
-fn fullness(map: &OsdMap, out: &mut Vec<Check>) {
-    for (bit, code, word, severity) in [
-        (osd_state::FULL, "OSD_FULL", "full", Severity::Err),
-        (osd_state::BACKFILLFULL, "OSD_BACKFILLFULL", "backfillfull", Severity::Warn),
-        (osd_state::NEARFULL, "OSD_NEARFULL", "nearfull", Severity::Warn),
-    ] {
-        let detail: Vec<String> = map
-            .osds()
-            .filter(|o| map.state[o.0 as usize] & bit != 0)
-            .map(|o| match word {
-                "nearfull" => format!("osd.{o} is near full"),
-                "backfillfull" => format!("osd.{o} is backfill full"),
-                _ => format!("osd.{o} is full"),
-            })
-            .collect();
-        if !detail.is_empty() {
-            let summary = format!("{} {word} osd(s)", detail.len());
-            push(out, code, severity, summary, detail);
-        }
-    }
-    for (bit, code, word, severity) in [
-        (pool_flags::FULL, "POOL_FULL", "full", Severity::Warn),
-        (pool_flags::BACKFILLFULL, "POOL_BACKFILLFULL", "backfillfull", Severity::Warn),
-        (pool_flags::NEARFULL, "POOL_NEARFULL", "nearfull", Severity::Warn),
-    ] {
-        let detail: Vec<String> = map
-            .pools
-            .iter()
-            .filter(|(_, p)| p.has_flag(bit))
-            .map(|(id, p)| {
-                let why = if p.has_flag(pool_flags::FULL_QUOTA) {
-                    "running out of quota"
-                } else {
-                    "no space"
-                };
-                let name = map.pool_name(*id).unwrap_or_default();
-                if word == "full" {
-                    format!("pool '{name}' is full ({why})")
-                } else {
-                    format!("pool '{name}' is {word}")
-                }
-            })
-            .collect();
-        if !detail.is_empty() {
-            let summary = format!("{} pool(s) {word}", detail.len());
-            push(out, code, severity, summary, detail);
-        }
-    }
-}
-
 /// Lines of detail per check about PGs.
 const PG_DETAIL_MAX: usize = 50;
 
@@ -388,6 +337,14 @@ fn pgs(s: &Services, map: &OsdMap, out: &mut Vec<Check>) {
         );
         let (code, severity) = ("PG_BACKFILL_FULL", Severity::Warn);
         out.push(Check { code, severity, summary, count: toofull, detail: blocked });
+    }
+    let toofull = count(&|state| state & pg_state::RECOVERY_TOOFULL != 0);
+    if toofull > 0 {
+        let pgs = plural(toofull, "pg", "pgs");
+        let summary = format!("Full OSDs blocking recovery: {pgs} recovery_toofull");
+        let detail = pg_lines(s, |state| state & pg_state::RECOVERY_TOOFULL != 0);
+        let (code, severity) = ("PG_RECOVERY_FULL", Severity::Err);
+        out.push(Check { code, severity, summary, count: toofull, detail });
     }
     // PGs of a pool that was made a moment ago are worth a warning only if they cannot go on by themselves.
     let young = |pool: PoolId| {
@@ -517,115 +474,6 @@ fn pg_counts(s: &Services, map: &OsdMap, out: &mut Vec<Check>) {
             push(out, code, Severity::Warn, summary, detail);
         }
     }
-}
-
-/// Keeps FULL, BACKFILLFULL and NEARFULL of OSDs and pools as the reports say. Returns lines for the cluster log about
-/// pools that have reached their quota, or have room again.
-pub fn set_full_states(s: &mut Services) -> Vec<(u16, String)> {
-    let map = s.osd.map().clone();
-    let mask = osd_state::FULL | osd_state::BACKFILLFULL | osd_state::NEARFULL;
-    for osd in map.osds().filter(|o| map.is_up(*o)) {
-        let Some(stat) = s.stats.space_of(osd) else { continue };
-        let ratio = stat.fullness() as f32;
-        let bits = if ratio >= map.full_ratio {
-            osd_state::FULL
-        } else if ratio >= map.backfillfull_ratio {
-            osd_state::BACKFILLFULL
-        } else if ratio >= map.nearfull_ratio {
-            osd_state::NEARFULL
-        } else {
-            0
-        };
-        if map.state[osd.0 as usize] & mask != bits {
-            let state = &mut s.osd.edit().state[osd.0 as usize];
-            *state = *state & !mask | bits;
-        }
-    }
-    let view = s.osd.view();
-    let any = |bit| view.osds().any(|o| view.state[o.0 as usize] & bit != 0);
-    let by_osds = if any(osd_state::FULL) {
-        pool_flags::FULL
-    } else if any(osd_state::BACKFILLFULL) {
-        pool_flags::BACKFILLFULL
-    } else if any(osd_state::NEARFULL) {
-        pool_flags::NEARFULL
-    } else {
-        0
-    };
-    let mask =
-        pool_flags::FULL | pool_flags::BACKFILLFULL | pool_flags::NEARFULL | pool_flags::FULL_QUOTA;
-    let mut lines = Vec::new();
-    for (id, pool) in &map.pools {
-        let has_quota = pool.quota_max_bytes > 0 || pool.quota_max_objects > 0;
-        let sum = has_quota.then(|| s.stats.sum(&map, Some(*id)).counts);
-        let reached = sum.and_then(|sum| reached_quota(pool, &sum));
-        if reached.is_none()
-            && has_quota
-            && pool.has_flag(pool_flags::FULL_QUOTA)
-            && !s.stats.has_sums()
-        {
-            continue;
-        }
-        let bits = match &reached {
-            Some(_) => pool_flags::FULL | pool_flags::FULL_QUOTA,
-            None => by_osds,
-        };
-        // A pool that is gone by an edit of the same turn stays gone.
-        if pool.flags & mask != bits
-            && s.osd.view().pools.contains_key(id)
-            && let Some(pool) = s.osd.edit().pools.get_mut(id)
-        {
-            let name = map.pool_name(*id).unwrap_or_default();
-            match (reached, pool.has_flag(pool_flags::FULL_QUOTA)) {
-                (Some(what), false) => {
-                    let text = format!("pool '{name}' is full (reached quota's {what})");
-                    lines.push((priority::WARN, text));
-                }
-                (None, true) => {
-                    let text =
-                        format!("pool '{name}' no longer out of quota; removing NO_QUOTA flag");
-                    lines.push((priority::INFO, text));
-                }
-                _ => {}
-            }
-            pool.flags = pool.flags & !mask | bits;
-        }
-    }
-    lines
-}
-
-/// `max_objects: 10`, if the pool has that.
-fn reached_quota(pool: &PgPool, has: &ObjectStatSum) -> Option<String> {
-    let over = |limit: u64, used: i64| limit > 0 && used.max(0) as u64 >= limit;
-    if over(pool.quota_max_bytes, has.num_bytes) {
-        return Some(format!("max_bytes: {}", text::bytes(pool.quota_max_bytes)));
-    }
-    let objects = pool.quota_max_objects;
-    over(objects, has.num_objects).then(|| format!("max_objects: {objects}"))
-}
-
-/// Bytes that a pool can still take before an OSD under its rule is full.
-pub fn pool_available(s: &Services, pool: PoolId) -> u64 {
-    let map = s.osd.map();
-    let Some(settings) = map.pool(pool) else { return 0 };
-    let weights = crate::placement::rule_weights(s.osd.crush(), settings.crush_rule as u32, |o| {
-        if map.is_in(o) { map.weight_of(o) } else { 0 }
-    });
-    let total: f64 = weights.values().sum();
-    if total <= 0.0 {
-        return 0;
-    }
-    let full_ratio = map.full_ratio as f64;
-    let least = weights
-        .iter()
-        .filter(|(_, w)| **w > 0.0)
-        .map(|(osd, w)| {
-            let Some(stat) = s.stats.space_of(*osd) else { return 0.0 };
-            let reserve = stat.total as f64 * (1.0 - full_ratio);
-            (stat.available as f64 - reserve).max(0.0) * total / w
-        })
-        .fold(f64::INFINITY, f64::min);
-    if least.is_finite() { (least / settings.size.max(1) as f64) as u64 } else { 0 }
 }
 
 /// The `health` object of `ceph health` and `ceph status`.

@@ -7,6 +7,7 @@ pub mod index;
 pub mod kept;
 pub mod progress;
 pub mod rates;
+pub mod shares;
 
 use crate::kv::KvMap;
 use history::History;
@@ -46,10 +47,6 @@ impl OsdStat {
     /// Used share, 0 to 1.
     pub fn ratio(&self) -> f64 {
         if self.total == 0 { 0.0 } else { self.used as f64 / self.total as f64 }
-    }
-    /// Share that cannot be written to, 0 to 1: what is used, and the reserves that go with it.
-    pub fn fullness(&self) -> f64 {
-        if self.total == 0 { 0.0 } else { 1.0 - self.available as f64 / self.total as f64 }
     }
 }
 
@@ -107,6 +104,7 @@ pub struct PgStats {
     /// How many of each [`BLOCK`] are in `pgs`.
     reported: BTreeMap<(PoolId, u32), u32>,
     pub index: index::Index,
+    pub shares: shares::Shares,
     /// Objects to copy, of PGs that do it.
     recovering: BTreeMap<PgId, u64>,
     /// Grows with every report: the version that `pg dump` shows.
@@ -190,6 +188,8 @@ impl PgStats {
             let (before, sum) = (&known.sum, &mut stat.sum);
             if stat.uncounted {
                 (sum.num_objects, sum.num_bytes) = (before.num_objects, before.num_bytes);
+                (sum.num_omap_bytes, sum.num_omap_keys) =
+                    (before.num_omap_bytes, before.num_omap_keys);
                 stat.stored_bytes = known.stored_bytes;
             }
             ClientIo::of(before).plus(gained).put(sum);
@@ -218,6 +218,7 @@ impl PgStats {
         let count = self.reported.entry((pg.pool, pg.seed / BLOCK)).or_default();
         *count = *count + u32::from(new.is_some()) - u32::from(old.is_some());
         self.index.replace(pg, old, new.as_ref());
+        self.shares.replace(pg.pool, old, new.as_ref());
         match new {
             Some(stat) => self.pgs.insert(pg, stat),
             None => self.pgs.remove(&pg),

@@ -79,23 +79,24 @@ pub fn subtrees(map: &CrushMap, type_name: &str) -> Vec<(String, Vec<OsdId>)> {
         .collect()
 }
 
+/// The OSDs that a rule may choose. One that is below several of its roots comes several times.
+pub fn rule_osds(map: &CrushMap, rule: u32) -> impl Iterator<Item = OsdId> {
+    let steps = map.rules.get(rule as usize).into_iter().flatten().flat_map(|rule| &rule.steps);
+    let devices = steps.filter(|s| s.op == Op::Take).flat_map(|step| map.devices_below(step.arg1));
+    devices.filter_map(|device| u32::try_from(device).ok()).map(OsdId)
+}
+
 /// Share of each OSD that a rule may choose: CRUSH weight times `reweight` (16.16).
 pub fn rule_weights(
     map: &CrushMap,
     rule: u32,
     reweight: impl Fn(OsdId) -> u32,
 ) -> BTreeMap<OsdId, f64> {
-    let mut out = BTreeMap::new();
-    let Some(rule) = map.rules.get(rule as usize).and_then(Option::as_ref) else { return out };
-    for step in rule.steps.iter().filter(|s| s.op == Op::Take) {
-        for device in map.devices_below(step.arg1) {
-            let Ok(id) = u32::try_from(device) else { continue };
-            let weight = map.item_weight(device).unwrap_or(0) as f64 / 65536.0;
-            let share = weight * reweight(OsdId(id)) as f64 / 65536.0;
-            out.insert(OsdId(id), share);
-        }
-    }
-    out
+    let share = |osd: OsdId| {
+        let weight = map.item_weight(osd.0 as i32).unwrap_or(0) as f64 / 65536.0;
+        (osd, weight * reweight(osd) as f64 / 65536.0)
+    };
+    rule_osds(map, rule).map(share).collect()
 }
 
 #[cfg(test)]

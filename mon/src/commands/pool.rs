@@ -408,7 +408,7 @@ fn get_quota(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let map = cx.services.osd.map().clone();
     let Some(pool) = map.pool(id) else { return Err(Failure::new(errno::EAGAIN, "pool is new")) };
     let sum = cx.services.stats.sum(&map, Some(id)).counts;
-    let (objects, bytes) = (sum.num_objects.max(0) as u64, sum.num_bytes.max(0) as u64);
+    let (objects, bytes) = (sum.num_objects.max(0) as u64, crate::fullness::stored_bytes(&sum));
     let json = || {
         json!({
             "pool_name": name, "pool_id": id.0, "quota_max_objects": pool.quota_max_objects,

@@ -349,6 +349,8 @@ pub struct PoolSpace {
     pub id: i64,
     pub pgs: u32,
     pub stored: u64,
+    /// The omap's part of `stored`.
+    pub stored_omap: u64,
     pub objects: u64,
     pub used: u64,
     pub max_avail: u64,
@@ -359,6 +361,10 @@ pub struct PoolSpace {
 }
 
 impl PoolSpace {
+    /// The omap's part of `used`. `size`: copies.
+    fn used_omap(&self, size: f64) -> u64 {
+        (self.stored_omap * size as u64).min(self.used)
+    }
     /// Share that is used of what the pool has and can have. `size`: copies.
     pub fn ratio(&self, size: f64) -> f64 {
         let all = self.used as f64 + self.max_avail as f64 * size;
@@ -377,8 +383,8 @@ pub fn pool_spaces(s: &Services) -> Vec<(PoolSpace, f64)> {
                 name: map.pool_name(*id).unwrap_or_default().to_owned(),
                 id: id.0,
                 pgs: pool.pg_num,
-                stored: sum.counts.num_bytes.max(0) as u64
-                    + sum.counts.num_omap_bytes.max(0) as u64,
+                stored: crate::fullness::stored_bytes(&sum.counts),
+                stored_omap: sum.counts.num_omap_bytes.max(0) as u64,
                 objects: sum.counts.num_objects.max(0) as u64,
                 used: sum.raw(),
                 max_avail: health::pool_available(s, *id),
@@ -431,9 +437,11 @@ fn df_json(s: &Services, detail: bool) -> Value {
             let percent = text::number(p.ratio(size));
             let stats = if detail {
                 json!({
-                    "stored": p.stored, "stored_data": p.stored, "stored_omap": 0,
+                    "stored": p.stored, "stored_data": p.stored - p.stored_omap,
+                    "stored_omap": p.stored_omap,
                     "objects": p.objects, "kb_used": p.used.div_ceil(1024),
-                    "bytes_used": p.used, "data_bytes_used": p.used, "omap_bytes_used": 0,
+                    "bytes_used": p.used, "data_bytes_used": p.used - p.used_omap(size),
+                    "omap_bytes_used": p.used_omap(size),
                     "percent_used": percent, "max_avail": p.max_avail,
                     "quota_objects": p.quota_objects, "quota_bytes": p.quota_bytes,
                     "dirty": p.dirty, "rd": p.io.reads, "rd_bytes": p.io.read_kib << 10,
@@ -505,11 +513,11 @@ fn df_plain(s: &Services, detail: bool) -> String {
             vec![p.name.clone(), p.id.to_string(), p.pgs.to_string(), text::bytes(p.stored)];
         let zero = text::bytes(0);
         if detail {
-            row.extend([text::bytes(p.stored), zero.clone()]);
+            row.extend([p.stored - p.stored_omap, p.stored_omap].map(text::bytes));
         }
         row.extend([text::count(p.objects), text::bytes(p.used)]);
         if detail {
-            row.extend([text::bytes(p.used), zero.clone()]);
+            row.extend([p.used - p.used_omap(size), p.used_omap(size)].map(text::bytes));
         }
         row.extend([percent, text::bytes(p.max_avail)]);
         if detail {

@@ -59,6 +59,8 @@ pub const KNOWN: &[Known] = &[
         "Data have not been read and compared for longer than they should. `ceph pg deep-scrub PG` does it now."),
     known("PG_NOT_SCRUBBED", Warn,
         "Copies have not been compared for longer than they should. `ceph pg scrub PG` does it now."),
+    known("PG_RECOVERY_FULL", Err,
+        "Recovery waits, because it would fill an OSD. Add OSDs, or delete data."),
     known("POOL_APP_NOT_ENABLED", Warn,
         "A pool does not say what it is for. `ceph osd pool application enable POOL rbd` says it."),
     known("POOL_BACKFILLFULL", Warn,

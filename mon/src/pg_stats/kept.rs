@@ -71,6 +71,8 @@ impl Kept {
             stat.sum = ObjectStatSum {
                 num_objects: sum.num_objects,
                 num_bytes: sum.num_bytes,
+                num_omap_bytes: sum.num_omap_bytes,
+                num_omap_keys: sum.num_omap_keys,
                 num_rd: sum.num_rd,
                 num_rd_kb: sum.num_rd_kb,
                 num_wr: sum.num_wr,

@@ -5,6 +5,7 @@ mod autoscaler;
 mod changes;
 mod disks;
 mod exporter;
+mod fullness;
 mod guards;
 mod health;
 mod manager;

@@ -1,0 +1,195 @@
+//! Fullness of OSDs and pools: the flags that the monitor keeps in the map, their health checks, and how much a pool
+//! can still store. docs/full.md
+
+use crate::health::{Check, Severity};
+use crate::log_service::priority;
+use crate::services::Services;
+use crate::{placement, text};
+use maps::fullness::{FullRatios, free_at};
+use maps::{OsdMap, PgPool, osd_state, pool_flags};
+use messenger::messages::ObjectStatSum;
+use std::collections::BTreeMap;
+use types::{OsdId, PoolId};
+
+/// One of the three states, of an OSD and of the pools that use it.
+struct Level {
+    osd_bit: u32,
+    pool_bit: u64,
+    osd_code: &'static str,
+    pool_code: &'static str,
+    word: &'static str,
+    /// The word as the detail of an OSD spells it.
+    spelled: &'static str,
+}
+
+/// The most severe comes first.
+const LEVELS: [Level; 3] = [
+    Level {
+        osd_bit: osd_state::FULL,
+        pool_bit: pool_flags::FULL,
+        osd_code: "OSD_FULL",
+        pool_code: "POOL_FULL",
+        word: "full",
+        spelled: "full",
+    },
+    Level {
+        osd_bit: osd_state::BACKFILLFULL,
+        pool_bit: pool_flags::BACKFILLFULL,
+        osd_code: "OSD_BACKFILLFULL",
+        pool_code: "POOL_BACKFILLFULL",
+        word: "backfillfull",
+        spelled: "backfill full",
+    },
+    Level {
+        osd_bit: osd_state::NEARFULL,
+        pool_bit: pool_flags::NEARFULL,
+        osd_code: "OSD_NEARFULL",
+        pool_code: "POOL_NEARFULL",
+        word: "nearfull",
+        spelled: "near full",
+    },
+];
+
+const OSD_BITS: u32 = osd_state::FULL | osd_state::BACKFILLFULL | osd_state::NEARFULL;
+const POOL_BITS: u64 =
+    pool_flags::FULL | pool_flags::BACKFILLFULL | pool_flags::NEARFULL | pool_flags::FULL_QUOTA;
+
+/// The fullness bits of an OSD. One that is down keeps its bits in the map, but they have no effect.
+fn state_of(map: &OsdMap, osd: OsdId) -> u32 {
+    if map.is_up(osd) { map.state[osd.0 as usize] & OSD_BITS } else { 0 }
+}
+
+/// Adds the health checks of OSDs and pools that have a fullness flag.
+pub fn checks(map: &OsdMap, out: &mut Vec<Check>) {
+    let mut push = |code, severity, summary, detail: Vec<String>| {
+        if !detail.is_empty() {
+            out.push(Check { code, severity, summary, count: detail.len() as u64, detail });
+        }
+    };
+    for Level { osd_bit, pool_bit, osd_code, pool_code, word, spelled } in LEVELS {
+        let osds = map.osds().filter(|osd| state_of(map, *osd) & osd_bit != 0);
+        let detail: Vec<String> = osds.map(|osd| format!("osd.{osd} is {spelled}")).collect();
+        let severity = if osd_bit == osd_state::FULL { Severity::Err } else { Severity::Warn };
+        push(osd_code, severity, format!("{} {word} osd(s)", detail.len()), detail);
+
+        let line = |(id, pool): (&PoolId, &PgPool)| {
+            let why = match pool_bit {
+                pool_flags::FULL if pool.has_flag(pool_flags::FULL_QUOTA) => {
+                    " (running out of quota)"
+                }
+                pool_flags::FULL => " (no space)",
+                _ => "",
+            };
+            format!("pool '{}' is {word}{why}", map.pool_name(*id).unwrap_or_default())
+        };
+        let pools = map.pools.iter().filter(|(_, pool)| pool.has_flag(pool_bit));
+        let detail: Vec<String> = pools.map(line).collect();
+        push(pool_code, Severity::Warn, format!("{} pool(s) {word}", detail.len()), detail);
+    }
+}
+
+/// Sets the fullness flags of OSDs and pools from the OSDs' reports. Returns lines for the cluster log about pools
+/// that have reached their quota or are below it again.
+pub fn set_full_states(s: &mut Services) -> Vec<(u16, String)> {
+    let map = s.osd.map().clone();
+    let ratios = FullRatios::of(&map);
+    for osd in map.osds().filter(|osd| map.is_up(*osd)) {
+        let Some(stat) = s.stats.space_of(osd) else { continue };
+        let bits = ratios.state(stat.total, stat.available);
+        if state_of(&map, osd) != bits {
+            let state = &mut s.osd.edit().state[osd.0 as usize];
+            *state = *state & !OSD_BITS | bits;
+        }
+    }
+    let by_rule = flags_by_rule(s);
+    let mut lines = Vec::new();
+    for (id, pool) in &map.pools {
+        let has_quota = pool.quota_max_bytes > 0 || pool.quota_max_objects > 0;
+        let had_reached = pool.has_flag(pool_flags::FULL_QUOTA);
+        let sum = has_quota.then(|| s.stats.sum(&map, Some(*id)).counts);
+        let reached = sum.and_then(|sum| reached_quota(pool, &sum));
+        // A monitor that has just become the leader knows too little to lift a quota.
+        if reached.is_none() && has_quota && had_reached && !s.stats.has_sums() {
+            continue;
+        }
+        let bits = match &reached {
+            Some(_) => pool_flags::FULL | pool_flags::FULL_QUOTA,
+            None => by_rule.get(&(pool.crush_rule as u32)).copied().unwrap_or(0),
+        };
+        // A pool that a command of the same turn has removed stays removed.
+        if pool.flags & POOL_BITS != bits
+            && s.osd.view().pools.contains_key(id)
+            && let Some(pool) = s.osd.edit().pools.get_mut(id)
+        {
+            pool.flags = pool.flags & !POOL_BITS | bits;
+            let name = map.pool_name(*id).unwrap_or_default();
+            match (reached, had_reached) {
+                (Some(what), false) => {
+                    let text = format!("pool '{name}' is full (reached quota's {what})");
+                    lines.push((priority::WARN, text));
+                }
+                (None, true) => {
+                    let text =
+                        format!("pool '{name}' no longer out of quota; removing NO_QUOTA flag");
+                    lines.push((priority::INFO, text));
+                }
+                _ => {}
+            }
+        }
+    }
+    lines
+}
+
+/// For each CRUSH rule in use, the pool flag of its fullest OSD that is up and in.
+fn flags_by_rule(s: &Services) -> BTreeMap<u32, u64> {
+    let map = s.osd.view();
+    let mut flags = BTreeMap::new();
+    if map.osds().all(|osd| state_of(map, osd) == 0) {
+        return flags;
+    }
+    for pool in map.pools.values() {
+        flags.entry(pool.crush_rule as u32).or_insert_with_key(|rule| {
+            let osds = placement::rule_osds(s.osd.crush(), *rule).filter(|osd| map.is_in(*osd));
+            let bits = osds.fold(0, |bits, osd| bits | state_of(map, osd));
+            LEVELS.iter().find(|level| bits & level.osd_bit != 0).map_or(0, |level| level.pool_bit)
+        });
+    }
+    flags
+}
+
+/// Bytes of a pool that count against its quota, and that `ceph df` shows as STORED.
+pub fn stored_bytes(sum: &ObjectStatSum) -> u64 {
+    sum.num_bytes.max(0) as u64 + sum.num_omap_bytes.max(0) as u64
+}
+
+/// Returns the quota that the pool has reached, for example `max_objects: 10`.
+fn reached_quota(pool: &PgPool, has: &ObjectStatSum) -> Option<String> {
+    let over = |limit: u64, used: u64| limit > 0 && used >= limit;
+    if over(pool.quota_max_bytes, stored_bytes(has)) {
+        return Some(format!("max_bytes: {}", text::bytes(pool.quota_max_bytes)));
+    }
+    let objects = pool.quota_max_objects;
+    over(objects, has.num_objects.max(0) as u64).then(|| format!("max_objects: {objects}"))
+}
+
+/// MAX AVAIL: bytes that clients can still store in a pool before one of its OSDs is full.
+///
+/// An OSD's share of new data follows from its weight only if the pool has very many PGs. So the share of the PGs that
+/// it really has is taken into account too.
+pub fn pool_available(s: &Services, pool: PoolId) -> u64 {
+    let map = s.osd.map();
+    let Some(settings) = map.pool(pool) else { return 0 };
+    let weights = placement::rule_weights(s.osd.crush(), settings.crush_rule as u32, |osd| {
+        if map.is_in(osd) { map.weight_of(osd) } else { 0 }
+    });
+    let (total, size) = (weights.values().sum::<f64>(), f64::from(settings.size.max(1)));
+    let by_weight = weights.iter().map(|(osd, weight)| (*osd, weight * size / total));
+    let share = |(osd, pgs)| (osd, f64::from(pgs) / f64::from(settings.pg_num));
+    let by_pgs = s.stats.shares.of(pool).map(share);
+    let full = FullRatios::of(map).full;
+    let available = |(osd, share): (OsdId, f64)| {
+        let stat = s.stats.space_of(osd).filter(|stat| stat.total > 0 && share > 0.0)?;
+        Some((stat.available.saturating_sub(free_at(full, stat.total)) as f64 / share) as u64)
+    };
+    by_weight.chain(by_pgs).filter_map(available).min().unwrap_or(0)
+}
