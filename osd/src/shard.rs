@@ -17,12 +17,14 @@ mod images;
 mod list;
 mod load;
 mod look;
+mod lost_pages;
 mod mend;
 mod merge;
 mod new_map;
 mod places;
 mod query;
 mod read;
+mod rebuild;
 mod receiving;
 mod repair;
 mod resume;
@@ -282,6 +284,7 @@ pub struct Shard {
     pub scrub_policy: Policy,
     mends: Mends,
     suspects: BTreeSet<HObject>,
+    lost: lost_pages::LostPages,
     /// As the core's scheduler has them.
     pub(crate) clients_until: Instant,
     pub(crate) measured_until: Instant,
@@ -370,6 +373,7 @@ impl Shard {
             scrub_policy: Policy::default(),
             mends: Mends::default(),
             suspects: BTreeSet::new(),
+            lost: Default::default(),
             clients_until: Instant::ZERO,
             measured_until: Instant::ZERO,
             looks: FixedMap::default(),
@@ -533,6 +537,7 @@ impl Shard {
                     );
                     out.push(Out::Alarm(text));
                 }
+                StoreEvent::Refused { token, error } if self.on_refused(token, &error, out) => {}
                 // The other members have the transaction or wait for it: this store cannot go on
                 // without.
                 StoreEvent::Refused { error, .. } => {
@@ -595,7 +600,10 @@ impl Shard {
                     self.report_space_first(turn, id, to);
                     self.send(turn, id, to, Body::Activated)
                 }
-                PgEffect::Send { to, body } => self.send(turn, id, to, body),
+                PgEffect::Send { to, mut body } => {
+                    self.disown_log(turn.view, id, &mut body);
+                    self.send(turn, id, to, body)
+                }
                 PgEffect::Replicate { to, message } => {
                     turn.out.push(Out::Peer { to, pg: id, message })
                 }
@@ -721,6 +729,9 @@ impl Shard {
         let turn = &mut Turn { now, view, out };
         self.recorder.now = turn.now;
         let PeerMessage { pg: id, epoch, body } = message;
+        if self.note_superseded(turn, id, (from, epoch), &body) {
+            return;
+        }
         let Some(slot) = self.pgs.get(&id) else {
             // Of a copy that is not loaded, nothing is said.
             if matches!(body, Body::Query) && self.unloaded_holder(view, id).is_none() {
@@ -759,6 +770,9 @@ impl Shard {
                 );
             }
             Body::Seen { number, seen } if current => self.on_seen(turn, id, from, number, seen),
+            Body::Mend { number: 0, object } if current && object.name.is_empty() => {
+                self.on_damaged_replica(id, turn.out)
+            }
             Body::Mend { number: 0, .. } if current => self.on_suspect(id),
             Body::Mend { object, number } if current => {
                 self.on_mend(turn, id, (from, number), object)
@@ -840,6 +854,7 @@ impl Shard {
         self.repairs_tick(turn);
         self.mends_tick(turn);
         self.suspects_tick(turn);
+        self.rebuild_tick(turn);
         self.trims(turn);
         self.on_scrub_time(turn.now, turn.view, turn.out);
         self.full_waits.on_tick(turn.now.mono);
@@ -886,6 +901,7 @@ impl Shard {
         }
         if let Some(view) = view {
             self.run_stalled(&mut Turn { now, view, out });
+            self.step_rebuild(&mut Turn { now, view, out });
         }
         if let Some(view) = view
             && !self.no_room.is_empty()

@@ -32,6 +32,7 @@ pub mod event;
 mod fetch;
 pub mod format;
 mod journal;
+mod lost_page;
 mod meta;
 mod misses;
 mod mount;
@@ -58,6 +59,7 @@ pub use format::{
     MkfsError, MkfsParams, ProbeError, Superblock, mkfs_plan, probe, superblock_offsets,
     zoned_superblock_offsets,
 };
+pub use lost_page::{DependentSearch, HashPosition, LostPage};
 pub use report::{SpaceReport, UTILISATION_STEPS, Usage};
 pub use scan::{ObjectScan, Scanned};
 pub use shared::Apart;

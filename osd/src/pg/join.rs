@@ -210,8 +210,9 @@ impl Pg {
 
     /// The last version that the log may forget for all that joiners have to be told.
     pub(super) fn forgettable(&self) -> u64 {
-        let as_of = self.joiners.iter().filter_map(|joiner| match joiner.step {
-            Step::Preparing { as_of, .. } => Some(as_of),
+        // A backfill needs no entries, and its target may take long to answer.
+        let as_of = self.joiners.iter().filter_map(|joiner| match &joiner.step {
+            Step::Preparing { as_of, copy } if !copy.anew => Some(*as_of),
             _ => None,
         });
         as_of.min().unwrap_or(u64::MAX)

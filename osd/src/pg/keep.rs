@@ -9,7 +9,7 @@
 
 use super::dirty::dirty_key;
 use super::info::CopyState;
-use super::{Dirt, Effect, MetaChange, Pg, Role, meta_object};
+use super::{Dirt, Effect, MetaChange, Pg, Role, Token, meta_object};
 use bytes::Bytes;
 use messenger::messages::peer::Body;
 use types::HObject;
@@ -33,6 +33,13 @@ impl Pg {
     /// As it was stored.
     pub fn set_kept(&mut self, kept: bool) {
         self.kept = kept;
+    }
+
+    /// Makes this copy a backfill target. With `kept`, every object that it has is intact, though perhaps outdated.
+    pub fn become_incomplete(&mut self, kept: bool, fx: &mut Vec<Effect>) {
+        let mut meta = self.forget_log(kept);
+        meta.push(self.info_change());
+        fx.push(Effect::meta(meta, Token::Nothing));
     }
 
     /// This copy is being filled, and may have objects already.

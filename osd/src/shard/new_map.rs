@@ -2,7 +2,7 @@
 
 use super::{Out, PgSlot, Shard, Then, Turn, copy_from};
 use crate::map::View;
-use crate::pg::{MapView, Pg};
+use crate::pg::{MapView, Pg, meta_object};
 use maps::fullness::FullRatios;
 use seastore::TxnOp;
 use types::shard::shard_of;
@@ -59,7 +59,7 @@ impl Shard {
     }
 
     pub(super) fn create_pg(&mut self, turn: &mut Turn<'_>, id: PgId, known_new: bool) {
-        if self.is_merged_here(id) {
+        if self.is_merged_here(id) || self.waits_for_rebuild(turn.view, id) {
             return;
         }
         let mut fx = Vec::new();
@@ -67,7 +67,14 @@ impl Shard {
             return;
         };
         let bits = maps::pool::split_bits(id.seed, pg.mapping().pg_num) as u8;
+        // A crash in the repair of a lost page leaves a log without a collection, which must not be loaded again.
+        let has_leftovers = !known_new
+            && self.store.exists(&meta_object(id)) != Ok(false)
+            && self.store.collections().all(|(pg, _)| pg != id);
         self.submit(vec![TxnOp::CreateCollection { pg: id, bits }].into(), Then::Nothing);
+        if has_leftovers {
+            self.submit(vec![TxnOp::Remove { o: meta_object(id).into() }].into(), Then::Nothing);
+        }
         self.pgs.insert(id, PgSlot::new(pg, turn.now.wall));
         self.perform(turn, id, &mut fx);
         turn.out.push(Out::StateChanged);

@@ -33,6 +33,12 @@ pub(super) enum Goal {
     Reply { result: i32, ops: Vec<OpOutcome>, versions: ReplyVersions },
 }
 
+impl Job {
+    fn error(&self) -> Option<&ReadError> {
+        self.parts.iter().flatten().find_map(|part| part.as_ref().err())
+    }
+}
+
 impl Goal {
     /// What of the object is to be read, in order.
     fn ranges(&self) -> impl Iterator<Item = DataRange> {
@@ -154,7 +160,40 @@ impl Shard {
         }
     }
 
+    /// A job that has met a lost page stays, until the new interval in which another replica serves it.
     fn finish_job(&mut self, turn: &mut Turn<'_>, job: Job) {
+        if let Some(error) = job.error() {
+            self.note_lost_page(error, Some(job.op.request.object.clone()), false, turn.out);
+            let is_primary = self.pgs.get(&job.op.pg).is_some_and(|slot| slot.pg.is_primary());
+            if is_primary && self.may_fail_over(job.op.pg, error) {
+                self.lost.jobs.push(self.next_job);
+                self.jobs.insert(self.next_job, job);
+                self.next_job += 1;
+                return;
+            }
+        }
+        self.end_job(turn, job);
+    }
+
+    /// Ends the jobs that wait for another replica in vain: their page could be read after all, or no replica is left.
+    pub(super) fn release_failed_jobs(&mut self, turn: &mut Turn<'_>) {
+        for id in std::mem::take(&mut self.lost.jobs) {
+            let Some(mut job) = self.jobs.remove(&id) else { continue };
+            let error = job.error().expect("it was kept for its error");
+            if self.may_fail_over(job.op.pg, error) {
+                self.lost.jobs.push(id);
+                self.jobs.insert(id, job);
+                continue;
+            }
+            // One that only waited for metadata runs again.
+            if self.lost.is_lost(error).is_none() && job.goal.ranges().next().is_none() {
+                job.parts.clear();
+            }
+            self.end_job(turn, job);
+        }
+    }
+
+    fn end_job(&mut self, turn: &mut Turn<'_>, job: Job) {
         let Job { mut op, parts, goal, .. } = job;
         let (id, hash) = (op.pg, op.hash);
         if let Some(e) = parts.iter().flatten().find_map(|part| part.as_ref().err()) {

@@ -1,7 +1,7 @@
 //! An object that the device does not give back as it was written: another member has it.
 //!
 //! The operation that found it waits behind all writes before it, holds the object, and runs again when the
-//! other member's copy is here. Metadata that cannot be read are not repaired so: they are of many objects.
+//! other member's copy is here. Metadata that cannot be read belong to many objects: see `rebuild.rs`.
 //!
 //! Both copies are of the same version, and so the other one's data are written over what is here: nothing that can be
 //! read is given up, and two damaged copies make a whole one.

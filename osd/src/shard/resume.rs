@@ -9,6 +9,7 @@ use super::sending::{ChunkId, TransferKey};
 use super::sweep::Sweeping;
 use super::{Out, Shard, Turn};
 use crate::map::View;
+use crate::pg::meta_object;
 use bytes::Bytes;
 use messenger::messages::peer::{Chunk, Seen};
 use seastore::{Miss, ReadData, ReadError};
@@ -31,6 +32,8 @@ pub(super) enum ReadTarget {
     Task(Task),
     /// Nothing waits: a later look finds them in memory.
     Cache,
+    /// A page that could not be read is tried again.
+    Probe,
 }
 
 /// Work that goes on when the metadata that it missed are in memory.
@@ -69,6 +72,8 @@ pub(super) enum Work {
     },
     Wipe(PgId),
     Count(PgId),
+    /// The search for objects that depend on a lost page.
+    SearchDamaged,
     Sweep(Box<Sweeping>),
     /// The first part of an object, of which there may be a copy.
     Chunk(Box<(ChunkId, Chunk, Epoch)>),
@@ -93,11 +98,14 @@ impl Shard {
         token: u64,
         result: Result<ReadData, ReadError>,
     ) {
+        if let Err(error) = &result {
+            self.note_lost_page(error, None, false, turn.out);
+        }
         match self.reads.remove(&token) {
             Some(ReadTarget::Job { job, part }) => self.on_job_read(turn, job, part, result),
             Some(ReadTarget::Transfer(key)) => self.on_transfer_read(turn, key, token, result),
             Some(ReadTarget::Look { id, index }) => self.on_looked(turn, (id, index), result),
-            Some(ReadTarget::Task(_) | ReadTarget::Cache) | None => {}
+            Some(ReadTarget::Task(_) | ReadTarget::Cache | ReadTarget::Probe) | None => {}
         }
     }
 
@@ -124,6 +132,15 @@ impl Shard {
         out: &mut Vec<Out>,
     ) {
         let Some(target) = self.reads.remove(&token) else { return };
+        if let Err(error) = &result {
+            let object = match &target {
+                ReadTarget::Task(Task { work: Work::LoadPg(loading), .. }) => {
+                    Some(meta_object(loading.pg))
+                }
+                _ => None,
+            };
+            self.note_lost_page(error, object, matches!(target, ReadTarget::Probe), out);
+        }
         match (target, view) {
             (ReadTarget::Task(task), _) => match result {
                 Ok(()) => self.run_task(now, view, task, out),
@@ -136,7 +153,8 @@ impl Shard {
             (ReadTarget::Transfer(key), Some(view)) => {
                 self.on_transfer_metadata(&mut Turn { now, view, out }, key, token, result)
             }
-            (ReadTarget::Look { .. } | ReadTarget::Cache, Some(_)) | (_, None) => {}
+            (ReadTarget::Look { .. } | ReadTarget::Cache | ReadTarget::Probe, Some(_))
+            | (_, None) => {}
         }
     }
 
@@ -147,6 +165,7 @@ impl Shard {
     fn run_task(&mut self, now: Now, view: Option<&View>, task: Task, out: &mut Vec<Out>) {
         let Task { work, said } = task;
         match (work, view) {
+            (Work::SearchDamaged, _) => self.lost.is_fetching = false,
             (Work::LoadMap, _) => self.load_map(out),
             (Work::LoadPg(loading), _) => self.load_pg(now, view, loading, said, out),
             (Work::List { pg, since, after, to }, Some(view)) => {
@@ -209,12 +228,16 @@ impl Shard {
         let rotten =
             matches!(error, ReadError::Metadata { error: None, .. } | ReadError::Corrupt(_));
         match work {
+            // It goes on at the next tick.
+            Work::SearchDamaged => {}
             Work::LoadMap => {
                 say(format!("the stored map cannot be read: {error}"));
                 self.stored_map = Some(Bytes::new());
                 self.on_loaded(out);
             }
-            Work::LoadPg(loading) if rotten => {
+            Work::LoadPg(loading)
+                if rotten || view.is_some_and(|view| self.waits_for_rebuild(view, loading.pg)) =>
+            {
                 say(format!("pg {}: its log cannot be read: {error}", loading.pg));
                 self.on_absent(now, view, loading.pg, out);
             }

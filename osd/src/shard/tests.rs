@@ -37,6 +37,8 @@ pub(super) struct World {
     pub(super) replies: Vec<(u64, OsdOpReply)>,
     pub(super) dropped: Vec<u64>,
     pub(super) sent: Vec<(OsdId, Body)>,
+    /// Acting sets that the monitor was asked for.
+    pub(super) lent: Vec<Vec<OsdId>>,
     /// Of the requests that are sent.
     pub(super) flags: u32,
     pub(super) snap_context: SnapContext,
@@ -124,6 +126,7 @@ impl World {
             replies: Vec::new(),
             dropped: Vec::new(),
             sent: Vec::new(),
+            lent: Vec::new(),
             flags: 0,
             snap_context: SnapContext::default(),
             fetches: VecDeque::new(),
@@ -153,6 +156,7 @@ impl World {
                 Out::Peer { to, message, .. } => {
                     self.sent.push((to, PeerMessage::decode(&message).unwrap().body))
                 }
+                Out::Lend { acting, .. } => self.lent.push(acting),
                 Out::Alarm(text) => self.alarms.push(text),
                 _ => {}
             }
@@ -162,14 +166,19 @@ impl World {
     /// Until the device has nothing more to do.
     pub(super) fn settle(&mut self) {
         for _ in 0..1_000_000 {
-            let mut out = Vec::new();
-            self.shard.end_of_turn(NOW, Some(&self.view), &mut out);
-            self.take(out);
-            if !self.one() {
+            if !self.step() {
                 return;
             }
         }
         panic!("the device is asked without end");
+    }
+
+    /// Ends the turn and completes one device request. False if there is none.
+    pub(super) fn step(&mut self) -> bool {
+        let mut out = Vec::new();
+        self.shard.end_of_turn(NOW, Some(&self.view), &mut out);
+        self.take(out);
+        self.one()
     }
 
     /// Completes the oldest device request, if there is one.

@@ -22,6 +22,9 @@ impl Store {
         if self.meta.garbage.is_empty() || !self.queue.is_empty() && !self.is_held() {
             return;
         }
+        if self.is_dropping_pages() {
+            return;
+        }
         let never = |_| true;
         let needs_of = |steps| {
             let mut toucher = Toucher::new(&self.meta, &never);

@@ -45,6 +45,10 @@ impl Store {
             Phase::Failed(e) => return Err(SubmitError::Failed(*e)),
             _ => return Err(SubmitError::NotMounted),
         }
+        if self.is_dropping_pages() {
+            self.room_wanted.set(self.room_wanted.get().max(1));
+            return Err(SubmitError::Busy);
+        }
         let admitted = self.admit(txn)?;
         if self.queue.is_empty() && !self.overtakes_read(&txn.ops) {
             let (needs, takes) = self.touch_ops(&txn.ops, self.is_scarce(&admitted));

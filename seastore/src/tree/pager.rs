@@ -88,6 +88,8 @@ pub(crate) struct Pager {
     /// Freed before the freeze of the checkpoint under way.
     freed_frozen: Vec<PageId>,
     checkpointing: bool,
+    /// An unreadable page was replaced, and the next checkpoint is not durable yet.
+    has_replaced: bool,
     /// Frozen pages not placed yet.
     unplaced: usize,
     generation: u64,
@@ -125,6 +127,7 @@ impl Pager {
             frozen_blocks: 0,
             freed_frozen: Vec::new(),
             checkpointing: false,
+            has_replaced: false,
             unplaced: 0,
             generation: 1,
         }
@@ -234,6 +237,24 @@ impl Pager {
         self.put(id, page);
         Ok(())
     }
+    /// Puts `page` in the place of one that cannot be read.
+    ///
+    /// # Panics
+    /// If a checkpoint is in progress.
+    pub fn replace(&mut self, id: PageId, page: Page) {
+        assert!(
+            !self.checkpointing,
+            "the checkpoint in progress would end the wait for the next one"
+        );
+        self.has_replaced = true;
+        self.settle();
+        self.generation += 1;
+        self.put(id, page);
+        self.make_dirty(id);
+    }
+    pub fn has_replaced(&self) -> bool {
+        self.has_replaced
+    }
     fn put(&mut self, id: PageId, page: Page) {
         let slot = &mut self.slots[id.0 as usize];
         slot.bytes = page.memory_bytes() as u32;
@@ -310,6 +331,7 @@ impl Pager {
     pub fn thawed(&mut self) {
         assert!(self.checkpointing && self.unplaced == 0, "{} pages without place", self.unplaced);
         self.checkpointing = false;
+        self.has_replaced = false;
         self.changed -= std::mem::take(&mut self.changed_frozen);
         self.reusable.append(&mut self.freed_frozen);
     }

@@ -136,7 +136,7 @@ fn a_waiting_write_goes_back_to_its_client_and_is_never_applied_late() {
         |w| w.at(61, |shard, now, view, out| shard.end_of_turn(now, Some(view), out)),
         |w| {
             let addr = types::EntityAddr { kind: types::AddrKind::Any, ..Default::default() };
-            w.change_map(|map| drop(map.blocklist.insert(addr, NOW.wall)));
+            w.change_map(|map| map.blocklist.extend([(addr, NOW.wall)]));
         },
     ];
     for end in ends {

@@ -1,0 +1,174 @@
+//! A page of metadata that cannot be read: which objects it concerns, and how the store goes on without it.
+//!
+//! A lost leaf can be replaced by an empty one. That silently removes onodes, omap keys or blocks, so the caller must
+//! first have given up every object that [`LostPage::onodes`] and [`Store::find_dependents`] name. Blocks and omap keys to
+//! which only the lost page led stay allocated. docs/design/0009-scrub.md
+
+use crate::event::ReadError;
+use crate::meta::onode::OnodeRef;
+use crate::meta::{GROUP, key};
+use crate::store::{Miss, MissKind, Phase, Store};
+use crate::tree::page::{Page, PageKind};
+use crate::tree::pages::{PageId, Pages};
+use crate::tree::table::Place;
+use std::ops::RangeInclusive;
+use types::{HObject, PoolId};
+
+/// A pool and a bit-reversed hash: the part of an object's name that decides its PG, in the order of listings.
+pub type HashPosition = (PoolId, u32);
+
+/// A page that could not be read, and the keys that belong below it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LostPage {
+    id: PageId,
+    place: Place,
+    /// Its parent says that it is a leaf.
+    is_leaf: bool,
+    low: Vec<u8>,
+    /// Exclusive; `None` at the end of the tree.
+    high: Option<Vec<u8>>,
+}
+
+/// How far [`Store::find_dependents`] has come.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct DependentSearch(Vec<u8>);
+
+impl LostPage {
+    pub fn number(&self) -> u32 {
+        self.id.0
+    }
+
+    /// Whether [`Store::drop_lost_pages`] accepts it. The pages below an inner one cannot be found any more.
+    pub fn can_be_dropped(&self) -> bool {
+        self.is_leaf
+    }
+
+    /// For a page of onodes, where its objects are. Their names are lost with it.
+    pub fn onodes(&self) -> Option<RangeInclusive<HashPosition>> {
+        let position = |key: &[u8]| {
+            let mut padded = [0; 12];
+            padded.iter_mut().zip(key).for_each(|(to, byte)| *to = *byte);
+            let pool = u64::from_be_bytes(std::array::from_fn(|i| padded[i])) ^ (1 << 63);
+            (PoolId(pool as i64), u32::from_be_bytes(std::array::from_fn(|i| padded[8 + i])))
+        };
+        let last = self.high.as_deref().map_or((PoolId(i64::MAX), u32::MAX), position);
+        (self.place.kind == PageKind::Onode).then(|| position(&self.low)..=last)
+    }
+
+    /// Give this to [`Store::fetch`] to read the page again.
+    pub fn miss(&self) -> Miss {
+        Miss(MissKind::Page(self.id))
+    }
+
+    fn is_needed_by(&self, onode: &OnodeRef<'_>) -> bool {
+        match self.place.kind {
+            PageKind::Onode => false,
+            PageKind::Omap => {
+                let (first, end) = key::omap_range(onode.omap_id());
+                onode.omap_id() != 0 && self.overlaps(&first, &end)
+            }
+            PageKind::Lba => onode.runs().any(|run| {
+                let end = (run.laddr + u64::from(run.blocks)).div_ceil(GROUP);
+                self.overlaps(&key::lba_key(run.laddr / GROUP), &key::lba_key(end))
+            }),
+        }
+    }
+
+    /// Whether it may hold a key in `first..end`.
+    fn overlaps(&self, first: &[u8], end: &[u8]) -> bool {
+        end > &self.low[..] && self.high.as_ref().is_none_or(|high| first < &high[..])
+    }
+}
+
+impl Store {
+    /// The page that `error` is about. `None` for other errors, and if the pages above it have left the cache since it
+    /// was asked for; the next access then finds it again.
+    pub fn locate_lost_page(&self, error: &ReadError) -> Option<LostPage> {
+        let ReadError::Metadata { page, .. } = error else { return None };
+        let (id, pager) = (PageId(*page), &self.meta.pager);
+        let place = pager.place_of(id).filter(|_| !pager.is_resident(id))?;
+        let tree = match place.kind {
+            PageKind::Onode => self.meta.onodes,
+            PageKind::Lba => self.meta.lba,
+            PageKind::Omap => self.meta.omap,
+        };
+        let mut todo = vec![(tree.root, None, &[][..], None)];
+        while let Some((at, above, low, high)) = todo.pop() {
+            if at == id {
+                let (low, high) = (low.to_vec(), Option::map(high, <[u8]>::to_vec));
+                return Some(LostPage { id, place, is_leaf: above == Some(1), low, high });
+            }
+            let Ok(page) = pager.get(at) else { continue };
+            if page.level() == 0 || above.is_some_and(|above| above != page.level() + 1) {
+                continue;
+            }
+            for i in (0..page.len()).filter(|i| page.level() > 1 || page.child(*i) == id) {
+                let low = if i == 0 { low } else { page.key(i) };
+                let high = if i + 1 < page.len() { Some(page.key(i + 1)) } else { high };
+                todo.push((page.child(i), Some(page.level()), low, high));
+            }
+        }
+        None
+    }
+
+    /// Whether the page is still where it could not be read, and has not been read since.
+    pub fn is_still_lost(&self, lost: &LostPage) -> bool {
+        let pager = &self.meta.pager;
+        !pager.is_resident(lost.id) && pager.place_of(lost.id) == Some(lost.place)
+    }
+
+    /// Visits the objects that may have omap keys or blocks below one of `pages`, from `search` on. After a miss it
+    /// goes on where it was. Objects on a lost page of onodes are skipped.
+    pub fn find_dependents(
+        &self,
+        pages: &[&LostPage],
+        search: &mut DependentSearch,
+        visit: &mut dyn FnMut(HObject),
+    ) -> Result<(), Miss> {
+        let gaps = pages.iter().filter(|lost| lost.place.kind == PageKind::Onode);
+        let mut gaps: Vec<_> = gaps.map(|lost| (&lost.low[..], lost.high.as_deref())).collect();
+        gaps.sort_unstable();
+        let end = key::encode_name(&HObject::max());
+        for (low, high) in gaps.into_iter().chain([(&end[..], None)]) {
+            let from = search.0.clone();
+            if &from[..] < low {
+                self.meta.onodes.scan_range(&self.meta.pager, &from, low, &mut |name, value| {
+                    let onode = OnodeRef::stored(value);
+                    if pages.iter().any(|lost| lost.is_needed_by(&onode)) {
+                        key::decode_name(name).into_iter().for_each(&mut *visit);
+                    }
+                    name.clone_into(&mut search.0);
+                    true
+                })?;
+            }
+            let Some(high) = high else { break };
+            search.0 = high.max(&search.0).to_vec();
+        }
+        Ok(())
+    }
+
+    /// Replaces the pages by empty ones, after every transaction that was submitted. Returns false, and does nothing, if
+    /// the store is busy: call it again.
+    ///
+    /// The journal cannot describe this, and its replay would need the lost pages. So the change is made durable by a
+    /// checkpoint, and no transaction is accepted before that has ended.
+    pub fn drop_lost_pages<'a>(&mut self, pages: impl Iterator<Item = &'a LostPage>) -> bool {
+        let is_busy =
+            !self.queue.is_empty() || self.checkpointer.is_some() || self.fetching.under_way() > 0;
+        if is_busy || !matches!(self.phase, Phase::Ready) || self.config.salvage {
+            return false;
+        }
+        for lost in pages {
+            if lost.is_leaf && self.is_still_lost(lost) {
+                self.meta.pager.replace(lost.id, Page::new(lost.place.kind, 0));
+            }
+        }
+        self.checkpoint_wanted = true;
+        true
+    }
+
+    /// Whether the checkpoint of [`Store::drop_lost_pages`] has yet to become durable.
+    pub fn is_dropping_pages(&self) -> bool {
+        self.meta.pager.has_replaced()
+    }
+}
