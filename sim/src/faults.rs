@@ -128,6 +128,10 @@ impl Plan {
                 faults.extend(std::iter::repeat_n(fault, times));
             }
         }
+        if full {
+            // Restarts, and recovery and backfill into devices that are nearly full.
+            faults.extend([Fault::OsdCrashes, Fault::Absence, Fault::Change, Fault::Change]);
+        }
         let rots = faults.contains(&Fault::Rot);
         let read_errors = refuses_reads || rots;
         let habits = if full {

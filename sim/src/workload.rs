@@ -6,6 +6,7 @@
 
 mod content;
 mod snapshots;
+mod watchers;
 
 use crate::chance::Chance;
 use crate::check::linear::{Action, OPERATIONS_MAX, Operation, State};
@@ -20,6 +21,7 @@ use std::time::Duration;
 use types::PoolId;
 use types::node::{Effect, Input, Node};
 use types::time::{Instant, Now};
+use watchers::DeadWatchers;
 
 /// Operations that one client has under way.
 const DEPTH: usize = 4;
@@ -40,7 +42,7 @@ pub struct Habits {
     pub rest_max: Duration,
     /// Reads may fail with EIO.
     pub read_errors: bool,
-    /// The devices may be full: writes may fail with ENOSPC.
+    /// The devices may be full: writes may wait, or fail with ENOSPC if they have the flag FULL_TRY.
     pub full: bool,
 }
 
@@ -111,6 +113,9 @@ pub struct Workload {
     under_way: BTreeMap<RequestId, (u32, usize)>,
     /// Of client 0.
     snapshots: Snapshots,
+    watchers: DeadWatchers,
+    /// Requests in flight that have the flag FULL_TRY.
+    trying: BTreeSet<RequestId>,
     /// Removals that are to free space before the next write.
     to_remove: u32,
     /// No new operations are begun after it.
@@ -141,6 +146,8 @@ impl Workload {
             find: None,
             under_way: BTreeMap::new(),
             snapshots: Snapshots::default(),
+            watchers: DeadWatchers::default(),
+            trying: BTreeSet::new(),
             to_remove: 0,
             until,
             next_begin: Instant::ZERO,
@@ -156,13 +163,19 @@ impl Workload {
             return;
         }
         while self.under_way.len() < DEPTH {
-            let Some((object, action, ops)) = self.choose() else { break };
+            let Some((object, action, mut ops)) = self.choose() else { break };
+            if self.habits.full {
+                content::add_ballast(&mut ops);
+            }
             self.send(now, object, action, ops, fx);
         }
         if let Some(pool) = self.pool.filter(|_| self.id == 0) {
             let mut history = self.history.borrow_mut();
             let around = (&self.habits, &mut self.chance, &mut *history);
             self.snapshots.begin(now, &mut self.client, pool, around, fx);
+            if self.habits.full {
+                self.watchers.begin(now, &mut self.client, pool, fx);
+            }
         }
         let rest = self.habits.rest_max.as_micros() as u64;
         self.next_begin = now.mono + Duration::from_micros(self.chance.within(1_000..rest));
@@ -240,7 +253,11 @@ impl Workload {
             // Any member may answer.
             spec.flags = flag::BALANCE_READS;
         }
+        // Client 0 never waits for space, so that someone is left to delete. The others mostly do.
+        let tries = self.habits.full && !is_read && (self.id == 0 || self.chance.once_in(4));
+        spec.flags |= if tries { flag::FULL_TRY } else { 0 };
         let request = self.client.submit(now, Request::Op(spec), fx);
+        self.trying.extend(tries.then_some(request));
         self.under_way.insert(request, (object, index));
     }
 
@@ -257,7 +274,7 @@ impl Workload {
     }
 
     /// Client 0 looks at every object when the world is whole again; where devices have been full it
-    /// also removes half of them and then writes.
+    /// also removes most of them and then writes.
     fn look(&mut self, now: Now, fx: &mut Fx) {
         let Some(pool) = self.pool.filter(|_| self.id == 0 && now.mono >= self.next_poll) else {
             return;
@@ -271,7 +288,7 @@ impl Workload {
                 let all: Vec<u32> = self.history.borrow().objects.keys().copied().collect();
                 for object in all {
                     // Copies of the sources may still be on their way.
-                    if self.habits.full && object % 2 == 0 && !SOURCES.contains(&object) {
+                    if self.habits.full && object % 4 != 0 && !SOURCES.contains(&object) {
                         self.send(now, object, Action::Remove, vec![Op::delete()], fx);
                     } else {
                         self.send(now, object, Action::Read(None), content::read(), fx);
@@ -299,8 +316,10 @@ impl Workload {
                 let tried = history.objects.get(&u32::MAX).expect("it was written");
                 if tried.last().is_some_and(|o| o.refused) {
                     LastLook::Reading
-                } else {
+                } else if self.watchers.are_gone(now, &mut self.client, pool, fx) {
                     LastLook::Done
+                } else {
+                    stage
                 }
             }
             other => other,
@@ -352,21 +371,30 @@ impl Workload {
                 &completion,
                 &self.habits,
                 &mut self.history.borrow_mut(),
-            ) {
-                // It is the snapshots' own.
+            ) || self.watchers.take(request, &completion)
+            {
+                // It is the snapshots' own, or the watchers'.
             } else if let Some((object, index)) = self.under_way.remove(&request) {
-                self.answered(now, object, index, completion);
+                let habits = Habits { full: self.trying.remove(&request), ..self.habits };
+                self.answered(now, (object, index), &habits, completion);
             }
         }
     }
 
-    fn answered(&mut self, now: Now, object: u32, index: usize, completion: Completion) {
+    /// `habits` say which errors the request may get.
+    fn answered(
+        &mut self,
+        now: Now,
+        (object, index): (u32, usize),
+        habits: &Habits,
+        completion: Completion,
+    ) {
         let mut history = self.history.borrow_mut();
         let history = &mut *history;
         history.answered += 1;
         let operation = &mut history.objects.get_mut(&object).expect("it was begun")[index];
         operation.returned = Some(now.mono);
-        match content::understand(operation.action, &completion, &self.habits) {
+        match content::understand(operation.action, &completion, habits) {
             Ok(None) => {
                 operation.refused = true;
                 history.refused += 1;

@@ -2,5 +2,6 @@
 
 mod cores;
 mod fills;
+mod full;
 mod scale;
 mod strangers;

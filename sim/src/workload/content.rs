@@ -14,6 +14,7 @@ const XATTR: &[u8] = b"tag";
 /// CMPXATTR: equal, compared as strings.
 const EQUAL: u8 = 1;
 const STRING: u8 = 1;
+const BALLAST: u8 = 0xba;
 
 /// `bytes` (at least 8, rounded down to whole tags) of one tag.
 fn data(tag: u64, bytes: u64) -> Bytes {
@@ -25,6 +26,17 @@ fn mark(tag: u64, ops: &mut Vec<Op>) {
     let key = Bytes::copy_from_slice(&tag.to_be_bytes());
     ops.push(Op::set_xattr(XATTR, &tag.to_le_bytes()));
     ops.push(Op::omap_set_vals(&[(key.clone(), key)]));
+}
+
+/// Lengthens the omap value of a write by a sixteenth of its data, so that metadata fill the devices too.
+pub(super) fn add_ballast(ops: &mut [Op]) {
+    let bytes: usize = ops.iter().map(|op| op.input.len()).sum();
+    let Some(mark) = ops.last_mut().filter(|op| op.code == OpCode::OMAP_SET_VALS) else { return };
+    let mut pairs = Vec::<(Bytes, Bytes)>::from_slice(&mark.input).expect("it was encoded here");
+    for (key, value) in &mut pairs {
+        *value = [&key[..], &vec![BALLAST; bytes / 16]].concat().into();
+    }
+    *mark = Op::omap_set_vals(&pairs);
 }
 
 /// Replaces the object; `in_parts` by two writes, the end first.
@@ -119,7 +131,9 @@ fn content(reply: &OpReply) -> Result<Content, String> {
     let agree = xattr[..] == last.to_le_bytes()
         && wanted.len() == tags.len()
         && omap.keys().eq(wanted.iter())
-        && omap.iter().all(|(k, v)| k == v);
+        && omap.iter().all(|(k, v)| {
+            v.strip_prefix(&k[..]).is_some_and(|rest| rest.iter().all(|b| *b == BALLAST))
+        });
     if !agree {
         return Err(format!(
             "a read saw a part of a write: xattr {xattr:?}, omap {:?}, data {tags:?}",

@@ -5,6 +5,7 @@
 use super::{Habits, History, content};
 use crate::chance::Chance;
 use crate::check::linear::{Action, Content, State};
+use messenger::messages::osd_op::flag;
 use messenger::messages::{Op, OpCode};
 use objecter::{ClientNode, Completion, OpSpec, Request, RequestId};
 use std::collections::{BTreeMap, VecDeque};
@@ -139,6 +140,7 @@ impl Snapshots {
         object.next = Some((action, next));
         let mut spec = OpSpec::new(pool, "", &name(index), ops);
         spec.snapc = object.context();
+        spec.flags = if habits.full { flag::FULL_TRY } else { 0 };
         self.changes.insert(client.submit(now, Request::Op(spec), fx), index);
     }
 
