@@ -1,0 +1,61 @@
+"""One bit flips in an omap page of the primary: clients get their data, health reports it, and the copy is rebuilt."""
+
+import os
+import subprocess
+
+import rados
+from _cluster import DIR, KERMES, cluster, until
+
+OBJECTS = 60
+
+
+def value(n):
+    return b"<value %03d>" % n * 120
+
+
+def read(io, n):
+    with rados.ReadOpCtx() as op:
+        pairs, _ = io.get_omap_vals(op, "", "", 10)
+        io.operate_read_op(op, f"o{n}")
+        return dict(pairs)
+
+
+def flip(path, text):
+    """Flips a bit of `text` in every omap page that has it, and returns their number."""
+    count = 0
+    with open(path, "r+b") as device:
+        for at in range(0, os.path.getsize(path), 4096):
+            page = os.pread(device.fileno(), 4096, at)
+            if page[:4] == b"KSpg" and page[8] == 3 and text in page:
+                os.pwrite(device.fileno(), bytes([text[0] ^ 1]), at + page.index(text))
+                count += 1
+    return count
+
+
+with cluster("p:3:1") as c:
+    io = c.client.open_ioctx("p")
+    for n in range(OBJECTS):
+        with rados.WriteOpCtx() as op:
+            io.set_omap(op, ("key",), (value(n),))
+            io.operate_write_op(op, f"o{n}")
+    # These writes cause checkpoints, after which the journal no longer changes the omap pages.
+    for _ in range(50):
+        io.write_full("churn", bytes(1 << 20))
+    primary = c.command("osd map", pool="p", object="o0")["acting_primary"]
+
+    def is_back():
+        return c.states() == {"active+clean"} and c.command("osd map", pool="p", object="o0")["acting_primary"] == primary
+
+    c.kill(primary)
+    device = f"{DIR}/osd.{primary}/block"
+    assert flip(device, b"<value 030>") > 0
+    c.start(primary)
+    until("the OSD is the primary again", is_back)
+
+    assert read(io, 30) == {"key": value(30)}
+    until("health reports the damage", lambda: "PG_DAMAGED" in c.checks())
+    until("the copy is rebuilt", lambda: is_back() and "PG_DAMAGED" not in c.checks())
+    assert all(read(io, n) == {"key": value(n)} for n in range(OBJECTS))
+    assert is_back(), "the primary has read them itself"
+
+subprocess.run([KERMES, "store", "fsck", "--deep", "--device", device], check=True)
