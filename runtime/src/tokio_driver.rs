@@ -22,6 +22,7 @@ use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream, tcp};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
+use tokio::sync::oneshot;
 use types::node::{CloseReason, ConnId, Effect, Input, IoError, IoId, KvChange, LogLevel, Node};
 use types::time::Now;
 use types::zone::{Zone, ZoneOp};
@@ -68,6 +69,8 @@ impl<N: Node> Clone for Handle<N> {
 }
 enum Command<N: Node> {
     Call(Call<N>),
+    /// Accept connections until the sender of the channel is dropped.
+    Listen(StdListener, oneshot::Receiver<()>),
     Stop,
 }
 
@@ -79,6 +82,17 @@ impl<N: Node> Handle<N> {
     pub fn stop(&self) {
         let _ = self.calls.send(Command::Stop);
     }
+    /// Accepts connections for the node on one more socket.
+    pub fn listen(&self, listener: StdListener) -> Listening {
+        let (open, closed) = oneshot::channel();
+        let _ = self.calls.send(Command::Listen(listener, closed));
+        Listening { _open: open }
+    }
+}
+
+/// Dropping it closes the socket of [`Handle::listen`]. Connections that were accepted stay open.
+pub struct Listening {
+    _open: oneshot::Sender<()>,
 }
 
 /// The receiving end of a [`Handle`].
@@ -277,6 +291,17 @@ async fn drive<N: Node>(
             }
             command = calls.0.recv(), if calls_open => match command {
                 Some(Command::Call(call)) => call(&mut node, driver.clock.now(), &mut effects),
+                Some(Command::Listen(listener, closed)) => {
+                    listener.set_nonblocking(true)?;
+                    let listener = TcpListener::from_std(listener)?;
+                    let accepting = accept(listener, SHARED_LISTENER + 1, driver.reports.clone());
+                    tokio::spawn(async {
+                        tokio::select! {
+                            () = accepting => {}
+                            _ = closed => {}
+                        }
+                    });
+                }
                 Some(Command::Stop) => {
                     node.handle(driver.clock.now(), Input::Stop, &mut effects)
                 }
