@@ -10,7 +10,10 @@ use messenger::messages::quorum::DiskRoom;
 use std::collections::{BTreeMap, BTreeSet};
 use types::enc::{Decode, Encode, Reader, Result as DecodeResult, versioned};
 use types::node::KvChange;
-use types::{DecodeError, EntityKind, UTime};
+use types::{DecodeError, EntityAddrVec, EntityKind, UTime};
+
+/// The version of the releases whose monitors do not report theirs.
+const VERSION_UNREPORTED: &str = "ceph version 16.2.15 (kermes 0.1.0) pacific (stable)";
 
 /// Names of the bits of the MonMap's features.
 const FEATURES: [&str; 8] = [
@@ -67,6 +70,8 @@ pub struct MonService {
     pub clocks: Clocks,
     /// Room for the stores: this monitor's, and at the leader the others' too.
     pub rooms: Rooms,
+    /// Soft state: the version that each other monitor reported last, empty if its release reports none.
+    pub versions: BTreeMap<String, String>,
     staged_map: Option<MonMap>,
     staged_term: Option<Term>,
     staged_members: Option<Members>,
@@ -101,12 +106,28 @@ impl MonService {
             term: term?,
             clocks: Clocks::default(),
             rooms: Rooms::new(),
+            versions: BTreeMap::new(),
             staged_map: None,
             staged_term: None,
             staged_members: None,
             removed: BTreeSet::new(),
             sessions: BTreeMap::new(),
         }))
+    }
+
+    /// This monitor's addresses; `None` once it is removed from the MonMap.
+    pub fn own_addrs(&self) -> Option<&EntityAddrVec> {
+        self.map.mons.get(&self.name).map(|info| &info.addrs)
+    }
+
+    /// The version of a monitor; `unknown` if it has not reported to this one.
+    pub fn version_of(&self, name: &str) -> &str {
+        match self.versions.get(name) {
+            _ if name == self.name => crate::VERSION,
+            Some(version) if version.is_empty() => VERSION_UNREPORTED,
+            Some(version) => version,
+            None => "unknown",
+        }
     }
 
     /// Ranks of the monitors in the quorum, ascending.

@@ -244,6 +244,8 @@ pub struct Standing {
     /// By its clock.
     pub now: UTime,
     pub room: DiskRoom,
+    /// As `ceph versions` shows it; empty from release 0.1.0. It travels as the data segment.
+    pub version: String,
 }
 impl TypedMessage for Standing {
     const KIND: u16 = kind::MON_STANDING;
@@ -263,7 +265,7 @@ impl TypedMessage for Standing {
         };
         build(&table, out);
     }
-    fn decode_front(r: &mut Reader<'_>, _: &Message, _: Data) -> Result<Self> {
+    fn decode_front(r: &mut Reader<'_>, _: &Message, data: Data) -> Result<Self> {
         let t: schema::MonStanding = flat::<schema::MonStandingRef<'_>, _>(r.rest(), "standing")?;
         Ok(Self {
             name: t.name.unwrap_or_default(),
@@ -277,7 +279,11 @@ impl TypedMessage for Standing {
                 available: t.disk_available,
                 store: t.store_bytes,
             },
+            version: String::from_utf8_lossy(&data.into_bytes()).into_owned(),
         })
+    }
+    fn take_data(&mut self) -> Data {
+        Bytes::from(std::mem::take(&mut self.version)).into()
     }
 }
 

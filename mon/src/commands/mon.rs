@@ -5,10 +5,8 @@ use super::{Args, Cx, Failure, Outcome, Reply, answer, answer_json, errno};
 use crate::mon_service::feature_names;
 use serde_json::{Value, json};
 use std::net::SocketAddr;
-use types::{EntityAddr, EntityAddrVec};
-
-/// Where monitors listen if nothing else is said.
-const PORT: u16 = 3300;
+use types::addr::{MON_PORT, MON_PORT_LEGACY};
+use types::{AddrKind, EntityAddr, EntityAddrVec};
 
 /// All that the monitors keep, for the store of a new one.
 pub const STATE: &str = "mon state";
@@ -56,6 +54,17 @@ pub const COMMANDS: &[Spec] = &[
         "name a new monitor and its address",
         add,
     ),
+    cmd(
+        "mon set-addrs",
+        "name:String addrs:String",
+        "mon",
+        "rw",
+        "add, change or remove a monitor's address for the legacy protocol (v1)",
+        set_addrs,
+    ),
+    cmd("mon enable-msgr2", "", "mon", "rw", "does nothing: msgr2 is always enabled", |_, _| {
+        Ok(Reply::default())
+    }),
     cmd("mon rm", "name:String", "mon", "rw", "remove a monitor", remove),
     cmd("mon remove", "name:String", "mon", "rw", "remove a monitor", remove),
     cmd("service status", "", "mgr", "r", "registered services", empty),
@@ -164,7 +173,7 @@ fn metadata_of(cx: &Cx<'_>, id: Option<String>) -> Result<Value, Failure> {
         let info = cx.services.mon.map.mons.get(name)?;
         let mut said = json!({
             "name": name, "addrs": maps::text::addrs(&info.addrs), "ceph_release": "pacific",
-            "ceph_version": super::status::VERSION, "ceph_version_short": "16.2.15",
+            "ceph_version": cx.services.mon.version_of(name), "ceph_version_short": "16.2.15",
         });
         let own = &cx.services.mon.hostname;
         if *name == cx.services.mon.name && !own.is_empty() {
@@ -198,8 +207,15 @@ fn count(cx: &mut Cx<'_>, args: &Args) -> Outcome {
 
 fn feature_ls(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let map = &cx.services.mon.map;
-    let supported = feature_names(u64::MAX);
-    let persistent = feature_names(map.persistent_features);
+    let names = |features: u64| -> Vec<String> {
+        let bits = (0..u64::BITS).map(|n| features & 1 << n);
+        let named = bits.filter_map(|bit| Some((feature_names(bit).pop()?, bit)));
+        match args.flag("with_value") {
+            true => named.map(|(name, bit)| format!("{name}({bit})")).collect(),
+            false => named.map(|(name, _)| name.to_owned()).collect(),
+        }
+    };
+    let (supported, persistent) = (names(u64::MAX), names(map.persistent_features));
     let json = || {
         json!({
             "all": {"supported": supported, "persistent": supported},
@@ -241,25 +257,84 @@ fn ok_to(cx: &mut Cx<'_>, args: &Args) -> Outcome {
 /// It is in the MonMap from now on, and gets a vote when it has the state (`kermes mon mkfs --join`).
 fn add(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let (name, addr) = (args.need("name")?, args.need("addr")?);
-    let sock = addr.parse().or_else(|_| addr.parse().map(|ip| SocketAddr::new(ip, PORT)));
+    let sock = addr.parse().or_else(|_| addr.parse().map(|ip| SocketAddr::new(ip, MON_PORT)));
     let sock = sock.map_err(|_| Failure::invalid(format!("{addr} is not an address")))?;
-    let addrs = EntityAddrVec::one(EntityAddr::msgr2(sock, 0));
-    let shown = maps::text::addrs(&addrs);
     let map = &cx.services.mon.map;
+    let addrs = match sock.port() {
+        // As in Ceph, the legacy port stands for both default ports.
+        MON_PORT_LEGACY => EntityAddrVec::of_monitor(SocketAddr::new(sock.ip(), MON_PORT)),
+        // The kernel's legacy client rejects a MonMap in which any monitor lacks a legacy address.
+        _ if map.mons.values().any(|mon| mon.addrs.legacy().is_some()) => {
+            EntityAddrVec::of_monitor(sock)
+        }
+        _ => EntityAddrVec::one(EntityAddr::msgr2(sock, 0)),
+    };
     if let Some(known) = map.mons.get(&name) {
-        return match known.addrs == addrs {
-            true => Ok(Reply::status(format!("mon.{name} at {shown} already exists"))),
-            false => {
-                Err(Failure::new(errno::EEXIST, format!("mon.{name} at {shown} already exists")))
-            }
+        let text = format!("mon.{name} at {} already exists", maps::text::addrs(&known.addrs));
+        return match known.addrs.msgr2() == addrs.msgr2() {
+            true => Ok(Reply::status(text)),
+            false => Err(Failure::new(errno::EEXIST, text)),
         };
     }
-    if let Some(other) = map.mons.values().find(|mon| mon.addrs == addrs) {
-        let text = format!("mon.{} at {shown} already exists", other.name);
-        return Err(Failure::new(errno::EEXIST, text));
+    check_unused(map, &name, &addrs)?;
+    let location = args.list("location");
+    if let Some(word) = location.iter().find(|word| !word.contains('=')) {
+        return Err(Failure::invalid(format!("location {word} is not of the form type=name")));
     }
-    cx.services.mon.edit(cx.now.wall).add(&name, addrs);
-    Ok(Reply::status(format!("adding mon.{name} at {shown}")))
+    let status = format!("adding mon.{name} at {}", maps::text::addrs(&addrs));
+    let map = cx.services.mon.edit(cx.now.wall);
+    if map.add(&name, addrs)
+        && let Some(info) = map.mons.get_mut(&name)
+    {
+        info.crush_location = crate::placement::from_text(&location.join(" "));
+    }
+    Ok(Reply::status(status))
+}
+
+/// Fails if another monitor than `name` listens on one of these sockets.
+fn check_unused(map: &maps::MonMap, name: &str, addrs: &EntityAddrVec) -> Result<(), Failure> {
+    let is_wanted = |used: &EntityAddr| addrs.0.iter().any(|addr| addr.sock == used.sock);
+    match map.mons.values().find(|mon| mon.name != name && mon.addrs.0.iter().any(is_wanted)) {
+        Some(other) => {
+            let shown = maps::text::addrs(&other.addrs);
+            Err(Failure::new(
+                errno::EEXIST,
+                format!("mon.{} at {shown} already exists", other.name),
+            ))
+        }
+        None => Ok(()),
+    }
+}
+
+/// Only the legacy address and the order may change. Monitors know each other by their msgr2 addresses, so a
+/// mistyped one could cost the quorum that is needed to correct it.
+fn set_addrs(cx: &mut Cx<'_>, args: &Args) -> Outcome {
+    let (name, text) = (args.need("name")?, args.need("addrs")?);
+    let map = &cx.services.mon.map;
+    let known = map.mons.get(&name);
+    let known = known.ok_or_else(|| Failure::not_found(format!("mon.{name} does not exist")))?;
+    let mut addrs = EntityAddrVec::parse(&text)
+        .ok_or_else(|| Failure::invalid(format!("failed to parse addrs '{text}'")))?;
+    addrs.0.iter_mut().for_each(|addr| addr.nonce = 0);
+    if let Some(addr) = addrs.0.iter().find(|addr| addr.sock.is_none_or(|sock| sock.port() == 0)) {
+        return Err(Failure::invalid(format!("monitor must bind to a non-zero port, not {addr}")));
+    }
+    let count = |kind| addrs.0.iter().filter(|addr| addr.kind == kind).count();
+    if count(AddrKind::Msgr2) > 1 || count(AddrKind::Legacy) > 1 {
+        return Err(Failure::invalid(format!("{addrs} has more than one address of a protocol")));
+    }
+    if let Some(msgr2) = known.addrs.msgr2().filter(|msgr2| Some(*msgr2) != addrs.msgr2()) {
+        return Err(Failure::invalid(format!(
+            "mon.{name} must keep {msgr2}; to move it, remove it and join it at the new address"
+        )));
+    }
+    check_unused(map, &name, &addrs)?;
+    if addrs != known.addrs
+        && let Some(info) = cx.services.mon.edit(cx.now.wall).mons.get_mut(&name)
+    {
+        info.addrs = addrs;
+    }
+    Ok(Reply::default())
 }
 
 fn remove(cx: &mut Cx<'_>, args: &Args) -> Outcome {

@@ -73,7 +73,7 @@ fn monitors(s: &Services, out: &mut Exposition) {
                     &s.mon.map.mons.get(name).map(|m| ip(&m.addrs)).unwrap_or_default(),
                 ),
                 ("rank", &rank.to_string()),
-                ("ceph_version", VERSION),
+                ("ceph_version", s.mon.version_of(name)),
             ],
             1.0,
         );

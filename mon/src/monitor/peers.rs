@@ -167,6 +167,7 @@ impl Monitor {
             fsid: self.services.mon.map.fsid,
             now: now.wall,
             room: self.services.mon.room(),
+            version: crate::VERSION.to_owned(),
         };
         self.messenger.send(now, conn, standing.into_message(0), fx);
     }
@@ -209,6 +210,7 @@ impl Monitor {
                 }
                 self.services.mon.clocks.on_time(&theirs.name, theirs.now, now.wall);
                 self.services.mon.rooms.insert(theirs.name.clone(), theirs.room);
+                self.services.mon.versions.insert(theirs.name, theirs.version);
                 if theirs.config > self.log.members().config {
                     self.fetch_state(now, conn, fx);
                 }
@@ -327,6 +329,7 @@ impl Monitor {
     pub(super) fn on_state_replaced(&mut self, now: Now, fx: &mut Fx) {
         self.take_back();
         self.reload_services(now, fx);
+        self.review_members(now, fx);
         self.publish(now, fx);
         self.release_answers(now, fx);
     }
@@ -337,6 +340,12 @@ impl Monitor {
         match mon.map.rank_of(&mon.name) {
             Some(rank) => {
                 self.messenger.set_name(EntityName::new(EntityKind::Mon, rank as i64));
+                // `mon set-addrs` changes the legacy address. The one of msgr2 never changes.
+                if let Some(addrs) =
+                    mon.own_addrs().filter(|a| a.msgr2() == self.config.addrs.msgr2())
+                {
+                    self.messenger.set_addrs(addrs.clone());
+                }
             }
             None => self.on_removed(now, fx),
         }
