@@ -117,7 +117,7 @@ pub fn listen_in(ip: IpAddr, ports: RangeInclusive<u16>) -> anyhow::Result<TcpLi
 
 /// A listening socket that a daemon started again can take at once (SO_REUSEADDR; the standard
 /// library sets it).
-fn bind(addr: SocketAddr) -> std::io::Result<TcpListener> {
+pub fn bind(addr: SocketAddr) -> std::io::Result<TcpListener> {
     let listener = TcpListener::bind(addr)?;
     // The standard library asks for a backlog of 128: bursts of clients need more.
     runtime::socket::set_backlog(&listener, BACKLOG)?;

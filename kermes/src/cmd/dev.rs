@@ -21,7 +21,7 @@ use std::io::Read;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
-use types::{EntityAddr, EntityAddrVec, EntityKind, Fsid};
+use types::{EntityAddrVec, EntityKind, Fsid};
 
 /// How long daemons may take to be there, and to stop.
 const UP_PATIENCE: Duration = Duration::from_secs(60);
@@ -330,7 +330,7 @@ fn create(args: &UpArgs, port: u16) -> anyhow::Result<()> {
         now: daemon::wall_now(),
         mons: mons
             .iter()
-            .map(|(id, addr)| (id.clone(), EntityAddrVec::one(EntityAddr::msgr2(*addr, 0))))
+            .map(|(id, addr)| (id.clone(), EntityAddrVec::of_monitor(*addr)))
             .collect(),
         admin_key: mon_cmd::new_key()?,
         mon_key: mon_cmd::new_key()?,
@@ -362,7 +362,7 @@ fn create(args: &UpArgs, port: u16) -> anyhow::Result<()> {
     let sockets = dir.join("$cluster-$name.asok");
     let sockets = sockets.display();
     let core_ports = ports::of_cores(args, port)?;
-    let mon_host: Vec<String> = mons.iter().map(|(_, addr)| format!("[v2:{addr}/0]")).collect();
+    let mon_host: Vec<String> = params.mons.iter().map(|(_, addrs)| addrs.to_string()).collect();
     let mon_host = mon_host.join(",");
     let conf = format!(
         "[global]\n\

@@ -1,5 +1,6 @@
 //! `kermes mon mkfs` and `kermes mon`.
 
+mod legacy_port;
 mod rebuild;
 mod store;
 mod web;
@@ -21,7 +22,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use types::node::LogLevel;
-use types::{EntityAddr, EntityAddrVec, EntityKind, Fsid};
+use types::{EntityAddrVec, EntityKind, Fsid};
 
 /// How often the monitor hears how much room there is for its store.
 const DISK_EVERY: Duration = Duration::from_secs(1);
@@ -175,7 +176,7 @@ fn mkfs(args: &MkfsArgs) -> anyhow::Result<()> {
         Some(fsid) => fsid,
         None => daemon::new_uuid()?,
     };
-    let addr = EntityAddrVec::one(EntityAddr::msgr2(args.listen, 0));
+    let addr = EntityAddrVec::of_monitor(args.listen);
     let params = mon::MkfsParams {
         fsid,
         now: daemon::wall_now(),
@@ -306,7 +307,7 @@ fn serve(args: &RunArgs) -> anyhow::Result<i32> {
     let config = mon::Config {
         name: args.name.clone(),
         addrs: addrs.clone(),
-        auth: mon::AuthConfig { required, ..Default::default() },
+        auth: mon::AuthConfig { required: required.clone(), ..Default::default() },
         hostname: entity.host.clone(),
         options,
     };
@@ -332,6 +333,7 @@ fn serve(args: &RunArgs) -> anyhow::Result<i32> {
         let (asker, mut questions) = admin::asker();
         admin::spawn(served, &asker)?;
         tokio::spawn(watch_disk(data.to_owned(), handle.clone()));
+        let mut legacy_port = legacy_port::LegacyPort::new(handle.clone(), &required);
         // Whether there is a quorum is up to others.
         notify::when_ready(&asker, "version", |_| true);
         tokio::spawn(async move {
@@ -342,6 +344,7 @@ fn serve(args: &RunArgs) -> anyhow::Result<i32> {
                 });
             }
         });
-        Ok(tokio_driver::run(node, resources, calls, true, |_, _, _| {}).await?)
+        let after_turn = |mon: &mut _, now, fx: &mut _| legacy_port.follow(mon, now, fx);
+        Ok(tokio_driver::run(node, resources, calls, true, after_turn).await?)
     })
 }

@@ -1,5 +1,5 @@
 //! Ports of a cluster on this machine: the monitors', the OSDs' from ten above the first one, and those
-//! behind for their cores.
+//! behind for their cores. The legacy protocol shares each daemon's port, except that a monitor on 3300 takes 6789.
 
 use super::UpArgs;
 use anyhow::{Context, bail, ensure};
@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use types::EntityKind;
 
 /// The first monitor's, unless another is asked for or this one is taken.
-const DEFAULT: u16 = 3300;
+const DEFAULT: u16 = types::addr::MON_PORT;
 /// From the monitor's port to the first OSD's.
 const OSD_OFFSET: u16 = 10;
 /// Ports behind the last OSD's that cores may take.

@@ -9,7 +9,7 @@ use messenger::auth::keyring::Keyring;
 use mon::rebuild::{Rebuild, rebuild};
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use types::{EntityAddr, EntityAddrVec, OsdId};
+use types::{EntityAddrVec, OsdId};
 
 #[derive(Debug, Args)]
 pub struct RebuildArgs {
@@ -47,7 +47,7 @@ pub fn run(args: &RebuildArgs) -> anyhow::Result<()> {
     let rebuilt = rebuild(Rebuild {
         now: daemon::wall_now(),
         name: args.name.clone(),
-        addrs: EntityAddrVec::one(EntityAddr::msgr2(args.listen, 0)),
+        addrs: EntityAddrVec::of_monitor(args.listen),
         found,
         keyring,
         new_key: new_key()?,

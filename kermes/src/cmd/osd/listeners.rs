@@ -1,11 +1,13 @@
 //! The sockets at which an OSD is dialled.
 
 use crate::daemon;
-use osd::Addresses;
+use anyhow::Context;
+use messenger::auth::Mode;
+use osd::{Addresses, OsdConfig};
 use std::net::{SocketAddr, TcpListener};
 use std::ops::RangeInclusive;
-use types::EntityAddrVec;
 use types::node::{CoreId, LogLevel};
+use types::{AddrKind, EntityAddr, EntityAddrVec, options};
 
 /// Where an OSD is dialled, in one network.
 pub struct Listeners {
@@ -55,4 +57,29 @@ impl Listeners {
         let own = self.of_cores.get(core.0 as usize).map(TcpListener::try_clone).transpose()?;
         Ok(std::iter::once(shared).chain(own).collect())
     }
+}
+
+/// Adds the OSD's address for the legacy protocol, msgr v1, unless its options exclude it. The protocol shares the
+/// port that the map shows.
+pub fn offer_legacy(config: &mut OsdConfig) -> anyhow::Result<()> {
+    let binds = |name: &str| match config.options.get(name).filter(|text| !text.is_empty()) {
+        Some(text) => options::boolean(text)
+            .with_context(|| format!("{name} = {text} is neither true nor false")),
+        None => Ok(true),
+    };
+    // The legacy protocol cannot encrypt.
+    if !binds("ms_bind_msgr1")? || !config.required.modes.service.contains(&Mode::Crc) {
+        return Ok(());
+    }
+    let Some(&msgr2) = config.addrs.msgr2() else { return Ok(()) };
+    let legacy = EntityAddr { kind: AddrKind::Legacy, ..msgr2 };
+    // OSDs and our client need msgr2, so it stays open. Ceph's clients use the first address.
+    let order = if binds("ms_bind_msgr2")? { [msgr2, legacy] } else { [legacy, msgr2] };
+    let addrs = EntityAddrVec(order.into());
+    // Peers recognise an OSD with one core by that core's addresses being those in the map.
+    if let [only] = &mut config.core_addrs[..] {
+        *only = addrs.clone();
+    }
+    config.addrs = addrs;
+    Ok(())
 }

@@ -1,6 +1,6 @@
 //! The threads of an OSD: one for each core, and one that answers questions.
 
-use super::listeners::Listeners;
+use super::listeners::{Listeners, offer_legacy};
 use super::{Reactor, RunArgs};
 use crate::admin::{self, Served, What};
 use crate::{daemon, notify};
@@ -101,13 +101,14 @@ fn open_rings(args: &RunArgs, cores: u16) -> anyhow::Result<Vec<Ring>> {
 /// One thread for each core. Core 0 ends when the OSD has stopped in order, and with it the process.
 pub fn run_cores(
     args: &RunArgs,
-    configs: Vec<OsdConfig>,
+    mut configs: Vec<OsdConfig>,
     networks: Vec<Listeners>,
     device: &Device,
     rdma: Option<RdmaConfig>,
     cpu_latency: Option<CpuLatency>,
     served: Served,
 ) -> anyhow::Result<i32> {
+    configs.iter_mut().try_for_each(offer_legacy)?;
     let cores = configs.len() as u16;
     let mut rings = open_rings(args, cores)?.into_iter();
     // One end more than there are cores: from there questions are asked.
