@@ -37,10 +37,15 @@ pub fn directory(name: &str) -> PathBuf {
 pub fn run(reactor: &str) -> anyhow::Result<Outcome> {
     let args = ["--reactor", reactor, "--osd-size", "10GiB"];
     let (mut c, up) = Cluster::up(&directory(reactor), &args)?;
+    // The monitor is the same with either reactor, so only the default one gets the slowest checks.
+    let is_default = reactor == "uring";
     cluster_commands(&c)?;
+    if is_default {
+        queries(&c)?;
+    }
     objects(&c)?;
     capabilities(&c)?;
-    large(&c)?;
+    large(&c, if is_default { 1024 } else { 160 })?;
     bench(&c)?;
     listing(&c)?;
     let down = c.stop()?;
@@ -48,7 +53,7 @@ pub fn run(reactor: &str) -> anyhow::Result<Outcome> {
     cores(&mut c)?;
     c.wait_healthy()?;
     c.ok("rados -p p1 get o1 back && cmp back file")?;
-    c.ok("rados -p p1 get big back && cmp back big")?;
+    c.ok("rados -p p1 get big - | cmp - big")?;
     Ok(Outcome::Passed(format!(
         "active+clean after {}, down in {}, up again with its data after {}",
         ms(up),
@@ -191,10 +196,6 @@ fn cluster_commands(c: &Cluster) -> anyhow::Result<()> {
     c.prints("ceph df", &["RAW STORAGE", "POOLS", "p1"])?;
     c.prints("rados lspools", &["p1"])?;
     c.until("ceph health", "HEALTH_OK")?;
-    for command in QUERIES {
-        c.ok(&format!("ceph {command}"))?;
-        c.ok(&format!("ceph {command} -f json | jq -e . > /dev/null"))?;
-    }
     c.ok("ceph osd pool create quick 8")?;
     c.ok("ceph osd pool application enable quick rados")?;
     c.ok("ceph osd out 2 && ceph osd in 2")?;
@@ -203,6 +204,14 @@ fn cluster_commands(c: &Cluster) -> anyhow::Result<()> {
     c.prints("ceph osd map p1 o1", &["object 'o1'", "acting"])?;
     c.ok("ceph osd set noout && ceph osd unset noout")?;
     c.wait_healthy()
+}
+
+fn queries(c: &Cluster) -> anyhow::Result<()> {
+    for command in QUERIES {
+        c.ok(&format!("ceph {command}"))?;
+        c.ok(&format!("ceph {command} -f json | jq -e . > /dev/null"))?;
+    }
+    Ok(())
 }
 
 fn objects(c: &Cluster) -> anyhow::Result<()> {
@@ -258,9 +267,9 @@ fn capabilities(c: &Cluster) -> anyhow::Result<()> {
     c.fails("ceph --connect-timeout 120 -n client.a --keyring bad.keyring -s", 0, "")
 }
 
-fn large(c: &Cluster) -> anyhow::Result<()> {
-    c.ok("head -c 1073741824 /dev/urandom > big && rados -p p1 put big big")?;
-    c.ok("rados -p p1 get big back && cmp big back")?;
+fn large(c: &Cluster, mib: u32) -> anyhow::Result<()> {
+    c.ok(&format!("head -c {mib}M /dev/urandom > big && rados -p p1 put big big"))?;
+    c.ok("rados -p p1 get big - | cmp - big")?;
     c.ok("head -c 4194305 big > odd && rados -p p1 put odd odd && rados -p p1 get odd back && cmp odd back")?;
     c.ok(": > none && rados -p p1 put none none && rados -p p1 get none back && cmp none back")?;
     Ok(())

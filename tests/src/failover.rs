@@ -28,7 +28,7 @@ fn watched(c: &Cluster) -> anyhow::Result<String> {
 }
 
 pub fn run() -> anyhow::Result<Outcome> {
-    let args = ["--pool", "p1:3:32", "--osd-size", "4GiB"];
+    let args = ["--pool", "p1:3:32", "--osd-size", "2GiB"];
     let (mut c, _) = Cluster::up(&directory("failover"), &args)?;
     let mut written = Vec::new();
     let mut longest = Duration::ZERO;

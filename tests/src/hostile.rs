@@ -149,7 +149,7 @@ fn starts(c: &mut Cluster) -> anyhow::Result<()> {
         ("missing", "rm dev".into(), "No such file"),
     ] {
         c.ok(&make)?;
-        c.ok("test ! -e dev || sha256sum dev > before")?;
+        c.ok("test ! -e dev || cksum dev > before")?;
         c.ok(&format!(
             "{start}; e=$?; test $e != 0 -a $e != 124; test ! -e keep || mv keep ceph.conf"
         ))
@@ -162,7 +162,7 @@ fn starts(c: &mut Cluster) -> anyhow::Result<()> {
             .context(what)?;
         println!("{what}: {}", said.trim());
         if !what.starts_with("another") {
-            c.ok("test ! -e dev || sha256sum --quiet -c before").context(what)?;
+            c.ok("test ! -e dev || cksum dev | cmp - before").context(what)?;
         }
     }
     c.ok("rm -f dev good")?;
@@ -190,11 +190,12 @@ fn devices() -> anyhow::Result<()> {
         Ok(())
     };
     let refused = |what: &str, extra: &str, wanted: &str| -> anyhow::Result<()> {
-        let before = std::fs::read(&path).unwrap_or_default();
+        let checksum = || std::process::Command::new("cksum").arg(&path).output().map(|o| o.stdout);
+        let before = checksum()?;
         let (ok, said) = mkfs(&name, extra)?;
         ensure!(!ok, "mkfs accepts a device that is {what}");
         ensure!(said.contains(wanted) && said.lines().count() == 1, "{what}: said {said:?}");
-        ensure!(std::fs::read(&path).unwrap_or_default() == before, "{what}: it was written to");
+        ensure!(checksum()? == before, "{what}: it was written to");
         println!("{what}: {said}");
         Ok(())
     };
@@ -203,7 +204,8 @@ fn devices() -> anyhow::Result<()> {
     refused("too small", "", "bytes")?;
     make(512 << 20)?;
     refused("made with 3 shards", "--shards 3", "power of two")?;
-    std::fs::write(&path, [vec![0x5a; 8192], vec![0; 512 << 20]].concat())?;
+    std::fs::write(&path, [0x5a; 8192])?;
+    std::fs::File::options().write(true).open(&path)?.set_len(512 << 20)?;
     refused("not ours", "", "--force")?;
     let (ok, said) = mkfs(&name, "--force")?;
     ensure!(ok, "mkfs --force overwrites: {said}");

@@ -64,7 +64,7 @@ fn wait_for(c: &Cluster, quorum: &str) -> anyhow::Result<()> {
         if begin.elapsed() > PATIENCE {
             bail!("the quorum is {found} and should be {quorum}:\n{}", c.last_words());
         }
-        std::thread::sleep(Duration::from_millis(200));
+        std::thread::sleep(Duration::from_millis(500));
     }
 }
 
