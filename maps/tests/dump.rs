@@ -74,15 +74,15 @@ fn mon_maps_dump_as_in_ceph() {
 #[test]
 #[ignore = "needs osdmaptool; the step oracles runs it"]
 fn every_few_epochs_dump_as_osdmaptool_does() {
-    let dir = common::TempDir::new("dump");
-    for (epoch, map) in common::history() {
+    let dir = crate::common::TempDir::new("dump");
+    for (epoch, map) in crate::common::history() {
         if epoch % 9 != 3 {
             continue;
         }
         let file = dir.write("map", &map.encode());
-        let json = common::run("osdmaptool", &["--dump", "json", &file]);
+        let json = crate::common::run("osdmaptool", &["--dump", "json", &file]);
         assert_same(&epoch.to_string(), &map.dump(), &serde_json::from_str(&json).unwrap());
-        let plain = common::run("osdmaptool", &["--print", &file]);
+        let plain = crate::common::run("osdmaptool", &["--print", &file]);
         assert_eq!(lines(&map.print()), lines(&plain), "epoch {epoch}");
     }
 }

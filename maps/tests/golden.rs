@@ -68,7 +68,7 @@ fn a_fresh_map_is_that_of_a_fresh_cluster() {
 #[test]
 fn a_new_pool_is_as_the_monitor_makes_it() {
     for (name, pg_num) in [("p12", 12), ("p48", 48)] {
-        let maps = common::history().into_iter();
+        let maps = crate::common::history().into_iter();
         let made = maps.map(|(_, map)| map).find(|map| map.pool_id(name).is_some()).unwrap();
         let theirs = made.pool(made.pool_id(name).unwrap()).unwrap();
         let mut ours = PgPool::new_replicated(3, pg_num, 0, made.epoch, theirs.create_time);

@@ -264,7 +264,7 @@ fn generated_maps_place_as_osdmaptool_does() {
 #[ignore = "needs osdmaptool; the step oracles runs it"]
 fn a_real_clusters_epochs_place_as_osdmaptool_does() {
     let dir = TempDir::new("place-real");
-    for (epoch, map) in common::history().into_iter().step_by(7) {
+    for (epoch, map) in crate::common::history().into_iter().step_by(7) {
         let file = dir.write("map", &map.encode());
         let theirs = run("osdmaptool", &["--test-map-pgs-dump-all", &file]);
         for (ours, theirs) in dump_all(&map).0.lines().zip(theirs.lines()) {
@@ -320,8 +320,8 @@ fn monmaptool_prints_our_map_as_we_do() {
 /// What `ceph osd map POOL OBJECT [NAMESPACE]` answered on a real cluster, and its map.
 #[test]
 fn objects_in_namespaces_map_as_a_real_monitor_maps_them() {
-    let map = OsdMap::decode(&common::testdata("objects.full")).unwrap();
-    let answers = String::from_utf8(common::testdata("objects.jsonl")).unwrap();
+    let map = OsdMap::decode(&crate::common::testdata("objects.full")).unwrap();
+    let answers = String::from_utf8(crate::common::testdata("objects.jsonl")).unwrap();
     let mut count = 0;
     for line in answers.lines() {
         let answer: serde_json::Value = serde_json::from_str(line).unwrap();
