@@ -9,26 +9,28 @@ import json
 import posixpath
 import re
 import sys
+from collections.abc import Iterable, Iterator
+from typing import Any
 
 LINK = re.compile(r"\]\(([^)\s#:]+)(#[^)\s]*)?\)")
 
 
-def site_path(path):
+def site_path(path: str) -> str:
     """Returns the path in the site of a file, given its path in the repository."""
     return re.sub(r"README\.md$", "index.md", path.removeprefix("docs/"))
 
 
-def chapters(items):
+def chapters(items: list[Any]) -> Iterator[dict[str, Any]]:
     for item in items:
         if isinstance(item, dict) and "Chapter" in item:
             yield item["Chapter"]
             yield from chapters(item["Chapter"]["sub_items"])
 
 
-def relink(page, content, pages):
+def relink(page: str, content: str, pages: Iterable[str]) -> str:
     """Returns the content of a page with its links adjusted to the site."""
 
-    def replace(link):
+    def replace(link: re.Match[str]) -> str:
         target = posixpath.normpath(posixpath.join(posixpath.dirname(page), link[1]))
         # A site has no directory listings, so a link to a directory leads to its first page.
         target = next((p for p in pages if p.startswith(target + "/")), target)
@@ -38,7 +40,7 @@ def relink(page, content, pages):
     return LINK.sub(replace, content)
 
 
-def main():
+def main() -> None:
     if sys.argv[1:2] == ["supports"]:
         return
     _, book = json.load(sys.stdin)
