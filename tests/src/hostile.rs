@@ -23,7 +23,7 @@ pub fn run() -> anyhow::Result<Outcome> {
 
 /// Ports on which the cluster's daemons listen.
 fn ports(c: &Cluster) -> anyhow::Result<Vec<u16>> {
-    let text = c.ok("ceph osd dump -f json | jq -r '.osds[].public_addrs.addrvec[].addr'")?;
+    let text = c.ok("ceph osd dump -f json | jq -r '.osds[].public_addrs.addrvec[0].addr'")?;
     let of_osds = text.lines().filter_map(|l| l.rsplit(':').next()?.parse().ok());
     Ok(of_osds.chain([ports::at(0)]).collect())
 }
