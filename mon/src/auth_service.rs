@@ -21,6 +21,8 @@ const SERVICES: [EntityKind; 5] =
     [EntityKind::Mon, EntityKind::Mds, EntityKind::Osd, EntityKind::Mgr, EntityKind::Auth];
 /// Ids set aside by one log entry.
 const GLOBAL_ID_BATCH: u64 = 1 << 20;
+/// Every start of a monitor takes a batch; this many are assumed for the time that a survivor has missed.
+const BATCHES_SKIPPED: u64 = 1 << 12;
 /// In the place of a rotating secret's number: `mon.`'s key.
 const MON_KEY_ID: u64 = u64::MAX;
 /// A monitor's session with another one is opened again long before.
@@ -76,6 +78,19 @@ pub fn encode_entity(entity: &EntityAuth) -> Vec<u8> {
     let mut out = entity.key.to_vec();
     entity.caps.encode(&mut out);
     out
+}
+
+/// Changes that skip the global IDs which lost monitors may have given out since `state`. OSDs recognize
+/// a resent request by its client's ID, so a second client with that ID would have writes dropped.
+pub fn skip_global_ids(state: &KvMap) -> DecodeResult<Vec<KvChange>> {
+    let stored = state.get(&kv::key("auth", "global_id"));
+    let end = stored.map_or(Ok(GLOBAL_ID_FIRST), |value| u64::from_slice(value))?;
+    let skipped = (end + GLOBAL_ID_BATCH * BATCHES_SKIPPED).to_vec();
+    // The record of tags is valid only for the end of IDs that it begins with.
+    let tags =
+        state.get(&kv::key("auth", "tagged")).and_then(|v| v.strip_prefix(&end.to_vec()[..]));
+    let tags = tags.map(|tags| kv::put("auth", "tagged", [&skipped, tags].concat()));
+    Ok(tags.into_iter().chain([kv::put("auth", "global_id", skipped)]).collect())
 }
 
 fn decode_entity(bytes: &[u8]) -> DecodeResult<EntityAuth> {

@@ -7,6 +7,8 @@
 //! | `monmap/EPOCH`         | MonMap in Ceph's encoding                           |
 //! | `osdmap/full/EPOCH`    | OSDMap in Ceph's encoding, every 64 epochs          |
 //! | `osdmap/inc/EPOCH`     | Incremental in Ceph's encoding                      |
+//! | `osdmap/unconfirmed`   | empty; OSDs may have newer maps than this store     |
+//! | `osdmap/gap/EPOCH`     | u32, the last epoch before those that were skipped  |
 //! | `osdmeta/OSD`          | what the OSD said about itself, JSON                |
 //! | `auth/entity/NAME`     | key and capabilities                                |
 //! | `auth/rotating`        | rotating secrets of all services                    |

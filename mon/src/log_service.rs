@@ -7,10 +7,12 @@ use messenger::messages::LogEntry;
 use std::collections::BTreeMap;
 use types::enc::{Decode, Encode};
 use types::node::KvChange;
-use types::{EntityAddrVec, EntityName, UTime};
+use types::{EntityAddrVec, EntityKind, EntityName, UTime};
 
-/// Lines that are kept.
-const LINES_KEPT: u64 = 1000;
+/// Lines that are kept of the audit channel, and of all others together: a script that runs many
+/// commands must not push the cluster's events out.
+const LINES_KEPT: usize = 1000;
+const AUDIT: &str = "audit";
 /// Lines that may wait for one log entry; more are dropped.
 const STAGED_MAX: usize = 1000;
 
@@ -49,11 +51,18 @@ impl LogService {
     }
 
     pub fn stage(&mut self, out: &mut Vec<KvChange>) {
-        for entry in std::mem::take(&mut self.staged) {
-            out.push(kv::put_number("clog", self.next, entry.to_vec()));
-            if self.next >= LINES_KEPT {
-                out.push(kv::delete_number("clog", self.next - LINES_KEPT));
+        let staged = std::mem::take(&mut self.staged);
+        for is_audit in [false, true] {
+            let belongs = |entry: &LogEntry| (entry.channel == AUDIT) == is_audit;
+            let new = staged.iter().filter(|entry| belongs(entry)).count();
+            if new > 0 {
+                let newest_first = self.lines.iter().rev().filter(|(_, entry)| belongs(entry));
+                let surplus = newest_first.skip(LINES_KEPT.saturating_sub(new));
+                out.extend(surplus.map(|(number, _)| kv::delete_number("clog", *number)));
             }
+        }
+        for entry in staged {
+            out.push(kv::put_number("clog", self.next, entry.to_vec()));
             self.next += 1;
         }
     }
@@ -76,17 +85,14 @@ impl LogService {
         level: u16,
         text: String,
     ) {
-        self.add(LogEntry {
-            name_kind: who.0,
-            name_id: who.1.to_owned(),
-            rank,
-            addrs: EntityAddrVec::default(),
-            stamp: now,
-            seq: 0,
-            priority: level,
-            text,
-            channel: "cluster".into(),
-        });
+        self.add(new_entry(now, who, rank, level, text));
+    }
+
+    /// A line of the audit channel, written by the monitor of this name and rank.
+    pub fn audit(&mut self, now: UTime, (name, rank): (&str, usize), text: String) {
+        let rank = EntityName::new(EntityKind::Mon, rank as i64);
+        let entry = new_entry(now, (EntityKind::Mon as u32, name), rank, priority::INFO, text);
+        self.add(LogEntry { channel: AUDIT.into(), ..entry });
     }
 
     /// Number of the newest committed line, from 1; 0 if there is none.
@@ -106,6 +112,20 @@ impl LogService {
         let mut lines: Vec<_> = self.lines.values().rev().filter(wanted).take(count).collect();
         lines.reverse();
         lines
+    }
+}
+
+fn new_entry(now: UTime, who: (u32, &str), rank: EntityName, level: u16, text: String) -> LogEntry {
+    LogEntry {
+        name_kind: who.0,
+        name_id: who.1.to_owned(),
+        rank,
+        addrs: EntityAddrVec::default(),
+        stamp: now,
+        seq: 0,
+        priority: level,
+        text,
+        channel: "cluster".into(),
     }
 }
 
@@ -134,7 +154,7 @@ pub fn level_name(priority: u16) -> &'static str {
 
 /// `client.admin`.
 pub fn who(entry: &LogEntry) -> String {
-    let kind = types::EntityKind::from_u32(entry.name_kind).map_or("unknown", |k| k.name());
+    let kind = EntityKind::from_u32(entry.name_kind).map_or("unknown", |k| k.name());
     format!("{kind}.{}", entry.name_id)
 }
 
@@ -157,11 +177,37 @@ mod tests {
     use super::*;
 
     #[test]
+    fn audit_lines_do_not_push_out_the_clusters_events() {
+        let (mut log, now) = (LogService::default(), UTime::default());
+        log.note(
+            now,
+            (1, "a"),
+            EntityName::new(EntityKind::Mon, 0),
+            priority::INFO,
+            "event".into(),
+        );
+        for round in 0..3 {
+            (0..600).for_each(|n| log.audit(now, ("a", 0), format!("{round} {n}")));
+            let mut changes = Vec::new();
+            log.stage(&mut changes);
+            for change in changes {
+                match change {
+                    KvChange::Put { key, value } => log.apply(&key, Some(&value)),
+                    KvChange::Delete { key } => log.apply(&key, None),
+                }
+            }
+        }
+        let audit = log.last(usize::MAX, priority::DEBUG, AUDIT);
+        assert_eq!((audit.len(), &*audit[0].text), (LINES_KEPT, "1 200"));
+        assert_eq!(log.last(9, priority::DEBUG, "cluster").len(), 1);
+    }
+
+    #[test]
     fn who_follows_the_log_gets_each_line_of_its_level_once() {
         let mut log = LogService::default();
         let commit = |log: &mut LogService, levels: &[u16]| {
             for level in levels {
-                let rank = EntityName::new(types::EntityKind::Mon, 0);
+                let rank = EntityName::new(EntityKind::Mon, 0);
                 log.note(UTime::default(), (1, "a"), rank, *level, level.to_string());
             }
             let mut changes = Vec::new();

@@ -22,6 +22,7 @@ use crate::manager;
 use crate::mon_service::MonService;
 use crate::osd_service::{OsdService, OsdStoreError};
 use crate::pg_stats::PgStats;
+use crate::quorum::catch_up::{self, CatchUp};
 use crate::services::Services;
 use crate::session::Sessions;
 use crate::snap_purge::SnapPurge;
@@ -173,6 +174,7 @@ fn load_services(
     let auth = AuthService::load(config.auth.clone(), store, &config.name, auth_seed);
     let mut services = Services {
         osd: OsdService::load(store).map_err(StartError::OsdMap)?,
+        catch_up: CatchUp::load(store),
         mon,
         auth: auth.map_err(StartError::Decode)?,
         config: ConfigService::load(store, &config.name, &config.options),
@@ -295,6 +297,9 @@ impl Monitor {
         let present = self.log.present(now.mono);
         self.services.mon.review_term(now.wall, &present);
         self.services.auth.rotate(now.wall);
+        if self.services.catch_up.is_waiting() {
+            return self.try_to_catch_up(now, fx);
+        }
         self.services.stats.load_more(self.log.state());
         self.services.stats.on_tick(now);
         for line in self.services.osd.on_tick(now) {
@@ -390,8 +395,8 @@ impl Monitor {
         match msg.kind {
             kind::MON_COMMAND | kind::COMMAND => self
                 .command_in(conn, msg)
-                .and_then(|args| commands::table::find(args.prefix(), |a| args.has(a)))
-                .is_some_and(|spec| spec.writes()),
+                .zip(self.sessions.get(&conn))
+                .is_some_and(|(args, session)| commands::audit::is_logged(session, &args)),
             kind::POOL_OP | kind::LOG => true,
             internal::OSD_BOOT
             | internal::OSD_FAILURE
@@ -405,7 +410,9 @@ impl Monitor {
     /// Carries out what waits, if the log is free.
     fn run_queue(&mut self, now: Now, fx: &mut Fx) {
         while self.log.is_idle() {
-            let Some(Waiting { conn, msg, number }) = self.queue.pop_front() else { return };
+            let next = self.queue.iter().position(|request| !self.waits_for_osds(request));
+            let next = next.and_then(|at| self.queue.remove(at));
+            let Some(Waiting { conn, msg, number }) = next else { return };
             if self.peers.name_of(conn).is_some() {
                 self.on_wish(now, &msg, fx);
             } else {
@@ -443,9 +450,11 @@ impl Monitor {
             return self.on_manager_message(now, conn, msg, fx);
         }
         match msg.kind {
+            other if !self.sessions[&conn].may_send(other) => {}
             kind::MON_GET_MAP => self.send_monmap(now, conn, fx),
             kind::MON_SUBSCRIBE => {
                 let subscribe = messages::Subscribe::from_message(msg)?;
+                self.admit_osd(now, conn, &subscribe, fx);
                 self.on_subscribe(now, conn, subscribe, fx);
             }
             kind::MON_GET_VERSION => {
@@ -527,7 +536,10 @@ impl Monitor {
         let Some(session) = self.sessions.get_mut(conn) else { return };
         session.hostname = wanted.hostname;
         for (what, mut item) in wanted.what {
-            if log_service::followed(&what).is_some() && session.may_follow_log() {
+            if !session.may_subscribe(&what) {
+                continue;
+            }
+            if log_service::followed(&what).is_some() {
                 // Who does not say from where on follows from now on.
                 if item.start == 0 {
                     item.start = self.services.log.newest() + 1;
@@ -662,7 +674,7 @@ impl Monitor {
         conn: ConnId,
         command: &messages::MonCommand,
     ) -> commands::Outcome {
-        use commands::errno::{EACCES, EINVAL};
+        use commands::errno::EINVAL;
         let args = Args::parse(&command.cmd)
             .ok_or_else(|| Failure::new(EINVAL, "command not understood"))?;
         if args.prefix() == "get_command_descriptions" {
@@ -671,20 +683,36 @@ impl Monitor {
         let spec = commands::table::find(args.prefix(), |a| args.has(a))
             .ok_or_else(|| Failure::new(EINVAL, "command not known"))?;
         let session = &self.sessions[&conn];
-        if !session.may_run(spec, &args) {
-            return Err(Failure::new(EACCES, "access denied"));
-        }
+        let (outcome, lines) = match session.check_command(spec, &args) {
+            Err(denied) => (Err(denied), vec![commands::audit::denied(session, spec, &args)]),
+            Ok(()) => {
+                let outcome = self.run_allowed(now, conn, spec, &args, command.input.to_bytes());
+                let lines = commands::audit::ran(&self.sessions[&conn], spec, &args, &outcome);
+                (outcome, lines)
+            }
+        };
+        let Services { log, mon, .. } = &mut self.services;
+        lines.into_iter().for_each(|line| log.audit(now.wall, (&mon.name, mon.rank()), line));
+        outcome
+    }
+
+    fn run_allowed(
+        &mut self,
+        now: Now,
+        conn: ConnId,
+        spec: &commands::table::Spec,
+        args: &Args,
+        input: bytes::Bytes,
+    ) -> commands::Outcome {
         if args.prefix() == commands::mon::STATE {
             return Ok(Reply::data(self.log.snapshot().to_vec()));
         }
-        let caller = session.peer.auth_name.clone();
-        let mut cx = Cx {
-            now,
-            services: &mut self.services,
-            caller: &caller,
-            input: command.input.to_bytes(),
-        };
-        spec.execute(&mut cx, &args)
+        if args.prefix() == "osd down" && self.services.catch_up.is_waiting() {
+            return stale_store::give_up(&mut self.services, args);
+        }
+        let caller = self.sessions[&conn].peer.auth_name.clone();
+        let mut cx = Cx { now, services: &mut self.services, caller: &caller, input };
+        spec.execute(&mut cx, args)
     }
 
     fn on_statfs(&mut self, now: Now, conn: ConnId, q: messages::Statfs, tid: u64, fx: &mut Fx) {
@@ -822,6 +850,9 @@ impl Monitor {
         if let Err(e) = self.services.apply(&entry.changes) {
             return self.fail(e.to_string(), fx);
         }
+        if catch_up::skips_ahead(&entry.changes) {
+            self.reload_services(now, fx);
+        }
         if self.services.auth.rotating(EntityKind::Osd) != secrets_before.as_ref() {
             self.push_rotating_keys(now, fx);
         }
@@ -878,6 +909,7 @@ mod pool_ops;
 mod reports;
 mod route;
 mod spread;
+mod stale_store;
 mod turns;
 
 impl Node for Monitor {

@@ -6,7 +6,8 @@
 
 use crate::kv;
 use crate::mkfs::{MkfsError, MkfsParams, mkfs, osd_caps};
-use maps::{OsdMap, osd_state};
+use crate::quorum::catch_up;
+use maps::OsdMap;
 use messenger::auth::crypto::CryptoKey;
 use messenger::auth::keyring::{Keyring, KeyringEntry};
 use messenger::auth::{AuthName, EntityAuth};
@@ -14,9 +15,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use types::enc::Encode;
 use types::node::KvChange;
 use types::{EntityAddrVec, EntityKind, Epoch, Fsid, OsdId, PgId, PoolId, UTime};
-
-/// So far the new map is ahead of all that the stores know. They are behind by seconds at most.
-const EPOCHS_AHEAD: u32 = 10_000;
 
 /// What an OSD's store says.
 #[derive(Debug, Clone)]
@@ -124,18 +122,12 @@ pub fn rebuild(from: Rebuild) -> Result<Rebuilt, RebuildError> {
     check_devices(&found)?;
     let cluster = found[0].cluster;
     let maps = found.iter().filter_map(|found| found.map.as_ref());
-    let mut map = maps.max_by_key(|map| map.epoch).ok_or(RebuildError::NoMap)?.clone();
-    check_map(&found, &map)?;
+    let map = maps.max_by_key(|map| map.epoch).ok_or(RebuildError::NoMap)?;
+    check_map(&found, map)?;
 
     let newest = map.epoch;
     let seen = found.iter().map(|found| found.newest).max().unwrap_or_default().max(newest);
-    map.epoch = Epoch(seen.0.saturating_add(EPOCHS_AHEAD));
-    map.modified = now;
-    for osd in map.osds().filter(|osd| map.is_up(*osd)).collect::<Vec<_>>() {
-        map.state[osd.0 as usize] &= !osd_state::UP;
-        map.info[osd.0 as usize].down_at = map.epoch;
-        map.xinfo[osd.0 as usize].down_stamp = now;
-    }
+    let (epoch, new_map) = catch_up::skip_ahead(map.clone(), seen, now);
 
     let mut keys = keyring.entries;
     let mut take = |kind, id: &str| keys.remove(&AuthName::new(kind, id));
@@ -163,11 +155,11 @@ pub fn rebuild(from: Rebuild) -> Result<Rebuilt, RebuildError> {
 
     let first = kv::number_key("osdmap/full", 1);
     changes.retain(|change| !matches!(change, KvChange::Put { key, .. } if *key == first));
-    changes.push(kv::put_number("osdmap/full", map.epoch.0 as u64, map.encode()));
+    changes.extend(new_map);
     // OSDs remember requests by the id of their client, so that no id may come twice.
     let global_id = (now.sec as u64) << 8;
     changes.push(kv::put("auth", "global_id", global_id.to_vec()));
-    Ok(Rebuilt { changes, cluster, found: newest, epoch: map.epoch, without_key, unseen })
+    Ok(Rebuilt { changes, cluster, found: newest, epoch, without_key, unseen })
 }
 
 fn check_devices(found: &[Found]) -> Result<(), RebuildError> {

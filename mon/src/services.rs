@@ -11,6 +11,7 @@ use crate::log_service::LogService;
 use crate::mon_service::MonService;
 use crate::osd_service::{OsdService, OsdStoreError};
 use crate::pg_stats::PgStats;
+use crate::quorum::catch_up::CatchUp;
 use crate::snap_purge::SnapPurge;
 use messenger::messages::force::ForceOrder;
 use messenger::messages::scrub::ScrubOrder;
@@ -19,6 +20,7 @@ use types::{OsdId, UTime};
 
 pub struct Services {
     pub osd: OsdService,
+    pub catch_up: CatchUp,
     pub mon: MonService,
     pub auth: AuthService,
     pub config: ConfigService,
@@ -46,6 +48,7 @@ impl Services {
     /// Edits wait for the next log entry.
     pub fn has_staged(&self) -> bool {
         self.osd.has_edits()
+            || self.catch_up.has_staged()
             || self.mon.has_staged()
             || self.auth.has_staged()
             || self.config.has_staged()
@@ -61,6 +64,7 @@ impl Services {
     pub fn stage(&mut self, now: UTime) -> Result<Vec<KvChange>, OsdStoreError> {
         let mut changes = Vec::new();
         self.osd.stage(now, &mut changes)?;
+        self.catch_up.stage(&mut changes);
         self.mon.stage(&mut changes);
         self.auth.stage(&mut changes);
         self.config.stage(now, &mut changes);

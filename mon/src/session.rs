@@ -1,10 +1,13 @@
 //! One connected peer: who it is, what it may do, and which maps it follows.
 
-use crate::commands::Args;
+use crate::commands::errno::EACCES;
+use crate::commands::mon::STATE;
 use crate::commands::table::Spec;
+use crate::commands::{Args, Failure, of_manager};
 use messenger::auth::PeerCaps;
-use messenger::caps::{MonAccess, MonCaps};
-use messenger::messages::SubscribeItem;
+use messenger::caps::{MgrAccess, MgrCaps, MonAccess, MonCaps};
+use messenger::messages::internal::kind as internal;
+use messenger::messages::{SubscribeItem, kind};
 use messenger::table::PeerInfo;
 use std::collections::{BTreeMap, BTreeSet};
 use types::node::ConnId;
@@ -35,10 +38,63 @@ pub struct Session {
 }
 
 impl Session {
-    /// Whether the peer may give this command: its module and permission, its words and arguments.
-    pub fn may_run(&self, spec: &Spec, args: &Args) -> bool {
+    /// Checks that the peer may give this command: its module and permission, its words and arguments.
+    pub fn check_command(&self, spec: &Spec, args: &Args) -> Result<(), Failure> {
         let arguments = args.for_caps();
-        self.allows(spec.module, args.prefix(), &arguments, spec.perm)
+        let denied = |text: &str| Failure::new(EACCES, text);
+        if let Some((service, module)) =
+            of_manager::service_and_module(spec).filter(|_| self.manager)
+        {
+            let target = of_manager::rbd_target(args);
+            let access = MgrAccess {
+                service,
+                module,
+                command: spec.prefix,
+                args: &arguments,
+                target: target.as_ref(),
+                perm: spec.perm,
+                addr: Some(self.peer.socket.ip()),
+            };
+            // At the manager's address the peer's ticket holds its `mgr` capabilities.
+            let PeerCaps { allow_all, text } = &self.peer.caps;
+            let may = *allow_all || MgrCaps::parse(text).is_ok_and(|caps| caps.allows(&access));
+            // ceph-csi looks for "access denied:", and then does the work itself.
+            return may
+                .then_some(())
+                .ok_or_else(|| denied("access denied: does your client key have mgr caps?"));
+        }
+        // The state holds every key and every config-key.
+        let also: &[&str] = if spec.prefix == STATE { &["auth", "config-key"] } else { &[] };
+        let mut services = also.iter().chain([&spec.module]);
+        let may = services.all(|service| self.allows(service, spec.prefix, &arguments, spec.perm));
+        may.then_some(()).ok_or_else(|| denied("access denied"))
+    }
+
+    /// Whether the peer may send a message that is no command. Like Ceph, monitors drop the others.
+    pub fn may_send(&self, message_kind: u16) -> bool {
+        let (service, rwx) = match message_kind {
+            kind::MON_GET_VERSION => ("mon", "r"),
+            kind::STATFS | kind::GET_POOL_STATS => ("pg", "r"),
+            internal::OSD_STATS => ("pg", "w"),
+            internal::OSD_BOOT
+            | internal::OSD_FAILURE
+            | internal::MARK_DOWN
+            | internal::ALIVE_REQUEST
+            | internal::PG_TEMP => ("osd", "x"),
+            _ => return true,
+        };
+        self.allows(service, "", &BTreeMap::new(), rwx)
+    }
+
+    /// Whether the peer may subscribe to a map or to the cluster log. Without the OSDMap it finds no OSD,
+    /// which is how a `network` in its `mon` capabilities keeps it from all data.
+    pub fn may_subscribe(&self, what: &str) -> bool {
+        let may_read = |service| self.allows(service, "", &BTreeMap::new(), "r");
+        match what {
+            "monmap" | "config" => true,
+            "osdmap" => may_read("mon") && may_read("osd"),
+            _ => may_read("mon"),
+        }
     }
 
     /// Whether the peer may change what a service (`osd`, `log`) keeps, by messages that are no
@@ -57,11 +113,6 @@ impl Session {
     /// Whether the peer may ask this monitor itself (`ceph tell mon.a`).
     pub fn may_tell(&self, args: &Args) -> bool {
         self.allows("mon", args.prefix(), &args.for_caps(), "rwx")
-    }
-
-    /// Whether the peer may follow the cluster log.
-    pub fn may_follow_log(&self) -> bool {
-        self.allows("mon", "", &BTreeMap::new(), "r")
     }
 
     /// `rwx` has the letters of what is wanted.
@@ -152,7 +203,7 @@ mod tests {
     fn allows(text: &str, command: &str) -> bool {
         let args = Args::parse(&[command.to_owned()]).expect("one object");
         let spec = table::find(args.prefix(), |name| args.has(name)).expect("a known command");
-        session(text).may_run(spec, &args)
+        session(text).check_command(spec, &args).is_ok()
     }
     fn session(text: &str) -> Session {
         let caps = PeerCaps { allow_all: false, text: text.to_owned() };
@@ -216,6 +267,59 @@ mod tests {
         };
         assert!(allows("profile rbd", &block("add")));
         assert!(!allows("profile rbd", &block("rm")));
+    }
+
+    #[test]
+    fn at_the_manager_its_own_capabilities_decide() {
+        let stats = |place: &str| format!(r#""rbd perf image stats","pool_spec":"{place}""#);
+        let task =
+            |image: &str| format!(r#""rbd task add trash remove","image_id_spec":"{image}""#);
+        let plain = |prefix: &str| format!("\"{prefix}\"");
+        for (caps, command, ok) in [
+            ("", plain("osd df"), false),
+            ("allow r", plain("osd df"), true),
+            ("allow r", plain("balancer off"), false),
+            ("allow rw network 10.2.0.0/16", plain("balancer off"), false),
+            ("allow r, allow module balancer w", plain("balancer off"), true),
+            ("allow module crash rw", plain("pg stat"), false),
+            ("allow service pg r", plain("pg stat"), true),
+            ("profile crash", plain("crash post"), true),
+            ("profile crash", plain("crash rm"), false),
+            ("allow profile osd", plain("osd df"), false),
+            ("allow *", plain("auth ls"), false),
+            ("profile rbd pool=p", task("p/1"), true),
+            ("profile rbd pool=p", task("q/1"), false),
+            ("profile rbd pool=p", plain("osd df"), false),
+            ("profile rbd pool=p", plain("rbd perf image stats"), false),
+            ("profile rbd pool=p namespace=n", stats("p/n"), true),
+            ("profile rbd pool=p namespace=n", stats("p"), false),
+            ("profile rbd-read-only", stats("q"), true),
+        ] {
+            let args = Args::parse(&[format!(r#"{{"prefix":{command}}}"#)]).expect("one object");
+            let spec = table::find(args.prefix(), |name| args.has(name)).expect("a known command");
+            let session = Session { manager: true, caps: MonCaps::default(), ..session(caps) };
+            assert_eq!(session.check_command(spec, &args).is_ok(), ok, "{caps:?} {command}");
+        }
+    }
+
+    #[test]
+    fn maps_and_statistics_need_read_permission_from_the_peers_network() {
+        for (caps, ok) in [
+            ("profile rbd", true),
+            ("allow r network 10.1.0.0/16", true),
+            ("allow r network 10.2.0.0/16", false),
+            ("allow service mon r", false),
+            ("allow command status", false),
+        ] {
+            let session = session(caps);
+            assert_eq!(
+                [session.may_subscribe("osdmap"), session.may_send(kind::STATFS)],
+                [ok; 2],
+                "{caps}"
+            );
+            assert!(session.may_subscribe("monmap") && !session.may_send(internal::OSD_BOOT));
+        }
+        assert!(!allows("allow service mon rwx", r#"{"prefix":"mon state"}"#));
     }
 
     #[test]

@@ -223,10 +223,7 @@ fn profile_grants(profile: &str, name: &AuthName) -> Vec<Grant> {
         "fs-client" => services(&[("mon", R), ("mds", R), ("osd", R), ("pg", R)]),
         "simple-rados-client" => services(&[("mon", R), ("osd", R), ("pg", R)]),
         "simple-rados-client-with-blocklist" => services(&[("mon", R), ("osd", R), ("pg", R)]),
-        "crash" => {
-            services(&[("mon", R)]);
-            grants.push(command("crash post", &[]));
-        }
+        "crash" => services(&[("mon", R)]),
         "role-definer" => services(&[("mon", R), ("auth", ALL)]),
         _ => {}
     }

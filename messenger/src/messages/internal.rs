@@ -226,6 +226,9 @@ impl SlowOps {
     }
 }
 
+/// In [`OsdBoot::features`], which alone carries it: the OSD refuses clients in blocklisted networks.
+pub const FENCES_RANGES: u64 = 1 << 49;
+
 /// OSD to monitor: I am up. Answered by the map in which it is.
 #[derive(Debug, Clone, PartialEq)]
 pub struct OsdBoot {

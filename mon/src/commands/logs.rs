@@ -36,7 +36,7 @@ fn last(cx: &mut Cx<'_>, args: &Args) -> Outcome {
         Some("error") => priority::ERROR,
         _ => priority::INFO,
     };
-    let channel = args.text("channel").unwrap_or_else(|| "*".into());
+    let channel = args.text("channel").unwrap_or_else(|| "cluster".into());
     let lines = cx.services.log.last(count, level, &channel);
     let json = || {
         lines

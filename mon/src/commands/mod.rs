@@ -4,9 +4,11 @@
 
 mod absent;
 pub mod args;
+pub(crate) mod audit;
 mod auth;
 mod autoscale;
 mod balancer;
+mod blocklist;
 mod config;
 mod crash;
 mod crush;
@@ -21,6 +23,7 @@ mod logs;
 mod mgr;
 pub(crate) mod mon;
 mod mute;
+pub(crate) mod of_manager;
 mod osd;
 mod osd_create;
 mod osd_flags;

@@ -1,12 +1,9 @@
-//! Flags, ratios and the blocklist.
+//! Flags and ratios.
 
 use super::table::{Spec, cmd};
 use super::{Args, Cx, Failure, Outcome, Reply, answer, errno};
 use crate::text;
 use maps::{Release, map_flags};
-use serde_json::{Value, json};
-use std::time::Duration;
-use types::{AddrKind, EntityAddr};
 
 pub const COMMANDS: &[Spec] = &[
     cmd(
@@ -73,28 +70,8 @@ pub const COMMANDS: &[Spec] = &[
         "oldest OSDs that may come",
         require_release,
     ),
-    cmd(
-        "osd blocklist",
-        "blocklistop:Choices,strings=add|rm addr:EntityAddr expire:Float,range=0.0,req=false",
-        "osd",
-        "rw",
-        "keep a client out, or let it in again",
-        blocklist,
-    ),
-    cmd(
-        "osd blacklist",
-        "blocklistop:Choices,strings=add|rm addr:EntityAddr expire:Float,range=0.0,req=false",
-        "osd",
-        "rw",
-        "the older name of osd blocklist",
-        blocklist,
-    ),
-    cmd("osd blacklist ls", "", "osd", "r", "the older name of osd blocklist ls", blocklist_ls),
-    cmd("osd blacklist clear", "", "osd", "rw", "the older name", blocklist_clear),
     cmd("osd pause", "", "osd", "rw", "stop all clients", pause),
     cmd("osd unpause", "", "osd", "rw", "let clients go on", pause),
-    cmd("osd blocklist ls", "", "osd", "r", "clients that are kept out", blocklist_ls),
-    cmd("osd blocklist clear", "", "osd", "rw", "let all of them in again", blocklist_clear),
 ];
 
 const SETTABLE: [(&str, u32); 12] = [
@@ -227,61 +204,4 @@ fn require_release(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     }
     cx.services.osd.edit().require_osd_release = release;
     Ok(Reply::default())
-}
-
-/// A client's address as the blocklist keeps it: kind `any`, so that it matches v1 and v2.
-fn address(text: &str) -> Option<EntityAddr> {
-    let bare = text.strip_prefix("v2:").or_else(|| text.strip_prefix("v1:")).unwrap_or(text);
-    let mut addr = EntityAddr::parse(bare, AddrKind::Any).or_else(|| {
-        let (host, nonce) = bare.split_once('/').unwrap_or((bare, "0"));
-        let ip: std::net::IpAddr = host.trim_matches(['[', ']']).parse().ok()?;
-        let sock = Some(std::net::SocketAddr::new(ip, 0));
-        Some(EntityAddr { kind: AddrKind::Any, nonce: nonce.parse().ok()?, sock })
-    })?;
-    addr.kind = AddrKind::Any;
-    Some(addr)
-}
-
-fn blocklist(cx: &mut Cx<'_>, args: &Args) -> Outcome {
-    let text = args.need("addr")?;
-    let addr = address(&text)
-        .ok_or_else(|| Failure::invalid(format!("unable to parse address {text}")))?;
-    let shown = maps::text::legacy_addr(&addr);
-    match args.need("blocklistop")?.as_str() {
-        "add" => {
-            let seconds = args.float("expire")?.filter(|s| *s > 0.0).unwrap_or(3600.0).min(1e9);
-            let until = cx.now.wall + Duration::from_secs_f64(seconds);
-            cx.services.osd.edit().blocklist.insert(addr, until);
-            let until = text::stamp(until);
-            let seconds = text::general(seconds);
-            Ok(Reply::status(format!("blocklisting {shown} until {until} ({seconds} sec)")))
-        }
-        "rm" => {
-            if !cx.services.osd.view().blocklist.contains_key(&addr) {
-                return Ok(Reply::status(format!("{shown} isn't blocklisted")));
-            }
-            cx.services.osd.edit().blocklist.remove(&addr);
-            Ok(Reply::status(format!("un-blocklisting {shown}")))
-        }
-        _ => Err(Failure::invalid("blocklistop is add or rm")),
-    }
-}
-
-fn blocklist_ls(cx: &mut Cx<'_>, args: &Args) -> Outcome {
-    let list: Vec<(String, String)> = cx
-        .services
-        .osd
-        .map()
-        .blocklist
-        .iter()
-        .map(|(addr, until)| (maps::text::legacy_addr(addr), text::stamp(*until)))
-        .collect();
-    let json = || list.iter().map(|(a, u)| json!({"addr": a, "until": u})).collect::<Value>();
-    let reply = answer(args, json, || list.iter().map(|(a, u)| format!("{a} {u}\n")).collect())?;
-    Ok(reply.with_status(format!("listed {} entries", list.len())))
-}
-
-fn blocklist_clear(cx: &mut Cx<'_>, _: &Args) -> Outcome {
-    cx.services.osd.edit().blocklist.clear();
-    Ok(Reply::status(" removed all blocklist entries"))
 }

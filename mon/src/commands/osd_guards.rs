@@ -150,7 +150,9 @@ impl Needs {
             is_reported(map, stat, pg_state::ACTIVE | pg_state::CLEAN)
                 && stat.acting.len() >= map.pools[&stat.pgid.pool].size as usize
         };
-        let all_clean = stats.all(map).all(|(_, stat)| stat.is_some_and(|stat| is_clean(&stat)));
+        // The map of a monitor that is catching up may lack whole pools.
+        let all_clean = !services.catch_up.is_waiting()
+            && stats.all(map).all(|(_, stat)| stat.is_some_and(|stat| is_clean(&stat)));
         let mut needs = Self::default();
         for osd in osds {
             let holds = |set: &Vec<i32>| set.contains(&(osd.0 as i32));

@@ -1,15 +1,17 @@
 //! The table of commands, and `get_command_descriptions` made from it.
 //!
-//! No command carries the flag that would send it to a manager (bit 3): clients bring everything here.
+//! Commands that Ceph's manager serves carry the flag that sends them to its address ([`of_manager`]).
 
 use super::{
-    Args, Cx, Handler, Outcome, Reply, absent, auth, autoscale, balancer, config, crash, crush,
-    crush_edit, crush_show, devices, force, image_stats, iostat, logs, mgr, mon, mute, osd,
-    osd_create, osd_flags, osd_groups, osd_guards, osd_show, pg, pg_ls, pool, pool_app, pool_snaps,
-    pool_vars, report, reweight, scrub, status, telemetry, xml,
+    Args, Cx, Handler, Outcome, Reply, absent, auth, autoscale, balancer, blocklist, config, crash,
+    crush, crush_edit, crush_show, devices, force, image_stats, iostat, logs, mgr, mon, mute,
+    of_manager, osd, osd_create, osd_flags, osd_groups, osd_guards, osd_show, pg, pg_ls, pool,
+    pool_app, pool_snaps, pool_vars, report, reweight, scrub, status, telemetry, xml,
 };
 use serde_json::{Map, Value, json};
 
+/// The `ceph` program sends such a command to the manager.
+const MGR: u32 = 1 << 3;
 /// The `ceph` program repeats such a command until it is stopped.
 const POLL: u32 = 1 << 4;
 
@@ -61,7 +63,8 @@ impl Spec {
     }
 
     fn flags(&self) -> u32 {
-        if self.prefix == "iostat" { POLL } else { 0 }
+        let poll = if self.prefix == "iostat" { POLL } else { 0 };
+        poll | of_manager::service_and_module(self).map_or(0, |_| MGR)
     }
 }
 
@@ -96,6 +99,7 @@ const TABLES: &[&[Spec]] = &[
     osd::COMMANDS,
     osd_create::COMMANDS,
     osd_flags::COMMANDS,
+    blocklist::COMMANDS,
     reweight::COMMANDS,
     pool::COMMANDS,
     pool_vars::COMMANDS,
@@ -178,7 +182,7 @@ mod tests {
         assert!(first["sig"][0].is_string() && first["help"].is_string());
         for (name, entry) in all.as_object().unwrap() {
             assert!(name.len() == 6 && name.starts_with("cmd"), "{name}");
-            assert!(entry["flags"] == 0 || entry["sig"][0] == "iostat");
+            assert!(entry["flags"] == 0 || entry["flags"] == MGR || entry["sig"][0] == "iostat");
             for part in entry["sig"].as_array().unwrap() {
                 let ok = part.is_string() || (part["name"].is_string() && part["type"].is_string());
                 assert!(ok, "{entry}");

@@ -26,6 +26,7 @@ fn beyond_first_release(features: u64) -> String {
         (features::SNAPSHOTS, snaps::SNAPSHOTS),
         (features::SPLITS, snaps::SPLITS),
         (features::MERGES, snaps::MERGES),
+        (internal::FENCES_RANGES, snaps::RANGE_BLOCKLIST),
     ];
     let said = all.into_iter().filter(|(bit, _)| features::has(features, *bit));
     said.map(|(_, name)| name).collect::<Vec<_>>().join(" ")
@@ -42,6 +43,10 @@ impl Monitor {
     ) -> Result<(), DecodeError> {
         let Some(sender) = self.sessions[&conn].osd() else { return Ok(()) };
         match msg.kind {
+            messages::kind::OSD_MAP => self.on_map_of_osd(conn, sender, msg)?,
+            // OSDs repeat their requests, and these would change the map.
+            other
+                if self.services.catch_up.is_waiting() && other != kind::ROTATING_KEYS_REQUEST => {}
             kind::OSD_BOOT => {
                 let boot = internal::OsdBoot::from_message(msg)?;
                 if boot.osd == sender {
@@ -106,6 +111,12 @@ impl Monitor {
     }
 
     fn on_boot(&mut self, now: Now, conn: ConnId, boot: internal::OsdBoot, fx: &mut Fx) {
+        let has_ranges = !self.services.osd.view().range_blocklist.is_empty();
+        if has_ranges && !features::has(boot.features, internal::FENCES_RANGES) {
+            let text =
+                format!("boot of osd.{} refused: its release ignores blocklisted ranges", boot.osd);
+            return self.log_line(LogLevel::Warn, text, fx);
+        }
         let session = &self.sessions[&conn];
         // Where clients of ours find the core that serves a PG (docs/formats.md); strings, as Ceph's
         // metadata are.

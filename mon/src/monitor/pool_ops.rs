@@ -17,7 +17,10 @@ const REFUSALS_EVERY: Duration = Duration::from_secs(60);
 
 impl Monitor {
     pub(super) fn on_pool_op(&mut self, now: Now, conn: ConnId, op: PoolOp, tid: u64, fx: &mut Fx) {
+        let is_fenced =
+            self.services.osd.view().is_any_blocklisted(&self.sessions[&conn].peer.addrs);
         let done = match self.may_pool_op(conn, &op) {
+            _ if is_fenced => Err(Failure::new(errno::ESHUTDOWN, "")),
             false => Err(Failure::new(errno::EPERM, "")),
             true => commands::pool_op(&mut self.services, now, &op),
         };

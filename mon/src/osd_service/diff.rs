@@ -64,6 +64,8 @@ fn cluster(old: &OsdMap, new: &OsdMap, inc: &mut Incremental) {
     inc.new_device_class_flags = changed_flags(&old.device_class_flags, &new.device_class_flags);
     inc.new_blocklist = changed(&old.blocklist, &new.blocklist);
     inc.old_blocklist = removed(&old.blocklist, &new.blocklist).collect();
+    inc.new_range_blocklist = changed(&old.range_blocklist, &new.range_blocklist);
+    inc.old_range_blocklist = removed(&old.range_blocklist, &new.range_blocklist).collect();
     if old.last_up_change != new.last_up_change {
         inc.new_last_up_change = new.last_up_change;
     }

@@ -413,14 +413,10 @@ impl OsdService {
                 self.consider_out(now, id, &mut lines);
             }
         }
-        let ended: Vec<_> = map
-            .blocklist
-            .iter()
-            .filter(|(_, until)| **until <= now.wall)
-            .map(|(a, _)| *a)
-            .collect();
-        for addr in ended {
-            self.edit().blocklist.remove(&addr);
+        if map.blocklist.values().chain(map.range_blocklist.values()).any(|end| *end <= now.wall) {
+            let map = self.edit();
+            map.blocklist.retain(|_, end| *end > now.wall);
+            map.range_blocklist.retain(|_, end| *end > now.wall);
         }
         self.forget_useless_temps();
         self.let_join(now);

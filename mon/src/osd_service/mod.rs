@@ -205,7 +205,7 @@ impl OsdService {
         staged.map_or_else(|| self.metadata(osd.0), Option::as_ref)
     }
     /// Whether an OSD has said that it can do this beyond the first release.
-    fn has_feature(&self, osd: OsdId, name: &str) -> bool {
+    pub fn has_feature(&self, osd: OsdId, name: &str) -> bool {
         let said = self.latest_metadata(osd).and_then(|said| said.get(snaps::FEATURES)?.as_str());
         said.unwrap_or_default().split(' ').any(|feature| feature == name)
     }
@@ -336,7 +336,10 @@ impl OsdService {
             return Vec::new();
         }
         if start.0 == 0 || !self.incrementals.contains_key(&start) {
-            return vec![update(BTreeMap::new(), BTreeMap::from([(newest, self.full().clone())]))];
+            // librados skips only the epochs before `oldest`, and would ask for the others again and again.
+            let fulls = BTreeMap::from([(newest, self.full().clone())]);
+            let oldest = if start.0 == 0 { self.oldest() } else { newest };
+            return vec![OsdMapUpdate { oldest, ..update(BTreeMap::new(), fulls) }];
         }
         let wanted: Vec<_> = self.incrementals.range(start..=newest).collect();
         wanted

@@ -23,6 +23,8 @@ pub const SNAPSHOTS: &str = "snapshots";
 pub const SPLITS: &str = "splits";
 /// Among them: it merges PGs.
 pub const MERGES: &str = "merges";
+/// Among them: it refuses clients in blocklisted networks.
+pub const RANGE_BLOCKLIST: &str = "range-blocklist";
 
 /// Why a request about snapshots of a pool is refused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -7,6 +7,7 @@
 //! time, and a leader begins when everything before is decided: each entry was made for the state that it
 //! meets. docs/design/0011-quorum.md
 
+pub mod catch_up;
 mod entry;
 mod kept;
 mod lease;
@@ -46,8 +47,10 @@ pub fn alone(
     now: UTime,
 ) -> Result<(Vec<KvChange>, Vec<String>), AloneError> {
     // An entry that this member has accepted may have been decided: it counts.
-    let base = Members::load(store, name)?.base;
-    let decided = crate::log::committed_in(store).saturating_sub(base);
+    let Members { base, names, .. } = Members::load(store, name)?;
+    // A single monitor keeps no entries.
+    let decided =
+        if names.len() > 1 { crate::log::committed_in(store).saturating_sub(base) } else { 0 };
     let kept = Kept::load(store, base, decided as usize)?;
     let later = kept.entries.iter().skip(decided as usize);
     let mut changes: Vec<KvChange> = later.flat_map(|entry| entry.0.iter().cloned()).collect();
@@ -64,6 +67,8 @@ pub fn alone(
     }
     mon.review_term(now, &[name.to_owned()]);
     mon.stage(&mut changes);
+    changes.push(catch_up::mark_unconfirmed());
+    changes.extend(crate::auth_service::skip_global_ids(&state)?);
     let mut only = Members::load(&state, name)?;
     only.names = BTreeMap::new();
     only.add(name);

@@ -135,3 +135,17 @@ fn osd_rm_removes_all_or_none_and_purge_new_spares_osds_that_have_booted() {
     assert_eq!(w.command(admin, purge_new), (types::errno::EPERM, "osd.0 is not new".into()));
     assert!(w.monitor().services().osd.map().exists(OsdId(0)));
 }
+
+#[test]
+fn a_range_is_not_blocklisted_while_an_osd_would_ignore_it() {
+    let (mut w, admin, peers) = cluster(3, 3);
+    let add =
+        r#"{"prefix":"osd blocklist","range":"range","blocklistop":"add","addr":"10.9.0.0/16"}"#;
+    assert_eq!(w.command(admin, add).0, types::errno::EOPNOTSUPP);
+    assert_eq!(w.command(admin, r#"{"prefix":"osd down","ids":["0","1","2"]}"#).0, 0);
+    assert_eq!(w.command(admin, add).0, 0);
+    send_boot(&mut w, peers[0], 0);
+    assert!(!w.monitor().services().osd.map().is_up(OsdId(0)));
+    w.after(std::time::Duration::from_secs(3602));
+    assert!(w.monitor().services().osd.map().range_blocklist.is_empty());
+}

@@ -2,6 +2,7 @@
 
 mod answers;
 mod autoscaler;
+mod catch_up;
 mod changes;
 mod disks;
 mod exporter;

@@ -237,6 +237,11 @@ impl World {
         peer
     }
 
+    pub fn subscribe(&mut self, peer: usize, what: &str, item: SubscribeItem) {
+        self.with(peer, |p, now, fx| p.mon.subscribe(now, &mut p.messenger, what, item, fx));
+        self.run();
+    }
+
     /// Sends without waiting for anything.
     pub fn ask(&mut self, peer: usize, cmd: &str) -> MonRequestId {
         let data = Data::default();

@@ -258,7 +258,8 @@ impl OsdNode {
             return Verdict::Drop;
         };
         let map = &view.map;
-        if !map.blocklist.is_empty() && map.is_any_blocklisted(&session.addrs) {
+        let has_blocklist = !map.blocklist.is_empty() || !map.range_blocklist.is_empty();
+        if has_blocklist && map.is_any_blocklisted(&session.addrs) {
             return Verdict::Refuse(ESHUTDOWN);
         }
         let pool_id = op.head.pgid.pg.pool;

@@ -11,7 +11,7 @@ use maps::OsdMap;
 use messenger::message::Message;
 use messenger::messages::force::ForceOrder;
 use messenger::messages::internal::{
-    MarkDown, OsdBoot, RotatingKeysReply, RotatingKeysRequest, kind,
+    FENCES_RANGES, MarkDown, OsdBoot, RotatingKeysReply, RotatingKeysRequest, kind,
 };
 use messenger::messages::scrub::ScrubOrder;
 use messenger::messages::{OsdMapUpdate, SubscribeItem, TypedMessage};
@@ -174,6 +174,12 @@ impl OsdNode {
                 self.to_others(fx, || OsdHop::Secrets(Box::new(reply.clone())));
                 self.try_boot(now, fx);
             }
+            // A monitor whose store is older than this OSD's map asks for that map.
+            messenger::messages::kind::MON_SUBSCRIBE => {
+                if let Some(update) = self.history.share(Epoch(0)) {
+                    self.send_mon(now, update.into_message(0), fx);
+                }
+            }
             kind::SCRUB_ORDER => {
                 let Ok(order) = ScrubOrder::from_message(&message) else { return };
                 self.to_others(fx, || OsdHop::Scrub(order.clone()));
@@ -314,6 +320,7 @@ impl OsdNode {
                 | features::JOINS
                 | features::SNAPSHOTS
                 | features::SPLITS
+                | FENCES_RANGES
                 | features::MERGES,
             store_shards: self.config.superblock.shards as u32,
             space,
