@@ -550,7 +550,7 @@ pub fn osd_versions(s: &Services) -> Map<String, Value> {
 
 pub fn mon_versions(s: &Services) -> Map<String, Value> {
     let mut out = Map::new();
-    count_version(&mut out, VERSION, s.mon.map.mons.len() as u64);
+    s.mon.map.ranks.iter().for_each(|name| count_version(&mut out, s.mon.version_of(name), 1));
     out
 }
 
