@@ -24,7 +24,7 @@ use crate::pg::interval::Mapping;
 use crate::pg::{Dirt, MapView, Pg, meta_object};
 use crate::scrub::Kind;
 use messenger::messages::peer::Body;
-use seastore::{LostPage, Miss, ReadError, TxnOp};
+use seastore::{LostPage, ReadError, TxnOp};
 use std::rc::Rc;
 use types::{Epoch, HObject, OsdId, PgId};
 
@@ -141,12 +141,11 @@ impl Shard {
 
     pub(super) fn rebuild_tick(&mut self, turn: &mut Turn<'_>) {
         if self.lost.is_empty() {
-            return;
+            return self.release_failed_jobs(turn);
         }
         self.lost.retain(|page| self.store.is_still_lost(page));
-        let probes: Vec<Miss> = self.lost.doubtful().map(|page| page.miss()).collect();
-        for miss in probes {
-            self.wait(&miss, ReadTarget::Probe, turn.out);
+        for page in self.lost.doubtful().cloned().collect::<Vec<_>>() {
+            self.wait(&page.miss(), ReadTarget::Probe(page.number()), turn.out);
         }
         let given_up = self.lost.given_up.keys().copied();
         for id in self.damaged_pgs().into_iter().chain(given_up).collect::<Vec<_>>() {

@@ -32,8 +32,8 @@ pub(super) enum ReadTarget {
     Task(Task),
     /// Nothing waits: a later look finds them in memory.
     Cache,
-    /// A page that could not be read is tried again.
-    Probe,
+    /// The page with this number could not be read, and is tried again.
+    Probe(u32),
 }
 
 /// Work that goes on when the metadata that it missed are in memory.
@@ -105,7 +105,7 @@ impl Shard {
             Some(ReadTarget::Job { job, part }) => self.on_job_read(turn, job, part, result),
             Some(ReadTarget::Transfer(key)) => self.on_transfer_read(turn, key, token, result),
             Some(ReadTarget::Look { id, index }) => self.on_looked(turn, (id, index), result),
-            Some(ReadTarget::Task(_) | ReadTarget::Cache | ReadTarget::Probe) | None => {}
+            Some(ReadTarget::Task(_) | ReadTarget::Cache | ReadTarget::Probe(_)) | None => {}
         }
     }
 
@@ -139,7 +139,11 @@ impl Shard {
                 }
                 _ => None,
             };
-            self.note_lost_page(error, object, matches!(target, ReadTarget::Probe), out);
+            self.note_lost_page(error, object, matches!(target, ReadTarget::Probe(_)), out);
+        }
+        if let (ReadTarget::Probe(number), Ok(())) = (&target, &result) {
+            // It may have left the cache again by the next tick.
+            self.lost.retain(|page| page.number() != *number);
         }
         match (target, view) {
             (ReadTarget::Task(task), _) => match result {
@@ -153,7 +157,7 @@ impl Shard {
             (ReadTarget::Transfer(key), Some(view)) => {
                 self.on_transfer_metadata(&mut Turn { now, view, out }, key, token, result)
             }
-            (ReadTarget::Look { .. } | ReadTarget::Cache | ReadTarget::Probe, Some(_))
+            (ReadTarget::Look { .. } | ReadTarget::Cache | ReadTarget::Probe(_), Some(_))
             | (_, None) => {}
         }
     }

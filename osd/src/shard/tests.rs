@@ -30,7 +30,7 @@ pub(super) struct World {
     superblock: seastore::Superblock,
     pub(super) disk: Vec<u8>,
     /// The device refuses reads.
-    reads_fail: bool,
+    pub(super) reads_fail: bool,
     pub(super) alarms: Vec<String>,
     /// Device requests that have not completed.
     due: VecDeque<StoreEffect>,

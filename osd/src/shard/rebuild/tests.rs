@@ -4,6 +4,7 @@ use super::super::tests::{NOW, PG, PRIMARY, World, activate};
 use super::*;
 use bytes::Bytes;
 use messenger::messages::peer::{Look, PeerMessage, Place};
+use seastore::Miss;
 
 /// The byte of a page's header that says which tree it belongs to.
 const KINDS: [u8; 3] = [1, 2, 3];
@@ -141,7 +142,7 @@ fn a_damaged_copy_is_reported_and_given_up_only_when_its_pg_serves_without_it() 
         assert_eq!(w.hears(backfill()), [(PRIMARY, Body::Prepared)]);
         let mut w = w.restarted();
         let (kept, unreadable) = w.survey();
-        assert!(unreadable == 0 && kept > 0 && kept <= intact, "kind {kind}: {kept} of {intact}");
+        assert!(unreadable == 0 && (1..OBJECTS).contains(&kept), "kind {kind}: {kept} are kept");
         assert!(w.shard.pgs[&PG].pg.is_incomplete());
     }
 }
@@ -169,4 +170,16 @@ fn no_crash_in_a_repair_leaves_a_copy_that_looks_complete_without_the_page() {
             return;
         }
     }
+}
+
+#[test]
+fn a_page_that_can_be_read_again_is_forgotten() {
+    let mut w = World::with_lost_page(3);
+    w.reads_fail = true;
+    w.answer_scrub();
+    assert!(!w.shard.lost.is_empty());
+    w.reads_fail = false;
+    w.tick();
+    w.settle();
+    assert!(w.shard.lost.is_empty() && w.lent.is_empty());
 }
