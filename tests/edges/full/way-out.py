@@ -4,10 +4,16 @@ import rados
 from _cluster import cluster, until
 
 SIZE = 128 << 10
+# LIBRADOS_OPERATION_FULL_TRY: without it, the client holds back even a delete.
+FULL_TRY = 64
 
 with cluster("p:3:1") as c:
     io, other = c.client.open_ioctx("p"), rados.Rados(conffile="small/ceph.conf")
     other.connect()
+
+    # Low ratios keep the test short, and leave room for a write to cross them on these tiny devices.
+    for name, ratio in ("nearfull", 0.3), ("backfillfull", 0.4), ("full", 0.5):
+        c.command(f"osd set-{name}-ratio", ratio=ratio)
 
     def stats():
         return c.command("df", detail="detail")["pools"][0]["stats"]
@@ -34,7 +40,9 @@ with cluster("p:3:1") as c:
 
     remover = other.open_ioctx("p")
     for n in written[::2]:
-        remover.remove_object(f"o{n}")
+        with rados.WriteOpCtx() as op:
+            op.remove()
+            remover.operate_write_op(op, f"o{n}", flags=FULL_TRY)
     until("the waiting writes are done", lambda: all(write.is_complete() for write in writes))
     assert {write.get_return_value() for write in writes} == {0}
     until("the pool is not full", lambda: not {"OSD_FULL", "POOL_FULL"} & c.checks())
