@@ -155,6 +155,16 @@ pub async fn inherited_metadata<C: Cluster>(
 pub async fn children<C: Cluster>(image: &Image<C>, id: SnapId) -> Result<Vec<Child>, Failure> {
     let listed = image.pool.ask(&image.header(), calls::list_children(id)).await;
     let mut children = found(listed)?.unwrap_or_default();
+    children.extend(old_children(image, id).await?);
+    Ok(children.into_iter().collect())
+}
+
+/// The clones in [`Format::V1`], which depend on the snapshot's protection.
+pub(crate) async fn old_children<C: Cluster>(
+    image: &Image<C>,
+    id: SnapId,
+) -> Result<Vec<Child>, Failure> {
+    let mut children = Vec::new();
     let pools = match image.pool.cluster.request(Request::Pools).await? {
         Completion::Pools(pools) => pools,
         _ => return Err(Failure::BadReply),
@@ -170,7 +180,7 @@ pub async fn children<C: Cluster>(image: &Image<C>, id: SnapId) -> Result<Vec<Ch
         let namespace = &place.namespace;
         children.extend(ids.into_iter().map(|id| Child { pool, namespace: namespace.clone(), id }));
     }
-    Ok(children.into_iter().collect())
+    Ok(children)
 }
 
 /// The name of an image, and whether it is in the trash.
@@ -229,6 +239,7 @@ pub(crate) async fn detach_snapshot<C: Cluster>(
 
 /// Gives a clone all data of its own, after which it shows nothing of its parent.
 pub async fn flatten<C: Cluster>(image: &Image<C>, progress: Progress<'_>) -> Result<(), Error> {
+    support::check_maintenance(image)?;
     attached_parent(image).await?.ok_or(Error::NoParent)?;
     perform(image, Operation::Flatten, progress).await.map(drop)
 }

@@ -206,7 +206,7 @@ async fn set_protection<C: Cluster>(
     Ok(guard::changed(image).await?)
 }
 
-/// While clones are looked for, no new ones are made.
+/// While clones are looked for, no new ones are made. Clones in format 2 need no protection, and do not prevent this.
 pub async fn unprotect<C: Cluster>(image: &Image<C>, name: &str) -> Result<(), Error> {
     support::check_header_change(image).await?;
     let snapshot = named(image, name)?;
@@ -215,7 +215,7 @@ pub async fn unprotect<C: Cluster>(image: &Image<C>, name: &str) -> Result<(), E
     }
     let id = snapshot.info.id;
     set_protection(image, id, Protection::Ending).await?;
-    let children = parent::children(image, id).await;
+    let children = parent::old_children(image, id).await;
     if matches!(&children, Ok(children) if children.is_empty()) {
         return set_protection(image, id, Protection::None).await;
     }
