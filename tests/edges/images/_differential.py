@@ -29,7 +29,7 @@ WEIGHTS = {
     "write": 20, "zero": 6, "read": 3, "export": 2, "backup": 4, "close": 2, "create": 2, "clone": 7, "copy": 1, "remove": 3,
     "rename": 1, "resize": 8, "flatten": 2, "features": 5, "rebuild": 2, "sparsify": 1, "metadata": 2,
     "snap create": 9, "snap rm": 5, "snap protect": 3, "snap unprotect": 1, "snap_rename": 1, "snap_limit": 0.3, "rollback": 4,
-    "trash_move": 2, "trash_restore": 2, "trash_remove": 1, "trash_purge": 1.5, "migration_prepare": 1, "migration_finish": 4,
+    "trash_move": 2, "trash_restore": 2, "trash_remove": 1, "trash_purge": 1.5, "migration_prepare": 1, "migration_finish": 10,
 }
 
 
@@ -151,6 +151,9 @@ class Generator:
         name = pick.choice(listed + [name for name in listed if "parent" in images[name]["keys"]] * 2)
         image = images[name]
         is_migrating = image["features"] & rbd.RBD_FEATURE_MIGRATING
+        if is_migrating and verb in ("resize", "rollback"):
+            # librbd cannot read the snapshots of a migration's target that has outgrown its source.
+            return None
         snapshots = [view["name"] for view in image["snapshots"] if not view["name"].startswith("hidden/")]
         protected = [view["name"] for view in image["snapshots"] if view["protected"]]
         snapshot = pick.choice(snapshots + protected * 3 * (verb in ("clone", "snap unprotect")) or ["missing"])
@@ -183,7 +186,8 @@ class Generator:
             "rename": (verb, name, target),
             "remove": (not snapshots and len(listed) > 1 or is_careless) and (verb, name),
             "resize": (verb, name, self.size(), not is_careless),
-            "flatten": ("parent" in image["keys"] or is_careless) and (verb, name),
+            # librbd only half detaches a clone that has shrunk to nothing.
+            "flatten": (image["overlap"] or is_careless and "parent" not in image["keys"]) and (verb, name),
             "rebuild": image["flags"] and (verb, name),
             "sparsify": (verb, name),
             "metadata": (verb, name, pick.choice("ab"), pick.choice(["", "one", "two"])),

@@ -4,9 +4,11 @@ import json
 import os
 import struct
 import sys
+import threading
 import traceback
+from concurrent.futures import ThreadPoolExecutor
 
-from _clients import READ, WRITE, Nbd, Refused, connect, kermes
+from _clients import READ, WRITE, Nbd, Refused, connect, kermes, wait_until
 from _state import RBD, check_object_map, image_ids
 
 import rbd
@@ -200,6 +202,41 @@ def the_server_runs_librbds_operations_and_keeps_its_lock():
         assert not kermes("lock", "ls", "renamed")
     assert content("renamed", "b") == b"first" + DATA[5:]
     assert content("renamed", "c") == b"first" + DATA[5:SIZE // 2] + bytes(SIZE // 2)
+
+
+@check
+def snapshots_have_every_acknowledged_write_of_a_busy_server():
+    create("origin", features=1)
+    clone("origin", "busy")
+    acknowledged, stop, taken = [0], threading.Event(), {}
+
+    def write(disk):
+        # Each round writes its number to every object, with all of these writes in flight at once.
+        while not stop.is_set():
+            for offset in range(0, SIZE, 1 << 14):
+                disk.send(WRITE, offset, 8, struct.pack(">Q", acknowledged[0] + 1))
+            for _ in range(0, SIZE, 1 << 14):
+                disk.reply()
+            acknowledged[0] += 1
+
+    with Nbd("busy") as disk, rbd.Image(io, "busy") as image, ThreadPoolExecutor() as threads:
+        writer = threads.submit(write, disk)
+        try:
+            for step in (lambda: image.update_features(28, True), image.rebuild_object_map, lambda: image.resize(2 * SIZE),
+                         lambda: image.resize(SIZE), image.flatten, lambda: image.update_features(28, False)):
+                step()
+                wait_until("a write follows", lambda before=acknowledged[0]: acknowledged[0] > before or writer.done())
+                name = f"snapshot{len(taken)}"
+                taken[name] = acknowledged[0]
+                image.create_snap(name)
+        finally:
+            stop.set()
+        writer.result()
+    for name, least in taken.items():
+        data = content("busy", name)
+        for offset in range(0, SIZE, 1 << 14):
+            assert least <= struct.unpack_from(">Q", data, offset)[0] <= acknowledged[0], name
+            assert data[offset + 8:offset + (1 << 14)] == DATA[offset + 8:offset + (1 << 14)], name
 
 
 @check
