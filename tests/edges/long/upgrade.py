@@ -1,0 +1,257 @@
+"""A rolling upgrade from each release to this build, with clients connected throughout.
+
+The binary of a release is $KERMES_RELEASES/COMMIT/kermes. It creates the cluster. Then the monitors and the
+OSDs restart one at a time with $KERMES. After every restart the same librados and librbd clients must make
+progress, and they verify everything that they read.
+"""
+
+import json
+import os
+import random
+import signal
+import subprocess
+import sys
+import threading
+import time
+import traceback
+from pathlib import Path
+
+import rados
+
+import rbd
+
+# Commit, monitors, and whether the release serves RBD. The first release has one monitor and no object classes.
+RELEASES = [("f04e123", 1, False), ("f925792", 3, True)]
+NEW = os.environ["KERMES"]
+PORT = int(os.environ["PORT"])
+OSDS = 3
+# Far below the hour after which a client with a refused ticket would recover by itself.
+PATIENCE_SECONDS = 180
+BLOCK = 4096
+
+
+def wait_for(what, condition):
+    deadline = time.monotonic() + PATIENCE_SECONDS
+    while not condition():
+        assert time.monotonic() < deadline, f"timed out waiting for {what}"
+        time.sleep(0.2)
+
+
+def run(*command):
+    done = subprocess.run([str(word) for word in command], capture_output=True, text=True, check=False)
+    assert done.returncode == 0, f"{command}: {done.stderr}"
+    return done.stdout
+
+
+def is_running(pid):
+    try:
+        return Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split()[0] != "Z"
+    except (FileNotFoundError, ProcessLookupError):
+        return False
+
+
+class Cluster:
+    def __init__(self, binary, directory, mons):
+        self.directory = directory
+        self.conf = str(directory / "ceph.conf")
+        self.mons = [f"mon.{name}" for name in "abc"[:mons]]
+        run(binary, "dev", "up", "--dir", directory, "--port", PORT, "--mons", mons, "--osds", OSDS,
+            "--osd-size", "512MiB", "--pool", "rbd:3:8", "--cpu-latency", "off")
+        self.admin = self.connect()
+
+    def connect(self):
+        client = rados.Rados(conffile=self.conf, conf={"rbd_cache": "false"})
+        client.connect()
+        return client
+
+    def command(self, prefix, **args):
+        request = json.dumps({"prefix": prefix, "format": "json", **args})
+        code, output, status = self.admin.mon_command(request, b"")
+        assert code == 0, f"{prefix}: {status}"
+        return json.loads(output) if output else None
+
+    def up_from(self, name):
+        osd = self.command("osd dump")["osds"][int(name.removeprefix("osd."))]
+        return osd["up_from"] if osd["up"] else 0
+
+    def is_healthy(self):
+        status = self.command("status")
+        states = [state["state_name"] for state in status["pgmap"].get("pgs_by_state", [])]
+        return (states == ["active+clean"] and status["osdmap"]["num_up_osds"] == OSDS
+                and len(status["quorum"]) == len(self.mons))
+
+    def answers(self, mon):
+        socket = self.directory / f"ceph-{mon}.asok"
+        done = subprocess.run([NEW, "daemon", socket, "mon_status"], capture_output=True, check=False)
+        return done.returncode == 0 and json.loads(done.stdout)["state"] in ("leader", "peon")
+
+    def upgrade(self, name):
+        """Restarts a daemon with the new binary and the arguments that the old one had."""
+        before = self.up_from(name) if name.startswith("osd.") else None
+        pid_file = self.directory / "pids" / f"{name}.pid"
+        pid = int(pid_file.read_text().split()[0])
+        arguments = Path(f"/proc/{pid}/cmdline").read_text().split("\0")[1:-1]
+        assert any(str(self.directory) in word for word in arguments), f"process {pid} is not {name}"
+        os.kill(pid, signal.SIGTERM)
+        wait_for(f"{name} to stop", lambda: not is_running(pid))
+        with open(self.directory / "log" / f"{name}.log", "a") as log:
+            daemon = subprocess.Popen([NEW, *arguments], stdout=log, stderr=log)
+        pid_file.write_text(str(daemon.pid))
+        if before is None:
+            wait_for(f"{name} to join the quorum", lambda: self.answers(name))
+        else:
+            wait_for(f"{name} to boot", lambda: self.up_from(name) > before)
+        wait_for(f"a clean cluster after {name}", self.is_healthy)
+
+
+class Workload(threading.Thread):
+    """Calls `step` until it is stopped. One connection to the cluster serves for its whole life."""
+
+    def __init__(self, cluster):
+        super().__init__(daemon=True)
+        self.client = cluster.connect()
+        self.pool = self.client.open_ioctx("rbd")
+        self.random = random.Random(1)
+        self.steps = 0
+        self.error = None
+        self.stopping = threading.Event()
+
+    def run(self):
+        try:
+            while not self.stopping.wait(0.05):
+                self.step()
+                self.steps += 1
+        except (AssertionError, rados.Error, rbd.Error):
+            self.error = traceback.format_exc()
+
+    def require_progress(self, when):
+        # Enough steps to reach every placement group, and so every OSD.
+        target = self.steps + 32
+        wait_for(f"{type(self).__name__} {when}", lambda: self.error or self.steps >= target)
+        assert not self.error, f"{when}: {self.error}"
+
+    def finish(self):
+        self.stopping.set()
+        self.join(PATIENCE_SECONDS)
+        assert not self.is_alive() and not self.error, self.error
+        self.verify_all()
+
+
+class Objects(Workload):
+    """Appends show a write that was lost as well as one that was applied twice."""
+
+    def __init__(self, cluster):
+        super().__init__(cluster)
+        self.expected = {f"object-{n}": b"" for n in range(32)}
+
+    def step(self):
+        name = f"object-{self.steps % len(self.expected)}"
+        data = self.random.randbytes(self.random.randrange(1, 2000))
+        self.pool.append(name, data)
+        self.expected[name] += data
+        self.verify(name)
+
+    def verify(self, name):
+        assert self.pool.read(name, 1 << 24) == self.expected[name], f"{name} differs"
+
+    def verify_all(self):
+        for name in self.expected:
+            self.verify(name)
+
+
+class Image(Workload):
+    """Holds the exclusive lock and a watch. A snapshot from before the upgrade must keep its content."""
+
+    def __init__(self, cluster):
+        super().__init__(cluster)
+        self.expected = bytearray(self.random.randbytes(2 << 20))
+        rbd.RBD().create(self.pool, "image", len(self.expected), order=16, old_format=False)
+        self.image = rbd.Image(self.pool, "image")
+        self.snapshot = bytes(self.expected)
+        self.image.write(self.snapshot, 0)
+        self.image.create_snap("before")
+
+    def step(self):
+        at, other = (self.random.randrange(len(self.expected) // BLOCK) * BLOCK for _ in range(2))
+        data = self.random.randbytes(BLOCK)
+        self.image.write(data, at)
+        self.expected[at:at + BLOCK] = data
+        assert self.image.read(other, BLOCK) == self.expected[other:other + BLOCK], f"block at {other} differs"
+
+    def verify_all(self):
+        assert self.image.read(0, len(self.expected)) == self.expected, "the image differs"
+        self.image.set_snap("before")
+        assert self.image.read(0, len(self.snapshot)) == self.snapshot, "the snapshot differs"
+        self.image.close()
+
+
+def check_versions(cluster, old_version, daemons, last_upgraded):
+    new_version = f"(kermes {run(NEW, '--version').split()[1]})"
+    done = daemons.index(last_upgraded) + 1
+    leader = "mon." + cluster.command("quorum_status")["quorum_leader_name"]
+    if leader in daemons[done:]:
+        # A leader of an old release reports its own version for every monitor.
+        return
+
+    def is_reported():
+        counts = cluster.command("versions")[last_upgraded[:3]]
+        old = counts.pop(old_version, 0)
+        return old == len(daemons) - done and [n for v, n in counts.items() if new_version in v] == [done]
+
+    wait_for(f"`ceph versions` to count {done} of {daemons} as {new_version}", is_reported)
+
+
+def upgrade(cluster, old, has_rbd):
+    (old_version,) = cluster.command("versions")["overall"]
+    workloads = [Objects(cluster)] + ([Image(cluster)] if has_rbd else [])
+    for workload in workloads:
+        workload.start()
+        workload.require_progress("before the upgrade")
+    osds = [f"osd.{n}" for n in range(OSDS)]
+    for name in cluster.mons + osds:
+        cluster.upgrade(name)
+        for workload in workloads:
+            workload.require_progress(f"after the upgrade of {name}")
+        check_versions(cluster, old_version, osds if name in osds else cluster.mons, name)
+        # The old release's own client, and a new session of librados, work at every stage.
+        run(old, "rados", "-c", cluster.conf, "-p", "rbd", "put", name, cluster.conf)
+        client = cluster.connect()
+        assert client.open_ioctx("rbd").read(name) == Path(cluster.conf).read_bytes()
+        client.shutdown()
+        print(f"  {name} upgraded", flush=True)
+    if not has_rbd:
+        workloads.append(Image(cluster))
+        workloads[-1].start()
+    for workload in workloads:
+        workload.require_progress("after the upgrade")
+        workload.finish()
+        workload.client.shutdown()
+    cluster.admin.shutdown()
+
+
+def main():
+    releases = Path(os.environ.get("KERMES_RELEASES", "/nonexistent"))
+    for commit, _, _ in RELEASES:
+        if not (releases / commit / "kermes").exists():
+            print(f"KERMES_RELEASES does not hold {commit}/kermes")
+            return 77
+    for commit, mons, has_rbd in RELEASES:
+        print(f"from {commit}", flush=True)
+        old, directory = releases / commit / "kermes", Path.cwd().resolve() / f"from-{commit}"
+        try:
+            upgrade(Cluster(old, directory, mons), old, has_rbd)
+        except (AssertionError, rados.Error, rbd.Error):
+            for log in sorted(directory.glob("log/*.log")):
+                print(*log.read_text().splitlines()[-5:], sep="\n")
+            traceback.print_exc()
+            return 1
+        finally:
+            subprocess.run([NEW, "dev", "down", "--dir", directory, "--wipe"], check=False)
+    return 0
+
+
+if __name__ == "__main__":
+    code = main()
+    sys.stdout.flush()
+    # A client that hangs would keep the interpreter from exiting.
+    os._exit(code)
