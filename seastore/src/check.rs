@@ -397,7 +397,7 @@ impl Store {
             }
             check.blocks += 1;
             let Some(count) = check.live.get_mut(self.segments.of(place) as usize) else {
-                check.say(Finding::new(format!("block {laddr:#x} lies outside the region")));
+                check.say(Finding::new(format!("block {laddr:#x} lies outside the segments")));
                 continue;
             };
             *count += 1;
@@ -642,6 +642,9 @@ impl Store {
             if found != wanted {
                 findings.push(format!("{found} segments are {usage:?}, not {wanted}"));
             }
+        }
+        for (i, _) in self.segments.usable().filter(|(_, s)| !s.owned) {
+            findings.push(format!("segment {i} is in use although the shard has released it"));
         }
         if self.journal.durable + self.journal.in_flight.len() as u64 + 1
             != self.journal.head.sequence

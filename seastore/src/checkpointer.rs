@@ -114,7 +114,10 @@ impl Store {
     /// Blocks of a root with `chunks` chunks, about.
     pub(crate) fn root_blocks(&self, chunks: usize) -> u32 {
         let (pgs, garbage) = (self.meta.collections.len(), self.meta.garbage.len());
-        blocks_of(chunks, self.segments.all.len(), pgs, garbage)
+        // At worst there is a gap before each segment that the shard owns.
+        let owned = self.segments.sound_count() + self.exchange.arriving();
+        let entries = self.segments.all.len().min(2 * owned as usize);
+        blocks_of(chunks, entries, pgs, garbage)
     }
 
     /// `true`: one has ended.
@@ -172,7 +175,7 @@ impl Store {
             data_blocks: meta.data_blocks,
             collections: meta.collections.iter().map(|(pg, bits)| (*pg, *bits)).collect(),
             garbage: meta.garbage.iter().cloned().collect(),
-            segments: self.segments.all.iter().map(state).collect(),
+            segments: self.segments.owned().map(|(i, s)| (i, state(s))).collect(),
             pages: 0,
             chunks: Vec::new(),
         };

@@ -15,6 +15,9 @@ pub const FORMAT_VERSION: u32 = 7;
 /// The same on a zoned device, where regions are laid out otherwise: unknown to programs that write
 /// in place.
 pub const FORMAT_VERSION_ZONED: u32 = 8;
+/// The format of a store whose shards exchange segments. It adds to version 7 and changes nothing in
+/// it, so [`Superblock::upgraded`] is the whole migration.
+pub const FORMAT_VERSION_SHARED: u32 = 9;
 /// Bytes of the superblock that mean something; the rest of its block is zero.
 const SUPERBLOCK_BYTES: usize = 128;
 const SEGMENT_BYTES_MIN: u64 = 1 << 20;
@@ -39,7 +42,7 @@ const ACTIVE_ZONES_MIN: u32 = 6;
 /// | offset | size | field                                          |
 /// |      0 |   16 | magic "kermes seastore\n"                      |
 /// |     16 |    4 | crc32c (seed !0) of bytes 20..128              |
-/// |     20 |    4 | format version: 7, or 8 on a zoned device      |
+/// |     20 |    4 | format version: 7, 8 on a zoned device, or 9   |
 /// |     24 |   16 | cluster fsid                                   |
 /// |     40 |   16 | osd uuid                                       |
 /// |     56 |   16 | store uuid, new at every mkfs                  |
@@ -47,7 +50,7 @@ const ACTIVE_ZONES_MIN: u32 = 6;
 /// |     76 |    4 | block size                                     |
 /// |     80 |    8 | device size, bytes                             |
 /// |     88 |    2 | shard count, a power of two                    |
-/// |     90 |    2 | 0                                              |
+/// |     90 |    2 | version 9: shards of a group; otherwise 0      |
 /// |     92 |    4 | segment size, bytes, a power of two; the       |
 /// |        |      | capacity of a zone                             |
 /// |     96 |    8 | region size, bytes; region i starts at         |
@@ -64,6 +67,9 @@ pub struct Superblock {
     pub osd: OsdId,
     pub device_bytes: u64,
     pub shards: u16,
+    /// This many consecutive shards form a group, whose members exchange segments. A power of two;
+    /// with 1, each shard is confined to its region.
+    pub group_shards: u16,
     pub segment_bytes: u32,
     pub region_bytes: u64,
     /// Of a zoned device, whose segments are its zones.
@@ -245,11 +251,43 @@ impl Superblock {
         Err(ProbeError::OtherCluster { found: self.cluster, expected })
     }
 
+    /// The version of the format on the device.
+    pub fn version(&self) -> u32 {
+        match (self.zones, self.group_shards) {
+            (Some(_), _) => FORMAT_VERSION_ZONED,
+            (None, 1) => FORMAT_VERSION,
+            (None, _) => FORMAT_VERSION_SHARED,
+        }
+    }
+
+    /// The superblock of the same store in the newest format. Both copies on the device must be
+    /// durably replaced by it before a store is opened with it: an older program accepts a device
+    /// if either copy has a version that it knows.
+    pub fn upgraded(self) -> Self {
+        if self.group_shards > 1 {
+            return self;
+        }
+        let sizes = std::iter::successors(Some(self.shards), |n| (*n > 1).then_some(n / 2));
+        let mut possible = sizes.filter(|group_shards| self.can_group(*group_shards));
+        Self { group_shards: possible.next().unwrap_or(1), ..self }
+    }
+
+    /// Whether one shard could own the segments of this many regions: its places are 32 bits wide, and
+    /// its root, which lists its segments, lies in one segment.
+    fn can_group(&self, group_shards: u16) -> bool {
+        let segment_bytes = self.segment_bytes as u64;
+        let segments = self.segment_count().saturating_mul(group_shards as u64);
+        self.zones.is_none()
+            && group_shards.is_power_of_two()
+            && group_shards <= self.shards
+            && segments <= u32::MAX as u64 / (segment_bytes / BLOCK)
+            && segments * crate::root::SEGMENT as u64 <= segment_bytes / 2
+    }
+
     pub fn encode(&self) -> Bytes {
         let mut b = vec![0; SUPERBLOCK_BYTES];
         b[..16].copy_from_slice(MAGIC);
-        let version = if self.zones.is_some() { FORMAT_VERSION_ZONED } else { FORMAT_VERSION };
-        b[20..24].copy_from_slice(&version.to_le_bytes());
+        b[20..24].copy_from_slice(&self.version().to_le_bytes());
         b[24..40].copy_from_slice(&self.cluster.0);
         b[40..56].copy_from_slice(&self.osd_uuid.0);
         b[56..72].copy_from_slice(&self.store_uuid.0);
@@ -257,6 +295,9 @@ impl Superblock {
         b[76..80].copy_from_slice(&(BLOCK as u32).to_le_bytes());
         b[80..88].copy_from_slice(&self.device_bytes.to_le_bytes());
         b[88..90].copy_from_slice(&self.shards.to_le_bytes());
+        if self.group_shards > 1 {
+            b[90..92].copy_from_slice(&self.group_shards.to_le_bytes());
+        }
         b[92..96].copy_from_slice(&self.segment_bytes.to_le_bytes());
         b[96..104].copy_from_slice(&self.region_bytes.to_le_bytes());
         if let Some(zones) = &self.zones {
@@ -289,8 +330,12 @@ impl Superblock {
             return Err(ProbeError::Corrupt { expected, found });
         }
         let zoned = u32_at(20) == FORMAT_VERSION_ZONED;
-        if u32_at(20) != FORMAT_VERSION && !zoned {
-            return Err(ProbeError::WrongVersion { found: u32_at(20), known: FORMAT_VERSION });
+        let shared = u32_at(20) == FORMAT_VERSION_SHARED;
+        if u32_at(20) != FORMAT_VERSION && !zoned && !shared {
+            return Err(ProbeError::WrongVersion {
+                found: u32_at(20),
+                known: FORMAT_VERSION_SHARED,
+            });
         }
         let sb = Self {
             cluster: uuid_at(24),
@@ -299,6 +344,7 @@ impl Superblock {
             osd: OsdId(u32_at(72)),
             device_bytes: u64_at(80),
             shards: u16::from_le_bytes([block[88], block[89]]),
+            group_shards: if shared { u16::from_le_bytes([block[90], block[91]]) } else { 1 },
             segment_bytes: u32_at(92),
             region_bytes: u64_at(96),
             zones: zoned.then(|| ZoneTraits {
@@ -329,7 +375,8 @@ impl Superblock {
                 .checked_mul(sb.shards as u64)
                 .and_then(|all| all.checked_add(sb.around_regions()))
                 .is_some_and(|all| all <= sb.device_bytes)
-            && sb.segment_count() >= SEGMENTS_MIN;
+            && sb.segment_count() >= SEGMENTS_MIN
+            && (!shared || sb.group_shards > 1 && sb.can_group(sb.group_shards));
         // A right checksum over a layout that cannot be: treat it as damage, never compute with it.
         if sane { Ok(sb) } else { Err(ProbeError::Corrupt { expected, found }) }
     }
@@ -392,17 +439,19 @@ pub fn superblock_for(params: &MkfsParams) -> Result<Superblock, MkfsError> {
         None => plain_layout(params)?,
         Some(zones) => zoned_layout(params, zones)?,
     };
-    Ok(Superblock {
+    let superblock = Superblock {
         cluster: params.cluster,
         osd_uuid: params.osd_uuid,
         store_uuid: params.store_uuid,
         osd: params.osd,
         device_bytes: params.device_bytes,
         shards,
+        group_shards: 1,
         segment_bytes,
         region_bytes,
         zones: params.zones,
-    })
+    };
+    Ok(superblock.upgraded())
 }
 
 /// Bytes of a segment and of a region.
@@ -413,6 +462,8 @@ fn plain_layout(params: &MkfsParams) -> Result<(u32, u64), MkfsError> {
         return Err(MkfsError::TooSmall { device_bytes: params.device_bytes, needed });
     }
     let region_bytes = ((params.device_bytes / BLOCK - 2) * BLOCK / shards) / BLOCK * BLOCK;
+    // A place is a u32.
+    let region_bytes = region_bytes.min(u32::MAX as u64 * BLOCK);
     let largest = (region_bytes - 4 * BLOCK) / SEGMENTS_WANTED;
     let segment_bytes =
         (1u64 << largest.max(1).ilog2()).clamp(SEGMENT_BYTES_MIN, SEGMENT_BYTES_MAX) as u32;

@@ -9,6 +9,7 @@ pub(crate) mod record;
 
 use crate::format::BLOCK;
 use crate::journal::record::{FIRST, HEADER_BYTES, Home, MORE, RAW, RESUMED, RecordHeader};
+use crate::layout::Layout;
 use crate::segments::{Segments, Use};
 use crate::txn::ObjectName;
 use bytes::Bytes;
@@ -70,8 +71,7 @@ pub(crate) struct Journal {
     pub store: Fsid,
     pub shard: u16,
     pub nonce: u64,
-    /// Of the region's first segment, bytes from the start of the device.
-    pub origin: u64,
+    pub layout: Layout,
     pub head: Head,
     /// Records up to this sequence are on stable media.
     pub durable: u64,
@@ -108,14 +108,14 @@ pub(crate) struct Journal {
 }
 
 impl Journal {
-    pub fn new(store: Fsid, shard: u16, nonce: u64, origin: u64, segment_bytes: u64) -> Self {
+    pub fn new(store: Fsid, shard: u16, nonce: u64, layout: Layout, segment_bytes: u64) -> Self {
         let record_bytes_max = segment_bytes.min(RECORD_BYTES_MAX);
         let part_bytes_max = (segment_bytes / 16).clamp(128 << 10, 1 << 20);
         Self {
             store,
             shard,
             nonce,
-            origin,
+            layout,
             head: Head { segment: 0, block: 0, next: 1, sequence: 1, previous: 0 },
             durable: 0,
             in_flight: VecDeque::new(),
@@ -141,7 +141,7 @@ impl Journal {
     }
 
     pub fn device_offset(&self, place: u32) -> u64 {
-        self.origin + place as u64 * BLOCK
+        self.layout.device_offset(place)
     }
     pub fn home(&self, place: u32) -> Home {
         Home { store: self.store, shard: self.shard, device_offset: self.device_offset(place) }

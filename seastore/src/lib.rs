@@ -1,6 +1,6 @@
 //! Object store of one shard: transactions on a raw device.
 //!
-//! A [`Store`] owns one shard's region of a device. [`Store::submit`] takes a [`Transaction`];
+//! A [`Store`] is one shard of a device. [`Store::submit`] takes a [`Transaction`];
 //! [`Store::end_of_turn`] writes everything submitted since as one journal record, and
 //! [`StoreEvent::Durable`] follows once it is on stable media. Data stays where the journal wrote
 //! it; metadata is in pages, of which a bounded part is in memory. docs/design/0003-seastore.md
@@ -18,7 +18,7 @@
 //! `tree` has B+trees of byte strings over pages that may be absent, and keeps pages in memory within a
 //! budget; `meta` is what the trees hold; `journal` what is appended, `checkpointer` what replaces it,
 //! `mount` the way back from both; `store` takes transactions and answers; `cleaner` makes room. `zones`
-//! keeps the order that a device with zones asks for.
+//! keeps the order that a device with zones asks for; [`sharing`] moves free segments between shards.
 
 mod anchor;
 mod blob;
@@ -32,6 +32,7 @@ pub mod event;
 mod fetch;
 pub mod format;
 mod journal;
+mod layout;
 mod lost_page;
 mod meta;
 mod misses;
@@ -43,6 +44,7 @@ mod root;
 mod scan;
 mod segments;
 mod shared;
+pub mod sharing;
 mod slots;
 mod space;
 mod store;

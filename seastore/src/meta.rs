@@ -729,6 +729,8 @@ impl Meta {
             }
             Change::Move { to, moves } => self.move_blocks(*to, moves, segments),
             Change::Collect { steps } => self.collect(*steps, segments),
+            Change::Release { starts } => segments.record_owned(starts, false),
+            Change::Acquire { starts } => segments.record_owned(starts, true),
         }
     }
     pub fn set_xattr(&mut self, name: &[u8], value: &[u8]) {

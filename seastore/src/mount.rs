@@ -260,7 +260,7 @@ impl Store {
         }
         self.segments.claim(head.segment, Use::Journal);
         self.segments.claim(head.next, Use::Next);
-        self.segments.claimed();
+        self.segments.claimed(self.journal.start);
         self.segments.changed();
         if !self.config.salvage {
             // What was emptied since the checkpoint is as free as what was free then.

@@ -36,27 +36,65 @@ pub struct Usage {
     pub capacity: u64,
     /// Data of objects and all metadata, also those that no checkpoint holds yet.
     pub used: u64,
-    /// As [`StatFs::available`].
+    /// Bytes of data that can still be written.
     pub available: u64,
 }
 
+impl Usage {
+    /// The sum of both.
+    pub fn plus(self, other: Self) -> Self {
+        Self {
+            capacity: self.capacity + other.capacity,
+            used: self.used + other.used,
+            available: self.available + other.available,
+        }
+    }
+}
+
 impl Store {
+    /// This shard's part of the usage of the device: the parts of all shards add up to it. The capacity
+    /// is that of the shard's region, so a shard that has acquired segments may use more.
     pub fn usage(&self) -> Usage {
-        let StatFs { available, data, .. } = self.statfs();
-        let capacity = self.data_blocks_of_empty() * BLOCK;
-        let used = data + self.meta.pager.projected_blocks() * BLOCK;
-        Usage { capacity, used: used.min(capacity.saturating_sub(available)), available }
+        let sb = &self.config.superblock;
+        if sb.group_shards == 1 {
+            return self.own_usage();
+        }
+        Usage { capacity: self.capacity_of(sb.segment_count()), ..self.own_usage() }
     }
 
-    /// The usage of the whole device, as far as it limits what this shard can store.
+    /// The usage of the whole device, as far as it limits what this shard can store: that of the
+    /// shard's group, with the other shards as the broker last reported them.
     pub fn device_usage(&self) -> Usage {
-        self.usage()
+        match self.exchange.others() {
+            Some(others) => self.usage().plus(others),
+            None => self.own_usage(),
+        }
+    }
+
+    /// The usage of the segments that the shard owns, or is handing over.
+    fn own_usage(&self) -> Usage {
+        let capacity = self.capacity_of(self.segments.sound_count() + self.exchange.in_transit());
+        let mut available = (self.headroom() - self.unreported_blocks()).max(0) as u64 * BLOCK;
+        if self.config.superblock.group_shards > 1 {
+            // The space for transactions that wait for metadata is not given to other shards.
+            available = available.saturating_sub(self.queued_bytes);
+        }
+        let used = (self.meta.data_blocks + self.meta.pager.projected_blocks()) * BLOCK;
+        Usage { capacity, used: used.min(capacity.saturating_sub(available)), available }
+    }
+    fn capacity_of(&self, segments: u64) -> u64 {
+        self.data_blocks_of_empty(segments).saturating_sub(self.unreported_blocks() as u64) * BLOCK
+    }
+    /// Only whole segments change their owner, so up to one segment of a shard's available space is of
+    /// no use to other shards. It is not reported: any shard can then use all that is.
+    fn unreported_blocks(&self) -> i64 {
+        if self.config.superblock.group_shards > 1 { self.segment_gain() } else { 0 }
     }
 
     pub fn space_report(&self) -> SpaceReport {
         let blocks = self.segments.blocks() as usize;
         let mut report = SpaceReport {
-            segments: self.segments.all.len() as u32,
+            segments: self.segments.usable().count() as u32,
             segments_free: self.segments.free_count() as u32,
             segments_free_wanted: self.free_wanted() as u32,
             segments_cleaned: self.counters.segments_cleaned,
@@ -87,11 +125,11 @@ impl Store {
             self.segments.free_count(),
             count(Use::Closed),
             count(Use::Meta) + count(Use::MetaClosed),
-            self.segments.all.len(),
+            self.segments.usable().count(),
             self.meta.data_blocks,
             self.data_blocks_max(),
             self.journal.blocks * BLOCK,
-            self.config.journal_bytes(),
+            self.journal_bytes(),
             self.meta.pager.dirty_bytes(),
             self.dirty_bytes_wanted(),
             self.free_wanted(),

@@ -10,9 +10,11 @@ const MAGIC: u32 = u32::from_le_bytes(*b"KSro");
 /// Bytes of what every root has, and of each item of its lists.
 const FIXED: usize = 12 + 16 + 2 + 8 + 3 * 4 + 4 * 8 + 4 + 4 * 4;
 const CHUNK: usize = 12;
-const SEGMENT: usize = 13;
+pub(crate) const SEGMENT: usize = 13;
 const COLLECTION: usize = 13;
 const GARBAGE: usize = 17;
+/// Flag of an entry that stands for a run of segments which the shard does not own.
+const GAP: u8 = 4;
 
 /// What is removed in the background.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -57,7 +59,8 @@ pub(crate) fn blocks_of(chunks: usize, segments: usize, pgs: usize, garbage: usi
 /// next laddr u64, next omap id u64, objects u64, data blocks u64
 /// pages u32 (length of the page table)
 /// n u32, chunks of the page table: addresses of both copies u32 each, crc u32
-/// n u32, segments: flags u8 (1 pages, 2 cold), live blocks u32, last sequence u64
+/// n u32, segments: flags u8 (1 pages, 2 cold), live blocks u32, last sequence u64;
+///        or flags 4, the number of segments here that the shard does not own u32, 0 u64
 /// n u32, collections: pool i64, seed u32, bits u8
 /// n u32, garbage: tag u8 (1 omap, 2 laddrs), u64, u64
 /// zeros to the next block bound
@@ -76,7 +79,8 @@ pub(crate) struct Root {
     pub data_blocks: u64,
     pub pages: u32,
     pub chunks: Vec<ChunkPlace>,
-    pub segments: Vec<SegmentState>,
+    /// Those that the shard owns, by ascending number.
+    pub segments: Vec<(u32, SegmentState)>,
     pub collections: Vec<(PgId, u8)>,
     pub garbage: Vec<Garbage>,
 }
@@ -85,7 +89,17 @@ impl Root {
     /// Blocks of what [`Root::encode`] makes with `chunks` chunks.
     pub fn blocks(&self, chunks: usize) -> u32 {
         let (collections, garbage) = (self.collections.len(), self.garbage.len());
-        blocks_of(chunks, self.segments.len(), collections, garbage)
+        blocks_of(chunks, self.segment_entries().count(), collections, garbage)
+    }
+
+    /// The list of segments as it is stored: flags, live blocks or the length of a gap, last sequence.
+    fn segment_entries(&self) -> impl Iterator<Item = (u8, u32, u64)> {
+        let mut next = 0;
+        self.segments.iter().flat_map(move |(number, s)| {
+            let gap = number - std::mem::replace(&mut next, number + 1);
+            let own = (s.meta as u8 | (s.cold as u8) << 1, s.live, s.last_sequence);
+            (gap > 0).then_some((GAP, gap, 0)).into_iter().chain([own])
+        })
     }
 
     /// A multiple of the block size.
@@ -108,11 +122,11 @@ impl Root {
             }
             out.extend_from_slice(&chunk.crc.to_le_bytes());
         }
-        out.extend_from_slice(&(self.segments.len() as u32).to_le_bytes());
-        for s in &self.segments {
-            out.push(s.meta as u8 | (s.cold as u8) << 1);
-            out.extend_from_slice(&s.live.to_le_bytes());
-            out.extend_from_slice(&s.last_sequence.to_le_bytes());
+        out.extend_from_slice(&(self.segment_entries().count() as u32).to_le_bytes());
+        for (flags, count, last_sequence) in self.segment_entries() {
+            out.push(flags);
+            out.extend_from_slice(&count.to_le_bytes());
+            out.extend_from_slice(&last_sequence.to_le_bytes());
         }
         out.extend_from_slice(&(self.collections.len() as u32).to_le_bytes());
         for (pg, bits) in &self.collections {
@@ -171,14 +185,15 @@ impl Root {
             return Err(bad("pages in the chunks of a table", pages as u64));
         }
         let mut segments = Vec::new();
+        let mut number = 0u32;
         for _ in 0..r.count("segments", SEGMENT)? {
-            let flags = r.u8()?;
-            segments.push(SegmentState {
-                meta: flags & 1 != 0,
-                cold: flags & 2 != 0,
-                live: r.u32()?,
-                last_sequence: r.u64()?,
-            });
+            let (flags, count, last_sequence) = (r.u8()?, r.u32()?, r.u64()?);
+            if flags != GAP {
+                let (meta, cold) = (flags & 1 != 0, flags & 2 != 0);
+                segments.push((number, SegmentState { meta, cold, live: count, last_sequence }));
+            }
+            let step = if flags == GAP { count } else { 1 };
+            number = number.checked_add(step).ok_or(bad("gap between segments", step as u64))?;
         }
         let mut collections = Vec::new();
         for _ in 0..r.count("collections", COLLECTION)? {
@@ -234,8 +249,8 @@ mod tests {
             pages: 300,
             chunks: vec![ChunkPlace { addr: [4, 9], crc: 5 }, ChunkPlace::NONE],
             segments: vec![
-                SegmentState { meta: true, cold: false, live: 0, last_sequence: 3 },
-                SegmentState { meta: false, cold: true, live: 9, last_sequence: 4 },
+                (0, SegmentState { meta: true, cold: false, live: 0, last_sequence: 3 }),
+                (7, SegmentState { meta: false, cold: true, live: 9, last_sequence: 4 }),
             ],
             collections: vec![(PgId { pool: PoolId(2), seed: 5 }, 3)],
             garbage: vec![Garbage::Omap { id: 4 }, Garbage::Laddrs { first: 5, blocks: 6 }],

@@ -1,6 +1,7 @@
 //! Segment table: what each segment is used for, how much of it is live, when it may be reused.
 //!
-//! Places are block numbers from the start of the region's first segment.
+//! Places are block numbers from the start of the first segment of the shard's own region. The table
+//! has an entry for every segment of the shard's group; `layout` says where each lies.
 
 use crate::tree::table::Place;
 use std::collections::VecDeque;
@@ -24,6 +25,8 @@ pub(crate) enum Use {
     MetaClosed,
     /// Its zone takes no writes any more.
     Broken,
+    /// Not this shard's to use: it belongs to another shard, or is being handed over.
+    Foreign,
 }
 
 /// What a zoned device is told of segments.
@@ -54,12 +57,23 @@ pub(crate) struct Segment {
     pub cleaning: bool,
     /// Never free again: its zone takes no writes.
     pub broken: bool,
+    /// The shard owns it according to its journal, including records that are not durable yet.
+    pub owned: bool,
 }
 
 impl Segment {
     /// Nothing refers to it, durable or not, and no read of it is under way.
     fn is_dead(&self) -> bool {
         self.live == 0 && self.held == 0 && self.readers == 0
+    }
+    /// Neither this run nor a mount has any use for what it holds.
+    fn is_reapable(&self, journal_start: u64) -> bool {
+        let unused = match self.usage {
+            Use::Closed => self.cold || self.last_sequence < journal_start,
+            Use::MetaClosed => true,
+            _ => false,
+        };
+        unused && self.is_dead() && !self.cleaning
     }
 }
 
@@ -72,6 +86,8 @@ pub(crate) struct Segments {
     shift: u32,
     /// Blocks of a segment, no more than lie between two starts.
     blocks: u32,
+    /// All that are not [`Use::Foreign`], in ascending order, so that searches skip the others.
+    usable: Vec<u32>,
     free: VecDeque<u32>,
     /// Free as well; the device still keeps what they held.
     stale: VecDeque<u32>,
@@ -89,8 +105,9 @@ pub(crate) struct Segments {
 }
 
 impl Segments {
-    /// `count` segments of `bytes` each, which start every `stride` bytes, a power of two.
-    pub fn new(count: u32, bytes: u64, stride: u64) -> Self {
+    /// `count` segments of `bytes` each, which start every `stride` bytes, a power of two. The first `own`
+    /// are the shard's region. None is free before [`Segments::claimed`].
+    pub fn new(own: u32, count: u32, bytes: u64, stride: u64) -> Self {
         let blank = Segment {
             usage: Use::Free,
             live: 0,
@@ -101,12 +118,14 @@ impl Segments {
             visits: 0,
             cleaning: false,
             broken: false,
+            owned: false,
         };
         Self {
-            all: vec![blank; count as usize],
+            all: (0..count).map(|i| Segment { owned: i < own, ..blank }).collect(),
+            usable: (0..own).collect(),
             shift: (stride / crate::format::BLOCK).ilog2(),
             blocks: (bytes / crate::format::BLOCK) as u32,
-            free: (0..count).collect(),
+            free: VecDeque::new(),
             stale: VecDeque::new(),
             kills: Vec::new(),
             may_reap: false,
@@ -173,16 +192,61 @@ impl Segments {
     }
     /// Segments that are, or will be, of use.
     pub fn sound_count(&self) -> u64 {
-        self.all.len() as u64 - self.broken
+        self.usable.len() as u64 - self.broken
     }
     /// Takes one particular segment, at mount. None is allocated before [`Segments::claimed`].
     pub fn claim(&mut self, segment: u32, usage: Use) {
         self.get(segment).usage = usage;
     }
-    /// The free ones are those that nothing has claimed.
-    pub fn claimed(&mut self) {
-        let all = &self.all;
-        self.free.retain(|s| all[*s as usize].usage == Use::Free);
+    /// Ends a mount: the free segments are those that the shard owns and nothing has claimed.
+    ///
+    /// A segment that is still needed is the shard's whatever the journal says. That happens only
+    /// after damage, and then the conflict with another shard is found and reported.
+    pub fn claimed(&mut self, journal_start: u64) {
+        self.usable.clear();
+        for (i, s) in (0..).zip(&mut self.all) {
+            s.owned |= s.usage != Use::Free && !s.is_reapable(journal_start);
+            if !s.owned {
+                s.usage = Use::Foreign;
+                continue;
+            }
+            self.usable.push(i);
+            if s.usage == Use::Free {
+                self.free.push_back(i);
+            }
+        }
+    }
+
+    /// The segments that the shard may use, with their numbers.
+    pub fn usable(&self) -> impl Iterator<Item = (u32, &Segment)> {
+        self.usable.iter().map(|i| (*i, &self.all[*i as usize]))
+    }
+    /// The segments that the shard owns, with their numbers.
+    pub fn owned(&self) -> impl Iterator<Item = (u32, &Segment)> {
+        (0..).zip(&self.all).filter(|(_, s)| s.owned)
+    }
+    /// Applies a change of ownership to the segments that begin at `starts`.
+    pub fn record_owned(&mut self, starts: &[u32], owned: bool) {
+        starts.iter().for_each(|start| self.get(self.of(*start)).owned = owned);
+    }
+    /// Takes up to `count` free segments out of use, to be released. Discarded ones go first.
+    pub fn withdraw(&mut self, count: u64) -> Vec<u32> {
+        let next = || self.free.pop_back().or_else(|| self.stale.pop_back());
+        let segments: Vec<u32> = std::iter::from_fn(next).take(count as usize).collect();
+        segments.iter().for_each(|segment| self.get(*segment).usage = Use::Foreign);
+        self.usable.retain(|i| self.all[*i as usize].usage != Use::Foreign);
+        segments
+    }
+    /// Makes segments free whose acquisition is durable.
+    pub fn deposit(&mut self, segments: &[u32]) {
+        for segment in segments {
+            let s = self.get(*segment);
+            assert!(s.owned && s.usage == Use::Foreign, "segment {segment} is acquired as {s:?}");
+            s.usage = Use::Free;
+        }
+        self.stale.extend(segments);
+        self.usable.extend(segments);
+        self.usable.sort();
     }
 
     /// A block of data is live there.
@@ -246,20 +310,15 @@ impl Segments {
         if !std::mem::take(&mut self.may_reap) {
             return;
         }
-        for i in 0..self.all.len() {
-            let s = &mut self.all[i];
-            let unused = match s.usage {
-                Use::Closed => s.cold || s.last_sequence < journal_start,
-                Use::MetaClosed => true,
-                _ => false,
-            };
-            if unused && s.is_dead() && !s.cleaning {
+        for &i in &self.usable {
+            let s = &mut self.all[i as usize];
+            if s.is_reapable(journal_start) {
                 s.visits = 0;
                 s.usage = if s.broken { Use::Broken } else { Use::Free };
                 if !s.broken {
-                    self.stale.push_back(i as u32);
+                    self.stale.push_back(i);
                 }
-                freed(self.places(i as u32));
+                freed(self.places(i));
             }
         }
     }
@@ -269,8 +328,7 @@ impl Segments {
     pub fn dying(&self, journal_start: u64) -> impl Iterator<Item = u32> + '_ {
         let passed = move |s: &Segment| s.cold || s.last_sequence < journal_start;
         let dying = move |s: &Segment| s.usage == Use::Closed && s.live == 0 && passed(s);
-        let all = self.all.iter().enumerate();
-        all.filter(move |(_, s)| dying(s) && !s.cleaning).map(|(i, _)| i as u32)
+        self.usable().filter(move |(_, s)| dying(s) && !s.cleaning).map(|(i, _)| i)
     }
 
     /// A free segment that the device may forget. It is not free until [`Segments::discarded`].
@@ -293,7 +351,7 @@ impl Segments {
     pub fn victim(&self, journal_start: u64, sequence: u64) -> Option<u32> {
         let blocks = self.blocks() as f64;
         let mut best: Option<(f64, u32)> = None;
-        for (i, s) in self.all.iter().enumerate() {
+        for (i, s) in self.usable() {
             let passed = s.cold || s.last_sequence < journal_start;
             let dead = s.live == 0;
             // What is dead is freed without the cleaner, once that is durable.
@@ -309,7 +367,7 @@ impl Segments {
             let gone = 1.0 - u;
             let score = gone * gone * age / (u * -u.ln());
             if best.is_none_or(|b| score > b.0) {
-                best = Some((score, i as u32));
+                best = Some((score, i));
             }
         }
         best.map(|(_, segment)| segment)
@@ -342,9 +400,8 @@ impl Segments {
 
     /// Full segments of pages: (live blocks, segment), the sparsest first.
     fn used_meta(&self) -> Vec<(u32, u32)> {
-        let all = self.all.iter().enumerate();
-        let used = all.filter(|(_, s)| s.usage == Use::MetaClosed && s.live > 0);
-        let mut used: Vec<_> = used.map(|(i, s)| (s.live, i as u32)).collect();
+        let used = self.usable().filter(|(_, s)| s.usage == Use::MetaClosed && s.live > 0);
+        let mut used: Vec<_> = used.map(|(i, s)| (s.live, i)).collect();
         used.sort_unstable();
         used
     }

@@ -82,8 +82,7 @@ impl Store {
         let frees = admitted.class == Class::Freeing && admitted.is_urgent();
         let blocked = !frees && self.must_wait();
         if wanted > self.writable_bytes(admitted.reserve()) || blocked {
-            self.room_wanted.set(self.room_wanted.get().max(bytes));
-            return Err(SubmitError::Busy);
+            return Err(self.busy_until_free(&admitted, bytes));
         }
         Ok(admitted)
     }
@@ -112,12 +111,14 @@ impl Store {
         if !self.may_reach(level) {
             return SubmitError::Full;
         }
+        // Free segments that an earlier try waited for may never come now.
+        self.room_wanted.set(0);
         self.space_wanted.set(Some(level));
         SubmitError::Busy
     }
     /// Whether `level` blocks may become available without another transaction.
-    fn may_reach(&self, _level: i64) -> bool {
-        self.collects_garbage()
+    fn may_reach(&self, level: i64) -> bool {
+        self.can_obtain(level) || self.collects_garbage()
     }
     /// Whether a transaction waits for space that is on its way.
     pub(crate) fn waits_for_space(&self) -> bool {
@@ -151,17 +152,35 @@ impl Store {
         }
         // What a checkpoint is kept is counted in whole segments.
         let wanted = bytes + more + self.config.superblock.segment_bytes as u64;
-        self.room_wanted.set(self.room_wanted.get().max(wanted));
-        Err(SubmitError::Busy)
+        Err(self.busy_until_free(txn, wanted))
+    }
+
+    /// The answer to a transaction that has the space, but waits for `bytes` of free segments.
+    fn busy_until_free(&self, txn: &Admitted, bytes: u64) -> SubmitError {
+        self.room_wanted.set(self.room_wanted.get().max(bytes));
+        // The broker is not to take that space away, and the caller must hear if it goes otherwise.
+        let level = self.available_blocks(0).min((txn.bytes / BLOCK) as i64);
+        self.space_wanted.set(Some(level).filter(|level| *level > 0));
+        SubmitError::Busy
     }
 
     /// Checkpoints do not keep up: journal, steps of a replay or dirty pages have reached twice what
     /// starts one.
     fn must_wait(&self) -> bool {
-        self.journal.blocks * BLOCK > 2 * self.config.journal_bytes()
+        self.journal.blocks * BLOCK > 2 * self.journal_bytes()
             || self.meta.replay_steps() > 2 * REPLAY_STEPS
             || self.meta.pager.dirty_bytes() > 2 * self.dirty_bytes_wanted()
             || self.queue.len() > 4096
+    }
+
+    /// Length of the journal that starts a checkpoint: less in a shard that has given segments away.
+    pub(crate) fn journal_bytes(&self) -> u64 {
+        let (sb, count) = (&self.config.superblock, self.segments.sound_count());
+        let configured = self.config.journal_bytes();
+        if sb.group_shards == 1 || count >= sb.segment_count() {
+            return configured;
+        }
+        configured.min((count / 6).max(2) * sb.segment_bytes as u64)
     }
 
     /// Dirty pages that start a checkpoint.
@@ -173,7 +192,7 @@ impl Store {
     /// Whether it is time for a checkpoint.
     pub(crate) fn checkpoint_due(&self) -> bool {
         self.checkpoint_wanted
-            || self.journal.blocks * BLOCK >= self.config.journal_bytes()
+            || self.journal.blocks * BLOCK >= self.journal_bytes()
             || self.meta.replay_steps() >= REPLAY_STEPS
             || self.meta.pager.dirty_bytes() >= self.dirty_bytes_wanted()
     }
@@ -216,7 +235,8 @@ impl Store {
         self.room_for_data(more_meta) - self.meta.data_blocks as i64
     }
     fn room_for_data(&self, more_meta: u64) -> i64 {
-        self.room_beside(self.meta_footprint(more_meta), self.dirty_bytes_max(0, 2))
+        let (meta, dirty) = (self.meta_footprint(more_meta), self.dirty_bytes_max(0, 2));
+        self.room_beside(self.segments.sound_count(), meta, dirty)
     }
     /// Blocks of segments that all pages occupy, also those that no checkpoint has written yet.
     fn meta_footprint(&self, more_bytes: u64) -> u64 {
@@ -227,18 +247,18 @@ impl Store {
         // The cleaner leaves a segment of pages alone while three quarters of it are live.
         (pager.projected_blocks() + more_bytes / BLOCK) * 4 / 3 + tails
     }
-    /// [`Store::data_blocks_max`] of a store that holds nothing.
-    pub(crate) fn data_blocks_of_empty(&self) -> u64 {
+    /// [`Store::data_blocks_max`] of a store that has this many segments and holds nothing.
+    pub(crate) fn data_blocks_of_empty(&self, segments: u64) -> u64 {
         let growth = 2 * self.config.superblock.segment_bytes as u64;
         let dirty = growth.min(2 * self.dirty_bytes_wanted() as u64);
-        self.room_beside(0, dirty).max(0) as u64
+        self.room_beside(segments, 0, dirty).max(0) as u64
     }
     /// Blocks left for data beside these blocks of metadata, and checkpoints of these dirty bytes.
-    fn room_beside(&self, meta: u64, dirty_bytes: u64) -> i64 {
+    fn room_beside(&self, segments: u64, meta: u64, dirty_bytes: u64) -> i64 {
         let blocks = self.segments.blocks() as u64;
         let own = RESERVE_CLEANER + RESERVE_FREEING + 5;
         let checkpoint = 2 * dirty_bytes / BLOCK + 2 * blocks;
-        let all = self.segments.sound_count() * blocks;
+        let all = segments * blocks;
         (all as i64 - (own * blocks + meta + checkpoint) as i64) / 32 * 31
     }
 
@@ -264,7 +284,7 @@ impl Store {
     /// Fewer free segments than this, and the cleaner works.
     pub(crate) fn free_wanted(&self) -> u64 {
         let least = self.checkpoint_segments() + RESERVE_CLEANER + RESERVE_FREEING + 2;
-        least + self.discarder.free_wanted()
+        least + self.discarder.free_wanted() + self.exchange.owes() as u64
     }
 
     /// Whether now is a good time to start an operation that writes. While `false`, hold new
@@ -300,9 +320,13 @@ impl Store {
     pub(crate) fn say_room(&mut self) {
         let wanted = self.room_wanted.get();
         let waits_for_space = self.waits_for_space();
+        let is_gone = |level| self.available_blocks(0) < level;
         let is_due = match wanted {
             0 => self.space_wanted.get().is_some() && !waits_for_space,
-            _ => self.has_room(wanted),
+            _ => {
+                self.has_room(wanted)
+                    || !waits_for_space && self.space_wanted.get().is_some_and(is_gone)
+            }
         };
         if !is_due {
             return;

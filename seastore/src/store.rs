@@ -15,11 +15,13 @@ use crate::fetch::{Fetching, Staged};
 use crate::format::Superblock;
 use crate::journal::Journal;
 use crate::journal::change::WrittenRun;
+use crate::layout::Layout;
 use crate::meta::Meta;
 use crate::misses::Misses;
 use crate::mount::Mount;
 use crate::reader::{PendingRead, Plan};
 use crate::segments::Segments;
+use crate::sharing::Exchange;
 use crate::slots::Slots;
 use crate::tree::TreeError;
 use crate::tree::pager::Pager;
@@ -68,6 +70,9 @@ pub struct StoreConfig {
     /// the journal is its end ([`StoreEvent::JournalDamaged`]), and nothing is
     /// written. It reads both copies of what the checkpoint holds twice, for [`Store::check_step`].
     pub salvage: bool,
+    /// The caller connects the store to a [`crate::sharing::Broker`]. Otherwise the shard keeps the
+    /// segments that it has.
+    pub brokered: bool,
 }
 impl StoreConfig {
     /// Enough for what one transaction touches.
@@ -88,6 +93,7 @@ impl StoreConfig {
             discard: false,
             shards_on_core: 1,
             salvage: false,
+            brokered: false,
         }
     }
 
@@ -169,6 +175,7 @@ pub struct Store {
     pub(crate) meta_head: Option<(u32, u32)>,
     pub(crate) cleaner: Cleaner,
     pub(crate) discarder: Discarder,
+    pub(crate) exchange: Exchange,
     /// Of a zoned device.
     pub(crate) zones: Option<Zones>,
     pub(crate) misses: Option<Box<RefCell<Misses>>>,
@@ -228,15 +235,16 @@ impl Store {
         let sb = &config.superblock;
         assert!(config.shard < sb.shards, "shard {} of {}", config.shard, sb.shards);
         let segment_bytes = sb.segment_bytes as u64;
-        let origin = sb.segments_offset(config.shard);
+        let layout = Layout::new(sb, config.shard);
+        let (own, count) = (sb.segment_count() as u32, layout.group_segments());
         let budget = config.cache_bytes.max(StoreConfig::CACHE_BYTES_MIN);
         Self {
             config,
             phase: Phase::Closed,
             meta: Meta::new(Pager::new(budget)),
-            segments: Segments::new(sb.segment_count() as u32, segment_bytes, sb.segment_stride())
+            segments: Segments::new(own, count, segment_bytes, sb.segment_stride())
                 .with_zones(sb.zones.is_some()),
-            journal: Journal::new(sb.store_uuid, config.shard, config.nonce, origin, segment_bytes),
+            journal: Journal::new(sb.store_uuid, config.shard, config.nonce, layout, segment_bytes),
             queue: VecDeque::new(),
             queued_bytes: 0,
             front_tries: 0,
@@ -258,6 +266,7 @@ impl Store {
             cleaner: Cleaner::default(),
             // A zone is reset instead.
             discarder: Discarder::new(config.discard && sb.zones.is_none()),
+            exchange: Exchange::new(config.brokered && sb.group_shards > 1 && !config.salvage),
             zones: Zones::new(sb, config.shard),
             misses: (config.miss_one_in > 0).then(|| {
                 let seed = config.nonce ^ config.shard as u64;
@@ -305,6 +314,7 @@ impl Store {
     /// checkpoint and cleaner. Call it after every batch of inputs, completions included.
     pub fn end_of_turn(&mut self, fx: &mut Vec<StoreEffect>) {
         if matches!(self.phase, Phase::Ready) && !self.config.salvage {
+            self.finish_handovers();
             if std::mem::take(&mut self.held) {
                 self.drain_queue();
             }
@@ -319,10 +329,11 @@ impl Store {
                 self.step_cleaner();
                 self.step_checkpoint();
             }
+            self.begin_handovers();
             self.step_discard();
             self.follow_segments();
             self.evict_pages();
-            if self.held && self.out.is_empty() && self.ios.is_empty() {
+            if self.held && self.out.is_empty() && self.ios.is_empty() && !self.waits_for_space() {
                 // It was admitted, and nothing will make the room that it turned out to take.
                 self.fail(StoreError::ReserveExhausted);
             }

@@ -35,6 +35,8 @@ const CLONE: u8 = 15;
 const CLONE_RANGE: u8 = 16;
 const MOVE: u8 = 17;
 const COLLECT: u8 = 18;
+const RELEASE: u8 = 19;
+const ACQUIRE: u8 = 20;
 
 /// How an object is named: what most have in common is left out.
 const NAME_LONG_POOL: u8 = 1;
@@ -174,6 +176,14 @@ pub(crate) enum Change {
     Collect {
         steps: u32,
     },
+    /// The shard gives up the free segments that begin at these places.
+    Release {
+        starts: Vec<u32>,
+    },
+    /// The shard owns the segments that begin at these places.
+    Acquire {
+        starts: Vec<u32>,
+    },
 }
 
 impl Change {
@@ -197,7 +207,9 @@ impl Change {
             Self::CreateCollection { .. }
             | Self::RemoveCollection { .. }
             | Self::Move { .. }
-            | Self::Collect { .. } => None,
+            | Self::Collect { .. }
+            | Self::Release { .. }
+            | Self::Acquire { .. } => None,
         }
     }
     /// The object that it is copied from.
@@ -486,6 +498,11 @@ pub(crate) fn put_collect(out: &mut Vec<u8>, steps: u32) {
     out.push(COLLECT);
     put_u32(out, steps);
 }
+fn put_segments(out: &mut Vec<u8>, tag: u8, starts: &[u32]) {
+    out.push(tag);
+    put_u32(out, starts.len() as u32);
+    starts.iter().for_each(|start| put_u32(out, *start));
+}
 
 /// Appends `change`. `last` is the object of the changes before it in the same run of records.
 pub(crate) fn put(out: &mut Vec<u8>, change: &Change, last: &mut Option<ObjectName>) {
@@ -515,5 +532,7 @@ pub(crate) fn put(out: &mut Vec<u8>, change: &Change, last: &mut Option<ObjectNa
         }
         Change::Move { to, moves } => put_move(out, *to, moves),
         Change::Collect { steps } => put_collect(out, *steps),
+        Change::Release { starts } => put_segments(out, RELEASE, starts),
+        Change::Acquire { starts } => put_segments(out, ACQUIRE, starts),
     }
 }

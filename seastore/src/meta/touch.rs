@@ -459,6 +459,7 @@ impl<'a> Toucher<'a> {
                 }
             }
             Change::Collect { steps } => self.collect(*steps),
+            Change::Release { .. } | Change::Acquire { .. } => {}
         }
     }
 

@@ -64,12 +64,14 @@ impl Store {
         (meta.objects, meta.data_blocks) = (root.objects, root.data_blocks);
         meta.collections = root.collections.iter().copied().collect();
         meta.garbage = root.garbage.iter().cloned().collect();
-        for (i, state) in root.segments.iter().enumerate() {
+        self.segments.all.iter_mut().for_each(|s| s.owned = false);
+        for (i, state) in &root.segments {
+            self.segments.get(*i).owned = true;
             if state.meta || state.live == 0 {
                 continue;
             }
-            self.segments.claim(i as u32, Use::Closed);
-            let s = self.segments.get(i as u32);
+            self.segments.claim(*i, Use::Closed);
+            let s = self.segments.get(*i);
             (s.live, s.cold, s.last_sequence) = (state.live, state.cold, state.last_sequence);
         }
         self.root_places = RootPlaces { chunks: root.chunks.clone(), root: Some(place) };
@@ -85,9 +87,11 @@ impl Store {
         let root = Root::decode(buf, &self.config.superblock.store_uuid, self.config.shard)
             .map_err(|_| None)?;
         let end = self.segments.end();
+        let count = self.segments.all.len();
         let is_inside = |c: &ChunkPlace| c.addr.iter().all(|addr| *addr < end);
         let sane = mount.anchor.as_ref().is_some_and(|a| a.checkpoint == root.checkpoint)
-            && root.segments.len() == self.segments.all.len()
+            && root.segments.last().is_some_and(|(i, _)| (*i as usize) < count)
+            && (root.segments.len() == count || self.config.superblock.group_shards > 1)
             && root.chunks.iter().all(|c| *c == ChunkPlace::NONE || is_inside(c));
         if sane { Ok(root) } else { Err(None) }
     }

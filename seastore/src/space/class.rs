@@ -69,7 +69,7 @@ fn on_client_objects(txn: &Transaction) -> impl Iterator<Item = &TxnOp> {
     txn.ops.iter().filter(|op| !op.objects().all(is_bookkeeping))
 }
 
-/// A PG's meta object, which has no name, or an object of the OSD itself, which is in pool -1.
+/// A PG's meta object, which has no name, or the object in which the OSD keeps its map.
 fn is_bookkeeping(o: &ObjectName) -> bool {
-    o.name.is_empty() || o.pool == PoolId(-1)
+    o.name.is_empty() || o.pool == PoolId(-1) && o.name == "osd"
 }

@@ -136,6 +136,11 @@ impl Store {
         }
     }
 
+    /// Whether an answer of the device will bring another turn.
+    pub(crate) fn has_io_in_flight(&self) -> bool {
+        !self.ios.is_empty()
+    }
+
     /// The number of a write or a flush.
     pub(crate) fn new_io(&mut self, io: Io) -> u64 {
         self.start_io(Outstanding { io, offset: 0, len: 0, tries: 1 })

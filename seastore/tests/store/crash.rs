@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 
 /// What a crash does to writes under way and to those that were not flushed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Fate {
+pub enum Fate {
     /// Power fails, all of them are gone.
     Lost,
     /// The process dies: all of them come to the device, whose cache still is volatile.
@@ -25,10 +25,19 @@ const CACHE: usize = 256 << 10;
 /// Bytes of an object of [`crashes_in_a_row_leave_room_to_go_on`], and of a write.
 const OBJECT: u64 = 1 << 20;
 const UNIT: u64 = 64 << 10;
-const FATES: [Fate; 4] = [Fate::Lost, Fate::Kept, Fate::Torn, Fate::Mixed];
+pub const FATES: [Fate; 4] = [Fate::Lost, Fate::Kept, Fate::Torn, Fate::Mixed];
 
 fn crashed(world: &World, fate: Fate, rng: &mut Rng) -> Disk {
-    let mut disk = world.disk.clone();
+    crashed_disk(&world.disk, &world.waiting, fate, rng)
+}
+
+pub fn crashed_disk<'a>(
+    disk: &Disk,
+    in_flight: impl IntoIterator<Item = &'a StoreEffect>,
+    fate: Fate,
+    rng: &mut Rng,
+) -> Disk {
+    let mut disk = disk.clone();
     // Of one write, or of one block in the device's cache: whether a sector of it was written.
     let draw = |rng: &mut Rng| match fate {
         Fate::Lost | Fate::Kept => 0,
@@ -46,7 +55,7 @@ fn crashed(world: &World, fate: Fate, rng: &mut Rng) -> Disk {
             sector(rng, drawn)
         });
     }
-    for effect in &world.waiting {
+    for effect in in_flight {
         match effect {
             StoreEffect::Write { offset, buf, .. } if fate == Fate::Kept => {
                 disk.write_cached(*offset, buf);

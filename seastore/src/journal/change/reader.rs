@@ -72,6 +72,8 @@ impl Fields<'_> {
             REMOVE_COLLECTION => Change::RemoveCollection { pg: self.pg()? },
             MOVE => self.moves()?,
             COLLECT => Change::Collect { steps: self.r.u32()? },
+            RELEASE => Change::Release { starts: self.segment_starts()? },
+            ACQUIRE => Change::Acquire { starts: self.segment_starts()? },
             _ => {
                 if byte & SAME == 0 {
                     *last = Some(self.name()?.into());
@@ -156,6 +158,16 @@ impl Fields<'_> {
         let crcs = self.r.take("checksums", blocks as usize * 4)?;
         let word = |c: &[u8]| u32::from_le_bytes(c.try_into().expect("4 bytes"));
         Ok(Change::Write { o, end, runs, crcs: crcs.chunks_exact(4).map(word).collect() })
+    }
+
+    fn segment_starts(&mut self) -> Result<Vec<u32>> {
+        let count = self.r.count("segments", 4)?;
+        let start = |_| {
+            let start = self.r.u32()?;
+            check(start < self.place_end, "place of a segment", start as u64)?;
+            Ok(start)
+        };
+        (0..count).map(start).collect()
     }
 
     fn moves(&mut self) -> Result<Change> {

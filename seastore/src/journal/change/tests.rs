@@ -98,6 +98,8 @@ fn change() -> impl Strategy<Value = Change> {
         clone_range(),
         moves(),
         any::<u32>().prop_map(|steps| Change::Collect { steps }),
+        prop::collection::vec(0..PLACE_END, 0..4).prop_map(|starts| Change::Release { starts }),
+        prop::collection::vec(0..PLACE_END, 0..4).prop_map(|starts| Change::Acquire { starts }),
     ]
 }
 

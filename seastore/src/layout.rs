@@ -1,0 +1,59 @@
+//! Where the places of one shard lie on the device.
+//!
+//! A shard numbers the segments of its group from the start of its own region on, through the regions
+//! that follow, and around to the first region of the group. The places in its own region are thus
+//! those of a store with fixed regions, and such a store needs no conversion.
+
+use crate::format::{BLOCK, Superblock};
+
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Layout {
+    /// Device offset of the first segment of the group's first region.
+    group_offset: u64,
+    region_bytes: u64,
+    region_segments: u32,
+    /// Places from the start of one region's segments to their end.
+    region_places: u32,
+    regions: u32,
+    /// Index of the shard's own region within the group.
+    own_region: u32,
+}
+
+impl Layout {
+    pub fn new(sb: &Superblock, shard: u16) -> Self {
+        let own_region = shard % sb.group_shards;
+        let region_places = sb.segment_count() * (sb.segment_stride() / BLOCK);
+        Self {
+            group_offset: sb.segments_offset(shard - own_region),
+            region_bytes: sb.region_bytes,
+            region_segments: sb.segment_count() as u32,
+            region_places: u32::try_from(region_places).unwrap_or(u32::MAX),
+            regions: sb.group_shards as u32,
+            own_region: own_region as u32,
+        }
+    }
+
+    /// Segments of all regions of the group.
+    pub fn group_segments(&self) -> u32 {
+        self.region_segments * self.regions
+    }
+
+    /// Bytes from the start of the device.
+    pub fn device_offset(&self, place: u32) -> u64 {
+        // The number of regions is a power of two.
+        let region = (self.own_region + place / self.region_places) & (self.regions - 1);
+        let within = (place % self.region_places) as u64 * BLOCK;
+        self.group_offset + region as u64 * self.region_bytes + within
+    }
+
+    /// The number that all shards of the group have in common for this shard's `segment`.
+    pub fn group_segment(&self, segment: u32) -> u32 {
+        (segment + self.own_region * self.region_segments) % self.group_segments()
+    }
+
+    /// The inverse of [`Layout::group_segment`].
+    pub fn local_segment(&self, group_segment: u32) -> u32 {
+        let all = self.group_segments();
+        (group_segment + all - self.own_region * self.region_segments) % all
+    }
+}

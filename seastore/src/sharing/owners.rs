@@ -1,0 +1,61 @@
+//! The owner of every segment of a device, as its mounted shards claim them.
+
+use crate::format::{BLOCK, Superblock};
+use crate::layout::Layout;
+use std::fmt;
+
+/// Two shards claim one segment, so either may have overwritten the other's data.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct TwoOwners {
+    pub shards: [u16; 2],
+    /// Of the segment, bytes from the start of the device.
+    pub device_offset: u64,
+}
+impl fmt::Display for TwoOwners {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { shards: [first, second], device_offset } = self;
+        write!(f, "store shards {first} and {second} both own the segment at {device_offset:#x}")
+    }
+}
+impl std::error::Error for TwoOwners {}
+
+/// Collects [`crate::Store::owned_segments`] of the shards of one device.
+pub struct Owners {
+    superblock: Superblock,
+    /// By segment, group after group.
+    owners: Vec<Option<u16>>,
+}
+
+impl Owners {
+    pub fn new(superblock: Superblock) -> Self {
+        let count = superblock.segment_count() as usize * superblock.shards as usize;
+        Self { superblock, owners: vec![None; count] }
+    }
+
+    /// Records the segments of `shard`, and returns those that another shard has claimed before.
+    pub fn claim(&mut self, shard: u16, segments: &[u32]) -> Vec<TwoOwners> {
+        let first = self.first_of_group(shard);
+        // The group's numbers are those of its first shard.
+        let layout = Layout::new(&self.superblock, first);
+        let stride = (self.superblock.segment_stride() / BLOCK) as u32;
+        let base = first as usize * self.superblock.segment_count() as usize;
+        let conflict = |segment: &u32| {
+            let other = self.owners[base + *segment as usize].replace(shard)?;
+            let device_offset = layout.device_offset(segment * stride);
+            Some(TwoOwners { shards: [other, shard], device_offset })
+        };
+        segments.iter().filter_map(conflict).collect()
+    }
+
+    /// The segments of the group of `shard` that nobody has claimed.
+    pub fn unowned(&self, shard: u16) -> Vec<u32> {
+        let region = self.superblock.segment_count() as usize;
+        let group = self.owners.iter().skip(self.first_of_group(shard) as usize * region);
+        let group = group.take(self.superblock.group_shards as usize * region);
+        (0..).zip(group).filter(|(_, owner)| owner.is_none()).map(|(i, _)| i).collect()
+    }
+
+    fn first_of_group(&self, shard: u16) -> u16 {
+        shard - shard % self.superblock.group_shards
+    }
+}
