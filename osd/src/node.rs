@@ -14,6 +14,7 @@ mod maps_in;
 mod observe;
 mod peers;
 mod placed;
+mod segments;
 #[cfg(test)]
 mod tests;
 mod transports;
@@ -45,6 +46,7 @@ use messenger::messages::{OsdOpReply, WatchNotify};
 use messenger::mon_client::MonClient;
 use messenger::table::{Event, Limits, Messenger, MessengerConfig};
 use peers::Peers;
+use seastore::sharing::{Broker, ToBroker, ToShard};
 use seastore::{IoCompletion, StoreConfig, Superblock};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
@@ -120,6 +122,16 @@ pub enum OsdHop {
     /// OSD's weight when it boots for the first time.
     Mounted {
         space: Space,
+    },
+    /// To core 0: a store shard's message for the broker of free segments.
+    ToBroker {
+        shard: u16,
+        message: Box<ToBroker>,
+    },
+    /// From core 0: the broker's message for a store shard.
+    FromBroker {
+        shard: u16,
+        message: ToShard,
     },
     /// From core 0: the map that was stored last.
     StoredMap(bytes::Bytes),
@@ -231,6 +243,8 @@ pub struct OsdNode {
     /// The first epoch after the last ones that were skipped.
     gap_end: Epoch,
     pub(crate) shards: Vec<Shard>,
+    /// On core 0: moves free segments between the store shards of all cores.
+    broker: Option<Broker>,
     /// Steps of the shards, each with its index in `shards`.
     scheduler: Scheduler<(usize, Step)>,
     pub(crate) settings: Settings,
@@ -285,6 +299,7 @@ impl OsdNode {
                     miss_one_in: config.store_miss_one_in,
                     discard: config.store_discard,
                     shards_on_core,
+                    brokered: true,
                     ..StoreConfig::new(*sb, shard, nonce)
                 };
                 Shard::new(me, store)
@@ -334,6 +349,7 @@ impl OsdNode {
             gap_next: false,
             gap_end: Epoch(0),
             shards,
+            broker: (config.core.0 == 0).then(|| Broker::new(config.superblock)),
             scheduler: Scheduler::default(),
             device_failed: false,
             sessions: FixedMap::default(),
@@ -551,6 +567,10 @@ impl OsdNode {
                 }
                 self.on_core_mounted(now, fx)
             }
+            OsdHop::ToBroker { shard, message } => {
+                _ = self.route_to_broker(now, shard, *message, fx)
+            }
+            OsdHop::FromBroker { shard, message } => _ = self.route_to_shard(shard, message, fx),
             OsdHop::StoredMap(bytes) => self.on_stored_map(&bytes, fx),
             OsdHop::Maps(message) => self.on_maps_message(now, &message, fx),
             OsdHop::AskForMaps { conn } => self.ask_for_maps(now, conn, fx),
@@ -724,11 +744,16 @@ impl Node for OsdNode {
         }
         self.run_background(now, fx);
         let view = self.view.clone();
-        for slot in 0..self.shards.len() {
-            let mut outs = std::mem::take(&mut self.outs);
-            self.shards[slot].end_of_turn(now, view.as_ref(), &mut outs);
-            self.outs = outs;
-            self.perform(now, slot, fx);
+        loop {
+            for slot in 0..self.shards.len() {
+                let mut outs = std::mem::take(&mut self.outs);
+                self.shards[slot].end_of_turn(now, view.as_ref(), &mut outs);
+                self.outs = outs;
+                self.perform(now, slot, fx);
+            }
+            if !self.send_to_broker(now, fx) {
+                break;
+            }
         }
         self.say_wishes(now, fx);
         self.check_bench(now, fx);

@@ -416,6 +416,9 @@ impl Shard {
     pub fn store(&self) -> &Store {
         &self.store
     }
+    pub(crate) fn store_mut(&mut self) -> &mut Store {
+        &mut self.store
+    }
     /// Everything submitted is durable.
     pub fn is_quiet(&self) -> bool {
         self.thens.is_empty() && self.delayed.is_empty()

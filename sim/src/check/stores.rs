@@ -10,6 +10,7 @@ use osd::pg::info::{CopyState, PgInfo};
 use osd::pg::interval::same_interval;
 use osd::pg::log::Entry;
 use osd::pg::{INFO_KEY, meta_object};
+use seastore::sharing::Owners;
 use seastore::{
     IoCompletion, Miss, ReadStart, Store, StoreConfig, StoreEffect, StoreEvent, Superblock,
     Transaction, TxnOp,
@@ -264,6 +265,7 @@ pub fn check(disks: &[(OsdId, &Disk)], removed: Option<&BTreeSet<u64>>) -> Vec<S
                 continue;
             }
         };
+        let mut owners = Owners::new(superblock);
         for shard in 0..superblock.shards {
             let at = format!("osd.{} shard {shard}", osd.0);
             let mut mounted = match Mounted::open((*disk).clone(), superblock, shard) {
@@ -273,6 +275,8 @@ pub fn check(disks: &[(OsdId, &Disk)], removed: Option<&BTreeSet<u64>>) -> Vec<S
                     continue;
                 }
             };
+            let conflicts = owners.claim(shard, &mounted.store.owned_segments());
+            findings.extend(conflicts.iter().map(|conflict| format!("osd.{}: {conflict}", osd.0)));
             let found = mounted.look(|store| store.check()).unwrap_or_else(|e| vec![e]);
             findings.extend(found.iter().map(|f| format!("{at}: {f}")));
             if let Err(e) = load_shard(*osd, &mut mounted, &mut copies, &mut findings) {
