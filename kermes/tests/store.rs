@@ -336,6 +336,41 @@ fn a_placement_group_moves() {
 }
 
 #[test]
+fn an_import_takes_segments_from_other_shards_and_fsck_finds_two_owners() {
+    let dir = Dir::new("share");
+    let (source, target, file) = (dir.path("source"), dir.path("target"), dir.path("pg"));
+    let mut writer = Writer::open(&source, mkfs(&source, 1), 0);
+    writer.submit(vec![TxnOp::CreateCollection { pg: PG, bits: BITS }]);
+    // More than one region of the target, which has 32 MiB.
+    for (n, o) in names().enumerate().take(36) {
+        writer.submit(vec![TxnOp::Write { o, offset: 0, data: vec![n as u8 + 1; 1 << 20].into() }]);
+    }
+    let (code, out) =
+        said(&["export", "--device", text(&source), "--pg", "3.1", "--file", text(&file)]);
+    assert_eq!(code, 0, "{out}");
+    let superblock = mkfs(&target, 4);
+    let device = std::fs::File::options().read(true).write(true).open(&target).unwrap();
+    let donor = superblock.region_offset((types::shard::shard_of(PG, 4) + 1) % 4);
+    let mut before = vec![0; 2 << 20];
+    device.read_exact_at(&mut before, donor).unwrap();
+
+    let (code, out) = said(&["import", "--device", text(&target), "--file", text(&file)]);
+    assert_eq!(code, 0, "{out}");
+    let (code, out) = said(&["fsck", "--deep", "--device", text(&target)]);
+    assert!(code == 0 && out.contains("36 objects, 36"), "{out}");
+
+    // One donor forgets everything: the start of its region has its first anchors and its journal.
+    device.write_all_at(&before, donor).unwrap();
+    let last_anchors = donor + superblock.region_bytes - 2 * BLOCK_SIZE as u64;
+    device.write_all_at(&before[..2 * BLOCK_SIZE], last_anchors).unwrap();
+    let (code, out) = said(&["fsck", "--device", text(&target)]);
+    assert!(code == 1 && out.contains("owns this segment too"), "{out}");
+    let (code, out) =
+        said(&["import", "--force", "--device", text(&target), "--file", text(&file)]);
+    assert!(code == 2 && out.contains("both own the segment at"), "{out}");
+}
+
+#[test]
 fn an_object_moves_and_what_is_damaged_is_left_out() {
     let dir = Dir::new("object");
     let path = made(&dir, "source");

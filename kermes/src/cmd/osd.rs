@@ -8,6 +8,7 @@ mod networks;
 mod options;
 mod scan;
 mod threads;
+mod upgrade;
 
 pub use device::{check_not_reused, open_store};
 pub use mkfs::{MkfsArgs, check_unused, mkfs};
@@ -180,6 +181,7 @@ fn serve(args: &RunArgs) -> anyhow::Result<i32> {
     let mut log = daemon::logger(format!("osd.{}", superblock.osd), args.log.into());
     device::repair_superblock(&device, &superblock, args.repair_superblock, &mut log)
         .with_context(|| path.display().to_string())?;
+    let superblock = upgrade::upgrade_store(&device, superblock, &mut log)?;
     let now = runtime::clock::Clock::new().now();
     runtime::process::make_all_private();
     for (level, text) in private::close(&[path]) {

@@ -6,6 +6,7 @@ use crate::cmd::connect::{Format, human_bytes};
 use crate::out::Lines;
 use crate::progress::Progress;
 use anyhow::Result;
+use seastore::sharing::Owners;
 use seastore::{Check, CheckStep, Finding, ObjectName, ObjectScan, ReadError, Superblock};
 use serde_json::json;
 use std::collections::BTreeMap;
@@ -21,6 +22,7 @@ struct Fsck {
     args_format: Format,
     out: Lines,
     found: Vec<(Option<u16>, Finding)>,
+    owners: Owners,
     objects: u64,
     data_bytes: u64,
     progress: Progress,
@@ -32,6 +34,7 @@ pub fn fsck(args: &DeviceArgs, deep: bool) -> Result<i32> {
         args_format: args.format,
         out: Lines::new(),
         found: Vec::new(),
+        owners: Owners::new(superblock),
         objects: 0,
         data_bytes: 0,
         progress: Progress::new("fsck"),
@@ -79,6 +82,13 @@ impl Fsck {
         };
         for finding in shard.outdated() {
             self.say(Some(index), finding)?;
+        }
+        // A shard whose journal could not be replayed in full may claim what it has released since.
+        if shard.outdated().is_empty() {
+            for conflict in self.owners.claim(index, &shard.store.owned_segments()) {
+                let what = format!("shard {} owns this segment too", conflict.shards[0]);
+                self.say(Some(index), Finding::new(what).at(conflict.device_offset))?;
+            }
         }
         let pages = shard.store.statfs().metadata / BLOCK_SIZE as u64;
         let mut check = Check::new(&shard.store);

@@ -2,6 +2,7 @@
 
 use super::file::{Begin, Frame, Frames, Lost};
 use super::shard::{Mode, Next, Readers, Shard, shard_of_pg};
+use super::writer::Writer;
 use super::{DeviceArgs, print_json, range_of, shown};
 use crate::cmd::connect::{Format, human_bytes};
 use crate::progress::Progress;
@@ -134,7 +135,7 @@ fn verify(mut frames: Frames<File>, begin: &Begin, progress: &mut Progress) -> R
 
 /// An import under way.
 struct Import<'a> {
-    shard: Shard<'a>,
+    writer: Writer<'a>,
     pg: Option<(PgId, u8)>,
     /// What the object of the file is called here until it is whole.
     object: Option<(ObjectName, ObjectName)>,
@@ -153,9 +154,9 @@ fn on_its_way() -> ObjectName {
 }
 
 impl<'a> Import<'a> {
-    fn new(shard: Shard<'a>, pg: Option<(PgId, u8)>) -> Self {
+    fn new(writer: Writer<'a>, pg: Option<(PgId, u8)>) -> Self {
         Self {
-            shard,
+            writer,
             pg,
             object: None,
             ops: Vec::new(),
@@ -174,18 +175,18 @@ impl<'a> Import<'a> {
         force: bool,
     ) -> Result<Self> {
         let index = shard_of_pg(readers, sb, pg)?;
-        let shard = Shard::mount(readers, sb, index, Mode::Change)?;
+        let writer = Writer::mount(readers, sb, index)?;
         let mask = (1u64 << bits) as u32 - 1;
         let is_part = |(held, _): &(PgId, u8)| {
             *held != pg && held.pool == pg.pool && held.seed & mask == pg.seed & mask
         };
-        if let Some((part, _)) = shard.store.collections().find(is_part) {
+        if let Some((part, _)) = writer.shard.store.collections().find(is_part) {
             bail!(
                 "the file is of before {pg} was split, and has objects of {part}, which is here too"
             );
         }
-        let held = shard.store.collections().find(|(held, _)| *held == pg);
-        let mut this = Self::new(shard, Some((pg, bits)));
+        let held = writer.shard.store.collections().find(|(held, _)| *held == pg);
+        let mut this = Self::new(writer, Some((pg, bits)));
         ensure!(held.is_none() || force, "placement group {pg} is there; --force replaces it");
         if held.is_some() {
             this.push(TxnOp::RemoveCollection { pg }, 64)?;
@@ -200,8 +201,8 @@ impl<'a> Import<'a> {
     /// Removes what is left of the placement group.
     fn remove_all(&mut self, start: &HObject, end: &HObject, force: bool) -> Result<()> {
         loop {
-            let mut scan = ObjectScan::new(&self.shard.store, start, end);
-            let found = match self.shard.next_objects(&mut scan)? {
+            let mut scan = ObjectScan::new(&self.writer.shard.store, start, end);
+            let found = match self.writer.shard.next_objects(&mut scan)? {
                 Next::Done => return Ok(()),
                 Next::Lost(finding) => bail!("what is there cannot be removed: {finding}"),
                 Next::Objects(found) => found,
@@ -237,8 +238,8 @@ impl<'a> Import<'a> {
             let there = shard.look(|store| store.exists(name))?;
             ensure!(!there || force, "object {} is there; --force replaces it", shown(name));
             drop(shard);
-            let shard = Shard::mount(readers, sb, index, Mode::Change)?;
-            let mut this = Self::new(shard, None);
+            let writer = Writer::mount(readers, sb, index)?;
+            let mut this = Self::new(writer, None);
             this.push(TxnOp::Remove { o: on_its_way() }, 64)?;
             this.commit()?;
             return Ok(this);
@@ -255,7 +256,7 @@ impl<'a> Import<'a> {
         self.token += 1;
         self.ops_bytes = 0;
         let ops = std::mem::take(&mut self.ops);
-        self.shard.commit(Transaction::from(ops), self.token)
+        self.writer.commit(Transaction::from(ops), self.token)
     }
 
     fn take(&mut self, frame: Frame) -> Result<()> {

@@ -11,6 +11,7 @@ mod fsck;
 mod import;
 mod shard;
 mod show;
+mod writer;
 
 pub use found::found;
 

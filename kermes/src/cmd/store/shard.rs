@@ -4,8 +4,7 @@ use anyhow::{Context, Result, bail};
 use runtime::device::Device;
 use seastore::{
     Finding, IoCompletion, Miss, MountReport, ObjectInfo, ObjectName, ObjectScan, ReadData,
-    ReadError, ReadStart, Scanned, Store, StoreConfig, StoreEffect, StoreEvent, SubmitError,
-    Superblock, Transaction,
+    ReadError, ReadStart, Scanned, Store, StoreConfig, StoreEffect, StoreEvent, Superblock,
 };
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::mpsc::{Receiver, Sender, channel};
@@ -55,6 +54,8 @@ pub enum Mode {
     /// There are none: the device stays as it is. A damaged store shows what is left of it.
     Look,
     Change,
+    /// As `Change`, and the caller connects the shard to a broker of free segments.
+    Share,
 }
 
 /// A read that has ended.
@@ -108,7 +109,7 @@ impl<'a> Shard<'a> {
     ) -> Result<Self> {
         let nonce = match mode {
             Mode::Look => 0,
-            Mode::Change => {
+            Mode::Change | Mode::Share => {
                 let seed = runtime::clock::seed()?;
                 u64::from_le_bytes(seed[..8].try_into().expect("8 bytes"))
             }
@@ -116,6 +117,7 @@ impl<'a> Shard<'a> {
         let config = StoreConfig {
             cache_bytes: CACHE_BYTES,
             salvage: mode == Mode::Look,
+            brokered: mode == Mode::Share,
             ..StoreConfig::new(superblock, index, nonce)
         };
         let (sender, receiver) = channel();
@@ -199,14 +201,16 @@ impl<'a> Shard<'a> {
                 StoreEffect::Write { io, offset, buf, durable } => {
                     let result = match self.mode {
                         Mode::Look => Ok(()),
-                        Mode::Change => self.readers.device.write(offset, &buf, durable),
+                        Mode::Change | Mode::Share => {
+                            self.readers.device.write(offset, &buf, durable)
+                        }
                     };
                     IoCompletion::Write { io, result }
                 }
                 StoreEffect::Flush { io } => {
                     let result = match self.mode {
                         Mode::Look => Ok(()),
-                        Mode::Change => self.readers.device.flush(),
+                        Mode::Change | Mode::Share => self.readers.device.flush(),
                     };
                     IoCompletion::Flush { io, result }
                 }
@@ -214,7 +218,7 @@ impl<'a> Shard<'a> {
                 StoreEffect::Zone { io, offset, len, op } => {
                     let result = match self.mode {
                         Mode::Look => Ok(()),
-                        Mode::Change => self.readers.device.zone_op(offset, len, op),
+                        Mode::Change | Mode::Share => self.readers.device.zone_op(offset, len, op),
                     };
                     IoCompletion::Zone { io, result }
                 }
@@ -333,40 +337,21 @@ impl<'a> Shard<'a> {
         self.next_read()
     }
 
-    /// Submits and returns when it is on stable media.
-    pub fn commit(&mut self, txn: Transaction, token: u64) -> Result<()> {
-        let mut txn = txn;
-        let mut waits = 0;
-        loop {
-            match self.store.try_submit(&mut txn, token) {
-                Ok(()) => break,
-                Err(SubmitError::Busy) => {
-                    waits += 1;
-                    if waits > 1_000_000 {
-                        bail!("shard {}: the store finds no room", self.index);
-                    }
-                    self.turn()?;
-                }
-                Err(e) => return Err(e).context(format!("shard {}", self.index)),
-            }
-        }
-        while self.durable < token {
-            self.turn()?;
-            if let Some(StoreEvent::Refused { error, .. }) = self.take_event(
-                |e| matches!(e, StoreEvent::Refused { token: refused, .. } if *refused == token),
-            ) {
-                return Err(sentence(&error));
-            }
-        }
-        Ok(())
+    /// Whether the transaction with this token is on stable media.
+    pub fn is_durable(&self, token: u64) -> bool {
+        self.durable >= token
     }
 
-    fn take_event(&mut self, is: impl Fn(&StoreEvent) -> bool) -> Option<StoreEvent> {
-        let at = self.events.iter().position(is)?;
-        Some(self.events.remove(at))
+    /// Why the transaction with this token was refused, if it was.
+    pub fn take_refusal(&mut self, token: u64) -> Option<ReadError> {
+        self.events.drain(..).find_map(|event| match event {
+            StoreEvent::Refused { token: refused, error } if refused == token => Some(error),
+            _ => None,
+        })
     }
 
-    fn turn(&mut self) -> Result<()> {
+    /// One loop iteration: writes what was submitted, and waits for an answer of the device.
+    pub fn turn(&mut self) -> Result<()> {
         self.store.end_of_turn(&mut self.fx);
         self.store.take_events(&mut self.events);
         self.pump()?;

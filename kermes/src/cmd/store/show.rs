@@ -16,7 +16,7 @@ pub fn info(args: &DeviceArgs) -> Result<i32> {
     let mut shards = Vec::new();
     let mut lines = vec![
         format!("osd.{} of cluster {}", sb.osd.0, sb.cluster),
-        format!("osd uuid {}, store uuid {}", sb.osd_uuid, sb.store_uuid),
+        format!("osd uuid {}, store uuid {}, format {}", sb.osd_uuid, sb.store_uuid, sb.version()),
         format!(
             "{} in {} shards, {} of {}",
             human_bytes(sb.device_bytes),

@@ -1,0 +1,80 @@
+"""A store of format 7 is upgraded, and a pool of one PG then fills the device, on an OSD with two cores."""
+
+import json
+import os
+import signal
+import subprocess
+import time
+from pathlib import Path
+
+import rados
+
+signal.alarm(240)
+KERMES, PORT = os.environ["KERMES"], int(os.environ["PORT"])
+DIR = Path("shared").resolve()
+DEVICE = DIR / "osd.0" / "block"
+BLOCK, OBJECT = 4096, 1 << 20
+
+
+def kermes(*args):
+    done = subprocess.run([KERMES, *map(str, args)], capture_output=True, text=True, check=False)
+    assert done.returncode == 0, (args, done.stdout, done.stderr)
+    return done.stdout
+
+
+def up(*args):
+    kermes("dev", "up", "--dir", DIR, "--port", PORT, "--web-port", PORT + 90, "--cpu-latency", "off", *args)
+
+
+def crc32c(data):
+    crc = 0xFFFFFFFF
+    for byte in data:
+        crc ^= byte
+        for _ in range(8):
+            crc = crc >> 1 ^ (0x82F63B78 if crc & 1 else 0)
+    return crc
+
+
+def superblocks():
+    """The offset and the format version of both copies."""
+    with DEVICE.open("rb") as device:
+        offsets = (0, DEVICE.stat().st_size - BLOCK)
+        return {at: int.from_bytes(os.pread(device.fileno(), 4, at + 20), "little") for at in offsets}
+
+
+def downgrade(offset):
+    """A store in which no segment has moved differs from format 7 only in its superblocks."""
+    with DEVICE.open("r+b") as device:
+        block = bytearray(os.pread(device.fileno(), 128, offset))
+        block[20:24], block[90:92] = (7).to_bytes(4, "little"), bytes(2)
+        block[16:20] = crc32c(block[20:]).to_bytes(4, "little")
+        os.pwrite(device.fileno(), block, offset)
+
+
+def contents(number):
+    return number.to_bytes(4, "little") * (OBJECT // 4)
+
+
+up("--osds", 1, "--cores-per-osd", 2, "--osd-size", "160MiB", "--pool", "p:1:1")
+try:
+    kermes("dev", "down", "--dir", DIR)
+    for offset in superblocks():
+        downgrade(offset)
+    up()
+    assert set(superblocks().values()) == {9}, superblocks()
+    with rados.Rados(conffile=str(DIR / "ceph.conf")) as client, client.open_ioctx("p") as pool:
+        while not (capacity := client.get_cluster_stats()["kb"] << 10):
+            time.sleep(0.1)
+        count = capacity * 85 // 100 // OBJECT
+        assert count * OBJECT > DEVICE.stat().st_size * 2 // 5, capacity
+        for number in range(count):
+            pool.write_full(f"o{number}", contents(number))
+    os.kill(int((DIR / "pids" / "osd.0.pid").read_text().split()[0]), signal.SIGKILL)
+    kermes("dev", "down", "--dir", DIR)
+    assert not json.loads(kermes("store", "fsck", "--device", DEVICE, "--format", "json"))["faults"]
+    up()
+    with rados.Rados(conffile=str(DIR / "ceph.conf")) as client, client.open_ioctx("p") as pool:
+        for number in range(count):
+            assert pool.read(f"o{number}", OBJECT) == contents(number), number
+finally:
+    kermes("dev", "down", "--dir", DIR, "--wipe")
