@@ -72,6 +72,7 @@ pub fn scrubs(settings: &Settings) -> Policy {
         light_every: seconds(settings, "osd_scrub_min_interval"),
         deep_every: seconds(settings, "osd_deep_scrub_interval"),
         hours: (hour("osd_scrub_begin_hour"), hour("osd_scrub_end_hour")),
+        large_omap_keys: settings.number("osd_deep_scrub_large_omap_object_key_threshold"),
         errors_repaired: match repairs {
             true => settings.number("osd_scrub_auto_repair_num_errors"),
             false => 0,

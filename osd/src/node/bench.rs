@@ -21,7 +21,7 @@ impl OsdNode {
     pub(super) fn start_bench(&mut self, now: Now, from: CoreId, id: u64, load: Load, fx: &mut Fx) {
         let all = self.config.superblock.shards;
         let (block_bytes, span_bytes) = (load.block_bytes as usize, load.span_bytes(all));
-        let room = self.shards.iter().all(|shard| shard.has_room_for_bench(span_bytes as usize));
+        let room = self.shards.iter().all(|shard| shard.has_room_for_bench(span_bytes));
         let is_allowed = load.check(&self.settings).is_ok();
         if !is_allowed || self.bench.is_some() || self.device_failed || !self.booted() || !room {
             return self.tell_state(now, from, id, None, fx);
@@ -30,7 +30,7 @@ impl OsdNode {
         for shard in &mut self.shards {
             let blocks = load.blocks_of(shard.index, all);
             if blocks > 0 {
-                shard.start_bench(now.mono, blocks, block_bytes);
+                shard.start_bench(now.mono, blocks, block_bytes, span_bytes);
                 shards_left += 1;
             }
         }

@@ -5,10 +5,12 @@
 //! member behind the writes that came before it, so all of them look at the same version ([`compare`]).
 
 mod compare;
+mod large_omap;
 mod record;
 pub mod tell;
 
 pub use compare::{Finding, Shown, compare, object_error, shard_error};
+pub use large_omap::LargeOmaps;
 pub use record::{Kind, Policy, RECORD_KEY, Record};
 
 use std::collections::BTreeMap;

@@ -1,5 +1,7 @@
 //! What a PG remembers of its scrubs, and when the next one is due.
 
+use maps::pool::PoolOption;
+use maps::{PgPool, pool_options};
 use messenger::messages::internal::ScrubTimes;
 use std::time::Duration;
 use types::enc::{Decode, DecodeError, Encode, Reader, Result};
@@ -9,6 +11,8 @@ use types::{EVersion, PgId, UTime};
 pub const RECORD_KEY: &[u8] = b"s";
 
 const FORMAT: u8 = 1;
+/// Written only if there are large omap objects, because older releases cannot read it.
+const FORMAT_LARGE_OMAPS: u8 = 2;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Kind {
@@ -22,12 +26,13 @@ pub enum Kind {
 ///
 /// ```text
 /// | size | field, little endian                                             |
-/// |    1 | format, 1                                                        |
+/// |    1 | format, 1 or 2                                                   |
 /// |   20 | the last scrub: version of the PG (u64, u32 epoch), when (u32 sec, u32 nsec) |
 /// |   20 | the last deep one                                                |
 /// |    8 | copies with an error that a light scrub finds                    |
 /// |    8 | others                                                           |
 /// |    8 | objects that were repaired                                       |
+/// |    8 | in format 2: large omap objects that the last deep scrub found   |
 /// ```
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Record {
@@ -36,27 +41,29 @@ pub struct Record {
     pub light_errors: u64,
     pub deep_errors: u64,
     pub repaired: u64,
+    pub large_omaps: u64,
 }
 
 impl Encode for Record {
     fn encode(&self, out: &mut Vec<u8>) {
-        FORMAT.encode(out);
+        let format = if self.large_omaps > 0 { FORMAT_LARGE_OMAPS } else { FORMAT };
+        format.encode(out);
         for (version, at) in [self.light, self.deep] {
             version.encode(out);
             at.encode(out);
         }
         [self.light_errors, self.deep_errors, self.repaired].iter().for_each(|n| n.encode(out));
+        if format == FORMAT_LARGE_OMAPS {
+            self.large_omaps.encode(out);
+        }
     }
 }
 
 impl Decode for Record {
     fn decode(r: &mut Reader<'_>) -> Result<Self> {
-        match r.u8()? {
-            FORMAT => {}
-            other => {
-                let value = other as u64;
-                return Err(DecodeError::Invalid { what: "scrub record format", value });
-            }
+        let format = r.u8()?;
+        if !matches!(format, FORMAT | FORMAT_LARGE_OMAPS) {
+            return Err(DecodeError::Invalid { what: "scrub record format", value: format.into() });
         }
         Ok(Self {
             light: (r.get()?, r.get()?),
@@ -64,6 +71,7 @@ impl Decode for Record {
             light_errors: r.u64()?,
             deep_errors: r.u64()?,
             repaired: r.u64()?,
+            large_omaps: if format == FORMAT_LARGE_OMAPS { r.u64()? } else { 0 },
         })
     }
 }
@@ -77,16 +85,40 @@ pub struct Policy {
     pub hours: (u64, u64),
     /// A deep scrub that finds no more errors than this replaces copies that are wrong.
     pub errors_repaired: u64,
+    /// A deep scrub reports objects with more omap keys than this.
+    pub large_omap_keys: u64,
 }
 
 impl Default for Policy {
     fn default() -> Self {
         let day = Duration::from_secs(24 * 3600);
-        Self { light_every: day, deep_every: 7 * day, hours: (0, 0), errors_repaired: 0 }
+        Self {
+            light_every: day,
+            deep_every: 7 * day,
+            hours: (0, 0),
+            errors_repaired: 0,
+            large_omap_keys: 200_000,
+        }
     }
 }
 
 impl Policy {
+    /// This policy with the intervals that the pool sets for itself.
+    pub fn for_pool(self, pool: &PgPool) -> Self {
+        let interval = |name| match pool.options.get(&pool_options::find(name)?.0)? {
+            PoolOption::Float(seconds) => Duration::try_from_secs_f64(seconds.min(1e9)).ok(),
+            _ => None,
+        };
+        if pool.options.is_empty() {
+            return self;
+        }
+        Self {
+            light_every: interval("scrub_min_interval").unwrap_or(self.light_every),
+            deep_every: interval("deep_scrub_interval").unwrap_or(self.deep_every),
+            ..self
+        }
+    }
+
     fn is_open(&self, now: UTime) -> bool {
         let hour = now.sec as u64 / 3600 % 24;
         let (first, end) = self.hours;
@@ -107,6 +139,7 @@ impl Record {
             light_errors: self.light_errors + other.light_errors,
             deep_errors: self.deep_errors + other.deep_errors,
             repaired: self.repaired + other.repaired,
+            large_omaps: self.large_omaps + other.large_omaps,
         }
     }
 
@@ -171,7 +204,20 @@ mod tests {
             ..Record::new(at(2))
         };
         assert_eq!(Record::from_slice(&record.to_vec()), Ok(record));
-        assert!(Record::from_slice(&[2]).is_err());
+        assert_eq!(record.to_vec().len(), 65, "format 1, which older releases read");
+        let large = Record { large_omaps: 7, ..record };
+        assert_eq!(Record::from_slice(&large.to_vec()), Ok(large));
+        assert!(Record::from_slice(&[3]).is_err());
+    }
+
+    #[test]
+    fn a_pools_own_intervals_replace_the_osds() {
+        let mut pool = PgPool::new_replicated(3, 8, 0, types::Epoch(1), at(0));
+        let (id, _) = pool_options::find("deep_scrub_interval").unwrap();
+        pool.options.insert(id, PoolOption::Float(2.0 * HOUR as f64));
+        let (record, policy) = (Record::new(at(0)), Policy::default().for_pool(&pool));
+        assert_eq!(record.due(pg(0), &policy, at(1)), None);
+        assert_eq!(record.due(pg(0), &policy, at(2)), Some(Kind::Deep));
     }
 
     #[test]

@@ -11,8 +11,6 @@ use types::{HObject, Instant, PoolId, SnapId};
 /// Writes under way at once, and their bytes where those are many.
 const DEPTH: usize = 16;
 const UNDER_WAY_BYTES_MAX: usize = 32 << 20;
-/// The object grows to this size in bytes, and is written over from its start.
-const SPAN: u64 = 8 << 20;
 
 /// What is written; removed afterwards, or at the next start.
 pub(super) fn bench_object() -> HObject {
@@ -26,6 +24,8 @@ pub(super) struct Bench {
     /// Blocks to be written.
     left: u64,
     offset: u64,
+    /// The object grows to this size, and is then overwritten from its start.
+    span_bytes: u64,
     under_way: usize,
     since: Instant,
 }
@@ -38,18 +38,19 @@ impl Bench {
 }
 
 impl Shard {
-    pub fn has_room_for_bench(&self, block_bytes: usize) -> bool {
-        self.space().fits(SPAN.max(block_bytes as u64))
+    pub fn has_room_for_bench(&self, span_bytes: u64) -> bool {
+        self.space().fits(span_bytes)
     }
 
     /// Writes `blocks` blocks of `block_bytes`. [`Shard::take_benched`] says when that is done.
-    pub fn start_bench(&mut self, now: Instant, blocks: u64, block_bytes: usize) {
+    pub fn start_bench(&mut self, now: Instant, blocks: u64, block_bytes: usize, span_bytes: u64) {
         self.bench = Some(Bench {
             object: Rc::new(bench_object()),
             // No zeros, of which a device might make nothing.
             block: vec![0xa5; block_bytes].into(),
             left: blocks,
             offset: 0,
+            span_bytes,
             under_way: 0,
             since: now,
         });
@@ -66,7 +67,7 @@ impl Shard {
             bench.left -= 1;
             bench.under_way += 1;
             let (o, offset, data) = (bench.object.clone(), bench.offset, bench.block.clone());
-            bench.offset = (offset + data.len() as u64) % SPAN;
+            bench.offset = (offset + data.len() as u64) % bench.span_bytes;
             self.submit(vec![TxnOp::Write { o, offset, data }].into(), Then::Benched);
         }
     }
@@ -95,7 +96,7 @@ mod tests {
         let mut w = World::new();
         let before = w.shard.store().counters().user_bytes;
         assert!(w.shard.has_room_for_bench(4096) && !w.shard.has_room_for_bench(64 << 20));
-        w.shard.start_bench(NOW.mono, 100, 4096);
+        w.shard.start_bench(NOW.mono, 100, 4096, 64 << 10);
         assert_eq!(w.shard.take_benched(NOW.mono), None);
         w.settle();
         let later = NOW.mono + Duration::from_secs(2);

@@ -115,6 +115,7 @@ impl PgSlot {
                 num_scrub_errors: self.record.errors() as i64,
                 num_shallow_scrub_errors: self.record.light_errors as i64,
                 num_deep_scrub_errors: self.record.deep_errors as i64,
+                num_large_omap_objects: self.record.large_omaps as i64,
                 num_objects_repaired: self.record.repaired as i64,
                 ..ObjectStatSum::default()
             },

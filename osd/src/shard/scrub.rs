@@ -14,7 +14,7 @@ use super::{Out, PgSlot, Shard, Then, Turn};
 use crate::map::View;
 use crate::pg::PgState;
 use crate::scheduler::Class;
-use crate::scrub::{Findings, Kind, RECORD_KEY, Record, compare};
+use crate::scrub::{Findings, Kind, LargeOmaps, RECORD_KEY, Record, compare};
 use bytes::Bytes;
 use maps::pool::pool_flags;
 use maps::{OsdMap, map_flags};
@@ -71,6 +71,7 @@ pub(super) struct Scrub {
     tries: u32,
     go_on_at: Instant,
     findings: Findings,
+    large_omaps: LargeOmaps,
 }
 
 /// The next question of a scrub, and where to go on when it is answered. `None`: there is nothing left.
@@ -102,8 +103,13 @@ fn behind(
 }
 
 impl Shard {
-    /// What the scrub asks next.
-    fn plan(&self, view: &View, scrub: &Scrub) -> Result<Step, Miss> {
+    /// What the scrub asks next. `large` gets the objects with too many omap keys, and their counts.
+    fn plan(
+        &self,
+        view: &View,
+        scrub: &Scrub,
+        large: &mut Vec<(HObject, usize)>,
+    ) -> Result<Step, Miss> {
         let deep = scrub.wanted.kind == Kind::Deep;
         let Some((_, end)) = pg_range(view, scrub.pg) else { return Ok(None) };
         if let Some(from) = &scrub.from {
@@ -130,6 +136,9 @@ impl Shard {
                     stat => stat?,
                 };
                 let extent = stat.map_or((0, 0), |stat| (stat.size, stat.omap_count));
+                if extent.1 as u64 > self.scrub_policy.large_omap_keys {
+                    large.push(((**object).clone(), extent.1));
+                }
                 bytes += extent.0;
                 pairs += extent.1;
                 let fits = bytes <= LOOK_BYTES && pairs <= LOOK_PAIRS;
@@ -196,7 +205,8 @@ impl Shard {
         let due = || {
             let map = &turn.view.map;
             self.pgs.iter().filter(|(_, slot)| is_ready(slot)).find_map(|(id, slot)| {
-                let kind = slot.record.due(*id, &self.scrub_policy, turn.now.wall)?;
+                let policy = self.scrub_policy.for_pool(map.pool(id.pool)?);
+                let kind = slot.record.due(*id, &policy, turn.now.wall)?;
                 let wanted = Wanted { kind, repair: false };
                 may_begin(map, *id, kind).then_some((*id, wanted))
             })
@@ -222,6 +232,7 @@ impl Shard {
             tries: 0,
             go_on_at: turn.now.mono,
             findings: Findings::default(),
+            large_omaps: LargeOmaps::default(),
         });
         self.ask_members(turn);
     }
@@ -274,7 +285,8 @@ impl Shard {
             turn.out.push(Out::Alarm(text));
             return self.drop_scrub(turn.now.mono, turn.out);
         }
-        let step = match self.plan(turn.view, scrub) {
+        let mut large = Vec::new();
+        let step = match self.plan(turn.view, scrub, &mut large) {
             Ok(step) => step,
             Err(miss) => {
                 let number = scrub.number;
@@ -289,6 +301,10 @@ impl Shard {
         let number = self.scrub_number;
         let others: Vec<OsdId> = slot.pg.others().collect();
         let Some(scrub) = &mut self.scrub else { return };
+        for (object, keys) in large.iter().filter(|(object, _)| scrub.large_omaps.add(object)) {
+            let text = format!("pg {id}: Large omap object found: {object} has {keys} keys");
+            turn.out.push(Out::Alarm(text));
+        }
         let is_silent = scrub.next.is_some() && !scrub.answers.is_empty();
         scrub.tries += if is_silent { TRIES_OF_SILENCE } else { 1 };
         scrub.number = number;
@@ -369,6 +385,7 @@ impl Shard {
         if scrub.wanted.kind == Kind::Deep {
             record.deep = now;
             record.deep_errors = deep;
+            record.large_omaps = scrub.large_omaps.count();
         }
         slot.findings = Some(scrub.findings);
         let others: Vec<OsdId> = slot.pg.others().collect();
