@@ -186,6 +186,16 @@ impl ConfigService {
     pub fn key(&self, key: &str) -> Option<&[u8]> {
         self.keys.get(key).map(Vec::as_slice)
     }
+    /// As [`ConfigService::key`], with the changes that wait for the log.
+    pub fn latest_key(&self, name: &str) -> Option<&[u8]> {
+        let wanted = kv::key("config-key", name);
+        let staged = self.staged.iter().rev().find_map(|change| match change {
+            KvChange::Put { key, value } if *key == wanted => Some(Some(value.as_slice())),
+            KvChange::Delete { key } if *key == wanted => Some(None),
+            _ => None,
+        });
+        staged.unwrap_or_else(|| self.key(name))
+    }
     pub fn keys(&self) -> impl Iterator<Item = (&String, &Vec<u8>)> {
         self.keys.iter()
     }

@@ -3,6 +3,7 @@
 mod legacy_port;
 mod rebuild;
 mod store;
+mod trash_purge;
 mod web;
 
 use crate::admin::{self, Question, Served};
@@ -311,13 +312,13 @@ fn serve(args: &RunArgs) -> anyhow::Result<i32> {
         hostname: entity.host.clone(),
         options,
     };
-    let node = mon::Monitor::new(config, store, runtime::clock::seed()?)?;
+    let mut node = mon::Monitor::new(config, store, runtime::clock::seed()?)?;
     let sock = addrs.msgr2().and_then(|a| a.sock).context("the MonMap has no msgr2 address")?;
     if let Some(conf) = &conf {
         daemon::remark(conf, &entity, &mut log);
     }
     let socket = conf.as_ref().and_then(|conf| daemon::admin_socket(conf, &entity, &mut log));
-    let web = web::listen(args.metrics, (conf.as_ref(), &entity), &node, &mut log)?;
+    let web = web::listen(args.metrics, (conf.as_ref(), &entity), &mut node, &mut log)?;
     let served = Served { socket, web };
     // Removed when this returns.
     let _file = served.file();
@@ -328,6 +329,8 @@ fn serve(args: &RunArgs) -> anyhow::Result<i32> {
         log,
     };
     let (handle, calls) = tokio_driver::handle::<mon::Monitor>();
+    let (name, level) = (format!("mon.{}", args.name), args.log.into());
+    trash_purge::spawn(handle.clone(), move || daemon::logger(name, level));
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(async {
         let (asker, mut questions) = admin::asker();

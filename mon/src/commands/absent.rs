@@ -47,7 +47,7 @@ pub const COMMANDS: &[Spec] = absent! {
     "Kermes does not recreate a PG whose replicas are all lost: delete the pool and restore it": "osd force-create-pg";
     "Kermes does not stop OSDs through the map: stop the OSD's service on its host": "osd stop";
     "Kermes has no such internal step: use `ceph osd destroy` or `ceph osd purge`":
-        "osd destroy-actual", "osd purge-actual", "osd purge-new";
+        "osd destroy-actual", "osd purge-actual";
     "Kermes does not rewrite buckets in place: edit the map with crushtool and `ceph osd setcrushmap`":
         "osd crush set-all-straw-buckets-to-straw2", "osd crush swap-bucket";
     "Kermes has no stretch mode":
@@ -56,14 +56,12 @@ pub const COMMANDS: &[Spec] = absent! {
     "Kermes has one election strategy, in which ranks and weights cannot be set":
         "mon add disallowed_leader", "mon rm disallowed_leader", "mon set election_strategy", "mon set-rank",
         "mon set-weight";
-    "Kermes monitors always have msgr2 and every feature of Pacific": "mon enable-msgr2", "mon feature set";
-    "Kermes cannot change the address of a monitor: remove the monitor and add it again": "mon set-addrs";
+    "Kermes monitors always have every feature of Pacific": "mon feature set";
     "Kermes does not compare the stores of monitors": "mon scrub";
     "Kermes always tracks progress": "progress off", "progress on";
     // ceph-csi removes an image itself when it reads the first words, which are those of Ceph's manager.
     "No handler found: Kermes leaves work on images to clients": "rbd task";
     "Kermes does not mirror images": "rbd mirror";
-    "Kermes does not schedule purges: run `rbd trash purge` from a timer": "rbd trash purge schedule";
     "Kermes keeps rates for each image, not totals: use `rbd perf image iostat`": "rbd perf image counters";
     "Kermes has no encoded PGMap: use `ceph pg dump --format json`": "pg getmap";
 };

@@ -1,5 +1,7 @@
 //! What the monitor does as the manager: it says everywhere that it is one, and keeps what it is told.
 
+mod schedules;
+
 use crate::world::World;
 use serde_json::Value;
 

@@ -21,7 +21,7 @@ const METRICS: &str = "metrics_listen";
 pub fn listen(
     asked: Option<SocketAddr>,
     (conf, entity): (Option<&Conf>, &Entity),
-    node: &Monitor,
+    node: &mut Monitor,
     log: &mut runtime::LogSink,
 ) -> anyhow::Result<Option<(TcpListener, Site)>> {
     let of_file = conf.and_then(|conf| conf.get(entity, METRICS)).filter(|text| !text.is_empty());
@@ -41,6 +41,7 @@ pub fn listen(
         (None, None) => None,
     };
     if let Some(listener) = &listener {
+        node.announce_metrics(listener.local_addr()?);
         let text = format!("web page and metrics at http://{}/", listener.local_addr()?);
         log(runtime::clock::Clock::new().now(), LogLevel::Info, &text);
     }
