@@ -1,6 +1,9 @@
 //! Health checks (Ceph doc/rados/operations/health-checks.rst), computed from the committed map and
 //! the reports of OSDs when a client asks.
 
+mod hierarchy;
+mod pools;
+
 use crate::autoscaler;
 use crate::disk_room;
 pub use crate::fullness::{pool_available, set_full_states};
@@ -33,7 +36,8 @@ impl Severity {
     fn short(self) -> &'static str {
         match self {
             Self::Err => "ERR",
-            _ => "WRN",
+            Self::Warn => "WRN",
+            Self::Ok => "OK",
         }
     }
 }
@@ -61,9 +65,11 @@ pub fn checks(s: &Services) -> Vec<Check> {
     crate::fullness::checks(map, &mut out);
     pgs(s, map, &mut out);
     let patience = s.config.scrub_patience();
-    health_scrubs::checks(s.stats.stamp, &patience, &s.stats, &mut out);
+    health_scrubs::checks(s.stats.stamp, &patience, map, &s.stats, &mut out);
     pools(s, map, &mut out);
     pg_counts(s, map, &mut out);
+    pools::checks(s, &mut out);
+    hierarchy::checks(s, &mut out);
     out.extend(s.crashes.check());
     out.sort_by_key(|c| c.code);
     out
@@ -91,7 +97,7 @@ fn push(
 }
 
 /// Flags that an operator sets and may forget.
-const WARN_FLAGS: [(u32, &str); 13] = [
+const WARN_FLAGS: [(u32, &str); 15] = [
     (map_flags::FULL, "full"),
     (map_flags::PAUSERD, "pauserd"),
     (map_flags::PAUSEWR, "pausewr"),
@@ -104,6 +110,8 @@ const WARN_FLAGS: [(u32, &str); 13] = [
     (map_flags::NORECOVER, "norecover"),
     (map_flags::NOSCRUB, "noscrub"),
     (map_flags::NODEEP_SCRUB, "nodeep-scrub"),
+    (map_flags::NOTIERAGENT, "notieragent"),
+    (map_flags::NOSNAPTRIM, "nosnaptrim"),
     (map_flags::NOREBALANCE, "norebalance"),
 ];
 
@@ -225,14 +233,8 @@ fn osds(s: &Services, map: &OsdMap, out: &mut Vec<Check>) {
         return;
     }
     let crush = s.osd.crush();
-    let detail = down
-        .iter()
-        .map(|o| {
-            let place = crate::placement::location(crush, o.0 as i32);
-            let place: Vec<String> = place.iter().map(|(t, n)| format!("{t}={n}")).collect();
-            format!("osd.{o} ({}) is down", place.join(","))
-        })
-        .collect();
+    let line = |o: &OsdId| format!("osd.{o} ({}) is down", hierarchy::location(crush, o.0 as i32));
+    let detail = down.iter().map(line).collect();
     push(
         out,
         "OSD_DOWN",
@@ -240,22 +242,7 @@ fn osds(s: &Services, map: &OsdMap, out: &mut Vec<Check>) {
         plural(down.len() as u64, "osds down", "osds down"),
         detail,
     );
-    for (code, type_name) in [("OSD_HOST_DOWN", "host"), ("OSD_ROOT_DOWN", "root")] {
-        let mut detail = Vec::new();
-        for (name, members) in crate::placement::subtrees(crush, type_name) {
-            let members: Vec<OsdId> =
-                members.into_iter().filter(|o| map.exists(*o) && map.is_in(*o)).collect();
-            if !members.is_empty() && members.iter().all(|o| down.binary_search(o).is_ok()) {
-                detail.push(format!("{type_name} {name} ({} osds) is down", members.len()));
-            }
-        }
-        if !detail.is_empty() {
-            let n = detail.len() as u64;
-            let what = format!("{type_name}{}", if n == 1 { "" } else { "s" });
-            let summary = format!("{n} {what} ({} osds) down", down.len());
-            push(out, code, Severity::Warn, summary, detail);
-        }
-    }
+    hierarchy::subtrees_down(map, crush, &down, out);
 }
 
 /// OSDs that the summary of slow operations names.

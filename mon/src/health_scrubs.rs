@@ -1,10 +1,12 @@
 //! PGs that have not been scrubbed in time.
 
+use crate::autoscaler;
 use crate::health::{Check, Severity};
 use crate::pg_stats::PgStats;
 use crate::text::stamp;
-use std::collections::BTreeSet;
-use types::{PgId, UTime};
+use maps::OsdMap;
+use std::collections::{BTreeMap, BTreeSet};
+use types::{PgId, PoolId, UTime};
 
 /// PGs that a check names.
 const DETAIL_MAX: usize = 50;
@@ -17,27 +19,41 @@ pub struct Patience {
     pub deep: (f64, f64),
 }
 
-pub fn checks(now: UTime, patience: &Patience, stats: &PgStats, out: &mut Vec<Check>) {
+pub fn checks(
+    now: UTime,
+    patience: &Patience,
+    map: &OsdMap,
+    stats: &PgStats,
+    out: &mut Vec<Check>,
+) {
+    let of_pools = |option| -> BTreeMap<PoolId, f64> {
+        let all = map.pools.iter().map(|(id, pool)| (*id, autoscaler::number(pool, option)));
+        all.filter(|(_, interval)| *interval > 0.0).collect()
+    };
     let [light, deep] = &stats.index.scrubbed;
-    let light = late(now, patience.light, light);
+    let light = late(now, patience.light, &of_pools("scrub_max_interval"), light);
     out.extend(check("PG_NOT_SCRUBBED", "scrubbed", &light));
-    let deep = late(now, patience.deep, deep);
+    let deep = late(now, patience.deep, &of_pools("deep_scrub_interval"), deep);
     out.extend(check("PG_NOT_DEEP_SCRUBBED", "deep-scrubbed", &deep));
 }
 
-/// PGs whose last scrub is too long ago, and when it was. The oldest comes first.
+/// PGs whose last scrub is too long ago, and when it was. The oldest comes first. `of_pools` has the
+/// intervals that pools set for themselves.
 fn late(
     now: UTime,
     (interval, more): (f64, f64),
+    of_pools: &BTreeMap<PoolId, f64>,
     scrubbed: &BTreeSet<(u32, PgId)>,
 ) -> Vec<(PgId, u32)> {
-    if interval <= 0.0 || more <= 0.0 {
-        return Vec::new();
-    }
-    let oldest = f64::from(now.sec) - interval * (1.0 + more);
+    let is_late = |at: u32, interval: f64| {
+        interval > 0.0 && more > 0.0 && f64::from(at) < f64::from(now.sec) - interval * (1.0 + more)
+    };
+    let intervals = of_pools.values().copied().chain([interval]);
+    let shortest = intervals.filter(|interval| *interval > 0.0).reduce(f64::min).unwrap_or(0.0);
     scrubbed
         .iter()
-        .take_while(|(at, _)| f64::from(*at) < oldest)
+        .take_while(|(at, _)| is_late(*at, shortest))
+        .filter(|(at, pg)| is_late(*at, *of_pools.get(&pg.pool).unwrap_or(&interval)))
         .map(|(at, pg)| (*pg, *at))
         .collect()
 }
@@ -58,13 +74,16 @@ fn check(code: &'static str, what: &str, late: &[(PgId, u32)]) -> Option<Check> 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use types::PoolId;
 
     #[test]
     fn a_pg_is_late_after_its_interval_and_the_part_that_is_granted() {
         let now = UTime { sec: 1000, nsec: 0 };
         let pg = |seed| PgId { pool: PoolId(1), seed };
-        let late = |wanted| late(now, wanted, &[(849, pg(0)), (850, pg(1))].into());
+        let scrubbed = [(849, pg(0)), (850, pg(1))].into();
+        let own =
+            |interval| late(now, (100.0, 0.5), &[(PoolId(1), interval)].into(), &scrubbed).len();
+        assert_eq!([own(10.0), own(1000.0)], [2, 0]);
+        let late = |wanted| late(now, wanted, &BTreeMap::new(), &scrubbed);
         assert_eq!(late((100.0, 0.5)), [(pg(0), 849)]);
         assert_eq!(late((100.0, 0.0)), []);
         assert_eq!(late((0.0, 0.5)), []);

@@ -99,6 +99,18 @@ pub fn rule_weights(
     rule_osds(map, rule).map(share).collect()
 }
 
+/// The oldest release that understands the map's tunables and buckets.
+pub fn minimum_required_version(map: &CrushMap) -> &'static str {
+    let t = &map.tunables;
+    match () {
+        _ if t.chooseleaf_stable != 0 => "jewel",
+        _ if map.all_buckets().any(|bucket| bucket.alg() == crush::BucketAlg::Straw2) => "hammer",
+        _ if t.chooseleaf_vary_r != 0 => "firefly",
+        _ if t.chooseleaf_descend_once != 0 => "bobtail",
+        _ => "argonaut",
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -134,13 +134,6 @@ fn tunables_json(map: &CrushMap) -> Value {
     });
     let v3 = rules(map).any(|(_, r)| r.steps.iter().any(|s| s.op == Op::SetChooseLeafVaryR));
     let v5 = rules(map).any(|(_, r)| r.steps.iter().any(|s| s.op == Op::SetChooseLeafStable));
-    let minimum = match (t.chooseleaf_stable != 0, straw2, t.chooseleaf_vary_r != 0, tunables2) {
-        (true, ..) => "jewel",
-        (_, true, ..) => "hammer",
-        (_, _, true, _) => "firefly",
-        (_, _, _, true) => "bobtail",
-        _ => "argonaut",
-    };
     let flag = |b: bool| b as u8;
     json!({
         "choose_local_tries": t.choose_local_tries,
@@ -154,7 +147,7 @@ fn tunables_json(map: &CrushMap) -> Value {
         "profile": profile,
         "optimal_tunables": flag(same(Tunables::JEWEL)),
         "legacy_tunables": flag(same(Tunables::ARGONAUT)),
-        "minimum_required_version": minimum,
+        "minimum_required_version": crate::placement::minimum_required_version(map),
         "require_feature_tunables": flag(!same(Tunables::ARGONAUT)),
         "require_feature_tunables2": flag(tunables2),
         "has_v2_rules": flag(indep),

@@ -1,14 +1,16 @@
 //! Making, naming and deleting pools.
 
+use super::crush_edit::check_rule;
+use super::pool_options;
 use super::table::{Spec, cmd};
 use super::{Args, Cx, Failure, Outcome, Reply, answer, errno};
 use crate::services::Services;
-use maps::pool::PoolOption;
 use maps::{PgPool, pool_flags};
 use messenger::messages::PoolOp;
 use messenger::messages::pool::pool_op as code;
 use serde_json::{Value, json};
 use types::PoolId;
+use types::options::Kind;
 use types::time::Now;
 
 pub const COMMANDS: &[Spec] = &[
@@ -98,7 +100,14 @@ fn new_pool(s: &Services, now: Now, args: &Args) -> Result<PgPool, Failure> {
     let config = &s.config;
     let pg_num = match args.int("pg_num")? {
         Some(n) if n > 0 => n as u64,
-        _ => config.number("osd_pool_default_pg_num").max(1),
+        _ => {
+            let bound =
+                |name| Ok::<_, Failure>(args.int(name)?.filter(|n| *n > 0).map(|n| n as u64));
+            let default = config.number("osd_pool_default_pg_num");
+            default
+                .max(bound("pg_num_min")?.unwrap_or(1))
+                .min(bound("pg_num_max")?.unwrap_or(u64::MAX))
+        }
     };
     let pg_num_max = config.number("mon_max_pool_pg_num");
     if pg_num > pg_num_max {
@@ -161,22 +170,19 @@ fn new_pool(s: &Services, now: Now, args: &Args) -> Result<PgPool, Failure> {
     let mode = args.text("autoscale_mode");
     let mode =
         mode.as_deref().unwrap_or_else(|| config.value("osd_pool_default_pg_autoscale_mode"));
-    pool.pg_autoscale_mode = autoscale(mode).unwrap_or(0);
+    pool.pg_autoscale_mode = autoscale(mode)
+        .ok_or_else(|| Failure::invalid(format!("specified invalid mode {mode}")))?;
     let expected_objects = args.int("expected_num_objects")?.or(expected_objects);
     pool.expected_num_objects = expected_objects.unwrap_or(0).max(0) as u64;
     if args.flag("bulk") {
         pool.flags |= pool_flags::BULK;
     }
-    for name in ["pg_num_min", "pg_num_max", "target_size_bytes"] {
-        if let (Some(value), Some((id, _))) = (args.int(name)?, maps::pool_options::find(name)) {
-            pool.options.insert(id, PoolOption::Int(value));
+    for name in ["pg_num_min", "pg_num_max", "target_size_bytes", "target_size_ratio"] {
+        if let Some(value) = args.text(name) {
+            pool_options::set(s.osd.view(), &mut pool, name, &value)?;
         }
     }
-    if let (Some(value), Some((id, _))) =
-        (args.float("target_size_ratio")?, maps::pool_options::find("target_size_ratio"))
-    {
-        pool.options.insert(id, PoolOption::Float(value));
-    }
+    check_rule(s.osd.crush_view(), &pool)?;
     Ok(pool)
 }
 
@@ -385,8 +391,12 @@ fn set_quota(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let name = args.need("pool")?;
     let id = find(cx, &name)?;
     let (field, text) = (args.need("field")?, args.need("val")?);
-    let value = types::options::size(&text)
-        .ok_or_else(|| Failure::invalid(format!("error parsing value '{text}': not a number")))?;
+    // A size has binary units, and a number of objects decimal ones.
+    let kind = if field == "max_objects" { Kind::Uint } else { Kind::Size };
+    let value =
+        kind.normal(&text).ok().and_then(|normal| normal.parse::<u64>().ok()).ok_or_else(|| {
+            Failure::invalid(format!("error parsing value '{text}': not a number"))
+        })?;
     let next = cx.services.osd.next_epoch();
     let pool = cx.services.osd.edit().pools.get_mut(&id).expect("found above");
     match field.as_str() {

@@ -388,3 +388,28 @@ fn blocklist_entries_end_and_edits_that_cancel_make_no_epoch() {
     world.commit(at(11));
     assert!(world.osd.map().blocklist.is_empty());
 }
+
+#[test]
+fn flags_of_a_bucket_or_class_cover_its_osds_until_the_bucket_is_removed() {
+    use super::group_flags::{Transition, is_forbidden};
+    let mut w = World::new(3);
+    for (id, class, host) in [(0, "ssd", "a"), (1, "hdd", "b")] {
+        w.boot_on(at(1), id, 7000 + 10 * id as u16, class, host).unwrap();
+    }
+    w.commit(at(1));
+    let (host, hdd) = (w.osd.crush().item_id("a").unwrap(), w.osd.crush().class_id("hdd").unwrap());
+    w.osd.edit().crush_node_flags.insert(host, osd_state::NOOUT);
+    w.osd.edit().device_class_flags.insert(hdd, osd_state::NODOWN);
+    w.boot_on(at(2), 2, 7020, "ssd", "a").unwrap();
+    w.commit(at(2));
+    let covered = |transition| [0, 1, 2].map(|id| is_forbidden(&w.osd, OsdId(id), transition));
+    assert_eq!(covered(Transition::Out), [true, false, true]);
+    assert_eq!(covered(Transition::Down), [false, true, false]);
+    assert!(!w.osd.on_mark_me_down(at(3), OsdId(1), false));
+
+    for item in [0, 2, host] {
+        w.osd.edit_crush().remove_item(item, false).unwrap();
+    }
+    w.commit(at(3));
+    assert!(w.osd.map().crush_node_flags.is_empty());
+}

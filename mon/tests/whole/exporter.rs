@@ -22,7 +22,7 @@ const ABSENT: &[(&str, &str)] = &[
     ("ceph_osd_numpg_removing", "an OSD removes a PG at once"),
 ];
 
-fn world() -> World {
+pub fn world() -> World {
     let mut w = World::new(2);
     let admin = w.add_client();
     let create = r#"{"prefix":"osd pool create","pool":"a \"b\"","pg_num":2}"#;
@@ -142,7 +142,7 @@ fn the_snapshot_says_what_is_wrong_and_how_it_was_before() {
     let checks = now["health"]["checks"].as_array().unwrap();
     let slow = checks.iter().find(|check| check["code"] == "SLOW_OPS").unwrap();
     assert_eq!(slow["summary"], "3 slow ops, oldest one blocked for 31 sec, osd.0 has slow ops");
-    assert!(slow["meaning"].as_str().unwrap().starts_with("Requests wait"));
+    assert!(slow["meaning"].as_str().unwrap().starts_with("Requests have been"));
     let tree = now["osds"]["tree"].as_array().unwrap();
     let names: Vec<&str> = tree.iter().map(|node| node["name"].as_str().unwrap()).collect();
     assert_eq!(names, ["default", "h0", "osd.0", "osd.1"]);
