@@ -1,5 +1,7 @@
 //! Answers to operators, in the words of Ceph's monitor.
 
+mod reference;
+
 use crate::world::World;
 use types::errno::EINVAL;
 

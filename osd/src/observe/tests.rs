@@ -254,3 +254,23 @@ fn settings_are_set_or_the_refusal_says_why() {
     assert_eq!(ask("{\"x").status, "invalid json");
     assert_eq!(ask("nonsense").result, -22);
 }
+
+/// The monitor's tests generate docs/reference/metrics.md from the file. `UPDATE_EXPECT=1` rewrites it.
+#[test]
+fn the_list_of_metrics_is_up_to_date() {
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/testdata/metrics.txt");
+    let describe = |metric: &str| {
+        let mut lines = metric.lines();
+        let [help, kind, sample] = [(); 3].map(|()| lines.next().expect("help, type and a sample"));
+        format!("# HELP {help}\n{kind}\n{}\n", sample.rsplit_once(' ').expect("a value").0)
+    };
+    let list: String = exposition(&[part(0)]).split("# HELP ").skip(1).map(describe).collect();
+    if std::env::var_os("UPDATE_EXPECT").is_some() {
+        std::fs::write(path, &list).expect("the file is writable");
+    }
+    let stored = std::fs::read_to_string(path).unwrap_or_default();
+    assert!(
+        list == stored,
+        "{path} is out of date: run this test, then the monitor's `reference`, with UPDATE_EXPECT=1"
+    );
+}
