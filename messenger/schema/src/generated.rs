@@ -5235,6 +5235,8 @@ mod root {
             pub purged: ::core::option::Option<::planus::alloc::vec::Vec<u64>>,
             /// The field `blocked_by` in the table `PgStat`
             pub blocked_by: ::core::option::Option<::planus::alloc::vec::Vec<u32>>,
+            /// The field `large_omap_objects` in the table `PgStat`
+            pub large_omap_objects: u64,
         }
 
         #[allow(clippy::derivable_impls)]
@@ -5283,6 +5285,7 @@ mod root {
                     objects_repaired: 0,
                     purged: ::core::default::Default::default(),
                     blocked_by: ::core::default::Default::default(),
+                    large_omap_objects: 0,
                 }
             }
         }
@@ -5339,6 +5342,7 @@ mod root {
                 field_objects_repaired: impl ::planus::WriteAsDefault<u64, u64>,
                 field_purged: impl ::planus::WriteAsOptional<::planus::Offset<[u64]>>,
                 field_blocked_by: impl ::planus::WriteAsOptional<::planus::Offset<[u32]>>,
+                field_large_omap_objects: impl ::planus::WriteAsDefault<u64, u64>,
             ) -> ::planus::Offset<Self> {
                 let prepared_pool = field_pool.prepare(builder, &0);
                 let prepared_seed = field_seed.prepare(builder, &0);
@@ -5383,8 +5387,9 @@ mod root {
                 let prepared_objects_repaired = field_objects_repaired.prepare(builder, &0);
                 let prepared_purged = field_purged.prepare(builder);
                 let prepared_blocked_by = field_blocked_by.prepare(builder);
+                let prepared_large_omap_objects = field_large_omap_objects.prepare(builder, &0);
 
-                let mut table_writer: ::planus::table_writer::TableWriter<88> =
+                let mut table_writer: ::planus::table_writer::TableWriter<90> =
                     ::core::default::Default::default();
                 if prepared_pool.is_some() {
                     table_writer.write_entry::<i64>(0);
@@ -5460,6 +5465,9 @@ mod root {
                 }
                 if prepared_objects_repaired.is_some() {
                     table_writer.write_entry::<u64>(39);
+                }
+                if prepared_large_omap_objects.is_some() {
+                    table_writer.write_entry::<u64>(42);
                 }
                 if prepared_seed.is_some() {
                     table_writer.write_entry::<u32>(1);
@@ -5621,6 +5629,11 @@ mod root {
                         {
                             object_writer.write::<_, _, 8>(&prepared_objects_repaired);
                         }
+                        if let ::core::option::Option::Some(prepared_large_omap_objects) =
+                            prepared_large_omap_objects
+                        {
+                            object_writer.write::<_, _, 8>(&prepared_large_omap_objects);
+                        }
                         if let ::core::option::Option::Some(prepared_seed) = prepared_seed {
                             object_writer.write::<_, _, 4>(&prepared_seed);
                         }
@@ -5771,6 +5784,7 @@ mod root {
                     self.objects_repaired,
                     &self.purged,
                     &self.blocked_by,
+                    self.large_omap_objects,
                 )
             }
         }
@@ -10870,6 +10884,256 @@ mod root {
                 T41,
             )>
         {
+            /// Setter for the [`large_omap_objects` field](PgStat#structfield.large_omap_objects).
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn large_omap_objects<T42>(
+                self,
+                value: T42,
+            ) -> PgStatBuilder<(
+                T0,
+                T1,
+                T2,
+                T3,
+                T4,
+                T5,
+                T6,
+                T7,
+                T8,
+                T9,
+                T10,
+                T11,
+                T12,
+                T13,
+                T14,
+                T15,
+                T16,
+                T17,
+                T18,
+                T19,
+                T20,
+                T21,
+                T22,
+                T23,
+                T24,
+                T25,
+                T26,
+                T27,
+                T28,
+                T29,
+                T30,
+                T31,
+                T32,
+                T33,
+                T34,
+                T35,
+                T36,
+                T37,
+                T38,
+                T39,
+                T40,
+                T41,
+                T42,
+            )>
+            where
+                T42: ::planus::WriteAsDefault<u64, u64>,
+            {
+                let (
+                    v0,
+                    v1,
+                    v2,
+                    v3,
+                    v4,
+                    v5,
+                    v6,
+                    v7,
+                    v8,
+                    v9,
+                    v10,
+                    v11,
+                    v12,
+                    v13,
+                    v14,
+                    v15,
+                    v16,
+                    v17,
+                    v18,
+                    v19,
+                    v20,
+                    v21,
+                    v22,
+                    v23,
+                    v24,
+                    v25,
+                    v26,
+                    v27,
+                    v28,
+                    v29,
+                    v30,
+                    v31,
+                    v32,
+                    v33,
+                    v34,
+                    v35,
+                    v36,
+                    v37,
+                    v38,
+                    v39,
+                    v40,
+                    v41,
+                ) = self.0;
+                PgStatBuilder((
+                    v0, v1, v2, v3, v4, v5, v6, v7, v8, v9, v10, v11, v12, v13, v14, v15, v16, v17,
+                    v18, v19, v20, v21, v22, v23, v24, v25, v26, v27, v28, v29, v30, v31, v32, v33,
+                    v34, v35, v36, v37, v38, v39, v40, v41, value,
+                ))
+            }
+
+            /// Sets the [`large_omap_objects` field](PgStat#structfield.large_omap_objects) to the default value.
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn large_omap_objects_as_default(
+                self,
+            ) -> PgStatBuilder<(
+                T0,
+                T1,
+                T2,
+                T3,
+                T4,
+                T5,
+                T6,
+                T7,
+                T8,
+                T9,
+                T10,
+                T11,
+                T12,
+                T13,
+                T14,
+                T15,
+                T16,
+                T17,
+                T18,
+                T19,
+                T20,
+                T21,
+                T22,
+                T23,
+                T24,
+                T25,
+                T26,
+                T27,
+                T28,
+                T29,
+                T30,
+                T31,
+                T32,
+                T33,
+                T34,
+                T35,
+                T36,
+                T37,
+                T38,
+                T39,
+                T40,
+                T41,
+                ::planus::DefaultValue,
+            )> {
+                self.large_omap_objects(::planus::DefaultValue)
+            }
+        }
+
+        impl<
+            T0,
+            T1,
+            T2,
+            T3,
+            T4,
+            T5,
+            T6,
+            T7,
+            T8,
+            T9,
+            T10,
+            T11,
+            T12,
+            T13,
+            T14,
+            T15,
+            T16,
+            T17,
+            T18,
+            T19,
+            T20,
+            T21,
+            T22,
+            T23,
+            T24,
+            T25,
+            T26,
+            T27,
+            T28,
+            T29,
+            T30,
+            T31,
+            T32,
+            T33,
+            T34,
+            T35,
+            T36,
+            T37,
+            T38,
+            T39,
+            T40,
+            T41,
+            T42,
+        >
+            PgStatBuilder<(
+                T0,
+                T1,
+                T2,
+                T3,
+                T4,
+                T5,
+                T6,
+                T7,
+                T8,
+                T9,
+                T10,
+                T11,
+                T12,
+                T13,
+                T14,
+                T15,
+                T16,
+                T17,
+                T18,
+                T19,
+                T20,
+                T21,
+                T22,
+                T23,
+                T24,
+                T25,
+                T26,
+                T27,
+                T28,
+                T29,
+                T30,
+                T31,
+                T32,
+                T33,
+                T34,
+                T35,
+                T36,
+                T37,
+                T38,
+                T39,
+                T40,
+                T41,
+                T42,
+            )>
+        {
             /// Finish writing the builder to get an [Offset](::planus::Offset) to a serialized [PgStat].
             #[inline]
             pub fn finish(self, builder: &mut ::planus::Builder) -> ::planus::Offset<PgStat>
@@ -10923,6 +11187,7 @@ mod root {
             T39: ::planus::WriteAsDefault<u64, u64>,
             T40: ::planus::WriteAsOptional<::planus::Offset<[u64]>>,
             T41: ::planus::WriteAsOptional<::planus::Offset<[u32]>>,
+            T42: ::planus::WriteAsDefault<u64, u64>,
         > ::planus::WriteAs<::planus::Offset<PgStat>>
             for PgStatBuilder<(
                 T0,
@@ -10967,6 +11232,7 @@ mod root {
                 T39,
                 T40,
                 T41,
+                T42,
             )>
         {
             type Prepared = ::planus::Offset<PgStat>;
@@ -11020,6 +11286,7 @@ mod root {
             T39: ::planus::WriteAsDefault<u64, u64>,
             T40: ::planus::WriteAsOptional<::planus::Offset<[u64]>>,
             T41: ::planus::WriteAsOptional<::planus::Offset<[u32]>>,
+            T42: ::planus::WriteAsDefault<u64, u64>,
         > ::planus::WriteAsOptional<::planus::Offset<PgStat>>
             for PgStatBuilder<(
                 T0,
@@ -11064,6 +11331,7 @@ mod root {
                 T39,
                 T40,
                 T41,
+                T42,
             )>
         {
             type Prepared = ::planus::Offset<PgStat>;
@@ -11120,6 +11388,7 @@ mod root {
             T39: ::planus::WriteAsDefault<u64, u64>,
             T40: ::planus::WriteAsOptional<::planus::Offset<[u64]>>,
             T41: ::planus::WriteAsOptional<::planus::Offset<[u32]>>,
+            T42: ::planus::WriteAsDefault<u64, u64>,
         > ::planus::WriteAsOffset<PgStat>
             for PgStatBuilder<(
                 T0,
@@ -11164,6 +11433,7 @@ mod root {
                 T39,
                 T40,
                 T41,
+                T42,
             )>
         {
             #[inline]
@@ -11211,11 +11481,12 @@ mod root {
                     v39,
                     v40,
                     v41,
+                    v42,
                 ) = &self.0;
                 PgStat::create(
                     builder, v0, v1, v2, v3, v4, v5, v6, v7, v8, v9, v10, v11, v12, v13, v14, v15,
                     v16, v17, v18, v19, v20, v21, v22, v23, v24, v25, v26, v27, v28, v29, v30, v31,
-                    v32, v33, v34, v35, v36, v37, v38, v39, v40, v41,
+                    v32, v33, v34, v35, v36, v37, v38, v39, v40, v41, v42,
                 )
             }
         }
@@ -11532,6 +11803,14 @@ mod root {
             ) -> ::planus::Result<::core::option::Option<::planus::Vector<'a, u32>>> {
                 self.0.access(41, "PgStat", "blocked_by")
             }
+
+            /// Getter for the [`large_omap_objects` field](PgStat#structfield.large_omap_objects).
+            #[inline]
+            pub fn large_omap_objects(&self) -> ::planus::Result<u64> {
+                ::core::result::Result::Ok(
+                    self.0.access(42, "PgStat", "large_omap_objects")?.unwrap_or(0),
+                )
+            }
         }
 
         impl<'a> ::core::fmt::Debug for PgStatRef<'a> {
@@ -11589,6 +11868,7 @@ mod root {
                 {
                     f.field("blocked_by", &field_blocked_by);
                 }
+                f.field("large_omap_objects", &self.large_omap_objects());
                 f.finish()
             }
         }
@@ -11681,6 +11961,9 @@ mod root {
                     } else {
                         ::core::option::Option::None
                     },
+                    large_omap_objects: ::core::convert::TryInto::try_into(
+                        value.large_omap_objects()?,
+                    )?,
                 })
             }
         }
@@ -11754,7 +12037,7 @@ mod root {
         /// The table `MarkDown` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MarkDown` in the file `messenger/schema/kermes.fbs:156`
+        /// * Table `MarkDown` in the file `messenger/schema/kermes.fbs:158`
         #[derive(
             Clone,
             Debug,
@@ -12136,7 +12419,7 @@ mod root {
         /// The table `MarkDownAck` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MarkDownAck` in the file `messenger/schema/kermes.fbs:163`
+        /// * Table `MarkDownAck` in the file `messenger/schema/kermes.fbs:165`
         #[derive(
             Clone,
             Debug,
@@ -12434,7 +12717,7 @@ mod root {
         /// The table `AliveRequest` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `AliveRequest` in the file `messenger/schema/kermes.fbs:164`
+        /// * Table `AliveRequest` in the file `messenger/schema/kermes.fbs:166`
         #[derive(
             Clone,
             Debug,
@@ -12783,7 +13066,7 @@ mod root {
         /// The table `PgTemp` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgTemp` in the file `messenger/schema/kermes.fbs:166`
+        /// * Table `PgTemp` in the file `messenger/schema/kermes.fbs:168`
         #[derive(
             Clone,
             Debug,
@@ -13140,7 +13423,7 @@ mod root {
         /// The table `PgTempEntry` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgTempEntry` in the file `messenger/schema/kermes.fbs:167`
+        /// * Table `PgTempEntry` in the file `messenger/schema/kermes.fbs:169`
         #[derive(
             Clone,
             Debug,
@@ -13493,7 +13776,7 @@ mod root {
         /// The table `ScrubOrder` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `ScrubOrder` in the file `messenger/schema/kermes.fbs:170`
+        /// * Table `ScrubOrder` in the file `messenger/schema/kermes.fbs:172`
         #[derive(
             Clone,
             Debug,
@@ -13855,7 +14138,7 @@ mod root {
         /// The table `ScrubPg` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `ScrubPg` in the file `messenger/schema/kermes.fbs:171`
+        /// * Table `ScrubPg` in the file `messenger/schema/kermes.fbs:173`
         #[derive(
             Clone,
             Debug,
@@ -14148,7 +14431,7 @@ mod root {
         /// The table `ForceOrder` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `ForceOrder` in the file `messenger/schema/kermes.fbs:174`
+        /// * Table `ForceOrder` in the file `messenger/schema/kermes.fbs:176`
         #[derive(
             Clone,
             Debug,
@@ -14512,7 +14795,7 @@ mod root {
         /// The table `RotatingKeysRequest` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `RotatingKeysRequest` in the file `messenger/schema/kermes.fbs:176`
+        /// * Table `RotatingKeysRequest` in the file `messenger/schema/kermes.fbs:178`
         #[derive(
             Clone,
             Debug,
@@ -14794,7 +15077,7 @@ mod root {
         /// The table `RotatingKeysReply` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `RotatingKeysReply` in the file `messenger/schema/kermes.fbs:177`
+        /// * Table `RotatingKeysReply` in the file `messenger/schema/kermes.fbs:179`
         #[derive(
             Clone,
             Debug,
@@ -15133,7 +15416,7 @@ mod root {
         /// The table `RotatingKey` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `RotatingKey` in the file `messenger/schema/kermes.fbs:178`
+        /// * Table `RotatingKey` in the file `messenger/schema/kermes.fbs:180`
         #[derive(
             Clone,
             Debug,
@@ -15592,7 +15875,7 @@ mod root {
         /// The table `Heartbeat` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `Heartbeat` in the file `messenger/schema/kermes.fbs:191`
+        /// * Table `Heartbeat` in the file `messenger/schema/kermes.fbs:193`
         #[derive(
             Clone,
             Debug,
@@ -15937,7 +16220,7 @@ mod root {
         /// The table `OsdCores` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `OsdCores` in the file `messenger/schema/kermes.fbs:199`
+        /// * Table `OsdCores` in the file `messenger/schema/kermes.fbs:201`
         #[derive(
             Clone,
             Debug,
@@ -16253,7 +16536,7 @@ mod root {
         /// The struct `PgHead` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Struct `PgHead` in the file `messenger/schema/kermes.fbs:206`
+        /// * Struct `PgHead` in the file `messenger/schema/kermes.fbs:208`
         #[derive(
             Copy,
             Clone,
@@ -16476,7 +16759,7 @@ mod root {
         /// The struct `Version` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Struct `Version` in the file `messenger/schema/kermes.fbs:212`
+        /// * Struct `Version` in the file `messenger/schema/kermes.fbs:214`
         #[derive(
             Copy,
             Clone,
@@ -16681,7 +16964,7 @@ mod root {
         /// The enum `CopyState` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Enum `CopyState` in the file `messenger/schema/kermes.fbs:215`
+        /// * Enum `CopyState` in the file `messenger/schema/kermes.fbs:217`
         #[derive(
             Copy,
             Clone,
@@ -16854,7 +17137,7 @@ mod root {
         /// The table `CopyInfo` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `CopyInfo` in the file `messenger/schema/kermes.fbs:217`
+        /// * Table `CopyInfo` in the file `messenger/schema/kermes.fbs:219`
         #[derive(
             Clone,
             Debug,
@@ -17341,7 +17624,7 @@ mod root {
         /// The table `PastInterval` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PastInterval` in the file `messenger/schema/kermes.fbs:227`
+        /// * Table `PastInterval` in the file `messenger/schema/kermes.fbs:229`
         #[derive(
             Clone,
             Debug,
@@ -17740,7 +18023,7 @@ mod root {
         /// The table `Blob` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `Blob` in the file `messenger/schema/kermes.fbs:230`
+        /// * Table `Blob` in the file `messenger/schema/kermes.fbs:232`
         #[derive(
             Clone,
             Debug,
@@ -17995,7 +18278,7 @@ mod root {
         /// The table `Pair` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `Pair` in the file `messenger/schema/kermes.fbs:231`
+        /// * Table `Pair` in the file `messenger/schema/kermes.fbs:233`
         #[derive(
             Clone,
             Debug,
@@ -18301,7 +18584,7 @@ mod root {
         /// The table `PgRequest` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgRequest` in the file `messenger/schema/kermes.fbs:234`
+        /// * Table `PgRequest` in the file `messenger/schema/kermes.fbs:236`
         #[derive(
             Clone,
             Debug,
@@ -18549,7 +18832,7 @@ mod root {
         /// The table `PgWhole` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgWhole` in the file `messenger/schema/kermes.fbs:236`
+        /// * Table `PgWhole` in the file `messenger/schema/kermes.fbs:238`
         #[derive(
             Clone,
             Debug,
@@ -18831,7 +19114,7 @@ mod root {
         /// The table `PgObject` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgObject` in the file `messenger/schema/kermes.fbs:238`
+        /// * Table `PgObject` in the file `messenger/schema/kermes.fbs:240`
         #[derive(
             Clone,
             Debug,
@@ -19260,7 +19543,7 @@ mod root {
         /// The table `PgInfo` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgInfo` in the file `messenger/schema/kermes.fbs:249`
+        /// * Table `PgInfo` in the file `messenger/schema/kermes.fbs:251`
         #[derive(
             Clone,
             Debug,
@@ -19559,7 +19842,7 @@ mod root {
         /// The table `PgLog` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgLog` in the file `messenger/schema/kermes.fbs:250`
+        /// * Table `PgLog` in the file `messenger/schema/kermes.fbs:252`
         #[derive(
             Clone,
             Debug,
@@ -19949,7 +20232,7 @@ mod root {
         /// The table `PgPrepare` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgPrepare` in the file `messenger/schema/kermes.fbs:257`
+        /// * Table `PgPrepare` in the file `messenger/schema/kermes.fbs:259`
         #[derive(
             Clone,
             Debug,
@@ -20341,7 +20624,7 @@ mod root {
         /// The table `PgPush` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgPush` in the file `messenger/schema/kermes.fbs:259`
+        /// * Table `PgPush` in the file `messenger/schema/kermes.fbs:261`
         #[derive(
             Clone,
             Debug,
@@ -21695,7 +21978,7 @@ mod root {
         /// The table `Beginning` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `Beginning` in the file `messenger/schema/kermes.fbs:290`
+        /// * Table `Beginning` in the file `messenger/schema/kermes.fbs:292`
         #[derive(
             Clone,
             Debug,
@@ -22054,7 +22337,7 @@ mod root {
         /// The table `PgListed` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgListed` in the file `messenger/schema/kermes.fbs:291`
+        /// * Table `PgListed` in the file `messenger/schema/kermes.fbs:293`
         #[derive(
             Clone,
             Debug,
@@ -22444,7 +22727,7 @@ mod root {
         /// The table `PgActivate` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgActivate` in the file `messenger/schema/kermes.fbs:292`
+        /// * Table `PgActivate` in the file `messenger/schema/kermes.fbs:294`
         #[derive(
             Clone,
             Debug,
@@ -22827,7 +23110,7 @@ mod root {
         /// The table `PgLook` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgLook` in the file `messenger/schema/kermes.fbs:296`
+        /// * Table `PgLook` in the file `messenger/schema/kermes.fbs:298`
         #[derive(
             Clone,
             Debug,
@@ -23394,7 +23677,7 @@ mod root {
         /// The table `PgSeen` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgSeen` in the file `messenger/schema/kermes.fbs:308`
+        /// * Table `PgSeen` in the file `messenger/schema/kermes.fbs:310`
         #[derive(
             Clone,
             Debug,
@@ -23836,7 +24119,7 @@ mod root {
         /// The table `SeenObject` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `SeenObject` in the file `messenger/schema/kermes.fbs:309`
+        /// * Table `SeenObject` in the file `messenger/schema/kermes.fbs:311`
         #[derive(
             Clone,
             Debug,
@@ -24382,7 +24665,7 @@ mod root {
         /// The table `PgScrubbed` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgScrubbed` in the file `messenger/schema/kermes.fbs:321`
+        /// * Table `PgScrubbed` in the file `messenger/schema/kermes.fbs:323`
         #[derive(
             Clone,
             Debug,
@@ -24679,7 +24962,7 @@ mod root {
         /// The table `MonBallot` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonBallot` in the file `messenger/schema/kermes.fbs:330`
+        /// * Table `MonBallot` in the file `messenger/schema/kermes.fbs:332`
         #[derive(
             Clone,
             Debug,
@@ -25024,7 +25307,7 @@ mod root {
         /// The table `MonLog` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonLog` in the file `messenger/schema/kermes.fbs:333`
+        /// * Table `MonLog` in the file `messenger/schema/kermes.fbs:335`
         #[derive(
             Clone,
             Debug,
@@ -26138,7 +26421,7 @@ mod root {
         /// The table `MonStanding` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonStanding` in the file `messenger/schema/kermes.fbs:356`
+        /// * Table `MonStanding` in the file `messenger/schema/kermes.fbs:358`
         #[derive(
             Clone,
             Debug,
@@ -26846,7 +27129,7 @@ mod root {
         /// The table `MonStateRequest` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonStateRequest` in the file `messenger/schema/kermes.fbs:358`
+        /// * Table `MonStateRequest` in the file `messenger/schema/kermes.fbs:360`
         #[derive(
             Clone,
             Debug,
@@ -27123,7 +27406,7 @@ mod root {
         /// The table `MonState` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonState` in the file `messenger/schema/kermes.fbs:360`
+        /// * Table `MonState` in the file `messenger/schema/kermes.fbs:362`
         #[derive(
             Clone,
             Debug,
@@ -27562,7 +27845,7 @@ mod root {
         /// The table `MonWish` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonWish` in the file `messenger/schema/kermes.fbs:362`
+        /// * Table `MonWish` in the file `messenger/schema/kermes.fbs:364`
         #[derive(
             Clone,
             Debug,
@@ -27961,7 +28244,7 @@ mod root {
         /// The table `MonCaller` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonCaller` in the file `messenger/schema/kermes.fbs:365`
+        /// * Table `MonCaller` in the file `messenger/schema/kermes.fbs:367`
         #[derive(
             Clone,
             Debug,
@@ -28909,7 +29192,7 @@ mod root {
         /// The table `MonForward` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonForward` in the file `messenger/schema/kermes.fbs:382`
+        /// * Table `MonForward` in the file `messenger/schema/kermes.fbs:384`
         #[derive(
             Clone,
             Debug,
@@ -29587,7 +29870,7 @@ mod root {
         /// The table `MonForwarded` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonForwarded` in the file `messenger/schema/kermes.fbs:397`
+        /// * Table `MonForwarded` in the file `messenger/schema/kermes.fbs:399`
         #[derive(
             Clone,
             Debug,

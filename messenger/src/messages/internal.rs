@@ -524,6 +524,7 @@ fn pg_stat_to_table(p: &PgStat) -> schema::PgStat {
         deep_scrubbed_epoch: p.scrubbed.deep.0.epoch,
         deep_scrubbed_sec: p.scrubbed.deep.1,
         deep_scrub_errors: s.num_deep_scrub_errors as u64,
+        large_omap_objects: s.num_large_omap_objects as u64,
         objects_repaired: s.num_objects_repaired as u64,
         blocked_by: numbers(&p.blocked_by).filter(|osds| !osds.is_empty()),
         purged: Some(p.purged.ranges().flat_map(|(first, count)| [first, count]).collect()),
@@ -573,6 +574,7 @@ fn pg_stat_from_table(t: schema::PgStat) -> PgStat {
             num_scrub_errors: t.scrub_errors as i64,
             num_shallow_scrub_errors: t.scrub_errors.saturating_sub(t.deep_scrub_errors) as i64,
             num_deep_scrub_errors: t.deep_scrub_errors as i64,
+            num_large_omap_objects: t.large_omap_objects as i64,
             num_objects_repaired: t.objects_repaired as i64,
             ..ObjectStatSum::default()
         },
