@@ -53,16 +53,18 @@ pub fn service_and_module(spec: &Spec) -> Option<(&'static str, &'static str)> {
 
 /// The pool and namespace that a command about images works on; both are empty for all pools.
 pub fn rbd_target(args: &Args) -> Option<BTreeMap<String, String>> {
-    if !args.prefix().starts_with("rbd perf") && !args.prefix().starts_with("rbd task add") {
-        return None;
-    }
     // The argument is chosen by the command, so that a second one cannot stand in for it.
-    let place = match args.prefix().starts_with("rbd perf") {
-        true => args.text("pool_spec").unwrap_or_default(),
-        false => {
+    let place = match args.prefix() {
+        words if words.starts_with("rbd perf") => args.text("pool_spec").unwrap_or_default(),
+        words if words.starts_with("rbd trash purge schedule") => {
+            let level = args.text("level_spec").unwrap_or_default();
+            level.strip_suffix('/').unwrap_or(&level).to_owned()
+        }
+        words if words.starts_with("rbd task add") => {
             let image = args.text("image_spec").or_else(|| args.text("image_id_spec"))?;
             image.rsplit_once('/').map_or("rbd", |(place, _)| place).to_owned()
         }
+        _ => return None,
     };
     let (pool, namespace) = place.split_once('/').unwrap_or((&place, ""));
     Some([("pool".into(), pool.into()), ("namespace".into(), namespace.into())].into())

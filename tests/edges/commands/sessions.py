@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """Commands whose effect shows in a live session: of an OSD, or of a client."""
 
+import errno
 import json
 import socket
 import time
@@ -81,7 +82,17 @@ def flush_pg_stats_names_a_report_that_arrives(cluster):
     wait_until(lambda: query(cluster, "osd last-stat-seq", id=1)["seq"] >= sequence, "the report has arrived")
 
 
+def a_key_for_one_pool_schedules_purges_of_that_pool_only(cluster):
+    caps = ["mon", "profile rbd", "mgr", "profile rbd pool=rbd"]
+    key = query(cluster, "auth get-or-create", entity="client.tenant", caps=caps)[0]["key"]
+    with rados.Rados(conffile="", name="client.tenant", conf={"key": key}) as tenant:
+        for level, expected in [("rbd/", 0), ("", -errno.EACCES)]:
+            add = {"prefix": "rbd trash purge schedule add", "level_spec": level, "interval": "1d"}
+            assert tenant.mgr_command(json.dumps(add), b"")[0] == expected, level
+
+
 with rados.Rados(conffile="") as admin:
+    a_key_for_one_pool_schedules_purges_of_that_pool_only(admin)
     a_client_gets_the_options_of_its_parents_and_its_host(admin)
     a_session_follows_the_log_at_its_last_level(admin)
     setcrushmap_always_makes_the_version_that_it_reports(admin)
