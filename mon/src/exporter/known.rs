@@ -21,6 +21,8 @@ pub const KNOWN: &[Known] = &[
         "A deep scrub found objects with very many omap keys, which are slow to recover. The OSD's log names them. Shard or trim them, then deep-scrub their PGs."),
     known("MANY_OBJECTS_PER_PG", Warn,
         "A pool has far more objects per PG than the cluster's average. Raise its `pg_num`, or set its `pg_autoscale_mode` to `on`."),
+    known("MON_CATCHING_UP", Err,
+        "The monitor's store may be older than the cluster, so it is fetching newer maps from the OSDs. Start the OSDs that are down. Ceph has no such check."),
     known("MON_CLOCK_SKEW", Warn,
         "The monitors' clocks differ, so tickets may expire early or late. Synchronise the hosts with NTP."),
     known("MON_DISK_BIG", Warn,
