@@ -1,6 +1,6 @@
 """Restricted keys, the blocklist, the audit log and stored secrets, through Debian's librados.
 
-The expected results are those of Ceph 16.2.15.
+The expected results are those of Ceph 16.2.15, except that Ceph lists an expired blocklist entry for longer.
 """
 
 import base64
