@@ -71,6 +71,7 @@ pub fn checks(s: &Services) -> Vec<Check> {
     pools::checks(s, &mut out);
     hierarchy::checks(s, &mut out);
     out.extend(s.crashes.check());
+    out.extend(s.catch_up.check(map));
     out.sort_by_key(|c| c.code);
     out
 }
