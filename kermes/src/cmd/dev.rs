@@ -40,15 +40,15 @@ pub struct DevArgs {
 
 #[derive(Debug, Subcommand)]
 enum DevCommand {
-    /// Start a cluster in a folder, making it first if it is not there.
+    /// Start a cluster in a directory, creating it first if it does not exist.
     ///
-    /// Run it again on the same folder to start what is not running: data stay. Waits until every
+    /// Run it again on the same directory to start stopped daemons; data are kept. Waits until every
     /// placement group is active+clean, then prints how to use the cluster with ceph and rados. A new
     /// cluster that does not come up, or is interrupted, leaves no daemon behind.
     Up(UpArgs),
-    /// Stop the cluster of a folder.
+    /// Stop the cluster in a directory.
     Down(DownArgs),
-    /// Say which daemons of a folder run.
+    /// Show which daemons of a cluster are running.
     Status(DirArgs),
 }
 
@@ -60,7 +60,7 @@ pub enum Auth {
 
 #[derive(Debug, Args)]
 pub struct UpArgs {
-    /// Folder of the cluster.
+    /// Directory of the cluster.
     #[arg(long, value_name = "DIR")]
     pub dir: PathBuf,
     /// Monitors of a new cluster. Three go on when one dies, five when two do.
@@ -122,7 +122,7 @@ pub struct UpArgs {
 pub struct DownArgs {
     #[arg(long, value_name = "DIR")]
     pub dir: PathBuf,
-    /// Remove the folder and every byte in it.
+    /// Remove the directory and all data in it.
     #[arg(long)]
     pub wipe: bool,
 }

@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 /// `fpath+=~/.local/share/zsh/vendor-completions` before `compinit` in .zshrc.
 #[derive(Debug, Args)]
 pub struct HelpFilesArgs {
-    /// Folder in which programs look for them: /usr/local/share for all users.
+    /// Directory in which programs look for them: /usr/local/share for all users.
     #[arg(value_name = "DIR")]
     folder: PathBuf,
 }

@@ -52,7 +52,7 @@ enum MonCommand {
     /// It copies what the monitors keep. Start the monitor then: it joins the quorum by itself. The
     /// configuration has to name monitors that run, and a client that may do everything.
     Join(JoinArgs),
-    /// Make a monitor the only one, when most of the others are lost for good.
+    /// Make a monitor the only one, when most of the others are permanently lost.
     ///
     /// Never while another monitor of the cluster runs or may come back: they would be two clusters with
     /// the same data. The others can join again with new stores.
@@ -66,7 +66,7 @@ enum MonCommand {
 
 #[derive(Debug, Args)]
 pub struct MkfsArgs {
-    /// Folder for the store; made if it is not there.
+    /// Directory for the store; created if it does not exist.
     #[arg(long, value_name = "DIR")]
     pub data: PathBuf,
     /// Name of the monitor: a of mon.a.
@@ -88,7 +88,7 @@ pub struct MkfsArgs {
 
 #[derive(Debug, Args)]
 pub struct JoinArgs {
-    /// Folder for the store; made if it is not there.
+    /// Directory for the store; created if it does not exist.
     #[arg(long, value_name = "DIR")]
     pub data: PathBuf,
     /// Name of the monitor: b of mon.b.
@@ -108,7 +108,7 @@ pub struct JoinArgs {
 
 #[derive(Debug, Args)]
 pub struct AloneArgs {
-    /// Folder of the monitor, which does not run.
+    /// Directory of the monitor, which must be stopped.
     #[arg(long, value_name = "DIR")]
     pub data: PathBuf,
     /// Name of the monitor.
@@ -121,7 +121,7 @@ pub struct AloneArgs {
 
 #[derive(Debug, Args)]
 pub struct RunArgs {
-    /// Folder that `kermes mon mkfs` has made.
+    /// Directory that `kermes mon mkfs` has created.
     #[arg(long, value_name = "DIR", required = true)]
     pub data: Option<PathBuf>,
     /// Name of the monitor.

@@ -13,7 +13,7 @@ use types::{EntityAddrVec, OsdId};
 
 #[derive(Debug, Args)]
 pub struct RebuildArgs {
-    /// Folder for the store; made if it is not there.
+    /// Directory for the store; created if it does not exist.
     #[arg(long, value_name = "DIR")]
     pub data: PathBuf,
     /// Name of the monitor: a of mon.a.

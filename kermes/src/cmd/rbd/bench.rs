@@ -44,7 +44,7 @@ pub struct BenchArgs {
     /// Bytes of one read or write
     #[arg(long, default_value = "4K", value_parser = parse_bytes)]
     io_size: u64,
-    /// Reads and writes under way
+    /// Queue depth: reads and writes in flight
     #[arg(long, default_value_t = 16)]
     io_threads: u64,
     /// Bytes of all reads and writes

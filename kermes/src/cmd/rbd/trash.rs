@@ -37,7 +37,7 @@ pub enum TrashCommand {
         #[arg(value_name = "ID")]
         image_id: String,
     },
-    /// Remove an image of the trash for good
+    /// Permanently remove an image from the trash
     #[command(visible_alias = "remove")]
     Rm {
         /// [POOL/[NAMESPACE/]]ID, as `trash ls` shows it

@@ -103,7 +103,7 @@ enum StoreCommand {
     ///
     /// The whole file is verified before anything is written: a damaged or cut one changes nothing. A
     /// placement group becomes known to the store with the last transaction; of an import that is cut
-    /// short no OSD sees anything, and --force begins anew.
+    /// short no OSD sees anything, and --force starts again.
     ///
     /// Exit codes: 0 imported; 1 imported, and the file says that something was lost before; 2 not
     /// imported.
