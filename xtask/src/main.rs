@@ -9,6 +9,7 @@ mod links;
 mod mutants;
 mod suite;
 mod tidy;
+mod wording;
 
 use clap::{Args, Parser};
 use std::ffi::OsString;
@@ -40,7 +41,7 @@ enum Xtask {
     RdmaTwoVms(Forwarded),
     /// Build a Debian package with the profile `dist`, and print its path.
     Package(Forwarded),
-    /// Check dependency direction, file lengths, leftovers and links.
+    /// Check dependency direction, file lengths, leftovers, links and wording.
     Tidy,
     /// Generate the FlatBuffers code of our own messages from messenger/schema.
     Codegen,

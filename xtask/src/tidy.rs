@@ -45,6 +45,9 @@ pub fn tidy() -> anyhow::Result<()> {
     let mut citing = tracked("*.md")?;
     citing.extend(tracked("*.rs")?);
     crate::links::check(&citing, &mut findings)?;
+    for file in tracked("*.md")?.into_iter().chain(tracked("kermes/src/*.rs")?) {
+        crate::wording::check(&file, &std::fs::read_to_string(&file)?, &mut findings);
+    }
     for finding in &findings {
         eprintln!("{finding}");
     }
