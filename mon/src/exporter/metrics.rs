@@ -47,7 +47,7 @@ fn health_metrics(s: &Services, out: &mut Exposition) {
         detail.add(&[("name", code), ("severity", severity.name())], value);
     }
     let slow = checks.iter().find(|check| check.code == "SLOW_OPS").map_or(0, |check| check.count);
-    let help = "Requests that have been under way for too long.";
+    let help = "Requests that have been in flight for too long.";
     out.single("ceph_healthcheck_slow_ops", "gauge", help, slow as f64);
 }
 
@@ -193,7 +193,7 @@ fn osds(s: &Services, out: &mut Exposition) {
     each("ceph_osd_recovery_bytes", "counter", "The data of those.", &recovered);
     let slow =
         |osd| if map.is_up(osd) { reported(osd).map_or(0, |stat| stat.slow.count) } else { 0 };
-    let help = "Requests that have been under way for too long, by daemon.";
+    let help = "Requests that have been in flight for too long, by daemon.";
     let mut daemons = out.metric("ceph_daemon_health_metrics", "gauge", help);
     for (osd, daemon) in &known {
         daemons.add(&[("type", "SLOW_OPS"), ("ceph_daemon", daemon)], slow(*osd).into());

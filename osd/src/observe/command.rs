@@ -105,7 +105,7 @@ const TABLE: &[Row] = &[
     ("config set", "var val*", Command::ConfigSet, "set an option until the daemon ends"),
     ("config show", "", Command::ConfigShow, "every option and its value"),
     ("config unset", "var", Command::ConfigUnset, "take back what config set has set"),
-    ("dump_blocked_ops", FILTER, Command::BlockedOps, "ops under way for too long"),
+    ("dump_blocked_ops", FILTER, Command::BlockedOps, "ops in flight for too long"),
     ("dump_historic_ops", FILTER, Command::HistoricOps, "the slowest ops of the last while"),
     (
         "dump_historic_ops_by_duration",
@@ -114,7 +114,7 @@ const TABLE: &[Row] = &[
         "the slowest ops of the last while, the slowest first",
     ),
     ("dump_historic_slow_ops", FILTER, Command::SlowOps, "the last ops slower than a threshold"),
-    ("dump_ops_in_flight", FILTER, Command::Ops, "ops under way"),
+    ("dump_ops_in_flight", FILTER, Command::Ops, "ops in flight"),
     (
         "flush_pg_stats",
         "",
@@ -133,7 +133,7 @@ const TABLE: &[Row] = &[
         "give up the unfound objects of a PG: revert or delete",
     ),
     ("metrics", "", Command::Metrics, "counters and stages in Prometheus's text format"),
-    ("ops", FILTER, Command::Ops, "ops under way"),
+    ("ops", FILTER, Command::Ops, "ops in flight"),
     ("perf dump", LOGGER, Command::PerfDump, "values of the counters"),
     (
         "perf histogram dump",

@@ -165,7 +165,7 @@ impl Shard {
             progress.copying.truncate(2);
             format!(
                 "pg {id} {state:?} {mapping:?}\n    {own:?}\n    {copying} copied: {progress:?}\n    \
-                 writes under way: {:?}",
+                 writes in flight: {:?}",
                 pg.waits_for(),
             )
         };
