@@ -21,6 +21,8 @@ use tokio::signal::unix::{SignalKind, signal};
 
 /// Time after the loss of the image in which clients hear of their errors.
 const LAST_ANSWERS: Duration = Duration::from_secs(1);
+/// How long a server that is ending waits for the cluster to take back its lock and its watch.
+const CLOSE_LIMIT: Duration = Duration::from_secs(30);
 
 /// Serve an image as a block device, until SIGINT or SIGTERM
 ///
@@ -121,8 +123,11 @@ pub async fn serve(
         (Some(at), None) => first_of(accept(at, &export), end).await,
         (None, None) => ublk::serve(args.queues.unwrap_or(ublk::QUEUES), &export, end).await,
     };
-    disk.close().await;
-    result
+    // Every acknowledged write is durable, so an unreachable cluster must not keep the process alive.
+    let is_closed = tokio::time::timeout(CLOSE_LIMIT, disk.close()).await.is_ok();
+    result?;
+    ensure!(is_closed, "{} was not closed; its lock is free once its watch expires", export.name);
+    Ok(())
 }
 
 async fn first_of<T>(one: impl Future<Output = T>, other: impl Future<Output = T>) -> T {
