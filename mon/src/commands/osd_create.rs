@@ -172,8 +172,12 @@ impl Secrets {
         };
         let (cephx, lockbox) = (key("cephx_secret")?, key("cephx_lockbox_secret")?);
         let passphrase = fields.remove("dmcrypt_key").flatten();
-        // An OSD reports its class when it boots.
-        if let Some(name) = fields.keys().find(|name| *name != "crush_device_class") {
+        if let Some(class) = fields.remove("crush_device_class").flatten() {
+            return Err(Failure::invalid(format!(
+                "crush_device_class '{class}' is not taken here; use `osd crush set-device-class`"
+            )));
+        }
+        if let Some(name) = fields.keys().next() {
             return Err(Failure::invalid(format!("unknown field '{name}' in the input")));
         }
         match (cephx, lockbox, passphrase) {

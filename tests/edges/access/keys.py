@@ -155,6 +155,7 @@ def osd_new_stores_every_secret_or_refuses():
 
     for missing in given:
         assert new({k: v for k, v in given.items() if k != missing})[0] == -errno.EINVAL, missing
+    assert new({**given, "crush_device_class": "ssd"})[0] == -errno.EINVAL
     code, number, _ = new(given)
     assert code == 0 and new(given)[:2] == (0, number)
     for other in given:
