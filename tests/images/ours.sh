@@ -228,9 +228,7 @@ rm -f exported
 k create --size 16M own && fill own && k snap create own@base && k snap protect own@base && k clone own@base cloned
 for image in cloned own; do
     fill $image 256K && k snap create $image@one && k image-meta set $image owner me
-    # Only rbd shrinks a clone whose snapshots show its parent.
-    [ $image = own ] && by=k || by=r
-    $by resize --no-progress --allow-shrink --size 5M $image && k resize --size 24M $image && k snap create $image@two
+    k resize --no-progress --allow-shrink --size 5M $image && k resize --size 24M $image && k snap create $image@two
     verdict $? "$image shrinks and grows"
     fill $image 256K
     check "kermes: deep cp $image" k deep cp $image deep
