@@ -4,7 +4,7 @@
 //! found afterwards. A step that leaves a process or a temporary file behind fails, and both are removed.
 
 use super::TestArgs;
-use super::steps::{Load, Step, Suite};
+use super::steps::{Step, Suite};
 use anyhow::{Context, bail, ensure};
 use std::ffi::OsStr;
 use std::fs::File;
@@ -79,10 +79,7 @@ impl<'a> Job<'a> {
 
     /// Returns a command that belongs to this step and writes to its log.
     pub fn command(&self, program: impl AsRef<OsStr>) -> anyhow::Result<Command> {
-        // Daemons have heartbeats to answer, so work that only computes yields to them.
-        let niceness = if self.step.load == Load::Cpu { "5" } else { "0" };
-        let mut command = Command::new("nice");
-        command.args(["-n", niceness]).arg(program);
+        let mut command = Command::new(program);
         command.env(MARK, &self.directory).env("TMPDIR", &self.directory);
         command.stdin(Stdio::null()).stdout(self.log.try_clone()?).stderr(self.log.try_clone()?);
         // `cargo run` sets these for this program. Build scripts that watch them would run again.
@@ -103,8 +100,12 @@ impl<'a> Job<'a> {
     /// Runs a command made by [`Self::command`]. It must succeed.
     pub fn succeed(&self, command: &mut Command) -> anyhow::Result<()> {
         let status = self.wait(command.spawn()?)?;
-        let words = command.get_args().skip(2).take(3).map(OsStr::to_string_lossy);
-        ensure!(status.success(), "`{}`: {status}", words.collect::<Vec<_>>().join(" "));
+        let words = [command.get_program()].into_iter().chain(command.get_args().take(2));
+        ensure!(
+            status.success(),
+            "`{}`: {status}",
+            words.collect::<Vec<_>>().join(OsStr::new(" ")).display()
+        );
         Ok(())
     }
 
