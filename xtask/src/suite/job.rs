@@ -111,7 +111,7 @@ impl<'a> Job<'a> {
 
     /// Runs a command that must succeed, and returns its standard output.
     pub fn output(&self, command: &mut Command) -> anyhow::Result<String> {
-        let path = self.directory.join("output");
+        let path = self.directory.join(format!("output-{:?}", std::thread::current().id()));
         let result = self.succeed(command.stdout(File::create(&path)?));
         let text = String::from_utf8_lossy(&std::fs::read(&path)?).into_owned();
         std::fs::remove_file(path)?;

@@ -8,6 +8,7 @@ use super::job::Job;
 use crate::cargo::{self, TestProgram};
 use anyhow::ensure;
 use std::path::Path;
+use std::sync::Mutex;
 use std::time::SystemTime;
 
 pub fn build(job: &Job<'_>) -> anyhow::Result<Outcome> {
@@ -16,22 +17,31 @@ pub fn build(job: &Job<'_>) -> anyhow::Result<Outcome> {
 
 /// Runs every test that is not ignored. With `--quick` it leaves out programs that passed and were not rebuilt.
 pub fn run(job: &Job<'_>) -> anyhow::Result<Outcome> {
-    let (mut passed, mut unchanged, mut failed) = (0, 0, Vec::new());
-    for program in programs(job)? {
-        let stamp = program.path.with_extension("passed");
-        if job.args.quick && modified(&stamp) > modified(&program.path) {
-            unchanged += 1;
-            continue;
+    let stamp = |program: &TestProgram| program.path.with_extension("passed");
+    let is_unchanged = |program: &TestProgram| {
+        job.args.quick && modified(&stamp(program)) > modified(&program.path)
+    };
+    let (unchanged, changed): (Vec<_>, Vec<_>) = programs(job)?.into_iter().partition(is_unchanged);
+    let (queue, results) = (Mutex::new(changed.iter()), Mutex::new(Vec::new()));
+    let work = || {
+        let next = || queue.lock().expect("no worker panics").next();
+        while let Some(program) = next() {
+            let _ = std::fs::remove_file(stamp(program));
+            let result = run_program(job, program, &[]).and_then(|count| {
+                Ok(std::fs::write(stamp(program), count.to_string()).map(|()| count)?)
+            });
+            results.lock().expect("no worker panics").push((program.name.as_str(), result.ok()));
         }
-        let _ = std::fs::remove_file(&stamp);
-        match run_program(job, &program, &[]) {
-            Ok(count) => {
-                std::fs::write(stamp, count.to_string())?;
-                passed += count;
-            }
-            Err(_) => failed.push(program.name),
-        }
-    }
+    };
+    // Most programs end with one long test, so a second one runs meanwhile.
+    std::thread::scope(|scope| {
+        scope.spawn(work);
+        work();
+    });
+    let results = results.into_inner().expect("no worker panics");
+    let passed: u32 = results.iter().filter_map(|(_, count)| *count).sum();
+    let failed: Vec<&str> = results.iter().filter(|r| r.1.is_none()).map(|r| r.0).collect();
+    let unchanged = unchanged.len();
     ensure!(failed.is_empty(), "tests failed in {}", failed.join(", "));
     Ok(Outcome::Passed(match unchanged {
         0 => format!("{passed} tests"),
