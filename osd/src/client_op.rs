@@ -1,7 +1,7 @@
 //! A client's request on its way through the OSD, and its reply.
 
-use crate::classes::{op_frees, op_is_small, op_is_unwatch, op_writes};
 use crate::observe::{Kept, Kind, Stage, Track};
+use crate::ops::kinds::{op_frees, op_is_small, op_is_unwatch, op_writes};
 use crate::ops::{Caller, Change, DataRange, OpRequest, copy::Copied};
 use crate::shard::Damage;
 use bytes::Bytes;

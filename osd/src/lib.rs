@@ -1,11 +1,10 @@
 //! One core of an OSD: placement groups, replication, object operations.
 //!
 //! Start with [`node::OsdNode`]. Reading order: [`pg`] (agreement and replication, pure), [`ops`]
-//! (what a client's request does to an object), [`classes`] (functions that it may call), [`shard`] (one store and its PGs), [`node`] (one
+//! (what a client's request does to an object), [`shard`] (one store and its PGs), [`node`] (one
 //! core), [`node::leader`] (what core 0 does for all), [`observe`] (what it tells of itself).
 
 pub mod auth;
-pub mod classes;
 pub mod client_op;
 pub mod config;
 pub mod core_stats;

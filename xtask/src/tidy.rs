@@ -15,7 +15,8 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("messenger/schema", &[]),
     ("messenger", &["types", "maps", "schema"]),
     ("seastore", &["types"]),
-    ("osd", &["types", "maps", "messenger", "seastore"]),
+    ("osd/classes", &["types"]),
+    ("osd", &["types", "maps", "messenger", "seastore", "classes"]),
     ("mon", &["types", "crush", "maps", "messenger"]),
     ("client/objecter", &["types", "maps", "messenger"]),
     ("rbd", &["types", "messenger", "objecter"]),
@@ -25,8 +26,18 @@ const LAYERS: &[(&str, &[&str])] = &[
 ];
 /// Libraries that core crates must not have.
 const DRIVERS: &[&str] = &["tokio", "glommio", "io-uring", "libc", "redb", "rtrb"];
-const CORE: &[&str] =
-    &["types", "crush", "maps", "messenger", "seastore", "osd", "mon", "client/objecter", "rbd"];
+const CORE: &[&str] = &[
+    "types",
+    "crush",
+    "maps",
+    "messenger",
+    "seastore",
+    "osd",
+    "osd/classes",
+    "mon",
+    "client/objecter",
+    "rbd",
+];
 /// A file longer than this has a second subject. Tables of numbers and generated code are exempt.
 const LINES_MAX: usize = 1000;
 const EXEMPT: &[&str] = &["crush/src/ln.rs", "messenger/schema/src/generated.rs"];

@@ -1,8 +1,8 @@
 //! Sessions of clients: what they may do, which maps they have, and their requests.
 
 use super::{Fx, OsdHop, OsdNode, Parked, WAITING_FOR_MAP_MAX, WAITING_OF_ONE_MAX, log};
-use crate::classes::op_writes;
 use crate::client_op::{Arrival, ClientOp, INTERNAL, Origin, is_paused_when_full};
+use crate::ops::kinds::op_writes;
 use crate::ops::perm;
 use messenger::caps::{ObjectAccess, OsdCaps};
 use messenger::message::Message;

@@ -7,7 +7,6 @@
 //! real OSD.
 
 use super::*;
-use crate::classes::{self, Call};
 use maps::snaps::SnapSet;
 use messenger::messages::op::{OpCode, OpRequest as Args, op_flag};
 use messenger::messages::osd_op::flag::ORDERSNAP;
@@ -226,10 +225,7 @@ impl Context<'_> {
                 let truncate = truncate.filter(|_| flags & copy::FLAG_TRUNCATE_SEQ != 0);
                 self.copy_from(index, code, flags, source, truncate)
             }
-            Args::Call { input, .. } => {
-                let (_, method) = classes::find(op)?;
-                Call::run(self, method, &input, out)
-            }
+            Args::Call { input, .. } => call::run(self, index, op, &input, out),
             Args::Other(OpCode::TMAPGET) => self.tmap_get(out),
             Args::Other(OpCode::TMAPPUT) => self.tmap_put(&op.input),
             Args::Other(OpCode::TMAPUP) => self.tmap_update(&op.input),
@@ -265,7 +261,7 @@ impl Context<'_> {
 fn check_request(request: &OpRequest, limits: &Limits) -> Result<(), i32> {
     let ops = &request.ops;
     for op in ops.iter().filter(|op| op.code == OpCode::CALL) {
-        classes::find(op)?;
+        find_method(op)?;
     }
     let does = |op: &Op| op.code == OpCode::CALL || op.code.is_read() || op.code.is_write();
     if !ops.iter().any(|op| does(op) || op.code.is_cache()) {

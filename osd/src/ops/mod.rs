@@ -8,11 +8,15 @@
 //! permissions that a request needs in [`perm`], fetching the source of copy-from in [`copy`].
 
 mod attr;
+mod call;
+#[cfg(test)]
+mod call_tests;
 mod checksum;
 pub mod copy;
 mod data;
 mod engine;
 pub mod info;
+pub mod kinds;
 mod omap;
 pub mod perm;
 pub mod pgls;
@@ -27,8 +31,9 @@ pub mod usage;
 pub mod watch;
 
 use bytes::Bytes;
+pub use call::find_method;
+pub use classes::Caller;
 use copy::with_prefix as stored_name;
-pub(crate) use engine::{Context, Fail};
 pub use info::ObjectInfo;
 /// Ops as messages carry them; [`op::OpRequest`] is one op understood, [`OpRequest`] all of a message.
 pub use messenger::messages::op;
@@ -42,15 +47,8 @@ use std::rc::Rc;
 use std::time::Duration;
 pub use store::StoreReader;
 pub use types::errno;
-use types::{EVersion, Encode, EntityAddr, EntityName, HObject, ReqId, SnapContext, SnapId, UTime};
+use types::{EVersion, Encode, HObject, ReqId, SnapContext, SnapId, UTime};
 use watch::WatchEvent;
-
-/// The client whose session a message came by, for classes that keep who did what.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Caller {
-    pub name: EntityName,
-    pub addr: EntityAddr,
-}
 
 /// A client's message as far as execution is concerned.
 #[derive(Debug, Clone)]
@@ -78,7 +76,7 @@ impl OpRequest {
     /// True when any op may change the object: the message is ordered as a write and its reply
     /// waits until the change is durable.
     pub fn is_write(&self) -> bool {
-        self.ops.iter().any(crate::classes::op_writes)
+        self.ops.iter().any(kinds::op_writes)
     }
 }
 
@@ -205,6 +203,10 @@ pub trait ObjectReader {
             true
         })?;
         Ok(count)
+    }
+    /// The highest user version that the object's PG has assigned so far.
+    fn pg_version(&self) -> u64 {
+        0
     }
     /// The source of the copy-from at `op_index`, once the caller has fetched it.
     fn copied(&self, op_index: usize) -> Option<&copy::Copied> {

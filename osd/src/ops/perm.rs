@@ -1,7 +1,7 @@
 //! Which permissions a request needs, by its ops (Ceph src/osd/osd_op_util.cc).
 
+use super::find_method;
 use super::op::{Op, OpCode};
-use crate::classes;
 use messenger::caps::ClassAccess;
 
 /// Needed on the pool and namespace, or by capabilities on the classes.
@@ -28,7 +28,7 @@ pub fn needed(ops: &[Op]) -> Result<Permissions, i32> {
     let mut needed = Permissions::default();
     for op in ops {
         if op.code == OpCode::CALL {
-            let (class, method) = classes::find(op)?;
+            let (class, method) = find_method(op)?;
             let (read, write) = (method.reads, method.writes);
             let (class, method) = (class.name(), method.name());
             needed.classes.push(ClassAccess { class, method, read, write, listed: true });

@@ -6,7 +6,7 @@ use super::op::{Op, OpCode};
 use super::*;
 use serde_json::Value;
 use std::collections::BTreeMap;
-use types::{Decode, EntityName, PoolId, Reader};
+use types::{Decode, EntityAddr, EntityName, PoolId, Reader};
 
 #[derive(Default, Clone)]
 pub(crate) struct MemoryObject {

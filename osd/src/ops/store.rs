@@ -15,6 +15,8 @@ pub struct StoreReader<'a> {
     pub data: &'a BTreeMap<DataRange, Bytes>,
     /// Answers to [`super::Need::Copy`], by index of the op.
     pub copied: &'a BTreeMap<usize, Copied>,
+    /// See [`ObjectReader::pg_version`].
+    pub pg_version: u64,
 }
 
 impl ObjectReader for StoreReader<'_> {
@@ -78,6 +80,9 @@ impl ObjectReader for StoreReader<'_> {
     }
     fn omap_count(&self) -> Result<u64, Miss> {
         Ok(self.store.stat(self.object)?.map_or(0, |stat| stat.omap_count as u64))
+    }
+    fn pg_version(&self) -> u64 {
+        self.pg_version
     }
     fn copied(&self, op_index: usize) -> Option<&Copied> {
         self.copied.get(&op_index)

@@ -191,12 +191,14 @@ impl Shard {
             return;
         }
         let Some(mut op) = self.find_snapshot(turn, op) else { return };
+        let pg_version = self.pgs.get(&op.pg).map_or(0, |slot| slot.pg.log().last_user_version());
         self.recorder.mark(&mut op.track, Stage::Started);
         let reader = StoreReader {
             store: &self.store,
             object: &op.request.object,
             data: &op.fetched,
             copied: &op.copied,
+            pg_version,
         };
         let execution = match ops::execute(&op.request, &reader, &self.limits) {
             Ok(execution) => execution,

@@ -33,7 +33,13 @@ impl Shard {
         }
         self.recorder.mark(&mut op.track, Stage::Started);
         let (data, copied) = (&op.fetched, &op.copied);
-        let reader = StoreReader { store: &self.store, object: &op.request.object, data, copied };
+        let reader = StoreReader {
+            store: &self.store,
+            object: &op.request.object,
+            data,
+            copied,
+            pg_version: 0,
+        };
         match ops::execute(&op.request, &reader, &self.limits) {
             // Watchers are the primary's.
             Ok(done) if matches!(done.disposition, Disposition::Read) && done.events.is_empty() => {

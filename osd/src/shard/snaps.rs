@@ -114,6 +114,7 @@ impl Shard {
 
     fn reader<'a>(&'a self, op: &'a ClientOp) -> StoreReader<'a> {
         StoreReader {
+            pg_version: 0,
             store: &self.store,
             object: &op.request.object,
             data: &op.fetched,

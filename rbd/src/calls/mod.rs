@@ -1,7 +1,7 @@
 //! Methods of the class `rbd` and of `lock`, each with the types of its input and output.
 //!
 //! What changes an object is an [`Op`], to be sent with others or alone. A question is a [`Call`], whose
-//! answer has a type. The cluster's side is osd/src/classes/.
+//! answer has a type. The cluster's side is osd/classes/.
 
 pub mod clones;
 pub mod directory;

@@ -1,0 +1,164 @@
+//! Runs a method of an object class on the object of a message.
+
+use super::engine::{Context, Fail, OpResult};
+use super::op::{Extent, Op};
+use super::{Caller, Need, Piece, errno, snaps};
+use bytes::Bytes;
+use classes::{Class, Edit, Method, Pairs, Request, Stat};
+use std::cell::Cell;
+
+/// The method that a call names, with its class.
+///
+/// # Errors
+/// EOPNOTSUPP if there is no such method, as from Ceph.
+pub fn find_method(op: &Op) -> Result<(&'static Class, &'static Method), i32> {
+    let (class_len, method_len) = (op.args[0] as usize, op.args[1] as usize);
+    let names = op.input.get(..class_len + method_len).ok_or(errno::EINVAL)?;
+    let (class, method) = names.split_at(class_len);
+    classes::find(class, method).ok_or(errno::EOPNOTSUPP)
+}
+
+/// Runs the call `op`, which is at `op_index` in its message.
+pub(super) fn run(
+    context: &mut Context<'_>,
+    op_index: usize,
+    op: &Op,
+    input: &[u8],
+    out: &mut Vec<Piece>,
+) -> OpResult {
+    let (_, method) = find_method(op)?;
+    let mut object = Target { context, op_index, need: Cell::new(None) };
+    let (result, output) = method.call(&mut object, input);
+    // This comes first, so that a method which ignores a failed read cannot act on incomplete data.
+    if let Some(need) = object.need.take() {
+        return Err(Fail::Need(need));
+    }
+    out.push(Piece::Bytes(output.into()));
+    match result {
+        Ok(result) => Ok(Some(result)),
+        Err(classes::Fail::Errno(errno)) => Err(Fail::Errno(errno)),
+        Err(classes::Fail::Refuse(errno)) => Err(Fail::Refuse(errno)),
+        Err(classes::Fail::Suspended) => Err(Fail::Refuse(errno::EIO)),
+    }
+}
+
+/// The object of a message as a class sees it.
+struct Target<'c, 'a> {
+    context: &'c mut Context<'a>,
+    op_index: usize,
+    /// What must be fetched before the message can run again.
+    need: Cell<Option<Need>>,
+}
+
+impl Target<'_, '_> {
+    /// Converts a failure for the class, and remembers what is missing.
+    fn failure(&self, fail: impl Into<Fail>) -> classes::Fail {
+        match fail.into() {
+            Fail::Errno(errno) => classes::Fail::Errno(errno),
+            Fail::Refuse(errno) => classes::Fail::Refuse(errno),
+            Fail::Need(need) => {
+                self.need.set(Some(need));
+                classes::Fail::Suspended
+            }
+        }
+    }
+
+    fn existed(&self) -> Result<(), classes::Fail> {
+        if self.context.before.is_some() { Ok(()) } else { Err(errno::ENOENT.into()) }
+    }
+}
+
+impl classes::Object for Target<'_, '_> {
+    fn request(&self) -> Request {
+        let request = self.context.request;
+        Request {
+            caller: request.caller,
+            id: request.reqid,
+            now: request.now,
+            op_index: self.op_index,
+            pg_version: self.context.object.pg_version(),
+            read_bytes_max: self.context.limits.read_bytes_max,
+        }
+    }
+
+    fn next_name(&mut self) -> u32 {
+        self.context.names_made += 1;
+        self.context.names_made - 1
+    }
+
+    fn stat(&self) -> Option<Stat> {
+        let info = &self.context.info;
+        self.context.exists.then_some(Stat { size: info.size, mtime: info.mtime })
+    }
+
+    fn snapshot_seq(&self) -> Result<u64, classes::Fail> {
+        let Some(info) = &self.context.before else { return Ok(0) };
+        let clones = snaps::clones_of(self.context.object, info);
+        Ok(clones.map_err(|miss| self.failure(miss))?.seq)
+    }
+
+    fn watchers(&mut self) -> Result<Vec<Caller>, classes::Fail> {
+        let watchers = self.context.watchers().map_err(|fail| self.failure(fail))?;
+        Ok(watchers.into_iter().map(|watcher| watcher.client).collect())
+    }
+
+    fn read(&self, offset: u64, len: u64) -> Result<Bytes, classes::Fail> {
+        let len = len.min(self.context.info.size.saturating_sub(offset));
+        if len == 0 {
+            return Ok(Bytes::new());
+        }
+        let range = self.context.stored(offset, len);
+        range.and_then(|range| self.context.bytes(range)).map_err(|fail| self.failure(fail))
+    }
+
+    fn xattr(&self, name: &[u8]) -> Result<Bytes, classes::Fail> {
+        self.context.xattr_before(name).map_err(|fail| self.failure(fail))
+    }
+
+    fn xattrs(&self) -> Result<Pairs, classes::Fail> {
+        self.existed()?;
+        self.context.client_xattrs().map_err(|fail| self.failure(fail))
+    }
+
+    fn omap_header(&self) -> Result<Bytes, classes::Fail> {
+        self.context.header().map_err(|fail| self.failure(fail))
+    }
+
+    fn omap_get(&self, key: &[u8]) -> Result<Option<Bytes>, classes::Fail> {
+        self.context.omap_value(key).map_err(|fail| self.failure(fail))
+    }
+
+    fn omap_scan(
+        &self,
+        after: &[u8],
+        prefix: &[u8],
+        visit: &mut dyn FnMut(&[u8], &[u8]) -> bool,
+    ) -> Result<(), classes::Fail> {
+        if !self.context.info.has_omap {
+            return Ok(());
+        }
+        self.existed()?;
+        self.context.object.omap_scan(Some(after), prefix, visit).map_err(|miss| self.failure(miss))
+    }
+
+    fn edit(&mut self, edit: Edit<'_>) -> Result<(), classes::Fail> {
+        let extent = |offset, length| Extent { offset, length, ..Extent::default() };
+        let context = &mut *self.context;
+        context.user_modify = true;
+        let result = match edit {
+            Edit::Create { exclusive } => context.create(exclusive),
+            Edit::Remove => context.delete(),
+            Edit::Write { offset, data } => context.write(extent(offset, data.len() as u64), data),
+            Edit::WriteFull { data } => context.write_full(data.len() as u64, data),
+            Edit::Zero { offset, len } => context.zero(extent(offset, len)),
+            Edit::Truncate { size } => context.truncate(extent(size, 0)),
+            Edit::SetXattr { name, value } => context.set_xattr(name, value),
+            Edit::OmapSet { pairs } => context.omap_set(pairs),
+            Edit::OmapSetHeader { header } => context.omap_set_header(header),
+            Edit::OmapRemove { keys } => context.omap_remove(keys),
+            Edit::OmapRemoveRange { first, end } => context.omap_remove_range(first, end),
+            Edit::OmapClear => context.omap_clear(),
+        };
+        result.map(drop).map_err(|fail| self.failure(fail))
+    }
+}

@@ -1,0 +1,132 @@
+//! Methods on an object in memory. What the real ones answer is in `osd/tests/classes.py`.
+
+use crate::ops::errno;
+use crate::ops::op::Op;
+use crate::ops::tests::{Object, RecordedCall, recorded_calls};
+use classes::CLASSES;
+use std::collections::{BTreeMap, BTreeSet};
+
+#[test]
+fn a_method_that_fails_changes_nothing() {
+    let mut object = Object::new();
+    let failed = object.run(vec![Op::call("hello", "write_return_data", b"x")]);
+    assert_eq!(failed.result, errno::EINVAL);
+    assert!(object.memory.object.is_none());
+}
+
+#[test]
+fn log_entries_of_one_message_with_the_same_time_are_all_kept_in_order() {
+    use types::enc::{Encode, versioned};
+    let add = |name: &[u8]| {
+        let mut input = Vec::new();
+        versioned(&mut input, 1, 1, |out| {
+            1u32.encode(out);
+            versioned(out, 1, 1, |out| {
+                types::enc::put_blob(out, b"section");
+                types::enc::put_blob(out, name);
+                types::UTime { sec: 1_700_000_000, nsec: 0 }.encode(out);
+                types::enc::put_blob(out, b"data");
+            });
+        });
+        Op::call("log", "add", &input)
+    };
+    let names: Vec<String> = (0..20).map(|n| format!("<entry {n}>")).collect();
+    let mut object = Object::new();
+    assert_eq!(object.run(names.iter().map(|name| add(name.as_bytes())).collect()).result, 0);
+    let stored = &object.memory.object.as_ref().expect("it was created").omap;
+    assert_eq!(stored.len(), names.len());
+    for (value, name) in stored.values().zip(&names) {
+        assert!(String::from_utf8_lossy(value).contains(name), "{name} is out of order");
+    }
+}
+
+/// Largest object that a method may make of a short input: the object map of the largest image.
+const OBJECT_BYTES_MAX: usize = 65 << 20;
+
+/// Random numbers below a bound, the same in each run.
+fn random_numbers() -> impl FnMut(usize) -> usize {
+    let mut state = 0x2545_f491_4f6c_dd1du64;
+    move |below| {
+        state ^= state << 13;
+        state ^= state >> 7;
+        state ^= state << 17;
+        (state >> 33) as usize % below.max(1)
+    }
+}
+
+/// Some bytes, and some runs of the length of a number, become what numbers are most often wrong with.
+fn spoil(bytes: &mut [u8], random: &mut impl FnMut(usize) -> usize) {
+    for _ in 0..random(4).min(bytes.len()) {
+        let at = random(bytes.len());
+        let end = bytes.len().min(at + [1, 4, 8][random(3)]);
+        bytes[at..end].fill([0, 1, 0x7f, 0xff][random(4)]);
+    }
+}
+
+/// Before each call of the transcript come some with its input spoiled or cut short, and some on an object whose
+/// content is spoiled, as clients that write by themselves may leave it. `CLASS_ROUNDS=1000` is the long form.
+#[test]
+fn nonsense_is_answered_without_panic_and_in_bounds() {
+    let rounds = std::env::var("CLASS_ROUNDS").map_or(20u32, |rounds| rounds.parse().unwrap());
+    let mut random = random_numbers();
+    let mut objects = BTreeMap::<String, Object>::new();
+    let mut called = BTreeSet::new();
+    for RecordedCall { object, class, method, input } in recorded_calls() {
+        let object = objects.entry(object).or_insert_with(Object::new);
+        let call = |input: &[u8]| vec![Op::call(&class, &method, input)];
+        for _ in 0..rounds.div_ceil(8) {
+            let mut nonsense = input.clone();
+            nonsense.truncate(input.len() - random(2) * random(input.len() + 1));
+            spoil(&mut nonsense, &mut random);
+            object.run(call(&nonsense));
+            let len = object.memory.object.as_ref().map_or(0, |object| object.data.len());
+            assert!(len <= OBJECT_BYTES_MAX, "{class}.{method} made {len} bytes of {nonsense:x?}");
+        }
+        let good = object.memory.object.clone();
+        let is_small = good.as_ref().is_some_and(|object| object.data.len() < 1000);
+        for _ in 0..if is_small { rounds } else { 1 } {
+            if let Some(stored) = &mut object.memory.object {
+                spoil(&mut stored.data, &mut random);
+                for value in stored.omap.values_mut() {
+                    let mut spoiled = Vec::from(&value[..]);
+                    spoil(&mut spoiled, &mut random);
+                    *value = spoiled.into();
+                }
+            }
+            object.run(call(&input));
+            object.memory.object.clone_from(&good);
+        }
+        object.run(call(&input));
+        called.insert((class, method));
+    }
+    for class in CLASSES {
+        for method in class.methods() {
+            let name = (class.name().to_owned(), method.name().to_owned());
+            assert!(called.contains(&name), "the transcript does not call {name:?}");
+        }
+    }
+}
+
+/// The map of an image of 10 TiB, all of which is written. Each call is one turn of the core, for which others wait.
+#[test]
+#[allow(clippy::disallowed_methods)] // The clock only tells people.
+fn a_snapshot_of_a_large_image_is_short() {
+    const OBJECTS: u64 = 10 << 18;
+    let mut object = Object::new();
+    let mut call = |method: &str, input: &[u8]| {
+        let started = std::time::Instant::now();
+        let done = object.run(vec![Op::call("rbd", method, input)]);
+        println!("{method}: {:?}", started.elapsed());
+        assert!(done.result >= 0, "{method}: {}", done.result);
+        object.memory.object.as_ref().expect("the map is there").data.clone()
+    };
+    let written = call("object_map_resize", &[&OBJECTS.to_le_bytes()[..], &[1]].concat());
+    let clean = call("object_map_snap_add", b"");
+    let states = |map: &[u8]| map[18..18 + OBJECTS as usize / 4].to_vec();
+    assert!(states(&written).iter().all(|four| *four == 0b0101_0101));
+    assert!(states(&clean).iter().all(|four| *four == 0xff));
+    // What the snapshot that goes had as written was not clean for the one before it.
+    assert_eq!(call("object_map_snap_remove", &written), written);
+    assert_eq!(call("object_map_snap_add", b""), clean);
+    assert_eq!(call("object_map_snap_remove", &clean), clean);
+}
