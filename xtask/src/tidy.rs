@@ -9,6 +9,8 @@ use std::process::Command;
 /// core crate may use a driver.
 const LAYERS: &[(&str, &[&str])] = &[
     ("runtime/crc32c", &[]),
+    ("runtime/gf256", &[]),
+    ("erasure", &["gf256"]),
     ("types", &["crc32c"]),
     ("crush", &["types"]),
     ("maps", &["types", "crush"]),
@@ -16,17 +18,32 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("messenger", &["types", "maps", "schema"]),
     ("seastore", &["types"]),
     ("osd/classes", &["types"]),
-    ("osd", &["types", "maps", "messenger", "seastore", "classes"]),
-    ("mon", &["types", "crush", "maps", "messenger"]),
+    ("osd", &["types", "erasure", "maps", "messenger", "seastore", "classes"]),
+    ("mon", &["types", "erasure", "crush", "maps", "messenger"]),
     ("client/objecter", &["types", "maps", "messenger"]),
     ("rbd", &["types", "messenger", "objecter"]),
-    ("sim", &["types", "crush", "maps", "messenger", "seastore", "osd", "mon", "objecter", "rbd"]),
+    (
+        "sim",
+        &[
+            "types",
+            "erasure",
+            "crush",
+            "maps",
+            "messenger",
+            "seastore",
+            "osd",
+            "mon",
+            "objecter",
+            "rbd",
+        ],
+    ),
     ("runtime", &["types"]),
     ("client", &["types", "maps", "messenger", "objecter", "runtime"]),
 ];
 /// Libraries that core crates must not have.
 const DRIVERS: &[&str] = &["tokio", "glommio", "io-uring", "libc", "redb", "rtrb"];
 const CORE: &[&str] = &[
+    "erasure",
     "types",
     "crush",
     "maps",
