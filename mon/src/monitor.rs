@@ -715,57 +715,6 @@ impl Monitor {
         spec.execute(&mut cx, args)
     }
 
-    fn on_statfs(&mut self, now: Now, conn: ConnId, q: messages::Statfs, tid: u64, fx: &mut Fx) {
-        let space = self.services.stats.space();
-        let sum = self.services.stats.sum(self.services.osd.map(), q.pool);
-        let mut reply = messages::StatfsReply {
-            fsid: self.services.mon.map.fsid,
-            version: self.services.stats.version,
-            kb: space.total >> 10,
-            kb_used: space.used >> 10,
-            kb_avail: space.available >> 10,
-            num_objects: sum.counts.num_objects.max(0) as u64,
-        };
-        if let Some(pool) = q.pool {
-            let size = self.services.osd.map().pool(pool).map_or(1, |p| p.size.max(1)) as u64;
-            reply.kb_used = (sum.raw() / size) >> 10;
-            reply.kb_avail = crate::health::pool_available(&self.services, pool) >> 10;
-            reply.kb = reply.kb_used + reply.kb_avail;
-        }
-        self.send(now, conn, reply.into_message(tid), fx);
-    }
-
-    fn on_pool_stats(
-        &mut self,
-        now: Now,
-        conn: ConnId,
-        query: messages::GetPoolStats,
-        tid: u64,
-        fx: &mut Fx,
-    ) {
-        let map = self.services.osd.map().clone();
-        let stats = query
-            .pools
-            .into_iter()
-            .filter_map(|name| {
-                let pool = map.pool_id(&name)?;
-                let sum = self.services.stats.sum(&map, Some(pool));
-                let mut stat = messages::PoolStat { sum: sum.counts, ..Default::default() };
-                stat.sum.num_object_copies = sum.counts.num_objects * map.pools[&pool].size as i64;
-                stat.log_size = sum.log_entries as i64;
-                stat.ondisk_log_size = sum.log_entries as i64;
-                stat.up = sum.up as i32;
-                stat.acting = sum.acting as i32;
-                stat.store.allocated = sum.raw() as i64;
-                stat.store.data_stored = sum.bytes_raw as i64;
-                stat.num_store_stats = map.up_osd_count() as i32;
-                Some((name, stat))
-            })
-            .collect();
-        let reply = messages::PoolStatsReply { fsid: map.fsid, stats, per_pool: true };
-        self.send(now, conn, reply.into_message(tid), fx);
-    }
-
     fn on_log(&mut self, now: Now, conn: ConnId, log: messages::Log, fx: &mut Fx) {
         if !self.sessions[&conn].may_write("log") {
             return;
@@ -911,6 +860,7 @@ mod route;
 mod spread;
 mod stale_store;
 mod turns;
+mod usage;
 
 impl Node for Monitor {
     type Hop = ();
