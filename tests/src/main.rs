@@ -80,9 +80,7 @@ fn main() -> ExitCode {
     let result = match Command::parse() {
         Command::Step(args) => steps::run(&args).map(steps::Outcome::report),
         Command::Scripts(args) => scripts::run(&args.paths).map(steps::Outcome::report),
-        Command::Compare(args) => {
-            program::build_dist().and_then(|()| compare::compare(&args)).map(passed)
-        }
+        Command::Compare(args) => compare::compare(&args).map(passed),
         Command::Chaos(args) => chaos::chaos(&args).map(steps::Outcome::report),
         Command::Block(args) => block::block(&args).map(passed),
         Command::Rdma(args) => rdma::rdma(&args).map(passed),

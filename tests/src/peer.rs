@@ -52,6 +52,15 @@ impl Peer {
         Ok(peer)
     }
 
+    /// Returns the name and version, as in `Ceph 16.2.15`.
+    pub fn version(&self) -> anyhow::Result<String> {
+        let text = self.ok("ceph-osd --version")?;
+        let words: Vec<&str> = text.split_whitespace().collect();
+        let number =
+            words.iter().position(|word| *word == "version").and_then(|at| words.get(at + 1));
+        Ok(format!("Ceph {}", number.copied().unwrap_or("?")))
+    }
+
     /// Process ids of the OSDs.
     pub fn osd_pids(&self) -> Vec<u32> {
         let osds = self.daemons.iter().filter(|(name, _)| name.starts_with("osd."));

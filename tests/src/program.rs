@@ -1,11 +1,11 @@
 //! Which build of `kermes` this process tests or measures.
 
 use anyhow::ensure;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::OnceLock;
 
-static IS_DIST: AtomicBool = AtomicBool::new(false);
+static CHOSEN: OnceLock<PathBuf> = OnceLock::new();
 
 /// Returns the directory where Cargo puts what it builds.
 pub fn target() -> PathBuf {
@@ -14,14 +14,22 @@ pub fn target() -> PathBuf {
     std::path::absolute(target).expect("the current directory exists")
 }
 
-/// Returns the program: that of the test profile, unless `dist` was chosen.
+/// Returns the program: that of the test profile, unless another was chosen.
 pub fn kermes() -> PathBuf {
-    target().join(if IS_DIST.load(Ordering::Relaxed) { "dist/kermes" } else { "debug/kermes" })
+    CHOSEN.get().cloned().unwrap_or_else(|| target().join("debug/kermes"))
+}
+
+/// Chooses a program that has been built already. The first choice of a process holds.
+pub fn choose(program: &Path) -> anyhow::Result<()> {
+    ensure!(program.is_file(), "{} is not a file", program.display());
+    let program = std::path::absolute(program)?;
+    CHOSEN.get_or_init(|| program);
+    Ok(())
 }
 
 /// Chooses the program of the profile `dist`, as it was last built.
 pub fn choose_dist() {
-    IS_DIST.store(true, Ordering::Relaxed);
+    CHOSEN.get_or_init(|| target().join("dist/kermes"));
 }
 
 /// Builds the profile `dist`, which packages and published figures use, and chooses its program.

@@ -191,7 +191,7 @@ fn measure(args: &CephArgs, dir: &Path) -> anyhow::Result<Vec<Side>> {
     // Dropped, and so stopped, when all is measured.
     let peer = if args.alone { None } else { Some(start_peer(args, &dir.join("ceph"))?) };
     if let Some(peer) = &peer {
-        let name = version(peer)?;
+        let name = peer.version()?;
         let conf = peer.dir().join("ceph.conf");
         sides.push(side(&name, What::Cluster { conf, pids: peer.osd_pids() }));
     }
@@ -222,13 +222,6 @@ fn measure(args: &CephArgs, dir: &Path) -> anyhow::Result<Vec<Side>> {
         }
     }
     Ok(sides)
-}
-
-fn version(peer: &Peer) -> anyhow::Result<String> {
-    let text = peer.ok("ceph-osd --version")?;
-    let words: Vec<&str> = text.split_whitespace().collect();
-    let number = words.iter().position(|word| *word == "version").and_then(|at| words.get(at + 1));
-    Ok(format!("Ceph {}", number.copied().unwrap_or("?")))
 }
 
 fn start_peer(args: &CephArgs, dir: &Path) -> anyhow::Result<Peer> {
@@ -402,9 +395,9 @@ fn write(args: &CephArgs, sides: &[Side], table: &str) -> anyhow::Result<()> {
     for (key, unit, value) in figures {
         // What the others cost is no OSD's CPU.
         let shown = || sides.iter().filter(|side| key != "cpu" || side.is_cluster());
-        let groups: Vec<svg::Group> = chosen(args)
-            .map(|(at, load)| svg::Group {
-                name: load.key.to_owned(),
+        let panels: Vec<svg::Panel> = chosen(args)
+            .map(|(at, load)| svg::Panel {
+                title: load.name.to_owned(),
                 bars: shown().map(|s| Range::of(&s.samples[at], value)).collect(),
             })
             .collect();
@@ -412,7 +405,7 @@ fn write(args: &CephArgs, sides: &[Side], table: &str) -> anyhow::Result<()> {
         let title = format!("{} OSDs, size {}: {unit}", args.osds, args.size);
         let file = format!("whole-path-{shape}-{key}.svg");
         let path = args.docs.join(&file);
-        std::fs::write(&path, svg::draw(&title, &names, &groups))
+        std::fs::write(&path, svg::draw(&title, &names, &panels)?)
             .with_context(|| path.display().to_string())?;
         let _ = writeln!(images, "![{unit}]({file})");
     }

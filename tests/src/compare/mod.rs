@@ -13,20 +13,32 @@ mod images;
 mod stages;
 mod store;
 mod svg;
+mod systems;
 
 use anyhow::ensure;
 use clap::{Args, Subcommand};
 use serde_json::Value;
+use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
 #[derive(Debug, Args)]
 pub struct CompareArgs {
     #[command(subcommand)]
     with: With,
+    /// Measure this build of `kermes`, instead of building the profile `dist`
+    #[arg(long, value_name = "PATH", global = true)]
+    program: Option<PathBuf>,
 }
 
 #[derive(Debug, Subcommand)]
 enum With {
+    /// Any systems beside each other, each through its own fio engine, in interleaved rounds.
+    ///
+    /// It reports IOPS, latency, and the CPU time of daemons and client per operation, with the ratios of the
+    /// first system to each other one.
+    ///
+    /// Example: cargo xtask compare systems --start kermes,ceph other.json --out results/size1
+    Systems(systems::SystemsArgs),
     /// The whole path: our cluster and one of real Ceph on the same kind of files, with the same
     /// clients.
     ///
@@ -43,7 +55,13 @@ enum With {
 }
 
 pub fn compare(args: &CompareArgs) -> anyhow::Result<()> {
+    match (&args.program, &args.with) {
+        (Some(program), _) => crate::program::choose(program)?,
+        (None, With::Systems(args)) if !args.starts_kermes() => {}
+        (None, _) => crate::program::build_dist()?,
+    }
     match &args.with {
+        With::Systems(args) => systems::compare(args),
         With::Ceph(args) => ceph::compare(args),
         With::Failover(args) => failover::compare(args),
         With::Images(args) => images::compare(args),
@@ -77,10 +95,15 @@ struct Range {
 impl Range {
     /// `None` without values.
     fn of(samples: &[Sample], value: impl Fn(&Sample) -> f64) -> Option<Self> {
-        let mut values: Vec<f64> = samples.iter().map(value).collect();
+        Self::from_values(samples.iter().map(value))
+    }
+
+    fn from_values(values: impl Iterator<Item = f64>) -> Option<Self> {
+        let mut values: Vec<f64> = values.collect();
         values.sort_by(f64::total_cmp);
         let (least, most) = (*values.first()?, *values.last()?);
-        Some(Self { median: values[values.len() / 2], least, most })
+        let median = values[(values.len() - 1) / 2].midpoint(values[values.len() / 2]);
+        Some(Self { median, least, most })
     }
 
     /// `12.3 (11.9-14.0)`.

@@ -1,70 +1,78 @@
-//! Bars beside each other, with the range of each, as an SVG image.
+//! Bar charts of a comparison as one SVG image: a panel for each figure, a bar for each system.
 
 use super::{Range, short};
-use std::fmt::Write;
+use plotters::coord::Shift;
+use plotters::prelude::*;
+use plotters::style::text_anchor::{HPos, Pos, VPos};
 
-const WIDTH: f64 = 800.0;
-const LEFT: f64 = 230.0;
-const RIGHT: f64 = 170.0;
-const BAR: f64 = 18.0;
-const GAP: f64 = 14.0;
-const TOP: f64 = 64.0;
-const COLOURS: [&str; 4] = ["#27c", "#999", "#2a7", "#c72"];
+const COLUMNS: usize = 2;
+const PANEL_WIDTH: u32 = 440;
+const BAR_HEIGHT: u32 = 22;
+/// The height of the image's title, and of a panel's title with its margins.
+const TITLE_HEIGHT: u32 = 44;
+const NAME_WIDTH: u32 = 130;
+const COLOURS: [RGBColor; 4] = [
+    RGBColor(34, 119, 204),
+    RGBColor(150, 150, 150),
+    RGBColor(214, 140, 60),
+    RGBColor(70, 165, 125),
+];
 
-/// Bars of one load: for each side, if it was measured.
-pub struct Group {
-    pub name: String,
+/// One figure, with a bar for each system that was measured.
+pub struct Panel {
+    pub title: String,
     pub bars: Vec<Option<Range>>,
 }
 
-/// The image. The scale is logarithmic from 1 on: the sides differ by more than a linear one shows.
-pub fn draw(title: &str, sides: &[String], groups: &[Group]) -> String {
-    let ranges = || groups.iter().flat_map(|group| group.bars.iter().flatten());
-    let most = ranges().map(|range| range.most).fold(10.0, f64::max);
-    let least = ranges().map(|range| range.least).fold(most, f64::min).max(0.1);
-    let (low, high) = (least.log10().floor(), most.log10().ceil());
-    let x_of = |value: f64| {
-        let part = (value.max(1e-9).log10() - low) / (high - low).max(1.0);
-        LEFT + (WIDTH - LEFT - RIGHT) * part.clamp(0.0, 1.0)
-    };
-    let mut body = String::new();
-    let mut text = |x: f64, y: f64, anchor: &str, colour: &str, words: &str| {
-        let _ = writeln!(
-            body,
-            "<text x=\"{x:.1}\" y=\"{y:.1}\" text-anchor=\"{anchor}\" fill=\"{colour}\">{words}</text>"
-        );
-    };
-    text(WIDTH / 2.0, 20.0, "middle", "#000", title);
-    for (side, name) in sides.iter().enumerate() {
-        text(LEFT + 130.0 * side as f64, 44.0, "start", COLOURS[side % COLOURS.len()], name);
-    }
-    let mut y = TOP;
-    let mut shapes = String::new();
-    for group in groups {
-        let height = BAR * group.bars.len() as f64;
-        text(LEFT - 8.0, y + height / 2.0 + 4.0, "end", "#000", &group.name);
-        for (side, range) in group.bars.iter().enumerate() {
-            let (top, colour) = (y + BAR * side as f64, COLOURS[side % COLOURS.len()]);
-            let Some(range) = range else { continue };
-            let width = x_of(range.median) - LEFT;
-            let middle = top + BAR / 2.0;
-            let (from, to) = (x_of(range.least), x_of(range.most));
-            let _ = writeln!(
-                shapes,
-                "<rect x=\"{LEFT}\" y=\"{:.1}\" width=\"{width:.1}\" height=\"{:.1}\" fill=\"{colour}\"/>\n\
-                 <line x1=\"{from:.1}\" y1=\"{middle:.1}\" x2=\"{to:.1}\" y2=\"{middle:.1}\" stroke=\"#000\"/>",
-                top + 1.0,
-                BAR - 2.0
-            );
-            text(to.max(LEFT) + 6.0, middle + 4.0, "start", "#000", &short(range.median));
+/// Returns the image. Each panel has its own linear scale from zero. A bar ends at the median, and a line
+/// spans the range.
+pub fn draw(title: &str, systems: &[String], panels: &[Panel]) -> anyhow::Result<String> {
+    let rows = panels.len().div_ceil(COLUMNS).max(1);
+    let panel_height = TITLE_HEIGHT + BAR_HEIGHT * systems.len() as u32;
+    let size = (PANEL_WIDTH * COLUMNS as u32, TITLE_HEIGHT + panel_height * rows as u32);
+    let mut image = String::new();
+    {
+        let root = SVGBackend::with_string(&mut image, size).into_drawing_area();
+        root.fill(&WHITE)?;
+        let (head, body) = root.split_vertically(TITLE_HEIGHT);
+        head.draw_text(title, &("sans-serif", 20).into_text_style(&head), (10, 14))?;
+        for (panel, area) in panels.iter().zip(body.split_evenly((rows, COLUMNS))) {
+            draw_panel(&area, systems, panel)?;
         }
-        y += height + GAP;
+        root.present()?;
     }
-    format!(
-        "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {WIDTH} {y}\" \
-         font-family=\"sans-serif\" font-size=\"12\">\n\
-         <rect width=\"{WIDTH}\" height=\"{y}\" fill=\"white\"/>\n{shapes}{body}</svg>\n"
-    )
+    Ok(image)
+}
+
+fn draw_panel(
+    area: &DrawingArea<SVGBackend<'_>, Shift>,
+    systems: &[String],
+    panel: &Panel,
+) -> anyhow::Result<()> {
+    let heading = ("sans-serif", 16, FontStyle::Bold).into_text_style(area);
+    area.draw_text(&panel.title, &heading, (10, 10))?;
+    let most = panel.bars.iter().flatten().map(|range| range.most).fold(1e-9, f64::max);
+    // The last quarter of the scale holds the label of the longest bar.
+    let mut chart = ChartBuilder::on(area)
+        .margin_top(TITLE_HEIGHT - 14)
+        .margin_bottom(14)
+        .margin_left(NAME_WIDTH)
+        .build_cartesian_2d(0.0..most * 1.3, systems.len() as f64..0.0)?;
+    let label = |side| ("sans-serif", 15).into_text_style(area).pos(Pos::new(side, VPos::Center));
+    for (index, (name, range)) in systems.iter().zip(&panel.bars).enumerate() {
+        let Some(range) = range else { continue };
+        let (y, colour) = (index as f64 + 0.5, COLOURS[index % COLOURS.len()]);
+        let bar = Rectangle::new([(0.0, y - 0.4), (range.median, y + 0.4)], colour.filled());
+        chart.draw_series([bar])?;
+        chart.draw_series([PathElement::new([(range.least, y), (range.most, y)], BLACK)])?;
+        for (x, offset, text, side) in
+            [(0.0, -6, name.clone(), HPos::Right), (range.most, 6, short(range.median), HPos::Left)]
+        {
+            let text = EmptyElement::at((x, y)) + Text::new(text, (offset, 0), label(side));
+            chart.draw_series([text])?;
+        }
+    }
+    Ok(())
 }
 
 #[cfg(test)]
@@ -72,21 +80,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_bar_is_as_long_as_its_median() {
-        let range = |median: f64| Some(Range { median, least: median / 2.0, most: median * 2.0 });
-        let group = |bars| Group { name: "reads".into(), bars };
-        let groups = [group(vec![range(10.0), range(100.0)]), group(vec![None, range(1000.0)])];
-        let image = draw("title", &["a".into(), "b".into()], &groups);
+    fn the_length_of_a_bar_is_proportional_to_its_median() {
+        let range = |median: f64| Some(Range { median, least: median, most: median });
+        let panel = Panel { title: "a < b".into(), bars: vec![range(100.0), None, range(400.0)] };
+        let names = ["first", "absent", "third"].map(String::from);
+        let image = draw("title", &names, &[panel]).unwrap();
         let widths: Vec<f64> = image
             .lines()
-            .filter(|line| line.contains("fill=\"#27c\"/>") || line.contains("fill=\"#999\"/>"))
+            .filter(|line| line.starts_with("<rect") && !line.contains("#FFFFFF"))
             .filter_map(|line| line.split("width=\"").nth(1)?.split('"').next()?.parse().ok())
             .collect();
-        assert_eq!(widths.len(), 3, "{image}");
-        assert!(widths[0] < widths[1] && widths[1] < widths[2], "{widths:?}");
-        // A decade is as wide as the next one.
-        assert!((widths[2] - widths[1] - (widths[1] - widths[0])).abs() < 0.2, "{widths:?}");
-        assert!(!image.contains("NaN") && !image.contains("inf"), "{image}");
-        assert!(draw("", &[], &[]).contains("</svg>"));
+        assert_eq!(widths.len(), 2, "{image}");
+        assert!((widths[1] / widths[0] - 4.0).abs() < 0.1, "{widths:?}");
+        assert!(image.contains("a &lt; b") && !image.contains("absent"), "{image}");
     }
 }

@@ -1,0 +1,166 @@
+//! Runs fio jobs on one system, and measures them together with the CPU time of fio and of the daemons.
+
+use super::super::json_of;
+use super::load::{Extent, Load};
+use super::system::System;
+use crate::acceptance::directory;
+use anyhow::{Context, ensure};
+use serde::Serialize;
+use serde_json::Value;
+
+/// The figures of one run. Latency is from submission to completion.
+#[derive(Debug, Clone, Copy, Default, Serialize)]
+pub struct Figures {
+    pub iops: f64,
+    pub mib_per_s: f64,
+    pub mean_us: f64,
+    pub p99_us: f64,
+    pub max_us: f64,
+    /// Per operation, summed over all daemons. `None` if the system names no daemon.
+    pub daemon_cpu_us: Option<f64>,
+    /// Per operation, of all of fio's processes and threads, without the cost of starting and connecting.
+    pub client_cpu_us: f64,
+    /// The IOPS in the last tenth of a sustained run, divided by those in its first tenth.
+    pub retained: Option<f64>,
+}
+
+/// A system under test, and the state of its disk.
+pub struct Subject {
+    system: System,
+    extent: Extent,
+    /// The CPU time of a fio that only starts, connects and ends.
+    startup_cpu_us: f64,
+    /// Whether random writes have reached the disk since it was last written sequentially.
+    is_scattered: bool,
+}
+
+/// What fio reported of a job, and the CPU time that was used meanwhile.
+struct Run {
+    report: Value,
+    client_cpu_us: f64,
+    daemon_cpu_us: Option<f64>,
+}
+
+impl Subject {
+    /// Writes the disk once if `prefill` is set, and measures what it costs to start fio on it.
+    pub fn prepare(system: System, extent: Extent, prefill: bool) -> anyhow::Result<Self> {
+        let mut subject = Self { system, extent, startup_cpu_us: f64::MAX, is_scattered: false };
+        if prefill {
+            subject.run(&extent.fill_job())?;
+        }
+        for _ in 0..2 {
+            let used = subject.run(&extent.empty_job())?.client_cpu_us;
+            subject.startup_cpu_us = subject.startup_cpu_us.min(used);
+        }
+        Ok(subject)
+    }
+
+    pub fn name(&self) -> &str {
+        &self.system.name
+    }
+
+    /// Runs a load. The offsets depend on the round, and are the same for all systems.
+    pub fn measure(&mut self, load: Load, round: u32) -> anyhow::Result<Figures> {
+        let seed = format!("--randseed={}", 1 + 100 * round + load as u32);
+        let seeded = |job: Vec<String>| [job, vec!["--randrepeat=0".into(), seed.clone()]].concat();
+        if matches!(load, Load::Seqread | Load::FirstPass) && self.is_scattered {
+            self.run(&self.extent.fill_job())?;
+            self.is_scattered = false;
+        }
+        if load == Load::FirstPass {
+            self.run(&seeded(self.extent.scatter_job()))?;
+        }
+        self.is_scattered |=
+            matches!(load, Load::Write | Load::Write1 | Load::FirstPass | Load::Sustained);
+        let job = seeded(load.job(self.extent));
+        match load {
+            Load::Sustained => self.measure_with_log(job),
+            _ => self.figures(&self.run(&job)?, load.writes()),
+        }
+    }
+
+    fn measure_with_log(&self, mut job: Vec<String>) -> anyhow::Result<Figures> {
+        let stem = directory("compare-fio").display().to_string();
+        job.extend([format!("--write_iops_log={stem}"), "--log_avg_msec=100".into()]);
+        job.push("--per_job_logs=0".into());
+        let run = self.run(&job);
+        let file = format!("{stem}_iops.log");
+        let log = std::fs::read_to_string(&file);
+        let _ = std::fs::remove_file(&file);
+        let figures = self.figures(&run?, true)?;
+        let duration_ms = f64::from(self.extent.sustained_seconds) * 1e3;
+        Ok(Figures { retained: retained(&log.context(file)?, duration_ms), ..figures })
+    }
+
+    fn run(&self, job: &[String]) -> anyhow::Result<Run> {
+        let (client_before, daemons_before) = (children_cpu_us()?, self.system.daemon_cpu_us()?);
+        let all = json_of(self.system.fio(job)).with_context(|| self.system.name.clone())?;
+        let daemons = self.system.daemon_cpu_us()?.zip(daemons_before);
+        let report = all["jobs"][0].clone();
+        ensure!(report["error"] == 0, "{}: fio reports error {}", self.name(), report["error"]);
+        Ok(Run {
+            report,
+            client_cpu_us: children_cpu_us()? - client_before,
+            daemon_cpu_us: daemons.map(|(after, before)| after - before),
+        })
+    }
+
+    fn figures(&self, run: &Run, is_write: bool) -> anyhow::Result<Figures> {
+        let direction = &run.report[if is_write { "write" } else { "read" }];
+        let number = |pointer: &str| {
+            let number = direction.pointer(pointer).and_then(Value::as_f64);
+            number.with_context(|| format!("{}: fio's report has no {pointer}", self.name()))
+        };
+        let operations = number("/total_ios")?;
+        ensure!(operations > 0.0, "{}: fio completed no operation", self.name());
+        Ok(Figures {
+            iops: number("/iops")?,
+            mib_per_s: number("/bw_bytes")? / f64::from(1 << 20),
+            mean_us: number("/lat_ns/mean")? / 1e3,
+            p99_us: number("/lat_ns/percentile/99.000000")? / 1e3,
+            max_us: number("/lat_ns/max")? / 1e3,
+            daemon_cpu_us: run.daemon_cpu_us.map(|used| used / operations),
+            client_cpu_us: (run.client_cpu_us - self.startup_cpu_us).max(0.0) / operations,
+            retained: None,
+        })
+    }
+}
+
+/// Returns the CPU time of this process's ended children and their descendants.
+///
+/// fio's own figure covers only the job's thread, and so misses the threads of a library such as librbd.
+fn children_cpu_us() -> anyhow::Result<f64> {
+    let stat = std::fs::read_to_string("/proc/self/stat")?;
+    // The fields cutime and cstime count ticks of 10 ms.
+    let fields = stat.rsplit(") ").next().unwrap_or_default().split(' ').skip(13).take(2);
+    Ok(fields.map(str::parse::<f64>).sum::<Result<f64, _>>()? * 1e4)
+}
+
+/// Divides the operations in the last tenth of fio's IOPS log by those in its first tenth.
+///
+/// A line has the time in milliseconds and the IOPS since the line before. fio writes none during a stall.
+fn retained(log: &str, duration_ms: f64) -> Option<f64> {
+    let (mut first, mut last, mut from) = (0.0, 0.0, 0.0);
+    for line in log.lines() {
+        let mut fields = line.split(',').map(|field| field.trim().parse::<f64>().ok());
+        let (to, iops) = (fields.next()??, fields.next()??);
+        let within = |begin: f64, end: f64| iops * (to.min(end) - begin.max(from)).max(0.0);
+        first += within(0.0, duration_ms * 0.1);
+        last += within(duration_ms * 0.9, duration_ms);
+        from = to;
+    }
+    (first > 0.0).then(|| last / first)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_stall_lowers_the_retained_rate() {
+        let log =
+            "500, 800, 1, 0\n1000, 1200, 1, 0\n9000, 700, 1, 0\n9100, 1000, 1, 0\n10000, 0, 1, 0\n";
+        assert_eq!(retained(log, 10_000.0), Some(0.1));
+        assert_eq!(retained("", 10_000.0), None);
+    }
+}

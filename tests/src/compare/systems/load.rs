@@ -1,0 +1,110 @@
+//! The loads of a comparison, as options of fio.
+
+use clap::{Args, ValueEnum};
+use serde::Serialize;
+
+/// How much of each disk is used, and for how long.
+#[derive(Debug, Clone, Copy, Args, Serialize)]
+pub struct Extent {
+    /// How much of each disk the loads use, from its start
+    #[arg(long, value_name = "MIB", default_value_t = 512, value_parser = clap::value_parser!(u64).range(4..))]
+    pub mib: u64,
+    /// The duration of each run
+    #[arg(long, value_name = "N", default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..))]
+    pub seconds: u32,
+    /// The number of random writes that precede the load `first-pass`
+    #[arg(long, value_name = "N", default_value_t = 100_000)]
+    pub scatter: u64,
+    /// The duration of the load `sustained`
+    #[arg(long, value_name = "N", default_value_t = 600, value_parser = clap::value_parser!(u32).range(1..))]
+    pub sustained_seconds: u32,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub enum Load {
+    /// 4 MiB sequential writes at queue depth 4
+    Seqwrite,
+    /// 4 MiB sequential reads at queue depth 4, of data that was written sequentially
+    Seqread,
+    /// 4 KiB random reads at queue depth 32
+    Read,
+    /// 4 KiB random reads at queue depth 1
+    #[value(name = "read-1")]
+    Read1,
+    /// 4 KiB random writes at queue depth 32
+    Write,
+    /// 4 KiB random writes at queue depth 1
+    #[value(name = "write-1")]
+    Write1,
+    /// One pass of 4 MiB sequential reads, after --scatter random writes
+    FirstPass,
+    /// 4 KiB random writes at queue depth 32 for --sustained-seconds; choose --mib to fill the store
+    Sustained,
+}
+
+impl Load {
+    /// Returns the name that `--loads` accepts.
+    pub fn key(self) -> String {
+        self.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
+    }
+
+    pub fn title(self) -> &'static str {
+        match self {
+            Self::Seqwrite => "4 MiB sequential writes, depth 4",
+            Self::Seqread => "4 MiB sequential reads, depth 4",
+            Self::Read => "4 KiB random reads, depth 32",
+            Self::Read1 => "4 KiB random reads, depth 1",
+            Self::Write => "4 KiB random writes, depth 32",
+            Self::Write1 => "4 KiB random writes, depth 1",
+            Self::FirstPass => "4 MiB reads after random writes",
+            Self::Sustained => "sustained 4 KiB random writes",
+        }
+    }
+
+    /// Returns whether the measured run writes.
+    pub fn writes(self) -> bool {
+        matches!(self, Self::Seqwrite | Self::Write | Self::Write1 | Self::Sustained)
+    }
+
+    /// Returns fio's options for the measured run.
+    pub fn job(self, extent: Extent) -> Vec<String> {
+        let timed = |seconds: u32| format!("--time_based --runtime={seconds}");
+        let usual = timed(extent.seconds);
+        match self {
+            Self::Seqwrite => extent.job("write", "4M", 4, &usual),
+            Self::Seqread => extent.job("read", "4M", 4, &usual),
+            Self::Read => extent.job("randread", "4k", 32, &usual),
+            Self::Read1 => extent.job("randread", "4k", 1, &usual),
+            Self::Write => extent.job("randwrite", "4k", 32, &usual),
+            Self::Write1 => extent.job("randwrite", "4k", 1, &usual),
+            Self::FirstPass => extent.job("read", "4M", 4, ""),
+            Self::Sustained => extent.job("randwrite", "4k", 32, &timed(extent.sustained_seconds)),
+        }
+    }
+}
+
+impl Extent {
+    /// Returns the job that writes the whole extent once, sequentially.
+    pub fn fill_job(self) -> Vec<String> {
+        self.job("write", "4M", 4, "")
+    }
+
+    /// Returns the job of the random writes before a first pass.
+    pub fn scatter_job(self) -> Vec<String> {
+        self.job("randwrite", "4k", 32, &format!("--io_size={}k", 4 * self.scatter))
+    }
+
+    /// Returns a job that connects, reads one block and disconnects.
+    pub fn empty_job(self) -> Vec<String> {
+        self.job("read", "4k", 1, "--number_ios=1")
+    }
+
+    fn job(self, pattern: &str, block: &str, depth: u32, limit: &str) -> Vec<String> {
+        let options = format!(
+            "--rw={pattern} --bs={block} --iodepth={depth} --size={}M {limit} \
+             --direct=1 --norandommap --lat_percentiles=1 --group_reporting",
+            self.mib
+        );
+        options.split_whitespace().map(str::to_owned).collect()
+    }
+}

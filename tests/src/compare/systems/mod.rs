@@ -1,0 +1,123 @@
+//! Any storage systems beside each other, each through its own fio engine.
+//!
+//! `system` describes a system, `started` starts Kermes and Ceph clusters, `load` has the fio jobs, `job` runs
+//! and measures one, and `report` writes the results. This file interleaves the runs.
+
+mod job;
+mod load;
+mod report;
+mod started;
+mod system;
+
+use super::short;
+use anyhow::{Context, ensure};
+use clap::{Args, ValueEnum};
+use job::{Figures, Subject};
+use load::Load;
+use report::Results;
+use runtime::cpu_latency::{CpuLatency, Wanted};
+use std::path::PathBuf;
+use std::time::Duration;
+
+#[derive(Debug, Args)]
+pub struct SystemsArgs {
+    /// JSON files that describe running systems; docs/benchmarks.md has the format. Their disks are
+    /// overwritten
+    #[arg(value_name = "FILE.json")]
+    files: Vec<PathBuf>,
+    #[command(flatten)]
+    start: started::StartArgs,
+    /// The loads to run, in this order [default: all but `sustained`]
+    #[arg(long, value_name = "LOAD,..", value_delimiter = ',')]
+    loads: Vec<Load>,
+    /// How often each load runs on each system. `sustained` runs once
+    #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..))]
+    rounds: u32,
+    #[command(flatten)]
+    extent: load::Extent,
+    /// Do not write the disks once before the first load: they have been written already
+    #[arg(long)]
+    no_prefill: bool,
+    /// Seconds of rest after each run that writes, in which a system finishes its background work
+    #[arg(long, value_name = "N", default_value_t = 1)]
+    rest: u64,
+    /// Limit the wake-up latency of idle CPUs for the whole comparison, so that all systems have the same
+    /// idle states; see `kermes osd --help`. With `off`, only Kermes OSDs set a limit, while they are busy
+    #[arg(long, value_name = "auto|off|US", default_value_t = Wanted::Auto)]
+    cpu_latency: Wanted,
+    /// The title of the chart
+    #[arg(long, value_name = "TEXT", default_value = "fio, each system through its own engine")]
+    title: String,
+    /// Write PATH.md, PATH.json and PATH.svg. The Markdown is also printed
+    #[arg(long, value_name = "PATH")]
+    out: Option<PathBuf>,
+}
+
+impl SystemsArgs {
+    /// Returns whether the comparison runs the program `kermes`.
+    pub fn starts_kermes(&self) -> bool {
+        self.start.has_kermes()
+    }
+
+    fn loads(&self) -> Vec<Load> {
+        let usual = Load::value_variants().iter().copied().filter(|load| *load != Load::Sustained);
+        if self.loads.is_empty() { usual.collect() } else { self.loads.clone() }
+    }
+}
+
+pub fn compare(args: &SystemsArgs) -> anyhow::Result<()> {
+    ensure!(crate::cluster::has("fio"), "fio is not installed");
+    let mut described = Vec::new();
+    for file in &args.files {
+        described.extend(system::read(file)?);
+    }
+    if let Some(directory) = args.out.as_ref().and_then(|out| out.parent()) {
+        std::fs::create_dir_all(directory).with_context(|| directory.display().to_string())?;
+    }
+    let latency = CpuLatency::open(args.cpu_latency).context("--cpu-latency")?;
+    let _held = latency.as_ref().map(CpuLatency::hold);
+    let (_clusters, mut systems) = args.start.start(args.extent.mib)?;
+    systems.extend(described);
+    ensure!(!systems.is_empty(), "there is no system to measure: name a file, or use --start");
+
+    let mut subjects = Vec::new();
+    for system in systems {
+        eprintln!("preparing {}", system.name);
+        subjects.push(Subject::prepare(system, args.extent, !args.no_prefill)?);
+    }
+    let names = subjects.iter().map(|subject| subject.name().to_owned()).collect();
+    let mut results = Results::new(names, args.extent, latency.is_some());
+    for round in 0..args.rounds {
+        for load in args.loads().into_iter().filter(|load| round == 0 || *load != Load::Sustained) {
+            // Each round begins with another system, so that none always follows the same one.
+            for step in 0..subjects.len() {
+                let index = (step + round as usize) % subjects.len();
+                let figures = subjects[index].measure(load, round)?;
+                print_progress(round, load, subjects[index].name(), &figures);
+                results.add(load, index, figures);
+                if load.writes() {
+                    std::thread::sleep(Duration::from_secs(args.rest));
+                }
+            }
+        }
+        // A failure in a later round must not cost the rounds that are complete.
+        if let Some(out) = &args.out {
+            results.write(out, &args.title)?;
+        }
+    }
+    print!("{}", results.markdown());
+    Ok(())
+}
+
+fn print_progress(round: u32, load: Load, system: &str, figures: &Figures) {
+    let optional = |value: Option<f64>| value.map_or("-".to_owned(), short);
+    eprintln!(
+        "round {} {:<10} {system:<16} {:>7} IOPS {:>6} us mean {:>6} us daemon CPU {:>6} us client CPU",
+        round + 1,
+        load.key(),
+        short(figures.iops),
+        short(figures.mean_us),
+        optional(figures.daemon_cpu_us),
+        short(figures.client_cpu_us),
+    );
+}

@@ -1,0 +1,135 @@
+//! The Kermes and Ceph clusters that a comparison starts for itself, on loopback and on preallocated files.
+
+use super::system::System;
+use crate::cluster::{Cluster, Shell, kermes};
+use crate::peer::{self, Peer, PeerOptions};
+use anyhow::bail;
+use clap::{Args, ValueEnum};
+use std::path::{Path, PathBuf};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum Kind {
+    /// Kermes through its own library: `kermes run -- fio --ioengine=rbd`
+    Kermes,
+    /// The same cluster through the installed librbd, on an image of its own
+    KermesLibrbd,
+    /// The installed Ceph, through librbd
+    Ceph,
+}
+
+#[derive(Debug, Args)]
+pub struct StartArgs {
+    /// Systems to start and measure, ahead of those in the files. Ratios are those of the first system
+    #[arg(long, value_name = "SYSTEM,..", value_delimiter = ',')]
+    start: Vec<Kind>,
+    /// OSDs of each started cluster
+    #[arg(long, value_name = "N", default_value_t = 1)]
+    osds: u32,
+    /// Replicas in each started cluster
+    #[arg(long, value_name = "N", default_value_t = 1)]
+    size: u32,
+    /// The size of each OSD's file
+    #[arg(long, value_name = "GIB", default_value_t = 3)]
+    osd_size: u64,
+    /// One more argument of `kermes dev up`, such as --up=--cores-per-osd=2
+    #[arg(long, value_name = "ARGUMENT", allow_hyphen_values = true)]
+    up: Vec<String>,
+    /// The directory of the OSDs' files. The disk below it is what is measured [default: $TMPDIR]
+    #[arg(long, value_name = "DIR")]
+    dir: Option<PathBuf>,
+    /// The first of the 800 ports that started clusters use
+    #[arg(long, default_value_t = 24600)]
+    port: u16,
+}
+
+/// The running clusters. Dropping them stops their daemons and removes their files.
+#[derive(Default)]
+pub struct Clusters {
+    kermes: Option<Cluster>,
+    ceph: Option<Peer>,
+}
+
+impl StartArgs {
+    pub fn has_kermes(&self) -> bool {
+        self.start.iter().any(|kind| *kind != Kind::Ceph)
+    }
+
+    /// Starts the clusters, and creates an image of `mib` MiB for each system.
+    pub fn start(&self, mib: u64) -> anyhow::Result<(Clusters, Vec<System>)> {
+        let parent = self.dir.clone().unwrap_or_else(std::env::temp_dir);
+        let directory = |name: &str| parent.join(format!("compare-{name}-{}", std::process::id()));
+        let mut clusters = Clusters::default();
+        if self.has_kermes() {
+            clusters.kermes = Some(self.start_kermes(&directory("kermes"))?);
+        }
+        if self.start.contains(&Kind::Ceph) {
+            clusters.ceph = Some(self.start_ceph(&directory("ceph"))?);
+        }
+        let mut systems = Vec::new();
+        for (index, kind) in self.start.iter().enumerate() {
+            let image = format!("compare{index}");
+            systems.push(match (kind, &clusters.kermes, &clusters.ceph) {
+                (Kind::Kermes, Some(cluster), _) => System {
+                    prefix: vec![kermes().display().to_string(), "run".into(), "--".into()],
+                    ..with_image("Kermes", cluster, cluster.osd_pids()?, &image, mib)?
+                },
+                (Kind::KermesLibrbd, Some(cluster), _) => {
+                    with_image("Kermes, librbd", cluster, cluster.osd_pids()?, &image, mib)?
+                }
+                (Kind::Ceph, _, Some(peer)) => {
+                    with_image(&peer.version()?, peer, peer.osd_pids(), &image, mib)?
+                }
+                _ => unreachable!("the cluster of each system has been started"),
+            });
+        }
+        Ok((clusters, systems))
+    }
+
+    fn start_kermes(&self, directory: &Path) -> anyhow::Result<Cluster> {
+        let Self { osds, size, osd_size, port, .. } = self;
+        let usual = format!(
+            "--port {port} --osds {osds} --osd-size {osd_size}GiB --pool rbd:{size}:32 --preallocate"
+        );
+        let up: Vec<&str> = usual.split(' ').chain(self.up.iter().map(String::as_str)).collect();
+        Ok(Cluster::up(directory, &up)?.0)
+    }
+
+    fn start_ceph(&self, directory: &Path) -> anyhow::Result<Peer> {
+        if let Some(why) = peer::missing() {
+            bail!(why);
+        }
+        let options = PeerOptions {
+            port: self.port + 500,
+            osds: self.osds,
+            size: self.size,
+            pools: &[("rbd", 32)],
+            osd_gib: self.osd_size,
+            preallocate: true,
+        };
+        Peer::up(directory, &options)
+    }
+}
+
+/// Creates an image with the default features, and describes it as a disk of fio's engine `rbd`.
+fn with_image(
+    name: &str,
+    cluster: &dyn Shell,
+    pids: Vec<u32>,
+    image: &str,
+    mib: u64,
+) -> anyhow::Result<System> {
+    cluster.ok(&format!("rbd create --size {mib}M {image}"))?;
+    let options = format!("--ioengine=rbd --clientname=admin --pool=rbd --rbdname={image}");
+    let env = [
+        ("CEPH_CONF".to_owned(), cluster.dir().join("ceph.conf").display().to_string()),
+        // With librbd's cache a completed write would not be durable.
+        ("CEPH_ARGS".to_owned(), "--rbd-cache=false".to_owned()),
+    ];
+    Ok(System {
+        name: name.to_owned(),
+        fio: options.split(' ').map(str::to_owned).collect(),
+        env: env.into(),
+        pids,
+        ..System::default()
+    })
+}
