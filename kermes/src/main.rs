@@ -9,11 +9,10 @@ mod crush_hook;
 mod daemon;
 mod http;
 mod notify;
-mod out;
 mod private;
-mod progress;
 
 use clap::{CommandFactory, Parser, Subcommand};
+use cli::{out, progress};
 use std::process::ExitCode;
 
 #[global_allocator]
@@ -42,8 +41,8 @@ enum Command {
     Rados(cmd::rados::RadosArgs),
     Rbd(cmd::rbd::RbdArgs),
     Status(cmd::status::StatusArgs),
-    Bench(cmd::bench::BenchArgs),
-    Store(cmd::store::StoreArgs),
+    Bench(bench::BenchArgs),
+    Store(storetool::StoreArgs),
     Daemon(cmd::daemon::DaemonArgs),
     HelpFiles(cmd::help_files::HelpFilesArgs),
 }
@@ -59,8 +58,8 @@ fn main() -> ExitCode {
         Command::Rados(args) => cmd::rados::run(args),
         Command::Rbd(args) => cmd::rbd::run(args),
         Command::Status(args) => cmd::status::run(args),
-        Command::Bench(args) => cmd::bench::run(&args).map(exit_code),
-        Command::Store(args) => cmd::store::run(&args).map(exit_code),
+        Command::Bench(args) => bench::run(&args).map(exit_code),
+        Command::Store(args) => storetool::run(&args).map(exit_code),
         Command::Daemon(args) => cmd::daemon::run(&args).map(exit_code),
         Command::HelpFiles(args) => cmd::help_files::run(&args, Kermes::command()).map(exit_code),
     };

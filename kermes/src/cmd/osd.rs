@@ -1,17 +1,12 @@
 //! `kermes osd`.
 
-mod device;
 mod find;
 mod listeners;
-mod mkfs;
 mod networks;
 mod options;
-mod scan;
 mod threads;
-mod upgrade;
 
-pub use device::{check_not_reused, open_store};
-pub use mkfs::{MkfsArgs, check_unused, mkfs};
+pub use storetool::{MkfsArgs, check_unused, mkfs};
 
 use super::rdma::RdmaArgs;
 use crate::{daemon, private};
@@ -29,13 +24,10 @@ use osd::OsdConfig;
 use runtime::cpu_latency::Wanted;
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use storetool::{PROTECTED_FILE, open_store};
 use threads::run_cores;
 use types::EntityKind;
 use types::node::{CoreId, LogLevel};
-
-/// What is said of a setting that does not fit the device.
-pub(super) const PROTECTED_FILE: &str = "power-loss protection is a setting for block devices and is \
-     ignored: what the file system under a file keeps in memory does not survive a power cut";
 
 /// Serve placement groups from one device.
 ///
@@ -164,7 +156,7 @@ fn serve(args: &RunArgs) -> anyhow::Result<i32> {
     };
     let path = match (&args.device, args.id) {
         (Some(path), _) => path.clone(),
-        (None, id) => scan::device_of(id.expect("clap requires one of them"), cluster)?,
+        (None, id) => storetool::device_of(id.expect("clap requires one of them"), cluster)?,
     };
     let path = path.as_path();
     let (mut device, superblock) = open_store(path, cluster)?;
@@ -179,9 +171,9 @@ fn serve(args: &RunArgs) -> anyhow::Result<i32> {
         superblock.shards
     );
     let mut log = daemon::logger(format!("osd.{}", superblock.osd), args.log.into());
-    device::repair_superblock(&device, &superblock, args.repair_superblock, &mut log)
+    storetool::repair_superblock(&device, &superblock, args.repair_superblock, &mut log)
         .with_context(|| path.display().to_string())?;
-    let superblock = upgrade::upgrade_store(&device, superblock, &mut log)?;
+    let superblock = storetool::upgrade_store(&device, superblock, &mut log)?;
     let now = runtime::clock::Clock::new().now();
     runtime::process::make_all_private();
     for (level, text) in private::close(&[path]) {

@@ -1,7 +1,6 @@
 //! `kermes mon rebuild`.
 
 use super::{new_key, store_path};
-use crate::cmd::store;
 use crate::daemon;
 use anyhow::{Context, ensure};
 use clap::Args;
@@ -43,7 +42,7 @@ pub fn run(args: &RebuildArgs) -> anyhow::Result<()> {
         let one = Keyring::parse(&text).with_context(|| path.display().to_string())?;
         keyring.entries.extend(one.entries);
     }
-    let found = args.device.iter().map(|path| store::found(path)).collect::<Result<_, _>>()?;
+    let found = args.device.iter().map(|path| storetool::found(path)).collect::<Result<_, _>>()?;
     let rebuilt = rebuild(Rebuild {
         now: daemon::wall_now(),
         name: args.name.clone(),

@@ -7,16 +7,16 @@ use super::access::Access;
 use super::content;
 use super::options::{LoadArgs, OutputArgs};
 use super::report::{Cpu, Report, Unit, object};
-use crate::cmd::connect::{human_bytes, parse_bytes};
-use crate::cmd::osd::{self, MkfsArgs};
-use crate::daemon;
 use anyhow::{Context, anyhow, ensure};
 use clap::{Args, ValueEnum};
+use cli::connect::{human_bytes, parse_bytes};
+use cli::daemon;
 use engine::Engine;
 use load::{Load, Outcome, Plan, Verdict};
 use runtime::uring::Resources;
 use serde_json::json;
 use std::path::PathBuf;
+use storetool::MkfsArgs;
 
 /// Benchmark the object store on a device
 ///
@@ -199,7 +199,7 @@ fn measure(args: &StoreArgs) -> anyhow::Result<Outcome> {
     args.load.check()?;
     content::check_block(args.load.bs)?;
     if args.mkfs {
-        osd::mkfs(&MkfsArgs {
+        storetool::mkfs(&MkfsArgs {
             device: args.device.clone(),
             id: 0,
             fsid: daemon::new_uuid()?,
@@ -209,7 +209,7 @@ fn measure(args: &StoreArgs) -> anyhow::Result<Outcome> {
         })?;
     }
     let (mut device, superblock) =
-        osd::open_store(&args.device, None).context("--mkfs makes a store")?;
+        storetool::open_store(&args.device, None).context("--mkfs makes a store")?;
     ensure!(
         (1..=superblock.shards).contains(&args.shards),
         "--shards {}: the store has {}",
@@ -217,7 +217,7 @@ fn measure(args: &StoreArgs) -> anyhow::Result<Outcome> {
         superblock.shards
     );
     if args.power_loss_protected && !device.set_power_loss_protected() {
-        eprintln!("{}", osd::PROTECTED_FILE);
+        eprintln!("{}", storetool::PROTECTED_FILE);
     }
     if !args.output.json {
         println!("{}: {}", describe(&args.device), device.describe());
@@ -263,7 +263,7 @@ fn describe(path: &std::path::Path) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cmd::bench::content::OBJECT_BYTES;
+    use crate::content::OBJECT_BYTES;
     use clap::Parser;
     use runtime::device::Device;
     use seastore::{IoCompletion, Store, StoreConfig, StoreEffect, Transaction, TxnOp};
@@ -339,9 +339,8 @@ mod tests {
         assert!(series.windows(2).all(|w| w[0].seconds < w[1].seconds));
         let longest = outcome.measured.latency_ns.max() as f64 / 1e3;
         // A busy device may stall for a whole interval, which has no figures then.
-        let stalled = |part: &crate::cmd::bench::tally::Interval| {
-            part.iops == 0.0 && part.write_amplification.is_none()
-        };
+        let stalled =
+            |part: &crate::tally::Interval| part.iops == 0.0 && part.write_amplification.is_none();
         assert!(!series.iter().all(stalled), "{series:?}");
         for part in series.iter().filter(|p| !stalled(p)) {
             assert!(part.iops > 0.0 && part.write_amplification.unwrap() >= 1.0, "{part:?}");
@@ -403,7 +402,7 @@ mod tests {
 
     /// One transaction, by a program that is no bench.
     fn submit(path: &std::path::Path, op: TxnOp) {
-        let (device, superblock) = osd::open_store(path, None).unwrap();
+        let (device, superblock) = storetool::open_store(path, None).unwrap();
         let mut store = Store::open(StoreConfig::new(superblock, 0, 1));
         let mut fx = Vec::new();
         store.mount(&mut fx);

@@ -10,7 +10,7 @@ use types::node::{BLOCK_SIZE, LogLevel};
 /// The last copy is written before the first, which is the one that counts while it is intact. After a
 /// crash in between the store therefore opens in the old format, with any release, and nothing has
 /// used the new one yet.
-pub(super) fn upgrade_store(
+pub fn upgrade_store(
     device: &Device,
     found: Superblock,
     log: &mut runtime::LogSink,

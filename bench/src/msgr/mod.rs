@@ -6,11 +6,11 @@ mod wire;
 
 use super::options::{CoresArgs, CpuLatencyArgs, LoadArgs, OutputArgs};
 use super::report::{Cpu, Report, Unit, object};
-use crate::cmd::connect::human_bytes;
-use crate::cmd::rdma::RdmaArgs;
-use crate::daemon;
 use anyhow::{Context, anyhow, bail, ensure};
 use clap::{Args, Subcommand, ValueEnum};
+use cli::connect::human_bytes;
+use cli::daemon;
+use cli::rdma::RdmaArgs;
 use client::{Client, Guard, Outcome, Plan, Verdict};
 use messenger::auth::{Mode as SessionMode, crypto::CryptoKey};
 use runtime::cpu_latency::CpuLatency;

@@ -2,9 +2,9 @@
 
 use super::plot::Image;
 use super::report::write_distribution;
-use crate::cmd::connect::parse_bytes;
 use anyhow::{Context, ensure};
 use clap::Args;
+use cli::connect::parse_bytes;
 use hdrhistogram::Histogram;
 use runtime::cpu_latency::{CpuLatency, Wanted};
 use std::fs::File;

@@ -2,7 +2,7 @@
 //! of `cargo xtask test`: acceptance for ours, real-ceph for Ceph's.
 
 use super::*;
-use crate::cmd::bench::tally::Tally;
+use crate::tally::Tally;
 use std::time::Duration;
 use types::Instant;
 

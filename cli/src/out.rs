@@ -22,6 +22,12 @@ pub fn end_quietly_when_closed() {
 /// Many lines to standard output, written together.
 pub struct Lines(std::io::BufWriter<Stdout>);
 
+impl Default for Lines {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
 impl Lines {
     pub fn new() -> Self {
         Self(std::io::BufWriter::with_capacity(64 << 10, std::io::stdout()))

@@ -5,11 +5,11 @@
 
 use super::Workload;
 use super::engine::{Engine, Missed, News, Refused, Request, Traffic, object_name};
-use crate::cmd::bench::access::{Chooser, Random};
-use crate::cmd::bench::content::{Content, OBJECT_BYTES, UNIT};
-use crate::cmd::bench::options::{LoadArgs, Pace};
-use crate::cmd::bench::report::{Unit, progress};
-use crate::cmd::bench::tally::{Measured, Tally};
+use crate::access::{Chooser, Random};
+use crate::content::{Content, OBJECT_BYTES, UNIT};
+use crate::options::{LoadArgs, Pace};
+use crate::report::{Unit, progress};
+use crate::tally::{Measured, Tally};
 use bytes::Bytes;
 use runtime::process::cpu_time;
 use seastore::{ObjectName, ReadData, SpaceReport};

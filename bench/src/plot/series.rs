@@ -1,7 +1,7 @@
 //! Figures over time: one panel above the other, time to the right.
 
 use super::{Frame, number, right_of, text};
-use crate::cmd::bench::tally::Interval;
+use crate::tally::Interval;
 use std::fmt::Write;
 
 /// A line of a panel: its name, its colour, its value.

@@ -303,8 +303,8 @@ pub fn write_distribution(out: &mut impl Write, latency_ns: &Histogram<u64>) -> 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cmd::bench::options::CpuLatencyArgs;
-    use crate::cmd::bench::tally::histogram;
+    use crate::options::CpuLatencyArgs;
+    use crate::tally::histogram;
 
     fn measured() -> Measured {
         let mut latency_ns = histogram();

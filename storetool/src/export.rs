@@ -5,10 +5,10 @@ use super::fsck::finding_of;
 use super::shard::{Mode, Next, Readers, Shard, shard_of_pg};
 use super::show::{find, omap_part};
 use super::{DeviceArgs, What, print_json, range_of};
-use crate::cmd::connect::{Format, human_bytes};
-use crate::progress::Progress;
 use anyhow::{Context, Result, bail};
 use bytes::Bytes;
+use cli::connect::{Format, human_bytes};
+use cli::progress::Progress;
 use seastore::{Finding, ObjectInfo, ObjectName, ObjectScan, Piece};
 use serde_json::json;
 use std::collections::VecDeque;
@@ -47,7 +47,7 @@ struct Export {
 }
 
 pub fn export(args: &DeviceArgs, what: &What, path: &Path, skip_damaged: bool) -> Result<i32> {
-    let (device, sb) = crate::cmd::osd::open_store(&args.device, None)?;
+    let (device, sb) = crate::open_store(&args.device, None)?;
     let readers = Readers::new(device);
     let open = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path);
     let file = open.with_context(|| format!("cannot make {}", path.display()))?;

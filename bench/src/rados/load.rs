@@ -6,11 +6,11 @@
 
 use super::generations::Generations;
 use super::osds::Osds;
-use crate::cmd::bench::access::{Access, Chooser};
-use crate::cmd::bench::content::{Content, OBJECT_BYTES, UNIT};
-use crate::cmd::bench::options::{LoadArgs, Pace};
-use crate::cmd::bench::report::{Unit, progress};
-use crate::cmd::bench::tally::{Measured, Tally};
+use crate::access::{Access, Chooser};
+use crate::content::{Content, OBJECT_BYTES, UNIT};
+use crate::options::{LoadArgs, Pace};
+use crate::report::{Unit, progress};
+use crate::tally::{Measured, Tally};
 use bytes::Bytes;
 use client::{ClientNode, Completion, Failure, OpReply, OpSpec, Request, RequestId};
 use messenger::messages::Op;

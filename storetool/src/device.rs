@@ -137,7 +137,7 @@ pub fn check_not_reused(device: &Device, sb: &Superblock) -> anyhow::Result<()> 
 
 /// Rewrites a damaged copy of the superblock from the intact one, and logs it. A device with one copy
 /// left would be lost with the next bad block. With `force` the device may look reused.
-pub(super) fn repair_superblock(
+pub fn repair_superblock(
     device: &Device,
     superblock: &Superblock,
     force: bool,
@@ -165,7 +165,7 @@ pub(super) fn repair_superblock(
 #[cfg(test)]
 pub(super) mod tests {
     use super::*;
-    use crate::cmd::osd::{MkfsArgs, mkfs};
+    use crate::{MkfsArgs, mkfs};
     use std::fs::File;
     use std::os::unix::fs::FileExt;
     use std::path::PathBuf;

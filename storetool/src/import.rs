@@ -4,10 +4,10 @@ use super::file::{Begin, Frame, Frames, Lost};
 use super::shard::{Mode, Next, Readers, Shard, shard_of_pg};
 use super::writer::Writer;
 use super::{DeviceArgs, print_json, range_of, shown};
-use crate::cmd::connect::{Format, human_bytes};
-use crate::progress::Progress;
 use anyhow::{Context, Result, bail, ensure};
 use bytes::Bytes;
+use cli::connect::{Format, human_bytes};
+use cli::progress::Progress;
 use seastore::{ObjectName, ObjectScan, Superblock, Transaction, TxnOp};
 use serde_json::json;
 use std::fs::File;
@@ -26,8 +26,8 @@ struct Verified {
 }
 
 pub fn import(args: &DeviceArgs, path: &Path, force: bool) -> Result<i32> {
-    let (device, sb) = crate::cmd::osd::open_store(&args.device, None)?;
-    crate::cmd::osd::check_not_reused(&device, &sb)?;
+    let (device, sb) = crate::open_store(&args.device, None)?;
+    crate::check_not_reused(&device, &sb)?;
     let at = || format!("{}", path.display());
     let open = || -> Result<(Frames<File>, Begin)> {
         let file = File::open(path).context("cannot be opened")?;

@@ -5,8 +5,8 @@
 //! each must be the one that is due.
 
 use super::wire::{self, BareHeader, HEADER_BYTES, Stats};
-use crate::cmd::bench::options::{LoadArgs, Pace};
-use crate::cmd::bench::tally::{Measured, Tally};
+use crate::options::{LoadArgs, Pace};
+use crate::tally::{Measured, Tally};
 use bytes::{Bytes, BytesMut};
 use messenger::auth::{AuthName, ClientAuth, Mode, NoServer};
 use messenger::message::{Data, Message};

@@ -4,24 +4,35 @@
 //! But for `mkfs` and `import` nothing is written: what a mount would append to the journal stays in
 //! memory.
 
+mod device;
 mod export;
 mod file;
 mod found;
 mod fsck;
 mod import;
+mod mkfs;
+mod scan;
 mod shard;
 mod show;
+mod upgrade;
 mod writer;
 
+pub use device::{check_not_reused, open_store, repair_superblock};
 pub use found::found;
+pub use mkfs::{MkfsArgs, check_unused, mkfs};
+pub use scan::device_of;
+pub use upgrade::upgrade_store;
 
-use super::connect::Format;
-use super::osd::{self, MkfsArgs};
 use anyhow::{Result, bail};
 use clap::{Args, Subcommand};
+use cli::connect::Format;
 use serde_json::Value;
 use std::path::PathBuf;
 use types::{HObject, PgId, PoolId};
+
+/// What is said of a setting that does not fit the device.
+pub const PROTECTED_FILE: &str = "power-loss protection is a setting for block devices and is \
+     ignored: what the file system under a file keeps in memory does not survive a power cut";
 
 /// From the first object on, before the second.
 type Range = (HObject, HObject);
@@ -149,7 +160,7 @@ fn parse_pg(text: &str) -> Result<PgId, String> {
 
 pub fn run(args: &StoreArgs) -> Result<i32> {
     let result = match &args.command {
-        StoreCommand::Mkfs(args) => osd::mkfs(args).map(|()| 0),
+        StoreCommand::Mkfs(args) => mkfs(args).map(|()| 0),
         StoreCommand::Fsck { device, deep } => fsck::fsck(device, *deep),
         StoreCommand::Info { device } => show::info(device),
         StoreCommand::List { device, pg } => show::list(device, *pg),

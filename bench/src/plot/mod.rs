@@ -99,7 +99,7 @@ fn number(value: f64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cmd::bench::tally::histogram;
+    use crate::tally::histogram;
 
     fn lines(image: &str) -> Vec<&str> {
         image.lines().filter(|l| l.starts_with("<polyline")).collect()

@@ -1,9 +1,9 @@
 //! `kermes osd mkfs`: an empty store on a device.
 
 use super::device::{open_device, read_superblock};
-use crate::daemon;
 use anyhow::{Context, bail, ensure};
 use clap::Args;
+use cli::daemon;
 use runtime::device::Device;
 use runtime::signatures::{self, Signature};
 use seastore::{MkfsParams, ProbeError};
@@ -21,10 +21,10 @@ pub struct MkfsArgs {
     #[arg(long, value_name = "N")]
     pub id: u32,
     /// The cluster's id, as `ceph fsid` prints it.
-    #[arg(long, value_name = "UUID", value_parser = crate::cmd::parse_fsid)]
+    #[arg(long, value_name = "UUID", value_parser = cli::parse_fsid)]
     pub fsid: Fsid,
     /// The OSD's own id; a new one by default.
-    #[arg(long, value_name = "UUID", value_parser = crate::cmd::parse_fsid)]
+    #[arg(long, value_name = "UUID", value_parser = cli::parse_fsid)]
     pub osd_uuid: Option<Fsid>,
     /// Store shards: the most cores that can ever share this device. A power of two up to 256; 8 by
     /// default, fewer on a zoned device that writes to few zones at once. Each has a journal of its

@@ -2,10 +2,10 @@
 
 use super::shard::{Mode, Next, Readers, Shard};
 use super::{DeviceArgs, print_json};
-use crate::cmd::connect::{Format, human_bytes};
-use crate::out::Lines;
-use crate::progress::Progress;
 use anyhow::Result;
+use cli::connect::{Format, human_bytes};
+use cli::out::Lines;
+use cli::progress::Progress;
 use seastore::sharing::Owners;
 use seastore::{Check, CheckStep, Finding, ObjectName, ObjectScan, ReadError, Superblock};
 use serde_json::json;
@@ -29,7 +29,7 @@ struct Fsck {
 }
 
 pub fn fsck(args: &DeviceArgs, deep: bool) -> Result<i32> {
-    let (device, superblock) = crate::cmd::osd::open_store(&args.device, None)?;
+    let (device, superblock) = crate::open_store(&args.device, None)?;
     let mut fsck = Fsck {
         args_format: args.format,
         out: Lines::new(),

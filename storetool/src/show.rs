@@ -2,16 +2,15 @@
 
 use super::shard::{Mode, Next, Readers, Shard};
 use super::{DeviceArgs, print_json, range_of, range_of_name, shown};
-use crate::cmd::connect::{Format, human_bytes};
-use crate::cmd::osd;
-use crate::out::Lines;
 use anyhow::{Result, bail};
+use cli::connect::{Format, human_bytes};
+use cli::out::Lines;
 use seastore::{Finding, ObjectInfo, ObjectName, ObjectScan};
 use serde_json::{Value, json};
 use types::{HObject, PgId};
 
 pub fn info(args: &DeviceArgs) -> Result<i32> {
-    let (device, sb) = osd::open_store(&args.device, None)?;
+    let (device, sb) = crate::open_store(&args.device, None)?;
     let readers = Readers::new(device);
     let mut shards = Vec::new();
     let mut lines = vec![
@@ -84,7 +83,7 @@ pub fn info(args: &DeviceArgs) -> Result<i32> {
 }
 
 pub fn list(args: &DeviceArgs, only: Option<PgId>) -> Result<i32> {
-    let (device, sb) = osd::open_store(&args.device, None)?;
+    let (device, sb) = crate::open_store(&args.device, None)?;
     let readers = Readers::new(device);
     let mut out = Lines::new();
     let (mut code, mut met) = (0, false);
@@ -198,7 +197,7 @@ pub fn find<'a>(
 }
 
 pub fn dump(args: &DeviceArgs, wanted: &str) -> Result<i32> {
-    let (device, sb) = osd::open_store(&args.device, None)?;
+    let (device, sb) = crate::open_store(&args.device, None)?;
     let readers = Readers::new(device);
     let (mut one, o, info) = find(&readers, sb, Mode::Look, wanted)?;
     let damaged = one.damaged_journal();

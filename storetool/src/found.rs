@@ -1,11 +1,10 @@
 //! What a monitor's store is made from when no monitor is left.
 
 use super::shard::{Mode, Readers, Shard};
-use crate::cmd::osd;
-use ::osd::pg::info::PgInfo;
-use ::osd::pg::{INFO_KEY, meta_object};
 use anyhow::Context;
 use mon::rebuild::Found;
+use osd::pg::info::PgInfo;
+use osd::pg::{INFO_KEY, meta_object};
 use std::collections::BTreeSet;
 use std::path::Path;
 use types::enc::Decode;
@@ -14,7 +13,7 @@ use types::{Epoch, PgId};
 /// Looks into the store of a stopped OSD: the map that it has, its PGs, and the newest epoch that they know of.
 pub fn found(path: &Path) -> anyhow::Result<Found> {
     let device = path.display().to_string();
-    let (opened, sb) = osd::open_store(path, None)?;
+    let (opened, sb) = crate::open_store(path, None)?;
     let readers = Readers::new(opened);
     let mut found = Found {
         device: device.clone(),
@@ -31,7 +30,7 @@ pub fn found(path: &Path) -> anyhow::Result<Found> {
             eprintln!("kermes: {device}: shard {index}: {finding}");
         }
         if index == 0 {
-            found.map = shard.look(::osd::boot::stored_map).context(device.clone())?;
+            found.map = shard.look(osd::boot::stored_map).context(device.clone())?;
         }
         let pgs: Vec<PgId> = shard.store.collections().map(|(pg, _)| pg).collect();
         for pg in pgs {
