@@ -8,6 +8,7 @@ mod apply;
 mod codec;
 mod compat;
 pub mod dump;
+mod erasure;
 pub mod fullness;
 pub mod incremental;
 mod incremental_codec;

@@ -38,6 +38,8 @@ pub struct Target {
     pub mode: u8,
     pub pg_num: u32,
     pub size: u8,
+    /// Bytes on devices for each byte that clients store.
+    pub raw_used_rate: f64,
     /// Bytes of all OSDs under the root.
     pub capacity: u64,
     /// Bytes that all copies take, and what they are taken to need.
@@ -115,7 +117,7 @@ fn subtrees(
         });
         tree.pools += 1;
         match number(pool, "target_size_ratio") {
-            0.0 => tree.target_bytes += number(pool, "target_size_bytes") * pool.size as f64,
+            0.0 => tree.target_bytes += number(pool, "target_size_bytes") * pool.raw_used_rate(),
             ratio => tree.target_ratio += ratio,
         }
     }
@@ -181,7 +183,7 @@ fn plan(
 }
 
 fn wishes(id: PoolId, pool: &PgPool, root: i32, tree: &Subtree, used: u64) -> Target {
-    let (size, capacity) = (pool.size as f64, tree.capacity as f64);
+    let (raw_used_rate, capacity) = (pool.raw_used_rate(), tree.capacity as f64);
     let target_ratio = number(pool, "target_size_ratio");
     let target_bytes = if target_ratio > 0.0 { 0.0 } else { number(pool, "target_size_bytes") };
     let mut effective_ratio = target_ratio;
@@ -189,7 +191,7 @@ fn wishes(id: PoolId, pool: &PgPool, root: i32, tree: &Subtree, used: u64) -> Ta
         effective_ratio /= tree.target_ratio;
     }
     effective_ratio *= 1.0 - (tree.target_bytes / capacity).min(1.0);
-    let needed = (used as f64).max(target_bytes * size);
+    let needed = (used as f64).max(target_bytes * raw_used_rate);
     let bias = number(pool, "pg_autoscale_bias");
     Target {
         pool: id,
@@ -197,6 +199,7 @@ fn wishes(id: PoolId, pool: &PgPool, root: i32, tree: &Subtree, used: u64) -> Ta
         mode: pool.pg_autoscale_mode,
         pg_num: pool.pg_num_target,
         size: pool.size,
+        raw_used_rate,
         capacity: tree.capacity,
         used,
         needed,

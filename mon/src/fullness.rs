@@ -182,9 +182,10 @@ pub fn pool_available(s: &Services, pool: PoolId) -> u64 {
     let weights = placement::rule_weights(s.osd.crush(), settings.crush_rule as u32, |osd| {
         if map.is_in(osd) { map.weight_of(osd) } else { 0 }
     });
-    let (total, size) = (weights.values().sum::<f64>(), f64::from(settings.size.max(1)));
-    let by_weight = weights.iter().map(|(osd, weight)| (*osd, weight * size / total));
-    let share = |(osd, pgs)| (osd, f64::from(pgs) / f64::from(settings.pg_num));
+    let (total, rate) = (weights.values().sum::<f64>(), settings.raw_used_rate());
+    let by_weight = weights.iter().map(|(osd, weight)| (*osd, weight * rate / total));
+    let data_chunks = f64::from(settings.pg_num) * settings.data_chunk_count() as f64;
+    let share = |(osd, pgs)| (osd, f64::from(pgs) / data_chunks);
     let by_pgs = s.stats.shares.of(pool).map(share);
     let full = FullRatios::of(map).full;
     let available = |(osd, share): (OsdId, f64)| {

@@ -12,11 +12,11 @@ use crate::health_scrubs;
 use crate::pg_stats::{OsdStat, SlowOps, pg_state, state_name};
 use crate::services::Services;
 use crate::text;
-use maps::{OsdMap, map_flags, osd_state};
+use maps::{OSD_NONE, OsdMap, map_flags, osd_state};
 use messenger::messages::quorum::DiskRoom;
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
-use types::{OsdId, PoolId};
+use types::{OsdId, PgId, PoolId};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Severity {
@@ -291,9 +291,27 @@ fn pg_lines(s: &Services, test: impl Fn(u64) -> bool) -> Vec<String> {
         let down: Vec<String> =
             stat.iter().flat_map(|s| &s.blocked_by).map(|osd| format!("osd.{osd}")).collect();
         let waits = if down.is_empty() { "" } else { "; it waits for " };
-        format!("pg {pg} is {}, acting [{acting}]{waits}{}", state_name(state), down.join(" or "))
+        let (state, down) = (state_name(state), down.join(" or "));
+        let positions = missing_positions(s.osd.map(), pg).unwrap_or_default();
+        format!("pg {pg} is {state}, acting [{acting}]{waits}{down}{positions}")
     };
     s.stats.first_with_state(s.osd.map(), PG_DETAIL_MAX, test).into_iter().map(line).collect()
+}
+
+/// Names the OSDs that an erasure-coded PG below its `min_size` is missing.
+fn missing_positions(map: &OsdMap, pg: PgId) -> Option<String> {
+    let pool = map.pool(pg.pool).filter(|pool| !pool.is_replicated())?;
+    let wanted = map.pg_to_wanted(pg, &mut maps::Scratch::new());
+    let missing = |position: usize| match wanted.get(position) {
+        None | Some(&OSD_NONE) => Some(format!("CRUSH finds no OSD for position {position}")),
+        Some(&osd) => map.is_down(OsdId(osd as u32)).then(|| format!("osd.{osd} is down")),
+    };
+    let (size, min_size) = (usize::from(pool.size), usize::from(pool.min_size));
+    let missing: Vec<String> = (0..size).filter_map(missing).collect();
+    let up = size - missing.len();
+    let missing = missing.join(", ");
+    (up < min_size)
+        .then(|| format!("; {up} of {size} OSDs are up and min_size is {min_size}: {missing}"))
 }
 
 fn pgs(s: &Services, map: &OsdMap, out: &mut Vec<Check>) {
@@ -398,7 +416,8 @@ pub fn copies(s: &Services, map: &OsdMap) -> u64 {
 }
 
 pub fn set_text(osds: &[OsdId]) -> String {
-    osds.iter().map(|o| o.0.to_string()).collect::<Vec<_>>().join(",")
+    let name = |osd: &OsdId| if osd.0 == OSD_NONE as u32 { "NONE".into() } else { osd.to_string() };
+    osds.iter().map(name).collect::<Vec<_>>().join(",")
 }
 
 fn pools(s: &Services, map: &OsdMap, out: &mut Vec<Check>) {

@@ -12,7 +12,7 @@ pub mod shares;
 use crate::kv::KvMap;
 use history::History;
 use kept::Kept;
-use maps::OsdMap;
+use maps::{Mapping, OSD_NONE, OsdMap};
 use messenger::messages::ObjectStatSum;
 pub use messenger::messages::internal::pg_state::{self, state_name};
 pub use messenger::messages::internal::{PgStat, SlowOps};
@@ -394,7 +394,10 @@ impl PgStats {
         };
         let Some(settings) = map.pools.get(&pool) else { return PoolSum::default() };
         let sum = self.sums.get(&pool).copied().unwrap_or_default();
-        PoolSum { bytes_raw: sum.bytes_raw.saturating_mul(settings.size.into()), ..sum }
+        // Each position of an erasure-coded PG holds one k-th of its bytes.
+        let k = settings.data_chunk_count() as u64;
+        let bytes_raw = sum.bytes_raw.saturating_mul(settings.size.into()) / k;
+        PoolSum { bytes_raw, stored_raw: sum.stored_raw / k, ..sum }
     }
 
     /// Space of each OSD as it said last, perhaps when this monitor ran before.
@@ -424,12 +427,25 @@ impl PgStats {
         let mut counts = BTreeMap::new();
         for (_, stat) in self.all(map) {
             let Some(stat) = stat else { continue };
-            for osd in &stat.up {
+            for osd in present(&stat.up) {
                 *counts.entry(osd.0).or_default() += 1;
             }
         }
         counts
     }
+}
+
+/// The OSDs of a reported set, without the holes of an erasure-coded PG.
+pub fn present(set: &[OsdId]) -> impl Iterator<Item = OsdId> + '_ {
+    set.iter().copied().filter(|osd| osd.0 != OSD_NONE as u32)
+}
+
+/// Whether a report has every position of its PG on the OSD where `mapping` has it.
+pub fn is_placed_as(stat: &PgStat, mapping: &Mapping) -> bool {
+    let agree = |reported: &[OsdId], mapped: &[i32]| {
+        reported.iter().map(|osd| osd.0 as i32).eq(mapped.iter().copied())
+    };
+    agree(&stat.up, &mapping.up) && agree(&stat.acting, &mapping.acting)
 }
 
 fn pgs_from(pool: PoolId, seed: u32) -> std::ops::RangeInclusive<PgId> {

@@ -89,11 +89,21 @@ struct Target {
     force_resend: Epoch,
     paused: bool,
     pool_exists: bool,
+    is_erasure_coded: bool,
 }
 
 impl Target {
     fn osd(&self) -> Option<OsdId> {
         self.mapping.primary()
+    }
+
+    /// The PG as requests name it: in an erasure-coded pool, with the position of its primary.
+    fn sharded(&self, pg: PgId) -> ShardedPgId {
+        let Mapping { acting, acting_primary, .. } = &*self.mapping;
+        match acting.iter().position(|osd| osd == acting_primary) {
+            Some(position) if self.is_erasure_coded => ShardedPgId { pg, shard: position as i8 },
+            _ => ShardedPgId::replicated(pg),
+        }
     }
 
     /// Whether an operation that was sent to `self` must be sent again now that `now` holds.
@@ -127,7 +137,10 @@ impl OpState {
     /// Where it is to go: the primary, or for a balanced read the member whose turn it is.
     fn osd(&self, tid: Tid) -> Option<OsdId> {
         let acting = &self.target.mapping.acting;
-        if self.flags & flag::BALANCE_READS == 0 || acting.is_empty() {
+        if self.flags & flag::BALANCE_READS == 0
+            || acting.is_empty()
+            || self.target.is_erasure_coded
+        {
             return self.target.osd();
         }
         u32::try_from(acting[tid.0 as usize % acting.len()]).ok().map(OsdId)
@@ -290,6 +303,7 @@ impl Objecter {
             force_resend: pool.last_force_op_resend,
             paused,
             pool_exists: true,
+            is_erasure_coded: !pool.is_replicated(),
         }
     }
 
@@ -440,7 +454,7 @@ impl Objecter {
         let retry = if op.attempts > 0 { flag::RETRY } else { 0 };
         let msg = OsdOp {
             head: OsdOpHead {
-                pgid: ShardedPgId::replicated(pg),
+                pgid: op.target.sharded(pg),
                 hash: op.target.hash,
                 epoch,
                 flags: op.flags | retry,

@@ -56,7 +56,7 @@ pub fn run(args: &DemoArgs) -> anyhow::Result<i32> {
         preallocate: false,
         device: Vec::new(),
         force: false,
-        pool: vec![dev::PoolSpec { name: "demo".into(), size: OSDS, pgs: 32 }],
+        pool: vec![dev::PoolSpec { name: "demo".into(), size: OSDS, parity: None, pgs: 32 }],
         port: args.port,
         metrics_port: None,
         web_port: None,

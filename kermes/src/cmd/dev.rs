@@ -83,7 +83,8 @@ pub struct UpArgs {
     /// Overwrite what these devices hold.
     #[arg(long, requires = "device")]
     pub force: bool,
-    /// Make a pool: name, copies and placement groups. May be given several times.
+    /// Create a pool. SIZE is a number of replicas (rbd:3:32), or the data and parity chunks of an
+    /// erasure-coded pool (data:4+2:32). May be given several times.
     #[arg(long, value_name = "NAME:SIZE:PGS", value_parser = parse_pool)]
     pub pool: Vec<PoolSpec>,
     /// Port of the first monitor, with the others behind it; OSDs take the ones from ten above it, and their
@@ -136,17 +137,25 @@ pub struct DirArgs {
 #[derive(Debug, Clone)]
 pub struct PoolSpec {
     pub name: String,
+    /// OSDs for each PG.
     pub size: u32,
+    /// How many of them store parity, if the pool is erasure-coded.
+    pub parity: Option<u32>,
     pub pgs: u32,
 }
 
 fn parse_pool(text: &str) -> Result<PoolSpec, String> {
-    let wrong = || format!("{text} is not NAME:SIZE:PGS, for example rbd:3:32");
+    let wrong = || format!("{text} is not NAME:SIZE:PGS, for example rbd:3:32 or data:4+2:32");
     let mut parts = text.rsplitn(3, ':');
     let pgs = parts.next().and_then(|p| p.parse().ok()).ok_or_else(wrong)?;
-    let size = parts.next().and_then(|p| p.parse().ok()).ok_or_else(wrong)?;
+    let count = |text: &str| text.parse::<u8>().map(u32::from).map_err(|_| wrong());
+    let size = parts.next().ok_or_else(wrong)?;
+    let (size, parity) = match size.split_once('+') {
+        Some((data, parity)) => (count(data)? + count(parity)?, Some(count(parity)?)),
+        None => (count(size)?, None),
+    };
     let name = parts.next().filter(|n| !n.is_empty()).ok_or_else(wrong)?.to_owned();
-    Ok(PoolSpec { name, size, pgs })
+    Ok(PoolSpec { name, size, parity, pgs })
 }
 
 pub fn run(args: &DevArgs) -> anyhow::Result<i32> {
@@ -322,7 +331,10 @@ fn create(args: &UpArgs, port: u16) -> anyhow::Result<()> {
         osds.push(create_osd(&dir, id, fsid, args)?);
     }
     let size_max = args.pool.iter().map(|p| p.size).max().unwrap_or(0);
-    ensure!(size_max <= args.osds, "a pool of {size_max} copies needs as many OSDs");
+    ensure!(
+        size_max <= args.osds,
+        "a pool of size {size_max} needs as many OSDs: add --osds {size_max}"
+    );
     let copies = args.osds.min(3);
     let option = |name: &str, value: String| ("global".to_owned(), name.to_owned(), value);
     let params = mon::MkfsParams {
@@ -516,6 +528,8 @@ mod tests {
     fn a_pool_is_name_copies_and_pgs() {
         let pool = parse_pool("a:b:3:32").unwrap();
         assert_eq!((pool.name.as_str(), pool.size, pool.pgs), ("a:b", 3, 32));
-        assert!(parse_pool("p:3").is_err());
+        let pool = parse_pool("data:4+2:8").unwrap();
+        assert_eq!((pool.size, pool.parity), (6, Some(2)));
+        assert!(parse_pool("p:3").is_err() && parse_pool("p:4+:8").is_err());
     }
 }

@@ -228,6 +228,8 @@ impl SlowOps {
 
 /// In [`OsdBoot::features`], which alone carries it: the OSD refuses clients in blocklisted networks.
 pub const FENCES_RANGES: u64 = 1 << 49;
+/// In [`OsdBoot::features`]: the OSD stores erasure-coded pools.
+pub const ERASURE_CODING: u64 = 1 << 53;
 
 /// OSD to monitor: I am up. Answered by the map in which it is.
 #[derive(Debug, Clone, PartialEq)]

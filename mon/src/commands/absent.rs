@@ -36,8 +36,6 @@ pub const COMMANDS: &[Spec] = absent! {
         "fs set-default", "fs set_default", "fs snap-schedule", "fs snapshot", "fs status", "fs subvolume",
         "fs subvolumegroup", "fs volume", "mds compat", "mds count-metadata", "mds fail", "mds freeze", "mds metadata",
         "mds ok-to-stop", "mds repaired", "mds rm", "mds rmfailed", "mds set_state", "mds versions", "nfs";
-    "Kermes has no erasure-coded pools":
-        "osd crush rule create-erasure", "osd erasure-code-profile rm", "osd erasure-code-profile set";
     "Kermes balances with pg-upmap, not with weight sets: see `ceph balancer status`":
         "balancer dump", "balancer eval-verbose", "osd crush weight-set create", "osd crush weight-set create-compat",
         "osd crush weight-set dump", "osd crush weight-set reweight", "osd crush weight-set reweight-compat",

@@ -85,7 +85,7 @@ fn mode(target: &Target) -> &'static str {
 }
 
 fn stored(target: &Target) -> f64 {
-    target.used as f64 / target.size.max(1) as f64
+    target.used as f64 / target.raw_used_rate
 }
 
 fn as_row(name: String, t: &Target) -> [String; 13] {
@@ -94,7 +94,7 @@ fn as_row(name: String, t: &Target) -> [String; 13] {
         name,
         short(stored(t)),
         unless_zero(t.target_bytes > 0, short(t.target_bytes as f64)),
-        format!("{:.1}", t.size as f64),
+        format!("{:.1}", t.raw_used_rate),
         short(t.capacity as f64),
         format!("{:.4}", t.ratio),
         unless_zero(t.target_ratio > 0.0, format!("{:.4}", t.target_ratio)),
@@ -138,7 +138,7 @@ fn as_json(name: String, t: &Target) -> Value {
         "pool_id": t.pool.0,
         "pool_name": name,
         "raw_used": t.needed,
-        "raw_used_rate": t.size as f64,
+        "raw_used_rate": t.raw_used_rate,
         "subtree_capacity": t.capacity,
         "target_bytes": t.target_bytes,
         "target_ratio": t.target_ratio,

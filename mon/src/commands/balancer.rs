@@ -3,6 +3,7 @@
 use super::table::{Spec, cmd};
 use super::{Args, Cx, Failure, Outcome, Reply, answer_text, errno};
 use crate::balancer::{self, NEEDLESS, Refused, Settings, score};
+use crate::pg_stats::present;
 use maps::json::pretty;
 use serde_json::{Value, json};
 use types::{OsdId, PgId, PoolId, UTime};
@@ -157,7 +158,8 @@ fn pool_change(cx: &mut Cx<'_>, args: &Args) -> Outcome {
 fn eval(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let s = &*cx.services;
     let map = s.osd.map();
-    let up = |pg: PgId| s.stats.reported(pg).map(|stat| stat.up.clone()).unwrap_or_default();
+    let up =
+        |pg: PgId| s.stats.reported(pg).into_iter().flat_map(|stat| present(&stat.up)).collect();
     let Some(option) = args.text("option") else {
         let score = score::score(map, &s.stats, &[], up);
         return answer_text(format!("current cluster score {score:.6} (lower is better)"));

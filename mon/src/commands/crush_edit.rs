@@ -217,7 +217,7 @@ pub const COMMANDS: &[Spec] = &[
 
 type Location = BTreeMap<String, String>;
 
-fn failure(e: EditError) -> Failure {
+pub(super) fn failure(e: EditError) -> Failure {
     let code = match e {
         EditError::NotEmpty { .. } => {
             return Failure::new(errno::ENOTEMPTY, "(39) Directory not empty");
@@ -247,7 +247,7 @@ fn with_copy<T>(
 }
 
 /// Installs a map unless it needs newer clients than `require_min_compat_client` admits.
-fn replace(cx: &mut Cx<'_>, crush: CrushMap) -> Result<(), Failure> {
+pub(super) fn replace(cx: &mut Cx<'_>, crush: CrushMap) -> Result<(), Failure> {
     let mut trial = cx.services.osd.view().clone();
     let (admitted, before) = (trial.require_min_compat_client, trial.min_compat_client());
     trial.crush = crush;

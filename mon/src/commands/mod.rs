@@ -34,6 +34,7 @@ mod pg;
 mod pg_ls;
 mod pool;
 mod pool_app;
+mod pool_erasure;
 mod pool_options;
 mod pool_snaps;
 mod pool_vars;

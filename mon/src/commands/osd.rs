@@ -334,6 +334,9 @@ fn replica_set(cx: &Cx<'_>, args: &Args, pg: PgId) -> Result<Vec<i32>, Failure> 
     let osds = distinct(osd_list(cx, args)?);
     let pool = &cx.services.osd.view().pools[&pg.pool];
     let (count, min, max) = (osds.len(), pool.min_size as usize, pool.size as usize);
+    if !pool.is_replicated() && count != max {
+        return Err(Failure::invalid(format!("num of osds ({count}) != pool size ({max})")));
+    }
     if count < min {
         return Err(Failure::invalid(format!("num of osds ({count}) < pool min size ({min})")));
     }
@@ -348,6 +351,10 @@ fn pg_temp(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     if args.list("id").is_empty() {
         cx.services.osd.edit().pg_temp.remove(&pg);
         return Ok(Reply::status(format!("done cleaning up pg_temp of {pg}")));
+    }
+    if cx.services.osd.view().erasure_shape(pg.pool).is_some() {
+        let text = format!("pg {pg} is erasure-coded: only its primary sets its pg_temp");
+        return Err(Failure::new(errno::EOPNOTSUPP, text));
     }
     let osds = replica_set(cx, args, pg)?;
     let status = format!("set {pg} pg_temp mapping to {}", maps::text::list(&osds));

@@ -5,7 +5,7 @@
 
 use super::table::{Spec, cmd};
 use super::{Args, Cx, Failure, Format, Outcome, Reply, answer, errno};
-use crate::pg_stats::{PgStat, pg_state};
+use crate::pg_stats::{PgStat, is_placed_as, pg_state, present};
 use crate::services::Services;
 use maps::OsdMap;
 use serde_json::{Value, json};
@@ -50,12 +50,21 @@ pub fn osd_args(cx: &Cx<'_>, args: &Args) -> Result<BTreeSet<OsdId>, Failure> {
 fn is_reported(map: &OsdMap, stat: &PgStat, state: u64) -> bool {
     let mapping = map.pg_to_up_acting(stat.pgid);
     let knows_boot =
-        |osd: &OsdId| map.info_of(*osd).is_some_and(|i| i.up_from <= stat.reported_epoch);
+        |osd: OsdId| map.info_of(osd).is_some_and(|i| i.up_from <= stat.reported_epoch);
     stat.state & (state | pg_state::STALE) == state
-        && stat.up.iter().copied().eq(mapping.up_osds())
-        && stat.acting.iter().copied().eq(mapping.acting_osds())
-        && stat.acting.iter().all(knows_boot)
+        && is_placed_as(stat, &mapping)
+        && present(&stat.acting).all(knows_boot)
 }
+
+/// States in which an OSD of an erasure-coded PG's acting set may be missing chunks, so that counting OSDs
+/// says nothing of what can be read.
+const REBUILDS_CHUNKS: u64 = pg_state::RECOVERING
+    | pg_state::RECOVERY_WAIT
+    | pg_state::RECOVERY_TOOFULL
+    | pg_state::BACKFILLING
+    | pg_state::BACKFILL_WAIT
+    | pg_state::BACKFILL_TOOFULL
+    | pg_state::REMAPPED;
 
 /// PGs by what becomes of them without some OSDs.
 #[derive(Default)]
@@ -74,7 +83,10 @@ impl Without {
             let acting: Vec<OsdId> = map.pg_to_up_acting(pg).acting_osds().collect();
             let left = acting.iter().filter(|osd| !osds.contains(osd)).count();
             let needed = map.members_needed(&map.pools[&pg.pool]) as usize;
-            let is_active = stat.is_some_and(|stat| is_reported(map, &stat, pg_state::ACTIVE));
+            let unsafe_states = map.erasure_shape(pg.pool).map_or(0, |_| REBUILDS_CHUNKS);
+            let is_active = stat.is_some_and(|stat| {
+                is_reported(map, &stat, pg_state::ACTIVE) && stat.state & unsafe_states == 0
+            });
             let group = match (left < acting.len(), left < needed) {
                 _ if !is_active || acting.len() < needed => &mut without.inactive_already,
                 (false, _) => continue,
@@ -148,7 +160,7 @@ impl Needs {
         let (map, stats) = (services.osd.view(), &services.stats);
         let is_clean = |stat: &PgStat| {
             is_reported(map, stat, pg_state::ACTIVE | pg_state::CLEAN)
-                && stat.acting.len() >= map.pools[&stat.pgid.pool].size as usize
+                && present(&stat.acting).count() >= map.pools[&stat.pgid.pool].size as usize
         };
         // The map of a monitor that is catching up may lack whole pools.
         let all_clean = !services.catch_up.is_waiting()

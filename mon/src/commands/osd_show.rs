@@ -66,15 +66,6 @@ pub const COMMANDS: &[Spec] = &[
     cmd("osd last-stat-seq", "id:OsdName", "osd", "r", "number of an OSD's last report", last_seq),
     cmd("osd blocked-by", "", "osd", "r", "OSDs that others wait for", blocked_by),
     cmd("osd utilization", "", "osd", "r", "how evenly PGs lie on OSDs", utilization),
-    cmd("osd erasure-code-profile ls", "", "osd", "r", "names of erasure code profiles", profiles),
-    cmd(
-        "osd erasure-code-profile get",
-        "name:String,goodchars=[A-Za-z0-9-_.]",
-        "osd",
-        "r",
-        "an erasure code profile",
-        profile,
-    ),
 ];
 
 /// The map of the epoch that is asked for, or the present one.
@@ -442,24 +433,4 @@ fn utilization(cx: &mut Cx<'_>, args: &Args) -> Outcome {
         )
     };
     answer(args, json, plain)
-}
-
-fn profiles(cx: &mut Cx<'_>, args: &Args) -> Outcome {
-    let map = cx.services.osd.map();
-    let names = || map.erasure_code_profiles.keys();
-    answer(
-        args,
-        || names().map(|n| Value::from(n.as_str())).collect(),
-        || names().map(|n| format!("{n}\n")).collect(),
-    )
-}
-
-fn profile(cx: &mut Cx<'_>, args: &Args) -> Outcome {
-    let name = args.need("name")?;
-    let map = cx.services.osd.map();
-    let profile = map
-        .erasure_code_profiles
-        .get(&name)
-        .ok_or_else(|| Failure::not_found(format!("unknown erasure code profile '{name}'")))?;
-    answer(args, || json!(profile), || profile.iter().map(|(k, v)| format!("{k}={v}\n")).collect())
 }

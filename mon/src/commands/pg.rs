@@ -3,7 +3,7 @@
 use super::osd::parse_pg;
 use super::table::{Spec, cmd};
 use super::{Args, Cx, Failure, Outcome, Reply, answer, answer_json};
-use crate::pg_stats::{PgStat, pg_state, state_name};
+use crate::pg_stats::{PgStat, pg_state, present, state_name};
 use crate::services::Services;
 use crate::text::{Align, Table, bytes, stamp};
 use maps::text::list;
@@ -242,7 +242,7 @@ fn osds_json(s: &Services) -> Vec<Value> {
 /// the pool.
 fn pool_statfs_json(s: &Services) -> Vec<Value> {
     let holders: std::collections::BTreeSet<(i64, u32)> =
-        all(s).iter().flat_map(|p| p.acting.iter().map(|osd| (p.pgid.pool.0, osd.0))).collect();
+        all(s).iter().flat_map(|p| present(&p.acting).map(|osd| (p.pgid.pool.0, osd.0))).collect();
     let entry = |(pool, osd): (i64, u32)| {
         let mut head = json!({"poolid": pool, "osd": osd});
         append(&mut head, store_json(0, 0, 0, 0));

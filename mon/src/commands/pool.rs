@@ -1,6 +1,7 @@
 //! Making, naming and deleting pools.
 
-use super::crush_edit::check_rule;
+use super::crush_edit::{check_rule, replace};
+use super::pool_erasure::Layout;
 use super::pool_options;
 use super::table::{Spec, cmd};
 use super::{Args, Cx, Failure, Outcome, Reply, answer, errno};
@@ -80,12 +81,15 @@ fn create(cx: &mut Cx<'_>, args: &Args) -> Outcome {
         }
         return Ok(Reply::status(format!("pool '{name}' already exists")));
     }
-    if erasure {
-        return Err(Failure::new(errno::EOPNOTSUPP, "erasure coded pools are not supported"));
+    let layout = erasure.then(|| Layout::new(cx.services, &name, args)).transpose()?;
+    let pool = new_pool(cx.services, cx.now, args, layout.as_ref())?;
+    let mut status = format!("pool '{name}' created");
+    if let Some(layout) = layout {
+        status.extend(layout.warning().map(|warning| format!("\n{warning}")));
+        replace(cx, layout.crush)?;
     }
-    let pool = new_pool(cx.services, cx.now, args)?;
     add(cx.services, pool, &name);
-    Ok(Reply::status(format!("pool '{name}' created")))
+    Ok(Reply::status(status))
 }
 
 fn add(s: &mut Services, pool: PgPool, name: &str) {
@@ -96,7 +100,13 @@ fn add(s: &mut Services, pool: PgPool, name: &str) {
     map.pool_names.insert(id, name.to_owned());
 }
 
-fn new_pool(s: &Services, now: Now, args: &Args) -> Result<PgPool, Failure> {
+/// A pool as the arguments describe it: erasure-coded if it has a `layout`.
+fn new_pool(
+    s: &Services,
+    now: Now,
+    args: &Args,
+    layout: Option<&Layout>,
+) -> Result<PgPool, Failure> {
     let config = &s.config;
     let pg_num = match args.int("pg_num")? {
         Some(n) if n > 0 => n as u64,
@@ -130,26 +140,10 @@ fn new_pool(s: &Services, now: Now, args: &Args) -> Result<PgPool, Failure> {
             ),
         ));
     }
-    // As `ceph` orders arguments, a replicated pool's rule comes where an erasure coded one has its
-    // profile, and the expected number of objects where that has its rule.
-    let (rule, expected_objects) = match args.text("erasure_code_profile") {
-        Some(rule) if !rule.is_empty() => (Some(rule), args.int("rule")?),
-        _ => (args.text("rule"), None),
+    let (rule, size, expected_objects) = match layout {
+        Some(layout) => (layout.rule, layout.size(), None),
+        None => replication(s, args)?,
     };
-    let rule = rule_for(s, rule.as_deref())?;
-    let size = match args.int("size")? {
-        Some(n) if n > 0 => n as u64,
-        _ => config.number("osd_pool_default_size").max(1),
-    };
-    if size > 10 {
-        return Err(Failure::invalid("pool size must be between 1 and 10"));
-    }
-    if size == 1 && args.int("size")?.is_some() && !config.flag("mon_allow_pool_size_one") {
-        return Err(Failure::new(
-            errno::EPERM,
-            "configuring pool size as 1 is disabled by default.",
-        ));
-    }
     check_pg_count(s, None, pg_num, size)?;
     let epoch = s.osd.next_epoch();
     let mut pool = PgPool::new_replicated(size as u8, pg_num as u32, rule, epoch, now.wall);
@@ -158,7 +152,9 @@ fn new_pool(s: &Services, now: Now, args: &Args) -> Result<PgPool, Failure> {
     pool.pgp_num = pgp_num as u32;
     pool.pgp_num_target = pgp_num as u32;
     let min_size = config.number("osd_pool_default_min_size");
-    if min_size > 0 {
+    if let Some(layout) = layout {
+        layout.apply_to(&mut pool);
+    } else if min_size > 0 {
         pool.min_size = min_size.min(size) as u8;
     }
     if !config.flag("osd_pool_default_flag_hashpspool") {
@@ -182,8 +178,34 @@ fn new_pool(s: &Services, now: Now, args: &Args) -> Result<PgPool, Failure> {
             pool_options::set(s.osd.view(), &mut pool, name, &value)?;
         }
     }
-    check_rule(s.osd.crush_view(), &pool)?;
+    check_rule(layout.map_or(s.osd.crush_view(), |layout| &layout.crush), &pool)?;
     Ok(pool)
+}
+
+/// The rule, the size and the expected number of objects of a new replicated pool.
+fn replication(s: &Services, args: &Args) -> Result<(u8, u64, Option<i64>), Failure> {
+    let config = &s.config;
+    // As `ceph` orders arguments, a replicated pool's rule comes where an erasure coded one has its
+    // profile, and the expected number of objects where that has its rule.
+    let (rule, expected_objects) = match args.text("erasure_code_profile") {
+        Some(rule) if !rule.is_empty() => (Some(rule), args.int("rule")?),
+        _ => (args.text("rule"), None),
+    };
+    let rule = rule_for(s, rule.as_deref())?;
+    let size = match args.int("size")? {
+        Some(n) if n > 0 => n as u64,
+        _ => config.number("osd_pool_default_size").max(1),
+    };
+    if size > 10 {
+        return Err(Failure::invalid("pool size must be between 1 and 10"));
+    }
+    if size == 1 && args.int("size")?.is_some() && !config.flag("mon_allow_pool_size_one") {
+        return Err(Failure::new(
+            errno::EPERM,
+            "configuring pool size as 1 is disabled by default.",
+        ));
+    }
+    Ok((rule, size, expected_objects))
 }
 
 /// Number of an autoscale mode.
@@ -457,7 +479,7 @@ pub fn pool_op(s: &mut Services, now: Now, op: &PoolOp) -> Result<(), Failure> {
     if op.name.is_empty() {
         return Err(Failure::invalid(""));
     }
-    let pool = new_pool(s, now, &Args::default())?;
+    let pool = new_pool(s, now, &Args::default(), None)?;
     add(s, pool, &op.name);
     Ok(())
 }

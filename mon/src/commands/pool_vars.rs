@@ -86,6 +86,13 @@ fn basic(pool: &PgPool, crush: &CrushMap, var: &str) -> Option<(Value, String)> 
             let name = rule_name(crush, pool.crush_rule);
             Some((name.clone().into(), name))
         }
+        "allow_ec_overwrites" if !pool.is_replicated() => {
+            let on = pool.has_flag(pool_flags::EC_OVERWRITES);
+            Some((on.into(), on.to_string()))
+        }
+        "erasure_code_profile" if !pool.is_replicated() => {
+            Some((pool.erasure_code_profile.clone().into(), pool.erasure_code_profile.clone()))
+        }
         "use_gmt_hitset" => {
             Some((pool.use_gmt_hitset.into(), (pool.use_gmt_hitset as u8).to_string()))
         }
@@ -99,13 +106,14 @@ fn basic(pool: &PgPool, crush: &CrushMap, var: &str) -> Option<(Value, String)> 
     }
 }
 
-const ALL: [&str; 16] = [
+const ALL: [&str; 18] = [
     "size",
     "min_size",
     "pg_num",
     "pgp_num",
     "crush_rule",
     "hashpspool",
+    "allow_ec_overwrites",
     "nodelete",
     "nopgchange",
     "nosizechange",
@@ -113,6 +121,7 @@ const ALL: [&str; 16] = [
     "noscrub",
     "nodeep-scrub",
     "use_gmt_hitset",
+    "erasure_code_profile",
     "fast_read",
     "pg_autoscale_mode",
     "bulk",
@@ -228,12 +237,15 @@ fn change(
                 "pool {var} change is disabled; you must unset nosizechange flag for the pool first"
             ),
         )),
+        "size" if !pool.is_replicated() => {
+            Err(Failure::new(errno::EOPNOTSUPP, "can not change the size of an erasure-coded pool"))
+        }
         "size" => set_size(cx, id, pool, parse_int(val)?, sure),
         "min_size" => {
-            let n = parse_int(val)?;
-            if n < 1 || n > pool.size as i64 {
+            let (n, least) = (parse_int(val)?, pool.data_chunk_count() as i64);
+            if n < least || n > pool.size as i64 {
                 return Err(Failure::invalid(format!(
-                    "pool min_size must be between 1 and size, which is set to {}",
+                    "pool min_size must be between {least} and size, which is set to {}",
                     pool.size
                 )));
             }
@@ -278,6 +290,21 @@ fn change(
                 .ok_or_else(|| Failure::invalid(format!("specified invalid mode {val}")))?;
             Ok(())
         }
+        "allow_ec_overwrites" if !pool.is_replicated() => {
+            if parse_bool(val)? {
+                pool.flags |= pool_flags::EC_OVERWRITES;
+            } else if pool.has_flag(pool_flags::EC_OVERWRITES) {
+                return Err(Failure::invalid("ec overwrites cannot be disabled once enabled"));
+            }
+            Ok(())
+        }
+        "fast_read" if !pool.is_replicated() => match parse_bool(val)? {
+            true => Err(Failure::new(
+                errno::EOPNOTSUPP,
+                "Kermes has no fast_read: it reads only the chunks that it needs",
+            )),
+            false => Ok(()),
+        },
         "allow_ec_overwrites" => {
             Err(Failure::invalid("ec overwrites can only be enabled for an erasure coded pool"))
         }

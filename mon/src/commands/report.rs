@@ -2,6 +2,7 @@
 
 use super::table::{Spec, cmd};
 use super::{Args, Cx, Outcome, answer_json, pg};
+use crate::pg_stats::present;
 use crate::pg_stats::state_name;
 use crate::services::Services;
 use crate::{health, text};
@@ -76,10 +77,10 @@ fn pgs_by_osd(s: &Services) -> Vec<Value> {
         if let Some(primary) = stat.acting_primary {
             counts.entry(primary.0).or_default()[0] += 1;
         }
-        for osd in &stat.acting {
+        for osd in present(&stat.acting) {
             counts.entry(osd.0).or_default()[1] += 1;
         }
-        for osd in stat.up.iter().filter(|osd| !stat.acting.contains(osd)) {
+        for osd in present(&stat.up).filter(|osd| !stat.acting.contains(osd)) {
             counts.entry(osd.0).or_default()[2] += 1;
         }
     }

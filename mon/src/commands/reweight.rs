@@ -122,7 +122,8 @@ fn survey(map: &OsdMap, pools: &[PoolId]) -> (BTreeMap<OsdId, u64>, Vec<Vec<i32>
     let up: Vec<Vec<i32>> = pgs.map(|pg| map.pg_to_up_acting_with(pg, &mut scratch).up).collect();
     let mut counts: BTreeMap<OsdId, u64> =
         map.osds().filter(|osd| map.is_in(*osd)).map(|osd| (osd, 0)).collect();
-    for osd in up.iter().flatten().filter_map(|osd| u32::try_from(*osd).ok()) {
+    let present = up.iter().flatten().filter(|osd| **osd != maps::OSD_NONE);
+    for osd in present.filter_map(|osd| u32::try_from(*osd).ok()) {
         *counts.entry(OsdId(osd)).or_default() += 1;
     }
     (counts, up)

@@ -363,7 +363,7 @@ pub struct PoolSpace {
 impl PoolSpace {
     /// The omap's part of `used`. `size`: copies.
     fn used_omap(&self, size: f64) -> u64 {
-        (self.stored_omap * size as u64).min(self.used)
+        ((self.stored_omap as f64 * size) as u64).min(self.used)
     }
     /// Share that is used of what the pool has and can have. `size`: copies.
     pub fn ratio(&self, size: f64) -> f64 {
@@ -372,7 +372,7 @@ impl PoolSpace {
     }
 }
 
-/// Each pool, with its number of copies.
+/// Each pool, with the bytes on devices that it takes for each byte of a client.
 pub fn pool_spaces(s: &Services) -> Vec<(PoolSpace, f64)> {
     let map = s.osd.map();
     map.pools
@@ -393,7 +393,7 @@ pub fn pool_spaces(s: &Services) -> Vec<(PoolSpace, f64)> {
                 dirty: sum.counts.num_objects_dirty.max(0) as u64,
                 io: ClientIo::of(&sum.counts),
             };
-            (space, pool.size as f64)
+            (space, pool.raw_used_rate())
         })
         .collect()
 }
@@ -447,7 +447,8 @@ fn df_json(s: &Services, detail: bool) -> Value {
                     "dirty": p.dirty, "rd": p.io.reads, "rd_bytes": p.io.read_kib << 10,
                     "wr": p.io.writes, "wr_bytes": p.io.write_kib << 10,
                     "compress_bytes_used": 0, "compress_under_bytes": 0,
-                    "stored_raw": p.stored * size as u64, "avail_raw": p.max_avail * size as u64,
+                    "stored_raw": (p.stored as f64 * size) as u64,
+                    "avail_raw": (p.max_avail as f64 * size) as u64,
                 })
             } else {
                 json!({

@@ -6,7 +6,7 @@ use super::{
     Args, Cx, Handler, Outcome, Reply, absent, auth, autoscale, balancer, blocklist, config, crash,
     crush, crush_edit, crush_show, devices, force, image_stats, iostat, logs, mgr, mon, mute,
     of_manager, osd, osd_create, osd_flags, osd_groups, osd_guards, osd_show, pg, pg_ls, pool,
-    pool_app, pool_snaps, pool_vars, report, reweight, scrub, status, telemetry, xml,
+    pool_app, pool_erasure, pool_snaps, pool_vars, report, reweight, scrub, status, telemetry, xml,
 };
 use serde_json::{Map, Value, json};
 
@@ -104,6 +104,7 @@ const TABLES: &[&[Spec]] = &[
     pool::COMMANDS,
     pool_vars::COMMANDS,
     pool_app::COMMANDS,
+    pool_erasure::COMMANDS,
     pool_snaps::COMMANDS,
     crush::COMMANDS,
     crush_edit::COMMANDS,

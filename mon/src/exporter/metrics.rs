@@ -270,9 +270,9 @@ fn pools(s: &Services, out: &mut Exposition) {
     let map = s.osd.map();
     let mut metadata = out.metric("ceph_pool_metadata", "untyped", "Pools.");
     for (id, pool) in &map.pools {
-        let (kind, description) = match pool.is_replicated() {
-            true => ("replicated", format!("replica:{}", pool.size)),
-            false => ("erasure", "ec:unknown".to_owned()),
+        let (kind, description) = match pool.erasure_shape() {
+            None => ("replicated", format!("replica:{}", pool.size)),
+            Some((k, m)) => ("erasure", format!("ec:{k}+{m}")),
         };
         metadata.add(
             &[

@@ -27,6 +27,7 @@ fn beyond_first_release(features: u64) -> String {
         (features::SPLITS, snaps::SPLITS),
         (features::MERGES, snaps::MERGES),
         (internal::FENCES_RANGES, snaps::RANGE_BLOCKLIST),
+        (internal::ERASURE_CODING, snaps::ERASURE_CODING),
     ];
     let said = all.into_iter().filter(|(bit, _)| features::has(features, *bit));
     said.map(|(_, name)| name).collect::<Vec<_>>().join(" ")
@@ -115,6 +116,14 @@ impl Monitor {
         if has_ranges && !features::has(boot.features, internal::FENCES_RANGES) {
             let text =
                 format!("boot of osd.{} refused: its release ignores blocklisted ranges", boot.osd);
+            return self.log_line(LogLevel::Warn, text, fx);
+        }
+        let needs_erasure_coding = self.services.osd.has_erasure_coded_pools();
+        if needs_erasure_coding && !features::has(boot.features, internal::ERASURE_CODING) {
+            let text = format!(
+                "boot of osd.{} refused: its release cannot store erasure-coded pools",
+                boot.osd
+            );
             return self.log_line(LogLevel::Warn, text, fx);
         }
         let session = &self.sessions[&conn];

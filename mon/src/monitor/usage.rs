@@ -25,8 +25,8 @@ impl Monitor {
             num_objects: sum.counts.num_objects.max(0) as u64,
         };
         if let Some(pool) = q.pool {
-            let size = self.services.osd.map().pool(pool).map_or(1, |p| p.size.max(1)) as u64;
-            reply.kb_used = (sum.raw() / size) >> 10;
+            let rate = self.services.osd.map().pool(pool).map_or(1.0, |p| p.raw_used_rate());
+            reply.kb_used = (sum.raw() as f64 / rate) as u64 >> 10;
             reply.kb_avail = crate::health::pool_available(&self.services, pool) >> 10;
             reply.kb = reply.kb_used + reply.kb_avail;
         }

@@ -52,6 +52,13 @@ impl OsdService {
             return false;
         };
         let now = map.pg_to_up_acting(pg);
+        if let Some((k, m)) = pool.erasure_shape() {
+            // The pg_temp of an erasure-coded PG names only the OSDs that serve its log.
+            let then = if osds.is_empty() { &now.up[..now.up.len().min(m + 1)] } else { osds };
+            return map.pg_temp.contains_key(&pg)
+                && now.acting_osds().count() + k > usize::from(pool.min_size)
+                && now.acting_osds().all(|osd| then.contains(&(osd.0 as i32)));
+        }
         let then = if osds.is_empty() { &now.up[..] } else { osds };
         now.acting.len() >= pool.min_size as usize && now.acting.iter().all(|o| then.contains(o))
     }

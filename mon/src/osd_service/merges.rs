@@ -36,7 +36,7 @@ fn pairs(id: PoolId, pool: &PgPool, pg_num: u32) -> Vec<[PgId; 2]> {
 fn places(map: &OsdMap, pairs: &[[PgId; 2]]) -> Option<Vec<Vec<i32>>> {
     let place = |pair: &[PgId; 2]| {
         let [target, source] = pair.map(|pg| map.pg_to_up_acting(pg));
-        let is_full = target.up.len() == map.pool(pair[0].pool)?.size as usize;
+        let is_full = target.up_osds().count() == map.pool(pair[0].pool)?.size as usize;
         let is_one =
             [&target.acting, &source.up, &source.acting].iter().all(|osds| **osds == target.up);
         (is_full && is_one).then(|| target.up.to_vec())

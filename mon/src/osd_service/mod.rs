@@ -5,6 +5,7 @@
 //! come and go is in [`liveness`], who serves a PG meanwhile in `lent`, how pools get more PGs in `pg_num`, snapshots are in [`snaps`].
 
 mod diff;
+mod erasure;
 mod group_flags;
 mod lent;
 pub mod liveness;
@@ -236,6 +237,7 @@ impl OsdService {
         let Some(mut inc) = inc else { return Ok(()) };
         let mut next = (*self.map).clone();
         next.apply(&inc).map_err(|_| OsdStoreError::Broken { epoch: inc.epoch })?;
+        erasure::keep_primaries_on_log_positions(&mut next, &mut inc);
         let (full, crc) = next.encode_with_crc();
         inc.full_crc = crc;
         self.purged.stage(&inc, &next, out);

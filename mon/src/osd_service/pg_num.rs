@@ -8,7 +8,7 @@
 
 use super::OsdService;
 use super::snaps::{MERGES, SPLITS};
-use crate::pg_stats::{PgStats, pg_state};
+use crate::pg_stats::{PgStats, is_placed_as, pg_state};
 use maps::pool::is_merged;
 use maps::{OsdMap, PgPool};
 use types::{OsdId, PoolId};
@@ -40,9 +40,7 @@ pub(super) fn are_all(map: &OsdMap, stats: &PgStats, pool: PoolId, state: u64) -
     let PgPool { last_pg_merge: merge, pg_num, .. } = &map.pools[&pool];
     map.pgs_of_pool(pool).all(|pg| {
         let Some(stat) = stats.pg(map, pg) else { return false };
-        let mapping = map.pg_to_up_acting(pg);
-        let is_there = stat.up.iter().copied().eq(mapping.up_osds())
-            && stat.acting.iter().copied().eq(mapping.acting_osds());
+        let is_there = is_placed_as(&stat, &map.pg_to_up_acting(pg));
         // OSDs need what the map says of the last merge until its PGs have served.
         let is_old = stat.interval_first < merge.ready_epoch
             && is_merged(pg.seed, merge.source.seed + 1, *pg_num);
@@ -82,7 +80,7 @@ impl OsdService {
         self.osds_without(MERGES)
     }
 
-    fn osds_without(&self, feature: &str) -> Vec<OsdId> {
+    pub(super) fn osds_without(&self, feature: &str) -> Vec<OsdId> {
         let has_booted = |osd: &OsdId| self.latest_metadata(*osd).is_some();
         let all = self.view().osds().filter(has_booted);
         all.filter(|osd| !self.has_feature(*osd, feature)).collect()

@@ -25,6 +25,8 @@ pub const SPLITS: &str = "splits";
 pub const MERGES: &str = "merges";
 /// Among them: it refuses clients in blocklisted networks.
 pub const RANGE_BLOCKLIST: &str = "range-blocklist";
+/// Among them: it stores erasure-coded pools.
+pub const ERASURE_CODING: &str = "erasure-coding";
 
 /// Why a request about snapshots of a pool is refused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -1,6 +1,6 @@
 //! How many PGs of each pool the map places on each OSD, as their primaries have reported.
 
-use super::PgStat;
+use super::{PgStat, present};
 use std::collections::BTreeMap;
 use types::{OsdId, PoolId};
 
@@ -14,13 +14,13 @@ impl Shares {
         if old == new {
             return;
         }
-        for osd in new {
-            *self.0.entry((pool, *osd)).or_default() += 1;
+        for osd in present(new) {
+            *self.0.entry((pool, osd)).or_default() += 1;
         }
-        for osd in old {
-            match self.0.get_mut(&(pool, *osd)) {
+        for osd in present(old) {
+            match self.0.get_mut(&(pool, osd)) {
                 Some(count) if *count > 1 => *count -= 1,
-                _ => drop(self.0.remove(&(pool, *osd))),
+                _ => drop(self.0.remove(&(pool, osd))),
             }
         }
     }

@@ -18,6 +18,11 @@ pub fn boot(w: &mut World, id: u32) -> usize {
 }
 
 pub fn send_boot(w: &mut World, peer: usize, id: u32) {
+    send_boot_with(w, peer, id, 0);
+}
+
+/// Boots an OSD that announces further features.
+pub fn send_boot_with(w: &mut World, peer: usize, id: u32, more_features: u64) {
     let sock = ([127, 0, 0, 1], 6800 + id as u16).into();
     let addrs = EntityAddrVec::one(EntityAddr::msgr2(sock, 1));
     let boot = OsdBoot {
@@ -27,7 +32,7 @@ pub fn send_boot(w: &mut World, peer: usize, id: u32) {
         cluster_addrs: addrs,
         core_addrs: Vec::new(),
         epoch: w.epoch(),
-        features: features::JOINS | features::SNAPSHOTS,
+        features: features::JOINS | features::SNAPSHOTS | more_features,
         store_shards: 1,
         space: SPACE,
         hostname: "h".into(),
@@ -54,10 +59,16 @@ fn cluster(osds: u32, size: u32) -> (World, usize, Vec<usize>) {
 
 /// The PG's primary reports it clean where the current map has it. Returns the acting set.
 fn report_clean(w: &mut World, peers: &[usize]) -> Vec<OsdId> {
+    report(w, peers, |_| {})
+}
+
+/// The same with a report that `adjust` has changed. The acting set has its holes.
+pub fn report(w: &mut World, peers: &[usize], adjust: impl FnOnce(&mut PgStat)) -> Vec<OsdId> {
     let map = w.monitor().services().osd.map().clone();
     let mapping = map.pg_to_up_acting(PG);
-    let acting: Vec<OsdId> = mapping.acting_osds().collect();
-    let stat = PgStat {
+    let ids = |set: &[i32]| set.iter().map(|osd| OsdId(*osd as u32)).collect::<Vec<_>>();
+    let (acting, primary) = (ids(&mapping.acting), mapping.primary().unwrap());
+    let mut stat = PgStat {
         pgid: PG,
         state: pg_state::ACTIVE | pg_state::CLEAN,
         state_since_sec: 0,
@@ -67,7 +78,7 @@ fn report_clean(w: &mut World, peers: &[usize]) -> Vec<OsdId> {
         last_clean_epoch: map.epoch,
         interval_first: map.epoch,
         log_entries: 0,
-        up: mapping.up_osds().collect(),
+        up: ids(&mapping.up),
         acting: acting.clone(),
         up_primary: mapping.primary(),
         acting_primary: mapping.primary(),
@@ -78,10 +89,11 @@ fn report_clean(w: &mut World, peers: &[usize]) -> Vec<OsdId> {
         scrubbed: Default::default(),
         purged: Default::default(),
     };
+    adjust(&mut stat);
     let stats = OsdStats {
-        osd: acting[0],
+        osd: primary,
         epoch: map.epoch,
-        up_from: map.info[acting[0].0 as usize].up_from,
+        up_from: map.info[primary.0 as usize].up_from,
         sequence: 1,
         space: SPACE,
         commit_latency_us: 0,
@@ -91,12 +103,12 @@ fn report_clean(w: &mut World, peers: &[usize]) -> Vec<OsdId> {
         done: Default::default(),
         images: None,
     };
-    w.send(peers[acting[0].0 as usize], stats.into_message(0));
+    w.send(peers[primary.0 as usize], stats.into_message(0));
     w.run();
     acting
 }
 
-fn ask(w: &mut World, admin: usize, verb: &str, osd: OsdId) -> i32 {
+pub fn ask(w: &mut World, admin: usize, verb: &str, osd: OsdId) -> i32 {
     w.command(admin, &format!(r#"{{"prefix":"osd {verb}","ids":["{osd}"],"id":{osd}}}"#)).0
 }
 

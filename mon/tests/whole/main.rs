@@ -5,6 +5,7 @@ mod autoscaler;
 mod catch_up;
 mod changes;
 mod disks;
+mod erasure;
 mod exporter;
 mod fullness;
 mod guards;

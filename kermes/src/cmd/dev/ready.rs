@@ -7,6 +7,7 @@ use anyhow::{Context, bail, ensure};
 use client::conf::Conf;
 use client::files;
 use messenger::auth::AuthName;
+use serde_json::json;
 use std::os::unix::net::SocketAddr as SocketPath;
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -146,19 +147,33 @@ fn clean_pgs(status: &serde_json::Value) -> u64 {
 }
 
 async fn make_pool(cluster: &Cluster, pool: &PoolSpec) -> anyhow::Result<()> {
-    let PoolSpec { name, size, pgs } = pool;
+    let PoolSpec { name, size, parity, pgs } = pool;
     // `rbd pool init` takes no pool of another application, and wants this one unless it is told another.
     let application = if name == "rbd" { "rbd" } else { "rados" };
-    let name = serde_json::to_string(name)?;
-    let min_size = size.saturating_sub(1).max(1);
-    for text in [
-        format!(r#"{{"prefix":"osd pool create","pool":{name},"pg_num":{pgs},"size":{size}}}"#),
-        format!(r#"{{"prefix":"osd pool set","pool":{name},"var":"min_size","val":"{min_size}"}}"#),
-        format!(
-            r#"{{"prefix":"osd pool application enable","pool":{name},"app":"{application}"}}"#
-        ),
-    ] {
-        command(cluster, &text).await.with_context(|| format!("pool {name}"))?;
+    let set = |var: &str, val: String| json!({"prefix": "osd pool set", "pool": name, "var": var, "val": val});
+    let mut commands = match parity {
+        None => vec![
+            json!({"prefix": "osd pool create", "pool": name, "pg_num": pgs, "size": size}),
+            set("min_size", size.saturating_sub(1).max(1).to_string()),
+        ],
+        Some(m) => {
+            let k = size - m;
+            let profile = format!("k{k}m{m}");
+            let pairs = [format!("k={k}"), format!("m={m}"), "crush-failure-domain=osd".into()];
+            vec![
+                json!({"prefix": "osd erasure-code-profile set", "name": profile, "profile": pairs}),
+                json!({
+                    "prefix": "osd pool create", "pool": name, "pg_num": pgs, "pool_type": "erasure",
+                    "erasure_code_profile": profile,
+                }),
+                set("allow_ec_overwrites", "true".into()),
+            ]
+        }
+    };
+    commands
+        .push(json!({"prefix": "osd pool application enable", "pool": name, "app": application}));
+    for request in commands {
+        command(cluster, &request.to_string()).await.with_context(|| format!("pool \"{name}\""))?;
     }
     Ok(())
 }

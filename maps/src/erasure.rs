@@ -1,0 +1,48 @@
+//! The shape of erasure-coded pools: k data chunks and m parity chunks in each stripe.
+//!
+//! A profile can be replaced, and the chunks on the OSDs cannot. So a pool records its own k when it is
+//! created, and its size is k + m.
+
+use crate::osd_map::OsdMap;
+use crate::pool::{PgPool, PoolKind};
+use types::PoolId;
+
+/// The pool property that holds k. Ceph keeps properties and does not look at them.
+const DATA_CHUNKS: &str = "kermes_erasure_k";
+
+impl PgPool {
+    /// Makes this new pool erasure-coded, with Ceph's default `min_size`: k + 1, or k if m is 1.
+    pub fn make_erasure_coded(&mut self, k: u8, m: u8) {
+        assert!(k > 0 && m > 0, "k {k}, m {m}");
+        self.kind = PoolKind::Erasure;
+        self.size = k + m;
+        self.min_size = k + (m - 1).min(1);
+        self.properties.insert(DATA_CHUNKS.into(), k.to_string());
+    }
+
+    /// `(k, m)` of an erasure-coded pool that a Kermes monitor created.
+    pub fn erasure_shape(&self) -> Option<(usize, usize)> {
+        if self.is_replicated() {
+            return None;
+        }
+        let k: usize = self.properties.get(DATA_CHUNKS)?.parse().ok()?;
+        (1..usize::from(self.size)).contains(&k).then(|| (k, usize::from(self.size) - k))
+    }
+
+    /// How many OSDs of a PG it takes to read an object: k, or one replica.
+    pub fn data_chunk_count(&self) -> usize {
+        self.erasure_shape().map_or(1, |(k, _)| k)
+    }
+
+    /// Bytes on devices for each byte that clients store: (k + m) / k, or the number of replicas.
+    pub fn raw_used_rate(&self) -> f64 {
+        f64::from(self.size.max(1)) / self.data_chunk_count() as f64
+    }
+}
+
+impl OsdMap {
+    /// [`PgPool::erasure_shape`] of a pool of this map.
+    pub fn erasure_shape(&self, pool: PoolId) -> Option<(usize, usize)> {
+        self.pool(pool)?.erasure_shape()
+    }
+}

@@ -1,0 +1,57 @@
+//! What the OSDMap must satisfy while it has erasure-coded pools.
+//!
+//! The first m + 1 positions of a PG keep its log, and only they can be its primary. Clients take the first
+//! OSD that is up, which is one of those whenever one is up. Only primary affinity makes them pick another,
+//! and the same epoch then overrides it with `primary_temp`.
+
+use super::OsdService;
+use super::diff::{changed, removed};
+use super::snaps::ERASURE_CODING;
+use maps::{AFFINITY_DEFAULT, Incremental, OsdMap, Scratch};
+use std::collections::BTreeMap;
+use types::{OsdId, PgId};
+
+impl OsdService {
+    /// Whether the next map has an erasure-coded pool.
+    pub fn has_erasure_coded_pools(&self) -> bool {
+        self.view().pools.values().any(|pool| !pool.is_replicated())
+    }
+
+    /// OSDs, up or down, whose last boot was of a release without erasure coding.
+    pub fn osds_without_erasure_coding(&self) -> Vec<OsdId> {
+        let is_destroyed =
+            |osd: &OsdId| self.view().state[osd.0 as usize] & maps::osd_state::DESTROYED != 0;
+        self.osds_without(ERASURE_CODING).into_iter().filter(|osd| !is_destroyed(osd)).collect()
+    }
+}
+
+/// Adds to `inc`, and to the map `next` that it makes, the `primary_temp` that erasure-coded PGs need.
+pub(super) fn keep_primaries_on_log_positions(next: &mut OsdMap, inc: &mut Incremental) {
+    let needed = overrides(next);
+    inc.new_primary_temp.extend(changed(&next.primary_temp, &needed));
+    inc.new_primary_temp.extend(removed(&next.primary_temp, &needed).map(|pg| (pg, -1)));
+    next.primary_temp = needed;
+}
+
+/// For each PG whose primary would be no log position, the log position of the highest affinity.
+fn overrides(map: &OsdMap) -> BTreeMap<PgId, i32> {
+    let mut overrides = BTreeMap::new();
+    if map.primary_affinity.iter().all(|affinity| *affinity == AFFINITY_DEFAULT) {
+        return overrides;
+    }
+    let mut scratch = Scratch::new();
+    for (id, pool) in &map.pools {
+        let Some((_, m)) = pool.erasure_shape() else { continue };
+        // A pg_temp names only OSDs that have the log, and affinity does not apply to it.
+        for pg in map.pgs_of_pool(*id).filter(|pg| !map.pg_temp.contains_key(pg)) {
+            let mapping = map.pg_to_up_acting_with(pg, &mut scratch);
+            let log = &mapping.up[..mapping.up.len().min(m + 1)];
+            if !log.contains(&mapping.up_primary) {
+                let present = log.iter().copied().filter(|osd| *osd != maps::OSD_NONE);
+                let best = present.rev().max_by_key(|osd| map.affinity_of(OsdId(*osd as u32)));
+                overrides.extend(best.map(|osd| (pg, osd)));
+            }
+        }
+    }
+    overrides
+}
