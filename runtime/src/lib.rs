@@ -5,6 +5,7 @@
 //! * [`uring`] runs the cores of an OSD, one ring each for disk, network, timers and wake-ups;
 //! * `glommio_driver` does the same on a glommio executor (feature `glommio`);
 //! * [`outside`] lets a tokio task talk to those cores;
+//! * [`sockets`] has the connections of a client that runs on its caller's thread;
 //! * [`epoll_driver`] runs nodes with nothing but connections, for comparison;
 //! * [`device`] opens block devices and files for direct I/O; [`kv`] is the monitors' store.
 
@@ -31,6 +32,7 @@ pub mod room;
 pub mod signatures;
 pub mod slabs;
 pub mod socket;
+pub mod sockets;
 pub mod tokio_driver;
 pub mod ublk;
 pub mod unix;
