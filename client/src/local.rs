@@ -1,0 +1,335 @@
+//! A client that runs on the thread that uses it.
+//!
+//! [`crate::Cluster`] hands every request to a thread of its own, which costs two wake-ups. A [`LocalCluster`] encodes a
+//! request when its future is first polled, and its owner decides when to send and when to wait. Programs whose only work
+//! is I/O use it: `libkermes_rbd.so` and `kermes rbd serve`.
+
+use crate::engine::Log;
+use objecter::cluster::Cluster;
+use objecter::{ClientConfig, ClientNode, Completion, Failure, Heard, Request, RequestId, WatchId};
+use runtime::clock::Clock;
+use runtime::slabs::Slabs;
+use runtime::sockets::{Events, Poller, Sockets};
+use std::cell::RefCell;
+use std::collections::{BTreeMap, VecDeque};
+use std::convert::Infallible;
+use std::future::poll_fn;
+use std::io;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::task::{Poll, Waker};
+use std::time::Duration;
+use types::errno::ENOTCONN;
+use types::node::{Effect, Input, Node};
+use types::time::Now;
+use types::{FixedMap, Instant, UTime};
+
+/// A client that belongs to one thread. Clones are handles to the same client.
+///
+/// Nothing happens unless it is driven: by [`LocalCluster::drive`] on tokio, or by a loop of [`LocalCluster::send`], a
+/// wait on [`LocalCluster::poller`], and [`LocalCluster::receive`].
+#[derive(Clone)]
+pub struct LocalCluster(Rc<RefCell<State>>);
+
+struct State {
+    node: ClientNode,
+    sockets: Sockets,
+    /// Memory for large replies.
+    slabs: Rc<Slabs>,
+    effects: Vec<Effect<Infallible>>,
+    clock: Clock,
+    replies: FixedMap<RequestId, Reply>,
+    watches: BTreeMap<WatchId, Notices>,
+    /// By deadline, and by a number that tells equal deadlines apart.
+    timers: BTreeMap<(Instant, u64), Waker>,
+    timer_count: u64,
+    op_timeout: Option<Duration>,
+    /// The task of [`LocalCluster::drive`], while it waits for work.
+    driver: Option<Waker>,
+    log: Log,
+}
+
+enum Reply {
+    Awaited(Waker),
+    Arrived(Completion),
+}
+
+/// What a watch has received, and the task that waits for it.
+#[derive(Default)]
+struct Notices {
+    queue: VecDeque<Heard>,
+    waker: Option<Waker>,
+}
+
+impl LocalCluster {
+    /// Starts to connect; [`Request::Connect`] waits for that. `op_timeout` limits operations that set no limit.
+    ///
+    /// # Errors
+    /// The system has no descriptors or random numbers to spare.
+    pub fn new(config: ClientConfig, op_timeout: Option<Duration>, log: Log) -> io::Result<Self> {
+        let mut state = State {
+            node: ClientNode::new(config, runtime::clock::seed()?),
+            sockets: Sockets::new()?,
+            slabs: Rc::default(),
+            effects: Vec::new(),
+            clock: Clock::new(),
+            replies: FixedMap::default(),
+            watches: BTreeMap::new(),
+            timers: BTreeMap::new(),
+            timer_count: 0,
+            op_timeout,
+            driver: None,
+            log,
+        };
+        state.node.use_receive_memory(state.slabs.clone());
+        state.handle(state.clock.now(), Input::Start);
+        Ok(Self(Rc::new(RefCell::new(state))))
+    }
+
+    /// Reads the client's state: its map, or the options that the monitors have set.
+    pub fn inspect<T>(&self, read: impl FnOnce(&ClientNode) -> T) -> T {
+        read(&self.0.borrow().node)
+    }
+
+    /// Where the driver waits. Any thread may wait there, or wake the one that does.
+    pub fn poller(&self) -> Arc<Poller> {
+        self.0.borrow().sockets.poller().clone()
+    }
+
+    /// When [`LocalCluster::receive`] is due if no event comes before. Ask after [`LocalCluster::send`].
+    pub fn deadline(&self) -> Instant {
+        let state = self.0.borrow();
+        if state.sockets.pending() > 0 {
+            return Instant::ZERO;
+        }
+        let timer = state.timers.first_key_value().map_or(Instant::NEVER, |((at, _), _)| *at);
+        timer.min(state.node.next_deadline()).min(state.slabs.deadline())
+    }
+
+    /// Sends the requests that were made since the last call, with one system call for each connection.
+    pub fn send(&self) {
+        let state = &mut *self.0.borrow_mut();
+        let had_inputs = state.sockets.pending() > 0;
+        state.perform();
+        state.sockets.send();
+        // The node learns now what was sent, or the driver could not sleep.
+        if !had_inputs && state.sockets.pending() > 0 {
+            let now = state.clock.now();
+            state.take_inputs(now);
+            state.deliver(now);
+            state.sockets.send();
+        }
+    }
+
+    /// Receives from the connections that a wait has found ready, runs timers, and wakes the futures that can go on.
+    pub fn receive(&self, events: &Events) {
+        let state = &mut *self.0.borrow_mut();
+        let now = state.clock.now();
+        state.sockets.note(events);
+        state.take_inputs(now);
+        if state.node.next_deadline() <= now.mono {
+            state.handle(now, Input::Tick);
+        }
+        while let Some(timer) = state.timers.first_entry().filter(|t| t.key().0 <= now.mono) {
+            timer.remove().wake();
+        }
+        state.slabs.trim(now.mono);
+        state.deliver(now);
+    }
+
+    /// Drives the client as a task of tokio. It runs after the tasks that were ready before it, so their requests leave
+    /// together.
+    ///
+    /// # Errors
+    /// The runtime cannot watch the client's descriptor. Otherwise this never returns.
+    pub async fn drive(self) -> io::Result<Infallible> {
+        let poller = self.poller().register()?;
+        let (clock, mut events) = (Clock::new(), Events::default());
+        let mut timer = std::pin::pin!(tokio::time::sleep(Duration::MAX));
+        let mut timer_at = Instant::NEVER;
+        poll_fn(|context| {
+            if let Poll::Ready(ready) = poller.poll_read_ready(context) {
+                poller.get_ref().wait(Some(Duration::ZERO), &mut events);
+                if !events.is_full() {
+                    ready?.clear_ready();
+                }
+                self.receive(&events);
+            }
+            self.send();
+            let deadline = self.deadline();
+            if deadline <= clock.now().mono {
+                self.receive(&Events::default());
+                context.waker().wake_by_ref();
+            } else if deadline < timer_at || timer.is_elapsed() {
+                // A timer that is early does no harm, so it is not moved for every request.
+                let delay = clock.until(deadline).unwrap_or(Duration::from_secs(3600));
+                timer.as_mut().reset(tokio::time::Instant::now() + delay);
+                timer_at = deadline;
+            }
+            if timer.as_mut().poll(context).is_ready() || poller.poll_read_ready(context).is_ready()
+            {
+                context.waker().wake_by_ref();
+            }
+            self.0.borrow_mut().driver = Some(context.waker().clone());
+            Poll::Pending
+        })
+        .await
+    }
+}
+
+impl State {
+    fn handle(&mut self, now: Now, input: Input<Infallible>) {
+        self.node.handle(now, input, &mut self.effects);
+        self.perform();
+    }
+
+    fn perform(&mut self) {
+        for effect in self.effects.drain(..) {
+            if let Some(Effect::Log { level, text }) = self.sockets.perform(effect) {
+                (self.log)(level, &text);
+            }
+        }
+    }
+
+    /// Reads each connection at most once, so that one large reply does not delay the others.
+    fn take_inputs(&mut self, now: Now) {
+        for _ in 0..self.sockets.pending() {
+            if let Some(input) = self.sockets.next_input() {
+                self.handle(now, input);
+            }
+        }
+    }
+
+    fn deliver(&mut self, now: Now) {
+        let mut unwanted = Vec::new();
+        for (id, completion) in self.node.take_completions() {
+            let reply = self.replies.get_mut(&id);
+            match (&completion, &reply) {
+                (Completion::Watching(watch), None) => unwanted.push(*watch),
+                (Completion::Watching(watch), _) => drop(self.watches.entry(*watch).or_default()),
+                _ => {}
+            }
+            let before = reply.map(|reply| std::mem::replace(reply, Reply::Arrived(completion)));
+            if let Some(Reply::Awaited(waker)) = before {
+                waker.wake();
+            }
+        }
+        for (watch, heard) in self.node.take_notices() {
+            if let Some(notices) = self.watches.get_mut(&watch) {
+                notices.queue.push_back(heard);
+                notices.waker.take().inspect(Waker::wake_by_ref);
+            }
+        }
+        for watch in unwanted {
+            self.node.submit(now, Request::Unwatch(watch), &mut self.effects);
+        }
+    }
+
+    fn submit(&mut self, mut request: Request, waker: &Waker) -> RequestId {
+        match &mut request {
+            Request::Op(spec) => spec.timeout = spec.timeout.or(self.op_timeout),
+            Request::Unwatch(watch) => {
+                let waker = self.watches.remove(watch).and_then(|notices| notices.waker);
+                waker.inspect(Waker::wake_by_ref);
+            }
+            _ => {}
+        }
+        let now = self.clock.now();
+        let id = self.node.submit(now, request, &mut self.effects);
+        self.replies.insert(id, Reply::Awaited(waker.clone()));
+        // Some requests are answered from the map at hand.
+        self.deliver(now);
+        self.wake_driver();
+        id
+    }
+
+    fn wake_driver(&mut self) {
+        if let Some(driver) = self.driver.take() {
+            driver.wake();
+        }
+    }
+}
+
+/// Cleans up after a future, whether it has completed or was dropped before.
+struct Cleanup<'a, F: FnMut(&mut State)>(&'a LocalCluster, F);
+
+impl<F: FnMut(&mut State)> Drop for Cleanup<'_, F> {
+    fn drop(&mut self) {
+        (self.1)(&mut self.0.0.borrow_mut());
+    }
+}
+
+impl Cluster for LocalCluster {
+    async fn request(&self, request: Request) -> Result<Completion, Failure> {
+        let mut request = Some(request);
+        let submit = poll_fn(|context| {
+            let request = request.take().expect("it is ready at the first poll");
+            Poll::Ready(self.0.borrow_mut().submit(request, context.waker()))
+        });
+        let id = submit.await;
+        let _cancel = Cleanup(self, |state| {
+            if state.replies.remove(&id).is_some() {
+                state.node.cancel(id);
+            }
+        });
+        let reply = poll_fn(|context| {
+            let replies = &mut self.0.borrow_mut().replies;
+            if let Some(Reply::Awaited(waker)) = replies.get_mut(&id) {
+                waker.clone_from(context.waker());
+                return Poll::Pending;
+            }
+            Poll::Ready(replies.remove(&id))
+        });
+        match reply.await {
+            Some(Reply::Arrived(Completion::Failed(failure))) => Err(failure),
+            Some(Reply::Arrived(completion)) => Ok(completion),
+            _ => Err(Failure::Stopped),
+        }
+    }
+
+    async fn heard(&self, watch: WatchId) -> Heard {
+        poll_fn(|context| {
+            let watches = &mut self.0.borrow_mut().watches;
+            let Some(notices) = watches.get_mut(&watch) else {
+                return Poll::Ready(Heard::Lost { errno: ENOTCONN });
+            };
+            let Some(heard) = notices.queue.pop_front() else {
+                notices.waker = Some(context.waker().clone());
+                return Poll::Pending;
+            };
+            if matches!(heard, Heard::Lost { .. }) {
+                watches.remove(&watch);
+            }
+            Poll::Ready(heard)
+        })
+        .await
+    }
+
+    async fn sleep(&self, time: Duration) {
+        let key = {
+            let state = &mut *self.0.borrow_mut();
+            state.timer_count += 1;
+            (state.clock.now().mono + time, state.timer_count)
+        };
+        let _cancel = Cleanup(self, |state| drop(state.timers.remove(&key)));
+        poll_fn(|context| {
+            let state = &mut *self.0.borrow_mut();
+            if key.0 <= state.clock.now().mono {
+                return Poll::Ready(());
+            }
+            state.timers.insert(key, context.waker().clone());
+            state.wake_driver();
+            Poll::Pending
+        })
+        .await;
+    }
+
+    fn now(&self) -> UTime {
+        self.0.borrow().clock.now().wall
+    }
+
+    fn random(&self) -> u64 {
+        let seed = runtime::clock::seed().expect("the system has random numbers");
+        u64::from_le_bytes(seed[..8].try_into().expect("8 bytes"))
+    }
+}
