@@ -43,6 +43,7 @@ mod pool;
 pub mod pools;
 mod procedure;
 pub mod resize;
+pub mod settings;
 pub mod snapshot;
 pub mod support;
 #[cfg(test)]

@@ -20,9 +20,9 @@ use crate::progress::Progress;
 use anyhow::{Context, Result};
 use clap::{Args, Subcommand};
 use client::{Completion, Failure, Request};
-use defaults::Defaults;
 use names::{Name, Place, Usage};
 use rbd::io::IoError;
+use rbd::settings::{InvalidSetting, Settings};
 use rbd::{At, Image, ImageRef, OpenError, Pool};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -154,7 +154,7 @@ pub enum RbdCommand {
 struct Session {
     cluster: Cluster,
     place: Place,
-    defaults: Defaults,
+    defaults: Settings,
     format: Format,
     no_progress: bool,
 }
@@ -183,7 +183,7 @@ fn exit_code(error: &anyhow::Error) -> u8 {
         failure.errno()
     } else if let Some(error) = error.downcast_ref::<std::io::Error>() {
         error.raw_os_error().unwrap_or(1)
-    } else if error.is::<Usage>() {
+    } else if error.is::<Usage>() || error.is::<InvalidSetting>() {
         22
     } else {
         1
@@ -196,7 +196,7 @@ async fn run_command(args: RbdArgs) -> Result<()> {
         serve.prepare_process();
     }
     let cluster = args.connect.connect().await?;
-    let defaults = Defaults::read(&args.connect, &cluster).await?;
+    let defaults = defaults::read(&args.connect, &cluster).await?;
     let pool = args.place.pool.or_else(|| defaults.pool().map(Into::into));
     let session = Session {
         cluster,

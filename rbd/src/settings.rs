@@ -1,0 +1,124 @@
+//! librbd's settings that decide what a command does: `rbd_default_features`, `rbd_move_to_trash_on_remove` and others.
+//!
+//! As in librbd, a pool's settings override ceph.conf, which overrides the monitors' configuration database.
+
+use crate::image::Stripe;
+use crate::parent::Format;
+use crate::{Cluster, Pool, features, pools};
+use objecter::Failure;
+use std::collections::BTreeMap;
+use std::time::Duration;
+use types::errno::{EACCES, EPERM};
+use types::options::Kind;
+
+#[derive(Debug, Clone)]
+pub struct Settings(BTreeMap<String, String>);
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct InvalidSetting {
+    pub name: String,
+    pub value: String,
+}
+
+impl std::fmt::Display for InvalidSetting {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "the setting {} has the invalid value '{}'", self.name, self.value)
+    }
+}
+impl std::error::Error for InvalidSetting {}
+
+type Result<T, E = InvalidSetting> = std::result::Result<T, E>;
+
+impl Settings {
+    /// The options of a client by name, without those of any pool.
+    pub fn new(options: BTreeMap<String, String>) -> Self {
+        Self(options)
+    }
+
+    /// These settings, overridden by those of `rbd config pool set`.
+    pub async fn in_pool<C: Cluster>(&self, pool: &Pool<C>) -> Result<Self, Failure> {
+        let setting = |(key, value): (String, _)| Some((key.strip_prefix("conf_")?.into(), value));
+        let mut all = self.clone();
+        match pools::metadata(pool).await {
+            // librbd too goes on if the client's capabilities do not cover them.
+            Err(Failure::Errno(EPERM | EACCES)) => {}
+            metadata => all.0.extend(metadata?.into_iter().filter_map(setting)),
+        }
+        Ok(all)
+    }
+
+    fn text(&self, name: &str) -> Option<&str> {
+        self.0.get(name).map(|value| value.trim()).filter(|value| !value.is_empty())
+    }
+
+    /// A value that cannot be parsed is an error, because ignoring it would put data where the user does not want it.
+    fn get<T>(&self, name: &str, parse: impl FnOnce(&str) -> Option<T>) -> Result<Option<T>> {
+        let Some(text) = self.text(name) else { return Ok(None) };
+        match parse(text) {
+            None => Err(InvalidSetting { name: name.to_owned(), value: text.to_owned() }),
+            value => Ok(value),
+        }
+    }
+
+    pub fn pool(&self) -> Option<&str> {
+        self.text("rbd_default_pool")
+    }
+
+    pub fn data_pool(&self) -> Option<&str> {
+        self.text("rbd_default_data_pool")
+    }
+
+    pub fn features(&self) -> Result<u64> {
+        Ok(self.get("rbd_default_features", parse_features)?.unwrap_or(features::DEFAULT))
+    }
+
+    pub fn order(&self) -> Result<u8> {
+        Ok(self.get("rbd_default_order", |text| text.parse().ok())?.unwrap_or(22))
+    }
+
+    pub fn stripe(&self) -> Result<Option<Stripe>> {
+        let unit =
+            self.get("rbd_default_stripe_unit", |text| Kind::Size.normal(text).ok()?.parse().ok())?;
+        let count = self.get("rbd_default_stripe_count", |text| text.parse().ok())?;
+        let (unit, count) = (unit.unwrap_or(0), count.unwrap_or(0));
+        Ok((unit != 0 || count != 0).then_some(Stripe { unit, count }))
+    }
+
+    pub fn clone_format(&self) -> Result<Format> {
+        let parse = |text: &str| match text {
+            "auto" => Some(Format::Auto),
+            "1" => Some(Format::V1),
+            "2" => Some(Format::V2),
+            _ => None,
+        };
+        Ok(self.get("rbd_default_clone_format", parse)?.unwrap_or(Format::Auto))
+    }
+
+    /// How long `rm` keeps an image in the trash. `None` if it deletes the image at once.
+    pub fn keep_removed(&self) -> Result<Option<Duration>> {
+        if self.get("rbd_move_to_trash_on_remove", parse_bool)? != Some(true) {
+            return Ok(None);
+        }
+        let name = "rbd_move_to_trash_on_remove_expire_seconds";
+        let seconds: Option<u32> = self.get(name, |text| text.parse().ok())?;
+        Ok(Some(Duration::from_secs(seconds.unwrap_or(0).into())))
+    }
+
+    pub fn blocklists_on_break_lock(&self) -> Result<bool> {
+        Ok(self.get("rbd_blocklist_on_break_lock", parse_bool)?.unwrap_or(true))
+    }
+}
+
+/// Parses a sum of feature bits, or feature names separated by commas.
+fn parse_features(text: &str) -> Option<u64> {
+    let add = |all, name: &str| Some(all | features::from_name(name.trim())?);
+    text.parse().ok().or_else(|| text.split(',').try_fold(0, add))
+}
+
+fn parse_bool(text: &str) -> Option<bool> {
+    match text.to_ascii_lowercase().as_str() {
+        "true" => Some(true),
+        "false" => Some(false),
+        number => number.parse::<i64>().ok().map(|number| number != 0),
+    }
+}
