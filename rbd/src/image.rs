@@ -127,7 +127,13 @@ impl<C: Cluster> Image<C> {
         header_object(&self.id)
     }
     pub fn data_object(&self, index: u64) -> String {
-        format!("{}.{index:016x}", self.object_prefix)
+        // Every request has one, and `format!` takes several times as long.
+        let digit = |place: u32| b"0123456789abcdef"[(index >> (4 * place)) as usize & 15] as char;
+        let mut name = String::with_capacity(self.object_prefix.len() + 17);
+        name.push_str(&self.object_prefix);
+        name.push('.');
+        name.extend((0..16).rev().map(digit));
+        name
     }
     pub fn object_bytes(&self) -> u64 {
         1 << self.order

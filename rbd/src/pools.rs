@@ -80,6 +80,13 @@ pub async fn namespaces<C: Cluster>(pool: &Pool<C>) -> Result<Vec<String>, Failu
     all(page, String::as_str).await
 }
 
+/// Asks the namespace itself, because a key that is limited to it cannot list the others.
+pub async fn has_namespace<C: Cluster>(pool: &Pool<C>, name: &str) -> Result<bool, Failure> {
+    let pool = Pool { namespace: name.to_owned(), ..pool.clone() };
+    let is_ready = vec![directory::assert_state(State::Ready)];
+    Ok(!name.is_empty() && found(pool.read(DIRECTORY, is_ready).await)?.is_some())
+}
+
 /// Makes the namespace of `pool`.
 pub async fn create_namespace<C: Cluster>(pool: &Pool<C>) -> Result<(), Error> {
     crate::create::check_name(&pool.namespace)?;

@@ -140,16 +140,25 @@ impl<C: Cluster> Diff<'_, C> {
     pub async fn changes(
         &self,
     ) -> Result<impl Stream<Item = Result<Vec<Change>, Failure>>, Failure> {
+        self.changes_within(0..self.image.size).await
+    }
+
+    /// As [`Diff::changes`], of the object sets that hold these bytes of the image.
+    pub async fn changes_within(
+        &self,
+        range: Range<u64>,
+    ) -> Result<impl Stream<Item = Result<Vec<Change>, Failure>>, Failure> {
         // The objects of a migrating image do not tell what it holds.
         if crate::support::check_read(self.image).is_err() {
             return Err(Failure::Errno(types::errno::EOPNOTSUPP));
         }
         let maps = self.maps().await?;
-        let count = self.image.object_count(self.image.size);
+        let count = self.image.object_count(range.end.min(self.image.size));
         let count = if self.from == Some(self.image.at) { 0 } else { count };
-        let bytes = self.image.object_bytes();
+        let (bytes, width) = (self.image.object_bytes(), self.image.stripe.count);
+        let first = range.start / (bytes * width) * width;
         let known = move |object| maps.as_ref().map(|maps| maps.difference(object, bytes));
-        let changes = stream::iter(0..count).map(move |object| {
+        let changes = stream::iter(first..count).map(move |object| {
             let known = known(object);
             async move {
                 let difference = match known {

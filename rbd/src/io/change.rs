@@ -17,6 +17,8 @@ use types::errno::{EBLOCKLISTED, ENOENT};
 
 /// Zeros in this unit are not copied up.
 const BLOCK: usize = 4096;
+/// The size of one write of zeros.
+const ZEROS_BYTES_MAX: u64 = 4 << 20;
 
 /// What is under way with a data object. One that is written must not be removed at the same time: the object map
 /// could say that it is gone when it is not.
@@ -35,6 +37,18 @@ impl<C: Cluster> Disk<C> {
     pub async fn discard(&self, offset: u64, len: u64) -> Result<(), IoError> {
         self.0.change(offset, len, None).await
     }
+
+    /// Writes zeros that take space.
+    pub async fn write_zeros(&self, offset: u64, len: u64) -> Result<(), IoError> {
+        let zeros = Bytes::from(vec![0; len.min(ZEROS_BYTES_MAX) as usize]);
+        let (mut at, end) = (offset, offset.saturating_add(len));
+        while at < end {
+            let len = (end - at).min(ZEROS_BYTES_MAX);
+            self.write(at, zeros.slice(..len as usize)).await?;
+            at += len;
+        }
+        Ok(())
+    }
 }
 
 impl<C: Cluster> Inner<C> {
@@ -43,9 +57,13 @@ impl<C: Cluster> Inner<C> {
         let work = async {
             self.take_turn(Way::Write, if data.is_some() { len } else { 0 }).await;
             let layers = self.begin().await?;
-            let result = match check_range(&layers, offset, len) {
-                Ok(()) => {
-                    let objects = layers[0].layout().objects(offset, len);
+            let layout = layers[0].layout();
+            let result = match check_range(&layers, offset, len)
+                .map(|()| layout.single_run(offset, len))
+            {
+                Ok(Some((object, run))) => self.change_object(&layers, object, &[run], data).await,
+                Ok(None) => {
+                    let objects = layout.objects(offset, len);
                     let changes = objects
                         .iter()
                         .map(|(object, runs)| self.change_object(&layers, *object, runs, data));
@@ -79,7 +97,7 @@ impl<C: Cluster> Inner<C> {
         let removes = data.is_none() && is_whole && below.is_empty();
         self.state.until(|state| state.take(object, removes)).await;
         let result = if removes {
-            self.remove_object(layers, object).await
+            Box::pin(self.remove_object(layers, object)).await
         } else {
             self.write_object(layers, object, (runs, is_whole), &below, data).await
         };
@@ -125,10 +143,23 @@ impl<C: Cluster> Inner<C> {
             None => runs.iter().map(|run| zero(*run, bytes)).collect(),
         };
         let name = image.data_object(object);
-        let context = || image.context.clone();
         if below.is_empty() || is_whole && image.context.snaps.is_empty() {
-            return Ok(image.data.write_under(&name, context(), ops).await?);
+            return Ok(image.data.write_under(&name, image.context.clone(), ops).await?);
         }
+        // Rare paths are boxed, because a future is as large as its largest path and is copied for every request.
+        Box::pin(self.write_over_parent(layers, (object, is_absent), below, ops)).await
+    }
+
+    /// Copies the object up first, unless it exists.
+    async fn write_over_parent(
+        &self,
+        layers: &Layers<C>,
+        (object, is_absent): (u64, bool),
+        below: &[Run],
+        ops: Vec<Op>,
+    ) -> Result<(), IoError> {
+        let image = &layers[0];
+        let (name, context) = (image.data_object(object), || image.context.clone());
         if !is_absent {
             let guarded = std::iter::once(Op::stat()).chain(ops.iter().cloned()).collect();
             match image.data.write_under(&name, context(), guarded).await {
@@ -149,7 +180,7 @@ impl<C: Cluster> Inner<C> {
         Ok(image.data.write_under(&name, context(), ops).await?)
     }
 
-    fn is_absent(&self, object: u64) -> bool {
+    pub(super) fn is_absent(&self, object: u64) -> bool {
         self.state.look(|state| state.map.as_ref().is_some_and(|map| map.is_absent(object)))
     }
 }

@@ -108,7 +108,9 @@ impl<C: Cluster> Inner<C> {
             });
             match step.await? {
                 Step::Go(layers) => return Ok(Some(layers)),
-                Step::Acquire if !self.acquire(watch()?, manner).await? => return Ok(None),
+                Step::Acquire if !Box::pin(self.acquire(watch()?, manner)).await? => {
+                    return Ok(None);
+                }
                 Step::Acquire | Step::Refresh => {}
             }
         }
@@ -126,6 +128,7 @@ impl<C: Cluster> Inner<C> {
             }
             state.map = None;
         });
+        self.lost.change(|lost| *lost = self.state.look(|state| state.lock.lost()));
     }
 
     /// Returns false if the lock was left with its holder.

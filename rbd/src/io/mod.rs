@@ -148,6 +148,8 @@ struct Inner<C> {
     /// The global id of this client.
     client: u64,
     state: Shared<State<C>>,
+    /// The error of [`Lock::Lost`]. Every change in flight waits for it, and must not be woken by each change of `state`.
+    lost: Shared<Option<IoError>>,
 }
 
 impl<C: Cluster> Disk<C> {
@@ -204,6 +206,7 @@ impl<C: Cluster> Disk<C> {
             watch: Cell::new(watch),
             client,
             state: Shared::new(state),
+            lost: Shared::new(None),
         })))
     }
 
@@ -226,8 +229,13 @@ impl<C: Cluster> Disk<C> {
     }
 
     /// The image as its header says now.
-    pub(crate) async fn image(&self) -> Result<Rc<Image<C>>, IoError> {
+    pub async fn image(&self) -> Result<Rc<Image<C>>, IoError> {
         Ok(self.0.layers().await?[0].clone())
+    }
+
+    /// Whether this client holds the exclusive lock.
+    pub fn has_lock(&self) -> bool {
+        self.0.state.look(|state| state.lock == Lock::Held)
     }
 
     /// The largest pieces that lie in one object.
@@ -265,10 +273,14 @@ impl<C: Cluster> Inner<C> {
                 Some(Err(state.layers.clone()))
             }
         });
-        let old = match known.await {
-            Ok(layers) => return Ok(layers),
-            Err(old) => old,
-        };
+        match known.await {
+            Ok(layers) => Ok(layers),
+            Err(old) => Box::pin(self.refresh(old)).await,
+        }
+    }
+
+    /// Reads the header again, after `is_reading` was set.
+    async fn refresh(&self, old: Rc<Layers<C>>) -> Result<Rc<Layers<C>>, IoError> {
         let is_read = Cell::new(false);
         // If this fails or is dropped, the next caller reads the header again.
         let _end = AtEnd(|| {
@@ -307,7 +319,7 @@ impl<C: Cluster> Inner<C> {
         &self,
         work: impl Future<Output = Result<T, IoError>>,
     ) -> Result<T, IoError> {
-        let lost = pin!(self.state.until(|state| state.lock.lost()));
+        let lost = pin!(self.lost.until(|lost| lost.clone()));
         match select(pin!(work), lost).await {
             Either::Left((result, _)) => result,
             Either::Right((error, _)) => Err(error),

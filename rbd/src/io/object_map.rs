@@ -131,7 +131,17 @@ impl<C: Cluster> Inner<C> {
             map.is_changing = true;
             Some(Some(std::mem::take(&mut map.wanted)))
         });
-        let Some(wanted) = turn.await else { return Ok(()) };
+        match turn.await {
+            Some(wanted) => Box::pin(self.save_states(image, wanted)).await,
+            None => Ok(()),
+        }
+    }
+
+    async fn save_states(
+        &self,
+        image: &Image<C>,
+        wanted: BTreeMap<u64, State>,
+    ) -> Result<(), IoError> {
         let object = calls::object(&image.id, SnapId::HEAD);
         // A call does not see what others of its message have written, and would undo it: each range has a message.
         let updates = ranges(&wanted).into_iter().map(|(first, end, to)| {

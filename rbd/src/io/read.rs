@@ -10,7 +10,7 @@ use futures_util::FutureExt;
 use futures_util::future::{LocalBoxFuture, try_join_all};
 use messenger::messages::Op;
 use messenger::messages::osd_op::flag;
-use objecter::Failure;
+use objecter::{Failure, OpSpec};
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
@@ -19,9 +19,36 @@ impl<C: Cluster> Disk<C> {
         let layers = self.0.layers().await?;
         check_range(&layers, offset, len)?;
         self.0.take_turn(Way::Read, len).await;
+        let image = &layers[0];
+        if let (Some((object, run)), None) = (image.layout().single_run(offset, len), &image.parent)
+        {
+            let reply = match self.0.is_absent(object) {
+                true => None,
+                false => found(image.data.cluster.op(read_spec(image, object, &[run])).await)?,
+            };
+            let outcome = reply.and_then(|reply| reply.outcomes.into_iter().next());
+            return Ok(padded(outcome.unwrap_or_default().output.into_bytes(), len as usize));
+        }
         let absent = self.0.absent_objects(&layers, offset, len);
         Ok(read_layer(&layers, &absent, offset, len).await?)
     }
+}
+
+/// What is missing at the end of an object was never written.
+fn padded(data: Bytes, len: usize) -> Bytes {
+    if data.len() == len {
+        return data;
+    }
+    let mut all = BytesMut::with_capacity(len);
+    all.extend_from_slice(&data);
+    all.resize(len, 0);
+    all.freeze()
+}
+
+fn read_spec<C: Cluster>(image: &Image<C>, object: u64, runs: &[Run]) -> OpSpec {
+    let ops = runs.iter().map(|run| Op::read(run.at, run.len)).collect();
+    let name = image.data_object(object);
+    OpSpec { name, flags: flag::READ, snap: image.at, ..image.data.spec("", ops) }
 }
 
 pub(super) fn check_range<C>(layers: &Layers<C>, offset: u64, len: u64) -> Result<(), IoError> {
@@ -82,14 +109,10 @@ async fn read_object<C: Cluster>(
     is_absent: bool,
 ) -> Result<Vec<Bytes>, Failure> {
     let image = &layers[0];
-    if !is_absent {
-        let ops = runs.iter().map(|run| Op::read(run.at, run.len)).collect();
-        let mut spec = image.data.spec(&image.data_object(object), ops);
-        spec.flags |= flag::READ;
-        spec.snap = image.at;
-        if let Some(reply) = found(image.data.cluster.op(spec).await)? {
-            return Ok((0..runs.len()).map(|index| reply.output(index).to_bytes()).collect());
-        }
+    if !is_absent
+        && let Some(reply) = found(image.data.cluster.op(read_spec(image, object, &runs)).await)?
+    {
+        return Ok((0..runs.len()).map(|index| reply.output(index).to_bytes()).collect());
     }
     let Some(parent) = &image.parent else { return Ok(vec![Bytes::new(); runs.len()]) };
     let shown = parent.overlap.min(layers[1].size);

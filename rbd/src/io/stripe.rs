@@ -35,6 +35,12 @@ impl Layout {
         (row / rows * count + column, row % rows * unit + in_unit, unit - in_unit)
     }
 
+    /// The object and the run of bytes that lie within one stripe unit, as those of nearly all requests do.
+    pub fn single_run(&self, offset: u64, len: u64) -> Option<(u64, Run)> {
+        let (object, at, rest) = self.place(offset);
+        (1..=rest).contains(&len).then_some((object, Run { offset: 0, at, len }))
+    }
+
     /// The parts of `len` bytes from `offset` on, by object. Their offsets count from the first of these bytes.
     pub fn objects(&self, offset: u64, len: u64) -> BTreeMap<u64, Vec<Run>> {
         let mut objects: BTreeMap<u64, Vec<Run>> = BTreeMap::new();
@@ -107,6 +113,16 @@ mod tests {
         ];
         assert_eq!(objects, expected.into());
         assert_eq!(layout.objects(12 * 1024, 1), [(3, vec![run(0, 0, 1)])].into());
+    }
+
+    #[test]
+    fn a_single_run_is_what_the_general_case_finds() {
+        let layout = Layout { order: 12, stripe: Stripe { unit: 1024, count: 3 } };
+        for (offset, len) in [(0, 1024), (1023, 1), (3 * 1024 + 5, 100), (13 * 1024, 512)] {
+            let (object, run) = layout.single_run(offset, len).unwrap();
+            assert_eq!(layout.objects(offset, len), [(object, vec![run])].into());
+        }
+        assert_eq!([layout.single_run(1023, 2), layout.single_run(0, 0)], [None, None]);
     }
 
     #[test]
