@@ -40,6 +40,7 @@ enum Command {
     Demo(cmd::demo::DemoArgs),
     Rados(cmd::rados::RadosArgs),
     Rbd(cmd::rbd::RbdArgs),
+    Run(cmd::run::RunArgs),
     Status(cmd::status::StatusArgs),
     Bench(bench::BenchArgs),
     Store(storetool::StoreArgs),
@@ -49,14 +50,19 @@ enum Command {
 
 fn main() -> ExitCode {
     out::end_quietly_when_closed();
-    runtime::limits::raise();
-    let result = match Kermes::parse().command {
+    let command = Kermes::parse().command;
+    // Another program keeps the limits that its user has set.
+    if !matches!(command, Command::Run(_)) {
+        runtime::limits::raise();
+    }
+    let result = match command {
         Command::Mon(args) => cmd::mon::run(&args).map(exit_code),
         Command::Osd(args) => cmd::osd::run(&args).map(exit_code),
         Command::Dev(args) => cmd::dev::run(&args).map(exit_code),
         Command::Demo(args) => cmd::demo::run(&args).map(exit_code),
         Command::Rados(args) => cmd::rados::run(args),
         Command::Rbd(args) => cmd::rbd::run(args),
+        Command::Run(args) => cmd::run::run(&args).map(exit_code),
         Command::Status(args) => cmd::status::run(args),
         Command::Bench(args) => bench::run(&args).map(exit_code),
         Command::Store(args) => storetool::run(&args).map(exit_code),

@@ -11,6 +11,7 @@ use std::path::PathBuf;
 pub const BUILD_PROGRAMS: &[&str] = &[
     "build",
     "--workspace",
+    "--lib",
     "--bin=kermes",
     "--bin=scenarios",
     "--bin=sim",

@@ -38,6 +38,7 @@ const LAYERS: &[(&str, &[&str])] = &[
         ],
     ),
     ("runtime", &["types"]),
+    ("librbd", &["types", "messenger", "objecter", "client", "rbd", "runtime"]),
     ("client", &["types", "maps", "messenger", "objecter", "runtime"]),
 ];
 /// Libraries that core crates must not have.

@@ -9,6 +9,7 @@ pub mod osd;
 pub mod rados;
 pub mod rbd;
 pub mod rbd_serve;
+pub mod run;
 pub mod status;
 
 pub use cli::{connect, parse_fsid, rdma};

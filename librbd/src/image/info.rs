@@ -1,0 +1,207 @@
+//! What the header of an image says, and which of its bytes are allocated.
+
+use super::{Header, Image};
+use crate::error::{Errno, Result, count, status};
+use crate::ffi::{Address, Opaque, Out, Text};
+use crate::rados::pool_name;
+use futures_util::TryStreamExt;
+use rbd::calls::snapshots;
+use rbd::diff::{Change, Diff, Kind};
+use rbd::{At, ImageRef, Pool};
+use std::ffi::{CString, c_char, c_int};
+
+/// `rbd_image_info_t`.
+#[repr(C)]
+struct ImageInfo {
+    size: u64,
+    object_size: u64,
+    object_count: u64,
+    order: c_int,
+    object_prefix: [u8; 24],
+    parent_pool: i64,
+    parent_name: [u8; 96],
+}
+
+/// `rbd_snap_info_t`. A null name ends a list.
+#[repr(C)]
+struct SnapshotInfo {
+    id: u64,
+    size: u64,
+    name: *mut c_char,
+}
+
+fn get<T: Send + 'static>(image: &Image, out: Out<T>, read: fn(&Header) -> T) -> c_int {
+    status(|| {
+        out.write(image.with_header(async move |header| Ok(read(header)))?);
+        Ok(())
+    })
+}
+
+#[unsafe(no_mangle)]
+extern "C" fn rbd_stat(image: &Image, out: Out<ImageInfo>, _size: usize) -> c_int {
+    get(image, out, |header| {
+        let mut object_prefix = [0; 24];
+        object_prefix[..23]
+            .iter_mut()
+            .zip(header.object_prefix.bytes())
+            .for_each(|(to, b)| *to = b);
+        ImageInfo {
+            size: header.size,
+            object_size: header.object_bytes(),
+            object_count: header.object_count(header.size),
+            order: header.order.into(),
+            object_prefix,
+            parent_pool: -1,
+            parent_name: [0; 96],
+        }
+    })
+}
+
+#[unsafe(no_mangle)]
+extern "C" fn rbd_get_size(image: &Image, out: Out<u64>) -> c_int {
+    get(image, out, |header| header.size)
+}
+
+#[unsafe(no_mangle)]
+extern "C" fn rbd_get_features(image: &Image, out: Out<u64>) -> c_int {
+    get(image, out, |header| header.features)
+}
+
+#[unsafe(no_mangle)]
+extern "C" fn rbd_get_flags(image: &Image, out: Out<u64>) -> c_int {
+    get(image, out, |header| header.flags)
+}
+
+#[unsafe(no_mangle)]
+extern "C" fn rbd_get_stripe_unit(image: &Image, out: Out<u64>) -> c_int {
+    get(image, out, |header| header.stripe.unit)
+}
+
+#[unsafe(no_mangle)]
+extern "C" fn rbd_get_stripe_count(image: &Image, out: Out<u64>) -> c_int {
+    get(image, out, |header| header.stripe.count)
+}
+
+#[unsafe(no_mangle)]
+extern "C" fn rbd_is_exclusive_lock_owner(image: &Image, out: Out<c_int>) -> c_int {
+    status(|| {
+        out.write(image.call(async |image| Ok(image.disk.has_lock()))?.into());
+        Ok(())
+    })
+}
+
+#[unsafe(no_mangle)]
+extern "C" fn rbd_get_parent_info(
+    image: &Image,
+    pool: Address,
+    pool_len: usize,
+    name: Address,
+    name_len: usize,
+    snapshot: Address,
+    snapshot_len: usize,
+) -> c_int {
+    status(|| {
+        let names = image.with_header(async |header| {
+            let parent = &header.parent.as_ref().ok_or(Errno::NOT_FOUND)?.image;
+            let pool = Pool::new(header.pool.cluster.clone(), parent.pool, &parent.namespace);
+            let (name, _) = rbd::parent::name_of(&pool, &parent.id).await?;
+            let opened = rbd::open(&pool, ImageRef::Id(&parent.id), At::Head).await?;
+            let snapshot = opened.snapshot(parent.snapshot).ok_or(Errno::NOT_FOUND)?;
+            Ok([pool_name(&pool.cluster, pool.id)?, name, snapshot.info.name.clone()])
+        })?;
+        let buffers =
+            [pool.with_len(pool_len), name.with_len(name_len), snapshot.with_len(snapshot_len)];
+        buffers.iter().zip(&names).try_for_each(|(buffer, name)| buffer.fill_text(name))
+    })
+}
+
+/// Lists the snapshots of users, the oldest first.
+#[unsafe(no_mangle)]
+extern "C" fn rbd_snap_list(image: &Image, out: *mut SnapshotInfo, capacity: &mut c_int) -> c_int {
+    count(|| {
+        let infos: Vec<snapshots::Info> = image.with_header(async |header| {
+            let infos = header.snapshots.iter().rev().map(|snapshot| &snapshot.info);
+            Ok(infos.filter(|info| info.kind == snapshots::Kind::User).cloned().collect())
+        })?;
+        let count = infos.len();
+        if usize::try_from(*capacity).unwrap_or(0) <= count {
+            *capacity = count as c_int + 1;
+            return Err(Errno::RANGE);
+        }
+        let entries = infos.into_iter().map(|info| SnapshotInfo {
+            id: info.id.0,
+            size: info.size,
+            name: CString::new(info.name).unwrap_or_default().into_raw(),
+        });
+        let end = SnapshotInfo { id: 0, size: 0, name: std::ptr::null_mut() };
+        for (index, entry) in entries.chain([end]).enumerate() {
+            // SAFETY: the caller has passed room for `capacity` entries, which is more than `count`.
+            unsafe { out.add(index).write(entry) };
+        }
+        Ok(count)
+    }) as c_int
+}
+
+#[unsafe(no_mangle)]
+extern "C" fn rbd_snap_list_end(mut entry: *mut SnapshotInfo) {
+    // SAFETY: `rbd_snap_list` has filled the list: its names come from `CString::into_raw`, up to a null one.
+    unsafe {
+        while !(*entry).name.is_null() {
+            drop(CString::from_raw(std::mem::take(&mut (*entry).name)));
+            entry = entry.add(1);
+        }
+    }
+}
+
+/// The changes within a range, in order and cut to the range.
+async fn changes(
+    diff: Diff<'_, client::LocalCluster>,
+    start: u64,
+    end: u64,
+) -> Result<Vec<Change>> {
+    let all: Vec<Change> = diff.changes_within(start..end).await?.try_concat().await?;
+    let cut = |change: Change| {
+        let (offset, end) = (change.offset.max(start), (change.offset + change.len).min(end));
+        (offset < end).then(|| Change { offset, len: end - offset, ..change })
+    };
+    let mut changes: Vec<Change> = all.into_iter().filter_map(cut).collect();
+    changes.sort_unstable_by_key(|change| change.offset);
+    Ok(changes)
+}
+
+/// All that a clone shows of its parent counts as allocated.
+#[unsafe(no_mangle)]
+extern "C" fn rbd_diff_iterate2(
+    image: &Image,
+    from: Text,
+    offset: u64,
+    len: u64,
+    include_parent: u8,
+    whole_objects: u8,
+    callback: extern "C" fn(u64, usize, c_int, Opaque) -> c_int,
+    argument: Opaque,
+) -> c_int {
+    status(|| {
+        let from = from.optional()?;
+        let changes = image.call(async move |image| {
+            image.barrier.wait().await;
+            let image = &*image.disk.image().await?;
+            let id = |name: String| Some(image.snapshot_named(&name)?.info.id);
+            let from = from.map(|name| id(name).ok_or(Errno::NOT_FOUND)).transpose()?;
+            if from.is_some_and(|from| from > image.at) || offset > image.size {
+                return Err(Errno::INVALID);
+            }
+            let diff = Diff { image, from, whole_objects: whole_objects != 0 };
+            changes(diff, offset, offset.saturating_add(len).min(image.size)).await
+        })?;
+        for Change { offset, len, kind } in changes {
+            if kind != Kind::Parent || include_parent != 0 {
+                let exists = kind != Kind::Discarded;
+                if let stop @ ..0 = callback(offset, len as usize, exists.into(), argument) {
+                    return Err(Errno(stop.saturating_neg()));
+                }
+            }
+        }
+        Ok(())
+    })
+}

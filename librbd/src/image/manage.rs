@@ -1,0 +1,138 @@
+//! Creating, resizing and removing images, and their snapshots.
+
+use super::{Header, Image};
+use crate::error::{Errno, Result, status};
+use crate::ffi::{Opaque, Out, Text};
+use crate::rados::{IoCtx, find_pool};
+use client::LocalCluster;
+use rbd::create::Options;
+use rbd::settings::Settings;
+use rbd::{Pool, pools, resize, snapshot, trash};
+use std::ffi::c_int;
+
+type Progress = Option<extern "C" fn(u64, u64, Opaque) -> c_int>;
+
+impl From<rbd::settings::InvalidSetting> for Errno {
+    fn from(error: rbd::settings::InvalidSetting) -> Self {
+        Self::INVALID.because(error)
+    }
+}
+
+/// Runs `work` with librbd's settings for the pool.
+fn with_settings<T: Send + 'static>(
+    io: &IoCtx,
+    work: impl AsyncFnOnce(&Pool<LocalCluster>, Settings) -> Result<T> + Send + 'static,
+) -> Result<T> {
+    let settings = Settings::new(io.connection.options.0.clone());
+    io.call(async move |_, pool| work(&pool, settings.in_pool(&pool).await?).await)
+}
+
+impl Image {
+    /// Changes the image after the requests in flight. The holder of the exclusive lock does the work, which may be
+    /// this handle.
+    fn maintain(
+        &self,
+        work: impl AsyncFnOnce(&Header) -> std::result::Result<(), rbd::Error> + Send + 'static,
+    ) -> Result<()> {
+        self.call(async |image| {
+            if image.disk.is_read_only() {
+                return Err(Errno::READ_ONLY);
+            }
+            image.barrier.wait().await;
+            Ok(work(&*image.disk.image().await?).await?)
+        })
+    }
+}
+
+/// An order of 0 asks for the default, which is stored in its place.
+#[unsafe(no_mangle)]
+extern "C" fn rbd_create(io: &IoCtx, name: Text, size: u64, order: &mut c_int) -> c_int {
+    status(|| {
+        let name = name.required()?;
+        let wanted = u8::try_from(*order).map_err(|_| Errno(libc::EDOM))?;
+        *order = with_settings(io, async move |pool, settings| {
+            let mut options = Options {
+                size,
+                order: if wanted == 0 { settings.order()? } else { wanted },
+                features: settings.features()?,
+                stripe: settings.stripe()?,
+                data_pool: None,
+            };
+            if let Some(name) = settings.data_pool() {
+                options.data_pool = Some(find_pool(&pool.cluster, name.to_owned()).await?);
+            }
+            rbd::create::create(pool, &name, &options).await?;
+            Ok(options.order.into())
+        })?;
+        Ok(())
+    })
+}
+
+#[unsafe(no_mangle)]
+extern "C" fn rbd_remove(io: &IoCtx, name: Text) -> c_int {
+    status(|| {
+        let name = name.required()?;
+        with_settings(io, async move |pool, settings| match settings.keep_removed()? {
+            Some(keep) => Ok(trash::move_image(pool, &name, keep).await?),
+            None => Ok(trash::remove_image(pool, &name, &|_, _| ()).await?),
+        })
+    })
+}
+
+#[unsafe(no_mangle)]
+extern "C" fn rbd_namespace_exists(io: &IoCtx, name: Text, out: Out<bool>) -> c_int {
+    status(|| {
+        let name = name.required()?;
+        out.write(io.call(async move |_, pool| Ok(pools::has_namespace(&pool, &name).await?))?);
+        Ok(())
+    })
+}
+
+#[unsafe(no_mangle)]
+extern "C" fn rbd_resize(image: &Image, size: u64) -> c_int {
+    status(|| {
+        image.maintain(async move |header| resize::resize(header, size, true, &|_, _| ()).await)
+    })
+}
+
+/// Progress is reported once, at the end.
+#[unsafe(no_mangle)]
+extern "C" fn rbd_resize2(
+    image: &Image,
+    size: u64,
+    may_shrink: bool,
+    progress: Progress,
+    argument: Opaque,
+) -> c_int {
+    status(|| {
+        image.maintain(async move |header| {
+            resize::resize(header, size, may_shrink, &|_, _| ()).await
+        })?;
+        progress.map(|progress| progress(1, 1, argument));
+        Ok(())
+    })
+}
+
+#[unsafe(no_mangle)]
+extern "C" fn rbd_snap_create(image: &Image, name: Text) -> c_int {
+    status(|| {
+        let name = name.required()?;
+        image.maintain(async move |header| snapshot::create(header, &name).await.map(drop))
+    })
+}
+
+#[unsafe(no_mangle)]
+extern "C" fn rbd_snap_remove(image: &Image, name: Text) -> c_int {
+    status(|| {
+        let name = name.required()?;
+        image.maintain(async move |header| snapshot::remove(header, &name).await)
+    })
+}
+
+#[unsafe(no_mangle)]
+extern "C" fn rbd_snap_rollback(image: &Image, name: Text) -> c_int {
+    status(|| {
+        let name = name.required()?;
+        image.maintain(async move |header| snapshot::rollback(header, &name, &|_, _| ()).await)
+    })
+}
