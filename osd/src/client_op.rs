@@ -2,8 +2,8 @@
 
 use crate::observe::{Kept, Kind, Stage, Track};
 use crate::ops::kinds::{op_frees, op_is_small, op_is_unwatch, op_writes};
-use crate::ops::{Caller, Change, DataRange, OpRequest, copy::Copied};
-use crate::shard::Damage;
+use crate::ops::{Caller, Change, DataRange, OpRequest, StoreReader, copy::Copied};
+
 use bytes::Bytes;
 use messenger::messages::op::OpCode;
 use messenger::messages::osd_op::flag;
@@ -77,6 +77,30 @@ pub struct ClientOp {
     pub track: Track,
 }
 
+/// What an operation knows of its object.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Damage {
+    #[default]
+    None,
+    /// Some of it could not be read. Of a read that only had to be answered, the user version that it saw: later
+    /// writes may have run since.
+    Found(Option<u64>),
+    /// Another member has sent it since.
+    Repaired(Option<u64>),
+    /// A scrub has found copies of it that are wrong, perhaps this one.
+    Wrong,
+}
+
+impl Damage {
+    pub fn repaired(self) -> Self {
+        match self {
+            Self::Found(seen) => Self::Repaired(seen),
+            Self::Wrong => Self::Wrong,
+            _ => Self::Repaired(None),
+        }
+    }
+}
+
 /// When a request came, and from where.
 #[derive(Debug, Clone, Copy)]
 pub struct Arrival {
@@ -141,7 +165,7 @@ impl ClientOp {
     }
 
     /// This OSD's own, to have the object for itself while wrong copies are replaced. Nothing answers it.
-    pub fn to_mend(pg: PgId, object: HObject, now: Instant) -> Self {
+    pub fn to_repair(pg: PgId, object: HObject, now: Instant) -> Self {
         Self { damage: Damage::Wrong, ..Self::own(pg, object, now) }
     }
 
@@ -177,6 +201,17 @@ impl ClientOp {
             damage: Damage::None,
             trims: None,
             track: Track::new(now, Kind::Read),
+        }
+    }
+
+    /// What the operations see of their object. `pg_version` is the PG's last user version.
+    pub fn reader<'a>(&'a self, store: &'a seastore::Store, pg_version: u64) -> StoreReader<'a> {
+        StoreReader {
+            store,
+            object: &self.request.object,
+            data: &self.fetched,
+            copied: &self.copied,
+            pg_version,
         }
     }
 

@@ -1,12 +1,14 @@
 //! One core of an OSD: placement groups, replication, object operations.
 //!
-//! Start with [`node::OsdNode`]. Reading order: [`pg`] (agreement and replication, pure), [`ops`]
-//! (what a client's request does to an object), [`shard`] (one store and its PGs), [`node`] (one
-//! core), [`node::leader`] (what core 0 does for all), [`observe`] (what it tells of itself).
+//! Start with [`node::OsdNode`], which owns the sessions and the store shards of one core. [`pg`] decides peering and
+//! replication, and [`ops`] what a request does to an object. `shard` passes each input to the part that handles it:
+//! `request`, `backend`, `recovery`, `scrub` or `snaps`. `context` has what those parts share.
 
 pub mod auth;
+mod backend;
 pub mod client_op;
 pub mod config;
+mod context;
 pub mod core_stats;
 pub mod crush_place;
 pub mod map;
@@ -15,9 +17,13 @@ pub mod observe;
 pub mod ops;
 pub mod pace;
 pub mod pg;
+mod recovery;
+mod request;
 pub mod scheduler;
-pub mod scrub;
-pub mod shard;
+mod scrub;
+mod shard;
+mod snaps;
+mod space;
 pub mod watch;
 
 pub use node::leader::{boot, heartbeat};

@@ -23,11 +23,12 @@ mod wishes;
 
 use crate::auth::OsdAuth;
 use crate::client_op::{ClientOp, Origin};
+use crate::context::{Out, Step};
 use crate::core_stats::CoreStats;
 use crate::map::{Answered, MapHistory, View};
 use crate::observe::{Average, HopCounts, Part, Question};
 use crate::scheduler::Scheduler;
-use crate::shard::{Out, Shard, Step};
+use crate::shard::Shard;
 use crate::watch::Told;
 use clients::{Came, Session};
 use leader::Leader;
@@ -453,7 +454,7 @@ impl OsdNode {
                 Out::Lend { pg, acting } => drop(self.wishes.lend.insert(pg, acting)),
                 Out::Mounted(report) => self.on_mounted(now, slot, report, fx),
                 Out::Failed(e) => {
-                    let (me, shard) = (self.me, self.shards[slot].index);
+                    let (me, shard) = (self.me, self.shards[slot].index());
                     let text = format!("osd.{me} cannot go on: store shard {shard}: {e}");
                     log(fx, LogLevel::Error, text);
                     self.on_device_failed(now, fx);
@@ -474,10 +475,10 @@ impl OsdNode {
     fn on_mounted(&mut self, now: Now, slot: usize, report: seastore::MountReport, fx: &mut Fx) {
         let text = format!(
             "store shard {} mounted: {} objects, {} journal records, {} pgs",
-            self.shards[slot].index,
+            self.shards[slot].index(),
             report.objects,
             report.records,
-            self.shards[slot].pgs.len()
+            self.shards[slot].shared.pgs.len()
         );
         log(fx, LogLevel::Info, text);
         if !self.shards.iter().all(Shard::is_mounted) {
@@ -623,7 +624,7 @@ impl OsdNode {
 
     pub(crate) fn on_lease(&mut self, now: Now, until: BTreeMap<OsdId, Instant>, fx: &mut Fx) {
         self.each_shard(now, fx, |shard, now, view, out| {
-            shard.lease.until.clone_from(&until);
+            shard.shared.lease.until.clone_from(&until);
             shard.on_lease(now, view, out);
         });
     }
@@ -651,8 +652,8 @@ impl OsdNode {
     /// Takes the steps of background work that are due.
     fn run_background(&mut self, now: Now, fx: &mut Fx) {
         for shard in &mut self.shards {
-            shard.clients_until = self.scheduler.clients_until();
-            shard.measured_until = self.scheduler.measured_until();
+            shard.shared.settings.clients_until = self.scheduler.clients_until();
+            shard.shared.settings.measured_until = self.scheduler.measured_until();
         }
         while let Some(view) = &self.view
             && let Some((slot, step)) = self.scheduler.next(now)
@@ -686,7 +687,7 @@ impl OsdNode {
         }
         self.peers_tick(now, fx);
         self.each_shard(now, fx, |shard, now, view, out| shard.on_tick(now, view, out));
-        let active = |s: &Shard| s.pgs.values().all(|p| p.pg.is_settled());
+        let active = |s: &Shard| s.shared.pgs.values().all(|p| p.pg.is_settled());
         let quiet = self.booted() && self.shards.iter().all(active) && !self.peers.any_waiting();
         self.tick_at = now.mono + if quiet { TICK_IDLE } else { TICK_BUSY };
     }
@@ -696,7 +697,7 @@ impl Node for OsdNode {
     type Hop = OsdHop;
 
     fn use_memory(&mut self, memory: Rc<dyn WriteMemory>) {
-        self.shards.iter_mut().for_each(|shard| shard.use_memory(memory.clone()));
+        self.shards.iter_mut().for_each(|shard| shard.store_mut().use_memory(memory.clone()));
     }
 
     fn use_receive_memory(&mut self, memory: Rc<dyn ReceiveMemory>) {
@@ -704,7 +705,9 @@ impl Node for OsdNode {
     }
 
     fn use_probes(&mut self, probes: Rc<dyn StageProbes>) {
-        self.shards.iter_mut().for_each(|shard| shard.use_probes(probes.clone()));
+        self.shards
+            .iter_mut()
+            .for_each(|shard| shard.shared.recorder.probes = Some(probes.clone()));
     }
 
     fn use_transports(&mut self, transports: Rc<dyn Transports>) {

@@ -28,7 +28,7 @@ impl OsdNode {
         }
         let mut shards_left = 0;
         for shard in &mut self.shards {
-            let blocks = load.blocks_of(shard.index, all);
+            let blocks = load.blocks_of(shard.index(), all);
             if blocks > 0 {
                 shard.start_bench(now.mono, blocks, block_bytes, span_bytes);
                 shards_left += 1;

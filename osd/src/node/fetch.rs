@@ -92,7 +92,7 @@ impl OsdNode {
         now: Now,
         slot: usize,
         fx: &mut Fx,
-        f: impl FnOnce(&mut crate::shard::Shard, &mut Vec<crate::shard::Out>),
+        f: impl FnOnce(&mut crate::shard::Shard, &mut Vec<crate::context::Out>),
     ) {
         let Some(shard) = self.shards.get_mut(slot) else { return };
         let mut outs = std::mem::take(&mut self.outs);

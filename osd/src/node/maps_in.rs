@@ -15,7 +15,7 @@ impl OsdNode {
         match OsdMap::decode(bytes) {
             Ok(map) => {
                 let view = View::new(map.clone().into(), false, self.answered.clone());
-                let pgs = self.shards.iter_mut().flat_map(|shard| shard.pgs.values_mut());
+                let pgs = self.shards.iter_mut().flat_map(|shard| shard.shared.pgs.values_mut());
                 pgs.for_each(|slot| slot.pg.on_stored_map(&view));
                 self.history.set(map)
             }

@@ -31,10 +31,11 @@ impl OsdNode {
     pub(super) fn follow_settings(&mut self) {
         let (limits, tracking) = (config::limits(&self.settings), config::tracking(&self.settings));
         for shard in &mut self.shards {
-            shard.limits = limits;
-            shard.backfills = self.settings.number("osd_max_backfills").clamp(1, 64) as usize;
-            shard.recorder.follow(tracking.clone());
-            shard.scrub_policy = config::scrubs(&self.settings);
+            shard.shared.settings.limits = limits;
+            shard.shared.settings.backfills =
+                self.settings.number("osd_max_backfills").clamp(1, 64) as usize;
+            shard.shared.recorder.follow(tracking.clone());
+            shard.shared.settings.scrub = config::scrubs(&self.settings);
         }
         self.scheduler.profile = config::pace(&self.settings);
     }
@@ -196,7 +197,7 @@ impl OsdNode {
         match change {
             Change::Reset => {
                 self.hops = Default::default();
-                self.shards.iter_mut().for_each(|shard| shard.recorder.reset());
+                self.shards.iter_mut().for_each(|shard| shard.shared.recorder.reset());
             }
             Change::Set(pairs) => {
                 for Override { name, value, .. } in pairs {

@@ -14,7 +14,7 @@ impl OsdNode {
         let mut answered = false;
         for slot in 0..self.shards.len() {
             while let Some(message) = self.shards[slot].store_mut().take_broker_message() {
-                answered |= self.route_to_broker(now, self.shards[slot].index, message, fx);
+                answered |= self.route_to_broker(now, self.shards[slot].index(), message, fx);
             }
         }
         answered && !self.device_failed

@@ -1,11 +1,11 @@
 //! Commands as text: what there is, reading one, and answering it from what the cores said.
 
+use super::PgTold;
 use super::dump;
 use super::part::{Change, Level, Part, Question};
+use super::settings;
 use super::{Load, perf, pg, prometheus, refused};
-use crate::config;
 use crate::pg::Verdict;
-use crate::shard::PgTold;
 use maps::json::pretty;
 use serde_json::{Map, Value, json};
 use std::time::Duration;
@@ -445,7 +445,7 @@ impl Request {
                 let mut all = Map::new();
                 all.insert("name".into(), json!(format!("osd.{}", first.osd)));
                 all.insert("cluster".into(), json!("ceph"));
-                all.extend(config::show(&first.settings));
+                all.extend(settings::show(&first.settings));
                 Value::Object(all)
             }
             Command::ConfigGet => {
@@ -458,10 +458,10 @@ impl Request {
                 let value = first.settings.get(&name).or_else(default).ok_or_else(wrong)?;
                 Value::Object(Map::from_iter([(name, json!(value))]))
             }
-            Command::ConfigDiff => json!({"diff": config::diff(&first.settings)}),
+            Command::ConfigDiff => json!({"diff": settings::diff(&first.settings)}),
             Command::ConfigDiffGet => {
                 let name = normal_name(&self.need("var")?);
-                let diff = config::diff(&first.settings);
+                let diff = settings::diff(&first.settings);
                 let one = diff.into_iter().filter(|(key, _)| *key == name).collect();
                 json!({"diff": Value::Object(one)})
             }

@@ -15,6 +15,7 @@ mod pg;
 mod prometheus;
 mod recorder;
 mod refused;
+mod settings;
 mod stage;
 #[cfg(test)]
 mod tests;
@@ -23,6 +24,7 @@ pub use bench::Load;
 pub use command::{Reply, Request, descriptions};
 pub use gather::Gather;
 pub use part::{BenchReport, Change, HopCounts, Level, OPS_TOLD_MAX, Part, Question, ShardPart};
+pub use pg::PgTold;
 pub use prometheus::exposition;
 pub use recorder::{Average, Kept, Recorder, Stats, Tracking};
 pub use refused::REFUSED;

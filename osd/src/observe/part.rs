@@ -1,9 +1,9 @@
 //! What a core is asked, and what it answers.
 
 use super::Load;
+use super::PgTold;
 use super::recorder::{Kept, Stats, Tracking};
 use crate::pg::Verdict;
-use crate::shard::PgTold;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use types::node::Transport;

@@ -2,11 +2,13 @@
 //! hit sets) is there as Ceph shows it where nothing ever happened.
 
 use super::dump::time_text;
+use crate::pg::Progress;
 use crate::pg::info::CopyInfo;
-use crate::shard::PgTold;
 use messenger::messages::ObjectStatSum;
+use messenger::messages::internal::PgStat;
 use messenger::messages::internal::pg_state::state_name;
 use serde_json::{Map, Value, json};
+use types::HObject;
 use types::{EVersion, Epoch, OsdId, UTime};
 
 const NEVER: EVersion = EVersion { epoch: 0, version: 0 };
@@ -225,4 +227,20 @@ pub fn query(pg: &PgTold) -> Value {
         "scrubber": {"epoch_start": "0", "active": false},
         "agent_state": {},
     })
+}
+
+/// One PG, as its primary knows it.
+#[derive(Debug, Clone)]
+pub struct PgTold {
+    pub stat: PgStat,
+    /// Of the map that it has seen.
+    pub epoch: Epoch,
+    pub state_since: UTime,
+    pub log_tail: EVersion,
+    pub last_user_version: u64,
+    pub last_started: Epoch,
+    pub is_active: bool,
+    pub progress: Progress,
+    /// The first unfound objects, while the PG waits for a verdict on them.
+    pub unfound: Option<Vec<HObject>>,
 }

@@ -4,8 +4,8 @@
 //! Kept in memory by every member that gets the PG's writes. While no member is away, what all of them have
 //! is forgotten. What is said here may be more than what has changed, never less.
 
-use crate::ops::Change;
 use bytes::Bytes;
+use messenger::messages::peer::Change;
 use std::collections::{BTreeMap, BTreeSet};
 use types::HObject;
 

@@ -5,7 +5,7 @@
 //! notes what will be replaced (`Prepare`): what has changed since it left, or everything if that is not
 //! known. From then on it gets every write and acknowledges it like a member, so that its log cannot fall
 //! behind: of an object that it lacks, only the entry. The objects that it lacks are pushed meanwhile; one that
-//! is written while it is on its way gets the write too (`shard/sending.rs` keeps the order). When nothing is
+//! is written while it is on its way gets the write too (`recovery/pushes.rs` keeps the order). When nothing is
 //! left, the joiner is told so (`Whole`), and the monitor is asked to let it serve.
 //!
 //! A joiner is no authority: it was last activated before it was left out, and remembers the later

@@ -24,12 +24,12 @@ pub mod peering;
 pub mod queue;
 mod repair;
 pub mod replicate;
+pub mod scrub_record;
 mod split;
 mod unfound;
 #[cfg(test)]
 mod world;
 
-use crate::ops::Change;
 use bytes::Bytes;
 use changed::{Changed, Parts};
 pub use dirty::{DIRTY_PREFIX, Dirt, spare_of};
@@ -42,6 +42,7 @@ use keep::Sweep;
 use log::{Entry, EntryKind, PgLog};
 use messenger::message::Message;
 use messenger::messages::peer::Body;
+use messenger::messages::peer::Change;
 use peering::Peering;
 pub use peering::Progress;
 use replicate::{Answered, InFlight, Parked};
@@ -260,7 +261,7 @@ pub enum Effect {
 
 impl Effect {
     /// A transaction without a client's change.
-    fn meta(meta: Vec<MetaChange>, token: Token) -> Self {
+    pub fn meta(meta: Vec<MetaChange>, token: Token) -> Self {
         Self::Persist { txn: PgTxn { meta, ..PgTxn::default() }, token }
     }
 }

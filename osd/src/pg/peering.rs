@@ -140,7 +140,7 @@ impl Copying {
             return None;
         }
         // What is on its way may be wanted once more after that. Clones and head of one object go one after the
-        // other, the oldest first: each is made from one before it (`shard/sharing.rs`).
+        // other, the oldest first: each is made from one before it (`recovery/sharing.rs`).
         let waits = |o: &HObject| self.in_flight.iter().any(|other| is_same_but_snap(o, other));
         let object = self.queue.iter().find(|o| !waits(o))?.clone();
         self.queue.remove(&object);

@@ -1,4 +1,4 @@
-//! Objects that an active primary cannot read: another member sends them (`shard/repair.rs`).
+//! Objects that an active primary cannot read: another member sends them (`scrub/pulls.rs`).
 //!
 //! The clients' operation waits until all writes of the object are durable on every member, and holds it: what
 //! comes is the newest. While an object is being replaced, this copy is no authority. It stays one where only data of the

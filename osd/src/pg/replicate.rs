@@ -2,8 +2,8 @@
 
 use super::log::{Entry, EntryFields, EntryKind, StoredOutcome};
 use super::{Effect, MetaChange, Pg, PgTxn, Primary, Role, Token, log_key};
-use crate::ops::Change;
 use messenger::message::Message;
+use messenger::messages::peer::Change;
 use messenger::messages::peer::{Body, PgHead, RepOp, rep_op_message};
 use types::{EVersion, HObject, OsdId, ReqId};
 

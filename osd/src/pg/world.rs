@@ -11,7 +11,7 @@ mod orders;
 use super::log::EntryKind;
 use super::replicate::NewWrite;
 use super::*;
-use crate::ops::Change;
+use messenger::messages::peer::Change;
 use messenger::messages::peer::{Chunk, PeerMessage, RepAck};
 use std::collections::BTreeMap;
 use types::{EntityName, ReqId};

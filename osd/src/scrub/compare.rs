@@ -29,7 +29,7 @@ pub mod object_error {
 /// One member's copy.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Shown {
-    /// Bits of [`shard_error`].
+    /// Bits of `shard_error`.
     pub errors: u64,
     pub seen: Option<SeenObject>,
 }

@@ -1,17 +1,27 @@
-//! Scrubs: whether all members of a PG have the same. Pure decisions; what is read and sent is in
-//! `shard/scrub.rs` (the primary's part) and `shard/look.rs` (each member's).
+//! Scrub and repair: whether all replicas of a PG have the same contents, and what is done if they do not.
+//!
+//! * [`Scrubber`] leads a scrub on the primary, and [`Scanner`] reads each replica for it.
+//! * [`Repairs`] has wrong copies replaced, and [`Pulls`] fetches the primary's own copy of an object.
 //!
 //! Members look at a few objects at a time, and no client waits for that: the primary's question goes to each
 //! member behind the writes that came before it, so all of them look at the same version ([`compare`]).
 
 mod compare;
 mod large_omap;
-mod record;
+mod pulls;
+mod repairs;
+mod scanner;
+mod scrubber;
 pub mod tell;
 
-pub use compare::{Finding, Shown, compare, object_error, shard_error};
+pub use compare::{Finding, Shown, compare};
 pub use large_omap::LargeOmaps;
-pub use record::{Kind, Policy, RECORD_KEY, Record};
+pub use pulls::{Pulls, RepairState};
+pub use repairs::Repairs;
+pub use scanner::Scanner;
+#[cfg(test)]
+pub(crate) use scanner::{LOOK_BYTES, look_at};
+pub use scrubber::Scrubber;
 
 use std::collections::BTreeMap;
 use types::HObject;
@@ -46,16 +56,7 @@ impl Findings {
         named.fold(self.more, |(all, deep), (a, d)| (all + a, deep + d))
     }
 
-    pub fn remove(&mut self, object: &HObject) {
-        self.named.remove(object);
-    }
-
     pub fn iter(&self) -> impl Iterator<Item = (&HObject, &Finding)> {
         self.named.iter()
-    }
-    /// Those behind this object.
-    pub fn after(&self, object: &HObject) -> impl Iterator<Item = (&HObject, &Finding)> {
-        use std::ops::Bound::{Excluded, Unbounded};
-        self.named.range((Excluded(object), Unbounded))
     }
 }

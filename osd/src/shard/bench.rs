@@ -1,7 +1,7 @@
 //! `ceph tell osd.N bench`: how fast the store makes writes durable. Nothing but the store is measured:
 //! no PG, no network.
 
-use super::{Shard, Then};
+use crate::context::{LocalStore, OnDurable};
 use bytes::Bytes;
 use seastore::{ObjectName, TxnOp};
 use std::rc::Rc;
@@ -13,12 +13,12 @@ const DEPTH: usize = 16;
 const UNDER_WAY_BYTES_MAX: usize = 32 << 20;
 
 /// What is written; removed afterwards, or at the next start.
-pub(super) fn bench_object() -> HObject {
+pub fn bench_object() -> HObject {
     HObject { pool: PoolId(-1), name: "bench".into(), snap: SnapId(0), ..HObject::min() }
 }
 
 #[derive(Debug)]
-pub(super) struct Bench {
+pub struct Bench {
     object: ObjectName,
     block: Bytes,
     /// Blocks to be written.
@@ -31,58 +31,41 @@ pub(super) struct Bench {
 }
 
 impl Bench {
+    /// A run that writes `blocks` blocks of `block_bytes`.
+    pub fn new(now: Instant, blocks: u64, block_bytes: usize, span_bytes: u64) -> Self {
+        // The block is not zeros, which a device might not write.
+        let (object, block) = (Rc::new(bench_object()), vec![0xa5; block_bytes].into());
+        Self { object, block, left: blocks, offset: 0, span_bytes, under_way: 0, since: now }
+    }
+
     fn has_turn(&self) -> bool {
         let bytes = (self.under_way + 1) * self.block.len();
         self.under_way == 0 || self.under_way < DEPTH && bytes <= UNDER_WAY_BYTES_MAX
     }
-}
 
-impl Shard {
-    pub fn has_room_for_bench(&self, span_bytes: u64) -> bool {
-        self.space().fits(span_bytes)
-    }
-
-    /// Writes `blocks` blocks of `block_bytes`. [`Shard::take_benched`] says when that is done.
-    pub fn start_bench(&mut self, now: Instant, blocks: u64, block_bytes: usize, span_bytes: u64) {
-        self.bench = Some(Bench {
-            object: Rc::new(bench_object()),
-            // No zeros, of which a device might make nothing.
-            block: vec![0xa5; block_bytes].into(),
-            left: blocks,
-            offset: 0,
-            span_bytes,
-            under_way: 0,
-            since: now,
-        });
-    }
-
-    /// Clients' writes come first: the next blocks follow when the store takes any.
-    pub(super) fn go_on_with_bench(&mut self) {
-        while self.delayed.is_empty()
-            && let Some(bench) = &mut self.bench
-            && bench.left > 0
-            && bench.has_turn()
-            && self.store.accepting()
-        {
-            bench.left -= 1;
-            bench.under_way += 1;
-            let (o, offset, data) = (bench.object.clone(), bench.offset, bench.block.clone());
-            bench.offset = (offset + data.len() as u64) % bench.span_bytes;
-            self.submit(vec![TxnOp::Write { o, offset, data }].into(), Then::Benched);
+    /// Submits the next blocks, if the store accepts them. Clients' writes come first.
+    pub fn poll(&mut self, store: &mut LocalStore) {
+        while store.is_current() && self.left > 0 && self.has_turn() && store.accepting() {
+            self.left -= 1;
+            self.under_way += 1;
+            let (o, offset, data) = (self.object.clone(), self.offset, self.block.clone());
+            self.offset = (offset + data.len() as u64) % self.span_bytes;
+            store.submit(vec![TxnOp::Write { o, offset, data }].into(), OnDurable::Benched);
         }
     }
 
-    pub(super) fn on_block_durable(&mut self) {
-        if let Some(bench) = &mut self.bench {
-            bench.under_way -= 1;
-        }
+    pub fn on_durable(&mut self) {
+        self.under_way -= 1;
     }
 
-    /// For how long it took, once when it is done.
-    pub fn take_benched(&mut self, now: Instant) -> Option<Duration> {
-        let done = self.bench.take_if(|bench| bench.left == 0 && bench.under_way == 0)?;
-        self.submit(vec![TxnOp::Remove { o: done.object }].into(), Then::Nothing);
-        Some(now.since(done.since))
+    pub fn is_done(&self) -> bool {
+        self.left == 0 && self.under_way == 0
+    }
+
+    /// Removes what was written, and returns how long the run took.
+    pub fn finish(self, now: Instant, store: &mut LocalStore) -> Duration {
+        store.submit(vec![TxnOp::Remove { o: self.object }].into(), OnDurable::Nothing);
+        now.since(self.since)
     }
 }
 

@@ -1,11 +1,27 @@
 //! One shard with one PG of one copy, on a device that completes when the test says so.
 
+mod force;
 mod miss;
+mod rebuild;
+mod receiving;
+mod repair;
+mod room;
+mod scrub;
+mod sharing;
+mod snaps;
 mod split;
+mod sweep;
+mod unreadable;
 mod usage;
 
 use super::*;
+use crate::client_op::Origin;
+use crate::context::ChunkId;
 use crate::observe::{Kind, Track};
+use crate::ops::copy::CopySource;
+use crate::ops::errno;
+use crate::ops::info::INFO_XATTR;
+use crate::ops::usage::Usage;
 use crate::ops::{Change, OpRequest};
 use crate::pg::log::{Entry, EntryFields, EntryKind};
 use maps::OsdMap;
@@ -15,10 +31,16 @@ use messenger::messages::OsdOpReply;
 use messenger::messages::op::Op;
 use messenger::messages::osd_op::flag;
 use messenger::messages::peer::RepOp;
+use messenger::messages::peer::{Body, Chunk, RepAck, SpaceReport};
 use seastore::{MkfsParams, mkfs_plan, probe, superblock_offsets};
+use seastore::{StoreEffect, TxnOp};
 use std::collections::BTreeMap;
+use std::collections::VecDeque;
+use std::rc::Rc;
 use types::node::aligned_buf;
+use types::node::{ConnId, CoreId};
 use types::{EVersion, EntityName, Fsid, ObjectLocator, PoolId, ReqId, SnapContext, SnapId};
+use types::{Epoch, HObject, UTime};
 
 const DEVICE: u64 = 64 << 20;
 pub(super) const PG: PgId = PgId { pool: PoolId(1), seed: 0 };
@@ -49,7 +71,7 @@ pub(super) struct World {
 impl World {
     pub(super) fn new() -> Self {
         let world = Self::with_acting(&[0]);
-        assert!(world.shard.pgs[&PG].pg.is_active());
+        assert!(world.shard.shared.pgs[&PG].pg.is_active());
         world
     }
 
@@ -270,7 +292,7 @@ impl World {
     fn stuff(&mut self) -> u64 {
         let data = Bytes::from(vec![5; 1 << 20]);
         for tid in 1..500 {
-            if !self.shard.store.accepting() {
+            if !self.shard.shared.store.accepting() {
                 return tid;
             }
             self.send(tid, "stuffing", Op::write_full(data.clone()));
@@ -332,13 +354,13 @@ fn a_replica_answers_reads_of_what_all_members_have() {
         w.results().pop()
     };
     w.told(rep_op(&entry(3, 1)));
-    w.shard.lease.until.insert(PRIMARY, NOW.mono + Duration::from_secs(1));
+    w.shard.shared.lease.until.insert(PRIMARY, NOW.mono + Duration::from_secs(1));
     assert_eq!(read(&mut w, 1), Some((1, -11)), "others may lack it");
     w.told(Body::Whole { complete: 1 });
     assert_eq!(read(&mut w, 2), Some((2, 0)));
-    w.shard.lease.until.clear();
+    w.shard.shared.lease.until.clear();
     assert_eq!(read(&mut w, 3), Some((3, -11)), "another interval may have begun");
-    w.shard.lease.until.insert(PRIMARY, NOW.mono + Duration::from_secs(1));
+    w.shard.shared.lease.until.insert(PRIMARY, NOW.mono + Duration::from_secs(1));
     w.told(rep_op(&entry(3, 2)));
     assert_eq!(read(&mut w, 4), Some((4, -11)));
 }
@@ -349,10 +371,10 @@ fn a_primary_reads_only_while_its_members_confirm_it() {
     w.told(Body::Info { info: None });
     w.told(Body::Prepared);
     w.told(Body::Activated);
-    assert!(w.shard.pgs[&PG].pg.is_active());
+    assert!(w.shard.shared.pgs[&PG].pg.is_active());
     w.send(1, "x", Op::stat());
     assert_eq!(w.results(), []);
-    w.shard.lease.until.insert(PRIMARY, NOW.mono + Duration::from_secs(1));
+    w.shard.shared.lease.until.insert(PRIMARY, NOW.mono + Duration::from_secs(1));
     let (mut out, view) = (Vec::new(), w.view.clone());
     w.shard.on_lease(NOW, &view, &mut out);
     w.take(out);
@@ -366,11 +388,11 @@ fn a_new_interval_drops_what_is_parked() {
     let tid = w.stuff();
     w.send(tid, "x", Op::append(Bytes::from_static(b"a")));
     let mut out = Vec::new();
-    w.shard.on_interval(PG, &mut out);
+    w.shard.with(NOW, &w.view, &mut out, |parts, cx| parts.end_interval(cx, PG));
     w.take(out);
     assert!(w.dropped.contains(&tid));
     w.settle();
-    assert_eq!(w.shard.store.exists(&HObject::head(PG.pool, "", "", "x")), Ok(false));
+    assert_eq!(w.shard.shared.store.exists(&HObject::head(PG.pool, "", "", "x")), Ok(false));
 }
 
 #[test]
@@ -454,10 +476,10 @@ fn a_new_interval_drops_copies() {
     w.copy(1, "a", "b");
     w.send(2, "b", Op::read(0, 0));
     let mut out = Vec::new();
-    w.shard.on_interval(PG, &mut out);
+    w.shard.with(NOW, &w.view, &mut out, |parts, cx| parts.end_interval(cx, PG));
     w.take(out);
     assert_eq!(w.dropped, [1, 2]);
-    assert!(w.shard.copies.is_empty());
+    assert!(w.shard.parts.requests.copies.ops().next().is_none());
 }
 
 pub(super) const PRIMARY: OsdId = OsdId(1);
@@ -511,7 +533,7 @@ fn a_member_acknowledges_again_when_its_session_with_the_primary_was_lost() {
     let [(PRIMARY, Body::RepAck(RepAck { version: 1, .. }))] = acked[..] else {
         panic!("{acked:?}")
     };
-    assert_eq!(w.shard.store.exists(&entry(3, 1).object()), Ok(true));
+    assert_eq!(w.shard.shared.store.exists(&entry(3, 1).object()), Ok(true));
 
     let mut out = Vec::new();
     w.shard.on_peer_reset(NOW, &w.view, OsdId(2), &mut out);
@@ -568,7 +590,7 @@ fn a_copy_that_is_left_over_says_so_until_the_primary_lets_it_go() {
     w.shard.on_peer(NOW, &view, PRIMARY, drop_it.clone(), &mut out);
     w.take(out);
     w.settle();
-    assert!(!w.shard.pgs.contains_key(&PG));
+    assert!(!w.shard.shared.pgs.contains_key(&PG));
 
     // A map that names this OSD again while the copy is wiped finds no PG when that is done.
     let mut again = World::with_acting(&[1, 0]);
@@ -588,7 +610,7 @@ fn a_copy_that_is_left_over_says_so_until_the_primary_lets_it_go() {
     again.shard.on_map(NOW, &view, false, &[], &[PG], &mut out);
     again.take(out);
     again.settle();
-    assert!(again.shard.pgs.contains_key(&PG), "it is wanted again");
+    assert!(again.shard.shared.pgs.contains_key(&PG), "it is wanted again");
 
     let mut primary = World::new();
     assert_eq!(primary.told(Body::Info { info: heard }), [(PRIMARY, Body::Drop)]);

@@ -402,7 +402,7 @@ impl OsdNode {
 
     /// This core answers no reads from now on.
     pub(crate) fn end_reads(&mut self) {
-        self.shards.iter_mut().for_each(|shard| shard.lease.ended = true);
+        self.shards.iter_mut().for_each(|shard| shard.shared.lease.ended = true);
     }
 
     /// One more core answers no reads.

@@ -76,17 +76,7 @@ impl OsdNode {
         }
         let mut pgs = Vec::new();
         self.each_shard(now, fx, |shard, _, view, out| {
-            let new = |s: &crate::shard::PgSlot| s.changed || s.reads != s.reads_told;
-            let due = |s: &crate::shard::PgSlot| s.pg.is_primary() && (all || new(s));
-            let ids: Vec<_> = shard.pgs.iter().filter(|(_, s)| due(s)).map(|(id, _)| *id).collect();
-            for id in ids {
-                let usage = shard.count(view, id, out);
-                if let Some(slot) = shard.pgs.get_mut(&id) {
-                    slot.changed = !slot.is_counted();
-                    slot.reads_told = slot.reads;
-                    pgs.push(slot.stat(usage, now, view));
-                }
-            }
+            shard.pg_stats(now, view, all, &mut pgs, out)
         });
         let (core, images) = (self.own_stats(now), self.image_stats(now, all, fx));
         if let Some(leader) = &mut self.leader {
@@ -103,7 +93,9 @@ impl OsdNode {
     /// `None` if there is nothing to say, or if too little time has passed for rates.
     fn image_stats(&mut self, now: Now, all: bool, fx: &mut Fx) -> Option<ImageStats> {
         if all {
-            self.each_shard(now, fx, |shard, _, view, _| shard.tell_all_directories(view));
+            self.each_shard(now, fx, |shard, _, view, _| {
+                shard.shared.images.report_all_directories(view)
+            });
         }
         let span = now.mono.since(self.images_told_at);
         if span < STATS_EVERY / 5 {
@@ -111,7 +103,7 @@ impl OsdNode {
         }
         self.images_told_at = now.mono;
         let mut stats = ImageStats { core: self.config.core.0, span, ..ImageStats::default() };
-        self.each_shard(now, fx, |shard, _, view, out| shard.tell_images(view, &mut stats, out));
+        self.each_shard(now, fx, |shard, _, view, out| shard.image_stats(view, &mut stats, out));
         (!stats.used.is_empty() || !stats.directories.is_empty()).then_some(stats)
     }
 

@@ -57,7 +57,10 @@ fn clients_get_the_same_answers() {
     for rate in RATES {
         let mut w = World::missing(&[0], rate);
         assert_eq!(clients(&mut w), expected, "1 in {rate}");
-        assert!(w.shard.jobs.is_empty() && w.shard.pgs[&PG].queues.waiting() == 0);
+        assert!(
+            w.shard.parts.requests.executing().count() == 0
+                && w.shard.shared.pgs[&PG].queues.waiting() == 0
+        );
     }
 }
 
@@ -85,7 +88,7 @@ fn metadata_that_cannot_be_read_are_the_operation_s_error() {
     w.settle();
     // Enough accesses for the object to be out of memory.
     for n in 0..300 {
-        let _ = w.shard.store.exists(&HObject::head(PG.pool, "", "", &format!("other{n}")));
+        let _ = w.shard.shared.store.exists(&HObject::head(PG.pool, "", "", &format!("other{n}")));
     }
     w.replies.clear();
     w.reads_fail = true;
@@ -125,18 +128,18 @@ fn pgs_are_loaded_before_the_shard_counts_as_mounted() {
     };
     w.shard.submit_raw(vec![map].into());
     w.settle();
-    let log = w.shard.pgs[&PG].pg.log().head();
+    let log = w.shard.shared.pgs[&PG].pg.log().head();
     assert_eq!(log.version, 59);
     for rate in RATES {
         let mut again = restarted(w, rate);
         again.settle();
         assert!(again.shard.is_mounted());
         assert_eq!(again.shard.take_stored_map().as_deref(), Some(&b"map"[..]));
-        let slot = &again.shard.pgs[&PG];
+        let slot = &again.shard.shared.pgs[&PG];
         assert_eq!((slot.pg.log().head(), slot.pg.log().len()), (log, 59));
         assert!(!slot.pg.is_active());
         again.map();
-        assert!(again.shard.pgs[&PG].pg.is_active());
+        assert!(again.shard.shared.pgs[&PG].pg.is_active());
         again.send(100, "a", Op::stat());
         again.settle();
         assert_eq!(again.results(), [(100, 0)]);
@@ -148,7 +151,7 @@ fn pgs_are_loaded_before_the_shard_counts_as_mounted() {
 fn with_an_unreadable_pg(w: World) -> World {
     let mut w = restarted(w, 1);
     // The mount's own reads succeed; the first that fetches metadata is the first failure.
-    while w.shard.loading.is_none() {
+    while !w.shard.parts.loader.is_loading() {
         assert!(w.one(), "the mount ends");
     }
     assert!(!w.shard.is_mounted());
@@ -166,7 +169,7 @@ fn a_pg_that_cannot_be_read_now_is_loaded_later_and_not_made_anew() {
     let mut w = with_an_unreadable_pg(w);
     assert_eq!(w.alarms.len(), 2, "{:?}", w.alarms);
     w.map();
-    assert!(w.shard.pgs.is_empty());
+    assert!(w.shard.shared.pgs.is_empty());
     assert_eq!(w.told(Body::Query), [], "no OSD is told that there is no copy");
     for fails in [true, true, false] {
         w.reads_fail = fails;
@@ -174,10 +177,10 @@ fn a_pg_that_cannot_be_read_now_is_loaded_later_and_not_made_anew() {
         w.shard.on_tick(NOW, &w.view, &mut out);
         w.take(out);
         w.settle();
-        assert_eq!(w.shard.pgs.is_empty(), fails);
+        assert_eq!(w.shard.shared.pgs.is_empty(), fails);
     }
     assert_eq!(w.alarms.len(), 2, "it is said once: {:?}", w.alarms);
-    let slot = &w.shard.pgs[&PG];
+    let slot = &w.shard.shared.pgs[&PG];
     assert_eq!(slot.pg.log().head().version, 1);
     assert_ne!(slot.pg.state(), PgState::Replica, "it has heard of the map");
 }
@@ -221,9 +224,9 @@ fn a_count_is_right_whatever_is_written_meanwhile() {
             w.send(tid as u64, name, Op::write_full(Bytes::from_static(b"12345")));
             w.settle();
         }
-        w.shard.pgs.get_mut(&PG).unwrap().forget_count();
+        w.shard.shared.pgs.get_mut(&PG).unwrap().usage.forget();
         let mut out = Vec::new();
-        w.shard.count(&view, PG, &mut out);
+        w.shard.count(NOW, &view, PG, &mut out);
         w.take(out);
         for (tid, name) in names(80).iter().enumerate().skip(20) {
             let op = if tid < 30 { Op::delete() } else { Op::append(Bytes::from_static(b"12")) };
@@ -237,8 +240,8 @@ fn a_count_is_right_whatever_is_written_meanwhile() {
             }
         }
         w.settle();
-        let counted = w.shard.count(&view, PG, &mut Vec::new());
-        assert!(w.shard.pgs[&PG].is_counted());
+        let counted = w.shard.count(NOW, &view, PG, &mut Vec::new());
+        assert!(w.shard.shared.pgs[&PG].usage.exact().is_some());
         assert_eq!(
             (counted.objects, counted.data_bytes),
             (70, 20 * 5 + 10 * 7 + 40 * 2),
@@ -252,13 +255,8 @@ fn transfer(w: &mut World, name: &str) -> Vec<Chunk> {
     let object = HObject::head(PG.pool, "", "", name);
     let (view, mut chunks) = (w.view.clone(), Vec::new());
     let mut out = Vec::new();
-    w.shard.start_transfer(
-        &mut Turn { now: NOW, view: &view, out: &mut out },
-        PG,
-        OsdId(1),
-        object,
-        None,
-    );
+    w.shard
+        .with(NOW, &view, &mut out, |parts, cx| parts.pushes.start(cx, PG, OsdId(1), object, None));
     loop {
         w.take(out);
         w.settle();
@@ -270,7 +268,7 @@ fn transfer(w: &mut World, name: &str) -> Vec<Chunk> {
         let from = OsdId(1);
         let ack = ChunkId { pg: PG, from, object: object.clone(), seq: *seq };
         out = Vec::new();
-        w.shard.on_chunk_ack(&mut Turn { now: NOW, view: &view, out: &mut out }, ack, false);
+        w.shard.with(NOW, &view, &mut out, |parts, cx| parts.pushes.on_ack(cx, ack, false));
         if chunk.last {
             w.take(out);
             return chunks;
@@ -308,12 +306,9 @@ fn a_pg_is_listed_and_wiped() {
         let mut after = meta_object(PG);
         loop {
             let mut out = Vec::new();
-            w.shard.list(
-                &mut Turn { now: NOW, view: &view, out: &mut out },
-                PG,
-                after,
-                Some(OsdId(1)),
-            );
+            w.shard.with(NOW, &view, &mut out, |_, cx| {
+                crate::recovery::scan::list(cx, PG, after, Some(OsdId(1)))
+            });
             w.take(out);
             w.settle();
             let sent = std::mem::take(&mut w.sent);
@@ -335,7 +330,7 @@ fn a_pg_is_listed_and_wiped() {
         w.shard.on_map(NOW, &w.view, false, &[], &[], &mut out);
         w.take(out);
         w.settle();
-        assert_eq!(w.shard.store.statfs().objects, 0);
+        assert_eq!(w.shard.shared.store.statfs().objects, 0);
     }
 }
 
@@ -344,13 +339,13 @@ fn a_new_interval_drops_what_waits_for_metadata() {
     let mut w = World::missing(&[0], 1);
     w.send(1, "a", Op::append(Bytes::from_static(b"x")));
     w.send(2, "", Op::pgnls(10, 3, &HObject::min()));
-    assert_eq!(w.shard.jobs.len(), 2);
+    assert_eq!(w.shard.parts.requests.executing().count(), 2);
     let mut out = Vec::new();
-    w.shard.on_interval(PG, &mut out);
+    w.shard.with(NOW, &w.view, &mut out, |parts, cx| parts.end_interval(cx, PG));
     w.take(out);
     w.dropped.sort();
     assert_eq!(w.dropped, [1, 2]);
     w.settle();
     assert_eq!(w.results(), []);
-    assert!(w.shard.reads.is_empty());
+    assert!(!w.shard.shared.store.has_reads());
 }

@@ -53,17 +53,18 @@ impl World {
             }
         }
         let view = self.view.clone();
-        let ids: Vec<PgId> = self.shard.pgs.keys().copied().collect();
+        let ids: Vec<PgId> = self.shard.shared.pgs.keys().copied().collect();
         assert!(ids.iter().copied().eq(view.map.pgs_of_pool(PG.pool)), "{ids:?}");
         for pg in &ids {
             let mut out = Vec::new();
-            self.shard.count(&view, *pg, &mut out);
+            self.shard.count(NOW, &view, *pg, &mut out);
             self.take(out);
         }
         self.settle();
-        let counts = ids.iter().map(|pg| self.shard.count(&view, *pg, &mut Vec::new()).objects);
+        let counts =
+            ids.iter().map(|pg| self.shard.count(NOW, &view, *pg, &mut Vec::new()).objects);
         assert_eq!(counts.sum::<u64>(), objects);
-        assert!(self.shard.pgs.values().all(|slot| slot.pg.state() == PgState::ActiveClean));
+        assert!(self.shard.shared.pgs.values().all(|slot| slot.pg.state() == PgState::ActiveClean));
     }
 }
 
@@ -79,7 +80,7 @@ fn objects_and_answered_requests_go_with_their_pg() {
             w.grow(*pg_num);
             w.check(15);
         }
-        let bits = |w: &World| w.shard.store.collections().collect::<Vec<_>>();
+        let bits = |w: &World| w.shard.shared.store.collections().collect::<Vec<_>>();
         let before = bits(&w);
         assert_eq!(before.len() as u32, *steps.last().unwrap());
         w = w.restarted();
@@ -126,8 +127,8 @@ fn a_copy_that_is_being_removed_goes_in_parts() {
         w.take(out);
     }
     w.settle();
-    assert!(w.shard.pgs.is_empty() && w.shard.store.collections().next().is_none());
-    assert_eq!(w.shard.store.exists(&entry(3, 1).object()), Ok(false));
+    assert!(w.shard.shared.pgs.is_empty() && w.shard.shared.store.collections().next().is_none());
+    assert_eq!(w.shard.shared.store.exists(&entry(3, 1).object()), Ok(false));
 }
 
 #[test]
@@ -135,7 +136,7 @@ fn a_pg_that_is_not_split_goes_on_serving() {
     let mut w = World::new();
     w.grow(4);
     w.grow(5);
-    let since = |w: &World| w.shard.pgs.values().map(|s| s.pg.since().0).collect::<Vec<_>>();
+    let since = |w: &World| w.shard.shared.pgs.values().map(|s| s.pg.since().0).collect::<Vec<_>>();
     assert_eq!(since(&w), [5, 4, 4, 4, 5]);
 }
 
@@ -147,7 +148,7 @@ fn a_merged_pg_has_the_objects_and_answered_requests_of_both() {
         w.check(15);
         w = w.restarted();
         w.map_all();
-        assert_eq!(w.shard.store.collections().count() as u32, pg_num);
+        assert_eq!(w.shard.shared.store.collections().count() as u32, pg_num);
         w.check(15);
     }
     w.grow(3);
@@ -174,8 +175,8 @@ fn a_copy_that_was_not_sealed_is_incomplete_after_the_merge() {
     let mut late = World::start(disk, w.superblock, w.view.clone(), 3);
     late.settle();
     late.map_all();
-    assert_eq!(late.shard.pgs.len(), 4);
-    assert!(late.shard.pgs.values().all(|slot| slot.pg.is_being_copied()));
+    assert_eq!(late.shard.shared.pgs.len(), 4);
+    assert!(late.shard.shared.pgs.values().all(|slot| slot.pg.is_being_copied()));
 }
 
 #[test]
@@ -186,7 +187,7 @@ fn maps_from_before_a_merge_do_not_undo_it() {
     let mut again = World::start(w.disk.clone(), w.superblock, old, 3);
     again.settle();
     again.map_all();
-    assert_eq!(again.shard.pgs.len(), 4);
+    assert_eq!(again.shard.shared.pgs.len(), 4);
     again.shrink(4);
     again.check(15);
 }

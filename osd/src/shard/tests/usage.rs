@@ -18,19 +18,19 @@ impl World {
         self.count();
         self.send_ops(7, self.replies.len() as u64 + 1, name, ops);
         self.settle();
-        let carried = self.shard.pgs[&PG].counted;
+        let carried = self.shard.shared.pgs[&PG].usage.exact();
         let counted = self.count();
         assert_eq!(carried, Some(counted));
         counted
     }
 
     fn count(&mut self) -> Usage {
-        self.shard.pgs.get_mut(&PG).unwrap().forget_count();
+        self.shard.shared.pgs.get_mut(&PG).unwrap().usage.forget();
         let mut out = Vec::new();
-        self.shard.count(&self.view, PG, &mut out);
+        self.shard.count(NOW, &self.view, PG, &mut out);
         self.take(out);
         self.settle();
-        self.shard.pgs[&PG].counted.expect("the device is idle")
+        self.shard.shared.pgs[&PG].usage.exact().expect("the device is idle")
     }
 }
 
@@ -66,7 +66,7 @@ fn usage_is_what_the_store_holds_after_any_changes_of_data_and_omap() {
             });
         }
         let usage = w.usage_after("x", ops);
-        let store = &w.shard.store;
+        let store = &w.shard.shared.store;
         let stored = (store.allocated_bytes(&object, 0, u64::MAX), store.omap_bytes(&object));
         assert_eq!((Ok(usage.allocated_bytes), Ok(usage.omap_bytes)), stored, "round {round}");
     }
@@ -94,8 +94,8 @@ fn an_object_of_an_earlier_release_is_estimated_until_its_next_write() {
         vec![write(0, 4 * KIB), write(64 * MIB, 64 * KIB), Op::omap_set_vals(&pairs)],
     );
     let o = Rc::new(HObject::head(PG.pool, "", "", "x"));
-    let info =
-        ObjectInfo::from_slice(w.shard.store.xattr(&o, INFO_XATTR).unwrap().unwrap()).unwrap();
+    let info = ObjectInfo::from_slice(w.shard.shared.store.xattr(&o, INFO_XATTR).unwrap().unwrap())
+        .unwrap();
     let value = ObjectInfo { is_measured: false, has_usage: false, ..info }.to_xattr();
     w.shard.submit_raw(vec![TxnOp::SetXattr { o, name: INFO_XATTR.into(), value }].into());
     w.settle();

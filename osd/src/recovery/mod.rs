@@ -1,0 +1,28 @@
+//! Moves objects between the OSDs of a PG, for recovery, backfill and repair. The PG's state machine decides which
+//! objects move ([`crate::pg`]); this module reads, sends, receives and removes them.
+//!
+//! * [`Pushes`] sends objects chunk by chunk. `transfer.rs` makes the chunks, and `sharing.rs` keeps clones shared.
+//! * [`Receiver`] stores them, within the limits of `reservations.rs`.
+//! * [`scan`] lists a PG for backfill, and removes the objects that should not be there.
+//! * [`Rebuild`] replaces the PGs that depend on a lost page of metadata.
+
+mod pushes;
+mod rebuild;
+mod receiver;
+mod reservations;
+pub mod scan;
+mod sharing;
+mod transfer;
+pub mod unreadable;
+
+pub use pushes::Pushes;
+pub use rebuild::{Rebuild, note_damaged_replica};
+pub use receiver::Receiver;
+
+use crate::context::Context;
+
+/// How many objects a shard pushes to recovery targets at a time: 8 times `osd_max_backfills`, or only that number while
+/// the core has clients.
+fn pushes_max(cx: &Context<'_>) -> usize {
+    cx.settings.backfills * if cx.has_clients() { 1 } else { 8 }
+}

@@ -1,0 +1,505 @@
+//! Objects on their way here from another member.
+//!
+//! A chunk for which there is no room is refused: it is not acknowledged, and the sender says it
+//! again on its timer. It must not wait in line, for what would make room comes after it: removals,
+//! and the start of PGs whose strays go then.
+//!
+//! A chunk that leaves old contents as they are needs them whole. They are not if they made room, or if a copy of
+//! the whole object has begun: then that is asked for.
+
+use super::reservations::{Held, Reservations, SENDERS};
+use super::{pushes_max, sharing};
+use crate::context::{Action, ChunkId, Context, OnDurable, REMOVALS_MAX, Work};
+use crate::ops::info::INFO_XATTR;
+use crate::pg::{Dirt, Effect as PgEffect, Input as PgInput, MetaChange, Token};
+use crate::scrub::RepairState;
+use crate::space::{Transfer, added_bytes};
+use bytes::Bytes;
+use messenger::messages::peer::{Body, Chunk};
+use seastore::{Miss, ObjectName, Transaction, TxnOp};
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use types::{Epoch, HObject, PgId};
+
+/// More is nonsense: a sender says it of single blocks.
+const LOST_BYTES_MAX: u64 = 1 << 20;
+
+/// An object with a larger omap gets no spare: the store shares data with a clone, and copies the omap.
+const SPARE_OMAP_BYTES_MAX: u64 = 1 << 20;
+
+/// An object on its way here.
+#[derive(Debug)]
+struct Receiving {
+    next: u32,
+    /// Chunks before this one are durable; others are not acknowledged.
+    stored: u32,
+    /// It has begun with what the first chunk offered.
+    begun: bool,
+    /// The newest chunk has no write that this copy's log lacks.
+    is_in_step: bool,
+    /// The last chunk is durable.
+    is_whole: bool,
+}
+
+/// Whether one transfer of an object began after another.
+fn is_later(transfer: u32, than: u32) -> bool {
+    (1..0x8000).contains(&(transfer.wrapping_sub(than) & 0xffff))
+}
+
+/// The objects in flight to one shard.
+#[derive(Debug, Default)]
+pub struct Receiver {
+    receiving: BTreeMap<(PgId, HObject), Receiving>,
+    reservations: Reservations,
+}
+
+impl Receiver {
+    /// Stores a chunk, if it is the one that is expected next and there is space for it.
+    pub fn on_chunk(
+        &mut self,
+        cx: &mut Context<'_>,
+        id: ChunkId,
+        mut chunk: Chunk,
+        repair: RepairState,
+    ) {
+        let ChunkId { pg: id, from, object, seq } = id;
+        let key = (id, object);
+        let is_repair = repair.source.is_some() && !repair.is_verified;
+        if chunk.first && is_repair && !is_as_ours(cx, &key.1, &chunk) {
+            return;
+        }
+        let Some(slot) = cx.pgs.get_mut(&id) else { return };
+        let expected = slot.pg.source() == Some(from)
+            || (!slot.pg.is_primary() && slot.pg.mapping().primary == Some(from))
+            || repair.source == Some(from);
+        let is_patch = is_repair && !slot.replaced.contains(&key.1);
+        // What was written since has overtaken it: the primary has yet to hear that a session was lost.
+        let late = slot.pg.is_joining() && chunk.as_of < slot.pg.log().head().version;
+        if !expected || !is_patch && !slot.pg.is_being_copied() || late {
+            return;
+        }
+        let known = self.receiving.get(&key).map(|r| r.next);
+        let stored = self.receiving.get(&key).map_or(0, |r| r.stored);
+        match known {
+            // Another transfer begins; their numbers go round.
+            _ if chunk.first && known.is_none_or(|next| is_later(seq >> 16, next >> 16)) => {}
+            Some(next) if next == seq => {}
+            Some(next) if next >> 16 == seq >> 16 && seq < next => {
+                if seq >= stored {
+                    return;
+                }
+                let begun = self.receiving.get(&key).is_some_and(|r| r.begun);
+                let chunk_id = ChunkId { pg: id, from, object: key.1, seq };
+                return self.acknowledge_chunk(cx, chunk_id, begun, chunk.last);
+            }
+            // The object is whole and forgotten, and the answer was lost.
+            None if chunk.last && slot.pg.is_joining() && slot.pg.may_have(&key.1) => {
+                return self.acknowledge_chunk(
+                    cx,
+                    ChunkId { pg: id, from, object: key.1, seq },
+                    false,
+                    true,
+                );
+            }
+            _ => return,
+        }
+        let mut fx = Vec::new();
+        if !chunk.lost.is_empty() && slot.pg.on_source_damage(cx.now.mono, cx.view, &mut fx) {
+            return cx.perform(id, &mut fx);
+        }
+        if chunk.first && slot.pg.may_have(&key.1) && !slot.replaced.contains(&key.1) {
+            let since = slot.pg.since();
+            match has_same(cx, &key.1, &chunk) {
+                Ok(true) => {
+                    let object = key.1;
+                    cx.send(id, from, Body::Have { object: object.clone(), seq });
+                    return cx.input(id, PgInput::Received { object });
+                }
+                Ok(false) => {}
+                Err(miss) => {
+                    let chunk_id = ChunkId { pg: id, from, object: key.1, seq };
+                    return cx.store.wait_task(
+                        &miss,
+                        Work::Chunk(Box::new((chunk_id, chunk, since))).into(),
+                        cx.out,
+                    );
+                }
+            }
+        }
+        let o: ObjectName = Rc::new(key.1.clone());
+        let look = || {
+            Ok((
+                becomes(cx, id, &o, &chunk)?,
+                // What is wrong with an object under repair may be wrong with its clones too.
+                if repair.is_active() {
+                    None
+                } else {
+                    sharing::begin_with(cx.store, &o, &chunk, |clone| {
+                        self.is_complete(cx, id, clone)
+                    })?
+                },
+                xattrs_gone(cx, &o, &chunk)?,
+            ))
+        };
+        let (becomes, beginning, xattrs_gone) = match look() {
+            Ok(looked) => looked,
+            Err(miss) => {
+                let since = cx.pgs[&id].pg.since();
+                let chunk_id = ChunkId { pg: id, from, object: key.1, seq };
+                return cx.store.wait_task(
+                    &miss,
+                    Work::Chunk(Box::new((chunk_id, chunk, since))).into(),
+                    cx.out,
+                );
+            }
+        };
+        let Some(slot) = cx.pgs.get_mut(&id) else { return };
+        let last = chunk.last;
+        let mut ops = Vec::new();
+        let is_begun = match chunk.first {
+            true => beginning.is_some() || chunk.keys_follow,
+            false => self.receiving.get(&key).is_some_and(|r| r.begun),
+        };
+        if let Some(beginning) = beginning {
+            slot.replaced.insert(key.1.clone());
+            ops = beginning;
+        } else if is_patch {
+            // Only data are damaged, and what the other one cannot read may be whole here.
+            (chunk.xattrs, chunk.omap, chunk.omap_header) = Default::default();
+            if !std::mem::take(&mut chunk.lost).is_empty() {
+                cx.defer(Action::PullIncomplete(id, Box::new(key.1.clone())));
+            }
+            ops.push(TxnOp::Touch { o: o.clone() });
+        } else if chunk.first && chunk.keep {
+            if slot.replaced.contains(&key.1) || cx.store.exists(&key.1) == Ok(false) {
+                let body = Body::Pull { object: key.1, base: None };
+                return cx.send(id, from, body);
+            }
+            ops.push(TxnOp::Truncate { o: o.clone(), size: chunk.size });
+        } else if chunk.first {
+            slot.replaced.insert(key.1.clone());
+            ops.push(TxnOp::Remove { o: o.clone() });
+            if !chunk.absent {
+                ops.push(TxnOp::Touch { o: o.clone() });
+                if chunk.size > 0 {
+                    ops.push(TxnOp::Truncate { o: o.clone(), size: chunk.size });
+                }
+            }
+        }
+        ops.extend(xattrs_gone.into_iter().map(|name| TxnOp::RemoveXattr { o: o.clone(), name }));
+        for (first, last) in chunk.omap_gone {
+            ops.push(TxnOp::OmapRemoveRange { o: o.clone(), first, last });
+        }
+        for (name, value) in chunk.xattrs {
+            ops.push(TxnOp::SetXattr { o: o.clone(), name, value });
+        }
+        if !chunk.omap_header.is_empty() || chunk.keys_follow {
+            ops.push(TxnOp::OmapSetHeader { o: o.clone(), header: chunk.omap_header });
+        }
+        if !chunk.omap.is_empty() {
+            ops.push(TxnOp::OmapSet { o: o.clone(), pairs: chunk.omap });
+        }
+        for (offset, len) in chunk.lost {
+            if len > LOST_BYTES_MAX {
+                return;
+            }
+            ops.push(TxnOp::Lose { o: o.clone(), offset, len });
+            cx.request_repair(id);
+        }
+        if chunk.parts.is_empty() && !chunk.data.is_empty() {
+            ops.push(TxnOp::Write { o, offset: chunk.offset, data: chunk.data });
+        } else {
+            let mut data = chunk.data;
+            for (offset, len) in chunk.parts {
+                if len > data.len() as u64 {
+                    // Nonsense: the object is not whole before this chunk has come.
+                    return;
+                }
+                let data = data.split_to(len as usize);
+                ops.push(TxnOp::Write { o: o.clone(), offset, data });
+            }
+        }
+        let txn = Transaction::from(ops);
+        if !self.admit_chunk(cx, &key, &txn, last) {
+            return;
+        }
+        let Some(slot) = cx.pgs.get_mut(&id) else { return };
+        if chunk.first {
+            slot.pg.on_first_chunk(&key.1, becomes, &mut fx);
+        }
+        let is_in_step = chunk.as_of == slot.pg.log().head().version;
+        if !is_in_step {
+            slot.pg.on_out_of_step(&key.1);
+        }
+        let begun = if seq & 0xffff == 0 { slot.pg.begin_object(&key.1) } else { None };
+        let ended = if last { slot.pg.end_change(&key.1) } else { None };
+        let meta = slot.meta.clone();
+        let mut ops = txn.ops;
+        ops.extend(begun.into_iter().chain(ended).map(|change| change.into_op(meta.clone())));
+        let txn = Transaction::from(ops);
+        slot.usage.forget();
+        let since = slot.pg.since();
+        let stored = if seq & 0xffff == 0 { seq } else { stored };
+        let receiving =
+            Receiving { next: seq + 1, stored, begun: is_begun, is_in_step, is_whole: false };
+        self.receiving.insert(key.clone(), receiving);
+        let then = OnDurable::ChunkStored {
+            chunk: ChunkId { pg: id, from, object: key.1, seq },
+            since,
+            last,
+        };
+        cx.perform(id, &mut fx);
+        cx.store.submit(txn, then);
+    }
+
+    /// What it waited for is in memory. Writes may have overtaken it: then it is asked for anew.
+    pub fn on_metadata(
+        &mut self,
+        cx: &mut Context<'_>,
+        id: ChunkId,
+        chunk: Chunk,
+        repair: RepairState,
+    ) {
+        let head = cx.pgs.get(&id.pg).map_or(0, |slot| slot.pg.log().head().version);
+        if chunk.as_of < head {
+            let body = Body::Pull { object: id.object, base: None };
+            return cx.send(id.pg, id.from, body);
+        }
+        self.on_chunk(cx, id, chunk, repair);
+    }
+
+    /// A PG that is filled may have millions of objects, so those that are whole are forgotten. A first chunk that comes
+    /// late is then either older than the log, or finds the object as it says.
+    fn forget_received(&mut self, cx: &mut Context<'_>, key: (PgId, HObject)) {
+        let compares =
+            cx.pgs.get(&key.0).is_some_and(|s| s.pg.is_joining() && s.pg.may_have(&key.1));
+        if compares && self.receiving.get(&key).is_some_and(|r| r.is_whole && r.is_in_step) {
+            self.receiving.remove(&key);
+        }
+    }
+
+    pub fn on_chunk_stored(
+        &mut self,
+        cx: &mut Context<'_>,
+        chunk: ChunkId,
+        since: Epoch,
+        last: bool,
+    ) {
+        let ChunkId { pg: id, from, object, seq } = chunk;
+        if cx.pgs.get(&id).is_none_or(|s| s.pg.since() != since) {
+            return;
+        }
+        let key = (id, object);
+        let mut begun = false;
+        if let Some(r) = self.receiving.get_mut(&key).filter(|r| r.next == seq + 1) {
+            (r.stored, r.is_whole) = (r.next, last);
+            begun = r.begun;
+            if last && let Some(slot) = cx.pgs.get_mut(&id) {
+                let mut fx = Vec::new();
+                slot.pg.on_last_chunk(&key.1, &mut fx);
+                cx.perform(id, &mut fx);
+            }
+        }
+
+        let object = key.1;
+        self.acknowledge_chunk(
+            cx,
+            ChunkId { pg: id, from, object: object.clone(), seq },
+            begun,
+            last,
+        );
+        cx.defer(Action::PullProgress { pg: id, object: Box::new(object.clone()), is_last: last });
+        if last {
+            if let Some(slot) = cx.pgs.get_mut(&id) {
+                slot.replaced.remove(&object);
+                slot.pg.end_object(&object);
+            }
+            self.forget_received(cx, (id, object.clone()));
+            cx.defer(Action::Replaced { pg: id, object: Box::new(object.clone()), from });
+            cx.defer(Action::PgInput(id, Box::new(PgInput::Received { object })));
+        }
+    }
+
+    /// Acknowledges a durable chunk: at once if clients wait for its object, else when that has a place.
+    fn acknowledge_chunk(
+        &mut self,
+        cx: &mut Context<'_>,
+        chunk: ChunkId,
+        begun: bool,
+        is_last: bool,
+    ) {
+        let Some(slot) = cx.pgs.get(&chunk.pg) else { return };
+        let ack = Held { chunk, begun, margin: slot.pg.margin() };
+        if !slot.pg.is_joining() {
+            return send_ack(cx, ack);
+        }
+        if let Some(ack) = self.reservations.pass(cx.now.mono, ack, is_last) {
+            send_ack(cx, ack);
+        }
+        self.grant_reservations(cx);
+    }
+
+    pub fn grant_reservations(&mut self, cx: &mut Context<'_>) {
+        while let Some(ack) = self.reservations.next(cx.now.mono, SENDERS * pushes_max(cx)) {
+            send_ack(cx, ack);
+        }
+    }
+
+    /// Whether a chunk of `object` may be stored. One that may not is sent again. Meanwhile the old contents of objects
+    /// that are to be replaced are removed: their new contents may need that space, or the objects may be deleted.
+    fn admit_chunk(
+        &mut self,
+        cx: &mut Context<'_>,
+        (id, object): &(PgId, HObject),
+        txn: &Transaction,
+        is_last: bool,
+    ) -> bool {
+        let (added, space) = (added_bytes(txn), cx.store.space());
+        let Some(slot) = cx.pgs.get_mut(id) else { return false };
+        if added == 0 && !is_last {
+            return true;
+        }
+        let transfer = match slot.pg.is_joining() {
+            true if slot.pg.is_incomplete() => Transfer::Backfill,
+            true => Transfer::Recovery,
+            false => Transfer::Urgent,
+        };
+        let refuses = added > 0 && !space.takes(transfer, added);
+        cx.note_chunk_refused(*id, object, refuses);
+        if refuses {
+            self.free_old(cx, *id, None);
+        }
+        !refuses
+    }
+
+    /// Removes old contents of some objects after this one.
+    pub fn free_old(&mut self, cx: &mut Context<'_>, id: PgId, after: Option<HObject>) {
+        let Some(slot) = cx.pgs.get_mut(&id) else { return };
+        if !cx.store.is_current() {
+            return;
+        }
+        let meta = slot.pg.give_up_old();
+        let had_spares = meta.iter().any(|change| matches!(change, MetaChange::RemoveObject(_)));
+        if !meta.is_empty() {
+            cx.try_perform(id, PgEffect::meta(meta, Token::Nothing), 0);
+        }
+        // The spares may make enough room.
+        let Some(slot) = cx.pgs.get_mut(&id).filter(|_| !had_spares) else { return };
+        let (mut ops, mut missed) = (Vec::new(), None);
+        let untouched = |o: &&HObject| !self.receiving.contains_key(&(id, (*o).clone()));
+        let dirty = slot.pg.dirty().filter(|o| after.as_ref().is_none_or(|after| *o > after));
+        for o in dirty.filter(untouched) {
+            match cx.store.exists(o) {
+                Ok(true) => {
+                    slot.replaced.insert(o.clone());
+                    ops.push(TxnOp::Remove { o: Rc::new(o.clone()) })
+                }
+                Ok(false) => {}
+                Err(miss) => {
+                    missed = Some((miss, o.clone()));
+                    break;
+                }
+            }
+            if ops.len() == REMOVALS_MAX {
+                break;
+            }
+        }
+        // What was found before a miss makes room already.
+        if ops.is_empty()
+            && let Some((miss, at)) = missed
+        {
+            let work = Work::FreeOld { pg: id, since: slot.pg.since(), after, at };
+            return cx.store.wait_task(&miss, work.into(), cx.out);
+        }
+        if !ops.is_empty() {
+            slot.usage.forget();
+            cx.store.submit(ops.into(), OnDurable::Nothing);
+        }
+    }
+
+    /// The store has dropped a chunk, which is as if it had not arrived.
+    pub fn on_chunk_dropped(&mut self, ChunkId { pg, object, seq, .. }: ChunkId) {
+        let key = (pg, object);
+        // In a new interval another transfer may have begun.
+        if let Some(r) = self.receiving.get_mut(&key).filter(|r| r.next == seq + 1) {
+            r.next = seq;
+            if r.next & 0xffff == 0 {
+                self.receiving.remove(&key);
+            }
+        }
+    }
+
+    /// Whether a local object is as its info says, and not partly replaced.
+    fn is_complete(&self, cx: &Context<'_>, pg: PgId, object: &HObject) -> bool {
+        let Some(slot) = cx.pgs.get(&pg) else { return false };
+        let received =
+            self.receiving.get(&(pg, object.clone())).map(|receiving| receiving.is_whole);
+        !slot.replaced.contains(object) && received.unwrap_or_else(|| !slot.pg.is_dirty(object))
+    }
+
+    /// Forgets how far an object has been received. Each sender numbers its transfers itself.
+    pub fn cancel(&mut self, pg: PgId, object: HObject) {
+        self.receiving.remove(&(pg, object));
+    }
+
+    pub fn end_interval(&mut self, id: PgId) {
+        self.receiving.retain(|(pg, _), _| *pg != id);
+        self.reservations.forget(id);
+    }
+
+    #[cfg(test)]
+    pub fn is_idle(&self) -> bool {
+        self.receiving.is_empty()
+    }
+}
+
+fn send_ack(cx: &mut Context<'_>, Held { chunk, begun, .. }: Held) {
+    let ChunkId { pg, from, object, seq } = chunk;
+    cx.send(pg, from, Body::PushAck { object, seq, begun });
+}
+
+/// Xattrs that are here and that the sender has removed.
+fn xattrs_gone(cx: &Context<'_>, object: &HObject, chunk: &Chunk) -> Result<Vec<Bytes>, Miss> {
+    let mut names = Vec::new();
+    if chunk.keys_follow {
+        cx.store.xattrs(object, &mut |name, _| names.push(Bytes::copy_from_slice(name)))?;
+        names.retain(|name| chunk.xattrs.iter().all(|(kept, _)| kept != name));
+    }
+    Ok(names)
+}
+
+/// What becomes of the old contents of `object` when this chunk is stored.
+fn becomes(cx: &Context<'_>, pg: PgId, object: &HObject, chunk: &Chunk) -> Result<Dirt, Miss> {
+    let unspared = if chunk.keep && chunk.beginning.is_none() { Dirt::Lacking } else { Dirt::Torn };
+    if cx.pgs.get(&pg).and_then(|slot| slot.pg.dirt(object)) != Some(Dirt::Untouched) {
+        return Ok(unspared);
+    }
+    if !cx.store.exists(object)? {
+        return Ok(Dirt::Added);
+    }
+    let mut omap = 0;
+    cx.store.omap_scan(object, None, b"", &mut |key, value| {
+        omap += (key.len() + value.len()) as u64;
+        omap <= SPARE_OMAP_BYTES_MAX
+    })?;
+    let fits =
+        omap <= SPARE_OMAP_BYTES_MAX && cx.store.space().fits(chunk.size.saturating_add(2 * omap));
+    Ok(if fits { Dirt::Spared } else { unspared })
+}
+
+/// Whether the object is here as the sender has it: its info names the change that made it so.
+fn has_same(cx: &Context<'_>, object: &HObject, chunk: &Chunk) -> Result<bool, Miss> {
+    let theirs = chunk.xattrs.iter().find(|(name, _)| name == INFO_XATTR);
+    let ours = cx.store.xattr(object, INFO_XATTR)?;
+    Ok(theirs.is_some_and(|(_, theirs)| ours.is_some_and(|ours| ours == theirs)))
+}
+
+/// Whether another member's copy, of which this is the first chunk, is of the version that is here. If it is
+/// not, or if there is none, the members disagree: then what is here stays.
+fn is_as_ours(cx: &Context<'_>, object: &HObject, chunk: &Chunk) -> bool {
+    let theirs = chunk.xattrs.iter().find(|(name, _)| name == INFO_XATTR);
+    match cx.store.xattr(object, INFO_XATTR) {
+        Ok(Some(ours)) => theirs.is_some_and(|(_, theirs)| theirs == ours),
+        _ => !chunk.absent,
+    }
+}

@@ -1,0 +1,222 @@
+//! One object in flight to another OSD, and the chunks that it is cut into: attributes first, then omap, then data.
+//!
+//! If the other OSD has an older version of the object, only what has changed since is sent (`pg/changed.rs`).
+
+use super::sharing::{self, Offer};
+use crate::pg::Pg;
+use crate::pg::changed::{Keys, Parts};
+use bytes::Bytes;
+use messenger::messages::peer::Chunk;
+use seastore::{Miss, Store};
+use std::ops::Range;
+use types::HObject;
+
+/// Unchanged data that are read with what has changed on both sides of them, at most.
+const GAP_BYTES_MAX: u64 = 64 << 10;
+
+/// Omap pairs of one chunk, and about how many bytes of them.
+const CHUNK_PAIRS: usize = 1000;
+
+const CHUNK_OMAP_BYTES: usize = 1 << 20;
+
+/// The version of which the member has the object, if it does.
+pub type Base = Option<u64>;
+
+/// An object on its way from here.
+#[derive(Debug, Default)]
+pub struct Transfer {
+    /// Number of the transfer in the high half, of the chunk in the low half.
+    pub seq: u32,
+    base: Base,
+    /// What is sent; `None`: everything.
+    pub parts: Option<Parts>,
+    /// The member keeps what it has of the rest.
+    pub keeps: bool,
+    /// The first chunk offers this, and the member has yet to say whether it begins so.
+    pub offer: Option<Offer>,
+    pub size: u64,
+    pub offset: u64,
+    /// Last omap key that was sent; `None` when all were.
+    omap_after: Option<Bytes>,
+    /// Changed omap keys that are yet to be sent, to a member that keeps the others.
+    keys: Option<Box<Keys>>,
+    pub sent: Option<Chunk>,
+    /// The first chunk, with everything but omap and data, has been made.
+    pub begun: bool,
+    /// The object was written after the last chunk was sent.
+    pub outdated: bool,
+    /// So were data of the next chunk, which are being read.
+    pub overtaken: bool,
+    /// Data of the next chunk, bytes.
+    pub chunk_bytes: u64,
+    /// Reads of it that have failed, one after the other.
+    pub reads_failed: u32,
+    /// What the next chunk waits for.
+    pub token: Option<u64>,
+}
+
+impl Transfer {
+    pub fn new(seq: u32, base: Base, chunk_bytes: u64) -> Self {
+        Self { seq, base, chunk_bytes, ..Self::default() }
+    }
+
+    /// Makes the next chunk if it has only metadata. Returns `None` if data has to be read for it.
+    pub fn metadata_chunk(
+        &mut self,
+        store: &Store,
+        pg: Option<&Pg>,
+        object: &HObject,
+    ) -> Option<Result<Chunk, Miss>> {
+        if !self.begun {
+            self.parts = self.base.and_then(|base| pg?.parts_changed(object, base)).cloned();
+            Some(first_chunk(store, object, self))
+        } else if self.keys.is_some() {
+            Some(keys_chunk(store, object, self))
+        } else {
+            self.omap_after.is_some().then(|| omap_chunk(store, object, self))
+        }
+    }
+
+    pub fn is_between_chunks(&self) -> bool {
+        self.sent.is_none() && self.token.is_none()
+    }
+
+    /// About how much the next chunk reads.
+    pub fn next_bytes(&mut self) -> u64 {
+        if self.keys.is_some() || self.omap_after.is_some() {
+            return self.chunk_bytes;
+        }
+        self.look_for_parts();
+        self.chunk_bytes.min(self.size.saturating_sub(self.offset))
+    }
+
+    /// No data are left to be sent.
+    pub fn is_at_end(&self) -> bool {
+        match &self.parts {
+            Some(parts) => parts.next(self.offset, self.size).is_none(),
+            None => self.offset >= self.size,
+        }
+    }
+
+    /// Goes to what has changed next, and to the end of what lies close behind it.
+    pub fn look_for_parts(&mut self) {
+        let Some(parts) = &self.parts else { return };
+        let Some((offset, mut end)) = parts.next(self.offset, self.size) else { return };
+        let most = (offset + self.chunk_bytes).min(self.size);
+        while end < most
+            && let Some((next, behind)) = parts.next(end, most)
+            && next - end <= GAP_BYTES_MAX
+        {
+            end = behind;
+        }
+        (self.offset, self.chunk_bytes) = (offset, end.min(most) - offset);
+    }
+
+    /// Notes that a client has changed these ranges of the object.
+    pub fn note_written(&mut self, ranges: &[Range<u64>]) {
+        self.outdated = true;
+        let end = self.offset.saturating_add(self.chunk_bytes);
+        self.overtaken |= ranges.iter().any(|range| range.start < end && range.end > self.offset);
+    }
+}
+
+/// Leaves only these parts of the data of `chunk`.
+pub fn keep_parts(chunk: &mut Chunk, parts: &Parts) {
+    let (start, end) = (chunk.offset, chunk.offset + chunk.data.len() as u64);
+    let mut from = start;
+    while let Some((offset, behind)) = parts.next(from, end) {
+        chunk.parts.push((offset, behind - offset));
+        from = behind;
+    }
+    let of = |(offset, len): &(u64, u64)| {
+        let at = (offset - start) as usize;
+        chunk.data.slice(at..at + *len as usize)
+    };
+    chunk.data = match &chunk.parts[..] {
+        [one] => of(one),
+        parts => parts.iter().map(of).collect::<Vec<_>>().concat().into(),
+    };
+}
+
+/// Size, xattrs and omap header; all of an object that is missing or empty. Of one that the member has, what
+/// is not in the changed parts of its data stays.
+fn first_chunk(store: &Store, object: &HObject, t: &mut Transfer) -> Result<Chunk, Miss> {
+    let copy = Bytes::copy_from_slice;
+    let mut chunk = Chunk { first: true, ..Chunk::default() };
+    match store.stat(object)? {
+        None => {
+            t.parts = None;
+            chunk.absent = true;
+            chunk.last = true;
+        }
+        Some(stat) => {
+            chunk.size = stat.size;
+            store.xattrs(object, &mut |n, v| chunk.xattrs.push((copy(n), copy(v))))?;
+            t.size = stat.size;
+            t.keeps = t.parts.is_some();
+            chunk.keep = t.keeps;
+            t.keys = t.parts.as_mut().and_then(|parts| parts.keys.take());
+            chunk.keys_follow = t.keys.is_some();
+            chunk.omap_gone = t.keys.iter().flat_map(|keys| keys.ranges.clone()).collect();
+            if !chunk.keep || chunk.keys_follow {
+                chunk.omap_header = copy(store.omap_header(object)?);
+            }
+            if !chunk.keep {
+                t.omap_after = (stat.omap_count > 0).then(Bytes::new);
+            }
+            if stat.size > 0 && !chunk.keys_follow && !(t.keeps && sharing::has_omap(&stat)) {
+                t.offer = sharing::find(store, object, stat.size, t.base.filter(|_| t.keeps))?;
+                chunk.beginning = t.offer.as_ref().map(|offer| Box::new(offer.beginning.clone()));
+            }
+            chunk.last =
+                t.omap_after.is_none() && t.keys.is_none() && t.offer.is_none() && t.is_at_end();
+        }
+    }
+    t.begun = true;
+    Ok(chunk)
+}
+
+/// The next omap pairs.
+fn omap_chunk(store: &Store, object: &HObject, t: &mut Transfer) -> Result<Chunk, Miss> {
+    let start = t.omap_after.as_deref().filter(|after| !after.is_empty());
+    let mut chunk = Chunk::default();
+    let (mut bytes, mut more) = (0, false);
+    store.omap_scan(object, start, b"", &mut |k, v| {
+        if chunk.omap.len() == CHUNK_PAIRS || bytes > CHUNK_OMAP_BYTES {
+            more = true;
+            return false;
+        }
+        bytes += k.len() + v.len();
+        chunk.omap.push((Bytes::copy_from_slice(k), Bytes::copy_from_slice(v)));
+        true
+    })?;
+    t.omap_after = if more { chunk.omap.last().map(|(k, _)| k.clone()) } else { None };
+    chunk.last = t.omap_after.is_none() && t.size == 0;
+    Ok(chunk)
+}
+
+/// The next omap keys that have changed: with their values, or as gone.
+fn keys_chunk(store: &Store, object: &HObject, t: &mut Transfer) -> Result<Chunk, Miss> {
+    let (mut chunk, mut bytes) = (Chunk::default(), 0);
+    let Some(keys) = &mut t.keys else { return Ok(chunk) };
+    while let Some(key) = keys.single.first().cloned()
+        && bytes < CHUNK_OMAP_BYTES
+    {
+        let count = chunk.omap.len() + chunk.omap_gone.len();
+        match store.omap_get(object, &key) {
+            Err(miss) if count == 0 => return Err(miss),
+            Ok(Some(value)) if count < CHUNK_PAIRS => {
+                bytes += value.len();
+                chunk.omap.push((key, Bytes::copy_from_slice(value)));
+            }
+            Ok(None) if count < CHUNK_PAIRS => {
+                chunk.omap_gone.push((key.clone(), [&key[..], &[0]].concat().into()))
+            }
+            _ => break,
+        }
+        keys.single.pop_first();
+    }
+    t.keys.take_if(|keys| keys.single.is_empty());
+    chunk.last = t.keys.is_none() && t.is_at_end();
+    Ok(chunk)
+}

@@ -1,0 +1,172 @@
+//! Admission of writes by free space: a write runs, waits, or is refused. The limits are in [`crate::space`].
+
+use super::full_waits::{FullWaits, Line};
+use super::write::Writes;
+use crate::client_op::{ClientOp, INTERNAL, Origin, is_paused_when_full};
+use crate::context::{Action, Context, Out, Status, drop_all};
+use crate::ops::{Disposition, Execution};
+use crate::space::{Claim, Shortage};
+use maps::pool_flags;
+use messenger::messages::osd_op::flag;
+use types::errno::{EDQUOT, ENOSPC};
+use types::{Instant, PgId};
+
+/// The most that one write may take of the reserve, in bytes.
+const RESERVE_WRITE_BYTES_MAX: u64 = 128 << 10;
+
+#[derive(Debug, Default)]
+pub struct Admission {
+    full_waits: FullWaits,
+}
+
+impl Admission {
+    /// Returns `op` unless an earlier write of its client to the same object waits for space.
+    pub fn pass(&mut self, op: Box<ClientOp>) -> Option<Box<ClientOp>> {
+        self.full_waits.pass(op)
+    }
+
+    /// Whether an earlier request of this connection was dropped, so that no later one may run.
+    pub fn was_reset(&self, origin: &Origin) -> bool {
+        self.full_waits.was_reset(origin)
+    }
+
+    /// Returns `op` if all replicas have space for what it has come to. Otherwise it waits or is refused.
+    pub fn admit_executed(
+        &mut self,
+        cx: &mut Context<'_>,
+        writes: &Writes,
+        op: Box<ClientOp>,
+        execution: &Execution,
+    ) -> Option<Box<ClientOp>> {
+        let Disposition::Write(mutation) = &execution.disposition else { return Some(op) };
+        if !mutation.object_remains() {
+            return Some(op);
+        }
+        let clones = execution.clones.iter().any(|change| change.size().is_some());
+        // A clone shares its data with the head, but its omap is a copy.
+        let copied: u64 = execution.clones.iter().map(|change| change.usage.after.omap_bytes).sum();
+        let bytes = mutation.written_bytes().max(execution.usage.omap_growth()) + copied;
+        let claim = claim_of(&op, bytes, clones, clones || execution.usage.grows());
+        self.admit_claim(cx, writes, op, claim, bytes)
+    }
+
+    /// The same before `op` is executed, when only the least that it will need is known.
+    pub fn admit_unexecuted(
+        &mut self,
+        cx: &mut Context<'_>,
+        writes: &Writes,
+        op: Box<ClientOp>,
+    ) -> Option<Box<ClientOp>> {
+        let bytes = op.input_bytes();
+        let claim = claim_of(&op, bytes, false, false);
+        self.admit_claim(cx, writes, op, claim, bytes)
+    }
+
+    fn admit_claim(
+        &mut self,
+        cx: &mut Context<'_>,
+        writes: &Writes,
+        op: Box<ClientOp>,
+        claim: Claim,
+        bytes: u64,
+    ) -> Option<Box<ClientOp>> {
+        match shortage(cx, writes, op.pg, claim, bytes) {
+            None => return Some(op),
+            Some(shortage) if is_refused(&op, shortage) => {
+                let pool = cx.view.map.pool(op.pg.pool);
+                let has_quota = pool.is_some_and(|pool| pool.has_flag(pool_flags::FULL_QUOTA));
+                let result = if has_quota && claim == Claim::Ordinary { EDQUOT } else { ENOSPC };
+                cx.reply(op, Status { result, ..Status::default() });
+            }
+            Some(_) => self.full_waits.add(op, claim, bytes),
+        }
+        None
+    }
+
+    /// Runs the waiting writes that have space now, and hands back to their clients those that should wait there.
+    pub fn run_waiting(&mut self, cx: &mut Context<'_>, writes: &Writes) {
+        if self.full_waits.is_empty() {
+            return;
+        }
+        let (now, map) = (cx.now.mono, &cx.view.map);
+        let is_dropped = |line: &Line| {
+            let op = &line.first;
+            line.has_expired(now)
+                || is_paused_when_full(op.request.flags) && map.is_pool_full(op.pg.pool)
+                || map.is_blocklisted(&op.request.caller.addr)
+        };
+        let dropped = self.full_waits.take(is_dropped).into_iter().flat_map(Line::into_ops);
+        let origins: Vec<_> = dropped.map(|op| op.origin).collect();
+        origins.iter().for_each(|origin| self.full_waits.note_reset(now, origin));
+        drop_all(origins, cx.out);
+
+        let ready = self.full_waits.take(|Line { first, claim, bytes, .. }| {
+            let shortage = shortage(cx, writes, first.pg, *claim, *bytes);
+            shortage.is_none_or(|shortage| is_refused(first, shortage))
+        });
+
+        // All go back to their queues first: running one line lets through requests that belong behind another.
+        let objects: Vec<_> = ready.iter().map(|line| (line.first.pg, line.first.hash)).collect();
+        for op in ready.into_iter().flat_map(Line::into_ops).rev() {
+            match cx.pgs.get_mut(&op.pg) {
+                Some(slot) => slot.queues.put_first(op.hash, op, false),
+                None => cx.out.push(Out::Dropped { origin: op.origin }),
+            }
+        }
+        for (pg, hash) in objects {
+            cx.defer(Action::RunNext { pg, hash });
+        }
+    }
+
+    pub fn on_tick(&mut self, now: Instant) {
+        self.full_waits.on_tick(now);
+    }
+
+    /// Removes and returns the waiting requests of a PG.
+    pub fn take_all(&mut self, pg: PgId) -> impl Iterator<Item = Box<ClientOp>> {
+        self.full_waits.take(|line| line.first.pg == pg).into_iter().flat_map(Line::into_ops)
+    }
+
+    pub fn ops(&self) -> impl Iterator<Item = &Box<ClientOp>> {
+        self.full_waits.ops()
+    }
+}
+
+/// What holds a write back, on the fullest device that has to store it.
+fn shortage(
+    cx: &Context<'_>,
+    writes: &Writes,
+    pg: PgId,
+    claim: Claim,
+    bytes: u64,
+) -> Option<Shortage> {
+    if claim == Claim::Ordinary && cx.view.map.is_pool_full(pg.pool) {
+        return Some(Shortage::NoSpace);
+    }
+    let slot = cx.pgs.get(&pg)?;
+    // All shards of this OSD write to the same replicas, and none knows what the others have in flight.
+    let in_flight = || writes.bytes_in_flight().saturating_mul(cx.store.shards.into());
+    let replicas =
+        slot.needed_space().filter_map(|report| claim.shortage(report, bytes, in_flight));
+    replicas.max().max(claim.shortage(&cx.store.space().report(), bytes, || 0))
+}
+
+/// How far a write of `bytes` may fill a device. `clones`: it makes a clone. `grows`: its object takes more space.
+fn claim_of(op: &ClientOp, bytes: u64, clones: bool, grows: bool) -> Claim {
+    let has = |flag| op.request.flags & flag != 0;
+    if op.only_frees() && !clones {
+        Claim::Nothing
+    } else if op.is_small() && bytes <= RESERVE_WRITE_BYTES_MAX {
+        Claim::Reserve
+    } else if has(flag::FULL_FORCE) || op.only_frees() || has(flag::FULL_TRY) && !grows {
+        Claim::Failsafe
+    } else {
+        Claim::Ordinary
+    }
+}
+
+/// Whether `op` gets an error where other writes wait.
+fn is_refused(op: &ClientOp, shortage: Shortage) -> bool {
+    shortage == Shortage::NoSpace && op.request.flags & flag::FULL_TRY != 0
+        || op.origin.conn == INTERNAL
+}

@@ -1,0 +1,101 @@
+//! Requests that act on a whole PG: listings of its objects and of the findings of its last scrub.
+
+use super::write::bytes_of;
+use crate::client_op::ClientOp;
+use crate::context::{Context, Out, Status, pg_range};
+use crate::ops::info::{INFO_XATTR, ObjectInfo};
+use crate::ops::pgls;
+use crate::scrub::{Findings, tell};
+use bytes::Bytes;
+use messenger::message::Data;
+use messenger::messages::op::OpCode;
+use messenger::messages::osd_op::Outcome;
+use seastore::{Miss, Store};
+use types::{Decode, HObject};
+
+/// Replies to a listing, or returns it with the metadata that it needs first.
+pub fn run(
+    cx: &mut Context<'_>,
+    op: Box<ClientOp>,
+    findings: Option<&Findings>,
+) -> Result<(), (Box<ClientOp>, Miss)> {
+    let Some((start, end)) = pg_range(cx.view, op.pg) else {
+        cx.out.push(Out::Dropped { origin: op.origin });
+        return Ok(());
+    };
+    let pool = cx.view.map.pools.get(&op.pg.pool);
+    let has_snapshots = pool.is_some_and(|pool| pool.snap_seq > 0);
+    let lister = StoreLister { store: cx.store, start, end, has_snapshots };
+    let (mut result, mut outcomes) = (0, Vec::with_capacity(op.request.ops.len()));
+    for o in &op.request.ops {
+        if o.code == OpCode::SCRUBLS {
+            let Some(slot) = cx.pgs.get(&op.pg) else { return Ok(()) };
+
+            let told = tell::execute(o, findings, slot.pg.since(), cx.me);
+            if result >= 0 {
+                result = told.rval;
+            }
+            let output = Data::from(bytes_of(told.output));
+            outcomes.push(Outcome { result: told.rval, output });
+            continue;
+        }
+        let outcome = match pgls::execute(o, &op.nspace, &lister, &cx.settings.limits) {
+            Ok(outcome) => outcome,
+            Err(miss) => return Err((op, miss)),
+        };
+        if result >= 0 {
+            result = outcome.rval;
+        }
+        let output = Data::from(bytes_of(outcome.output));
+        outcomes.push(Outcome { result: outcome.rval, output });
+    }
+    let status = Status { result, executed: true, ..Status::default() };
+    cx.reply_with(op, status, outcomes);
+    Ok(())
+}
+
+struct StoreLister<'a> {
+    store: &'a Store,
+    start: HObject,
+    end: HObject,
+    has_snapshots: bool,
+}
+
+impl pgls::Lister for StoreLister<'_> {
+    fn scan(&self, from: &HObject, visit: &mut dyn FnMut(&HObject) -> bool) -> Result<(), Miss> {
+        const PAGE: usize = 256;
+        let mut from = from.max(&self.start).clone();
+        let mut again = false;
+        loop {
+            let found = self.store.list(&from, &self.end, PAGE)?;
+            let full = found.len() == PAGE;
+            for o in &found {
+                if (again && **o == from) || o.name.is_empty() {
+                    continue;
+                }
+                if !visit(o) {
+                    return Ok(());
+                }
+            }
+            match found.last() {
+                Some(last) if full => from = (**last).clone(),
+                _ => return Ok(()),
+            }
+            again = true;
+        }
+    }
+    fn xattr(&self, object: &HObject, stored_name: &[u8]) -> Result<Option<Bytes>, Miss> {
+        Ok(self.store.xattr(object, stored_name)?.map(Bytes::copy_from_slice))
+    }
+    fn is_whiteout(&self, object: &HObject) -> Result<bool, Miss> {
+        if !self.has_snapshots {
+            return Ok(false);
+        }
+        let info = self.store.xattr(object, INFO_XATTR)?;
+        let info = info.and_then(|bytes| ObjectInfo::from_slice(bytes).ok());
+        Ok(info.is_some_and(|info| info.is_whiteout))
+    }
+    fn end(&self) -> HObject {
+        if self.end.pool == self.start.pool { self.end.clone() } else { HObject::max() }
+    }
+}

@@ -1,0 +1,96 @@
+//! Connects executed requests and timeouts to the state machine of [`crate::watch`].
+
+use crate::client_op::{ClientOp, INTERNAL};
+use crate::context::{Action, Context, Out};
+use crate::ops::Op;
+use crate::ops::op::{OpCode, watch_op};
+use crate::ops::watch::{WatchEvent, Watcher};
+use crate::watch::{Link, Sender, Watches};
+use types::time::Now;
+use types::{EntityName, HObject, Instant, PgId, ReqId};
+
+#[derive(Debug, Default)]
+pub struct Watchers {
+    watches: Watches,
+}
+
+impl Watchers {
+    /// Numbers the notifications that `op` makes. False if there are too many of them already.
+    pub fn number_notifications(&mut self, cx: &Context<'_>, op: &mut ClientOp) -> bool {
+        let count = op.request.ops.iter().filter(|op| op.code == OpCode::NOTIFY).count() as u32;
+        if count > 0 {
+            let first = self.watches.take_numbers(count);
+            op.request.notify_id = u64::from(cx.view.map.epoch.0) << 32 | u64::from(first);
+        }
+        count == 0 || !self.watches.is_full()
+    }
+
+    /// `op` has been executed, and what it changed is durable.
+    pub fn apply(
+        &mut self,
+        cx: &mut Context<'_>,
+        op: &ClientOp,
+        version: u64,
+        events: Vec<WatchEvent>,
+    ) {
+        if events.is_empty() {
+            return;
+        }
+        let link = Link { core: op.origin.core, conn: op.origin.conn };
+        let sender = Sender { link, client: op.request.caller.name, version };
+        let object = (op.pg, op.request.object.clone());
+        let mut told = Vec::new();
+        self.watches.apply(cx.now.mono, object, sender, events, &mut told);
+        cx.out.extend(told.into_iter().map(Out::Watch));
+    }
+
+    /// A connection by which a client watched objects is gone.
+    pub fn on_closed(&mut self, now: Now, link: Link) {
+        self.watches.on_closed(now.mono, link);
+    }
+
+    /// Watchers that are silent for too long or blocklisted are gone, also from their objects.
+    pub fn expire(&mut self, cx: &mut Context<'_>) {
+        let mut told = Vec::new();
+        let map = &cx.view.map;
+        let banned = |addr: &_| map.is_blocklisted(addr);
+        let gone = self.watches.expire(cx.now.mono, banned, &mut told);
+        cx.out.extend(told.into_iter().map(Out::Watch));
+        for ((pg, object), watcher) in gone {
+            let op = self.unwatch(cx, pg, object, &watcher);
+            cx.defer(Action::Admit(op));
+        }
+    }
+
+    /// What the watcher would send if it were there.
+    fn unwatch(
+        &mut self,
+        cx: &mut Context<'_>,
+        pg: PgId,
+        object: HObject,
+        watcher: &Watcher,
+    ) -> Box<ClientOp> {
+        let tid = cx.store.take_token();
+        let mut op = ClientOp::own(pg, object, cx.now.mono);
+        debug_assert_eq!(op.origin.conn, INTERNAL);
+        op.request.ops = vec![Op::watch(watcher.cookie, watch_op::UNWATCH, 0, 0)];
+        op.request.reqid = ReqId { name: EntityName::osd(cx.me), tid, inc: cx.now.wall.sec as i32 };
+        op.request.caller = watcher.client;
+        Box::new(op)
+    }
+
+    /// When [`Self::expire`] has something to do.
+    pub fn next_deadline(&self) -> Instant {
+        self.watches.next_deadline()
+    }
+
+    /// Moves the watches of objects whose hash passes `moves` to another PG, after a split or a merge.
+    pub fn transfer(&mut self, from: PgId, to: PgId, moves: impl Fn(u32) -> bool) {
+        self.watches.split(from, to, moves);
+    }
+
+    /// Forgets the watches of a PG that has another primary now.
+    pub fn forget(&mut self, pg: PgId) {
+        self.watches.forget(pg);
+    }
+}

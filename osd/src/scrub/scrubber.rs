@@ -1,0 +1,475 @@
+//! The primary's part of a scrub: it asks every replica about a few objects at a time, and compares the replies.
+//!
+//! A shard scrubs one PG at a time, and only a clean one. No client waits for a scrub, and the scheduler paces it. A request
+//! whose replies are not all of the same version is repeated.
+
+use super::scanner::{LOOK_BYTES, LOOK_PAIRS};
+use super::{Findings, LargeOmaps, compare};
+use crate::context::{
+    Action, Context, OBJECT_BYTES, OnDurable, Out, PgSlot, Pgs, ScanRequest, Step, Work, pg_range,
+};
+use crate::pg::PgState;
+use crate::pg::scrub_record::{Kind, Record};
+use crate::scheduler::Class;
+use bytes::Bytes;
+use maps::pool::pool_flags;
+use maps::{OsdMap, map_flags};
+use messenger::messages::internal::pg_state;
+use messenger::messages::peer::{Body, Look, Place, Seen, SeenObject};
+use messenger::messages::scrub::ScrubOrder;
+use seastore::{Miss, Store};
+use std::collections::BTreeMap;
+use std::time::Duration;
+use types::enc::{Decode, Encode};
+
+use types::{Epoch, HObject, Instant, OsdId, PgId};
+
+/// Objects of one question, whose data and omap are looked at or not.
+const OBJECTS_DEEP: usize = 64;
+const OBJECTS_LIGHT: usize = 256;
+/// After this many, a question ends at an object whose metadata are not in memory. A plan begins anew when they have
+/// been fetched, and a small cache may never hold those of a whole question.
+const OBJECTS_AT_HAND: usize = 16;
+
+/// Silence after which members are asked again.
+const PATIENCE: Duration = Duration::from_secs(3);
+/// Questions without comparable answers, one after the other, after which the scrub ends. Silence counts for more.
+const TRIES_MAX: u32 = 200;
+const TRIES_OF_SILENCE: u32 = 20;
+/// After a scrub that could not be done, doubled with each one that follows.
+const PAUSE_MIN: Duration = Duration::from_secs(10);
+const PAUSE_MAX: Duration = Duration::from_secs(3600);
+/// Before a question is asked again.
+const AGAIN: Duration = Duration::from_millis(10);
+
+/// What is asked of a PG.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct Wanted {
+    kind: Kind,
+    repair: bool,
+}
+
+/// The scrub under way.
+#[derive(Debug)]
+struct Scrub {
+    pg: PgId,
+    since: Epoch,
+    wanted: Wanted,
+    /// It did not begin by itself, and has to come to its end.
+    is_ordered: bool,
+    /// Everything up to this object has been compared, but for what is behind `from`.
+    after: HObject,
+    from: Option<Place>,
+    /// Of the question under way, and where to go on after it.
+    number: u32,
+    next: Option<(HObject, Option<Place>)>,
+    answers: BTreeMap<OsdId, Seen>,
+    tries: u32,
+    go_on_at: Instant,
+    findings: Findings,
+    large_omaps: LargeOmaps,
+}
+
+/// The next question of a scrub, and where to go on when it is answered. `None`: there is nothing left.
+type Plan = Option<(Look, (HObject, Option<Place>))>;
+
+/// The place behind what one question covers of this object.
+fn behind(
+    store: &Store,
+    object: &HObject,
+    (size, pairs): (u64, usize),
+    from: &Place,
+) -> Result<Option<Place>, Miss> {
+    let offset = from.offset.saturating_add(LOOK_BYTES).min(size.max(from.offset));
+    let mut key = None;
+    if !from.no_omap && pairs > LOOK_PAIRS {
+        let mut left = LOOK_PAIRS;
+        let after = Some(&from.key[..]).filter(|key| !key.is_empty());
+        store.omap_scan(object, after, b"", &mut |found, _| {
+            left -= 1;
+            if left == 0 {
+                key = Some(Bytes::copy_from_slice(found));
+            }
+            left > 0
+        })?;
+    }
+    let no_omap = key.is_none();
+    let next = Place { key: key.unwrap_or_default(), no_omap, offset };
+    Ok((offset < size || !no_omap).then_some(next))
+}
+
+#[derive(Debug, Default)]
+pub struct Scrubber {
+    scrub: Option<Scrub>,
+    /// The number of the last request.
+    last_number: u32,
+    /// PGs that are to be scrubbed even if that is not due.
+    wanted: BTreeMap<PgId, Wanted>,
+    /// After a scrub that could not be done: when the next one may start, and how long that pause is.
+    pauses: BTreeMap<PgId, (Instant, Duration)>,
+    /// What the last scrub of each PG has found, until the interval ends.
+    findings: BTreeMap<PgId, Findings>,
+}
+
+impl Scrubber {
+    /// Sends the next request of the running scrub, if that is due.
+    pub fn poll(&mut self, cx: &mut Context<'_>) {
+        if cx.now.mono >= self.next_deadline() {
+            self.ask_members(cx);
+        }
+    }
+
+    /// Queues a deep scrub with repair.
+    pub fn request_repair(&mut self, pg: PgId) {
+        self.wanted.insert(pg, Wanted { kind: Kind::Deep, repair: true });
+    }
+
+    /// Queues a deep scrub, unless a scrub is queued already.
+    pub fn request_deep(&mut self, pg: PgId) {
+        self.wanted.entry(pg).or_insert(Wanted { kind: Kind::Deep, repair: false });
+    }
+
+    /// A replica has an unreadable block. A running scrub of the PG may still reach it.
+    pub fn on_suspect(&mut self, cx: &mut Context<'_>, pg: PgId) {
+        if self.scrub.as_ref().is_none_or(|scrub| scrub.pg != pg) {
+            cx.request_repair(pg);
+        }
+    }
+
+    /// The monitor's order.
+    pub fn order(&mut self, pgs: &Pgs, order: &ScrubOrder) {
+        let kind = if order.deep || order.repair { Kind::Deep } else { Kind::Light };
+        let is_meant = |id: &PgId| order.pgs.is_empty() || order.pgs.contains(id);
+        let led = pgs.iter().filter(|(id, slot)| slot.pg.is_primary() && is_meant(id));
+        let wanted = led.map(|(id, slot)| {
+            self.pauses.remove(id);
+            // A light one would forget what only a deep one sees.
+            let kind = if slot.record.deep_errors > 0 { Kind::Deep } else { kind };
+            (*id, Wanted { kind, repair: order.repair })
+        });
+        self.wanted.extend(wanted);
+    }
+
+    pub fn next_deadline(&self) -> Instant {
+        self.scrub.as_ref().map_or(Instant::NEVER, |scrub| scrub.go_on_at)
+    }
+
+    /// The next PG that is to be scrubbed: what was ordered comes first.
+    pub fn start_next(&mut self, cx: &mut Context<'_>) {
+        if self.scrub.is_some() {
+            return;
+        }
+        let is_ready = |slot: &PgSlot| {
+            slot.pg.state() == PgState::ActiveClean
+                && self.pauses.get(&slot.pg.id()).is_none_or(|(until, _)| cx.now.mono >= *until)
+        };
+        let ordered = self.wanted.iter().find(|(id, _)| cx.pgs.get(id).is_some_and(is_ready));
+        let ordered = ordered.map(|(id, wanted)| (*id, *wanted));
+        let due = || {
+            let map = &cx.view.map;
+            cx.pgs.iter().filter(|(_, slot)| is_ready(slot)).find_map(|(id, slot)| {
+                let policy = cx.settings.scrub.for_pool(map.pool(id.pool)?);
+                let kind = slot.record.due(*id, &policy, cx.now.wall)?;
+                let wanted = Wanted { kind, repair: false };
+                may_begin(map, *id, kind).then_some((*id, wanted))
+            })
+        };
+        let Some((pg, wanted)) = ordered.or_else(due) else { return };
+        let is_ordered = self.wanted.remove(&pg).is_some();
+        let Some(slot) = cx.pgs.get(&pg) else { return };
+        let Some((start, _)) = pg_range(cx.view, pg) else { return };
+        let since = slot.pg.since();
+        cx.report_soon(pg);
+        self.last_number = self.last_number.wrapping_add(1);
+        self.scrub = Some(Scrub {
+            pg,
+            since,
+            wanted,
+            is_ordered,
+            after: start,
+            from: None,
+            number: self.last_number,
+            next: None,
+            answers: BTreeMap::new(),
+            tries: 0,
+            go_on_at: cx.now.mono,
+            findings: Findings::default(),
+            large_omaps: LargeOmaps::default(),
+        });
+        self.ask_members(cx);
+    }
+
+    pub fn is_scrubbing(&self, pg: PgId, number: u32) -> bool {
+        self.scrub.as_ref().is_some_and(|scrub| (scrub.pg, scrub.number) == (pg, number))
+    }
+
+    /// It cannot go on, and would not if it began anew.
+    pub fn drop_scrub(&mut self, cx: &mut Context<'_>) {
+        let Some(scrub) = self.scrub.take() else { return };
+        let last = self.pauses.get(&scrub.pg).map_or(Duration::ZERO, |(_, pause)| *pause);
+        let pause = (last * 2).clamp(PAUSE_MIN, PAUSE_MAX);
+        self.pauses.insert(scrub.pg, (cx.now.mono + pause, pause));
+        if scrub.is_ordered {
+            self.wanted.entry(scrub.pg).or_insert(scrub.wanted);
+        }
+        cx.report_soon(scrub.pg);
+    }
+
+    /// The PG is not as it was when its scrub began: it begins anew when all members are there.
+    fn give_up_scrub(&mut self, cx: &mut Context<'_>) {
+        let Some(scrub) = self.scrub.take() else { return };
+        cx.report_soon(scrub.pg);
+        if cx.pgs.get(&scrub.pg).is_some_and(|slot| slot.pg.is_primary()) {
+            self.wanted.entry(scrub.pg).or_insert(scrub.wanted);
+        }
+    }
+
+    /// Asks every member, this one too, for what comes next.
+    pub fn ask_members(&mut self, cx: &mut Context<'_>) {
+        let Some(scrub) = &self.scrub else { return };
+        let (id, since) = (scrub.pg, scrub.since);
+        let Some(slot) = cx.pgs.get(&id) else { return self.give_up_scrub(cx) };
+        let is_ready = slot.pg.state() == PgState::ActiveClean && slot.pg.since() == since;
+        if !is_ready {
+            return self.give_up_scrub(cx);
+        }
+        if scrub.tries > TRIES_MAX {
+            let text = format!("pg {id} is not scrubbed: its members do not all answer");
+            cx.out.push(Out::Alarm(text));
+            return self.drop_scrub(cx);
+        }
+        let mut large = Vec::new();
+        let step = match plan(cx, scrub, &mut large) {
+            Ok(step) => step,
+            Err(miss) => {
+                let number = scrub.number;
+                if let Some(scrub) = &mut self.scrub {
+                    scrub.go_on_at = cx.now.mono + PATIENCE;
+                }
+                return cx.store.wait_task(&miss, Work::Scrub { pg: id, number }.into(), cx.out);
+            }
+        };
+        let Some((look, next)) = step else { return self.end_scrub(cx) };
+        self.last_number = self.last_number.wrapping_add(1);
+        let number = self.last_number;
+        let others: Vec<OsdId> = slot.pg.others().collect();
+        let Some(scrub) = &mut self.scrub else { return };
+        for (object, keys) in large.iter().filter(|(object, _)| scrub.large_omaps.add(object)) {
+            let text = format!("pg {id}: Large omap object found: {object} has {keys} keys");
+            cx.out.push(Out::Alarm(text));
+        }
+        let is_silent = scrub.next.is_some() && !scrub.answers.is_empty();
+        scrub.tries += if is_silent { TRIES_OF_SILENCE } else { 1 };
+        scrub.number = number;
+        scrub.next = Some(next);
+        scrub.answers.clear();
+        scrub.go_on_at = cx.now.mono + PATIENCE;
+        for osd in others {
+            cx.send(id, osd, Body::Look { number, look: look.clone() });
+        }
+        let from = cx.me;
+        let request = ScanRequest { pg: id, since, from, number, look, begun: Seen::default() };
+        cx.defer(Action::Scan(Box::new(request)));
+    }
+
+    /// A member says what it has.
+    pub fn on_seen(
+        &mut self,
+        cx: &mut Context<'_>,
+        id: PgId,
+        from: OsdId,
+        number: u32,
+        seen: Seen,
+    ) {
+        let Some(slot) = cx.pgs.get(&id) else { return };
+        let Some(scrub) = &mut self.scrub else { return };
+        if (scrub.pg, scrub.number) != (id, number) {
+            return;
+        }
+        scrub.answers.insert(from, seen);
+        if scrub.answers.len() < slot.pg.mapping().acting.len() {
+            return;
+        }
+        let answers = std::mem::take(&mut scrub.answers);
+        if let Some((osd, _)) = answers.iter().find(|(_, seen)| seen.failed) {
+            let text = format!("pg {id}: osd.{osd} cannot read which objects it has: not scrubbed");
+            cx.out.push(Out::Alarm(text));
+            return self.drop_scrub(cx);
+        }
+        let as_of = answers.values().next().map_or(0, |seen| seen.as_of);
+        if as_of == Seen::NOT_NOW || answers.values().any(|seen| seen.as_of != as_of) {
+            scrub.go_on_at = cx.now.mono + AGAIN;
+            return;
+        }
+        let objects = answers.values().map(|seen| seen.objects.len() as u64).max().unwrap_or(0);
+        let reads = scrub.wanted.kind == Kind::Deep && objects > 0;
+        let bytes = if reads { LOOK_BYTES } else { (objects * OBJECT_BYTES).min(LOOK_BYTES) };
+        for (object, finding) in differences(answers) {
+            let text = format!("pg {id}: copies of {object} are not the same: {finding}");
+            cx.out.push(Out::Alarm(text));
+            scrub.findings.add(object, finding);
+        }
+        if let Some((after, from)) = scrub.next.take() {
+            (scrub.after, scrub.from) = (after, from);
+        }
+        scrub.tries = 0;
+        scrub.go_on_at = Instant::NEVER;
+        cx.schedule(Class::Scrub, bytes, Step::Scrub(id, number));
+    }
+
+    /// Goes on by the timer: a question that is answered at once would ask the next one from within.
+    pub fn on_step(&mut self, now: Instant, pg: PgId, number: u32) {
+        if self.is_scrubbing(pg, number)
+            && let Some(scrub) = &mut self.scrub
+        {
+            scrub.go_on_at = now;
+        }
+    }
+
+    /// Everything has been compared.
+    fn end_scrub(&mut self, cx: &mut Context<'_>) {
+        let Some(scrub) = self.scrub.take() else { return };
+        let Some(slot) = cx.pgs.get_mut(&scrub.pg) else { return };
+        self.pauses.remove(&scrub.pg);
+        let (all, deep) = scrub.findings.errors();
+        let now = (slot.pg.log().head(), cx.now.wall);
+        let mut record = slot.record;
+        record.light = now;
+        record.light_errors = all - deep;
+        if scrub.wanted.kind == Kind::Deep {
+            record.deep = now;
+            record.deep_errors = deep;
+            record.large_omaps = scrub.large_omaps.count();
+        }
+        self.findings.insert(scrub.pg, scrub.findings);
+        let others: Vec<OsdId> = slot.pg.others().collect();
+        let id = scrub.pg;
+        let bytes = Bytes::from(record.to_vec());
+        for osd in others {
+            cx.send(id, osd, Body::Scrubbed { record: bytes.clone() });
+        }
+        store_record(cx, id, record);
+        cx.report_soon(id);
+        let may_repair =
+            scrub.wanted.kind == Kind::Deep && all <= cx.settings.scrub.errors_repaired;
+        if all > 0 && (scrub.wanted.repair || may_repair) {
+            cx.defer(Action::RepairFindings { pg: id, is_ordered: scrub.wanted.repair });
+        }
+    }
+
+    /// The primary has finished a scrub, and sends its record to this replica.
+    pub fn on_scrubbed(cx: &mut Context<'_>, id: PgId, record: &[u8]) {
+        if let Ok(record) = Record::from_slice(record) {
+            store_record(cx, id, record);
+        }
+    }
+
+    pub fn findings(&self, pg: PgId) -> Option<&Findings> {
+        self.findings.get(&pg)
+    }
+
+    /// The bits of the PG's state that a running scrub sets.
+    pub fn state(&self, pg: PgId) -> u64 {
+        match self.scrub.as_ref().filter(|scrub| scrub.pg == pg).map(|scrub| scrub.wanted.kind) {
+            Some(Kind::Deep) => pg_state::SCRUBBING | pg_state::DEEP_SCRUB,
+            Some(Kind::Light) => pg_state::SCRUBBING,
+            None => 0,
+        }
+    }
+
+    /// Whether the running scrub repairs, or `None` if none runs.
+    #[cfg(test)]
+    pub fn repairs(&self) -> Option<bool> {
+        self.scrub.as_ref().map(|scrub| scrub.wanted.repair)
+    }
+
+    pub fn end_interval(&mut self, pg: PgId) {
+        self.findings.remove(&pg);
+    }
+
+    /// Forgets a PG that this OSD has removed.
+    pub fn forget(&mut self, pg: PgId) {
+        self.pauses.remove(&pg);
+    }
+}
+
+fn store_record(cx: &mut Context<'_>, id: PgId, record: Record) {
+    if let Some(slot) = cx.pgs.get_mut(&id) {
+        cx.store.submit(vec![slot.set_record(record)].into(), OnDurable::Nothing);
+    }
+}
+
+/// What the scrub asks next. `large` gets the objects with too many omap keys, and their counts.
+fn plan(cx: &Context<'_>, scrub: &Scrub, large: &mut Vec<(HObject, usize)>) -> Result<Plan, Miss> {
+    let deep = scrub.wanted.kind == Kind::Deep;
+    let Some((_, end)) = pg_range(cx.view, scrub.pg) else { return Ok(None) };
+    if let Some(from) = &scrub.from {
+        let object = scrub.after.clone();
+        let stat = cx.store.stat(&object)?;
+        let extent = stat.map_or((0, 0), |stat| (stat.size, stat.omap_count));
+        let next = behind(cx.store, &object, extent, from)?;
+        let look = Look { after: object.clone(), upto: object.clone(), deep, from: from.clone() };
+        return Ok(Some((look, (object, next))));
+    }
+    if scrub.after >= end {
+        return Ok(None);
+    }
+    let most = if deep { OBJECTS_DEEP } else { OBJECTS_LIGHT };
+    let found = cx.store.list(&scrub.after, &end, most + 1)?;
+    let (mut upto, mut rest) = (None, None);
+    let (mut bytes, mut pairs) = (0, 0);
+    let is_new = |o: &&seastore::ObjectName| ***o > scrub.after && !o.name.is_empty();
+    for (index, object) in found.iter().filter(is_new).enumerate() {
+        if deep {
+            let stat = match cx.store.stat(object) {
+                Err(_) if index >= OBJECTS_AT_HAND => break,
+                stat => stat?,
+            };
+            let extent = stat.map_or((0, 0), |stat| (stat.size, stat.omap_count));
+            if extent.1 as u64 > cx.settings.scrub.large_omap_keys {
+                large.push(((**object).clone(), extent.1));
+            }
+            bytes += extent.0;
+            pairs += extent.1;
+            let fits = bytes <= LOOK_BYTES && pairs <= LOOK_PAIRS;
+            if !fits && upto.is_some() {
+                break;
+            }
+            upto = Some((**object).clone());
+            if !fits {
+                rest = behind(cx.store, object, extent, &Place::default())?;
+                break;
+            }
+        } else {
+            upto = Some((**object).clone());
+        }
+    }
+    // The last question goes to the end of the PG: another member may have more there.
+    let is_last = found.len() <= most && upto.as_ref() == found.last().map(|last| &**last);
+    let upto = if is_last && rest.is_none() || upto.is_none() { end } else { upto.unwrap_or(end) };
+    let look =
+        Look { after: scrub.after.clone(), upto: upto.clone(), deep, from: Place::default() };
+    Ok(Some((look, (upto, rest))))
+}
+
+/// What members say of each object, where it is not the same.
+fn differences(answers: BTreeMap<OsdId, Seen>) -> impl Iterator<Item = (HObject, super::Finding)> {
+    let osds: Vec<OsdId> = answers.keys().copied().collect();
+    let mut objects: BTreeMap<HObject, BTreeMap<OsdId, Option<SeenObject>>> = BTreeMap::new();
+    for (osd, seen) in answers {
+        for object in seen.objects {
+            let none = || osds.iter().map(|osd| (*osd, None)).collect();
+            let copies = objects.entry(object.object.clone()).or_insert_with(none);
+            copies.insert(osd, Some(object));
+        }
+    }
+    objects.into_iter().filter_map(|(object, copies)| Some((object, compare(&copies)?)))
+}
+
+/// Whether flags of the cluster and of the pool let such a scrub begin by itself.
+fn may_begin(map: &OsdMap, id: PgId, kind: Kind) -> bool {
+    let pool = map.pools.get(&id.pool).map_or(0, |pool| pool.flags);
+    let no_scrub = map.has_flag(map_flags::NOSCRUB) || pool & pool_flags::NOSCRUB != 0;
+    let no_deep = map.has_flag(map_flags::NODEEP_SCRUB) || pool & pool_flags::NODEEP_SCRUB != 0;
+    if kind == Kind::Deep { !no_deep } else { !no_scrub }
+}

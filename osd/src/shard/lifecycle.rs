@@ -1,0 +1,165 @@
+//! The order in which a shard creates, splits, merges and rebuilds its PGs. Each step is settled before the next one,
+//! because it may change which PGs exist.
+
+use super::dispatch::Parts;
+use super::loader::Late;
+use super::reshape::{self, target_of};
+use crate::context::{Action, Context, drop_all};
+use crate::pg::{Input as PgInput, MapView};
+use crate::recovery::Rebuild;
+use maps::fullness::FullRatios;
+use std::collections::{BTreeMap, BTreeSet};
+use types::{PgId, PoolId};
+
+impl Parts {
+    /// Applies a new map to the existing PGs, and creates those of `mine` that do not exist.
+    pub fn on_map(&mut self, cx: &mut Context<'_>, gap: bool, new_pools: &[PoolId], mine: &[PgId]) {
+        cx.store.ratios = FullRatios::of(&cx.view.map);
+        if !cx.view.booted {
+            // A primary abandons what it receives from an OSD that is down, even within an interval.
+            self.pushes.cancel_where(|_| true);
+        }
+        self.merge_all(cx);
+        for id in cx.pgs.keys().copied().collect::<Vec<_>>() {
+            self.advance(cx, id, gap);
+        }
+        // The clients' maps may have shown another primary meanwhile, so they resend.
+        drop_all(self.loader.take_ops(), cx.out);
+        for id in mine.iter().copied().filter(|id| self.is_absent(cx, *id)).collect::<Vec<_>>() {
+            reshape::create_pg(cx, id, new_pools.contains(&id.pool));
+            self.settle(cx);
+        }
+        self.requests.copies.resend(cx);
+        self.requests.watchers.expire(cx);
+        self.settle(cx);
+        cx.report_space(false);
+    }
+
+    /// Brings a PG that was loaded late to the current map, together with those that waited for it.
+    pub fn catch_up(&mut self, cx: &mut Context<'_>, Late { pg, mut waiting }: Late) {
+        let mut late = BTreeSet::from([pg]);
+        for slot in self.loader.take_set_aside(&mut waiting) {
+            late.insert(slot.pg.id());
+            cx.pgs.insert(slot.pg.id(), slot);
+        }
+        late.extend(self.merge_all(cx));
+        for id in late {
+            self.advance(cx, id, true);
+            self.resume_wipe(cx, id);
+            let target = target_of(cx.view, id);
+            if self.is_absent(cx, target) {
+                reshape::create_if_served(cx, target);
+                self.settle(cx);
+            }
+            self.create_children_of(cx, id);
+        }
+        waiting.into_iter().for_each(|op| cx.defer(Action::Admit(op)));
+        self.settle(cx);
+    }
+
+    /// Whether the store has nothing of the PG, loaded or not.
+    fn is_absent(&self, cx: &Context<'_>, id: PgId) -> bool {
+        !cx.pgs.contains_key(&id) && self.loader.holder_of(cx, id).is_none()
+    }
+
+    /// Gives the map to a PG, and to the PGs that it is split into.
+    fn advance(&mut self, cx: &mut Context<'_>, id: PgId, gap: bool) {
+        let children = reshape::split(cx, &mut self.requests.watchers, id);
+        self.input(cx, id, PgInput::Map { gap });
+        for child in children {
+            self.input(cx, child, PgInput::Map { gap });
+            self.resume_wipe(cx, child);
+        }
+    }
+
+    fn resume_wipe(&mut self, cx: &mut Context<'_>, id: PgId) {
+        let Some(slot) = cx.pgs.get(&id) else { return };
+        let mut fx = Vec::new();
+        slot.pg.go_on(&mut fx);
+        cx.perform(id, &mut fx);
+        self.settle(cx);
+    }
+
+    /// Makes PGs that are to be here and had to wait for `parent`: it may have had their objects.
+    fn create_children_of(&mut self, cx: &mut Context<'_>, parent: PgId) {
+        let all = cx.view.map.pgs_of_pool(parent.pool);
+        let waited = |pg: &PgId| {
+            let is_later = pg.seed > parent.seed && !cx.pgs.contains_key(pg);
+            let is_ours = || cx.view.mapping(*pg).is_some_and(|mapping| mapping.names(cx.me));
+            is_later && reshape::is_home_of(cx, *pg) && is_ours()
+        };
+        let waited: Vec<PgId> = all.filter(waited).collect();
+        for pg in waited {
+            if self.loader.holder_of(cx, pg).is_none() {
+                reshape::create_pg(cx, pg, false);
+                self.settle(cx);
+            }
+        }
+    }
+
+    /// Merges what this map has merged, before any PG hears of it. Returns the targets.
+    fn merge_all(&mut self, cx: &mut Context<'_>) -> Vec<PgId> {
+        let view = cx.view;
+        let mut groups: BTreeMap<PgId, Vec<PgId>> = BTreeMap::new();
+        for (id, slot) in cx.pgs.iter() {
+            let pool = view.map.pools.get(&id.pool);
+            if pool.is_some_and(|pool| slot.pg.has_to_merge(view.map.epoch, pool.pg_num)) {
+                groups.entry(target_of(view, *id)).or_default().push(*id);
+            }
+        }
+        for (target, copies) in &groups {
+            copies.iter().for_each(|id| self.end_interval(cx, *id));
+            if self.loader.unloaded().any(|id| target_of(view, id) == *target) {
+                for slot in copies.iter().filter_map(|id| cx.pgs.remove(id)) {
+                    self.loader.set_aside(slot);
+                }
+            } else {
+                let sources = copies.iter().filter(|id| *id != target);
+                let sources = sources.filter_map(|id| cx.pgs.remove(id)).collect();
+                reshape::merge(cx, &mut self.requests.watchers, *target, sources);
+            }
+        }
+        groups.into_keys().collect()
+    }
+
+    /// Advances the repair of lost pages, and gives up the damaged copies when no PG needs them any more.
+    pub fn rebuild_tick(&mut self, cx: &mut Context<'_>) {
+        let has_lost_pages = !cx.store.lost.is_empty();
+        if has_lost_pages {
+            self.rebuild.on_tick(cx);
+        }
+        self.requests.release_failed_reads(cx);
+        self.settle(cx);
+        if !has_lost_pages {
+            return;
+        }
+        self.step_rebuild(cx);
+        let is_unloaded = |id: &PgId| self.loader.unloaded().any(|unloaded| unloaded == *id);
+        if self.loader.is_mounted() && self.rebuild.may_give_up(cx, is_unloaded) {
+            Rebuild::to_give_up(cx).into_iter().for_each(|id| self.end_interval(cx, id));
+            self.rebuild.give_up(cx);
+        }
+    }
+
+    /// When the store has dropped the lost pages, starts the PGs that depended on them again as backfill targets.
+    pub fn step_rebuild(&mut self, cx: &mut Context<'_>) {
+        if !self.rebuild.step(cx) {
+            return;
+        }
+        for (id, keeps_objects) in self.rebuild.finish(cx) {
+            if cx.pgs.contains_key(&id) {
+                continue;
+            }
+            reshape::create_pg(cx, id, false);
+            self.settle(cx);
+            let mut fx = Vec::new();
+            if let Some(slot) = cx.pgs.get_mut(&id) {
+                slot.pg.become_incomplete(keeps_objects, &mut fx);
+                // A deep scrub clears the error, in case this OSD becomes the primary again.
+                self.scrubber.request_repair(id);
+            }
+            cx.perform(id, &mut fx);
+            self.create_children_of(cx, id);
+        }
+    }
+}

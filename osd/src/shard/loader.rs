@@ -1,0 +1,234 @@
+//! Loads what the store has: the OSD's last map, and its PGs. A PG that cannot be read now is loaded later.
+
+use super::bench::bench_object;
+use super::reshape::target_of;
+use crate::client_op::{ClientOp, Origin};
+use crate::context::{Context, Loading, OnDurable, Out, PgSlot, Shared, Task, Work};
+use crate::pg::scrub_record::{RECORD_KEY, Record};
+use crate::pg::{self, MapView, Pg, meta_object};
+use bytes::Bytes;
+use seastore::{Miss, MountReport, TxnOp};
+use std::collections::{BTreeMap, VecDeque};
+use std::rc::Rc;
+use types::enc::Decode;
+use types::time::Now;
+use types::{DecodeError, PgId};
+
+/// What the store has of a PG.
+enum Loaded {
+    /// With what it remembers of its scrubs.
+    Whole(Box<Pg>, Option<Bytes>),
+    Damaged(DecodeError),
+    Nothing,
+}
+
+/// A PG that was loaded, or found absent, after maps had been applied, and the requests that waited for it.
+pub struct Late {
+    pub pg: PgId,
+    pub waiting: VecDeque<Box<ClientOp>>,
+}
+
+#[derive(Debug, Default)]
+pub struct Loader {
+    mounted: bool,
+    /// The store's mount report, and how many things are still to be loaded.
+    loading: Option<(MountReport, usize)>,
+    /// PGs that the store has and that are not loaded, with the requests for each. No other OSD hears of them.
+    unloaded: BTreeMap<PgId, VecDeque<Box<ClientOp>>>,
+    /// PGs that count as not loaded, because one that they are to be merged with is not.
+    unmerged: Vec<PgSlot>,
+    stored_map: Option<Bytes>,
+}
+
+impl Loader {
+    /// Loads the stored map and every PG of the mounted store; [`Out::Mounted`] follows.
+    pub fn start(
+        &mut self,
+        shared: &mut Shared,
+        now: Now,
+        report: MountReport,
+        out: &mut Vec<Out>,
+    ) {
+        self.unloaded = shared.store.collections().map(|(pg, _)| (pg, VecDeque::new())).collect();
+        self.loading = Some((report, self.unloaded.len() + 1));
+        self.load_map(shared, out);
+        let all: Vec<PgId> = self.unloaded.keys().copied().collect();
+        for pg in all {
+            let loading = Loading { pg, entries: Vec::new(), last: None };
+            self.load_pg(shared, now, loading, false, out);
+        }
+    }
+
+    /// One thing less to load before this shard counts as mounted.
+    pub fn on_loaded(&mut self, out: &mut Vec<Out>) {
+        let Some((report, left)) = &mut self.loading else { return };
+        *left -= 1;
+        if *left == 0 {
+            out.push(Out::Mounted(*report));
+            self.loading = None;
+            self.mounted = true;
+        }
+    }
+
+    pub fn load_map(&mut self, shared: &mut Shared, out: &mut Vec<Out>) {
+        match shared.store.exists(&bench_object()) {
+            Ok(true) => shared.store.submit(
+                vec![TxnOp::Remove { o: Rc::new(bench_object()) }].into(),
+                OnDurable::Nothing,
+            ),
+            Ok(false) => {}
+            Err(miss) => return shared.store.wait_task(&miss, Work::LoadMap.into(), out),
+        }
+        // The first shard of all keeps what belongs to the OSD.
+        if shared.store.index == 0 {
+            match shared.store.omap_get(&crate::boot::osd_object(), crate::boot::MAP_KEY) {
+                Ok(map) => self.stored_map = map.map(Bytes::copy_from_slice),
+                Err(miss) => return shared.store.wait_task(&miss, Work::LoadMap.into(), out),
+            }
+        }
+        self.on_loaded(out);
+    }
+
+    /// The map that was stored last, once; empty if it cannot be read.
+    pub fn take_stored_map(&mut self) -> Option<Bytes> {
+        self.stored_map.take()
+    }
+
+    /// Continues to load a PG. Returns it if it was loaded, or found absent, after the shard had begun to serve.
+    pub fn load_pg(
+        &mut self,
+        shared: &mut Shared,
+        now: Now,
+        mut loading: Loading,
+        is_logged: bool,
+        out: &mut Vec<Out>,
+    ) -> Option<Late> {
+        let id = loading.pg;
+        match try_load(shared, &mut loading) {
+            Err(miss) => {
+                shared.store.wait_task(&miss, Task { work: Work::LoadPg(loading), is_logged }, out);
+                return None;
+            }
+            Ok(Loaded::Whole(pg, record)) => {
+                let mut slot = PgSlot::new(*pg, now.wall);
+                match record.and_then(|record| Record::from_slice(&record).ok()) {
+                    Some(record) => slot.record = record,
+                    // A PG that was never scrubbed becomes due from now on.
+                    None => shared.store.submit(
+                        vec![slot.set_record(Record::new(now.wall))].into(),
+                        OnDurable::Nothing,
+                    ),
+                }
+                shared.pgs.insert(id, slot);
+            }
+            Ok(Loaded::Damaged(e)) => {
+                out.push(Out::Alarm(format!("pg {id}: its log cannot be read: {e}")))
+            }
+            Ok(Loaded::Nothing) => {}
+        }
+        self.finish(id, out)
+    }
+
+    /// The PG is loaded, or this copy counts as absent.
+    pub fn finish(&mut self, pg: PgId, out: &mut Vec<Out>) -> Option<Late> {
+        let is_late = self.mounted;
+        let waiting = self.unloaded.remove(&pg).unwrap_or_default();
+        self.on_loaded(out);
+        is_late.then_some(Late { pg, waiting })
+    }
+
+    pub fn on_map_unreadable(&mut self, out: &mut Vec<Out>) {
+        self.stored_map = Some(Bytes::new());
+        self.on_loaded(out);
+    }
+
+    /// Whether everything that was stored is loaded, as far as it can be read.
+    pub fn is_mounted(&self) -> bool {
+        self.mounted
+    }
+
+    #[cfg(test)]
+    pub fn is_loading(&self) -> bool {
+        self.loading.is_some()
+    }
+
+    pub fn unloaded(&self) -> impl Iterator<Item = PgId> {
+        self.unloaded.keys().copied()
+    }
+
+    /// The PG that has this one's objects in the store and is not loaded: what it knows of them is not known yet.
+    pub fn holder_of(&self, cx: &Context<'_>, id: PgId) -> Option<PgId> {
+        if self.unloaded.is_empty() || self.unloaded.contains_key(&id) {
+            return self.unloaded.contains_key(&id).then_some(id);
+        }
+        let holds = |(pg, bits): &(PgId, u8)| {
+            let mask = (1u64 << bits) as u32 - 1;
+            let is_parent = pg.pool == id.pool && pg.seed & mask == id.seed & mask;
+            (is_parent || target_of(cx.view, *pg) == id) && self.unloaded.contains_key(pg)
+        };
+        cx.store.collections().find(holds).map(|(pg, _)| pg)
+    }
+
+    /// Keeps `op` while its PG is ours and cannot be loaded: its client's map shows no reason to send
+    /// it again when the PG is there.
+    pub fn await_load(&mut self, cx: &mut Context<'_>, op: Box<ClientOp>) {
+        let ours = cx.view.mapping(op.pg).is_some_and(|m| m.primary == Some(cx.me));
+        let holder = self.holder_of(cx, op.pg);
+        match holder.and_then(|holder| self.unloaded.get_mut(&holder)) {
+            Some(waiting) if ours => waiting.push_back(op),
+            _ => cx.redirect(op),
+        }
+    }
+
+    pub fn ops(&self) -> impl Iterator<Item = &ClientOp> {
+        self.unloaded.values().flatten().map(|op| &**op)
+    }
+
+    /// Removes all waiting requests, and returns their origins.
+    pub fn take_ops(&mut self) -> Vec<Origin> {
+        self.unloaded.values_mut().flat_map(std::mem::take).map(|op| op.origin).collect()
+    }
+
+    /// Treats a loaded PG as not loaded, until the PG that it is to be merged with is.
+    pub fn set_aside(&mut self, slot: PgSlot) {
+        self.unloaded.insert(slot.pg.id(), VecDeque::new());
+        self.unmerged.push(slot);
+    }
+
+    /// Returns the PGs that were set aside, and adds their requests to `waiting`.
+    pub fn take_set_aside(&mut self, waiting: &mut VecDeque<Box<ClientOp>>) -> Vec<PgSlot> {
+        let slots = std::mem::take(&mut self.unmerged);
+        waiting
+            .extend(slots.iter().filter_map(|slot| self.unloaded.remove(&slot.pg.id())).flatten());
+        slots
+    }
+}
+
+/// What was read before a miss is kept in `loading`.
+fn try_load(shared: &Shared, loading: &mut Loading) -> Result<Loaded, Miss> {
+    let meta = meta_object(loading.pg);
+    let after = loading.last.clone();
+    let Loading { entries, last, .. } = loading;
+    shared.store.omap_scan(&meta, after.as_deref(), b"l", &mut |key, value| {
+        entries.push(Bytes::copy_from_slice(value));
+        *last = Some(Bytes::copy_from_slice(key));
+        true
+    })?;
+    let Some(info) = shared.store.omap_get(&meta, pg::INFO_KEY)? else {
+        return Ok(Loaded::Nothing);
+    };
+    let mut dirty = Vec::new();
+    let copy = Bytes::copy_from_slice;
+    shared.store.omap_scan(&meta, None, pg::DIRTY_PREFIX, &mut |key, value| {
+        dirty.push((copy(key), copy(value)));
+        true
+    })?;
+    let mut pg =
+        match Pg::load(loading.pg, shared.me, info, dirty.into_iter(), entries.iter().cloned()) {
+            Ok(pg) => Box::new(pg),
+            Err(e) => return Ok(Loaded::Damaged(e)),
+        };
+    pg.check_spares(|spare| shared.store.exists(spare))?;
+    pg.set_kept(shared.store.omap_get(&meta, pg::KEPT_KEY)?.is_some());
+    Ok(Loaded::Whole(pg, shared.store.omap_get(&meta, RECORD_KEY)?.map(copy)))
+}

@@ -1,0 +1,483 @@
+//! One store shard and the PGs on it. [`Shard`] takes the inputs of its core and passes each to a part; the parts own the
+//! state and make the decisions. Start with [`Shard::on_client_op`], and with [`crate::context`] for how parts interact.
+
+mod bench;
+mod dispatch;
+mod lifecycle;
+mod loader;
+mod report;
+mod reshape;
+#[cfg(test)]
+mod tests;
+
+use crate::client_op::ClientOp;
+use crate::context::{Action, Context, OnDurable, Out, ReadTarget, Shared, Step, Task, Work};
+use crate::map::View;
+use crate::pg::{self, Input as PgInput, Pg, PgState, meta_object};
+use crate::watch::Link;
+use bench::Bench;
+use bytes::Bytes;
+use dispatch::Parts;
+use messenger::messages::OsdOpReply;
+use messenger::messages::force::ForceOrder;
+use messenger::messages::internal::pg_state;
+use messenger::messages::peer::PeerMessage;
+use messenger::messages::scrub::ScrubOrder;
+use seastore::{IoCompletion, ReadError, Store, StoreConfig, StoreError, StoreEvent, Transaction};
+use std::time::Duration;
+use types::time::Now;
+use types::{Instant, OsdId, PgId, PoolId};
+
+/// How often a stray copy reports to its primary. It may have been down when the primary ordered its removal.
+const STRAYS_EVERY: Duration = Duration::from_secs(5);
+
+pub struct Shard {
+    pub(crate) shared: Shared,
+    parts: Parts,
+    /// When stray copies report next.
+    strays_at: Instant,
+    /// A buffer that is reused.
+    events: Vec<StoreEvent>,
+}
+
+impl Shard {
+    pub fn new(me: OsdId, config: StoreConfig) -> Self {
+        Self {
+            shared: Shared::new(me, config),
+            parts: Parts::default(),
+            strays_at: Instant::ZERO,
+            events: Vec::new(),
+        }
+    }
+
+    /// Calls `f`, and then runs the actions that it has deferred.
+    fn with<R>(
+        &mut self,
+        now: Now,
+        view: &View,
+        out: &mut Vec<Out>,
+        f: impl FnOnce(&mut Parts, &mut Context<'_>) -> R,
+    ) -> R {
+        let cx = &mut self.shared.context(now, view, out);
+        let result = f(&mut self.parts, cx);
+        self.parts.settle(cx);
+        result
+    }
+
+    pub fn index(&self) -> u16 {
+        self.shared.store.index
+    }
+
+    pub fn store(&self) -> &Store {
+        &self.shared.store
+    }
+
+    pub(crate) fn store_mut(&mut self) -> &mut Store {
+        self.shared.store.inner_mut()
+    }
+
+    pub fn mount(&mut self, out: &mut Vec<Out>) {
+        self.shared.store.mount(out);
+    }
+
+    /// Whether everything that was stored is loaded, as far as it can be read.
+    pub fn is_mounted(&self) -> bool {
+        self.parts.loader.is_mounted()
+    }
+
+    /// Takes the map that was stored last. It is empty if it cannot be read.
+    pub fn take_stored_map(&mut self) -> Option<Bytes> {
+        self.parts.loader.take_stored_map()
+    }
+
+    /// Whether everything that was submitted is durable.
+    pub fn is_quiet(&self) -> bool {
+        self.shared.store.is_quiet()
+    }
+
+    /// Submits a transaction of the core itself, such as the stored map.
+    pub fn submit_raw(&mut self, txn: Transaction) {
+        self.shared.store.submit(txn, OnDurable::Nothing);
+    }
+
+    pub fn on_client_op(&mut self, now: Now, view: &View, op: Box<ClientOp>, out: &mut Vec<Out>) {
+        self.shared.recorder.now = now;
+        self.with(now, view, out, |parts, cx| parts.requests.admit(cx, op));
+    }
+
+    /// Takes a message from another OSD, whose epoch is not newer than this one's.
+    pub fn on_peer(
+        &mut self,
+        now: Now,
+        view: &View,
+        from: OsdId,
+        message: PeerMessage,
+        out: &mut Vec<Out>,
+    ) {
+        self.shared.recorder.now = now;
+        self.with(now, view, out, |parts, cx| parts.on_peer(cx, from, message));
+    }
+
+    /// The session with `osd` was lost, and messages in either direction may have been too.
+    pub fn on_peer_reset(&mut self, now: Now, view: &View, osd: OsdId, out: &mut Vec<Out>) {
+        self.with(now, view, out, |parts, cx| {
+            for id in pgs_where(cx, |pg| pg.is_primary() && pg.mapping().names(osd)) {
+                parts.input(cx, id, PgInput::PeerReset(osd));
+            }
+            cx.ack_again(osd);
+        });
+    }
+
+    /// Takes a new map. `gap`: epochs before it were never seen. `mine`: the PGs that it places on this shard.
+    pub fn on_map(
+        &mut self,
+        now: Now,
+        view: &View,
+        gap: bool,
+        new_pools: &[PoolId],
+        mine: &[PgId],
+        out: &mut Vec<Out>,
+    ) {
+        self.with(now, view, out, |parts, cx| parts.on_map(cx, gap, new_pools, mine));
+    }
+
+    /// The lease has been extended.
+    pub fn on_lease(&mut self, now: Now, view: &View, out: &mut Vec<Out>) {
+        self.with(now, view, out, |parts, cx| parts.requests.on_lease(cx));
+    }
+
+    /// The scheduler allows a step of background work.
+    pub fn on_step(&mut self, now: Now, view: &View, step: Step, out: &mut Vec<Out>) {
+        self.shared.recorder.now = now;
+        self.with(now, view, out, |_, cx| cx.defer(Action::Step(step)));
+    }
+
+    /// Takes the reply to an [`Out::Fetch`].
+    pub fn on_fetched(
+        &mut self,
+        now: Now,
+        view: &View,
+        request: u64,
+        reply: OsdOpReply,
+        out: &mut Vec<Out>,
+    ) {
+        self.with(now, view, out, |parts, cx| parts.requests.copies.on_fetched(cx, request, reply));
+    }
+
+    /// An [`Out::Fetch`] cannot be sent.
+    pub fn on_fetch_refused(
+        &mut self,
+        now: Now,
+        view: &View,
+        request: u64,
+        errno: i32,
+        out: &mut Vec<Out>,
+    ) {
+        self.with(now, view, out, |parts, cx| {
+            parts.requests.copies.on_fetch_refused(cx, request, errno)
+        });
+    }
+
+    /// A connection through which a client watched objects has closed.
+    pub fn on_watcher_closed(&mut self, now: Now, link: Link) {
+        self.parts.requests.watchers.on_closed(now, link);
+    }
+
+    /// The operator gives up the unfound objects of a PG.
+    pub fn on_verdict(
+        &mut self,
+        now: Now,
+        view: &View,
+        id: PgId,
+        verdict: pg::Verdict,
+        out: &mut Vec<Out>,
+    ) {
+        self.with(now, view, out, |_, cx| cx.input(id, PgInput::Verdict(verdict)));
+    }
+
+    /// Queues the scrubs that the monitor has ordered.
+    pub fn order_scrubs(&mut self, order: &ScrubOrder) {
+        self.parts.scrubber.order(&self.shared.pgs, order);
+    }
+
+    /// Moves the recovery of some PGs to the front of the queue until they are clean, or cancels that.
+    pub fn order_first(&mut self, now: Now, view: &View, order: &ForceOrder, out: &mut Vec<Out>) {
+        let bit =
+            if order.backfill { pg_state::FORCED_BACKFILL } else { pg_state::FORCED_RECOVERY };
+        for pg in &order.pgs {
+            let Some(slot) = self.shared.pgs.get_mut(pg).filter(|slot| slot.pg.is_primary()) else {
+                continue;
+            };
+            let is_forced = !order.cancel && slot.pg.state() != PgState::ActiveClean;
+            slot.forced = if is_forced { slot.forced | bit } else { slot.forced & !bit };
+            slot.changed = true;
+            out.push(Out::StateChanged);
+        }
+        self.with(now, view, out, |parts, cx| parts.pushes.start_queued(cx));
+    }
+
+    pub fn has_room_for_bench(&self, span_bytes: u64) -> bool {
+        self.shared.store.space().fits(span_bytes)
+    }
+
+    /// Starts to write `blocks` blocks of `block_bytes`.
+    pub fn start_bench(&mut self, now: Instant, blocks: u64, block_bytes: usize, span_bytes: u64) {
+        self.parts.bench = Some(Bench::new(now, blocks, block_bytes, span_bytes));
+    }
+
+    /// Returns how long the benchmark took, once, when it is done.
+    pub fn take_benched(&mut self, now: Instant) -> Option<Duration> {
+        Some(self.parts.bench.take_if(|bench| bench.is_done())?.finish(now, &mut self.shared.store))
+    }
+
+    pub fn on_tick(&mut self, now: Now, view: &View, out: &mut Vec<Out>) {
+        self.shared.recorder.now = now;
+        let strays = now.mono >= self.strays_at;
+        if strays {
+            self.strays_at = now.mono + STRAYS_EVERY;
+        }
+        self.with(now, view, out, |parts, cx| {
+            parts.pushes.start_queued(cx);
+            parts.receiver.grant_reservations(cx);
+            let is_busy = |pg: &Pg| {
+                !pg.is_settled() || pg.is_sweeping() || pg.has_news() || strays && pg.is_stray()
+            };
+            for id in pgs_where(cx, is_busy) {
+                if let Some(slot) = cx.pgs.get_mut(&id) {
+                    let is_queued = parts.pushes.is_waiting(id);
+                    slot.changed |= std::mem::replace(&mut slot.is_queued, is_queued) != is_queued;
+                }
+                parts.input(cx, id, PgInput::Tick);
+            }
+        });
+        if self.is_mounted() {
+            for task in self.shared.store.take_retries() {
+                if let Some(task) = self.resume_load(now, Some(view), task, &Ok(()), out) {
+                    self.with(now, view, out, |parts, cx| parts.resume(cx, task));
+                }
+            }
+        }
+        self.on_lease(now, view, out);
+        self.with(now, view, out, |parts, cx| parts.requests.on_tick(cx));
+        self.with(now, view, out, |parts, cx| parts.pulls.on_tick(cx, &parts.repairs));
+        self.with(now, view, out, |parts, cx| parts.repairs.on_tick(cx));
+        self.with(now, view, out, |parts, cx| parts.scanner.report_suspects(cx));
+        self.with(now, view, out, |parts, cx| parts.rebuild_tick(cx));
+        self.with(now, view, out, |parts, cx| parts.trimmer.poll(cx));
+        self.on_scrub_time(now, view, out);
+        if self.is_mounted() {
+            self.with(now, view, out, |_, cx| cx.report_space(true));
+        }
+    }
+
+    /// When [`Self::on_wake`] has something to do.
+    pub fn wake_at(&self) -> Instant {
+        let Parts { scrubber, requests, trimmer, .. } = &self.parts;
+        scrubber.next_deadline().min(requests.watchers.next_deadline()).min(trimmer.next_deadline())
+    }
+
+    pub fn on_wake(&mut self, now: Now, view: &View, out: &mut Vec<Out>) {
+        if now.mono >= self.parts.requests.watchers.next_deadline() {
+            self.with(now, view, out, |parts, cx| parts.requests.watchers.expire(cx));
+        }
+        if now.mono >= self.parts.trimmer.next_deadline() {
+            self.with(now, view, out, |parts, cx| parts.trimmer.poll(cx));
+        }
+        self.on_scrub_time(now, view, out);
+    }
+
+    /// Continues the running scrub, or starts the next one.
+    pub fn on_scrub_time(&mut self, now: Now, view: &View, out: &mut Vec<Out>) {
+        self.with(now, view, out, |parts, cx| parts.scrubber.poll(cx));
+        self.with(now, view, out, |parts, cx| parts.scrubber.start_next(cx));
+    }
+
+    pub fn end_of_turn(&mut self, now: Now, view: Option<&View>, out: &mut Vec<Out>) {
+        self.shared.recorder.now = now;
+        match view {
+            Some(view) => self.with(now, view, out, |parts, cx| {
+                parts.requests.on_space(cx);
+                parts.settle(cx);
+                cx.send_acks();
+                cx.store.retry_delayed();
+                parts.pushes.run_stalled(cx);
+                parts.settle(cx);
+                parts.step_rebuild(cx);
+                if parts.requests.waits_for_store() && cx.store.is_current() && cx.store.accepting()
+                {
+                    parts.requests.on_store_ready(cx);
+                }
+            }),
+            None => self.shared.store.retry_delayed(),
+        }
+        if let Some(bench) = &mut self.parts.bench {
+            bench.poll(&mut self.shared.store);
+        }
+        loop {
+            self.shared.store.end_of_turn(&mut self.events, out);
+            if self.events.is_empty() {
+                break;
+            }
+            self.on_events(now, view, out);
+        }
+        self.shared.recorder.on_submitted(self.shared.store.submitted(), now.mono);
+        self.shared.recorder.end_of_turn(now);
+    }
+
+    pub fn on_io(&mut self, now: Now, view: Option<&View>, done: IoCompletion, out: &mut Vec<Out>) {
+        self.shared.recorder.now = now;
+        self.shared.store.on_io(done, &mut self.events, out);
+        self.on_events(now, view, out);
+    }
+
+    fn on_events(&mut self, now: Now, view: Option<&View>, out: &mut Vec<Out>) {
+        let mut events = std::mem::take(&mut self.events);
+        events.drain(..).for_each(|event| self.on_event(now, view, event, out));
+        self.events = events;
+    }
+
+    fn on_event(&mut self, now: Now, view: Option<&View>, event: StoreEvent, out: &mut Vec<Out>) {
+        match event {
+            StoreEvent::Mounted(report) => {
+                self.parts.loader.start(&mut self.shared, now, report, out)
+            }
+            StoreEvent::Durable { token } => {
+                if let Some(view) = view {
+                    self.with(now, view, out, |parts, cx| parts.on_durable(cx, token));
+                }
+            }
+            StoreEvent::ReadDone { token, result } => {
+                if let Some(view) = view {
+                    self.with(now, view, out, |parts, cx| parts.on_read(cx, token, result));
+                }
+            }
+            StoreEvent::Fetched { token, result } => {
+                self.on_metadata(now, view, token, result, out)
+            }
+            StoreEvent::Room => {
+                self.shared.store.retry_delayed();
+                if let Some(view) = view {
+                    self.with(now, view, out, |parts, cx| parts.requests.on_store_ready(cx));
+                }
+            }
+            StoreEvent::CorruptFound(c) => {
+                self.parts.scanner.suspect(&c.object);
+                out.push(Out::Alarm(c.to_string()));
+            }
+            StoreEvent::Unreadable { object, device_offset, error } => {
+                self.parts.scanner.suspect(&object);
+                let text = format!("object {object}: read at {device_offset:#x}: {error}");
+                out.push(Out::Alarm(text));
+            }
+            StoreEvent::BadCopy(bad) => out.push(Out::Alarm(bad.to_string())),
+            // No OSD salvages.
+            StoreEvent::Outdated { .. } | StoreEvent::JournalDamaged { .. } => {}
+            StoreEvent::DiscardRefused { device_offset, error } => {
+                let text = format!(
+                    "the device refused to discard at {device_offset:#x} and is not asked \
+                         again: {error}"
+                );
+                out.push(Out::Alarm(text));
+            }
+            StoreEvent::Refused { token, error }
+                if self.shared.store.on_refused(token, &error, out) => {}
+            // The other members have the transaction or wait for it: this store cannot go on
+            // without.
+            StoreEvent::Refused { error, .. } => {
+                out.push(Out::Alarm(error.to_string()));
+                out.push(Out::Failed(StoreError::TransactionRefused));
+            }
+            StoreEvent::Failed(e) => out.push(Out::Failed(e)),
+        }
+    }
+
+    fn on_metadata(
+        &mut self,
+        now: Now,
+        view: Option<&View>,
+        token: u64,
+        result: Result<(), ReadError>,
+        out: &mut Vec<Out>,
+    ) {
+        let Some(target) = self.shared.store.take_read(token) else { return };
+        if let Err(error) = &result {
+            let object = match &target {
+                ReadTarget::Task(Task { work: Work::LoadPg(loading), .. }) => {
+                    Some(meta_object(loading.pg))
+                }
+                _ => None,
+            };
+            self.shared.store.note_lost_page(
+                error,
+                object,
+                matches!(target, ReadTarget::Probe(_)),
+                out,
+            );
+        }
+        if let (ReadTarget::Probe(number), Ok(())) = (&target, &result) {
+            // It may have left the cache again by the next tick.
+            self.shared.store.lost.retain(|page| page.number() != *number);
+        }
+        let left = match target {
+            ReadTarget::Task(task) => {
+                self.resume_load(now, view, task, &result, out).map(ReadTarget::Task)
+            }
+            target => Some(target),
+        };
+        if let (Some(target), Some(view)) = (left, view) {
+            self.with(now, view, out, |parts, cx| parts.on_metadata(cx, token, target, result));
+        }
+    }
+
+    /// Resumes a task of the loader, which needs no map. Returns any other task.
+    fn resume_load(
+        &mut self,
+        now: Now,
+        view: Option<&View>,
+        task: Task,
+        result: &Result<(), ReadError>,
+        out: &mut Vec<Out>,
+    ) -> Option<Task> {
+        let (loader, shared, Task { work, is_logged }) =
+            (&mut self.parts.loader, &mut self.shared, task);
+        let late = match (work, result) {
+            (Work::LoadMap, Ok(())) => {
+                loader.load_map(shared, out);
+                None
+            }
+            (Work::LoadMap, Err(error)) => {
+                out.push(Out::Alarm(format!("the stored map cannot be read: {error}")));
+                loader.on_map_unreadable(out);
+                None
+            }
+            (Work::LoadPg(loading), Ok(())) => loader.load_pg(shared, now, loading, is_logged, out),
+            (Work::LoadPg(loading), Err(error)) => {
+                let pg = loading.pg;
+                let is_permanent = matches!(
+                    error,
+                    ReadError::Metadata { error: None, .. } | ReadError::Corrupt(_)
+                ) || view
+                    .is_some_and(|view| shared.store.lost.blocks_creation(view, pg, shared.me));
+                let what = if is_permanent { ": its log cannot be read" } else { " is not loaded" };
+                out.extend((!is_logged).then(|| Out::Alarm(format!("pg {pg}{what}: {error}"))));
+                if is_permanent {
+                    loader.finish(pg, out)
+                } else {
+                    // It may be readable later. Until then no other OSD hears of this copy.
+                    shared.store.retry_later(Task { work: Work::LoadPg(loading), is_logged: true });
+                    loader.on_loaded(out);
+                    None
+                }
+            }
+            (work, _) => return Some(Task { work, is_logged }),
+        };
+        if let (Some(late), Some(view)) = (late, view) {
+            self.with(now, view, out, |parts, cx| parts.catch_up(cx, late));
+        }
+        None
+    }
+}
+
+fn pgs_where(cx: &Context<'_>, test: impl Fn(&Pg) -> bool) -> Vec<PgId> {
+    cx.pgs.iter().filter(|(_, slot)| test(&slot.pg)).map(|(id, _)| *id).collect()
+}

@@ -1,0 +1,344 @@
+//! What a shard reports: statistics for the monitor, `ceph pg query`, and the dumps of the admin socket. Requests in flight
+//! are found where they wait, so tracking them costs nothing.
+
+use super::Shard;
+use super::dispatch::continue_count;
+use crate::client_op::ClientOp;
+use crate::context::{Out, PgSlot, Shared, pg_range};
+use crate::map::View;
+use crate::observe::{Average, Kept, Kind, Level, OPS_TOLD_MAX, PgTold, ShardPart, Stage};
+use crate::ops::usage::Usage;
+use crate::pg::interval::Member;
+use crate::pg::{Pg, PgState};
+use messenger::messages::ObjectStatSum;
+use messenger::messages::image_stats::ImageStats;
+use messenger::messages::internal::{PgStat, SlowOps, pg_state};
+use messenger::messages::op_totals::{OpTotals, OpsDone};
+use types::time::Now;
+use types::{Instant, OsdId, PgId};
+
+/// Unfound objects that one answer names.
+const UNFOUND_TOLD_MAX: usize = 1000;
+
+impl Shard {
+    /// Adds the statistics of the PGs that this shard leads to `stats`: of `all`, or of those that have changed.
+    pub fn pg_stats(
+        &mut self,
+        now: Now,
+        view: &View,
+        all: bool,
+        stats: &mut Vec<PgStat>,
+        out: &mut Vec<Out>,
+    ) {
+        let is_due = |slot: &PgSlot| {
+            slot.pg.is_primary()
+                && (all || slot.changed || slot.counters.reads != slot.counters.reads_reported)
+        };
+        let due = self.shared.pgs.iter().filter(|(_, slot)| is_due(slot));
+        for id in due.map(|(id, _)| *id).collect::<Vec<_>>() {
+            let usage = self.count(now, view, id, out);
+            let Some(slot) = self.shared.pgs.get_mut(&id) else { continue };
+            slot.changed = slot.usage.exact().is_none();
+            slot.counters.reads_reported = slot.counters.reads;
+            stats.push(pg_stat(slot, usage, self.parts.scrubber.state(id), now, view));
+        }
+    }
+
+    /// The objects and bytes of a PG. They are scanned only after a recovery, a wipe or a new interval. During the scan
+    /// this returns the previous count, and [`Out::StateChanged`] follows.
+    pub fn count(&mut self, now: Now, view: &View, id: PgId, out: &mut Vec<Out>) -> Usage {
+        let cx = &mut self.shared.context(now, view, out);
+        if let Some(slot) =
+            cx.pgs.get_mut(&id).filter(|slot| slot.usage.needs_scan() && cx.store.is_current())
+        {
+            let Some((start, _)) = pg_range(view, id) else { return Usage::default() };
+            slot.usage.start_scan(start);
+            continue_count(cx, id);
+        }
+        cx.pgs.get_mut(&id).map(|slot| slot.usage.report()).unwrap_or_default()
+    }
+
+    /// Adds the use of block images since the last call to `stats`.
+    pub fn image_stats(&mut self, view: &View, stats: &mut ImageStats, out: &mut Vec<Out>) {
+        let Shared { images, pgs, store, .. } = &mut self.shared;
+        images.report(view, pgs, store, stats, out);
+    }
+
+    /// Every request in flight on this shard, with what it waits for where its stage does not say that.
+    fn under_way(&self) -> impl Iterator<Item = (&ClientOp, Option<&'static str>)> {
+        let parts = &self.parts;
+        let waiting = (parts.loader.ops().map(|op| (op, "waiting for active")))
+            .chain(parts.requests.waiting(&self.shared.pgs))
+            .chain(parts.pulls.ops().map(|op| (op, "waiting for another member's copy")));
+        parts
+            .requests
+            .executing()
+            .map(|op| (op, None))
+            .chain(waiting.map(|(op, reason)| (op, Some(reason))))
+    }
+
+    /// `None` where this OSD is not its primary.
+    pub fn query(&self, now: Now, view: &View, id: PgId) -> Option<PgTold> {
+        let slot = self.shared.pgs.get(&id).filter(|slot| slot.pg.is_primary())?;
+        let pg = &slot.pg;
+
+        Some(PgTold {
+            stat: pg_stat(slot, slot.usage.latest(), self.parts.scrubber.state(id), now, view),
+            epoch: pg.epoch(),
+            state_since: slot.state_since,
+            log_tail: pg.log().tail(),
+            last_user_version: pg.log().last_user_version(),
+            last_started: pg.last_started(),
+            is_active: pg.is_active(),
+            progress: pg.progress(view),
+            unfound: pg.unfound().map(|objects| objects.take(UNFOUND_TOLD_MAX).cloned().collect()),
+        })
+    }
+
+    /// PGs that are not clean, copies that do not serve, and some operations under way, for people who look for
+    /// the cause.
+    pub fn unclean_pgs(&self, view: &View) -> Vec<String> {
+        let clean = |pg: &Pg| match pg.is_primary() {
+            true => pg.state() == PgState::ActiveClean && pg.waits_for().0 == 0,
+            false => {
+                pg.mapping().names(self.shared.me) && !pg.is_being_copied() && !pg.is_joining()
+            }
+        };
+        let unclean = self.shared.pgs.iter().filter(|(_, slot)| !clean(&slot.pg));
+        let text = |(id, slot): (&PgId, &PgSlot)| {
+            let pg = &slot.pg;
+            let (state, mapping, own) = (pg.state(), pg.mapping(), pg.copy_info());
+            let mut progress = pg.progress(view);
+            let copying = progress.copying.len();
+            progress.copying.truncate(2);
+            format!(
+                "pg {id} {state:?} {mapping:?}\n    {own:?}\n    {copying} copied: {progress:?}\n    \
+                 writes in flight: {:?}",
+                pg.waits_for(),
+            )
+        };
+        let mut lines: Vec<String> = unclean.map(text).collect();
+        if !lines.is_empty() || !self.shared.store.is_current() {
+            let (in_flight, queued) = self.parts.pushes.counts();
+            lines.push(format!("{in_flight} objects on their way, {queued} later; {} changes wait for room in {:?}",
+                self.shared.store.delayed_count(),
+                self.shared.store.statfs(),
+            ));
+        }
+        let waiting = self.under_way().take(3).map(|(op, why)| {
+            let kept = op.kept(why);
+            format!("{} waits: {:?}, {why:?}", kept.text, kept.stamps.last())
+        });
+        lines.extend(waiting);
+        lines
+    }
+
+    /// Operations that have been under way for longer than `osd_op_complaint_time`.
+    pub fn slow_ops(&self, now: Instant) -> SlowOps {
+        let ages = self.under_way().map(|(op, _)| now.since(op.track.stamps.received()));
+        SlowOps::among(ages, self.shared.recorder.tracking.complaint)
+    }
+
+    /// Writes that have become durable here since the counters were reset, of clients and of other
+    /// primaries.
+    pub fn commits(&mut self) -> Average {
+        let stats = self.shared.recorder.stats();
+        let mut sum = stats.subops;
+        for kind in [Kind::Write, Kind::ReadWrite] {
+            let durable = &stats.kinds[kind as usize].stages[Stage::Durable as usize];
+            sum.merge(&Average { count: durable.count(), sum_ns: durable.sum().as_nanos() as u64 });
+        }
+        sum
+    }
+
+    /// What clients were answered since the counters were reset.
+    pub fn done(&mut self) -> OpsDone {
+        let stats = self.shared.recorder.stats();
+        let of = |kind: Kind| {
+            let of = &stats.kinds[kind as usize];
+            OpTotals {
+                count: of.count,
+                in_bytes: of.in_bytes,
+                out_bytes: of.out_bytes,
+                timed: of.whole.count(),
+                latency_ns: of.whole.sum().as_nanos() as u64,
+            }
+        };
+        OpsDone { reads: of(Kind::Read), writes: of(Kind::Write), read_writes: of(Kind::ReadWrite) }
+    }
+
+    /// How things are, as much of it as `level` asks for.
+    pub fn tell(&mut self, now: Now, level: Level) -> ShardPart {
+        let mounted = self.is_mounted();
+        let mut part = ShardPart {
+            shard: self.index(),
+            pgs: self.shared.pgs.len() as u64,
+            pgs_primary: self.shared.pgs.values().filter(|slot| slot.pg.is_primary()).count()
+                as u64,
+            pgs_stray: self.shared.pgs.values().filter(|slot| slot.pg.is_stray()).count() as u64,
+            store: self.shared.store.counters(),
+            under_way: self.under_way().count() as u64,
+            ..ShardPart::default()
+        };
+        if mounted {
+            let space = self.shared.store.usage();
+            part.space_total = space.capacity;
+            part.space_used = space.used;
+            part.space_available = space.available;
+        }
+        match level {
+            Level::State | Level::Settings | Level::Pg(_) | Level::Bench(_) => {}
+            Level::Counters => part.stats = Some(Box::new(self.shared.recorder.stats().clone())),
+            Level::Operations => {
+                let kept = |(op, waits_for): (&ClientOp, _)| -> Kept { op.kept(waits_for) };
+                part.ops = self.under_way().take(OPS_TOLD_MAX).map(kept).collect();
+            }
+            Level::History => part.history = self.shared.recorder.history(now.mono),
+            Level::Slow => part.slow = self.shared.recorder.slow(),
+        }
+        part
+    }
+}
+
+fn osds(set: &[Member]) -> Vec<OsdId> {
+    set.iter().map(|member| member.osd).collect()
+}
+
+/// Of a PG that serves and is not clean.
+fn active_state(slot: &PgSlot) -> u64 {
+    let pg = &slot.pg;
+    let mapping = pg.mapping();
+    let mut state = pg_state::ACTIVE;
+    if mapping.acting.len() < mapping.size as usize {
+        state |= pg_state::UNDERSIZED | pg_state::DEGRADED;
+    }
+    if mapping.is_lent() {
+        state |= pg_state::REMAPPED;
+    }
+    if slot.has_too_full_target() {
+        state |=
+            if pg.is_filling() { pg_state::BACKFILL_TOOFULL } else { pg_state::RECOVERY_TOOFULL };
+    } else if pg.joiners().next().is_some() {
+        state |= match (pg.is_filling(), slot.is_queued) {
+            (false, false) => pg_state::RECOVERING,
+            (false, true) => pg_state::RECOVERY_WAIT,
+            (true, false) => pg_state::BACKFILLING,
+            (true, true) => pg_state::BACKFILL_WAIT,
+        };
+    }
+    state | slot.forced
+}
+
+/// A PG's statistics for the monitor. `scrubbing` has the bits that a running scrub sets.
+fn pg_stat(slot: &PgSlot, usage: Usage, scrubbing: u64, now: Now, view: &View) -> PgStat {
+    let objects = usage.objects;
+    let epoch = view.map.epoch;
+    let pg = &slot.pg;
+    let mapping = pg.mapping();
+    let state = match pg.state() {
+        PgState::ActiveClean => pg_state::ACTIVE | pg_state::CLEAN,
+        PgState::Active => active_state(slot),
+        PgState::Undersized => pg_state::UNDERSIZED | pg_state::DEGRADED | pg_state::PEERED,
+        PgState::Down if pg.unfound().is_some() => pg_state::DOWN | pg_state::RECOVERY_UNFOUND,
+        PgState::Down => pg_state::DOWN,
+        PgState::Sealed => pg_state::PEERED | pg_state::PREMERGE,
+        PgState::Recovering if slot.has_too_full_target() => {
+            pg_state::PEERED | pg_state::RECOVERY_TOOFULL
+        }
+        PgState::Recovering => pg_state::PEERED | pg_state::RECOVERING,
+        PgState::Peering | PgState::Replica => pg_state::PEERING,
+    };
+    let inconsistent = if slot.record.errors() > 0 { pg_state::INCONSISTENT } else { 0 };
+    let state = state | if pg.is_active() { scrubbing | inconsistent } else { 0 };
+    // Where all members are there, others are to take the place of some.
+    let short = (mapping.size as usize).saturating_sub(mapping.acting.len());
+    let absent = short.saturating_sub(pg.joiners().count()) as u64 * objects;
+    let lacking = pg.lacking(objects);
+    let (degraded, misplaced) = if short > 0 { (absent + lacking, 0) } else { (0, lacking) };
+    PgStat {
+        pgid: pg.id(),
+        state,
+        state_since_sec: slot.state_since.sec,
+        version: pg.log().head(),
+        reported_epoch: epoch,
+        reported_sequence: now.mono.0 / 1_000_000,
+        last_clean_epoch: if pg.is_active() { epoch } else { pg.last_started() },
+        interval_first: pg.since(),
+        log_entries: pg.log().len() as u64,
+        up: osds(&mapping.up),
+        acting: osds(&mapping.acting),
+        up_primary: mapping.up.first().map(|m| m.osd),
+        acting_primary: mapping.primary,
+        sum: ObjectStatSum {
+            num_objects: objects as i64,
+            num_bytes: usage.data_bytes as i64,
+            num_omap_bytes: usage.omap_bytes as i64,
+            num_omap_keys: usage.omap_keys as i64,
+            num_rd: slot.counters.reads as i64,
+            num_rd_kb: (slot.counters.read_bytes >> 10) as i64,
+            num_wr: slot.counters.writes as i64,
+            num_wr_kb: (slot.counters.write_bytes >> 10) as i64,
+            num_objects_degraded: degraded as i64,
+            num_objects_unfound: pg.unfound().map_or(0, |objects| objects.len()) as i64,
+            num_objects_misplaced: misplaced as i64,
+            num_objects_recovered: slot.counters.objects_recovered as i64,
+            num_bytes_recovered: slot.counters.bytes_recovered as i64,
+            num_scrub_errors: slot.record.errors() as i64,
+            num_shallow_scrub_errors: slot.record.light_errors as i64,
+            num_deep_scrub_errors: slot.record.deep_errors as i64,
+            num_large_omap_objects: slot.record.large_omaps as i64,
+            num_objects_repaired: slot.record.repaired as i64,
+            ..ObjectStatSum::default()
+        },
+        stored_bytes: usage.allocated_bytes + usage.omap_bytes,
+        blocked_by: pg.progress(view).blocked_by,
+        uncounted: slot.usage.exact().is_none(),
+        scrubbed: slot.record.times(),
+        purged: slot.purged.clone(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::shard::tests::{NOW, PG, World};
+    use bytes::Bytes;
+    use messenger::messages::Op;
+    use std::time::Duration;
+    use types::HObject;
+
+    #[test]
+    fn a_write_goes_through_the_journal_and_a_read_from_memory_does_not() {
+        let mut w = World::new();
+        let commits = w.shard.commits().count;
+        w.send(1, "x", Op::append(Bytes::from_static(b"abc")));
+        w.send(2, "x", Op::read(0, 0));
+        let part = w.shard.tell(NOW, Level::Operations);
+        assert_eq!(part.under_way, 2);
+        let texts: Vec<_> = part.ops.iter().map(|op| (op.text.clone(), op.waits_for)).collect();
+        let object = HObject::head(PG.pool, "", "", "x");
+        let write = format!("osd_op(client.7.0:1 {PG} {object} [append 0~3] snapc 0=[]  e3)");
+        assert_eq!(texts[0], (write, None));
+        assert_eq!(texts[1].1, Some("waiting for rw locks"));
+        assert_eq!(w.shard.slow_ops(NOW.mono + Duration::from_secs(29)), SlowOps::default());
+        let oldest = Duration::from_secs(31);
+        assert_eq!(w.shard.slow_ops(NOW.mono + oldest), SlowOps { count: 2, oldest });
+        w.settle();
+        assert_eq!(w.shard.slow_ops(NOW.mono + oldest), SlowOps::default());
+        assert_eq!(w.shard.commits().count, commits + 1);
+        assert_eq!(w.shard.tell(NOW, Level::Operations).under_way, 0);
+        let history = w.shard.tell(NOW, Level::History).history;
+        let stages = |tid: u64| -> Vec<&str> {
+            let op = history.iter().find(|op| op.tid == tid).unwrap();
+            op.stamps.passed().map(|(stage, _)| stage.name()).collect()
+        };
+        let all =
+            ["received", "queued", "started", "submitted", "durable", "replicated", "replied"];
+        assert_eq!(stages(1), all);
+        assert_eq!(stages(2), ["received", "queued", "started", "replied"]);
+        let stats = w.shard.tell(NOW, Level::Counters).stats.unwrap();
+        let write = &stats.kinds[Kind::Write as usize];
+        // The test's requests are all marked as writes.
+        assert_eq!((write.in_bytes, write.out_bytes, write.whole.count()), (3, 3, 2));
+    }
+}

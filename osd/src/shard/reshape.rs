@@ -1,0 +1,134 @@
+//! Creates, splits, merges and removes the PGs of a shard.
+//!
+//! The PGs of a split or a merge lie side by side in one store shard, so one transaction changes them and no object moves.
+
+use crate::context::{Context, OnDurable, Out, PgSlot, add_meta_ops};
+use crate::map::View;
+use crate::pg::{Child, MapView, Pg, meta_object};
+use crate::request::Watchers;
+use maps::pool::{parent_seed, split_bits};
+use seastore::{Transaction, TxnOp};
+use types::PgId;
+use types::shard::shard_of;
+
+/// The PG that has the objects of `id` by this map: itself, unless it is merged into another.
+pub fn target_of(view: &View, id: PgId) -> PgId {
+    let pool = view.map.pools.get(&id.pool);
+    pool.map_or(id, |pool| PgId { seed: parent_seed(id.seed, pool.pg_num), ..id })
+}
+
+/// Whether this shard is where a copy of the PG belongs.
+pub fn is_home_of(cx: &Context<'_>, id: PgId) -> bool {
+    shard_of(cx.view.map.home_of(id), cx.store.shards) == cx.store.index
+}
+
+/// Makes a PG that this OSD serves and has no copy of, where no later map may say so.
+pub fn create_if_served(cx: &mut Context<'_>, id: PgId) {
+    if cx.view.mapping(id).is_some_and(|mapping| mapping.names(cx.me)) {
+        create_pg(cx, id, false);
+    }
+}
+
+pub fn create_pg(cx: &mut Context<'_>, id: PgId, known_new: bool) {
+    if is_merged_here(cx, id) || cx.store.lost.blocks_creation(cx.view, id, cx.me) {
+        return;
+    }
+    let mut fx = Vec::new();
+    let Some(pg) = Pg::create(id, cx.me, cx.now.mono, cx.view, known_new, &mut fx) else {
+        return;
+    };
+    let bits = maps::pool::split_bits(id.seed, pg.mapping().pg_num) as u8;
+    // A crash in the repair of a lost page leaves a log without a collection, which must not be loaded again.
+    let has_leftovers = !known_new
+        && cx.store.exists(&meta_object(id)) != Ok(false)
+        && cx.store.collections().all(|(pg, _)| pg != id);
+    cx.store.submit(vec![TxnOp::CreateCollection { pg: id, bits }].into(), OnDurable::Nothing);
+    if has_leftovers {
+        cx.store
+            .submit(vec![TxnOp::Remove { o: meta_object(id).into() }].into(), OnDurable::Nothing);
+    }
+    cx.pgs.insert(id, PgSlot::new(pg, cx.now.wall));
+    cx.perform(id, &mut fx);
+    cx.out.push(Out::StateChanged);
+}
+
+/// Splits a PG if its pool has more PGs now. Returns the new ones.
+pub fn split(cx: &mut Context<'_>, watchers: &mut Watchers, id: PgId) -> Vec<PgId> {
+    let Some(pool) = cx.view.map.pools.get(&id.pool) else { return Vec::new() };
+    let Some(slot) = cx.pgs.get_mut(&id) else { return Vec::new() };
+    let pg_num = pool.pg_num;
+    let (children, meta) = slot.pg.split(cx.view.map.epoch, pg_num);
+    if children.is_empty() {
+        return Vec::new();
+    }
+    let record = slot.record;
+    let mut ops = Vec::new();
+    add_meta_ops(&slot.meta, meta, &mut ops);
+    let collection = |pg: PgId| {
+        let bits = split_bits(pg.seed, pg_num) as u8;
+        TxnOp::CreateCollection { pg, bits }
+    };
+    ops.push(collection(id));
+    let mut made = Vec::with_capacity(children.len());
+    for Child { pg, meta } in children {
+        let child = pg.id();
+        if cx.pgs.contains_key(&child) {
+            // An old copy of the parent was imported: this one has gone on since.
+            cx.out.push(Out::Alarm(format!("pg {id} is split late: {child} is here already")));
+            continue;
+        }
+        let mut slot = PgSlot::new(pg, cx.now.wall);
+        add_meta_ops(&slot.meta, meta, &mut ops);
+        ops.push(slot.set_record(record));
+        ops.push(collection(child));
+        watchers.transfer(id, child, |hash| cx.view.map.pg_holds(child, hash));
+        cx.pgs.insert(child, slot);
+        made.push(child);
+    }
+    cx.store.submit(Transaction::from(ops), OnDurable::Nothing);
+    cx.out.push(Out::StateChanged);
+    made
+}
+
+/// Merges `sources` into the PG `id`.
+pub fn merge(cx: &mut Context<'_>, watchers: &mut Watchers, id: PgId, sources: Vec<PgSlot>) {
+    let (epoch, pool) = (cx.view.map.epoch, &cx.view.map.pools[&id.pool]);
+    let empty = || PgSlot::new(sources[0].pg.empty_target(id), cx.now.wall);
+    let slot = cx.pgs.entry(id).or_insert_with(empty);
+    let (mut ops, mut record) = (Vec::new(), slot.record);
+    for source in &sources {
+        let pg = source.pg.id();
+        ops.extend([TxnOp::Remove { o: meta_object(pg).into() }, TxnOp::RemoveCollection { pg }]);
+        record = record.merged(&source.record);
+        watchers.transfer(pg, id, |_| true);
+    }
+    // After a start old maps are gone through again: these sources were made by one of them, and are empty.
+    if epoch < slot.pg.since() {
+        return cx.store.submit(ops.into(), OnDurable::Nothing);
+    }
+    let meta = slot.pg.merge(sources.into_iter().map(|slot| slot.pg).collect(), epoch, pool);
+    add_meta_ops(&slot.meta, meta, &mut ops);
+    ops.push(TxnOp::CreateCollection { pg: id, bits: pool.split_bits(id.seed) as u8 });
+    cx.store.submit(ops.into(), OnDurable::Nothing);
+    cx.store.submit(vec![slot.set_record(record)].into(), OnDurable::Nothing);
+    cx.out.push(Out::StateChanged);
+}
+
+/// Whether another PG here has the objects of `id`: it was merged in a later map than the one at hand.
+fn is_merged_here(cx: &Context<'_>, id: PgId) -> bool {
+    let ancestors = (0..u32::BITS).map(|bits| id.seed & ((1 << bits) - 1));
+    ancestors.take_while(|seed| *seed < id.seed).any(|seed| {
+        let slot = cx.pgs.get(&PgId { seed, ..id });
+        slot.is_some_and(|slot| parent_seed(id.seed, slot.pg.mapping().pg_num) == seed)
+    })
+}
+
+/// Removes a PG whose objects are gone.
+pub fn remove(cx: &mut Context<'_>, id: PgId) {
+    let Some(slot) = cx.pgs.remove(&id) else { return };
+    let ops = vec![TxnOp::Remove { o: slot.meta }, TxnOp::RemoveCollection { pg: id }];
+    cx.store.submit(ops.into(), OnDurable::Nothing);
+    cx.out.push(Out::StateChanged);
+    // A map that came while the copy was wiped may want one here.
+    create_if_served(cx, id);
+}

@@ -1,0 +1,156 @@
+//! Clients' writes on a device that is full, or whose replica is.
+
+use super::*;
+use super::{NOW, PG, World};
+use crate::space::AMPLE;
+use bytes::Bytes;
+use maps::OsdMap;
+use maps::pool_flags;
+use messenger::messages::op::{Op, watch_op};
+use messenger::messages::peer::PeerMessage;
+use std::time::Duration;
+use types::Epoch;
+use types::errno::{EDQUOT, ENOSPC};
+use types::time::Now;
+
+const FULL: SpaceReport = SpaceReport { is_full: true, ..SpaceReport::with_room(1 << 20) };
+
+fn append(text: &'static str) -> Op {
+    Op::append(Bytes::from_static(text.as_bytes()))
+}
+
+impl World {
+    /// A PG with the object "x", whose replica reports `space`.
+    fn with_replica(space: SpaceReport) -> Self {
+        let mut w = Self::new();
+        w.flags = flag::WRITE;
+        w.send(100, "x", append("a"));
+        w.settle();
+        w.replies.clear();
+        w.replica_reports(space);
+        w
+    }
+
+    fn replica_reports(&mut self, space: SpaceReport) {
+        let body = Body::RepAck(RepAck { version: 0, space });
+        let mut out = Vec::new();
+        let message = PeerMessage { pg: PG, epoch: Epoch(3), body };
+        self.shard.on_peer(NOW, &self.view, OsdId(5), message, &mut out);
+        self.take(out);
+        self.settle();
+    }
+
+    fn change_map(&mut self, change: impl FnOnce(&mut OsdMap)) {
+        change(Rc::make_mut(&mut self.view.map));
+        self.map();
+    }
+
+    fn set_pool_flags(&mut self, flags: u64) {
+        self.change_map(|map| map.pools.get_mut(&PG.pool).unwrap().flags |= flags);
+    }
+
+    /// Sends one request with `flags`, and returns its result if it has one when the device is idle.
+    fn attempt(&mut self, flags: u32, name: &str, op: Op) -> Option<i32> {
+        let tid = 1000 + self.shard.shared.store.take_token();
+        self.flags = flag::WRITE | flags;
+        self.send_ops(tid, tid, name, vec![op]);
+        self.settle();
+        self.results().iter().find(|(of, _)| *of == tid).map(|(_, result)| *result)
+    }
+
+    fn at(&mut self, seconds: u64, step: impl FnOnce(&mut Shard, Now, &View, &mut Vec<Out>)) {
+        let (mut out, mono) = (Vec::new(), NOW.mono + Duration::from_secs(seconds));
+        step(&mut self.shard, Now { mono, ..NOW }, &self.view, &mut out);
+        self.take(out);
+        self.settle();
+    }
+}
+
+#[test]
+fn a_write_waits_for_a_full_replica_in_order_and_other_clients_pass_it() {
+    let mut w = World::with_replica(FULL);
+    w.send(1, "x", append("b"));
+    w.send(2, "x", Op::read(0, 0));
+    w.send_ops(8, 3, "x", vec![Op::read(0, 0)]);
+    w.send_ops(8, 4, "x", vec![Op::delete()]);
+    w.send(5, "x", append("c"));
+    w.send(6, "x", Op::read(0, 0));
+    w.settle();
+    assert_eq!(w.results(), [(3, 0), (4, 0)]);
+    w.replica_reports(AMPLE);
+    assert_eq!(w.results()[2..], [(1, 0), (2, 0), (5, 0), (6, 0)]);
+    let read = |at: usize| w.replies[at].1.outcomes[0].output.to_bytes();
+    assert_eq!([read(0), read(3), read(5)], ["a", "b", "bc"]);
+}
+
+#[test]
+fn a_device_fills_to_the_full_ratio_with_data_or_omap_and_deletes_empty_it() {
+    let value = Bytes::from(vec![5; 64 << 10]);
+    for op in [Op::write_full(value.clone()), Op::omap_set_vals(&[("key".into(), value)])] {
+        let mut w = World::new();
+        let count = (0..).find(|n| w.attempt(0, &format!("f{n}"), op.clone()) != Some(0)).unwrap();
+        assert!(w.results().iter().all(|(_, result)| *result == 0), "no write fails");
+        assert!(
+            w.shard.shared.store.space().report().is_full
+                && w.shard.shared.store.space().room() > 0
+        );
+        assert_eq!(w.attempt(flag::FULL_TRY, "more", op.clone()), Some(ENOSPC));
+        w.replies.clear();
+        for n in 0..count {
+            assert_eq!(w.attempt(flag::FULL_TRY, &format!("f{n}"), Op::delete()), Some(0));
+        }
+        assert_eq!(w.replies.len(), count + 1, "the write that waited is done too");
+    }
+}
+
+#[test]
+fn full_try_fails_only_if_it_takes_space_and_full_force_stops_at_the_failsafe_ratio() {
+    let overwrite = || Op::write(0, Bytes::from_static(b"z"));
+    for (flags, error) in [(0, ENOSPC), (pool_flags::FULL | pool_flags::FULL_QUOTA, EDQUOT)] {
+        let mut w = World::with_replica(if flags == 0 { FULL } else { AMPLE });
+        w.set_pool_flags(flags);
+        assert_eq!(w.attempt(flag::FULL_TRY, "x", append("b")), Some(error));
+        assert_eq!(w.attempt(flag::FULL_TRY, "new", Op::create(false)), Some(error));
+        assert_eq!(w.attempt(flag::FULL_TRY, "x", overwrite()), Some(0));
+        assert_eq!(w.attempt(flag::FULL_FORCE, "x", append("b")), Some(0));
+        w.replica_reports(SpaceReport { room: 0, ..FULL });
+        assert_eq!(w.attempt(flag::FULL_FORCE, "x", append("b")), None);
+        assert_eq!(w.attempt(flag::FULL_TRY, "x", overwrite()), Some(ENOSPC));
+        assert_eq!(w.attempt(flag::FULL_TRY, "x", Op::truncate(1)), Some(0));
+    }
+}
+
+#[test]
+fn a_watch_expires_when_even_the_reserve_is_used_up() {
+    let mut w = World::with_replica(FULL);
+    assert_eq!(w.attempt(flag::FULL_TRY, "x", Op::watch(1, watch_op::WATCH, 0, 30)), Some(0));
+    w.replica_reports(SpaceReport { room: 0, is_exhausted: true, ..FULL });
+    let watchers = |w: &World| {
+        let object = HObject::head(PG.pool, "", "", "x");
+        w.shard.shared.store.xattr(&object, crate::ops::watch::WATCHERS_XATTR).unwrap().is_some()
+    };
+    assert!(watchers(&w));
+    w.at(31, Shard::on_wake);
+    assert!(!watchers(&w));
+}
+
+#[test]
+fn a_waiting_write_goes_back_to_its_client_and_is_never_applied_late() {
+    let ends: [fn(&mut World); 3] = [
+        |w| w.set_pool_flags(pool_flags::FULL),
+        |w| w.at(61, |shard, now, view, out| shard.end_of_turn(now, Some(view), out)),
+        |w| {
+            let addr = types::EntityAddr { kind: types::AddrKind::Any, ..Default::default() };
+            w.change_map(|map| map.blocklist.extend([(addr, NOW.wall)]));
+        },
+    ];
+    for end in ends {
+        let mut w = World::with_replica(FULL);
+        w.send(1, "x", append("b"));
+        w.send(2, "x", Op::truncate(0));
+        end(&mut w);
+        w.send(3, "x", Op::delete());
+        w.replica_reports(AMPLE);
+        assert_eq!((w.results(), &w.dropped[..]), (vec![], &[1, 2, 3][..]));
+    }
+}

@@ -1,0 +1,156 @@
+//! A primary with one other member, which says what the test wants it to.
+
+use super::{NOW, PG, PRIMARY as REPLICA, World};
+use bytes::Bytes;
+use messenger::messages::internal::pg_state;
+use messenger::messages::op::Op;
+use messenger::messages::peer::{Body, Look, RepAck, Seen, SeenObject};
+use messenger::messages::scrub::ScrubOrder;
+use std::time::Duration;
+use types::time::Now;
+
+impl World {
+    fn with_objects(objects: &[(&str, usize)]) -> Self {
+        let mut w = Self::with_acting(&[0, 1]);
+        w.told(Body::Info { info: None });
+        w.told(Body::Prepared);
+        w.told(Body::Activated);
+        w.shard.shared.lease.until.insert(REPLICA, NOW.mono + Duration::from_secs(1000));
+        for (tid, (name, len)) in (1..).zip(objects) {
+            w.send(tid, name, Op::write_full(Bytes::from(vec![7; *len])));
+            w.settle();
+            w.told(Body::RepAck(RepAck { version: tid, space: crate::space::AMPLE }));
+        }
+        w.sent.clear();
+        w
+    }
+
+    fn order(&mut self, repair: bool) {
+        self.shard.order_scrubs(&ScrubOrder { pgs: vec![PG], deep: true, repair });
+        self.go_on(0);
+    }
+
+    /// `ms` milliseconds after the start.
+    fn go_on(&mut self, ms: u64) {
+        let (mut out, view) = (Vec::new(), self.view.clone());
+        let now = Now { mono: NOW.mono + Duration::from_millis(ms), ..NOW };
+        self.shard.on_scrub_time(now, &view, &mut out);
+        self.take(out);
+        self.settle();
+    }
+
+    /// What the replica is asked, and what this OSD itself would answer.
+    fn asked(&mut self) -> Option<(u32, Look, Seen)> {
+        let (number, look) = self.sent.drain(..).find_map(|(_, body)| match body {
+            Body::Look { number, look } => Some((number, look)),
+            _ => None,
+        })?;
+        let view = self.view.clone();
+        let mut objects = Vec::new();
+        self.shard
+            .with(NOW, &view, &mut Vec::new(), |_, cx| {
+                crate::scrub::look_at(cx, PG, &look, &mut objects)
+            })
+            .unwrap();
+        let data = vec![7; 1 << 20];
+        for object in &mut objects {
+            let from = (look.after == look.upto) as u64 * look.from.offset;
+            let len = (object.size - from.min(object.size)).min(crate::scrub::LOOK_BYTES) as usize;
+            object.data = types::hash::crc32c(!0, &data[..len]);
+        }
+        let as_of = self.shard.shared.pgs[&PG].pg.log().head().version;
+        Some((number, look, Seen { as_of, failed: false, objects }))
+    }
+
+    /// Answers for the replica until the scrub ends; `change` says what is not as here.
+    fn scrub(&mut self, mut change: impl FnMut(&mut Vec<SeenObject>)) -> Vec<Look> {
+        let (mut looks, mut ms) = (Vec::new(), 1);
+        while let Some((number, look, mut seen)) = self.asked() {
+            change(&mut seen.objects);
+            looks.push(look);
+            self.told(Body::Seen { number, seen });
+            self.go_on(ms * 400);
+            ms += 1;
+        }
+        looks
+    }
+
+    fn state(&mut self) -> u64 {
+        let mut stats = Vec::new();
+        self.shard.pg_stats(NOW, &self.view, true, &mut stats, &mut Vec::new());
+        stats[0].state
+    }
+}
+
+#[test]
+fn equal_copies_are_compared_to_the_last_byte() {
+    let mut w = World::with_objects(&[("a", 10), ("large", 600_000), ("c", 20)]);
+    w.order(false);
+    assert!(w.state() & pg_state::SCRUBBING != 0 && w.state() & pg_state::DEEP_SCRUB != 0);
+    let looks = w.scrub(|_| ());
+    assert!(looks.iter().any(|look| look.from.offset == crate::scrub::LOOK_BYTES), "{looks:?}");
+    assert!(w.shard.parts.scrubber.repairs().is_none() && w.alarms.is_empty(), "{:?}", w.alarms);
+    assert_eq!(w.state() & (pg_state::SCRUBBING | pg_state::INCONSISTENT), 0);
+    assert_eq!(w.shard.shared.pgs[&PG].record.deep.0.version, 3);
+}
+
+#[test]
+fn answers_of_another_version_are_asked_for_again() {
+    let mut w = World::with_objects(&[("a", 10)]);
+    w.order(false);
+    let (number, _, mut seen) = w.asked().unwrap();
+    seen.as_of += 1;
+    seen.objects.clear();
+    w.told(Body::Seen { number, seen });
+    w.go_on(20);
+    assert_eq!(w.scrub(|_| ()).len(), 1);
+    assert!(w.shard.parts.scrubber.repairs().is_none() && w.alarms.is_empty(), "{:?}", w.alarms);
+}
+
+#[test]
+fn a_wrong_copy_is_named_and_replaced_when_that_is_asked_for() {
+    let mut w = World::with_objects(&[("a", 10), ("b", 10)]);
+    let rot = |objects: &mut Vec<SeenObject>| {
+        objects.iter_mut().filter(|o| o.object.name == "b").for_each(|o| o.unreadable = true);
+    };
+    w.order(false);
+    w.scrub(rot);
+    assert!(w.state() & pg_state::INCONSISTENT != 0);
+    assert!(w.alarms[0].ends_with("osd.1 cannot read it"), "{:?}", w.alarms);
+    w.order(true);
+    w.scrub(rot);
+    let object = types::HObject::head(PG.pool, "", "", "b");
+    // `asked` has taken what was sent.
+    w.send(9, "b", Op::read(0, 0));
+    w.settle();
+    assert!(w.results().iter().all(|(tid, _)| *tid != 9), "it waits for the copy");
+    w.told(Body::Mended { object, number: 1 });
+    w.settle();
+    assert!(w.results().iter().any(|(tid, result)| (*tid, *result) == (9, 0)), "{:?}", w.results());
+    w.go_on(5000);
+    w.scrub(|_| ());
+    assert_eq!(w.state() & pg_state::INCONSISTENT, 0);
+    assert_eq!(w.shard.shared.pgs[&PG].record.repaired, 1);
+}
+
+#[test]
+fn copies_without_a_majority_stay_as_they_are() {
+    let mut w = World::with_objects(&[("a", 10)]);
+    w.order(true);
+    w.scrub(|objects| objects[0].data ^= 1);
+    assert!(w.state() & pg_state::INCONSISTENT != 0);
+    assert!(w.alarms[0].ends_with("no two members have the same"), "{:?}", w.alarms);
+    assert!(w.shard.parts.repairs.is_idle());
+}
+
+#[test]
+fn a_deep_scrub_ends_although_memory_holds_fewer_objects_than_a_question() {
+    let mut w = World::missing(&[0], 1);
+    for tid in 1..100 {
+        w.send(tid, &format!("o{tid}"), Op::write_full(Bytes::from_static(b"x")));
+        w.settle();
+    }
+    w.order(false);
+    (1..20).for_each(|ms| w.go_on(ms));
+    assert_eq!(w.shard.shared.pgs[&PG].record.deep.0.version, 99);
+}

@@ -1,0 +1,182 @@
+//! A member gets objects with many clones from another one, and takes no more room for them.
+
+use super::*;
+use super::{PG, PRIMARY, World};
+use bytes::Bytes;
+use messenger::messages::op::{Op, OpCode};
+use messenger::messages::peer::Body;
+use types::SnapContext;
+
+const KIB: u64 = 1 << 10;
+const OBJECTS: u64 = 4;
+const SNAPSHOTS: u64 = 20;
+
+fn data(seed: u64, bytes: u64) -> Bytes {
+    (0..bytes / 8).flat_map(|n| (seed << 32 | n).to_le_bytes()).collect::<Vec<_>>().into()
+}
+
+fn rollback(snap: u64) -> Op {
+    let mut op = Op::new(OpCode::ROLLBACK);
+    op.args[..8].copy_from_slice(&snap.to_le_bytes());
+    op
+}
+
+impl World {
+    /// Objects of which a little is changed between two snapshots.
+    fn with_snapshots() -> Self {
+        let mut w = World::new();
+        let mut tid = 0;
+        for snap in 0..=SNAPSHOTS {
+            w.snap_context = SnapContext { seq: snap, snaps: (1..=snap).rev().collect() };
+            for object in 0..OBJECTS {
+                let at = (snap * 7 + object) % 60 * 16 * KIB;
+                let op = match (snap, object) {
+                    (0, _) => Op::write(0, data(object, 1024 * KIB)),
+                    // What has been discarded takes no room.
+                    (5 | 9, 1) => Op::zero(at, 64 * KIB),
+                    (12, 2) => rollback(3),
+                    (14, 3) => Op::truncate(300 * KIB + 100),
+                    // A hole before what is written.
+                    (16, 3) => Op::write(900 * KIB, data(snap, 16 * KIB)),
+                    _ => Op::write(at + 100 * (object % 2), data(snap << 8 | object, 16 * KIB)),
+                };
+                tid += 1;
+                w.send(tid, &format!("o{object}"), op);
+                w.settle();
+            }
+        }
+        assert!(w.replies.iter().all(|(_, reply)| reply.result == 0), "{:?}", w.results());
+        w
+    }
+
+    fn objects(&self) -> Vec<HObject> {
+        let first = HObject::lower_bound(PG.pool, 0);
+        let all = self.shard.shared.store.list(&first, &HObject::max(), usize::MAX).unwrap();
+        all.iter().filter(|o| !o.name.is_empty()).map(|o| (**o).clone()).collect()
+    }
+
+    /// The object as it would be sent to a member of an earlier release: its xattrs, and its data.
+    fn content(&mut self, object: &HObject) -> (Vec<(Bytes, Bytes)>, Vec<u8>) {
+        let (mut xattrs, mut data) = (Vec::new(), Vec::new());
+        let mut said = self.told(Body::Pull { object: object.clone(), base: None });
+        while let Some((_, Body::Push { object, seq, chunk })) = said.pop() {
+            if chunk.first {
+                xattrs = chunk.xattrs;
+                data.resize(chunk.size as usize, 0);
+            }
+            data[chunk.offset as usize..][..chunk.data.len()].copy_from_slice(&chunk.data);
+            said = self.told(Body::PushAck { object, seq, begun: false });
+        }
+        (xattrs, data)
+    }
+
+    fn data_bytes(&self) -> u64 {
+        self.shard.shared.store.statfs().data
+    }
+}
+
+/// Sends `object` from one to the other. `knows`: the member knows of beginnings. Returns bytes of data that were sent.
+fn send(source: &mut World, member: &mut World, object: &HObject, knows: bool) -> u64 {
+    let mut sent = 0;
+    let mut said = source.told(Body::Pull { object: object.clone(), base: None });
+    while let Some((_, Body::Push { object, seq, mut chunk })) = said.pop() {
+        sent += chunk.data.len() as u64;
+        if !knows {
+            chunk.beginning = None;
+        }
+        let [(PRIMARY, ack)] = &member.told(Body::Push { object, seq, chunk })[..] else {
+            panic!("a chunk is not acknowledged");
+        };
+        said = source.told(ack.clone());
+    }
+    sent
+}
+
+fn member(objects: &[HObject], miss_one_in: u32) -> World {
+    let mut w = World::missing(&[1, 0], miss_one_in);
+    w.told(Body::Prepare { wipe: false, objects: objects.to_vec(), keep: false });
+    w
+}
+
+#[test]
+fn clones_take_no_more_room_on_a_member_that_gets_them() {
+    let mut source = World::with_snapshots();
+    let objects = source.objects();
+    assert_eq!(objects.len() as u64, OBJECTS * (SNAPSHOTS + 1));
+    for miss_one_in in [0, 3] {
+        let mut member = member(&objects, miss_one_in);
+        let sent: u64 = objects.iter().map(|o| send(&mut source, &mut member, o, true)).sum();
+        for object in &objects {
+            assert!(member.content(object) == source.content(object), "{object}");
+        }
+        let (has, had) = (member.data_bytes(), source.data_bytes());
+        println!("{} KiB there, {} KiB here, {} KiB sent", had / KIB, has / KIB, sent / KIB);
+        assert!(has <= had + had / 50 && sent <= had + had / 50, "{has} and {sent}, not {had}");
+    }
+}
+
+#[test]
+fn members_of_earlier_releases_get_whole_objects() {
+    let mut source = World::with_snapshots();
+    let objects: Vec<HObject> = source.objects().into_iter().take(8).collect();
+    let mut member = member(&objects, 0);
+    for object in &objects {
+        let sent = send(&mut source, &mut member, object, false);
+        assert!(sent >= 300 * KIB, "{sent} bytes");
+        assert!(member.content(object) == source.content(object), "{object}");
+    }
+}
+
+#[test]
+fn a_clone_that_is_not_whole_is_no_beginning() {
+    let mut source = World::with_snapshots();
+    let objects = source.objects();
+    let mut member = member(&objects, 0);
+    // The first chunk of a clone, with its info, and no other.
+    let [(_, first)] = &source.told(Body::Pull { object: objects[0].clone(), base: None })[..]
+    else {
+        panic!("one chunk at a time");
+    };
+    member.told(first.clone());
+    let sent = send(&mut source, &mut member, &objects[1], true);
+    assert!(sent >= 1000 * KIB, "{sent} bytes");
+    assert!(member.content(&objects[1]) == source.content(&objects[1]));
+}
+
+#[test]
+fn a_member_that_has_an_object_gets_only_the_keys_that_have_changed() {
+    let pair = |key: u32, value: u8| (Bytes::from(format!("k{key}")), Bytes::from(vec![value]));
+    let object = HObject::head(PG.pool, "", "", "o");
+    let (mut source, mut member) = (World::new(), World::with_acting(&[1, 0]));
+    member.told(Body::Prepare { wipe: false, objects: vec![object.clone()], keep: false });
+    source.send(1, "o", Op::omap_set_vals(&Vec::from_iter((0..500).map(|key| pair(key, 0)))));
+    source.settle();
+    send(&mut source, &mut member, &object, true);
+    // An object whose making is remembered goes as a whole.
+    let mut source = source.restarted();
+    member.shard.parts.receiver.end_interval(PG);
+    source.send(2, "o", Op::omap_set_vals(&[pair(7, 1), pair(900, 1)]));
+    source.send(3, "o", Op::omap_rm_keys(&[pair(8, 0).0]));
+    source.settle();
+    let (mut said, mut sent) =
+        (source.told(Body::Pull { object: object.clone(), base: Some(1) }), 0);
+    while let Some((_, push)) = said.pop() {
+        if let Body::Push { chunk, .. } = &push {
+            sent += chunk.omap.len() + chunk.omap_gone.len();
+        }
+        said = source.told(member.told(push).remove(0).1);
+    }
+    let [theirs, ours] = [source, member].map(|w| {
+        let mut pairs = Vec::new();
+        w.shard
+            .store()
+            .omap_scan(&object, None, b"", &mut |key, value| {
+                pairs.push([key, value].concat());
+                true
+            })
+            .unwrap();
+        pairs
+    });
+    assert!(theirs.len() == 500 && theirs == ours);
+    assert_eq!(sent, 3);
+}

@@ -1,0 +1,55 @@
+//! Trims that something gets in the way of.
+
+use super::*;
+use super::{NOW, PG, World};
+use bytes::Bytes;
+use messenger::messages::op::Op;
+use seastore::TxnOp;
+use std::rc::Rc;
+use types::SnapContext;
+use types::time::Now;
+
+const SNAP: u64 = 4;
+
+/// The object `o` is deleted, and only a snapshot keeps it, which is removed.
+fn with_removed_snapshot() -> (World, HObject) {
+    let mut w = World::new();
+    w.send(1, "o", Op::write_full(Bytes::from_static(b"old")));
+    w.snap_context = SnapContext { seq: SNAP, snaps: vec![SNAP] };
+    w.send(2, "o", Op::delete());
+    w.settle();
+    Rc::make_mut(&mut w.view.map).removed_snaps_queue.entry(PG.pool).or_default().insert(SNAP, 1);
+    (w, HObject::head(PG.pool, "", "", "o"))
+}
+
+/// Trims in these seconds. Returns whether the PG says then that nothing is left of the snapshot.
+fn trim_in(w: &mut World, seconds: std::ops::Range<u64>) -> bool {
+    for second in seconds {
+        let (now, mut out) =
+            (Now { mono: NOW.mono + Duration::from_secs(second), ..NOW }, Vec::new());
+        w.shard.with(now, &w.view, &mut out, |parts, cx| parts.trimmer.poll(cx));
+        w.take(out);
+        w.settle();
+    }
+    w.shard.shared.pgs[&PG].purged.contains(SNAP)
+}
+
+#[test]
+fn a_head_forgets_a_clone_that_an_interrupted_trim_has_removed() {
+    let (mut w, head) = with_removed_snapshot();
+    let o = HObject { snap: SnapId(SNAP), ..head.clone() }.into();
+    w.shard.submit_raw(vec![TxnOp::Remove { o }].into());
+    w.settle();
+    assert_eq!(w.shard.shared.store.exists(&head), Ok(true));
+    assert!(trim_in(&mut w, 0..3));
+    assert_eq!(w.shard.shared.store.exists(&head), Ok(false));
+}
+
+#[test]
+fn a_snapshot_is_not_purged_by_a_pass_in_which_an_object_has_failed() {
+    let (mut w, _) = with_removed_snapshot();
+    trim_in(&mut w, 0..2);
+    w.shard.parts.trimmer.on_trimmed(PG, errno::ENOSPC);
+    assert!(!trim_in(&mut w, 2..4));
+    assert!(trim_in(&mut w, 4..10));
+}

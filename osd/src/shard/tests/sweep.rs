@@ -1,0 +1,38 @@
+//! A copy with objects that its primary does not list.
+
+use super::*;
+use crate::context::Page;
+use crate::ops::info::{INFO_XATTR, ObjectInfo};
+use types::{EVersion, HObject};
+
+fn named(name: &str) -> HObject {
+    HObject::head(PG.pool, "", "", name)
+}
+
+#[test]
+fn only_what_is_newer_than_the_list_stays_beside_it() {
+    let mut w = World::with_acting(&[1, 0]);
+    let since = w.shard.shared.pgs[&PG].pg.since().0;
+    for (name, epoch, version) in [
+        ("listed", since - 1, 3),
+        ("removed", since - 1, 4),
+        // Of a write that was never acknowledged: a greater number, and an earlier interval.
+        ("diverged", since - 1, 9),
+        ("later", since, 9),
+    ] {
+        let version = EVersion { epoch, version };
+        let info = ObjectInfo { version, ..ObjectInfo::default() };
+        let (o, name, value) = (named(name).into(), INFO_XATTR.into(), info.to_xattr());
+        w.shard.submit_raw(vec![TxnOp::SetXattr { o, name, value }].into());
+    }
+    w.settle();
+    let (mut out, view) = (Vec::new(), w.view.clone());
+    let after = HObject::lower_bound(PG.pool, PG.seed);
+    let page = Page { after, objects: vec![named("listed")], done: true, as_of: 5 };
+    w.shard.with(NOW, &view, &mut out, |_, cx| crate::recovery::scan::sweep(cx, PG, page));
+    w.take(out);
+    w.settle();
+    let left = ["listed", "removed", "diverged", "later"];
+    let left = left.map(|name| w.shard.store().exists(&named(name)).unwrap());
+    assert_eq!(left, [true, false, false, true]);
+}

@@ -1,0 +1,155 @@
+//! Copies of an object of which one block has rotted.
+
+use super::*;
+use super::{NOW, PG, PRIMARY, World, activate};
+use crate::recovery::unreadable::{BLOCK, TRANSFERS};
+use bytes::Bytes;
+use messenger::messages::op::Op;
+use messenger::messages::peer::Body;
+use seastore::TxnOp;
+use types::HObject;
+
+const BYTES: usize = 40_000;
+const ROTTEN: u64 = 3 * BLOCK;
+/// In a test with two.
+const ROTTEN_TOO: u64 = 7 * BLOCK;
+
+fn object() -> HObject {
+    HObject::head(PG.pool, "", "", "x")
+}
+
+impl World {
+    /// Object `x` has the number of its block in each byte, and one block rots.
+    fn with_rot(self) -> Self {
+        self.with_rot_at(&[ROTTEN])
+    }
+    fn with_rot_at(mut self, places: &[u64]) -> Self {
+        let data: Bytes = (0..BYTES).map(|at| (at / 4096) as u8 + 100).collect::<Vec<_>>().into();
+        let write = TxnOp::Write { o: object().into(), offset: 0, data };
+        self.shard.submit_raw(vec![write].into());
+        self.settle();
+        for at in places {
+            let byte = (at / BLOCK) as u8 + 100;
+            let blocks = &mut self.disk.chunks_exact_mut(4096);
+            blocks.find(|block| block.iter().all(|b| *b == byte)).expect("it was written")[9] = 8;
+        }
+        self.sent.clear();
+        self
+    }
+
+    /// What comes for one request; every part is acknowledged.
+    fn pull(&mut self) -> Vec<Body> {
+        let mut all = Vec::new();
+        let mut sent = self.told(Body::Pull { object: object(), base: None });
+        while let Some((_, body)) = sent.pop() {
+            if let Body::Push { seq, chunk: Chunk { last: false, .. }, .. } = &body {
+                sent = self.told(Body::PushAck { object: object(), seq: *seq, begun: false });
+            }
+            all.push(body);
+        }
+        all
+    }
+}
+
+#[test]
+fn where_no_member_has_a_block_the_rest_is_copied() {
+    let mut w = World::with_acting(&[1, 0]).with_rot_at(&[ROTTEN, ROTTEN_TOO]);
+    for _ in 1..TRANSFERS {
+        let sent = w.pull();
+        let is_last = |body: &Body| matches!(body, Body::Push { chunk, .. } if chunk.last);
+        assert!(!sent.iter().any(is_last), "the device may yet give it back: {sent:?}");
+    }
+    let (mut lost, mut data) = (Vec::new(), 0);
+    for body in w.pull() {
+        let Body::Push { chunk, .. } = body else { panic!("{body:?}") };
+        for (at, byte) in (chunk.offset..).zip(&chunk.data) {
+            assert_eq!(*byte, (at / BLOCK) as u8 + 100);
+        }
+        data += chunk.data.len();
+        lost.extend(chunk.lost);
+    }
+    assert_eq!(lost, [(ROTTEN, BLOCK), (ROTTEN_TOO, BLOCK)]);
+    assert_eq!(data, BYTES - 2 * BLOCK as usize);
+}
+
+#[test]
+fn a_lost_block_is_unreadable_in_the_new_copy_and_nothing_else() {
+    let mut w = World::with_acting(&[1, 0]);
+    w.told(Body::Prepare { wipe: false, objects: vec![object()], keep: false });
+    let size = 3 * BLOCK;
+    let first = Chunk { first: true, size, ..Chunk::default() };
+    let of = |block: u64| Chunk {
+        offset: block * BLOCK,
+        data: Bytes::from(vec![7; BLOCK as usize]),
+        ..Chunk::default()
+    };
+    let lost = Chunk { offset: BLOCK, lost: vec![(BLOCK, BLOCK)], ..Chunk::default() };
+    for (seq, chunk) in (1 << 16..).zip([first, of(0), lost, Chunk { last: true, ..of(2) }]) {
+        let acked = w.told(Body::Push { object: object(), seq, chunk });
+        assert_eq!(acked, [(PRIMARY, Body::PushAck { object: object(), seq, begun: false })]);
+    }
+    w.told(activate(&[]));
+    let mut w = w.restarted();
+    let mut all = Vec::new();
+    for _ in 0..TRANSFERS {
+        all = w.pull();
+    }
+    let of_all = all.iter().filter_map(|body| match body {
+        Body::Push { chunk, .. } => Some((chunk.data.len(), &chunk.lost[..])),
+        _ => None,
+    });
+    let (data, lost): (Vec<_>, Vec<_>) = of_all.unzip();
+    assert_eq!((data.iter().sum(), lost.concat()), (2 * BLOCK as usize, vec![(BLOCK, BLOCK)]));
+}
+
+/// A replica sends what it can read for a primary that cannot read some of the same object.
+#[test]
+fn a_damaged_replica_sends_the_rest_at_once() {
+    let mut w = World::with_acting(&[1, 0]);
+    w.told(activate(&[]));
+    let sent = w.with_rot().pull();
+    let lost = |body: &Body| match body {
+        Body::Push { chunk, .. } => chunk.lost.clone(),
+        other => panic!("{other:?}"),
+    };
+    assert_eq!(sent.iter().flat_map(lost).collect::<Vec<_>>(), [(ROTTEN, BLOCK)]);
+}
+
+/// The other copy has lost another block, or the same one.
+#[test]
+fn two_damaged_copies_make_a_whole_one() {
+    for lost in [ROTTEN + BLOCK, ROTTEN] {
+        let mut w = World::with_acting(&[0, 1]);
+        w.told(Body::Info { info: None });
+        w.told(Body::Prepared);
+        w.told(Body::Activated);
+        w.shard.shared.lease.until.insert(PRIMARY, NOW.mono + std::time::Duration::from_secs(1000));
+        w = w.with_rot();
+        w.send(1, "x", Op::read(0, 0));
+        w.settle();
+        let size = BYTES as u64;
+        for transfer in 1..3 {
+            assert_eq!(w.results(), []);
+            let block = |at: u64| match at {
+                at if at == lost => Chunk { lost: vec![(at, BLOCK)], ..Chunk::default() },
+                at => Chunk {
+                    data: vec![(at / BLOCK) as u8 + 100; BLOCK as usize].into(),
+                    ..Chunk::default()
+                },
+            };
+            let first = Chunk { first: true, size, ..Chunk::default() };
+            let parts = [ROTTEN, ROTTEN + BLOCK].map(|at| Chunk { offset: at, ..block(at) });
+            let all = [first, parts[0].clone(), Chunk { last: true, ..parts[1].clone() }];
+            for (seq, chunk) in (transfer << 16..).zip(all) {
+                w.told(Body::Push { object: object(), seq, chunk });
+            }
+        }
+        let result = if lost == ROTTEN { -5 } else { 0 };
+        assert_eq!(w.results(), [(1, result)], "{:?}", w.alarms);
+        for (tid, at) in (2..).zip([0, ROTTEN - BLOCK, ROTTEN + BLOCK, size - 10]) {
+            w.send(tid, "x", Op::read(at, 10));
+            w.settle();
+            assert_eq!(w.results().pop(), Some((tid, 0)), "the rest is as it was");
+        }
+    }
+}

@@ -1,0 +1,64 @@
+//! Snapshots in the request path: which ones a write has to preserve, and which clone a read finds. `trimmer.rs` removes
+//! the clones of removed snapshots.
+
+mod trimmer;
+
+pub use trimmer::Trimmer;
+
+use crate::client_op::ClientOp;
+use crate::context::{Action, Context, Status};
+use crate::map::View;
+use crate::ops::errno;
+use crate::ops::snaps::{At, find};
+use maps::pool::pool_flags;
+use messenger::messages::osd_op::flag;
+use types::SnapId;
+
+/// Something other than an object's present state.
+fn is_snapshot(snap: SnapId) -> bool {
+    !matches!(snap, SnapId::HEAD | SnapId::DIR)
+}
+
+/// Which snapshots a write has to keep: those of the pool, where it has any, or those that the client
+/// names and the map has not removed.
+pub fn set_context(view: &View, op: &mut ClientOp) {
+    let Some(pool) = view.map.pools.get(&op.pg.pool) else { return };
+    let context = &mut op.request.snap_context;
+    let of_pool = pool.flags & pool_flags::POOL_SNAPS != 0;
+    if of_pool && op.request.flags & flag::ENFORCE_SNAPC == 0 {
+        context.seq = pool.snap_seq;
+        context.snaps = pool.snaps.keys().rev().copied().collect();
+    } else if !context.snaps.is_empty()
+        && let Some(removed) = view.map.removed_snaps_queue.get(&op.pg.pool)
+    {
+        context.snaps.retain(|snap| !removed.contains(*snap));
+    }
+}
+
+/// Sends a read at a snapshot to the object that shows it. `None`: it has been answered, or waits.
+pub fn resolve(cx: &mut Context<'_>, mut op: Box<ClientOp>) -> Option<Box<ClientOp>> {
+    let snap = op.request.snap;
+    if !is_snapshot(snap) || op.is_write() {
+        return Some(op);
+    }
+    let removed = cx.view.map.removed_snaps_queue.get(&op.pg.pool);
+    let at = match removed.is_some_and(|removed| removed.contains(snap.0)) {
+        true => Ok(At::Nothing),
+        false => find(&op.reader(cx.store, 0), snap),
+    };
+    match at {
+        Ok(At::Nothing) => {
+            let status = Status { result: errno::ENOENT, ..Status::default() };
+            cx.reply(op, status);
+            return None;
+        }
+        Ok(At::Head) => {}
+        Ok(At::Clone(id)) => op.request.object.snap = SnapId(id),
+        Err(miss) => {
+            cx.defer(Action::AwaitMetadata(op, miss));
+            return None;
+        }
+    }
+    op.request.snap = SnapId::HEAD;
+    Some(op)
+}
