@@ -78,9 +78,6 @@ const PAGE_STEPS: u64 = 12;
 /// The highest count of shares. A block that has reached it is never given up: its count is not known.
 const REFS_STUCK: u16 = u16::MAX;
 
-/// Groups that are looked for in one place: about as many as a leaf holds.
-const GROUPS_NEAR: u64 = 8;
-
 const RESIDENT: &str = "changes come after a walk that touched what they need";
 
 impl Meta {
@@ -105,6 +102,12 @@ impl Meta {
             lba_spots: Spots::default(),
             omap_spots: Spots::default(),
         }
+    }
+
+    /// Sizes the tables of spots for the objects and blocks that are stored, within `bytes_max` of memory each.
+    pub fn fit_spots(&mut self, bytes_max: usize) {
+        self.onode_spots.fit(self.objects, bytes_max);
+        self.lba_spots.fit(self.data_blocks / GROUP, bytes_max);
     }
 
     /// What a replay from the newest durable checkpoint on would take, in steps of about the same
@@ -149,7 +152,7 @@ impl Meta {
 
     /// The leaf that holds a group of blocks or will.
     pub fn touch_group(&self, group: u64) -> Result<Option<PageId>, TreeError> {
-        let spot = self.lba_spots.of(group / GROUPS_NEAR);
+        let spot = self.lba_spots.of(group);
         let found = self.lba.touch(&self.pager, spot, &key::lba_key(group))?;
         Ok(found.map(|(leaf, _)| leaf))
     }
@@ -289,7 +292,7 @@ impl Meta {
         // Nearly all writes replace blocks that are there: eight bytes each, in place.
         let mut done = 0;
         let mut born = 0;
-        let (spot, key) = (self.lba_spots.of(number / GROUPS_NEAR), key::lba_key(number));
+        let (spot, key) = (self.lba_spots.of(number), key::lba_key(number));
         self.lba.update(&mut self.pager, spot, &key, |bytes| {
             for (i, crc) in crcs.iter().enumerate() {
                 let old = group_of(bytes).get((first + i) as u8).map(|b| b.place);
@@ -317,14 +320,14 @@ impl Meta {
     }
 
     fn group_ref(&self, number: u64) -> Result<Option<GroupRef<'_>>, TreeError> {
-        let spot = self.lba_spots.of(number / GROUPS_NEAR);
+        let spot = self.lba_spots.of(number);
         Ok(self.lba.get(&self.pager, spot, &key::lba_key(number))?.map(group_of))
     }
     fn group(&self, number: u64) -> Group {
         self.group_ref(number).expect(RESIDENT).map_or_else(Group::default, Group::from)
     }
     fn store_group(&mut self, number: u64, group: &Group) {
-        let (spot, key) = (self.lba_spots.of(number / GROUPS_NEAR), key::lba_key(number));
+        let (spot, key) = (self.lba_spots.of(number), key::lba_key(number));
         if group.is_empty() {
             self.lba.remove(&mut self.pager, spot, &key);
             return;
@@ -550,7 +553,7 @@ impl Meta {
             let (number, index) = (moved.laddr / GROUP, (moved.laddr % GROUP) as u8);
             let now = self.group_ref(number).expect(RESIDENT).and_then(|group| group.get(index));
             if let Some(block) = now.filter(|b| b.place == moved.from) {
-                let (spot, key) = (self.lba_spots.of(number / GROUPS_NEAR), key::lba_key(number));
+                let (spot, key) = (self.lba_spots.of(number), key::lba_key(number));
                 self.lba.update(&mut self.pager, spot, &key, |bytes| {
                     set_in_place(bytes, index, to, block.crc);
                 });

@@ -45,6 +45,8 @@ const IN_FLIGHT_EAGER: usize = 8;
 const GATHERED: usize = 4;
 /// The same where one device write of them is under way: one more, to follow at once.
 const IN_FLIGHT_ZONED_MAX: usize = 2;
+/// Each table of leaf hints takes at most this fraction of the cache's budget, in addition to it.
+const SPOTS_PART: usize = 64;
 /// How to open one shard.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct StoreConfig {
@@ -333,6 +335,7 @@ impl Store {
             self.step_discard();
             self.follow_segments();
             self.evict_pages();
+            self.meta.fit_spots(self.config.cache_bytes / SPOTS_PART);
             if self.held && self.out.is_empty() && self.ios.is_empty() && !self.waits_for_space() {
                 // It was admitted, and nothing will make the room that it turned out to take.
                 self.fail(StoreError::ReserveExhausted);

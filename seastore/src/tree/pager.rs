@@ -92,7 +92,24 @@ pub(crate) struct Pager {
     has_replaced: bool,
     /// Frozen pages not placed yet.
     unplaced: usize,
-    generation: u64,
+    generations: Generations,
+}
+
+/// [`Pages::generation`] of each tree. They are separate because every write appends to a PG log in the omap tree, which
+/// would otherwise invalidate the spots of objects and blocks.
+#[derive(Clone, Copy)]
+struct Generations([u64; 3]);
+
+impl Generations {
+    fn of(&self, kind: PageKind) -> u64 {
+        self.0[kind as usize - 1]
+    }
+    fn advance(&mut self, kind: PageKind) {
+        self.0[kind as usize - 1] += 1;
+    }
+    fn advance_all(&mut self) {
+        self.0 = self.0.map(|generation| generation + 1);
+    }
 }
 
 impl Pager {
@@ -129,12 +146,12 @@ impl Pager {
             checkpointing: false,
             has_replaced: false,
             unplaced: 0,
-            generation: 1,
+            generations: Generations([1; 3]),
         }
     }
     pub fn set_table(&mut self, table: PageTable) {
-        let generation = self.generation + 1;
-        *self = Self { generation, ..Self::with_table(self.budget, table) };
+        self.generations.advance_all();
+        *self = Self { generations: self.generations, ..Self::with_table(self.budget, table) };
     }
     /// Blocks of all pages that have a place.
     pub fn placed_blocks(&self) -> u64 {
@@ -157,7 +174,7 @@ impl Pager {
         self.settle();
         let slot = &mut self.slots[id.0 as usize];
         if !slot.dirty && !slot.frozen && slot.page.take().is_some() {
-            self.generation += 1;
+            self.generations.advance_all();
             self.cache.remove(id);
         }
     }
@@ -248,7 +265,7 @@ impl Pager {
         );
         self.has_replaced = true;
         self.settle();
-        self.generation += 1;
+        self.generations.advance_all();
         self.put(id, page);
         self.make_dirty(id);
     }
@@ -350,8 +367,9 @@ impl Pager {
                 slot.dirty || slot.frozen
             };
             let Some(id) = self.cache.evict_next(pinned) else { return };
-            self.slots[id.0 as usize].page = None;
-            self.generation += 1;
+            if let Some(inner) = self.slots[id.0 as usize].page.take().filter(|p| p.level() > 0) {
+                self.generations.advance(inner.kind());
+            }
         }
     }
     /// Pages at places of which `is_here` says so, in order of their ids.
@@ -413,7 +431,7 @@ impl Pages for Pager {
     }
     fn allocate(&mut self, page: Page) -> PageId {
         self.settle();
-        self.generation += 1;
+        self.generations.advance(page.kind());
         let id = self.reusable.pop().unwrap_or_else(|| {
             self.slots.push(Slot::default());
             PageId(self.slots.len() as u32 - 1)
@@ -425,9 +443,9 @@ impl Pages for Pager {
     }
     fn free(&mut self, id: PageId) {
         self.settle();
-        self.generation += 1;
         let slot = &mut self.slots[id.0 as usize];
-        assert!(slot.page.take().is_some(), "page {} is not in memory", id.0);
+        let page = slot.page.take().unwrap_or_else(|| panic!("page {} is not in memory", id.0));
+        self.generations.advance(page.kind());
         slot.allocated = false;
         if std::mem::take(&mut slot.dirty) {
             self.dirty_bytes -= slot.bytes as usize;
@@ -442,8 +460,8 @@ impl Pages for Pager {
     fn is_resident(&self, id: PageId) -> bool {
         self.slots.get(id.0 as usize).is_some_and(|slot| slot.page.is_some())
     }
-    fn generation(&self) -> u64 {
-        self.generation
+    fn generation(&self, kind: PageKind) -> u64 {
+        self.generations.of(kind)
     }
 }
 

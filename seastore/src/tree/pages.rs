@@ -1,6 +1,6 @@
 //! What the trees ask of the keeper of their pages.
 
-use crate::tree::page::Page;
+use crate::tree::page::{Page, PageKind};
 use std::fmt;
 
 /// Names a page for as long as it exists. 0 is no page.
@@ -39,6 +39,7 @@ pub(crate) trait Pages {
     fn free(&mut self, id: PageId);
     /// Whether `get` would find it. Does not count as a use.
     fn is_resident(&self, id: PageId) -> bool;
-    /// Another number, never 0, whenever a page was made, was freed or left the memory.
-    fn generation(&self) -> u64;
+    /// A number, never 0, that changes whenever a page of this tree is allocated or freed, or one of its inner pages
+    /// leaves the memory. An evicted leaf changes no path and no bounds.
+    fn generation(&self, kind: PageKind) -> u64;
 }

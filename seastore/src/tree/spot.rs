@@ -8,14 +8,19 @@ use crate::tree::page::Page;
 use crate::tree::pages::{PageId, Pages};
 use std::cell::Cell;
 
-/// Places for spots. Things that are looked up share them by hash: the last one has the place.
-const SPOTS: usize = 128;
+/// The initial number of spots. Keys share spots by hash, and the last one that was looked up has the spot.
+const SPOTS_MIN: usize = 128;
+/// The table stops growing at 4 MiB, because a larger one would miss the CPU's caches as often as a descent does.
+const SPOTS_MAX: usize = 1 << 16;
 /// A longer bound of a leaf's keys is not kept.
 const HIGH_BYTES_MAX: usize = 40;
 
 /// A leaf, and what was seen on the way there.
 #[derive(Debug, Clone, Copy)]
+#[repr(align(64))]
 pub(crate) struct Spot {
+    /// Part of the hash of the number that owns this spot. Following another number's spot would load a leaf in vain.
+    owner: u32,
     leaf: PageId,
     /// The item that was looked for, or before which it belongs.
     item: u32,
@@ -53,7 +58,7 @@ impl High {
 
 impl Default for Spot {
     fn default() -> Self {
-        Self { leaf: PageId::NONE, item: 0, sound_in: 0, high: High::Unknown }
+        Self { owner: 0, leaf: PageId::NONE, item: 0, sound_in: 0, high: High::Unknown }
     }
 }
 
@@ -62,7 +67,7 @@ pub(crate) struct Spots(Vec<Cell<Spot>>);
 
 impl Default for Spots {
     fn default() -> Self {
-        Self(vec![Cell::default(); SPOTS])
+        Self(vec![Cell::default(); SPOTS_MIN])
     }
 }
 
@@ -70,8 +75,21 @@ impl Spots {
     /// Where things of this number, which need not be theirs alone, were last found.
     pub fn of(&self, number: u64) -> &Cell<Spot> {
         // The upper bits depend on all of those of the number.
-        let mixed = number.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> (u64::BITS - SPOTS.ilog2());
-        &self.0[mixed as usize]
+        let mixed = number.wrapping_mul(0x9e37_79b9_7f4a_7c15);
+        let spot = &self.0[(mixed >> (u64::BITS - self.0.len().ilog2())) as usize];
+        let owner = (mixed >> 16) as u32;
+        if spot.get().owner != owner {
+            spot.set(Spot { owner, ..Spot::default() });
+        }
+        spot
+    }
+
+    /// Grows the table until `keys` keys seldom share a spot, within `bytes_max` of memory. Growing forgets all spots.
+    pub fn fit(&mut self, keys: u64, bytes_max: usize) {
+        let wanted = (4 * keys).min((bytes_max / size_of::<Spot>()).min(SPOTS_MAX) as u64) as usize;
+        if wanted >= 2 * self.0.len() {
+            self.0 = vec![Cell::default(); 1 << wanted.ilog2()];
+        }
     }
 }
 
@@ -117,7 +135,7 @@ impl Tree {
         way: Way,
     ) -> Option<Found<'a>> {
         let spot = near.get();
-        let sound = spot.sound_in == pages.generation();
+        let sound = spot.sound_in == pages.generation(self.kind);
         if spot.leaf == PageId::NONE || way == Way::Sound && !sound {
             return None;
         }
@@ -173,8 +191,9 @@ impl Tree {
         }
         let item = page.search(key);
         let (sound_in, high) =
-            if sound { (pages.generation(), High::of(bounds)) } else { (0, High::Unknown) };
-        near.set(Spot { leaf: id, item: item.unwrap_or_else(|i| i) as u32, sound_in, high });
+            if sound { (pages.generation(self.kind), High::of(bounds)) } else { (0, High::Unknown) };
+        let at = item.unwrap_or_else(|i| i) as u32;
+        near.set(Spot { leaf: id, item: at, sound_in, high, ..near.get() });
         Ok(Some(Found { id, leaf: page, item }))
     }
 }

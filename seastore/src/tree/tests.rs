@@ -44,7 +44,7 @@ impl Pages for Store {
     fn is_resident(&self, id: PageId) -> bool {
         self.memory.contains_key(&id)
     }
-    fn generation(&self) -> u64 {
+    fn generation(&self, _: PageKind) -> u64 {
         self.generation + 1
     }
 }
@@ -55,8 +55,8 @@ impl Store {
         let all: Vec<PageId> = self.memory.keys().copied().collect();
         for (i, id) in all.into_iter().enumerate() {
             if which >> (i % 16) & 1 == 1 {
-                self.generation += 1;
                 let page = self.memory.remove(&id).unwrap();
+                self.generation += u64::from(page.level() > 0);
                 if self.dirty.remove(&id) {
                     self.device.insert(id, page.encode(id));
                 }
