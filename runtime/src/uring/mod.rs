@@ -10,9 +10,12 @@ mod helper;
 mod lent;
 mod net;
 mod ops;
+mod polled_reads;
+mod polling;
 mod rdma;
 mod setup;
 
+pub use polling::Polling;
 pub use setup::{Refused, Ring};
 
 use crate::allocator::GiveBack;
@@ -29,6 +32,8 @@ use io_uring::{IoUring, cqueue, opcode, squeue, types as ring};
 use lent::Lent;
 use net::Net;
 use ops::{Op, Slab};
+use polled_reads::PolledReads;
+use polling::BusyPoll;
 use std::io;
 use std::net::TcpListener;
 use std::rc::Rc;
@@ -128,6 +133,9 @@ fn run_on<N: Node>(ring: Ring, mut node: N, resources: Resources<N::Hop>) -> io:
             node.handle(now, Input::Tick, &mut effects);
         }
         core.cpu_latency.turn(now.mono, events);
+        if events > 0 {
+            core.busy_poll.on_event(now.mono);
+        }
         core.slabs.trim(now.mono);
         free_memory.turn(now.mono);
     }
@@ -172,6 +180,8 @@ struct Core<H> {
     is_block: bool,
     port: Port<H>,
     cpu_latency: Watch,
+    busy_poll: BusyPoll,
+    polled_reads: Option<PolledReads>,
     log: crate::LogSink,
     exit: Option<i32>,
     wake_armed: bool,
@@ -184,7 +194,7 @@ impl<H> Core<H> {
         if let Some(text) = ring.remark() {
             (resources.log)(clock.now(), LogLevel::Warn, &text);
         }
-        let Ring { uring, lent, .. } = ring;
+        let Ring { uring, lent, polling, .. } = ring;
         uring.submitter().register_enable_rings()?;
         let (mut pool, mut records) = (None, None);
         let slabs = Rc::default();
@@ -223,11 +233,14 @@ impl<H> Core<H> {
             turn: *TURN_COMPLETIONS.end(),
             port: resources.port,
             cpu_latency: Watch::new(resources.cpu_latency),
+            busy_poll: BusyPoll::new(polling.busy),
+            polled_reads: None,
             log: resources.log,
             exit: None,
             wake_armed: false,
             completions: Vec::new(),
         };
+        core.use_polling(polling);
         if let Some(config) = resources.rdma {
             core.use_rdma(config, &resources.listeners);
         }
@@ -239,6 +252,33 @@ impl<H> Core<H> {
             core.accept(core.doors.listeners.len() - 1);
         }
         Ok(core)
+    }
+
+    /// Sets up what the kernel polls. Where it cannot, the core logs why and uses interrupts.
+    fn use_polling(&mut self, polling: Polling) {
+        if !polling.napi.is_zero() {
+            let micros = u32::try_from(polling.napi.as_micros()).unwrap_or(u32::MAX);
+            let mut napi = ring::Napi::new().set_busy_poll_timeout(micros);
+            if let Err(e) = self.uring.submitter().register_napi(&mut napi) {
+                self.warn(&format!("cannot poll network cards, which needs Linux 6.9: {e}"));
+            }
+        }
+        let Some(device) = self.device.as_ref().filter(|_| polling.reads) else { return };
+        let opened = PolledReads::new(device.fd()).and_then(|polled| {
+            if let Some(pool) = &self.pool {
+                // SAFETY: each read in flight owns a piece of the pool, which keeps its memory.
+                unsafe { polled.register_buffers(&[pool.as_iovec()])? };
+            }
+            Ok(polled)
+        });
+        match opened {
+            Ok(polled) => self.polled_reads = Some(polled),
+            Err(e) => self.warn(&format!("cannot poll the device, so reads use interrupts: {e}")),
+        }
+    }
+
+    fn warn(&mut self, text: &str) {
+        (self.log)(self.clock.now(), LogLevel::Warn, text);
     }
 
     /// Submits one operation. `op` owns every buffer that `entry` points to, and stays in the slab
@@ -325,7 +365,11 @@ impl<H> Core<H> {
             true => opcode::ReadFixed::new(DEVICE, at, left, READS).offset(offset).build(),
             false => opcode::Read::new(DEVICE, at, left).offset(offset).build(),
         };
-        self.submit(op, entry);
+        match self.polled_reads.as_mut().filter(|polled| polled.has_room()) {
+            // SAFETY: `op` owns the buffer, and the slab keeps it until its completion is handled.
+            Some(polled) => unsafe { polled.push(&entry.user_data(self.slab.insert(op))) },
+            None => self.submit(op, entry),
+        }
     }
 
     fn write(&mut self, op: Op) {
@@ -371,6 +415,9 @@ impl<H> Core<H> {
     /// Enters the kernel: submits, and waits for a completion, a message or `deadline`.
     fn enter(&mut self, deadline: Instant) -> io::Result<()> {
         self.lent.fill_up();
+        if let Some(polled) = &mut self.polled_reads {
+            polled.poll()?;
+        }
         if !self.wake_armed {
             self.wake_armed = true;
             let fd = ring::Fd(self.port.waker().fd());
@@ -387,6 +434,8 @@ impl<H> Core<H> {
         let awake = self.rdma.as_mut().is_some_and(|rdma| rdma.keeps_awake(now));
         let patience = self.clock.until(deadline);
         let busy = awake
+            || self.busy_poll.polls(now)
+            || self.polled_reads.as_ref().is_some_and(PolledReads::is_busy)
             || self.port.is_blocked()
             || self.net.has_failed()
             || patience.is_some_and(|p| p.is_zero())
@@ -424,6 +473,9 @@ impl<H> Core<H> {
         completions.extend(
             self.uring.completion().take(self.turn).map(|c| (c.user_data(), c.result(), c.flags())),
         );
+        if self.polled_reads.as_mut().is_some_and(|p| p.reap(self.turn, &mut completions)) {
+            self.warn("the device has no polled queues, so reads use interrupts");
+        }
         // One reading for the batch: the completions had all arrived by then.
         let (now, events) = (self.clock.now(), completions.len());
         for (key, result, flags) in completions.drain(..) {
@@ -533,6 +585,8 @@ impl<H> Core<H> {
         let end = self.clock.now().mono + LINGER;
         // What follows is no work, and its deadline would not be looked at.
         self.cpu_latency = Watch::default();
+        self.busy_poll = BusyPoll::new(Duration::ZERO);
+        self.polled_reads = None;
         for conn in self.net.open_conns() {
             self.close(conn);
         }

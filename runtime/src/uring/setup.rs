@@ -1,7 +1,7 @@
 //! The io_uring of one core before it runs, and why the kernel refuses one.
 
 use super::lent::Lent;
-use super::{Resources, run_on};
+use super::{Polling, Resources, run_on};
 use crate::limits;
 use io_uring::IoUring;
 use std::time::{Duration, Instant};
@@ -21,6 +21,7 @@ const MEMORY_PATIENCE: Duration = Duration::from_secs(1);
 pub struct Ring {
     pub(super) uring: IoUring,
     pub(super) lent: Lent,
+    pub(super) polling: Polling,
     is_small: bool,
 }
 
@@ -127,7 +128,12 @@ impl Ring {
             .setup_cqsize(completions)
             .build(submissions)?;
         let lent = Lent::new(&uring)?;
-        Ok(Self { uring, lent, is_small: false })
+        Ok(Self { uring, lent, polling: Polling::default(), is_small: false })
+    }
+
+    /// Makes the core that runs on this ring poll.
+    pub fn with_polling(self, polling: Polling) -> Self {
+        Self { polling, ..self }
     }
 
     /// Runs `node` on the calling thread until it asks to exit, and returns its exit code.

@@ -87,6 +87,16 @@ fn a_core_does_disk_network_timers_and_hops() {
     drive("uring", run, run);
 }
 
+/// A device that has no polled queues refuses the first read, which must then complete by interrupt.
+#[test]
+fn so_does_a_core_that_polls() {
+    fn run_polling<N: Node>(node: N, resources: Resources<N::Hop>) -> io::Result<i32> {
+        let time = Duration::from_micros(200);
+        Ring::open()?.with_polling(Polling { busy: time, napi: time, reads: true }).run(node, resources)
+    }
+    drive("polling", run_polling, run_polling);
+}
+
 #[cfg(feature = "glommio")]
 #[test]
 fn so_does_a_core_on_glommio() {
