@@ -359,6 +359,8 @@ impl std::error::Error for StoreError {}
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ReadData {
     pub pieces: Vec<Piece>,
+    /// `crc32c(!0, ..)` of all pieces, where it follows from the stored checksums of whole blocks.
+    pub crc: Option<u32>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]

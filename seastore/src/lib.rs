@@ -31,6 +31,7 @@ mod driver;
 pub mod event;
 mod fetch;
 pub mod format;
+mod joined_crc;
 mod journal;
 mod layout;
 mod lost_page;

@@ -4,6 +4,7 @@ use crate::cleaner::Live;
 use crate::event::*;
 use crate::fetch::{FetchError, FetchKey, Waiter};
 use crate::format::BLOCK;
+use crate::joined_crc::joined_crc;
 use crate::journal::change::Moved;
 use crate::segments::Segments;
 use crate::store::{Io, Miss, MissKind, Phase, Store, Waiting};
@@ -393,7 +394,10 @@ impl Store {
                 }
             }
         }
-        Ok(ReadData { pieces: out.pieces })
+        let is_whole_blocks = read.offset.is_multiple_of(BLOCK) && read.end.is_multiple_of(BLOCK);
+        let is_all_stored = plan.crcs.len() as u64 * BLOCK == read.end - read.offset;
+        let crc = (is_whole_blocks && is_all_stored).then(|| joined_crc(&plan.crcs));
+        Ok(ReadData { pieces: out.pieces, crc })
     }
 }
 

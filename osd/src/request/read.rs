@@ -81,13 +81,14 @@ fn put_zeros(data: &mut Data, mut len: u64) {
 
 /// Exactly `len` bytes of what was read.
 fn put_read(data: &mut Data, read: ReadData, len: u64) {
+    let crc = read.crc.filter(|_| data.is_empty() && read.len() == len);
     let mut left = len;
     for piece in read.pieces {
         match piece {
-            seastore::Piece::Data(bytes) => {
-                let take = (bytes.len() as u64).min(left);
-                data.push(bytes.slice(..take as usize));
-                left -= take;
+            seastore::Piece::Data(mut bytes) => {
+                bytes.truncate(left as usize);
+                left -= bytes.len() as u64;
+                data.push(bytes);
             }
             seastore::Piece::Zeros(n) => {
                 let take = n.min(left);
@@ -97,6 +98,9 @@ fn put_read(data: &mut Data, read: ReadData, len: u64) {
         }
     }
     put_zeros(data, left);
+    if let Some(crc) = crc {
+        data.set_crc(crc);
+    }
 }
 
 impl Reads {

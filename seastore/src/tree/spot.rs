@@ -190,8 +190,11 @@ impl Tree {
             page = self.page(pages, id, Some(page.level()))?;
         }
         let item = page.search(key);
-        let (sound_in, high) =
-            if sound { (pages.generation(self.kind), High::of(bounds)) } else { (0, High::Unknown) };
+        let (sound_in, high) = if sound {
+            (pages.generation(self.kind), High::of(bounds))
+        } else {
+            (0, High::Unknown)
+        };
         let at = item.unwrap_or_else(|i| i) as u32;
         near.set(Spot { leaf: id, item: at, sound_in, high, ..near.get() });
         Ok(Some(Found { id, leaf: page, item }))

@@ -286,7 +286,11 @@ impl World {
                     let StoreEvent::ReadDone { result, .. } = self.events.remove(at) else {
                         unreachable!()
                     };
-                    return result.map(ReadData::into_bytes);
+                    return result.map(|data: ReadData| {
+                        let (crc, bytes) = (data.crc, data.into_bytes());
+                        assert!(crc.is_none_or(|crc| crc == types::hash::crc32c(!0, &bytes)));
+                        bytes
+                    });
                 }
                 assert!(
                     !self.waiting.is_empty(),
