@@ -478,6 +478,7 @@ impl<H> Core<H> {
         }
         // One reading for the batch: the completions had all arrived by then.
         let (now, events) = (self.clock.now(), completions.len());
+        completions.iter().for_each(|(key, ..)| self.slab.prefetch(*key));
         for (key, result, flags) in completions.drain(..) {
             let more = cqueue::more(flags);
             let op = if more { self.slab.peek(key) } else { self.slab.remove(key) };

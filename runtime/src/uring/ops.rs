@@ -143,6 +143,13 @@ impl Slab {
         std::mem::replace(&mut self.slots[key as usize], Op::Shared)
     }
 
+    /// Starts loading the data of a completed read into the CPU's cache.
+    pub fn prefetch(&self, key: u64) {
+        if let Op::Read { buf, .. } = &self.slots[key as usize] {
+            buf.prefetch();
+        }
+    }
+
     /// A copy of a multishot operation that goes on. Only accepts are multishot.
     pub fn peek(&self, key: u64) -> Op {
         match &self.slots[key as usize] {

@@ -92,7 +92,9 @@ fn a_core_does_disk_network_timers_and_hops() {
 fn so_does_a_core_that_polls() {
     fn run_polling<N: Node>(node: N, resources: Resources<N::Hop>) -> io::Result<i32> {
         let time = Duration::from_micros(200);
-        Ring::open()?.with_polling(Polling { busy: time, napi: time, reads: true }).run(node, resources)
+        Ring::open()?
+            .with_polling(Polling { busy: time, napi: time, reads: true })
+            .run(node, resources)
     }
     drive("polling", run_polling, run_polling);
 }
