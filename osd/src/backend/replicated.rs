@@ -17,7 +17,7 @@ pub fn read(cx: &mut Context<'_>, read: ReadPart<'_>) -> Option<Result<ReadData,
 
 /// Submits a write to the PG. A push of the same object that is in flight must not overwrite it, and is informed.
 pub fn submit(cx: &mut Context<'_>, pg: PgId, write: NewWrite) {
-    if cx.pgs.get(&pg).is_some_and(|slot| slot.pg.joiners().next().is_some()) {
+    if cx.pgs.get(&pg).is_some_and(|slot| slot.pg.targets.osds().next().is_some()) {
         let ranges = write.changes.iter().filter_map(written_range).collect();
         cx.defer(Action::Written { pg, object: Box::new(write.object.clone()), ranges });
     }

@@ -117,7 +117,10 @@ impl PgSlot {
 
     /// The space reports of the replicas that have to store every write.
     pub fn needed_space(&self) -> impl Iterator<Item = &SpaceReport> {
-        self.rooms.iter().filter(|(osd, _)| self.pg.needs_room_of(**osd)).map(|(_, report)| report)
+        self.rooms
+            .iter()
+            .filter(|(osd, _)| self.pg.targets.needs_room_of(**osd))
+            .map(|(_, report)| report)
     }
 
     /// Whether backfill or recovery waits for free space on `osd`.
@@ -127,7 +130,8 @@ impl PgSlot {
 
     /// Whether it waits on any OSD that is missing objects, this one included.
     pub fn has_too_full_target(&self) -> bool {
-        let is_target = |osd: &&OsdId| !self.pg.is_active() || !self.pg.needs_room_of(**osd);
+        let is_target =
+            |osd: &&OsdId| !self.pg.is_active() || !self.pg.targets.needs_room_of(**osd);
         self.refuses_transfers && !self.pg.is_active()
             || self.rooms.keys().filter(is_target).any(|osd| self.is_too_full(*osd))
     }
@@ -137,7 +141,7 @@ impl PgSlot {
         let least = bytes.saturating_mul(2).saturating_add(JOINER_ROOM_MIN).min(ROOM_CAP - 1);
         let takes = |r: &SpaceReport| r.room > least && !r.is_full && !r.refuses_transfers;
         let rooms = &self.rooms;
-        self.pg.note_room(|osd| rooms.get(&osd).is_some_and(takes));
+        self.pg.targets.note_room(|osd| rooms.get(&osd).is_some_and(takes));
     }
 
     pub(super) fn report(&self, device: SpaceReport) -> SpaceReport {

@@ -1,10 +1,11 @@
-//! The first half of peering: who has to be asked, whose log counts, and who serves. Start with [`Pg::poll`].
+//! The first half of peering: who has to be asked, whose log is authoritative, and who should serve. [`Survey`] only
+//! draws conclusions; `peering.rs` acts on them.
 
 use super::info::{CopyInfo, CopyState};
 use super::interval::{PastInterval, PastIntervals};
-use super::peering::{Peering, Step};
-use super::{Effect, LEASE, LEASE_BEFORE, MapView, Pg, Primary, Role};
-use messenger::messages::peer::Body;
+use super::peering::Peering;
+use super::{LEASE, LEASE_BEFORE, LocalCopy, MapView};
+
 use std::collections::BTreeSet;
 use types::{Epoch, Instant, OsdId};
 
@@ -29,10 +30,17 @@ fn was_there(copy: &CopyInfo, interval: &PastInterval) -> bool {
     copy.last_started > Epoch(0) || copy.past.intervals.iter().any(overlaps)
 }
 
-impl Pg {
-    pub(super) fn knowledge(&self, p: &Peering) -> Knowledge {
-        let own = (&self.info.last_started, &self.info.past);
-        let others = p.replies.values().flatten().map(|i| (&i.last_started, &i.past));
+/// What a peering primary knows: its own copy, and the replies so far.
+#[derive(Clone, Copy)]
+pub(super) struct Survey<'a> {
+    pub local: &'a LocalCopy,
+    pub peering: &'a Peering,
+}
+
+impl Survey<'_> {
+    pub(super) fn knowledge(self) -> Knowledge {
+        let own = (&self.local.info.last_started, &self.local.info.past);
+        let others = self.peering.replies.values().flatten().map(|i| (&i.last_started, &i.past));
         let copies: Vec<_> = others.chain([own]).collect();
         let started = *copies.iter().map(|c| c.0).max().expect("there is our own");
         // A copy that took part in the last start knows every interval since.
@@ -47,38 +55,40 @@ impl Pg {
     }
 
     /// The copies that have been heard of, ours too.
-    fn copies(&self, p: &Peering) -> Vec<(OsdId, CopyInfo)> {
-        let others = p.replies.iter().filter_map(|(osd, info)| Some((*osd, info.clone()?)));
-        others.chain([(self.me, self.copy_info())]).collect()
+    pub(super) fn copies(self) -> Vec<(OsdId, CopyInfo)> {
+        let others =
+            self.peering.replies.iter().filter_map(|(osd, info)| Some((*osd, info.clone()?)));
+        others.chain([(self.local.me, self.local.copy_info())]).collect()
     }
 
     /// Other OSDs that have said that they have all that was acknowledged.
-    pub(super) fn whole_others(&self, p: &Peering) -> impl Iterator<Item = OsdId> {
-        let started = self.knowledge(p).started;
-        p.replies
+    pub(super) fn whole_others(self) -> impl Iterator<Item = OsdId> {
+        let started = self.knowledge().started;
+        self.peering
+            .replies
             .iter()
             .filter_map(move |(osd, copy)| is_whole_since(copy.as_ref()?, started).then_some(*osd))
     }
 
     /// OSDs that must answer before the authority is known.
-    fn wanted(&self, view: &dyn MapView, p: &Peering) -> BTreeSet<OsdId> {
-        let past = self.knowledge(p).past;
+    pub(super) fn wanted(self, view: &dyn MapView) -> BTreeSet<OsdId> {
+        let past = self.knowledge().past;
         let mut wanted: BTreeSet<OsdId> =
             past.intervals.iter().flat_map(|i| i.acting.clone()).collect();
         // A member mostly knows who has served, and then the rest of the cluster is not asked.
-        let mut members = self.info.mapping.acting.iter().filter(|m| m.osd != self.me);
-        if past.unknown && members.all(|m| p.replies.contains_key(&m.osd)) {
+        let mut members = self.local.info.mapping.acting.iter().filter(|m| m.osd != self.local.me);
+        if past.unknown && members.all(|m| self.peering.replies.contains_key(&m.osd)) {
             wanted.extend(view.osds());
         }
         wanted.retain(|osd| view.is_up(*osd));
-        wanted.extend(self.info.mapping.acting.iter().map(|m| m.osd));
-        wanted.remove(&self.me);
+        wanted.extend(self.local.info.mapping.acting.iter().map(|m| m.osd));
+        wanted.remove(&self.local.me);
         wanted
     }
 
     /// Intervals that may have acknowledged writes which no whole copy at hand has.
-    fn in_doubt(&self, p: &Peering) -> Vec<PastInterval> {
-        let (Knowledge { started, mut past }, copies) = (self.knowledge(p), self.copies(p));
+    pub(super) fn in_doubt(self) -> Vec<PastInterval> {
+        let (Knowledge { started, mut past }, copies) = (self.knowledge(), self.copies());
         past.intervals.retain(|interval| {
             !copies.iter().any(|(osd, copy)| match interval.first <= started {
                 true => is_whole_since(copy, started),
@@ -90,14 +100,14 @@ impl Pg {
     }
 
     /// OSDs that are down, not given up, and may have acknowledged writes that no other has.
-    pub(super) fn blocked_by(&self, view: &dyn MapView, p: &Peering) -> BTreeSet<OsdId> {
-        let known = self.knowledge(p);
+    pub(super) fn blocked_by(self, view: &dyn MapView) -> BTreeSet<OsdId> {
+        let known = self.knowledge();
         let mut down: BTreeSet<OsdId> =
-            self.in_doubt(p).into_iter().flat_map(|i| i.acting).collect();
+            self.in_doubt().into_iter().flat_map(|i| i.acting).collect();
         if known.past.unknown {
             // One that is down since before the last start that we know of has nothing newer.
             down.extend(view.osds().into_iter().filter(|osd| match known.started {
-                Epoch(0) => !view.died_before_pool(*osd, self.id.pool),
+                Epoch(0) => !view.died_before_pool(*osd, self.local.id.pool),
                 started => view.down_at(*osd) > started,
             }));
         }
@@ -106,14 +116,14 @@ impl Pg {
     }
 
     /// The copy whose log counts. It is whole, unless all whole ones that served last are lost.
-    fn best_copy(&self, p: &Peering) -> (OsdId, CopyInfo) {
-        let (started, copies) = (self.knowledge(p).started, self.copies(p));
+    pub(super) fn best_copy(self, damaged: Option<OsdId>) -> (OsdId, CopyInfo) {
+        let (started, copies) = (self.knowledge().started, self.copies());
         let whole = copies.iter().filter(|(_, copy)| is_whole_since(copy, started));
         let usual = whole.map(|(_, copy)| copy.head).max();
         // Joiners have writes of intervals in which they were not activated.
         let lost_from = match started {
             Epoch(0) => Some(Epoch(1)),
-            _ => self.in_doubt(p).iter().map(|interval| interval.first).min(),
+            _ => self.in_doubt().iter().map(|interval| interval.first).min(),
         };
         let counts = |copy: &CopyInfo| {
             let is_newer = lost_from.is_some_and(|first| copy.head.epoch >= first.0);
@@ -125,14 +135,14 @@ impl Pg {
             let is_whole = copy.state == CopyState::Complete;
             // Where nothing is lost, each copy that counts has all that was acknowledged.
             let is_enough = lost_from.is_none() && usual.is_some();
-            let is_avoided = is_enough && self.damaged.is_some_and(|(damaged, _)| damaged == *osd);
+            let is_avoided = is_enough && damaged == Some(*osd);
             (
                 !is_avoided,
                 has_all,
                 copy.head,
                 is_whole,
-                *osd == self.me,
-                self.info.mapping.contains(*osd),
+                *osd == self.local.me,
+                self.local.info.mapping.contains(*osd),
             )
         };
         copies
@@ -143,88 +153,45 @@ impl Pg {
     }
 
     /// When no member of an earlier interval serves reads any more that has not said so.
-    fn old_leases_end(&self, view: &dyn MapView, p: &Peering) -> Instant {
-        let lease = if self.info.mapping.announced { LEASE } else { LEASE_BEFORE };
-        let known = self.knowledge(p);
-        let silent =
-            |osd: OsdId| osd != self.me && !p.replies.contains_key(&osd) && !view.is_dead(osd);
+    pub(super) fn old_leases_end(self, view: &dyn MapView, interval_began: Instant) -> Instant {
+        let lease = if self.local.info.mapping.announced { LEASE } else { LEASE_BEFORE };
+        let known = self.knowledge();
+        let silent = |osd: OsdId| {
+            osd != self.local.me && !self.peering.replies.contains_key(&osd) && !view.is_dead(osd)
+        };
         let ends = known.past.intervals.iter().flat_map(|i| {
             let served = i.acting.iter().copied().filter(|osd| silent(*osd));
-            served.map(|osd| match i.acting.contains(&self.me) {
+            served.map(|osd| match i.acting.contains(&self.local.me) {
                 // Each member has to confirm it: we did, by our last answer.
                 true => view.answered_at(osd) + lease,
                 // Its members have confirmed it until they heard of this interval: at the latest when they
                 // answered.
-                false => self.interval_began.max(p.heard_at) + lease,
+                false => interval_began.max(self.peering.heard_at) + lease,
             })
         });
         ends.max().unwrap_or(Instant::ZERO)
     }
 
-    /// OSDs outside the acting set go down without an end of the interval. Returns false if peering has to begin
-    /// anew, because the authority is one of them.
-    pub(super) fn forget_down(&mut self, view: &dyn MapView) -> bool {
-        let Some(p) = self.peering() else { return true };
-        match p.step {
-            Step::AuthorityLog { from } | Step::Own { from, .. } => view.is_up(from),
-            Step::Members(_) | Step::Activating { .. } => true,
-            _ => {
-                let before = p.replies.len();
-                p.replies.retain(|osd, _| view.is_up(*osd));
-                if p.replies.len() < before {
-                    p.step = Step::Info;
-                }
-                true
-            }
-        }
-    }
-
-    /// Moves peering on as far as what is known allows.
-    pub(super) fn poll(&mut self, now: Instant, view: &dyn MapView, fx: &mut Vec<Effect>) {
-        let Role::Primary(Primary::Peering(p)) = &self.role else { return };
-        if !p.is_asking() {
-            return;
-        }
-        let wanted = self.wanted(view, p);
-        let missing: Vec<OsdId> =
-            wanted.iter().copied().filter(|o| !p.replies.contains_key(o)).collect();
-        let blocked = missing.is_empty() && !self.blocked_by(view, p).is_empty();
-        let lease_over = self.old_leases_end(view, p) <= now;
-        let p = self.peering().expect("the role was just looked at");
-        for osd in &missing {
-            if p.asked.insert(*osd) {
-                fx.push(Effect::Send { to: *osd, body: Body::Query });
-            }
-        }
-        p.step = if blocked {
-            Step::Blocked
-        } else if !missing.is_empty() {
-            Step::Info
-        } else if !lease_over {
-            Step::OldLease
-        } else {
-            self.choose_authority(view, fx);
-            return;
-        };
-    }
-
     /// Who should serve instead of the acting set, if members of that lack much: those that are nearly
     /// whole, members of the acting set first. None if there is nothing to gain.
-    fn better_acting(
+    pub(super) fn better_acting(
         &self,
         view: &dyn MapView,
-        p: &Peering,
         authority: &CopyInfo,
     ) -> Option<Vec<OsdId>> {
-        let mapping = &self.info.mapping;
+        let mapping = &self.local.info.mapping;
         // Not every OSD knows how to join, or there is nothing to lack.
         if !mapping.announced || authority.head.version == 0 {
             return None;
         }
-        let own = self.copy_info();
-        let served = self.knowledge(p).past.intervals.iter().map(|i| i.first).max();
+        let own = self.local.copy_info();
+        let served = self.knowledge().past.intervals.iter().map(|i| i.first).max();
         let near = |osd: &OsdId| {
-            let copy = if *osd == self.me { Some(&own) } else { p.replies.get(osd)?.as_ref() }?;
+            let copy = if *osd == self.local.me {
+                Some(&own)
+            } else {
+                self.peering.replies.get(osd)?.as_ref()
+            }?;
             let (head, newest) = (copy.head.version, authority.head.version);
             // Who got writes of the last interval lacks what was under way at its end, however much that
             // is: it would never be let in if it were asked to catch up once more.
@@ -238,7 +205,8 @@ impl Pg {
         if chosen.len() == acting.len() {
             return None;
         }
-        let others = p.replies.keys().filter(|osd| !acting.contains(osd) && view.is_up(**osd));
+        let others =
+            self.peering.replies.keys().filter(|osd| !acting.contains(osd) && view.is_up(**osd));
         chosen.extend(others.filter_map(near));
         chosen.truncate(mapping.size as usize);
         if chosen.len() < mapping.needed as usize || chosen == acting {
@@ -246,28 +214,5 @@ impl Pg {
         }
         let is_up_set = chosen.iter().eq(mapping.up.iter().map(|m| &m.osd));
         Some(if is_up_set { Vec::new() } else { chosen })
-    }
-
-    pub(super) fn choose_authority(&mut self, view: &dyn MapView, fx: &mut Vec<Effect>) {
-        let me = self.me;
-        let Role::Primary(Primary::Peering(p)) = &self.role else { return };
-        let (best, authority) = self.best_copy(p);
-        if authority.state != CopyState::Complete {
-            return self.wait_for_verdict(best, fx);
-        }
-        if let Some(acting) = self.better_acting(view, p, &authority) {
-            self.peering().expect("still peering").step = Step::Lending;
-            fx.push(Effect::Lend { acting });
-            return;
-        }
-        let p = self.peering().expect("still peering");
-        match best {
-            osd if osd == me => self.start_members(fx),
-            from => {
-                p.step = Step::AuthorityLog { from };
-                fx.push(Effect::Send { to: from, body: Body::GetLog });
-            }
-        }
-        self.ask_monitor(fx);
     }
 }

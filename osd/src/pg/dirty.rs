@@ -5,7 +5,7 @@
 //! the store, until it takes the new log over. If the interval ends before, the spares come back.
 
 use super::info::CopyState;
-use super::{Effect, MetaChange, Pg, Token};
+use super::{Effect, LocalCopy, MetaChange, Token};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use types::enc::{Decode, Encode};
@@ -157,7 +157,7 @@ impl Dirty {
     }
 }
 
-impl Pg {
+impl LocalCopy {
     pub fn dirt(&self, object: &HObject) -> Option<Dirt> {
         self.dirty.0.get(object).copied()
     }
@@ -176,8 +176,14 @@ impl Pg {
     }
 
     /// The first chunk of `object` is stored next. `becomes`: what it is then, unless it can be undone already.
-    pub fn on_first_chunk(&mut self, object: &HObject, becomes: Dirt, fx: &mut Vec<Effect>) {
-        let joins = self.is_joining() && self.info.state == CopyState::Recovering;
+    pub fn on_first_chunk(
+        &mut self,
+        object: &HObject,
+        becomes: Dirt,
+        is_joining: bool,
+        fx: &mut Vec<Effect>,
+    ) {
+        let joins = is_joining && self.info.state == CopyState::Recovering;
         if joins {
             self.arriving.insert(object.clone());
         }

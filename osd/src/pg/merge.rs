@@ -1,4 +1,4 @@
-//! Two PGs become one, because the pool has fewer. Start with [`Pg::merge`]; docs/design/0012 has the steps.
+//! Two PGs become one, because the pool has fewer. Start with `LocalCopy::merge`; docs/design/0012 has the steps.
 //!
 //! The *source* goes into the *target*, from which a split would make it. Both were sealed before, so every member has
 //! the same two logs and makes the same one of them. Any other copy becomes an incomplete one of the target.
@@ -8,15 +8,15 @@ use super::dirty::Dirty;
 use super::info::CopyState;
 use super::log::PgLog;
 use super::split::set_entry;
-use super::{MetaChange, Pg, log_key};
+use super::{LocalCopy, MetaChange, log_key};
 use maps::PgPool;
 use maps::pool::{PgMerge, child_seeds, is_merged};
 use types::{Epoch, PgId};
 
-impl Pg {
+impl LocalCopy {
     /// Whether this copy is a source or a target by the map of `epoch`.
-    pub fn has_to_merge(&self, epoch: Epoch, pg_num: u32) -> bool {
-        let is_news = epoch >= self.info.since && !self.is_deleting();
+    pub(super) fn has_to_merge(&self, epoch: Epoch, pg_num: u32) -> bool {
+        let is_news = epoch >= self.info.since;
         is_news && is_merged(self.id.seed, self.info.mapping.pg_num, pg_num)
     }
 
@@ -27,15 +27,20 @@ impl Pg {
     }
 
     /// A target for this source, on an OSD that has none.
-    pub fn empty_target(&self, id: PgId) -> Self {
-        let mut pg = Self::with(id, self.me, self.info.clone(), PgLog::default(), Dirty::default());
+    pub(super) fn empty_target(&self, id: PgId) -> Self {
+        let mut pg = Self::new(id, self.me, self.info.clone(), PgLog::default(), Dirty::default());
         (pg.epoch, pg.info.state) = (self.epoch, CopyState::Incomplete);
         pg
     }
 
     /// Takes in the sources that this OSD has. Returns what is to be stored, in the transaction that removes their
     /// meta objects. The next map begins an interval.
-    pub fn merge(&mut self, sources: Vec<Self>, epoch: Epoch, pool: &PgPool) -> Vec<MetaChange> {
+    pub(super) fn merge(
+        &mut self,
+        sources: Vec<Self>,
+        epoch: Epoch,
+        pool: &PgPool,
+    ) -> Vec<MetaChange> {
         let (merge, before) = (&pool.last_pg_merge, self.info.mapping.pg_num);
         let has_all =
             child_seeds(self.id.seed, pool.pg_num, before).eq(sources.iter().map(|pg| pg.id.seed));

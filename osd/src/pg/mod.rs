@@ -1,10 +1,9 @@
 //! One placement group as a state machine. Start with [`Pg::handle`]; client writes come in by
 //! [`Pg::submit`].
 //!
-//! Reading order: [`interval`] (when a PG begins anew), [`log`], [`changed`], [`peering`] and `authority` (agreeing
-//! before serving), `dirty`, `damaged` and `unfound` (objects that a copy lacks), [`replicate`] (one write), `join` (members that
-//! are not whole yet), `keep` (what they have already), [`queue`] (order per object), `split` and `merge` (a pool gets
-//! more PGs, or fewer). What members say to each other is in [`messenger::messages::peer`].
+//! [`Pg`] has this OSD's role in the current [`interval`], and passes each input on. It owns a [`LocalCopy`] (info, [`log`],
+//! dirty set), and on a primary the writes in flight and the recovery [`Targets`]. Its transitions are in [`peering`] for a
+//! primary, `member.rs` for the others, and [`replicate`] for a write. The messages are in [`messenger::messages::peer`].
 //!
 //! The rule that everything here serves: a write is acknowledged when it is durable on *every*
 //! member of the acting set, and the pool says how many that are at least. So any one member of the
@@ -12,47 +11,49 @@
 
 mod authority;
 pub mod changed;
-mod damaged;
 mod dirty;
+mod in_flight;
 pub mod info;
 pub mod interval;
-mod join;
-mod keep;
+mod local;
 pub mod log;
+mod member;
 mod merge;
+mod missing;
 pub mod peering;
 pub mod queue;
-mod repair;
+mod targets;
+
 pub mod replicate;
 pub mod scrub_record;
 mod split;
-mod unfound;
+
 #[cfg(test)]
 mod world;
 
 use bytes::Bytes;
-use changed::{Changed, Parts};
+use changed::Changed;
+use dirty::Dirty;
 pub use dirty::{DIRTY_PREFIX, Dirt, spare_of};
-use dirty::{Dirty, SPARES_MAX};
-use info::{CopyInfo, CopyState, PgInfo};
+use in_flight::Writes;
+use info::{CopyState, PgInfo};
 use interval::{Mapping, PastIntervals, same_interval};
-use join::Joiner;
-pub use keep::KEPT_KEY;
-use keep::Sweep;
-use log::{Entry, EntryKind, PgLog};
+pub use local::{KEPT_KEY, LocalCopy};
+use log::PgLog;
+use member::Sweep;
 use messenger::message::Message;
 use messenger::messages::peer::Body;
 use messenger::messages::peer::Change;
 use peering::Peering;
-pub use peering::Progress;
-use replicate::{Answered, InFlight, Parked};
+pub use peering::{Progress, Verdict};
+use replicate::Parked;
 use seastore::{ObjectName, TxnOp};
 pub use split::Child;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::BTreeMap;
 use std::time::Duration;
-use types::enc::{Decode, Encode};
+pub use targets::Targets;
+
 use types::{EVersion, Epoch, HObject, Instant, OsdId, PgId, PoolId, SnapId};
-pub use unfound::Verdict;
 
 /// How long a primary may serve reads after its members last confirmed it, and so how long a new
 /// primary waits for an old one that does not answer.
@@ -290,48 +291,23 @@ enum Primary {
 
 #[derive(Debug, Clone)]
 pub struct Pg {
-    id: PgId,
-    me: OsdId,
-    info: PgInfo,
-    log: PgLog,
-    changed: Changed,
-    dirty: Dirty,
-    /// Of a joiner: objects whose transfer has begun and has missed no write.
-    arriving: BTreeSet<HObject>,
-    epoch: Epoch,
+    pub local: LocalCopy,
+    /// Empty unless this is an active primary.
+    pub targets: Targets,
+    writes: Writes,
     interval_began: Instant,
     role: Role,
     /// The monitor has noted that we were alive in this interval.
     announced: bool,
     /// An authority that could not read an object, and in which interval. Until the next activation.
     damaged: Option<(OsdId, Epoch)>,
-    /// Of an active primary.
-    joiners: Vec<Joiner>,
-    /// Writes that are not yet durable everywhere, oldest first.
-    in_flight: VecDeque<InFlight>,
-    /// The first of them, which only joiners lack.
-    answered: Answered,
-    /// Version up to which everything is durable on all members.
-    complete: u64,
+
     /// Replica: the primary has said so in this interval. Primary: the version of which it has said that.
     told: u64,
     /// Head of the log at the last tick.
     head_before: u64,
-    /// Version up to which everything is durable here.
-    durable: u64,
     ack_due: bool,
-    /// This copy is filled and keeps what it has.
-    kept: bool,
-    /// It will, when everything that was there is removed.
-    keeps_next: bool,
     sweep: Option<Sweep>,
-    /// A copy that is not needed is being removed.
-    dropping: bool,
-    wiping: bool,
-    /// Interval in which the copy was last emptied to be filled anew.
-    wiped_in: Epoch,
-    /// Since the last map: it has other objects, and so the next one begins an interval.
-    is_reshaped: bool,
 }
 
 /// What [`Pg::state`] says.
@@ -372,9 +348,9 @@ impl Pg {
             mapping,
             past: PastIntervals { unknown: !known_new, ..PastIntervals::default() },
         };
-        let mut pg = Self::with(id, me, info, PgLog::default(), Dirty::default());
-        pg.epoch = view.epoch();
-        pg.persist_info(Token::Nothing, fx);
+        let mut pg = Self::of(LocalCopy::new(id, me, info, PgLog::default(), Dirty::default()));
+        pg.local.epoch = view.epoch();
+        pg.local.persist_info(Token::Nothing, fx);
         pg.start_interval(now, view, fx);
         Some(pg)
     }
@@ -389,108 +365,84 @@ impl Pg {
         dirty: impl Iterator<Item = (Bytes, Bytes)>,
         entries: impl Iterator<Item = Bytes>,
     ) -> types::enc::Result<Self> {
-        let info = PgInfo::from_slice(info)?;
-        let replaced = Dirty::load(dirty)?;
-        let mut parsed = Vec::new();
-        for bytes in entries {
-            parsed.push(Entry::parse(&bytes)?);
-        }
-        // Trimming removes keys in the same transactions that move the tail only now and then; the
-        // first entry present decides.
-        let tail = match parsed.first() {
-            Some(first) if first.version.version > info.log_tail.version + 1 => {
-                EVersion { epoch: first.version.epoch, version: first.version.version - 1 }
-            }
-            Some(_) => info.log_tail,
-            None => info.log_head,
-        };
-        let mut log = PgLog::new(tail);
-        for entry in parsed.into_iter().filter(|e| e.version.version > tail.version) {
-            if entry.version.version != log.head().version + 1 {
-                return Err(types::DecodeError::Invalid {
-                    what: "log entry version",
-                    value: entry.version.version,
-                });
-            }
-            log.append(entry);
-        }
-        log.raise_user_version(info.last_user_version);
-        let since = info.since;
-        let mut pg = Self::with(id, me, info, log, replaced);
-        pg.epoch = since;
-        pg.durable = pg.log.head().version;
-        Ok(pg)
+        LocalCopy::load(id, me, info, dirty, entries).map(Self::of)
     }
 
-    fn with(id: PgId, me: OsdId, info: PgInfo, log: PgLog, dirty: Dirty) -> Self {
+    fn of(local: LocalCopy) -> Self {
         Self {
-            id,
-            me,
-            info,
-            changed: Changed::after_version(log.head().version),
-            log,
-            dirty,
-            arriving: BTreeSet::new(),
-            epoch: Epoch(0),
+            local,
+            targets: Targets::default(),
+            writes: Writes::default(),
             interval_began: Instant::ZERO,
             role: Role::Member { active: false, parked: BTreeMap::new() },
             announced: false,
             damaged: None,
-            joiners: Vec::new(),
-            in_flight: VecDeque::new(),
-            answered: Answered::default(),
-            complete: 0,
             told: 0,
             head_before: 0,
-            durable: 0,
             ack_due: false,
-            kept: false,
-            keeps_next: false,
             sweep: None,
-            dropping: false,
-            wiping: false,
-            wiped_in: Epoch(0),
-            is_reshaped: false,
         }
     }
 
+    /// Splits off the PGs that exist beside this one in a pool of `pg_num`. Returns them, and what is to be stored of this one.
+    pub fn split(&mut self, epoch: Epoch, pg_num: u32) -> (Vec<Child<Self>>, Vec<MetaChange>) {
+        if self.is_deleting() {
+            return Default::default();
+        }
+        let (children, meta) = self.local.split(epoch, pg_num);
+        let child = |Child { pg, meta }| Child {
+            pg: Self { interval_began: self.interval_began, ..Self::of(pg) },
+            meta,
+        };
+        (children.into_iter().map(child).collect(), meta)
+    }
+
+    /// Whether this copy is a source or a target of a merge by the map of `epoch`.
+    pub fn has_to_merge(&self, epoch: Epoch, pg_num: u32) -> bool {
+        !self.is_deleting() && self.local.has_to_merge(epoch, pg_num)
+    }
+
+    /// A merge target for this source, on an OSD that has none.
+    pub fn empty_target(&self, id: PgId) -> Self {
+        Self::of(self.local.empty_target(id))
+    }
+
+    /// Merges the sources that this OSD has into this copy, and returns what is to be stored.
+    pub fn merge(
+        &mut self,
+        sources: Vec<Self>,
+        epoch: Epoch,
+        pool: &maps::PgPool,
+    ) -> Vec<MetaChange> {
+        self.local.merge(sources.into_iter().map(|pg| pg.local).collect(), epoch, pool)
+    }
+
     pub fn id(&self) -> PgId {
-        self.id
+        self.local.id
     }
     pub fn epoch(&self) -> Epoch {
-        self.epoch
+        self.local.epoch
     }
     /// First epoch of the current interval.
     pub fn since(&self) -> Epoch {
-        self.info.since
+        self.local.info.since
     }
     pub fn mapping(&self) -> &Mapping {
-        &self.info.mapping
+        &self.local.info.mapping
     }
     pub fn log(&self) -> &PgLog {
-        &self.log
-    }
-    /// What of `object` has changed after `version`; `None` if it has to be copied as a whole.
-    pub fn parts_changed(&self, object: &HObject, version: u64) -> Option<&Parts> {
-        self.changed.parts(object, version)
+        &self.local.log
     }
     pub fn is_primary(&self) -> bool {
         matches!(self.role, Role::Primary(_))
     }
     /// Objects of this copy are being replaced.
     pub fn is_being_copied(&self) -> bool {
-        self.info.state != CopyState::Complete
+        self.local.info.state != CopyState::Complete
     }
     /// This copy is being backfilled.
     pub fn is_incomplete(&self) -> bool {
-        self.info.state == CopyState::Incomplete
-    }
-    /// Objects that are being replaced, one by one.
-    pub fn dirty(&self) -> impl Iterator<Item = &HObject> {
-        self.dirty.iter()
-    }
-    pub fn is_dirty(&self, object: &HObject) -> bool {
-        self.dirty.contains(object)
+        self.local.info.state == CopyState::Incomplete
     }
     pub fn is_active(&self) -> bool {
         matches!(self.role, Role::Primary(Primary::Active))
@@ -498,12 +450,12 @@ impl Pg {
     /// A copy whose PG is elsewhere now: the primary says when it may go.
     pub fn is_stray(&self) -> bool {
         let member = matches!(self.role, Role::Member { .. });
-        member && !self.dropping && !self.info.mapping.names(self.me)
+        member && !self.local.dropping && !self.local.info.mapping.names(self.local.me)
     }
     /// It gets writes, and does not serve yet.
     pub fn is_joining(&self) -> bool {
         let follows = matches!(self.role, Role::Member { active: true, .. });
-        follows && self.info.last_started != self.info.since
+        follows && self.local.info.last_started != self.local.info.since
     }
     /// True once members have begun to be deleted: requests are no longer meant for us.
     pub fn is_deleting(&self) -> bool {
@@ -511,11 +463,44 @@ impl Pg {
     }
     /// This copy is removed because its PG has moved away.
     pub fn is_dropping(&self) -> bool {
-        self.dropping
+        self.local.dropping
     }
     /// Its objects are being removed.
     pub fn is_wiping(&self) -> bool {
-        self.wiping
+        self.local.wiping
+    }
+    /// Members that have every acknowledged write, without us.
+    pub fn others(&self) -> impl Iterator<Item = OsdId> {
+        self.local.info.mapping.acting.iter().map(|m| m.osd).filter(|osd| *osd != self.local.me)
+    }
+
+    /// A replica of a PG that serves: who wants an object of it now repairs its own.
+    pub fn is_replica(&self) -> bool {
+        let follows = matches!(self.role, Role::Member { active: true, .. });
+        follows && self.local.info.last_started == self.local.info.since
+    }
+
+    /// The acting set has all members, and is the one that the map names.
+    pub fn is_whole(&self) -> bool {
+        let mapping = &self.local.info.mapping;
+        let full = mapping.acting.len() >= mapping.size as usize;
+        full && self.targets.is_empty() && !mapping.is_lent()
+    }
+
+    /// Members that the PG can lose and still have a copy.
+    pub fn margin(&self) -> usize {
+        self.local.info.mapping.acting.len().saturating_sub(1)
+    }
+
+    /// Time brings nothing new: it serves, and no member joins.
+    pub fn is_settled(&self) -> bool {
+        let joins = !self.targets.is_empty() || self.local.info.mapping.is_lent();
+        !self.is_primary() || self.is_active() && !joins
+    }
+
+    /// The map flags that pause pushes to `osd`, if those are background work.
+    pub fn held_by(&self, osd: OsdId) -> Option<u32> {
+        self.targets.held_by(&self.local, osd)
     }
     pub fn state(&self) -> PgState {
         match &self.role {
@@ -529,7 +514,7 @@ impl Pg {
     }
     /// Epoch of the last activation.
     pub fn last_started(&self) -> Epoch {
-        self.info.last_started
+        self.local.info.last_started
     }
 
     pub fn handle(&mut self, now: Instant, view: &dyn MapView, input: Input, fx: &mut Vec<Effect>) {
@@ -537,7 +522,7 @@ impl Pg {
             Input::Map { gap } => self.on_map(now, view, gap, fx),
             Input::Message { from, epoch, body } => {
                 // Said in an interval that is over here.
-                if epoch >= self.info.since {
+                if epoch >= self.local.info.since {
                     self.on_message(now, view, from, body, fx);
                 }
             }
@@ -556,9 +541,10 @@ impl Pg {
     /// The OSD goes on from this map. It lies in another store shard, and may have become durable before what this
     /// PG noted of its intervals.
     pub fn on_stored_map(&mut self, view: &dyn MapView) {
-        let differs =
-            view.mapping(self.id).is_some_and(|now| !same_interval(&self.info.mapping, &now));
-        self.info.past.unknown |= differs && self.info.since < view.epoch();
+        let differs = view
+            .mapping(self.local.id)
+            .is_some_and(|now| !same_interval(&self.local.info.mapping, &now));
+        self.local.info.past.unknown |= differs && self.local.info.since < view.epoch();
     }
 
     fn on_map(&mut self, now: Instant, view: &dyn MapView, gap: bool, fx: &mut Vec<Effect>) {
@@ -566,24 +552,24 @@ impl Pg {
             return;
         }
         let first_map = self.interval_began == Instant::ZERO;
-        if view.epoch() < self.info.since || (view.epoch() <= self.epoch && !first_map) {
+        if view.epoch() < self.local.info.since || (view.epoch() <= self.local.epoch && !first_map)
+        {
             return;
         }
-        let Some(mapping) = view.mapping(self.id) else {
+        let Some(mapping) = view.mapping(self.local.id) else {
             self.role = Role::Deleting;
-            self.in_flight.clear();
-            self.answered = Answered::default();
+            self.writes = Writes::default();
             fx.push(Effect::Interval);
-            fx.push(Effect::meta(self.dirty.clear(), Token::Nothing));
-            self.wipe(fx);
+            fx.push(Effect::meta(self.local.dirty.clear(), Token::Nothing));
+            self.local.wipe(fx);
             return;
         };
-        let last = self.epoch;
-        self.epoch = self.epoch.max(view.epoch());
-        let is_reshaped = std::mem::take(&mut self.is_reshaped);
-        let goes_on = same_interval(&self.info.mapping, &mapping) && !gap && !is_reshaped;
+        let last = self.local.epoch;
+        self.local.epoch = self.local.epoch.max(view.epoch());
+        let is_reshaped = std::mem::take(&mut self.local.is_reshaped);
+        let goes_on = same_interval(&self.local.info.mapping, &mapping) && !gap && !is_reshaped;
         if goes_on {
-            self.info.mapping.pg_num = mapping.pg_num;
+            self.local.info.mapping.pg_num = mapping.pg_num;
         }
         if goes_on && !first_map && self.forget_down(view) {
             self.note_alive(view);
@@ -593,38 +579,37 @@ impl Pg {
         }
         if !goes_on {
             if self.is_whole() {
-                self.changed.forget_now(self.complete);
+                self.local.changed.forget_now(self.local.complete);
             }
-            let old = std::mem::replace(&mut self.info.mapping, mapping);
+            let old = std::mem::replace(&mut self.local.info.mapping, mapping);
             // A primary that the monitor did not see alive in an interval never served in it.
-            let began = |primary| view.up_thru(primary) >= self.info.since;
+            let began = |primary| view.up_thru(primary) >= self.local.info.since;
             if !old.announced || old.primary.is_some_and(began) {
-                self.info.past.add(self.info.since, last, &old);
+                self.local.info.past.add(self.local.info.since, last, &old);
             }
-            self.info.past.unknown |= gap;
-            self.info.since = self.epoch;
-            self.persist_info(Token::Nothing, fx);
+            self.local.info.past.unknown |= gap;
+            self.local.info.since = self.local.epoch;
+            self.local.persist_info(Token::Nothing, fx);
         }
         self.start_interval(now, view, fx);
     }
 
     fn start_interval(&mut self, now: Instant, view: &dyn MapView, fx: &mut Vec<Effect>) {
         fx.push(Effect::Interval);
-        self.undo_transfers(fx);
+        self.local.undo_transfers(fx);
         self.interval_began = now.max(Instant(1));
-        self.in_flight.clear();
-        self.answered = Answered::default();
-        self.joiners.clear();
+        self.writes = Writes::default();
+        self.targets = Targets::default();
         self.sweep = None;
         self.told = 0;
         self.ack_due = false;
-        if !self.wiping {
-            self.dropping = false;
+        if !self.local.wiping {
+            self.local.dropping = false;
         }
         self.note_alive(view);
-        self.role = if self.info.mapping.primary != Some(self.me) || !view.booted() {
+        self.role = if self.local.info.mapping.primary != Some(self.local.me) || !view.booted() {
             Role::Member { active: false, parked: BTreeMap::new() }
-        } else if !self.info.mapping.may_serve() {
+        } else if !self.local.info.mapping.may_serve() {
             Role::Primary(Primary::Undersized)
         } else {
             Role::Primary(Primary::Peering(Box::default()))
@@ -634,8 +619,8 @@ impl Pg {
     }
 
     fn note_alive(&mut self, view: &dyn MapView) {
-        let since = self.info.since;
-        self.announced = !self.info.mapping.announced || view.up_thru(self.me) >= since;
+        let since = self.local.info.since;
+        self.announced = !self.local.info.mapping.announced || view.up_thru(self.local.me) >= since;
     }
 
     /// What has to be in the map before this interval gets on.
@@ -643,10 +628,10 @@ impl Pg {
         match &self.role {
             // Not before it is sure that we will serve: it would be waited for us later.
             Role::Primary(Primary::Peering(p)) if !self.announced && p.has_authority() => {
-                fx.push(Effect::Alive { epoch: self.info.since });
+                fx.push(Effect::Alive { epoch: self.local.info.since });
             }
             // Others than those who served are there.
-            Role::Primary(Primary::Undersized) if self.info.mapping.is_lent() => {
+            Role::Primary(Primary::Undersized) if self.local.info.mapping.is_lent() => {
                 fx.push(Effect::Lend { acting: Vec::new() });
             }
             _ => {}
@@ -657,23 +642,17 @@ impl Pg {
         match token {
             Token::Nothing => {}
             Token::Entry(version) => self.on_entry_durable(version, fx),
-            Token::Activated(since) if since == self.info.since => match &mut self.role {
-                Role::Member { .. } => self.send_primary(Body::Activated, fx),
-                Role::Primary(_) => self.on_activated(view, self.me, fx),
+            Token::Activated(since) if since == self.local.info.since => match &mut self.role {
+                Role::Member { .. } => self.local.send_primary(Body::Activated, fx),
+                Role::Primary(_) => self.on_activated(view, self.local.me, fx),
                 Role::Deleting => {}
             },
-            Token::Prepared(since) if since == self.info.since => match &mut self.role {
-                Role::Member { .. } => self.send_primary(Body::Prepared, fx),
+            Token::Prepared(since) if since == self.local.info.since => match &mut self.role {
+                Role::Member { .. } => self.local.send_primary(Body::Prepared, fx),
                 Role::Primary(_) => self.on_prepared_here(fx),
                 Role::Deleting => {}
             },
             Token::Activated(_) | Token::Prepared(_) => {}
-        }
-    }
-
-    fn send_primary(&self, body: Body, fx: &mut Vec<Effect>) {
-        if let Some(to) = self.info.mapping.primary {
-            fx.push(Effect::Send { to, body });
         }
     }
 
@@ -692,17 +671,20 @@ impl Pg {
             Body::RepOp(op) => self.on_rep_op(from, op, fx),
             Body::RepAck(ack) => self.on_rep_ack(from, ack.version, fx),
             Body::Query => {
-                let info = (!self.dropping).then(|| self.copy_info().into());
+                let info = (!self.local.dropping).then(|| self.local.copy_info().into());
                 fx.push(Effect::Send { to: from, body: Body::Info { info } });
             }
             Body::GetLog => {
-                let entries = self.log.after(0).map(|e| e.bytes().clone()).collect();
-                let dirty = self.dirty.iter().cloned().collect();
-                let body = Body::Log { info: self.copy_info().into(), entries, dirty };
+                let entries = self.local.log.after(0).map(|e| e.bytes().clone()).collect();
+                let dirty = self.local.dirty.iter().cloned().collect();
+                let body = Body::Log { info: self.local.copy_info().into(), entries, dirty };
                 fx.push(Effect::Send { to: from, body });
             }
             Body::Prepare { wipe, objects, keep } if !self.is_primary() => {
-                self.prepare(wipe, objects, keep, fx)
+                // After this copy has taken the log over, the order is a late one.
+                if !matches!(self.role, Role::Member { active: true, .. }) {
+                    self.local.prepare(wipe, objects, keep, fx)
+                }
             }
             Body::Pull { object, base } => fx.push(Effect::Push { to: from, object, base }),
             Body::Activate { keep, reset, entries } => self.on_activate(keep, reset, entries, fx),
@@ -730,210 +712,5 @@ impl Pg {
             | Body::Mended { .. }
             | Body::Scrubbed { .. } => {}
         }
-    }
-
-    pub fn copy_info(&self) -> CopyInfo {
-        CopyInfo {
-            state: self.info.state,
-            last_started: self.info.last_started,
-            head: self.log.head(),
-            tail: self.log.tail(),
-            past: self.info.past.clone(),
-        }
-    }
-
-    fn info_change(&mut self) -> MetaChange {
-        self.info.log_tail = self.log.tail();
-        self.info.log_head = self.log.head();
-        self.info.last_user_version = self.log.last_user_version();
-        MetaChange::Set { key: Bytes::from_static(INFO_KEY), value: self.info.to_vec().into() }
-    }
-
-    fn persist_info(&mut self, token: Token, fx: &mut Vec<Effect>) {
-        let meta = vec![self.info_change()];
-        fx.push(Effect::meta(meta, token));
-    }
-
-    /// Remembers that `objects` (or with `wipe` everything) are being replaced. With `keep`, what is here is compared
-    /// before it is.
-    fn prepare(&mut self, wipe: bool, objects: Vec<HObject>, keep: bool, fx: &mut Vec<Effect>) {
-        if matches!(self.role, Role::Member { active: true, .. }) {
-            // Said before we took the log over, and late.
-            return;
-        }
-        if wipe && self.wiped_in == self.info.since {
-            // Asked again: what has come since must stay.
-            if !self.wiping {
-                self.persist_info(Token::Prepared(self.info.since), fx);
-            }
-            return;
-        }
-        let mut meta = Vec::new();
-        // Of a copy without a log nothing is known: one that could not be read may have been there.
-        let is_known = match self.info.state {
-            CopyState::Incomplete => self.kept,
-            _ => self.log.head().version > 0,
-        };
-        let has_some = keep && is_known;
-        let empty = wipe && (!has_some || self.wiping);
-        if wipe {
-            self.wiped_in = self.info.since;
-            self.keeps_next = keep;
-            meta = self.forget_log(!empty);
-        } else {
-            self.info.state = CopyState::Recovering;
-            // A joiner needs no spares: the PG serves with enough other copies.
-            let spares = self.info.mapping.contains(self.me) && objects.len() <= SPARES_MAX;
-            meta.extend(
-                self.dirty.add(objects, if spares { Dirt::Untouched } else { Dirt::Lacking }),
-            );
-        }
-        meta.push(self.info_change());
-        let token = if empty { Token::Nothing } else { Token::Prepared(self.info.since) };
-        fx.push(Effect::meta(meta, token));
-        if empty {
-            self.wipe(fx);
-        }
-    }
-
-    /// From now on this copy is incomplete. `kept`: its objects stay, to be compared.
-    fn forget_log(&mut self, kept: bool) -> Vec<MetaChange> {
-        self.info.state = CopyState::Incomplete;
-        self.info.last_started = Epoch(0);
-        // It has nothing left to say of who may have served.
-        self.info.past.unknown = true;
-        self.log = PgLog::default();
-        self.durable = 0;
-        let mut meta = if kept { self.dirty.give_up_old() } else { self.dirty.clear() };
-        meta.push(self.keep_change(kept));
-        meta.push(MetaChange::RemoveRange { first: log_key(0), last: log_key(u64::MAX) });
-        meta
-    }
-
-    fn wipe(&mut self, fx: &mut Vec<Effect>) {
-        if !self.wiping {
-            self.wiping = true;
-            fx.push(Effect::Wipe);
-        }
-    }
-
-    fn on_wiped(&mut self, view: &dyn MapView, fx: &mut Vec<Effect>) {
-        self.wiping = false;
-        if matches!(self.role, Role::Deleting) || self.dropping {
-            fx.push(Effect::Gone);
-            return;
-        }
-        if self.info.state != CopyState::Incomplete {
-            return;
-        }
-        let token = Token::Prepared(self.info.since);
-        if self.keeps_next {
-            let meta = vec![self.keep_change(true)];
-            fx.push(Effect::meta(meta, token));
-        } else {
-            self.on_durable(view, token, fx);
-        }
-    }
-
-    /// The primary says that this copy is not needed: only strays obey.
-    fn on_drop(&mut self, fx: &mut Vec<Effect>) {
-        if self.info.mapping.names(self.me) || self.dropping {
-            return;
-        }
-        self.dropping = true;
-        // Objects go in many transactions, and the PG may come back after a crash between them.
-        let mut meta = self.forget_log(false);
-        meta.push(self.info_change());
-        fx.push(Effect::meta(meta, Token::Nothing));
-        self.wipe(fx);
-    }
-
-    fn on_activate(
-        &mut self,
-        keep: EVersion,
-        reset: bool,
-        entries: Vec<Bytes>,
-        fx: &mut Vec<Effect>,
-    ) {
-        let since = self.info.since;
-        match &self.role {
-            Role::Member { active: false, .. } => {}
-            // The answer was lost, or is on its way.
-            Role::Member { active: true, .. } if self.info.last_started == since => {
-                self.persist_info(Token::Activated(since), fx);
-                return;
-            }
-            _ => return,
-        }
-        let Some(parsed) = self.continuation(keep, reset, entries) else { return };
-        self.adopt(keep, reset, parsed, fx);
-        if let Role::Member { active, .. } = &mut self.role {
-            *active = true;
-        }
-        self.run_parked(fx);
-    }
-
-    /// The entries, if our log can go on with them behind `keep`.
-    fn continuation(&self, keep: EVersion, reset: bool, entries: Vec<Bytes>) -> Option<Vec<Entry>> {
-        let mut parsed: Vec<Entry> = Vec::with_capacity(entries.len());
-        for bytes in entries {
-            let head = parsed.last().map_or(keep, |e| e.version);
-            parsed.push(Entry::parse(&bytes).ok().filter(|entry| entry.follows(head))?);
-        }
-        (reset || self.log.contains(keep)).then_some(parsed)
-    }
-
-    /// Makes the log that of the authority from `keep` on.
-    fn take_log(&mut self, keep: EVersion, reset: bool, entries: Vec<Entry>) -> Vec<MetaChange> {
-        let mut meta = Vec::with_capacity(entries.len() + 4);
-        if reset {
-            self.log = PgLog::new(keep);
-            self.changed = Changed::after_version(keep.version);
-            meta.push(MetaChange::RemoveRange { first: log_key(0), last: log_key(u64::MAX) });
-        } else if self.log.head().version > keep.version {
-            self.log.rewind(keep.version);
-            let first = log_key(keep.version + 1);
-            meta.push(MetaChange::RemoveRange { first, last: log_key(u64::MAX) });
-        }
-        for entry in entries {
-            meta.push(MetaChange::Set {
-                key: log_key(entry.version.version),
-                value: entry.bytes().clone(),
-            });
-            if entry.kind != EntryKind::Failed {
-                self.changed.note(entry.version.version, &entry.object(), None);
-            }
-            self.log.append(entry);
-        }
-        meta
-    }
-
-    /// Takes over the authoritative log from `keep` on and records that this interval has started.
-    fn adopt(&mut self, keep: EVersion, reset: bool, entries: Vec<Entry>, fx: &mut Vec<Effect>) {
-        self.info.last_started = self.info.since;
-        self.info.past.clear();
-        self.damaged = None;
-        let meta = self.become_whole(keep, reset, entries);
-        fx.push(Effect::meta(meta, Token::Activated(self.info.since)));
-    }
-
-    /// Takes over the authoritative log from `keep` on: all objects are as that says.
-    fn become_whole(
-        &mut self,
-        keep: EVersion,
-        reset: bool,
-        entries: Vec<Entry>,
-    ) -> Vec<MetaChange> {
-        let mut meta = self.take_log(keep, reset, entries);
-        meta.extend(self.dirty.clear());
-        if self.kept {
-            meta.push(self.keep_change(false));
-        }
-        self.info.state = CopyState::Complete;
-        // What activation finds is on every member once they all say so.
-        self.complete = self.log.head().version;
-        self.durable = self.complete;
-        meta.push(self.info_change());
-        meta
     }
 }

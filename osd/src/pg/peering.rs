@@ -6,7 +6,7 @@
 //!    acknowledged write is in it. Entries above what was acknowledged are kept too: they end up on
 //!    all members.
 //! 3. `Lending`: if members lack more than a few writes, and there are enough others, the monitor is
-//!    asked to have those serve. That is a new interval, in which the rest joins (`join.rs`).
+//!    asked to have those serve. That is a new interval, in which the rest joins (`targets.rs`).
 //! 4. `Own`: if the authority is elsewhere, fetch its log and the objects that differ.
 //! 5. `Members`: compare each member's log, push the objects that differ; or everything, if the
 //!    logs do not meet.
@@ -16,17 +16,25 @@
 //! A member records which objects are about to be replaced before the first one is, and is no
 //! authority until it is activated or has undone that (`dirty.rs`).
 //! Requests are repeated on a timer; all answers are idempotent.
+//!
+//! An authoritative OSD that cannot read an object that others are to get yields to another complete copy, once. Its log
+//! is the longest only by writes that were never acknowledged, and its bad block would replace the others' good ones.
+//!
+//! If all complete copies are lost, the OSD with the best remaining one becomes the primary, and the objects that it is
+//! missing are *unfound*. The PG takes no writes until `ceph pg N mark_unfound_lost`, because a lost disk may turn up.
 
+use super::authority::Survey;
 use super::info::{CopyInfo, CopyState};
-use super::log::{Entry, PgLog, Repair, compare};
-use super::{Changed, Effect, Pg, PgState, Primary, Role, Token, meta_object};
+use super::log::{Entry, EntryFields, EntryKind, PgLog, Repair, compare};
+use super::missing::Copying;
+use super::{
+    Changed, Dirt, Effect, LocalCopy, MapView, MetaChange, Pg, PgState, Primary, Role, Token,
+    meta_object,
+};
 use bytes::Bytes;
 use messenger::messages::peer::Body;
 use std::collections::{BTreeMap, BTreeSet};
-use types::{EVersion, HObject, Instant, OsdId};
-
-/// Objects of one member that are copied at the same time.
-const COPIES_IN_FLIGHT_MAX: usize = 8;
+use types::{EVersion, HObject, Instant, OsdId, ReqId};
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Peering {
@@ -72,89 +80,11 @@ pub(super) enum MemberStep {
     Ready { keep: EVersion, reset: bool },
 }
 
-/// Objects on their way to one member (or to us).
-#[derive(Debug, Clone, Default)]
-pub(super) struct Copying {
-    pub prepared: bool,
-    /// What is there is removed first.
-    pub anew: bool,
-    /// The member has objects as they were in this version; 0: it is not known what it has.
-    base: u64,
-    /// But not these.
-    other: BTreeSet<HObject>,
-    /// Listing goes on after this object; `None` when all that is to be copied is in `queue`.
-    pub cursor: Option<HObject>,
-    pub listing: bool,
-    pub queue: BTreeSet<HObject>,
-    pub in_flight: BTreeSet<HObject>,
-    /// Pages of the list of which other objects are still being removed.
-    sweeps: usize,
-    /// Objects that have arrived.
-    pub copied: u64,
-}
-
-impl Copying {
-    /// These `objects`, of a member that has them as they were in version `base`, but for those in `other`.
-    pub fn objects(objects: BTreeSet<HObject>, base: u64, other: BTreeSet<HObject>) -> Self {
-        Self { queue: objects, base, other, ..Self::default() }
-    }
-    pub fn everything(after: HObject) -> Self {
-        Self { cursor: Some(after), anew: true, ..Self::default() }
-    }
-    /// The version of which the member has this object.
-    pub fn base_of(&self, object: &HObject) -> Option<u64> {
-        (self.base > 0 && !self.other.contains(object)).then_some(self.base)
-    }
-    /// The request that comes before the first object. `keep`: what the member has is compared first.
-    pub fn prepare(&self, keep: bool) -> Body {
-        Body::Prepare { wipe: self.anew, objects: self.queue.iter().cloned().collect(), keep }
-    }
-    pub fn done(&self) -> bool {
-        let is_listed = self.prepared && self.cursor.is_none();
-        is_listed && self.queue.is_empty() && self.in_flight.is_empty() && self.sweeps == 0
-    }
-    pub fn wants_listing(&mut self) -> Option<HObject> {
-        if !self.prepared || self.listing || self.queue.len() > COPIES_IN_FLIGHT_MAX {
-            return None;
-        }
-        let cursor = self.cursor.clone()?;
-        self.listing = true;
-        Some(cursor)
-    }
-    pub fn on_listed(&mut self, after: &HObject, objects: Vec<HObject>, done: bool) {
-        if self.cursor.as_ref() != Some(after) || !self.listing {
-            return;
-        }
-        self.listing = false;
-        self.cursor = if done { None } else { objects.last().cloned() };
-        self.queue.extend(objects);
-    }
-    /// Number of objects that it lacks, where the PG has `objects`.
-    pub fn lacking(&self, objects: u64) -> u64 {
-        let known = (self.queue.len() + self.in_flight.len()) as u64;
-        if self.cursor.is_some() { known.max(objects.saturating_sub(self.copied)) } else { known }
-    }
-    /// An object to start now, and the version of which the member has it.
-    pub fn next(&mut self) -> Option<(HObject, Option<u64>)> {
-        if !self.prepared || self.in_flight.len() >= COPIES_IN_FLIGHT_MAX {
-            return None;
-        }
-        // What is on its way may be wanted once more after that. Clones and head of one object go one after the
-        // other, the oldest first: each is made from one before it (`recovery/sharing.rs`).
-        let waits = |o: &HObject| self.in_flight.iter().any(|other| is_same_but_snap(o, other));
-        let object = self.queue.iter().find(|o| !waits(o))?.clone();
-        self.queue.remove(&object);
-        self.in_flight.insert(object.clone());
-        let base = self.base_of(&object);
-        Some((object, base))
-    }
-    /// Objects that were started and have not arrived.
-    pub fn started(&self) -> impl Iterator<Item = (HObject, Option<u64>)> {
-        self.in_flight.iter().map(|object| (object.clone(), self.base_of(object)))
-    }
-}
-
 impl Peering {
+    pub(super) fn survey<'a>(&'a self, local: &'a LocalCopy) -> Survey<'a> {
+        Survey { local, peering: self }
+    }
+
     pub(super) fn state(&self) -> PgState {
         match self.step {
             Step::Blocked | Step::Unfound => PgState::Down,
@@ -170,6 +100,15 @@ impl Peering {
     pub(super) fn is_asking(&self) -> bool {
         matches!(self.step, Step::Info | Step::Blocked | Step::OldLease | Step::Unfound)
     }
+}
+
+/// What becomes of unfound objects.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Verdict {
+    /// They stay as this copy has them: older, perhaps with some newer blocks. Those whose older contents are gone
+    /// are deleted.
+    Revert,
+    Delete,
 }
 
 /// What a primary does before it serves, for people.
@@ -205,20 +144,21 @@ impl Pg {
         Some(from)
     }
 
-    pub fn progress(&self, view: &dyn super::MapView) -> Progress {
+    pub fn progress(&self, view: &dyn MapView) -> Progress {
         let mut progress = Progress::default();
         let p = match &self.role {
             Role::Primary(Primary::Peering(p)) => p,
             Role::Primary(Primary::Undersized) => {
                 progress.step = "Peering/Incomplete";
-                let served = self.info.past.intervals.iter().flat_map(|i| i.acting.iter().copied());
+                let served =
+                    self.local.info.past.intervals.iter().flat_map(|i| i.acting.iter().copied());
                 let down: BTreeSet<OsdId> =
                     served.filter(|osd| !view.is_up(*osd) && !view.is_lost(*osd)).collect();
                 progress.blocked_by = down.into_iter().collect();
                 return progress;
             }
             _ => {
-                self.joins_progress(&mut progress);
+                self.targets.progress(&mut progress);
                 return progress;
             }
         };
@@ -233,7 +173,7 @@ impl Pg {
             Step::Lending => "Peering/WaitActingChange",
             Step::AuthorityLog { .. } => "Peering/GetLog",
             Step::Own { copy, .. } => {
-                progress.copying = in_flight(self.me, copy);
+                progress.copying = in_flight(self.local.me, copy);
                 "Peering/Recovering"
             }
             Step::Members(members) => {
@@ -250,22 +190,92 @@ impl Pg {
         let silent = p.asked.iter().filter(|osd| !p.replies.contains_key(osd));
         progress.asked = silent.copied().collect();
         if matches!(p.step, Step::Blocked) {
-            progress.blocked_by = self.blocked_by(view, p).into_iter().collect();
+            progress.blocked_by = p.survey(&self.local).blocked_by(view).into_iter().collect();
         }
         progress
+    }
+
+    /// OSDs outside the acting set go down without an end of the interval. Returns false if peering has to begin
+    /// anew, because the authority is one of them.
+    pub(super) fn forget_down(&mut self, view: &dyn MapView) -> bool {
+        let Some(p) = self.peering() else { return true };
+        match p.step {
+            Step::AuthorityLog { from } | Step::Own { from, .. } => view.is_up(from),
+            Step::Members(_) | Step::Activating { .. } => true,
+            _ => {
+                let before = p.replies.len();
+                p.replies.retain(|osd, _| view.is_up(*osd));
+                if p.replies.len() < before {
+                    p.step = Step::Info;
+                }
+                true
+            }
+        }
+    }
+
+    /// Moves peering on as far as what is known allows.
+    pub(super) fn poll(&mut self, now: Instant, view: &dyn MapView, fx: &mut Vec<Effect>) {
+        let Role::Primary(Primary::Peering(p)) = &self.role else { return };
+        if !p.is_asking() {
+            return;
+        }
+        let wanted = p.survey(&self.local).wanted(view);
+        let missing: Vec<OsdId> =
+            wanted.iter().copied().filter(|o| !p.replies.contains_key(o)).collect();
+        let blocked = missing.is_empty() && !p.survey(&self.local).blocked_by(view).is_empty();
+        let lease_over = p.survey(&self.local).old_leases_end(view, self.interval_began) <= now;
+        let p = self.peering().expect("the role was just looked at");
+        for osd in &missing {
+            if p.asked.insert(*osd) {
+                fx.push(Effect::Send { to: *osd, body: Body::Query });
+            }
+        }
+        p.step = if blocked {
+            Step::Blocked
+        } else if !missing.is_empty() {
+            Step::Info
+        } else if !lease_over {
+            Step::OldLease
+        } else {
+            self.choose_authority(view, fx);
+            return;
+        };
+    }
+
+    pub(super) fn choose_authority(&mut self, view: &dyn MapView, fx: &mut Vec<Effect>) {
+        let me = self.local.me;
+        let Role::Primary(Primary::Peering(p)) = &self.role else { return };
+        let (best, authority) = p.survey(&self.local).best_copy(self.damaged.map(|(osd, _)| osd));
+        if authority.state != CopyState::Complete {
+            return self.wait_for_verdict(best, fx);
+        }
+        if let Some(acting) = p.survey(&self.local).better_acting(view, &authority) {
+            self.peering().expect("still peering").step = Step::Lending;
+            fx.push(Effect::Lend { acting });
+            return;
+        }
+        let p = self.peering().expect("still peering");
+        match best {
+            osd if osd == me => self.start_members(fx),
+            from => {
+                p.step = Step::AuthorityLog { from };
+                fx.push(Effect::Send { to: from, body: Body::GetLog });
+            }
+        }
+        self.ask_monitor(fx);
     }
 
     pub(super) fn on_info(
         &mut self,
         now: Instant,
-        view: &dyn super::MapView,
+        view: &dyn MapView,
         from: OsdId,
         info: Option<CopyInfo>,
         fx: &mut Vec<Effect>,
     ) {
         if self.is_active() {
             // A copy that was left when the PG moved away, and did not hear that it may go.
-            if info.is_some() && self.is_whole() && !self.info.mapping.names(from) {
+            if info.is_some() && self.is_whole() && !self.local.info.mapping.names(from) {
                 fx.push(Effect::Send { to: from, body: Body::Drop });
             }
             return;
@@ -289,9 +299,9 @@ impl Pg {
     ) {
         let Some(log) = log_from(info.tail, entries) else { return };
         if self.is_active() {
-            return self.on_joiner_log(from, &info, &log, dirty, fx);
+            return self.targets.on_log(&self.local, from, &info, &log, dirty, fx);
         }
-        let after = meta_object(self.id);
+        let after = meta_object(self.local.id);
         let Role::Primary(Primary::Peering(p)) = &mut self.role else { return };
         match &mut p.step {
             Step::AuthorityLog { from: authority } if *authority == from => {
@@ -299,9 +309,10 @@ impl Pg {
             }
             Step::Members(members) => {
                 let Some(step @ MemberStep::GetLog) = members.get_mut(&from) else { return };
-                let changed = Some(&self.changed).filter(|_| self.info.mapping.announced);
-                let repair = compare(&self.log, changed, &log);
-                *step = member_step(repair, dirty, changed, &self.log, after);
+                let changed =
+                    Some(&self.local.changed).filter(|_| self.local.info.mapping.announced);
+                let repair = compare(&self.local.log, changed, &log);
+                *step = member_step(repair, dirty, changed, &self.local.log, after);
                 if let Some(body) = prepare_body(step) {
                     fx.push(Effect::Send { to: from, body });
                 }
@@ -312,19 +323,19 @@ impl Pg {
     }
 
     fn start_own(&mut self, from: OsdId, log: PgLog, fx: &mut Vec<Effect>) {
-        let repair = if self.info.state == CopyState::Incomplete {
+        let repair = if self.local.info.state == CopyState::Incomplete {
             Repair::Everything
         } else {
-            compare(&log, None, &self.log)
+            compare(&log, None, &self.local.log)
         };
-        let announced = self.info.mapping.announced;
+        let announced = self.local.info.mapping.announced;
         let (keep, reset, copy, objects) = match repair {
             Repair::Everything => {
-                (log.tail(), true, Copying::everything(meta_object(self.id)), Vec::new())
+                (log.tail(), true, Copying::everything(meta_object(self.local.id)), Vec::new())
             }
             Repair::Objects { common, mut objects, mut other } => {
-                objects.extend(self.dirty.iter().cloned());
-                other.extend(self.dirty.iter().cloned());
+                objects.extend(self.local.dirty.iter().cloned());
+                other.extend(self.local.dirty.iter().cloned());
                 let list = objects.iter().cloned().collect();
                 let base = if announced { common.version } else { 0 };
                 (common, false, Copying::objects(objects, base, other), list)
@@ -336,7 +347,7 @@ impl Pg {
         if nothing {
             self.on_prepared_here(fx);
         } else {
-            self.prepare(reset, objects, true, fx);
+            self.local.prepare(reset, objects, true, fx);
         }
     }
 
@@ -363,18 +374,18 @@ impl Pg {
         let entries = log.after(keep.version).cloned().collect();
         // This copy is as good as the authority's now, and knows as much of who may have served.
         let Role::Primary(Primary::Peering(p)) = &self.role else { return };
-        let known = self.knowledge(p);
-        (self.info.last_started, self.info.past) = (known.started, known.past);
-        fx.push(Effect::meta(self.become_whole(keep, reset, entries), Token::Nothing));
+        let known = p.survey(&self.local).knowledge();
+        (self.local.info.last_started, self.local.info.past) = (known.started, known.past);
+        fx.push(Effect::meta(self.local.become_whole(keep, reset, entries), Token::Nothing));
         self.start_members(fx);
     }
 
     pub(super) fn start_members(&mut self, fx: &mut Vec<Effect>) {
-        let head = self.log.head();
-        let tail = self.log.tail();
-        let me = self.me;
-        let after = meta_object(self.id);
-        let acting: Vec<OsdId> = self.info.mapping.acting.iter().map(|m| m.osd).collect();
+        let head = self.local.log.head();
+        let tail = self.local.log.tail();
+        let me = self.local.me;
+        let after = meta_object(self.local.id);
+        let acting: Vec<OsdId> = self.local.info.mapping.acting.iter().map(|m| m.osd).collect();
         let p = self.peering().expect("called while peering");
         let mut members = BTreeMap::new();
         for osd in acting.into_iter().filter(|o| *o != me) {
@@ -402,7 +413,7 @@ impl Pg {
 
     pub(super) fn on_prepared(&mut self, from: OsdId, fx: &mut Vec<Effect>) {
         if self.is_active() {
-            return self.on_joiner_prepared(from, fx);
+            return self.targets.on_prepared(&self.local, from, fx);
         }
         if let Some(copy) = self.member_copy(from) {
             copy.prepared = true;
@@ -421,7 +432,7 @@ impl Pg {
     }
 
     pub(super) fn step_members(&mut self, fx: &mut Vec<Effect>) {
-        let (me, announced) = (self.me, self.announced);
+        let (me, announced) = (self.local.me, self.announced);
         let Some(Peering { step: Step::Members(members), .. }) = self.peering() else { return };
         for (osd, step) in members.iter_mut() {
             let MemberStep::Copy { keep, reset, copy } = step else { continue };
@@ -443,7 +454,7 @@ impl Pg {
         let mut waiting = BTreeMap::new();
         for (osd, step) in steps {
             let MemberStep::Ready { keep, reset } = step else { continue };
-            let entries = self.log.after(keep.version).map(|e| e.bytes().clone()).collect();
+            let entries = self.local.log.after(keep.version).map(|e| e.bytes().clone()).collect();
             let body = Body::Activate { keep, reset, entries };
             fx.push(Effect::Send { to: osd, body: body.clone() });
             waiting.insert(osd, body);
@@ -451,13 +462,13 @@ impl Pg {
         // Our own record of the start is waited for like the others'.
         waiting.insert(me, Body::Activated);
         self.peering().expect("still peering").step = Step::Activating { waiting };
-        let head = self.log.head();
+        let head = self.local.log.head();
         self.adopt(head, false, Vec::new(), fx);
     }
 
     pub(super) fn on_pushed(&mut self, to: OsdId, object: HObject, fx: &mut Vec<Effect>) {
         if self.is_active() {
-            return self.on_joiner_has(to, &object, fx);
+            return self.targets.on_pushed(to, &object, fx);
         }
         if let Some(copy) = self.member_copy(to) {
             copy.in_flight.remove(&object);
@@ -480,7 +491,7 @@ impl Pg {
         done: bool,
         fx: &mut Vec<Effect>,
     ) {
-        let keeps = self.is_kept();
+        let keeps = self.local.is_kept();
         if let Some(Peering { step: Step::Own { from, copy, log, .. }, .. }) = self.peering()
             && *from == osd
         {
@@ -510,7 +521,7 @@ impl Pg {
         fx: &mut Vec<Effect>,
     ) {
         if self.is_active() {
-            return self.on_listed_for_joiners(&after, &objects, done, fx);
+            return self.targets.on_listed(&after, &objects, done, fx);
         }
         if let Some(Peering { step: Step::Members(members), .. }) = self.peering() {
             for step in members.values_mut() {
@@ -522,14 +533,9 @@ impl Pg {
         }
     }
 
-    pub(super) fn on_activated(
-        &mut self,
-        view: &dyn super::MapView,
-        osd: OsdId,
-        fx: &mut Vec<Effect>,
-    ) {
+    pub(super) fn on_activated(&mut self, view: &dyn MapView, osd: OsdId, fx: &mut Vec<Effect>) {
         if self.is_active() {
-            return self.on_joiner_whole(osd, fx);
+            return self.targets.on_whole(&self.local, osd, fx);
         }
         let Some(Peering { step: Step::Activating { waiting }, replies, .. }) = self.peering()
         else {
@@ -541,36 +547,139 @@ impl Pg {
         }
         let strays: Vec<OsdId> =
             replies.iter().filter(|(_, i)| i.is_some()).map(|(osd, _)| *osd).collect();
-        if self.info.mapping.sealed {
+        if self.local.info.mapping.sealed {
             self.role = Role::Primary(Primary::Sealed);
             return;
         }
         self.role = Role::Primary(Primary::Active);
-        self.start_joins(fx);
+        self.targets.start(&self.local, fx);
         // While the PG lacks members, what was left elsewhere may still be of use.
         for osd in strays.into_iter().filter(|_| self.is_whole()) {
-            if !self.info.mapping.names(osd) && view.is_up(osd) {
+            if !self.local.info.mapping.names(osd) && view.is_up(osd) {
                 fx.push(Effect::Send { to: osd, body: Body::Drop });
             }
         }
         fx.push(Effect::Active);
     }
 
-    /// Repeats what has not been answered.
-    pub(super) fn on_tick(
+    /// `Some` while the PG waits for a verdict. A copy whose fill had not ended lacks more than it can name.
+    pub fn unfound(&self) -> Option<impl ExactSizeIterator<Item = &HObject>> {
+        let Role::Primary(Primary::Peering(p)) = &self.role else { return None };
+        matches!(p.step, Step::Unfound).then(|| self.local.dirty.iter())
+    }
+
+    /// The best copy that is left is that of `holder`, and is not whole.
+    pub(super) fn wait_for_verdict(&mut self, holder: OsdId, fx: &mut Vec<Effect>) {
+        let step = if holder == self.local.me {
+            Step::Unfound
+        } else {
+            let mapping = &self.local.info.mapping;
+            let others = mapping.acting.iter().map(|m| m.osd).filter(|osd| *osd != holder);
+            let acting =
+                std::iter::once(holder).chain(others).take(mapping.size as usize).collect();
+            fx.push(Effect::Lend { acting });
+            Step::Lending
+        };
+        self.peering().expect("called while peering").step = step;
+    }
+
+    pub(super) fn on_verdict(
         &mut self,
         now: Instant,
-        view: &dyn super::MapView,
+        view: &dyn MapView,
+        verdict: Verdict,
         fx: &mut Vec<Effect>,
     ) {
-        let me = self.me;
+        let Some(unfound) = self.unfound() else { return };
+        let objects: Vec<HObject> = unfound.cloned().collect();
+        let goes =
+            |o: &HObject| verdict == Verdict::Delete || self.local.dirt(o) == Some(Dirt::Torn);
+        let remove = |o: &HObject| vec![MetaChange::RemoveObject(Box::new(o.clone()))];
+        fx.extend(
+            objects.iter().filter(|o| goes(o)).map(|o| Effect::meta(remove(o), Token::Nothing)),
+        );
+        let next = self.next_version();
+        if self.local.info.state == CopyState::Incomplete {
+            // A log that meets no other: each member is made what this copy is.
+            let user_version = self.local.log.last_user_version();
+            self.adopt(next, true, Vec::new(), fx);
+            self.local.log.raise_user_version(user_version);
+        } else {
+            // An entry for each object tells the other members to get it from here.
+            let entries = objects.iter().zip(next.version..).map(|(object, version)| {
+                Entry::new(&EntryFields {
+                    kind: if goes(object) { EntryKind::Delete } else { EntryKind::Modify },
+                    version: EVersion { version, ..next },
+                    prior: EVersion::default(),
+                    user_version: 0,
+                    result: 0,
+                    reqid: ReqId::default(),
+                    object,
+                    outcomes: Vec::new(),
+                })
+            });
+            let entries = entries.collect();
+            self.adopt(self.local.log.head(), false, entries, fx);
+        }
+        self.start_interval(now, view, fx);
+    }
+
+    /// This primary cannot read what a member is to get. True if nothing is to be sent.
+    ///
+    /// Members have begun to give up objects, and get them back with a new interval. So an OSD with a whole copy is made
+    /// the primary: a member, or else one that was a member before.
+    pub fn on_own_damage(&mut self, view: &dyn MapView, fx: &mut Vec<Effect>) -> bool {
+        let Role::Primary(Primary::Peering(p)) = &self.role else { return false };
+        let (mapping, mark) = (&self.local.info.mapping, (self.local.me, self.local.info.since));
+        if !mapping.announced || self.damaged.is_some_and(|damaged| damaged != mark) {
+            return false;
+        }
+        let whole = p.survey(&self.local).whole_others().filter(|osd| view.is_up(*osd));
+        let Some(other) = whole.min_by_key(|osd| !mapping.contains(*osd)) else {
+            return false;
+        };
+        let mut acting: Vec<OsdId> = mapping.acting.iter().map(|m| m.osd).collect();
+        acting.retain(|osd| *osd != other);
+        acting.insert(0, other);
+        acting.truncate(mapping.size as usize);
+        fx.push(Effect::Lend { acting });
+        self.damaged = Some(mark);
+        true
+    }
+
+    /// The authority says that some of an object for this primary is lost. True if peering begins anew.
+    pub fn on_source_damage(
+        &mut self,
+        now: Instant,
+        view: &dyn MapView,
+        fx: &mut Vec<Effect>,
+    ) -> bool {
+        let Role::Primary(Primary::Peering(p)) = &self.role else { return false };
+        let Step::Own { from, .. } = p.step else { return false };
+        let was_whole = self.local.can_undo()
+            && self.local.info.last_started == p.survey(&self.local).knowledge().started;
+        if self.damaged.is_some()
+            || !was_whole && p.survey(&self.local).whole_others().all(|osd| osd == from)
+        {
+            return false;
+        }
+        self.damaged = Some((from, self.local.info.since));
+        self.start_interval(now, view, fx);
+        true
+    }
+
+    /// Repeats what has not been answered.
+    pub(super) fn on_tick(&mut self, now: Instant, view: &dyn MapView, fx: &mut Vec<Effect>) {
+        let me = self.local.me;
         if self.is_stray() {
-            let info = Some(self.copy_info().into());
-            self.send_primary(Body::Info { info }, fx);
+            let info = Some(self.local.copy_info().into());
+            self.local.send_primary(Body::Info { info }, fx);
         }
         self.ask_monitor(fx);
         self.tell_news(fx);
-        self.joins_tick(fx);
+        if self.is_active() {
+            self.targets.on_tick(&self.local, fx);
+        }
         self.sweep_tick(fx);
         let Some(p) = self.peering() else { return };
         match &mut p.step {
@@ -622,12 +731,6 @@ impl Pg {
     }
 }
 
-/// Whether these are clones of one object, or its head.
-fn is_same_but_snap(one: &HObject, other: &HObject) -> bool {
-    let has_name = one.hash == other.hash && one.name == other.name && one.key == other.key;
-    has_name && one.nspace == other.nspace && one.pool == other.pool
-}
-
 fn log_from(tail: EVersion, entries: Vec<Bytes>) -> Option<PgLog> {
     let mut log = PgLog::new(tail);
     for bytes in entries {
@@ -669,31 +772,5 @@ fn prepare_body(step: &MemberStep) -> Option<Body> {
     match step {
         MemberStep::Copy { copy, .. } if !copy.prepared => Some(copy.prepare(false)),
         _ => None,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use types::{PoolId, SnapId};
-
-    #[test]
-    fn clones_and_head_of_one_object_go_one_after_the_other() {
-        let head = |name| HObject::head(PoolId(1), "", "", name);
-        let clone = |snap| HObject { snap: SnapId(snap), ..head("a") };
-        let all = [head("a"), clone(7), clone(3), head("b")];
-        let mut copy = Copying::objects(all.into_iter().collect(), 0, BTreeSet::new());
-        copy.prepared = true;
-        let mut order = Vec::new();
-        while let Some((first, _)) = copy.next() {
-            order.push(first);
-            while let Some((more, _)) = copy.next() {
-                order.push(more);
-            }
-            assert!(copy.in_flight.len() <= 2, "{:?}", copy.in_flight);
-            copy.in_flight.retain(|object| *object == head("b"));
-        }
-        order.retain(|object| *object != head("b"));
-        assert_eq!(order, [clone(3), clone(7), head("a")]);
     }
 }

@@ -2,59 +2,13 @@
 
 use super::log::{Entry, EntryFields, EntryKind, StoredOutcome};
 use super::{Effect, MetaChange, Pg, PgTxn, Primary, Role, Token, log_key};
-use messenger::message::Message;
+
 use messenger::messages::peer::Change;
-use messenger::messages::peer::{Body, PgHead, RepOp, rep_op_message};
+use messenger::messages::peer::{Body, RepOp};
 use types::{EVersion, HObject, OsdId, ReqId};
 
 /// Changes from the primary that cannot be applied yet.
 pub const PARKED_MAX: usize = 4096;
-
-/// A write on its way.
-#[derive(Debug, Clone)]
-pub(super) struct InFlight {
-    version: u64,
-    /// Who has not acknowledged: one bit per place in the acting set, then one per joiner.
-    waiting: u32,
-    write_id: u64,
-    /// Of the same request, sent again.
-    joined: Vec<u64>,
-    message: Option<Message>,
-    entry_alone: Option<Box<EntryAlone>>,
-}
-
-/// Writes, and bytes of them, by which a joiner may be behind before clients wait for it.
-const ANSWERED_MAX: usize = 1024;
-const ANSWERED_BYTES_MAX: usize = 8 << 20;
-
-/// For joiners that lack the object.
-#[derive(Debug, Clone)]
-struct EntryAlone {
-    /// As [`InFlight::waiting`].
-    places: u32,
-    message: Message,
-}
-
-/// Writes that clients have the answer of and joiners do not have yet.
-#[derive(Debug, Clone, Default)]
-pub(super) struct Answered {
-    writes: usize,
-    /// Data that are kept for joiners.
-    bytes: usize,
-}
-
-impl InFlight {
-    fn bytes(&self) -> usize {
-        self.message.as_ref().map_or(0, |message| message.data.len())
-    }
-    /// What the OSD at this place gets.
-    fn message_for(&self, place: usize) -> Option<&Message> {
-        match &self.entry_alone {
-            Some(alone) if alone.places & (1 << place) != 0 => Some(&alone.message),
-            _ => self.message.as_ref(),
-        }
-    }
-}
 
 /// A change that came before what it builds on: its session was opened after one that was lost.
 #[derive(Debug, Clone)]
@@ -96,26 +50,24 @@ pub enum Duplicate {
 impl Pg {
     /// Version of the next write.
     pub fn next_version(&self) -> EVersion {
-        EVersion { epoch: self.epoch.0, version: self.log.head().version + 1 }
+        EVersion { epoch: self.local.epoch.0, version: self.local.log.head().version + 1 }
     }
 
     /// Whether `reqid` was executed before. If it is still under way, `write_id` is answered with it.
     pub fn find_duplicate(&mut self, reqid: &ReqId, write_id: u64) -> Option<Duplicate> {
-        let entry = self.log.find(reqid)?;
+        let entry = self.local.log.find(reqid)?;
         let version = entry.version.version;
-        if version <= self.complete {
+        if version <= self.local.complete {
             return Some(Duplicate::Done(entry.clone()));
         }
-        let write = self.in_flight.iter_mut().find(|w| w.version == version);
-        write.expect("an incomplete entry is in flight").joined.push(write_id);
+        self.writes.join(version, write_id);
         Some(Duplicate::Joined)
     }
 
     /// Logs, stores and replicates a write. The PG is active.
-    pub fn submit(&mut self, write: NewWrite, fx: &mut Vec<Effect>) {
+    pub fn submit(&mut self, mut write: NewWrite, fx: &mut Vec<Effect>) {
         assert!(self.is_active(), "only an active primary takes writes");
-        let version = write.version.version;
-        let (following, lacking) = self.joiners_of(&write);
+
         let entry = Entry::new(&EntryFields {
             kind: write.kind,
             version: write.version,
@@ -124,77 +76,15 @@ impl Pg {
             result: write.result,
             reqid: write.reqid,
             object: &write.object,
-            outcomes: write.outcomes,
+            outcomes: std::mem::take(&mut write.outcomes),
         });
-        let members = self.info.mapping.acting.len();
-        assert!(members + self.joiners.len() <= 32, "one bit for each");
-        let head = PgHead { pg: self.id, epoch: self.epoch };
-        let message = (members > 1 || following != lacking).then(|| {
-            let mut message = rep_op_message(head, entry.bytes(), &write.changes, self.complete);
-            if let Some(crc) = write.data_crc {
-                message.data.set_crc(crc);
-            }
-            message
-        });
-        if let Some(message) = &message {
-            for member in self.info.mapping.acting.iter().filter(|m| m.osd != self.me) {
-                fx.push(Effect::Replicate { to: member.osd, message: message.clone() });
-            }
-        }
-        let entry_alone = (lacking != 0).then(|| {
-            let message = rep_op_message(head, entry.bytes(), &[], self.complete);
-            Box::new(EntryAlone { places: lacking, message })
-        });
-        let in_flight = InFlight {
-            version,
-            waiting: (1u64 << members).wrapping_sub(1) as u32 | following,
-            write_id: write.write_id,
-            joined: Vec::new(),
-            message,
-            entry_alone,
-        };
-        for (index, joiner) in self.joiners.iter().enumerate().filter(|(_, j)| j.follows()) {
-            let message =
-                in_flight.message_for(members + index).expect("made for those who follow");
-            fx.push(Effect::Replicate { to: joiner.osd, message: message.clone() });
-        }
-        self.in_flight.push_back(in_flight);
-        self.apply(entry, write.object, write.changes, self.complete, fx);
-    }
-
-    /// The places of joiners that get writes, and of those among them that lack this object.
-    fn joiners_of(&mut self, write: &NewWrite) -> (u32, u32) {
-        let members = self.info.mapping.acting.len();
-        let source = write.changes.iter().find_map(|change| match change {
-            Change::CopyOf { snap } => Some(HObject { snap: *snap, ..write.object.clone() }),
-            _ => None,
-        });
-        let (mut following, mut lacking) = (0, 0);
-        for (index, joiner) in self.joiners.iter_mut().enumerate().filter(|(_, j)| j.follows()) {
-            let place = 1 << (members + index);
-            following |= place;
-            // What has failed has changed nothing.
-            if write.kind != EntryKind::Failed && joiner.skips(&write.object, source.as_ref()) {
-                lacking |= place;
-            }
-        }
-        (following, lacking)
+        self.writes.send(&self.local, &mut self.targets, &entry, &write, fx);
+        self.apply(entry, write.object, write.changes, self.local.complete, fx);
     }
 
     /// Writes that are not durable everywhere, and the OSDs that the oldest of them waits for.
     pub fn waits_for(&self) -> (usize, Vec<OsdId>) {
-        let oldest = self.in_flight.front().map_or(0, |write| write.waiting);
-        let members = self.info.mapping.acting.iter().map(|m| m.osd).chain(self.joiners());
-        let late = members.enumerate().filter(|(place, _)| oldest & (1 << place) != 0);
-        (self.in_flight.len(), late.map(|(_, osd)| osd).collect())
-    }
-
-    /// Place in the acting set, or behind it among the joiners.
-    fn place_of(&self, osd: OsdId) -> Option<usize> {
-        let acting = &self.info.mapping.acting;
-        let member = acting.iter().position(|m| m.osd == osd);
-        let joiner = || self.joiners.iter().position(|j| j.osd == osd);
-        member.or_else(|| joiner().map(|index| acting.len() + index))
+        self.writes.waits_for(&self.local, &self.targets)
     }
 
     /// Appends to the log and stores, in one transaction.
@@ -210,18 +100,18 @@ impl Pg {
         if entry.kind != EntryKind::Failed {
             let is_change = entry.kind == EntryKind::Modify && entry.prior != EVersion::default();
             let changes = Some(&changes[..]).filter(|changes| is_change && !changes.is_empty());
-            self.changed.note(version, &object, changes);
+            self.local.changed.note(version, &object, changes);
         }
         if self.is_whole() {
-            self.changed.forget(complete);
+            self.local.changed.forget(complete);
         }
         let mut meta = Vec::with_capacity(2);
         meta.push(MetaChange::Set { key: log_key(version), value: entry.bytes().clone() });
-        self.log.append(entry);
-        if let Some((first, last)) = self.log.trim(complete.min(self.forgettable())) {
+        self.local.log.append(entry);
+        if let Some((first, last)) = self.local.log.trim(complete.min(self.targets.forgettable())) {
             meta.push(MetaChange::RemoveRange { first: log_key(first), last: log_key(last + 1) });
             // The tail's epoch is needed to compare logs exactly.
-            meta.push(self.info_change());
+            meta.push(self.local.info_change());
         }
         let object = (!changes.is_empty()).then_some(object);
         let txn = PgTxn { object, changes, meta };
@@ -229,18 +119,18 @@ impl Pg {
     }
 
     pub(super) fn on_rep_op(&mut self, from: OsdId, op: RepOp, fx: &mut Vec<Effect>) {
-        if self.info.mapping.primary != Some(from) {
+        if self.local.info.mapping.primary != Some(from) {
             return;
         }
         let RepOp { entry, changes, complete } = op;
         let Ok((entry, object)) = Entry::parse_with_object(&entry) else { return };
-        let head = self.log.head().version;
+        let head = self.local.log.head().version;
         let Role::Member { active, parked } = &mut self.role else { return };
         let version = entry.version.version;
         let change = Parked { entry, object, changes, complete };
         if *active && version <= head {
             // Sent again after its session was lost: acknowledged again, once durable.
-            self.ack_due |= version <= self.durable;
+            self.ack_due |= version <= self.local.durable;
         } else if *active && version == head + 1 {
             if self.apply_next(change, fx) {
                 self.run_parked(fx);
@@ -254,16 +144,16 @@ impl Pg {
     /// The change after the log's head. False if it is of another history.
     fn apply_next(&mut self, change: Parked, fx: &mut Vec<Effect>) -> bool {
         let Parked { entry, object, mut changes, complete } = change;
-        if !entry.follows(self.log.head()) {
+        if !entry.follows(self.local.log.head()) {
             return false;
         }
-        self.complete = self.complete.max(complete);
-        self.told = self.complete;
-        if changes.is_empty() && entry.kind == EntryKind::Delete && self.is_kept() {
+        self.local.complete = self.local.complete.max(complete);
+        self.told = self.local.complete;
+        if changes.is_empty() && entry.kind == EntryKind::Delete && self.local.is_kept() {
             // It may be an old one that the primary does not list any more.
             changes.push(Change::Remove);
         } else if changes.is_empty() && entry.kind != EntryKind::Failed {
-            self.lack(&object, fx);
+            self.local.lack(&object, fx);
         }
         self.apply(entry, object, changes, complete, fx);
         true
@@ -272,7 +162,7 @@ impl Pg {
     /// Applies what has become next in order.
     pub(super) fn run_parked(&mut self, fx: &mut Vec<Effect>) {
         loop {
-            let next = self.log.head().version + 1;
+            let next = self.local.log.head().version + 1;
             let Role::Member { active: true, parked } = &mut self.role else { return };
             while parked.first_key_value().is_some_and(|(v, _)| *v < next) {
                 parked.pop_first();
@@ -285,13 +175,16 @@ impl Pg {
     }
 
     pub(super) fn on_entry_durable(&mut self, version: u64, fx: &mut Vec<Effect>) {
-        if version > self.log.head().version {
+        if version > self.local.log.head().version {
             return;
         }
-        self.durable = self.durable.max(version);
+        self.local.durable = self.local.durable.max(version);
+        let me = self.local.me;
         match self.role {
             Role::Member { active: true, .. } => self.ack_due = true,
-            Role::Primary(Primary::Active) => self.acknowledged(self.me, version, fx),
+            Role::Primary(Primary::Active) => {
+                self.writes.on_ack(&mut self.local, &self.targets, me, version, fx)
+            }
             _ => {}
         }
     }
@@ -301,7 +194,7 @@ impl Pg {
         if !std::mem::take(&mut self.ack_due) {
             return None;
         }
-        Some((self.info.mapping.primary?, self.durable))
+        Some((self.local.info.mapping.primary?, self.local.durable))
     }
 
     /// Says the last acknowledgement once more; false if there is no primary to say it to.
@@ -313,72 +206,28 @@ impl Pg {
 
     pub(super) fn on_rep_ack(&mut self, from: OsdId, version: u64, fx: &mut Vec<Effect>) {
         if self.is_active() {
-            self.acknowledged(from, version, fx);
-            self.on_joiner_ack(from, fx);
+            self.writes.on_ack(&mut self.local, &self.targets, from, version, fx);
+            self.targets.on_ack(from, fx);
         }
-    }
-
-    /// `osd` has everything up to `version` durably.
-    pub(super) fn acknowledged(&mut self, osd: OsdId, version: u64, fx: &mut Vec<Effect>) {
-        let Some(place) = self.place_of(osd) else { return };
-        for write in self.in_flight.iter_mut().take_while(|w| w.version <= version) {
-            write.waiting &= !(1 << place);
-        }
-        // Hold the reply until every member has it: any of them may be the only survivor.
-        let needed = self.needed_places();
-        while let Some(write) = self.in_flight.get_mut(self.answered.writes) {
-            if write.waiting & needed != 0 {
-                break;
-            }
-            self.complete = write.version;
-            let write_ids = std::iter::once(write.write_id).chain(write.joined.drain(..));
-            fx.extend(write_ids.map(|write_id| Effect::Reply { write_id }));
-            if write.entry_alone.as_ref().is_some_and(|alone| write.waiting & !alone.places == 0) {
-                write.message = None;
-            }
-            self.answered.writes += 1;
-            self.answered.bytes += write.bytes();
-        }
-        while self.in_flight.front().is_some_and(|w| w.waiting == 0) {
-            let write = self.in_flight.pop_front().expect("there is a first write");
-            self.answered.writes -= 1;
-            self.answered.bytes -= write.bytes();
-        }
-    }
-
-    /// Whom clients wait for: the acting set, and joiners that lack nothing or are far behind.
-    fn needed_places(&self) -> u32 {
-        let members = self.info.mapping.acting.len();
-        let far = self.answered.writes >= ANSWERED_MAX || self.answered.bytes >= ANSWERED_BYTES_MAX;
-        let joiners = self.joiners.iter().enumerate();
-        let needed = joiners.filter(|(_, joiner)| far || joiner.lacks_nothing());
-        needed.fold((1u64 << members).wrapping_sub(1) as u32, |all, (at, _)| {
-            all | 1 << (members + at)
-        })
     }
 
     pub(super) fn on_peer_reset(&mut self, osd: OsdId, fx: &mut Vec<Effect>) {
         if let Role::Primary(Primary::Active) = self.role {
-            let Some(place) = self.place_of(osd) else { return };
-            self.remind_joiner(osd, fx);
-            for write in self.in_flight.iter().filter(|w| w.waiting & (1 << place) != 0) {
-                if let Some(message) = write.message_for(place) {
-                    fx.push(Effect::Replicate { to: osd, message: message.clone() });
-                }
-            }
+            self.targets.remind(osd, fx);
+            self.writes.resend(&self.local, &self.targets, osd, fx);
         }
         // Peering asks again on its timer.
     }
 
     /// The members do not know yet that all writes are durable everywhere, and no other write tells them.
     pub fn has_news(&self) -> bool {
-        let all = self.in_flight.is_empty() && self.told < self.log.head().version;
-        self.is_active() && self.info.mapping.announced && all
+        let all = self.writes.len() == 0 && self.told < self.local.log.head().version;
+        self.is_active() && self.local.info.mapping.announced && all
     }
 
     /// Tells them, so that they may answer reads, when no write has come for a tick.
     pub(super) fn tell_news(&mut self, fx: &mut Vec<Effect>) {
-        let head = self.log.head().version;
+        let head = self.local.log.head().version;
         if std::mem::replace(&mut self.head_before, head) == head && self.has_news() {
             self.told = head;
             let body = Body::Whole { complete: head };
@@ -388,12 +237,12 @@ impl Pg {
 
     /// Whether this is a replica, and all changes of `object` are known to be durable on every member.
     pub fn is_everywhere(&self, object: &HObject) -> bool {
-        let is_told = self.info.mapping.announced && self.told > 0;
-        is_told && self.is_replica() && self.changed.is_as_of(object, self.complete)
+        let is_told = self.local.info.mapping.announced && self.told > 0;
+        is_told && self.is_replica() && self.local.changed.is_as_of(object, self.local.complete)
     }
 
     /// Writes that are not yet durable everywhere.
     pub fn writes_in_flight(&self) -> usize {
-        self.in_flight.len()
+        self.writes.len()
     }
 }

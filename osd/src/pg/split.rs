@@ -1,4 +1,4 @@
-//! A PG gives some of its objects to new PGs, because the pool has more of them. Start with [`Pg::split`].
+//! A PG gives some of its objects to new PGs, because the pool has more of them. Start with `LocalCopy::split`.
 //!
 //! Every copy is split by the OSD that has it, when that gets to a map with the new number: also a copy that is left
 //! over, or is not whole. Nothing is moved in the store, where the objects of a PG are one range. A new PG begins with
@@ -6,15 +6,15 @@
 //! replaced. It peers like any other then.
 
 use super::log::Entry;
-use super::{Effect, KEPT_KEY, MetaChange, Pg, log_key};
+use super::{Effect, KEPT_KEY, LocalCopy, MetaChange, log_key};
 use bytes::Bytes;
 use maps::pool::{child_seeds, parent_seed};
 use types::{Epoch, HObject, PgId};
 
 /// A new PG, and what is to be stored in its meta object.
 #[derive(Debug)]
-pub struct Child {
-    pub pg: Pg,
+pub struct Child<T> {
+    pub pg: T,
     pub meta: Vec<MetaChange>,
 }
 
@@ -22,13 +22,17 @@ pub(super) fn set_entry(entry: &Entry) -> MetaChange {
     MetaChange::Set { key: log_key(entry.version.version), value: entry.bytes().clone() }
 }
 
-impl Pg {
+impl LocalCopy {
     /// Gives objects to the PGs that there are beside this one where the pool has `pg_num`. Returns these, and what is
     /// to be stored of this one in the same transaction; nothing if it keeps all that it has. The next map begins an
     /// interval for all of them.
-    pub fn split(&mut self, epoch: Epoch, pg_num: u32) -> (Vec<Child>, Vec<MetaChange>) {
+    pub(super) fn split(
+        &mut self,
+        epoch: Epoch,
+        pg_num: u32,
+    ) -> (Vec<Child<Self>>, Vec<MetaChange>) {
         let before = self.info.mapping.pg_num;
-        if self.is_deleting() || pg_num <= before || epoch < self.info.since {
+        if pg_num <= before || epoch < self.info.since {
             return Default::default();
         }
         let seeds: Vec<u32> = child_seeds(self.id.seed, before, pg_num).collect();
@@ -48,7 +52,7 @@ impl Pg {
     }
 
     /// The PG `seed` with its objects. What changes here is added to `meta`.
-    fn give(&mut self, epoch: Epoch, seed: u32, meta: &mut Vec<MetaChange>) -> Child {
+    fn give(&mut self, epoch: Epoch, seed: u32, meta: &mut Vec<MetaChange>) -> Child<Self> {
         let pg_num = self.info.mapping.pg_num;
         let is_theirs = |object: &HObject| parent_seed(object.hash, pg_num) == seed;
         let (log, given) = self.log.split(is_theirs);
@@ -57,7 +61,7 @@ impl Pg {
         let id = PgId { seed, ..self.id };
         let mut pg = Self {
             epoch: self.epoch,
-            interval_began: self.interval_began,
+
             changed: self.changed.split(is_theirs),
             complete: self.complete,
             durable: self.durable,
@@ -67,7 +71,7 @@ impl Pg {
             wiping: self.wiping,
             wiped_in: self.wiped_in,
             is_reshaped: true,
-            ..Self::with(id, self.me, self.info.clone(), log, dirty)
+            ..Self::new(id, self.me, self.info.clone(), log, dirty)
         };
         let mut theirs: Vec<MetaChange> = pg.log.after(0).map(set_entry).collect();
         theirs.extend(pg.dirty.store_all());

@@ -13,7 +13,8 @@ use super::replicate::NewWrite;
 use super::*;
 use messenger::messages::peer::Change;
 use messenger::messages::peer::{Chunk, PeerMessage, RepAck};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
+use types::enc::Decode;
 use types::{EntityName, ReqId};
 
 /// Epoch, mapping, and of each OSD `up_thru` and when it was last marked down.
@@ -181,8 +182,8 @@ impl World {
                     // One chunk has all that is sent, with offsets in place of keys.
                     let found = self.visible(osd).objects.remove(&object);
                     let pg = self.pgs[osd].as_mut().unwrap();
-                    pg.on_begun(to, &object);
-                    let parts = base.and_then(|base| pg.parts_changed(&object, base));
+                    pg.targets.on_begun(to, &object);
+                    let parts = base.and_then(|base| pg.local.parts_changed(&object, base));
                     let is_sent = |at: &u64| parts.is_none_or(|p| p.next(*at, at + 1).is_some());
                     let blocks = found.into_iter().flatten().filter(|(at, _)| is_sent(at));
                     let omap = blocks.map(|(at, data)| (at.to_le_bytes().to_vec().into(), data));
@@ -302,12 +303,12 @@ impl World {
             Body::Push { object, chunk, .. } => {
                 let is_there = self.visible(to).objects.contains_key(&object);
                 let (pg, mut fx) = (self.pgs[to].as_mut().unwrap(), Vec::new());
-                let becomes = match pg.dirt(&object) {
+                let becomes = match pg.local.dirt(&object) {
                     Some(Dirt::Untouched) if is_there => Dirt::Spared,
                     Some(Dirt::Untouched) => Dirt::Added,
                     _ => Dirt::Lacking,
                 };
-                pg.on_first_chunk(&object, becomes, &mut fx);
+                pg.local.on_first_chunk(&object, becomes, pg.is_joining(), &mut fx);
                 self.perform(to, fx);
                 let mut changes = if chunk.keep { vec![] } else { vec![Change::Remove] };
                 changes.extend(chunk.omap.into_iter().map(|(at, data)| {
@@ -369,7 +370,7 @@ impl World {
         let dirty = dirty.map(|(k, v)| (k.clone(), v.clone()));
         let Some(info) = disk.meta.get(INFO_KEY) else { return self.replace(osd) };
         let mut pg = Pg::load(ID, OsdId(osd as u32), info, dirty, entries).unwrap();
-        pg.set_kept(disk.meta.contains_key(KEPT_KEY));
+        pg.local.set_kept(disk.meta.contains_key(KEPT_KEY));
         let mut fx = Vec::new();
         for map in &self.history {
             pg.handle(Instant(1), &Past(map), Input::Map { gap: false }, &mut fx);
@@ -666,7 +667,7 @@ fn a_new_primary_asks_other_osds_only_if_no_member_knows_the_past() {
         };
         fx.drain(..).filter_map(to).collect()
     };
-    let known = w.pgs[1].as_ref().unwrap().copy_info();
+    let known = w.pgs[1].as_ref().unwrap().local.copy_info();
     for (info, others) in [(Some(known.into()), vec![]), (None, vec![2])] {
         let mut fx = Vec::new();
         let mut pg = Pg::create(ID, OsdId(0), Instant(1), &w.map, false, &mut fx).unwrap();

@@ -152,7 +152,7 @@ impl Pushes {
             Ok(chunk) => {
                 t.sent = Some(chunk);
                 if first && let Some(slot) = cx.pgs.get_mut(&key.0) {
-                    slot.pg.on_begun(key.1, &key.2);
+                    slot.pg.targets.on_begun(key.1, &key.2);
                 }
                 self.send_chunk(cx, key);
             }
@@ -345,7 +345,7 @@ impl Pushes {
             return self.next_chunk(cx, key);
         }
         let is_fill = match slot.pg.is_active() {
-            true => slot.pg.joiners().any(|osd| osd == *to),
+            true => slot.pg.targets.osds().any(|osd| osd == *to),
             false => !slot.pg.is_replica(),
         };
         // To replace a copy that is damaged too, perhaps in another place, all helps.
@@ -396,7 +396,7 @@ impl Pushes {
         object: &HObject,
         ranges: &[Range<u64>],
     ) {
-        for osd in cx.pgs.get(&pg).into_iter().flat_map(|slot| slot.pg.joiners()) {
+        for osd in cx.pgs.get(&pg).into_iter().flat_map(|slot| slot.pg.targets.osds()) {
             if let Some(transfer) = self.transfers.get_mut(&(pg, osd, object.clone())) {
                 transfer.note_written(ranges);
             }

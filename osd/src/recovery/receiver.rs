@@ -93,7 +93,7 @@ impl Receiver {
                 return self.acknowledge_chunk(cx, chunk_id, begun, chunk.last);
             }
             // The object is whole and forgotten, and the answer was lost.
-            None if chunk.last && slot.pg.is_joining() && slot.pg.may_have(&key.1) => {
+            None if chunk.last && slot.pg.is_joining() && slot.pg.local.may_have(&key.1) => {
                 return self.acknowledge_chunk(
                     cx,
                     ChunkId { pg: id, from, object: key.1, seq },
@@ -107,7 +107,7 @@ impl Receiver {
         if !chunk.lost.is_empty() && slot.pg.on_source_damage(cx.now.mono, cx.view, &mut fx) {
             return cx.perform(id, &mut fx);
         }
-        if chunk.first && slot.pg.may_have(&key.1) && !slot.replaced.contains(&key.1) {
+        if chunk.first && slot.pg.local.may_have(&key.1) && !slot.replaced.contains(&key.1) {
             let since = slot.pg.since();
             match has_same(cx, &key.1, &chunk) {
                 Ok(true) => {
@@ -225,14 +225,14 @@ impl Receiver {
         }
         let Some(slot) = cx.pgs.get_mut(&id) else { return };
         if chunk.first {
-            slot.pg.on_first_chunk(&key.1, becomes, &mut fx);
+            slot.pg.local.on_first_chunk(&key.1, becomes, slot.pg.is_joining(), &mut fx);
         }
         let is_in_step = chunk.as_of == slot.pg.log().head().version;
         if !is_in_step {
-            slot.pg.on_out_of_step(&key.1);
+            slot.pg.local.on_out_of_step(&key.1);
         }
-        let begun = if seq & 0xffff == 0 { slot.pg.begin_object(&key.1) } else { None };
-        let ended = if last { slot.pg.end_change(&key.1) } else { None };
+        let begun = if seq & 0xffff == 0 { slot.pg.local.begin_object(&key.1) } else { None };
+        let ended = if last { slot.pg.local.end_change(&key.1) } else { None };
         let meta = slot.meta.clone();
         let mut ops = txn.ops;
         ops.extend(begun.into_iter().chain(ended).map(|change| change.into_op(meta.clone())));
@@ -272,7 +272,7 @@ impl Receiver {
     /// late is then either older than the log, or finds the object as it says.
     fn forget_received(&mut self, cx: &mut Context<'_>, key: (PgId, HObject)) {
         let compares =
-            cx.pgs.get(&key.0).is_some_and(|s| s.pg.is_joining() && s.pg.may_have(&key.1));
+            cx.pgs.get(&key.0).is_some_and(|s| s.pg.is_joining() && s.pg.local.may_have(&key.1));
         if compares && self.receiving.get(&key).is_some_and(|r| r.is_whole && r.is_in_step) {
             self.receiving.remove(&key);
         }
@@ -296,7 +296,7 @@ impl Receiver {
             begun = r.begun;
             if last && let Some(slot) = cx.pgs.get_mut(&id) {
                 let mut fx = Vec::new();
-                slot.pg.on_last_chunk(&key.1, &mut fx);
+                slot.pg.local.on_last_chunk(&key.1, &mut fx);
                 cx.perform(id, &mut fx);
             }
         }
@@ -312,7 +312,7 @@ impl Receiver {
         if last {
             if let Some(slot) = cx.pgs.get_mut(&id) {
                 slot.replaced.remove(&object);
-                slot.pg.end_object(&object);
+                slot.pg.local.end_object(&object);
             }
             self.forget_received(cx, (id, object.clone()));
             cx.defer(Action::Replaced { pg: id, object: Box::new(object.clone()), from });
@@ -378,7 +378,7 @@ impl Receiver {
         if !cx.store.is_current() {
             return;
         }
-        let meta = slot.pg.give_up_old();
+        let meta = slot.pg.local.give_up_old();
         let had_spares = meta.iter().any(|change| matches!(change, MetaChange::RemoveObject(_)));
         if !meta.is_empty() {
             cx.try_perform(id, PgEffect::meta(meta, Token::Nothing), 0);
@@ -387,7 +387,7 @@ impl Receiver {
         let Some(slot) = cx.pgs.get_mut(&id).filter(|_| !had_spares) else { return };
         let (mut ops, mut missed) = (Vec::new(), None);
         let untouched = |o: &&HObject| !self.receiving.contains_key(&(id, (*o).clone()));
-        let dirty = slot.pg.dirty().filter(|o| after.as_ref().is_none_or(|after| *o > after));
+        let dirty = slot.pg.local.dirty().filter(|o| after.as_ref().is_none_or(|after| *o > after));
         for o in dirty.filter(untouched) {
             match cx.store.exists(o) {
                 Ok(true) => {
@@ -434,7 +434,8 @@ impl Receiver {
         let Some(slot) = cx.pgs.get(&pg) else { return false };
         let received =
             self.receiving.get(&(pg, object.clone())).map(|receiving| receiving.is_whole);
-        !slot.replaced.contains(object) && received.unwrap_or_else(|| !slot.pg.is_dirty(object))
+        !slot.replaced.contains(object)
+            && received.unwrap_or_else(|| !slot.pg.local.is_dirty(object))
     }
 
     /// Forgets how far an object has been received. Each sender numbers its transfers itself.
@@ -471,7 +472,7 @@ fn xattrs_gone(cx: &Context<'_>, object: &HObject, chunk: &Chunk) -> Result<Vec<
 /// What becomes of the old contents of `object` when this chunk is stored.
 fn becomes(cx: &Context<'_>, pg: PgId, object: &HObject, chunk: &Chunk) -> Result<Dirt, Miss> {
     let unspared = if chunk.keep && chunk.beginning.is_none() { Dirt::Lacking } else { Dirt::Torn };
-    if cx.pgs.get(&pg).and_then(|slot| slot.pg.dirt(object)) != Some(Dirt::Untouched) {
+    if cx.pgs.get(&pg).and_then(|slot| slot.pg.local.dirt(object)) != Some(Dirt::Untouched) {
         return Ok(unspared);
     }
     if !cx.store.exists(object)? {

@@ -1,5 +1,5 @@
 //! Passes over the objects of a PG: listing them for a backfill, removing all of them (a *wipe*), and removing those that
-//! the primary does not have (a *sweep*, see `pg/keep.rs`). Their position is in their continuations.
+//! the primary does not have (a *sweep*, see `pg/member.rs`). Their position is in their continuations.
 
 use crate::context::{
     Context, OBJECT_BYTES, OnDurable, Page, REMOVALS_MAX, Step, Sweeping, Task, Work, pg_range,

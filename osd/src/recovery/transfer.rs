@@ -68,7 +68,7 @@ impl Transfer {
         object: &HObject,
     ) -> Option<Result<Chunk, Miss>> {
         if !self.begun {
-            self.parts = self.base.and_then(|base| pg?.parts_changed(object, base)).cloned();
+            self.parts = self.base.and_then(|base| pg?.local.parts_changed(object, base)).cloned();
             Some(first_chunk(store, object, self))
         } else if self.keys.is_some() {
             Some(keys_chunk(store, object, self))

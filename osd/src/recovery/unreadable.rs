@@ -1,7 +1,7 @@
 //! Objects that are to be copied from here, and whose data the device does not give back.
 //!
 //! While the PG serves, another member that has the object replaces it here, and then the copy is made. Before it serves,
-//! another whole copy becomes the authority (`pg/damaged.rs`). Where there is none,
+//! another whole copy becomes the authority (`pg/peering.rs`). Where there is none,
 //! what can be read is copied, and the rest is said to be lost: the new copy
 //! cannot be read there either. So one bad block keeps neither its PG from serving nor other objects from being copied,
 //! and what is read is what was written, or an error. A scrub with repair follows when all members are there, as one of

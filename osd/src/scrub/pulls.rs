@@ -86,14 +86,14 @@ impl Pulls {
                 pull.lost = false;
                 pull.asked += 1;
                 match is_replaced {
-                    true => slot.pg.repair(object, from, &mut fx),
-                    false => slot.pg.pull(object, from, &mut fx),
+                    true => slot.pg.local.repair(object, from, &mut fx),
+                    false => slot.pg.local.pull(object, from, &mut fx),
                 }
                 cx.perform(*id, &mut fx);
             }
             None => {
                 if !slot.replaced.contains(object) {
-                    slot.pg.on_repaired(object, &mut fx);
+                    slot.pg.local.on_repaired(object, &mut fx);
                 }
                 cx.perform(*id, &mut fx);
                 let Some(Pull { mut op, patched, .. }) = self.pulls.remove(&key) else {
@@ -126,7 +126,7 @@ impl Pulls {
         let (id, object) = key;
         let mut fx = Vec::new();
         if let Some(slot) = cx.pgs.get_mut(&id) {
-            slot.pg.on_repaired(&object, &mut fx);
+            slot.pg.local.on_repaired(&object, &mut fx);
         }
         cx.perform(id, &mut fx);
         cx.out.push(Out::Alarm(format!("pg {id}: {object} is replaced by the copy of osd.{from}")));

@@ -164,7 +164,7 @@ impl Repairs {
             return cx.send(id, from, Body::Mended { object, number });
         }
         let mut fx = Vec::new();
-        slot.pg.repair(&object, from, &mut fx);
+        slot.pg.local.repair(&object, from, &mut fx);
         self.here.insert((id, object), number);
         cx.perform(id, &mut fx);
     }
@@ -176,7 +176,7 @@ impl Repairs {
         let (id, object) = key;
         let Some(slot) = cx.pgs.get_mut(&id) else { return };
         let mut fx = Vec::new();
-        slot.pg.on_repaired(&object, &mut fx);
+        slot.pg.local.on_repaired(&object, &mut fx);
         cx.perform(id, &mut fx);
         cx.send(id, from, Body::Mended { object, number });
     }

@@ -75,7 +75,7 @@ impl Parts {
     fn resume_wipe(&mut self, cx: &mut Context<'_>, id: PgId) {
         let Some(slot) = cx.pgs.get(&id) else { return };
         let mut fx = Vec::new();
-        slot.pg.go_on(&mut fx);
+        slot.pg.local.go_on(&mut fx);
         cx.perform(id, &mut fx);
         self.settle(cx);
     }
@@ -154,7 +154,7 @@ impl Parts {
             self.settle(cx);
             let mut fx = Vec::new();
             if let Some(slot) = cx.pgs.get_mut(&id) {
-                slot.pg.become_incomplete(keeps_objects, &mut fx);
+                slot.pg.local.become_incomplete(keeps_objects, &mut fx);
                 // A deep scrub clears the error, in case this OSD becomes the primary again.
                 self.scrubber.request_repair(id);
             }

@@ -228,7 +228,7 @@ fn try_load(shared: &Shared, loading: &mut Loading) -> Result<Loaded, Miss> {
             Ok(pg) => Box::new(pg),
             Err(e) => return Ok(Loaded::Damaged(e)),
         };
-    pg.check_spares(|spare| shared.store.exists(spare))?;
-    pg.set_kept(shared.store.omap_get(&meta, pg::KEPT_KEY)?.is_some());
+    pg.local.check_spares(|spare| shared.store.exists(spare))?;
+    pg.local.set_kept(shared.store.omap_get(&meta, pg::KEPT_KEY)?.is_some());
     Ok(Loaded::Whole(pg, shared.store.omap_get(&meta, RECORD_KEY)?.map(copy)))
 }

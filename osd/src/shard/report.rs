@@ -107,7 +107,7 @@ impl Shard {
         let unclean = self.shared.pgs.iter().filter(|(_, slot)| !clean(&slot.pg));
         let text = |(id, slot): (&PgId, &PgSlot)| {
             let pg = &slot.pg;
-            let (state, mapping, own) = (pg.state(), pg.mapping(), pg.copy_info());
+            let (state, mapping, own) = (pg.state(), pg.mapping(), pg.local.copy_info());
             let mut progress = pg.progress(view);
             let copying = progress.copying.len();
             progress.copying.truncate(2);
@@ -216,10 +216,13 @@ fn active_state(slot: &PgSlot) -> u64 {
         state |= pg_state::REMAPPED;
     }
     if slot.has_too_full_target() {
-        state |=
-            if pg.is_filling() { pg_state::BACKFILL_TOOFULL } else { pg_state::RECOVERY_TOOFULL };
-    } else if pg.joiners().next().is_some() {
-        state |= match (pg.is_filling(), slot.is_queued) {
+        state |= if pg.targets.is_filling() {
+            pg_state::BACKFILL_TOOFULL
+        } else {
+            pg_state::RECOVERY_TOOFULL
+        };
+    } else if pg.targets.osds().next().is_some() {
+        state |= match (pg.targets.is_filling(), slot.is_queued) {
             (false, false) => pg_state::RECOVERING,
             (false, true) => pg_state::RECOVERY_WAIT,
             (true, false) => pg_state::BACKFILLING,
@@ -252,8 +255,8 @@ fn pg_stat(slot: &PgSlot, usage: Usage, scrubbing: u64, now: Now, view: &View) -
     let state = state | if pg.is_active() { scrubbing | inconsistent } else { 0 };
     // Where all members are there, others are to take the place of some.
     let short = (mapping.size as usize).saturating_sub(mapping.acting.len());
-    let absent = short.saturating_sub(pg.joiners().count()) as u64 * objects;
-    let lacking = pg.lacking(objects);
+    let absent = short.saturating_sub(pg.targets.osds().count()) as u64 * objects;
+    let lacking = pg.targets.lacking(objects);
     let (degraded, misplaced) = if short > 0 { (absent + lacking, 0) } else { (0, lacking) };
     PgStat {
         pgid: pg.id(),

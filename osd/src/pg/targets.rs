@@ -16,11 +16,13 @@
 
 use super::info::{CopyInfo, CopyState};
 use super::log::{Entry, EntryKind, PgLog, Repair, compare};
-use super::peering::{Copying, Progress};
-use super::{Dirt, Effect, Pg, Role, Token, meta_object};
-use bytes::Bytes;
+use super::missing::Copying;
+use super::peering::Progress;
+use super::replicate::NewWrite;
+use super::{Effect, LocalCopy, meta_object};
+
 use maps::map_flags;
-use messenger::messages::peer::Body;
+use messenger::messages::peer::{Body, Change};
 use std::collections::BTreeSet;
 use types::{EVersion, HObject, OsdId};
 
@@ -127,23 +129,22 @@ fn follow(log: &PgLog, keep: EVersion, reset: bool) -> Body {
     Body::Follow { keep, reset, entries }
 }
 
-/// The primary's side.
-impl Pg {
-    /// The acting set has all members, and is the one that the map names.
-    pub fn is_whole(&self) -> bool {
-        let mapping = &self.info.mapping;
-        let full = mapping.acting.len() >= mapping.size as usize;
-        full && self.joiners.is_empty() && !mapping.is_lent()
+/// The recovery and backfill targets of an active primary.
+#[derive(Debug, Clone, Default)]
+pub struct Targets {
+    joiners: Vec<Joiner>,
+}
+
+impl Targets {
+    pub fn is_empty(&self) -> bool {
+        self.joiners.is_empty()
     }
-    /// Members that the PG can lose and still have a copy.
-    pub fn margin(&self) -> usize {
-        self.info.mapping.acting.len().saturating_sub(1)
+
+    /// Each target with its index. Its place among those who get a write is that index behind the acting set.
+    pub(super) fn iter(&self) -> impl Iterator<Item = (usize, &Joiner)> {
+        self.joiners.iter().enumerate()
     }
-    /// Time brings nothing new: it serves, and no member joins.
-    pub fn is_settled(&self) -> bool {
-        let joins = !self.joiners.is_empty() || self.info.mapping.is_lent();
-        !self.is_primary() || self.is_active() && !joins
-    }
+
     /// Copies that joiners lack, where the PG has this number of objects.
     pub fn lacking(&self, objects: u64) -> u64 {
         let of = |joiner: &Joiner| match &joiner.step {
@@ -153,6 +154,7 @@ impl Pg {
         };
         self.joiners.iter().map(of).sum()
     }
+
     /// All joiners that lack something are filled anew, none by the log alone.
     pub fn is_filling(&self) -> bool {
         let copies = self.joiners.iter().filter_map(|joiner| match &joiner.step {
@@ -161,14 +163,16 @@ impl Pg {
         });
         copies.reduce(|all, anew| all && anew).unwrap_or(false)
     }
+
     /// OSDs that get writes, or will get them, beside the acting set.
-    pub fn joiners(&self) -> impl Iterator<Item = OsdId> {
+    pub fn osds(&self) -> impl Iterator<Item = OsdId> {
         self.joiners.iter().map(|joiner| joiner.osd)
     }
+
     /// The flag that holds back what is copied to this OSD while the PG serves.
-    pub fn held_by(&self, osd: OsdId) -> Option<u32> {
+    pub(super) fn held_by(&self, local: &LocalCopy, osd: OsdId) -> Option<u32> {
         let joiner = self.joiners.iter().find(|joiner| joiner.osd == osd)?;
-        let full = self.info.mapping.acting.len() >= self.info.mapping.size as usize;
+        let full = local.info.mapping.acting.len() >= local.info.mapping.size as usize;
         let anew = matches!(&joiner.step, Step::Following { copy, .. } if copy.anew);
         Some(match anew {
             true if full => map_flags::NOBACKFILL | map_flags::NOREBALANCE,
@@ -176,11 +180,13 @@ impl Pg {
             false => map_flags::NORECOVER,
         })
     }
+
     /// Whether clients are refused when this OSD has no room.
     pub fn needs_room_of(&self, osd: OsdId) -> bool {
         let lacks = |joiner: &Joiner| joiner.osd == osd && !joiner.lacks_nothing();
         !self.joiners.iter().any(lacks)
     }
+
     /// Before a write: which joiners have room for it.
     pub fn note_room(&mut self, has_room: impl Fn(OsdId) -> bool) {
         for joiner in &mut self.joiners {
@@ -188,7 +194,7 @@ impl Pg {
         }
     }
 
-    pub(super) fn joins_progress(&self, progress: &mut Progress) {
+    pub(super) fn progress(&self, progress: &mut Progress) {
         for joiner in &self.joiners {
             progress.joining.push((joiner.osd, joiner.step.name()));
             if let Step::Following { copy, .. } = &joiner.step {
@@ -198,14 +204,14 @@ impl Pg {
         }
     }
 
-    pub(super) fn start_joins(&mut self, fx: &mut Vec<Effect>) {
-        let mapping = &self.info.mapping;
+    pub(super) fn start(&mut self, local: &LocalCopy, fx: &mut Vec<Effect>) {
+        let mapping = &local.info.mapping;
         // OSDs that do not know how to join get their part while the PG peers.
         let absent = mapping.up.iter().filter(|m| mapping.announced && !mapping.contains(m.osd));
         self.joiners = absent.map(|m| Joiner::new(m.osd)).collect();
         let ask = |joiner: &Joiner| Effect::Send { to: joiner.osd, body: Body::GetLog };
         fx.extend(self.joiners.iter().map(ask));
-        self.admit(fx);
+        self.admit(local, fx);
     }
 
     /// The last version that the log may forget for all that joiners have to be told.
@@ -224,8 +230,9 @@ impl Pg {
         Some(joiner)
     }
 
-    pub(super) fn on_joiner_log(
+    pub(super) fn on_log(
         &mut self,
+        local: &LocalCopy,
         from: OsdId,
         info: &CopyInfo,
         log: &PgLog,
@@ -240,23 +247,23 @@ impl Pg {
         }
         let repair = match info.state {
             CopyState::Incomplete => Repair::Everything,
-            _ => compare(&self.log, Some(&self.changed), log),
+            _ => compare(&local.log, Some(&local.changed), log),
         };
-        let as_of = self.log.head().version;
+        let as_of = local.log.head().version;
         *joiner = match repair {
             Repair::Everything => {
-                let copy = Copying::everything(meta_object(self.id));
+                let copy = Copying::everything(meta_object(local.id));
                 Joiner { step: Step::Preparing { copy, as_of }, ..Joiner::new(from) }
             }
             Repair::Objects { common, mut objects, mut other } => {
                 objects.extend(dirty.iter().cloned());
                 other.extend(dirty);
                 let copy = Copying::objects(objects, common.version, other);
-                match self.log.follow_from(common) {
+                match local.log.follow_from(common) {
                     (_, true) => {
                         Joiner { step: Step::Preparing { copy, as_of }, ..Joiner::new(from) }
                     }
-                    (keep, false) => Joiner::following(from, follow(&self.log, keep, false), copy),
+                    (keep, false) => Joiner::following(from, follow(&local.log, keep, false), copy),
                 }
             }
         };
@@ -264,34 +271,34 @@ impl Pg {
     }
 
     /// It has noted what will be replaced.
-    pub(super) fn on_joiner_prepared(&mut self, from: OsdId, fx: &mut Vec<Effect>) {
+    pub(super) fn on_prepared(&mut self, local: &LocalCopy, from: OsdId, fx: &mut Vec<Effect>) {
         let preparing = |j: &&mut Joiner| j.osd == from && matches!(j.step, Step::Preparing { .. });
         let Some(joiner) = self.joiners.iter_mut().find(preparing) else { return };
         let Step::Preparing { mut copy, as_of } = std::mem::replace(&mut joiner.step, Step::Log)
         else {
             return;
         };
-        let tail = self.log.tail();
+        let tail = local.log.tail();
         if !copy.anew {
-            let later = self.log.after(as_of).filter(|e| e.kind != EntryKind::Failed);
+            let later = local.log.after(as_of).filter(|e| e.kind != EntryKind::Failed);
             copy.queue.extend(later.map(Entry::object));
         }
-        let told = follow(&self.log, tail, true);
+        let told = follow(&local.log, tail, true);
         fx.push(Effect::Send { to: from, body: told.clone() });
         *joiner = Joiner::following(from, told, copy);
     }
 
     /// It has acknowledged writes, and so it has taken over our log before.
-    pub(super) fn on_joiner_ack(&mut self, from: OsdId, fx: &mut Vec<Effect>) {
+    pub(super) fn on_ack(&mut self, from: OsdId, fx: &mut Vec<Effect>) {
         let Some(joiner) = self.joiner(from) else { return };
         if let Step::Following { told: told @ Some(_), copy, .. } = &mut joiner.step {
             *told = None;
             copy.prepared = true;
-            self.step_joiners(fx);
+            self.step(fx);
         }
     }
 
-    fn step_joiners(&mut self, fx: &mut Vec<Effect>) {
+    fn step(&mut self, fx: &mut Vec<Effect>) {
         for Joiner { osd, step, .. } in &mut self.joiners {
             let Step::Following { copy, .. } = step else { continue };
             if let Some(after) = copy.wants_listing() {
@@ -307,7 +314,7 @@ impl Pg {
         }
     }
 
-    pub(super) fn on_listed_for_joiners(
+    pub(super) fn on_listed(
         &mut self,
         after: &HObject,
         objects: &[HObject],
@@ -319,7 +326,7 @@ impl Pg {
                 copy.on_listed(after, objects.to_vec(), done);
             }
         }
-        self.step_joiners(fx);
+        self.step(fx);
     }
 
     /// The beginning of `object` is on its way to `osd`: what changes from now on comes behind it.
@@ -332,24 +339,24 @@ impl Pg {
         }
     }
 
-    pub(super) fn on_joiner_has(&mut self, osd: OsdId, object: &HObject, fx: &mut Vec<Effect>) {
+    pub(super) fn on_pushed(&mut self, osd: OsdId, object: &HObject, fx: &mut Vec<Effect>) {
         if let Some(Joiner { step: Step::Following { copy, begun, .. }, .. }) = self.joiner(osd) {
             copy.copied += copy.in_flight.remove(object) as u64;
             begun.remove(object);
-            self.step_joiners(fx);
+            self.step(fx);
         }
     }
 
-    pub(super) fn on_joiner_whole(&mut self, osd: OsdId, fx: &mut Vec<Effect>) {
+    pub(super) fn on_whole(&mut self, local: &LocalCopy, osd: OsdId, fx: &mut Vec<Effect>) {
         if let Some(joiner) = self.joiner(osd).filter(|j| matches!(j.step, Step::Last)) {
             joiner.step = Step::Whole;
-            self.admit(fx);
+            self.admit(local, fx);
         }
     }
 
     /// Has the monitor let those serve who are whole.
-    fn admit(&self, fx: &mut Vec<Effect>) {
-        let mapping = &self.info.mapping;
+    fn admit(&self, local: &LocalCopy, fx: &mut Vec<Effect>) {
+        let mapping = &local.info.mapping;
         if !mapping.is_lent() {
             return;
         }
@@ -367,16 +374,13 @@ impl Pg {
     }
 
     /// The session with it was lost: says again what it may not have heard. Writes follow.
-    pub(super) fn remind_joiner(&mut self, osd: OsdId, fx: &mut Vec<Effect>) {
+    pub(super) fn remind(&mut self, osd: OsdId, fx: &mut Vec<Effect>) {
         let request = self.joiner(osd).and_then(|joiner| joiner.request());
         fx.extend(request.map(|body| Effect::Send { to: osd, body }));
     }
 
     /// Says again what has had no answer.
-    pub(super) fn joins_tick(&mut self, fx: &mut Vec<Effect>) {
-        if !self.is_active() {
-            return;
-        }
+    pub(super) fn on_tick(&mut self, local: &LocalCopy, fx: &mut Vec<Effect>) {
         for joiner in &mut self.joiners {
             joiner.idle += 1;
             if joiner.idle < IDLE_MAX {
@@ -395,100 +399,25 @@ impl Pg {
                 fx.extend(started.map(|(object, base)| Effect::Push { to, object, base }));
             }
         }
-        self.admit(fx);
+        self.admit(local, fx);
     }
-}
 
-/// The joiner's side.
-impl Pg {
-    /// Goes on with the primary's log behind `keep`. Objects of entries that come with it are lacking.
-    pub(super) fn on_follow(
-        &mut self,
-        keep: EVersion,
-        reset: bool,
-        entries: Vec<Bytes>,
-        fx: &mut Vec<Effect>,
-    ) {
-        match self.role {
-            Role::Member { active: false, .. } => {}
-            Role::Member { active: true, .. } => {
-                // The answer was lost, or is on its way.
-                let last = entries.last().and_then(|bytes| Entry::parse(bytes).ok());
-                self.ack_due |= last.map_or(keep, |entry| entry.version).version <= self.durable;
-                return;
+    /// The places of joiners that get writes, and of those among them that lack this object.
+    pub(super) fn places_for(&mut self, local: &LocalCopy, write: &NewWrite) -> (u32, u32) {
+        let members = local.info.mapping.acting.len();
+        let source = write.changes.iter().find_map(|change| match change {
+            Change::CopyOf { snap } => Some(HObject { snap: *snap, ..write.object.clone() }),
+            _ => None,
+        });
+        let (mut following, mut lacking) = (0, 0);
+        for (index, joiner) in self.joiners.iter_mut().enumerate().filter(|(_, j)| j.follows()) {
+            let place = 1 << (members + index);
+            following |= place;
+            // What has failed has changed nothing.
+            if write.kind != EntryKind::Failed && joiner.skips(&write.object, source.as_ref()) {
+                lacking |= place;
             }
-            _ => return,
         }
-        // A log that is replaced says nothing of what lacks: that has been noted before.
-        let noted = match self.info.state {
-            CopyState::Complete => !reset,
-            CopyState::Recovering => true,
-            CopyState::Incomplete => reset,
-        };
-        if !noted {
-            return;
-        }
-        let Some(parsed) = self.continuation(keep, reset, entries) else { return };
-        let mut meta = Vec::new();
-        if self.info.state != CopyState::Incomplete {
-            let own = self.log.after(keep.version).filter(|_| !reset);
-            let changed = own.chain(&parsed).filter(|e| e.kind != EntryKind::Failed);
-            let changed: BTreeSet<HObject> = changed.map(Entry::object).collect();
-            meta = self.dirty.add(changed, Dirt::Lacking);
-        }
-        meta.extend(self.take_log(keep, reset, parsed));
-        if !self.dirty.is_empty() && self.info.state != CopyState::Incomplete {
-            self.info.state = CopyState::Recovering;
-        }
-        meta.push(self.info_change());
-        // Nothing of this log is durable here yet; when it is, that is acknowledged like a write.
-        self.durable = 0;
-        let token = Token::Entry(self.log.head().version);
-        fx.push(Effect::meta(meta, token));
-        if let Role::Member { active, .. } = &mut self.role {
-            *active = true;
-        }
-        self.start_sweep(fx);
-        self.run_parked(fx);
-    }
-
-    /// Only the log entry of a change has come: the object is copied later.
-    pub(super) fn lack(&mut self, object: &HObject, fx: &mut Vec<Effect>) {
-        self.on_out_of_step(object);
-        let joins = self.info.last_started != self.info.since;
-        if !joins || self.info.state == CopyState::Incomplete || self.dirty.contains(object) {
-            return;
-        }
-        let mut meta = vec![self.dirty.set(object, Dirt::Lacking)];
-        self.info.state = CopyState::Recovering;
-        meta.push(self.info_change());
-        fx.push(Effect::meta(meta, Token::Nothing));
-    }
-
-    /// Everything that was lacking is here. A replica hears what is durable everywhere.
-    pub(super) fn on_whole(&mut self, complete: u64, fx: &mut Vec<Effect>) {
-        let since = self.info.since;
-        if self.is_replica() {
-            self.complete = self.complete.max(complete);
-            self.told = self.complete;
-            return;
-        }
-        if !matches!(self.role, Role::Member { active: true, .. })
-            || self.info.last_started == since
-        {
-            return;
-        }
-        if let Some(sweep) = &mut self.sweep {
-            sweep.is_last = true;
-            return;
-        }
-        let mut meta = self.dirty.clear();
-        if self.kept {
-            meta.push(self.keep_change(false));
-        }
-        self.info.state = CopyState::Complete;
-        meta.push(self.info_change());
-        let token = Token::Activated(since);
-        fx.push(Effect::meta(meta, token));
+        (following, lacking)
     }
 }

@@ -1,0 +1,195 @@
+//! The writes of an active primary that are not durable everywhere yet: who gets each, and when it is acknowledged.
+
+use super::log::Entry;
+use super::replicate::NewWrite;
+use super::{Effect, LocalCopy, Targets};
+use messenger::message::Message;
+use messenger::messages::peer::{PgHead, rep_op_message};
+use std::collections::VecDeque;
+use types::OsdId;
+
+/// A write on its way.
+#[derive(Debug, Clone)]
+struct InFlight {
+    version: u64,
+    /// Who has not acknowledged: one bit per place in the acting set, then one per joiner.
+    waiting: u32,
+    write_id: u64,
+    /// Of the same request, sent again.
+    joined: Vec<u64>,
+    message: Option<Message>,
+    entry_alone: Option<Box<EntryAlone>>,
+}
+
+/// Writes, and bytes of them, by which a joiner may be behind before clients wait for it.
+const ANSWERED_MAX: usize = 1024;
+const ANSWERED_BYTES_MAX: usize = 8 << 20;
+
+/// For joiners that lack the object.
+#[derive(Debug, Clone)]
+struct EntryAlone {
+    /// As [`InFlight::waiting`].
+    places: u32,
+    message: Message,
+}
+
+/// Writes that clients have the answer of and joiners do not have yet.
+#[derive(Debug, Clone, Default)]
+struct Answered {
+    writes: usize,
+    /// Data that are kept for joiners.
+    bytes: usize,
+}
+
+impl InFlight {
+    fn bytes(&self) -> usize {
+        self.message.as_ref().map_or(0, |message| message.data.len())
+    }
+    /// What the OSD at this place gets.
+    fn message_for(&self, place: usize) -> Option<&Message> {
+        match &self.entry_alone {
+            Some(alone) if alone.places & (1 << place) != 0 => Some(&alone.message),
+            _ => self.message.as_ref(),
+        }
+    }
+}
+
+#[derive(Debug, Clone, Default)]
+pub(super) struct Writes {
+    /// Oldest first.
+    in_flight: VecDeque<InFlight>,
+    /// The first of them, which only recovery targets have yet to acknowledge.
+    answered: Answered,
+}
+
+impl Writes {
+    pub fn len(&self) -> usize {
+        self.in_flight.len()
+    }
+
+    /// Acknowledges `write_id` together with the write of this version.
+    pub fn join(&mut self, version: u64, write_id: u64) {
+        let write = self.in_flight.iter_mut().find(|write| write.version == version);
+        write.expect("an incomplete entry is in flight").joined.push(write_id);
+    }
+
+    /// Sends a write to the acting set and to the targets.
+    pub fn send(
+        &mut self,
+        local: &LocalCopy,
+        targets: &mut Targets,
+        entry: &Entry,
+        write: &NewWrite,
+        fx: &mut Vec<Effect>,
+    ) {
+        let version = write.version.version;
+        let (following, lacking) = targets.places_for(local, write);
+        let members = local.info.mapping.acting.len();
+        assert!(members + targets.osds().count() <= 32, "one bit for each");
+        let head = PgHead { pg: local.id, epoch: local.epoch };
+        let message = (members > 1 || following != lacking).then(|| {
+            let mut message = rep_op_message(head, entry.bytes(), &write.changes, local.complete);
+            if let Some(crc) = write.data_crc {
+                message.data.set_crc(crc);
+            }
+            message
+        });
+        if let Some(message) = &message {
+            for member in local.info.mapping.acting.iter().filter(|m| m.osd != local.me) {
+                fx.push(Effect::Replicate { to: member.osd, message: message.clone() });
+            }
+        }
+        let entry_alone = (lacking != 0).then(|| {
+            let message = rep_op_message(head, entry.bytes(), &[], local.complete);
+            Box::new(EntryAlone { places: lacking, message })
+        });
+        let in_flight = InFlight {
+            version,
+            waiting: (1u64 << members).wrapping_sub(1) as u32 | following,
+            write_id: write.write_id,
+            joined: Vec::new(),
+            message,
+            entry_alone,
+        };
+        for (index, joiner) in targets.iter().filter(|(_, j)| j.follows()) {
+            let message =
+                in_flight.message_for(members + index).expect("made for those who follow");
+            fx.push(Effect::Replicate { to: joiner.osd, message: message.clone() });
+        }
+        self.in_flight.push_back(in_flight);
+    }
+
+    /// Writes that are not durable everywhere, and the OSDs that the oldest of them waits for.
+    pub fn waits_for(&self, local: &LocalCopy, targets: &Targets) -> (usize, Vec<OsdId>) {
+        let oldest = self.in_flight.front().map_or(0, |write| write.waiting);
+        let members = local.info.mapping.acting.iter().map(|m| m.osd).chain(targets.osds());
+        let late = members.enumerate().filter(|(place, _)| oldest & (1 << place) != 0);
+        (self.in_flight.len(), late.map(|(_, osd)| osd).collect())
+    }
+
+    /// `osd` has everything up to `version` durably.
+    pub fn on_ack(
+        &mut self,
+        local: &mut LocalCopy,
+        targets: &Targets,
+        osd: OsdId,
+        version: u64,
+        fx: &mut Vec<Effect>,
+    ) {
+        let Some(place) = place_of(local, targets, osd) else { return };
+        for write in self.in_flight.iter_mut().take_while(|w| w.version <= version) {
+            write.waiting &= !(1 << place);
+        }
+        // Hold the reply until every member has it: any of them may be the only survivor.
+        let needed = self.needed_places(local, targets);
+        while let Some(write) = self.in_flight.get_mut(self.answered.writes) {
+            if write.waiting & needed != 0 {
+                break;
+            }
+            local.complete = write.version;
+            let write_ids = std::iter::once(write.write_id).chain(write.joined.drain(..));
+            fx.extend(write_ids.map(|write_id| Effect::Reply { write_id }));
+            if write.entry_alone.as_ref().is_some_and(|alone| write.waiting & !alone.places == 0) {
+                write.message = None;
+            }
+            self.answered.writes += 1;
+            self.answered.bytes += write.bytes();
+        }
+        while self.in_flight.front().is_some_and(|w| w.waiting == 0) {
+            let write = self.in_flight.pop_front().expect("there is a first write");
+            self.answered.writes -= 1;
+            self.answered.bytes -= write.bytes();
+        }
+    }
+
+    /// Whom clients wait for: the acting set, and joiners that lack nothing or are far behind.
+    fn needed_places(&self, local: &LocalCopy, targets: &Targets) -> u32 {
+        let members = local.info.mapping.acting.len();
+        let far = self.answered.writes >= ANSWERED_MAX || self.answered.bytes >= ANSWERED_BYTES_MAX;
+        let joiners = targets.iter();
+        let needed = joiners.filter(|(_, joiner)| far || joiner.lacks_nothing());
+        needed.fold((1u64 << members).wrapping_sub(1) as u32, |all, (at, _)| {
+            all | 1 << (members + at)
+        })
+    }
+
+    /// Sends `osd` all writes again that it has not acknowledged.
+    pub fn resend(&self, local: &LocalCopy, targets: &Targets, osd: OsdId, fx: &mut Vec<Effect>) {
+        let Some(place) = place_of(local, targets, osd) else { return };
+        for write in self.in_flight.iter().filter(|write| write.waiting & (1 << place) != 0) {
+            fx.extend(
+                write
+                    .message_for(place)
+                    .map(|message| Effect::Replicate { to: osd, message: message.clone() }),
+            );
+        }
+    }
+}
+
+/// Place in the acting set, or behind it among the joiners.
+fn place_of(local: &LocalCopy, targets: &Targets, osd: OsdId) -> Option<usize> {
+    let acting = &local.info.mapping.acting;
+    let member = acting.iter().position(|m| m.osd == osd);
+    let joiner = || targets.osds().position(|target| target == osd);
+    member.or_else(|| joiner().map(|index| acting.len() + index))
+}

@@ -1,0 +1,385 @@
+//! This OSD's copy of a PG: its info, its log, and which of its objects are not as the log says.
+//!
+//! [`LocalCopy`] changes that state and returns what has to be stored of it. It knows nothing of roles or of peering.
+//!
+//! A copy that is backfilled *keeps* its objects, and an object that is the same on the primary is not sent. So a backfill
+//! that a new interval interrupts continues where it was. Objects whose transfer has begun and not ended are in the dirty
+//! set. Primaries of earlier releases do not ask for this, and then everything is removed first.
+
+use super::changed::{Changed, Parts};
+use super::dirty::{Dirt, Dirty, SPARES_MAX, dirty_key};
+use super::info::{CopyInfo, CopyState, PgInfo};
+use super::log::{Entry, EntryKind, PgLog};
+use super::{Effect, INFO_KEY, MetaChange, Token, log_key};
+use bytes::Bytes;
+use messenger::messages::peer::Body;
+use std::collections::BTreeSet;
+use types::enc::{Decode, Encode};
+use types::{EVersion, Epoch, HObject, OsdId, PgId};
+
+/// Key of a mark in the meta object's omap: objects of an incomplete copy are whole unless they are dirty.
+pub const KEPT_KEY: &[u8] = b"k";
+
+#[derive(Debug, Clone)]
+pub struct LocalCopy {
+    pub(super) id: PgId,
+    pub(super) me: OsdId,
+    /// The newest map that was applied.
+    pub(super) epoch: Epoch,
+    pub(super) info: PgInfo,
+    pub(super) log: PgLog,
+    pub(super) changed: Changed,
+    pub(super) dirty: Dirty,
+    /// On a recovery target, the objects whose transfer has begun and has missed no write.
+    pub(super) arriving: BTreeSet<HObject>,
+    /// The version up to which everything is durable on the whole acting set.
+    pub(super) complete: u64,
+    /// The version up to which everything is durable here.
+    pub(super) durable: u64,
+    /// This copy is backfilled and keeps its objects.
+    pub(super) kept: bool,
+    /// It will keep them, once everything that was there is removed.
+    pub(super) keeps_next: bool,
+    /// The copy is being removed, because its PG has moved away.
+    pub(super) dropping: bool,
+    /// Its objects are being removed.
+    pub(super) wiping: bool,
+    /// The interval in which the copy was last reset for a backfill.
+    pub(super) wiped_in: Epoch,
+    /// It was split or merged since the last map, so the next one starts an interval.
+    pub(super) is_reshaped: bool,
+}
+
+impl LocalCopy {
+    pub(super) fn new(id: PgId, me: OsdId, info: PgInfo, log: PgLog, dirty: Dirty) -> Self {
+        Self {
+            id,
+            me,
+            info,
+            changed: Changed::after_version(log.head().version),
+            log,
+            dirty,
+            arriving: BTreeSet::new(),
+            epoch: Epoch(0),
+
+            complete: 0,
+
+            durable: 0,
+
+            kept: false,
+            keeps_next: false,
+
+            dropping: false,
+            wiping: false,
+            wiped_in: Epoch(0),
+            is_reshaped: false,
+        }
+    }
+
+    /// A PG from its meta object: `info`, keys and values of the dirty set, and the log entries in order, as
+    /// they were stored.
+    /// It does nothing before its first map.
+    pub(super) fn load(
+        id: PgId,
+        me: OsdId,
+        info: &[u8],
+        dirty: impl Iterator<Item = (Bytes, Bytes)>,
+        entries: impl Iterator<Item = Bytes>,
+    ) -> types::enc::Result<Self> {
+        let info = PgInfo::from_slice(info)?;
+        let replaced = Dirty::load(dirty)?;
+        let mut parsed = Vec::new();
+        for bytes in entries {
+            parsed.push(Entry::parse(&bytes)?);
+        }
+        // Trimming removes keys in the same transactions that move the tail only now and then; the
+        // first entry present decides.
+        let tail = match parsed.first() {
+            Some(first) if first.version.version > info.log_tail.version + 1 => {
+                EVersion { epoch: first.version.epoch, version: first.version.version - 1 }
+            }
+            Some(_) => info.log_tail,
+            None => info.log_head,
+        };
+        let mut log = PgLog::new(tail);
+        for entry in parsed.into_iter().filter(|e| e.version.version > tail.version) {
+            if entry.version.version != log.head().version + 1 {
+                return Err(types::DecodeError::Invalid {
+                    what: "log entry version",
+                    value: entry.version.version,
+                });
+            }
+            log.append(entry);
+        }
+        log.raise_user_version(info.last_user_version);
+        let since = info.since;
+        let mut pg = Self::new(id, me, info, log, replaced);
+        pg.epoch = since;
+        pg.durable = pg.log.head().version;
+        Ok(pg)
+    }
+
+    /// What of `object` has changed after `version`; `None` if it has to be copied as a whole.
+    pub fn parts_changed(&self, object: &HObject, version: u64) -> Option<&Parts> {
+        self.changed.parts(object, version)
+    }
+
+    /// Objects that are being replaced, one by one.
+    pub fn dirty(&self) -> impl Iterator<Item = &HObject> {
+        self.dirty.iter()
+    }
+
+    pub fn is_dirty(&self, object: &HObject) -> bool {
+        self.dirty.contains(object)
+    }
+
+    pub fn copy_info(&self) -> CopyInfo {
+        CopyInfo {
+            state: self.info.state,
+            last_started: self.info.last_started,
+            head: self.log.head(),
+            tail: self.log.tail(),
+            past: self.info.past.clone(),
+        }
+    }
+
+    pub(super) fn send_primary(&self, body: Body, fx: &mut Vec<Effect>) {
+        if let Some(to) = self.info.mapping.primary {
+            fx.push(Effect::Send { to, body });
+        }
+    }
+
+    pub(super) fn info_change(&mut self) -> MetaChange {
+        self.info.log_tail = self.log.tail();
+        self.info.log_head = self.log.head();
+        self.info.last_user_version = self.log.last_user_version();
+        MetaChange::Set { key: Bytes::from_static(INFO_KEY), value: self.info.to_vec().into() }
+    }
+
+    pub(super) fn persist_info(&mut self, token: Token, fx: &mut Vec<Effect>) {
+        let meta = vec![self.info_change()];
+        fx.push(Effect::meta(meta, token));
+    }
+
+    /// Remembers that `objects` (or with `wipe` everything) are being replaced. With `keep`, what is here is compared
+    /// before it is.
+    pub(super) fn prepare(
+        &mut self,
+        wipe: bool,
+        objects: Vec<HObject>,
+        keep: bool,
+        fx: &mut Vec<Effect>,
+    ) {
+        if wipe && self.wiped_in == self.info.since {
+            // Asked again: what has come since must stay.
+            if !self.wiping {
+                self.persist_info(Token::Prepared(self.info.since), fx);
+            }
+            return;
+        }
+        let mut meta = Vec::new();
+        // Of a copy without a log nothing is known: one that could not be read may have been there.
+        let is_known = match self.info.state {
+            CopyState::Incomplete => self.kept,
+            _ => self.log.head().version > 0,
+        };
+        let has_some = keep && is_known;
+        let empty = wipe && (!has_some || self.wiping);
+        if wipe {
+            self.wiped_in = self.info.since;
+            self.keeps_next = keep;
+            meta = self.forget_log(!empty);
+        } else {
+            self.info.state = CopyState::Recovering;
+            // A joiner needs no spares: the PG serves with enough other copies.
+            let spares = self.info.mapping.contains(self.me) && objects.len() <= SPARES_MAX;
+            meta.extend(
+                self.dirty.add(objects, if spares { Dirt::Untouched } else { Dirt::Lacking }),
+            );
+        }
+        meta.push(self.info_change());
+        let token = if empty { Token::Nothing } else { Token::Prepared(self.info.since) };
+        fx.push(Effect::meta(meta, token));
+        if empty {
+            self.wipe(fx);
+        }
+    }
+
+    /// From now on this copy is incomplete. `kept`: its objects stay, to be compared.
+    pub(super) fn forget_log(&mut self, kept: bool) -> Vec<MetaChange> {
+        self.info.state = CopyState::Incomplete;
+        self.info.last_started = Epoch(0);
+        // It has nothing left to say of who may have served.
+        self.info.past.unknown = true;
+        self.log = PgLog::default();
+        self.durable = 0;
+        let mut meta = if kept { self.dirty.give_up_old() } else { self.dirty.clear() };
+        meta.push(self.keep_change(kept));
+        meta.push(MetaChange::RemoveRange { first: log_key(0), last: log_key(u64::MAX) });
+        meta
+    }
+
+    pub(super) fn wipe(&mut self, fx: &mut Vec<Effect>) {
+        if !self.wiping {
+            self.wiping = true;
+            fx.push(Effect::Wipe);
+        }
+    }
+
+    /// The entries, if our log can go on with them behind `keep`.
+    pub(super) fn continuation(
+        &self,
+        keep: EVersion,
+        reset: bool,
+        entries: Vec<Bytes>,
+    ) -> Option<Vec<Entry>> {
+        let mut parsed: Vec<Entry> = Vec::with_capacity(entries.len());
+        for bytes in entries {
+            let head = parsed.last().map_or(keep, |e| e.version);
+            parsed.push(Entry::parse(&bytes).ok().filter(|entry| entry.follows(head))?);
+        }
+        (reset || self.log.contains(keep)).then_some(parsed)
+    }
+
+    /// Makes the log that of the authority from `keep` on.
+    pub(super) fn take_log(
+        &mut self,
+        keep: EVersion,
+        reset: bool,
+        entries: Vec<Entry>,
+    ) -> Vec<MetaChange> {
+        let mut meta = Vec::with_capacity(entries.len() + 4);
+        if reset {
+            self.log = PgLog::new(keep);
+            self.changed = Changed::after_version(keep.version);
+            meta.push(MetaChange::RemoveRange { first: log_key(0), last: log_key(u64::MAX) });
+        } else if self.log.head().version > keep.version {
+            self.log.rewind(keep.version);
+            let first = log_key(keep.version + 1);
+            meta.push(MetaChange::RemoveRange { first, last: log_key(u64::MAX) });
+        }
+        for entry in entries {
+            meta.push(MetaChange::Set {
+                key: log_key(entry.version.version),
+                value: entry.bytes().clone(),
+            });
+            if entry.kind != EntryKind::Failed {
+                self.changed.note(entry.version.version, &entry.object(), None);
+            }
+            self.log.append(entry);
+        }
+        meta
+    }
+
+    /// Takes over the authoritative log from `keep` on: all objects are as that says.
+    pub(super) fn become_whole(
+        &mut self,
+        keep: EVersion,
+        reset: bool,
+        entries: Vec<Entry>,
+    ) -> Vec<MetaChange> {
+        let mut meta = self.take_log(keep, reset, entries);
+        meta.extend(self.dirty.clear());
+        if self.kept {
+            meta.push(self.keep_change(false));
+        }
+        self.info.state = CopyState::Complete;
+        // What activation finds is on every member once they all say so.
+        self.complete = self.log.head().version;
+        self.durable = self.complete;
+        meta.push(self.info_change());
+        meta
+    }
+
+    /// As it was stored.
+    pub fn set_kept(&mut self, kept: bool) {
+        self.kept = kept;
+    }
+
+    /// Makes this copy a backfill target. With `kept`, every object that it has is intact, though perhaps outdated.
+    pub fn become_incomplete(&mut self, kept: bool, fx: &mut Vec<Effect>) {
+        let mut meta = self.forget_log(kept);
+        meta.push(self.info_change());
+        fx.push(Effect::meta(meta, Token::Nothing));
+    }
+
+    /// This copy is being filled, and may have objects already.
+    pub(super) fn is_kept(&self) -> bool {
+        self.info.state == CopyState::Incomplete && self.kept
+    }
+
+    /// Whether it may have this object whole.
+    pub fn may_have(&self, object: &HObject) -> bool {
+        self.is_kept() && !self.dirty.contains(object)
+    }
+
+    /// A copy of the whole object begins: it is not whole before its end. Returns what is to be stored with that,
+    /// each time: the store may have refused it before.
+    pub fn begin_object(&mut self, object: &HObject) -> Option<MetaChange> {
+        self.is_kept().then(|| self.dirty.set(object, Dirt::Torn))
+    }
+
+    /// What is to be stored with the last part of it.
+    pub fn end_change(&self, object: &HObject) -> Option<MetaChange> {
+        self.is_kept().then(|| MetaChange::Remove { key: dirty_key(object) })
+    }
+
+    /// The last part of it is durable.
+    pub fn end_object(&mut self, object: &HObject) {
+        if self.is_kept() {
+            self.dirty.remove(object);
+        }
+    }
+
+    pub(super) fn keep_change(&mut self, kept: bool) -> MetaChange {
+        self.kept = kept;
+        let key = Bytes::from_static(KEPT_KEY);
+        match kept {
+            true => MetaChange::Set { key, value: Bytes::new() },
+            false => MetaChange::Remove { key },
+        }
+    }
+
+    /// Only the log entry of a change has come: the object is copied later.
+    pub(super) fn lack(&mut self, object: &HObject, fx: &mut Vec<Effect>) {
+        self.on_out_of_step(object);
+        let joins = self.info.last_started != self.info.since;
+        if !joins || self.info.state == CopyState::Incomplete || self.dirty.contains(object) {
+            return;
+        }
+        let mut meta = vec![self.dirty.set(object, Dirt::Lacking)];
+        self.info.state = CopyState::Recovering;
+        meta.push(self.info_change());
+        fx.push(Effect::meta(meta, Token::Nothing));
+    }
+}
+
+/// Repair of objects that an active copy cannot read. While an object is being replaced, the copy cannot be authoritative.
+/// It can while only data of the same version is written over the object.
+impl LocalCopy {
+    /// Has `from` send its copy of an object, data of which are written over what is here.
+    pub fn pull(&self, object: &HObject, from: OsdId, fx: &mut Vec<Effect>) {
+        let body = Body::Pull { object: object.clone(), base: None };
+        fx.push(Effect::Send { to: from, body });
+    }
+
+    /// Has `from` send its copy of an object, which takes the place of the one here.
+    pub fn repair(&mut self, object: &HObject, from: OsdId, fx: &mut Vec<Effect>) {
+        let mut meta = vec![self.dirty.set(object, Dirt::Lacking)];
+        self.info.state = CopyState::Recovering;
+        meta.push(self.info_change());
+        fx.push(Effect::meta(meta, Token::Nothing));
+        self.pull(object, from, fx);
+    }
+
+    /// The object is whole.
+    pub fn on_repaired(&mut self, object: &HObject, fx: &mut Vec<Effect>) {
+        let Some(change) = self.dirty.remove(object) else { return };
+        let mut meta = vec![change];
+        if self.dirty.is_empty() {
+            self.info.state = CopyState::Complete;
+            meta.push(self.info_change());
+        }
+        fx.push(Effect::meta(meta, Token::Nothing));
+    }
+}

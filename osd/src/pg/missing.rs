@@ -1,0 +1,122 @@
+//! The objects that one OSD is missing, and the order in which they are sent to it.
+
+use messenger::messages::peer::Body;
+use std::collections::BTreeSet;
+use types::HObject;
+
+/// Objects of one member that are copied at the same time.
+const COPIES_IN_FLIGHT_MAX: usize = 8;
+
+/// Objects on their way to one member (or to us).
+#[derive(Debug, Clone, Default)]
+pub(super) struct Copying {
+    pub prepared: bool,
+    /// What is there is removed first.
+    pub anew: bool,
+    /// The member has objects as they were in this version; 0: it is not known what it has.
+    base: u64,
+    /// But not these.
+    other: BTreeSet<HObject>,
+    /// Listing goes on after this object; `None` when all that is to be copied is in `queue`.
+    pub cursor: Option<HObject>,
+    pub listing: bool,
+    pub queue: BTreeSet<HObject>,
+    pub in_flight: BTreeSet<HObject>,
+    /// Pages of the list of which other objects are still being removed.
+    pub sweeps: usize,
+    /// Objects that have arrived.
+    pub copied: u64,
+}
+
+impl Copying {
+    /// These `objects`, of a member that has them as they were in version `base`, but for those in `other`.
+    pub fn objects(objects: BTreeSet<HObject>, base: u64, other: BTreeSet<HObject>) -> Self {
+        Self { queue: objects, base, other, ..Self::default() }
+    }
+    pub fn everything(after: HObject) -> Self {
+        Self { cursor: Some(after), anew: true, ..Self::default() }
+    }
+    /// The version of which the member has this object.
+    pub fn base_of(&self, object: &HObject) -> Option<u64> {
+        (self.base > 0 && !self.other.contains(object)).then_some(self.base)
+    }
+    /// The request that comes before the first object. `keep`: what the member has is compared first.
+    pub fn prepare(&self, keep: bool) -> Body {
+        Body::Prepare { wipe: self.anew, objects: self.queue.iter().cloned().collect(), keep }
+    }
+    pub fn done(&self) -> bool {
+        let is_listed = self.prepared && self.cursor.is_none();
+        is_listed && self.queue.is_empty() && self.in_flight.is_empty() && self.sweeps == 0
+    }
+    pub fn wants_listing(&mut self) -> Option<HObject> {
+        if !self.prepared || self.listing || self.queue.len() > COPIES_IN_FLIGHT_MAX {
+            return None;
+        }
+        let cursor = self.cursor.clone()?;
+        self.listing = true;
+        Some(cursor)
+    }
+    pub fn on_listed(&mut self, after: &HObject, objects: Vec<HObject>, done: bool) {
+        if self.cursor.as_ref() != Some(after) || !self.listing {
+            return;
+        }
+        self.listing = false;
+        self.cursor = if done { None } else { objects.last().cloned() };
+        self.queue.extend(objects);
+    }
+    /// Number of objects that it lacks, where the PG has `objects`.
+    pub fn lacking(&self, objects: u64) -> u64 {
+        let known = (self.queue.len() + self.in_flight.len()) as u64;
+        if self.cursor.is_some() { known.max(objects.saturating_sub(self.copied)) } else { known }
+    }
+    /// An object to start now, and the version of which the member has it.
+    pub fn next(&mut self) -> Option<(HObject, Option<u64>)> {
+        if !self.prepared || self.in_flight.len() >= COPIES_IN_FLIGHT_MAX {
+            return None;
+        }
+        // What is on its way may be wanted once more after that. Clones and head of one object go one after the
+        // other, the oldest first: each is made from one before it (`recovery/sharing.rs`).
+        let waits = |o: &HObject| self.in_flight.iter().any(|other| is_same_but_snap(o, other));
+        let object = self.queue.iter().find(|o| !waits(o))?.clone();
+        self.queue.remove(&object);
+        self.in_flight.insert(object.clone());
+        let base = self.base_of(&object);
+        Some((object, base))
+    }
+    /// Objects that were started and have not arrived.
+    pub fn started(&self) -> impl Iterator<Item = (HObject, Option<u64>)> {
+        self.in_flight.iter().map(|object| (object.clone(), self.base_of(object)))
+    }
+}
+
+/// Whether these are clones of one object, or its head.
+fn is_same_but_snap(one: &HObject, other: &HObject) -> bool {
+    let has_name = one.hash == other.hash && one.name == other.name && one.key == other.key;
+    has_name && one.nspace == other.nspace && one.pool == other.pool
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use types::{PoolId, SnapId};
+
+    #[test]
+    fn clones_and_head_of_one_object_go_one_after_the_other() {
+        let head = |name| HObject::head(PoolId(1), "", "", name);
+        let clone = |snap| HObject { snap: SnapId(snap), ..head("a") };
+        let all = [head("a"), clone(7), clone(3), head("b")];
+        let mut copy = Copying::objects(all.into_iter().collect(), 0, BTreeSet::new());
+        copy.prepared = true;
+        let mut order = Vec::new();
+        while let Some((first, _)) = copy.next() {
+            order.push(first);
+            while let Some((more, _)) = copy.next() {
+                order.push(more);
+            }
+            assert!(copy.in_flight.len() <= 2, "{:?}", copy.in_flight);
+            copy.in_flight.retain(|object| *object == head("b"));
+        }
+        order.retain(|object| *object != head("b"));
+        assert_eq!(order, [clone(3), clone(7), head("a")]);
+    }
+}
