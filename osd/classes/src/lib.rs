@@ -13,6 +13,7 @@
 mod call;
 mod cas;
 mod hello;
+mod journal;
 mod lock;
 mod log;
 mod numops;
@@ -31,6 +32,7 @@ pub const CLASSES: &[Class] = &[
     lock::CLASS,
     cas::CLASS,
     hello::CLASS,
+    journal::CLASS,
     log::CLASS,
     numops::CLASS,
     rbd::CLASS,
