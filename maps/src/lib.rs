@@ -2,13 +2,14 @@
 //!
 //! Reading order: [`osd_map`] (what a map says), [`pool`], [`incremental`] (what changes between
 //! two epochs), [`placement`] (object to PG to
-//! OSDs), [`mon_map`], [`dump`] (as JSON and as text).
+//! OSDs), [`mon_map`], [`dump`] (as JSON and as text), [`fs`] (the maps of CephFS).
 
 mod apply;
 mod codec;
 mod compat;
 pub mod dump;
 mod erasure;
+pub mod fs;
 pub mod fullness;
 pub mod incremental;
 mod incremental_codec;

@@ -2,6 +2,7 @@
 
 mod common;
 mod dump;
+mod fs;
 mod golden;
 mod mutation;
 mod placement;
