@@ -34,8 +34,13 @@ impl Constraint {
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Scope {
     Everything,
+    /// Like `Everything`, except that other file systems are hidden and cannot be changed (`fsname=`).
+    FileSystem(String),
     Service(String),
-    Command { command: String, args: BTreeMap<String, Constraint> },
+    Command {
+        command: String,
+        args: BTreeMap<String, Constraint>,
+    },
     Profile(String),
 }
 
@@ -95,6 +100,17 @@ impl MonCaps {
         self.grants.iter().any(|g| g.is_allow_all() && g.network.is_none())
     }
 
+    /// Whether maps and commands may show this file system.
+    pub fn sees_file_system(&self, name: &str) -> bool {
+        self.grants.iter().any(|grant| grant.covers_file_system(Some(name)))
+    }
+
+    /// The grants that apply to one file system, or with `None` to all of them.
+    pub fn for_file_system(&self, name: Option<&str>) -> Self {
+        let grants = self.grants.iter().filter(|grant| grant.covers_file_system(name));
+        Self { grants: grants.cloned().collect() }
+    }
+
     pub fn allows(&self, access: &MonAccess<'_>) -> bool {
         let wanted = [(access.read, R), (access.write, W), (access.exec, X)];
         let mut allowed = 0;
@@ -119,6 +135,10 @@ impl Grant {
         self.scope == Scope::Everything && self.allow == ANY
     }
 
+    fn covers_file_system(&self, name: Option<&str>) -> bool {
+        !matches!(&self.scope, Scope::FileSystem(only) if Some(only.as_str()) != name)
+    }
+
     fn allowed(&self, access: &MonAccess<'_>) -> u8 {
         match &self.scope {
             Scope::Profile(profile) => {
@@ -133,7 +153,9 @@ impl Grant {
                 if holds { ALL } else { 0 }
             }
             // Secrets of others are in there: only `*` or a grant of its own opens it.
-            Scope::Everything if access.service != "config-key" => self.allow,
+            Scope::Everything | Scope::FileSystem(_) if access.service != "config-key" => {
+                self.allow
+            }
             _ => 0,
         }
     }
@@ -279,13 +301,14 @@ fn grant(c: &mut Cursor<'_>) -> Option<Grant> {
 fn everything_grant(c: &mut Cursor<'_>) -> Option<Grant> {
     let allow = (c.eat("allow") && c.spaces()).then(|| rwx(c))??;
     let network = c.network();
-    // A file system's name limits what MDS maps say; there are none here.
-    let mut fs = *c;
-    if fs.spaced("fsname")
-        && fs.equals_or_spaces()
-        && !fs.take_while(|x| x.is_ascii_alphanumeric() || "-_.".contains(x)).is_empty()
-    {
-        *c = fs;
+    let mut after = *c;
+    if after.spaced("fsname") && after.equals_or_spaces() {
+        let name = after.take_while(|x| x.is_ascii_alphanumeric() || "-_.".contains(x));
+        if !name.is_empty() {
+            let scope = Scope::FileSystem(name.to_owned());
+            *c = after;
+            return Some(Grant { scope, allow, network });
+        }
     }
     Some(Grant { scope: Scope::Everything, allow, network })
 }

@@ -9,6 +9,7 @@ pub mod command;
 pub mod force;
 pub mod image_stats;
 pub mod internal;
+pub mod mds;
 pub mod mon;
 pub mod op;
 pub mod op_totals;
@@ -48,10 +49,12 @@ pub mod kind {
     pub const AUTH_REPLY: u16 = 18;
     pub const MON_GET_VERSION: u16 = 19;
     pub const MON_GET_VERSION_REPLY: u16 = 20;
+    pub const MDS_MAP: u16 = 21;
     pub const OSD_MAP: u16 = 41;
     pub const OSD_OP: u16 = 42;
     pub const OSD_OP_REPLY: u16 = 43;
     pub const WATCH_NOTIFY: u16 = 44;
+    pub const FS_MAP: u16 = 45;
     pub const POOL_OP_REPLY: u16 = 48;
     pub const POOL_OP: u16 = 49;
     pub const MON_COMMAND: u16 = 50;
@@ -62,8 +65,12 @@ pub mod kind {
     pub const GET_POOL_STATS_REPLY: u16 = 59;
     pub const OSD_BACKOFF: u16 = 61;
     pub const CONFIG: u16 = 62;
+    pub const REMOVE_SNAPS: u16 = 90;
     pub const COMMAND: u16 = 97;
     pub const COMMAND_REPLY: u16 = 98;
+    pub const MDS_BEACON: u16 = 100;
+    pub const FS_MAP_USER: u16 = 103;
+    pub const MDS_OFFLOAD_TARGETS: u16 = 0x20a;
     pub const MGR_MAP: u16 = 0x704;
     pub const MGR_CLOSE: u16 = 0x708;
 }
