@@ -10,6 +10,8 @@
 //! | `osdmap/unconfirmed`   | empty; OSDs may have newer maps than this store     |
 //! | `osdmap/gap/EPOCH`     | u32, the last epoch before those that were skipped  |
 //! | `osdmeta/OSD`          | what the OSD said about itself, JSON                |
+//! | `fsmap/EPOCH`          | FSMap in Ceph's encoding, the last 100 epochs       |
+//! | `mdsmeta/GID`          | host and version of a metadata server               |
 //! | `auth/entity/NAME`     | key and capabilities                                |
 //! | `auth/rotating`        | rotating secrets of all services                    |
 //! | `auth/global_id`       | u64, ids below it may be in use                     |

@@ -14,6 +14,7 @@ pub mod config_service;
 pub mod crashes;
 pub mod disk_room;
 pub mod exporter;
+pub mod fs_service;
 pub mod fullness;
 pub mod health;
 pub mod health_log;

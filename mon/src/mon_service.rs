@@ -15,6 +15,11 @@ use types::{DecodeError, EntityAddrVec, EntityKind, UTime};
 /// The version of the releases whose monitors do not report theirs.
 const VERSION_UNREPORTED: &str = "ceph version 16.2.15 (kermes 0.1.0) pacific (stable)";
 
+/// Which replicated state a monitor understands. Each reports its level as the version of its `Standing` message.
+pub mod level {
+    pub const FILE_SYSTEMS: u16 = 2;
+}
+
 /// Names of the bits of the MonMap's features.
 const FEATURES: [&str; 8] = [
     "kraken",
@@ -72,6 +77,8 @@ pub struct MonService {
     pub rooms: Rooms,
     /// Soft state: the version that each other monitor reported last, empty if its release reports none.
     pub versions: BTreeMap<String, String>,
+    /// Soft state: the [`level`] that each other monitor reported last.
+    pub levels: BTreeMap<String, u16>,
     staged_map: Option<MonMap>,
     staged_term: Option<Term>,
     staged_members: Option<Members>,
@@ -107,6 +114,7 @@ impl MonService {
             clocks: Clocks::default(),
             rooms: Rooms::new(),
             versions: BTreeMap::new(),
+            levels: BTreeMap::new(),
             staged_map: None,
             staged_term: None,
             staged_members: None,
@@ -128,6 +136,14 @@ impl MonService {
             Some(version) => version,
             None => "unknown",
         }
+    }
+
+    /// The other monitors that are below this [`level`], or have not reported to this one.
+    pub fn monitors_below(&self, level: u16) -> Vec<&str> {
+        let is_below = |name: &&str| {
+            *name != self.name && self.levels.get(*name).is_none_or(|own| *own < level)
+        };
+        self.map.ranks.iter().map(String::as_str).filter(is_below).collect()
     }
 
     /// Ranks of the monitors in the quorum, ascending.

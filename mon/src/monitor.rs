@@ -13,6 +13,7 @@ use crate::balancer::Balancer;
 use crate::commands::{self, Args, Cx, Failure, Reply};
 use crate::config_service::ConfigService;
 use crate::crashes::Crashes;
+use crate::fs_service::FsService;
 use crate::health_log::HealthLog;
 use crate::health_mutes::Mutes;
 use crate::kv::KvMap;
@@ -115,6 +116,7 @@ pub struct Monitor {
     sessions: Sessions,
     peers: Peers,
     route: Route,
+    probes: probes::Probes,
     /// Sessions of OSDs that may lack a map.
     spread: turns::Turns,
     queue: VecDeque<Waiting>,
@@ -128,8 +130,8 @@ pub struct Monitor {
     config_version: u64,
     /// When the monitor began its work.
     started_at: Instant,
-    /// What health was compared with the log for last: OSDMap, reports, configuration.
-    health_of: (Epoch, u64, u64),
+    /// What health was compared with the log for last: OSDMap, reports, configuration, file systems.
+    health_of: (Epoch, u64, u64, u64),
     /// And when it may be again.
     health_at: Instant,
     /// When the log may say again why a POOLOP was refused.
@@ -174,6 +176,7 @@ fn load_services(
     let auth = AuthService::load(config.auth.clone(), store, &config.name, auth_seed);
     let mut services = Services {
         osd: OsdService::load(store).map_err(StartError::OsdMap)?,
+        fs: FsService::load(store).map_err(StartError::Decode)?,
         catch_up: CatchUp::load(store),
         mon,
         auth: auth.map_err(StartError::Decode)?,
@@ -220,6 +223,7 @@ impl Monitor {
             sessions: Sessions::default(),
             peers: Peers::default(),
             route: Route::default(),
+            probes: probes::Probes::default(),
             spread: turns::Turns::default(),
             queue: VecDeque::new(),
             held: Vec::new(),
@@ -228,7 +232,7 @@ impl Monitor {
             started: false,
             next_tick: Instant::ZERO,
             started_at: Instant::ZERO,
-            health_of: (Epoch(0), 0, 0),
+            health_of: (Epoch(0), 0, 0, 0),
             health_at: Instant::ZERO,
             refusal_at: Instant::ZERO,
             leaving: false,
@@ -244,6 +248,7 @@ impl Monitor {
                 services.auth.keep_ids(&self.services.auth);
                 services.mon.sessions = std::mem::take(&mut self.services.mon.sessions);
                 services.mon.rooms = std::mem::take(&mut self.services.mon.rooms);
+                services.mon.levels = std::mem::take(&mut self.services.mon.levels);
                 services.mon.metrics_addr = self.services.mon.metrics_addr;
                 services.config.keep_overrides(&self.services.config);
                 services.obey_configuration();
@@ -288,9 +293,13 @@ impl Monitor {
             self.stopping = true;
             return fx.push(Effect::Exit { code: 0 });
         }
+        self.probes.is_stale = true;
         self.dial_peers(now, fx);
         self.wish(now, fx);
         self.tell_leader(now, fx);
+        if self.log.leads(now.mono) {
+            self.services.fs.on_leading(now.mono);
+        }
         if !self.log.is_idle() || !self.log.leads(now.mono) {
             return;
         }
@@ -302,6 +311,7 @@ impl Monitor {
         }
         self.services.stats.load_more(self.log.state());
         self.services.stats.on_tick(now);
+        self.services.fs.on_tick(now);
         for line in self.services.osd.on_tick(now) {
             self.note(now, priority::INFO, line);
         }
@@ -335,7 +345,7 @@ impl Monitor {
         let s = &self.services;
         let age = now.mono.since(self.started_at);
         let known = age >= HEALTH_AFTER && s.stats.is_complete(s.osd.map());
-        let state = (s.osd.epoch(), s.stats.version, s.config.version);
+        let state = (s.osd.epoch(), s.stats.version, s.config.version, s.fs.version());
         let is_seen = self.health_of == state && !s.mutes.is_due(now.wall);
         if !known && age < HEALTH_AT_LAST || is_seen || now.mono < self.health_at {
             return;
@@ -385,6 +395,7 @@ impl Monitor {
 
     fn forget(&mut self, conn: ConnId) {
         if let Some(session) = self.sessions.remove(conn).filter(|session| !session.manager) {
+            self.probes.is_stale |= session.kind() == EntityKind::Mds;
             self.services.mon.on_session_gone(session.kind(), session.peer.features);
         }
     }
@@ -398,6 +409,7 @@ impl Monitor {
                 .zip(self.sessions.get(&conn))
                 .is_some_and(|(args, session)| commands::audit::is_logged(session, &args)),
             kind::POOL_OP | kind::LOG => true,
+            kind::MDS_BEACON | kind::MDS_OFFLOAD_TARGETS | kind::REMOVE_SNAPS => true,
             internal::OSD_BOOT
             | internal::OSD_FAILURE
             | internal::MARK_DOWN
@@ -480,6 +492,9 @@ impl Monitor {
             }
             kind::LOG => self.on_log(now, conn, messages::Log::from_message(msg)?, fx),
             kind::AUTH => self.on_auth(now, conn, messages::Auth::from_message(msg)?, msg.tid, fx),
+            kind::MDS_BEACON | kind::MDS_OFFLOAD_TARGETS | kind::REMOVE_SNAPS => {
+                self.on_mds_message(now, conn, msg, fx)?
+            }
             kind::PING => self.on_ping(now, conn, msg.tid, fx),
             kind::COMMAND => self.on_tell(now, conn, msg, fx)?,
             _ if self.sessions[&conn].osd().is_some() => {
@@ -528,6 +543,7 @@ impl Monitor {
             "monmap" => (self.services.mon.map.epoch.0 as u64, 1),
             "mgrmap" => (manager::epoch(&self.services.mon).0 as u64, 1),
             what if log_service::followed(what).is_some() => (self.services.log.newest(), 1),
+            what if files::is_fs_map(what) => (self.services.fs.map().epoch.0 as u64, 1),
             _ => (1, 1),
         }
     }
@@ -546,6 +562,12 @@ impl Monitor {
                 }
                 // A session follows the log at one level, the last that it asked for.
                 session.subscriptions.retain(|other, _| log_service::followed(other).is_none());
+                session.subscriptions.insert(what, item);
+            } else if files::is_fs_map(&what) {
+                // A session follows one file system, the last that it asked for.
+                let is_replaced =
+                    |old: &str| old.starts_with("mdsmap") && what.starts_with("mdsmap");
+                session.subscriptions.retain(|old, _| !is_replaced(old));
                 session.subscriptions.insert(what, item);
             } else if matches!(what.as_str(), "osdmap" | "monmap" | "config" | "mgrmap") {
                 if what == "osdmap" {
@@ -571,6 +593,11 @@ impl Monitor {
             let is_late = what == "monmap" && is_removed;
             if what != "config" && item.start > newest || is_late {
                 keep.insert(what, item);
+                continue;
+            }
+            if files::is_fs_map(&what) {
+                let rest = self.publish_fs_map(now, conn, (&what, item), fx);
+                keep.extend(rest.map(|item| (what, item)));
                 continue;
             }
             if what == "osdmap" && is_osd && !item.once {
@@ -837,6 +864,7 @@ impl Monitor {
     }
 
     fn on_connection(&mut self, now: Now, input: Input<()>, fx: &mut Fx) {
+        self.probes.on_input(now.mono, &input, fx);
         let mut events = Vec::new();
         let auth = &mut self.services.auth;
         if let Some(Input::Tick) = self.messenger.handle(now, input, auth, &mut events, fx)
@@ -852,9 +880,11 @@ impl Monitor {
 
 mod callers;
 mod direct;
+mod files;
 mod osd_messages;
 mod peers;
 mod pool_ops;
+mod probes;
 mod reports;
 mod route;
 mod spread;
@@ -897,6 +927,7 @@ impl Node for Monitor {
         if self.started && !self.stopping {
             self.review_role(now, fx);
             self.send_reports(now, fx);
+            self.probe_daemons(now, fx);
         }
         self.spread_maps(now, fx);
         self.send_orders(now, fx);
@@ -911,6 +942,7 @@ impl Node for Monitor {
             self.queue_forwarded(now);
             self.run_queue(now, fx);
             self.bury_osds(now);
+            self.review_file_systems(now);
         }
         if leads && self.log.is_idle() && self.services.has_staged() {
             self.write_entry(now, fx);
@@ -926,6 +958,7 @@ impl Node for Monitor {
             Instant::NEVER
         } else {
             let own = self.next_tick.min(self.spread.next_deadline()).min(self.reports_deadline());
+            let own = own.min(self.probes.next_deadline());
             self.messenger.next_deadline().min(own).min(self.log.next_deadline())
         }
     }

@@ -5,6 +5,7 @@ use crate::autoscaler::Autoscaler;
 use crate::balancer::Balancer;
 use crate::config_service::ConfigService;
 use crate::crashes::Crashes;
+use crate::fs_service::{FsConfig, FsService};
 use crate::health_log::HealthLog;
 use crate::health_mutes::Mutes;
 use crate::log_service::LogService;
@@ -15,11 +16,13 @@ use crate::quorum::catch_up::CatchUp;
 use crate::snap_purge::SnapPurge;
 use messenger::messages::force::ForceOrder;
 use messenger::messages::scrub::ScrubOrder;
+use std::time::Duration;
 use types::node::KvChange;
 use types::{OsdId, UTime};
 
 pub struct Services {
     pub osd: OsdService,
+    pub fs: FsService,
     pub catch_up: CatchUp,
     pub mon: MonService,
     pub auth: AuthService,
@@ -48,6 +51,7 @@ impl Services {
     /// Edits wait for the next log entry.
     pub fn has_staged(&self) -> bool {
         self.osd.has_edits()
+            || self.fs.has_staged()
             || self.catch_up.has_staged()
             || self.mon.has_staged()
             || self.auth.has_staged()
@@ -63,6 +67,7 @@ impl Services {
     /// Everything that was edited since the last entry, as one entry; empty if it cancels out.
     pub fn stage(&mut self, now: UTime) -> Result<Vec<KvChange>, OsdStoreError> {
         let mut changes = Vec::new();
+        self.fs.stage(now, &mut self.osd, &mut changes);
         self.osd.stage(now, &mut changes)?;
         self.catch_up.stage(&mut changes);
         self.mon.stage(&mut changes);
@@ -82,6 +87,15 @@ impl Services {
         self.config.locate_self(self.osd.crush(), &self.mon.hostname);
         self.osd.liveness.config = self.config.liveness();
         self.osd.epochs_kept = self.config.number("mon_min_osdmap_epochs").max(1) as u32;
+        let seconds = |name, default| {
+            Duration::from_secs(
+                Some(self.config.number(name)).filter(|n| *n > 0).unwrap_or(default).min(1 << 28),
+            )
+        };
+        self.fs.config = FsConfig {
+            beacon_grace: seconds("mds_beacon_grace", 15),
+            blocklist_for: seconds("mon_mds_blocklist_interval", 86_400),
+        };
         self.auth.set_validity(self.config.ticket_validity());
     }
 
@@ -93,6 +107,7 @@ impl Services {
                 KvChange::Delete { key } => (key, None),
             };
             self.osd.apply(key, value)?;
+            self.fs.apply(key, value)?;
             self.mon.apply(key, value)?;
             self.auth.apply(key, value)?;
             self.config.apply(key, value);

@@ -3,7 +3,7 @@
 use crate::commands::errno::EACCES;
 use crate::commands::mon::STATE;
 use crate::commands::table::Spec;
-use crate::commands::{Args, Failure, of_manager};
+use crate::commands::{Args, Failure, fs, of_manager};
 use messenger::auth::PeerCaps;
 use messenger::caps::{MgrAccess, MgrCaps, MonAccess, MonCaps};
 use messenger::messages::internal::kind as internal;
@@ -63,6 +63,11 @@ impl Session {
                 .then_some(())
                 .ok_or_else(|| denied("access denied: does your client key have mgr caps?"));
         }
+        if spec.writes() && (spec.prefix.starts_with("fs ") || spec.module == "mds") {
+            let caps = self.caps.for_file_system(fs::target(args).as_deref());
+            let may = caps.allows(&self.access(spec.module, spec.prefix, &arguments, spec.perm));
+            return may.then_some(()).ok_or_else(|| denied("access denied"));
+        }
         // The state holds every key and every config-key.
         let also: &[&str] = if spec.prefix == STATE { &["auth", "config-key"] } else { &[] };
         let mut services = also.iter().chain([&spec.module]);
@@ -75,6 +80,10 @@ impl Session {
         let (service, rwx) = match message_kind {
             kind::MON_GET_VERSION => ("mon", "r"),
             kind::STATFS | kind::GET_POOL_STATS => ("pg", "r"),
+            kind::MDS_BEACON | kind::MDS_OFFLOAD_TARGETS => ("mds", "x"),
+            kind::REMOVE_SNAPS => {
+                return self.allows("osd", "osd pool rmsnap", &BTreeMap::new(), "rw");
+            }
             internal::OSD_STATS => ("pg", "w"),
             internal::OSD_BOOT
             | internal::OSD_FAILURE
@@ -123,7 +132,17 @@ impl Session {
         args: &BTreeMap<String, String>,
         rwx: &str,
     ) -> bool {
-        self.caps.allows(&MonAccess {
+        self.caps.allows(&self.access(service, command, args, rwx))
+    }
+
+    fn access<'a>(
+        &'a self,
+        service: &'a str,
+        command: &'a str,
+        args: &'a BTreeMap<String, String>,
+        rwx: &str,
+    ) -> MonAccess<'a> {
+        MonAccess {
             name: &self.peer.auth_name,
             service,
             command,
@@ -133,7 +152,17 @@ impl Session {
             exec: rwx.contains('x'),
             // What the socket says: a client's own idea of its address proves nothing.
             addr: Some(self.peer.socket.ip()),
-        })
+        }
+    }
+
+    /// Whether the leader acts on the end of this session, and so has to know of it from the start.
+    pub fn is_watched(&self) -> bool {
+        self.osd().is_some() || self.kind() == EntityKind::Mds && !self.manager
+    }
+
+    /// Whether the peer waits for maps without which it cannot reach its daemons.
+    pub fn follows_maps(&self) -> bool {
+        self.subscriptions.keys().any(|what| what == "osdmap" || what.starts_with("mdsmap"))
     }
 
     pub fn kind(&self) -> EntityKind {

@@ -30,12 +30,13 @@ pub const COMMANDS: &[Spec] = absent! {
         "device scrape-health-metrics", "device set-life-expectancy";
     "Kermes does not control the lights of devices: use ledctl": "device light";
     "Kermes sends no telemetry": "telemetry on", "telemetry send";
-    "Kermes has no file systems":
-        "fs add_data_pool", "fs authorize", "fs clone", "fs compat", "fs dump", "fs fail", "fs feature", "fs flag",
-        "fs mirror", "fs new", "fs perf", "fs required_client_features", "fs reset", "fs rm", "fs rm_data_pool", "fs set",
-        "fs set-default", "fs set_default", "fs snap-schedule", "fs snapshot", "fs status", "fs subvolume",
-        "fs subvolumegroup", "fs volume", "mds compat", "mds count-metadata", "mds fail", "mds freeze", "mds metadata",
-        "mds ok-to-stop", "mds repaired", "mds rm", "mds rmfailed", "mds set_state", "mds versions", "nfs";
+    "Kermes does not manage subvolumes": "fs clone", "fs subvolume", "fs subvolumegroup", "fs volume info";
+    "Kermes does not mirror file systems": "fs mirror", "fs snapshot";
+    "Kermes does not schedule snapshots of file systems: run mkdir in .snap from a timer": "fs snap-schedule";
+    "Kermes does not collect the metrics of CephFS clients: use `ceph tell mds.NAME session ls`": "fs perf";
+    "Kermes does not edit the FSMap by hand: use `ceph mds fail`, `ceph mds repaired` or `ceph fs reset`":
+        "fs compat", "mds compat rm_compat", "mds compat rm_incompat", "mds rmfailed", "mds set_state";
+    "Kermes does not manage NFS servers": "nfs";
     "Kermes balances with pg-upmap, not with weight sets: see `ceph balancer status`":
         "balancer dump", "balancer eval-verbose", "osd crush weight-set create", "osd crush weight-set create-compat",
         "osd crush weight-set dump", "osd crush weight-set reweight", "osd crush weight-set reweight-compat",

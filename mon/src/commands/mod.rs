@@ -16,6 +16,7 @@ mod crush_edit;
 mod crush_show;
 mod devices;
 mod force;
+pub(crate) mod fs;
 mod image_stats;
 mod iostat;
 pub mod local;

@@ -68,9 +68,6 @@ pub const COMMANDS: &[Spec] = &[
     cmd("mon rm", "name:String", "mon", "rw", "remove a monitor", remove),
     cmd("mon remove", "name:String", "mon", "rw", "remove a monitor", remove),
     cmd("service status", "", "mgr", "r", "registered services", empty),
-    cmd("fs get", "fs_name:String", "fs", "r", "a file system", fs_get),
-    cmd("mds stat", "", "mds", "r", "state of metadata servers", mds_stat),
-    cmd("fs ls", "", "fs", "r", "file systems", fs_ls),
     cmd("service dump", "", "mgr", "r", "registered services", service_dump),
 ];
 
@@ -355,20 +352,8 @@ fn remove(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     Ok(Reply::status(text))
 }
 
-fn fs_get(_: &mut Cx<'_>, args: &Args) -> Outcome {
-    Err(Failure::not_found(format!("filesystem '{}' not found", args.need("fs_name")?)))
-}
-
 fn empty(_: &mut Cx<'_>, args: &Args) -> Outcome {
     answer_json(args, json!({}))
-}
-
-fn mds_stat(_: &mut Cx<'_>, args: &Args) -> Outcome {
-    answer(args, || json!({"fsmap": {"epoch": 1, "standbys": [], "filesystems": []}}), || "".into())
-}
-
-fn fs_ls(_: &mut Cx<'_>, args: &Args) -> Outcome {
-    answer(args, || json!([]), || "No filesystems enabled".into())
 }
 
 fn service_dump(_: &mut Cx<'_>, args: &Args) -> Outcome {

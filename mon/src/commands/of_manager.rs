@@ -28,6 +28,8 @@ const NATIVE: &[&str] = &[
 const OF_MODULES: &[(&str, &str)] = &[
     ("balancer", "balancer"),
     ("crash", "crash"),
+    ("fs status", "status"),
+    ("fs volume", "volumes"),
     ("iostat", "iostat"),
     ("osd pool autoscale-status", "pg_autoscaler"),
     ("osd pool get noautoscale", "pg_autoscaler"),

@@ -283,6 +283,10 @@ fn delete(cx: &mut Cx<'_>, args: &Args) -> Outcome {
 
 fn remove(s: &mut Services, id: PoolId) -> Result<(), Failure> {
     let map = s.osd.view();
+    if s.fs.view().user_of_pool(id).is_some() {
+        let name = map.pool_name(id).unwrap_or_default();
+        return Err(Failure::new(errno::EBUSY, format!("pool '{name}' is in use by CephFS")));
+    }
     if map.pools.get(&id).is_some_and(|p| p.has_flag(pool_flags::NODELETE)) {
         return Err(Failure::new(
             errno::EPERM,

@@ -114,6 +114,10 @@ fn disable(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     if !cx.services.osd.view().pools[&id].applications.contains_key(&app) {
         return Ok(Reply::status(format!("application '{app}' is not enabled on pool '{pool}'")));
     }
+    // Daemons and clients reach the pool through its tag.
+    if app == "cephfs" && cx.services.fs.view().user_of_pool(id).is_some() {
+        return Err(Failure::new(errno::EBUSY, format!("pool '{pool}' is in use by CephFS")));
+    }
     edit(cx, id, |apps| drop(apps.remove(&app)));
     Ok(Reply::status(format!("disable application '{}' on pool '{pool}'", args.need("app")?)))
 }

@@ -8,6 +8,7 @@ use crate::osd_service::snaps::SnapRefused;
 use crate::services::Services;
 use messenger::messages::PoolOp;
 use messenger::messages::pool::pool_op as code;
+use types::PoolId;
 use types::time::Now;
 
 pub const COMMANDS: &[Spec] = &[
@@ -26,6 +27,7 @@ fn make(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let (pool, snap) = (args.need("pool")?, args.need("snap")?);
     let id = find(cx, &pool)?;
     check_osds(&cx.services.osd)?;
+    check_no_file_system(cx.services, id)?;
     let made = cx.services.osd.make_snap(id, &snap, cx.now.wall);
     Ok(Reply::status(match made.map_err(|refused| failure(refused, &pool))? {
         true => format!("created pool {pool} snap {snap}"),
@@ -71,6 +73,13 @@ fn check_osds(osd: &OsdService) -> Result<(), Failure> {
     Err(Failure::new(errno::EOPNOTSUPP, text))
 }
 
+/// A file system numbers its snapshots itself. Removing another snapshot with the same ID would trim its data.
+fn check_no_file_system(s: &Services, pool: PoolId) -> Result<(), Failure> {
+    let Some(fs) = s.fs.view().user_of_pool(pool) else { return Ok(()) };
+    let text = format!("pool {pool} can only have the snapshots of its file system '{}'", fs.name);
+    Err(Failure::new(errno::EOPNOTSUPP, text))
+}
+
 /// Carries out a POOLOP about snapshots. The answer's data are the id of a snapshot that the client manages.
 pub fn pool_op(s: &mut Services, now: Now, op: &PoolOp) -> Result<Option<u64>, Failure> {
     let refuse = |refused| Failure::new(code_of(refused), "");
@@ -80,6 +89,7 @@ pub fn pool_op(s: &mut Services, now: Now, op: &PoolOp) -> Result<Option<u64>, F
     if matches!(op.op, code::CREATE_SNAP | code::CREATE_UNMANAGED_SNAP) {
         check_osds(&s.osd)?;
     }
+    check_no_file_system(s, op.pool)?;
     match op.op {
         code::CREATE_SNAP => s.osd.make_snap(op.pool, &op.name, now.wall).map(|_| None),
         code::DELETE_SNAP => s.osd.remove_snap(op.pool, &op.name).map(|_| None),

@@ -1,5 +1,6 @@
 //! The cluster at a glance: `status`, `health`, `df`, `versions`, `features`.
 
+use super::fs::show as files;
 use super::table::{Spec, cmd};
 use super::{Args, Cx, Outcome, Reply, answer, answer_json, answer_text};
 use crate::health::{self, Check};
@@ -213,7 +214,7 @@ fn status_json(s: &Services, checks: &[Check], now: UTime) -> Value {
         },
         "osdmap": osdmap_summary(s),
         "pgmap": pgmap(s),
-        "fsmap": {"epoch": 1, "by_rank": [], "up:standby": 0},
+        "fsmap": files::summary_json(s.fs.map()),
         "mgrmap": {
             "available": mgr.available, "num_standbys": 0, "modules": mgr.modules,
             "services": mgr.services,
@@ -252,6 +253,7 @@ fn status_plain(s: &Services, checks: &[Check], now: UTime) -> String {
         }
         false => "    mgr: no daemons active\n".to_owned(),
     };
+    out += &files::daemons_line(s.fs.map());
     let remapped = map.pg_temp.len();
     let tail = if remapped > 0 { format!("; {remapped} remapped pgs") } else { String::new() };
     out += &format!("    osd: {}{tail}\n", osds_line(map, now));
@@ -260,6 +262,7 @@ fn status_plain(s: &Services, checks: &[Check], now: UTime) -> String {
         out += &format!("         flags {flags}\n");
     }
     out += " \n  data:\n";
+    out += &files::volumes_line(s.fs.map());
     out += &data_plain(s);
     let io = s.stats.client_io(None);
     let rates = [("client:  ", io.rates_text()), ("recovery:", io.recovery_text())];
@@ -558,11 +561,13 @@ pub fn mon_versions(s: &Services) -> Map<String, Value> {
 fn versions(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let (mon, osd) = (mon_versions(cx.services), osd_versions(cx.services));
     let mgr = super::mgr::mgr_versions(cx.services);
+    let mds = cx.services.fs.count_by("ceph_version").into_iter();
+    let mds: Map<String, Value> = mds.map(|(version, n)| (version.to_owned(), n.into())).collect();
     let mut overall = Map::new();
-    for (version, n) in mon.iter().chain(&mgr).chain(&osd) {
+    for (version, n) in mon.iter().chain(&mgr).chain(&osd).chain(&mds) {
         count_version(&mut overall, version, n.as_u64().unwrap_or(0));
     }
-    answer_json(args, json!({"mon": mon, "mgr": mgr, "osd": osd, "mds": {}, "overall": overall}))
+    answer_json(args, json!({"mon": mon, "mgr": mgr, "osd": osd, "mds": mds, "overall": overall}))
 }
 
 fn features(cx: &mut Cx<'_>, args: &Args) -> Outcome {
@@ -606,12 +611,17 @@ fn node_ls(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     if mgr.available {
         mgrs.insert(s.mon.hostname.clone(), json!([mgr.active_name]));
     }
+    let mut mds = std::collections::BTreeMap::<&str, Vec<&str>>::new();
+    for (_, daemon) in s.fs.map().daemons() {
+        mds.entry(s.fs.property(daemon.gid, "hostname")).or_default().push(&daemon.name);
+    }
     let value = match args.text("type").as_deref() {
         Some("osd") => Value::Object(osds),
         Some("mon") => Value::Object(mons),
         Some("mgr") => Value::Object(mgrs),
-        Some("mds") => json!({}),
-        _ => json!({"mon": mons, "osd": osds, "mgr": mgrs}),
+        Some("mds") => json!(mds),
+        _ if mds.is_empty() => json!({"mon": mons, "osd": osds, "mgr": mgrs}),
+        _ => json!({"mon": mons, "osd": osds, "mds": mds, "mgr": mgrs}),
     };
     answer_json(args, value)
 }

@@ -4,7 +4,7 @@
 
 use super::{
     Args, Cx, Handler, Outcome, Reply, absent, auth, autoscale, balancer, blocklist, config, crash,
-    crush, crush_edit, crush_show, devices, force, image_stats, iostat, logs, mgr, mon, mute,
+    crush, crush_edit, crush_show, devices, force, fs, image_stats, iostat, logs, mgr, mon, mute,
     of_manager, osd, osd_create, osd_flags, osd_groups, osd_guards, osd_show, pg, pg_ls, pool,
     pool_app, pool_erasure, pool_snaps, pool_vars, report, reweight, scrub, status, telemetry, xml,
 };
@@ -113,6 +113,10 @@ const TABLES: &[&[Spec]] = &[
     scrub::COMMANDS,
     force::COMMANDS,
     pg_ls::COMMANDS,
+    fs::create::COMMANDS,
+    fs::settings::COMMANDS,
+    fs::show::COMMANDS,
+    fs::daemons::COMMANDS,
     auth::COMMANDS,
     config::COMMANDS,
     logs::COMMANDS,

@@ -210,6 +210,7 @@ impl Monitor {
                 }
                 self.services.mon.clocks.on_time(&theirs.name, theirs.now, now.wall);
                 self.services.mon.rooms.insert(theirs.name.clone(), theirs.room);
+                self.services.mon.levels.insert(theirs.name.clone(), msg.version);
                 self.services.mon.versions.insert(theirs.name, theirs.version);
                 if theirs.config > self.log.members().config {
                     self.fetch_state(now, conn, fx);

@@ -181,11 +181,11 @@ impl Monitor {
         }
     }
 
-    /// The leader hears at once which OSDs are connected: those whose sessions end may be gone.
+    /// The leader hears at once which OSDs and metadata servers are connected: those whose sessions end may be gone.
     pub(super) fn introduce_osd(&mut self, now: Now, conn: ConnId, fx: &mut Fx) {
-        let is_osd = self.sessions.get(&conn).is_some_and(|session| session.osd().is_some());
+        let is_watched = self.sessions.get(&conn).is_some_and(Session::is_watched);
         if let Role::Follows(leader, _) = &self.route.role
-            && is_osd
+            && is_watched
             && let Some(peer) = self.peers.conn_of(leader)
         {
             self.introduce(now, peer, conn, fx);
@@ -258,7 +258,7 @@ impl Monitor {
     }
 
     fn introduce_osds(&mut self, now: Now, leader: ConnId, fx: &mut Fx) {
-        let osds = self.sessions.iter().filter(|(_, session)| session.osd().is_some());
+        let osds = self.sessions.iter().filter(|(_, session)| session.is_watched());
         for conn in osds.map(|(conn, _)| *conn).collect::<Vec<_>>() {
             self.introduce(now, leader, conn, fx);
         }
@@ -306,10 +306,7 @@ impl Monitor {
         }
         if now.mono >= self.route.followed_since + PATIENCE_OF_FOLLOWERS {
             self.route.followed_since = now.mono;
-            let followers = self
-                .sessions
-                .iter()
-                .filter(|(_, session)| session.subscriptions.contains_key("osdmap"));
+            let followers = self.sessions.iter().filter(|(_, session)| session.follows_maps());
             conns.extend(followers.map(|(conn, _)| *conn));
         }
         for conn in conns {

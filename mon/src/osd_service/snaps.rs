@@ -193,6 +193,22 @@ impl OsdService {
         Ok(())
     }
 
+    /// Removes snapshots of a file system. Their IDs come from its metadata servers, not from the pool's counter.
+    pub fn remove_file_snaps(&mut self, id: PoolId, snaps: &[u64]) {
+        // The highest IDs stand for an object's head and its list of snapshots.
+        for snap in snaps.iter().copied().filter(|snap| (1..1 << 62).contains(snap)) {
+            let queue = self.view().removed_snaps_queue.get(&id);
+            if queue.is_some_and(|queue| queue.contains(snap)) || self.purged.contains(id, snap) {
+                continue;
+            }
+            let epoch = self.next_epoch();
+            let Some(pool) = self.edit().pools.get_mut(&id) else { return };
+            pool.flags |= pool_flags::SELFMANAGED_SNAPS;
+            (pool.snap_seq, pool.snap_epoch) = (pool.snap_seq.max(snap), epoch);
+            self.queue_removed(id, snap);
+        }
+    }
+
     /// Takes snapshots that no PG has any more out of the queue.
     pub fn purge_snaps(&mut self, pool: PoolId, trimmed: &SnapSet) {
         let queues = &mut self.edit().removed_snaps_queue;
