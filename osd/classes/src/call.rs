@@ -76,6 +76,11 @@ impl<'a> Call<'a> {
         self.request().now
     }
 
+    /// A number that no other call of this message gets.
+    pub fn next_number(&mut self) -> u32 {
+        self.object.next_name()
+    }
+
     /// Letters and digits that no other call returns, in this message or in any other. The tags of one message sort
     /// in the order in which they were made.
     pub fn unique_tag(&mut self) -> String {
@@ -99,6 +104,10 @@ impl<'a> Call<'a> {
     /// Bytes of data. ENOENT without an object.
     pub fn size(&self) -> Result<u64, Fail> {
         Ok(self.object.stat().ok_or(errno::ENOENT)?.size)
+    }
+    /// `None` without an object.
+    pub fn mtime(&self) -> Option<UTime> {
+        self.object.stat().map(|stat| stat.mtime)
     }
     /// The newest snapshot that the object was written with.
     pub fn snapshot_seq(&self) -> Result<u64, Fail> {

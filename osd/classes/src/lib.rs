@@ -8,18 +8,24 @@
 //! The OSD provides the object as an [`Object`].
 //!
 //! Names, arguments, answers and what is stored are those of Ceph's classes (docs/ceph-protocol.md 7.8):
-//! `osd/tests/classes.py` compares them with the real ones.
+//! `osd/tests/classes.py` and `osd/tests/gateway.py` compare them with the real ones.
 
 mod call;
 mod cas;
+mod fifo;
 mod hello;
 mod journal;
 mod lock;
 mod log;
 mod numops;
 mod object;
+mod otp;
+mod queue;
 mod rbd;
+mod readahead;
+mod record;
 mod refcount;
+mod rgw;
 mod timeindex;
 mod user;
 mod version;
@@ -40,6 +46,12 @@ pub const CLASSES: &[Class] = &[
     timeindex::CLASS,
     user::CLASS,
     version::CLASS,
+    rgw::CLASS,
+    queue::CLASS,
+    queue::gc::CLASS,
+    queue::two_phase::CLASS,
+    fifo::CLASS,
+    otp::CLASS,
 ];
 
 pub struct Class {

@@ -41,8 +41,6 @@ pub struct Request {
     pub id: ReqId,
     /// The OSD's clock when it began with the message.
     pub now: UTime,
-    /// The position of the call among the operations of its message.
-    pub op_index: usize,
     /// The highest user version that the PG has assigned so far.
     pub pg_version: u64,
     /// The most that a method may read at once, in bytes.

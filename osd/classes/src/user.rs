@@ -195,7 +195,12 @@ fn set_buckets(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
         if entry.is_counted {
             header.usage.take(entry.usage);
         }
-        entry.usage = update.usage;
+        if adds {
+            // A reshard links the bucket again under a new ID, without knowing its usage.
+            (entry.bucket.id, entry.created) = (update.bucket.id, update.created);
+        } else {
+            entry.usage = update.usage;
+        }
         entry.is_counted = true;
         object.set(&update.bucket.name, &entry)?;
         header.usage.add(entry.usage);

@@ -18,16 +18,15 @@ pub fn find_method(op: &Op) -> Result<(&'static Class, &'static Method), i32> {
     classes::find(class, method).ok_or(errno::EOPNOTSUPP)
 }
 
-/// Runs the call `op`, which is at `op_index` in its message.
+/// Runs the call `op`, whose arguments are `input`.
 pub(super) fn run(
     context: &mut Context<'_>,
-    op_index: usize,
     op: &Op,
     input: &[u8],
     out: &mut Vec<Piece>,
 ) -> OpResult {
     let (_, method) = find_method(op)?;
-    let mut object = Target { context, op_index, need: Cell::new(None) };
+    let mut object = Target { context, need: Cell::new(None) };
     let (result, output) = method.call(&mut object, input);
     // This comes first, so that a method which ignores a failed read cannot act on incomplete data.
     if let Some(need) = object.need.take() {
@@ -45,7 +44,6 @@ pub(super) fn run(
 /// The object of a message as a class sees it.
 struct Target<'c, 'a> {
     context: &'c mut Context<'a>,
-    op_index: usize,
     /// What must be fetched before the message can run again.
     need: Cell<Option<Need>>,
 }
@@ -75,7 +73,6 @@ impl classes::Object for Target<'_, '_> {
             caller: request.caller,
             id: request.reqid,
             now: request.now,
-            op_index: self.op_index,
             pg_version: self.context.object.pg_version(),
             read_bytes_max: self.context.limits.read_bytes_max,
         }

@@ -1,6 +1,7 @@
 //! Methods on an object in memory. What the real ones answer is in `osd/tests/classes.py`.
 
 use crate::ops::errno;
+use crate::ops::gateway_tests;
 use crate::ops::op::Op;
 use crate::ops::tests::{Object, RecordedCall, recorded_calls};
 use classes::CLASSES;
@@ -44,7 +45,7 @@ fn log_entries_of_one_message_with_the_same_time_are_all_kept_in_order() {
 const OBJECT_BYTES_MAX: usize = 65 << 20;
 
 /// Random numbers below a bound, the same in each run.
-fn random_numbers() -> impl FnMut(usize) -> usize {
+pub(super) fn random_numbers() -> impl FnMut(usize) -> usize {
     let mut state = 0x2545_f491_4f6c_dd1du64;
     move |below| {
         state ^= state << 13;
@@ -71,7 +72,9 @@ fn nonsense_is_answered_without_panic_and_in_bounds() {
     let mut random = random_numbers();
     let mut objects = BTreeMap::<String, Object>::new();
     let mut called = BTreeSet::new();
-    for RecordedCall { object, class, method, input } in recorded_calls() {
+    for RecordedCall { object, class, method, input } in
+        recorded_calls().chain(gateway_tests::calls())
+    {
         let object = objects.entry(object).or_insert_with(Object::new);
         let call = |input: &[u8]| vec![Op::call(&class, &method, input)];
         for _ in 0..rounds.div_ceil(8) {

@@ -225,7 +225,7 @@ impl Context<'_> {
                 let truncate = truncate.filter(|_| flags & copy::FLAG_TRUNCATE_SEQ != 0);
                 self.copy_from(index, code, flags, source, truncate)
             }
-            Args::Call { input, .. } => call::run(self, index, op, &input, out),
+            Args::Call { input, .. } => call::run(self, op, &input, out),
             Args::Other(OpCode::TMAPGET) => self.tmap_get(out),
             Args::Other(OpCode::TMAPPUT) => self.tmap_put(&op.input),
             Args::Other(OpCode::TMAPUP) => self.tmap_update(&op.input),

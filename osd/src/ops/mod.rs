@@ -15,6 +15,8 @@ mod checksum;
 pub mod copy;
 mod data;
 mod engine;
+#[cfg(test)]
+mod gateway_tests;
 pub mod info;
 pub mod kinds;
 mod omap;

@@ -22,6 +22,7 @@ pub(crate) struct Memory {
     pub object: Option<MemoryObject>,
     pub clones: BTreeMap<u64, MemoryObject>,
     pub copied: BTreeMap<usize, Copied>,
+    pub pg_version: u64,
 }
 
 impl ObjectReader for Memory {
@@ -66,6 +67,9 @@ impl ObjectReader for Memory {
     fn clone_info(&self, snap: SnapId) -> Result<Option<ObjectInfo>, Miss> {
         let clone = self.clones.get(&snap.0);
         Ok(clone.map(|o| ObjectInfo::from_slice(&o.xattrs[info::INFO_XATTR]).unwrap()))
+    }
+    fn pg_version(&self) -> u64 {
+        self.pg_version
     }
     fn copied(&self, op_index: usize) -> Option<&Copied> {
         self.copied.get(&op_index)

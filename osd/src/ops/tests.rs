@@ -27,7 +27,7 @@ impl Object {
         assert_eq!(object.run(vec![Op::write_full(data.into())]).result, 0);
         object
     }
-    fn execute(&mut self, request: &OpRequest) -> Execution {
+    pub fn execute(&mut self, request: &OpRequest) -> Execution {
         let done = execute(request, &self.memory, &Limits::default()).expect("all data is there");
         if let Disposition::Write(mutation) = done.disposition.clone() {
             self.version += 1;
@@ -45,7 +45,7 @@ impl Object {
     }
 }
 
-fn output(done: &Execution, index: usize) -> Vec<u8> {
+pub(super) fn output(done: &Execution, index: usize) -> Vec<u8> {
     done.ops[index].output.iter().fold(Vec::new(), |mut all, piece| {
         match piece {
             Piece::Bytes(bytes) => all.extend_from_slice(bytes),

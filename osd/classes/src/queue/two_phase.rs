@@ -1,0 +1,161 @@
+//! `2pc_queue`: a queue in which space is reserved first. The gateway reserves space for a bucket notification
+//! before it does the write, and commits the notification afterwards.
+
+use super::ring::{FRAME_BYTES, Ring};
+use super::{Init, OVERFLOW_XATTR, read_overflow};
+use crate::call::DONE;
+use crate::record::{argument, record, reply};
+use crate::{Answer, Call, Class, Fail, changes, errno, reads};
+use bytes::Bytes;
+use std::collections::BTreeMap;
+use types::{Encode, Reader, UTime};
+
+pub const CLASS: Class = Class {
+    name: "2pc_queue",
+    methods: &[
+        changes("2pc_queue_init", init),
+        reads("2pc_queue_get_capacity", super::capacity),
+        changes("2pc_queue_reserve", reserve),
+        changes("2pc_queue_commit", commit),
+        changes("2pc_queue_abort", abort),
+        reads("2pc_queue_list_reservations", list_reservations),
+        reads("2pc_queue_list_entries", super::list),
+        changes("2pc_queue_remove_entries", super::remove),
+        changes("2pc_queue_expire_reservations", expire),
+    ],
+};
+
+/// Makes the head 24 KiB, which holds about 900 reservations.
+const STATE_BYTES_MAX: u64 = 23 << 10;
+
+record! {
+    /// `cls_2pc_reservation`.
+    struct Reservation(1, 1) {
+        bytes: u64,
+        time: UTime,
+    }
+
+    /// `cls_2pc_urgent_data`.
+    struct State(1, 1) {
+        /// The bytes of all reservations, with the frames of their entries.
+        reserved_bytes: u64,
+        last_id: u32,
+        reservations: BTreeMap<u32, Reservation>,
+        has_overflow: bool,
+    }
+
+    struct Reserve(1, 1) {
+        bytes: u64,
+        entries: u32,
+    }
+
+    struct Commit(1, 1) {
+        id: u32,
+        entries: Vec<Bytes>,
+    }
+}
+
+/// A queue with the reservations in its head and those that did not fit there.
+struct Queue {
+    ring: Ring,
+    state: State,
+    overflow: BTreeMap<u32, Reservation>,
+    overflow_changed: bool,
+}
+
+impl Queue {
+    fn open(object: &Call<'_>) -> Result<Self, Fail> {
+        let ring = Ring::open(object)?;
+        let state: State = Reader::new(&ring.state).get()?;
+        let overflow = if state.has_overflow { read_overflow(object)? } else { BTreeMap::new() };
+        Ok(Self { ring, state, overflow, overflow_changed: false })
+    }
+
+    fn reservations(&self) -> impl Iterator<Item = (u32, Reservation)> {
+        let all = self.state.reservations.iter().chain(&self.overflow);
+        all.map(|(id, reservation)| (*id, reservation.clone()))
+    }
+
+    fn release(&mut self, id: u32) -> Option<Reservation> {
+        self.overflow_changed |= self.overflow.contains_key(&id);
+        let released = self.state.reservations.remove(&id).or_else(|| self.overflow.remove(&id))?;
+        // A reservation does not record how many frames it includes. They are released when the last one ends, or
+        // they would fill the queue for good.
+        let was_last = self.state.reservations.is_empty() && self.overflow.is_empty();
+        self.state.reserved_bytes =
+            if was_last { 0 } else { self.state.reserved_bytes.saturating_sub(released.bytes) };
+        Some(released)
+    }
+
+    fn save(mut self, object: &mut Call<'_>) -> Answer {
+        if self.overflow_changed {
+            self.state.has_overflow = true;
+            object.set_xattr(OVERFLOW_XATTR, self.overflow.to_vec())?;
+        }
+        self.ring.state = self.state.to_vec().into();
+        self.ring.save(object)
+    }
+}
+
+fn init(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
+    let Init { capacity, .. } = input.get()?;
+    Ring::create(object, capacity, STATE_BYTES_MAX, State::default().to_vec().into())
+}
+
+fn reserve(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
+    let Reserve { bytes, entries } = input.get()?;
+    if bytes == 0 || entries == 0 {
+        return Err(errno::EINVAL.into());
+    }
+    let mut queue = Queue::open(object)?;
+    let state = &mut queue.state;
+    let needed = bytes.saturating_add(u64::from(entries) * FRAME_BYTES);
+    state.reserved_bytes = state.reserved_bytes.saturating_add(needed);
+    if state.reserved_bytes > queue.ring.free_bytes() {
+        return Err(errno::ENOSPC.into());
+    }
+    let mut id = state.last_id.wrapping_add(1);
+    while state.reservations.contains_key(&id) || queue.overflow.contains_key(&id) {
+        id = id.wrapping_add(1);
+    }
+    state.last_id = id;
+    state.reservations.insert(id, Reservation { bytes, time: object.now() });
+    if state.to_vec().len() as u64 > queue.ring.state_bytes_max {
+        queue.overflow.extend(state.reservations.remove_entry(&id));
+        queue.overflow_changed = true;
+    }
+    queue.save(object)?;
+    reply(&[&id])
+}
+
+fn commit(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
+    let Commit { id, entries } = input.get()?;
+    let mut queue = Queue::open(object)?;
+    let reservation = queue.release(id).ok_or(errno::ENOENT)?;
+    if entries.iter().map(|entry| entry.len() as u64).sum::<u64>() > reservation.bytes {
+        return Err(errno::EINVAL.into());
+    }
+    queue.ring.push(object, &entries)?;
+    queue.save(object)
+}
+
+fn abort(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
+    let id = argument(input)?;
+    let mut queue = Queue::open(object)?;
+    if queue.release(id).is_some() { queue.save(object) } else { DONE }
+}
+
+fn list_reservations(object: &mut Call<'_>, _: &mut Reader<'_>) -> Answer {
+    reply(&[&Queue::open(object)?.reservations().collect::<Vec<_>>()])
+}
+
+/// Aborts the reservations that are older than the given time, because their gateway has probably died.
+fn expire(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
+    let before: UTime = argument(input)?;
+    let mut queue = Queue::open(object)?;
+    let stale: Vec<_> = queue.reservations().filter(|(_, held)| held.time < before).collect();
+    for (id, _) in &stale {
+        queue.release(*id);
+    }
+    if stale.is_empty() { DONE } else { queue.save(object) }
+}
