@@ -3,6 +3,7 @@
 use crate::snaps::SnapSet;
 use serde_json::Value;
 use std::fmt::Display;
+use std::time::{Duration, UNIX_EPOCH};
 use types::{AddrKind, EntityAddr, EntityAddrVec, UTime};
 
 /// Times below ten years are durations, and print as seconds.
@@ -14,7 +15,7 @@ pub fn stamp(time: UTime) -> String {
     if time.sec < STAMP_MIN_SECS {
         return format!("{}.{micros:06}", time.sec);
     }
-    format!("{}.{micros:06}+0000", date_and_time(time.sec))
+    date_stamp(time)
 }
 
 /// As [`stamp`], with `Z` for the zone.
@@ -23,21 +24,16 @@ pub fn stamp_z(time: UTime) -> String {
     text.strip_suffix("+0000").map_or(text.clone(), |date| format!("{date}Z"))
 }
 
-fn date_and_time(secs: u32) -> String {
-    let (days, rest) = (secs / 86_400, secs % 86_400);
-    // Days since 1970 to a civil date: eras of 400 years that start in March.
-    let z = days as u64 + 719_468;
-    let era = z / 146_097;
-    let day_of_era = z % 146_097;
-    let year_of_era =
-        (day_of_era - day_of_era / 1460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
-    let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    let month_from_march = (5 * day_of_year + 2) / 153;
-    let day = day_of_year - (153 * month_from_march + 2) / 5 + 1;
-    let month = if month_from_march < 10 { month_from_march + 3 } else { month_from_march - 9 };
-    let year = era * 400 + year_of_era + u64::from(month <= 2);
-    let (hour, minute, second) = (rest / 3600, rest / 60 % 60, rest % 60);
-    format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}")
+/// As [`stamp`], but every time is a date.
+pub fn date_stamp(time: UTime) -> String {
+    let date = humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_secs(time.sec.into()));
+    format!("{}.{:06}+0000", date.to_string().trim_end_matches('Z'), time.nsec / 1000)
+}
+
+/// Returns the seconds from 1970 to the start of a day, if the calendar has that day.
+pub fn start_of_day(year: i64, month: i64, day: i64) -> Option<u64> {
+    let start = humantime::parse_rfc3339(&format!("{year:04}-{month:02}-{day:02}T00:00:00Z"));
+    Some(start.ok()?.duration_since(UNIX_EPOCH).ok()?.as_secs())
 }
 
 /// A number with up to 6 significant digits, as C's `%g`.

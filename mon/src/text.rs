@@ -56,34 +56,7 @@ pub fn span(d: Duration) -> String {
     format!("{}y", seconds / 31_536_000)
 }
 
-/// Ceph's time stamp, `2026-11-21T03:07:05.631115+0000`.
-pub fn stamp(time: UTime) -> String {
-    let days = (time.sec / 86_400) as i64;
-    let second = time.sec % 86_400;
-    let (year, month, day) = civil(days);
-    format!(
-        "{year:04}-{month:02}-{day:02}T{:02}:{:02}:{:02}.{:06}+0000",
-        second / 3600,
-        second / 60 % 60,
-        second % 60,
-        time.nsec / 1000
-    )
-}
-
-/// Year, month and day of a day number counted from 1970-01-01 (Gregorian calendar; the year is
-/// taken to start in March, so that the leap day is its last).
-fn civil(days: i64) -> (i64, i64, i64) {
-    let days = days + 719_468;
-    let era = days.div_euclid(146_097);
-    let day_of_era = days.rem_euclid(146_097);
-    let year_of_era =
-        (day_of_era - day_of_era / 1460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
-    let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    let shifted = (5 * day_of_year + 2) / 153;
-    let month = if shifted < 10 { shifted + 3 } else { shifted - 9 };
-    let year = year_of_era + era * 400 + i64::from(month <= 2);
-    (year, month, day_of_year - (153 * shifted + 2) / 5 + 1)
-}
+pub use maps::text::date_stamp as stamp;
 
 /// Reads a time stamp as [`stamp`] writes it. A blank may stand for the `T`, `Z` or nothing for `+0000`.
 pub fn read_stamp(text: &str) -> Option<UTime> {
@@ -104,19 +77,9 @@ pub fn read_stamp(text: &str) -> Option<UTime> {
     if !(1970..2106).contains(&year) || !(1..13).contains(&month) || !is_time {
         return None;
     }
-    // The year is taken to start in March, as in `civil`.
-    let (shifted_year, shifted) = if month > 2 { (year, month - 3) } else { (year - 1, month + 9) };
-    let days = shifted_year * 365 + shifted_year / 4 - shifted_year / 100
-        + shifted_year / 400
-        + (153 * shifted + 2) / 5
-        + day
-        - 1
-        - 719_468;
-    if civil(days) != (year, month, day) {
-        return None;
-    }
+    let midnight = maps::text::start_of_day(year, month, day)? as i64;
     let nanoseconds = number(fraction)? * 10i64.pow(9 - fraction.len() as u32);
-    let seconds = days * 86_400 + hour * 3600 + minute * 60 + second;
+    let seconds = midnight + hour * 3600 + minute * 60 + second;
     Some(UTime { sec: u32::try_from(seconds).ok()?, nsec: nanoseconds as u32 })
 }
 

@@ -3,6 +3,8 @@
 
 use super::AuthName;
 use super::crypto::{CryptoKey, KeyError};
+use base64::engine::general_purpose::{GeneralPurpose, PAD};
+use base64::{Engine, alphabet};
 use std::collections::BTreeMap;
 use std::fmt;
 use types::ini::{self, Fault, Section};
@@ -140,47 +142,17 @@ impl fmt::Display for Keyring {
     }
 }
 
-const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
+/// Base64 with padding (RFC 4648 section 4). Like Ceph, it ignores the unused bits of the last character.
+const BASE64: GeneralPurpose =
+    GeneralPurpose::new(&alphabet::STANDARD, PAD.with_decode_allow_trailing_bits(true));
 
-/// Base64 with padding (RFC 4648 section 4).
 pub fn base64_encode(bytes: &[u8]) -> String {
-    let mut out = String::with_capacity(bytes.len().div_ceil(3) * 4);
-    for chunk in bytes.chunks(3) {
-        let mut group = [0; 4];
-        group[1..=chunk.len()].copy_from_slice(chunk);
-        let group = u32::from_be_bytes(group);
-        for i in 0..4 {
-            match i <= chunk.len() {
-                true => out.push(ALPHABET[(group >> (18 - 6 * i) & 63) as usize] as char),
-                false => out.push('='),
-            }
-        }
-    }
-    out
+    BASE64.encode(bytes)
 }
 
 /// Strict: whole groups of four, padding only at the end.
 pub fn base64_decode(text: &str) -> Option<Vec<u8>> {
-    let text = text.as_bytes();
-    if !text.len().is_multiple_of(4) {
-        return None;
-    }
-    let groups = text.len() / 4;
-    let mut out = Vec::with_capacity(groups * 3);
-    for (at, chunk) in text.chunks_exact(4).enumerate() {
-        let pad = chunk.iter().rev().take_while(|c| **c == b'=').count();
-        if pad > 2 || (pad > 0 && at + 1 != groups) {
-            return None;
-        }
-        let mut group = 0u32;
-        for c in &chunk[..4 - pad] {
-            let value = ALPHABET.iter().position(|a| a == c)? as u32;
-            group = group << 6 | value;
-        }
-        group <<= 6 * pad;
-        out.extend_from_slice(&group.to_be_bytes()[1..4 - pad]);
-    }
-    Some(out)
+    BASE64.decode(text).ok()
 }
 
 #[cfg(test)]

@@ -19,26 +19,7 @@ fn wall(now: Now, at: Instant) -> UTime {
     UTime::from_duration(now.wall.to_duration().saturating_sub(ago))
 }
 
-/// As Ceph prints times: `2026-11-21T22:14:41.334526+0000`.
-pub(super) fn time_text(time: UTime) -> String {
-    let (days, second) = (time.sec / 86_400, time.sec % 86_400);
-    let (year, month, day) = date(days);
-    let (hour, minute, second) = (second / 3600, second / 60 % 60, second % 60);
-    let us = time.nsec / 1000;
-    format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{us:06}+0000")
-}
-
-/// Year, month and day of a day since 1970, by eras of 400 years that begin with a March.
-fn date(days: u32) -> (u32, u32, u32) {
-    let since = days + 719_468;
-    let (era, day) = (since / 146_097, since % 146_097);
-    let year = (day - day / 1460 + day / 36_524 - day / 146_096) / 365;
-    let day = day - (365 * year + year / 4 - year / 100);
-    // Months from March on: 153 days to five of them.
-    let month = (5 * day + 2) / 153;
-    let (y, m) = if month < 10 { (0, month + 3) } else { (1, month - 9) };
-    (era * 400 + year + y, m, day - (153 * month + 2) / 5 + 1)
-}
+pub(super) use maps::text::date_stamp as time_text;
 
 fn op(kept: &Kept, now: Now) -> Value {
     let mut events = Vec::new();
