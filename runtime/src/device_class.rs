@@ -15,6 +15,11 @@ pub fn device_class(path: &Path) -> &'static str {
     class_of(Path::new("/sys"), libc::major(number), libc::minor(number)).unwrap_or(UNKNOWN)
 }
 
+/// Returns the major and minor number of a device.
+pub fn split_device_number(number: u64) -> (u32, u32) {
+    (libc::major(number), libc::minor(number))
+}
+
 /// `None` if there is no such block device.
 fn class_of(sys: &Path, major: u32, minor: u32) -> Option<&'static str> {
     let disk = disk_folder(sys, major, minor)?;

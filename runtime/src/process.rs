@@ -47,6 +47,20 @@ pub fn has_ended(pid: u32) -> io::Result<bool> {
     }
 }
 
+/// Confines the calling thread, and the threads that it starts from now on, to these CPUs.
+///
+/// # Errors
+/// If the process may use none of them.
+pub fn confine_to_cpus(cpus: &[usize]) -> io::Result<()> {
+    const BITS: usize = libc::c_ulong::BITS as usize;
+    let mut mask: Vec<libc::c_ulong> = vec![0; cpus.iter().max().map_or(0, |last| last / BITS) + 1];
+    cpus.iter().for_each(|cpu| mask[cpu / BITS] |= 1 << (cpu % BITS));
+    // SAFETY: a CPU set is an array of words of any length, and the kernel reads only the given number of bytes.
+    let result =
+        unsafe { libc::sched_setaffinity(0, size_of_val(&mask[..]), mask.as_ptr().cast()) };
+    if result == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
+}
+
 /// CPU that this process has used so far, user and system, all threads.
 pub fn cpu_time() -> Duration {
     // SAFETY: rusage is plain data, for which zero is valid; getrusage fills it and cannot fail for

@@ -4,7 +4,7 @@
 //! damages one copy at most. If both copies of one number are bad, that is rot, and the other
 //! number's may be older than what was acknowledged: then nothing is mounted.
 
-use crate::format::BLOCK;
+use crate::format::{BLOCK, FIRST_SEGMENTS};
 use bytes::Bytes;
 use types::Fsid;
 use types::hash::crc32c;
@@ -51,7 +51,7 @@ pub(crate) struct Region {
 /// |      4 |    4 | crc32c (seed !0) of bytes 8..4096                       |
 /// |      8 |    2 | shard                                                   |
 /// |     10 |    2 | number modulo 2                                         |
-/// |     12 |    4 | 0                                                       |
+/// |     12 |    4 | 1 if the first segments are listed, otherwise 0         |
 /// |     16 |   16 | store uuid                                              |
 /// |     32 |    8 | checkpoint number, 0 before the first                   |
 /// |     40 |    8 | sequence of the first record to replay                  |
@@ -63,12 +63,15 @@ pub(crate) struct Region {
 /// |     68 |    4 | blocks of the root, 0 without one                       |
 /// |     72 |    4 | crc32c (seed !0) of the root                            |
 /// |     76 |    4 | first block of the root's second copy                   |
+/// |     80 |   96 | the first segments of a shard that was added            |
 /// ```
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Anchor {
     pub checkpoint: u64,
     pub journal: JournalPosition,
     pub root: Option<RootPlace>,
+    /// The segments that an added shard owns before its first checkpoint. A shard that `mkfs` made owns its region.
+    pub first_segments: Option<[u32; FIRST_SEGMENTS]>,
 }
 
 /// Both copies of one number are damaged.
@@ -95,7 +98,26 @@ impl Anchor {
     /// Of an empty store, whose journal begins in segment 0 and goes on in segment 1.
     pub fn blank() -> Self {
         let journal = JournalPosition { sequence: 1, previous: 0, place: 0, segment: 0, next: 1 };
-        Self { checkpoint: 0, journal, root: None }
+        Self { checkpoint: 0, journal, root: None, first_segments: None }
+    }
+
+    /// Returns the anchor of an empty shard that resharding adds.
+    ///
+    /// Its segments may hold records of a removed shard with the same number. Its own sequences begin above all
+    /// of those, so a mount takes them for old records and not for evidence of a damaged journal.
+    pub fn of_added_shard(
+        generation: u16,
+        segments: [u32; FIRST_SEGMENTS],
+        segment_places: u32,
+    ) -> Self {
+        let journal = JournalPosition {
+            sequence: (u64::from(generation) << 48) + 1,
+            previous: 0,
+            place: segments[0] * segment_places,
+            segment: segments[0],
+            next: segments[1],
+        };
+        Self { checkpoint: 0, journal, root: None, first_segments: Some(segments) }
     }
 
     /// For the blocks of numbers with this `parity`. A store without checkpoints has the blank
@@ -114,6 +136,8 @@ impl Anchor {
         let [first, second] = root.addr;
         let root = [first, root.blocks, root.crc, second];
         let words = [j.previous, j.place, j.segment, j.next].into_iter().chain(root);
+        let words = words.chain(self.first_segments.into_iter().flatten());
+        b[12] = self.first_segments.is_some().into();
         for (i, word) in words.enumerate() {
             b[48 + 4 * i..52 + 4 * i].copy_from_slice(&word.to_le_bytes());
         }
@@ -156,7 +180,9 @@ impl Anchor {
         let end = region.segments as u64 * region.segment_stride as u64;
         let start = journal.segment as u64 * region.segment_stride as u64;
         let in_segment = start..=start + region.segment_blocks as u64;
+        let first_segments = (u32_at(12) == 1).then(|| std::array::from_fn(|i| u32_at(80 + 4 * i)));
         let sane = journal.segment < region.segments
+            && first_segments.iter().flatten().all(|segment| *segment < region.segments)
             && journal.next < region.segments
             && journal.next != journal.segment
             && in_segment.contains(&(journal.place as u64))
@@ -165,7 +191,7 @@ impl Anchor {
             && addr.iter().all(|addr| *addr as u64 + root.blocks as u64 <= end)
             && (checkpoint > 0) == (root.blocks > 0);
         let root = (root.blocks > 0).then_some(root);
-        sane.then_some(Self { checkpoint, journal, root })
+        sane.then_some(Self { checkpoint, journal, root, first_segments })
     }
 }
 
@@ -210,7 +236,7 @@ mod tests {
             next: 5,
         };
         let root = (checkpoint > 0).then_some(RootPlace { addr: [900, 950], blocks: 2, crc: 9 });
-        Anchor { checkpoint, journal, root }
+        Anchor { checkpoint, journal, root, first_segments: None }
     }
     fn bytes(checkpoint: u64, parity: u16) -> Bytes {
         anchor(checkpoint).encode_as(&REGION.store, REGION.shard, parity)

@@ -372,7 +372,8 @@ impl Store {
     }
 
     fn write_anchor(&mut self, c: &mut Checkpointer, copy: usize) {
-        let anchor = Anchor { checkpoint: c.number, journal: c.journal, root: c.places.root };
+        let (checkpoint, journal, root) = (c.number, c.journal, c.places.root);
+        let anchor = Anchor { checkpoint, journal, root, first_segments: None };
         self.append_anchor(&anchor, copy);
         c.waiting += 1;
     }

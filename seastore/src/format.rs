@@ -1,5 +1,9 @@
 //! Superblock, division of the device into regions, and what `mkfs` writes. docs/formats.md#seastore
 
+mod reshard;
+
+pub use reshard::{FIRST_SEGMENTS, RESHARD_MAX, ReshardError, Resharded};
+
 use crate::anchor::Anchor;
 use bytes::Bytes;
 use std::fmt;
@@ -18,6 +22,8 @@ pub const FORMAT_VERSION_ZONED: u32 = 8;
 /// The format of a store whose shards exchange segments. It adds to version 7 and changes nothing in
 /// it, so [`Superblock::upgraded`] is the whole migration.
 pub const FORMAT_VERSION_SHARED: u32 = 9;
+/// The format of a store whose number of shards has been changed; see [`Resharded`].
+pub const FORMAT_VERSION_RESHARDED: u32 = 10;
 /// Bytes of the superblock that mean something; the rest of its block is zero.
 const SUPERBLOCK_BYTES: usize = 128;
 const SEGMENT_BYTES_MIN: u64 = 1 << 20;
@@ -42,22 +48,22 @@ const ACTIVE_ZONES_MIN: u32 = 6;
 /// | offset | size | field                                          |
 /// |      0 |   16 | magic "kermes seastore\n"                      |
 /// |     16 |    4 | crc32c (seed !0) of bytes 20..128              |
-/// |     20 |    4 | format version: 7, 8 on a zoned device, or 9   |
+/// |     20 |    4 | format version: 7, 8 (zoned), 9 or 10          |
 /// |     24 |   16 | cluster fsid                                   |
 /// |     40 |   16 | osd uuid                                       |
 /// |     56 |   16 | store uuid, new at every mkfs                  |
 /// |     72 |    4 | osd id                                         |
 /// |     76 |    4 | block size                                     |
 /// |     80 |    8 | device size, bytes                             |
-/// |     88 |    2 | shard count, a power of two                    |
-/// |     90 |    2 | version 9: shards of a group; otherwise 0      |
+/// |     88 |    2 | region count, a power of two                   |
+/// |     90 |    2 | from version 9: regions of a group; or 0       |
 /// |     92 |    4 | segment size, bytes, a power of two; the       |
 /// |        |      | capacity of a zone                             |
 /// |     96 |    8 | region size, bytes; region i starts at         |
 /// |        |      | block size (two zones) + i * region size       |
 /// |    104 |    8 | zone size, bytes, a power of two; 0: not zoned |
 /// |    112 |    4 | zones that may be active, 0 for any number     |
-/// |    116 |   12 | 0                                              |
+/// |    116 |   12 | 0; version 10 uses bytes 112..128              |
 /// ```
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Superblock {
@@ -67,13 +73,15 @@ pub struct Superblock {
     pub osd: OsdId,
     pub device_bytes: u64,
     pub shards: u16,
-    /// This many consecutive shards form a group, whose members exchange segments. A power of two;
+    /// This many consecutive regions form a group, whose shards exchange segments. A power of two;
     /// with 1, each shard is confined to its region.
     pub group_shards: u16,
     pub segment_bytes: u32,
     pub region_bytes: u64,
     /// Of a zoned device, whose segments are its zones.
     pub zones: Option<ZoneTraits>,
+    /// `None` while the store has the shards that `mkfs` made, one for each region.
+    pub resharded: Option<Resharded>,
 }
 
 /// What a new store is made of.
@@ -93,6 +101,12 @@ pub struct MkfsParams {
 }
 impl MkfsParams {
     pub const SHARDS_DEFAULT: u16 = 8;
+
+    /// Returns the fewest shards that can address a whole device without zones.
+    pub fn shards_min(device_bytes: u64) -> u16 {
+        let regions = device_bytes.div_ceil(u32::MAX as u64 * BLOCK);
+        regions.next_power_of_two().min(SHARDS_MAX.into()) as u16
+    }
 
     /// As many shards as a zoned device has zones for, at most the default, at least one.
     pub fn shards_for(zones: &ZoneTraits, device_bytes: u64) -> u16 {
@@ -255,6 +269,7 @@ impl Superblock {
     pub fn version(&self) -> u32 {
         match (self.zones, self.group_shards) {
             (Some(_), _) => FORMAT_VERSION_ZONED,
+            _ if self.resharded.is_some() => FORMAT_VERSION_RESHARDED,
             (None, 1) => FORMAT_VERSION,
             (None, _) => FORMAT_VERSION_SHARED,
         }
@@ -264,12 +279,47 @@ impl Superblock {
     /// durably replaced by it before a store is opened with it: an older program accepts a device
     /// if either copy has a version that it knows.
     pub fn upgraded(self) -> Self {
-        if self.group_shards > 1 {
+        if self.shares_segments() {
             return self;
         }
         let sizes = std::iter::successors(Some(self.shards), |n| (*n > 1).then_some(n / 2));
         let mut possible = sizes.filter(|group_shards| self.can_group(*group_shards));
         Self { group_shards: possible.next().unwrap_or(1), ..self }
+    }
+
+    /// Returns the number of regions.
+    pub fn regions(&self) -> u16 {
+        self.resharded.map_or(self.shards, |resharded| resharded.regions)
+    }
+
+    /// Returns whether segments change their owner, so that the shards need a broker.
+    pub fn shares_segments(&self) -> bool {
+        self.group_shards > 1 || self.resharded.is_some()
+    }
+
+    /// Returns the number of a shard's group. Shard `group * group_shards` is the first of that group.
+    pub fn group_of(&self, shard: u16) -> u16 {
+        shard % self.regions() / self.group_shards
+    }
+
+    /// Returns the shards of a group, in ascending order.
+    pub fn shards_of_group(self, group: u16) -> impl Iterator<Item = u16> {
+        (0..self.shards).filter(move |shard| self.group_of(*shard) == group)
+    }
+
+    /// Returns the size of one shard's equal part of all regions.
+    pub(crate) fn shard_bytes(&self) -> u64 {
+        self.per_shard(self.region_bytes)
+    }
+
+    /// Returns the number of segments in one shard's equal part of all regions.
+    pub(crate) fn shard_segments(&self) -> u64 {
+        self.per_shard(self.segment_count())
+    }
+
+    fn per_shard(&self, per_region: u64) -> u64 {
+        // The number of shards is a power of two, and admission calls this for every transaction.
+        (per_region * u64::from(self.regions())) >> self.shards.trailing_zeros()
     }
 
     /// Whether one shard could own the segments of this many regions: its places are 32 bits wide, and
@@ -279,7 +329,7 @@ impl Superblock {
         let segments = self.segment_count().saturating_mul(group_shards as u64);
         self.zones.is_none()
             && group_shards.is_power_of_two()
-            && group_shards <= self.shards
+            && group_shards <= self.regions()
             && segments <= u32::MAX as u64 / (segment_bytes / BLOCK)
             && segments * crate::root::SEGMENT as u64 <= segment_bytes / 2
     }
@@ -294,8 +344,11 @@ impl Superblock {
         b[72..76].copy_from_slice(&self.osd.0.to_le_bytes());
         b[76..80].copy_from_slice(&(BLOCK as u32).to_le_bytes());
         b[80..88].copy_from_slice(&self.device_bytes.to_le_bytes());
-        b[88..90].copy_from_slice(&self.shards.to_le_bytes());
-        if self.group_shards > 1 {
+        b[88..90].copy_from_slice(&self.regions().to_le_bytes());
+        if let Some(resharded) = &self.resharded {
+            resharded.encode(self.shards, &mut b);
+        }
+        if self.shares_segments() {
             b[90..92].copy_from_slice(&self.group_shards.to_le_bytes());
         }
         b[92..96].copy_from_slice(&self.segment_bytes.to_le_bytes());
@@ -330,11 +383,12 @@ impl Superblock {
             return Err(ProbeError::Corrupt { expected, found });
         }
         let zoned = u32_at(20) == FORMAT_VERSION_ZONED;
-        let shared = u32_at(20) == FORMAT_VERSION_SHARED;
+        let resharded = (u32_at(20) == FORMAT_VERSION_RESHARDED).then(|| Resharded::decode(block));
+        let shared = u32_at(20) == FORMAT_VERSION_SHARED || resharded.is_some();
         if u32_at(20) != FORMAT_VERSION && !zoned && !shared {
             return Err(ProbeError::WrongVersion {
                 found: u32_at(20),
-                known: FORMAT_VERSION_SHARED,
+                known: FORMAT_VERSION_RESHARDED,
             });
         }
         let sb = Self {
@@ -343,7 +397,9 @@ impl Superblock {
             store_uuid: uuid_at(56),
             osd: OsdId(u32_at(72)),
             device_bytes: u64_at(80),
-            shards: u16::from_le_bytes([block[88], block[89]]),
+            shards: resharded
+                .map_or(u16::from_le_bytes([block[88], block[89]]), |(_, shards)| shards),
+            resharded: resharded.map(|(fields, _)| fields),
             group_shards: if shared { u16::from_le_bytes([block[90], block[91]]) } else { 1 },
             segment_bytes: u32_at(92),
             region_bytes: u64_at(96),
@@ -367,16 +423,17 @@ impl Superblock {
             }
         };
         let sane = u32_at(76) as u64 == BLOCK
-            && sb.shards.is_power_of_two()
-            && sb.shards <= SHARDS_MAX
+            && sb.regions().is_power_of_two()
+            && sb.regions() <= SHARDS_MAX
             && segments_sane
             && sb
                 .region_bytes
-                .checked_mul(sb.shards as u64)
+                .checked_mul(sb.regions() as u64)
                 .and_then(|all| all.checked_add(sb.around_regions()))
                 .is_some_and(|all| all <= sb.device_bytes)
             && sb.segment_count() >= SEGMENTS_MIN
-            && (!shared || sb.group_shards > 1 && sb.can_group(sb.group_shards));
+            && (!shared || sb.shares_segments() && sb.can_group(sb.group_shards))
+            && (sb.resharded.is_none() || sb.is_reshard_sane());
         // A right checksum over a layout that cannot be: treat it as damage, never compute with it.
         if sane { Ok(sb) } else { Err(ProbeError::Corrupt { expected, found }) }
     }
@@ -404,6 +461,9 @@ impl Superblock {
     }
     /// Its anchors: even, odd, even again, odd again. Not on a zoned device.
     pub(crate) fn anchor_offsets(&self, shard: u16) -> [u64; 4] {
+        if shard >= self.regions() {
+            return self.added_anchor_offsets(shard);
+        }
         let start = self.region_offset(shard);
         let end = start + self.region_bytes;
         [start, start + BLOCK, end - 2 * BLOCK, end - BLOCK]
@@ -450,6 +510,7 @@ pub fn superblock_for(params: &MkfsParams) -> Result<Superblock, MkfsError> {
         segment_bytes,
         region_bytes,
         zones: params.zones,
+        resharded: None,
     };
     Ok(superblock.upgraded())
 }

@@ -21,10 +21,11 @@ pub(crate) struct Layout {
 
 impl Layout {
     pub fn new(sb: &Superblock, shard: u16) -> Self {
-        let own_region = shard % sb.group_shards;
+        let region = shard % sb.regions();
+        let own_region = region % sb.group_shards;
         let region_places = sb.segment_count() * (sb.segment_stride() / BLOCK);
         Self {
-            group_offset: sb.segments_offset(shard - own_region),
+            group_offset: sb.segments_offset(region - own_region),
             region_bytes: sb.region_bytes,
             region_segments: sb.segment_count() as u32,
             region_places: u32::try_from(region_places).unwrap_or(u32::MAX),

@@ -210,6 +210,9 @@ impl Store {
         });
         self.checkpoint = anchor.checkpoint;
         self.journal.start = anchor.journal.sequence;
+        if let Some(owned) = anchor.first_segments {
+            (0..).zip(&mut self.segments.all).for_each(|(i, s)| s.owned = owned.contains(&i));
+        }
         let root = anchor.root;
         mount.anchor = Some(anchor);
         if root.is_some() { self.read_root(mount) } else { self.start_scan(mount) }

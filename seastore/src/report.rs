@@ -56,10 +56,10 @@ impl Store {
     /// is that of the shard's region, so a shard that has acquired segments may use more.
     pub fn usage(&self) -> Usage {
         let sb = &self.config.superblock;
-        if sb.group_shards == 1 {
+        if !sb.shares_segments() {
             return self.own_usage();
         }
-        Usage { capacity: self.capacity_of(sb.segment_count()), ..self.own_usage() }
+        Usage { capacity: self.capacity_of(sb.shard_segments()), ..self.own_usage() }
     }
 
     /// The usage of the whole device, as far as it limits what this shard can store: that of the
@@ -75,7 +75,7 @@ impl Store {
     fn own_usage(&self) -> Usage {
         let capacity = self.capacity_of(self.segments.sound_count() + self.exchange.in_transit());
         let mut available = (self.headroom() - self.unreported_blocks()).max(0) as u64 * BLOCK;
-        if self.config.superblock.group_shards > 1 {
+        if self.config.superblock.shares_segments() {
             // The space for transactions that wait for metadata is not given to other shards.
             available = available.saturating_sub(self.queued_bytes);
         }
@@ -88,7 +88,7 @@ impl Store {
     /// Only whole segments change their owner, so up to one segment of a shard's available space is of
     /// no use to other shards. It is not reported: any shard can then use all that is.
     fn unreported_blocks(&self) -> i64 {
-        if self.config.superblock.group_shards > 1 { self.segment_gain() } else { 0 }
+        if self.config.superblock.shares_segments() { self.segment_gain() } else { 0 }
     }
 
     pub fn space_report(&self) -> SpaceReport {

@@ -177,7 +177,7 @@ impl Store {
     pub(crate) fn journal_bytes(&self) -> u64 {
         let (sb, count) = (&self.config.superblock, self.segments.sound_count());
         let configured = self.config.journal_bytes();
-        if sb.group_shards == 1 || count >= sb.segment_count() {
+        if !sb.shares_segments() || count >= sb.shard_segments() {
             return configured;
         }
         configured.min((count / 6).max(2) * sb.segment_bytes as u64)
@@ -185,9 +185,10 @@ impl Store {
 
     /// Dirty pages that start a checkpoint.
     pub(crate) fn dirty_bytes_wanted(&self) -> usize {
-        let region = self.config.superblock.region_bytes as usize;
+        let region = self.config.superblock.shard_bytes() as usize;
         let cache = self.config.cache_bytes.max(StoreConfig::CACHE_BYTES_MIN);
-        (cache / 4).min(region / 48).max(64 << 10)
+        // The upper bound keeps the reserves for checkpoints from growing with a large cache.
+        (cache / 4).min(region / 48).clamp(64 << 10, 256 << 20)
     }
     /// Whether it is time for a checkpoint.
     pub(crate) fn checkpoint_due(&self) -> bool {

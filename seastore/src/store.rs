@@ -105,9 +105,9 @@ impl StoreConfig {
         let bytes = if self.journal_bytes > 0 {
             self.journal_bytes
         } else {
-            (self.superblock.region_bytes / 32).min(512 << 20)
+            (self.superblock.shard_bytes() / 32).min(512 << 20)
         };
-        bytes.max(2 * segment).min(self.superblock.region_bytes / 6)
+        bytes.max(2 * segment).min(self.superblock.shard_bytes() / 6)
     }
 }
 
@@ -268,7 +268,7 @@ impl Store {
             cleaner: Cleaner::default(),
             // A zone is reset instead.
             discarder: Discarder::new(config.discard && sb.zones.is_none()),
-            exchange: Exchange::new(config.brokered && sb.group_shards > 1 && !config.salvage),
+            exchange: Exchange::new(config.brokered && sb.shares_segments() && !config.salvage),
             zones: Zones::new(sb, config.shard),
             misses: (config.miss_one_in > 0).then(|| {
                 let seed = config.nonce ^ config.shard as u64;
@@ -281,6 +281,15 @@ impl Store {
             room_wanted: Cell::new(0),
             space_wanted: Cell::new(None),
             counters: StoreCounters::default(),
+        }
+    }
+
+    /// Changes [`StoreConfig::cache_bytes`]. Pages beyond the new size are given up once they are clean.
+    pub fn set_cache_bytes(&mut self, bytes: usize) {
+        if std::mem::replace(&mut self.config.cache_bytes, bytes) != bytes {
+            let budget = bytes.max(StoreConfig::CACHE_BYTES_MIN);
+            self.data_cache = DataCache::new(budget / 2);
+            self.meta.pager.set_budget(budget);
         }
     }
 

@@ -91,6 +91,17 @@ pub fn open_store(path: &Path, cluster: Option<Fsid>) -> anyhow::Result<(Device,
     Ok((device, superblock))
 }
 
+/// Durably replaces both superblocks of a store on a device without zones.
+///
+/// The first copy counts while it is intact, so it is written last. A crash in between leaves the old state,
+/// and [`crate::upgrade_store`] makes the copies equal again before the store is next written.
+pub(super) fn write_superblock(device: &Device, sb: &Superblock) -> anyhow::Result<()> {
+    sb.offsets().into_iter().rev().try_for_each(|offset| {
+        crate::shard::write(device, offset, &sb.encode(), true)
+            .with_context(|| format!("cannot write the superblock at {offset}"))
+    })
+}
+
 /// The copies of the superblock that are not as the store wrote them: where, and what is wrong.
 fn damaged_copies(device: &Device, sb: &Superblock) -> anyhow::Result<Vec<(u64, ProbeError)>> {
     let mut damaged = Vec::new();

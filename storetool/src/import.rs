@@ -8,7 +8,7 @@ use anyhow::{Context, Result, bail, ensure};
 use bytes::Bytes;
 use cli::connect::{Format, human_bytes};
 use cli::progress::Progress;
-use seastore::{ObjectName, ObjectScan, Superblock, Transaction, TxnOp};
+use seastore::{ObjectName, ObjectScan, Superblock, TxnOp};
 use serde_json::json;
 use std::fs::File;
 use std::path::Path;
@@ -28,6 +28,7 @@ struct Verified {
 pub fn import(args: &DeviceArgs, path: &Path, force: bool) -> Result<i32> {
     let (device, sb) = crate::open_store(&args.device, None)?;
     crate::check_not_reused(&device, &sb)?;
+    ensure!(!sb.is_resharding(), "resharding is unfinished; `kermes store reshard` continues it");
     let at = || format!("{}", path.display());
     let open = || -> Result<(Frames<File>, Begin)> {
         let file = File::open(path).context("cannot be opened")?;
@@ -136,13 +137,13 @@ fn verify(mut frames: Frames<File>, begin: &Begin, progress: &mut Progress) -> R
 /// An import under way.
 struct Import<'a> {
     writer: Writer<'a>,
+    /// The shard that gets the objects.
+    shard: u16,
     pg: Option<(PgId, u8)>,
     /// What the object of the file is called here until it is whole.
     object: Option<(ObjectName, ObjectName)>,
     ops: Vec<TxnOp>,
     ops_bytes: usize,
-    /// Keys, and their bytes, that go in with the last transaction of the object.
-    token: u64,
     objects: u64,
     bytes: u64,
 }
@@ -154,14 +155,14 @@ fn on_its_way() -> ObjectName {
 }
 
 impl<'a> Import<'a> {
-    fn new(writer: Writer<'a>, pg: Option<(PgId, u8)>) -> Self {
+    fn new(writer: Writer<'a>, shard: u16, pg: Option<(PgId, u8)>) -> Self {
         Self {
             writer,
+            shard,
             pg,
             object: None,
             ops: Vec::new(),
             ops_bytes: 0,
-            token: 0,
             objects: 0,
             bytes: 0,
         }
@@ -175,18 +176,18 @@ impl<'a> Import<'a> {
         force: bool,
     ) -> Result<Self> {
         let index = shard_of_pg(readers, sb, pg)?;
-        let writer = Writer::mount(readers, sb, index)?;
+        let mut writer = Writer::mount(readers, sb, index)?;
         let mask = (1u64 << bits) as u32 - 1;
         let is_part = |(held, _): &(PgId, u8)| {
             *held != pg && held.pool == pg.pool && held.seed & mask == pg.seed & mask
         };
-        if let Some((part, _)) = writer.shard.store.collections().find(is_part) {
+        if let Some((part, _)) = writer.shard(index).store.collections().find(is_part) {
             bail!(
                 "the file is of before {pg} was split, and has objects of {part}, which is here too"
             );
         }
-        let held = writer.shard.store.collections().find(|(held, _)| *held == pg);
-        let mut this = Self::new(writer, Some((pg, bits)));
+        let held = writer.shard(index).store.collections().find(|(held, _)| *held == pg);
+        let mut this = Self::new(writer, index, Some((pg, bits)));
         ensure!(held.is_none() || force, "placement group {pg} is there; --force replaces it");
         if held.is_some() {
             this.push(TxnOp::RemoveCollection { pg }, 64)?;
@@ -201,8 +202,8 @@ impl<'a> Import<'a> {
     /// Removes what is left of the placement group.
     fn remove_all(&mut self, start: &HObject, end: &HObject, force: bool) -> Result<()> {
         loop {
-            let mut scan = ObjectScan::new(&self.writer.shard.store, start, end);
-            let found = match self.writer.shard.next_objects(&mut scan)? {
+            let mut scan = ObjectScan::new(&self.writer.shard(self.shard).store, start, end);
+            let found = match self.writer.shard(self.shard).next_objects(&mut scan)? {
                 Next::Done => return Ok(()),
                 Next::Lost(finding) => bail!("what is there cannot be removed: {finding}"),
                 Next::Objects(found) => found,
@@ -239,7 +240,7 @@ impl<'a> Import<'a> {
             ensure!(!there || force, "object {} is there; --force replaces it", shown(name));
             drop(shard);
             let writer = Writer::mount(readers, sb, index)?;
-            let mut this = Self::new(writer, None);
+            let mut this = Self::new(writer, index, None);
             this.push(TxnOp::Remove { o: on_its_way() }, 64)?;
             this.commit()?;
             return Ok(this);
@@ -253,10 +254,9 @@ impl<'a> Import<'a> {
         Ok(())
     }
     fn commit(&mut self) -> Result<()> {
-        self.token += 1;
         self.ops_bytes = 0;
         let ops = std::mem::take(&mut self.ops);
-        self.writer.commit(Transaction::from(ops), self.token)
+        self.writer.commit(self.shard, ops)
     }
 
     fn take(&mut self, frame: Frame) -> Result<()> {

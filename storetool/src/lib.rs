@@ -1,7 +1,7 @@
 //! `kermes store`: makes, checks and looks into the object store on a device that no OSD is using,
 //! and carries objects and placement groups from one device to another.
 //!
-//! But for `mkfs` and `import` nothing is written: what a mount would append to the journal stays in
+//! But for `mkfs`, `import` and `reshard` nothing is written: what a mount would append to the journal stays in
 //! memory.
 
 mod device;
@@ -9,8 +9,10 @@ mod export;
 mod file;
 mod found;
 mod fsck;
+mod host;
 mod import;
 mod mkfs;
+mod reshard;
 mod scan;
 mod shard;
 mod show;
@@ -19,7 +21,9 @@ mod writer;
 
 pub use device::{check_not_reused, open_store, repair_superblock};
 pub use found::found;
+pub use host::Host;
 pub use mkfs::{MkfsArgs, check_unused, mkfs};
+pub use reshard::{Moved, reshard};
 pub use scan::device_of;
 pub use upgrade::upgrade_store;
 
@@ -39,7 +43,7 @@ type Range = (HObject, HObject);
 
 /// Make, check and look into the object store on a device
 ///
-/// The device must not be in use: stop its OSD first. Only `mkfs` and `import` write to it.
+/// The device must not be in use: stop its OSD first. Only `mkfs`, `import` and `reshard` write to it.
 ///
 /// Exit codes: 0 done, and nothing is wrong; 1 done, and something is wrong with the store, which was
 /// said; 2 it could not be done.
@@ -128,6 +132,20 @@ enum StoreCommand {
         #[arg(long)]
         force: bool,
     },
+    /// Change the number of store shards, keeping all data
+    ///
+    /// An OSD runs fastest with one shard per core. `kermes osd --cores N` adds shards by itself; this
+    /// command also removes them. PGs are copied within the device, one at a time, so there must be free
+    /// space for the largest. After an interruption, run it again with the new or the old number.
+    ///
+    /// Release 0.2.0 cannot open a store that has been resharded.
+    Reshard {
+        #[command(flatten)]
+        device: DeviceArgs,
+        /// The new number of shards: a power of two up to 128
+        #[arg(long, value_name = "N")]
+        shards: u16,
+    },
 }
 
 #[derive(Debug, Args)]
@@ -169,6 +187,7 @@ pub fn run(args: &StoreArgs) -> Result<i32> {
             export::export(device, what, file, *skip_damaged)
         }
         StoreCommand::Import { device, file, force } => import::import(device, file, *force),
+        StoreCommand::Reshard { device, shards } => reshard::command(device, *shards),
     };
     result.or_else(|e| {
         eprintln!("kermes: {e:#}");

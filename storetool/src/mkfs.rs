@@ -26,9 +26,9 @@ pub struct MkfsArgs {
     /// The OSD's own id; a new one by default.
     #[arg(long, value_name = "UUID", value_parser = cli::parse_fsid)]
     pub osd_uuid: Option<Fsid>,
-    /// Store shards: the most cores that can ever share this device. A power of two up to 256; 8 by
-    /// default, fewer on a zoned device that writes to few zones at once. Each has a journal of its
-    /// own: with no more of them than cores, more writes go to the device together.
+    /// Store shards, each with its own journal: a power of two up to 256. The default is one for each core
+    /// that an OSD on this device would use. `kermes osd --cores` and `kermes store reshard` can change
+    /// the number later, except on a zoned device, where the default is as many as fit, up to 8.
     #[arg(long, value_name = "N")]
     pub shards: Option<u16>,
     /// Overwrite whatever is there. Without it a device is refused that has a partition table, a file
@@ -53,9 +53,9 @@ pub fn mkfs(args: &MkfsArgs) -> anyhow::Result<()> {
         },
         store_uuid: daemon::new_uuid()?,
         device_bytes: device.size(),
-        shards: args.shards.unwrap_or_else(|| {
-            let fitting = |zones| MkfsParams::shards_for(&zones, device.size());
-            device.zones().map_or(MkfsParams::SHARDS_DEFAULT, fitting)
+        shards: args.shards.unwrap_or_else(|| match device.zones() {
+            Some(zones) => MkfsParams::shards_for(&zones, device.size()),
+            None => default_shards(&args.device, device.size()),
         }),
         zones: device.zones(),
     };
@@ -80,6 +80,13 @@ pub fn mkfs(args: &MkfsArgs) -> anyhow::Result<()> {
         }
     }
     device.flush().with_context(failed)
+}
+
+fn default_shards(path: &Path, device_bytes: u64) -> u16 {
+    // A shard of a small device would spend most of its space on reserves.
+    let fitting = 1 << (device_bytes >> 28).clamp(1, 256).ilog2();
+    let cores = crate::Host::current().default_cores(path);
+    cores.min(fitting).max(MkfsParams::shards_min(device_bytes))
 }
 
 /// Whether `mkfs` would overwrite the device without being forced: an error if not.

@@ -1,6 +1,7 @@
 //! A shard of a device that no OSD uses, with many reads under way.
 
 use anyhow::{Context, Result, bail};
+use bytes::Bytes;
 use runtime::device::Device;
 use seastore::{
     Finding, IoCompletion, Miss, MountReport, ObjectInfo, ObjectName, ObjectScan, ReadData,
@@ -9,6 +10,8 @@ use seastore::{
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex};
+use std::thread::JoinHandle;
+use types::node::IoError;
 use types::shard::shard_of;
 use types::{HObject, PgId};
 
@@ -25,6 +28,15 @@ type Jobs = Sender<(u64, u64, usize, Sender<IoCompletion>)>;
 pub struct Readers {
     pub device: Arc<Device>,
     jobs: Jobs,
+    threads: Vec<JoinHandle<()>>,
+}
+
+impl Drop for Readers {
+    /// Waits for the threads, which hold the device and with it its lock.
+    fn drop(&mut self) {
+        self.jobs = channel().0;
+        self.threads.drain(..).for_each(|thread| drop(thread.join()));
+    }
 }
 
 impl Readers {
@@ -32,9 +44,10 @@ impl Readers {
         let device = Arc::new(device);
         let (jobs, queue) = channel::<(u64, u64, usize, Sender<IoCompletion>)>();
         let queue = Arc::new(Mutex::new(queue));
+        let mut threads = Vec::new();
         for _ in 0..READERS {
             let (queue, device) = (queue.clone(), device.clone());
-            std::thread::spawn(move || {
+            threads.push(std::thread::spawn(move || {
                 loop {
                     let job = queue.lock().map_or(None, |queue| queue.recv().ok());
                     let Some((io, offset, len, done)) = job else { return };
@@ -42,10 +55,23 @@ impl Readers {
                     // Who asked may have given up.
                     let _ = done.send(IoCompletion::Read { io, result });
                 }
-            });
+            }));
         }
-        Self { device, jobs }
+        Self { device, jobs, threads }
     }
+}
+
+#[cfg(test)]
+thread_local! {
+    /// The number of writes after which this thread's device fails, which is how tests crash a command.
+    pub static WRITES_LEFT: std::cell::Cell<u64> = const { std::cell::Cell::new(u64::MAX) };
+}
+
+/// Writes to a store's device.
+pub fn write(device: &Device, offset: u64, block: &Bytes, durable: bool) -> Result<(), IoError> {
+    #[cfg(test)]
+    WRITES_LEFT.set(WRITES_LEFT.get().checked_sub(1).ok_or(IoError::Os(5))?);
+    device.write(offset, block, durable)
 }
 
 /// What becomes of the store's writes.
@@ -95,6 +121,13 @@ pub enum Next {
 
 /// The shard in which an OSD looks for a placement group, by the last map that it stored.
 pub fn shard_of_pg(readers: &Readers, superblock: Superblock, pg: PgId) -> Result<u16> {
+    // While resharding is unfinished, the map does not say where a PG is.
+    for index in (0..superblock.shards).filter(|_| superblock.is_resharding()) {
+        let shard = Shard::mount(readers, superblock, index, Mode::Look)?;
+        if shard.store.collections().any(|(held, _)| held == pg) {
+            return Ok(index);
+        }
+    }
     let mut first = Shard::mount(readers, superblock, 0, Mode::Look)?;
     let home = first.look(osd::boot::stored_map)?.map_or(pg, |map| map.home_of(pg));
     Ok(shard_of(home, superblock.shards))
@@ -115,7 +148,11 @@ impl<'a> Shard<'a> {
             }
         };
         let config = StoreConfig {
-            cache_bytes: CACHE_BYTES,
+            // A command that shares segments has all shards mounted at once.
+            cache_bytes: match mode {
+                Mode::Share => CACHE_BYTES / usize::from(superblock.shards),
+                Mode::Look | Mode::Change => CACHE_BYTES,
+            },
             salvage: mode == Mode::Look,
             brokered: mode == Mode::Share,
             ..StoreConfig::new(superblock, index, nonce)
@@ -202,7 +239,7 @@ impl<'a> Shard<'a> {
                     let result = match self.mode {
                         Mode::Look => Ok(()),
                         Mode::Change | Mode::Share => {
-                            self.readers.device.write(offset, &buf, durable)
+                            write(&self.readers.device, offset, &buf, durable)
                         }
                     };
                     IoCompletion::Write { io, result }

@@ -24,6 +24,9 @@ pub fn info(args: &DeviceArgs) -> Result<i32> {
             human_bytes(sb.segment_bytes as u64)
         ),
     ];
+    if sb.is_resharding() {
+        lines.push("resharding is unfinished; `kermes store reshard` continues it".into());
+    }
     for index in 0..sb.shards {
         let one = Shard::mount(&readers, sb, index, Mode::Look)?;
         let (space, report) = (one.store.statfs(), one.report);

@@ -16,11 +16,14 @@ pub fn upgrade_store(
     log: &mut runtime::LogSink,
 ) -> anyhow::Result<Superblock> {
     let new = found.upgraded();
-    for offset in new.offsets().into_iter().rev().filter(|_| new.group_shards > 1) {
+    for offset in new.offsets().into_iter().rev().filter(|_| new.zones.is_none()) {
         let failed = || format!("cannot upgrade the superblock at {offset}");
         let block = device.read(offset, BLOCK_SIZE).with_context(failed)?;
-        // Anything but an older superblock of this store is not ours to overwrite here.
-        if Superblock::decode(&block).is_ok_and(|old| old != new && old.upgraded() == new) {
+        // Anything but another superblock of this store is not ours to overwrite here. Besides an older
+        // format, that may be what a crash left of a step of resharding.
+        if Superblock::decode(&block)
+            .is_ok_and(|old| old != new && old.store_uuid == new.store_uuid)
+        {
             device.write(offset, &new.encode(), true).with_context(failed)?;
         }
     }

@@ -1,49 +1,69 @@
-//! A shard that a command writes to, with the shards that can give it free segments.
+//! The shards that a command writes to, connected to a broker of free segments.
 
 use super::shard::{Mode, Readers, Shard, sentence};
 use anyhow::{Context, Result, bail};
 use seastore::sharing::Broker;
-use seastore::{SubmitError, Superblock, Transaction};
+use seastore::{SubmitError, Superblock, Transaction, TxnOp};
 
 /// Loop iterations that one transaction waits for free space, at most.
-const WAITS_MAX: u32 = 1_000_000;
+pub const WAITS_MAX: u32 = 1_000_000;
 
 pub struct Writer<'a> {
-    pub shard: Shard<'a>,
-    /// The other shards of its group.
-    donors: Vec<Shard<'a>>,
+    /// In ascending order of their indexes.
+    shards: Vec<Shard<'a>>,
     broker: Broker,
+    /// The token of the last transaction.
+    token: u64,
 }
 
 impl<'a> Writer<'a> {
+    /// Mounts one shard, and the other shards of its group, which can give it free segments.
+    ///
     /// If another shard of the group cannot be mounted, nobody knows which segments that one owns. The
     /// shard then makes do with its own.
     pub fn mount(readers: &'a Readers, sb: Superblock, index: u16) -> Result<Self> {
-        let first = index - index % sb.group_shards;
-        let others = (first..first + sb.group_shards).filter(|other| *other != index);
+        let others = sb.shards_of_group(sb.group_of(index)).filter(|other| *other != index);
         let donors = others.map(|other| Shard::mount(readers, sb, other, Mode::Share));
-        let (donors, mode) = match donors.collect() {
+        let (mut shards, mode) = match donors.collect() {
             Ok(donors) => (donors, Mode::Share),
             Err(error) => {
                 eprintln!("only the free space of shard {index} can be used: {error:#}");
                 (Vec::new(), Mode::Change)
             }
         };
-        let shard = Shard::mount(readers, sb, index, mode)?;
-        let mut this = Self { shard, donors, broker: Broker::new(sb) };
+        shards.push(Shard::mount(readers, sb, index, mode)?);
+        shards.sort_by_key(|shard| shard.index);
+        Self::join(sb, shards)
+    }
+
+    /// Mounts all shards of a store.
+    pub fn mount_all(readers: &'a Readers, sb: Superblock) -> Result<Self> {
+        let shards = (0..sb.shards).map(|index| Shard::mount(readers, sb, index, Mode::Share));
+        Self::join(sb, shards.collect::<Result<_>>()?)
+    }
+
+    fn join(sb: Superblock, shards: Vec<Shard<'a>>) -> Result<Self> {
+        let mut this = Self { shards, broker: Broker::new(sb), token: 0 };
         // Two owners of a segment are found before any object is written.
-        while mode == Mode::Share && !this.shard.store.has_joined_broker() {
+        while !this.shards.iter().all(|shard| shard.store.has_joined_broker()) {
             this.turn()?;
         }
         Ok(this)
     }
 
-    /// Submits and returns when it is on stable media.
-    pub fn commit(&mut self, mut txn: Transaction, token: u64) -> Result<()> {
-        let index = self.shard.index;
+    /// Returns a shard that has been mounted.
+    pub fn shard(&mut self, index: u16) -> &mut Shard<'a> {
+        let position = self.shards.partition_point(|shard| shard.index < index);
+        &mut self.shards[position]
+    }
+
+    /// Submits a transaction to a shard, and returns when it is on stable media.
+    pub fn commit(&mut self, index: u16, ops: Vec<TxnOp>) -> Result<()> {
+        self.token += 1;
+        let (mut txn, token) = (Transaction::from(ops), self.token);
         let mut waits = 0;
         loop {
-            match self.shard.store.try_submit(&mut txn, token) {
+            match self.shard(index).store.try_submit(&mut txn, token) {
                 Ok(()) => break,
                 Err(SubmitError::Busy) if waits < WAITS_MAX => waits += 1,
                 Err(SubmitError::Busy) => bail!("shard {index}: the store finds no free space"),
@@ -51,9 +71,9 @@ impl<'a> Writer<'a> {
             }
             self.turn()?;
         }
-        while !self.shard.is_durable(token) {
+        while !self.shard(index).is_durable(token) {
             self.turn()?;
-            if let Some(error) = self.shard.take_refusal(token) {
+            if let Some(error) = self.shard(index).take_refusal(token) {
                 return Err(sentence(&error));
             }
         }
@@ -63,15 +83,14 @@ impl<'a> Writer<'a> {
     /// One loop iteration of every shard and of the broker.
     fn turn(&mut self) -> Result<()> {
         let mut out = Vec::new();
-        for shard in self.donors.iter_mut().chain([&mut self.shard]) {
+        for shard in &mut self.shards {
             shard.turn()?;
             while let Some(message) = shard.store.take_broker_message() {
                 self.broker.on_message(shard.index, message, &mut out)?;
             }
         }
         for (index, message) in out {
-            let donor = self.donors.iter_mut().find(|donor| donor.index == index);
-            donor.unwrap_or(&mut self.shard).store.on_broker_message(message);
+            self.shard(index).store.on_broker_message(message);
         }
         Ok(())
     }

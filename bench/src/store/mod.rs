@@ -52,8 +52,7 @@ pub struct StoreArgs {
     /// Verify the data that is read
     #[arg(long)]
     verify: bool,
-    /// Number of store shards to use, all on one core; with --mkfs, also the number to create.
-    /// `kermes osd mkfs` creates 8
+    /// Number of store shards to use, all on one core; with --mkfs, also the number to create
     #[arg(long, value_name = "N", default_value_t = 1)]
     shards: u16,
     /// Create an empty store first
@@ -221,7 +220,7 @@ fn measure(args: &StoreArgs) -> anyhow::Result<Outcome> {
     }
     if !args.output.json {
         println!("{}: {}", describe(&args.device), device.describe());
-        let part = superblock.region_bytes * args.shards as u64;
+        let part = superblock.device_bytes / superblock.shards as u64 * args.shards as u64;
         let (used, all) = (args.shards, superblock.shards);
         println!("{used} of {all} shards of the store, {}, on one core", human_bytes(part));
     }

@@ -91,7 +91,7 @@ impl Store {
         let is_inside = |c: &ChunkPlace| c.addr.iter().all(|addr| *addr < end);
         let sane = mount.anchor.as_ref().is_some_and(|a| a.checkpoint == root.checkpoint)
             && root.segments.last().is_some_and(|(i, _)| (*i as usize) < count)
-            && (root.segments.len() == count || self.config.superblock.group_shards > 1)
+            && (root.segments.len() == count || self.config.superblock.shares_segments())
             && root.chunks.iter().all(|c| *c == ChunkPlace::NONE || is_inside(c));
         if sane { Ok(root) } else { Err(None) }
     }

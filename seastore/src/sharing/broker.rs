@@ -14,11 +14,13 @@ use crate::report::Usage;
 pub struct Broker {
     /// The claims of the shards at their mounts.
     owners: Owners,
+    superblock: Superblock,
     groups: Vec<Group>,
 }
 
 struct Group {
-    first_shard: u16,
+    /// The shard of each member, in ascending order.
+    shards: Vec<u16>,
     members: Vec<Member>,
     /// Shards that have not joined.
     absent: usize,
@@ -41,16 +43,18 @@ struct Member {
 
 impl Broker {
     pub fn new(superblock: Superblock) -> Self {
-        let size = superblock.group_shards as usize;
-        let group = |first_shard| Group {
-            first_shard,
-            members: vec![Member::default(); size],
-            absent: size,
-            pool: Vec::new(),
-            gain: segment_gain((superblock.segment_bytes as u64 / BLOCK) as u32),
+        let group = |group| {
+            let shards: Vec<u16> = superblock.shards_of_group(group).collect();
+            Group {
+                members: vec![Member::default(); shards.len()],
+                absent: shards.len(),
+                shards,
+                pool: Vec::new(),
+                gain: segment_gain((superblock.segment_bytes as u64 / BLOCK) as u32),
+            }
         };
-        let groups = (0..superblock.shards).step_by(size).map(group).collect();
-        Self { owners: Owners::new(superblock), groups }
+        let groups = (0..superblock.regions() / superblock.group_shards).map(group).collect();
+        Self { owners: Owners::new(superblock), superblock, groups }
     }
 
     /// Takes a message of `shard`, and appends messages for shards to `out`.
@@ -63,9 +67,8 @@ impl Broker {
         message: ToBroker,
         out: &mut Vec<(u16, ToShard)>,
     ) -> Result<(), TwoOwners> {
-        let size = self.groups[0].members.len();
-        let group = &mut self.groups[shard as usize / size];
-        let member = &mut group.members[shard as usize % size];
+        let group = &mut self.groups[self.superblock.group_of(shard) as usize];
+        let member = &mut group.members[group.shards.partition_point(|other| *other < shard)];
         match message {
             ToBroker::Joined { owned, balance } => {
                 if let Some(conflict) = self.owners.claim(shard, &owned).first() {
@@ -95,7 +98,7 @@ impl Broker {
 
 impl Group {
     fn shard(&self, member: usize) -> u16 {
-        self.first_shard + member as u16
+        self.shards[member]
     }
 
     /// A member's headroom once it has what was granted.
@@ -212,7 +215,7 @@ impl Group {
             });
             if is_due {
                 self.members[i].told = Some((usage, obtainable));
-                out.push((self.first_shard + i as u16, ToShard::Others { usage, obtainable }));
+                out.push((self.shard(i), ToShard::Others { usage, obtainable }));
             }
         }
     }

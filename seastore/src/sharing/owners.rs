@@ -28,8 +28,13 @@ pub struct Owners {
 
 impl Owners {
     pub fn new(superblock: Superblock) -> Self {
-        let count = superblock.segment_count() as usize * superblock.shards as usize;
-        Self { superblock, owners: vec![None; count] }
+        let count = superblock.segment_count() as usize * superblock.regions() as usize;
+        let mut owners = vec![None; count];
+        // The segments with the anchors of added shards count as the first such shard's, so they are never granted.
+        for segment in superblock.anchor_segments().into_iter().flatten() {
+            owners[segment as usize] = Some(superblock.regions());
+        }
+        Self { superblock, owners }
     }
 
     /// Records the segments of `shard`, and returns those that another shard has claimed before.
@@ -56,6 +61,6 @@ impl Owners {
     }
 
     fn first_of_group(&self, shard: u16) -> u16 {
-        shard - shard % self.superblock.group_shards
+        self.superblock.group_of(shard) * self.superblock.group_shards
     }
 }

@@ -1,0 +1,167 @@
+//! Resharding changes the number of shards of a store in place. docs/design/0015-resharding.md
+//!
+//! 1. New shards get free segments and anchors. A superblock then names them, and marks the store as unfinished.
+//! 2. Each PG is copied to its new shard and removed from its old one.
+//! 3. A superblock with the final number of shards clears the mark.
+//!
+//! One invariant makes this safe against a crash at any point: a shard that lists a PG has all of that PG. Step 2
+//! needs to know nothing else, so it can be repeated, towards any number of shards.
+
+mod copy;
+mod placement;
+mod segments;
+
+use crate::device::write_superblock;
+use crate::shard::{Readers, write};
+use crate::writer::Writer;
+use crate::{DeviceArgs, check_not_reused, open_store, print_json, range_of, upgrade_store};
+use anyhow::{Context, Result};
+use cli::connect::{Format, human_bytes};
+use cli::progress::Progress;
+use copy::{copy_objects, remove_objects};
+use placement::Placement;
+use runtime::device::Device;
+use seastore::{Superblock, TxnOp};
+use serde_json::json;
+use types::{HObject, PoolId};
+
+/// How far resharding has come.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Moved {
+    pub pgs: usize,
+    /// The PGs that are to be moved in all.
+    pub pgs_total: usize,
+    pub objects: u64,
+    pub data_bytes: u64,
+}
+
+impl std::fmt::Display for Moved {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let Self { pgs, pgs_total, objects, data_bytes } = *self;
+        write!(f, "{pgs} of {pgs_total} PGs, {objects} objects, {} moved", human_bytes(data_bytes))
+    }
+}
+
+/// `kermes store reshard`.
+pub(crate) fn command(args: &DeviceArgs, shards: u16) -> Result<i32> {
+    let (device, sb) = open_store(&args.device, None)?;
+    check_not_reused(&device, &sb)?;
+    sb.upgraded().check_shard_count(shards)?;
+    let mut log: runtime::LogSink = Box::new(|_, _, text| eprintln!("kermes: {text}"));
+    let sb = upgrade_store(&device, sb, &mut log)?;
+    let (mut progress, mut last) = (Progress::new("reshard"), Moved::default());
+    reshard(&device, sb, shards, &mut |moved| {
+        progress.show(&moved.to_string());
+        last = *moved;
+    })?;
+    drop(progress);
+    match args.format {
+        Format::Plain => println!("{shards} shards: {last}"),
+        Format::Json => print_json(&json!({
+            "shards": shards, "pgs": last.pgs, "objects": last.objects, "data_bytes": last.data_bytes,
+        })),
+    }
+    Ok(0)
+}
+
+/// Gives the store this many shards, or finishes an interrupted change, and returns the new superblock.
+///
+/// # Errors
+/// If the data cannot be moved, for lack of space or because some is unreadable. The store then has its former
+/// shards again, unless the error says otherwise.
+pub fn reshard(
+    device: &Device,
+    sb: Superblock,
+    shards: u16,
+    on_progress: &mut dyn FnMut(&Moved),
+) -> Result<Superblock> {
+    if shards == sb.shards && !sb.is_resharding() {
+        return Ok(sb);
+    }
+    sb.check_shard_count(shards)?;
+    let readers = Readers::new(device.try_clone()?);
+    let placement = Placement::read(&readers, sb)?;
+    placement.check(sb, shards)?;
+    let moving = begin(&readers, sb, shards)?;
+    let Err(error) = finish(&readers, moving, shards, on_progress) else {
+        return Ok(moving.end_reshard(shards));
+    };
+    let unfinished =
+        "the change is unfinished and no data is lost; `kermes store reshard` continues it";
+    if sb.is_resharding() {
+        return Err(error.context(unfinished));
+    }
+    // The failed write may have been one of the last superblock's, so the mark is set again first.
+    let undone = write_superblock(device, &moving)
+        .and_then(|()| finish(&readers, moving, sb.shards, &mut |_| {}));
+    Err(match undone {
+        Ok(()) => error.context(format!("the store keeps its {} shards", sb.shards)),
+        Err(second) => error.context(format!("{unfinished} (undoing it failed: {second:#})")),
+    })
+}
+
+/// Adds the missing shards, and marks the store as unfinished. Returns the superblock that it wrote.
+fn begin(readers: &Readers, sb: Superblock, shards: u16) -> Result<Superblock> {
+    let device = &*readers.device;
+    let mut free = segments::FreeSegments::collect(readers, sb, shards)?;
+    let anchor_segments = sb.needs_anchor_segments(shards).then(|| free.take(0));
+    let moving = sb.begin_reshard(shards, anchor_segments)?;
+    for shard in sb.shards..shards {
+        for (offset, block) in moving.new_shard_plan(shard, free.take(sb.group_of(shard))) {
+            write(device, offset, &block, true).context("cannot write an anchor")?;
+        }
+    }
+    write_superblock(device, &moving)?;
+    Ok(moving)
+}
+
+/// Moves every PG to its place among `shards` shards, and clears the mark.
+fn finish(
+    readers: &Readers,
+    sb: Superblock,
+    shards: u16,
+    on_progress: &mut dyn FnMut(&Moved),
+) -> Result<()> {
+    let placement = Placement::read(readers, sb)?;
+    let mut writer = Writer::mount_all(readers, sb)?;
+    // What an interrupted move has left goes first, as its space may be needed.
+    for (pg, held) in placement.pgs() {
+        let range = range_of(pg, held.bits);
+        for shard in (0..sb.shards).filter(|shard| !held.shards.contains(shard)) {
+            remove_objects(&mut writer, shard, &range)?;
+        }
+    }
+    let is_misplaced =
+        |(pg, held): &(_, &placement::Held)| held.shards != [placement.shard_of(*pg, shards)];
+    let misplaced: Vec<_> = placement.pgs().filter(is_misplaced).collect();
+    let mut moved = Moved { pgs_total: misplaced.len(), ..Moved::default() };
+    for (pg, held) in misplaced {
+        let (range, target) = (range_of(pg, held.bits), placement.shard_of(pg, shards));
+        if !held.shards.contains(&target) {
+            let mut on_object = |data_bytes| {
+                moved.objects += 1;
+                moved.data_bytes += data_bytes;
+                on_progress(&moved);
+            };
+            copy_objects(&mut writer, held.shards[0], target, &range, &mut on_object)
+                .with_context(|| format!("cannot move PG {pg}"))?;
+            writer.commit(target, vec![TxnOp::CreateCollection { pg, bits: held.bits }])?;
+        }
+        for &source in held.shards.iter().filter(|shard| **shard != target) {
+            writer.commit(source, vec![TxnOp::RemoveCollection { pg }])?;
+            remove_objects(&mut writer, source, &range)?;
+        }
+        moved.pgs += 1;
+        on_progress(&moved);
+    }
+    // Objects of no PG are not ours to discard with their shard. Those of negative pools are scratch objects.
+    let strays = (HObject::lower_bound(PoolId(0), 0), HObject::max());
+    for source in shards..sb.shards {
+        copy_objects(&mut writer, source, source % shards, &strays, &mut |_| {})?;
+    }
+    drop(writer);
+    write_superblock(&readers.device, &sb.end_reshard(shards))
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,178 @@
+//! Resharding on real files: the contents stay, also after a crash at any write and after a failure.
+
+use super::*;
+use crate::device::tests::Scratch;
+use crate::shard::{Mode, Next, Shard, WRITES_LEFT};
+use crate::{MkfsArgs, mkfs};
+use bytes::Bytes;
+use seastore::sharing::Owners;
+use seastore::{ObjectName, ObjectScan, Piece};
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use types::hash::crc32c;
+use types::{Fsid, PgId, SnapId};
+
+const POOL: PoolId = PoolId(3);
+const BITS: u8 = 2;
+
+/// Creates a store with four PGs. Each object has data with a hole, attributes and a snapshot.
+fn create(scratch: &Scratch, mib: u64, shards: u16, objects: u32, kib: usize) -> PathBuf {
+    let path = scratch.0.join("disk");
+    std::fs::File::create(&path).unwrap().set_len(mib << 20).unwrap();
+    let (device, fsid) = (path.clone(), Fsid([1; 16]));
+    mkfs(&MkfsArgs { device, id: 0, fsid, osd_uuid: None, shards: Some(shards), force: true })
+        .unwrap();
+    let (device, sb) = open_store(&path, None).unwrap();
+    let readers = Readers::new(device);
+    let mut writer = Writer::mount_all(&readers, sb).unwrap();
+    for number in 0..objects {
+        let pg = PgId { pool: POOL, seed: number % (1 << BITS) };
+        let head = HObject { hash: number, ..HObject::head(POOL, "", "", &format!("o{number}")) };
+        let clone = ObjectName::from(HObject { snap: SnapId(4), ..head.clone() });
+        let o = || ObjectName::from(head.clone());
+        let data = |len: usize, salt: u32| -> Bytes {
+            (0..len as u32 / 4)
+                .flat_map(|word| (word ^ number << 20 ^ salt).to_le_bytes())
+                .collect()
+        };
+        let ops = vec![
+            TxnOp::CreateCollection { pg, bits: BITS },
+            TxnOp::Write { o: o(), offset: 8192, data: data(kib << 10, 0) },
+            TxnOp::Clone { o: o(), to: clone },
+            TxnOp::Write { o: o(), offset: 12288, data: data(4096, 7) },
+            TxnOp::Write { o: o(), offset: 5 << 20, data: data(100, 9) },
+            TxnOp::SetXattr { o: o(), name: "x".into(), value: data(8, 1) },
+            TxnOp::OmapSetHeader { o: o(), header: data(8, 2) },
+            TxnOp::OmapSet { o: o(), pairs: vec![("k".into(), data(8, 3))] },
+        ];
+        writer.commit(types::shard::shard_of(pg, shards), ops).unwrap();
+    }
+    path
+}
+
+/// What a finished store holds.
+#[derive(Debug, PartialEq)]
+struct Contents {
+    /// A description of each object, with a checksum of each block.
+    objects: BTreeMap<HObject, String>,
+    pgs: usize,
+    data_bytes: u64,
+}
+
+/// Reads everything, and checks that each PG is in its shard and that no segment has two owners.
+fn contents(path: &Path, shards: u16) -> Contents {
+    let (device, sb) = open_store(path, None).unwrap();
+    assert_eq!((sb.shards, sb.is_resharding()), (shards, false));
+    let (readers, mut owners) = (Readers::new(device), Owners::new(sb));
+    let mut all = Contents { objects: BTreeMap::new(), pgs: 0, data_bytes: 0 };
+    for index in 0..shards {
+        let mut shard = Shard::mount(&readers, sb, index, Mode::Look).unwrap();
+        assert_eq!(owners.claim(index, &shard.store.owned_segments()), []);
+        assert!(shard.outdated().is_empty());
+        all.pgs += shard.store.collections().count();
+        all.data_bytes += shard.store.statfs().data;
+        let mut scan = ObjectScan::new(&shard.store, &HObject::min(), &HObject::max());
+        while let Next::Objects(found) = shard.next_objects(&mut scan).unwrap() {
+            for (o, info) in found {
+                let pg = PgId { pool: POOL, seed: o.hash % (1 << BITS) };
+                assert_eq!(types::shard::shard_of(pg, shards), index, "{o}");
+                assert!(shard.store.collections().any(|held| held == (pg, BITS)), "{o}");
+                all.objects.insert((*o).clone(), describe(&mut shard, &o, info.size));
+            }
+        }
+    }
+    all
+}
+
+fn describe(shard: &mut Shard<'_>, o: &HObject, size: u64) -> String {
+    let (mut offset, mut blocks) = (0, BTreeMap::new());
+    for piece in shard.read(o, 0, size).unwrap().result.map(|read| read.pieces).unwrap_or_default()
+    {
+        match piece {
+            Piece::Zeros(len) => offset += len,
+            Piece::Data(data) => {
+                for block in data.chunks(4096) {
+                    blocks.insert(offset, crc32c(0, block));
+                    offset += block.len() as u64;
+                }
+            }
+        }
+    }
+    let attributes = shard.look(|store| {
+        Ok(format!(
+            "{:?}",
+            (store.xattr(o, b"x")?, store.omap_header(o)?, store.omap_get(o, b"k")?)
+        ))
+    });
+    format!("{size} {blocks:?} {}", attributes.unwrap())
+}
+
+fn reshard_file(path: &Path, shards: u16) -> Result<Superblock> {
+    let (device, sb) = open_store(path, None)?;
+    let mut log: runtime::LogSink = Box::new(|_, _, _| {});
+    let sb = upgrade_store(&device, sb, &mut log)?;
+    reshard(&device, sb, shards, &mut |_| {})
+}
+
+#[test]
+fn objects_and_shared_blocks_survive_growing_and_shrinking() {
+    let scratch = Scratch::new("reshard");
+    for (first, counts) in [(1, &[2, 64, 1, 4][..]), (4, &[1, 8, 2])] {
+        let path = create(&scratch, 1900, first, 12, 64);
+        let before = contents(&path, first);
+        assert_eq!((before.objects.len(), before.pgs), (24, 4));
+        for &shards in counts {
+            reshard_file(&path, shards).unwrap();
+            assert_eq!(contents(&path, shards), before, "{first} to {shards} shards");
+        }
+    }
+}
+
+#[test]
+fn a_crash_at_any_write_is_finished_or_undone() {
+    let scratch = Scratch::new("reshard-crash");
+    for (from, to) in [(1, 2), (2, 1)] {
+        let before = contents(&create(&scratch, 128, from, 4, 16), from);
+        for writes in 0.. {
+            let path = create(&scratch, 128, from, 4, 16);
+            WRITES_LEFT.set(writes);
+            let result = reshard_file(&path, to);
+            WRITES_LEFT.set(u64::MAX);
+            let shards = if writes % 2 == 0 { to } else { from };
+            reshard_file(&path, shards).unwrap();
+            assert_eq!(contents(&path, shards), before, "{from} to {to}, after {writes} writes");
+            if result.is_ok() {
+                assert!(writes > 10, "{writes}");
+                break;
+            }
+        }
+    }
+}
+
+#[test]
+fn a_store_without_space_for_a_copy_keeps_its_shards() {
+    let scratch = Scratch::new("reshard-full");
+    let path = create(&scratch, 96, 1, 4, 14 << 10);
+    let before = contents(&path, 1);
+    let error = format!("{:#}", reshard_file(&path, 2).unwrap_err());
+    assert!(error.contains("keeps its 1 shards") && error.contains("cannot move PG"), "{error}");
+    assert_eq!(contents(&path, 1), before);
+    let error = format!("{:#}", reshard_file(&path, 4).unwrap_err());
+    assert!(error.contains("from 1 to 2"), "{error}");
+}
+
+#[test]
+fn a_store_with_a_corrupt_block_keeps_its_shards() {
+    let scratch = Scratch::new("reshard-rot");
+    let path = create(&scratch, 128, 1, 4, 16);
+    // The second block of each object's data begins with this word and the object's number.
+    let image = std::fs::read(&path).unwrap();
+    let is_data = |block: &[u8]| block[..2] == [0, 4] && block[4..6] == [1, 4];
+    for (index, _) in image.chunks(4096).enumerate().filter(|(_, block)| is_data(block)) {
+        scratch.overwrite("disk", index as u64 * 4096 + 9, b"rot");
+    }
+    let before = contents(&path, 1);
+    let error = format!("{:#}", reshard_file(&path, 2).unwrap_err());
+    assert!(error.contains("keeps its 1 shards") && error.contains("checksum"), "{error}");
+    assert_eq!(contents(&path, 1), before);
+}
