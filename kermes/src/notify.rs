@@ -35,6 +35,16 @@ pub fn when_ready(asker: &Asker, command: &'static str, is_ready: fn(&str) -> bo
     });
 }
 
+/// Asks systemd to wait longer for a start that is making progress, and shows `status` meanwhile.
+pub fn extend_start(status: &str) {
+    const EXTENSION: Duration = Duration::from_secs(900);
+    if let Ok(socket) = std::env::var("NOTIFY_SOCKET") {
+        let state = format!("EXTEND_TIMEOUT_USEC={}\nSTATUS={status}", EXTENSION.as_micros());
+        // Without the extension the daemon is restarted, and continues where it was.
+        let _ = send(&socket, &state);
+    }
+}
+
 /// A name that begins with @ is not in the file system.
 fn send(socket: &str, state: &str) -> std::io::Result<()> {
     let address = match socket.strip_prefix('@') {

@@ -316,6 +316,18 @@ impl PgPool {
         self.pg_num_pending = pg_num;
     }
 
+    /// Returns whether each object stays in its store shard when the pool `before` becomes this one, in an OSD
+    /// with `store_shards` shards. Monitors ensure that for the shard counts which OSDs have reported.
+    pub fn keeps_store_shards(&self, before: &Self, store_shards: u32) -> bool {
+        let (fewer, more) =
+            if self.pg_num < before.pg_num { (self, before) } else { (before, self) };
+        // Where a pool has at least as many PGs as there are shards, a PG has the shard of its parent.
+        (fewer.pg_num..more.pg_num.min(store_shards)).all(|seed| {
+            let parent = parent_seed(seed, fewer.pg_num);
+            more.home_seed(seed) % store_shards == fewer.home_seed(parent) % store_shards
+        })
+    }
+
     /// The fewest PGs that merges can leave: the two of a pair must lie in one store shard.
     pub fn pg_num_least(&self, store_shards: u32) -> u32 {
         let home = self.properties.get(HOME_PG_NUM).and_then(|text| text.parse().ok());

@@ -12,6 +12,7 @@ mod context;
 pub mod core_stats;
 pub mod crush_place;
 pub mod map;
+pub mod memory;
 pub mod node;
 pub mod observe;
 pub mod ops;

@@ -106,7 +106,7 @@ pub struct OsdConfig {
     /// The block device of the store, `/dev/nvme0n1`, for those who look at the host; empty: a file.
     pub device_node: String,
     pub limits: Limits,
-    /// Metadata that each store shard keeps in memory, bytes.
+    /// The most metadata that a store shard keeps in memory, bytes. `osd_memory_target` may allow less.
     pub store_cache_bytes: usize,
     /// See [`StoreConfig::miss_one_in`]; 0 but in tests and the simulator.
     pub store_miss_one_in: u32,

@@ -66,7 +66,7 @@ pub fn run(reactor: &str) -> anyhow::Result<Outcome> {
 /// there are: what was written under each number of cores is read back under the others.
 pub fn adoption() -> anyhow::Result<Outcome> {
     let mut args = vec!["--osds", "1", "--pool", "p1:1:16"];
-    args.extend(["--osd-size", "2GiB", "--cores-per-osd", "1"]);
+    args.extend(["--osd-size", "2GiB", "--cores-per-osd", "1", "--shards", "4"]);
     let (mut c, _) = Cluster::up(&directory("cores"), &args)?;
     let info = "$KERMES store info --format json --device osd.0/block | jq .shards[].objects";
     let turns = ["1", "2", "4", "1", "4", "2"];

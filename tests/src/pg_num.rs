@@ -12,7 +12,7 @@ const DEPTH: u32 = 2;
 
 pub fn run() -> anyhow::Result<Outcome> {
     let pools = ["--pool", "p1:3:8", "--pool", "small:2:1"];
-    let args = ["--osds", "4", "--osd-size", "4GiB"];
+    let args = ["--osds", "4", "--osd-size", "4GiB", "--shards", "4"];
     let (mut c, _) = Cluster::up(&directory("pg-num"), &[&args[..], &pools].concat())?;
     c.ok("ceph config set global mon_warn_on_pool_pg_num_not_power_of_two false")?;
     let writer = Writer::start(&c, "split", DEPTH)?;

@@ -98,6 +98,8 @@ fn run_one(script: &Path) -> anyhow::Result<Outcome> {
     std::fs::set_permissions(dir, std::fs::Permissions::from_mode(0o755))?;
     let web_port = ports::at(ports::HTTP).to_string();
     let args = ["--osd-size", "2GiB", "--pool", "rbd:3:8", "--web-port", &web_port];
+    // With several shards on one core, the scripts also cover what passes between shards.
+    let args = [&args[..], &["--shards", "4"]].concat();
     let (c, _) = Cluster::up(&dir.join("c"), &args)?;
     c.ok("rbd pool init rbd")?;
     let is_python = script.extension().is_some_and(|extension| extension == "py");

@@ -52,6 +52,7 @@ pub fn run(args: &DemoArgs) -> anyhow::Result<i32> {
         mons: 1,
         osds: OSDS,
         cores_per_osd: 1,
+        shards: None,
         osd_size: 10 << 30,
         preallocate: false,
         device: Vec::new(),

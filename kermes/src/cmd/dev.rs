@@ -25,9 +25,6 @@ use types::{EntityAddrVec, EntityKind, Fsid};
 
 /// How long daemons may take to be there, and to stop.
 const UP_PATIENCE: Duration = Duration::from_secs(60);
-/// Store shards of an OSD for development: each has its own part of the small device, and an object
-/// lives in one of them.
-const DEV_SHARDS_MIN: u16 = 4;
 /// In the folder until the pools are made that the first start was asked for.
 const WITHOUT_POOLS: &str = "without-pools";
 
@@ -70,6 +67,9 @@ pub struct UpArgs {
     pub osds: u32,
     #[arg(long, value_name = "N", default_value_t = 1)]
     pub cores_per_osd: u16,
+    /// Store shards of each new OSD, a power of two; by default one for each core.
+    #[arg(long, value_name = "N")]
+    pub shards: Option<u16>,
     /// Size of each OSD's file, which is sparse.
     #[arg(long, value_name = "SIZE", default_value = "10GiB", value_parser = super::connect::parse_bytes)]
     pub osd_size: u64,
@@ -408,11 +408,11 @@ fn create_osd(dir: &Path, id: u32, fsid: Fsid, args: &UpArgs) -> anyhow::Result<
     let folder = dir.join(format!("osd.{id}"));
     std::fs::create_dir_all(&folder)?;
     let device = folder.join("block");
-    // A device has shards by its size and its zones.
     let shards = match args.device.get(id as usize) {
         Some(path) => {
             std::os::unix::fs::symlink(std::path::absolute(path)?, &device)?;
-            None
+            // The default of mkfs also considers a device's size and its zones.
+            args.shards
         }
         None => {
             let file = std::fs::File::create_new(&device)?;
@@ -420,7 +420,7 @@ fn create_osd(dir: &Path, id: u32, fsid: Fsid, args: &UpArgs) -> anyhow::Result<
                 fill(&file, args.osd_size).with_context(|| device.display().to_string())?;
             }
             file.set_len(args.osd_size)?;
-            Some(args.cores_per_osd.next_power_of_two().max(DEV_SHARDS_MIN))
+            args.shards.or(args.cores_per_osd.checked_next_power_of_two())
         }
     };
     let uuid = daemon::new_uuid()?;
@@ -431,7 +431,7 @@ fn create_osd(dir: &Path, id: u32, fsid: Fsid, args: &UpArgs) -> anyhow::Result<
         osd_uuid: Some(uuid),
         shards,
         // A file was made just now.
-        force: args.force || shards.is_some(),
+        force: args.force || args.device.get(id as usize).is_none(),
     })?;
     let key = mon_cmd::new_key()?;
     let name = AuthName::new(EntityKind::Osd, &id.to_string());

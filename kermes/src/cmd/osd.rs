@@ -4,6 +4,8 @@ mod find;
 mod listeners;
 mod networks;
 mod options;
+mod polling;
+mod resources;
 mod threads;
 
 pub use storetool::{MkfsArgs, check_unused, mkfs};
@@ -46,6 +48,10 @@ use types::node::{CoreId, LogLevel};
 /// public_network, cluster_network = 10.1.0.0/24: the networks for client traffic and for traffic between
 /// OSDs. The OSD listens on this host's address in each; public_addr and cluster_addr set the addresses
 /// directly.
+///
+/// osd_memory_target = 4G: the memory that the OSD aims to stay within, at most 80% of its cgroup's limit.
+///
+/// osd_numa_node = N: run on this NUMA node's CPUs, instead of those of the device's node.
 ///
 /// ms_bind_port_min, ms_bind_port_max: the OSD's port range, 6800 to 7568 by default.
 ///
@@ -104,9 +110,11 @@ pub struct RunArgs {
     /// is this host's address in `public network`, or else the address from which it reaches the monitors.
     #[arg(long, value_name = "ADDR:PORT")]
     pub listen: Option<SocketAddr>,
-    /// Number of cores to run on, at most the number of store shards.
-    #[arg(long, value_name = "N", default_value_t = 1)]
-    pub cores: u16,
+    /// Number of cores to run on. The default is an equal share of the CPUs for each disk of this one's class,
+    /// up to 8 on NVMe, 2 on other SSDs, 1 on a hard disk or a file, and the number of store shards. With more
+    /// cores than shards, the store is first resharded, which copies PGs within the device.
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=256))]
+    pub cores: Option<u16>,
     /// Pin the cores to consecutive CPUs, starting with this one.
     #[arg(long, value_name = "CPU")]
     pub cpu_first: Option<usize>,
@@ -129,14 +137,16 @@ pub struct RunArgs {
     /// ceph.conf.
     #[arg(long, value_name = "auto|off|US")]
     pub cpu_latency: Option<Wanted>,
-    #[command(flatten)]
-    pub rdma: RdmaArgs,
     /// Serve metrics in Prometheus's text format at http://ADDR:PORT/metrics; off by default.
     #[arg(long, value_name = "ADDR:PORT")]
     pub metrics_listen: Option<SocketAddr>,
     /// Lowest severity to log.
     #[arg(long, value_enum, default_value_t = daemon::Verbosity::Info)]
     pub log: daemon::Verbosity,
+    #[command(flatten)]
+    pub polling: polling::PollingArgs,
+    #[command(flatten)]
+    pub rdma: RdmaArgs,
 }
 
 pub fn run(args: &OsdArgs) -> anyhow::Result<i32> {
@@ -164,12 +174,6 @@ fn serve(args: &RunArgs) -> anyhow::Result<i32> {
         let found = superblock.osd;
         ensure!(found.0 == id, "{} holds the store of osd.{found}, not osd.{id}", path.display());
     }
-    ensure!(
-        args.cores >= 1 && args.cores <= superblock.shards,
-        "{} cores: must be from 1 to {}, the number of store shards",
-        args.cores,
-        superblock.shards
-    );
     let mut log = daemon::logger(format!("osd.{}", superblock.osd), args.log.into());
     storetool::repair_superblock(&device, &superblock, args.repair_superblock, &mut log)
         .with_context(|| path.display().to_string())?;
@@ -182,6 +186,14 @@ fn serve(args: &RunArgs) -> anyhow::Result<i32> {
     let name = AuthName::new(EntityKind::Osd, &superblock.osd.to_string());
     let entity = files::entity(name.clone());
     daemon::remark(&conf, &entity, &mut log);
+    let host = storetool::Host::current();
+    let cores = resources::cores(args, &host, path, &superblock);
+    let superblock = resources::provide_shards(&device, superblock, cores, &mut log)?;
+    if args.cpu_first.is_none() {
+        resources::choose_numa_node((&conf, &entity), &host, path, cores, &mut log)?;
+    }
+    let cache_limit =
+        resources::cache_limit((&conf, &entity), &host, &superblock, cores, &mut log)?;
     let protected =
         args.power_loss_protected || switch(&conf, &entity, PROTECTED)?.unwrap_or(false);
     if protected && !device.set_power_loss_protected() {
@@ -210,18 +222,19 @@ fn serve(args: &RunArgs) -> anyhow::Result<i32> {
     };
     let back =
         networks::CLUSTER.address(&conf, &entity, &mut log).filter(|back| back.ip() != listen.ip());
-    let open = |at| Listeners::open(at, args.cores, ports.clone(), &mut log);
+    let open = |at| Listeners::open(at, cores, ports.clone(), &mut log);
     let listeners: Vec<_> =
         std::iter::once(listen).chain(back).map(open).collect::<Result<_, _>>()?;
-    let public = listeners[0].addresses(args.cores)?;
-    let cluster = listeners.get(1).map(|back| back.addresses(args.cores)).transpose()?;
+    let public = listeners[0].addresses(cores)?;
+    let cluster = listeners.get(1).map(|back| back.addresses(cores)).transpose()?;
     let class = device_class(args, path, &conf, &entity)?;
     let cpu_latency = cpu_latency(args, &conf, &entity, &mut log)?;
+    let polling = args.polling.resolve(&conf, &entity, args.reactor)?;
     let served = served(args, &conf, &entity, &mut log)?;
     let mut options = conf.options(&entity);
     crate::crush_hook::run(&conf.cluster, &entity, &mut options)?;
     let mut configs = Vec::new();
-    for core in 0..args.cores {
+    for core in 0..cores {
         configs.push(OsdConfig {
             superblock,
             addrs: public.shared.clone(),
@@ -231,14 +244,14 @@ fn serve(args: &RunArgs) -> anyhow::Result<i32> {
             key,
             required: required.clone(),
             core: CoreId(core),
-            cores: args.cores,
+            cores,
             seed: runtime::clock::seed()?,
             hostname: entity.host.clone(),
             version: mon::VERSION.to_owned(),
             device_class: class.clone(),
             device_node: device_node(path),
             limits: Limits::default(),
-            store_cache_bytes: seastore::StoreConfig::CACHE_BYTES_DEFAULT,
+            store_cache_bytes: cache_limit,
             store_miss_one_in: 0,
             store_discard: discard,
             options: options.clone(),
@@ -246,5 +259,5 @@ fn serve(args: &RunArgs) -> anyhow::Result<i32> {
     }
     // Removed when this returns.
     let _file = served.file();
-    run_cores(args, configs, listeners, &device, rdma, cpu_latency, served)
+    run_cores(args, configs, listeners, &device, rdma, (cpu_latency, polling), served)
 }

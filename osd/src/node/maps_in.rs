@@ -36,8 +36,15 @@ impl OsdNode {
     pub(crate) fn apply_maps(&mut self, now: Now, update: &OsdMapUpdate, fx: &mut Fx) -> bool {
         let before = self.history.epoch();
         loop {
+            let previous = self.history.map().cloned();
             match self.history.step(update) {
                 Ok(None) => break,
+                Ok(Some(step))
+                    if previous.is_some_and(|map| self.crosses_shards(&map, &step.map, fx)) =>
+                {
+                    self.on_device_failed(now, fx);
+                    return true;
+                }
                 Ok(Some(step)) => self.on_map(now, step, fx),
                 Err(epoch) => {
                     log(fx, LogLevel::Error, format!("map {epoch} cannot be applied"));
@@ -49,6 +56,28 @@ impl OsdNode {
         if self.history.epoch() != before {
             self.run_parked(now, fx);
         }
+        true
+    }
+
+    /// Returns whether `next` splits or merges PGs across this OSD's store shards, and logs what to do then.
+    ///
+    /// Monitors avoid that, but they learn of a resharded store only when its OSD boots. The map is not applied.
+    fn crosses_shards(&self, previous: &OsdMap, next: &OsdMap, fx: &mut Fx) -> bool {
+        let superblock = &self.config.superblock;
+        let crossing = next.pools.iter().find_map(|(id, pool)| {
+            let before = previous.pools.get(id).filter(|_| superblock.resharded.is_some())?;
+            let crosses = !pool.keeps_store_shards(before, superblock.shards.into());
+            crosses.then_some((id, before.pg_num, pool.pg_num))
+        });
+        let Some((pool, from, to)) = crossing else { return false };
+        let (me, shards) = (self.me, 1 << from.min(to).max(1).ilog2());
+        let text = format!(
+            "osd.{me} cannot go on: pool {pool} went from {from} to {to} PGs before the monitors knew of \
+             its {} store shards; run `kermes store reshard --shards {shards}`, start the OSD once without \
+             --cores, and then add shards again",
+            superblock.shards
+        );
+        log(fx, LogLevel::Error, text);
         true
     }
 

@@ -30,7 +30,11 @@ impl OsdNode {
     /// Parts follow the settings as they are now.
     pub(super) fn follow_settings(&mut self) {
         let (limits, tracking) = (config::limits(&self.settings), config::tracking(&self.settings));
+        let (target, superblock) =
+            (self.settings.number("osd_memory_target"), &self.config.superblock);
+        let cache_bytes = crate::memory::shard_cache_bytes(target, superblock, self.config.cores);
         for shard in &mut self.shards {
+            shard.store_mut().set_cache_bytes(cache_bytes.min(self.config.store_cache_bytes));
             shard.shared.settings.limits = limits;
             shard.shared.settings.backfills =
                 self.settings.number("osd_max_backfills").clamp(1, 64) as usize;

@@ -55,7 +55,7 @@ def contents(number):
     return number.to_bytes(4, "little") * (OBJECT // 4)
 
 
-up("--osds", 1, "--cores-per-osd", 2, "--osd-size", "160MiB", "--pool", "p:1:1")
+up("--osds", 1, "--cores-per-osd", 2, "--shards", 4, "--osd-size", "160MiB", "--pool", "p:1:1")
 try:
     kermes("dev", "down", "--dir", DIR)
     for offset in superblocks():

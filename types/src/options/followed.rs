@@ -1,5 +1,5 @@
-//! Options that daemons of Kermes follow. Names and meanings are Ceph's, but for `bdev_power_loss_protected`,
-//! `cpu_latency`, `crush_device_class` and `metrics_listen`.
+//! Options that daemons of Kermes follow. Names and meanings are Ceph's, but for `bdev_polled_reads`,
+//! `bdev_power_loss_protected`, `busy_poll`, `cpu_latency`, `crush_device_class`, `metrics_listen` and `napi_busy_poll`.
 
 use super::When::{AnyTime, Early, File};
 use super::{By, Kind, OptionInfo, When};
@@ -39,8 +39,12 @@ pub const FOLLOWED: &[OptionInfo] = &[
     option("auth_supported", Kind::Text, "", "", ALL, Early, "overrides the three auth_*_required options"),
     option("bdev_enable_discard", Kind::Bool, "", "", OSD, Early,
         "discard segments that become free; the default depends on the device"),
+    option("bdev_polled_reads", Kind::Bool, "", "false", OSD, File,
+        "complete reads by polling the device (IOPOLL)"),
     option("bdev_power_loss_protected", Kind::Bool, "", "false", OSD, File,
         "the device's cache survives a power cut"),
+    option("busy_poll", Kind::Uint, "", "0", OSD, File,
+        "how long a core polls after an event before it sleeps (microseconds)"),
     option("cluster_addr", Kind::Text, "", "", OSD, Early,
         "address for traffic between OSDs, if it differs from the public one"),
     option("cluster_network", Kind::Text, "", "", OSD, Early,
@@ -166,6 +170,8 @@ pub const FOLLOWED: &[OptionInfo] = &[
         "how monitors let clients protect connections"),
     option("ms_service_mode", Kind::Text, "", "crc secure", OSD, Early,
         "how OSDs let clients protect connections"),
+    option("napi_busy_poll", Kind::Uint, "", "0", OSD, File,
+        "how long a core polls the network card before it sleeps (microseconds)"),
     option("osd_bench_duration", Kind::Uint, "", "30", OSD, AnyTime,
         "`bench` may write as much as the rates below allow in this time (seconds)"),
     option("osd_bench_large_size_max_throughput", Kind::Size, "", "104857600", OSD, AnyTime,
@@ -205,6 +211,14 @@ pub const FOLLOWED: &[OptionInfo] = &[
     option("osd_mclock_profile", Kind::Text, "balanced|high_recovery_ops|high_client_ops|custom",
         "high_client_ops", OSD, AnyTime,
         "priority of recovery against clients; custom is the same as high_client_ops"),
+    option("osd_memory_target", Kind::Size, "939524096..", "4294967296", OSD, AnyTime,
+        "memory that an OSD aims to stay within, by sizing its caches (bytes)"),
+    option("osd_memory_target_cgroup_limit_ratio", Kind::Float, "0..1", "0.800000", OSD, File,
+        "part of its cgroup's memory limit that an OSD uses at most; 0: the limit is ignored (ratio)"),
+    option("osd_numa_auto_affinity", Kind::Bool, "", "true", OSD, File,
+        "run an OSD on the CPUs of its device's NUMA node"),
+    option("osd_numa_node", Kind::Int, "", "-1", OSD, File,
+        "NUMA node to run an OSD on; -1: see osd_numa_auto_affinity (node)"),
     option("osd_op_complaint_time", Kind::Float, "0..1000000000", "30.000000", OSD, AnyTime,
         "age at which an operation raises SLOW_OPS (seconds)"),
     option("osd_op_history_duration", Kind::Uint, "", "600", OSD, AnyTime,

@@ -11,7 +11,7 @@ use runtime::cpu_latency::CpuLatency;
 use runtime::device::Device;
 use runtime::outside::Outside;
 use runtime::rdma::RdmaConfig;
-use runtime::uring::{Resources, Ring};
+use runtime::uring::{Polling, Resources, Ring};
 use types::node::{CoreId, LogLevel};
 
 /// Asks the cores what clients of the admin socket want to know, one question at a time. `rdma`: what
@@ -105,7 +105,7 @@ pub fn run_cores(
     networks: Vec<Listeners>,
     device: &Device,
     rdma: Option<RdmaConfig>,
-    cpu_latency: Option<CpuLatency>,
+    (cpu_latency, polling): (Option<CpuLatency>, Polling),
     served: Served,
 ) -> anyhow::Result<i32> {
     configs.iter_mut().try_for_each(offer_legacy)?;
@@ -133,7 +133,7 @@ pub fn run_cores(
             listeners.extend(network.of(core)?);
         }
         let (log, reactor, ended) = (args.log.into(), args.reactor, ended_tx.clone());
-        let ring = rings.next();
+        let ring = rings.next().map(|ring| ring.with_polling(polling));
         let (rdma, cpu_latency) = (rdma.clone(), cpu_latency.clone());
         let body = move || {
             let resources = Resources {

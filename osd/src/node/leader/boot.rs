@@ -337,7 +337,8 @@ impl OsdNode {
 
     /// Stores the newest map, so that a restart asks only for what came since.
     fn store_map(&mut self, now: Now, at_once: bool) {
-        let Some(map) = self.history.map().filter(|_| self.stranger().is_none()).cloned() else {
+        let is_usable = self.stranger().is_none() && !self.device_failed;
+        let Some(map) = self.history.map().filter(|_| is_usable).cloned() else {
             return;
         };
         let Some(leader) = &mut self.leader else { return };
