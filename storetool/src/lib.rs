@@ -138,7 +138,7 @@ enum StoreCommand {
     /// command also removes them. PGs are copied within the device, one at a time, so there must be free
     /// space for the largest. After an interruption, run it again with the new or the old number.
     ///
-    /// Release 0.2.0 cannot open a store that has been resharded.
+    /// Older releases cannot open a store that has been resharded.
     Reshard {
         #[command(flatten)]
         device: DeviceArgs,

@@ -152,13 +152,13 @@ fn a_crash_at_any_write_is_finished_or_undone() {
 #[test]
 fn a_store_without_space_for_a_copy_keeps_its_shards() {
     let scratch = Scratch::new("reshard-full");
-    let path = create(&scratch, 96, 1, 4, 14 << 10);
+    let path = create(&scratch, 128, 1, 4, 20 << 10);
     let before = contents(&path, 1);
     let error = format!("{:#}", reshard_file(&path, 2).unwrap_err());
     assert!(error.contains("keeps its 1 shards") && error.contains("cannot move PG"), "{error}");
     assert_eq!(contents(&path, 1), before);
-    let error = format!("{:#}", reshard_file(&path, 4).unwrap_err());
-    assert!(error.contains("from 1 to 2"), "{error}");
+    let error = format!("{:#}", reshard_file(&path, 8).unwrap_err());
+    assert!(error.contains("from 1 to 4"), "{error}");
 }
 
 #[test]

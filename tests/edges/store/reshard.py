@@ -28,12 +28,16 @@ def up(*args):
 
 def down_with_shards(shards):
     kermes("dev", "down", "--dir", DIR)
-    report = json.loads(kermes("store", "fsck", "--deep", "--device", DEVICE, "--format", "json"))
+    report = json.loads(
+        kermes("store", "fsck", "--deep", "--device", DEVICE, "--format", "json")
+    )
     assert (report["shards"], report["faults"]) == (shards, []), report
 
 
 def mon(client, **command):
-    code, output, status = client.mon_command(json.dumps({**command, "format": "json"}), b"")
+    code, output, status = client.mon_command(
+        json.dumps({**command, "format": "json"}), b""
+    )
     assert code == 0, status
     return json.loads(output or "null")
 
@@ -43,7 +47,9 @@ def check_and_write(generation):
     with rados.Rados(conffile=CONF) as client, client.open_ioctx("p") as pool:
         assert sorted(found.key for found in pool.list_objects()) == sorted(NAMES)
         for name in NAMES:
-            assert pool.read(name, 1 << 20) == name.encode() * 9000 + bytes(range(generation))
+            assert pool.read(name, 1 << 20) == name.encode() * 9000 + bytes(
+                range(generation)
+            )
             assert pool.get_xattr(name, "name") == name.encode()
             pool.append(name, bytes([generation]))
         pool.set_read(pool.lookup_snap("first").snap_id)
@@ -53,7 +59,9 @@ def check_and_write(generation):
 
 def split(client, pg_num):
     mon(client, prefix="osd pool set", pool="p", var="pg_num", val=str(pg_num))
-    while mon(client, prefix="osd pool get", pool="p", var="pg_num")["pg_num"] != pg_num:
+    while (
+        mon(client, prefix="osd pool get", pool="p", var="pg_num")["pg_num"] != pg_num
+    ):
         time.sleep(0.1)
 
 
