@@ -1,6 +1,7 @@
 //! One or more messages of every kind that OSDs exchange, each optional part with and without.
 
 use bytes::Bytes;
+use messenger::messages::peer::chunks::{ChunkId, ChunkMessage, Reply, RequestId};
 use messenger::messages::peer::{
     Beginning, Body, Change, Chunk, CopyInfo, CopyState, Look, OsdCores, PastInterval, PeerMessage,
     Place, RepAck, RepOp, Seen, SeenObject,
@@ -128,6 +129,10 @@ pub fn bodies() -> Vec<Body> {
         },
         Body::Activated,
         Body::Drop,
+        Body::Chunks(ChunkMessage::Reply(
+            RequestId { epoch: Epoch(3), number: 4 },
+            Reply::Listed { chunks: vec![ChunkId::default()], is_last: true },
+        )),
         Body::Follow { keep: EVersion { epoch: 1, version: 2 }, reset: false, entries },
         Body::Whole { complete: 0 },
         // Recorded inputs go by number: what is new comes last.

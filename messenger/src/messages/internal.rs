@@ -32,6 +32,7 @@ pub mod kind {
     pub const FORCE_ORDER: u16 = 0x6b0b;
     pub const REP_OP: u16 = 0x6b10;
     pub const REP_ACK: u16 = 0x6b11;
+    pub const PG_CHUNKS: u16 = 0x6b1f;
     pub const PG_QUERY: u16 = 0x6b20;
     pub const PG_INFO: u16 = 0x6b21;
     pub const PG_GET_LOG: u16 = 0x6b22;

@@ -4,6 +4,8 @@
 //! add fields. [`RepOp`] and [`RepAck`] go with every write and have fixed headers
 //! (`super::replication`). Bytes of objects are in the data segment. docs/formats.md
 
+pub mod chunks;
+
 pub use super::replication::{Change, RepAck, RepOp, SpaceReport};
 pub use super::scrub::{Look, Place, Seen, SeenObject};
 
@@ -11,6 +13,7 @@ use super::internal::{addrs_of, addrs_table, build, flat, kind};
 use super::{TypedMessage, replication};
 use crate::message::{Data, Message, priority};
 use bytes::Bytes;
+use chunks::ChunkMessage;
 use schema::{Builder, Offset, ReadAsRoot, Vector, WriteAsOffset};
 use types::enc::{Decode, DecodeError, Encode, Reader, Result};
 use types::{EVersion, EntityAddrVec, Epoch, HObject, OsdId, PgId, PoolId, SnapId};
@@ -244,6 +247,8 @@ pub enum Body {
     Scrubbed {
         record: Bytes,
     },
+    /// About the chunks of an erasure-coded PG. The receiver need not have the PG's log.
+    Chunks(ChunkMessage),
 }
 
 impl Body {
@@ -273,6 +278,7 @@ impl Body {
             Self::Mended { .. } => kind::PG_MENDED,
             Self::Scrubbed { .. } => kind::PG_SCRUBBED,
             Self::Have { .. } => kind::PG_HAVE,
+            Self::Chunks(_) => kind::PG_CHUNKS,
         }
     }
 }
@@ -298,6 +304,7 @@ impl PeerMessage {
         let known = kind::PG_LOOK..=kind::PG_HAVE;
         matches!(kind, kind::REP_OP | kind::REP_ACK | kind::PG_QUERY..=kind::PG_WHOLE)
             || known.contains(&kind)
+            || kind == kind::PG_CHUNKS
     }
 
     /// The wire form. Bytes of objects are shared with `self`, not copied.
@@ -309,6 +316,7 @@ impl PeerMessage {
                 return rep_op_message(head, &op.entry, &op.changes, op.complete);
             }
             Body::RepAck(ack) => ack.encode(head),
+            Body::Chunks(message) => message.encode(head, &mut data),
             body => {
                 if let Body::Push { chunk, .. } = body {
                     data.push(chunk.data.clone());
@@ -329,6 +337,7 @@ impl PeerMessage {
     pub fn peek_pg(message: &Message) -> Result<PgId> {
         let head = match message.kind {
             kind::REP_OP | kind::REP_ACK => replication::peek(&message.front)?,
+            kind::PG_CHUNKS => chunks::decode_head(&mut Reader::new(&message.front))?,
             _ => {
                 let t = schema::PgRequestRef::read_as_root(&message.front);
                 head_from_table(t.and_then(|t| t.head()).map_err(|_| bad(&message.front))?)
@@ -357,6 +366,10 @@ impl PeerMessage {
             kind::REP_ACK => {
                 let (head, ack) = RepAck::decode(front)?;
                 (head, Body::RepAck(ack))
+            }
+            kind::PG_CHUNKS => {
+                let (head, message) = ChunkMessage::decode(front, message.data.to_bytes())?;
+                (head, Body::Chunks(message))
             }
             kind => Front { bytes: front, left: front.len() }.body(kind, &message.data)?,
         };
@@ -403,7 +416,9 @@ fn encode_flat(head: PgHead, body: &Body) -> Vec<u8> {
     let h = schema::PgHead { pool: head.pg.pool.0, seed: head.pg.seed, epoch: head.epoch.0 };
     let b = &mut Builder::new();
     match body {
-        Body::RepOp(_) | Body::RepAck(_) => unreachable!("replication has headers of its own"),
+        Body::RepOp(_) | Body::RepAck(_) | Body::Chunks(_) => {
+            unreachable!("replication and chunks have headers of their own")
+        }
         Body::Query | Body::GetLog | Body::Prepared | Body::Activated | Body::Drop => {
             let root = schema::PgRequest::create(b, h);
             finish(b, root)
