@@ -2,6 +2,7 @@
 
 use crate::observe::{Kept, Kind, Stage, Track};
 use crate::ops::kinds::{op_frees, op_is_small, op_is_unwatch, op_writes};
+use crate::ops::layout::Layout;
 use crate::ops::{Caller, Change, DataRange, OpRequest, StoreReader, copy::Copied};
 
 use bytes::Bytes;
@@ -74,6 +75,8 @@ pub struct ClientOp {
     pub damage: Damage,
     /// Removed snapshots of the object are to be forgotten; these are clones that were found.
     pub trims: Option<Vec<u64>>,
+    /// In an erasure-coded pool, the object's layout as of the request's last execution.
+    pub layout: Option<Box<Layout>>,
     pub track: Track,
 }
 
@@ -160,6 +163,7 @@ impl ClientOp {
             input_crc: None,
             damage: Damage::None,
             trims: None,
+            layout: None,
             track,
         }
     }
@@ -200,6 +204,7 @@ impl ClientOp {
             input_crc: None,
             damage: Damage::None,
             trims: None,
+            layout: None,
             track: Track::new(now, Kind::Read),
         }
     }
@@ -211,6 +216,7 @@ impl ClientOp {
             object: &self.request.object,
             data: &self.fetched,
             copied: &self.copied,
+            layout: self.layout.as_deref(),
             pg_version,
         }
     }

@@ -5,7 +5,7 @@
 //! `request`, `backend`, `recovery`, `scrub` or `snaps`. `context` has what those parts share.
 
 pub mod auth;
-mod backend;
+pub mod backend;
 pub mod client_op;
 pub mod config;
 mod context;

@@ -174,7 +174,7 @@ impl MapView for View {
             let up_from = self.map.info_of(osd)?.up_from;
             Some(Member { osd, up_from })
         };
-        Some(Mapping {
+        let mut mapping = Mapping {
             up: found.up.iter().filter_map(member).collect(),
             acting: found.acting.iter().filter_map(member).collect(),
             primary: found.primary(),
@@ -183,7 +183,21 @@ impl MapView for View {
             needed: pool.members_needed(self.all_join),
             announced: self.all_join,
             sealed: pool.is_sealed(pg.seed),
-        })
+            positions: Vec::new(),
+        };
+        // The log of an erasure-coded PG is a replicated PG on its first m+1 positions.
+        if let Some((k, m)) = pool.erasure_shape() {
+            let log = |set: &[i32]| set.iter().take(m + 1).filter_map(member).collect();
+            mapping.positions = (0..k + m).map(|at| found.up.get(at).and_then(member)).collect();
+            (mapping.up, mapping.acting) = (log(&found.up), log(&found.acting));
+            mapping.primary = mapping.primary.filter(|primary| mapping.contains(*primary));
+            mapping.size = m as u32 + 1;
+            // With `min_size` positions, at least this many are log positions. With fewer, no number suffices.
+            let least = usize::from(pool.min_size).clamp(k, k + m);
+            let has_enough = k + m - mapping.holes() >= least;
+            mapping.needed = if has_enough { (least - k + 1) as u32 } else { mapping.size + 1 };
+        }
+        Some(mapping)
     }
     fn is_up(&self, osd: OsdId) -> bool {
         self.map.is_up(osd)

@@ -387,6 +387,10 @@ impl OsdNode {
         let shard = shard_of(home, self.config.superblock.shards);
         (CoreId(core_of(shard, self.config.cores)), (shard / self.config.cores) as usize)
     }
+    /// For the simulator, whose objects are small.
+    pub fn set_erasure_tuning(&mut self, tuning: crate::backend::erasure::Tuning) {
+        self.shards.iter_mut().for_each(|shard| shard.set_erasure_tuning(tuning));
+    }
     /// Of the newest map that this core has.
     pub fn epoch(&self) -> Epoch {
         self.history.epoch()

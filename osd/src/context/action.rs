@@ -80,6 +80,19 @@ pub enum Step {
     Scrub(PgId, u32),
     Wipe(PgId),
     Trim,
+    /// Resumes the task of the erasure back end that waits for this token, and any that are ready.
+    Erasure(u64),
+}
+
+/// The last step of the scrub of an erasure-coded PG.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ChunkScrub {
+    pub pg: PgId,
+    pub number: u32,
+    /// Read every chunk and verify the parity.
+    pub is_deep: bool,
+    /// Replace the chunks that do not match it.
+    pub repairs: bool,
 }
 
 /// What one part asks of another. `shard/dispatch.rs` names the receiver of each. Large payloads are boxed, because
@@ -109,7 +122,6 @@ pub enum Action {
     /// Holds the request's object, fetches the metadata that it missed, and runs it again.
     AwaitMetadata(Box<ClientOp>, Miss),
     /// A back end has finished a read that it could not complete at once.
-    #[allow(dead_code)] // The reads of a replicated pool come from the store.
     ReadDone {
         job: u64,
         part: usize,
@@ -118,7 +130,6 @@ pub enum Action {
     /// Checks free space for an executed write, and passes it to its back end.
     Write(Box<ClientOp>, Box<Execution>),
     /// Gives a version to a write that its back end has prepared, and submits it.
-    #[allow(dead_code)] // A replicated pool prepares nothing.
     Commit(Box<ClientOp>, Box<Execution>),
     /// The write is durable on the whole acting set.
     Replicated {
@@ -146,6 +157,13 @@ pub enum Action {
         pg: PgId,
         number: u32,
         seen: Box<Seen>,
+    },
+    ScrubChunks(ChunkScrub),
+    /// The numbers of stripes that are still damaged (`None` if not all could be checked), and that were repaired.
+    ChunksScrubbed {
+        order: ChunkScrub,
+        errors: Option<u64>,
+        repaired: u64,
     },
     /// Queues a deep scrub with repair.
     ScrubAndRepair(PgId),

@@ -13,7 +13,7 @@ mod store;
 mod usage;
 mod waits;
 
-pub use action::{Action, Out, Step, drop_all};
+pub use action::{Action, ChunkScrub, Out, Step, drop_all};
 pub use images::Images;
 pub use lost_pages::{LostPages, RebuildStage, acting_without};
 pub use range::{OBJECT_BYTES, REMOVALS_MAX, pg_range, range_of};

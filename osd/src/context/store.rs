@@ -1,7 +1,7 @@
 //! One store shard as the OSD uses it: transactions are queued while the store is busy, and each transaction and read
 //! has a continuation.
 
-use super::{ChunkId, LostPages, OnDurable, Out, ReadTarget, Task, Work};
+use super::{LostPages, OnDurable, Out, ReadTarget, Task, Work};
 use crate::pg::MetaChange;
 use crate::space::{AMPLE, Space, Transfer, added_bytes};
 use maps::fullness::FullRatios;
@@ -30,8 +30,8 @@ pub struct LocalStore {
     /// The last of those transactions, which the store has not accepted yet.
     delayed: VecDeque<(Transaction, u64)>,
     reads: FixedMap<u64, ReadTarget>,
-    /// Chunks that were not stored after all. Their senders repeat them.
-    dropped_chunks: VecDeque<ChunkId>,
+    /// The continuations of chunks that were not stored after all. Their senders repeat them.
+    dropped_chunks: VecDeque<OnDurable>,
     /// Tasks that the device has failed. They are retried at each tick.
     retries: Vec<Task>,
     effects: Vec<StoreEffect>,
@@ -165,9 +165,11 @@ impl LocalStore {
     /// If the transaction with this token stores a chunk, forgets it and returns true.
     fn drop_chunk(&mut self, token: u64) -> bool {
         let Some(index) = self.index_of(token) else { return false };
-        let OnDurable::ChunkStored { chunk, .. } = &self.submitted[index].1 else { return false };
-        self.dropped_chunks.push_back(chunk.clone());
-        self.submitted.remove(index);
+        if !matches!(self.submitted[index].1, OnDurable::ChunkStored { .. } | OnDurable::Erasure(_))
+        {
+            return false;
+        }
+        self.dropped_chunks.extend(self.submitted.remove(index).map(|(_, next)| next));
         true
     }
 
@@ -175,7 +177,7 @@ impl LocalStore {
         self.submitted.binary_search_by_key(&token, |(token, _)| *token).ok()
     }
 
-    pub fn take_dropped_chunk(&mut self) -> Option<ChunkId> {
+    pub fn take_dropped_chunk(&mut self) -> Option<OnDurable> {
         self.dropped_chunks.pop_front()
     }
 
@@ -189,7 +191,9 @@ impl LocalStore {
     /// can be repeated later.
     pub fn on_refused(&mut self, token: u64, error: &ReadError, out: &mut Vec<Out>) -> bool {
         if !matches!(error, ReadError::Metadata { .. }) {
-            return false;
+            let is_erasure =
+                |index: usize| matches!(self.submitted[index].1, OnDurable::Erasure(_));
+            return self.index_of(token).is_some_and(is_erasure) && self.drop_chunk(token);
         }
         self.note_lost_page(error, None, false, out);
         let Some(index) = self.index_of(token) else { return false };

@@ -20,6 +20,8 @@ pub enum OnDurable {
     Wiped(PgId),
     Swept(Box<Sweeping>),
     Benched,
+    /// The token of a call of the erasure back end.
+    Erasure(u64),
     ChunkStored {
         chunk: ChunkId,
         since: Epoch,
@@ -41,6 +43,8 @@ pub enum ReadTarget {
         index: usize,
     },
     Task(Task),
+    /// The token of a call of the erasure back end.
+    Erasure(u64),
     /// Nothing waits: a later look finds them in memory.
     Cache,
     /// The page with this number could not be read, and is tried again.

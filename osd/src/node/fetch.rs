@@ -30,7 +30,7 @@ impl OsdNode {
         let map = &view.map;
         let refused = match map.pools.get(&source.locator.pool) {
             None => Some(errno::ENOENT),
-            Some(pool) if !pool.is_replicated() => Some(errno::EOPNOTSUPP),
+            Some(pool) if !super::placed::is_served(pool) => Some(errno::EOPNOTSUPP),
             Some(_) => None,
         };
         if let Some(errno) = refused {

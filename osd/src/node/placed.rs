@@ -14,6 +14,11 @@ fn shape_of(pool: &PgPool) -> [u32; 5] {
     [pool.pg_num, pool.pgp_num, pool.size.into(), pool.crush_rule.into(), hashes_pool.into()]
 }
 
+/// An erasure-coded pool whose k is not known was not made by a Kermes monitor.
+pub(super) fn is_served(pool: &PgPool) -> bool {
+    pool.is_replicated() || pool.erasure_shape().is_some()
+}
+
 #[derive(Debug, Default)]
 pub(super) struct Placed {
     crush: Bytes,
@@ -40,7 +45,7 @@ impl Placed {
         }
         self.pools.retain(|id, (shape, _)| map.pools.get(id).map(shape_of) == Some(*shape));
         let (me, mut scratch) = (me.0 as i32, Scratch::new());
-        for (id, pool) in map.pools.iter().filter(|(_, pool)| pool.is_replicated()) {
+        for (id, pool) in map.pools.iter().filter(|(_, pool)| is_served(pool)) {
             let is_chosen =
                 |pg: &PgId| is_of_core(*pg) && map.pg_to_raw(*pg, &mut scratch).contains(&me);
             self.pools.entry(*id).or_insert_with(|| {

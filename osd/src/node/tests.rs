@@ -391,6 +391,7 @@ impl World {
             input_crc: None,
             damage: Default::default(),
             trims: None,
+            layout: None,
             track: Track::new(self.now.mono, Kind::Write),
         };
         let core = self.nodes[0].place_of(pg).0;

@@ -389,6 +389,9 @@ impl Request {
             Command::PgQuery if self.change.is_some() => {
                 let status = match self.find_pg(parts) {
                     Err(refused) => return refused,
+                    Ok(pg) if pg.unfound.is_none() && !pg.unfound_stripes.is_empty() => {
+                        "pg has objects with too few chunks, which are not given up this way: remove or overwrite those that list_unfound names".into()
+                    }
                     Ok(pg) if pg.unfound.is_none() => "pg has no unfound objects".into(),
                     Ok(pg) => format!(
                         "pg has {} objects unfound and apparently lost marking",

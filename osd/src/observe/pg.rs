@@ -183,7 +183,7 @@ fn recovery_state(pg: &PgTold) -> Value {
 
 /// Objects whose newest contents are on no OSD that is left.
 pub fn unfound(pg: &PgTold) -> Value {
-    let named = pg.unfound.iter().flatten().map(|o| {
+    let named = pg.unfound.iter().flatten().chain(&pg.unfound_stripes).map(|o| {
         let oid = json!({
             "oid": o.name, "key": o.key, "snapid": o.snap.0 as i64, "hash": o.hash, "max": 0,
             "pool": o.pool.0, "namespace": o.nspace,
@@ -243,4 +243,6 @@ pub struct PgTold {
     pub progress: Progress,
     /// The first unfound objects, while the PG waits for a verdict on them.
     pub unfound: Option<Vec<HObject>>,
+    /// The first objects that have a stripe with too few chunks. Only requests for them wait.
+    pub unfound_stripes: Vec<HObject>,
 }

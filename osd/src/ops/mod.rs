@@ -19,6 +19,7 @@ mod engine;
 mod gateway_tests;
 pub mod info;
 pub mod kinds;
+pub mod layout;
 mod omap;
 pub mod perm;
 pub mod pgls;
@@ -275,6 +276,23 @@ pub fn txn_op(change: Change, o: ObjectName) -> TxnOp {
     }
 }
 
+/// The changes that write `data` at `offset` and leave a hole for each block of zeros.
+pub fn sparse_write(offset: u64, data: &Bytes) -> impl Iterator<Item = Change> {
+    const BLOCK: usize = types::node::BLOCK_SIZE;
+    let is_hole = |at: usize| data[at..].starts_with(&[0; BLOCK]);
+    let mut start = 0;
+    std::iter::from_fn(move || {
+        let is_zeros = (start < data.len()).then(|| is_hole(start))?;
+        let end = (start..data.len()).step_by(BLOCK).find(|at| is_hole(*at) != is_zeros);
+        let range = std::mem::replace(&mut start, end.unwrap_or(data.len()))..start;
+        let offset = offset + range.start as u64;
+        Some(match is_zeros {
+            true => Change::Zero { offset, len: range.len() as u64 },
+            false => Change::Write { offset, data: data.slice(range) },
+        })
+    })
+}
+
 /// What a message changes, complete but for the version that the PG gives it.
 #[derive(Debug, Clone)]
 pub struct Mutation {
@@ -310,6 +328,14 @@ impl Mutation {
     /// False for a message that deletes the object (a delete entry of the PG log).
     pub fn object_remains(&self) -> bool {
         self.info.is_some()
+    }
+    /// The object's size afterwards.
+    pub fn size(&self) -> u64 {
+        self.info.as_ref().map_or(0, |info| info.size)
+    }
+    /// For a back end that stores the same contents in another way.
+    pub fn changes_mut(&mut self) -> &mut Vec<Change> {
+        &mut self.changes
     }
     /// Bytes of data, xattrs and omap that the message stores.
     pub fn written_bytes(&self) -> u64 {

@@ -1,6 +1,7 @@
 //! [`ObjectReader`] over the store of this core.
 
 use super::copy::Copied;
+use super::layout::Layout;
 use super::{DataRange, NeedData, ObjectInfo, ObjectReader, ObjectState, info, usage};
 use bytes::{Bytes, BytesMut};
 use seastore::{Miss, Store};
@@ -15,6 +16,8 @@ pub struct StoreReader<'a> {
     pub data: &'a BTreeMap<DataRange, Bytes>,
     /// Answers to [`super::Need::Copy`], by index of the op.
     pub copied: &'a BTreeMap<usize, Copied>,
+    /// The object's, if its pool is erasure-coded.
+    pub layout: Option<&'a Layout>,
     /// See [`ObjectReader::pg_version`].
     pub pg_version: u64,
 }
@@ -76,7 +79,11 @@ impl ObjectReader for StoreReader<'_> {
         }
     }
     fn allocated_bytes(&self, range: DataRange) -> Result<u64, Miss> {
-        self.store.allocated_bytes(self.object, range.offset, range.len)
+        let DataRange { offset, len } = range;
+        match self.layout {
+            Some(layout) => layout.allocated_bytes(self.store, self.object, offset..offset + len),
+            None => self.store.allocated_bytes(self.object, offset, len),
+        }
     }
     fn omap_count(&self) -> Result<u64, Miss> {
         Ok(self.store.stat(self.object)?.map_or(0, |stat| stat.omap_count as u64))

@@ -49,6 +49,8 @@ pub struct PgInfo {
 }
 
 const FORMAT: u8 = 2;
+/// As version 2, followed by the positions of an erasure-coded PG.
+const FORMAT_POSITIONS: u8 = 3;
 /// As version 2, but that nothing follows the past intervals.
 const FORMAT_ALL_NEEDED: u8 = 1;
 
@@ -63,7 +65,8 @@ fn copy_state(r: &mut Reader<'_>) -> Result<CopyState> {
 
 impl Encode for PgInfo {
     fn encode(&self, out: &mut Vec<u8>) {
-        FORMAT.encode(out);
+        let has_positions = self.mapping.is_erasure_coded();
+        out.push(if has_positions { FORMAT_POSITIONS } else { FORMAT });
         (self.state as u8).encode(out);
         self.last_started.encode(out);
         self.log_tail.encode(out);
@@ -74,12 +77,15 @@ impl Encode for PgInfo {
         self.past.encode(out);
         self.mapping.needed.encode(out);
         self.mapping.announced.encode(out);
+        if has_positions {
+            self.mapping.positions.encode(out);
+        }
     }
 }
 impl Decode for PgInfo {
     fn decode(r: &mut Reader<'_>) -> Result<Self> {
         let format = match r.u8()? {
-            format @ (FORMAT | FORMAT_ALL_NEEDED) => format,
+            format @ (FORMAT | FORMAT_ALL_NEEDED | FORMAT_POSITIONS) => format,
             v => return Err(DecodeError::Invalid { what: "pg info format", value: v as u64 }),
         };
         let mut info = Self {
@@ -92,9 +98,12 @@ impl Decode for PgInfo {
             mapping: r.get()?,
             past: r.get()?,
         };
-        if format == FORMAT {
+        if format != FORMAT_ALL_NEEDED {
             info.mapping.needed = r.get()?;
             info.mapping.announced = r.bool()?;
+        }
+        if format == FORMAT_POSITIONS {
+            info.mapping.positions = r.get()?;
         }
         Ok(info)
     }

@@ -14,6 +14,17 @@ pub struct Member {
     pub up_from: Epoch,
 }
 
+impl Encode for Member {
+    fn encode(&self, out: &mut Vec<u8>) {
+        (self.osd, self.up_from).encode(out);
+    }
+}
+impl Decode for Member {
+    fn decode(r: &mut Reader<'_>) -> Result<Self> {
+        Ok(Self { osd: r.get()?, up_from: r.get()? })
+    }
+}
+
 /// How a PG is mapped at one epoch.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Mapping {
@@ -31,9 +42,19 @@ pub struct Mapping {
     pub announced: bool,
     /// It is about to be merged: it peers, and takes no requests. This is not stored.
     pub sealed: bool,
+    /// In an erasure-coded pool, the OSD that is up for each of the k+m positions. All other fields
+    /// then describe the log positions alone. Empty in a replicated pool.
+    pub positions: Vec<Option<Member>>,
 }
 
 impl Mapping {
+    pub fn is_erasure_coded(&self) -> bool {
+        !self.positions.is_empty()
+    }
+    /// The number of positions without an OSD.
+    pub fn holes(&self) -> usize {
+        self.positions.iter().filter(|member| member.is_none()).count()
+    }
     /// Whether writes can have been acknowledged under this mapping.
     pub fn may_serve(&self) -> bool {
         let enough = self.acting.len() >= self.needed as usize;
@@ -56,8 +77,9 @@ impl Mapping {
 /// True when `a` and `b` belong to one interval, unless the PG is split or merged between them.
 pub fn same_interval(a: &Mapping, b: &Mapping) -> bool {
     // Another number of PGs concerns only those that are split or merged.
-    let Mapping { up, acting, primary, size, pg_num: _, needed, announced, sealed } = a;
-    let served = *up == b.up && *acting == b.acting && *primary == b.primary;
+    let Mapping { up, acting, primary, size, pg_num: _, needed, announced, sealed, positions } = a;
+    let served =
+        *up == b.up && *acting == b.acting && *primary == b.primary && *positions == b.positions;
     served && (*size, *needed, *announced, *sealed) == (b.size, b.needed, b.announced, b.sealed)
 }
 
@@ -160,6 +182,7 @@ impl Decode for Mapping {
             needed: size,
             announced: false,
             sealed: false,
+            positions: Vec::new(),
         })
     }
 }
@@ -182,6 +205,7 @@ pub(crate) mod tests {
             needed: size,
             announced: false,
             sealed: false,
+            positions: Vec::new(),
         }
     }
 

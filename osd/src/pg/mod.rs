@@ -710,7 +710,8 @@ impl Pg {
             | Body::Seen { .. }
             | Body::Mend { .. }
             | Body::Mended { .. }
-            | Body::Scrubbed { .. } => {}
+            | Body::Scrubbed { .. }
+            | Body::Chunks(_) => {}
         }
     }
 }

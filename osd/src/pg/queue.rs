@@ -57,6 +57,9 @@ impl<T> ObjectQueues<T> {
     pub fn hold(&mut self, hash: u32) {
         self.slot(hash).held = true;
     }
+    pub fn is_held(&self, hash: u32) -> bool {
+        self.slots.get(&hash).is_some_and(|slot| slot.held)
+    }
     pub fn release(&mut self, hash: u32) {
         if let Some(slot) = self.slots.get_mut(&hash) {
             slot.held = false;

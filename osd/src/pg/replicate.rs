@@ -53,6 +53,11 @@ impl Pg {
         EVersion { epoch: self.local.epoch.0, version: self.local.log.head().version + 1 }
     }
 
+    /// The version up to which every write is durable on the whole acting set.
+    pub fn complete(&self) -> u64 {
+        self.local.complete
+    }
+
     /// Whether `reqid` was executed before. If it is still under way, `write_id` is answered with it.
     pub fn find_duplicate(&mut self, reqid: &ReqId, write_id: u64) -> Option<Duplicate> {
         let entry = self.local.log.find(reqid)?;

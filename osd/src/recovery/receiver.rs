@@ -11,6 +11,7 @@ use super::reservations::{Held, Reservations, SENDERS};
 use super::{pushes_max, sharing};
 use crate::context::{Action, ChunkId, Context, OnDurable, REMOVALS_MAX, Work};
 use crate::ops::info::INFO_XATTR;
+use crate::ops::{sparse_write, txn_op};
 use crate::pg::{Dirt, Effect as PgEffect, Input as PgInput, MetaChange, Token};
 use crate::scrub::RepairState;
 use crate::space::{Transfer, added_bytes};
@@ -206,8 +207,14 @@ impl Receiver {
             ops.push(TxnOp::Lose { o: o.clone(), offset, len });
             cx.request_repair(id);
         }
+        // The encoded ranges of an erasure-coded object are holes, and arrive as zeros.
+        let keeps_holes = cx.pgs.get(&id).is_some_and(|slot| slot.pg.mapping().is_erasure_coded());
+        let mut write = |offset, data: Bytes| match keeps_holes {
+            true => ops.extend(sparse_write(offset, &data).map(|change| txn_op(change, o.clone()))),
+            false => ops.push(TxnOp::Write { o: o.clone(), offset, data }),
+        };
         if chunk.parts.is_empty() && !chunk.data.is_empty() {
-            ops.push(TxnOp::Write { o, offset: chunk.offset, data: chunk.data });
+            write(chunk.offset, chunk.data);
         } else {
             let mut data = chunk.data;
             for (offset, len) in chunk.parts {
@@ -215,8 +222,7 @@ impl Receiver {
                     // Nonsense: the object is not whole before this chunk has come.
                     return;
                 }
-                let data = data.split_to(len as usize);
-                ops.push(TxnOp::Write { o: o.clone(), offset, data });
+                write(offset, data.split_to(len as usize));
             }
         }
         let txn = Transaction::from(ops);

@@ -118,7 +118,8 @@ impl Requests {
             slot.no_lease.push_back(op);
             return;
         }
-        let Some(mut op) = snaps::resolve(cx, op) else { return };
+        let Some(op) = snaps::resolve(cx, op) else { return };
+        let Some(mut op) = self.backends.erasure.load_layout(cx, op) else { return };
         let pg_version = cx.pgs.get(&op.pg).map_or(0, |slot| slot.pg.log().last_user_version());
         cx.recorder.mark(&mut op.track, Stage::Started);
 
@@ -308,6 +309,7 @@ impl Requests {
         origins.extend(self.store_busy.iter().filter(|op| op.pg == pg).map(|op| op.origin));
         self.store_busy.retain(|op| op.pg != pg);
         origins.extend(self.admission.take_all(pg).map(|op| op.origin));
+        self.backends.erasure.end_interval(pg, origins);
         self.writes.end_interval(pg, origins);
         self.reads.end_interval(pg, origins);
         origins.extend(self.copies.forget(pg));
@@ -340,6 +342,7 @@ fn may_read_at_replica(cx: &Context<'_>, op: &ClientOp) -> bool {
     let Some(slot) = cx.pgs.get(&op.pg) else { return false };
     let object = &op.request.object;
     op.is_for_any_member()
+        && !slot.pg.mapping().is_erasure_coded()
             && op.request.snap == SnapId::HEAD
             && !op.is_pg_op()
             && slot.pg.is_everywhere(object)

@@ -141,10 +141,12 @@ impl Reads {
         let id = self.next_job;
         self.next_job += 1;
         let keep = op.request.ops.iter().any(|op| op.flags & op_flag::FADVISE_WILLNEED != 0);
-        let (pg, object) = (op.pg, &op.request.object);
+        let (pg, object, layout) = (op.pg, &op.request.object, op.layout.as_deref());
         let mut parts = Vec::with_capacity(goal.ranges().count());
         for (part, range) in goal.ranges().enumerate() {
-            parts.push(backends.read(cx, ReadPart { job: id, part, pg, object, range, keep }));
+            parts.push(
+                backends.read(cx, ReadPart { job: id, part, pg, object, layout, range, keep }),
+            );
         }
         let pending = parts.iter().filter(|part| part.is_none()).count();
         let job = Job { op, pending, parts, goal };

@@ -6,7 +6,8 @@
 use super::scanner::{LOOK_BYTES, LOOK_PAIRS};
 use super::{Findings, LargeOmaps, compare};
 use crate::context::{
-    Action, Context, OBJECT_BYTES, OnDurable, Out, PgSlot, Pgs, ScanRequest, Step, Work, pg_range,
+    Action, ChunkScrub, Context, OBJECT_BYTES, OnDurable, Out, PgSlot, Pgs, ScanRequest, Step,
+    Work, pg_range,
 };
 use crate::pg::PgState;
 use crate::pg::scrub_record::{Kind, Record};
@@ -68,6 +69,8 @@ struct Scrub {
     go_on_at: Instant,
     findings: Findings,
     large_omaps: LargeOmaps,
+    /// All objects have been compared, and the chunks are being checked.
+    is_at_chunks: bool,
 }
 
 /// The next question of a scrub, and where to go on when it is answered. `None`: there is nothing left.
@@ -161,6 +164,7 @@ impl Scrubber {
         }
         let is_ready = |slot: &PgSlot| {
             slot.pg.state() == PgState::ActiveClean
+                && slot.pg.mapping().holes() == 0
                 && self.pauses.get(&slot.pg.id()).is_none_or(|(until, _)| cx.now.mono >= *until)
         };
         let ordered = self.wanted.iter().find(|(id, _)| cx.pgs.get(id).is_some_and(is_ready));
@@ -195,6 +199,7 @@ impl Scrubber {
             go_on_at: cx.now.mono,
             findings: Findings::default(),
             large_omaps: LargeOmaps::default(),
+            is_at_chunks: false,
         });
         self.ask_members(cx);
     }
@@ -249,7 +254,12 @@ impl Scrubber {
                 return cx.store.wait_task(&miss, Work::Scrub { pg: id, number }.into(), cx.out);
             }
         };
-        let Some((look, next)) = step else { return self.end_scrub(cx) };
+        let Some((look, next)) = step else {
+            return match slot.pg.mapping().is_erasure_coded() {
+                true => self.scrub_chunks(cx),
+                false => self.end_scrub(cx, 0),
+            };
+        };
         self.last_number = self.last_number.wrapping_add(1);
         let number = self.last_number;
         let others: Vec<OsdId> = slot.pg.others().collect();
@@ -326,8 +336,38 @@ impl Scrubber {
         }
     }
 
-    /// Everything has been compared.
-    fn end_scrub(&mut self, cx: &mut Context<'_>) {
+    /// The log positions of an erasure-coded PG have been compared. Its back end checks the chunks.
+    fn scrub_chunks(&mut self, cx: &mut Context<'_>) {
+        let Some(scrub) = &mut self.scrub else { return };
+        // The timer only notices the end of the interval.
+        scrub.go_on_at = cx.now.mono + PATIENCE;
+        if !std::mem::replace(&mut scrub.is_at_chunks, true) {
+            let Wanted { kind, repair } = scrub.wanted;
+            let repairs = repair || cx.settings.scrub.errors_repaired > 0;
+            let (pg, number, is_deep) = (scrub.pg, scrub.number, kind == Kind::Deep);
+            cx.defer(Action::ScrubChunks(ChunkScrub { pg, number, is_deep, repairs }));
+        }
+    }
+
+    /// See [`Action::ChunksScrubbed`].
+    pub fn on_chunks_scrubbed(
+        &mut self,
+        cx: &mut Context<'_>,
+        order: ChunkScrub,
+        errors: Option<u64>,
+        repaired: u64,
+    ) {
+        let Some(slot) = cx.pgs.get_mut(&order.pg) else { return };
+        slot.record.repaired += repaired;
+        match errors {
+            _ if !self.is_scrubbing(order.pg, order.number) => {}
+            Some(errors) => self.end_scrub(cx, errors),
+            None => self.drop_scrub(cx),
+        }
+    }
+
+    /// Everything has been compared. `damaged_stripes` were found among the chunks, and not repaired.
+    fn end_scrub(&mut self, cx: &mut Context<'_>, damaged_stripes: u64) {
         let Some(scrub) = self.scrub.take() else { return };
         let Some(slot) = cx.pgs.get_mut(&scrub.pg) else { return };
         self.pauses.remove(&scrub.pg);
@@ -338,7 +378,7 @@ impl Scrubber {
         record.light_errors = all - deep;
         if scrub.wanted.kind == Kind::Deep {
             record.deep = now;
-            record.deep_errors = deep;
+            record.deep_errors = deep + damaged_stripes;
             record.large_omaps = scrub.large_omaps.count();
         }
         self.findings.insert(scrub.pg, scrub.findings);

@@ -3,6 +3,7 @@
 use super::bench::Bench;
 use super::loader::Loader;
 use super::reshape;
+use crate::backend::erasure::{Answer, Erasure};
 use crate::context::Out;
 use crate::context::{
     Action, ChunkId, Context, OnDurable, Page, ReadTarget, ScanRequest, Step, Task, Work, drop_all,
@@ -33,11 +34,21 @@ pub struct Parts {
 }
 
 impl Parts {
+    pub fn erasure(&mut self) -> &mut Erasure {
+        &mut self.requests.backends.erasure
+    }
+
     /// Runs the deferred actions, and those that they defer, until none is left.
     pub fn settle(&mut self, cx: &mut Context<'_>) {
         loop {
-            while let Some(chunk) = cx.store.take_dropped_chunk() {
-                self.receiver.on_chunk_dropped(chunk);
+            while let Some(dropped) = cx.store.take_dropped_chunk() {
+                match dropped {
+                    OnDurable::ChunkStored { chunk, .. } => self.receiver.on_chunk_dropped(chunk),
+                    OnDurable::Erasure(token) => {
+                        self.erasure().on_answer(cx, token, Answer::Refused)
+                    }
+                    other => unreachable!("{other:?} is not the continuation of a chunk"),
+                }
             }
             let Some(action) = cx.next_action() else { return };
             self.dispatch(cx, action);
@@ -57,6 +68,7 @@ impl Parts {
             Action::Step(Step::Chunk(key, seq)) => self.pushes.on_step(cx, *key, seq),
             Action::Step(Step::Scrub(pg, number)) => self.scrubber.on_step(cx.now.mono, pg, number),
             Action::Step(Step::Wipe(pg)) => scan::wipe_step(cx, pg, false),
+            Action::Step(Step::Erasure(token)) => self.erasure().on_answer(cx, token, Answer::Done),
             Action::Step(Step::Trim) => self.trimmer.on_step(cx.now.mono),
 
             Action::Admit(op) => self.requests.admit(cx, op),
@@ -88,6 +100,10 @@ impl Parts {
             Action::Scan(request) => self.scanner.scan(cx, *request),
             Action::Scanned { pg, number, seen } => {
                 self.scrubber.on_seen(cx, pg, cx.me, number, *seen)
+            }
+            Action::ScrubChunks(order) => self.erasure().scrub(cx, order),
+            Action::ChunksScrubbed { order, errors, repaired } => {
+                self.scrubber.on_chunks_scrubbed(cx, order, errors, repaired)
             }
             Action::ScrubAndRepair(pg) => self.scrubber.request_repair(pg),
             Action::VerifyRepairs(pg) => self.scrubber.request_deep(pg),
@@ -126,6 +142,7 @@ impl Parts {
             }
             PgEffect::Active => {
                 cx.out.push(Out::StateChanged);
+                self.erasure().on_active(cx, pg);
                 self.requests.on_active(cx, pg)
             }
             PgEffect::Interval => self.end_interval(cx, pg),
@@ -159,6 +176,9 @@ impl Parts {
     /// Routes a message from another OSD, whose epoch is not newer than this one's.
     pub fn on_peer(&mut self, cx: &mut Context<'_>, from: OsdId, message: PeerMessage) {
         let PeerMessage { pg: id, epoch, body } = message;
+        if let Body::Chunks(message) = body {
+            return self.erasure().on_message(cx, id, from, message);
+        }
         if self.rebuild.note_superseded(cx, id, (from, epoch), &body) {
             return;
         }
@@ -245,6 +265,7 @@ impl Parts {
                 }
                 OnDurable::Wiped(pg) => scan::on_wipe_step(cx, pg),
                 OnDurable::Swept(sweeping) => scan::sweep_on(cx, *sweeping),
+                OnDurable::Erasure(token) => self.erasure().on_answer(cx, token, Answer::Done),
                 OnDurable::Benched => self.bench.iter_mut().for_each(Bench::on_durable),
                 OnDurable::ChunkStored { chunk, since, last } => {
                     self.receiver.on_chunk_stored(cx, chunk, since, last)
@@ -268,6 +289,9 @@ impl Parts {
             Some(ReadTarget::Job { job, part }) => self.requests.on_read(cx, job, part, result),
             Some(ReadTarget::Transfer(key)) => self.pushes.on_read(cx, key, token, result),
             Some(ReadTarget::Look { id, index }) => self.scanner.on_read(cx, (id, index), result),
+            Some(ReadTarget::Erasure(token)) => {
+                self.erasure().on_answer(cx, token, Answer::Read(result))
+            }
             Some(ReadTarget::Task(_) | ReadTarget::Cache | ReadTarget::Probe(_)) | None => {}
         }
     }
@@ -289,6 +313,10 @@ impl Parts {
                 self.requests.on_read(cx, job, part, result.map(|()| ReadData::default()))
             }
             ReadTarget::Transfer(key) => self.pushes.on_metadata(cx, key, token, result),
+            ReadTarget::Erasure(token) => {
+                let answer = Answer::Read(result.map(|()| ReadData::default()));
+                self.erasure().on_answer(cx, token, answer)
+            }
             ReadTarget::Look { .. } | ReadTarget::Cache | ReadTarget::Probe(_) => {}
         }
     }

@@ -25,12 +25,16 @@ impl Parts {
         }
         // The clients' maps may have shown another primary meanwhile, so they resend.
         drop_all(self.loader.take_ops(), cx.out);
-        for id in mine.iter().copied().filter(|id| self.is_absent(cx, *id)).collect::<Vec<_>>() {
+        // The other positions of an erasure-coded PG hold only chunks.
+        let has_log = |id: &PgId| cx.view.mapping(*id).is_some_and(|mapping| mapping.names(cx.me));
+        let absent = mine.iter().copied().filter(|id| self.is_absent(cx, *id));
+        for id in absent.filter(has_log).collect::<Vec<_>>() {
             reshape::create_pg(cx, id, new_pools.contains(&id.pool));
             self.settle(cx);
         }
         self.requests.copies.resend(cx);
         self.requests.watchers.expire(cx);
+        self.erasure().on_map(cx);
         self.settle(cx);
         cx.report_space(false);
     }
@@ -146,7 +150,9 @@ impl Parts {
         if !self.rebuild.step(cx) {
             return;
         }
-        for (id, keeps_objects) in self.rebuild.finish(cx) {
+        let given_up = self.rebuild.finish(cx);
+        self.erasure().on_pages_dropped(cx);
+        for (id, keeps_objects) in given_up {
             if cx.pgs.contains_key(&id) {
                 continue;
             }

@@ -10,6 +10,7 @@ mod reshape;
 #[cfg(test)]
 mod tests;
 
+use crate::backend::erasure::Tuning;
 use crate::client_op::ClientOp;
 use crate::context::{Action, Context, OnDurable, Out, ReadTarget, Shared, Step, Task, Work};
 use crate::map::View;
@@ -76,6 +77,10 @@ impl Shard {
         self.shared.store.inner_mut()
     }
 
+    pub fn set_erasure_tuning(&mut self, tuning: Tuning) {
+        self.parts.erasure().tuning = tuning;
+    }
+
     pub fn mount(&mut self, out: &mut Vec<Out>) {
         self.shared.store.mount(out);
     }
@@ -125,6 +130,7 @@ impl Shard {
                 parts.input(cx, id, PgInput::PeerReset(osd));
             }
             cx.ack_again(osd);
+            parts.erasure().on_time(cx, Some(osd));
         });
     }
 
@@ -259,6 +265,7 @@ impl Shard {
         }
         self.on_lease(now, view, out);
         self.with(now, view, out, |parts, cx| parts.requests.on_tick(cx));
+        self.with(now, view, out, |parts, cx| parts.erasure().on_time(cx, None));
         self.with(now, view, out, |parts, cx| parts.pulls.on_tick(cx, &parts.repairs));
         self.with(now, view, out, |parts, cx| parts.repairs.on_tick(cx));
         self.with(now, view, out, |parts, cx| parts.scanner.report_suspects(cx));
@@ -273,12 +280,16 @@ impl Shard {
     /// When [`Self::on_wake`] has something to do.
     pub fn wake_at(&self) -> Instant {
         let Parts { scrubber, requests, trimmer, .. } = &self.parts;
-        scrubber.next_deadline().min(requests.watchers.next_deadline()).min(trimmer.next_deadline())
+        let others = scrubber.next_deadline().min(requests.watchers.next_deadline());
+        others.min(trimmer.next_deadline()).min(requests.backends.erasure.wake_at())
     }
 
     pub fn on_wake(&mut self, now: Now, view: &View, out: &mut Vec<Out>) {
         if now.mono >= self.parts.requests.watchers.next_deadline() {
             self.with(now, view, out, |parts, cx| parts.requests.watchers.expire(cx));
+        }
+        if now.mono >= self.parts.erasure().wake_at() {
+            self.with(now, view, out, |_, cx| cx.defer(Action::Step(Step::Erasure(0))));
         }
         if now.mono >= self.parts.trimmer.next_deadline() {
             self.with(now, view, out, |parts, cx| parts.trimmer.poll(cx));

@@ -2,7 +2,7 @@
 //! are found where they wait, so tracking them costs nothing.
 
 use super::Shard;
-use super::dispatch::continue_count;
+use super::dispatch::{Parts, continue_count};
 use crate::client_op::ClientOp;
 use crate::context::{Out, PgSlot, Shared, pg_range};
 use crate::map::View;
@@ -40,7 +40,7 @@ impl Shard {
             let Some(slot) = self.shared.pgs.get_mut(&id) else { continue };
             slot.changed = slot.usage.exact().is_none();
             slot.counters.reads_reported = slot.counters.reads;
-            stats.push(pg_stat(slot, usage, self.parts.scrubber.state(id), now, view));
+            stats.push(self.parts.pg_stat(slot, usage, now, view));
         }
     }
 
@@ -83,7 +83,7 @@ impl Shard {
         let pg = &slot.pg;
 
         Some(PgTold {
-            stat: pg_stat(slot, slot.usage.latest(), self.parts.scrubber.state(id), now, view),
+            stat: self.parts.pg_stat(slot, slot.usage.latest(), now, view),
             epoch: pg.epoch(),
             state_since: slot.state_since,
             log_tail: pg.log().tail(),
@@ -92,6 +92,7 @@ impl Shard {
             is_active: pg.is_active(),
             progress: pg.progress(view),
             unfound: pg.unfound().map(|objects| objects.take(UNFOUND_TOLD_MAX).cloned().collect()),
+            unfound_stripes: self.parts.requests.backends.erasure.health(id).unfound(),
         })
     }
 
@@ -197,6 +198,17 @@ impl Shard {
             Level::Slow => part.slow = self.shared.recorder.slow(),
         }
         part
+    }
+}
+
+impl Parts {
+    fn pg_stat(&self, slot: &PgSlot, usage: Usage, now: Now, view: &View) -> PgStat {
+        let id = slot.pg.id();
+        let mut stat = pg_stat(slot, usage, self.scrubber.state(id), now, view);
+        if slot.pg.mapping().is_erasure_coded() {
+            self.requests.backends.erasure.health(id).complete(&slot.pg, view, &mut stat);
+        }
+        stat
     }
 }
 

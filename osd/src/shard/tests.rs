@@ -264,6 +264,7 @@ impl World {
             input_crc: None,
             damage: Default::default(),
             trims: None,
+            layout: None,
             track: Track::new(NOW.mono, Kind::Write),
         };
         let mut out = Vec::new();

@@ -1,0 +1,271 @@
+//! An OSD's chunks: how they are named in its store, and the requests that it serves for them.
+//!
+//! A chunk is an object of a hidden pool, with the hash of the object that it belongs to. So it lies
+//! in the store shard of its PG, follows splits and merges, and is unknown to the PG's log. A chunk
+//! never changes, so a holder has no state to agree on and takes no part in peering.
+
+use super::stripe::{Positions, bit};
+use super::task::{Answer, Io, join};
+use crate::context::{Context, REMOVALS_MAX};
+use crate::ops::layout::{BLOCK, STRIPE_BYTES_MAX};
+use crate::ops::{sparse_write, txn_op};
+use crate::space::Transfer;
+use bytes::Bytes;
+use maps::OsdMap;
+use messenger::messages::peer::chunks::{
+    ChunkId, ChunkMessage, Purpose, Reply, Request, RequestId, StripeId, Tag,
+};
+use seastore::{Miss, ObjectName, ReadError, Store, Transaction, TxnOp};
+use std::collections::BTreeMap;
+use std::ops::Range;
+use types::{Epoch, HObject, OsdId, PgId, PoolId, SnapId};
+
+/// The chunks of pool `p` are objects of the pool with the ID `CHUNK_POOLS.start + p`.
+pub const CHUNK_POOLS: Range<i64> = 1 << 62..3 << 61;
+
+/// The most chunks that one reply names.
+const LISTED_MAX: usize = 512;
+
+/// The most chunks that one request may remove.
+pub const REMOVED_MAX: usize = REMOVALS_MAX;
+
+/// No chunk is longer.
+const CHUNK_BYTES_MAX: u64 = STRIPE_BYTES_MAX as u64;
+
+pub fn chunk_pool(pool: PoolId) -> PoolId {
+    PoolId(CHUNK_POOLS.start.wrapping_add(pool.0))
+}
+
+/// The object that holds a chunk. Objects sort like their [`ChunkId`]s.
+pub fn object_of(pool: PoolId, chunk: ChunkId) -> HObject {
+    let bound = HObject::lower_bound(chunk_pool(pool), chunk.stripe.reversed_hash.reverse_bits());
+    HObject { name: chunk.to_string(), snap: SnapId::HEAD, ..bound }
+}
+
+/// The pool and the chunk that an object stands for, if it is one.
+pub fn chunk_of(object: &HObject) -> Option<(PoolId, ChunkId)> {
+    let pool = CHUNK_POOLS.contains(&object.pool.0).then(|| object.pool.0 - CHUNK_POOLS.start)?;
+    let mut fields = object.name.split('.').map(|field| u64::from_str_radix(field, 16).ok());
+    let mut next = || fields.next().flatten();
+    let reversed_hash = next()?.try_into().ok()?;
+    let tag = Tag { epoch: Epoch(next()?.try_into().ok()?), number: next()? };
+    let position = next()?.try_into().ok()?;
+    Some((PoolId(pool), ChunkId { stripe: StripeId { reversed_hash, tag }, position }))
+}
+
+/// The first name of `pool` after all objects with the reversed hash `last`.
+pub fn bound_after(pool: PoolId, last: u32) -> HObject {
+    match last.checked_add(1) {
+        Some(next) => HObject::lower_bound(pool, next.reverse_bits()),
+        None => HObject::lower_bound(PoolId(pool.0.wrapping_add(1)), 0),
+    }
+}
+
+fn list(store: &Store, start: &HObject, end: &HObject, most: usize) -> Result<Vec<ChunkId>, Miss> {
+    let found = store.list(start, end, most)?;
+    Ok(found.iter().filter_map(|object| Some(chunk_of(object)?.1)).collect())
+}
+
+/// The position that `map` gives to an OSD.
+pub fn position_of(map: &OsdMap, pg: PgId, osd: OsdId) -> Option<usize> {
+    map.pg_to_up_acting(pg).up.iter().position(|member| *member == osd.0 as i32)
+}
+
+/// Serves primaries' requests for the chunks of one shard.
+#[derive(Debug, Default)]
+pub struct Holder {
+    /// The newest epoch in which a primary has listed each PG. A chunk that an earlier primary sent
+    /// is refused from then on, because nothing would find and remove it before the next scrub.
+    listed_in: BTreeMap<PgId, Epoch>,
+}
+
+impl Holder {
+    /// Starts to serve a request that `from` has sent in the epoch `id.epoch`.
+    pub fn serve(
+        &mut self,
+        cx: &mut Context<'_>,
+        io: &Io,
+        (pg, from): (PgId, OsdId),
+        id: RequestId,
+        request: Request,
+    ) {
+        let refusal = self.refusal(cx, pg, id.epoch, &request);
+        // A change is submitted at once, so that it keeps its order with later requests.
+        let txn = refusal.is_none().then(|| transaction(pg.pool, &request)).flatten();
+        let submitted = txn.map(|txn| io.submit(cx, txn));
+        let task_io = io.clone();
+        io.spawn(None, async move {
+            let io = &task_io;
+            let reply = match (refusal, submitted, request) {
+                (Some(refusal), ..) => refusal,
+                (_, Some(submitted), _) => match submitted.await {
+                    Answer::Done => Reply::Done,
+                    _ => Reply::Failed,
+                },
+                (.., Request::Get { stripe, positions, offset, len }) => {
+                    let range = u64::from(offset)..u64::from(offset) + u64::from(len);
+                    get(io, pg.pool, stripe, positions, range).await
+                }
+                (.., Request::Digest { chunk }) => digest(io, pg.pool, chunk).await,
+                (.., Request::List { from, last }) => list_durable(io, pg.pool, from, last).await,
+                _ => Reply::Failed,
+            };
+            io.send(pg, from, ChunkMessage::Reply(id, reply));
+        });
+    }
+
+    fn refusal(
+        &mut self,
+        cx: &Context<'_>,
+        pg: PgId,
+        epoch: Epoch,
+        request: &Request,
+    ) -> Option<Reply> {
+        let map = &cx.view.map;
+        if map.erasure_shape(pg.pool).is_none() {
+            return Some(Reply::Failed);
+        }
+        match request {
+            Request::List { .. } => {
+                let newest = self.listed_in.entry(pg).or_default();
+                *newest = epoch.max(*newest);
+                None
+            }
+            Request::Put { .. } if self.listed_in.get(&pg).is_some_and(|at| epoch < *at) => {
+                Some(Reply::Failed)
+            }
+            Request::Put { purpose, data, .. } => {
+                let (space, bytes) = (cx.store.space(), data.len() as u64);
+                let has_space = match purpose {
+                    Purpose::Fold => space.fits(bytes),
+                    Purpose::Write | Purpose::Rebuild => space.takes(Transfer::Recovery, bytes),
+                    Purpose::Move => space.takes(Transfer::Backfill, bytes),
+                };
+                (!has_space).then_some(Reply::Full)
+            }
+            // A later primary may have seen the chunk here, and have released the other copy.
+            Request::Release { epoch, .. } => (*epoch != map.epoch).then_some(Reply::Failed),
+            Request::Get { .. } | Request::Digest { .. } | Request::Remove { .. } => None,
+        }
+    }
+
+    pub fn on_map(&mut self, map: &OsdMap) {
+        self.listed_in.retain(|pg, _| map.pools.contains_key(&pg.pool));
+    }
+}
+
+/// The transaction of a request that changes the store.
+fn transaction(pool: PoolId, request: &Request) -> Option<Transaction> {
+    let name = |chunk: &ChunkId| ObjectName::new(object_of(pool, *chunk));
+    let ops: Vec<TxnOp> = match request {
+        Request::Put { chunk, data, .. } => {
+            let o = name(chunk);
+            // An unreadable copy may be there.
+            let mut ops = vec![TxnOp::Remove { o: o.clone() }, TxnOp::Touch { o: o.clone() }];
+            ops.extend(sparse_write(0, data).map(|change| txn_op(change, o.clone())));
+            ops
+        }
+        Request::Release { chunk, .. } => vec![TxnOp::Remove { o: name(chunk) }],
+        Request::Remove { chunks } => {
+            chunks.iter().map(|chunk| TxnOp::Remove { o: name(chunk) }).collect()
+        }
+        Request::Get { .. } | Request::Digest { .. } | Request::List { .. } => return None,
+    };
+    Some(ops.into())
+}
+
+async fn read(
+    io: &Io,
+    pool: PoolId,
+    chunk: ChunkId,
+    range: Range<u64>,
+) -> Result<Bytes, ReadError> {
+    let (object, job_io) = (object_of(pool, chunk), io.clone());
+    let pending = io.with(move |cx| job_io.read(cx, &object, range)).await;
+    Ok(pending.data().await?.into_bytes())
+}
+
+async fn get(
+    io: &Io,
+    pool: PoolId,
+    stripe: StripeId,
+    positions: Positions,
+    range: Range<u64>,
+) -> Reply {
+    let chunk = |position| ChunkId { stripe, position };
+    let mut wanted = vec![chunk(positions.trailing_zeros() as u8)];
+    if !positions.is_power_of_two() {
+        let [start, end] = [0, u8::MAX].map(|position| object_of(pool, chunk(position)));
+        let Ok(held) = io.look_up(move |cx| list(cx.store, &start, &end, LISTED_MAX)).await else {
+            return Reply::Failed;
+        };
+        wanted = held.into_iter().filter(|chunk| positions & bit(chunk.position) != 0).collect();
+    }
+    let reads = wanted.iter().map(|chunk| read(io, pool, *chunk, range.clone()));
+    data_reply(wanted.iter().copied().zip(join(reads, usize::MAX).await))
+}
+
+async fn digest(io: &Io, pool: PoolId, chunk: ChunkId) -> Reply {
+    let xor_of_blocks = |data: Bytes| {
+        let mut sum = vec![0; BLOCK as usize];
+        data.chunks(BLOCK as usize).for_each(|block| kermes_erasure::xor_into(&mut sum, block));
+        Bytes::from(sum)
+    };
+    data_reply([(chunk, read(io, pool, chunk, 0..CHUNK_BYTES_MAX).await.map(xor_of_blocks))])
+}
+
+fn data_reply(results: impl IntoIterator<Item = (ChunkId, Result<Bytes, ReadError>)>) -> Reply {
+    let (mut chunks, mut unreadable) = (Vec::new(), 0);
+    for (chunk, result) in results {
+        match result {
+            Ok(data) => chunks.push((chunk.position, data)),
+            Err(ReadError::NotFound) => {}
+            Err(_) => unreadable |= bit(chunk.position),
+        }
+    }
+    Reply::Data { chunks, unreadable }
+}
+
+/// The primary releases other copies of what is listed, so the reply waits until all of it is durable.
+async fn list_durable(io: &Io, pool: PoolId, from: ChunkId, last: u32) -> Reply {
+    let (start, end) = (object_of(pool, from), bound_after(chunk_pool(pool), last));
+    let barrier = async || {
+        let job_io = io.clone();
+        let empty = move |cx: &mut Context<'_>| job_io.submit(cx, Transaction::new());
+        let pending = io.with(move |cx| (!cx.store.is_quiet()).then(|| empty(cx))).await;
+        match pending {
+            Some(pending) => matches!(pending.await, Answer::Done),
+            None => true,
+        }
+    };
+    // A listing does not show the effect of transactions that are still delayed.
+    if !barrier().await {
+        return Reply::Failed;
+    }
+    match io.look_up(move |cx| list(cx.store, &start, &end, LISTED_MAX)).await {
+        Ok(chunks) if barrier().await => {
+            Reply::Listed { is_last: chunks.len() < LISTED_MAX, chunks }
+        }
+        _ => Reply::Failed,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn objects_sort_like_their_chunks_and_name_them() {
+        let chunk = |(reversed_hash, epoch, number, position)| {
+            let tag = Tag { epoch: Epoch(epoch), number };
+            ChunkId { stripe: StripeId { reversed_hash, tag }, position }
+        };
+        let chunks =
+            [(1, 9, 9, 9), (1, 9, 9, 16), (1, 9, 16, 0), (1, 16, 0, 0), (2, 0, 0, 0)].map(chunk);
+        let objects = chunks.map(|chunk| object_of(PoolId(3), chunk));
+        assert!(chunks.is_sorted() && objects.is_sorted());
+        assert_eq!(objects[1].name, "00000001.00000009.0000000000000009.10");
+        assert_eq!(objects.map(|o| chunk_of(&o)), chunks.map(|chunk| Some((PoolId(3), chunk))));
+        assert_eq!(chunk_of(&HObject::head(PoolId(3), "", "", "1.2.3.4")), None);
+    }
+}

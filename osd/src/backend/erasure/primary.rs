@@ -1,0 +1,195 @@
+//! What the primary of an erasure-coded PG keeps during one interval, shared by its tasks.
+//!
+//! The OSDs of all positions are part of the interval. When one changes, the tasks are cancelled and
+//! all of this is dropped, so no task ever sees the positions change.
+
+use super::Tuning;
+use super::fold::Folds;
+use super::garbage::Garbage;
+use super::stripe::Encoded;
+use super::survey::Survey;
+use super::task::{Io, join};
+use super::write::Staged;
+use crate::context::{Context, PgSlot};
+use crate::ops::layout::{Layout, LayoutError, Stripe};
+use bytes::Bytes;
+use kermes_erasure::Code;
+use messenger::messages::peer::chunks::{Purpose, Reply, Request, StripeId, Tag};
+use seastore::{Miss, ReadError};
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+use std::time::Duration;
+use types::{Epoch, HObject, OsdId, PgId};
+
+/// Between two looks at a condition that no event announces, and that mostly holds soon.
+pub const POLL: Duration = Duration::from_millis(20);
+
+pub struct Primary {
+    pub io: Io,
+    pub pg: PgId,
+    /// First epoch of the interval.
+    pub since: Epoch,
+    pub code: Code,
+    pub tuning: Tuning,
+    /// The OSD of each position, if it is up.
+    positions: Vec<Option<OsdId>>,
+    /// OSDs without a position that have reported chunks of this PG.
+    pub strays: RefCell<BTreeSet<OsdId>>,
+    pub pins: Pins,
+    pub staged: RefCell<Staged>,
+    pub folds: RefCell<Folds>,
+    pub garbage: RefCell<Garbage>,
+    pub survey: RefCell<Survey>,
+}
+
+/// The stripes whose chunks must stay although no layout may name them: those that are being read or
+/// rebuilt, and new ones that are not in the log yet.
+#[derive(Clone, Default)]
+pub struct Pins(Rc<RefCell<BTreeMap<StripeId, u32>>>);
+
+/// Keeps the chunks of one stripe until it is dropped.
+pub struct Pin {
+    pins: Pins,
+    pub stripe: Encoded,
+}
+
+impl Pins {
+    pub fn pin(&self, stripe: Encoded) -> Pin {
+        *self.0.borrow_mut().entry(stripe.id).or_default() += 1;
+        Pin { pins: self.clone(), stripe }
+    }
+
+    pub fn contains(&self, id: StripeId) -> bool {
+        self.0.borrow().contains_key(&id)
+    }
+}
+
+impl Drop for Pin {
+    fn drop(&mut self) {
+        let mut counts = self.pins.0.borrow_mut();
+        match counts.get_mut(&self.stripe.id) {
+            Some(count) if *count > 1 => *count -= 1,
+            _ => drop(counts.remove(&self.stripe.id)),
+        }
+    }
+}
+
+/// The chunks that a stripe of `object`'s layout names.
+pub fn encoded(object: &HObject, stripe: &Stripe) -> Encoded {
+    let id = StripeId { reversed_hash: object.hash_reversed(), tag: stripe.tag };
+    Encoded { id, len: stripe.len }
+}
+
+impl Primary {
+    pub fn new(io: Io, slot: &PgSlot, code: Code, tuning: Tuning) -> Self {
+        let members = &slot.pg.mapping().positions;
+        let osd_at =
+            |position: usize| members.get(position).copied().flatten().map(|member| member.osd);
+        Self {
+            io,
+            pg: slot.pg.id(),
+            since: slot.pg.since(),
+            code,
+            tuning,
+            positions: (0..code.chunk_count()).map(osd_at).collect(),
+            strays: RefCell::default(),
+            pins: Pins::default(),
+            staged: RefCell::default(),
+            folds: RefCell::default(),
+            garbage: RefCell::default(),
+            survey: RefCell::default(),
+        }
+    }
+
+    pub fn spawn(&self, task: impl Future<Output = ()> + 'static) {
+        self.io.spawn(Some(self.pg), task);
+    }
+
+    pub async fn request(&self, to: OsdId, request: Request) -> Reply {
+        self.io.request(self.pg, to, request).await
+    }
+
+    pub async fn alarm(&self, text: String) {
+        let text = format!("pg {}: {text}", self.pg);
+        self.io.with(|cx| cx.alarm(text)).await
+    }
+
+    pub fn osd_at(&self, position: u8) -> Option<OsdId> {
+        self.positions.get(usize::from(position)).copied().flatten()
+    }
+
+    /// The positions that have an OSD.
+    pub fn present(&self) -> impl Iterator<Item = (u8, OsdId)> + '_ {
+        (0..).zip(&self.positions).filter_map(|(position, osd)| Some((position, (*osd)?)))
+    }
+
+    /// The number of positions without an OSD.
+    pub fn holes(&self) -> usize {
+        self.positions.iter().filter(|osd| osd.is_none()).count()
+    }
+
+    /// Every OSD that may have chunks of this PG.
+    pub fn holders(&self) -> Vec<OsdId> {
+        self.present().map(|(_, osd)| osd).chain(self.strays.borrow().iter().copied()).collect()
+    }
+
+    /// The PG, while it is active in this interval.
+    pub fn slot<'a>(&self, cx: &'a Context<'_>) -> Option<&'a PgSlot> {
+        cx.pgs.get(&self.pg).filter(|slot| slot.pg.is_active() && slot.pg.since() == self.since)
+    }
+
+    /// Whether the store shows the objects with this hash as the head of the log has them, and no
+    /// request has them to itself.
+    pub fn is_settled(&self, cx: &Context<'_>, hash: u32) -> bool {
+        let is_intact = |slot: &PgSlot| {
+            let mut missing = slot.pg.local.dirty().chain(&slot.replaced);
+            !slot.pg.is_incomplete() && missing.all(|object| object.hash != hash)
+        };
+        self.slot(cx).is_some_and(|slot| is_intact(slot) && !slot.queues.is_held(hash))
+            && cx.store.is_current()
+            && !cx.store.lost.damages(cx.view, self.pg)
+    }
+
+    /// Runs `look` until it returns something.
+    pub async fn wait_for<T: 'static>(
+        self: &Rc<Self>,
+        look: impl Fn(&Rc<Self>, &mut Context<'_>) -> Result<Option<T>, Miss> + 'static,
+    ) -> Result<T, ReadError> {
+        let (look, mut pause) = (Rc::new(look), POLL / 8);
+        loop {
+            let (primary, look) = (self.clone(), look.clone());
+            if let Some(found) = self.io.look_up(move |cx| look(&primary, cx)).await? {
+                return Ok(found);
+            }
+            self.io.sleep(pause).await;
+            pause = (pause * 2).min(POLL * 25);
+        }
+    }
+
+    /// The layout of an object, or `None` if this release cannot decode it.
+    pub fn layout(&self, cx: &Context<'_>, object: &HObject) -> Result<Option<Layout>, Miss> {
+        match Layout::load(cx.store, object, self.tuning.stripe_bytes) {
+            Ok(layout) => Ok(Some(layout)),
+            Err(LayoutError::Undecodable(_)) => Ok(None),
+            Err(LayoutError::Miss(miss)) => Err(miss),
+        }
+    }
+
+    /// Gives a tag to `len` bytes of `object` that are about to be encoded.
+    pub fn new_stripe(&self, object: &HObject, len: u32) -> Pin {
+        let tag = Tag { epoch: self.since, number: self.io.next_number() };
+        self.pins.pin(Encoded { id: StripeId { reversed_hash: object.hash_reversed(), tag }, len })
+    }
+
+    /// Encodes `data` and stores the chunks. Returns true once they are durable at every position that
+    /// has an OSD. Only then may a log entry name the stripe.
+    pub async fn store(&self, stripe: Encoded, data: &Bytes, purpose: Purpose) -> bool {
+        let chunks = stripe.encode(self.code, data);
+        let put = |(position, osd): (u8, OsdId)| {
+            let data = chunks[usize::from(position)].clone();
+            self.request(osd, Request::Put { chunk: stripe.chunk(position), purpose, data })
+        };
+        join(self.present().map(put), usize::MAX).await.iter().all(|reply| *reply == Reply::Done)
+    }
+}

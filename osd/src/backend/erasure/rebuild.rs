@@ -1,0 +1,236 @@
+//! Brings the chunks of one stripe to their positions, and verifies them.
+//!
+//! A chunk that another OSD has is copied, and any other is decoded from k chunks. A copy on another
+//! OSD is released only once the chunk is durable at its position, so a move never loses one.
+
+use super::primary::Primary;
+use super::read::Gathered;
+use super::stripe::{Encoded, Positions, bit, decode};
+use super::task::join;
+use crate::context::Context;
+use crate::scheduler::Class;
+use kermes_erasure::Verdict;
+use maps::map_flags;
+use messenger::messages::peer::chunks::{Purpose, Reply, Request};
+use std::rc::Rc;
+use types::{HObject, OsdId, PgId};
+
+/// Where the chunks of a stripe are.
+#[derive(Clone, Copy)]
+pub struct Copies<'a> {
+    pub stripe: Encoded,
+    /// Each OSD that has a chunk, with that chunk's position.
+    pub held: &'a [(OsdId, u8)],
+    /// OSDs that have not said what they have.
+    pub silent: &'a [OsdId],
+}
+
+/// What is wrong with a stripe, or with any stripe of an object. The default is nothing.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Outcome {
+    /// Positions with an OSD whose chunk is nowhere.
+    pub lost: Positions,
+    /// Positions whose chunk is only on another OSD.
+    pub misplaced: Positions,
+    /// Fewer than k chunks are known.
+    pub is_unfound: bool,
+    pub is_too_full: bool,
+    /// A request has failed, and may work later.
+    pub has_failed: bool,
+    pub is_damaged: bool,
+    pub is_repaired: bool,
+}
+
+impl Outcome {
+    pub fn merge(&mut self, other: Self) {
+        self.lost |= other.lost;
+        self.misplaced |= other.misplaced;
+        self.is_unfound |= other.is_unfound;
+        self.is_too_full |= other.is_too_full;
+        self.has_failed |= other.has_failed;
+        self.is_damaged |= other.is_damaged;
+        self.is_repaired |= other.is_repaired;
+    }
+
+    pub fn lacks_chunks(&self) -> bool {
+        self.lost | self.misplaced != 0
+    }
+}
+
+impl Copies<'_> {
+    fn found(&self) -> Positions {
+        self.held.iter().fold(0, |all, (_, position)| all | bit(*position))
+    }
+
+    pub fn needs(&self, primary: &Primary) -> Outcome {
+        let lacks = |(position, osd): &(u8, OsdId)| {
+            !self.held.contains(&(*osd, *position)) && !self.silent.contains(osd)
+        };
+        let absent: Positions = primary.present().filter(lacks).map(|(at, _)| bit(at)).sum();
+        let is_short = (self.found().count_ones() as usize) < primary.code.data_count();
+        Outcome {
+            lost: absent & !self.found(),
+            misplaced: absent & self.found(),
+            is_unfound: is_short && self.silent.is_empty(),
+            ..Outcome::default()
+        }
+    }
+
+    /// The requests that bring the chunks in `wanted`, or else k others.
+    fn sources(&self, primary: &Primary, wanted: Positions) -> Vec<(OsdId, Positions)> {
+        let usable = if wanted & !self.found() == 0 { wanted } else { self.found() };
+        let mut taken = 0;
+        let is_new = |(_, position): &&(OsdId, u8)| {
+            let is_new = usable & !taken & bit(*position) != 0;
+            taken |= bit(*position);
+            is_new
+        };
+        let sources = self.held.iter().filter(is_new).map(|(osd, position)| (*osd, bit(*position)));
+        sources.take(primary.code.data_count()).collect()
+    }
+}
+
+/// Stores the chunks that their positions lack, releases copies elsewhere, and returns what is left.
+pub async fn restore(primary: &Rc<Primary>, copies: Copies<'_>) -> Outcome {
+    let (stripe, mut left) = (copies.stripe, copies.needs(primary));
+    // Of an unfound stripe the chunks that exist still go to their positions.
+    let wanted = left.misplaced | if left.is_unfound { 0 } else { left.lost };
+    if wanted != 0 {
+        let is_move = wanted & left.lost == 0;
+        wait_for_turn(primary, stripe, is_move).await;
+        let mut found = Gathered::default();
+        let part = (stripe, 0..stripe.chunk_span(primary.code));
+        found.add(primary, part.clone(), &copies.sources(primary, wanted), wanted).await;
+        if !found.suffices(primary, wanted) {
+            found.add_any(primary, part, 0, wanted).await;
+        }
+        let purpose = if is_move { Purpose::Move } else { Purpose::Rebuild };
+        let (stored, is_too_full) =
+            put(primary, stripe, &found, wanted | found.unreadable, purpose).await;
+        (left.lost, left.misplaced) = (left.lost & !stored, left.misplaced & !stored);
+        (left.is_too_full, left.has_failed) = (is_too_full, wanted & !stored != 0);
+    }
+    let is_surplus = |(holder, position): &&(OsdId, u8)| {
+        let home = primary.osd_at(*position).filter(|_| left.misplaced & bit(*position) == 0);
+        home.is_some_and(|home| home != *holder && !copies.silent.contains(&home))
+    };
+    let release = async |(holder, position): &(OsdId, u8)| {
+        let epoch =
+            primary.wait_for(|primary, cx| Ok(primary.slot(cx).map(|slot| slot.pg.epoch())));
+        let Ok(epoch) = epoch.await else { return Reply::Failed };
+        primary.request(*holder, Request::Release { chunk: stripe.chunk(*position), epoch }).await
+    };
+    let replies = join(copies.held.iter().filter(is_surplus).map(release), usize::MAX).await;
+    left.has_failed |= replies.iter().any(|reply| *reply != Reply::Done);
+    left
+}
+
+/// Waits for the scheduler, and while a flag of the cluster holds such work back.
+async fn wait_for_turn(primary: &Rc<Primary>, stripe: Encoded, is_move: bool) {
+    let (class, flags) = match is_move {
+        true => (Class::Backfill, map_flags::NOBACKFILL | map_flags::NOREBALANCE),
+        false => (Class::Recovery, map_flags::NORECOVER),
+    };
+    let is_allowed =
+        primary.wait_for(move |_, cx| Ok((cx.view.map.flags & flags == 0).then_some(())));
+    is_allowed.await.expect("no metadata are read");
+    primary.io.take_turn(class, stripe.chunk_span(primary.code).into()).await;
+}
+
+/// Stores the chunks of `positions`, as far as they follow from `found`. Returns those that are
+/// durable, and whether an OSD had no space.
+async fn put(
+    primary: &Primary,
+    stripe: Encoded,
+    found: &Gathered,
+    positions: Positions,
+    purpose: Purpose,
+) -> (Positions, bool) {
+    let put = async |(position, osd): (u8, OsdId)| {
+        let len = stripe.chunk_len(primary.code, position);
+        let Some(data) = decode(primary.code, &found.chunks, position, len) else {
+            return (position, Reply::Failed);
+        };
+        let chunk = stripe.chunk(position);
+        (position, primary.request(osd, Request::Put { chunk, purpose, data }).await)
+    };
+    let targets = primary.present().filter(|(position, _)| positions & bit(*position) != 0);
+    let replies = join(targets.map(put), usize::MAX).await;
+    let stored = || replies.iter().filter(|(_, reply)| *reply == Reply::Done).map(|(at, _)| *at);
+    let (pg, bytes) =
+        (primary.pg, stored().map(|at| stripe.chunk_len(primary.code, at)).sum::<u32>());
+    primary.io.with(move |cx| count_recovered(cx, pg, 0, bytes.into())).await;
+    (stored().map(bit).sum(), replies.iter().any(|(_, reply)| *reply == Reply::Full))
+}
+
+pub fn count_recovered(cx: &mut Context<'_>, pg: PgId, objects: u64, bytes: u64) {
+    if let Some(slot) = cx.pgs.get_mut(&pg) {
+        slot.counters.objects_recovered += objects;
+        slot.counters.bytes_recovered += bytes;
+        slot.changed = true;
+    }
+}
+
+/// The chunks of these positions and their OSDs, for the log.
+fn describe(primary: &Primary, stripe: Encoded, positions: Positions) -> String {
+    let meant = primary.present().filter(|(position, _)| positions & bit(*position) != 0);
+    let places: Vec<String> =
+        meant.map(|(at, osd)| format!("position {at} on osd.{}", osd.0)).collect();
+    format!("stripe {}: the chunk of {}", stripe.id, places.join(" and "))
+}
+
+/// Replaces the chunks of `bad` by decoding the others. Returns whether all are replaced.
+pub async fn repair(primary: &Primary, stripe: Encoded, bad: Positions, fault: &str) -> bool {
+    let mut found = Gathered::default();
+    found.add_any(primary, (stripe, 0..stripe.chunk_span(primary.code)), bad, bad).await;
+    let (stored, _) = put(primary, stripe, &found, bad, Purpose::Rebuild).await;
+    let result = if stored == bad { "has been rebuilt" } else { "could not be rebuilt" };
+    primary.alarm(format!("{} {fault}, and {result}", describe(primary, stripe, bad))).await;
+    stored == bad
+}
+
+/// Has every position read its chunk, and verifies the parity. The code is linear, so the XORs of the
+/// blocks of each chunk form a valid stripe too, and only those cross the network.
+pub async fn verify(
+    primary: &Primary,
+    stripe: Encoded,
+    object: &HObject,
+    repairs: bool,
+) -> Outcome {
+    let code = primary.code;
+    primary.io.take_turn(Class::Scrub, stripe.chunk_span(code).into()).await;
+    let digest = |(at, osd)| primary.request(osd, Request::Digest { chunk: stripe.chunk(at) });
+    let replies = join(primary.present().map(digest), usize::MAX).await;
+    let (mut digests, mut unreadable) = (vec![&[][..]; code.chunk_count()], 0);
+    for ((position, _), reply) in primary.present().zip(&replies) {
+        let Reply::Data { chunks, .. } = reply else {
+            return Outcome { has_failed: true, ..Outcome::default() };
+        };
+        match chunks.first() {
+            Some((_, digest)) => digests[code.chunk_at(position.into())] = digest,
+            None => unreadable |= bit(position),
+        }
+    }
+    let is_repaired = match code.verify(&digests) {
+        _ if unreadable != 0 => {
+            repair(primary, stripe, unreadable, &format!("of {object} cannot be read")).await
+        }
+        // Without all chunks the parity proves nothing.
+        _ if primary.holes() > 0 => return Outcome::default(),
+        Verdict::Valid => return Outcome::default(),
+        Verdict::Wrong(index) => {
+            let wrong = bit(code.position_of(index) as u8);
+            let fault = format!("of {object} does not match the parity");
+            if !repairs {
+                primary.alarm(format!("{} {fault}", describe(primary, stripe, wrong))).await;
+            }
+            repairs && repair(primary, stripe, wrong, &fault).await
+        }
+        Verdict::Inconsistent => {
+            let text = "the parity does not match, and does not show which chunk is wrong";
+            primary.alarm(format!("stripe {} of {object}: {text}", stripe.id)).await;
+            false
+        }
+    };
+    Outcome { is_repaired, is_damaged: !is_repaired, ..Outcome::default() }
+}

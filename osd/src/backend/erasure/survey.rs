@@ -1,0 +1,322 @@
+//! The survey: compares the stripes that a PG's objects name with the chunks that its OSDs hold.
+//!
+//! It is the recovery, the backfill and the scrub of chunks in one. It runs beside clients at the
+//! start of each interval, when a stray reports itself, and with each scrub. It exchanges only names,
+//! and moves only the chunks that are not at their positions (`rebuild.rs`). It also finds garbage
+//! and unfolded objects that an earlier primary left behind.
+
+use super::holder::bound_after;
+use super::primary::{Pin, Primary, encoded};
+use super::rebuild::{self, Copies, Outcome};
+use super::stripe::{Encoded, Positions};
+use super::task::join;
+use super::{fold, garbage};
+use crate::context::{Action, ChunkScrub, Context, OBJECT_BYTES};
+use crate::scheduler::Class;
+use maps::pool::reversed_hash_range;
+use messenger::messages::peer::chunks::{ChunkId, Reply, Request, StripeId};
+use seastore::{Miss, ObjectName};
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
+use std::rc::Rc;
+use std::time::Duration;
+use types::{HObject, OsdId};
+
+/// The objects that are compared at a time.
+const PAGE_OBJECTS: usize = 128;
+
+/// The stripes of one PG that are rebuilt or verified at a time.
+const IN_FLIGHT_MAX: usize = 4;
+
+/// The pause before a survey that has left work undone is repeated. It doubles up to the maximum.
+const RETRY_MIN: Duration = Duration::from_millis(500);
+const RETRY_MAX: Duration = Duration::from_secs(16);
+
+/// The most unfound objects that are remembered by name.
+const UNFOUND_NAMED_MAX: usize = 1000;
+
+/// The most stripes that are repaired at a time because reads have found them damaged.
+const REPAIRS_MAX: usize = 16;
+
+/// What a pass has found. Objects are counted once for each position concerned.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Findings {
+    /// The objects that were looked at.
+    pub objects: u64,
+    /// Objects of which a chunk was nowhere, or only on another OSD than that of its position.
+    pub degraded: u64,
+    pub misplaced: u64,
+    /// How many of them are still so.
+    pub degraded_left: u64,
+    pub misplaced_left: u64,
+    /// Objects with a stripe of which fewer than k chunks were found, and the first of their names.
+    pub unfound: u64,
+    pub unfound_names: Vec<HObject>,
+    /// Stripes that a deep scrub has found damaged: those that it has repaired, and the others.
+    pub repaired: u64,
+    pub damaged: u64,
+    /// An OSD had no space for a chunk.
+    pub is_too_full: bool,
+    /// Something could not be done or looked at, and may work later.
+    pub is_incomplete: bool,
+}
+
+#[derive(Default)]
+pub struct Survey {
+    is_running: bool,
+    is_wanted: bool,
+    scrub: Option<ChunkScrub>,
+    /// Of the last pass that has ended.
+    pub last: Option<Findings>,
+    /// Of the pass in progress, so far.
+    pub current: Option<Findings>,
+    /// The stripes that are being repaired because reads have found them damaged.
+    repairing: BTreeSet<StripeId>,
+}
+
+/// Starts a pass, or has one more follow the pass in progress.
+pub fn request(primary: &Rc<Primary>) {
+    let mut survey = primary.survey.borrow_mut();
+    survey.is_wanted = true;
+    if !std::mem::replace(&mut survey.is_running, true) {
+        primary.spawn(run(primary.clone()));
+    }
+}
+
+/// The same for a scrub. `Action::ChunksScrubbed` follows.
+pub fn request_scrub(primary: &Rc<Primary>, order: ChunkScrub) {
+    primary.survey.borrow_mut().scrub = Some(order);
+    request(primary);
+}
+
+/// Rebuilds chunks that their OSDs have failed to read.
+pub fn repair_soon(primary: &Rc<Primary>, stripe: Encoded, unreadable: Positions) {
+    let mut survey = primary.survey.borrow_mut();
+    if survey.repairing.len() >= REPAIRS_MAX || !survey.repairing.insert(stripe.id) {
+        return;
+    }
+    let (owner, pin) = (primary.clone(), primary.pins.pin(stripe));
+    primary.spawn(async move {
+        rebuild::repair(&owner, pin.stripe, unreadable, "cannot be read").await;
+        owner.survey.borrow_mut().repairing.remove(&stripe.id);
+    });
+}
+
+async fn run(primary: Rc<Primary>) {
+    let (pg, mut pause) = (primary.pg, RETRY_MIN);
+    while std::mem::take(&mut primary.survey.borrow_mut().is_wanted) {
+        let scrub = primary.survey.borrow_mut().scrub.take();
+        let findings = pass(&primary, scrub).await;
+        let Findings { is_incomplete, damaged, unfound, repaired, .. } = findings;
+        primary.survey.borrow_mut().finish(findings);
+        let report = move |cx: &mut Context<'_>| {
+            cx.report_soon(pg);
+            if let Some(order) = scrub {
+                let errors = (!is_incomplete).then_some(damaged);
+                cx.defer(Action::ChunksScrubbed { order, errors, repaired });
+            }
+        };
+        primary.io.with(report).await;
+        // Unfound objects may be deleted, and then the PG is clean again.
+        if is_incomplete || unfound > 0 {
+            let until = primary.io.now() + pause;
+            while !primary.survey.borrow().is_wanted && primary.io.now() < until {
+                primary.io.sleep(RETRY_MIN).await;
+            }
+            primary.survey.borrow_mut().is_wanted = true;
+            pause = (pause * 2).min(RETRY_MAX);
+        }
+    }
+    primary.survey.borrow_mut().is_running = false;
+}
+
+impl Survey {
+    fn finish(&mut self, findings: Findings) {
+        (self.last, self.current) = (Some(findings), None);
+    }
+}
+
+async fn pass(primary: &Rc<Primary>, scrub: Option<ChunkScrub>) -> Findings {
+    let mut findings = Findings::default();
+    let (strays, mut from) = (primary.strays.borrow().clone(), None);
+    loop {
+        let Ok(page) = primary.wait_for(move |primary, cx| Page::read(cx, primary, from)).await
+        else {
+            return Findings { is_incomplete: true, ..findings };
+        };
+        compare(primary, &page, scrub, &mut findings).await;
+        primary.survey.borrow_mut().current = Some(findings.clone());
+        if page.is_last {
+            break;
+        }
+        from = Some(page.hashes.end() + 1);
+        let class = if scrub.is_some() { Class::Scrub } else { Class::Recovery };
+        primary.io.take_turn(class, page.objects.len() as u64 * OBJECT_BYTES / 8).await;
+    }
+    // A stray may keep chunks for the positions that have no OSD, and then reads need it.
+    if !findings.is_incomplete && findings.unfound == 0 && primary.holes() == 0 {
+        primary.strays.borrow_mut().retain(|osd| !strays.contains(osd));
+    }
+    findings
+}
+
+/// The objects with some consecutive hashes, and their stripes.
+struct Page {
+    hashes: RangeInclusive<u32>,
+    is_last: bool,
+    objects: Vec<ObjectName>,
+    /// With the index of an object that names each.
+    stripes: BTreeMap<StripeId, (Pin, usize)>,
+    /// The primary is missing objects, whose stripes cannot be known.
+    is_incomplete: bool,
+}
+
+impl Page {
+    /// Reads the page that begins at the reversed hash `from`, or at the start of the PG.
+    fn read(
+        cx: &Context<'_>,
+        primary: &Rc<Primary>,
+        from: Option<u32>,
+    ) -> Result<Option<Self>, Miss> {
+        let Some(slot) = primary.slot(cx).filter(|_| cx.store.is_current()) else {
+            return Ok(None);
+        };
+        let (first, last) = reversed_hash_range(primary.pg.seed, slot.pg.mapping().pg_num);
+        let (pool, from) = (primary.pg.pool, from.unwrap_or(first));
+        let start = HObject::lower_bound(pool, from.reverse_bits());
+        let mut objects = cx.store.list(&start, &bound_after(pool, last), PAGE_OBJECTS)?;
+        let mut upto = last;
+        if let Some(object) = objects.get(PAGE_OBJECTS - 1) {
+            upto = object.hash_reversed();
+            objects = cx.store.list(&start, &bound_after(pool, upto), usize::MAX)?;
+        }
+        objects.retain(|object| !object.name.is_empty());
+        let mut stripes = BTreeMap::new();
+        let mut is_incomplete = slot.pg.is_being_copied() || !slot.replaced.is_empty();
+        for (index, object) in objects.iter().enumerate() {
+            let look =
+                || Ok((primary.layout(cx, object)?, fold::due_stripes(cx, primary, object)?));
+            let (layout, due) = match look() {
+                Ok(found) => found,
+                // A small cache may never hold the metadata of a whole page.
+                Err(_) if object.hash != objects[0].hash => {
+                    upto = object.hash_reversed() - 1;
+                    break;
+                }
+                Err(miss) => return Err(miss),
+            };
+            is_incomplete |= layout.is_none();
+            for stripe in layout.iter().flat_map(|layout| layout.stripes()) {
+                let stripe = encoded(object, stripe);
+                stripes.insert(stripe.id, (primary.pins.pin(stripe), index));
+            }
+            if !due.is_empty() {
+                fold::enqueue(primary, object, cx.now.mono);
+            }
+        }
+        objects.retain(|object| object.hash_reversed() <= upto);
+        stripes.retain(|stripe, _| stripe.reversed_hash <= upto);
+        Ok(Some(Self {
+            hashes: from..=upto,
+            is_last: upto == last,
+            objects,
+            stripes,
+            is_incomplete,
+        }))
+    }
+}
+
+/// All chunks that an OSD has in a range of reversed hashes, or `None` if it does not say.
+async fn list(primary: &Primary, osd: OsdId, hashes: &RangeInclusive<u32>) -> Option<Vec<ChunkId>> {
+    let stripe = StripeId { reversed_hash: *hashes.start(), ..StripeId::default() };
+    let (mut all, mut from) = (Vec::new(), ChunkId { stripe, position: 0 });
+    loop {
+        let request = Request::List { from, last: *hashes.end() };
+        let Reply::Listed { chunks, is_last } = primary.request(osd, request).await else {
+            return None;
+        };
+        let last = chunks.last().copied().filter(|last| !is_last && *last >= from);
+        all.extend(chunks.into_iter().filter(|chunk| hashes.contains(&chunk.stripe.reversed_hash)));
+        let Some(last) = last else { return is_last.then_some(all) };
+        from = ChunkId { position: last.position.saturating_add(1), ..last };
+    }
+}
+
+/// The page's stripes are pinned and were complete before the OSDs are asked, so a chunk that they do
+/// not list is really missing. A chunk that they list beyond those may be of a newer stripe: the
+/// collector decides that.
+async fn compare(
+    primary: &Rc<Primary>,
+    page: &Page,
+    scrub: Option<ChunkScrub>,
+    findings: &mut Findings,
+) {
+    let holders = primary.holders();
+    let lists = join(holders.iter().map(|osd| list(primary, *osd, &page.hashes)), usize::MAX).await;
+    let mut held: BTreeMap<StripeId, Vec<(OsdId, u8)>> = BTreeMap::new();
+    let mut silent = Vec::new();
+    for (osd, chunks) in holders.into_iter().zip(lists) {
+        silent.extend(chunks.is_none().then_some(osd));
+        for chunk in chunks.into_iter().flatten() {
+            held.entry(chunk.stripe).or_default().push((osd, chunk.position));
+        }
+    }
+    for (stripe, copies) in held.extract_if(.., |stripe, _| !page.stripes.contains_key(stripe)) {
+        garbage::suspect_at(primary, stripe, copies);
+    }
+    let copies = |stripe: Encoded| Copies {
+        stripe,
+        held: held.get(&stripe.id).map_or(&[], Vec::as_slice),
+        silent: &silent,
+    };
+    findings.is_incomplete |= page.is_incomplete || !silent.is_empty();
+    findings.objects += page.objects.len() as u64;
+    let mut needs = vec![Outcome::default(); page.objects.len()];
+    for (pin, index) in page.stripes.values() {
+        needs[*index].merge(copies(pin.stripe).needs(primary));
+    }
+    findings.degraded += needs.iter().map(|of| u64::from(of.lost.count_ones())).sum::<u64>();
+    findings.misplaced += needs.iter().map(|of| u64::from(of.misplaced.count_ones())).sum::<u64>();
+    if needs.iter().any(|of| *of != Outcome::default()) {
+        let mut shown = findings.clone();
+        needs.iter().zip(&page.objects).for_each(|(of, object)| shown.add_left(of, object));
+        primary.survey.borrow_mut().current = Some(shown);
+        let pg = primary.pg;
+        primary.io.with(move |cx| cx.report_soon(pg)).await;
+    }
+    let restore = async |(pin, index): &(Pin, usize)| {
+        let mut outcome = rebuild::restore(primary, copies(pin.stripe)).await;
+        if let Some(scrub) = scrub.filter(|scrub| scrub.is_deep && outcome == Outcome::default()) {
+            outcome =
+                rebuild::verify(primary, pin.stripe, &page.objects[*index], scrub.repairs).await;
+        }
+        (*index, outcome)
+    };
+    let mut left = vec![Outcome::default(); page.objects.len()];
+    for (index, outcome) in join(page.stripes.values().map(restore), IN_FLIGHT_MAX).await {
+        left[index].merge(outcome);
+    }
+    left.iter().zip(&page.objects).for_each(|(of, object)| findings.add_left(of, object));
+    let is_recovered =
+        |(needs, left): &(&Outcome, &Outcome)| needs.lacks_chunks() && !left.lacks_chunks();
+    let (pg, recovered) = (primary.pg, needs.iter().zip(&left).filter(is_recovered).count() as u64);
+    if recovered > 0 {
+        primary.io.with(move |cx| rebuild::count_recovered(cx, pg, recovered, 0)).await;
+    }
+}
+
+impl Findings {
+    fn add_left(&mut self, outcome: &Outcome, object: &HObject) {
+        self.degraded_left += u64::from(outcome.lost.count_ones());
+        self.misplaced_left += u64::from(outcome.misplaced.count_ones());
+        self.repaired += u64::from(outcome.is_repaired);
+        self.damaged += u64::from(outcome.is_damaged);
+        self.is_too_full |= outcome.is_too_full;
+        self.is_incomplete |= outcome.has_failed;
+        if outcome.is_unfound {
+            self.unfound += 1;
+            let is_named = self.unfound_names.len() < UNFOUND_NAMED_MAX;
+            self.unfound_names.extend(is_named.then(|| object.clone()));
+        }
+    }
+}

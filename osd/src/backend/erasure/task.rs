@@ -1,0 +1,408 @@
+//! Runs the back end's work as `async fn`s, without threads, clocks or I/O of their own.
+//!
+//! Reading, folding and rebuilding each take several rounds of requests, which as explicit states
+//! would hide the order that makes them safe. A task acts only through its [`Io`]: a call is queued,
+//! performed with the shard's [`Context`], and answered under a [`Token`]. Tasks run in the order in
+//! which their answers arrive, so a run in the simulator is repeatable. Dropping a task cancels it.
+
+use crate::context::{Context, OnDurable, ReadTarget, Step};
+use crate::scheduler::Class;
+use messenger::messages::peer::chunks::{ChunkMessage, Reply, Request, RequestId};
+use seastore::{Miss, ReadData, ReadError, Transaction};
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::future::poll_fn;
+use std::ops::Range;
+use std::pin::Pin;
+use std::rc::Rc;
+use std::task::{self, Poll, Waker};
+use std::time::Duration;
+use types::{Epoch, FixedMap, HObject, Instant, OsdId, PgId};
+
+/// Names one call. No call has the token 0.
+pub type Token = u64;
+
+type TaskId = u64;
+
+type Job = Box<dyn FnOnce(&mut Context<'_>)>;
+
+/// A read that has no reply after this long is tried elsewhere. Its OSD may hang and not be marked
+/// down yet.
+const READ_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Any other request counts as failed after this long.
+const TIMEOUT: Duration = Duration::from_secs(10);
+
+#[derive(Debug)]
+pub enum Answer {
+    /// A job has run, a timer has expired, the scheduler allows a step, or a transaction is durable.
+    Done,
+    /// The store has not taken a transaction.
+    Refused,
+    /// Data, or nothing for metadata that were fetched.
+    Read(Result<ReadData, ReadError>),
+    Reply(Reply),
+}
+
+/// What a task asks of its shard.
+pub enum Call {
+    Send { pg: PgId, to: OsdId, message: ChunkMessage },
+    Run(Token, Job),
+}
+
+enum Slot {
+    /// With the task that has polled it.
+    Waiting(Option<TaskId>),
+    Answered(Answer),
+}
+
+struct Task {
+    /// The PG with whose interval the task ends.
+    pg: Option<PgId>,
+    future: Pin<Box<dyn Future<Output = ()>>>,
+}
+
+/// A request that has no reply yet.
+struct Sent {
+    to: OsdId,
+    epoch: Epoch,
+    deadline: Instant,
+}
+
+#[derive(Default)]
+struct Executor {
+    now: Instant,
+    epoch: Epoch,
+    last_number: u64,
+    tasks: BTreeMap<TaskId, Task>,
+    ready: VecDeque<TaskId>,
+    running: Option<TaskId>,
+    calls: VecDeque<Call>,
+    slots: FixedMap<Token, Slot>,
+    requests: BTreeMap<Token, Sent>,
+    timers: BTreeSet<(Instant, Token)>,
+}
+
+/// The handle by which tasks act, and by which the back end answers them.
+#[derive(Clone, Default)]
+pub struct Io(Rc<RefCell<Executor>>);
+
+/// A call that has been made. It completes with the call's answer.
+pub struct Pending {
+    io: Io,
+    token: Token,
+}
+
+impl Future for Pending {
+    type Output = Answer;
+
+    fn poll(self: Pin<&mut Self>, _: &mut task::Context<'_>) -> Poll<Answer> {
+        let mut executor = self.io.0.borrow_mut();
+        if let Some(Slot::Answered(answer)) = executor.slots.remove(&self.token) {
+            return Poll::Ready(answer);
+        }
+        let waiting = Slot::Waiting(executor.running);
+        executor.slots.insert(self.token, waiting);
+        Poll::Pending
+    }
+}
+
+impl Drop for Pending {
+    fn drop(&mut self) {
+        let mut executor = self.io.0.borrow_mut();
+        executor.slots.remove(&self.token);
+        executor.requests.remove(&self.token);
+    }
+}
+
+impl Pending {
+    pub async fn data(self) -> Result<ReadData, ReadError> {
+        match self.await {
+            Answer::Read(result) => result,
+            other => unreachable!("a read is answered with {other:?}"),
+        }
+    }
+}
+
+/// The tasks' side.
+impl Io {
+    /// Starts a task, which ends at the latest with the current interval of `pg`.
+    pub fn spawn(&self, pg: Option<PgId>, future: impl Future<Output = ()> + 'static) {
+        let id = self.next_number();
+        let mut executor = self.0.borrow_mut();
+        executor.tasks.insert(id, Task { pg, future: Box::pin(future) });
+        executor.ready.push_back(id);
+    }
+
+    /// A number that this shard has not used since it started.
+    pub fn next_number(&self) -> u64 {
+        let mut executor = self.0.borrow_mut();
+        executor.last_number += 1;
+        executor.last_number
+    }
+
+    pub fn now(&self) -> Instant {
+        self.0.borrow().now
+    }
+
+    fn pending(&self) -> Pending {
+        let token = self.next_number();
+        self.0.borrow_mut().slots.insert(token, Slot::Waiting(None));
+        Pending { io: self.clone(), token }
+    }
+
+    /// Runs `job` with the shard's state. Nothing else happens while it runs.
+    pub async fn with<T: 'static>(&self, job: impl FnOnce(&mut Context<'_>) -> T + 'static) -> T {
+        let (pending, result) = (self.pending(), Rc::new(Cell::new(None)));
+        let out = result.clone();
+        let job: Job = Box::new(move |cx| out.set(Some(job(cx))));
+        self.0.borrow_mut().calls.push_back(Call::Run(pending.token, job));
+        pending.await;
+        result.take().expect("the job has run")
+    }
+
+    /// Runs `look` again until the metadata that it needs are in memory.
+    pub async fn look_up<T: 'static>(
+        &self,
+        look: impl Fn(&mut Context<'_>) -> Result<T, Miss> + 'static,
+    ) -> Result<T, ReadError> {
+        let look = Rc::new(look);
+        loop {
+            let (io, look) = (self.clone(), look.clone());
+            match self.with(move |cx| look(cx).map_err(|miss| io.fetch(cx, &miss))).await {
+                Ok(found) => return Ok(found),
+                Err(fetch) => fetch.data().await?,
+            };
+        }
+    }
+
+    fn fetch(&self, cx: &mut Context<'_>, miss: &Miss) -> Pending {
+        let pending = self.pending();
+        cx.store.fetch(miss, ReadTarget::Erasure(pending.token), cx.out);
+        pending
+    }
+
+    /// Reads a range of a local object as it is now.
+    pub fn read(&self, cx: &mut Context<'_>, object: &HObject, range: Range<u64>) -> Pending {
+        let pending = self.pending();
+        let (len, target) = (range.end - range.start, ReadTarget::Erasure(pending.token));
+        if let Some(result) = cx.store.read(object, range.start, len, target, cx.out) {
+            self.answer(pending.token, Answer::Read(result));
+        }
+        pending
+    }
+
+    pub fn submit(&self, cx: &mut Context<'_>, txn: Transaction) -> Pending {
+        let pending = self.pending();
+        cx.store.submit(txn, OnDurable::Erasure(pending.token));
+        pending
+    }
+
+    /// Waits until the scheduler allows a step of background work that moves about `bytes`.
+    pub async fn take_turn(&self, class: Class, bytes: u64) {
+        let pending = self.pending();
+        let step = Step::Erasure(pending.token);
+        self.with(move |cx| cx.schedule(class, bytes, step)).await;
+        pending.await;
+    }
+
+    pub async fn sleep(&self, duration: Duration) {
+        let (pending, until) = (self.pending(), self.now() + duration);
+        self.0.borrow_mut().timers.insert((until, pending.token));
+        pending.await;
+    }
+
+    /// Sends a message to an OSD, which may be this one.
+    pub fn send(&self, pg: PgId, to: OsdId, message: ChunkMessage) {
+        self.0.borrow_mut().calls.push_back(Call::Send { pg, to, message });
+    }
+
+    /// Returns [`Reply::Failed`] if no reply comes in time or the session is lost.
+    pub async fn request(&self, pg: PgId, to: OsdId, request: Request) -> Reply {
+        let pending = self.pending();
+        let timeout = if matches!(request, Request::Get { .. }) { READ_TIMEOUT } else { TIMEOUT };
+        let sent = Sent { to, epoch: self.0.borrow().epoch, deadline: self.now() + timeout };
+        let id = RequestId { epoch: sent.epoch, number: pending.token };
+        self.0.borrow_mut().requests.insert(pending.token, sent);
+        self.send(pg, to, ChunkMessage::Request(id, request));
+        match pending.await {
+            Answer::Reply(reply) => reply,
+            other => unreachable!("a request is answered with {other:?}"),
+        }
+    }
+}
+
+/// The back end's side.
+impl Io {
+    /// Completes a call, unless its task has ended.
+    pub fn answer(&self, token: Token, answer: Answer) {
+        let executor = &mut *self.0.borrow_mut();
+        if let Some(slot) = executor.slots.get_mut(&token)
+            && let Slot::Waiting(task) = *slot
+        {
+            executor.ready.extend(task);
+            *slot = Slot::Answered(answer);
+        }
+    }
+
+    pub fn on_reply(&self, from: OsdId, id: RequestId, reply: Reply) {
+        let is_meant = |sent: &Sent| (sent.to, sent.epoch) == (from, id.epoch);
+        if self.0.borrow().requests.get(&id.number).is_some_and(is_meant) {
+            self.answer(id.number, Answer::Reply(reply));
+        }
+    }
+
+    /// Fails the requests whose time is up, and those to `lost`, whose session has ended.
+    pub fn fail_requests(&self, now: Instant, lost: Option<OsdId>) {
+        let has_failed = |sent: &Sent| sent.deadline <= now || Some(sent.to) == lost;
+        let executor = self.0.borrow();
+        let failed = executor.requests.iter().filter(|(_, sent)| has_failed(sent));
+        let tokens: Vec<Token> = failed.map(|(token, _)| *token).collect();
+        drop(executor);
+        tokens.into_iter().for_each(|token| self.answer(token, Answer::Reply(Reply::Failed)));
+    }
+
+    /// Sets the time and the map's epoch for what runs next, and ends the sleeps that are over.
+    pub fn advance(&self, now: Instant, epoch: Epoch) {
+        let mut executor = self.0.borrow_mut();
+        (executor.now, executor.epoch) = (now, epoch);
+        drop(executor);
+        while self.wake_at() <= now {
+            let Some((_, token)) = self.0.borrow_mut().timers.pop_first() else { break };
+            self.answer(token, Answer::Done);
+        }
+    }
+
+    pub fn has_ready_tasks(&self) -> bool {
+        !self.0.borrow().ready.is_empty()
+    }
+
+    pub fn wake_at(&self) -> Instant {
+        self.0.borrow().timers.first().map_or(Instant::NEVER, |(at, _)| *at)
+    }
+
+    /// Runs tasks until one makes a call. Returns `None` when all of them wait.
+    pub fn next_call(&self) -> Option<Call> {
+        loop {
+            let call = self.0.borrow_mut().calls.pop_front();
+            match call {
+                // The job of a task that was cancelled must not run.
+                Some(Call::Run(token, _)) if !self.0.borrow().slots.contains_key(&token) => {}
+                Some(call) => return Some(call),
+                None => {
+                    let id = self.0.borrow_mut().ready.pop_front()?;
+                    self.poll(id);
+                }
+            }
+        }
+    }
+
+    fn poll(&self, id: TaskId) {
+        let Some(mut task) = self.0.borrow_mut().tasks.remove(&id) else { return };
+        self.0.borrow_mut().running = Some(id);
+        if task.future.as_mut().poll(&mut task::Context::from_waker(Waker::noop())).is_pending() {
+            self.0.borrow_mut().tasks.insert(id, task);
+        }
+    }
+
+    /// Cancels the tasks of a PG.
+    pub fn cancel(&self, pg: PgId) {
+        let is_of_pg = |_: &TaskId, task: &mut Task| task.pg == Some(pg);
+        let cancelled: Vec<_> = self.0.borrow_mut().tasks.extract_if(.., is_of_pg).collect();
+        drop(cancelled);
+    }
+
+    /// Drops all tasks and calls. They hold handles of their own, and would never be freed.
+    pub fn shut_down(&self) {
+        drop(self.0.take());
+    }
+}
+
+/// Runs `futures`, at most `limit` at a time, and passes each output and its future's index to
+/// `take` as it arrives. The rest are cancelled when `take` returns false.
+pub async fn for_each<F: Future>(
+    futures: impl IntoIterator<Item = F>,
+    limit: usize,
+    mut take: impl FnMut(usize, F::Output) -> bool,
+) {
+    let mut unstarted = futures.into_iter().enumerate();
+    let mut running: Vec<(usize, Pin<Box<F>>)> = Vec::new();
+    poll_fn(|context| {
+        let mut at = 0;
+        loop {
+            if at == running.len() {
+                let next = (at < limit).then(|| unstarted.next()).flatten();
+                let Some((index, future)) = next else { break };
+                running.push((index, Box::pin(future)));
+            }
+            let Poll::Ready(output) = running[at].1.as_mut().poll(context) else {
+                at += 1;
+                continue;
+            };
+            if !take(running.remove(at).0, output) {
+                return Poll::Ready(());
+            }
+        }
+        if running.is_empty() { Poll::Ready(()) } else { Poll::Pending }
+    })
+    .await
+}
+
+/// Runs `futures`, at most `limit` at a time, and returns their outputs in order.
+pub async fn join<F: Future>(futures: impl IntoIterator<Item = F>, limit: usize) -> Vec<F::Output> {
+    let mut outputs = Vec::new();
+    let take = |index, output| {
+        outputs.push((index, output));
+        true
+    };
+    for_each(futures, limit, take).await;
+    outputs.sort_unstable_by_key(|(index, _)| *index);
+    outputs.into_iter().map(|(_, output)| output).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use types::PoolId;
+
+    const PG: PgId = PgId { pool: PoolId(1), seed: 0 };
+
+    fn run_until(io: &Io, seconds: u64) {
+        io.advance(Instant::ZERO + Duration::from_secs(seconds), Epoch(5));
+        assert!(io.next_call().is_none());
+    }
+
+    #[test]
+    fn a_join_keeps_its_limit_and_its_order() {
+        let (io, ends) = (Io::default(), Rc::new(RefCell::new(Vec::new())));
+        let (handle, out) = (io.clone(), ends.clone());
+        io.spawn(None, async move {
+            let sleep = async |seconds| {
+                handle.sleep(Duration::from_secs(seconds)).await;
+                handle.now().since(Instant::ZERO).as_secs()
+            };
+            out.replace(join([5, 1, 2, 1].map(sleep), 2).await);
+        });
+        (0..=5).for_each(|seconds| run_until(&io, seconds));
+        assert_eq!(*ends.borrow(), [5, 1, 3, 4]);
+    }
+
+    #[test]
+    fn a_reply_to_an_earlier_process_or_from_another_osd_is_ignored() {
+        let (io, reply) = (Io::default(), Rc::new(RefCell::new(None)));
+        run_until(&io, 0);
+        let (handle, out) = (io.clone(), reply.clone());
+        io.spawn(Some(PG), async move {
+            let request = Request::Remove { chunks: Vec::new() };
+            out.replace(Some(handle.request(PG, OsdId(2), request).await));
+        });
+        let Some(Call::Send { message: ChunkMessage::Request(id, _), .. }) = io.next_call() else {
+            panic!("the task sends its request");
+        };
+        io.on_reply(OsdId(2), RequestId { epoch: Epoch(4), ..id }, Reply::Done);
+        io.on_reply(OsdId(3), id, Reply::Done);
+        io.on_reply(OsdId(2), id, Reply::Full);
+        run_until(&io, 0);
+        assert_eq!(*reply.borrow(), Some(Reply::Full));
+    }
+}

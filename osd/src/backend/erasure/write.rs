@@ -1,0 +1,254 @@
+//! Adapts a client's write to the layout of its object, before the write is logged.
+//!
+//! Most writes go to the overlay, like writes to a replicated pool, and only take their ranges out of
+//! the layout. Stripes that a write covers entirely are *staged* instead: they are encoded and stored
+//! at all positions while the object is held, and the log entry then carries their tags and no data.
+//! If staging fails, the write goes to the overlay after all.
+
+use super::garbage;
+use super::primary::{Pin, Primary, encoded};
+use super::task::join;
+use crate::client_op::{ClientOp, Origin};
+use crate::context::{Action, Context, Status};
+use crate::ops::layout::{Layout, LayoutError, Stripe, replaced_by};
+use crate::ops::{Change, Disposition, Execution, errno};
+use bytes::Bytes;
+use messenger::messages::peer::chunks::{Purpose, StripeId};
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use types::{HObject, ReqId};
+
+/// The stripes of one write that are encoded and sent at a time.
+const IN_FLIGHT_MAX: usize = 8;
+
+/// A write is refused if it would make a layout longer than this, which takes about 100,000 separate
+/// ranges that have not been folded. The store limits the length of an xattr.
+pub const LAYOUT_BYTES_MAX: usize = seastore::VALUE_BYTES_MAX * 3 / 4;
+
+/// The writes whose stripes are being stored, by the hash of the object that each holds.
+#[derive(Default)]
+pub struct Staged(BTreeMap<u32, StagedWrite>);
+
+struct StagedWrite {
+    reqid: ReqId,
+    /// `None` once the write is on its way to the log.
+    request: Option<(Box<ClientOp>, Execution)>,
+    /// They end only when the log has the write: until then no layout names the stripes.
+    _pins: Vec<Pin>,
+}
+
+impl Staged {
+    pub fn origins(&self) -> impl Iterator<Item = Origin> + '_ {
+        self.0.values().filter_map(|write| Some(write.request.as_ref()?.0.origin))
+    }
+
+    /// The request `reqid` has been logged. Returns true if it was staged, and held its object.
+    pub fn on_logged(&mut self, hash: u32, reqid: ReqId) -> bool {
+        let is_it = self.0.get(&hash).is_some_and(|write| write.reqid == reqid);
+        is_it && self.0.remove(&hash).is_some()
+    }
+}
+
+/// The changes of a write in which whole stripes are encoded.
+#[derive(Default)]
+struct Direct {
+    changes: Vec<Change>,
+    stripes: Vec<(Pin, Bytes)>,
+}
+
+enum Refusal {
+    Layout(LayoutError),
+    TooFragmented,
+}
+
+impl From<LayoutError> for Refusal {
+    fn from(error: LayoutError) -> Self {
+        Self::Layout(error)
+    }
+}
+
+/// Returns the write if it can be logged now.
+pub fn prepare(
+    cx: &mut Context<'_>,
+    primary: &Rc<Primary>,
+    mut op: Box<ClientOp>,
+    mut execution: Execution,
+) -> Option<(Box<ClientOp>, Execution)> {
+    match adapt(cx, primary, &mut op, &mut execution) {
+        Ok(direct) if direct.stripes.is_empty() => return Some((op, execution)),
+        Ok(direct) => {
+            cx.hold(&op);
+            stage(primary, op, execution, direct);
+        }
+        Err(Refusal::Layout(error)) => on_layout_error(cx, op, error),
+        Err(Refusal::TooFragmented) => {
+            cx.reply(op, Status { result: errno::EFBIG, ..Status::default() })
+        }
+    }
+    None
+}
+
+/// A layout that `op` needs is not at hand. The request runs again when it is, or fails.
+pub fn on_layout_error(cx: &mut Context<'_>, op: Box<ClientOp>, error: LayoutError) {
+    match error {
+        LayoutError::Miss(miss) => {
+            cx.hold(&op);
+            cx.defer(Action::AwaitMetadata(op, miss));
+        }
+        LayoutError::Undecodable(error) => {
+            cx.alarm(format!("pg {}: {}: {error}", op.pg, op.request.object));
+            cx.reply(op, Status { result: errno::EIO, ..Status::default() });
+        }
+    }
+}
+
+/// Adds the new layout to the changes of `execution`, and returns the alternative with staged stripes.
+fn adapt(
+    cx: &Context<'_>,
+    primary: &Rc<Primary>,
+    op: &mut ClientOp,
+    execution: &mut Execution,
+) -> Result<Direct, Refusal> {
+    let head = &op.request.object;
+    let stripe_bytes = primary.tuning.stripe_bytes;
+    let load = |snap| Layout::load(cx.store, &HObject { snap, ..head.clone() }, stripe_bytes);
+    // Stripes that may lose their last reference. The collector finds out whether they have.
+    let mut released: Vec<StripeId> = Vec::new();
+    let ids = |layout: &Layout| -> Vec<StripeId> {
+        layout.stripes().iter().map(|stripe| encoded(head, stripe).id).collect()
+    };
+    for clone in &execution.clones {
+        released.extend(ids(&load(clone.snap)?));
+    }
+    let mut direct = Direct::default();
+    if let Disposition::Write(mutation) = &mut execution.disposition {
+        let old = op.layout.take().map_or_else(|| load(head.snap), |layout| Ok(*layout))?;
+        let size = mutation.size();
+        let changes = mutation.changes_mut();
+        // These changes replace the layout along with all other xattrs.
+        let is_reset = |change: &Change| matches!(change, Change::Remove | Change::CopyOf { .. });
+        let first = changes.iter().rposition(is_reset).map_or(0, |at| at + 1);
+        let base = match first.checked_sub(1).map(|at| &changes[at]) {
+            Some(Change::CopyOf { snap }) => load(*snap)?,
+            Some(_) => Layout::empty(stripe_bytes),
+            None => old.clone(),
+        };
+        // Chunks without any redundancy would be less safe than the overlay.
+        if primary.holes() < primary.code.parity_count() {
+            direct = Direct::plan(primary, (head, size), &base, changes, first);
+        }
+        let (mut layout, mut is_changed) = (base, false);
+        for range in changes[first..].iter().filter_map(replaced_by) {
+            is_changed |= layout.shadow(&range);
+        }
+        if is_changed {
+            changes.push(layout.to_change());
+        }
+        if changes.last().into_iter().chain(direct.changes.last()).any(is_too_long) {
+            return Err(Refusal::TooFragmented);
+        }
+        let is_gone =
+            |stripe: &&Stripe| layout.stripe(stripe.index).is_none_or(|s| s.tag != stripe.tag);
+        released
+            .extend(old.stripes().iter().filter(is_gone).map(|stripe| encoded(head, stripe).id));
+    }
+    // A later change of the same request may have replaced a new stripe, and staging may fail.
+    released.extend(direct.stripes.iter().map(|(pin, _)| pin.stripe.id));
+    garbage::suspect(primary, released);
+    Ok(direct)
+}
+
+/// Whether this change stores a layout that is too long.
+pub fn is_too_long(change: &Change) -> bool {
+    let Change::SetXattr { name, value } = change else { return false };
+    name == crate::ops::layout::LAYOUT_XATTR && value.len() > LAYOUT_BYTES_MAX
+}
+
+impl Direct {
+    /// `base` is the layout to which `changes[first..]` apply, and `size` the object's after them.
+    fn plan(
+        primary: &Primary,
+        (object, size): (&HObject, u64),
+        base: &Layout,
+        changes: &[Change],
+        first: usize,
+    ) -> Self {
+        let least = primary.tuning.encoded_bytes_min();
+        let is_large = |change: &Change| matches!(change, Change::Write { data, .. } if data.len() as u64 >= least);
+        if !changes[first..].iter().any(is_large) {
+            return Self::default();
+        }
+        let mut direct = Self { changes: changes[..first].to_vec(), stripes: Vec::new() };
+        let mut layout = base.clone();
+        let stripe_bytes = u64::from(layout.stripe_bytes());
+        for change in &changes[first..] {
+            if let Some(range) = replaced_by(change) {
+                layout.shadow(&range);
+            }
+            let Change::Write { offset, data } = change else {
+                direct.changes.push(change.clone());
+                continue;
+            };
+            let (start, end) = (offset.next_multiple_of(stripe_bytes), offset + data.len() as u64);
+            let part =
+                |from: u64, to: u64| data.slice((from - offset) as usize..(to - offset) as usize);
+            let mut at = start;
+            while at < end {
+                let (index, len) = ((at / stripe_bytes) as u32, stripe_bytes.min(end - at));
+                let is_whole = len == stripe_bytes || end >= size && len >= least;
+                if !is_whole || layout.stripe(index).is_some() {
+                    break;
+                }
+                let pin = primary.new_stripe(object, len as u32);
+                layout.set(Stripe::new(
+                    index,
+                    pin.stripe.id.tag,
+                    len as u32,
+                    (0..len as u32).into(),
+                ));
+                direct.stripes.push((pin, part(at, at + len)));
+                at += len;
+            }
+            if at == start {
+                direct.changes.push(change.clone());
+                continue;
+            }
+            direct.changes.push(Change::Zero { offset: start, len: at - start });
+            let edges = [(*offset, start), (at, end)].into_iter().filter(|(from, to)| from < to);
+            direct.changes.extend(
+                edges.map(|(from, to)| Change::Write { offset: from, data: part(from, to) }),
+            );
+        }
+        direct.changes.push(layout.to_change());
+        direct
+    }
+}
+
+fn stage(primary: &Rc<Primary>, op: Box<ClientOp>, execution: Execution, direct: Direct) {
+    let (hash, reqid) = (op.hash, op.request.reqid);
+    let stripes: Vec<_> =
+        direct.stripes.iter().map(|(pin, data)| (pin.stripe, data.clone())).collect();
+    let _pins = direct.stripes.into_iter().map(|(pin, _)| pin).collect();
+    let write = StagedWrite { reqid, request: Some((op, execution)), _pins };
+    primary.staged.borrow_mut().0.insert(hash, write);
+    let owner = primary.clone();
+    primary.spawn(async move {
+        let stores =
+            stripes.iter().map(|(stripe, data)| owner.store(*stripe, data, Purpose::Write));
+        let is_stored = join(stores, IN_FLIGHT_MAX).await.into_iter().all(|is_stored| is_stored);
+        let changes = is_stored.then_some(direct.changes);
+        let primary = owner.clone();
+        owner.io.with(move |cx| commit(cx, &primary, hash, changes)).await;
+    });
+}
+
+/// Passes a staged write on to the log: with these changes, or else with its data in the overlay.
+fn commit(cx: &mut Context<'_>, primary: &Primary, hash: u32, changes: Option<Vec<Change>>) {
+    let mut staged = primary.staged.borrow_mut();
+    let write = staged.0.get_mut(&hash).filter(|_| primary.slot(cx).is_some());
+    let Some((op, mut execution)) = write.and_then(|write| write.request.take()) else { return };
+    if let (Some(changes), Disposition::Write(mutation)) = (changes, &mut execution.disposition) {
+        *mutation.changes_mut() = changes;
+    }
+    cx.defer(Action::Commit(op, Box::new(execution)));
+}
