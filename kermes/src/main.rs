@@ -16,7 +16,7 @@ use cli::{out, progress};
 use std::process::ExitCode;
 
 #[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+static ALLOCATOR: runtime::allocator::Allocator = runtime::allocator::Allocator;
 
 /// The release, and the commit that it was built from.
 const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (", env!("KERMES_COMMIT"), ")");

@@ -3,6 +3,11 @@
 //! mimalloc does so some time after a piece was freed, but only when it is next asked for a new one: a
 //! process that has become idle kept what its last client had cost it until the next came.
 
+mod recent;
+
+pub use recent::Allocator;
+pub(crate) use recent::reuse_blocks;
+
 use std::time::Duration;
 use types::time::Instant;
 

@@ -9,7 +9,7 @@
 //! * [`epoll_driver`] runs nodes with nothing but connections, for comparison;
 //! * [`device`] opens block devices and files for direct I/O; [`kv`] is the monitors' store.
 
-mod allocator;
+pub mod allocator;
 pub mod clock;
 pub mod cpu_latency;
 pub mod device;

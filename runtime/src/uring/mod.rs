@@ -18,7 +18,7 @@ mod setup;
 pub use polling::Polling;
 pub use setup::{Refused, Ring};
 
-use crate::allocator::GiveBack;
+use crate::allocator::{GiveBack, reuse_blocks};
 use crate::clock::Clock;
 use crate::cpu_latency::{CpuLatency, Watch};
 use crate::device::{Device, Durability};
@@ -88,6 +88,7 @@ fn run_on<N: Node>(ring: Ring, mut node: N, resources: Resources<N::Hop>) -> io:
     if let Some(cpu) = resources.cpu {
         pin(cpu)?;
     }
+    reuse_blocks();
     let mut core = Core::new(ring, resources)?;
     let mut effects = Vec::new();
     let mut free_memory = GiveBack::new(core.clock.now().mono);

@@ -119,7 +119,10 @@ fn ok_to_stop(cx: &mut Cx<'_>, args: &Args) -> Outcome {
             match ranks::replacement(&map, id, rank).map(|daemon| daemon.gid) {
                 Some(gid) => ranks::remove(&mut map, gid),
                 None => {
-                    return busy(format!("no standby would be left for rank {rank} of {}", fs.name));
+                    return busy(format!(
+                        "no standby would be left for rank {rank} of {}",
+                        fs.name
+                    ));
                 }
             }
         }
