@@ -46,12 +46,10 @@ use types::time::Instant;
 const HOPS_PER_TURN_MAX: usize = 256;
 /// How long a closed connection may take to send what was queued.
 const LINGER: Duration = Duration::from_millis(800);
-/// Completions handled in the first turn after a sleep, and in later ones. What they lead to is
-/// submitted before the next ones are looked at, so that device and network work while the node
-/// does: with 32 reads completing together and none submitted before all are handled, the device
-/// stands idle for a third of the time (docs/performance/seastore.md). Each turn takes twice as many
-/// as the one before, as system calls and journal records should not be too small either.
-const TURN_COMPLETIONS: std::ops::RangeInclusive<usize> = 2..=8;
+/// Completions handled in one turn. Their effects are submitted before the next ones are handled, so
+/// that the device and the network work meanwhile. Shorter turns cost more system calls, sends and
+/// wake-ups per operation (docs/design/0013-measured-choices.md).
+const TURN_COMPLETIONS: usize = 16;
 /// The first listener may be other cores' too: see [`Resources`].
 pub(crate) const SHARED_LISTENER: usize = 0;
 /// The device's index among the registered files.
@@ -176,8 +174,6 @@ struct Core<H> {
     records: Option<Rc<Pool>>,
     /// For large reads and large frames.
     slabs: Rc<Slabs>,
-    /// Completions to handle in this turn.
-    turn: usize,
     is_block: bool,
     port: Port<H>,
     cpu_latency: Watch,
@@ -231,7 +227,6 @@ impl<H> Core<H> {
             pool,
             records,
             slabs,
-            turn: *TURN_COMPLETIONS.end(),
             port: resources.port,
             cpu_latency: Watch::new(resources.cpu_latency),
             busy_poll: BusyPoll::new(polling.busy),
@@ -442,14 +437,12 @@ impl<H> Core<H> {
             || patience.is_some_and(|p| p.is_zero())
             || !self.uring.completion().is_empty();
         let result = if busy || !self.port.sleep() {
-            self.turn = (2 * self.turn).min(*TURN_COMPLETIONS.end());
             let to_submit = self.uring.submission().len() as u32;
             // SAFETY: no argument pointer is passed. GETEVENTS lets deferred completions run.
             unsafe {
                 self.uring.submitter().enter::<libc::sigset_t>(to_submit, 0, ENTER_GETEVENTS, None)
             }
         } else {
-            self.turn = *TURN_COMPLETIONS.start();
             let result = match patience {
                 Some(p) => {
                     let spec = ring::Timespec::from(p);
@@ -472,9 +465,12 @@ impl<H> Core<H> {
     fn reap<N: Node<Hop = H>>(&mut self, node: &mut N, effects: &mut Vec<Effect<H>>) -> usize {
         let mut completions = std::mem::take(&mut self.completions);
         completions.extend(
-            self.uring.completion().take(self.turn).map(|c| (c.user_data(), c.result(), c.flags())),
+            self.uring
+                .completion()
+                .take(TURN_COMPLETIONS)
+                .map(|c| (c.user_data(), c.result(), c.flags())),
         );
-        if self.polled_reads.as_mut().is_some_and(|p| p.reap(self.turn, &mut completions)) {
+        if self.polled_reads.as_mut().is_some_and(|p| p.reap(TURN_COMPLETIONS, &mut completions)) {
             self.warn("the device has no polled queues, so reads use interrupts");
         }
         // One reading for the batch: the completions had all arrived by then.
