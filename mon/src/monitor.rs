@@ -117,6 +117,7 @@ pub struct Monitor {
     peers: Peers,
     route: Route,
     probes: probes::Probes,
+    relay: volumes::Relay,
     /// Sessions of OSDs that may lack a map.
     spread: turns::Turns,
     queue: VecDeque<Waiting>,
@@ -224,6 +225,7 @@ impl Monitor {
             peers: Peers::default(),
             route: Route::default(),
             probes: probes::Probes::default(),
+            relay: volumes::Relay::default(),
             spread: turns::Turns::default(),
             queue: VecDeque::new(),
             held: Vec::new(),
@@ -407,7 +409,9 @@ impl Monitor {
             kind::MON_COMMAND | kind::COMMAND => self
                 .command_in(conn, msg)
                 .zip(self.sessions.get(&conn))
-                .is_some_and(|(args, session)| commands::audit::is_logged(session, &args)),
+                .is_some_and(|(args, session)| {
+                    commands::audit::is_logged(session, &args) || volumes::is_for_relay(&args)
+                }),
             kind::POOL_OP | kind::LOG => true,
             kind::MDS_BEACON | kind::MDS_OFFLOAD_TARGETS | kind::REMOVE_SNAPS => true,
             internal::OSD_BOOT
@@ -424,7 +428,10 @@ impl Monitor {
         while self.log.is_idle() {
             let next = self.queue.iter().position(|request| !self.waits_for_osds(request));
             let next = next.and_then(|at| self.queue.remove(at));
-            let Some(Waiting { conn, msg, number }) = next else { return };
+            let Some(request) = next else { return };
+            let Some(Waiting { conn, msg, number }) = self.offer_to_relay(now, request, fx) else {
+                continue;
+            };
             if self.peers.name_of(conn).is_some() {
                 self.on_wish(now, &msg, fx);
             } else {
@@ -891,6 +898,7 @@ mod spread;
 mod stale_store;
 mod turns;
 mod usage;
+mod volumes;
 
 impl Node for Monitor {
     type Hop = ();
@@ -943,6 +951,7 @@ impl Node for Monitor {
             self.run_queue(now, fx);
             self.bury_osds(now);
             self.review_file_systems(now);
+            self.run_relay(now, fx);
         }
         if leads && self.log.is_idle() && self.services.has_staged() {
             self.write_entry(now, fx);

@@ -119,6 +119,11 @@ impl Session {
         self.allows("osd", "osd pool op unmanaged-snap", &args, "w")
     }
 
+    /// Whether the peer may carry out `fs subvolume` commands for others, as a manager of Ceph does.
+    pub fn may_serve_volumes(&self) -> bool {
+        self.caps.for_file_system(None).allows(&self.access("mgr", "", &BTreeMap::new(), "rwx"))
+    }
+
     /// Whether the peer may ask this monitor itself (`ceph tell mon.a`).
     pub fn may_tell(&self, args: &Args) -> bool {
         self.allows("mon", args.prefix(), &args.for_caps(), "rwx")
@@ -296,6 +301,32 @@ mod tests {
         };
         assert!(allows("profile rbd", &block("add")));
         assert!(!allows("profile rbd", &block("rm")));
+    }
+
+    #[test]
+    fn fsname_confines_changes_to_one_file_system() {
+        for (command, ok) in [
+            (r#""fs set","fs_name":"a""#, true),
+            (r#""fs set","fs_name":"b""#, false),
+            (r#""mds fail","role_or_gid":"a:0""#, true),
+            (r#""mds fail","role_or_gid":"4100","fs_name":"a""#, false),
+            (r#""fs volume rm","vol_name":"b","fs_name":"a""#, false),
+            (r#""fs ls""#, true),
+        ] {
+            assert_eq!(
+                allows("allow rw fsname=a", &format!(r#"{{"prefix":{command}}}"#)),
+                ok,
+                "{command}"
+            );
+        }
+        assert!(
+            !session("allow rw").may_send(kind::MDS_BEACON)
+                && !session("allow rw").may_serve_volumes()
+        );
+        assert!(
+            session("profile mds").may_send(kind::MDS_BEACON)
+                && session("profile mgr").may_serve_volumes()
+        );
     }
 
     #[test]

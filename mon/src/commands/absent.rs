@@ -30,7 +30,7 @@ pub const COMMANDS: &[Spec] = absent! {
         "device scrape-health-metrics", "device set-life-expectancy";
     "Kermes does not control the lights of devices: use ledctl": "device light";
     "Kermes sends no telemetry": "telemetry on", "telemetry send";
-    "Kermes does not manage subvolumes": "fs clone", "fs subvolume", "fs subvolumegroup", "fs volume info";
+    "Kermes takes snapshots of subvolumes, not of their groups": "fs subvolumegroup snapshot";
     "Kermes does not mirror file systems": "fs mirror", "fs snapshot";
     "Kermes does not schedule snapshots of file systems: run mkdir in .snap from a timer": "fs snap-schedule";
     "Kermes does not collect the metrics of CephFS clients: use `ceph tell mds.NAME session ls`": "fs perf";

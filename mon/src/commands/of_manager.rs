@@ -28,7 +28,10 @@ const NATIVE: &[&str] = &[
 const OF_MODULES: &[(&str, &str)] = &[
     ("balancer", "balancer"),
     ("crash", "crash"),
+    ("fs clone", "volumes"),
     ("fs status", "status"),
+    ("fs subvolume", "volumes"),
+    ("fs subvolumegroup", "volumes"),
     ("fs volume", "volumes"),
     ("iostat", "iostat"),
     ("osd pool autoscale-status", "pg_autoscaler"),

@@ -117,6 +117,7 @@ const TABLES: &[&[Spec]] = &[
     fs::settings::COMMANDS,
     fs::show::COMMANDS,
     fs::daemons::COMMANDS,
+    fs::volumes::COMMANDS,
     auth::COMMANDS,
     config::COMMANDS,
     logs::COMMANDS,

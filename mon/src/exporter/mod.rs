@@ -3,6 +3,7 @@
 //! services; who may ask, and how often, is the driver's.
 
 mod exposition;
+mod files;
 pub mod known;
 mod metrics;
 mod snapshot;

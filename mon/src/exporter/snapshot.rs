@@ -41,6 +41,7 @@ pub fn snapshot(s: &Services, now: UTime) -> Value {
         ("osds", osds(s)),
         ("pools", pools(s)),
         ("images", images(s)),
+        ("file_systems", super::files::summaries(s)),
         ("history", history_json(s)),
     ];
     for (name, part) in parts {

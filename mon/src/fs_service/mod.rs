@@ -7,6 +7,7 @@
 //! blocklists every daemon that has lost a rank, in the same log entry. Its successor waits for that OSDMap.
 
 mod beacons;
+pub mod counters;
 pub mod health;
 pub mod ranks;
 
@@ -15,6 +16,7 @@ use crate::osd_service::OsdService;
 use beacons::Heard;
 pub use beacons::Response;
 use bytes::Bytes;
+use counters::Counters;
 use maps::fs::{Daemon, FsMap, Gid, MdsMap};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -42,6 +44,8 @@ pub struct FsConfig {
 #[derive(Default)]
 pub struct FsService {
     pub config: FsConfig,
+    /// Soft state of the leader, by the name of the daemon.
+    pub counters: BTreeMap<String, Counters>,
     map: FsMap,
     history: BTreeMap<Epoch, Bytes>,
     edited: Option<FsMap>,
@@ -108,6 +112,13 @@ impl FsService {
             *counts.entry(self.property(daemon.gid, property)).or_default() += 1;
         }
         counts
+    }
+
+    /// The most sessions that one of a file system's daemons has reported; `None` before their first reports.
+    pub fn client_count(&self, fs: &MdsMap) -> Option<u64> {
+        let reported =
+            fs.holders().into_values().filter_map(|holder| self.counters.get(&holder.name));
+        reported.filter_map(|counters| counters.get("mds_sessions.session_count")).max()
     }
 
     pub fn version(&self) -> u64 {
@@ -207,6 +218,7 @@ impl FsService {
         self.map = FsMap::from_slice(value)?;
         self.history.insert(epoch, Bytes::copy_from_slice(value));
         self.heard.retain(|gid, _| self.map.daemon(*gid).is_some());
+        self.counters.retain(|name, _| self.map.daemons().any(|(_, daemon)| daemon.name == *name));
         self.version += 1;
         Ok(())
     }

@@ -87,6 +87,7 @@ impl Monitor {
         fx: &mut Fx,
     ) -> Result<(), DecodeError> {
         match msg.kind {
+            _ if self.on_mds_counters(now, conn, msg, fx) => {}
             kind::COMMAND => {
                 let messages::Command { fsid, cmd, input } = messages::Command::from_message(msg)?;
                 let command = messages::MonCommand { fsid, cmd, input };
@@ -131,7 +132,7 @@ impl Monitor {
     }
 }
 
-fn command_reply(outcome: Outcome, tid: u64) -> Message {
+pub(super) fn command_reply(outcome: Outcome, tid: u64) -> Message {
     let reply = outcome.unwrap_or_else(|f| Reply { code: f.code, status: f.status, data: vec![] });
     let output = bytes::Bytes::from(reply.data).into();
     messages::CommandReply { result: reply.code, status: reply.status, output }.into_message(tid)

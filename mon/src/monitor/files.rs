@@ -1,7 +1,7 @@
 //! Messages of CephFS: what metadata servers send, and the maps that they and their clients follow.
 
 use super::{Fx, Monitor};
-use crate::fs_service::Response;
+use crate::fs_service::{Response, counters};
 use crate::log_service::priority;
 use crate::session::Session;
 use maps::fs::{Daemon, FsMap, MdsMap};
@@ -13,7 +13,7 @@ use messenger::messages::{SubscribeItem, TypedMessage, kind};
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use types::enc::Encode;
-use types::node::ConnId;
+use types::node::{ConnId, LogLevel};
 use types::time::Now;
 use types::{DecodeError, EntityKind, Epoch, Fsid, PoolId};
 
@@ -96,6 +96,33 @@ impl Monitor {
                 Response::Nothing => return,
             };
         self.answer(now, conn, reply, fx);
+    }
+
+    /// Takes the performance counters of a metadata server, which come to the manager's address. Returns whether the
+    /// message was one about them.
+    pub(super) fn on_mds_counters(
+        &mut self,
+        now: Now,
+        conn: ConnId,
+        msg: &Message,
+        fx: &mut Fx,
+    ) -> bool {
+        let name = &self.sessions[&conn].peer.auth_name;
+        if name.kind != EntityKind::Mds || !matches!(msg.kind, counters::OPEN | counters::REPORT) {
+            return false;
+        }
+        let service = &mut self.services.fs;
+        if msg.kind == counters::REPORT {
+            let taken =
+                service.counters.get_mut(&name.id).map(|all| all.on_report(now.mono, &msg.front));
+            if let Some(Err(e)) = taken {
+                self.log_line(LogLevel::Debug, format!("report of {name}: {e}"), fx);
+            }
+        } else if service.map().daemons().any(|(_, daemon)| daemon.name == name.id) {
+            service.counters.insert(name.id.clone(), Default::default());
+            self.send(now, conn, counters::configure(), fx);
+        }
+        true
     }
 
     /// Sends a map of CephFS if the session does not have it yet. Returns what remains of the subscription.

@@ -381,6 +381,7 @@ impl Monitor {
     }
 
     fn forget_callers(&mut self) {
+        self.relay = Default::default();
         self.queue.retain(|waiting| !is_remote(waiting.conn));
         for conn in self.route.callers.remove_all(|_| true) {
             self.forget(conn);

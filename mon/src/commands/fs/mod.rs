@@ -4,6 +4,7 @@ pub(super) mod create;
 pub(super) mod daemons;
 pub(super) mod settings;
 pub(super) mod show;
+pub(crate) mod volumes;
 
 use super::{Args, Cx, Failure, Outcome, table};
 use maps::fs::{FsId, FsMap, MdsMap};

@@ -5,6 +5,7 @@ use crate::commands::table::{Spec, cmd};
 use crate::commands::{
     Args, Cx, Failure, Outcome, PoolSpace, answer, answer_json, answer_text, pool_spaces,
 };
+use crate::fs_service::FsService;
 use crate::text::{self, Align, Table};
 use maps::fs::{CLIENT_FEATURES, Daemon, FsId, FsMap, MdsMap};
 use maps::json::pretty;
@@ -203,12 +204,24 @@ pub fn volumes_line(map: &FsMap) -> String {
     if all == 0 { String::new() } else { line + "\n" }
 }
 
+#[rustfmt::skip]
+const RANK_COLUMNS: [(&str, &str); 8] = [
+    ("RANK", "rank"), ("STATE", "state"), ("MDS", "name"), ("ACTIVITY", "rate"),
+    ("DNS", "dns"), ("INOS", "inos"), ("DIRS", "dirs"), ("CAPS", "caps"),
+];
+
 /// The ranks of a file system and then its standby-replay daemons, as `fs status` lists them.
-fn rank_rows(fs: &MdsMap) -> Vec<Value> {
+fn rank_rows(service: &FsService, fs: &MdsMap) -> Vec<Value> {
     let row = |daemon: &Daemon| {
         let remark = if daemon.laggy_since.is_some() { "(laggy)" } else { "" };
         let state = format!("{}{remark}", daemon.state.name().trim_start_matches("up:"));
-        json!({"name": daemon.name, "rank": daemon.rank, "state": state})
+        let mut row = json!({"name": daemon.name, "rank": daemon.rank, "state": state});
+        let Some(counters) = service.counters.get(&daemon.name) else { return row };
+        for (field, counter) in [("dns", "dn"), ("inos", "ino"), ("dirs", "dir"), ("caps", "cap")] {
+            row[field] = counters.get(&format!("mds_mem.{counter}")).unwrap_or(0).into();
+        }
+        row["rate"] = text::number(counters.request_rate.round());
+        row
     };
     let holders = fs.holders();
     let ranks = fs.ranks.iter().map(|rank| match holders.get(rank) {
@@ -237,6 +250,7 @@ fn render(columns: &[(&str, &str)], rows: &[Value]) -> String {
     for row in rows {
         table.row(columns.iter().map(|(_, field)| match (&row[field], *field) {
             (Value::Number(bytes), "used" | "avail") => text::bytes(bytes.as_u64().unwrap_or(0)),
+            (Value::Number(rate), "rate") => format!("Reqs: {rate} /s"),
             (Value::Number(number), _) => number.to_string(),
             (other, _) => other.as_str().unwrap_or_default().to_owned(),
         }));
@@ -249,6 +263,7 @@ fn status(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     if let Some(name) = args.text("fs") {
         map.file_systems = [shown(cx, &name)?].into();
     }
+    let service = &cx.services.fs;
     let spaces: Vec<PoolSpace> =
         pool_spaces(cx.services).into_iter().map(|(space, _)| space).collect();
     let standbys =
@@ -257,18 +272,27 @@ fn status(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let versions =
         cx.services.fs.count_by("ceph_version").into_keys().collect::<Vec<_>>().join(", ");
     if args.format() != crate::commands::Format::Plain {
-        let daemons = map.file_systems.values().flat_map(rank_rows).chain(standbys);
+        let daemons =
+            map.file_systems.values().flat_map(|fs| rank_rows(service, fs)).chain(standbys);
+        let clients =
+            |fs: &MdsMap| json!({"clients": service.client_count(fs).unwrap_or(0), "fs": fs.name});
+        let clients: Value = map.file_systems.values().map(clients).collect();
         let pools: Value =
             map.file_systems.values().flat_map(|fs| pool_rows(fs, &spaces)).collect();
         return answer_json(
             args,
-            json!({"mds_version": versions, "mdsmap": daemons.collect::<Value>(), "pools": pools}),
+            json!({"clients": clients, "mds_version": versions, "mdsmap": daemons.collect::<Value>(), "pools": pools}),
         );
     }
     let mut out = String::new();
     for fs in map.file_systems.values() {
-        out += &format!("{}\n{}\n", fs.name, "=".repeat(fs.name.len()));
-        out += &render(&[("RANK", "rank"), ("STATE", "state"), ("MDS", "name")], &rank_rows(fs));
+        out += &format!(
+            "{} - {} clients\n{}\n",
+            fs.name,
+            service.client_count(fs).unwrap_or(0),
+            "=".repeat(fs.name.len())
+        );
+        out += &render(&RANK_COLUMNS, &rank_rows(service, fs));
         let columns = [("POOL", "name"), ("TYPE", "type"), ("USED", "used"), ("AVAIL", "avail")];
         out += &render(&columns, &pool_rows(fs, &spaces));
     }
