@@ -48,6 +48,7 @@ pub fn run(args: &DemoArgs) -> anyhow::Result<i32> {
         std::env::temp_dir().join(format!("kermes-demo-{}", std::process::id()))
     });
     let up = dev::UpArgs {
+        fs: false,
         dir: dir.clone(),
         mons: 1,
         osds: OSDS,

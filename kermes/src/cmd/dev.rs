@@ -1,9 +1,12 @@
 //! `kermes dev`: a cluster on this machine, for trying things and for tests.
 
+mod foreign;
+mod fs;
 mod ports;
 mod process;
 mod ready;
 mod started;
+mod volumes;
 
 use super::connect::block_on;
 use super::rdma::Setup;
@@ -87,6 +90,9 @@ pub struct UpArgs {
     /// erasure-coded pool (data:4+2:32). May be given several times.
     #[arg(long, value_name = "NAME:SIZE:PGS", value_parser = parse_pool)]
     pub pool: Vec<PoolSpec>,
+    /// Create the file system `cephfs`, and start two metadata servers for it (Debian's package ceph-mds).
+    #[arg(long)]
+    pub fs: bool,
     /// Port of the first monitor, with the others behind it; OSDs take the ones from ten above it, and their
     /// cores, where an OSD has several, those behind. By default 3300, or the next range that is free; the cluster keeps it.
     #[arg(long, value_name = "PORT")]
@@ -182,6 +188,9 @@ pub fn run(args: &DevArgs) -> anyhow::Result<i32> {
 
 /// Starts what is not running and waits until all of it serves. `started` is told of each daemon.
 pub fn up(args: &UpArgs, started: Option<&Started>) -> anyhow::Result<()> {
+    if args.fs {
+        foreign::MDS.find()?;
+    }
     if !args.dir.join("ceph.conf").exists() {
         let failed = || format!("cannot make a cluster in {}", args.dir.display());
         create(args, ports::choose(args)?).with_context(failed)?;
@@ -195,11 +204,7 @@ pub fn up(args: &UpArgs, started: Option<&Started>) -> anyhow::Result<()> {
     let host = args.host.unwrap_or(monitors[0].ip());
     let port = args.port.unwrap_or(monitors[0].port());
     let start = |name: &str, command: &[&str]| {
-        let start = || process::start(&dir, name, command);
-        match started {
-            Some(started) => started.add(start),
-            None => start(),
-        }
+        Started::add_to(started, || process::start(&dir, name, command))
     };
     let mut daemons = process::all_running(&dir)?;
     let is_running = |name: &str| daemons.iter().any(|d| d.name == name);
@@ -235,7 +240,9 @@ pub fn up(args: &UpArgs, started: Option<&Started>) -> anyhow::Result<()> {
     if marker.exists() {
         std::fs::remove_file(marker)?;
     }
-    Ok(())
+    let after_osds =
+        ports::of_osd(host, port, osd_devices(&dir)?.last().map_or(0, |(id, _)| id + 1))?;
+    block_on(fs::up(&dir, args.fs, after_osds, started))
 }
 
 /// Arguments of `kermes` for an OSD.
@@ -458,10 +465,13 @@ fn remove_all_within(dir: &Path) -> anyhow::Result<()> {
 fn daemons(dir: &Path) -> anyhow::Result<Vec<String>> {
     let mut names: Vec<String> = mon_ids(dir)?.into_iter().map(|id| format!("mon.{id}")).collect();
     names.extend(osd_devices(dir)?.into_iter().map(|(id, _)| format!("osd.{id}")));
+    for kind in foreign::ALL {
+        names.extend(kind.names(dir)?);
+    }
     Ok(names)
 }
 
-/// Stops every daemon of the folder, OSDs first, and removes the folder if asked.
+/// Stops every daemon of the folder, monitors last, and removes the folder if asked.
 ///
 /// # Errors
 /// If a daemon cannot be stopped: then the folder stays.
@@ -513,6 +523,10 @@ fn print_usage(args: &UpArgs) -> anyhow::Result<()> {
     println!("    ceph -s");
     println!("    ceph osd pool create p1 64");
     println!("    rados -p p1 put o1 FILE      (or: kermes rados -p p1 put o1 FILE)");
+    if args.fs {
+        println!("To mount its file system:");
+        println!("    ceph-fuse --client_fs {} DIRECTORY", fs::NAME);
+    }
     if let Some(port) = args.web_port {
         println!("Its web page is http://127.0.0.1:{port}/");
     }

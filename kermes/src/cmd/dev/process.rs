@@ -1,6 +1,6 @@
 //! Daemons of a folder as processes: started, found again, told to end.
 
-use super::{daemons, text};
+use super::{daemons, foreign, text};
 use anyhow::{Context, bail};
 use std::os::unix::fs::{FileTypeExt, MetadataExt};
 use std::os::unix::process::CommandExt;
@@ -54,7 +54,7 @@ impl FileId {
 /// By what a daemon of a folder is known. Its process has its log open from the first moment and its
 /// store until the last, also when the folder has another name by then.
 struct Marks {
-    /// The command of `kermes`: `mon` or `osd`.
+    /// The command of `kermes`, `mon` or `osd`, or the kind of a [`foreign::Foreign`] daemon.
     kind: String,
     open: Vec<FileId>,
     /// What its command line says where the store is.
@@ -67,7 +67,8 @@ impl Marks {
         let folder = dir.join(name);
         let (store, told) = match kind.as_str() {
             "mon" => (crate::cmd::mon::store_path(&folder), folder),
-            _ => (folder.join("block"), folder.join("block")),
+            "osd" => (folder.join("block"), folder.join("block")),
+            _ => (folder.join("keyring"), folder.join("keyring")),
         };
         let open = [store, dir.join("log").join(format!("{name}.log"))];
         let open = open.iter().filter_map(|path| FileId::of(path)).collect();
@@ -79,7 +80,11 @@ impl Marks {
         let command = String::from_utf8_lossy(&command);
         let words: Vec<&str> = command.split('\0').collect();
         // `kermes store fsck` has the store open too, and `tail -f` the log.
-        if words.get(1) != Some(&self.kind.as_str()) || words.get(2) == Some(&"mkfs") {
+        let is_daemon = match foreign::ALL.iter().find(|other| other.kind == self.kind) {
+            Some(other) => words[0].ends_with(other.program),
+            None => words.get(1) == Some(&self.kind.as_str()) && words.get(2) != Some(&"mkfs"),
+        };
+        if !is_daemon {
             return false;
         }
         let is_open = |id: Option<FileId>| id.is_some_and(|id| self.open.contains(&id));
@@ -123,8 +128,15 @@ fn wait_for_end(pid: u32, deadline: Instant) -> anyhow::Result<bool> {
     Ok(true)
 }
 
-/// Starts a daemon that does not run.
+/// Starts a monitor or an OSD that does not run.
 pub fn start(dir: &Path, name: &str, args: &[&str]) -> anyhow::Result<Daemon> {
+    let mut kermes = Command::new(std::env::current_exe()?);
+    kermes.args(args);
+    spawn(dir, name, kermes)
+}
+
+/// Starts a daemon of any program that takes `--conf`, with its output in its log.
+pub fn spawn(dir: &Path, name: &str, mut command: Command) -> anyhow::Result<Daemon> {
     if let Some(pid) = read_pid(dir, name) {
         // One that was killed and is not quite gone has lost its command line, but holds its store.
         let command = std::fs::read(format!("/proc/{pid}/cmdline"));
@@ -136,8 +148,7 @@ pub fn start(dir: &Path, name: &str, args: &[&str]) -> anyhow::Result<Daemon> {
     let log_path = dir.join("log").join(format!("{name}.log"));
     let log = std::fs::OpenOptions::new().create(true).append(true).open(&log_path);
     let log = log.with_context(|| text(&log_path))?;
-    let child = Command::new(std::env::current_exe()?)
-        .args(args)
+    let child = command
         .arg("--conf")
         .arg(dir.join("ceph.conf"))
         // They may name another cluster.
@@ -154,14 +165,16 @@ pub fn start(dir: &Path, name: &str, args: &[&str]) -> anyhow::Result<Daemon> {
     Ok(Daemon { name: name.to_owned(), pid: child.id() })
 }
 
-/// Ends daemons, OSDs before monitors, and waits until they are gone.
+/// Ends daemons, clients of the OSDs first and monitors last, and waits until they are gone.
 ///
 /// # Errors
 /// If one goes on, with its name; the others are stopped all the same.
 pub fn stop(daemons: &[Daemon]) -> anyhow::Result<()> {
     let (mons, osds): (Vec<_>, Vec<_>) = daemons.iter().partition(|d| d.name.starts_with("mon"));
+    let (osds, clients): (Vec<&Daemon>, Vec<_>) =
+        osds.into_iter().partition(|d| d.name.starts_with("osd"));
     let mut left = Vec::new();
-    for group in [osds, mons] {
+    for group in [clients, osds, mons] {
         let told: Vec<_> =
             group.iter().map(|d| (d, runtime::process::signal(d.pid, TERM))).collect();
         let deadline = Instant::now() + END_PATIENCE;

@@ -21,15 +21,15 @@ const STATUS_PATIENCE: Duration = Duration::from_secs(2);
 const END_PATIENCE: Duration = Duration::from_secs(4);
 
 /// Notices a daemon that ends while it is waited for.
-struct Watch<'a> {
-    dir: &'a Path,
-    daemons: &'a [Daemon],
+pub struct Watch<'a> {
+    pub dir: &'a Path,
+    pub daemons: &'a [Daemon],
 }
 
 impl Watch<'_> {
     /// # Errors
     /// If one has ended: with the last line that it logged.
-    fn look(&self) -> anyhow::Result<()> {
+    pub fn look(&self) -> anyhow::Result<()> {
         for Daemon { name, pid } in self.daemons {
             if runtime::process::has_ended(*pid)? {
                 let log = self.dir.join("log").join(format!("{name}.log"));
@@ -130,7 +130,7 @@ pub async fn wait_until_clean(
 }
 
 /// A monitor command that must succeed; returns its output.
-async fn command(cluster: &Cluster, text: &str) -> anyhow::Result<bytes::Bytes> {
+pub async fn command(cluster: &Cluster, text: &str) -> anyhow::Result<bytes::Bytes> {
     let (result, status, output) = ask_monitor(cluster, text.to_owned()).await?;
     ensure!(result == 0, "{text}: {status} (errno {})", -result);
     Ok(output)

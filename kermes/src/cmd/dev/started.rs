@@ -64,9 +64,13 @@ impl Started {
         Ok(Self(state))
     }
 
-    /// Runs `start`, whose daemon is one more.
-    pub fn add(&self, start: impl FnOnce() -> anyhow::Result<Daemon>) -> anyhow::Result<Daemon> {
-        let mut state = lock(&self.0);
+    /// Runs `start`, and adds its daemon to `started` if there is one.
+    pub fn add_to(
+        started: Option<&Self>,
+        start: impl FnOnce() -> anyhow::Result<Daemon>,
+    ) -> anyhow::Result<Daemon> {
+        let Some(started) = started else { return start() };
+        let mut state = lock(&started.0);
         let daemon = start()?;
         state.daemons.push(daemon.clone());
         Ok(daemon)
