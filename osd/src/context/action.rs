@@ -93,6 +93,8 @@ pub struct ChunkScrub {
     pub is_deep: bool,
     /// Replace the chunks that do not match it.
     pub repairs: bool,
+    /// The log positions agree on their objects, so chunks that none of those names are garbage.
+    pub removes_orphans: bool,
 }
 
 /// What one part asks of another. `shard/dispatch.rs` names the receiver of each. Large payloads are boxed, because
@@ -158,6 +160,8 @@ pub enum Action {
         number: u32,
         seen: Box<Seen>,
     },
+    /// Queues a light scrub, unless a scrub is queued already.
+    Scrub(PgId),
     ScrubChunks(ChunkScrub),
     /// The numbers of stripes that are still damaged (`None` if not all could be checked), and that were repaired.
     ChunksScrubbed {

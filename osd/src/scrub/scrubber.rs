@@ -127,6 +127,11 @@ impl Scrubber {
         self.wanted.insert(pg, Wanted { kind: Kind::Deep, repair: true });
     }
 
+    /// Queues a light scrub, unless a scrub is queued already.
+    pub fn request_light(&mut self, pg: PgId) {
+        self.wanted.entry(pg).or_insert(Wanted { kind: Kind::Light, repair: false });
+    }
+
     /// Queues a deep scrub, unless a scrub is queued already.
     pub fn request_deep(&mut self, pg: PgId) {
         self.wanted.entry(pg).or_insert(Wanted { kind: Kind::Deep, repair: false });
@@ -345,7 +350,12 @@ impl Scrubber {
             let Wanted { kind, repair } = scrub.wanted;
             let repairs = repair || cx.settings.scrub.errors_repaired > 0;
             let (pg, number, is_deep) = (scrub.pg, scrub.number, kind == Kind::Deep);
-            cx.defer(Action::ScrubChunks(ChunkScrub { pg, number, is_deep, repairs }));
+            let (errors, deep_errors) = scrub.findings.errors();
+            // A PG that was never written and has chunks has lost all its log positions, which may yet be restored.
+            let has_log = cx.pgs.get(&pg).is_some_and(|slot| slot.pg.log().head().version > 0);
+            let removes_orphans = has_log && errors == deep_errors;
+            let order = ChunkScrub { pg, number, is_deep, repairs, removes_orphans };
+            cx.defer(Action::ScrubChunks(order));
         }
     }
 

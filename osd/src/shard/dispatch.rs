@@ -101,6 +101,7 @@ impl Parts {
             Action::Scanned { pg, number, seen } => {
                 self.scrubber.on_seen(cx, pg, cx.me, number, *seen)
             }
+            Action::Scrub(pg) => self.scrubber.request_light(pg),
             Action::ScrubChunks(order) => self.erasure().scrub(cx, order),
             Action::ChunksScrubbed { order, errors, repaired } => {
                 self.scrubber.on_chunks_scrubbed(cx, order, errors, repaired)

@@ -74,7 +74,8 @@ async fn run(primary: Rc<Primary>) {
 enum Verdict {
     /// Nothing can be said now.
     Unsettled,
-    /// Nothing can be said: an object's layout cannot be decoded.
+    /// Nothing can be said: a layout cannot be decoded, or a scrub has found that the log positions
+    /// disagree about their objects. A later scrub finds the chunks again.
     Unknown,
     Judged {
         version: u64,
@@ -118,6 +119,9 @@ fn verdict(
     let Some(slot) = primary.slot(cx).filter(|_| primary.is_settled(cx, hash)) else {
         return Ok(Verdict::Unsettled);
     };
+    if slot.record.light_errors > 0 {
+        return Ok(Verdict::Unknown);
+    }
     let mut named: BTreeSet<Tag> = BTreeSet::new();
     let (start, end) = (HObject::lower_bound(pool, hash), bound_after(pool, reversed_hash));
     for object in cx.store.list(&start, &end, usize::MAX)? {

@@ -4,6 +4,10 @@
 //! start of each interval, when a stray reports itself, and with each scrub. It exchanges only names,
 //! and moves only the chunks that are not at their positions (`rebuild.rs`). It also finds garbage
 //! and unfolded objects that an earlier primary left behind.
+//!
+//! Chunks that no object names are *orphans*. The primary's word is not enough to remove them, because
+//! it may be the one replica that has lost their object. They go only with a scrub that has found all
+//! log positions to agree, and a survey that meets one asks for such a scrub.
 
 use super::holder::bound_after;
 use super::primary::{Pin, Primary, encoded};
@@ -55,6 +59,8 @@ pub struct Findings {
     /// Stripes that a deep scrub has found damaged: those that it has repaired, and the others.
     pub repaired: u64,
     pub damaged: u64,
+    /// Orphans were found and kept.
+    pub has_orphans: bool,
     /// An OSD had no space for a chunk.
     pub is_too_full: bool,
     /// Something could not be done or looked at, and may work later.
@@ -66,6 +72,8 @@ pub struct Survey {
     is_running: bool,
     is_wanted: bool,
     scrub: Option<ChunkScrub>,
+    /// A scrub was requested for orphans, and none has removed them since.
+    has_requested_scrub: bool,
     /// Of the last pass that has ended.
     pub last: Option<Findings>,
     /// Of the pass in progress, so far.
@@ -108,9 +116,12 @@ async fn run(primary: Rc<Primary>) {
         let scrub = primary.survey.borrow_mut().scrub.take();
         let findings = pass(&primary, scrub).await;
         let Findings { is_incomplete, damaged, unfound, repaired, .. } = findings;
-        primary.survey.borrow_mut().finish(findings);
+        let needs_scrub = primary.survey.borrow_mut().finish(findings);
         let report = move |cx: &mut Context<'_>| {
             cx.report_soon(pg);
+            if needs_scrub {
+                cx.defer(Action::Scrub(pg));
+            }
             if let Some(order) = scrub {
                 let errors = (!is_incomplete).then_some(damaged);
                 cx.defer(Action::ChunksScrubbed { order, errors, repaired });
@@ -131,8 +142,11 @@ async fn run(primary: Rc<Primary>) {
 }
 
 impl Survey {
-    fn finish(&mut self, findings: Findings) {
+    /// Returns whether a scrub is to be requested.
+    fn finish(&mut self, findings: Findings) -> bool {
+        let had_requested = std::mem::replace(&mut self.has_requested_scrub, findings.has_orphans);
         (self.last, self.current) = (Some(findings), None);
+        self.has_requested_scrub && !had_requested
     }
 }
 
@@ -154,7 +168,8 @@ async fn pass(primary: &Rc<Primary>, scrub: Option<ChunkScrub>) -> Findings {
         primary.io.take_turn(class, page.objects.len() as u64 * OBJECT_BYTES / 8).await;
     }
     // A stray may keep chunks for the positions that have no OSD, and then reads need it.
-    if !findings.is_incomplete && findings.unfound == 0 && primary.holes() == 0 {
+    let is_done = !findings.is_incomplete && !findings.has_orphans && findings.unfound == 0;
+    if is_done && primary.holes() == 0 {
         primary.strays.borrow_mut().retain(|osd| !strays.contains(osd));
     }
     findings
@@ -262,7 +277,11 @@ async fn compare(
         }
     }
     for (stripe, copies) in held.extract_if(.., |stripe, _| !page.stripes.contains_key(stripe)) {
-        garbage::suspect_at(primary, stripe, copies);
+        match scrub.is_some_and(|scrub| scrub.removes_orphans) {
+            true => garbage::suspect_at(primary, stripe, copies),
+            // The collector knows every stripe of this interval already.
+            false => findings.has_orphans |= stripe.tag.epoch < primary.since,
+        }
     }
     let copies = |stripe: Encoded| Copies {
         stripe,
