@@ -12,6 +12,7 @@ use crate::check::monitors::{self, Epochs};
 use crate::check::{linear, stores};
 use crate::cores::{Cores, SharedHops};
 use crate::disk::Disk;
+use crate::erasure::{self, Coding, Inspector};
 use crate::faults::Plan;
 use crate::operator::{Operator, Report, SharedReport};
 use crate::workload::{Habits, History, LastLook, SharedHistory, Workload};
@@ -83,6 +84,7 @@ pub(crate) struct Cluster {
     /// OSDs that are not started again before this.
     pub away: BTreeMap<ProcessId, Instant>,
     pub crashes: u32,
+    erasure: Option<Coding>,
     miss_one_in: u32,
     cache_bytes: usize,
     cores_max: u16,
@@ -212,6 +214,7 @@ impl Cluster {
             losses: Losses::default(),
             away: BTreeMap::new(),
             crashes: 0,
+            erasure: plan.erasure,
             miss_one_in: plan.miss_one_in,
             cache_bytes: plan.cache_bytes,
             cores_max: plan.cores_max,
@@ -287,7 +290,7 @@ impl Cluster {
         let superblock = disk.superblock().expect("mkfs wrote it");
         let monitors = self.monitors();
         let node = |core: u16, seed: [u8; 32]| {
-            osd::OsdNode::new(osd::OsdConfig {
+            let mut node = osd::OsdNode::new(osd::OsdConfig {
                 superblock,
                 addrs: addrs.clone(),
                 core_addrs: core_addrs.clone(),
@@ -308,7 +311,9 @@ impl Cluster {
                 store_miss_one_in: self.miss_one_in,
                 store_discard: true,
                 options: Default::default(),
-            })
+            });
+            self.erasure.into_iter().for_each(|coding| node.set_erasure_tuning(coding.tuning));
+            node
         };
         debug_assert_eq!(superblock.cluster, self.fsid);
         let chance = &mut self.world.chance;
@@ -337,8 +342,12 @@ impl Cluster {
         let report = Rc::new(RefCell::new(Report::default()));
         let host = self.world.add_host("operator", Disk::new(0), None);
         let seed = self.world.chance.seed();
-        let node =
+        let mut node =
             Operator::new(self.client_config("operator"), seed, POOL, plan.osds, report.clone());
+        if let Some(coding) = plan.erasure {
+            node.profile = Some(erasure::PROFILE);
+            report.borrow_mut().orders.push_back(coding.profile());
+        }
         self.world.start(host, node);
         report
     }
@@ -347,6 +356,16 @@ impl Cluster {
     pub(crate) fn add_node<N: types::node::Node + 'static>(&mut self, name: &str, node: N) {
         let host = self.world.add_host(name, Disk::new(0), None);
         self.world.start(host, node);
+    }
+
+    /// What a power cut now would leave on the OSDs' disks.
+    pub(crate) fn disks_after_crash(&self, seed: u64) -> Vec<(OsdId, Disk)> {
+        let of = |osd: &Osd| {
+            let mut disk = self.world.hosts[osd.host.0 as usize].disk.clone();
+            disk.crash(&mut Chance::new(seed));
+            (OsdId(osd.id), disk)
+        };
+        self.osds.iter().map(of).collect()
     }
 
     /// The monitors and the OSDs.
@@ -443,7 +462,12 @@ pub fn plan_of(seed: u64) -> Plan {
 
 /// One world from one seed.
 pub fn run(seed: u64, log: LogLevel) -> Outcome {
-    run_with(seed, log, Duration::from_secs(*Chance::new(!seed).pick(&CHAOS)))
+    run_with(seed, log, chaos_of(seed))
+}
+
+/// How long the chaos of a seed's world lasts.
+pub(crate) fn chaos_of(seed: u64) -> Duration {
+    Duration::from_secs(*Chance::new(!seed).pick(&CHAOS))
 }
 
 /// As [`run`], with chaos for so long.
@@ -474,6 +498,7 @@ pub fn run_plan(
     }
     let end = cluster.world.now() + chaos;
     let history = cluster.add_clients(plan.habits, end);
+    let mut inspector = plan.erasure.map(|coding| Inspector::new(&mut cluster, &plan, coding, end));
     cluster.world.weather = plan.weather.clone();
     while cluster.world.now() < end && failures.is_empty() {
         let calm = Duration::from_millis(cluster.world.chance.within(20..plan.calm_ms_max));
@@ -481,15 +506,20 @@ pub fn run_plan(
         plan.misfortune(&mut cluster, &report);
         cluster.replace(&report, 3);
         cluster.restart_some(2);
+        inspector.iter_mut().for_each(|inspector| inspector.spot_check(&cluster, &mut failures));
         epochs.compare(&cluster, &mut failures);
     }
     let clean = heal(&mut cluster, &plan, &history, &report, &mut failures);
+    inspector.iter().for_each(|inspector| inspector.settle(&mut cluster, &report, &mut failures));
     check(&history, &mut failures);
     epochs.compare(&cluster, &mut failures);
     monitors::has_all_changes(&cluster, &report.borrow(), &mut failures);
     failures.append(&mut cluster.world.different);
+    check_stores(&cluster, seed, clean.then_some(&history.borrow()), &mut failures);
+    if let Some(inspector) = inspector.filter(|_| failures.is_empty()) {
+        inspector.lose_osds(&mut cluster, &report, &mut failures);
+    }
     let history = history.borrow();
-    check_stores(&cluster, seed, clean.then_some(&history), &mut failures);
     let (refused, lost, snapshots) = (history.refused, history.lost, history.snapshots);
     Outcome { refused, lost, snapshots, ..cluster.outcome(seed, history.answered, failures) }
 }
@@ -501,12 +531,7 @@ pub(crate) fn check_stores(
     clean: Option<&History>,
     failures: &mut Vec<String>,
 ) {
-    let mut disks: Vec<(OsdId, Disk)> = Vec::new();
-    for osd in &cluster.osds {
-        let mut disk = cluster.world.hosts[osd.host.0 as usize].disk.clone();
-        disk.crash(&mut Chance::new(seed));
-        disks.push((OsdId(osd.id), disk));
-    }
+    let disks = cluster.disks_after_crash(seed);
     let disks: Vec<(OsdId, &Disk)> = disks.iter().map(|(osd, disk)| (*osd, disk)).collect();
     failures.extend(stores::check(&disks, clean.map(|history| &history.removed_snapshots)));
 }

@@ -5,6 +5,7 @@
 
 use crate::chance::Chance;
 use crate::cluster::{Cluster, POOL};
+use crate::erasure::Coding;
 use crate::operator::SharedReport;
 use crate::workload::Habits;
 use crate::world::{ProcessId, Weather};
@@ -74,8 +75,9 @@ const FAULTS: [(Fault, usize); 17] = [
 #[derive(Debug, Clone)]
 pub struct Plan {
     pub osds: u32,
-    /// Replicas.
+    /// Replicas, or the log positions of an erasure-coded pool: m+1.
     pub size: u32,
+    pub erasure: Option<Coding>,
     pub shards: u16,
     pub disk_bytes: u64,
     /// One in this many OSDs has a zoned disk instead, of about that size; where devices fill up, all
@@ -162,6 +164,7 @@ impl Plan {
         Self {
             osds: *chance.pick(&[3, 3, 4, 5]),
             size,
+            erasure: None,
             shards: if full { 1 } else { *chance.pick(&[1, 2]) },
             disk_bytes: if full { 36 << 20 } else { 256 << 20 },
             zoned_one_in: 4,
@@ -259,6 +262,10 @@ impl Plan {
         let order = match chance.within(0..8) {
             0..2 => json!({ "prefix": "osd out", "ids": [osd.to_string()] }),
             2 => json!({ "prefix": "osd in", "ids": [osd.to_string()] }),
+            3 | 6 if self.erasure.is_some() => {
+                let k = self.erasure.map_or(0, |coding| coding.k as u64);
+                pool_set("min_size", if needs_two { k + 1 } else { chance.within(k..k + 2) })
+            }
             3 | 6 if needs_two => pool_set("size", chance.within(3..5)),
             7 => {
                 json!({ "prefix": "config-key set", "key": format!("k{}", chance.word()), "val": "v" })
@@ -286,7 +293,9 @@ impl Plan {
         for osd in 0..self.osds {
             report.orders.push_back(json!({ "prefix": "osd in", "ids": [osd.to_string()] }));
         }
-        report.orders.push_back(pool_set("size", self.size as u64));
+        if self.erasure.is_none() {
+            report.orders.push_back(pool_set("size", self.size as u64));
+        }
     }
 }
 
@@ -323,7 +332,7 @@ fn wait_for_merge(c: &mut Cluster) {
     }
 }
 
-fn pool_set(var: &str, value: u64) -> Value {
+pub(crate) fn pool_set(var: &str, value: u64) -> Value {
     json!({ "prefix": "osd pool set", "pool": POOL, "var": var, "val": value.to_string() })
 }
 

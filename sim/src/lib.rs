@@ -3,13 +3,14 @@
 //! [`world`] owns time, order and chance; [`disk`] the fate of unflushed writes; [`cluster`] puts a
 //! monitor, OSDs and clients ([`workload`]) into it, [`faults`] lets things go wrong; [`check`] says
 //! what must hold all the same. In [`hostile`] worlds a [`stranger`] sends mutated requests. [`scale`] has
-//! clusters of thousands of OSDs, for their maps.
+//! clusters of thousands of OSDs, for their maps. The pool of an [`erasure`] world is erasure-coded.
 
 pub mod chance;
 pub mod check;
 pub mod cluster;
 pub mod cores;
 pub mod disk;
+pub mod erasure;
 pub mod faults;
 pub mod hostile;
 pub mod mutate;

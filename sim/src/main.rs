@@ -31,6 +31,9 @@ struct Args {
     /// Pass over seeds whose pool keeps its number of PGs.
     #[arg(long, conflicts_with = "seed")]
     pg_num: bool,
+    /// Give each world an erasure-coded pool.
+    #[arg(long)]
+    erasure: bool,
     /// Run each seed twice and compare the hashes of their traces.
     #[arg(long)]
     twice: bool,
@@ -78,6 +81,7 @@ fn main() -> ExitCode {
         println!("seed {}: panic", SEED.load(Relaxed));
         usual(panic)
     }));
+    let run = if args.erasure { sim::erasure::run } else { run };
     let begin = Instant::now();
     let (mut failed, mut events, mut answered, mut crashes) = (0u64, 0u64, 0u64, 0u64);
     let (mut refused, mut lost, mut snapshots) = (0, 0, 0);

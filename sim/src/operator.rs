@@ -52,6 +52,8 @@ pub struct Operator {
     client: ClientNode,
     pool: String,
     osds: u32,
+    /// The pool is erasure-coded, with a profile that an order sets first.
+    pub profile: Option<&'static str>,
     report: SharedReport,
     connect: Option<RequestId>,
     create: Option<RequestId>,
@@ -77,6 +79,7 @@ impl Operator {
             client: ClientNode::new(config, seed),
             pool: pool.to_owned(),
             osds,
+            profile: None,
             report,
             connect: None,
             create: None,
@@ -154,9 +157,13 @@ impl Operator {
         let clean = in_state("active+clean");
         let whole = clean + in_state("active+clean+inconsistent");
         if up == self.osds as u64 && !self.created && self.create.is_none() {
-            let cmd = serde_json::json!({
+            let mut cmd = serde_json::json!({
                 "prefix": "osd pool create", "pool": self.pool, "pg_num": PGS,
             });
+            if let Some(profile) = self.profile {
+                cmd["pool_type"] = "erasure".into();
+                cmd["erasure_code_profile"] = profile.into();
+            }
             self.create = Some(self.command(now, cmd, fx));
         }
         let mut report = self.report.borrow_mut();

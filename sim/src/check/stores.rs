@@ -3,8 +3,11 @@
 //! Every store must mount and be consistent in itself; all members of a PG's last acting set must
 //! hold the same log head and the same objects, byte for byte, and no other OSD any; every block must match its checksum.
 
+use super::chunks::{self, Chunks};
 use crate::disk::Disk;
 use bytes::Bytes;
+use osd::backend::erasure::chunk_of;
+use osd::ops::layout::STRIPE_BYTES_MAX;
 use osd::ops::snaps::{CLONES_XATTR, Clones};
 use osd::pg::info::{CopyState, PgInfo};
 use osd::pg::interval::same_interval;
@@ -143,9 +146,9 @@ impl Mounted {
 
 /// One object as a member holds it.
 #[derive(PartialEq, Eq)]
-struct Stored {
+pub(super) struct Stored {
     data: Result<Bytes, String>,
-    xattrs: Vec<(Bytes, Bytes)>,
+    pub xattrs: Vec<(Bytes, Bytes)>,
     omap_header: Bytes,
     omap: Vec<(Bytes, Bytes)>,
 }
@@ -163,10 +166,10 @@ impl Stored {
 }
 
 /// One member's copy of a PG.
-struct PgCopy {
-    info: PgInfo,
+pub(super) struct PgCopy {
+    pub info: PgInfo,
     entries: BTreeMap<u64, Bytes>,
-    objects: BTreeMap<HObject, Stored>,
+    pub objects: BTreeMap<HObject, Stored>,
 }
 
 impl PgCopy {
@@ -176,7 +179,7 @@ impl PgCopy {
     }
 }
 
-type Copies = BTreeMap<PgId, BTreeMap<OsdId, PgCopy>>;
+pub(super) type Copies = BTreeMap<PgId, BTreeMap<OsdId, PgCopy>>;
 
 type Pairs = Vec<(Bytes, Bytes)>;
 
@@ -206,7 +209,7 @@ fn metadata(store: &Store, o: &HObject) -> Result<(u64, Stored), Miss> {
 fn load_shard(
     osd: OsdId,
     m: &mut Mounted,
-    copies: &mut Copies,
+    (copies, chunks): (&mut Copies, &mut Chunks),
     findings: &mut Vec<String>,
 ) -> Result<(), String> {
     let pgs: Vec<(PgId, u8)> = m.store.collections().collect();
@@ -215,6 +218,10 @@ fn load_shard(
     let spares = [-1000, -1].map(|pool| HObject::lower_bound(PoolId(pool), 0));
     for spare in m.look(|s| s.list(&spares[0], &spares[1], usize::MAX))? {
         findings.push(format!("osd.{}: the spare {spare} is left", osd.0));
+    }
+    for (name, (pool, chunk)) in names.iter().filter_map(|name| Some((name, chunk_of(name)?))) {
+        let data = m.read(name, STRIPE_BYTES_MAX.into());
+        chunks.entry((pool, chunk.stripe)).or_default().insert((osd, chunk.position), data);
     }
     for (pg, bits) in pgs {
         let meta = meta_object(pg);
@@ -256,7 +263,7 @@ fn load_shard(
 /// of these snapshots.
 pub fn check(disks: &[(OsdId, &Disk)], removed: Option<&BTreeSet<u64>>) -> Vec<String> {
     let mut findings = Vec::new();
-    let mut copies = Copies::new();
+    let (mut copies, mut chunks) = (Copies::new(), Chunks::new());
     for (osd, disk) in disks {
         let superblock = match disk.superblock() {
             Ok(superblock) => superblock,
@@ -279,7 +286,9 @@ pub fn check(disks: &[(OsdId, &Disk)], removed: Option<&BTreeSet<u64>>) -> Vec<S
             findings.extend(conflicts.iter().map(|conflict| format!("osd.{}: {conflict}", osd.0)));
             let found = mounted.look(|store| store.check()).unwrap_or_else(|e| vec![e]);
             findings.extend(found.iter().map(|f| format!("{at}: {f}")));
-            if let Err(e) = load_shard(*osd, &mut mounted, &mut copies, &mut findings) {
+            if let Err(e) =
+                load_shard(*osd, &mut mounted, (&mut copies, &mut chunks), &mut findings)
+            {
                 findings.push(format!("{at}: {e}"));
             }
             if let Err(e) = mounted.take_a_write() {
@@ -290,6 +299,7 @@ pub fn check(disks: &[(OsdId, &Disk)], removed: Option<&BTreeSet<u64>>) -> Vec<S
         }
     }
     if let Some(removed) = removed {
+        findings.extend(chunks::check_clean(&copies, chunks));
         for (pg, members) in &copies {
             compare(*pg, members, &mut findings);
             let of = |copy: &PgCopy| left_of(removed, copy);
@@ -297,6 +307,24 @@ pub fn check(disks: &[(OsdId, &Disk)], removed: Option<&BTreeSet<u64>>) -> Vec<S
         }
     }
     findings
+}
+
+/// Checks, at any moment, that each stripe that a log may name has at least `least` chunks on the disks.
+pub fn check_redundancy(disks: Vec<(OsdId, Disk)>, least: usize) -> Vec<String> {
+    let (mut copies, mut chunks) = (Copies::new(), Chunks::new());
+    for (osd, disk) in disks {
+        let mut load = || -> Result<(), String> {
+            let superblock = disk.superblock().map_err(|e| e.to_string())?;
+            (0..superblock.shards).try_for_each(|shard| {
+                let mut mounted = Mounted::open(disk.clone(), superblock, shard)?;
+                load_shard(osd, &mut mounted, (&mut copies, &mut chunks), &mut Vec::new())
+            })
+        };
+        if let Err(e) = load() {
+            return vec![format!("osd.{}: {e}", osd.0)];
+        }
+    }
+    chunks::check_redundancy(&copies, &chunks, least)
 }
 
 /// What a copy still has of removed snapshots. A clone that its head does not know was made for a write that did not

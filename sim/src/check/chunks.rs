@@ -1,0 +1,94 @@
+//! Compares the stripes that objects of erasure-coded pools name with the chunks on the disks.
+
+use super::stores::{Copies, PgCopy};
+use bytes::Bytes;
+use kermes_erasure::{Code, Verdict};
+use messenger::messages::peer::chunks::StripeId;
+use osd::backend::erasure::Encoded;
+use osd::ops::layout::{LAYOUT_XATTR, Layout};
+use osd::pg::info::CopyState;
+use std::collections::{BTreeMap, BTreeSet};
+use types::{Decode, HObject, OsdId, PoolId};
+
+/// The chunks of each stripe, by OSD and position, as they were read.
+pub(super) type Chunks = BTreeMap<(PoolId, StripeId), BTreeMap<(OsdId, u8), Result<Bytes, String>>>;
+
+fn stripes_of(copy: &PgCopy) -> Vec<(&HObject, Encoded)> {
+    let mut stripes = Vec::new();
+    for (name, object) in &copy.objects {
+        let Some((_, stored)) = object.xattrs.iter().find(|(name, _)| name == LAYOUT_XATTR) else {
+            continue;
+        };
+        for stripe in Layout::from_slice(stored).expect("an OSD has written it").stripes() {
+            let id = StripeId { reversed_hash: name.hash_reversed(), tag: stripe.tag };
+            stripes.push((name, Encoded { id, len: stripe.len }));
+        }
+    }
+    stripes
+}
+
+/// In a clean cluster each stripe has exactly one chunk at each position, with valid parity, so it
+/// survives the loss of any m of them. There are no other chunks.
+pub(super) fn check_clean(copies: &Copies, mut chunks: Chunks) -> Vec<String> {
+    let (mut findings, mut seen) = (Vec::new(), BTreeSet::new());
+    for (pg, members) in copies {
+        let newest = members.values().max_by_key(|copy| copy.info.since).expect("a PG has a copy");
+        let mapping = &newest.info.mapping;
+        let parity_count = mapping.size as usize - 1;
+        let data_count = mapping.positions.len().saturating_sub(parity_count);
+        let Ok(code) = Code::new(data_count, parity_count) else { continue };
+        for (name, stripe) in stripes_of(newest) {
+            if !seen.insert((pg.pool, stripe.id)) {
+                continue;
+            }
+            let mut held = chunks.remove(&(pg.pool, stripe.id)).unwrap_or_default();
+            let mut report =
+                |text| findings.push(format!("pg {pg}: {name}: {}: {text}", stripe.id));
+            let mut in_order = vec![Bytes::new(); code.chunk_count()];
+            for (position, member) in (0..).zip(&mapping.positions) {
+                match member.and_then(|member| held.remove(&(member.osd, position))) {
+                    Some(Ok(data)) if data.len() == stripe.chunk_len(code, position) as usize => {
+                        in_order[code.chunk_at(position.into())] = data
+                    }
+                    Some(Ok(data)) => {
+                        report(format!("position {position} has {} bytes", data.len()))
+                    }
+                    Some(Err(error)) => report(format!("position {position}: {error}")),
+                    None => report(format!("position {position} has no chunk")),
+                }
+            }
+            let verdict = code.verify(&in_order.iter().map(|data| &data[..]).collect::<Vec<_>>());
+            if verdict != Verdict::Valid {
+                report(format!("the parity is not valid: {verdict:?}"));
+            }
+            if !held.is_empty() {
+                report(format!("copies are left at {:?}", held.keys()));
+            }
+        }
+    }
+    let garbage = chunks.iter().map(|((_, id), held)| format!("{id} is left at {:?}", held.keys()));
+    findings.into_iter().chain(garbage).collect()
+}
+
+/// Any complete copy that has started last may become the authoritative one, so every stripe that
+/// it names must have enough chunks, wherever they are.
+pub(super) fn check_redundancy(copies: &Copies, chunks: &Chunks, least: usize) -> Vec<String> {
+    let mut findings = Vec::new();
+    for (pg, members) in copies {
+        let started = members.values().map(|copy| copy.info.last_started).max();
+        let may_win = |(_, copy): &(&OsdId, &PgCopy)| {
+            copy.info.state == CopyState::Complete && Some(copy.info.last_started) == started
+        };
+        for (osd, copy) in members.iter().filter(may_win) {
+            for (name, stripe) in stripes_of(copy) {
+                let held = chunks.get(&(pg.pool, stripe.id)).into_iter().flat_map(BTreeMap::keys);
+                let positions: BTreeSet<u8> = held.map(|(_, position)| *position).collect();
+                if positions.len() < least {
+                    let at = format!("pg {pg} on osd.{}: {name}: {}", osd.0, stripe.id);
+                    findings.push(format!("{at} has only the chunks {positions:?}"));
+                }
+            }
+        }
+    }
+    findings
+}

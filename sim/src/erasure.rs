@@ -1,0 +1,142 @@
+//! Worlds whose pool is erasure-coded. They have the faults and clients of any other world, stripes
+//! that are small enough for their objects, and three more checks:
+//!
+//! * An [`Editor`] changes parts of objects, and compares every byte that it reads with a model.
+//! * During the chaos, the disks are examined as a power cut would leave them: every stripe that a
+//!   log names has its chunks.
+//! * In the end, m OSDs are lost for good, and the editor reads everything once more.
+
+mod editor;
+
+use crate::chance::Chance;
+use crate::check::stores;
+use crate::cluster::{Cluster, HEAL_PATIENCE, Outcome, chaos_of, run_plan};
+use crate::faults::{Fault, Plan, pool_set};
+use crate::operator::SharedReport;
+use editor::{Editor, SharedEdits};
+use osd::backend::erasure::Tuning;
+use serde_json::{Value, json};
+use std::time::Duration;
+use types::Instant;
+use types::node::LogLevel;
+
+pub(crate) const PROFILE: &str = "coded";
+
+/// The most examinations of the disks during the chaos of one world. Each mounts every store.
+const SPOT_CHECKS_MAX: u32 = 4;
+
+#[derive(Debug, Clone, Copy)]
+pub struct Coding {
+    pub k: u32,
+    pub m: u32,
+    pub tuning: Tuning,
+}
+
+impl Coding {
+    pub(crate) fn profile(self) -> Value {
+        let profile =
+            [format!("k={}", self.k), format!("m={}", self.m), "crush-failure-domain=osd".into()];
+        json!({ "prefix": "osd erasure-code-profile set", "name": PROFILE, "profile": profile })
+    }
+}
+
+/// The world of a seed, with an erasure-coded pool.
+pub fn run(seed: u64, log: LogLevel) -> Outcome {
+    run_plan(seed, log, chaos_of(seed), |plan| encode(plan, seed))
+}
+
+/// Makes the pool of a plan an erasure-coded one that survives as many losses.
+pub fn encode(plan: &mut Plan, seed: u64) {
+    let chance = &mut Chance::new(seed ^ 0x0065_7261_7375_7265);
+    let (k, m) = (*chance.pick(&[2, 2, 3, 4]), plan.size - 1);
+    let stripe_bytes =
+        if plan.habits.full { 128 << 10 } else { *chance.pick(&[16 << 10, 32 << 10]) };
+    let fold_delay = Duration::from_millis(*chance.pick(&[20, 200, 1000]));
+    plan.erasure = Some(Coding { k, m, tuning: Tuning { stripe_bytes, fold_delay } });
+    plan.osds = k + m + *chance.pick(&[0, 1, 1, 2]);
+    plan.habits.bytes_max = plan.habits.bytes_max.max(40_000);
+}
+
+/// The checks of one erasure world.
+pub(crate) struct Inspector {
+    coding: Coding,
+    /// Where devices fill up there is no editor: it cannot wait for space.
+    edits: Option<SharedEdits>,
+    chance: Chance,
+    spot_checks_left: u32,
+    /// The fewest chunks that a stripe may have.
+    chunks_min: usize,
+}
+
+impl Inspector {
+    pub fn new(cluster: &mut Cluster, plan: &Plan, coding: Coding, until: Instant) -> Self {
+        let mut chance = Chance::new(cluster.world.chance.word());
+        let edits = (!plan.habits.full).then(SharedEdits::default);
+        if let Some(edits) = &edits {
+            let (config, own) = (cluster.client_config("editor"), Chance::new(chance.word()));
+            let span = coding.tuning.stripe_bytes.into();
+            cluster.add_node(
+                "editor",
+                Editor::new(config, own, plan.habits, (span, until), edits.clone()),
+            );
+        }
+        // After a split or a merge, the old PG's copies name stripes that another log decides about.
+        let spot_checks_left = if plan.splits { 0 } else { SPOT_CHECKS_MAX };
+        let chunks_min = coding.k as usize + usize::from(!plan.faults.contains(&Fault::DiskDies));
+        Self { coding, edits, chance, spot_checks_left, chunks_min }
+    }
+
+    /// Examines the disks now and then.
+    pub fn spot_check(&mut self, cluster: &Cluster, failures: &mut Vec<String>) {
+        if self.spot_checks_left > 0 && self.chance.once_in(4) {
+            self.spot_checks_left -= 1;
+            let disks = cluster.disks_after_crash(self.chance.word());
+            failures.extend(stores::check_redundancy(disks, self.chunks_min));
+        }
+    }
+
+    /// Has the editor read everything, and a scrub find the chunks that a lost request has left.
+    pub fn settle(&self, cluster: &mut Cluster, report: &SharedReport, failures: &mut Vec<String>) {
+        self.read_everything(cluster, "after healing", failures);
+        let scrub = |id: u32| json!({ "prefix": "osd deep-scrub", "who": id.to_string() });
+        report.borrow_mut().orders.extend(cluster.osds.iter().map(|osd| scrub(osd.id)));
+        cluster.world.run_for(Duration::from_secs(20));
+        let patience = cluster.world.now() + HEAL_PATIENCE;
+        while !report.borrow().clean && cluster.world.now() < patience {
+            cluster.world.run_for(Duration::from_secs(1));
+        }
+        if !report.borrow().clean {
+            failures.push(format!("not clean after a deep scrub: {}", report.borrow().last));
+        }
+    }
+
+    /// Every acknowledged write survives the loss of any m OSDs.
+    pub fn lose_osds(
+        mut self,
+        cluster: &mut Cluster,
+        report: &SharedReport,
+        failures: &mut Vec<String>,
+    ) {
+        report.borrow_mut().orders.push_back(pool_set("min_size", self.coding.k.into()));
+        let mut hosts: Vec<_> = cluster.osds.iter().map(|osd| osd.host).collect();
+        for _ in 0..self.coding.m {
+            let index = self.chance.within(0..hosts.len() as u64) as usize;
+            cluster.crash(hosts.swap_remove(index));
+        }
+        self.read_everything(cluster, "without m OSDs", failures);
+    }
+
+    fn read_everything(&self, cluster: &mut Cluster, when: &str, failures: &mut Vec<String>) {
+        let Some(edits) = &self.edits else { return };
+        edits.borrow_mut().is_review_wanted = true;
+        let patience = cluster.world.now() + HEAL_PATIENCE;
+        while edits.borrow().is_review_wanted && cluster.world.now() < patience {
+            cluster.world.run_for(Duration::from_millis(200));
+        }
+        let mut edits = edits.borrow_mut();
+        if edits.is_review_wanted {
+            failures.push(format!("the editor's reads have no answer {when}"));
+        }
+        failures.append(&mut edits.anomalies);
+    }
+}
