@@ -2,15 +2,21 @@
 //! a device; `msgr`, what a message costs. They share options, counting, output and comparison.
 
 mod access;
+mod chart;
 mod compare;
 mod content;
+mod fio;
+mod hosts;
+mod html;
 pub mod machine;
 mod msgr;
 mod options;
 mod plot;
 mod rados;
 mod report;
+mod runner;
 mod store;
+mod sweep;
 mod tally;
 
 use anyhow::{Context, anyhow};
@@ -22,7 +28,8 @@ use types::node::LogLevel;
 /// Benchmark a cluster, or the object store or the messenger alone.
 ///
 /// All benchmarks share the options for load (--bs, --depth, --rate), duration (--seconds, --warm-up) and
-/// output (--json, --hdr, --plot). `kermes bench compare` compares two --json results.
+/// output (--json, --fio-json, --html, --hdr, --plot). --sweep repeats a benchmark over queue depths,
+/// jobs, block sizes and cores. `kermes bench compare` compares two --json results.
 #[derive(Debug, Args)]
 pub struct BenchArgs {
     #[command(subcommand)]
@@ -39,8 +46,8 @@ enum BenchCommand {
 
 pub fn run(args: &BenchArgs) -> anyhow::Result<i32> {
     match &args.command {
-        BenchCommand::Rados(args) => rados::run(args).map(|()| 0),
-        BenchCommand::Store(args) => store::run(args).map(|()| 0),
+        BenchCommand::Rados(args) => runner::run(&**args).map(|()| 0),
+        BenchCommand::Store(args) => runner::run(&**args).map(|()| 0),
         BenchCommand::Msgr(args) => msgr::run(args),
         BenchCommand::Compare(args) => compare::run(args),
     }

@@ -2,6 +2,7 @@
 
 use super::plot::Image;
 use super::report::write_distribution;
+use super::sweep::Axis;
 use anyhow::{Context, ensure};
 use clap::Args;
 use cli::connect::parse_bytes;
@@ -30,12 +31,16 @@ pub struct LoadArgs {
     #[arg(long, value_name = "N", default_value_t = 30)]
     pub seconds: u64,
     /// Seconds of the same load before the measurement begins
-    #[arg(long, value_name = "N", default_value_t = 1)]
+    #[arg(long, visible_alias = "ramp-time", value_name = "N", default_value_t = 1)]
     pub warm_up: u64,
     /// Also print figures for every N seconds. Without this option, --plot and --json use intervals of one
     /// second
     #[arg(long, value_name = "N")]
     pub interval: Option<u64>,
+    /// Run once for each value of depth, jobs, bs or cores: `--sweep depth=1,8,64`, or `--sweep depth` for the
+    /// usual values. Repeat it to run all combinations. --html draws latency against IOPS
+    #[arg(long, value_name = "NAME[=VALUE,..]", conflicts_with_all = ["hdr", "plot"])]
+    pub sweep: Vec<Axis>,
     #[command(flatten)]
     pub cpu_latency: CpuLatencyArgs,
 }
@@ -61,6 +66,12 @@ impl LoadArgs {
     pub fn interval(&self) -> Duration {
         Duration::from_secs(self.interval.unwrap_or(1))
     }
+    /// Describes the load, so that hosts can check that they run the same one.
+    pub fn signature(&self) -> String {
+        let Self { bs, depth, seconds, warm_up, .. } = self;
+        let (rate, interval) = (self.at_rate(), self.interval().as_secs());
+        format!("bs {bs}, depth {depth}{rate}, {warm_up} + {seconds} s in intervals of {interval}")
+    }
     /// `--rate` in words, for a headline.
     pub fn at_rate(&self) -> String {
         self.rate.map_or(String::new(), |rate| format!(", {rate} per second"))
@@ -72,7 +83,7 @@ impl LoadArgs {
 pub struct CoresArgs {
     /// Number of cores; the connections or objects are divided among them
     #[arg(long, value_name = "N", default_value_t = 1)]
-    cores: u16,
+    pub cores: u16,
     /// First CPU to run on; the scheduler chooses by default
     #[arg(long, value_name = "CPU")]
     pub cpu_first: Option<usize>,
@@ -111,6 +122,12 @@ pub struct OutputArgs {
     /// Print one JSON object
     #[arg(long)]
     pub json: bool,
+    /// Print JSON in the layout of `fio --output-format=json`
+    #[arg(long, conflicts_with = "json")]
+    pub fio_json: bool,
+    /// Write a self-contained report with charts, all figures and a description of the machine
+    #[arg(long, value_name = "FILE.html")]
+    pub html: Option<PathBuf>,
     /// Write the latency distribution, in microseconds, in the format of HdrHistogram's plotters
     #[arg(long, value_name = "FILE")]
     pub hdr: Option<PathBuf>,
@@ -123,6 +140,7 @@ pub struct OutputArgs {
 pub struct Files {
     hdr: Option<File>,
     plot: Option<File>,
+    html: Option<File>,
 }
 
 impl OutputArgs {
@@ -133,19 +151,27 @@ impl OutputArgs {
                 .map(|path: &Path| File::create(path).with_context(|| path.display().to_string()));
             made.transpose()
         };
-        Ok(Files { hdr: create(&self.hdr)?, plot: create(&self.plot)? })
+        Ok(Files { hdr: create(&self.hdr)?, plot: create(&self.plot)?, html: create(&self.html)? })
     }
 }
 
 impl Files {
-    pub fn write(self, latency_ns: &Histogram<u64>, image: &Image<'_>) -> anyhow::Result<()> {
+    pub fn write(
+        self,
+        latency_ns: &Histogram<u64>,
+        image: &Image<'_>,
+        page: impl FnOnce() -> anyhow::Result<String>,
+    ) -> anyhow::Result<()> {
         if let Some(file) = self.hdr {
             let mut out = std::io::BufWriter::new(file);
             write_distribution(&mut out, latency_ns)?;
             out.flush()?;
         }
         if let Some(mut file) = self.plot {
-            file.write_all(image.draw().as_bytes())?;
+            file.write_all(image.draw()?.as_bytes())?;
+        }
+        if let Some(mut file) = self.html {
+            file.write_all(page()?.as_bytes())?;
         }
         Ok(())
     }

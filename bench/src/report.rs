@@ -42,7 +42,7 @@ impl Unit {
         }
     }
     /// Name of the rate in print.
-    fn rate_name(self) -> &'static str {
+    pub fn rate_name(self) -> &'static str {
         match self {
             Self::Operations => "IOPS",
             Self::Messages => "messages/s",
@@ -107,9 +107,29 @@ impl Report<'_> {
         self.rate() * self.load.bs as f64 / 1e6
     }
 
-    fn us(&self, quantile: f64) -> Option<f64> {
+    pub fn us(&self, quantile: f64) -> Option<f64> {
         let latency_ns = &self.measured.latency_ns;
         self.has_latencies.then(|| latency_ns.value_at_quantile(quantile) as f64 / 1e3)
+    }
+
+    pub fn mean_us(&self) -> Option<f64> {
+        self.has_latencies.then(|| self.measured.latency_ns.mean() / 1e3)
+    }
+
+    /// Returns the main figures as the headings and cells of one row of a table.
+    pub fn summary(&self) -> Vec<(String, String)> {
+        let cell = |value: Option<f64>| value.map_or("-".to_owned(), |value| format!("{value:.1}"));
+        let mut columns = vec![(self.unit.rate_name().to_owned(), format!("{:.0}", self.rate()))];
+        let figures = [
+            ("MB/s", Some(self.mb_per_s())),
+            ("mean us", self.mean_us()),
+            ("p99 us", self.us(0.99)),
+            ("p99.9 us", self.us(0.999)),
+        ];
+        columns.extend(figures.map(|(heading, value)| (heading.to_owned(), cell(value))));
+        columns
+            .extend(self.cpu.iter().map(|cpu| (format!("{} us", cpu.name), cell(cpu.us_per_op))));
+        columns
     }
 
     fn max_us(&self) -> Option<f64> {
@@ -143,6 +163,7 @@ impl Report<'_> {
             "seconds": measured.elapsed.as_secs_f64(),
             "bytes": measured.ops() * self.load.bs,
             "mb_per_s": self.mb_per_s(),
+            "mean_us": self.mean_us(),
             "max_us": self.max_us(),
         }));
         if self.unit == Unit::Operations {
@@ -314,7 +335,8 @@ mod tests {
         let elapsed = Duration::from_secs(2);
         let part = Interval { seconds: 1.0, iops: 400.0, p50_us: 3.0, ..Interval::default() };
         let cpu = Duration::from_millis(5);
-        Measured { reads: 0, writes: 1000, elapsed, cpu, latency_ns, series: vec![part] }
+        let (read_latency_ns, series) = (histogram(), vec![part]);
+        Measured { reads: 0, writes: 1000, elapsed, cpu, latency_ns, read_latency_ns, series }
     }
 
     fn load() -> LoadArgs {
@@ -325,6 +347,7 @@ mod tests {
             seconds: 2,
             warm_up: 0,
             interval: None,
+            sweep: Vec::new(),
             cpu_latency: CpuLatencyArgs::OFF,
         }
     }
@@ -369,6 +392,19 @@ mod tests {
         assert_eq!((&json["messages_per_s"], &json["messages"]), (&json!(500.0), &json!(1000)));
         assert!(json["iops"].is_null() && json["reads"].is_null(), "{json}");
         assert_eq!(json["series"][0]["messages_per_s"], 400.0);
+    }
+
+    #[test]
+    fn fio_json_separates_reads_from_writes() {
+        let (load, mut measured) = (load(), measured());
+        (1..=250).for_each(|us| measured.read_latency_ns.record(us * 1000).unwrap());
+        (measured.reads, measured.writes) = (250, 750);
+        let runs = [(Default::default(), report(Unit::Operations, &load, &measured))];
+        let job = &crate::fio::json(&runs)["jobs"][0];
+        assert_eq!((&job["read"]["iops"], &job["write"]["bw"]), (&json!(125.0), &json!(1500)));
+        let median_us =
+            |side: &str| job[side]["clat_ns"]["percentile"]["50.000000"].as_u64().unwrap() / 1000;
+        assert_eq!((median_us("read"), median_us("write")), (125, 625));
     }
 
     #[test]

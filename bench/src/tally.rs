@@ -3,6 +3,7 @@
 
 use hdrhistogram::Histogram;
 use runtime::process::cpu_time;
+use serde::{Deserialize, Serialize};
 use std::time::Duration;
 use types::Instant;
 
@@ -23,6 +24,8 @@ pub struct Measured {
     /// Of the whole process, user and system.
     pub cpu: Duration,
     pub latency_ns: Histogram<u64>,
+    /// The part of `latency_ns` that reads have contributed.
+    pub read_latency_ns: Histogram<u64>,
     pub series: Vec<Interval>,
 }
 
@@ -44,6 +47,7 @@ impl Measured {
         self.elapsed = self.elapsed.max(other.elapsed);
         self.cpu = self.cpu.max(other.cpu);
         self.latency_ns.add(&other.latency_ns).expect("the same bounds");
+        self.read_latency_ns.add(&other.read_latency_ns).expect("the same bounds");
         for (a, b) in self.series.iter_mut().zip(&other.series) {
             let all = (a.iops + b.iops).max(1e-9);
             let mix = |x: f64, y: f64| (a.iops * x + b.iops * y) / all;
@@ -58,7 +62,7 @@ impl Measured {
 }
 
 /// Figures of one part of the measured phase.
-#[derive(Debug, Clone, PartialEq, Default)]
+#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 pub struct Interval {
     /// Its end, since the measurement began.
     pub seconds: f64,
@@ -105,6 +109,7 @@ impl Tally {
                 elapsed: Duration::ZERO,
                 cpu: Duration::ZERO,
                 latency_ns: histogram(),
+                read_latency_ns: histogram(),
                 series: Vec::new(),
             },
             interval,
@@ -142,12 +147,13 @@ impl Tally {
         if !self.counting {
             return;
         }
+        let latency_ns = (now - due).as_nanos() as u64;
         if is_read {
             self.measured.reads += 1;
+            self.measured.read_latency_ns.saturating_record(latency_ns);
         } else {
             self.measured.writes += 1;
         }
-        let latency_ns = (now - due).as_nanos() as u64;
         self.measured.latency_ns.saturating_record(latency_ns);
         let part = &mut self.part;
         part.ops += 1;

@@ -4,8 +4,12 @@ mod client;
 mod server;
 mod wire;
 
+use super::hosts::{Hosts, HostsArgs};
 use super::options::{CoresArgs, CpuLatencyArgs, LoadArgs, OutputArgs};
 use super::report::{Cpu, Report, Unit, object};
+use super::runner::Benchmark;
+use super::sweep::Parameter;
+use super::tally::Measured;
 use anyhow::{Context, anyhow, bail, ensure};
 use clap::{Args, Subcommand, ValueEnum};
 use cli::connect::human_bytes;
@@ -115,7 +119,7 @@ struct ServerArgs {
 }
 
 /// Send messages to a server and measure
-#[derive(Debug, Args)]
+#[derive(Debug, Clone, Args)]
 pub struct ClientArgs {
     /// Address of the server
     server: String,
@@ -126,7 +130,8 @@ pub struct ClientArgs {
     key: Option<String>,
     #[command(flatten)]
     load: LoadArgs,
-    #[arg(long, value_name = "N", default_value_t = 1)]
+    /// Number of connections, each with --depth messages in flight
+    #[arg(long, visible_alias = "jobs", value_name = "N", default_value_t = 1)]
     connections: usize,
     #[command(flatten)]
     cores: CoresArgs,
@@ -142,15 +147,17 @@ pub struct ClientArgs {
     #[arg(long, value_enum, default_value_t = Transport::Tcp)]
     transport: Transport,
     #[command(flatten)]
+    output: OutputArgs,
+    #[command(flatten)]
     rdma: RdmaArgs,
     #[command(flatten)]
-    output: OutputArgs,
+    hosts: HostsArgs,
 }
 
 pub fn run(args: &MsgrArgs) -> anyhow::Result<i32> {
     match &args.command {
         MsgrCommand::Server(args) => serve(args),
-        MsgrCommand::Client(args) => measure(args),
+        MsgrCommand::Client(args) => super::runner::run(&**args).map(|()| 0),
     }
 }
 
@@ -271,13 +278,55 @@ fn serve(args: &ServerArgs) -> anyhow::Result<i32> {
     Ok(0)
 }
 
-fn measure(args: &ClientArgs) -> anyhow::Result<i32> {
-    let files = args.output.create()?;
-    let outcome = run_clients(args)?;
-    let report = report(args, &outcome);
-    files.write(&outcome.measured.latency_ns, &report.image())?;
-    report.print(&args.output);
-    Ok(0)
+impl Benchmark for ClientArgs {
+    type Outcome = Outcome;
+
+    fn load(&self) -> &LoadArgs {
+        &self.load
+    }
+
+    fn output(&self) -> &OutputArgs {
+        &self.output
+    }
+
+    fn hosts(&self) -> Option<&HostsArgs> {
+        Some(&self.hosts)
+    }
+
+    fn set(&mut self, parameter: Parameter, value: u64) -> anyhow::Result<()> {
+        match parameter {
+            Parameter::Bs => self.load.bs = value,
+            Parameter::Depth => self.load.depth = value.try_into()?,
+            Parameter::Cores => self.cores.cores = value.try_into()?,
+            Parameter::Jobs => self.connections = value.try_into()?,
+        }
+        Ok(())
+    }
+
+    fn place_in_sweep(&mut self, _is_first: bool, _is_last: bool) {}
+
+    fn check(&self) -> anyhow::Result<()> {
+        // Without replies only the server counts, and it counts the messages of all hosts.
+        ensure!(!self.one_way || self.hosts.is_alone(), "--one-way works on one host only");
+        plan(self).map(drop)
+    }
+
+    fn signature(&self) -> String {
+        format!("msgr {:?}, {} connections, {}", self.mode, self.connections, self.load.signature())
+    }
+
+    fn measure(&self, hosts: &mut Hosts) -> anyhow::Result<Outcome> {
+        hosts.start_together()?;
+        run_clients(self)
+    }
+
+    fn measured(outcome: &mut Outcome) -> &mut Measured {
+        &mut outcome.measured
+    }
+
+    fn report<'a>(&'a self, outcome: &'a Outcome) -> Report<'a> {
+        report(self, outcome)
+    }
 }
 
 /// What is said of a run.

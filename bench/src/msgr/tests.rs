@@ -45,6 +45,30 @@ fn parse(text: &str) -> Parsed {
 }
 
 #[test]
+fn a_sweep_writes_one_report_with_every_run() {
+    let server = Running::start("crc", 1);
+    let path = std::env::temp_dir().join(format!("kermes-sweep-{}.html", std::process::id()));
+    let client = |more: &str| {
+        let options = format!("--seconds 1 --ramp-time 0 --rate 200 --html {}", path.display());
+        run(&parse(&format!("client {} {options} {more}", server.addr)).args)
+    };
+    let refusal = format!("{:#}", client("--sweep cores=1,2").unwrap_err());
+    assert!(
+        refusal.starts_with("--sweep at cores 2: --connections") && !path.exists(),
+        "{refusal}"
+    );
+    client("--sweep jobs=1,2 --sweep bs=8k").unwrap();
+    let page = std::fs::read_to_string(&path).unwrap();
+    std::fs::remove_file(&path).unwrap();
+    for part in
+        ["<td>bs 8 KiB, jobs 1</td>", "<td>bs 8 KiB, jobs 2</td>", "as jobs varies", "Linux"]
+    {
+        assert!(page.contains(part), "{part} in {page}");
+    }
+    assert_eq!(page.matches("<circle").count(), 4);
+}
+
+#[test]
 fn messages_are_answered_in_each_mode_and_counted_on_both_sides() {
     for mode in ["crc", "secure", "bare", "summed"] {
         let server = Running::start(mode, 1);

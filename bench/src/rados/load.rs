@@ -19,7 +19,7 @@ use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 use types::PoolId;
 use types::errno::ENOENT;
@@ -35,23 +35,31 @@ const PROGRESS_EVERY: Duration = Duration::from_secs(1);
 /// No answer for so long, and the bench gives up.
 const ANSWER_PATIENCE: Duration = Duration::from_secs(60);
 /// How often a core looks whether the others are prepared.
-const GATE_EVERY: Duration = Duration::from_millis(2);
+pub const GATE_EVERY: Duration = Duration::from_millis(2);
 
-/// Where the cores of a bench wait for each other.
+/// Where the cores of a bench wait for each other, and for the other hosts.
 #[derive(Debug)]
 pub struct Gate {
     missing: AtomicUsize,
+    is_open: AtomicBool,
 }
 
 impl Gate {
     pub fn new(cores: usize) -> Self {
-        Self { missing: AtomicUsize::new(cores) }
+        Self { missing: AtomicUsize::new(cores), is_open: AtomicBool::new(false) }
     }
     fn arrive(&self) {
         self.missing.fetch_sub(1, Ordering::SeqCst);
     }
-    fn is_open(&self) -> bool {
+    /// Returns whether all cores have arrived.
+    pub fn is_complete(&self) -> bool {
         self.missing.load(Ordering::SeqCst) == 0
+    }
+    pub fn open(&self) {
+        self.is_open.store(true, Ordering::SeqCst);
+    }
+    fn is_open(&self) -> bool {
+        self.is_open.load(Ordering::SeqCst)
     }
 }
 
@@ -66,6 +74,10 @@ pub struct Plan {
     /// Number of the first of them, and from one to the next.
     pub object_first: u64,
     pub object_step: u64,
+    /// One core shows its progress for all.
+    pub shows_progress: bool,
+    /// Rewrite the objects that exist, too.
+    pub prefill: bool,
     pub verify: bool,
     pub cleanup: bool,
     pub seed: u64,
@@ -364,7 +376,7 @@ impl Load {
         match task {
             Task::Look { object } => {
                 let whole = !absent && self.is_ours(object, reply);
-                if !whole {
+                if !whole || self.plan.prefill {
                     self.absent.push(object);
                 }
             }
@@ -580,8 +592,7 @@ impl Load {
             let text = self.progress(now, since);
             self.progress_at = now.mono + PROGRESS_EVERY;
             self.progress_ops = 0;
-            // One core speaks for all.
-            if self.plan.object_first == 0 {
+            if self.plan.shows_progress {
                 fx.push(Effect::Log { level: LogLevel::Info, text });
             }
         }
@@ -596,7 +607,7 @@ impl Load {
                 let mb = rate * OBJECT_BYTES as f64 / 1e6;
                 format!("preparing: object {object} of {objects}, up to {mb:.0} MB/s")
             }
-            Phase::Wait => "waiting for the other cores".to_owned(),
+            Phase::Wait => "waiting for the other cores and hosts".to_owned(),
             Phase::WarmUp => format!("warming up: {rate:.0} IOPS"),
             Phase::Measure => {
                 let since = now.mono - self.tally.begun();

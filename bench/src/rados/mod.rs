@@ -6,8 +6,12 @@ mod osds;
 
 use super::access::Access;
 use super::content::{self, OBJECT_BYTES};
+use super::hosts::{Hosts, HostsArgs};
 use super::options::{CoresArgs, LoadArgs, OutputArgs};
 use super::report::{Cpu, Report, Unit, object};
+use super::runner::Benchmark;
+use super::sweep::Parameter;
+use super::tally::Measured;
 use anyhow::{Context, anyhow, ensure};
 use clap::{Args, ValueEnum};
 use cli::connect::{ConnectArgs, client_config, human_bytes, parse_bytes};
@@ -33,7 +37,7 @@ use types::node::LogLevel;
 ///
 ///   kermes dev up --dir d --osds 1 --pool p1:1:32
 ///   kermes bench rados --conf d/ceph.conf --pool p1 --workload randwrite --verify
-#[derive(Debug, Args)]
+#[derive(Debug, Clone, Args)]
 #[command(verbatim_doc_comment)]
 pub struct RadosArgs {
     #[command(flatten)]
@@ -53,6 +57,13 @@ pub struct RadosArgs {
     size: Option<u64>,
     #[command(flatten)]
     cores: CoresArgs,
+    /// Number of independent clients, as fio's numjobs. Each has --depth operations in flight on --cores
+    /// threads, and its own part of the objects
+    #[arg(long, value_name = "N", default_value_t = 1)]
+    jobs: u16,
+    /// First rewrite all objects sequentially, also those that an earlier run left
+    #[arg(long)]
+    prefill: bool,
     /// Send all operations to the addresses in the OSD map, as Ceph's clients do, instead of to each core's
     /// own port. This shows the cost of hops between cores
     #[arg(long)]
@@ -68,11 +79,49 @@ pub struct RadosArgs {
     pids: Option<Vec<u32>>,
     #[command(flatten)]
     output: OutputArgs,
+    #[command(flatten)]
+    hosts: HostsArgs,
 }
 
 impl RadosArgs {
     fn objects(&self) -> u64 {
         self.size.map_or(self.objects, |size| size / OBJECT_BYTES)
+    }
+
+    /// Returns the number of threads, each of which runs a client.
+    fn threads(&self) -> usize {
+        self.cores.count() * usize::from(self.jobs)
+    }
+}
+
+impl Benchmark for RadosArgs {
+    type Outcome = Outcome;
+
+    fn load(&self) -> &LoadArgs {
+        &self.load
+    }
+
+    fn output(&self) -> &OutputArgs {
+        &self.output
+    }
+
+    fn hosts(&self) -> Option<&HostsArgs> {
+        Some(&self.hosts)
+    }
+
+    fn set(&mut self, parameter: Parameter, value: u64) -> anyhow::Result<()> {
+        match parameter {
+            Parameter::Bs => self.load.bs = value,
+            Parameter::Depth => self.load.depth = value.try_into()?,
+            Parameter::Cores => self.cores.cores = value.try_into()?,
+            Parameter::Jobs => self.jobs = value.try_into()?,
+        }
+        Ok(())
+    }
+
+    fn place_in_sweep(&mut self, is_first: bool, is_last: bool) {
+        self.prefill &= is_first;
+        self.cleanup &= is_last;
     }
 
     fn check(&self) -> anyhow::Result<()> {
@@ -85,19 +134,31 @@ impl RadosArgs {
             self.objects() >= cores as u64 && self.load.depth >= cores,
             "--cores {cores}: must not exceed --objects or --depth"
         );
+        ensure!(
+            (1..=self.objects().min(256)).contains(&(self.threads() as u64)),
+            "--jobs {}: jobs times cores must be from 1 to 256, and not exceed --objects",
+            self.jobs
+        );
         Ok(())
     }
-}
 
-pub fn run(args: &RadosArgs) -> anyhow::Result<()> {
-    args.check()?;
-    let files = args.output.create()?;
-    let outcome = measure(args)?;
-    super::clear_line();
-    let report = report(args, &outcome);
-    files.write(&outcome.measured.latency_ns, &report.image())?;
-    report.print(&args.output);
-    Ok(())
+    fn signature(&self) -> String {
+        let Self { pool, workload, jobs, .. } = self;
+        let (objects, load) = (self.objects(), self.load.signature());
+        format!("rados {workload:?} on {objects} objects of pool {pool}, {jobs} jobs, {load}")
+    }
+
+    fn measure(&self, hosts: &mut Hosts) -> anyhow::Result<Outcome> {
+        measure(self, hosts)
+    }
+
+    fn measured(outcome: &mut Outcome) -> &mut Measured {
+        &mut outcome.measured
+    }
+
+    fn report<'a>(&'a self, outcome: &'a Outcome) -> Report<'a> {
+        report(self, outcome)
+    }
 }
 
 /// What is said of a run.
@@ -106,6 +167,8 @@ fn report<'a>(args: &'a RadosArgs, outcome: &'a Outcome) -> Report<'a> {
     let value = args.workload.to_possible_value().expect("no pattern is hidden");
     let workload = value.get_name().to_owned();
     let processes = outcome.osds.pids.len();
+    let in_jobs =
+        if args.jobs > 1 { format!(" in each of {} jobs", args.jobs) } else { String::new() };
     let mut after = Vec::new();
     if outcome.osd_cpu.is_none() {
         let up = outcome.osds.up;
@@ -122,7 +185,7 @@ fn report<'a>(args: &'a RadosArgs, outcome: &'a Outcome) -> Report<'a> {
             "{workload}, {} each, queue depth {}{}, {} objects of 4 MiB, {} OSDs, pool of size {}",
             human_bytes(args.load.bs),
             args.load.depth,
-            args.load.at_rate(),
+            args.load.at_rate() + &in_jobs,
             args.objects(),
             outcome.osds.up,
             outcome.pool_size
@@ -151,6 +214,7 @@ fn report<'a>(args: &'a RadosArgs, outcome: &'a Outcome) -> Report<'a> {
             "osds": outcome.osds.up,
             "objects": args.objects(),
             "cores": args.cores.count(),
+            "jobs": args.jobs,
             "map_addresses": args.map_addresses,
             "verify": args.verify,
         })),
@@ -164,10 +228,10 @@ fn report<'a>(args: &'a RadosArgs, outcome: &'a Outcome) -> Report<'a> {
 }
 
 /// Runs a client on each core, each with its share of the objects; what they counted together.
-fn measure(args: &RadosArgs) -> anyhow::Result<Outcome> {
-    let cores = args.cores.count();
-    let (ports, stopper) = runtime::hop::mesh::<Infallible>(cores)?;
-    let gate = Arc::new(Gate::new(cores));
+fn measure(args: &RadosArgs, hosts: &mut Hosts) -> anyhow::Result<Outcome> {
+    let (cores, clients) = (args.cores.count(), args.threads());
+    let (ports, stopper) = runtime::hop::mesh::<Infallible>(clients)?;
+    let gate = Arc::new(Gate::new(clients));
     let cpu_latency = args.load.cpu_latency.open()?;
     let since_epoch = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH)?;
     let first_generation = u64::try_from(since_epoch.as_nanos())?;
@@ -177,18 +241,23 @@ fn measure(args: &RadosArgs) -> anyhow::Result<Outcome> {
         let seed = runtime::clock::seed()?;
         let config =
             ClientConfig { to_cores: !args.map_addresses, ..client_config(&args.connect)? };
-        let share = |all: u64| all / cores as u64 + u64::from((core as u64) < all % cores as u64);
+        let share = |all: u64, parts: usize| {
+            let parts = parts as u64;
+            all / parts + u64::from(core as u64 % parts < all % parts)
+        };
         let plan = Plan {
             pool: args.pool.clone(),
             access: args.workload,
             load: LoadArgs {
-                depth: share(args.load.depth as u64) as usize,
+                depth: share(args.load.depth as u64, cores) as usize,
                 rate: args.load.rate.map(|rate| rate / cores as f64),
                 ..args.load.clone()
             },
-            objects: share(args.objects()),
-            object_first: core as u64,
-            object_step: cores as u64,
+            objects: share(args.objects(), clients),
+            object_first: hosts.index() * args.objects() + core as u64,
+            object_step: clients as u64,
+            shows_progress: core == 0,
+            prefill: args.prefill,
             verify: args.verify,
             cleanup: args.cleanup,
             seed: u64::from_le_bytes(seed[..8].try_into().expect("8 bytes")),
@@ -228,7 +297,17 @@ fn measure(args: &RadosArgs) -> anyhow::Result<Outcome> {
         };
         threads.push(std::thread::Builder::new().name(format!("core-{core}")).spawn(body)?);
     }
-    super::join_cores(threads, Outcome::add).with_context(|| format!("pool {}", args.pool))
+    let has_failed = || threads.iter().any(|thread| thread.is_finished());
+    while !gate.is_complete() && !has_failed() {
+        std::thread::sleep(load::GATE_EVERY);
+    }
+    let started = if has_failed() { Ok(()) } else { hosts.start_together() };
+    match started {
+        Ok(()) => gate.open(),
+        Err(_) => stopper.stop(),
+    }
+    let outcome = super::join_cores(threads, Outcome::add);
+    started.and(outcome.with_context(|| format!("pool {}", args.pool)))
 }
 
 #[cfg(test)]

@@ -28,6 +28,7 @@ fn mistakes_are_refused_in_one_sentence() {
         ("--rate 0", "--rate"),
         ("--objects 0", "--objects"),
         ("--size 1M", "--size"),
+        ("--jobs 0", "--jobs 0"),
         ("--cores 4 --depth 3", "--cores 4"),
         ("--cores 4 --objects 3", "--cores 4"),
     ] {
@@ -37,7 +38,9 @@ fn mistakes_are_refused_in_one_sentence() {
     assert_eq!(parse("--workload mixed --size 1G").objects(), 256);
     parse("--workload seqread --bs 4M --depth 1 --cores 1 --objects 1").check().unwrap();
     let nowhere = parse("--workload randread --conf /nowhere/ceph.conf");
-    assert!(format!("{:#}", run(&nowhere).unwrap_err()).contains("/nowhere/ceph.conf"));
+    assert!(
+        format!("{:#}", crate::runner::run(&nowhere).unwrap_err()).contains("/nowhere/ceph.conf")
+    );
 }
 
 #[test]

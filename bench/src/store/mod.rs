@@ -5,9 +5,13 @@ mod load;
 
 use super::access::Access;
 use super::content;
+use super::hosts::{Hosts, HostsArgs};
 use super::options::{LoadArgs, OutputArgs};
 use super::report::{Cpu, Report, Unit, object};
-use anyhow::{Context, anyhow, ensure};
+use super::runner::Benchmark;
+use super::sweep::Parameter;
+use super::tally::Measured;
+use anyhow::{Context, anyhow, bail, ensure};
 use clap::{Args, ValueEnum};
 use cli::connect::{human_bytes, parse_bytes};
 use cli::daemon;
@@ -35,7 +39,7 @@ use storetool::MkfsArgs;
 ///
 /// To compare with fio, use a second file that is written once (fio --rw=write --bs=1M), then
 /// fio --ioengine=io_uring --direct=1 --sync=dsync --bs=4k --iodepth=32 --rw=write --filename=...
-#[derive(Debug, Args)]
+#[derive(Debug, Clone, Args)]
 #[command(verbatim_doc_comment)]
 pub struct StoreArgs {
     /// Block device or file that `kermes osd mkfs`, or --mkfs, has prepared
@@ -113,13 +117,56 @@ impl Workload {
     }
 }
 
-pub fn run(args: &StoreArgs) -> anyhow::Result<()> {
-    let files = args.output.create()?;
-    let outcome = measure(args)?;
-    let report = report(args, &outcome);
-    files.write(&outcome.measured.latency_ns, &report.image())?;
-    report.print(&args.output);
-    Ok(())
+impl Benchmark for StoreArgs {
+    type Outcome = Outcome;
+
+    fn load(&self) -> &LoadArgs {
+        &self.load
+    }
+
+    fn output(&self) -> &OutputArgs {
+        &self.output
+    }
+
+    fn hosts(&self) -> Option<&HostsArgs> {
+        None
+    }
+
+    fn set(&mut self, parameter: Parameter, value: u64) -> anyhow::Result<()> {
+        match parameter {
+            Parameter::Bs => self.load.bs = value,
+            Parameter::Depth => self.load.depth = value.try_into()?,
+            Parameter::Cores | Parameter::Jobs => {
+                bail!("--sweep {parameter}: the store is measured with one job on one core")
+            }
+        }
+        Ok(())
+    }
+
+    fn place_in_sweep(&mut self, is_first: bool, _is_last: bool) {
+        self.mkfs &= is_first;
+    }
+
+    fn check(&self) -> anyhow::Result<()> {
+        self.load.check()?;
+        content::check_block(self.load.bs)
+    }
+
+    fn signature(&self) -> String {
+        self.load.signature()
+    }
+
+    fn measure(&self, _hosts: &mut Hosts) -> anyhow::Result<Outcome> {
+        measure(self)
+    }
+
+    fn measured(outcome: &mut Outcome) -> &mut Measured {
+        &mut outcome.measured
+    }
+
+    fn report<'a>(&'a self, outcome: &'a Outcome) -> Report<'a> {
+        report(self, outcome)
+    }
 }
 
 /// What is said of a run.
@@ -195,8 +242,7 @@ fn report<'a>(args: &'a StoreArgs, outcome: &'a Outcome) -> Report<'a> {
 }
 
 fn measure(args: &StoreArgs) -> anyhow::Result<Outcome> {
-    args.load.check()?;
-    content::check_block(args.load.bs)?;
+    args.check()?;
     if args.mkfs {
         storetool::mkfs(&MkfsArgs {
             device: args.device.clone(),
@@ -218,7 +264,7 @@ fn measure(args: &StoreArgs) -> anyhow::Result<Outcome> {
     if args.power_loss_protected && !device.set_power_loss_protected() {
         eprintln!("{}", storetool::PROTECTED_FILE);
     }
-    if !args.output.json {
+    if !args.output.json && !args.output.fio_json && args.load.sweep.is_empty() {
         println!("{}: {}", describe(&args.device), device.describe());
         let part = superblock.device_bytes / superblock.shards as u64 * args.shards as u64;
         let (used, all) = (args.shards, superblock.shards);
