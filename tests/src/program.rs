@@ -3,9 +3,12 @@
 use anyhow::ensure;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::OnceLock;
+use std::sync::{Mutex, PoisonError};
 
-static CHOSEN: OnceLock<PathBuf> = OnceLock::new();
+/// The arguments of `cargo build` that select what a package holds: the program and the library beside it.
+pub const PRODUCTS: &[&str] = &["--locked", "-p", "kermes", "-p", "kermes-librbd"];
+
+static CHOSEN: Mutex<Option<PathBuf>> = Mutex::new(None);
 
 /// Returns the directory where Cargo puts what it builds.
 pub fn target() -> PathBuf {
@@ -16,27 +19,26 @@ pub fn target() -> PathBuf {
 
 /// Returns the program: that of the test profile, unless another was chosen.
 pub fn kermes() -> PathBuf {
-    CHOSEN.get().cloned().unwrap_or_else(|| target().join("debug/kermes"))
+    let chosen = CHOSEN.lock().unwrap_or_else(PoisonError::into_inner).clone();
+    chosen.unwrap_or_else(|| target().join("debug/kermes"))
 }
 
-/// Chooses a program that has been built already. The first choice of a process holds.
+/// Chooses a program that has been built already.
 pub fn choose(program: &Path) -> anyhow::Result<()> {
     ensure!(program.is_file(), "{} is not a file", program.display());
-    let program = std::path::absolute(program)?;
-    CHOSEN.get_or_init(|| program);
+    *CHOSEN.lock().unwrap_or_else(PoisonError::into_inner) = Some(std::path::absolute(program)?);
     Ok(())
 }
 
 /// Chooses the program of the profile `dist`, as it was last built.
-pub fn choose_dist() {
-    CHOSEN.get_or_init(|| target().join("dist/kermes"));
+pub fn choose_dist() -> anyhow::Result<()> {
+    choose(&target().join("dist/kermes"))
 }
 
 /// Builds the profile `dist`, which packages and published figures use, and chooses its program.
 pub fn build_dist() -> anyhow::Result<()> {
-    let args = ["build", "--profile", "dist", "--locked", "-p", "kermes"];
-    let status = Command::new("cargo").args(args).status()?;
+    let args = [&["build", "--profile", "dist"], PRODUCTS].concat();
+    let status = Command::new("cargo").args(&args).status()?;
     ensure!(status.success(), "cargo {}: {status}", args.join(" "));
-    choose_dist();
-    Ok(())
+    choose_dist()
 }

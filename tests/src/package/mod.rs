@@ -1,9 +1,10 @@
 //! `cargo xtask package`: a Debian package of the optimised binary, made of what lies in `deploy/`.
 
 pub mod hosts;
+mod pgo;
 pub mod trial;
 
-use crate::program::{build_dist, choose_dist, kermes, target};
+use crate::program::{PRODUCTS, build_dist, choose, choose_dist, kermes, target};
 use anyhow::{Context, ensure};
 use clap::Args;
 use std::fmt::Write;
@@ -16,9 +17,12 @@ pub struct PackageArgs {
     /// Version of the package: that of the workspace unless given.
     #[arg(long, value_name = "VERSION")]
     version: Option<String>,
-    /// Take the binary that is built already.
+    /// Take the program and the library that are in target/dist already.
     #[arg(long)]
     no_build: bool,
+    /// Build once, without profile-guided optimisation, which builds twice and runs a cluster in between.
+    #[arg(long, conflicts_with = "no_build")]
+    no_pgo: bool,
 }
 
 /// Files of `deploy/`, where they belong, and their modes.
@@ -35,16 +39,31 @@ const FILES: &[(&str, &str, u32)] = &[
     ("debian/prerm", "DEBIAN/prerm", 0o755),
     ("debian/postrm", "DEBIAN/postrm", 0o755),
 ];
+const LIBRARY: &str = "libkermes_rbd.so";
 const SETTINGS: &str = "/etc/default/kermes\n";
 
 pub fn package(args: &PackageArgs) -> anyhow::Result<()> {
-    choose_dist();
-    if !args.no_build {
-        build_dist()?;
+    match (args.no_build, args.no_pgo) {
+        (true, _) => choose_dist()?,
+        (false, true) => build_dist()?,
+        (false, false) => build_with_profile()?,
     }
     let version = args.version.as_deref().unwrap_or(env!("CARGO_PKG_VERSION"));
     println!("{}", make(version)?.display());
     Ok(())
+}
+
+/// Builds with profile-guided optimisation if the tools for it are installed, and chooses that program.
+fn build_with_profile() -> anyhow::Result<()> {
+    match pgo::Pgo::find(&target().join("pgo")) {
+        Ok(pgo) => {
+            choose(&pgo.build(Path::new("."), ("dist", PRODUCTS), pgo::train)?.join("kermes"))
+        }
+        Err(why) => {
+            eprintln!("building without profile-guided optimisation: {why:#}");
+            build_dist()
+        }
+    }
 }
 
 /// Packages the binary that is built, and says where the package is.
@@ -54,7 +73,11 @@ pub fn make(version: &str) -> anyhow::Result<PathBuf> {
     let _ = std::fs::remove_dir_all(&root);
     let program = root.join("usr/bin/kermes");
     put(&program, &std::fs::read(kermes()).context("the optimised binary")?, 0o755)?;
-    run(Command::new("strip").args(["--strip-unneeded"]).arg(&program))?;
+    // `kermes run` looks for the library there.
+    let (built, library) =
+        (kermes().with_file_name(LIBRARY), root.join("usr/lib/kermes").join(LIBRARY));
+    put(&library, &std::fs::read(&built).with_context(|| built.display().to_string())?, 0o644)?;
+    run(Command::new("strip").arg("--strip-unneeded").args([&program, &library]))?;
     for (from, to, mode) in FILES {
         let path = Path::new("deploy").join(from);
         let bytes = std::fs::read(&path).with_context(|| path.display().to_string())?;
