@@ -324,6 +324,8 @@ const showTree = ({ osds, capacity }) => {
   });
 };
 
+const redundancy = ({ erasure, copies }) => (erasure ? `erasure ${erasure.k}+${erasure.m}` : plural(copies, "replica"));
+
 const showPools = ({ pools, capacity }) => {
   const create = () => {
     const row = make("tr", "", make("th"), share(), ...numbers(false, true, true, true, true));
@@ -335,21 +337,40 @@ const showPools = ({ pools, capacity }) => {
     text(name, pool.name);
     name.title = (pool.applications || []).join(", ");
     showShare(used, pool.used_ratio, capacity);
-    const values = [bytes(pool.stored_bytes), count(pool.objects), String(pool.copies), count(pool.reads_per_second), count(pool.writes_per_second)];
+    const values = [bytes(pool.stored_bytes), count(pool.objects), redundancy(pool), count(pool.reads_per_second), count(pool.writes_per_second)];
     values.forEach((value, index) => text(cells[index], value));
   });
 };
 
-const showImages = ({ images = [] }) => {
-  $("images-section").hidden = images.length === 0;
-  const spec = (image) => [image.pool, image.namespace, image.name].filter(Boolean).join("/");
-  const create = () => make("tr", "", Object.assign(make("th"), { scope: "row" }), ...numbers(false, false, true, true, true));
-  sync($("images"), images, spec, create, (row, image) => {
-    const latencies = [image.read_us, image.write_us].map((us) => (us ? micros(us) : ""));
-    const data = rate(image.read_bytes_per_second + image.write_bytes_per_second);
-    const values = [spec(image), count(image.reads_per_second), count(image.writes_per_second), data, ...latencies];
-    values.forEach((value, index) => text(row.children[index], value));
+// A table that is shown only while it has rows. `classes`: of the cells after the name.
+const showRows = (id, items, classes, values) => {
+  $(`${id}-section`).hidden = items.length === 0;
+  const create = () => make("tr", "", Object.assign(make("th"), { scope: "row" }), ...classes.map((name) => make("td", name)));
+  sync($(id), items, (item) => values(item)[0], create, (row, item) => {
+    values(item).forEach((value, index) => text(row.children[index], value));
   });
+};
+
+const showFileSystems = ({ file_systems: all = [] }) =>
+  showRows("file-systems", all, ["words", "words wide", "number wide", "number"], (fs) => [
+    fs.name,
+    fs.active.join(", ") || "none",
+    fs.pools.join(", "),
+    whole(fs.standby),
+    whole(fs.clients ?? "–"),
+  ]);
+
+const showGateways = ({ gateways = [] }) =>
+  showRows("gateways", gateways, ["words wide", "words"], (gateway) => [gateway.name, gateway.host ?? "", gateway.endpoint ?? ""]);
+
+const showImages = ({ images = [] }) => {
+  showRows("images", images, ["number", "number", "number wide", "number wide", "number wide"], (image) => [
+    [image.pool, image.namespace, image.name].filter(Boolean).join("/"),
+    count(image.reads_per_second),
+    count(image.writes_per_second),
+    rate(image.read_bytes_per_second + image.write_bytes_per_second),
+    ...[image.read_us, image.write_us].map((us) => (us ? micros(us) : "")),
+  ]);
 };
 
 // Asking.
@@ -388,6 +409,8 @@ const show = (now) => {
   showSlow(now);
   showTree(now);
   showPools(now);
+  showFileSystems(now);
+  showGateways(now);
   showImages(now);
   const marks = { HEALTH_OK: "", HEALTH_WARN: "▲ ", HEALTH_ERR: "■ " };
   document.title = `${marks[now.health.status]}${headline(now)} – Kermes`;

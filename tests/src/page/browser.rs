@@ -24,7 +24,7 @@ const QUIET: [&str; 9] = [
     "--disable-component-update",
     "--disable-sync",
     "--disable-dev-shm-usage",
-    "--window-size=1400,1000",
+    "--window-size=1300,1000",
 ];
 
 impl Browser {

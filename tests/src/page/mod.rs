@@ -87,6 +87,9 @@ fn page(c: &Cluster, browser: &Browser) -> anyhow::Result<Duration> {
     ensure!(browser.value(drawn)? == 6, "lines are missing from the graphs");
     let wide = "document.documentElement.scrollWidth > innerWidth";
     ensure!(browser.value(wide)? == false, "the page is wider than its window");
+    let overflows = "[...document.querySelectorAll('.tables > section')].some(s => s.scrollWidth > s.clientWidth)";
+    ensure!(browser.value(overflows)? == false, "a table is wider than its card");
+    browser.wait_for("3 replicas", PATIENCE)?;
     let pids = c.pids()?;
     let pid = |name: &str| pids.iter().find(|(n, _)| n == name).map(|(_, pid)| *pid).context("pid");
     c.kill(pid("osd.2")?, "KILL")?;
