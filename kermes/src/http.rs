@@ -1,10 +1,15 @@
 //! What daemons answer over HTTP: metrics, and a monitor its web page too. Read only, one request a
 //! connection, and nothing of what a client sends is kept but the path.
 
-use crate::admin::{Asker, CLIENT_PATIENCE, What};
-use anyhow::bail;
+use crate::admin::{Asker, CLIENT_PATIENCE, DAEMON_PATIENCE, What};
+use bytes::Bytes;
+use http_body_util::Full;
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper::{Method, Request, Response, StatusCode};
+use hyper_util::rt::{TokioIo, TokioTimer};
 use std::time::{Duration, Instant};
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::Mutex;
 
 /// Bytes of a request's head.
@@ -18,12 +23,17 @@ const SCRIPT: &str = include_str!("page/page.js");
 const ICON: &str = include_str!("page/icon.svg");
 
 /// Only its own files and its own data, and no other site may show it or read it.
-const GUARDS: &str = "Content-Security-Policy: default-src 'none'; script-src 'self'; style-src 'self'; \
-     img-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'\r\n\
-     Cross-Origin-Resource-Policy: same-origin\r\n\
-     Referrer-Policy: no-referrer\r\n\
-     X-Content-Type-Options: nosniff\r\n\
-     Cache-Control: no-store\r\n";
+const GUARDS: [(&str, &str); 5] = [
+    (
+        "Content-Security-Policy",
+        "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; \
+         base-uri 'none'; form-action 'none'; frame-ancestors 'none'",
+    ),
+    ("Cross-Origin-Resource-Policy", "same-origin"),
+    ("Referrer-Policy", "no-referrer"),
+    ("X-Content-Type-Options", "nosniff"),
+    ("Cache-Control", "no-store"),
+];
 
 const TEXT: &str = "text/plain; charset=utf-8";
 const METRICS: &str = "text/plain; version=0.0.4; charset=utf-8";
@@ -64,19 +74,19 @@ pub struct Server {
 }
 
 struct Answer {
-    status: &'static str,
+    status: StatusCode,
     kind: &'static str,
     body: String,
 }
 
 impl Answer {
     fn ok(kind: &'static str, body: impl Into<String>) -> Self {
-        Self { status: "200 OK", kind, body: body.into() }
+        Self { status: StatusCode::OK, kind, body: body.into() }
     }
     /// What the daemon said, or that it said nothing.
     fn of_daemon(kind: &'static str, body: String) -> Self {
         match body.starts_with("ERROR") {
-            true => Self { status: "503 Service Unavailable", kind: TEXT, body },
+            true => Self { status: StatusCode::SERVICE_UNAVAILABLE, kind: TEXT, body },
             false => Self::ok(kind, body),
         }
     }
@@ -91,35 +101,34 @@ impl Server {
     ///
     /// # Errors
     /// If the client sends no request, or takes longer than it may.
-    pub async fn serve(
-        &self,
-        mut stream: impl AsyncRead + AsyncWrite + Unpin,
-    ) -> anyhow::Result<()> {
-        let head = tokio::time::timeout(CLIENT_PATIENCE, read_head(&mut stream)).await??;
-        let mut words = head.split_ascii_whitespace();
-        let (method, path) = (words.next().unwrap_or_default(), words.next().unwrap_or_default());
-        let path = path.split('?').next().unwrap_or_default();
-        let Answer { status, kind, body } = match method {
-            "GET" | "HEAD" => self.answer(path).await,
+    pub async fn serve(&self, stream: impl AsyncRead + AsyncWrite + Unpin) -> anyhow::Result<()> {
+        let connection = http1::Builder::new()
+            .timer(TokioTimer::new())
+            .header_read_timeout(CLIENT_PATIENCE)
+            .max_buf_size(HEAD_MAX)
+            .keep_alive(false)
+            .half_close(true)
+            .title_case_headers(true)
+            .serve_connection(TokioIo::new(stream), service_fn(|request| self.respond(request)));
+        // The request, the daemon's reply and the response each have their time.
+        Ok(tokio::time::timeout(2 * CLIENT_PATIENCE + DAEMON_PATIENCE, connection).await??)
+    }
+
+    async fn respond<B>(&self, request: Request<B>) -> hyper::http::Result<Response<Full<Bytes>>> {
+        let (request, _) = request.into_parts();
+        let Answer { status, kind, body } = match request.method {
+            Method::GET | Method::HEAD => self.answer(request.uri.path()).await,
             _ => Answer {
-                status: "405 Method Not Allowed",
+                status: StatusCode::METHOD_NOT_ALLOWED,
                 kind: TEXT,
                 body: "this can only be read, with GET\n".into(),
             },
         };
-        let length = body.len();
-        let mut answer = format!(
-            "HTTP/1.1 {status}\r\nContent-Type: {kind}\r\nContent-Length: {length}\r\n{GUARDS}\
-             Connection: close\r\n\r\n"
-        );
-        if method != "HEAD" {
-            answer.push_str(&body);
+        let mut response = Response::builder().status(status).header("Content-Type", kind);
+        for (name, value) in GUARDS {
+            response = response.header(name, value);
         }
-        let write = async {
-            stream.write_all(answer.as_bytes()).await?;
-            stream.shutdown().await
-        };
-        Ok(tokio::time::timeout(CLIENT_PATIENCE, write).await??)
+        response.body(body.into())
     }
 
     async fn answer(&self, path: &str) -> Answer {
@@ -136,7 +145,7 @@ impl Server {
                 Answer::of_daemon("application/json", text)
             }
             _ => Answer {
-                status: "404 Not Found",
+                status: StatusCode::NOT_FOUND,
                 kind: TEXT,
                 body: "metrics are at /metrics\n".into(),
             },
@@ -144,23 +153,11 @@ impl Server {
     }
 }
 
-async fn read_head(stream: &mut (impl AsyncRead + Unpin)) -> anyhow::Result<String> {
-    let mut head = Vec::new();
-    let mut chunk = [0; 1024];
-    while !head.windows(4).any(|w| w == b"\r\n\r\n") {
-        let got = stream.read(&mut chunk).await?;
-        if got == 0 || head.len() > HEAD_MAX {
-            bail!("no request");
-        }
-        head.extend_from_slice(&chunk[..got]);
-    }
-    Ok(String::from_utf8_lossy(&head).into_owned())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::admin::{Question, asker};
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
     /// The answer to what a client sends before it closes its end.
     async fn answer(server: &Server, request: &[u8]) -> anyhow::Result<String> {
@@ -194,8 +191,6 @@ mod tests {
                 ("GET /api/status HTTP/1.1\r\n\r\n", "\r\n\r\nStatus"),
                 ("POST /api/status HTTP/1.1\r\n\r\n", "405 "),
                 ("GET /../etc/passwd HTTP/1.1\r\n\r\n", "404 "),
-                ("\0\x01 \r\n\r\n", "405 "),
-                ("\r\n\r\n", "405 "),
             ] {
                 let text = answer(&server, request.as_bytes()).await.unwrap();
                 assert!(text.contains(wanted), "{request:?}: {text}");
@@ -204,6 +199,7 @@ mod tests {
             let head = answer(&server, b"HEAD / HTTP/1.1\r\n\r\n").await.unwrap();
             assert!(head.ends_with("\r\n\r\n") && head.contains(&format!("{}\r\n", PAGE.len())));
             assert!(answer(&server, b"GET / HTTP/1.1\r\n").await.is_err());
+            assert!(answer(&server, b"\0\x01 \r\n\r\n").await.is_err());
             assert!(answer(&server, &[b'x'; 2 * HEAD_MAX]).await.is_err());
             let plain = Server::new(Site::Metrics, asker.clone());
             assert!(answer(&plain, b"GET / HTTP/1.1\r\n\r\n").await.unwrap().contains(" 404 "));
