@@ -187,7 +187,7 @@ fn serve(args: &RunArgs) -> anyhow::Result<i32> {
     let entity = files::entity(name.clone());
     daemon::remark(&conf, &entity, &mut log);
     let host = storetool::Host::current();
-    let cores = resources::cores(args, &host, path, &superblock);
+    let cores = resources::cores(args.cores, host.default_cores(path), superblock.shards);
     let superblock = resources::provide_shards(&device, superblock, cores, &mut log)?;
     if args.cpu_first.is_none() {
         resources::choose_numa_node((&conf, &entity), &host, path, cores, &mut log)?;

@@ -1,12 +1,13 @@
 //! Copies objects from one shard to another, and removes them.
 
+use crate::Range;
 use crate::shard::{Next, Shard, sentence};
 use crate::show::omap_part;
 use crate::writer::Writer;
-use crate::{Range, shown};
-use anyhow::{Context, Result, bail};
+use anyhow::{Result, bail};
 use bytes::Bytes;
 use seastore::{ObjectInfo, ObjectName, ObjectScan, Piece, TxnOp};
+use std::collections::BTreeMap;
 use types::HObject;
 use types::node::BLOCK_SIZE;
 
@@ -18,7 +19,7 @@ const TXN_BYTES: usize = 2 << 20;
 /// What an operation adds to a transaction beside its payload, roughly.
 const OP_BYTES: usize = 256;
 /// The number of objects that one transaction removes.
-const REMOVALS: usize = 32;
+const BATCH_OBJECTS: usize = 32;
 
 /// Copies the objects of a range, and returns when all are durable. `on_object` gets the data size of each.
 pub fn copy_objects(
@@ -28,40 +29,90 @@ pub fn copy_objects(
     range: &Range,
     on_object: &mut dyn FnMut(u64),
 ) -> Result<()> {
-    let mut copier = Copier { writer, source, target, ops: Vec::new(), ops_bytes: 0 };
-    let mut scan = ObjectScan::new(&copier.source().store, &range.0, &range.1);
+    let mut copier = Copier::new(writer, source, target);
     let mut previous: Option<ObjectName> = None;
-    while let Some(objects) = next_objects(copier.source(), &mut scan)? {
+    loop {
+        let objects = list_after(copier.source(), range, previous.as_deref())?;
+        if objects.is_empty() {
+            return copier.commit();
+        }
         for (object, info) in objects {
             let sibling = previous.take().filter(|previous| are_snapshots(previous, &object));
-            let copied = copier.copy(&object, &info, sibling.as_ref());
-            on_object(copied.with_context(|| format!("object {}", shown(&object)))?);
+            on_object(copier.copy(&object, &info, sibling.as_ref())?);
             previous = Some(object);
         }
     }
-    copier.commit()
+}
+
+/// Moves small objects that no collection covers to the shards that `target_of` names.
+///
+/// Each object is written in one transaction, so whichever copy a crash leaves is complete.
+pub fn move_each(
+    writer: &mut Writer<'_>,
+    source: u16,
+    range: &Range,
+    target_of: &dyn Fn(&HObject) -> u16,
+    on_object: &mut dyn FnMut(u64),
+) -> Result<()> {
+    let mut last: Option<ObjectName> = None;
+    loop {
+        let objects = list_after(writer.shard(source), range, last.as_deref())?;
+        let Some((object, _)) = objects.last() else { return Ok(()) };
+        last = Some(object.clone());
+        let mut by_target: BTreeMap<u16, Vec<_>> = BTreeMap::new();
+        for (object, info) in objects {
+            by_target.entry(target_of(&object)).or_default().push((object, info));
+        }
+        by_target.remove(&source);
+        for (target, objects) in by_target {
+            for batch in objects.chunks(BATCH_OBJECTS) {
+                let mut copier = Copier { may_split: false, ..Copier::new(writer, source, target) };
+                for (object, info) in batch {
+                    copier.push(TxnOp::Remove { o: object.clone() }, 0)?;
+                    on_object(copier.copy(object, info, None)?);
+                    copier.commit_if_large()?;
+                }
+                copier.commit()?;
+                remove(writer, source, batch)?;
+            }
+        }
+    }
 }
 
 /// Removes the objects of a range from a shard.
 pub fn remove_objects(writer: &mut Writer<'_>, shard: u16, range: &Range) -> Result<()> {
     loop {
-        let mut scan = ObjectScan::new(&writer.shard(shard).store, &range.0, &range.1);
-        let Some(objects) = next_objects(writer.shard(shard), &mut scan)? else { return Ok(()) };
-        for batch in objects.chunks(REMOVALS) {
-            let ops = batch.iter().map(|(o, _)| TxnOp::Remove { o: o.clone() });
-            writer.commit(shard, ops.collect())?;
+        let objects = list_after(writer.shard(shard), range, None)?;
+        if objects.is_empty() {
+            return Ok(());
         }
+        objects.chunks(BATCH_OBJECTS).try_for_each(|batch| remove(writer, shard, batch))?;
     }
 }
 
-fn next_objects(
+fn remove(writer: &mut Writer<'_>, shard: u16, objects: &[(ObjectName, ObjectInfo)]) -> Result<()> {
+    writer.commit(shard, objects.iter().map(|(o, _)| TxnOp::Remove { o: o.clone() }).collect())
+}
+
+/// Returns the next few objects of a range, and none at its end.
+///
+/// Each call is a scan of its own, because a scan does not survive the loop iterations of a commit.
+fn list_after(
     shard: &mut Shard<'_>,
-    scan: &mut ObjectScan,
-) -> Result<Option<Vec<(ObjectName, ObjectInfo)>>> {
-    match shard.next_objects(scan)? {
-        Next::Objects(objects) => Ok(Some(objects)),
-        Next::Lost(finding) => bail!("shard {} is damaged: {finding}", shard.index),
-        Next::Done => Ok(None),
+    (start, end): &Range,
+    after: Option<&HObject>,
+) -> Result<Vec<(ObjectName, ObjectInfo)>> {
+    let mut scan = ObjectScan::new(&shard.store, after.unwrap_or(start), end);
+    loop {
+        let mut objects = match shard.next_objects(&mut scan)? {
+            Next::Objects(objects) => objects,
+            Next::Lost(finding) => bail!("shard {} is damaged: {finding}", shard.index),
+            Next::Done => return Ok(Vec::new()),
+        };
+        objects.retain(|(object, _)| Some(&**object) != after);
+        if !objects.is_empty() {
+            return Ok(objects);
+        }
     }
 }
 
@@ -77,9 +128,15 @@ struct Copier<'w, 'a> {
     /// The target's next transaction.
     ops: Vec<TxnOp>,
     ops_bytes: usize,
+    /// Whether one object may be written in several transactions.
+    may_split: bool,
 }
 
-impl<'a> Copier<'_, 'a> {
+impl<'w, 'a> Copier<'w, 'a> {
+    fn new(writer: &'w mut Writer<'a>, source: u16, target: u16) -> Self {
+        Self { writer, source, target, ops: Vec::new(), ops_bytes: 0, may_split: true }
+    }
+
     fn source(&mut self) -> &mut Shard<'a> {
         self.writer.shard(self.source)
     }
@@ -153,6 +210,10 @@ impl<'a> Copier<'_, 'a> {
     fn push(&mut self, op: TxnOp, bytes: usize) -> Result<()> {
         self.ops.push(op);
         self.ops_bytes += bytes + OP_BYTES;
+        if self.may_split { self.commit_if_large() } else { Ok(()) }
+    }
+
+    fn commit_if_large(&mut self) -> Result<()> {
         if self.ops_bytes >= TXN_BYTES { self.commit() } else { Ok(()) }
     }
 

@@ -1,11 +1,12 @@
-//! Resharding changes the number of shards of a store in place. docs/design/0015-resharding.md
+//! Resharding changes the number of shards of a store in place. docs/design/0016-resharding.md
 //!
 //! 1. New shards get free segments and anchors. A superblock then names them, and marks the store as unfinished.
 //! 2. Each PG is copied to its new shard and removed from its old one.
 //! 3. A superblock with the final number of shards clears the mark.
 //!
 //! One invariant makes this safe against a crash at any point: a shard that lists a PG has all of that PG. Step 2
-//! needs to know nothing else, so it can be repeated, towards any number of shards.
+//! needs to know nothing else, so it can be repeated, towards any number of shards. The chunks of erasure-coded
+//! pools belong to no collection; each is copied in one transaction, so a shard that has a chunk has all of it.
 
 mod copy;
 mod placement;
@@ -18,7 +19,8 @@ use crate::{DeviceArgs, check_not_reused, open_store, print_json, range_of, upgr
 use anyhow::{Context, Result};
 use cli::connect::{Format, human_bytes};
 use cli::progress::Progress;
-use copy::{copy_objects, remove_objects};
+use copy::{copy_objects, move_each, remove_objects};
+use osd::backend::erasure::CHUNK_POOLS;
 use placement::Placement;
 use runtime::device::Device;
 use seastore::{Superblock, TxnOp};
@@ -33,6 +35,13 @@ pub struct Moved {
     pub pgs_total: usize,
     pub objects: u64,
     pub data_bytes: u64,
+}
+
+impl Moved {
+    fn add_object(&mut self, data_bytes: u64) {
+        self.objects += 1;
+        self.data_bytes += data_bytes;
+    }
 }
 
 impl std::fmt::Display for Moved {
@@ -82,6 +91,7 @@ pub fn reshard(
     let readers = Readers::new(device.try_clone()?);
     let placement = Placement::read(&readers, sb)?;
     placement.check(sb, shards)?;
+    placement.check_chunks(&readers, sb)?;
     let moving = begin(&readers, sb, shards)?;
     let Err(error) = finish(&readers, moving, shards, on_progress) else {
         return Ok(moving.end_reshard(shards));
@@ -139,8 +149,7 @@ fn finish(
         let (range, target) = (range_of(pg, held.bits), placement.shard_of(pg, shards));
         if !held.shards.contains(&target) {
             let mut on_object = |data_bytes| {
-                moved.objects += 1;
-                moved.data_bytes += data_bytes;
+                moved.add_object(data_bytes);
                 on_progress(&moved);
             };
             copy_objects(&mut writer, held.shards[0], target, &range, &mut on_object)
@@ -154,7 +163,17 @@ fn finish(
         moved.pgs += 1;
         on_progress(&moved);
     }
-    // Objects of no PG are not ours to discard with their shard. Those of negative pools are scratch objects.
+    let chunk_pools = [CHUNK_POOLS.start, CHUNK_POOLS.end];
+    let chunks = chunk_pools.map(|pool| HObject::lower_bound(PoolId(pool), 0)).into();
+    for source in 0..sb.shards {
+        let target_of = |chunk: &HObject| placement.shard_of_chunk(chunk, source, shards);
+        move_each(&mut writer, source, &chunks, &target_of, &mut |data_bytes| {
+            moved.add_object(data_bytes);
+            on_progress(&moved);
+        })
+        .context("cannot move the chunks of an erasure-coded pool")?;
+    }
+    // Other objects of no PG are not ours to discard with their shard. Those of negative pools are scratch objects.
     let strays = (HObject::lower_bound(PoolId(0), 0), HObject::max());
     for source in shards..sb.shards {
         copy_objects(&mut writer, source, source % shards, &strays, &mut |_| {})?;

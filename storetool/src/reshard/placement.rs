@@ -59,6 +59,34 @@ impl Placement {
         types::shard::shard_of(self.map.as_ref().map_or(pg, |map| map.home_of(pg)), shards)
     }
 
+    /// Returns the shard in which an OSD with this many shards looks for a chunk that is in the shard `source`.
+    pub fn shard_of_chunk(&self, chunk: &HObject, source: u16, shards: u16) -> u16 {
+        let pool = PoolId(chunk.pool.0 - CHUNK_POOLS.start);
+        match self.map.as_ref().and_then(|map| map.pools.get(&pool)) {
+            Some(found) => {
+                self.shard_of(PgId { pool, seed: found.seed_of_hash(chunk.hash) }, shards)
+            }
+            // The pool has been deleted, and each shard removes its own chunks.
+            None => source % shards,
+        }
+    }
+
+    /// Refuses a store with chunks of a pool that is newer than the stored map.
+    pub fn check_chunks(&self, readers: &Readers, sb: Superblock) -> Result<()> {
+        let first_unknown = self.map.as_ref().map_or(0, |map| i64::from(map.pool_max) + 1);
+        let [start, end] = [CHUNK_POOLS.start + first_unknown, CHUNK_POOLS.end]
+            .map(|pool| HObject::lower_bound(PoolId(pool), 0));
+        for index in 0..sb.shards {
+            let mut shard = Shard::mount(readers, sb, index, Mode::Look)?;
+            ensure!(
+                shard.look(|store| store.list(&start, &end, 1))?.is_empty(),
+                "the OSD has not stored the map of a new erasure-coded pool; run it once with --cores {} or fewer",
+                sb.shards
+            );
+        }
+        Ok(())
+    }
+
     /// Refuses a store whose PGs cannot be moved one by one, or are about to be split or merged across shards.
     pub fn check(&self, sb: Superblock, shards: u16) -> Result<()> {
         let remedy = format!("run the OSD with --cores {} or fewer until that is over", sb.shards);

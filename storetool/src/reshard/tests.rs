@@ -5,17 +5,29 @@ use crate::device::tests::Scratch;
 use crate::shard::{Mode, Next, Shard, WRITES_LEFT};
 use crate::{MkfsArgs, mkfs};
 use bytes::Bytes;
+use maps::{OsdMap, PgPool};
 use seastore::sharing::Owners;
 use seastore::{ObjectName, ObjectScan, Piece};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use types::hash::crc32c;
-use types::{Fsid, PgId, SnapId};
+use types::{Epoch, Fsid, PgId, SnapId, UTime};
 
 const POOL: PoolId = PoolId(3);
 const BITS: u8 = 2;
 
-/// Creates a store with four PGs. Each object has data with a hole, attributes and a snapshot.
+fn pool(pg_num: u32) -> PgPool {
+    PgPool::new_replicated(3, pg_num, 0, Epoch(1), UTime::default())
+}
+
+fn map() -> OsdMap {
+    let mut map = OsdMap::new(Fsid([1; 16]), UTime::default());
+    map.pool_max = POOL.0 as i32;
+    map.pools.insert(POOL, pool(1 << BITS));
+    map
+}
+
+/// Creates a store with four PGs. Each object has data with a hole, attributes, a snapshot and a chunk.
 fn create(scratch: &Scratch, mib: u64, shards: u16, objects: u32, kib: usize) -> PathBuf {
     let path = scratch.0.join("disk");
     std::fs::File::create(&path).unwrap().set_len(mib << 20).unwrap();
@@ -25,10 +37,14 @@ fn create(scratch: &Scratch, mib: u64, shards: u16, objects: u32, kib: usize) ->
     let (device, sb) = open_store(&path, None).unwrap();
     let readers = Readers::new(device);
     let mut writer = Writer::mount_all(&readers, sb).unwrap();
+    let osd = HObject { pool: PoolId(-1), name: "osd".into(), snap: SnapId(0), ..HObject::min() };
+    let pairs = vec![("osdmap".into(), map().encode().into())];
+    writer.commit(0, vec![TxnOp::OmapSet { o: osd.into(), pairs }]).unwrap();
     for number in 0..objects {
         let pg = PgId { pool: POOL, seed: number % (1 << BITS) };
         let head = HObject { hash: number, ..HObject::head(POOL, "", "", &format!("o{number}")) };
         let clone = ObjectName::from(HObject { snap: SnapId(4), ..head.clone() });
+        let chunk = HObject { pool: PoolId(CHUNK_POOLS.start + POOL.0), ..head.clone() };
         let o = || ObjectName::from(head.clone());
         let data = |len: usize, salt: u32| -> Bytes {
             (0..len as u32 / 4)
@@ -37,6 +53,7 @@ fn create(scratch: &Scratch, mib: u64, shards: u16, objects: u32, kib: usize) ->
         };
         let ops = vec![
             TxnOp::CreateCollection { pg, bits: BITS },
+            TxnOp::Write { o: chunk.into(), offset: 0, data: data(8192, 5) },
             TxnOp::Write { o: o(), offset: 8192, data: data(kib << 10, 0) },
             TxnOp::Clone { o: o(), to: clone },
             TxnOp::Write { o: o(), offset: 12288, data: data(4096, 7) },
@@ -71,7 +88,8 @@ fn contents(path: &Path, shards: u16) -> Contents {
         assert!(shard.outdated().is_empty());
         all.pgs += shard.store.collections().count();
         all.data_bytes += shard.store.statfs().data;
-        let mut scan = ObjectScan::new(&shard.store, &HObject::min(), &HObject::max());
+        let mut scan =
+            ObjectScan::new(&shard.store, &HObject::lower_bound(PoolId(0), 0), &HObject::max());
         while let Next::Objects(found) = shard.next_objects(&mut scan).unwrap() {
             for (o, info) in found {
                 let pg = PgId { pool: POOL, seed: o.hash % (1 << BITS) };
@@ -120,7 +138,7 @@ fn objects_and_shared_blocks_survive_growing_and_shrinking() {
     for (first, counts) in [(1, &[2, 64, 1, 4][..]), (4, &[1, 8, 2])] {
         let path = create(&scratch, 1900, first, 12, 64);
         let before = contents(&path, first);
-        assert_eq!((before.objects.len(), before.pgs), (24, 4));
+        assert_eq!((before.objects.len(), before.pgs), (36, 4));
         for &shards in counts {
             reshard_file(&path, shards).unwrap();
             assert_eq!(contents(&path, shards), before, "{first} to {shards} shards");
@@ -175,4 +193,15 @@ fn a_store_with_a_corrupt_block_keeps_its_shards() {
     let error = format!("{:#}", reshard_file(&path, 2).unwrap_err());
     assert!(error.contains("keeps its 1 shards") && error.contains("checksum"), "{error}");
     assert_eq!(contents(&path, 1), before);
+}
+
+#[test]
+fn a_split_that_monitors_planned_for_fewer_shards_is_recognised() {
+    for (planned_for, keeps) in [(1, false), (8, true)] {
+        let (before, mut after) = (pool(4), pool(4));
+        after.grow(16, planned_for);
+        assert_eq!(after.keeps_store_shards(&before, 8), keeps);
+        assert_eq!(before.keeps_store_shards(&after, 8), keeps);
+        assert!(after.keeps_store_shards(&before, 4));
+    }
 }

@@ -1,6 +1,5 @@
 //! How much of the host an OSD takes: its cores, the store shards for them, its NUMA node and its memory.
 
-use super::RunArgs;
 use crate::{daemon, notify};
 use anyhow::{Context, ensure};
 use client::conf::{Conf, Entity};
@@ -20,8 +19,13 @@ fn info(log: &mut LogSink, text: &str) {
 }
 
 /// Returns the number of cores. Only `--cores` can exceed the store's shards, as that moves data.
-pub fn cores(args: &RunArgs, host: &Host, path: &Path, superblock: &Superblock) -> u16 {
-    args.cores.unwrap_or_else(|| host.default_cores(path).min(superblock.shards))
+pub fn cores(requested: Option<u16>, default: u16, shards: u16) -> u16 {
+    requested.unwrap_or(default.min(shards))
+}
+
+/// Returns the number of shards that a store with `shards` needs for these cores.
+fn shards_for(cores: u16, shards: u16) -> u16 {
+    cores.next_power_of_two().max(shards)
 }
 
 /// Gives the store a shard for each core, or finishes an interrupted change. Returns the superblock to mount.
@@ -31,7 +35,7 @@ pub fn provide_shards(
     cores: u16,
     log: &mut LogSink,
 ) -> anyhow::Result<Superblock> {
-    let shards = cores.next_power_of_two().max(superblock.shards);
+    let shards = shards_for(cores, superblock.shards);
     if shards == superblock.shards && !superblock.is_resharding() {
         return Ok(superblock);
     }
@@ -95,4 +99,17 @@ pub fn cache_limit(
     let bytes = cli::connect::human_bytes(limit);
     info(log, &format!("the cgroup's memory limit caps osd_memory_target at {bytes}"));
     Ok(osd::memory::shard_cache_bytes(limit, superblock, cores))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_option_reshards_a_store() {
+        for (default, shards) in [(1, 8), (8, 1), (8, 4), (8, 8)] {
+            assert_eq!(shards_for(cores(None, default, shards), shards), shards);
+        }
+        assert_eq!([1, 8].map(|shards| shards_for(cores(Some(3), 1, shards), shards)), [4, 8]);
+    }
 }
