@@ -47,8 +47,9 @@ pub fn draw(title: &str, charts: &[Chart]) -> anyhow::Result<String> {
         for (chart, area) in charts.iter().zip(body.split_evenly((charts.len().max(1), 1))) {
             let values = || chart.points().map(|(_, y)| y);
             let most = values().fold(1e-3, f64::max);
-            if chart.is_logarithmic {
-                let least = values().fold(most, f64::min);
+            let least = values().fold(most, f64::min);
+            // A logarithmic scale of about one decade would have almost no labels.
+            if chart.is_logarithmic && most > 30.0 * least {
                 chart.draw(&area, (least / 1.5..most * 1.5).log_scale())?;
             } else {
                 chart.draw(&area, 0.0..most * 1.1)?;

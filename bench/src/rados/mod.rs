@@ -149,7 +149,9 @@ impl Benchmark for RadosArgs {
     }
 
     fn measure(&self, hosts: &mut Hosts) -> anyhow::Result<Outcome> {
-        measure(self, hosts)
+        let outcome = measure(self, hosts)?;
+        // The OSDs' CPU time is spent on the operations of all hosts, which only the leader knows.
+        Ok(Outcome { osd_cpu: outcome.osd_cpu.filter(|_| hosts.index() == 0), ..outcome })
     }
 
     fn measured(outcome: &mut Outcome) -> &mut Measured {
@@ -170,7 +172,7 @@ fn report<'a>(args: &'a RadosArgs, outcome: &'a Outcome) -> Report<'a> {
     let in_jobs =
         if args.jobs > 1 { format!(" in each of {} jobs", args.jobs) } else { String::new() };
     let mut after = Vec::new();
-    if outcome.osd_cpu.is_none() {
+    if outcome.osd_cpu.is_none() && processes < outcome.osds.up {
         let up = outcome.osds.up;
         after
             .push(format!("OSD CPU      not known: {processes} of {up} OSDs run here; see --pids"));
