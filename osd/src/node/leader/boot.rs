@@ -11,7 +11,7 @@ use maps::OsdMap;
 use messenger::message::Message;
 use messenger::messages::force::ForceOrder;
 use messenger::messages::internal::{
-    FENCES_RANGES, MarkDown, OsdBoot, RotatingKeysReply, RotatingKeysRequest, kind,
+    ERASURE_CODING, FENCES_RANGES, MarkDown, OsdBoot, RotatingKeysReply, RotatingKeysRequest, kind,
 };
 use messenger::messages::scrub::ScrubOrder;
 use messenger::messages::{OsdMapUpdate, SubscribeItem, TypedMessage};
@@ -321,6 +321,7 @@ impl OsdNode {
                 | features::SNAPSHOTS
                 | features::SPLITS
                 | FENCES_RANGES
+                | ERASURE_CODING
                 | features::MERGES,
             store_shards: self.config.superblock.shards as u32,
             space,
