@@ -17,11 +17,12 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("messenger/schema", &[]),
     ("messenger", &["types", "maps", "schema"]),
     ("seastore", &["types"]),
-    ("osd/classes", &["types"]),
+    ("rbd/format", &["types"]),
+    ("osd/classes", &["types", "rbd-format"]),
     ("osd", &["types", "erasure", "maps", "messenger", "seastore", "classes"]),
     ("mon", &["types", "erasure", "crush", "maps", "messenger"]),
     ("client/objecter", &["types", "maps", "messenger"]),
-    ("rbd", &["types", "messenger", "objecter"]),
+    ("rbd", &["types", "rbd-format", "messenger", "objecter"]),
     (
         "sim",
         &[
@@ -52,6 +53,7 @@ const CORE: &[&str] = &[
     "seastore",
     "osd",
     "osd/classes",
+    "rbd/format",
     "mon",
     "client/objecter",
     "rbd",

@@ -4,67 +4,12 @@ use super::{Call, change, input, read};
 use bytes::Bytes;
 use messenger::messages::Op;
 use std::collections::{BTreeMap, BTreeSet};
-use types::enc::{self, versioned};
-use types::{Decode, Encode, PoolId, Reader, SnapId};
+use types::SnapId;
 
 /// A snapshot of an image, anywhere in the cluster (`ParentImageSpec`).
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct ParentImage {
-    pub pool: PoolId,
-    pub namespace: String,
-    pub id: String,
-    pub snapshot: SnapId,
-}
-
-impl ParentImage {
-    /// An image without a parent has one of no pool.
-    pub fn exists(&self) -> bool {
-        self.pool.0 >= 0 && !self.id.is_empty() && self.snapshot != SnapId::HEAD
-    }
-}
-
-impl Encode for ParentImage {
-    fn encode(&self, out: &mut Vec<u8>) {
-        versioned(out, 1, 1, |out| {
-            self.pool.encode(out);
-            self.namespace.encode(out);
-            self.id.encode(out);
-            self.snapshot.encode(out);
-        });
-    }
-}
-impl Decode for ParentImage {
-    fn decode(r: &mut Reader<'_>) -> enc::Result<Self> {
-        let (_, mut r) = r.versioned("ParentImageSpec", 1)?;
-        Ok(Self { pool: r.get()?, namespace: r.get()?, id: r.get()?, snapshot: r.get()? })
-    }
-}
-
+pub type ParentImage = rbd_format::clones::ParentImage<String>;
 /// A clone (`ChildImageSpec`).
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Child {
-    pub pool: PoolId,
-    pub namespace: String,
-    pub id: String,
-}
-
-impl Encode for Child {
-    fn encode(&self, out: &mut Vec<u8>) {
-        versioned(out, 2, 1, |out| {
-            self.pool.encode(out);
-            self.id.encode(out);
-            self.namespace.encode(out);
-        });
-    }
-}
-impl Decode for Child {
-    fn decode(r: &mut Reader<'_>) -> enc::Result<Self> {
-        let (version, mut r) = r.versioned("ChildImageSpec", 2)?;
-        let (pool, id) = (r.get()?, r.get()?);
-        let namespace = if version < 2 { String::new() } else { r.get()? };
-        Ok(Self { pool, namespace, id })
-    }
-}
+pub type Child = rbd_format::clones::Child<String>;
 
 pub fn get_parent() -> Call<ParentImage> {
     read("parent_get", input![])

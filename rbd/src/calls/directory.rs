@@ -2,8 +2,6 @@
 
 use super::{Call, change, input, read};
 use messenger::messages::Op;
-use types::enc::{self, versioned};
-use types::{Decode, Encode, Reader, UTime};
 
 pub const DIRECTORY: &str = "rbd_directory";
 pub const TRASH: &str = "rbd_trash";
@@ -68,78 +66,8 @@ pub fn set_state(state: State) -> Op {
 }
 
 /// An image in the trash (`TrashImageSpec`).
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Removed {
-    pub source: Source,
-    pub name: String,
-    pub at: UTime,
-    /// Until then it is kept.
-    pub until: UTime,
-    /// What a client is doing with it.
-    pub state: u8,
-}
-
-/// Who moved an image to the trash.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Source {
-    User,
-    Mirroring,
-    Migration,
-    /// A client that was removing it.
-    Removing,
-    UserParent,
-    Other(u8),
-}
-
-impl Source {
-    fn from_u8(value: u8) -> Self {
-        match value {
-            0 => Self::User,
-            1 => Self::Mirroring,
-            2 => Self::Migration,
-            3 => Self::Removing,
-            4 => Self::UserParent,
-            other => Self::Other(other),
-        }
-    }
-    fn to_u8(self) -> u8 {
-        match self {
-            Self::User => 0,
-            Self::Mirroring => 1,
-            Self::Migration => 2,
-            Self::Removing => 3,
-            Self::UserParent => 4,
-            Self::Other(other) => other,
-        }
-    }
-}
-
-pub mod trash_state {
-    pub const NORMAL: u8 = 0;
-    pub const MOVING: u8 = 1;
-    pub const REMOVING: u8 = 2;
-    pub const RESTORING: u8 = 3;
-}
-
-impl Encode for Removed {
-    fn encode(&self, out: &mut Vec<u8>) {
-        versioned(out, 2, 1, |out| {
-            self.source.to_u8().encode(out);
-            self.name.encode(out);
-            self.at.encode(out);
-            self.until.encode(out);
-            self.state.encode(out);
-        });
-    }
-}
-impl Decode for Removed {
-    fn decode(r: &mut Reader<'_>) -> enc::Result<Self> {
-        let (version, mut r) = r.versioned("TrashImageSpec", 2)?;
-        let (source, name, at, until) = (r.u8()?, r.get()?, r.get()?, r.get()?);
-        let state = if version < 2 { trash_state::NORMAL } else { r.u8()? };
-        Ok(Self { source: Source::from_u8(source), name, at, until, state })
-    }
-}
+pub type Removed = rbd_format::trash::Removed<String>;
+pub use rbd_format::trash::{Source, trash_state};
 
 pub fn list_trash(after: &str, max: u64) -> Call<Vec<(String, Removed)>> {
     read("trash_list", input![*after, max])

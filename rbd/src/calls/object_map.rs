@@ -3,6 +3,7 @@
 use super::{Call, change, input, read};
 use bytes::Bytes;
 use messenger::messages::Op;
+use rbd_format::object_map::ObjectMap;
 use types::enc;
 use types::{Decode, Reader, SnapId};
 
@@ -19,28 +20,19 @@ pub enum State {
 
 /// The states of all data objects of an image or of a snapshot.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Map {
-    count: u64,
-    /// Two bits for each object, from the highest of each byte down.
-    states: Vec<u8>,
-}
+pub struct Map(ObjectMap);
 
 impl Map {
     /// From the answer to [`load`].
     pub fn from_answer(answer: &Rest) -> enc::Result<Self> {
-        let mut r = Reader::new(&answer.0);
-        let (_, mut head) = Reader::new(r.blob()?).versioned("object map", 1)?;
-        let count = head.u64()?;
-        let bytes = usize::try_from(count.div_ceil(4)).unwrap_or(usize::MAX);
-        Ok(Self { count, states: r.take("states of objects", bytes)?.to_vec() })
+        ObjectMap::decode_unchecked(&mut Reader::new(&answer.0)).map(Self)
     }
 
     /// `None` for an object beyond the end of the map.
     pub fn state(&self, object: u64) -> Option<State> {
         const STATES: [State; 4] =
             [State::Absent, State::Exists, State::Pending, State::ExistsClean];
-        let bits = || self.states[(object / 4) as usize] >> (6 - object % 4 * 2) & 3;
-        (object < self.count).then(|| STATES[bits() as usize])
+        self.0.get(object).map(|bits| STATES[usize::from(bits)])
     }
 }
 

@@ -2,8 +2,9 @@
 
 use super::{Call, change, input, read};
 use messenger::messages::Op;
-use types::enc::{self, versioned};
-use types::{Decode, Reader, SnapContext, SnapId, UTime};
+use rbd_format::snapshots::Space;
+use types::enc;
+use types::{Decode, Encode, Reader, SnapContext, SnapId, UTime};
 
 /// What a snapshot is for (`SnapshotNamespace`).
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -25,10 +26,6 @@ pub enum Kind {
 }
 
 impl Kind {
-    const USER: u32 = 0;
-    const GROUP: u32 = 1;
-    const TRASH: u32 = 2;
-
     /// As rbd calls it.
     pub fn name(&self) -> &'static str {
         match self {
@@ -44,28 +41,28 @@ impl Kind {
 impl Kind {
     /// Appends the `SnapshotNamespace`. The details of [`Kind::Other`] are not known, and are left out.
     pub(crate) fn put(&self, out: &mut Vec<u8>) {
-        versioned(out, 1, 1, |out| {
-            out.extend(match self {
-                Self::User => input![Self::USER],
-                Self::Group { pool, group, snapshot } => {
-                    input![Self::GROUP, *pool, *group, *snapshot]
-                }
-                Self::Trash { name, kind } => input![Self::TRASH, *name, *kind],
-                Self::Other(kind) => input![*kind],
-            });
-        });
+        let space = match self.clone() {
+            Self::User => Space::User,
+            Self::Group { pool, group, snapshot } => Space::Group { pool, group, snapshot },
+            Self::Trash { name, kind } => Space::Trash { name, kind },
+            Self::Other(kind) => Space::Other(kind),
+        };
+        space.encode(out);
+    }
+
+    fn from_space(space: Space<String>) -> Self {
+        match space {
+            Space::User => Self::User,
+            Space::Group { pool, group, snapshot } => Self::Group { pool, group, snapshot },
+            Space::Trash { name, kind } => Self::Trash { name, kind },
+            other => Self::Other(other.kind()),
+        }
     }
 }
 
 impl Decode for Kind {
     fn decode(r: &mut Reader<'_>) -> enc::Result<Self> {
-        let (_, mut r) = r.versioned("SnapshotNamespace", 1)?;
-        Ok(match r.u32()? {
-            Self::USER => Self::User,
-            Self::GROUP => Self::Group { pool: r.i64()?, group: r.get()?, snapshot: r.get()? },
-            Self::TRASH => Self::Trash { name: r.get()?, kind: r.u32()? },
-            other => Self::Other(other),
-        })
+        r.get().map(Self::from_space)
     }
 }
 
@@ -84,15 +81,8 @@ pub struct Info {
 
 impl Decode for Info {
     fn decode(r: &mut Reader<'_>) -> enc::Result<Self> {
-        let (_, mut r) = r.versioned("SnapshotInfo", 1)?;
-        Ok(Self {
-            id: r.get()?,
-            kind: r.get()?,
-            name: r.get()?,
-            size: r.u64()?,
-            taken: r.get()?,
-            child_count: r.u32()?,
-        })
+        let rbd_format::snapshots::Info { id, space, name, size, taken, child_count } = r.get()?;
+        Ok(Self { id, kind: Kind::from_space(space), name, size, taken, child_count })
     }
 }
 

@@ -17,9 +17,7 @@ use types::errno::EBUSY;
 use types::{Reader, SnapId, enc};
 
 pub struct ObjectMap {
-    count: u64,
-    /// Two bits for each object, from the highest of each byte down.
-    states: Vec<u8>,
+    stored: rbd_format::object_map::ObjectMap,
     /// What the next message to the map's object will change.
     wanted: BTreeMap<u64, State>,
     is_changing: bool,
@@ -28,23 +26,15 @@ pub struct ObjectMap {
 impl ObjectMap {
     /// The answer to [`calls::load`] (`BitVector<2>`).
     fn decode(bytes: &[u8]) -> enc::Result<Self> {
-        let mut r = Reader::new(bytes);
-        let (_, mut head) = Reader::new(r.blob()?).versioned("object map", 1)?;
-        let count = head.u64()?;
-        let states = r.take("states of objects", count.div_ceil(4) as usize)?.to_vec();
-        Ok(Self { count, states, wanted: BTreeMap::new(), is_changing: false })
+        let stored = rbd_format::object_map::ObjectMap::decode_unchecked(&mut Reader::new(bytes))?;
+        Ok(Self { stored, wanted: BTreeMap::new(), is_changing: false })
     }
 
-    fn place(&self, object: u64) -> Option<(usize, u64)> {
-        (object < self.count).then_some(((object / 4) as usize, 6 - object % 4 * 2))
-    }
     fn bits(&self, object: u64) -> Option<u8> {
-        self.place(object).map(|(byte, shift)| self.states[byte] >> shift & 3)
+        self.stored.get(object)
     }
     fn set(&mut self, object: u64, state: State) {
-        if let Some((byte, shift)) = self.place(object) {
-            self.states[byte] = self.states[byte] & !(3 << shift) | (state as u8) << shift;
-        }
+        self.stored.set(object, state as u8);
     }
     pub fn is_absent(&self, object: u64) -> bool {
         self.bits(object) == Some(State::Absent as u8)
@@ -76,7 +66,7 @@ pub async fn open<C: Cluster>(image: &Image<C>) -> Result<Option<ObjectMap>, IoE
         Err(Failure::Errno(-2 | -5 | -22)) => None,
         Err(other) => return Err(other.into()),
     };
-    let map = map.filter(|map| map.count >= image.object_count(image.size));
+    let map = map.filter(|map| map.stored.count >= image.object_count(image.size));
     if map.is_none() {
         invalidate(image, SnapId::HEAD).await?;
     }

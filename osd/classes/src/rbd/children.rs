@@ -7,35 +7,9 @@ use crate::call::{DONE, answer, found};
 use crate::{Answer, Call, errno};
 use bytes::Bytes;
 use std::collections::BTreeSet;
-use types::enc::{self, versioned};
-use types::{Decode, Encode, Reader, SnapId};
+use types::{Reader, SnapId};
 
-/// `ChildImageSpec`, in its order.
-#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Child {
-    pool: i64,
-    namespace: Bytes,
-    id: Bytes,
-}
-
-impl Encode for Child {
-    fn encode(&self, out: &mut Vec<u8>) {
-        versioned(out, 2, 1, |out| {
-            self.pool.encode(out);
-            self.id.encode(out);
-            self.namespace.encode(out);
-        });
-    }
-}
-impl Decode for Child {
-    fn decode(r: &mut Reader<'_>) -> enc::Result<Self> {
-        let (version, mut r) = r.versioned("ChildImageSpec", 2)?;
-        let (pool, id) = (r.i64()?, r.get()?);
-        let namespace = if version < 2 { Bytes::new() } else { r.get()? };
-        Ok(Self { pool, namespace, id })
-    }
-}
-
+type Child = rbd_format::clones::Child<Bytes>;
 type Children = BTreeSet<Child>;
 
 fn key(snapshot: SnapId) -> String {

@@ -6,18 +6,8 @@ use crate::call::{DONE, answer, found};
 use crate::{Answer, Call, Fail, errno};
 use types::Reader;
 
-pub const LAYERING: u64 = 1 << 0;
-pub const STRIPING: u64 = 1 << 1;
-const EXCLUSIVE_LOCK: u64 = 1 << 2;
-const OBJECT_MAP: u64 = 1 << 3;
-const FAST_DIFF: u64 = 1 << 4;
-pub const DEEP_FLATTEN: u64 = 1 << 5;
-const JOURNALING: u64 = 1 << 6;
-pub const DATA_POOL: u64 = 1 << 7;
-pub const OPERATIONS: u64 = 1 << 8;
-pub const MIGRATING: u64 = 1 << 9;
-const NON_PRIMARY: u64 = 1 << 10;
-const DIRTY_CACHE: u64 = 1 << 11;
+pub use rbd_format::features::*;
+
 pub const ALL: u64 = (1 << 12) - 1;
 
 /// Without knowing these a client cannot even read. To write it has to know all.
@@ -30,13 +20,7 @@ const SWITCHED_OFF: u64 = SWITCHED | DEEP_FLATTEN;
 /// and these not at all: other methods do.
 const INTERNAL: u64 = OPERATIONS | MIGRATING;
 
-pub mod operation {
-    pub const CLONE_PARENT: u64 = 1 << 0;
-    pub const CLONE_CHILD: u64 = 1 << 1;
-    pub const GROUP: u64 = 1 << 2;
-    pub const SNAP_TRASH: u64 = 1 << 3;
-    pub const ALL: u64 = (1 << 4) - 1;
-}
+const ALL_OPERATIONS: u64 = (1 << 4) - 1;
 
 pub const FEATURES: &str = "features";
 const OPERATIONS_IN_USE: &str = "op_features";
@@ -103,7 +87,7 @@ pub fn get_operations(object: &mut Call<'_>, _: &mut Reader<'_>) -> Answer {
 
 pub fn change_operations(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
     let (operations, mask) = (input.u64()?, input.u64()?);
-    if mask & !operation::ALL != 0 {
+    if mask & !ALL_OPERATIONS != 0 {
         return Err(errno::EINVAL.into());
     }
     set_operations(object, operations, mask)?;

@@ -4,17 +4,13 @@
 
 use crate::call::{DONE, found};
 use crate::{Answer, Call, Fail, errno};
-use types::enc::{self, put_blob, versioned};
-use types::hash::crc32c;
-use types::{Decode, DecodeError, Encode, Reader};
+use rbd_format::object_map::{
+    BLOCK, CHECKSUMS_AT, HEADER_BYTES, ObjectMap, PER_BYTE, block_checksums, bytes_for, set_state,
+    state, take_header,
+};
+use types::{Encode, Reader};
 
 const OBJECTS_MAX: u64 = 256_000_000;
-const PER_BYTE: u64 = 4;
-/// Bytes that one checksum covers.
-const BLOCK: usize = 4096;
-const HEADER_BYTES: u64 = 18;
-/// Bytes between the states and the first checksum of them.
-const CHECKSUMS_AT: u64 = 12;
 /// A map up to this size is read in one piece.
 const SMALL_BYTES: u64 = 64 << 10;
 
@@ -24,115 +20,26 @@ mod state {
     pub const EXISTS_CLEAN: u8 = 3;
 }
 
-/// `BitVector<2>`.
-///
-/// ```text
-/// | size   | field, little endian                                     |
-/// |      4 | length of the header, 14                                 |
-/// |     14 | header: a versioned struct with u64 count of objects     |
-/// |     .. | states, from the highest bits of each byte down          |
-/// |      4 | length of what follows; 0 without checksums              |
-/// |      4 | crc32c of the header                                     |
-/// |  4 + . | crc32c of each 4096 bytes of states                      |
-/// ```
-struct ObjectMap {
-    count: u64,
-    states: Vec<u8>,
-    has_checksums: bool,
-}
-
-impl Default for ObjectMap {
-    fn default() -> Self {
-        Self { count: 0, states: Vec::new(), has_checksums: true }
+/// ENOENT without one.
+fn read(object: &Call<'_>) -> Result<ObjectMap, Fail> {
+    match object.size()? {
+        0 => Err(errno::ENOENT.into()),
+        size => Ok(Reader::new(&object.read(0, size)?).get()?),
     }
 }
 
-impl Encode for ObjectMap {
-    fn encode(&self, out: &mut Vec<u8>) {
-        let mut header = Vec::new();
-        versioned(&mut header, 1, 1, |out| self.count.encode(out));
-        put_blob(out, &header);
-        out.extend_from_slice(&self.states);
-        let mut checksums = Vec::new();
-        if self.has_checksums {
-            crc32c(0, &header).encode(&mut checksums);
-            block_checksums(&self.states).encode(&mut checksums);
-        }
-        put_blob(out, &checksums);
+/// Stores the map with these states, if they are others. Changes of a whole map go by four objects at a time:
+/// one of 10 TiB has 2.6 million.
+fn change(mut map: ObjectMap, object: &mut Call<'_>, states: Vec<u8>) -> Answer {
+    if states != map.states {
+        map.states = states;
+        object.write_full(map.to_vec().into())?;
     }
-}
-
-impl Decode for ObjectMap {
-    fn decode(r: &mut Reader<'_>) -> enc::Result<Self> {
-        let (count, header_checksum) = take_header(r)?;
-        let states = r.take("states of objects", bytes_for(count)?)?.to_vec();
-        let mut footer = Reader::new(r.blob()?);
-        let has_checksums = !footer.is_empty();
-        if has_checksums {
-            check("header of an object map", footer.u32()?, header_checksum)?;
-            let found: Vec<u32> = footer.get()?;
-            let expected = block_checksums(&states);
-            if found != expected {
-                return Err(DecodeError::Invalid { what: "checksums of an object map", value: 0 });
-            }
-        }
-        Ok(Self { count, states, has_checksums })
-    }
-}
-
-fn block_checksums(states: &[u8]) -> Vec<u32> {
-    states.chunks(BLOCK).map(|block| crc32c(0, block)).collect()
-}
-
-/// How many objects the map has, and the header's checksum.
-fn take_header(r: &mut Reader<'_>) -> enc::Result<(u64, u32)> {
-    let header = r.blob()?;
-    let (_, mut body) = Reader::new(header).versioned("object map", 1)?;
-    Ok((body.u64()?, crc32c(0, header)))
-}
-
-fn check(what: &'static str, expected: u32, found: u32) -> enc::Result<()> {
-    if expected == found { Ok(()) } else { Err(DecodeError::Checksum { what, expected, found }) }
-}
-
-fn bytes_for(count: u64) -> enc::Result<usize> {
-    let invalid = DecodeError::Invalid { what: "count of objects", value: count };
-    usize::try_from(count.div_ceil(PER_BYTE)).map_err(|_| invalid)
-}
-
-fn shift(index: u64) -> u64 {
-    (PER_BYTE - 1 - index % PER_BYTE) * 2
-}
-fn state(states: &[u8], index: u64) -> u8 {
-    states[(index / PER_BYTE) as usize] >> shift(index) & 3
-}
-fn set_state(states: &mut [u8], index: u64, state: u8) {
-    let byte = &mut states[(index / PER_BYTE) as usize];
-    *byte = *byte & !(3 << shift(index)) | (state & 3) << shift(index);
-}
-
-impl ObjectMap {
-    /// ENOENT without one.
-    fn read(object: &Call<'_>) -> Result<Self, Fail> {
-        match object.size()? {
-            0 => Err(errno::ENOENT.into()),
-            size => Ok(Self::decode(&mut Reader::new(&object.read(0, size)?))?),
-        }
-    }
-
-    /// Stores the map with these states, if they are others. Changes of a whole map go by four objects at a time:
-    /// one of 10 TiB has 2.6 million.
-    fn change(mut self, object: &mut Call<'_>, states: Vec<u8>) -> Answer {
-        if states != self.states {
-            self.states = states;
-            object.write_full(self.to_vec().into())?;
-        }
-        DONE
-    }
+    DONE
 }
 
 pub fn load(object: &mut Call<'_>, _: &mut Reader<'_>) -> Answer {
-    Ok(ObjectMap { has_checksums: false, ..ObjectMap::read(object)? }.to_vec())
+    Ok(ObjectMap { has_checksums: false, ..read(object)? }.to_vec())
 }
 
 pub fn save(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
@@ -147,7 +54,7 @@ pub fn resize(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
     if count > OBJECTS_MAX {
         return Err(errno::EINVAL.into());
     }
-    let mut map = found(ObjectMap::read(object))?.unwrap_or_default();
+    let mut map = found(read(object))?.unwrap_or_default();
     if (count..map.count).any(|index| state(&map.states, index) != new_state) {
         return Err(errno::ESTALE.into());
     }
@@ -226,9 +133,9 @@ const _: () = assert!(state::EXISTS == 0b01 && state::EXISTS_CLEAN == 0b11);
 
 /// From now on an object is clean until it is written.
 pub fn add_snapshot(object: &mut Call<'_>, _: &mut Reader<'_>) -> Answer {
-    let map = ObjectMap::read(object)?;
+    let map = read(object)?;
     let states = map.states.iter().map(|states| states | split(*states).0 << 1).collect();
-    map.change(object, states)
+    change(map, object, states)
 }
 
 /// Input: the map of a snapshot that goes. What was written between it and the one before is not clean.
@@ -239,12 +146,12 @@ pub fn remove_snapshot(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer 
         set_state(&mut before, index, state::EXISTS);
     }
     // An object that the snapshot has not was written later.
-    let map = ObjectMap::read(object)?;
+    let map = read(object)?;
     before.resize(map.states.len(), LOWER);
     let states = map.states.iter().zip(&before).map(|(states, before)| {
         let ((lower, upper), (exists, clean)) = (split(*states), split(*before));
         states & !((lower & upper & exists & !clean) << 1)
     });
     let states = states.collect();
-    map.change(object, states)
+    change(map, object, states)
 }

@@ -12,47 +12,7 @@ use types::{Decode, Encode, Reader, SnapId};
 
 pub const PARENT: &str = "parent";
 
-/// A snapshot of an image, anywhere in the cluster.
-#[derive(Debug, Clone, PartialEq)]
-pub struct ParentImage {
-    pub pool: i64,
-    pub namespace: Bytes,
-    pub id: Bytes,
-    pub snapshot: SnapId,
-}
-
-impl Default for ParentImage {
-    fn default() -> Self {
-        Self { pool: -1, namespace: Bytes::new(), id: Bytes::new(), snapshot: SnapId::HEAD }
-    }
-}
-
-impl ParentImage {
-    pub fn exists(&self) -> bool {
-        self.pool >= 0 && !self.id.is_empty() && self.snapshot != SnapId::HEAD
-    }
-    fn put(&self, out: &mut Vec<u8>) {
-        self.pool.encode(out);
-        self.namespace.encode(out);
-        self.id.encode(out);
-        self.snapshot.encode(out);
-    }
-    fn take(r: &mut Reader<'_>) -> enc::Result<Self> {
-        Ok(Self { pool: r.i64()?, namespace: r.get()?, id: r.get()?, snapshot: r.get()? })
-    }
-}
-
-/// `ParentImageSpec`.
-impl Encode for ParentImage {
-    fn encode(&self, out: &mut Vec<u8>) {
-        versioned(out, 1, 1, |out| self.put(out));
-    }
-}
-impl Decode for ParentImage {
-    fn decode(r: &mut Reader<'_>) -> enc::Result<Self> {
-        Self::take(&mut r.versioned("ParentImageSpec", 1)?.1)
-    }
-}
+type ParentImage = rbd_format::clones::ParentImage<Bytes>;
 
 /// What the header holds of it, `cls_rbd_parent`.
 #[derive(Debug, Clone, Default)]
@@ -65,7 +25,7 @@ pub struct Parent {
 impl Encode for Parent {
     fn encode(&self, out: &mut Vec<u8>) {
         versioned(out, 2, 2, |out| {
-            self.image.put(out);
+            self.image.encode_fields(out);
             self.overlap.encode(out);
         });
     }
@@ -73,7 +33,7 @@ impl Encode for Parent {
 impl Decode for Parent {
     fn decode(r: &mut Reader<'_>) -> enc::Result<Self> {
         let (_, mut r) = r.versioned("cls_rbd_parent", 2)?;
-        Ok(Self { image: ParentImage::take(&mut r)?, overlap: r.get()? })
+        Ok(Self { image: ParentImage::decode_fields(&mut r)?, overlap: r.get()? })
     }
 }
 
@@ -148,7 +108,7 @@ pub fn attach(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
     set(object, image, size, again)
 }
 pub fn attach_old(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
-    let (pool, id, snapshot) = (input.i64()?, input.get()?, input.get()?);
+    let (pool, id, snapshot) = (input.get()?, input.get()?, input.get()?);
     let image = ParentImage { pool, namespace: Bytes::new(), id, snapshot };
     set(object, image, input.u64()?, false)
 }

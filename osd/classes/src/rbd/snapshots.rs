@@ -8,9 +8,8 @@ use super::parent::{PARENT, Parent};
 use crate::call::{DONE, answer, found, stored};
 use crate::{Answer, Call, Fail, errno};
 use bytes::Bytes;
-use std::collections::{BTreeMap, BTreeSet};
 use types::enc::{self, versioned};
-use types::{Decode, DecodeError, Encode, Reader, SnapId, UTime};
+use types::{Decode, Encode, Reader, SnapId, UTime};
 
 const PREFIX: &str = "snapshot_";
 const LIMIT: &str = "snap_limit";
@@ -22,113 +21,8 @@ pub mod protection {
     pub const PROTECTED: u8 = 2;
 }
 
-/// Who made a snapshot, and sees it (`SnapshotNamespace`).
-#[derive(Debug, Clone, PartialEq)]
-pub enum Space {
-    User,
-    /// One of a snapshot of several images at once.
-    Group {
-        pool: i64,
-        group: Bytes,
-        snapshot: Bytes,
-    },
-    /// Removed by its user, and kept for its clones.
-    Trash {
-        name: Bytes,
-        kind: u32,
-    },
-    Mirror(Mirrored),
-}
-
-/// A snapshot that carries an image to other clusters, or that came from one.
-#[derive(Debug, Clone, PartialEq)]
-pub struct Mirrored {
-    pub state: u8,
-    pub complete: bool,
-    pub peers: BTreeSet<Bytes>,
-    pub primary: Bytes,
-    pub primary_snapshot: SnapId,
-    pub copied_objects: u64,
-    pub snapshots: BTreeMap<u64, u64>,
-}
-
-impl Space {
-    const USER: u32 = 0;
-    const GROUP: u32 = 1;
-    const TRASH: u32 = 2;
-    const MIRROR: u32 = 3;
-
-    fn kind(&self) -> u32 {
-        match self {
-            Self::User => Self::USER,
-            Self::Group { .. } => Self::GROUP,
-            Self::Trash { .. } => Self::TRASH,
-            Self::Mirror(_) => Self::MIRROR,
-        }
-    }
-    fn is_trash(&self) -> bool {
-        self.kind() == Self::TRASH
-    }
-    /// Whether two snapshots of one name would be in each other's way.
-    fn is_same(&self, other: &Self) -> bool {
-        self == other || self.is_trash() && other.is_trash()
-    }
-}
-
-impl Encode for Space {
-    fn encode(&self, out: &mut Vec<u8>) {
-        versioned(out, 1, 1, |out| {
-            self.kind().encode(out);
-            match self {
-                Self::User => {}
-                Self::Group { pool, group, snapshot } => {
-                    ((pool.to_owned(), group.clone()), snapshot.clone()).encode(out);
-                }
-                Self::Trash { name, kind } => (name.clone(), *kind).encode(out),
-                Self::Mirror(mirrored) => mirrored.encode(out),
-            }
-        });
-    }
-}
-impl Decode for Space {
-    fn decode(r: &mut Reader<'_>) -> enc::Result<Self> {
-        let (_, mut r) = r.versioned("SnapshotNamespace", 1)?;
-        Ok(match r.u32()? {
-            Self::USER => Self::User,
-            Self::GROUP => Self::Group { pool: r.i64()?, group: r.get()?, snapshot: r.get()? },
-            Self::TRASH => Self::Trash { name: r.get()?, kind: r.u32()? },
-            Self::MIRROR => Self::Mirror(r.get()?),
-            kind => {
-                return Err(DecodeError::Invalid { what: "kind of snapshot", value: kind as u64 });
-            }
-        })
-    }
-}
-
-impl Encode for Mirrored {
-    fn encode(&self, out: &mut Vec<u8>) {
-        self.state.encode(out);
-        self.complete.encode(out);
-        self.peers.encode(out);
-        self.primary.encode(out);
-        self.primary_snapshot.encode(out);
-        self.copied_objects.encode(out);
-        self.snapshots.encode(out);
-    }
-}
-impl Decode for Mirrored {
-    fn decode(r: &mut Reader<'_>) -> enc::Result<Self> {
-        Ok(Self {
-            state: r.u8()?,
-            complete: r.bool()?,
-            peers: r.get()?,
-            primary: r.get()?,
-            primary_snapshot: r.get()?,
-            copied_objects: r.u64()?,
-            snapshots: r.get()?,
-        })
-    }
-}
+pub type Space = rbd_format::snapshots::Space<Bytes>;
+pub type Mirrored = rbd_format::snapshots::Mirrored<Bytes>;
 
 /// `cls_rbd_snap` as clusters since Nautilus store it.
 #[derive(Debug, Clone)]
@@ -224,17 +118,8 @@ pub fn get_protection(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
 
 /// Output: `SnapshotInfo`.
 pub fn get(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
-    let snapshot = named(object, input)?;
-    let mut out = Vec::new();
-    versioned(&mut out, 1, 1, |out| {
-        snapshot.id.encode(out);
-        snapshot.space.encode(out);
-        snapshot.name.encode(out);
-        snapshot.size.encode(out);
-        snapshot.taken.encode(out);
-        snapshot.child_count.encode(out);
-    });
-    Ok(out)
+    let Snapshot { id, space, name, size, taken, child_count, .. } = named(object, input)?;
+    answer(&rbd_format::snapshots::Info { id, space, name, size, taken, child_count })
 }
 
 pub fn set_protection(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
@@ -252,6 +137,9 @@ pub fn set_protection(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
 pub fn add(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
     let (name, id): (Bytes, SnapId) = input.get()?;
     let space = if input.is_empty() { Space::User } else { input.get()? };
+    if matches!(space, Space::Other(_)) {
+        return Err(errno::EINVAL.into());
+    }
     if id.0 > ID_MAX {
         return Err(errno::EINVAL.into());
     }

@@ -4,41 +4,11 @@ use super::directory::is_id;
 use crate::call::{DONE, answer, stored};
 use crate::{Answer, Call, Fail, errno};
 use bytes::Bytes;
-use types::enc::{self, versioned};
-use types::{Decode, Encode, Reader, UTime};
+use types::Reader;
 
 const PREFIX: &[u8] = b"id_";
 
-/// `TrashImageSpec`.
-struct Removed {
-    /// Who removed it: a user, mirroring, a migration ..
-    source: u8,
-    name: Bytes,
-    at: UTime,
-    /// Until then it is kept.
-    until: UTime,
-    /// 0, or what a client is doing with it.
-    state: u8,
-}
-
-impl Encode for Removed {
-    fn encode(&self, out: &mut Vec<u8>) {
-        versioned(out, 2, 1, |out| {
-            self.source.encode(out);
-            self.name.encode(out);
-            self.at.encode(out);
-            self.until.encode(out);
-            self.state.encode(out);
-        });
-    }
-}
-impl Decode for Removed {
-    fn decode(r: &mut Reader<'_>) -> enc::Result<Self> {
-        let (version, mut r) = r.versioned("TrashImageSpec", 2)?;
-        let (source, name, at, until) = (r.u8()?, r.get()?, r.get()?, r.get()?);
-        Ok(Self { source, name, at, until, state: if version < 2 { 0 } else { r.u8()? } })
-    }
-}
+type Removed = rbd_format::trash::Removed<Bytes>;
 
 fn key(id: &[u8]) -> Vec<u8> {
     [PREFIX, id].concat()
