@@ -2,8 +2,8 @@
 
 mod legacy_port;
 mod rebuild;
+mod schedules;
 mod store;
-mod trash_purge;
 mod web;
 
 use crate::admin::{self, Question, Served};
@@ -17,6 +17,7 @@ use messenger::auth::AuthName;
 use messenger::auth::crypto::CryptoKey;
 use messenger::auth::required::Required;
 use messenger::messages::quorum::DiskRoom;
+use mon::manager::schedules::Task;
 use runtime::tokio_driver;
 use serde_json::json;
 use std::net::SocketAddr;
@@ -330,7 +331,10 @@ fn serve(args: &RunArgs) -> anyhow::Result<i32> {
     };
     let (handle, calls) = tokio_driver::handle::<mon::Monitor>();
     let (name, level) = (format!("mon.{}", args.name), args.log.into());
-    trash_purge::spawn(handle.clone(), move || daemon::logger(name, level));
+    for task in [Task::TrashPurge, Task::MirrorSnapshot] {
+        let name = name.clone();
+        schedules::spawn(handle.clone(), task, move || daemon::logger(name, level));
+    }
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(async {
         let (asker, mut questions) = admin::asker();

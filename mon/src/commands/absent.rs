@@ -60,7 +60,6 @@ pub const COMMANDS: &[Spec] = absent! {
     "Kermes always tracks progress": "progress off", "progress on";
     // ceph-csi removes an image itself when it reads the first words, which are those of Ceph's manager.
     "No handler found: Kermes leaves work on images to clients": "rbd task";
-    "Kermes does not mirror images": "rbd mirror";
     "Kermes keeps rates for each image, not totals: use `rbd perf image iostat`": "rbd perf image counters";
     "Kermes has no encoded PGMap: use `ceph pg dump --format json`": "pg getmap";
 };

@@ -1,6 +1,6 @@
 //! `mgr ...`: the manager, which is this monitor ([`crate::manager`]).
 
-mod trash_schedule;
+pub mod schedule;
 
 use super::table::{Spec, cmd};
 use super::{Args, Cx, Failure, Outcome, Reply, VERSION, answer_json, errno};
@@ -46,38 +46,6 @@ pub const COMMANDS: &[Spec] = &[
         "r",
         "what managers say of one thing",
         count,
-    ),
-    cmd(
-        "rbd trash purge schedule add",
-        trash_schedule::ADD,
-        "mgr",
-        "w",
-        "purge the trash periodically",
-        trash_schedule::add,
-    ),
-    cmd(
-        "rbd trash purge schedule remove",
-        trash_schedule::REMOVE,
-        "mgr",
-        "w",
-        "remove a purge schedule",
-        trash_schedule::remove,
-    ),
-    cmd(
-        "rbd trash purge schedule list",
-        trash_schedule::LEVEL,
-        "mgr",
-        "r",
-        "list purge schedules",
-        trash_schedule::list,
-    ),
-    cmd(
-        "rbd trash purge schedule status",
-        trash_schedule::LEVEL,
-        "mgr",
-        "r",
-        "list the next purges",
-        trash_schedule::status,
     ),
 ];
 

@@ -61,9 +61,10 @@ pub fn rbd_target(args: &Args) -> Option<BTreeMap<String, String>> {
     // The argument is chosen by the command, so that a second one cannot stand in for it.
     let place = match args.prefix() {
         words if words.starts_with("rbd perf") => args.text("pool_spec").unwrap_or_default(),
-        words if words.starts_with("rbd trash purge schedule") => {
+        words if words.starts_with("rbd") && words.contains(" schedule ") => {
+            // What follows the last slash is an image.
             let level = args.text("level_spec").unwrap_or_default();
-            level.strip_suffix('/').unwrap_or(&level).to_owned()
+            level.rsplit_once('/').map_or(level.as_str(), |(place, _)| place).to_owned()
         }
         words if words.starts_with("rbd task add") => {
             let image = args.text("image_spec").or_else(|| args.text("image_id_spec"))?;

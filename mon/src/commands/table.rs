@@ -86,6 +86,7 @@ const TABLES: &[&[Spec]] = &[
     report::COMMANDS,
     mon::COMMANDS,
     mgr::COMMANDS,
+    mgr::schedule::COMMANDS,
     autoscale::COMMANDS,
     balancer::COMMANDS,
     crash::COMMANDS,

@@ -1,21 +1,39 @@
-//! What `rbd trash purge schedule ...` sends to the manager ([`crate::manager::trash_schedules`]).
+//! What `rbd trash purge schedule` and `rbd mirror snapshot schedule` send to the manager
+//! ([`crate::manager::schedules`]).
 
+use crate::commands::table::{Spec, cmd};
 use crate::commands::{Args, Cx, Failure, Outcome, Reply, answer_text};
-use crate::manager::trash_schedules::{self as schedules, Level, Schedule};
+use crate::manager::schedules::{self, Level, Schedule, Task};
 use maps::OsdMap;
 use maps::json::pretty;
 use messenger::auth::EntityAuth;
 use serde_json::{Map, Value, json};
 
-pub const ADD: &str = "level_spec:String interval:String start_time:String,req=false";
-pub const REMOVE: &str = "level_spec:String interval:String,req=false start_time:String,req=false";
-pub const LEVEL: &str = "level_spec:String,req=false";
+const ADD: &str = "level_spec:String interval:String start_time:String,req=false";
+const REMOVE: &str = "level_spec:String interval:String,req=false start_time:String,req=false";
+const LEVEL: &str = "level_spec:String,req=false";
+
+#[rustfmt::skip]
+pub const COMMANDS: &[Spec] = &[
+    cmd("rbd trash purge schedule add", ADD, "mgr", "w", "purge the trash periodically", add),
+    cmd("rbd trash purge schedule remove", REMOVE, "mgr", "w", "remove a purge schedule", remove),
+    cmd("rbd trash purge schedule list", LEVEL, "mgr", "r", "list purge schedules", list),
+    cmd("rbd trash purge schedule status", LEVEL, "mgr", "r", "list the next purges", status),
+    cmd("rbd mirror snapshot schedule add", ADD, "mgr", "w", "create mirror snapshots periodically", add),
+    cmd("rbd mirror snapshot schedule remove", REMOVE, "mgr", "w", "remove a snapshot schedule", remove),
+    cmd("rbd mirror snapshot schedule list", LEVEL, "mgr", "r", "list snapshot schedules", list),
+    cmd("rbd mirror snapshot schedule status", LEVEL, "mgr", "r", "list the next snapshots", status),
+];
 
 const DAY_MINUTES: u32 = 24 * 60;
 /// Units of an interval in minutes, the largest first.
 const UNITS: [(char, u32); 3] = [('d', DAY_MINUTES), ('h', 60), ('m', 1)];
 
-/// Parses an empty level, `POOL/` or `POOL/NAMESPACE/`.
+fn task(args: &Args) -> Task {
+    if args.prefix().starts_with("rbd mirror") { Task::MirrorSnapshot } else { Task::TrashPurge }
+}
+
+/// Parses an empty level, `POOL/`, `POOL/NAMESPACE/` or, for snapshots, `POOL/[NAMESPACE/]IMAGE`.
 fn level(map: &OsdMap, args: &Args) -> Result<Level, Failure> {
     let spec = args.text("level_spec").unwrap_or_default();
     let invalid = |why: String| Failure::invalid(format!("Invalid level spec {spec}: {why}"));
@@ -28,7 +46,12 @@ fn level(map: &OsdMap, args: &Args) -> Result<Level, Failure> {
         [""] => Ok(Level::Cluster),
         [name, ""] => Ok(Level::Pool(pool(name)?)),
         [name, namespace, ""] => Ok(Level::Namespace(pool(name)?, namespace.to_owned())),
-        _ => Err(invalid("expected POOL/ or POOL/NAMESPACE/".into())),
+        _ if task(args) == Task::TrashPurge => {
+            Err(invalid("expected POOL/ or POOL/NAMESPACE/".into()))
+        }
+        [name, image] => Ok(Level::Image(pool(name)?, String::new(), image.into())),
+        [name, namespace, image] => Ok(Level::Image(pool(name)?, namespace.into(), image.into())),
+        _ => Err(invalid("expected POOL/, POOL/NAMESPACE/ or POOL/[NAMESPACE/]IMAGE".into())),
     }
 }
 
@@ -71,36 +94,36 @@ fn entry(args: &Args) -> Result<(u32, Option<u32>), Failure> {
     Ok((interval, start.transpose()?))
 }
 
-pub fn add(cx: &mut Cx<'_>, args: &Args) -> Outcome {
+fn add(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let s = &mut *cx.services;
     let level = level(s.osd.view(), args)?;
-    let mut schedule = schedules::latest(&s.config, &level);
+    let mut schedule = schedules::latest(&s.config, task(args), &level);
     schedule.insert(entry(args)?);
-    schedules::store(&mut s.config, &level, &schedule);
-    if s.auth.get(&schedules::purger()).is_none() {
+    schedules::store(&mut s.config, task(args), &level, &schedule);
+    if s.auth.get(&task(args).entity()).is_none() {
         let caps = ["mon", "osd"].map(|service| (service.to_owned(), "profile rbd".to_owned()));
         let key = s.auth.new_key(cx.now.wall);
-        s.auth.set(schedules::purger(), EntityAuth { key, caps: caps.into() });
+        s.auth.set(task(args).entity(), EntityAuth { key, caps: caps.into() });
     }
     Ok(Reply::default())
 }
 
-pub fn remove(cx: &mut Cx<'_>, args: &Args) -> Outcome {
+fn remove(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let s = &mut *cx.services;
     let level = level(s.osd.view(), args)?;
     let mut schedule = Schedule::new();
     if args.text("interval").is_some_and(|text| !text.is_empty()) {
-        schedule = schedules::latest(&s.config, &level);
+        schedule = schedules::latest(&s.config, task(args), &level);
         schedule.remove(&entry(args)?);
     }
-    schedules::store(&mut s.config, &level, &schedule);
+    schedules::store(&mut s.config, task(args), &level, &schedule);
     Ok(Reply::default())
 }
 
 /// Lists the schedules at and below a level. If it has none itself, the one that it inherits too.
-pub fn list(cx: &mut Cx<'_>, args: &Args) -> Outcome {
+fn list(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let map = cx.services.osd.map();
-    let (asked, all) = (level(map, args)?, schedules::all(&cx.services.config));
+    let (asked, all) = (level(map, args)?, schedules::all(&cx.services.config, task(args)));
     let inherited = all.keys().rfind(|level| level.contains(&asked));
     let entry = |(interval, start): &(u32, Option<u32>)| {
         let (unit, minutes) =
@@ -110,13 +133,7 @@ pub fn list(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     };
     let mut out = Map::new();
     for (level, schedule) in &all {
-        let name = match level {
-            Level::Cluster => Some(String::new()),
-            Level::Pool(pool) => map.pool_name(*pool).map(|pool| format!("{pool}/")),
-            Level::Namespace(pool, namespace) => {
-                map.pool_name(*pool).map(|pool| format!("{pool}/{namespace}/"))
-            }
-        };
+        let name = level.spec(map);
         if let Some(name) = name.filter(|_| asked.contains(level) || inherited == Some(level)) {
             let schedule: Vec<Value> = schedule.iter().map(entry).collect();
             out.insert(level.id(), json!({"name": name, "schedule": schedule}));
@@ -125,21 +142,27 @@ pub fn list(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     answer_text(pretty(&out.into()))
 }
 
-pub fn status(cx: &mut Cx<'_>, args: &Args) -> Outcome {
+fn status(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let map = cx.services.osd.map();
     let asked = level(map, args)?;
-    let next = |(level, schedule): (Level, Schedule)| {
-        let pool = level.pool().filter(|_| asked.contains(&level))?;
-        let at = crate::text::stamp(schedules::next_run(&schedule, cx.now.wall)?);
-        let namespace = if let Level::Namespace(_, name) = &level { name.as_str() } else { "" };
-        Some(json!({
-            "namespace": namespace, "pool_id": pool.to_string(), "pool_name": map.pool_name(pool),
-            "schedule_time": at[.."1970-01-01T00:00:00".len()].replace('T', " "),
-        }))
+    let effective = schedules::effective(cx.services, task(args));
+    let inherited = effective.keys().rfind(|level| level.contains(&asked));
+    let next = |(level, schedule): (&Level, &Schedule)| {
+        let pool = level.pool().filter(|_| asked.contains(level) || inherited == Some(level))?;
+        let at = crate::text::stamp(schedules::next_run(schedule, cx.now.wall)?);
+        let time = at[.."1970-01-01T00:00:00".len()].replace('T', " ");
+        Some(match task(args) {
+            Task::TrashPurge => json!({
+                "namespace": level.namespace().unwrap_or_default(), "pool_id": pool.to_string(),
+                "pool_name": map.pool_name(pool), "schedule_time": time,
+            }),
+            // A monitor does not know the images of a pool, so one line stands for all of them.
+            Task::MirrorSnapshot => json!({"image": level.spec(map), "schedule_time": time}),
+        })
     };
-    let scheduled: Vec<Value> =
-        schedules::effective(cx.services).into_iter().filter_map(next).collect();
-    answer_text(pretty(&json!({"scheduled": scheduled})))
+    let scheduled: Vec<Value> = effective.iter().filter_map(next).collect();
+    let key = if task(args) == Task::TrashPurge { "scheduled" } else { "scheduled_images" };
+    answer_text(pretty(&json!({(key): scheduled})))
 }
 
 #[cfg(test)]

@@ -1,0 +1,170 @@
+//! Does the scheduled work on RBD images (`mon::manager::schedules`) while this monitor leads.
+//!
+//! Each step is a process, so one that blocks or fails cannot harm the monitor: `kermes rbd` purges the
+//! trash, and Ceph's `rbd` creates mirror snapshots. Work that is missed while no monitor leads waits for
+//! its next time, as in Ceph.
+
+use anyhow::{Context, Result, ensure};
+use mon::Monitor;
+use mon::manager::schedules::{self, Due, Level, Task};
+use runtime::LogSink;
+use runtime::clock::Clock;
+use runtime::tokio_driver::Handle;
+use serde_json::Value;
+use std::process::{Command, Stdio};
+use std::sync::mpsc;
+use std::time::Duration;
+use types::UTime;
+use types::node::LogLevel;
+
+/// Schedules have a resolution of one minute.
+const POLL_EVERY: Duration = Duration::from_secs(10);
+
+/// The work that is due, and how to reach the cluster for it.
+struct Work {
+    task: Task,
+    due: Vec<Due>,
+    monitors: String,
+    /// In base64. `None` if an operator has removed the task's key.
+    key: Option<String>,
+}
+
+/// Starts the thread of one task. It ends when the monitor does.
+pub fn spawn(
+    monitor: Handle<Monitor>,
+    task: Task,
+    logger: impl FnOnce() -> LogSink + Send + 'static,
+) {
+    std::thread::spawn(move || {
+        let (clock, mut log) = (Clock::new(), logger());
+        let what = match task {
+            Task::TrashPurge => "trash purge",
+            Task::MirrorSnapshot => "mirror snapshot",
+        };
+        let mut since = clock.now().wall;
+        loop {
+            std::thread::sleep(POLL_EVERY);
+            let (now, (reply, replied)) = (clock.now().wall, mpsc::channel());
+            monitor
+                .call(move |monitor, _, _| drop(reply.send(Work::due(monitor, task, since, now))));
+            let Ok(work) = replied.recv() else { return };
+            since = now;
+            for error in work.due.iter().flat_map(|due| work.run(due)) {
+                log(clock.now(), LogLevel::Warn, &format!("scheduled {what}: {error:#}"));
+            }
+        }
+    });
+}
+
+impl Work {
+    fn due(monitor: &Monitor, task: Task, since: UTime, now: UTime) -> Self {
+        let s = monitor.services();
+        let addrs = s.mon.map.mons.values().filter_map(|mon| mon.addrs.msgr2()?.sock);
+        Self {
+            task,
+            due: if s.mon.leads() { schedules::due(s, task, since, now) } else { Vec::new() },
+            monitors: addrs.map(|addr| format!("v2:{addr}")).collect::<Vec<_>>().join(","),
+            key: s.auth.get(&task.entity()).map(|entity| entity.key.to_base64()),
+        }
+    }
+
+    /// Returns what failed. A namespace or an image that fails does not hold back the others.
+    fn run(&self, due: &Due) -> Vec<anyhow::Error> {
+        let mut errors = Vec::new();
+        for namespace in self.namespaces(due).map_err(|e| errors.push(e)).unwrap_or_default() {
+            let mut place = vec![format!("--pool={}", due.pool_name)];
+            // Ceph's rbd refuses an empty value.
+            place.extend((!namespace.is_empty()).then(|| format!("--namespace={namespace}")));
+            match self.task {
+                Task::TrashPurge if due.covers(&Level::Namespace(due.pool, namespace.clone())) => {
+                    errors.extend(self.rbd(&["trash", "purge", "--no-progress"], &place).err());
+                }
+                Task::TrashPurge => {}
+                Task::MirrorSnapshot => {
+                    let images = self.images(due, &place).map_err(|e| errors.push(e));
+                    for image in images.unwrap_or_default() {
+                        if due.covers(&Level::Image(due.pool, namespace.clone(), image.clone())) {
+                            errors.extend(self.create_snapshot(&place, &image).err());
+                        }
+                    }
+                }
+            }
+        }
+        errors
+    }
+
+    /// The namespace of the level, or all of its pool with the default one.
+    fn namespaces(&self, due: &Due) -> Result<Vec<String>> {
+        if let Some(namespace) = due.level.namespace() {
+            return Ok(vec![namespace.into()]);
+        }
+        let listed = self.query(&["namespace", "ls"], &[format!("--pool={}", due.pool_name)])?;
+        let names =
+            listed.as_array().into_iter().flatten().filter_map(|entry| entry["name"].as_str());
+        Ok([""].into_iter().chain(names).map(str::to_owned).collect())
+    }
+
+    /// The image of the level, or all of a namespace in which mirroring is enabled.
+    fn images(&self, due: &Due, place: &[String]) -> Result<Vec<String>> {
+        if let Level::Image(_, _, image) = &due.level {
+            return Ok(vec![image.clone()]);
+        }
+        if self.query(&["mirror", "pool", "info"], place)?["mode"] == "disabled" {
+            return Ok(Vec::new());
+        }
+        Ok(serde_json::from_value(self.query(&["ls"], place)?)?)
+    }
+
+    /// Passes over an image that is not the primary of a snapshot-based mirror.
+    fn create_snapshot(&self, place: &[String], image: &str) -> Result<()> {
+        let image = [place, &[format!("--image={image}")]].concat();
+        let mirroring = &self.query(&["info"], &image)?["mirroring"];
+        if mirroring["mode"] == "snapshot"
+            && mirroring["state"] == "enabled"
+            && mirroring["primary"] == true
+        {
+            self.rbd(&["mirror", "image", "snapshot"], &image)?;
+        }
+        Ok(())
+    }
+
+    fn query(&self, words: &[&str], place: &[String]) -> Result<Value> {
+        Ok(serde_json::from_slice(&self.rbd(&[words, &["--format=json"]].concat(), place)?)?)
+    }
+
+    fn rbd(&self, words: &[&str], place: &[String]) -> Result<Vec<u8>> {
+        let name = self.task.entity().to_string();
+        let key = self
+            .key
+            .as_ref()
+            .with_context(|| format!("{name} has no key; add a schedule again"))?;
+        let (program, subcommand) = match self.task {
+            // This path still works after the package has replaced the program's file.
+            Task::TrashPurge => ("/proc/self/exe", Some("rbd")),
+            Task::MirrorSnapshot => ("rbd", None),
+        };
+        let output = Command::new(program)
+            .args(subcommand)
+            .args(["--conf=/dev/null", "--mon-host", &self.monitors, "--name", &name])
+            .args(words)
+            .args(place)
+            // Other users can read a command line, but not an environment.
+            .env_clear()
+            .envs(std::env::var_os("PATH").map(|path| ("PATH", path)))
+            .env("CEPH_ARGS", format!("--key={key}"))
+            .stdin(Stdio::null())
+            .output()
+            .with_context(|| {
+                format!("cannot run {program}; Ceph's rbd is in the package ceph-common")
+            })?;
+        let errors = String::from_utf8_lossy(&output.stderr);
+        ensure!(
+            output.status.success(),
+            "rbd {} {}: {}",
+            words.join(" "),
+            place.join(" "),
+            errors.trim()
+        );
+        Ok(output.stdout)
+    }
+}
