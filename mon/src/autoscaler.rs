@@ -1,8 +1,8 @@
 //! The autoscaler: how many PGs each pool should have for the data that it has or is to have, by the rules of Ceph 16's
 //! manager module. Start with [`targets`]. It changes pools whose mode is `on`, and health tells of those that `warn`.
 
-use crate::commands::set_pg_num;
-use crate::kv::{self, KvMap};
+pub use crate::autoscaler_state::Autoscaler;
+use crate::pg_count::set_pg_num;
 use crate::pg_stats::PgStats;
 use crate::services::Services;
 use crush::{CrushMap, Op};
@@ -10,9 +10,8 @@ use maps::pool::PoolOption;
 use maps::{OsdMap, PgPool, map_flags, pool_flags, pool_options};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
-use types::node::KvChange;
 use types::time::Now;
-use types::{Instant, OsdId, PoolId};
+use types::{OsdId, PoolId};
 
 /// Modes of a pool.
 pub const WARN: u8 = 1;
@@ -26,9 +25,6 @@ const EVERY: Duration = Duration::from_secs(60);
 const THRESHOLD: f64 = 3.0;
 /// Of pools without a `pg_num_min` of their own.
 const PG_NUM_MIN: u32 = 32;
-/// Holds one name, [`KNOWN`], in clusters whose pools are as old as the autoscaler, or were turned off.
-const SECTION: &str = "autoscaler";
-const KNOWN: &str = "known";
 
 /// What a pool has and what it should have.
 #[derive(Debug, Clone, PartialEq)]
@@ -231,35 +227,6 @@ fn settle(target: &mut Target, pool: &PgPool, ratio: f64, pgs: f64) {
     let (wanted, now) = (target.pg_num_final as f64, target.pg_num as f64);
     let is_far = wanted > now * THRESHOLD || wanted < now / THRESHOLD;
     target.is_far = is_far && (0.0..=1.0).contains(&ratio);
-}
-
-#[derive(Debug, Default)]
-pub struct Autoscaler {
-    is_known: bool,
-    staged: Vec<KvChange>,
-    /// When a monitor that leads looks at pools next.
-    next: Instant,
-}
-
-impl Autoscaler {
-    pub fn load(store: &KvMap) -> Self {
-        Self { is_known: kv::scan(store, SECTION).next().is_some(), ..Self::default() }
-    }
-    /// What makes it known, also in the store of a new cluster.
-    pub fn known() -> KvChange {
-        kv::put(SECTION, KNOWN, Vec::new())
-    }
-    pub fn apply(&mut self, key: &[u8], value: Option<&[u8]>) {
-        if kv::name_in(key, SECTION).is_some() {
-            self.is_known = value.is_some();
-        }
-    }
-    pub fn stage(&mut self, out: &mut Vec<KvChange>) {
-        out.append(&mut self.staged);
-    }
-    pub fn has_staged(&self) -> bool {
-        !self.staged.is_empty()
-    }
 }
 
 /// What every pool should have by the committed map.

@@ -6,7 +6,6 @@ mod target;
 pub use target::{KINDS, Placement, Target};
 
 use crate::config_log::{Change, ConfigLog, Edit};
-use crate::health_scrubs::Patience;
 use crate::kv::{self, KvMap};
 use crate::osd_service::liveness::LivenessConfig;
 use crush::CrushMap;
@@ -58,6 +57,14 @@ pub struct ConfigService {
     pub log: ConfigLog,
     /// Grows when an option changes.
     pub version: u64,
+}
+
+/// Intervals of scrubs, seconds, and how much longer than that is still in time, as a part of them. A ratio of 0
+/// warns of nothing, and neither does an interval of 0, with which no scrub begins by itself.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub struct Patience {
+    pub light: (f64, f64),
+    pub deep: (f64, f64),
 }
 
 impl ConfigService {

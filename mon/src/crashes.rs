@@ -3,7 +3,7 @@
 
 mod signature;
 
-use crate::health::{Check, Severity};
+use crate::health_check::{Check, Severity};
 use crate::kv::{self, KvMap};
 use crate::text;
 use serde_json::{Map, Value};

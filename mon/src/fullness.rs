@@ -1,7 +1,7 @@
 //! Fullness of OSDs and pools: the flags that the monitor keeps in the map, their health checks, and how much a pool
 //! can still store. docs/full.md
 
-use crate::health::{Check, Severity};
+use crate::health_check::{Check, Severity};
 use crate::log_service::priority;
 use crate::services::Services;
 use crate::{placement, text};

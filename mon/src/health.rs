@@ -7,6 +7,7 @@ mod pools;
 use crate::autoscaler;
 use crate::disk_room;
 pub use crate::fullness::{pool_available, set_full_states};
+pub use crate::health_check::{Check, Severity};
 use crate::health_mutes::Mutes;
 use crate::health_scrubs;
 use crate::pg_stats::{OsdStat, SlowOps, pg_state, state_name};
@@ -17,40 +18,6 @@ use messenger::messages::quorum::DiskRoom;
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
 use types::{OsdId, PgId, PoolId};
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Severity {
-    Ok,
-    Warn,
-    Err,
-}
-
-impl Severity {
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Ok => "HEALTH_OK",
-            Self::Warn => "HEALTH_WARN",
-            Self::Err => "HEALTH_ERR",
-        }
-    }
-    fn short(self) -> &'static str {
-        match self {
-            Self::Err => "ERR",
-            Self::Warn => "WRN",
-            Self::Ok => "OK",
-        }
-    }
-}
-
-/// One thing that is wrong.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Check {
-    pub code: &'static str,
-    pub severity: Severity,
-    pub summary: String,
-    pub count: u64,
-    pub detail: Vec<String>,
-}
 
 /// Every check that fails, by code.
 pub fn checks(s: &Services) -> Vec<Check> {

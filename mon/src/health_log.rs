@@ -1,7 +1,7 @@
 //! Changes of health as lines of the cluster log, in Ceph's words. What was said last is kept in the
 //! store: a monitor that starts says nothing twice, and what has ended meanwhile.
 
-use crate::health::{Check, Severity};
+use crate::health_check::{Check, Severity};
 use crate::kv::{self, KvMap};
 use crate::log_service::priority;
 use std::collections::BTreeMap;

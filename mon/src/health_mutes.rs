@@ -1,6 +1,6 @@
 //! Health checks that are muted: they are shown, and the cluster counts as healthy all the same.
 
-use crate::health::Check;
+use crate::health_check::Check;
 use crate::kv::{self, KvMap};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -114,7 +114,7 @@ impl Mutes {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::health::Severity;
+    use crate::health_check::Severity;
 
     #[test]
     fn a_mute_ends_with_its_time_or_its_reason() {

@@ -1,7 +1,8 @@
 //! PGs that have not been scrubbed in time.
 
 use crate::autoscaler;
-use crate::health::{Check, Severity};
+use crate::config_service::Patience;
+use crate::health_check::{Check, Severity};
 use crate::pg_stats::PgStats;
 use crate::text::stamp;
 use maps::OsdMap;
@@ -10,14 +11,6 @@ use types::{PgId, PoolId, UTime};
 
 /// PGs that a check names.
 const DETAIL_MAX: usize = 50;
-
-/// Intervals of scrubs, seconds, and how much longer than that is still in time, as a part of them. A ratio of 0
-/// warns of nothing, and neither does an interval of 0, with which no scrub begins by itself.
-#[derive(Debug, Clone, Copy, PartialEq)]
-pub struct Patience {
-    pub light: (f64, f64),
-    pub deep: (f64, f64),
-}
 
 pub fn checks(
     now: UTime,

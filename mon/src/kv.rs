@@ -79,6 +79,16 @@ pub fn name_in<'a>(key: &'a [u8], section: &str) -> Option<&'a str> {
     std::str::from_utf8(rest).ok()
 }
 
+
+pub(crate) fn apply(state: &mut KvMap, changes: &[KvChange]) {
+    for change in changes {
+        match change {
+            KvChange::Put { key, value } => drop(state.insert(key.clone(), value.clone())),
+            KvChange::Delete { key } => drop(state.remove(key)),
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

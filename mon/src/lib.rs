@@ -6,6 +6,7 @@
 
 pub mod auth_service;
 pub mod autoscaler;
+mod autoscaler_state;
 pub mod balancer;
 pub mod clocks;
 pub mod commands;
@@ -17,6 +18,10 @@ pub mod exporter;
 pub mod fs_service;
 pub mod fullness;
 pub mod health;
+mod failure;
+mod health_check;
+mod members;
+mod pg_count;
 pub mod health_log;
 pub mod health_mutes;
 pub mod health_scrubs;
@@ -38,7 +43,10 @@ pub mod snap_purge;
 pub mod text;
 
 pub use auth_service::AuthConfig;
-pub use commands::VERSION;
 pub use commands::mon::STATE as STATE_COMMAND;
 pub use mkfs::{MkfsError, MkfsParams, NewOsd, mkfs};
 pub use monitor::{Config, Monitor, StartError};
+
+/// What daemons of ours are compatible with and call themselves.
+pub const VERSION: &str =
+    concat!("ceph version 16.2.15 (kermes ", env!("CARGO_PKG_VERSION"), ") pacific (stable)");

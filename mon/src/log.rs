@@ -5,8 +5,10 @@
 //! Entries are proposed one at a time; what arrives meanwhile goes into the next one, so a batch is as
 //! large as the log is slow.
 
-use crate::kv::{self, KvMap};
-use crate::quorum::{Entry as QuorumEntry, Members, Quorum};
+use crate::kv::KvMap;
+pub(crate) use crate::kv::apply;
+pub(crate) use crate::quorum::committed_in;
+use crate::quorum::{Entry as QuorumEntry, Members, Quorum, committed_change};
 use bytes::Bytes;
 use messenger::messages::quorum::LogMessage;
 use std::collections::VecDeque;
@@ -99,34 +101,6 @@ pub struct Log {
     entries: Vec<Entry>,
     outcome: Option<Proposal>,
     replaced: bool,
-}
-
-pub(crate) fn apply(state: &mut KvMap, changes: &[KvChange]) {
-    for change in changes {
-        match change {
-            KvChange::Put { key, value } => drop(state.insert(key.clone(), value.clone())),
-            KvChange::Delete { key } => drop(state.remove(key)),
-        }
-    }
-}
-
-/// Index of the last entry that a state contains.
-pub(crate) fn committed_in(state: &KvMap) -> u64 {
-    state
-        .get(&kv::key("log", "committed"))
-        .and_then(|v| v.as_slice().try_into().ok())
-        .map_or(0, u64::from_le_bytes)
-}
-
-/// The index for which an entry was proposed: its last change says it.
-pub(crate) fn index_of(changes: &[KvChange]) -> Option<u64> {
-    let KvChange::Put { key, value } = changes.last()? else { return None };
-    let index = u64::from_le_bytes(value.as_slice().try_into().ok()?);
-    (*key == kv::key("log", "committed")).then_some(index)
-}
-
-fn committed_change(index: u64) -> KvChange {
-    kv::put("log", "committed", index.to_le_bytes().to_vec())
 }
 
 impl Log {

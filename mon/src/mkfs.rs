@@ -1,7 +1,7 @@
 //! What a new cluster's monitor store holds: MonMap, the first OSDMap, and the first keys.
 
 use crate::auth_service::encode_entity;
-use crate::autoscaler::Autoscaler;
+use crate::autoscaler_state::Autoscaler;
 use crate::kv;
 use crate::placement;
 use crate::quorum::Members;

@@ -3,7 +3,7 @@
 use crate::clocks::Clocks;
 use crate::disk_room::Rooms;
 use crate::kv::{self, KvMap};
-use crate::quorum::Members;
+use crate::members::Members;
 use bytes::Bytes;
 use maps::MonMap;
 use messenger::messages::quorum::DiskRoom;

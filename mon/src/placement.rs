@@ -111,6 +111,15 @@ pub fn minimum_required_version(map: &CrushMap) -> &'static str {
     }
 }
 
+
+pub fn kind(crush: &CrushMap, id: i32) -> (u16, String) {
+    let kind = match id {
+        0.. => 0,
+        _ => crush.buckets.get((-1 - id) as usize).and_then(Option::as_ref).map_or(0, |b| b.kind),
+    };
+    (kind, crush.types.get(&(kind as i32)).cloned().unwrap_or_default())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -1,7 +1,7 @@
 //! All services of one monitor, and the way of a committed entry through them.
 
 use crate::auth_service::AuthService;
-use crate::autoscaler::Autoscaler;
+use crate::autoscaler_state::Autoscaler;
 use crate::balancer::Balancer;
 use crate::config_service::ConfigService;
 use crate::crashes::Crashes;

@@ -3,6 +3,7 @@
 use super::osd_show::at_epoch;
 use super::table::{Spec, cmd};
 use super::{Args, Cx, Failure, Outcome, answer};
+pub use crate::placement::kind;
 use crate::services::Services;
 use crate::text::{Align, Table, bytes, number};
 use crush::CrushMap;
@@ -128,13 +129,6 @@ fn fixed(value: f64) -> String {
     if value < 0.000005 { "0".into() } else { format!("{value:.5}") }
 }
 
-pub fn kind(crush: &CrushMap, id: i32) -> (u16, String) {
-    let kind = match id {
-        0.. => 0,
-        _ => crush.buckets.get((-1 - id) as usize).and_then(Option::as_ref).map_or(0, |b| b.kind),
-    };
-    (kind, crush.types.get(&(kind as i32)).cloned().unwrap_or_default())
-}
 
 pub fn name(crush: &CrushMap, id: i32) -> String {
     match id {

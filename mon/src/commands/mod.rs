@@ -49,8 +49,8 @@ mod xml;
 
 pub use args::{Args, Format};
 pub(crate) use crush::{kind, name, walk};
-pub(crate) use pool_vars::set_pg_num;
-pub use status::VERSION;
+pub use crate::VERSION;
+pub use crate::failure::Failure;
 pub(crate) use status::{PoolSpace, pool_spaces};
 
 use crate::services::Services;
@@ -82,26 +82,6 @@ impl Reply {
     pub fn with_status(mut self, text: impl Into<String>) -> Self {
         self.status = text.into();
         self
-    }
-}
-
-/// A command that was refused; nothing has changed.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Failure {
-    /// Negative errno.
-    pub code: i32,
-    pub status: String,
-}
-
-impl Failure {
-    pub fn new(code: i32, status: impl Into<String>) -> Self {
-        Self { code, status: status.into() }
-    }
-    pub fn invalid(status: impl Into<String>) -> Self {
-        Self::new(errno::EINVAL, status)
-    }
-    pub fn not_found(status: impl Into<String>) -> Self {
-        Self::new(errno::ENOENT, status)
     }
 }
 

@@ -5,6 +5,7 @@ use super::pool_erasure::Layout;
 use super::pool_options;
 use super::table::{Spec, cmd};
 use super::{Args, Cx, Failure, Outcome, Reply, answer, errno};
+use crate::pg_count::check_pg_count;
 use crate::services::Services;
 use maps::{PgPool, pool_flags};
 use messenger::messages::PoolOp;
@@ -232,34 +233,6 @@ fn rule_for(s: &Services, name: Option<&str>) -> Result<u8, Failure> {
                 .ok_or_else(|| Failure::not_found("No suitable CRUSH rule exists, check 'osd pool default crush *' config options"))
         }
     }
-}
-
-/// Refuses PG instances beyond what the OSDs that are in may hold on average. `pool`: the one that is to have `pg_num`
-/// PGs, if it is there already.
-pub fn check_pg_count(
-    s: &Services,
-    pool: Option<PoolId>,
-    pg_num: u64,
-    size: u64,
-) -> Result<(), Failure> {
-    let map = s.osd.view();
-    let osds = map.in_osd_count() as u64;
-    if osds == 0 {
-        return Ok(());
-    }
-    let limit = s.config.number("mon_max_pg_per_osd");
-    let others = map.pools.iter().filter(|(id, _)| Some(**id) != pool);
-    let have: u64 = others.map(|(_, p)| p.pg_num_target as u64 * p.size as u64).sum();
-    let all = have + pg_num * size;
-    if all / osds > limit {
-        let which = pool.map_or(String::new(), |pool| format!("pool id {} ", pool.0));
-        let text = format!(
-            "{which}pg_num {pg_num} size {size} would mean {all} total pgs, which exceeds max {} (mon_max_pg_per_osd {limit} * num_in_osds {osds})",
-            limit * osds
-        );
-        return Err(Failure::new(errno::ERANGE, text));
-    }
-    Ok(())
 }
 
 fn delete(cx: &mut Cx<'_>, args: &Args) -> Outcome {

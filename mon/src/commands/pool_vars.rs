@@ -1,13 +1,12 @@
 //! `osd pool get` and `osd pool set`.
 
 use super::crush_edit::check_rule;
-use super::pool::{autoscale, check_pg_count, find};
+use super::pool::{autoscale, find};
 use super::pool_options::{self as options, parse_int};
 use super::table::{Spec, cmd};
 use super::{Args, Cx, Failure, Outcome, Reply, answer, errno};
-use crate::services::Services;
+use crate::pg_count::{check_pg_count, set_pg_num};
 use crush::CrushMap;
-use maps::pool::PoolOption;
 use maps::{PgPool, pool_flags, pool_options};
 use serde_json::{Map, Value};
 use types::PoolId;
@@ -352,72 +351,5 @@ fn set_size(cx: &Cx<'_>, id: PoolId, pool: &mut PgPool, n: i64, sure: bool) -> R
         0 => pool.size - pool.size / 2,
         min => min.min(n as u64) as u8,
     };
-    Ok(())
-}
-
-/// Says how many PGs the pool is to have; it gets there in steps.
-pub fn set_pg_num(
-    services: &Services,
-    id: PoolId,
-    pool: &mut PgPool,
-    n: i64,
-) -> Result<(), Failure> {
-    if pool.has_flag(pool_flags::NOPGCHANGE) {
-        return Err(Failure::new(
-            errno::EPERM,
-            "pool pg_num change is disabled; you must unset nopgchange flag for the pool first",
-        ));
-    }
-    if n == pool.pg_num_target as i64 {
-        return Ok(());
-    }
-    let limit = services.config.number("mon_max_pool_pg_num") as i64;
-    if n < 1 || n > limit {
-        return Err(Failure::new(
-            errno::ERANGE,
-            format!(
-                "'pg_num' must be greater than 0 and less than or equal to {limit} (you may adjust 'mon max pool pg num' for higher values)"
-            ),
-        ));
-    }
-    let n = n as u32;
-    let least = pool.pg_num_least(services.osd.store_shards_max());
-    if n < least {
-        return Err(Failure::new(
-            errno::EOPNOTSUPP,
-            format!("pg_num {n} is below {least}: PGs of different store shards are not merged"),
-        ));
-    }
-    if n < pool.pg_num
-        && let Some(osd) = services.osd.osds_without_merges().first()
-    {
-        return Err(Failure::new(
-            errno::EPERM,
-            format!("osd.{osd} cannot merge PGs: it has to run this release first"),
-        ));
-    }
-    if n > pool.pg_num_target {
-        check_pg_count(services, Some(id), n as u64, pool.size as u64)?;
-    }
-    if let Some(osd) = services.osd.osds_without_splits().first() {
-        return Err(Failure::new(
-            errno::EPERM,
-            format!("osd.{osd} cannot split PGs: it has to run this release first"),
-        ));
-    }
-    let bound = |name| match pool.options.get(&pool_options::find(name)?.0)? {
-        PoolOption::Int(bound) if *bound > 0 => Some(*bound),
-        _ => None,
-    };
-    if let Some(min) = bound("pg_num_min").filter(|min| (n as i64) < *min) {
-        return Err(Failure::invalid(format!("specified pg_num {n} < pg_num_min {min}")));
-    }
-    if let Some(max) = bound("pg_num_max").filter(|max| n as i64 > *max) {
-        return Err(Failure::invalid(format!("specified pg_num {n} > pg_num_max {max}")));
-    }
-    if pool.pg_num_target == pool.pgp_num_target || n < pool.pgp_num_target {
-        pool.pgp_num_target = n;
-    }
-    pool.pg_num_target = n;
     Ok(())
 }

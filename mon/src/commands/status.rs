@@ -2,7 +2,7 @@
 
 use super::fs::show as files;
 use super::table::{Spec, cmd};
-use super::{Args, Cx, Outcome, Reply, answer, answer_json, answer_text};
+use super::{Args, Cx, Outcome, Reply, VERSION, answer, answer_json, answer_text};
 use crate::health::{self, Check};
 use crate::manager;
 use crate::pg_stats::rates::ClientIo;
@@ -49,9 +49,7 @@ pub const COMMANDS: &[Spec] = &[
     cmd("time-sync-status", "", "mon", "r", "clock skew between monitors", time_sync),
 ];
 
-/// What daemons of ours are compatible with and call themselves.
-pub const VERSION: &str =
-    concat!("ceph version 16.2.15 (kermes ", env!("CARGO_PKG_VERSION"), ") pacific (stable)");
+
 
 fn version(_: &mut Cx<'_>, args: &Args) -> Outcome {
     answer(args, || json!({"version": VERSION}), || VERSION.into())

@@ -1,7 +1,7 @@
 //! Health checks of file systems: those that follow from the FSMap, and those that daemons report in beacons.
 
 use super::{FsService, ranks};
-use crate::health::{Check, Severity};
+use crate::health_check::{Check, Severity};
 use crate::mon_service::{MonService, level};
 use maps::fs::{FsId, FsMap, MdsMap, Rank};
 use maps::text::joined;

@@ -72,7 +72,7 @@ fn group_flags(map: &OsdMap, crush: &CrushMap, out: &mut Vec<Check>) {
     let osds =
         osds.filter(|(_, flags)| *flags != 0).map(|(osd, flags)| (format!("osd.{osd}"), flags));
     let buckets = map.crush_node_flags.iter().filter_map(|(id, flags)| {
-        let (_, kind) = crate::commands::kind(crush, *id);
+        let (_, kind) = crate::placement::kind(crush, *id);
         Some((format!("{kind} {}", crush.item_name(*id)?), *flags))
     });
     let classes = map.device_class_flags.iter().filter_map(|(id, flags)| {

@@ -9,7 +9,7 @@
 //! The gap is recorded. An OSD that turns up later with an epoch inside it has seen changes that the
 //! cluster went on without, and gets no maps. docs/design/0011-quorum.md
 
-use crate::health::{Check, Severity};
+use crate::health_check::{Check, Severity};
 use crate::kv::{self, KvMap};
 use maps::{OsdMap, osd_state, pool_flags};
 use std::collections::{BTreeMap, BTreeSet};

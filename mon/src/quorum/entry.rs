@@ -1,5 +1,6 @@
 //! What the log holds: sets of changes to the monitors' state.
 
+use crate::kv::{self, KvMap};
 use omnipaxos::storage::NoSnapshot;
 use std::rc::Rc;
 use types::enc::{Decode, Encode, Reader, Result, put_blob};
@@ -46,4 +47,23 @@ impl Decode for Entry {
         }
         Ok(Self(Rc::new(changes)))
     }
+}
+
+/// Index of the last entry that a state contains.
+pub(crate) fn committed_in(state: &KvMap) -> u64 {
+    state
+        .get(&kv::key("log", "committed"))
+        .and_then(|v| v.as_slice().try_into().ok())
+        .map_or(0, u64::from_le_bytes)
+}
+
+/// The index for which an entry was proposed: its last change says it.
+pub(crate) fn index_of(changes: &[KvChange]) -> Option<u64> {
+    let KvChange::Put { key, value } = changes.last()? else { return None };
+    let index = u64::from_le_bytes(value.as_slice().try_into().ok()?);
+    (*key == kv::key("log", "committed")).then_some(index)
+}
+
+pub(crate) fn committed_change(index: u64) -> KvChange {
+    kv::put("log", "committed", index.to_le_bytes().to_vec())
 }

@@ -57,7 +57,7 @@ impl Kept {
         for (name, value) in kv::scan(store, ENTRIES) {
             let entry = Entry::from_slice(value)?;
             // A monitor that took another's state while it had no vote still has those of an earlier log.
-            match crate::log::index_of(&entry.0).is_some_and(|index| index <= base) {
+            match super::index_of(&entry.0).is_some_and(|index| index <= base) {
                 true => changes.push(kv::delete(ENTRIES, name)),
                 false => entries.push(entry),
             }

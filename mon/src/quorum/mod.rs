@@ -11,17 +11,17 @@ pub mod catch_up;
 mod entry;
 mod kept;
 mod lease;
-mod members;
 #[cfg(test)]
 mod tests;
 mod wire;
 
 pub use entry::Entry;
 use kept::Kept;
-pub use members::Members;
+pub use crate::members::Members;
 
 use crate::kv::KvMap;
 use crate::mon_service::MonService;
+pub(crate) use entry::{committed_change, committed_in, index_of};
 use kept::SharedKept;
 use lease::Leases;
 use messenger::messages::quorum::{Ballot, LogBody, LogMessage};
@@ -50,12 +50,12 @@ pub fn alone(
     let Members { base, names, .. } = Members::load(store, name)?;
     // A single monitor keeps no entries.
     let decided =
-        if names.len() > 1 { crate::log::committed_in(store).saturating_sub(base) } else { 0 };
+        if names.len() > 1 { committed_in(store).saturating_sub(base) } else { 0 };
     let kept = Kept::load(store, base, decided as usize)?;
     let later = kept.entries.iter().skip(decided as usize);
     let mut changes: Vec<KvChange> = later.flat_map(|entry| entry.0.iter().cloned()).collect();
     let mut state = store.clone();
-    crate::log::apply(&mut state, &changes);
+    crate::kv::apply(&mut state, &changes);
     let mut mon = MonService::load(&state, name, now)?.ok_or(AloneError::NoMonMap)?;
     if !mon.map.mons.contains_key(name) {
         return Err(AloneError::Unknown { name: name.to_owned() });
@@ -72,7 +72,7 @@ pub fn alone(
     let mut only = Members::load(&state, name)?;
     only.names = BTreeMap::new();
     only.add(name);
-    changes.push(only.change(crate::log::committed_in(&state)));
+    changes.push(only.change(committed_in(&state)));
     Ok((changes, others))
 }
 
