@@ -36,4 +36,3 @@ impl Autoscaler {
         !self.staged.is_empty()
     }
 }
-

@@ -21,4 +21,3 @@ impl Failure {
         Self::new(errno::ENOENT, status)
     }
 }
-

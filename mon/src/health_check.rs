@@ -33,4 +33,3 @@ pub struct Check {
     pub count: u64,
     pub detail: Vec<String>,
 }
-

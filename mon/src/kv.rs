@@ -79,7 +79,6 @@ pub fn name_in<'a>(key: &'a [u8], section: &str) -> Option<&'a str> {
     std::str::from_utf8(rest).ok()
 }
 
-
 pub(crate) fn apply(state: &mut KvMap, changes: &[KvChange]) {
     for change in changes {
         match change {

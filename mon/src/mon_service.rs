@@ -18,6 +18,7 @@ const VERSION_UNREPORTED: &str = "ceph version 16.2.15 (kermes 0.1.0) pacific (s
 /// Which replicated state a monitor understands. Each reports its level as the version of its `Standing` message.
 pub mod level {
     pub const FILE_SYSTEMS: u16 = 2;
+    pub const ERASURE_CODING: u16 = 2;
 }
 
 /// Names of the bits of the MonMap's features.

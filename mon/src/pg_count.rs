@@ -100,4 +100,3 @@ pub fn check_pg_count(
     }
     Ok(())
 }
-

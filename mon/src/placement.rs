@@ -111,7 +111,6 @@ pub fn minimum_required_version(map: &CrushMap) -> &'static str {
     }
 }
 
-
 pub fn kind(crush: &CrushMap, id: i32) -> (u16, String) {
     let kind = match id {
         0.. => 0,

@@ -129,7 +129,6 @@ fn fixed(value: f64) -> String {
     if value < 0.000005 { "0".into() } else { format!("{value:.5}") }
 }
 
-
 pub fn name(crush: &CrushMap, id: i32) -> String {
     match id {
         0.. => format!("osd.{id}"),

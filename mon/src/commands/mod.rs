@@ -47,10 +47,10 @@ pub mod table;
 mod telemetry;
 mod xml;
 
-pub use args::{Args, Format};
-pub(crate) use crush::{kind, name, walk};
 pub use crate::VERSION;
 pub use crate::failure::Failure;
+pub use args::{Args, Format};
+pub(crate) use crush::{kind, name, walk};
 pub(crate) use status::{PoolSpace, pool_spaces};
 
 use crate::services::Services;

@@ -7,6 +7,7 @@ use super::crush_edit::{failure, replace};
 use super::table::{Spec, cmd};
 use super::{Args, Cx, Failure, Outcome, Reply, answer, errno};
 use crate::balancer::places::places;
+use crate::mon_service::level;
 use crate::osd_service::snaps::ERASURE_CODING;
 use crate::services::Services;
 use crush::CrushMap;
@@ -329,5 +330,11 @@ fn check_releases(s: &Services) -> Result<(), Failure> {
     if !s.osd.view().osds().any(|osd| s.osd.has_feature(osd, ERASURE_CODING)) {
         return refuse("no OSD that stores erasure-coded pools has booted yet".into());
     }
-    Ok(())
+    // Any monitor may come to lead. They are asked before the first such pool only, so that one may be down later.
+    match s.mon.monitors_below(level::ERASURE_CODING).first() {
+        Some(name) if !s.osd.has_erasure_coded_pools() => refuse(format!(
+            "mon.{name} is down or runs a release without erasure-coded pools: start or upgrade it first"
+        )),
+        _ => Ok(()),
+    }
 }

@@ -49,8 +49,6 @@ pub const COMMANDS: &[Spec] = &[
     cmd("time-sync-status", "", "mon", "r", "clock skew between monitors", time_sync),
 ];
 
-
-
 fn version(_: &mut Cx<'_>, args: &Args) -> Outcome {
     answer(args, || json!({"version": VERSION}), || VERSION.into())
 }

@@ -183,17 +183,18 @@ fn pools(s: &Services) -> Value {
         let is_clean = stat.is_some_and(|stat| stat.state & pg_state::CLEAN != 0);
         *clean.entry(pg.pool.0).or_default() += u64::from(is_clean);
     }
-    let pool = |(space, copies): (crate::commands::PoolSpace, f64)| {
+    let pool = |(space, rate): (crate::commands::PoolSpace, f64)| {
         let id = types::PoolId(space.id);
         let io = s.stats.client_io(Some(id));
         let applications =
             map.pools.get(&id).map(|pool| pool.applications.keys().collect::<Vec<_>>());
         json!({
             "id": space.id,
-            "used_ratio": number(space.ratio(copies)),
+            "used_ratio": number(space.ratio(rate)),
             "name": space.name,
             "applications": applications,
-            "copies": copies as u64,
+            "copies": map.pool(id).map(|pool| pool.size),
+            "erasure": map.erasure_shape(id).map(|(k, m)| json!({"k": k, "m": m})),
             "pgs": space.pgs,
             "clean_pgs": clean.get(&space.id).copied().unwrap_or_default(),
             "objects": space.objects,

@@ -15,9 +15,9 @@ mod lease;
 mod tests;
 mod wire;
 
+pub use crate::members::Members;
 pub use entry::Entry;
 use kept::Kept;
-pub use crate::members::Members;
 
 use crate::kv::KvMap;
 use crate::mon_service::MonService;
@@ -49,8 +49,7 @@ pub fn alone(
     // An entry that this member has accepted may have been decided: it counts.
     let Members { base, names, .. } = Members::load(store, name)?;
     // A single monitor keeps no entries.
-    let decided =
-        if names.len() > 1 { committed_in(store).saturating_sub(base) } else { 0 };
+    let decided = if names.len() > 1 { committed_in(store).saturating_sub(base) } else { 0 };
     let kept = Kept::load(store, base, decided as usize)?;
     let later = kept.entries.iter().skip(decided as usize);
     let mut changes: Vec<KvChange> = later.flat_map(|entry| entry.0.iter().cloned()).collect();
