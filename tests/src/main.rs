@@ -16,6 +16,7 @@ mod images;
 mod inputs;
 mod library;
 mod losses;
+mod mirroring;
 mod observe;
 mod package;
 mod page;

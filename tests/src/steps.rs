@@ -4,8 +4,8 @@
 
 use crate::{
     acceptance, block, chaos, cpu_latency, crash, failover, hostile, images, inputs, library,
-    losses, observe, package, page, pg_num, ports, quorum, rdma, rdma_two, real_ceph, released,
-    scripts, strangers,
+    losses, mirroring, observe, package, page, pg_num, ports, quorum, rdma, rdma_two, real_ceph,
+    released, scripts, strangers,
 };
 use anyhow::Context;
 use clap::Args;
@@ -68,6 +68,7 @@ const SCENARIOS: &[(&str, Scenario)] = &[
     ("inputs", |_| inputs::run()),
     ("library", |_| library::run()),
     ("losses", |_| losses::run()),
+    ("mirroring", |_| mirroring::run()),
     ("observe", |_| observe::run()),
     ("package", |_| package::trial::run()),
     ("page", |_| page::run()),

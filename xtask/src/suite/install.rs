@@ -13,7 +13,8 @@ const PACKAGES: &str = "ceph-common ceph-base ceph-mon ceph-mgr ceph-osd ceph-gr
     btrfs-progs xfsprogs lvm2 cryptsetup-bin fdisk bcache-tools e2fsprogs \
     chromium chromium-driver shellcheck";
 /// The further packages of `--long`.
-const LONG_PACKAGES: &str = "systemd-container dpkg-dev binutils zfs-fuse ibverbs-providers";
+const LONG_PACKAGES: &str =
+    "systemd-container dpkg-dev binutils rbd-mirror zfs-fuse ibverbs-providers";
 /// The versions are fixed, so that a new rule of a linter does not fail an old commit.
 const LINTERS: &[&str] = &["ruff==0.17.8", "mypy==2.5.0"];
 const DENY: &str = "cargo-deny@0.22.2";

@@ -187,6 +187,9 @@ pub const STEPS: &[Step] = &[
         .long()
         .after(&["build", "releases"])
         .needs(IMAGES),
+    Step::cluster("mirroring", "rbd-mirror between two clusters of ours, and with real Ceph")
+        .long()
+        .needs(&[CEPH, Python("rbd"), Programs("rbd-mirror ceph-mon ceph-mgr ceph-osd")]),
     Step::cluster("disks-zfs", "mkfs refuses a disk of a ZFS pool")
         .long()
         .needs(&[Root, Programs("zfs-fuse zpool")]),
