@@ -56,16 +56,6 @@ fn is_reported(map: &OsdMap, stat: &PgStat, state: u64) -> bool {
         && present(&stat.acting).all(knows_boot)
 }
 
-/// States in which an OSD of an erasure-coded PG's acting set may be missing chunks, so that counting OSDs
-/// says nothing of what can be read.
-const REBUILDS_CHUNKS: u64 = pg_state::RECOVERING
-    | pg_state::RECOVERY_WAIT
-    | pg_state::RECOVERY_TOOFULL
-    | pg_state::BACKFILLING
-    | pg_state::BACKFILL_WAIT
-    | pg_state::BACKFILL_TOOFULL
-    | pg_state::REMAPPED;
-
 /// PGs by what becomes of them without some OSDs.
 #[derive(Default)]
 struct Without {
@@ -79,14 +69,16 @@ impl Without {
     fn new(services: &Services, osds: &BTreeSet<OsdId>) -> Self {
         let map = services.osd.view();
         let mut without = Self::default();
+        let stops_any = osds.iter().any(|osd| map.is_up(*osd));
         for (pg, stat) in services.stats.all(map) {
             let acting: Vec<OsdId> = map.pg_to_up_acting(pg).acting_osds().collect();
             let left = acting.iter().filter(|osd| !osds.contains(osd)).count();
             let needed = map.members_needed(&map.pools[&pg.pool]) as usize;
-            let unsafe_states = map.erasure_shape(pg.pool).map_or(0, |_| REBUILDS_CHUNKS);
-            let is_active = stat.is_some_and(|stat| {
-                is_reported(map, &stat, pg_state::ACTIVE) && stat.state & unsafe_states == 0
-            });
+            // Until an erasure-coded PG is clean, a position may be missing chunks, and any OSD outside its acting
+            // set may hold their only copy. Counting OSDs then says nothing of what can be read.
+            let must_be_clean = stops_any && map.erasure_shape(pg.pool).is_some();
+            let state = pg_state::ACTIVE | if must_be_clean { pg_state::CLEAN } else { 0 };
+            let is_active = stat.is_some_and(|stat| is_reported(map, &stat, state));
             let group = match (left < acting.len(), left < needed) {
                 _ if !is_active || acting.len() < needed => &mut without.inactive_already,
                 (false, _) => continue,

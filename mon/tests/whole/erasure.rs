@@ -167,7 +167,7 @@ fn guards_and_health_count_positions_and_not_holes() {
     let mut c = Cluster::with_pool(6, 1);
     let acting = report(&mut c.world, &c.osds, |_| {});
     assert_eq!(c.ask("ok-to-stop", acting[4]), 0);
-    report(&mut c.world, &c.osds, |stat| stat.state = pg_state::ACTIVE | pg_state::BACKFILLING);
+    report(&mut c.world, &c.osds, |stat| stat.state = pg_state::ACTIVE);
     assert_eq!(c.ask("ok-to-stop", acting[4]), EBUSY);
     // No other OSD can take the position, so its chunks exist only on this one.
     assert_eq!((c.ask("down", acting[4]), c.ask("out", acting[4])), (0, 0));
@@ -182,6 +182,20 @@ fn guards_and_health_count_positions_and_not_holes() {
         acting[5]
     );
     assert!(health.contains(&line), "{health}");
+}
+
+#[test]
+fn a_former_holder_of_chunks_is_needed_until_the_pg_is_clean_again() {
+    let mut c = Cluster::with_pool(7, 1);
+    let stray = report(&mut c.world, &c.osds, |_| {})[4];
+    let replies =
+        |c: &mut Cluster| ["ok-to-stop", "safe-to-destroy"].map(|verb| c.ask(verb, stray));
+    assert_eq!(c.ask("out", stray), 0);
+    assert!(!replies(&mut c).contains(&0));
+    report(&mut c.world, &c.osds, |stat| stat.state = pg_state::ACTIVE);
+    assert!(!replies(&mut c).contains(&0));
+    report(&mut c.world, &c.osds, |_| {});
+    assert_eq!(replies(&mut c), [0, 0]);
 }
 
 #[test]
