@@ -1,6 +1,5 @@
 //! What goes wrong with a cluster, and how it ends.
 
-use super::OSDS;
 use super::hosts::{CLUSTER, Hosts, PUBLIC};
 use crate::cluster::{Cluster, Shell, kermes};
 use anyhow::Context;
@@ -99,6 +98,10 @@ impl<'a> Daemons<'a> {
         Ok(daemons)
     }
 
+    pub fn osd_count(&self) -> u32 {
+        self.commands.keys().filter(|name| name.starts_with("osd.")).count() as u32
+    }
+
     fn pid(&self, name: &str) -> anyhow::Result<u32> {
         let pids = self.cluster.pids()?;
         let found = pids.into_iter().find(|(n, _)| n == name);
@@ -138,7 +141,7 @@ impl<'a> Daemons<'a> {
             Fault::Hung(n) => self.cluster.kill(self.pid(&osd(*n))?, "STOP"),
             Fault::CutOff(n) => Hosts::cut(*n, true),
             Fault::OneWay(from, to) => Hosts::deafen(*to, CLUSTER, [*from].into_iter()),
-            Fault::Deaf(n, network) => Hosts::deafen(*n, network, 0..OSDS),
+            Fault::Deaf(n, network) => Hosts::deafen(*n, network, 0..self.osd_count()),
             Fault::LeaderKilled(mon) => self.kill(mon),
             Fault::Out(n) => self.cluster.ok(&format!("ceph osd out {n}")).map(drop),
             Fault::DiskLost(n) => {

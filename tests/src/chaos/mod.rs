@@ -18,7 +18,6 @@ use sim::chance::Chance;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant, SystemTime};
 
-const OSDS: u32 = 5;
 /// Between two times at which everything has to be healthy again.
 const ROUND: Duration = Duration::from_secs(25);
 
@@ -30,26 +29,44 @@ pub struct ChaosArgs {
     /// Begin with these faults; otherwise with others each time.
     #[arg(long, value_name = "N")]
     seed: Option<u64>,
+    /// Use a 4+2 pool on seven OSDs, and not three replicas on five.
+    #[arg(long)]
+    erasure: bool,
+}
+
+/// The pool under test.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Pool {
+    Replicated,
+    ErasureCoded,
 }
 
 pub fn chaos(args: &ChaosArgs) -> anyhow::Result<Outcome> {
-    run(Duration::from_secs_f64(args.minutes * 60.0), args.seed)
+    let pool = if args.erasure { Pool::ErasureCoded } else { Pool::Replicated };
+    run(pool, Duration::from_secs_f64(args.minutes * 60.0), args.seed)
 }
 
-pub fn run(time: Duration, seed: Option<u64>) -> anyhow::Result<Outcome> {
+pub fn run(pool: Pool, time: Duration, seed: Option<u64>) -> anyhow::Result<Outcome> {
     let seed = match seed {
         Some(seed) => seed,
         None => SystemTime::now().duration_since(SystemTime::UNIX_EPOCH)?.as_secs(),
     };
     println!("seed {seed}");
-    let hosts = Hosts::new(OSDS);
-    let mut args = vec!["--mons", "3", "--osds", "5", "--osd-size", "4GiB"];
-    args.extend(["--pool", "p1:3:32"]);
+    let (osds, spec) = match pool {
+        Pool::Replicated => ("5", "p1:3:32"),
+        Pool::ErasureCoded => ("7", "p1:4+2:16"),
+    };
+    let hosts = Hosts::new(osds.parse()?);
+    let mut args = vec!["--mons", "3", "--osds", osds, "--osd-size", "4GiB", "--pool", spec];
     let address = Hosts::address();
     if hosts.is_ok() {
         args.extend(["--host", &address]);
     }
     let (c, _) = Cluster::up(&directory("chaos"), &args)?;
+    if pool == Pool::ErasureCoded {
+        // Clients go on while two OSDs are down.
+        c.ok("ceph osd pool set p1 min_size 4")?;
+    }
     let daemons = Daemons::new(&c, hosts.is_ok())?;
     c.wait_healthy().context("OSDs on hosts of their own")?;
     if hosts.is_ok() {
@@ -97,7 +114,7 @@ fn each_network_is_watched(daemons: &Daemons<'_>) -> anyhow::Result<()> {
         let took = c.until(&line, " down ").with_context(|| fault.to_string())?;
         std::thread::sleep(Duration::from_secs(3));
         c.prints(&line, &[" down "])?;
-        c.until("ceph osd stat", &format!("{} up", OSDS - 1))?;
+        c.until("ceph osd stat", &format!("{} up", daemons.osd_count() - 1))?;
         daemons.end(&fault)?;
         c.wait_healthy()?;
         println!("{fault}: down after {}", ms(took));
@@ -142,12 +159,13 @@ fn choose(
     with_hosts: bool,
     is_whole: bool,
 ) -> anyhow::Result<Fault> {
-    let osd = chance.within(0..OSDS.into()) as u32;
-    let other = (osd + 1 + chance.within(0..u64::from(OSDS) - 1) as u32) % OSDS;
+    let count = daemons.osd_count();
+    let osd = chance.within(0..count.into()) as u32;
+    let other = (osd + 1 + chance.within(0..u64::from(count) - 1) as u32) % count;
     Ok(match chance.within(0..if with_hosts { 13 } else { 8 }) {
         0 | 1 => Fault::Killed(vec![osd]),
         2 => Fault::Killed(vec![osd, other]),
-        3 => Fault::Killed((0..OSDS).collect()),
+        3 => Fault::Killed((0..count).collect()),
         4 => Fault::Hung(osd),
         5 => Fault::Out(osd),
         6 => Fault::LeaderKilled(daemons.leader()?),

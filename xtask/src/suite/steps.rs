@@ -187,6 +187,10 @@ pub const STEPS: &[Step] = &[
         .long()
         .after(&["build", "releases"])
         .needs(IMAGES),
+    Step::cluster("chaos-erasure", "the faults of the step chaos on a 4+2 pool")
+        .long()
+        .load(Load::Hosts)
+        .needs(&[CEPH, RADOS, HOSTS]),
     Step::cluster("mirroring", "rbd-mirror between two clusters of ours, and with real Ceph")
         .long()
         .needs(&[CEPH, Python("rbd"), Programs("rbd-mirror ceph-mon ceph-mgr ceph-osd")]),
