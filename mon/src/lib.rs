@@ -37,6 +37,7 @@ pub mod pg_stats;
 pub mod placement;
 pub mod quorum;
 pub mod rebuild;
+pub mod service_map;
 pub mod services;
 mod session;
 pub mod snap_purge;

@@ -187,6 +187,7 @@ fn load_services(
         mutes: Mutes::load(store),
         crashes: Crashes::load(store),
         stats: PgStats::load(store),
+        service_map: Default::default(),
         snap_purge: SnapPurge::default(),
         balancer: Balancer::default(),
         autoscaler: Autoscaler::load(store),
@@ -396,6 +397,7 @@ impl Monitor {
     }
 
     fn forget(&mut self, conn: ConnId) {
+        self.services.service_map.on_closed(conn);
         if let Some(session) = self.sessions.remove(conn).filter(|session| !session.manager) {
             self.probes.is_stale |= session.kind() == EntityKind::Mds;
             self.services.mon.on_session_gone(session.kind(), session.peer.features);

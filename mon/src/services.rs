@@ -13,6 +13,7 @@ use crate::mon_service::MonService;
 use crate::osd_service::{OsdService, OsdStoreError};
 use crate::pg_stats::PgStats;
 use crate::quorum::catch_up::CatchUp;
+use crate::service_map::ServiceMap;
 use crate::snap_purge::SnapPurge;
 use messenger::messages::force::ForceOrder;
 use messenger::messages::scrub::ScrubOrder;
@@ -33,6 +34,7 @@ pub struct Services {
     pub crashes: Crashes,
     /// Soft state.
     pub stats: PgStats,
+    pub service_map: ServiceMap,
     pub snap_purge: SnapPurge,
     pub balancer: Balancer,
     pub autoscaler: Autoscaler,

@@ -42,6 +42,7 @@ mod pool_vars;
 mod report;
 mod reweight;
 mod scrub;
+mod service;
 mod status;
 pub mod table;
 mod telemetry;

@@ -67,8 +67,6 @@ pub const COMMANDS: &[Spec] = &[
     }),
     cmd("mon rm", "name:String", "mon", "rw", "remove a monitor", remove),
     cmd("mon remove", "name:String", "mon", "rw", "remove a monitor", remove),
-    cmd("service status", "", "mgr", "r", "registered services", empty),
-    cmd("service dump", "", "mgr", "r", "registered services", service_dump),
 ];
 
 /// The monitor answers it from its log.
@@ -350,12 +348,4 @@ fn remove(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     );
     mon.remove(cx.now.wall, &name);
     Ok(Reply::status(text))
-}
-
-fn empty(_: &mut Cx<'_>, args: &Args) -> Outcome {
-    answer_json(args, json!({}))
-}
-
-fn service_dump(_: &mut Cx<'_>, args: &Args) -> Outcome {
-    answer_json(args, json!({"epoch": 1, "modified": "0.000000", "services": {}}))
 }

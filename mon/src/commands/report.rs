@@ -64,7 +64,7 @@ fn report(cx: &mut Cx<'_>, args: &Args) -> Outcome {
             .map(|(state, count)| json!({"state": state_name(*state), "num": count}))
             .collect::<Vec<_>>(),
         "num_pg_by_osd": pgs_by_osd(s),
-        "servicemap": {"epoch": 1, "modified": "0.000000", "services": {}},
+        "servicemap": s.service_map.dump(cx.now.wall),
     });
     let crc = types::hash::crc32c(!0, report.to_string().as_bytes());
     Ok(answer_json(args, report)?.with_status(format!("report {crc}")))

@@ -215,7 +215,7 @@ fn status_json(s: &Services, checks: &[Check], now: UTime) -> Value {
             "available": mgr.available, "num_standbys": 0, "modules": mgr.modules,
             "services": mgr.services,
         },
-        "servicemap": {"epoch": 1, "modified": "0.000000", "services": {}},
+        "servicemap": s.service_map.dump(now),
         "progress_events": progress_json(s, now),
     })
 }
@@ -257,6 +257,7 @@ fn status_plain(s: &Services, checks: &[Check], now: UTime) -> String {
     if !flags.is_empty() {
         out += &format!("         flags {flags}\n");
     }
+    out += &s.service_map.summary(now);
     out += " \n  data:\n";
     out += &files::volumes_line(s.fs.map());
     out += &data_plain(s);

@@ -90,6 +90,7 @@ const TABLES: &[&[Spec]] = &[
     autoscale::COMMANDS,
     balancer::COMMANDS,
     crash::COMMANDS,
+    super::service::COMMANDS,
     devices::COMMANDS,
     image_stats::COMMANDS,
     iostat::COMMANDS,

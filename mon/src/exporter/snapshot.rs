@@ -42,6 +42,7 @@ pub fn snapshot(s: &Services, now: UTime) -> Value {
         ("pools", pools(s)),
         ("images", images(s)),
         ("file_systems", super::files::summaries(s)),
+        ("gateways", s.service_map.gateways(now)),
         ("history", history_json(s)),
     ];
     for (name, part) in parts {

@@ -5,13 +5,10 @@
 
 use messenger::Message;
 use std::collections::{BTreeMap, BTreeSet};
-use types::enc::{Decode, Encode, Reader, Result};
+use types::enc::{Decode, Reader, Result};
 use types::{DecodeError, Instant};
 
-/// Kinds of message (Ceph src/msg/Message.h).
-pub const OPEN: u16 = 0x700;
-const CONFIGURE: u16 = 0x701;
-pub const REPORT: u16 = 0x702;
+pub use crate::service_map::messages::{OPEN, REPORT};
 
 const PERIOD_SECONDS: u32 = 5;
 /// Ceph's priority `useful`. Counters below it are not reported.
@@ -27,17 +24,7 @@ const CUMULATIVE: u8 = 8;
 
 /// The reply to [`OPEN`], without which a daemon sends no reports.
 pub fn configure() -> Message {
-    let mut front = (PERIOD_SECONDS, PRIORITY_MIN).to_vec();
-    // There are no queries of OSDs or of clients.
-    (0u32, false).encode(&mut front);
-    Message {
-        kind: CONFIGURE,
-        priority: 127,
-        version: 4,
-        compat: 1,
-        front: front.into(),
-        ..Message::default()
-    }
+    crate::service_map::messages::configure(PERIOD_SECONDS, PRIORITY_MIN)
 }
 
 #[derive(Debug, Clone, Copy, Default)]

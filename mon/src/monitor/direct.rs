@@ -7,6 +7,8 @@
 
 use super::{Fx, Monitor};
 use crate::commands::{self, Args, Cx, Failure, Outcome, Reply, errno};
+use crate::service_map::REPORT_PERIOD_SEC;
+use crate::service_map::messages::{NO_COUNTERS, OPEN, Open, REPORT, Report, configure};
 use crate::session::{Session, parse_caps};
 use maps::json::pretty;
 use messenger::Message;
@@ -78,7 +80,7 @@ impl Monitor {
         Ok(())
     }
 
-    /// From a session with the manager. Reports of daemons are of no use here.
+    /// From a session with the manager.
     pub(super) fn on_manager_message(
         &mut self,
         now: Now,
@@ -94,6 +96,14 @@ impl Monitor {
                 let outcome = self.run_command(now, conn, &command);
                 self.answer(now, conn, command_reply(outcome, msg.tid), fx);
             }
+            OPEN => {
+                if let Some(open) = Open::decode(msg)? {
+                    let peer = &self.sessions[&conn].peer;
+                    self.services.service_map.on_open(now.wall, conn, peer, open);
+                    self.send(now, conn, configure(REPORT_PERIOD_SEC, NO_COUNTERS), fx);
+                }
+            }
+            REPORT => self.services.service_map.on_report(now.wall, conn, Report::decode(msg)?),
             // Who leaves waits for the same in return.
             kind::MGR_CLOSE => self.send(now, conn, msg.clone(), fx),
             _ => {}
