@@ -5,6 +5,7 @@ mod fs;
 mod ports;
 mod process;
 mod ready;
+mod s3;
 mod started;
 mod volumes;
 
@@ -93,6 +94,10 @@ pub struct UpArgs {
     /// Create the file system `cephfs`, and start two metadata servers for it (Debian's package ceph-mds).
     #[arg(long)]
     pub fs: bool,
+    /// Start an S3 gateway (Debian's package radosgw) at this port, 7480 if none is given, and create a user
+    /// and a bucket. The cluster keeps the gateway and its port.
+    #[arg(long, value_name = "PORT", num_args = 0..=1, default_missing_value = "7480")]
+    pub s3: Option<u16>,
     /// Port of the first monitor, with the others behind it; OSDs take the ones from ten above it, and their
     /// cores, where an OSD has several, those behind. By default 3300, or the next range that is free; the cluster keeps it.
     #[arg(long, value_name = "PORT")]
@@ -191,6 +196,9 @@ pub fn up(args: &UpArgs, started: Option<&Started>) -> anyhow::Result<()> {
     if args.fs {
         foreign::MDS.find()?;
     }
+    if args.s3.is_some() {
+        foreign::RGW.find()?;
+    }
     if !args.dir.join("ceph.conf").exists() {
         let failed = || format!("cannot make a cluster in {}", args.dir.display());
         create(args, ports::choose(args)?).with_context(failed)?;
@@ -242,7 +250,8 @@ pub fn up(args: &UpArgs, started: Option<&Started>) -> anyhow::Result<()> {
     }
     let after_osds =
         ports::of_osd(host, port, osd_devices(&dir)?.last().map_or(0, |(id, _)| id + 1))?;
-    block_on(fs::up(&dir, args.fs, after_osds, started))
+    block_on(fs::up(&dir, args.fs, after_osds, started))?;
+    block_on(s3::up(&dir, host, args.s3, started))
 }
 
 /// Arguments of `kermes` for an OSD.
@@ -527,6 +536,7 @@ fn print_usage(args: &UpArgs) -> anyhow::Result<()> {
         println!("To mount its file system:");
         println!("    ceph-fuse --client_fs {} DIRECTORY", fs::NAME);
     }
+    s3::print_usage(&dir)?;
     if let Some(port) = args.web_port {
         println!("Its web page is http://127.0.0.1:{port}/");
     }

@@ -22,7 +22,8 @@ pub struct Foreign {
 pub const MDS: Foreign = Foreign { kind: "mds", program: "ceph-mds", package: "ceph-mds" };
 pub const VOLUMES: Foreign =
     Foreign { kind: "volumes", program: "/usr/bin/python3", package: "python3-cephfs" };
-pub const ALL: &[Foreign] = &[MDS, VOLUMES];
+pub const RGW: Foreign = Foreign { kind: "rgw", program: "radosgw", package: "radosgw" };
+pub const ALL: &[Foreign] = &[MDS, VOLUMES, RGW];
 
 impl Foreign {
     /// The path of the program.
