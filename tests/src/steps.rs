@@ -80,6 +80,8 @@ const SCENARIOS: &[(&str, Scenario)] = &[
     ("rdma-vm", |_| rdma::vm()),
     ("real-ceph", |_| real_ceph::run()),
     ("released", |_| released::run()),
+    ("s3", |_| scripts::run(&["tests/s3".into()])),
+    ("s3-long", |_| scripts::run(&["tests/s3/long".into()])),
     ("strangers", |args| strangers::run(args.stranger_seconds)),
 ];
 const _: () = assert!(SCENARIOS.len() < ports::RANGES as usize);

@@ -11,6 +11,7 @@ const PACKAGES: &str = "ceph-common ceph-base ceph-mon ceph-mgr ceph-osd ceph-gr
     python3-rados python3-rbd python3-prometheus-client python3-venv libnbd-bin fio \
     util-linux bsdutils procps jq bc netcat-openbsd xz-utils iproute2 nftables \
     btrfs-progs xfsprogs lvm2 cryptsetup-bin fdisk bcache-tools e2fsprogs \
+    radosgw python3-boto3 s3cmd rclone \
     chromium chromium-driver shellcheck";
 /// The further packages of `--long`.
 const LONG_PACKAGES: &str =

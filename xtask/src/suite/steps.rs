@@ -96,6 +96,7 @@ impl Step {
 const CEPH: Need = Programs("ceph rados rbd jq bc ss pgrep");
 const RADOS: Need = Python("rados");
 const IMAGES: &[Need] = &[CEPH, Python("rbd"), Programs("fio qemu-img nbdcopy")];
+const S3: &[Need] = &[CEPH, RADOS, Python("boto3"), Programs("radosgw radosgw-admin s3cmd rclone")];
 const HOSTS: Need = Programs("ip nft");
 
 /// Of the steps that may start, the first in this list does. Long ones come first, so that they end with the others.
@@ -130,6 +131,7 @@ pub const STEPS: &[Step] = &[
         .needs(&[CEPH, RADOS, HOSTS]),
     Step::cluster("edges", "tests/edges: full clusters, damage, images, access, commands")
         .needs(IMAGES),
+    Step::cluster("s3", "radosgw with boto3, s3cmd and rclone, while an OSD is killed").needs(S3),
     Step::cluster("real-ceph", "our client on real Ceph, and our JSON beside real Ceph's")
         .needs(&[CEPH, Programs("ceph-mon ceph-mgr ceph-osd monmaptool ceph-authtool setpriv")]),
     Step::cluster("acceptance", "Debian's ceph and rados on a cluster, io_uring reactor"),
@@ -194,6 +196,12 @@ pub const STEPS: &[Step] = &[
     Step::cluster("mirroring", "rbd-mirror between two clusters of ours, and with real Ceph")
         .long()
         .needs(&[CEPH, Python("rbd"), Programs("rbd-mirror ceph-mon ceph-mgr ceph-osd")]),
+    Step::cluster(
+        "s3-long",
+        "S3: 100,000 objects, erasure coding, a full cluster, MFA, notifications",
+    )
+    .long()
+    .needs(S3),
     Step::cluster("disks-zfs", "mkfs refuses a disk of a ZFS pool")
         .long()
         .needs(&[Root, Programs("zfs-fuse zpool")]),

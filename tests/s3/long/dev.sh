@@ -1,0 +1,24 @@
+#!/bin/bash
+# `kermes dev up --s3`: the commands that it prints work, and the gateway stops and starts with its cluster.
+set -euo pipefail
+export AWS_EC2_METADATA_DISABLED=true no_proxy=127.0.0.1 HOME=$PWD
+s3_port=$((PORT + 50))
+up() { "$KERMES" dev up --dir own --port "$PORT" --osd-size 1GiB --cpu-latency off "$@"; }
+
+if PATH=/nonexistent up --s3 2> refusal; then exit 1; fi
+grep -q 'apt install .*radosgw' refusal
+test ! -e own
+
+up --s3 "$s3_port" > usage
+eval "$(grep 'export ' usage)"
+echo hello > FILE
+put=$(grep ' s3cmd ' usage)
+eval "$put"
+"$KERMES" dev status --dir own | grep 'rgw.a .*running'
+"$KERMES" dev down --dir own
+test -z "$(ss -Hltn "sport = :$s3_port")"
+
+up | diff usage -
+eval "${put% put *} get s3://dev/FILE back"
+cmp FILE back
+echo "the gateway keeps its port, its keys and its objects"
