@@ -23,6 +23,7 @@ mod pool_codec;
 mod pool_dump;
 pub mod pool_options;
 pub mod release;
+pub mod replication;
 pub mod snaps;
 pub mod text;
 

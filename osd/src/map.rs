@@ -3,6 +3,7 @@
 use crate::pg::MapView;
 use crate::pg::interval::{Mapping, Member};
 use bytes::Bytes;
+use maps::replication::{self, Scheme};
 use maps::{Incremental, OsdMap};
 use messenger::messages::OsdMapUpdate;
 use std::collections::BTreeMap;
@@ -121,12 +122,15 @@ pub struct View {
     pub booted: bool,
     /// Every OSD that exists knows of members that join: pools serve with `min_size`.
     all_join: bool,
+    /// Every OSD forwards along chains, and counts recovery targets towards `min_size`.
+    all_forward: bool,
     answered: Answered,
 }
 impl View {
     pub fn new(map: Rc<OsdMap>, booted: bool, answered: Answered) -> Self {
         let all_join = map.all_join();
-        Self { map, booted, all_join, answered }
+        let all_forward = all_join && replication::osd_without_feature(&map).is_none();
+        Self { map, booted, all_join, all_forward, answered }
     }
     pub fn set_answered(&mut self, answered: &Answered) {
         self.answered.clone_from(answered);
@@ -183,6 +187,8 @@ impl MapView for View {
             needed: pool.members_needed(self.all_join),
             announced: self.all_join,
             sealed: pool.is_sealed(pg.seed),
+            min_size: 0,
+            is_chain: false,
             positions: Vec::new(),
         };
         // The log of an erasure-coded PG is a replicated PG on its first m+1 positions.
@@ -196,6 +202,10 @@ impl MapView for View {
             let least = usize::from(pool.min_size).clamp(k, k + m);
             let has_enough = k + m - mapping.holes() >= least;
             mapping.needed = if has_enough { (least - k + 1) as u32 } else { mapping.size + 1 };
+        }
+        if self.all_forward && pool.is_replicated() {
+            mapping.is_chain = Scheme::of(pool) == Scheme::Chain;
+            mapping.count_targets();
         }
         Some(mapping)
     }

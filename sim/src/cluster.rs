@@ -499,10 +499,13 @@ pub fn run_plan(
     let end = cluster.world.now() + chaos;
     let history = cluster.add_clients(plan.habits, end);
     let mut inspector = plan.erasure.map(|coding| Inspector::new(&mut cluster, &plan, coding, end));
+    let has_schemes = plan.erasure.is_none() && !plan.only_restarts;
+    let mut schemes = has_schemes.then(|| crate::replication::Schemes::start(seed, &report));
     cluster.world.weather = plan.weather.clone();
     while cluster.world.now() < end && failures.is_empty() {
         let calm = Duration::from_millis(cluster.world.chance.within(20..plan.calm_ms_max));
         cluster.world.run_for(calm);
+        schemes.iter_mut().for_each(|schemes| schemes.step(&report));
         plan.misfortune(&mut cluster, &report);
         cluster.replace(&report, 3);
         cluster.restart_some(2);

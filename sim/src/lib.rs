@@ -15,6 +15,7 @@ pub mod faults;
 pub mod hostile;
 pub mod mutate;
 pub mod operator;
+pub mod replication;
 pub mod scale;
 pub mod stranger;
 pub mod workload;

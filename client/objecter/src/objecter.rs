@@ -10,6 +10,7 @@
 
 mod cores;
 mod sessions;
+mod tail;
 mod watches;
 
 use crate::notice::{Heard, Notified, WatchId};
@@ -131,6 +132,8 @@ struct OpState {
     bytes: usize,
     /// Newest epoch that is known to exist: without the pool in that map, the pool does not exist.
     pool_bound: Option<Epoch>,
+    /// It is a balanced read for the last replica.
+    is_for_tail: bool,
 }
 
 impl OpState {
@@ -142,6 +145,9 @@ impl OpState {
             || self.target.is_erasure_coded
         {
             return self.target.osd();
+        }
+        if self.is_for_tail {
+            return tail::tail_of(&self.target.mapping);
         }
         u32::try_from(acting[tid.0 as usize % acting.len()]).ok().map(OsdId)
     }
@@ -168,6 +174,8 @@ pub struct Objecter {
     standing: BTreeMap<WatchId, Standing>,
     auth: Option<ClientAuth>,
     tid_next: u64,
+    /// An operation has been submitted for a pool that is read at its tail.
+    has_read_tail: bool,
     in_flight_bytes: usize,
     asked_newest: bool,
     /// Every send, in order.
@@ -191,6 +199,7 @@ impl Objecter {
             standing: BTreeMap::new(),
             auth: None,
             tid_next: 1,
+            has_read_tail: false,
             in_flight_bytes: 0,
             asked_newest: false,
             #[cfg(test)]
@@ -246,10 +255,14 @@ impl Objecter {
             attempts: 0,
             deadline,
             pool_bound: None,
+            is_for_tail: false,
         };
         self.ops.insert(tid, state);
         self.homeless.insert(tid);
-        self.place(now, tid, true, m, out, fx);
+        match self.choose_tail(tid) {
+            true => self.place_homeless(now, m, out, fx),
+            false => self.place(now, tid, true, m, out, fx),
+        }
         tid
     }
 
@@ -625,6 +638,7 @@ impl Objecter {
         }
         if reply.result == EAGAIN && op.flags & flag::BALANCE_READS != 0 {
             op.flags &= !flag::BALANCE_READS;
+            op.is_for_tail = false;
             self.recall(tid);
             return true;
         }

@@ -7,6 +7,7 @@ use super::table::{Spec, cmd};
 use super::{Args, Cx, Failure, Outcome, Reply, answer, errno};
 use crate::pg_count::{check_pg_count, set_pg_num};
 use crush::CrushMap;
+use maps::replication::{self, Scheme};
 use maps::{PgPool, pool_flags, pool_options};
 use serde_json::{Map, Value};
 use types::PoolId;
@@ -14,7 +15,7 @@ use types::PoolId;
 pub const COMMANDS: &[Spec] = &[
     cmd(
         "osd pool get",
-        "pool:Poolname var:Choices,strings=size|min_size|pg_num|pgp_num|crush_rule|hashpspool|nodelete|nopgchange|nosizechange|write_fadvise_dontneed|noscrub|nodeep-scrub|hit_set_type|hit_set_period|hit_set_count|hit_set_fpp|use_gmt_hitset|target_max_objects|target_max_bytes|cache_target_dirty_ratio|cache_target_dirty_high_ratio|cache_target_full_ratio|cache_min_flush_age|cache_min_evict_age|erasure_code_profile|min_read_recency_for_promote|all|min_write_recency_for_promote|fast_read|hit_set_grade_decay_rate|hit_set_search_last_n|scrub_min_interval|scrub_max_interval|deep_scrub_interval|recovery_priority|recovery_op_priority|scrub_priority|compression_mode|compression_algorithm|compression_required_ratio|compression_max_blob_size|compression_min_blob_size|csum_type|csum_min_block|csum_max_block|allow_ec_overwrites|fingerprint_algorithm|pg_autoscale_mode|pg_autoscale_bias|pg_num_min|pg_num_max|target_size_bytes|target_size_ratio|dedup_tier|dedup_chunk_algorithm|dedup_cdc_chunk_size|bulk",
+        "pool:Poolname var:Choices,strings=size|min_size|pg_num|pgp_num|crush_rule|hashpspool|nodelete|nopgchange|nosizechange|write_fadvise_dontneed|noscrub|nodeep-scrub|hit_set_type|hit_set_period|hit_set_count|hit_set_fpp|use_gmt_hitset|target_max_objects|target_max_bytes|cache_target_dirty_ratio|cache_target_dirty_high_ratio|cache_target_full_ratio|cache_min_flush_age|cache_min_evict_age|erasure_code_profile|min_read_recency_for_promote|all|min_write_recency_for_promote|fast_read|hit_set_grade_decay_rate|hit_set_search_last_n|scrub_min_interval|scrub_max_interval|deep_scrub_interval|recovery_priority|recovery_op_priority|scrub_priority|compression_mode|compression_algorithm|compression_required_ratio|compression_max_blob_size|compression_min_blob_size|csum_type|csum_min_block|csum_max_block|allow_ec_overwrites|fingerprint_algorithm|pg_autoscale_mode|pg_autoscale_bias|pg_num_min|pg_num_max|target_size_bytes|target_size_ratio|dedup_tier|dedup_chunk_algorithm|dedup_cdc_chunk_size|bulk|replication",
         "osd",
         "r",
         "a setting of a pool",
@@ -22,7 +23,7 @@ pub const COMMANDS: &[Spec] = &[
     ),
     cmd(
         "osd pool set",
-        "pool:Poolname var:Choices,strings=size|min_size|pg_num|pgp_num|pgp_num_actual|crush_rule|hashpspool|nodelete|nopgchange|nosizechange|write_fadvise_dontneed|noscrub|nodeep-scrub|hit_set_type|hit_set_period|hit_set_count|hit_set_fpp|use_gmt_hitset|target_max_bytes|target_max_objects|cache_target_dirty_ratio|cache_target_dirty_high_ratio|cache_target_full_ratio|cache_min_flush_age|cache_min_evict_age|min_read_recency_for_promote|min_write_recency_for_promote|fast_read|hit_set_grade_decay_rate|hit_set_search_last_n|scrub_min_interval|scrub_max_interval|deep_scrub_interval|recovery_priority|recovery_op_priority|scrub_priority|compression_mode|compression_algorithm|compression_required_ratio|compression_max_blob_size|compression_min_blob_size|csum_type|csum_min_block|csum_max_block|allow_ec_overwrites|fingerprint_algorithm|pg_autoscale_mode|pg_autoscale_bias|pg_num_min|pg_num_max|target_size_bytes|target_size_ratio|dedup_tier|dedup_chunk_algorithm|dedup_cdc_chunk_size|bulk val:String yes_i_really_mean_it:Bool,req=false",
+        "pool:Poolname var:Choices,strings=size|min_size|pg_num|pgp_num|pgp_num_actual|crush_rule|hashpspool|nodelete|nopgchange|nosizechange|write_fadvise_dontneed|noscrub|nodeep-scrub|hit_set_type|hit_set_period|hit_set_count|hit_set_fpp|use_gmt_hitset|target_max_bytes|target_max_objects|cache_target_dirty_ratio|cache_target_dirty_high_ratio|cache_target_full_ratio|cache_min_flush_age|cache_min_evict_age|min_read_recency_for_promote|min_write_recency_for_promote|fast_read|hit_set_grade_decay_rate|hit_set_search_last_n|scrub_min_interval|scrub_max_interval|deep_scrub_interval|recovery_priority|recovery_op_priority|scrub_priority|compression_mode|compression_algorithm|compression_required_ratio|compression_max_blob_size|compression_min_blob_size|csum_type|csum_min_block|csum_max_block|allow_ec_overwrites|fingerprint_algorithm|pg_autoscale_mode|pg_autoscale_bias|pg_num_min|pg_num_max|target_size_bytes|target_size_ratio|dedup_tier|dedup_chunk_algorithm|dedup_cdc_chunk_size|bulk|replication val:String yes_i_really_mean_it:Bool,req=false",
         "osd",
         "rw",
         "change a setting of a pool",
@@ -95,6 +96,10 @@ fn basic(pool: &PgPool, crush: &CrushMap, var: &str) -> Option<(Value, String)> 
         "use_gmt_hitset" => {
             Some((pool.use_gmt_hitset.into(), (pool.use_gmt_hitset as u8).to_string()))
         }
+        "replication" if pool.is_replicated() => {
+            let name = Scheme::of(pool).name();
+            Some((name.into(), name.into()))
+        }
         "fast_read" => number(pool.fast_read as u64),
         "pg_autoscale_mode" => Some((pool.autoscale_name().into(), pool.autoscale_name().into())),
         "bulk" => {
@@ -135,6 +140,12 @@ fn get(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let mut found: Vec<(String, (Value, String))> = Vec::new();
     if var == "all" {
         found.extend(ALL.iter().filter_map(|v| Some(((*v).to_owned(), basic(pool, crush, v)?))));
+        // Scripts written for Ceph see no line that they do not know, unless the scheme was set.
+        if Scheme::of(pool) != Scheme::PrimaryCopy {
+            found.extend(
+                basic(pool, crush, "replication").map(|value| ("replication".into(), value)),
+            );
+        }
         let set = pool_options::by_name(&pool.options);
         found.extend(set.into_iter().map(|(n, o)| (n.to_owned(), options::show(n, o))));
     } else if let Some(value) = basic(pool, crush, &var) {
@@ -239,6 +250,7 @@ fn change(
         "size" if !pool.is_replicated() => {
             Err(Failure::new(errno::EOPNOTSUPP, "can not change the size of an erasure-coded pool"))
         }
+        "replication" => set_replication(cx, pool, val),
         "size" => set_size(cx, id, pool, parse_int(val)?, sure),
         "min_size" => {
             let (n, least) = (parse_int(val)?, pool.data_chunk_count() as i64);
@@ -317,6 +329,25 @@ fn change(
         }
         _ => options::set(cx.services.osd.view(), pool, var, val),
     }
+}
+
+fn set_replication(cx: &Cx<'_>, pool: &mut PgPool, name: &str) -> Result<(), Failure> {
+    let scheme = Scheme::named(name).ok_or_else(|| {
+        Failure::invalid(format!("replication must be primary-copy, chain or splay, not '{name}'"))
+    })?;
+    if !pool.is_replicated() {
+        return Err(Failure::invalid("an erasure-coded pool has no replication scheme"));
+    }
+    if scheme != Scheme::PrimaryCopy
+        && let Some(osd) = replication::osd_without_feature(cx.services.osd.view())
+    {
+        return Err(Failure::new(
+            errno::EPERM,
+            format!("osd.{osd} cannot do {name} replication: it has to run this release first"),
+        ));
+    }
+    scheme.set(pool);
+    Ok(())
 }
 
 fn set_size(cx: &Cx<'_>, id: PoolId, pool: &mut PgPool, n: i64, sure: bool) -> Result<(), Failure> {

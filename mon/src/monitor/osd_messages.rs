@@ -174,7 +174,8 @@ impl Monitor {
             },
             epoch: boot.epoch,
             metadata,
-            features: session.peer.features | boot.features & features::JOINS,
+            features: session.peer.features
+                | boot.features & (features::JOINS | maps::replication::FEATURE),
             last_clean: Default::default(),
             location,
             weight,

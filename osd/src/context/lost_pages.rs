@@ -145,5 +145,5 @@ impl LostPages {
 pub fn acting_without(mapping: &Mapping, me: OsdId) -> Option<Vec<OsdId>> {
     let others: Vec<OsdId> =
         mapping.acting.iter().map(|m| m.osd).filter(|osd| *osd != me).collect();
-    (mapping.announced && others.len() >= mapping.needed.max(1) as usize).then_some(others)
+    (mapping.announced && others.len() >= mapping.copies_min().max(1)).then_some(others)
 }

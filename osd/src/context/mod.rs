@@ -5,6 +5,7 @@
 //! the method has returned, so no part is ever re-entered.
 
 mod action;
+mod hints;
 mod images;
 mod lost_pages;
 mod range;
@@ -14,6 +15,7 @@ mod usage;
 mod waits;
 
 pub use action::{Action, ChunkScrub, Out, Step, drop_all};
+pub use hints::Hints;
 pub use images::Images;
 pub use lost_pages::{LostPages, RebuildStage, acting_without};
 pub use range::{OBJECT_BYTES, REMOVALS_MAX, pg_range, range_of};
@@ -90,6 +92,7 @@ pub struct Shared {
     pub lease: Lease,
     pub recorder: Recorder,
     pub images: Images,
+    pub hints: Hints,
     pending: Pending,
 }
 
@@ -123,6 +126,7 @@ impl Shared {
             lease: Lease::default(),
             recorder,
             images: Images::default(),
+            hints: Hints::default(),
             pending: Pending::default(),
         }
     }
@@ -133,8 +137,21 @@ impl Shared {
         view: &'a View,
         out: &'a mut Vec<Out>,
     ) -> Context<'a> {
-        let Self { me, store, pgs, settings, lease, recorder, images, pending } = self;
-        Context { now, view, me: *me, store, pgs, settings, lease, recorder, images, out, pending }
+        let Self { me, store, pgs, settings, lease, recorder, images, hints, pending } = self;
+        Context {
+            now,
+            view,
+            me: *me,
+            store,
+            pgs,
+            settings,
+            lease,
+            recorder,
+            images,
+            hints,
+            out,
+            pending,
+        }
     }
 }
 
@@ -149,6 +166,7 @@ pub struct Context<'a> {
     pub lease: &'a Lease,
     pub recorder: &'a mut Recorder,
     pub images: &'a mut Images,
+    pub hints: &'a mut Hints,
     pub out: &'a mut Vec<Out>,
     pending: &'a mut Pending,
 }

@@ -137,7 +137,7 @@ impl LocalStore {
     fn try_submit(&mut self, mut txn: Transaction, token: u64) -> Option<Transaction> {
         match self.store.try_submit(&mut txn, token) {
             Ok(()) => None,
-            Err(SubmitError::Full) if self.drop_chunk(token) => None,
+            Err(SubmitError::Full) if self.try_drop(token) => None,
             Err(SubmitError::Full | SubmitError::Busy | SubmitError::NotMounted) => Some(txn),
             // Every copy of the PG lacks an entry of its log from now on, and will not be loaded.
             Err(SubmitError::Invalid { op, what }) => {
@@ -153,7 +153,7 @@ impl LocalStore {
         while let Some((txn, token)) = self.delayed.pop_front() {
             // The store may have filled up since a chunk was queued.
             let added = added_bytes(&txn);
-            if added > 0 && !self.space().takes(Transfer::Urgent, added) && self.drop_chunk(token) {
+            if added > 0 && !self.space().takes(Transfer::Urgent, added) && self.try_drop(token) {
                 continue;
             }
             if let Some(txn) = self.try_submit(txn, token) {
@@ -162,14 +162,16 @@ impl LocalStore {
         }
     }
 
-    /// If the transaction with this token stores a chunk, forgets it and returns true.
-    fn drop_chunk(&mut self, token: u64) -> bool {
+    /// If the transaction with this token is optional or stores a chunk, forgets it and returns true.
+    fn try_drop(&mut self, token: u64) -> bool {
         let Some(index) = self.index_of(token) else { return false };
-        if !matches!(self.submitted[index].1, OnDurable::ChunkStored { .. } | OnDurable::Erasure(_))
-        {
-            return false;
+        match self.submitted[index].1 {
+            OnDurable::ChunkStored { .. } | OnDurable::Erasure(_) => {
+                self.dropped_chunks.extend(self.submitted.remove(index).map(|(_, next)| next))
+            }
+            OnDurable::Optional => drop(self.submitted.remove(index)),
+            _ => return false,
         }
-        self.dropped_chunks.extend(self.submitted.remove(index).map(|(_, next)| next));
         true
     }
 
@@ -193,11 +195,11 @@ impl LocalStore {
         if !matches!(error, ReadError::Metadata { .. }) {
             let is_erasure =
                 |index: usize| matches!(self.submitted[index].1, OnDurable::Erasure(_));
-            return self.index_of(token).is_some_and(is_erasure) && self.drop_chunk(token);
+            return self.index_of(token).is_some_and(is_erasure) && self.try_drop(token);
         }
         self.note_lost_page(error, None, false, out);
         let Some(index) = self.index_of(token) else { return false };
-        let OnDurable::Wiped(pg) = self.submitted[index].1 else { return self.drop_chunk(token) };
+        let OnDurable::Wiped(pg) = self.submitted[index].1 else { return self.try_drop(token) };
         self.submitted.remove(index);
         self.retry_later(Task { work: Work::Wipe(pg), is_logged: true });
         true

@@ -10,6 +10,8 @@ use types::{Epoch, HObject, Instant, OsdId, PgId};
 #[derive(Debug)]
 pub enum OnDurable {
     Nothing,
+    /// Nothing either, and the transaction is dropped if the store cannot take it.
+    Optional,
     Pg {
         pg: PgId,
         token: pg::Token,

@@ -209,7 +209,7 @@ impl Survey<'_> {
             self.peering.replies.keys().filter(|osd| !acting.contains(osd) && view.is_up(**osd));
         chosen.extend(others.filter_map(near));
         chosen.truncate(mapping.size as usize);
-        if chosen.len() < mapping.needed as usize || chosen == acting {
+        if !mapping.may_serve_with(&chosen) || chosen == acting {
             return None;
         }
         let is_up_set = chosen.iter().eq(mapping.up.iter().map(|m| &m.osd));

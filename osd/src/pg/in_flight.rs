@@ -6,7 +6,20 @@ use super::{Effect, LocalCopy, Targets};
 use messenger::message::Message;
 use messenger::messages::peer::{PgHead, rep_op_message};
 use std::collections::VecDeque;
-use types::OsdId;
+use std::time::Duration;
+use types::{HObject, Instant, OsdId};
+
+/// How long a link of a chain may pass nothing on before the primary sends its writes directly. A replica does not keep
+/// what it forwards, so this is how writes are repeated after a lost session between two replicas.
+const CHAIN_PATIENCE: Duration = Duration::from_secs(2);
+
+/// A write that is durable on the acting set, and is not acknowledged because too few OSDs have its object.
+#[derive(Debug, Clone)]
+struct Held {
+    version: u64,
+    object: HObject,
+    write_id: u64,
+}
 
 /// A write on its way.
 #[derive(Debug, Clone)]
@@ -19,6 +32,10 @@ struct InFlight {
     joined: Vec<u64>,
     message: Option<Message>,
     entry_alone: Option<Box<EntryAlone>>,
+    /// The object, if recovery targets have to have it before the write is acknowledged.
+    object: Option<Box<HObject>>,
+    /// Only the first replica was sent it, and has to pass it on.
+    is_chained: bool,
 }
 
 /// Writes, and bytes of them, by which a joiner may be behind before clients wait for it.
@@ -60,6 +77,10 @@ pub(super) struct Writes {
     in_flight: VecDeque<InFlight>,
     /// The first of them, which only recovery targets have yet to acknowledge.
     answered: Answered,
+    /// In the order of their versions, apart from resent requests.
+    held: Vec<Held>,
+    /// The oldest write that a chain has not passed on, and when that was first seen.
+    stalled: Option<(u64, Instant)>,
 }
 
 impl Writes {
@@ -71,6 +92,75 @@ impl Writes {
     pub fn join(&mut self, version: u64, write_id: u64) {
         let write = self.in_flight.iter_mut().find(|write| write.version == version);
         write.expect("an incomplete entry is in flight").joined.push(write_id);
+    }
+
+    /// Holds the reply to a resent request if its first attempt could not be acknowledged now. Returns whether it does.
+    pub fn hold_resent(
+        &mut self,
+        local: &LocalCopy,
+        targets: &Targets,
+        entry: &Entry,
+        write_id: u64,
+    ) -> bool {
+        let shortfall = local.info.mapping.shortfall();
+        let is_held = shortfall > 0 && targets.count_with(&entry.object()) < shortfall;
+        if is_held {
+            self.held.push(Held {
+                version: entry.version.version,
+                object: entry.object(),
+                write_id,
+            });
+        }
+        is_held
+    }
+
+    /// Acknowledges the held writes whose objects enough targets have now, and has the other objects pushed first.
+    pub fn release_held(&mut self, local: &LocalCopy, targets: &mut Targets, fx: &mut Vec<Effect>) {
+        if self.held.is_empty() {
+            return;
+        }
+        let shortfall = local.info.mapping.shortfall();
+        let safe = self.held.extract_if(.., |held| targets.count_with(&held.object) >= shortfall);
+        fx.extend(safe.map(|held| Effect::Reply { write_id: held.write_id }));
+        targets.hurry(self.held.iter().map(|held| &held.object), fx);
+    }
+
+    /// The last version that the log may forget. The reply to a resent request is made from its entry.
+    pub fn forgettable(&self) -> u64 {
+        self.held.iter().map(|held| held.version - 1).min().unwrap_or(u64::MAX)
+    }
+
+    /// Whether the newest write depends on a replica to pass it on.
+    pub fn has_chained(&self) -> bool {
+        self.in_flight.back().is_some_and(|write| write.is_chained)
+    }
+
+    /// Sends the writes in flight directly if a chain has stopped passing them on.
+    pub fn on_tick(
+        &mut self,
+        local: &LocalCopy,
+        targets: &Targets,
+        now: Instant,
+        fx: &mut Vec<Effect>,
+    ) {
+        let (mapping, mut unanswered) =
+            (&local.info.mapping, self.in_flight.iter().skip(self.answered.writes));
+        let Some(first) = mapping.successor(local.me) else { return };
+        let first_place = place_of(local, targets, first).map_or(0, |place| 1 << place);
+        let oldest = unanswered.find(|write| write.is_chained && write.waiting & first_place == 0);
+        self.stalled = oldest.map(|write| {
+            self.stalled
+                .filter(|(version, _)| *version == write.version)
+                .unwrap_or((write.version, now))
+        });
+        if self.stalled.is_some_and(|(_, since)| now >= since + CHAIN_PATIENCE) {
+            for osd in
+                mapping.acting.iter().map(|m| m.osd).filter(|osd| ![local.me, first].contains(osd))
+            {
+                self.resend(local, targets, osd, fx);
+            }
+            self.in_flight.iter_mut().for_each(|write| write.is_chained = false);
+        }
     }
 
     /// Sends a write to the acting set and to the targets.
@@ -94,8 +184,10 @@ impl Writes {
             }
             message
         });
+        let first = local.info.mapping.successor(local.me);
         if let Some(message) = &message {
-            for member in local.info.mapping.acting.iter().filter(|m| m.osd != local.me) {
+            let is_direct = |osd: OsdId| first.map_or(osd != local.me, |first| osd == first);
+            for member in local.info.mapping.acting.iter().filter(|m| is_direct(m.osd)) {
                 fx.push(Effect::Replicate { to: member.osd, message: message.clone() });
             }
         }
@@ -110,6 +202,8 @@ impl Writes {
             joined: Vec::new(),
             message,
             entry_alone,
+            object: (local.info.mapping.shortfall() > 0).then(|| Box::new(write.object.clone())),
+            is_chained: first.is_some() && members > 2,
         };
         for (index, joiner) in targets.iter().filter(|(_, j)| j.follows()) {
             let message =
@@ -148,7 +242,17 @@ impl Writes {
             }
             local.complete = write.version;
             let write_ids = std::iter::once(write.write_id).chain(write.joined.drain(..));
-            fx.extend(write_ids.map(|write_id| Effect::Reply { write_id }));
+            match &write.object {
+                None => fx.extend(write_ids.map(|write_id| Effect::Reply { write_id })),
+                Some(object) => {
+                    let held = |write_id| Held {
+                        version: write.version,
+                        object: (**object).clone(),
+                        write_id,
+                    };
+                    self.held.extend(write_ids.map(held));
+                }
+            }
             if write.entry_alone.as_ref().is_some_and(|alone| write.waiting & !alone.places == 0) {
                 write.message = None;
             }
@@ -162,12 +266,13 @@ impl Writes {
         }
     }
 
-    /// Whom clients wait for: the acting set, and joiners that lack nothing or are far behind.
+    /// Whom clients wait for: the acting set, and joiners that lack nothing, are far behind, or count towards
+    /// `min_size`.
     fn needed_places(&self, local: &LocalCopy, targets: &Targets) -> u32 {
         let members = local.info.mapping.acting.len();
         let far = self.answered.writes >= ANSWERED_MAX || self.answered.bytes >= ANSWERED_BYTES_MAX;
-        let joiners = targets.iter();
-        let needed = joiners.filter(|(_, joiner)| far || joiner.lacks_nothing());
+        let (joiners, is_short) = (targets.iter(), local.info.mapping.shortfall() > 0);
+        let needed = joiners.filter(|(_, joiner)| far || is_short || joiner.lacks_nothing());
         needed.fold((1u64 << members).wrapping_sub(1) as u32, |all, (at, _)| {
             all | 1 << (members + at)
         })

@@ -45,9 +45,45 @@ pub struct Mapping {
     /// In an erasure-coded pool, the OSD that is up for each of the k+m positions. All other fields
     /// then describe the log positions alone. Empty in a replicated pool.
     pub positions: Vec<Option<Member>>,
+    /// The pool's `min_size` if recovery targets count towards it, and otherwise 0. This is not stored.
+    pub min_size: u32,
+    /// Each replica passes writes on to the next one. This is not stored.
+    pub is_chain: bool,
 }
 
 impl Mapping {
+    /// Lets recovery targets count towards `min_size`: the acting set may be smaller if the up set has the rest. Every OSD
+    /// derives `needed` in this way, so all agree on which intervals may have served.
+    pub fn count_targets(&mut self) {
+        self.min_size = self.needed;
+        let acting: Vec<OsdId> = self.acting.iter().map(|m| m.osd).collect();
+        if self.may_serve_with(&acting) {
+            self.needed = self.needed.min(acting.len() as u32);
+        }
+    }
+    /// How many OSDs have to store a write before it is acknowledged.
+    pub fn copies_min(&self) -> usize {
+        self.needed.max(self.min_size) as usize
+    }
+    /// How many of those have to be recovery targets.
+    pub fn shortfall(&self) -> usize {
+        (self.min_size as usize).saturating_sub(self.acting.len())
+    }
+    /// Whether the PG could serve with this acting set.
+    pub fn may_serve_with(&self, acting: &[OsdId]) -> bool {
+        let targets = self.up.iter().filter(|m| self.min_size > 0 && !acting.contains(&m.osd));
+        !acting.is_empty() && acting.len() + targets.count() >= self.copies_min()
+    }
+    /// The OSD after `osd` in the chain, which begins with the primary and continues in the order of the acting set.
+    pub fn successor(&self, osd: OsdId) -> Option<OsdId> {
+        let primary = self.primary.filter(|_| self.is_chain)?;
+        let replicas = self.acting.iter().map(|m| m.osd).filter(|osd| *osd != primary);
+        std::iter::once(primary).chain(replicas).skip_while(|link| *link != osd).nth(1)
+    }
+    /// Whether writes travel and are acknowledged in the same way. A change of that starts an interval.
+    pub fn writes_like(&self, other: &Self) -> bool {
+        (self.is_chain, self.shortfall()) == (other.is_chain, other.shortfall())
+    }
     pub fn is_erasure_coded(&self) -> bool {
         !self.positions.is_empty()
     }
@@ -77,7 +113,19 @@ impl Mapping {
 /// True when `a` and `b` belong to one interval, unless the PG is split or merged between them.
 pub fn same_interval(a: &Mapping, b: &Mapping) -> bool {
     // Another number of PGs concerns only those that are split or merged.
-    let Mapping { up, acting, primary, size, pg_num: _, needed, announced, sealed, positions } = a;
+    let Mapping {
+        up,
+        acting,
+        primary,
+        size,
+        pg_num: _,
+        needed,
+        announced,
+        sealed,
+        positions,
+        min_size: _,
+        is_chain: _,
+    } = a;
     let served =
         *up == b.up && *acting == b.acting && *primary == b.primary && *positions == b.positions;
     served && (*size, *needed, *announced, *sealed) == (b.size, b.needed, b.announced, b.sealed)
@@ -183,6 +231,8 @@ impl Decode for Mapping {
             announced: false,
             sealed: false,
             positions: Vec::new(),
+            min_size: 0,
+            is_chain: false,
         })
     }
 }
@@ -206,6 +256,8 @@ pub(crate) mod tests {
             announced: false,
             sealed: false,
             positions: Vec::new(),
+            min_size: 0,
+            is_chain: false,
         }
     }
 

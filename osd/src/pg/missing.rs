@@ -22,6 +22,10 @@ pub(super) struct Copying {
     pub listing: bool,
     pub queue: BTreeSet<HObject>,
     pub in_flight: BTreeSet<HObject>,
+    /// Objects of `queue` that clients wait for.
+    urgent: BTreeSet<HObject>,
+    /// Objects after `cursor` that were queued before the listing reached them.
+    ahead: BTreeSet<HObject>,
     /// Pages of the list of which other objects are still being removed.
     pub sweeps: usize,
     /// Objects that have arrived.
@@ -62,7 +66,29 @@ impl Copying {
         }
         self.listing = false;
         self.cursor = if done { None } else { objects.last().cloned() };
-        self.queue.extend(objects);
+        self.queue.extend(objects.into_iter().filter(|object| !self.ahead.contains(object)));
+        self.ahead.retain(|object| self.cursor.as_ref().is_some_and(|listed| object > listed));
+    }
+    fn is_unlisted(&self, object: &HObject) -> bool {
+        self.cursor.as_ref().is_some_and(|listed| object > listed) && !self.ahead.contains(object)
+    }
+    /// Whether the object has to be sent, and that has not started.
+    pub fn is_pending(&self, object: &HObject) -> bool {
+        self.is_unlisted(object) || self.queue.contains(object)
+    }
+    /// Whether the OSD does not have all of the object.
+    pub fn is_missing(&self, object: &HObject) -> bool {
+        self.is_pending(object) || self.in_flight.contains(object)
+    }
+    /// Moves a pending object to the front, because a client waits for it.
+    pub fn hurry(&mut self, object: &HObject) {
+        if self.is_unlisted(object) {
+            self.ahead.insert(object.clone());
+            self.queue.insert(object.clone());
+        }
+        if self.queue.contains(object) {
+            self.urgent.insert(object.clone());
+        }
     }
     /// Number of objects that it lacks, where the PG has `objects`.
     pub fn lacking(&self, objects: u64) -> u64 {
@@ -71,13 +97,16 @@ impl Copying {
     }
     /// An object to start now, and the version of which the member has it.
     pub fn next(&mut self) -> Option<(HObject, Option<u64>)> {
-        if !self.prepared || self.in_flight.len() >= COPIES_IN_FLIGHT_MAX {
+        if !self.prepared {
             return None;
         }
         // What is on its way may be wanted once more after that. Clones and head of one object go one after the
         // other, the oldest first: each is made from one before it (`recovery/sharing.rs`).
         let waits = |o: &HObject| self.in_flight.iter().any(|other| is_same_but_snap(o, other));
-        let object = self.queue.iter().find(|o| !waits(o))?.clone();
+        let ordinary =
+            self.queue.iter().take_while(|_| self.in_flight.len() < COPIES_IN_FLIGHT_MAX);
+        let object = self.urgent.iter().chain(ordinary).find(|o| !waits(o))?.clone();
+        self.urgent.remove(&object);
         self.queue.remove(&object);
         self.in_flight.insert(object.clone());
         let base = self.base_of(&object);
@@ -99,6 +128,29 @@ fn is_same_but_snap(one: &HObject, other: &HObject) -> bool {
 mod tests {
     use super::*;
     use types::{PoolId, SnapId};
+
+    #[test]
+    fn an_object_that_a_client_waits_for_is_sent_first_and_once() {
+        let mut all: Vec<HObject> =
+            (0..40).map(|n| HObject::head(PoolId(1), "", "", &n.to_string())).collect();
+        all.sort();
+        let mut copy = Copying::everything(HObject::min());
+        copy.prepared = true;
+        let after = copy.wants_listing().unwrap();
+        copy.on_listed(&after, all[..20].to_vec(), false);
+        while copy.next().is_some() {}
+        assert_eq!(copy.in_flight.len(), COPIES_IN_FLIGHT_MAX);
+        for object in [&all[19], &all[30]] {
+            copy.hurry(object);
+            assert_eq!(copy.next(), Some((object.clone(), None)));
+        }
+        copy.queue.clear();
+        copy.in_flight.clear();
+        assert!(!copy.is_missing(&all[30]) && copy.is_missing(&all[31]));
+        let after = copy.wants_listing().unwrap();
+        copy.on_listed(&after, all[20..].to_vec(), true);
+        assert_eq!(copy.queue.len(), 19);
+    }
 
     #[test]
     fn clones_and_head_of_one_object_go_one_after_the_other() {

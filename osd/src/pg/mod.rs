@@ -495,7 +495,7 @@ impl Pg {
     /// Time brings nothing new: it serves, and no member joins.
     pub fn is_settled(&self) -> bool {
         let joins = !self.targets.is_empty() || self.local.info.mapping.is_lent();
-        !self.is_primary() || self.is_active() && !joins
+        !self.is_primary() || self.is_active() && !joins && !self.writes.has_chained()
     }
 
     /// The map flags that pause pushes to `osd`, if those are background work.
@@ -534,8 +534,12 @@ impl Pg {
             Input::PeerReset(osd) => self.on_peer_reset(osd, fx),
             Input::Swept { after, upto } => self.on_swept(&after, upto, fx),
             Input::Verdict(verdict) => self.on_verdict(now, view, verdict, fx),
-            Input::Tick => self.on_tick(now, view, fx),
+            Input::Tick => {
+                self.writes.on_tick(&self.local, &self.targets, now, fx);
+                self.on_tick(now, view, fx)
+            }
         }
+        self.writes.release_held(&self.local, &mut self.targets, fx);
     }
 
     /// The OSD goes on from this map. It lies in another store shard, and may have become durable before what this
@@ -567,9 +571,16 @@ impl Pg {
         let last = self.local.epoch;
         self.local.epoch = self.local.epoch.max(view.epoch());
         let is_reshaped = std::mem::take(&mut self.local.is_reshaped);
-        let goes_on = same_interval(&self.local.info.mapping, &mapping) && !gap && !is_reshaped;
+        // How writes travel is not stored, so it cannot be compared before the first map.
+        let same_writes = first_map || self.local.info.mapping.writes_like(&mapping);
+        let goes_on = same_interval(&self.local.info.mapping, &mapping)
+            && same_writes
+            && !gap
+            && !is_reshaped;
         if goes_on {
-            self.local.info.mapping.pg_num = mapping.pg_num;
+            let own = &mut self.local.info.mapping;
+            (own.pg_num, own.min_size, own.is_chain) =
+                (mapping.pg_num, mapping.min_size, mapping.is_chain);
         }
         if goes_on && !first_map && self.forget_down(view) {
             self.note_alive(view);

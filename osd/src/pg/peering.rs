@@ -21,7 +21,7 @@
 //! is the longest only by writes that were never acknowledged, and its bad block would replace the others' good ones.
 //!
 //! If all complete copies are lost, the OSD with the best remaining one becomes the primary, and the objects that it is
-//! missing are *unfound*. The PG takes no writes until `ceph pg N mark_unfound_lost`, because a lost disk may turn up.
+//! missing are *unfound*. The other objects can be read. The PG takes no writes until `ceph pg N mark_unfound_lost`, because a lost disk may turn up.
 
 use super::authority::Survey;
 use super::info::{CopyInfo, CopyState};
@@ -566,6 +566,14 @@ impl Pg {
     pub fn unfound(&self) -> Option<impl ExactSizeIterator<Item = &HObject>> {
         let Role::Primary(Primary::Peering(p)) = &self.role else { return None };
         matches!(p.step, Step::Unfound).then(|| self.local.dirty.iter())
+    }
+
+    /// Whether `object` can be read while the PG waits for a verdict on others. A backfill that has not ended leaves no
+    /// object of which that is known.
+    pub fn is_found(&self, object: &HObject) -> bool {
+        let is_other = |unfound: &HObject| unfound.hash != object.hash;
+        self.local.info.state == CopyState::Recovering
+            && self.unfound().is_some_and(|mut unfound| unfound.all(is_other))
     }
 
     /// The best copy that is left is that of `holder`, and is not whole.

@@ -1,10 +1,11 @@
-//! One write: logged and sent to every member at once, acknowledged when all have it durably.
+//! One write: it is logged and sent to the replicas, all at once or along a chain. Each replica acknowledges to the
+//! primary, which replies to the client when the write is durable on all of them.
 
 use super::log::{Entry, EntryFields, EntryKind, StoredOutcome};
 use super::{Effect, MetaChange, Pg, PgTxn, Primary, Role, Token, log_key};
 
 use messenger::messages::peer::Change;
-use messenger::messages::peer::{Body, RepOp};
+use messenger::messages::peer::{Body, PgHead, RepOp, rep_op_message};
 use types::{EVersion, HObject, OsdId, ReqId};
 
 /// Changes from the primary that cannot be applied yet.
@@ -63,7 +64,8 @@ impl Pg {
         let entry = self.local.log.find(reqid)?;
         let version = entry.version.version;
         if version <= self.local.complete {
-            return Some(Duplicate::Done(entry.clone()));
+            let is_held = self.writes.hold_resent(&self.local, &self.targets, entry, write_id);
+            return Some(if is_held { Duplicate::Joined } else { Duplicate::Done(entry.clone()) });
         }
         self.writes.join(version, write_id);
         Some(Duplicate::Joined)
@@ -113,7 +115,8 @@ impl Pg {
         let mut meta = Vec::with_capacity(2);
         meta.push(MetaChange::Set { key: log_key(version), value: entry.bytes().clone() });
         self.local.log.append(entry);
-        if let Some((first, last)) = self.local.log.trim(complete.min(self.targets.forgettable())) {
+        let forgettable = complete.min(self.targets.forgettable()).min(self.writes.forgettable());
+        if let Some((first, last)) = self.local.log.trim(forgettable) {
             meta.push(MetaChange::RemoveRange { first: log_key(first), last: log_key(last + 1) });
             // The tail's epoch is needed to compare logs exactly.
             meta.push(self.local.info_change());
@@ -124,7 +127,8 @@ impl Pg {
     }
 
     pub(super) fn on_rep_op(&mut self, from: OsdId, op: RepOp, fx: &mut Vec<Effect>) {
-        if self.local.info.mapping.primary != Some(from) {
+        let mapping = &self.local.info.mapping;
+        if mapping.primary != Some(from) && mapping.successor(from) != Some(self.local.me) {
             return;
         }
         let RepOp { entry, changes, complete } = op;
@@ -154,6 +158,13 @@ impl Pg {
         }
         self.local.complete = self.local.complete.max(complete);
         self.told = self.local.complete;
+        if let Some(to) = self.local.info.mapping.successor(self.local.me) {
+            let head = PgHead { pg: self.local.id, epoch: self.local.epoch };
+            fx.push(Effect::Replicate {
+                to,
+                message: rep_op_message(head, entry.bytes(), &changes, complete),
+            });
+        }
         if changes.is_empty() && entry.kind == EntryKind::Delete && self.local.is_kept() {
             // It may be an old one that the primary does not list any more.
             changes.push(Change::Remove);

@@ -11,6 +11,9 @@
 //! A joiner is no authority: it was last activated before it was left out, and remembers the later
 //! intervals in which others may have served.
 //!
+//! The acting set may be smaller than `min_size` if targets make up the difference. Then a write is acknowledged only when
+//! enough of them have all of its object, which is pushed first (`in_flight.rs`).
+//!
 //! A joiner with little room gets entries alone: clients are not refused for it, and what they write is
 //! copied when there is room.
 
@@ -92,19 +95,22 @@ impl Joiner {
     pub fn lacks_nothing(&self) -> bool {
         matches!(self.step, Step::Last | Step::Whole)
     }
+    /// Whether it has taken the log over and has all of `object`.
+    fn has(&self, object: &HObject) -> bool {
+        match &self.step {
+            Step::Following { told: None, copy, .. } => !copy.is_missing(object),
+            _ => self.lacks_nothing(),
+        }
+    }
     /// Whether it gets only the log entry of a change to `object` that comes now, which may make it a
     /// copy of `source`.
     pub fn skips(&mut self, object: &HObject, source: Option<&HObject>) -> bool {
         let short = self.short;
         let Step::Following { copy, begun, .. } = &mut self.step else { return false };
-        let is_to_come = |object: &HObject| {
-            copy.cursor.as_ref().is_some_and(|listed| object > listed)
-                || copy.queue.contains(object)
-        };
         let lacks =
-            is_to_come(object) || copy.in_flight.contains(object) && !begun.contains(object);
-        let is_partial = |source| is_to_come(source) || copy.in_flight.contains(source);
-        let cannot = short || source.is_some_and(is_partial);
+            copy.is_pending(object) || copy.in_flight.contains(object) && !begun.contains(object);
+
+        let cannot = short || source.is_some_and(|source| copy.is_missing(source));
         if cannot && !lacks {
             begun.remove(object);
             copy.queue.insert(object.clone());
@@ -140,6 +146,27 @@ impl Targets {
         self.joiners.is_empty()
     }
 
+    /// How many targets have all of `object`.
+    pub(super) fn count_with(&self, object: &HObject) -> usize {
+        self.joiners.iter().filter(|joiner| joiner.has(object)).count()
+    }
+
+    /// Pushes these objects before all others.
+    pub(super) fn hurry<'a>(
+        &mut self,
+        objects: impl Iterator<Item = &'a HObject>,
+        fx: &mut Vec<Effect>,
+    ) {
+        for object in objects {
+            for joiner in &mut self.joiners {
+                if let Step::Following { copy, .. } = &mut joiner.step {
+                    copy.hurry(object);
+                }
+            }
+        }
+        self.step(fx);
+    }
+
     /// Each target with its index. Its place among those who get a write is that index behind the acting set.
     pub(super) fn iter(&self) -> impl Iterator<Item = (usize, &Joiner)> {
         self.joiners.iter().enumerate()
@@ -171,7 +198,9 @@ impl Targets {
 
     /// The flag that holds back what is copied to this OSD while the PG serves.
     pub(super) fn held_by(&self, local: &LocalCopy, osd: OsdId) -> Option<u32> {
-        let joiner = self.joiners.iter().find(|joiner| joiner.osd == osd)?;
+        // Writes wait for a target without which the PG has too few copies, so nothing holds it back.
+        let is_optional = local.info.mapping.shortfall() == 0;
+        let joiner = self.joiners.iter().find(|joiner| joiner.osd == osd && is_optional)?;
         let full = local.info.mapping.acting.len() >= local.info.mapping.size as usize;
         let anew = matches!(&joiner.step, Step::Following { copy, .. } if copy.anew);
         Some(match anew {
@@ -364,7 +393,7 @@ impl Targets {
         let joined: Vec<OsdId> = joined.collect();
         let whole = |osd: OsdId| mapping.contains(osd) || joined.contains(&osd);
         let all =
-            mapping.up.len() >= mapping.needed as usize && mapping.up.iter().all(|m| whole(m.osd));
+            mapping.up.len() >= mapping.copies_min() && mapping.up.iter().all(|m| whole(m.osd));
         if all || !mapping.announced {
             fx.push(Effect::Lend { acting: Vec::new() });
         } else if !joined.is_empty() && mapping.acting.len() < mapping.size as usize {

@@ -7,6 +7,7 @@
 
 mod every;
 mod orders;
+mod schemes;
 
 use super::log::EntryKind;
 use super::replicate::NewWrite;
@@ -120,6 +121,9 @@ struct World {
     history: Vec<Map>,
     /// Members without which the PG does not serve.
     needed: u32,
+    /// Recovery targets count towards `needed`.
+    counts_targets: bool,
+    is_chain: bool,
     /// What PGs have asked of the monitor.
     wishes: VecDeque<(u32, Effect)>,
     /// Who serves instead of those who are up.
@@ -194,6 +198,18 @@ impl World {
                 }
                 Effect::Reply { write_id } => {
                     let block = (object_of(write_id), offset_of(write_id));
+                    let has_it = |disk: &&Disk| {
+                        let data =
+                            disk.objects.get(&block.0).and_then(|blocks| blocks.get(&block.1));
+                        data.is_some_and(|data| {
+                            u64::from_le_bytes(data[..].try_into().unwrap()) >= write_id
+                        })
+                    };
+                    let copies = self.disks.iter().filter(has_it).count();
+                    assert!(
+                        copies >= self.needed as usize,
+                        "write {write_id} is acknowledged with {copies} copies"
+                    );
                     let last = self.acked.entry(block).or_default();
                     *last = write_id.max(*last);
                     self.acked_count += 1;
@@ -350,6 +366,10 @@ impl World {
         }
         mapping.needed = self.needed;
         mapping.announced = self.needed < 3;
+        mapping.is_chain = self.is_chain;
+        if self.counts_targets {
+            mapping.count_targets();
+        }
         self.map = Map(self.map.0.next(), mapping, self.map.2, self.map.3);
         self.history.push(self.map.clone());
         for osd in 0..3 {
@@ -462,6 +482,8 @@ impl World {
             map: Map(Epoch(1), mapping, [0; 3], [0; 3]),
             history: Vec::new(),
             needed,
+            counts_targets: false,
+            is_chain: false,
             wishes: VecDeque::new(),
             lent: Vec::new(),
             acked: BTreeMap::new(),
@@ -560,6 +582,8 @@ fn who_comes_back_joins_while_others_serve() {
 fn no_acknowledged_write_is_lost_when_members_come_and_go() {
     for seed in 0..SEEDS {
         let mut w = World::new(seed, 1 + seed as u32 % 2);
+        (w.counts_targets, w.is_chain) = (seed % 4 > 1, seed % 3 == 0);
+        w.remap();
         let mut write_id = 0;
         for _ in 0..60 {
             let osd = w.roll(3);

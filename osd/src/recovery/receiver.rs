@@ -12,7 +12,7 @@ use super::{pushes_max, sharing};
 use crate::context::{Action, ChunkId, Context, OnDurable, REMOVALS_MAX, Work};
 use crate::ops::info::INFO_XATTR;
 use crate::ops::{sparse_write, txn_op};
-use crate::pg::{Dirt, Effect as PgEffect, Input as PgInput, MetaChange, Token};
+use crate::pg::{Dirt, Effect as PgEffect, Input as PgInput, MetaChange, Pg, Token};
 use crate::scrub::RepairState;
 use crate::space::{Transfer, added_bytes};
 use bytes::Bytes;
@@ -336,7 +336,7 @@ impl Receiver {
     ) {
         let Some(slot) = cx.pgs.get(&chunk.pg) else { return };
         let ack = Held { chunk, begun, margin: slot.pg.margin() };
-        if !slot.pg.is_joining() {
+        if !is_background(&slot.pg) {
             return send_ack(cx, ack);
         }
         if let Some(ack) = self.reservations.pass(cx.now.mono, ack, is_last) {
@@ -365,7 +365,7 @@ impl Receiver {
         if added == 0 && !is_last {
             return true;
         }
-        let transfer = match slot.pg.is_joining() {
+        let transfer = match is_background(&slot.pg) {
             true if slot.pg.is_incomplete() => Transfer::Backfill,
             true => Transfer::Recovery,
             false => Transfer::Urgent,
@@ -458,6 +458,11 @@ impl Receiver {
     pub fn is_idle(&self) -> bool {
         self.receiving.is_empty()
     }
+}
+
+/// Whether the PG serves all requests without what this copy receives.
+fn is_background(pg: &Pg) -> bool {
+    pg.is_joining() && pg.mapping().shortfall() == 0
 }
 
 fn send_ack(cx: &mut Context<'_>, Held { chunk, begun, .. }: Held) {

@@ -13,7 +13,8 @@ mod write;
 
 use crate::backend::Backends;
 use crate::client_op::{ClientOp, Damage, Origin, ReplyVersions};
-use crate::context::{Action, Context, Out, Pgs, Status};
+use crate::context::{Action, Context, Out, PgSlot, Pgs, Status};
+use crate::map::View;
 use crate::observe::Stage;
 use crate::ops::{self, Disposition, Execution, Need, errno};
 use crate::snaps;
@@ -53,7 +54,7 @@ impl Requests {
         if !slot.pg.is_primary() || op.epoch < slot.pg.since() && !cx.view.booted {
             return cx.redirect(op);
         }
-        if !slot.pg.is_active() {
+        if !slot.pg.is_active() && !is_readable_beside_unfound(cx.view, slot, &op) {
             slot.waiting.push_back(op);
             return;
         }
@@ -90,6 +91,9 @@ impl Requests {
         if !slot.pg.is_primary() {
             return self.read_at_replica(cx, op);
         }
+        if !slot.pg.is_active() && !is_readable_beside_unfound(cx.view, slot, &op) {
+            return slot.waiting.push_back(op);
+        }
         if op.damage == Damage::Wrong {
             return cx.defer(Action::Repair(op));
         }
@@ -112,7 +116,7 @@ impl Requests {
             if op.trims.is_some() {
                 return cx.defer(Action::Trim(op));
             }
-            snaps::set_context(cx.view, &mut op);
+            snaps::set_context(cx, &mut op);
         } else if !cx.lease.holds(cx.now.mono, cx.me, &slot.pg) {
             slot.queues.hold(op.hash);
             slot.no_lease.push_back(op);
@@ -275,7 +279,7 @@ impl Requests {
 
     /// Runs the reads that waited for the lease.
     pub fn on_lease(&mut self, cx: &mut Context<'_>) {
-        let active = cx.pgs.values_mut().filter(|slot| slot.pg.is_active());
+        let active = cx.pgs.values_mut().filter(|slot| slot.pg.is_primary());
         let reads: Vec<_> = active.flat_map(|slot| slot.no_lease.drain(..)).collect();
         reads.into_iter().for_each(|op| cx.defer(Action::RunHeld(op)));
     }
@@ -336,6 +340,19 @@ impl Requests {
             .chain(self.admission.ops().map(with("waiting for free space")))
             .chain(self.copies.ops().map(with("waiting for the source of a copy")))
     }
+}
+
+/// Whether `op` only reads an object that this copy has, in a PG that waits for a verdict on unfound objects. It does not
+/// overtake an earlier request of its client.
+fn is_readable_beside_unfound(view: &View, slot: &PgSlot, op: &ClientOp) -> bool {
+    let is_before = |other: &ClientOp| {
+        other.hash == op.hash && other.request.reqid.name == op.request.reqid.name
+    };
+    slot.pg.is_found(&op.request.object)
+        && !op.is_write()
+        && !op.is_pg_op()
+        && view.map.pool(op.pg.pool).is_some_and(|pool| pool.is_replicated())
+        && !slot.waiting.iter().any(|other| is_before(other))
 }
 
 fn may_read_at_replica(cx: &Context<'_>, op: &ClientOp) -> bool {

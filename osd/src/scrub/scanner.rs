@@ -12,7 +12,7 @@ use crate::ops::info::INFO_XATTR;
 use bytes::Bytes;
 use messenger::messages::peer::{Body, Look, Seen, SeenObject};
 use seastore::{Miss, Piece, ReadData, ReadError};
-use std::collections::BTreeSet;
+
 use types::hash::crc32c;
 use types::{FixedMap, HObject, PgId};
 
@@ -22,9 +22,6 @@ pub const LOOK_BYTES: u64 = 512 << 10;
 pub const LOOK_PAIRS: usize = 4096;
 /// Objects of one answer. The primary asks for fewer; another member may have more.
 const LOOK_OBJECTS: usize = 1024;
-
-/// More are left to the scrubs that these bring.
-const SUSPECTS_MAX: usize = 64;
 
 /// An answer whose data are being read.
 #[derive(Debug)]
@@ -60,10 +57,19 @@ fn pair(sum: u32, name: &[u8], value: &[u8]) -> u32 {
 pub struct Scanner {
     /// Replies whose data is being read.
     looks: FixedMap<u64, Looking>,
-    suspects: BTreeSet<HObject>,
 }
 
 impl Scanner {
+    /// Takes the primary's request, and passes it on if the PG is replicated along a chain.
+    pub fn on_request(&mut self, cx: &mut Context<'_>, id: PgId, number: u32, look: Look) {
+        let Some(pg) = cx.pgs.get(&id).map(|slot| &slot.pg) else { return };
+        let (since, Some(from)) = (pg.since(), pg.mapping().primary) else { return };
+        if let Some(next) = pg.mapping().successor(cx.me) {
+            cx.send(id, next, Body::Look { number, look: look.clone() });
+        }
+        self.scan(cx, ScanRequest { pg: id, since, from, number, look, begun: Seen::default() });
+    }
+
     /// Looks, and answers.
     pub fn scan(&mut self, cx: &mut Context<'_>, mut request: ScanRequest) {
         let Some(slot) = cx.pgs.get(&request.pg) else { return };
@@ -86,7 +92,8 @@ impl Scanner {
         let alone = request.look.after == request.look.upto;
         let offset = if alone { request.look.from.offset } else { 0 };
         if deep {
-            self.suspects.retain(|o| *o <= request.look.after || *o > request.look.upto);
+            cx.hints
+                .clear_suspects(cx.store, |o| *o > request.look.after && *o <= request.look.upto);
         }
         let mut looking = Looking { request, seen, reads: 0 };
         for (index, object) in looking.seen.objects.iter_mut().enumerate() {
@@ -140,28 +147,17 @@ impl Scanner {
         }
     }
 
-    pub fn suspect(&mut self, object: &HObject) {
-        // The cleaner does not know whose block it reads.
-        if !object.name.is_empty() && self.suspects.len() < SUSPECTS_MAX {
-            self.suspects.insert(object.clone());
-        }
-    }
-
-    pub fn report_suspects(&mut self, cx: &mut Context<'_>) {
-        for object in self.suspects.clone() {
+    /// Asks the primary of each suspect for a scrub with repair.
+    pub fn report_suspects(cx: &mut Context<'_>) {
+        for object in cx.hints.suspects().cloned().collect::<Vec<_>>() {
             let id = cx.view.map.fold_pg(PgId { pool: object.pool, seed: object.hash });
             match cx.pgs.get(&id).map(|slot| slot.pg.mapping().primary) {
-                None => drop(self.suspects.remove(&object)),
+                None => cx.hints.clear_suspects(cx.store, |suspect| *suspect == object),
                 Some(None) => {}
                 Some(Some(primary)) if primary == cx.me => cx.defer(Action::Suspect(id)),
                 Some(Some(primary)) => cx.send(id, primary, Body::Mend { object, number: 0 }),
             }
         }
-    }
-
-    #[cfg(test)]
-    pub fn has_suspects(&self) -> bool {
-        !self.suspects.is_empty()
     }
 }
 

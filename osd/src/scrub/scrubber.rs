@@ -268,6 +268,8 @@ impl Scrubber {
         self.last_number = self.last_number.wrapping_add(1);
         let number = self.last_number;
         let others: Vec<OsdId> = slot.pg.others().collect();
+        // The request has to follow the writes before it, so in a chain the replicas pass it on too.
+        let first = slot.pg.mapping().successor(cx.me);
         let Some(scrub) = &mut self.scrub else { return };
         for (object, keys) in large.iter().filter(|(object, _)| scrub.large_omaps.add(object)) {
             let text = format!("pg {id}: Large omap object found: {object} has {keys} keys");
@@ -279,7 +281,7 @@ impl Scrubber {
         scrub.next = Some(next);
         scrub.answers.clear();
         scrub.go_on_at = cx.now.mono + PATIENCE;
-        for osd in others {
+        for osd in first.map_or(others, |first| vec![first]) {
             cx.send(id, osd, Body::Look { number, look: look.clone() });
         }
         let from = cx.me;

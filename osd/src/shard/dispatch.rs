@@ -6,8 +6,7 @@ use super::reshape;
 use crate::backend::erasure::{Answer, Erasure};
 use crate::context::Out;
 use crate::context::{
-    Action, ChunkId, Context, OnDurable, Page, ReadTarget, ScanRequest, Step, Task, Work, drop_all,
-    pg_range,
+    Action, ChunkId, Context, OnDurable, Page, ReadTarget, Step, Task, Work, drop_all, pg_range,
 };
 use crate::pg::{Effect as PgEffect, Input as PgInput};
 use crate::recovery::{Pushes, Rebuild, Receiver, note_damaged_replica, scan};
@@ -215,12 +214,7 @@ impl Parts {
             }
             Body::Have { .. } => {}
             Body::List { after } if current => scan::list(cx, id, after, Some(from)),
-            Body::Look { number, look } if current => {
-                self.scanner.scan(
-                    cx,
-                    ScanRequest { pg: id, since, from, number, look, begun: Seen::default() },
-                );
-            }
+            Body::Look { number, look } if current => self.scanner.on_request(cx, id, number, look),
             Body::Seen { number, seen } if current => {
                 self.scrubber.on_seen(cx, id, from, number, seen)
             }
@@ -259,7 +253,7 @@ impl Parts {
     pub fn on_durable(&mut self, cx: &mut Context<'_>, token: u64) {
         while let Some((token, next)) = cx.store.take_durable(token) {
             match next {
-                OnDurable::Nothing => {}
+                OnDurable::Nothing | OnDurable::Optional => {}
                 OnDurable::Pg { pg, token: of, write_id, since } => {
                     self.requests.on_durable(cx, token, write_id, since);
                     cx.input(pg, PgInput::Durable(of))

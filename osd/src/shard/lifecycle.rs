@@ -15,6 +15,7 @@ impl Parts {
     /// Applies a new map to the existing PGs, and creates those of `mine` that do not exist.
     pub fn on_map(&mut self, cx: &mut Context<'_>, gap: bool, new_pools: &[PoolId], mine: &[PgId]) {
         cx.store.ratios = FullRatios::of(&cx.view.map);
+        cx.hints.on_map(cx.store, &cx.view.map);
         if !cx.view.booted {
             // A primary abandons what it receives from an OSD that is down, even within an interval.
             self.pushes.cancel_where(|_| true);

@@ -3,7 +3,7 @@
 use super::bench::bench_object;
 use super::reshape::target_of;
 use crate::client_op::{ClientOp, Origin};
-use crate::context::{Context, Loading, OnDurable, Out, PgSlot, Shared, Task, Work};
+use crate::context::{Context, Hints, Loading, OnDurable, Out, PgSlot, Shared, Task, Work};
 use crate::pg::scrub_record::{RECORD_KEY, Record};
 use crate::pg::{self, MapView, Pg, meta_object};
 use bytes::Bytes;
@@ -86,6 +86,10 @@ impl Loader {
                 Err(miss) => return shared.store.wait_task(&miss, Work::LoadMap.into(), out),
             }
         }
+        match Hints::load(&shared.store) {
+            Ok(hints) => shared.hints = hints,
+            Err(miss) => return shared.store.wait_task(&miss, Work::LoadMap.into(), out),
+        }
         self.on_loaded(out);
     }
 
@@ -138,7 +142,8 @@ impl Loader {
     }
 
     pub fn on_map_unreadable(&mut self, out: &mut Vec<Out>) {
-        self.stored_map = Some(Bytes::new());
+        // The map may have been read, and only the hints not.
+        self.stored_map.get_or_insert_default();
         self.on_loaded(out);
     }
 

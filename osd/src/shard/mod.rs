@@ -15,6 +15,7 @@ use crate::client_op::ClientOp;
 use crate::context::{Action, Context, OnDurable, Out, ReadTarget, Shared, Step, Task, Work};
 use crate::map::View;
 use crate::pg::{self, Input as PgInput, Pg, PgState, meta_object};
+use crate::scrub::Scanner;
 use crate::watch::Link;
 use bench::Bench;
 use bytes::Bytes;
@@ -254,6 +255,11 @@ impl Shard {
                     slot.changed |= std::mem::replace(&mut slot.is_queued, is_queued) != is_queued;
                 }
                 parts.input(cx, id, PgInput::Tick);
+                if cx.pgs.get(&id).is_some_and(|slot| slot.pg.unfound().is_some()) {
+                    // Reads of the other objects need not wait.
+                    parts.requests.on_active(cx, id);
+                    parts.settle(cx);
+                }
             }
         });
         if self.is_mounted() {
@@ -268,7 +274,7 @@ impl Shard {
         self.with(now, view, out, |parts, cx| parts.erasure().on_time(cx, None));
         self.with(now, view, out, |parts, cx| parts.pulls.on_tick(cx, &parts.repairs));
         self.with(now, view, out, |parts, cx| parts.repairs.on_tick(cx));
-        self.with(now, view, out, |parts, cx| parts.scanner.report_suspects(cx));
+        self.with(now, view, out, |_, cx| Scanner::report_suspects(cx));
         self.with(now, view, out, |parts, cx| parts.rebuild_tick(cx));
         self.with(now, view, out, |parts, cx| parts.trimmer.poll(cx));
         self.on_scrub_time(now, view, out);
@@ -372,11 +378,11 @@ impl Shard {
                 }
             }
             StoreEvent::CorruptFound(c) => {
-                self.parts.scanner.suspect(&c.object);
+                self.shared.hints.add_suspect(&mut self.shared.store, &c.object);
                 out.push(Out::Alarm(c.to_string()));
             }
             StoreEvent::Unreadable { object, device_offset, error } => {
-                self.parts.scanner.suspect(&object);
+                self.shared.hints.add_suspect(&mut self.shared.store, &object);
                 let text = format!("object {object}: read at {device_offset:#x}: {error}");
                 out.push(Out::Alarm(text));
             }

@@ -7,7 +7,7 @@ pub use trimmer::Trimmer;
 
 use crate::client_op::ClientOp;
 use crate::context::{Action, Context, Status};
-use crate::map::View;
+
 use crate::ops::errno;
 use crate::ops::snaps::{At, find};
 use maps::pool::pool_flags;
@@ -21,17 +21,21 @@ fn is_snapshot(snap: SnapId) -> bool {
 
 /// Which snapshots a write has to keep: those of the pool, where it has any, or those that the client
 /// names and the map has not removed.
-pub fn set_context(view: &View, op: &mut ClientOp) {
+pub fn set_context(cx: &Context<'_>, op: &mut ClientOp) {
+    let view = cx.view;
     let Some(pool) = view.map.pools.get(&op.pg.pool) else { return };
     let context = &mut op.request.snap_context;
     let of_pool = pool.flags & pool_flags::POOL_SNAPS != 0;
     if of_pool && op.request.flags & flag::ENFORCE_SNAPC == 0 {
         context.seq = pool.snap_seq;
         context.snaps = pool.snaps.keys().rev().copied().collect();
-    } else if !context.snaps.is_empty()
-        && let Some(removed) = view.map.removed_snaps_queue.get(&op.pg.pool)
-    {
-        context.snaps.retain(|snap| !removed.contains(*snap));
+    } else {
+        let queued = view.map.removed_snaps_queue.get(&op.pg.pool);
+        let is_removed = |snap| {
+            queued.is_some_and(|queued| queued.contains(snap))
+                || cx.hints.is_removed(op.pg.pool, snap)
+        };
+        context.snaps.retain(|snap| !is_removed(*snap));
     }
 }
 

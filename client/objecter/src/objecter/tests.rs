@@ -243,3 +243,25 @@ fn an_operation_times_out() {
     };
     assert!(w.out.iter().any(late));
 }
+
+#[test]
+fn a_read_goes_to_the_tail_unless_another_operation_on_its_object_is_in_flight() {
+    let mut w = World::with_map();
+    let (id, map) = (w.pool, w.o.map().unwrap());
+    let mut pool = map.pools[&id].clone();
+    let pg = PgId {
+        pool: id,
+        seed: pool.seed_of_hash(types::ObjectLocator::new(id, "").hash_of("object")),
+    };
+    let acting: Vec<OsdId> = map.pg_to_up_acting(pg).acting_osds().collect();
+    assert!(acting.len() > 1);
+    maps::replication::Scheme::Chain.set(&mut pool);
+    w.incremental(|inc| drop(inc.new_pools.insert(id, pool)));
+    let osd = |w: &World, tid| w.o.ops[&tid].osd(tid);
+    let read = w.submit(id, Op::read(0, 1));
+    assert_eq!(osd(&w, read), acting.last().copied());
+    let write = w.write();
+    let later = w.submit(id, Op::read(0, 1));
+    assert_eq!([read, write, later].map(|tid| osd(&w, tid)), [Some(acting[0]); 3]);
+    assert_eq!(w.sent(read), (w.sent(write).0, 2));
+}

@@ -318,6 +318,7 @@ impl OsdNode {
             epoch,
             features: features::PACIFIC
                 | features::JOINS
+                | maps::replication::FEATURE
                 | features::SNAPSHOTS
                 | features::SPLITS
                 | FENCES_RANGES

@@ -110,6 +110,16 @@ fn a_write_that_meets_a_rotten_block_brings_a_scrub_with_repair() {
         }
         w.shard.on_tick(NOW, &w.view, &mut Vec::new());
         assert!(w.shard.parts.scrubber.repairs() == Some(true), "{:?}", w.alarms);
-        assert!(!w.shard.parts.scanner.has_suspects(), "it has been looked at");
+        assert!(w.shard.shared.hints.suspects().next().is_none(), "it has been looked at");
     }
+}
+
+#[test]
+fn a_block_that_a_write_could_not_read_is_remembered_across_a_restart() {
+    let mut w = World::damaged();
+    w.send(2, "x", Op::write(100, Bytes::from_static(b"a part")));
+    w.settle();
+    let w = w.restarted();
+    let suspects: Vec<&str> = w.shard.shared.hints.suspects().map(|object| &*object.name).collect();
+    assert_eq!(suspects, ["x"]);
 }

@@ -53,3 +53,19 @@ fn a_snapshot_is_not_purged_by_a_pass_in_which_an_object_has_failed() {
     assert!(!trim_in(&mut w, 2..4));
     assert!(trim_in(&mut w, 4..10));
 }
+
+#[test]
+fn a_write_that_names_a_snapshot_long_after_its_removal_makes_no_clone() {
+    let mut w = World::new();
+    w.send(1, "o", Op::write_full(Bytes::from_static(b"old")));
+    Rc::make_mut(&mut w.view.map).removed_snaps_queue.entry(PG.pool).or_default().insert(SNAP, 1);
+    w.map();
+    Rc::make_mut(&mut w.view.map).removed_snaps_queue.clear();
+    let mut w = w.restarted();
+    w.snap_context = SnapContext { seq: SNAP, snaps: vec![SNAP] };
+    w.send(2, "o", Op::write_full(Bytes::from_static(b"new")));
+    w.settle();
+    assert_eq!(w.results(), [(2, 0)]);
+    let clone = HObject { snap: SnapId(SNAP), ..HObject::head(PG.pool, "", "", "o") };
+    assert_eq!(w.shard.store().exists(&clone), Ok(false));
+}

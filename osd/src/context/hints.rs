@@ -1,0 +1,110 @@
+//! What a shard remembers across restarts, and can do without. It is kept in the omap of one object outside all pools, and a
+//! change is dropped if the store cannot take it. docs/formats.md#hints
+
+use super::{LocalStore, OnDurable};
+use bytes::Bytes;
+use maps::{OsdMap, SnapSet};
+use seastore::{Miss, Store, TxnOp};
+use std::collections::{BTreeMap, BTreeSet};
+use types::{Decode, Encode, HObject, PoolId, SnapId};
+
+const SUSPECTS_KEY: &[u8] = b"suspects";
+/// The key of a pool's removed snapshots is this and the pool's ID.
+const REMOVED_PREFIX: &[u8] = b"removed.";
+
+/// Further suspects are left to the scrubs that these cause.
+const SUSPECTS_MAX: usize = 64;
+/// Ranges of removed snapshots per pool. Those with the lowest IDs are forgotten first.
+const REMOVED_RANGES_MAX: usize = 1024;
+
+#[derive(Debug, Default)]
+pub struct Hints {
+    /// Objects with a block that could not be read, and that no deep scrub has scanned since.
+    suspects: BTreeSet<HObject>,
+    /// Removed snapshots. The map lists one only until it is trimmed, and a client may name it for longer.
+    removed_snaps: BTreeMap<PoolId, SnapSet>,
+}
+
+fn object() -> HObject {
+    HObject { pool: PoolId(-1), name: "hints".into(), snap: SnapId(0), ..HObject::min() }
+}
+
+fn removed_key(pool: PoolId) -> Bytes {
+    [REMOVED_PREFIX, &pool.0.to_le_bytes()].concat().into()
+}
+
+fn save(store: &mut LocalStore, key: Bytes, value: Vec<u8>) {
+    let change = TxnOp::OmapSet { o: object().into(), pairs: vec![(key, value.into())] };
+    store.submit(vec![change].into(), OnDurable::Optional);
+}
+
+impl Hints {
+    /// Reads the hints. One that cannot be decoded is skipped.
+    pub fn load(store: &Store) -> Result<Self, Miss> {
+        let mut hints = Self::default();
+        store.omap_scan(&object(), None, b"", &mut |key, value| {
+            if key == SUSPECTS_KEY {
+                hints.suspects.extend(Vec::<HObject>::from_slice(value).unwrap_or_default());
+            } else if let Some(Ok(pool)) = key.strip_prefix(REMOVED_PREFIX).map(i64::from_slice) {
+                hints
+                    .removed_snaps
+                    .extend(SnapSet::from_slice(value).map(|set| (PoolId(pool), set)));
+            }
+            true
+        })?;
+        Ok(hints)
+    }
+
+    pub fn suspects(&self) -> impl Iterator<Item = &HObject> {
+        self.suspects.iter()
+    }
+
+    pub fn add_suspect(&mut self, store: &mut LocalStore, object: &HObject) {
+        // The cleaner does not know whose block it reads.
+        if !object.name.is_empty()
+            && self.suspects.len() < SUSPECTS_MAX
+            && self.suspects.insert(object.clone())
+        {
+            self.save_suspects(store);
+        }
+    }
+
+    /// Forgets the suspects that pass `test`.
+    pub fn clear_suspects(&mut self, store: &mut LocalStore, test: impl FnMut(&HObject) -> bool) {
+        if self.suspects.extract_if(.., test).count() > 0 {
+            self.save_suspects(store);
+        }
+    }
+
+    fn save_suspects(&self, store: &mut LocalStore) {
+        let all: Vec<HObject> = self.suspects.iter().cloned().collect();
+        save(store, Bytes::from_static(SUSPECTS_KEY), Encode::to_vec(&all));
+    }
+
+    /// Whether a map that this shard has seen had the snapshot in its queue of removed ones.
+    pub fn is_removed(&self, pool: PoolId, snap: u64) -> bool {
+        self.removed_snaps.get(&pool).is_some_and(|removed| removed.contains(snap))
+    }
+
+    /// Remembers the snapshots that the map has queued for trimming, and forgets those of deleted pools.
+    pub fn on_map(&mut self, store: &mut LocalStore, map: &OsdMap) {
+        for (pool, queued) in &map.removed_snaps_queue {
+            let known = self.removed_snaps.entry(*pool).or_default();
+            let mut all = known.clone();
+            all.union(queued);
+            let excess = all.range_count().saturating_sub(REMOVED_RANGES_MAX);
+            let all: SnapSet = all.ranges().skip(excess).collect();
+            if all != *known {
+                save(store, removed_key(*pool), all.to_vec());
+                *known = all;
+            }
+        }
+        // After a start, older maps come first. They do not have the pools that were created later.
+        let is_deleted =
+            |pool: &PoolId| pool.0 <= i64::from(map.pool_max) && !map.pools.contains_key(pool);
+        for (pool, _) in self.removed_snaps.extract_if(.., |pool, _| is_deleted(pool)) {
+            let change = TxnOp::OmapRemove { o: object().into(), keys: vec![removed_key(pool)] };
+            store.submit(vec![change].into(), OnDurable::Optional);
+        }
+    }
+}

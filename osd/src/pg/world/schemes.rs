@@ -1,0 +1,97 @@
+//! Chain replication, and a PG that serves while a target that it needs for `min_size` is recovered.
+
+use super::orders::settle;
+use super::*;
+
+fn primary(w: &mut World) -> &mut Pg {
+    w.pgs.iter_mut().flatten().find(|pg| pg.is_active()).expect("the PG is active")
+}
+
+fn chain() -> World {
+    let mut w = World::new(1, 2);
+    w.is_chain = true;
+    w.remap();
+    settle(&mut w, 2);
+    w
+}
+
+#[test]
+fn the_primary_of_a_chain_sends_a_write_once() {
+    let mut w = chain();
+    w.write(1);
+    let links: Vec<_> =
+        w.wire.iter().filter(|(_, queue)| !queue.is_empty()).map(|(link, _)| *link).collect();
+    assert_eq!(links, [(0, 1)]);
+    while w.step() {}
+    assert_eq!(w.acked_count, 1);
+    w.check(1);
+}
+
+#[test]
+fn a_write_that_is_lost_between_two_replicas_is_sent_directly() {
+    let mut w = chain();
+    w.write(1);
+    for (epoch, body) in w.wire.remove(&(0, 1)).unwrap() {
+        w.deliver(0, 1, epoch, body);
+    }
+    assert_eq!(w.wire.remove(&(1, 2)).unwrap().len(), 1);
+    for (second, acked) in [(200, 0), (201, 0), (202, 1)] {
+        while w.step() {}
+        let (map, mut fx) = (w.map.clone(), Vec::new());
+        primary(&mut w).handle(Instant(second * 1_000_000_000), &map, Input::Tick, &mut fx);
+        w.perform(0, fx);
+        while w.step() {}
+        assert_eq!(w.acked_count, acked, "at {second} s");
+    }
+    w.check(1);
+}
+
+/// osd.1 has missed all objects, or has a new disk, and osd.2 is gone. Returns when osd.0 has become active.
+fn short_of_min_size(seed: u64) -> World {
+    let mut w = World::new(seed, 2);
+    w.counts_targets = true;
+    w.crash(1);
+    settle(&mut w, 2);
+    (1..=OBJECTS).for_each(|write_id| w.write(write_id));
+    settle(&mut w, 2);
+    w.crash(2);
+    if seed.is_multiple_of(2) {
+        w.restart(1)
+    } else {
+        w.replace(1)
+    }
+    while !w.pgs.iter().flatten().any(Pg::is_active) {
+        assert!(w.step(), "seed {seed}: {}", w.shown());
+    }
+    w
+}
+
+/// [`World::perform`] checks at each acknowledgement that two disks have the write.
+#[test]
+fn a_write_waits_for_the_recovery_of_its_object_and_not_of_the_others() {
+    let last = (1..=OBJECTS).max_by_key(|write_id| object_of(*write_id)).unwrap();
+    let mut early = 0;
+    for seed in 0..20 {
+        let mut w = short_of_min_size(seed);
+        assert_eq!(primary(&mut w).mapping().shortfall(), 1);
+        w.write(last + OBJECTS);
+        while w.acked_count == OBJECTS as usize {
+            assert!(w.step(), "seed {seed}: {}", w.shown());
+        }
+        early += usize::from(w.disks[1].objects.len() < OBJECTS as usize);
+        w.restart(2);
+        settle(&mut w, 20);
+        assert!(w.is_clean(), "seed {seed}: {}", w.shown());
+        w.check(seed);
+    }
+    assert_eq!(early, 20, "writes that were acknowledged before the recovery ended");
+}
+
+#[test]
+fn a_resent_write_is_not_acknowledged_by_one_copy() {
+    let mut w = short_of_min_size(0);
+    let reqid = ReqId { name: EntityName::client(1), tid: OBJECTS, inc: 0 };
+    assert_eq!(primary(&mut w).find_duplicate(&reqid, OBJECTS), Some(replicate::Duplicate::Joined));
+    settle(&mut w, 2);
+    assert_eq!(w.acked_count, OBJECTS as usize + 1);
+}
