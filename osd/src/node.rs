@@ -6,50 +6,52 @@
 //! there, and the answer hops back. Our own clients and OSDs know where each core listens, and need none:
 //! each core dials those cores of other OSDs that its PGs have to do with.
 
-mod bench;
+mod admin;
 mod clients;
+mod control;
+mod core;
 mod fetch;
 pub mod leader;
-mod maps_in;
-mod observe;
+
 mod peers;
 mod placed;
-mod segments;
+mod route;
+mod stats;
 #[cfg(test)]
 mod tests;
 mod transports;
-mod watchers;
+
 mod wishes;
 
+use self::core::Core;
 use crate::auth::OsdAuth;
 use crate::client_op::{ClientOp, Origin};
 use crate::context::{Out, Step};
 use crate::core_stats::CoreStats;
 use crate::map::{Answered, MapHistory, View};
-use crate::observe::{Average, HopCounts, Part, Question};
+use crate::observe::{HopCounts, Part, Question};
 use crate::scheduler::Scheduler;
 use crate::shard::Shard;
 use crate::watch::Told;
-use clients::{Came, Session};
+use clients::{Came, Clients};
 use leader::Leader;
-use leader::boot::Boot;
-use leader::heartbeat::Heartbeats;
+
+use messenger::auth::ClientAuth;
 use messenger::auth::crypto::CryptoKey;
 use messenger::auth::required::Required;
-use messenger::auth::{AuthName, ClientAuth};
 use messenger::message::Message;
 use messenger::messages::force::ForceOrder;
 use messenger::messages::image_stats::ImageStats;
 use messenger::messages::internal::{PgStat, RotatingKeysReply, Space};
-use messenger::messages::peer::{Heartbeat, PeerMessage};
+use messenger::messages::peer::Heartbeat;
 use messenger::messages::scrub::ScrubOrder;
 use messenger::messages::{OsdOpReply, WatchNotify};
-use messenger::mon_client::MonClient;
+
 use messenger::table::{Event, Limits, Messenger, MessengerConfig};
 use peers::Peers;
 use seastore::sharing::{Broker, ToBroker, ToShard};
 use seastore::{IoCompletion, StoreConfig, Superblock};
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 use types::node::{
@@ -57,9 +59,9 @@ use types::node::{
     WriteMemory,
 };
 use types::options::{By, Settings};
-use types::shard::{core_of, shard_of};
+use types::shard::core_of;
 use types::time::Now;
-use types::{EntityAddrVec, EntityKind, EntityName, Epoch, FixedMap, Instant, OsdId, PgId};
+use types::{EntityAddrVec, EntityName, Epoch, Instant, OsdId};
 use wishes::Wishes;
 
 /// Between two looks at what is due, while something is under way and while nothing is.
@@ -67,10 +69,6 @@ const TICK_BUSY: Duration = Duration::from_millis(250);
 const TICK_IDLE: Duration = Duration::from_secs(2);
 /// The process's exit code after the device failed.
 pub const EXIT_DEVICE_FAILED: i32 = 1;
-/// Messages that wait for a newer map.
-const WAITING_FOR_MAP_MAX: usize = 8192;
-/// Of these, of one connection.
-const WAITING_OF_ONE_MAX: usize = 512;
 
 /// Where an OSD listens in one network: as [`OsdConfig::addrs`] and [`OsdConfig::core_addrs`].
 #[derive(Debug, Clone)]
@@ -221,66 +219,38 @@ pub enum OsdHop {
     },
 }
 
-/// Waits for a newer map.
-#[derive(Debug)]
-enum Parked {
-    Client { conn: ConnId, message: Message, came: Came },
-    Op(Box<ClientOp>),
-    Peer { from: OsdId, message: PeerMessage },
-}
-
 pub struct OsdNode {
-    pub(crate) config: OsdConfig,
-    pub(crate) me: OsdId,
-    pub(crate) messenger: Messenger,
-    pub(crate) auth: OsdAuth,
-    pub(crate) leader: Option<Box<Leader>>,
-    pub(crate) history: MapHistory,
-    pub(crate) view: Option<View>,
+    core: Core,
+    leader: Option<Box<Leader>>,
     placed: placed::Placed,
-    pub(crate) answered: Answered,
+    answered: Answered,
     /// Epochs were skipped because a map could not be read.
     gap_next: bool,
     /// The first epoch after the last ones that were skipped.
     gap_end: Epoch,
-    pub(crate) shards: Vec<Shard>,
+    shards: Vec<Shard>,
     /// On core 0: moves free segments between the store shards of all cores.
     broker: Option<Broker>,
     /// Steps of the shards, each with its index in `shards`.
     scheduler: Scheduler<(usize, Step)>,
-    pub(crate) settings: Settings,
-    commands: observe::Commands,
-    bench: Option<bench::Benching>,
-    /// The device failed under one of the shards, which share it: whatever a shard says from then
-    /// on stays unsaid, and this OSD only takes leave of the monitor (`leader/boot.rs`).
-    pub(crate) device_failed: bool,
-    sessions: FixedMap<ConnId, Session>,
+    commands: admin::Commands,
+    bench: Option<admin::Benching>,
+    clients: Clients,
     hops: HopCounts,
     peers: Peers,
     /// Where the driver has more than TCP.
     transports: Option<Rc<dyn Transports>>,
-    parked: VecDeque<Parked>,
+
     /// Of this turn.
     wishes: Wishes,
-    /// Connections with requests that wait until their clients have read more.
-    stalled: BTreeSet<ConnId>,
-    /// Of this turn: connections by which objects were watched.
-    watchers_closed: Vec<ConnId>,
-    pub(crate) outs: Vec<Out>,
+    outs: Vec<Out>,
     events: Vec<Event>,
-    tick_at: Instant,
-    pub(crate) stats_at: Instant,
-    pub(crate) stats_soon: bool,
-    pub(crate) stats_full_at: Instant,
-    /// When images were last reported.
-    images_told_at: Instant,
-    /// All commits that had been counted at the last report.
-    pub(crate) commits_before: Average,
+    stats: stats::Reporter,
 }
 
 pub(crate) type Fx = Vec<Effect<OsdHop>>;
 
-pub(crate) fn log(fx: &mut Fx, level: LogLevel, text: String) {
+pub(super) fn log(fx: &mut Fx, level: LogLevel, text: String) {
     fx.push(Effect::Log { level, text });
 }
 
@@ -316,35 +286,9 @@ impl OsdNode {
                 cluster.of_cores.get(config.core.0 as usize).into_iter().chain([&cluster.shared]);
             m.also_at.0.extend(own.flat_map(|addrs| addrs.0.clone()));
         }
-        let mut mon_seed = config.seed;
-        mon_seed[0] ^= 0x5a;
-        let leader = (config.core.0 == 0).then(|| {
-            Box::new(Leader {
-                mon: MonClient::new(
-                    messenger::mon_client::MonClientConfig {
-                        name: AuthName::new(EntityKind::Osd, &me.0.to_string()),
-                        key: config.key,
-                        monitors: config.monitors.clone(),
-                        services: messenger::mon_client::CLIENT_SERVICES,
-                        hostname: config.hostname.clone(),
-                    },
-                    mon_seed,
-                ),
-                boot: Boot::default(),
-                heartbeats: Heartbeats::default(),
-                lag: Default::default(),
-                cores_mounted: 0,
-                core_stats: BTreeMap::new(),
-                stats_sequence: 0,
-            })
-        });
+        let leader = (config.core.0 == 0).then(|| Box::new(Leader::new(&config)));
         let mut node = Self {
-            me,
-            messenger: Messenger::new(m, config.seed),
-            auth: OsdAuth::new(config.required.clone()),
             leader,
-            history: MapHistory::default(),
-            view: None,
             placed: placed::Placed::default(),
             answered: Answered::default(),
             gap_next: false,
@@ -352,67 +296,50 @@ impl OsdNode {
             shards,
             broker: (config.core.0 == 0).then(|| Broker::new(config.superblock)),
             scheduler: Scheduler::default(),
-            device_failed: false,
-            sessions: FixedMap::default(),
+            commands: admin::Commands::default(),
+            bench: None,
+            clients: Clients::default(),
             hops: HopCounts::default(),
             peers: Peers::default(),
             transports: None,
-            parked: VecDeque::new(),
             wishes: Wishes::default(),
-            stalled: BTreeSet::new(),
-            watchers_closed: Vec::new(),
             outs: Vec::new(),
             events: Vec::new(),
-            tick_at: Instant::NEVER,
-            stats_at: Instant::NEVER,
-            stats_soon: false,
-            stats_full_at: Instant::ZERO,
-            images_told_at: Instant::ZERO,
-            commits_before: Average::default(),
-            settings: Settings::new(By::OSD, &config.options),
-            commands: observe::Commands::default(),
-            bench: None,
-            config,
+            stats: stats::Reporter::new(),
+            core: Core {
+                me,
+                messenger: Messenger::new(m, config.seed),
+                auth: OsdAuth::new(config.required.clone()),
+                history: MapHistory::default(),
+                view: None,
+                settings: Settings::new(By::OSD, &config.options),
+                device_failed: false,
+                tick_at: Instant::NEVER,
+                config,
+            },
         };
         node.follow_settings();
         node
     }
 
-    pub(crate) fn is_core(&self, core: CoreId) -> bool {
-        core == self.config.core
-    }
-    /// The core and local index of a PG's shard.
-    fn place_of(&self, pg: PgId) -> (CoreId, usize) {
-        let home = self.view.as_ref().map_or(pg, |view| view.map.home_of(pg));
-        let shard = shard_of(home, self.config.superblock.shards);
-        (CoreId(core_of(shard, self.config.cores)), (shard / self.config.cores) as usize)
-    }
     /// For the simulator, whose objects are small.
     pub fn set_erasure_tuning(&mut self, tuning: crate::backend::erasure::Tuning) {
         self.shards.iter_mut().for_each(|shard| shard.set_erasure_tuning(tuning));
     }
     /// Of the newest map that this core has.
     pub fn epoch(&self) -> Epoch {
-        self.history.epoch()
+        self.core.history.epoch()
     }
     /// What is known of PGs of this core that are not clean, a text for each.
     pub fn unclean_pgs(&self) -> Vec<String> {
-        let Some(view) = &self.view else { return Vec::new() };
+        let Some(view) = &self.core.view else { return Vec::new() };
         self.shards.iter().flat_map(|shard| shard.unclean_pgs(view)).collect()
-    }
-    pub(crate) fn booted(&self) -> bool {
-        self.view.as_ref().is_some_and(|v| v.booted)
-    }
-    pub(crate) fn to_others(&self, fx: &mut Fx, mut msg: impl FnMut() -> OsdHop) {
-        for core in (0..self.config.cores).map(CoreId).filter(|c| *c != self.config.core) {
-            fx.push(Effect::Hop { to: core, msg: msg() });
-        }
     }
 
     fn on_start(&mut self, now: Now, fx: &mut Fx) {
         self.answered = Answered::since(now.mono);
-        self.tick_at = now.mono + TICK_BUSY;
-        self.stats_at = now.mono + Duration::from_secs(1);
+        self.core.tick_at = now.mono + TICK_BUSY;
+        self.stats.request_at(now.mono + Duration::from_secs(1));
         let mut outs = std::mem::take(&mut self.outs);
         for (slot, shard) in self.shards.iter_mut().enumerate() {
             let from = outs.len();
@@ -431,21 +358,25 @@ impl OsdNode {
     }
 
     /// Performs what shard `slot` asked for.
-    pub(crate) fn perform(&mut self, now: Now, slot: usize, fx: &mut Fx) {
+    pub(super) fn perform(&mut self, now: Now, slot: usize, fx: &mut Fx) {
         let mut outs = std::mem::take(&mut self.outs);
         for out in outs.drain(..) {
-            if self.device_failed {
+            if self.core.device_failed {
                 break;
             }
             match out {
                 Out::Store(_) => Self::perform_store(slot, out, fx),
                 Out::Reply { origin, reply } => self.reply(now, origin, reply, fx),
-                Out::Dropped { origin } => self.dropped(origin, fx),
-                Out::Reset { core, conn } if self.is_core(core) => self.reset_client(conn, fx),
+                Out::Dropped { origin } => self.clients.dropped(&mut self.core, origin, fx),
+                Out::Reset { core, conn } if self.core.is_core(core) => {
+                    self.clients.reset(&mut self.core, conn, fx)
+                }
                 Out::Reset { core, conn } => {
                     fx.push(Effect::Hop { to: core, msg: OsdHop::Reset { conn } })
                 }
-                Out::Peer { to, pg, message } => self.send_peer(now, to, pg, message, fx),
+                Out::Peer { to, pg, message } => {
+                    self.peers.send(&mut self.core, now, to, pg, message, fx)
+                }
                 Out::Fetch { request, source, ops } => {
                     self.fetch(now, slot, request, source, ops, fx)
                 }
@@ -453,19 +384,19 @@ impl OsdNode {
                     self.scheduler.push(now.mono, class, bytes, (slot, step))
                 }
                 Out::Answered { received } => self.scheduler.on_answered(now, received),
-                Out::StateChanged => self.stats_soon = true,
+                Out::StateChanged => self.stats.request_soon(),
                 Out::Alive(epoch) => self.wishes.alive = self.wishes.alive.max(epoch),
                 Out::Lend { pg, acting } => drop(self.wishes.lend.insert(pg, acting)),
                 Out::Mounted(report) => self.on_mounted(now, slot, report, fx),
                 Out::Failed(e) => {
-                    let (me, shard) = (self.me, self.shards[slot].index());
+                    let (me, shard) = (self.core.me, self.shards[slot].index());
                     let text = format!("osd.{me} cannot go on: store shard {shard}: {e}");
                     log(fx, LogLevel::Error, text);
                     self.on_device_failed(now, fx);
                 }
                 Out::Alarm(text) => log(fx, LogLevel::Error, text),
-                Out::Watch(Told { to, message }) if self.is_core(to.core) => {
-                    self.tell_watcher(now, to.conn, message, fx)
+                Out::Watch(Told { to, message }) if self.core.is_core(to.core) => {
+                    self.clients.tell_watcher(&mut self.core, now, to.conn, message, fx)
                 }
                 Out::Watch(Told { to, message }) => {
                     let msg = OsdHop::Watch { conn: to.conn, message: Box::new(message) };
@@ -488,10 +419,9 @@ impl OsdNode {
         if !self.shards.iter().all(Shard::is_mounted) {
             return;
         }
-        let space = self.own_space();
-        if let Some(leader) = &mut self.leader {
-            leader.note_space(self.config.core, space);
-            self.on_core_mounted(now, fx);
+        let space = stats::space_of(&self.shards);
+        if self.core.is_leader() {
+            self.on_core_mounted(now, CoreId(0), space, fx);
         } else {
             fx.push(Effect::Hop { to: CoreId(0), msg: OsdHop::Mounted { space } });
         }
@@ -500,20 +430,20 @@ impl OsdNode {
     fn on_io(&mut self, now: Now, slot: usize, done: IoCompletion, fx: &mut Fx) {
         let mut outs = std::mem::take(&mut self.outs);
         if let Some(shard) = self.shards.get_mut(slot) {
-            shard.on_io(now, self.view.as_ref(), done, &mut outs);
+            shard.on_io(now, self.core.view.as_ref(), done, &mut outs);
         }
         self.outs = outs;
         self.perform(now, slot, fx);
     }
 
     /// Runs `f` on each shard and performs what it asks for.
-    pub(crate) fn each_shard(
+    pub(super) fn each_shard(
         &mut self,
         now: Now,
         fx: &mut Fx,
         mut f: impl FnMut(&mut Shard, Now, &View, &mut Vec<Out>),
     ) {
-        let Some(view) = self.view.clone() else { return };
+        let Some(view) = self.core.view.clone() else { return };
         for slot in 0..self.shards.len() {
             let mut outs = std::mem::take(&mut self.outs);
             f(&mut self.shards[slot], now, &view, &mut outs);
@@ -524,9 +454,9 @@ impl OsdNode {
 
     fn on_event(&mut self, now: Now, event: Event, fx: &mut Fx) {
         let Some(event) = self.leader_event(now, event, fx) else { return };
-        if self.device_failed {
+        if self.core.device_failed {
             if let Event::Message { conn, charge, .. } = event {
-                self.messenger.release(conn, charge, fx);
+                self.core.messenger.release(conn, charge, fx);
             }
             return;
         }
@@ -536,16 +466,23 @@ impl OsdNode {
                 self.on_message(now, conn, msg, Came { charge, since }, fx)
             }
             Event::Closed { conn, why } => {
-                self.forget_client(conn);
-                self.on_front_closed(conn);
-                self.on_peer_closed(now, conn, why, fx);
+                self.clients.forget(conn);
+                let refusing = self.peers.on_closed(&mut self.core, now, conn, why, fx);
+                if let Some((heartbeats, mut links)) =
+                    self.leader.as_mut().map(|leader| leader.watch(&mut self.peers))
+                {
+                    heartbeats.on_closed(conn);
+                    if let Some(osd) = refusing {
+                        heartbeats.on_refused(&mut self.core, &mut links, now, osd, fx);
+                    }
+                }
             }
             Event::Reset { .. } | Event::AuthFailed { .. } => {}
         }
     }
 
-    pub(crate) fn on_options(&mut self, options: &BTreeMap<String, String>) {
-        self.settings.follow(options);
+    pub(super) fn on_options(&mut self, options: &BTreeMap<String, String>) {
+        self.core.settings.follow(options);
         self.follow_settings();
     }
 
@@ -555,56 +492,70 @@ impl OsdNode {
             OsdHop::Ask { id, question } => return self.on_ask(now, from, id, question, fx),
             OsdHop::Told { id, part } => return self.on_told(now, id, *part, fx),
             OsdHop::EndReads => {
-                self.end_reads();
+                self.shards.iter_mut().for_each(Shard::end_reads);
                 return fx.push(Effect::Hop { to: from, msg: OsdHop::ReadsEnded });
             }
-            OsdHop::ReadsEnded => return self.on_reads_ended(now, fx),
+            OsdHop::ReadsEnded => {
+                if let Some(leader) = &mut self.leader {
+                    leader.on_reads_ended(&mut self.core, now, &self.shards, fx);
+                }
+                return;
+            }
             msg => msg,
         };
-        if self.device_failed {
+        if self.core.device_failed {
             return;
         }
         match msg {
             OsdHop::DeviceFailed => self.on_device_failed(now, fx),
-            OsdHop::Mounted { space } => {
-                if let Some(leader) = &mut self.leader {
-                    leader.note_space(from, space);
-                }
-                self.on_core_mounted(now, fx)
-            }
+            OsdHop::Mounted { space } => self.on_core_mounted(now, from, space, fx),
             OsdHop::ToBroker { shard, message } => {
                 _ = self.route_to_broker(now, shard, *message, fx)
             }
             OsdHop::FromBroker { shard, message } => _ = self.route_to_shard(shard, message, fx),
             OsdHop::StoredMap(bytes) => self.on_stored_map(&bytes, fx),
             OsdHop::Maps(message) => self.on_maps_message(now, &message, fx),
-            OsdHop::AskForMaps { conn } => self.ask_for_maps(now, conn, fx),
+            OsdHop::AskForMaps { conn } => {
+                leader::relay::ask_for_maps(&mut self.core, now, conn, fx)
+            }
             OsdHop::PeerMaps(message) => self.on_peer_maps(now, message, fx),
             OsdHop::Credentials(auth) => self.peers.credentials = Some(*auth),
             OsdHop::Secrets(reply) => {
-                self.auth.take(&reply);
+                self.core.auth.take(&reply);
             }
             OsdHop::Options(options) => self.on_options(&options),
             OsdHop::Scrub(order) => self.order_scrubs(now, &order, fx),
             OsdHop::Force(order) => self.order_first(now, &order, fx),
             OsdHop::Lease(until) => self.on_lease(now, until, fx),
             OsdHop::Asked { conn, osd, beat } => {
-                self.note_peer_epoch(now, from, conn, beat.epoch, fx);
+                if let Some(leader) = &mut self.leader {
+                    leader.lag.on_peer_epoch(&mut self.core, now, from, conn, beat.epoch, fx);
+                }
                 let beat = self.confirm(now, osd, beat, fx);
                 fx.push(Effect::Hop { to: from, msg: OsdHop::Answer { conn, beat } });
             }
             OsdHop::Answer { conn, beat } => self.answer(now, conn, beat, fx),
             OsdHop::Answered { osd, at } => self.note_answered(osd, at),
-            OsdHop::Neighbours(osds) => self.on_neighbours(from, osds),
-            OsdHop::Wishes(wishes) => self.on_wishes(now, wishes, fx),
+            OsdHop::Neighbours(osds) => {
+                if let Some(leader) = &mut self.leader {
+                    leader.heartbeats.set_neighbours(from, osds);
+                }
+            }
+            OsdHop::Wishes(wishes) => {
+                if let Some(leader) = &mut self.leader {
+                    leader.on_wishes(&mut self.core, now, wishes, fx);
+                }
+            }
             OsdHop::Stats { pgs, core, images } => {
-                self.on_core_stats(now, from, pgs, core, images.map(|images| *images), fx)
+                self.on_core_stats(now, from, pgs, core, images, fx)
             }
             OsdHop::ClientOp(op) => self.run_op(now, op, fx),
             OsdHop::Reply { origin, reply } => self.reply(now, origin, reply, fx),
-            OsdHop::Dropped { origin } => self.dropped(origin, fx),
-            OsdHop::Reset { conn } => self.reset_client(conn, fx),
-            OsdHop::Watch { conn, message } => self.tell_watcher(now, conn, *message, fx),
+            OsdHop::Dropped { origin } => self.clients.dropped(&mut self.core, origin, fx),
+            OsdHop::Reset { conn } => self.clients.reset(&mut self.core, conn, fx),
+            OsdHop::Watch { conn, message } => {
+                self.clients.tell_watcher(&mut self.core, now, conn, *message, fx)
+            }
             OsdHop::WatchersClosed(conns) => self.on_watchers_closed(now, from, &conns),
             OsdHop::Peer { from, message } => self.on_peer_message(now, from, message, fx),
             OsdHop::Ask { .. } | OsdHop::Told { .. } | OsdHop::EndReads | OsdHop::ReadsEnded => {
@@ -615,42 +566,15 @@ impl OsdNode {
 
     /// From now on this core acknowledges nothing, and core 0 tells the others and the monitor.
     fn on_device_failed(&mut self, now: Now, fx: &mut Fx) {
-        if std::mem::replace(&mut self.device_failed, true) {
+        if std::mem::replace(&mut self.core.device_failed, true) {
             return;
         }
-        if self.leader.is_some() {
-            self.to_others(fx, || OsdHop::DeviceFailed);
-            self.go_down(now, EXIT_DEVICE_FAILED, fx);
+        if let Some(leader) = &mut self.leader {
+            self.core.to_others(fx, || OsdHop::DeviceFailed);
+            leader.go_down(&mut self.core, now, EXIT_DEVICE_FAILED, &mut self.shards, fx);
         } else {
             fx.push(Effect::Hop { to: CoreId(0), msg: OsdHop::DeviceFailed });
         }
-    }
-
-    pub(crate) fn on_lease(&mut self, now: Now, until: BTreeMap<OsdId, Instant>, fx: &mut Fx) {
-        self.each_shard(now, fx, |shard, now, view, out| {
-            shard.shared.lease.until.clone_from(&until);
-            shard.on_lease(now, view, out);
-        });
-    }
-
-    pub(crate) fn set_credentials(&mut self, auth: ClientAuth) {
-        self.peers.credentials = Some(auth);
-    }
-    pub(crate) fn wake_at(&mut self, at: Instant) {
-        self.tick_at = self.tick_at.min(at);
-    }
-
-    /// The monitor wants PGs scrubbed: each core has some.
-    pub(crate) fn order_scrubs(&mut self, now: Now, order: &ScrubOrder, fx: &mut Fx) {
-        self.each_shard(now, fx, |shard, now, view, out| {
-            shard.order_scrubs(order);
-            shard.on_scrub_time(now, view, out);
-        });
-    }
-
-    /// The monitor wants members of some PGs to get first what they lack.
-    pub(crate) fn order_first(&mut self, now: Now, order: &ForceOrder, fx: &mut Fx) {
-        self.each_shard(now, fx, |shard, now, view, out| shard.order_first(now, view, order, out));
     }
 
     /// Takes the steps of background work that are due.
@@ -659,7 +583,7 @@ impl OsdNode {
             shard.shared.settings.clients_until = self.scheduler.clients_until();
             shard.shared.settings.measured_until = self.scheduler.measured_until();
         }
-        while let Some(view) = &self.view
+        while let Some(view) = &self.core.view
             && let Some((slot, step)) = self.scheduler.next(now)
         {
             self.shards[slot].on_step(now, view, step, &mut self.outs);
@@ -674,26 +598,82 @@ impl OsdNode {
             .iter()
             .map(Shard::wake_at)
             .fold(self.scheduler.next_deadline(), Instant::min);
-        if self.device_failed { Instant::NEVER } else { at }
+        if self.core.device_failed { Instant::NEVER } else { at }
     }
 
     fn on_tick(&mut self, now: Now, fx: &mut Fx) {
+        self.report_stats(now, fx);
         self.leader_tick(now, fx);
         if now.mono >= self.shards_wake_at() {
             self.each_shard(now, fx, |shard, now, view, out| shard.on_wake(now, view, out));
         }
-        if now.mono < self.tick_at {
+        if now.mono < self.core.tick_at {
             return;
         }
-        if self.device_failed {
-            self.tick_at = now.mono + TICK_BUSY;
+        if self.core.device_failed {
+            self.core.tick_at = now.mono + TICK_BUSY;
             return;
         }
         self.peers_tick(now, fx);
         self.each_shard(now, fx, |shard, now, view, out| shard.on_tick(now, view, out));
         let active = |s: &Shard| s.shared.pgs.values().all(|p| p.pg.is_settled());
-        let quiet = self.booted() && self.shards.iter().all(active) && !self.peers.any_waiting();
-        self.tick_at = now.mono + if quiet { TICK_IDLE } else { TICK_BUSY };
+        let quiet =
+            self.core.booted() && self.shards.iter().all(active) && !self.peers.any_waiting();
+        self.core.tick_at = now.mono + if quiet { TICK_IDLE } else { TICK_BUSY };
+    }
+}
+
+/// The broker of free segments runs on core 0, and serves the store shards of all cores. docs/design/0014-shared-segments.md
+impl OsdNode {
+    /// Passes on what this core's shards have for the broker. Returns whether one of them has got an
+    /// answer at once, and so needs another end of turn.
+    pub(super) fn send_to_broker(&mut self, now: Now, fx: &mut Fx) -> bool {
+        let mut answered = false;
+        for slot in 0..self.shards.len() {
+            while let Some(message) = self.shards[slot].store_mut().take_broker_message() {
+                answered |= self.route_to_broker(now, self.shards[slot].index(), message, fx);
+            }
+        }
+        answered && !self.core.device_failed
+    }
+
+    /// Returns whether a shard of this core has got a message in response.
+    pub(super) fn route_to_broker(
+        &mut self,
+        now: Now,
+        shard: u16,
+        message: ToBroker,
+        fx: &mut Fx,
+    ) -> bool {
+        let Some(broker) = &mut self.broker else {
+            let msg = OsdHop::ToBroker { shard, message: Box::new(message) };
+            fx.push(Effect::Hop { to: CoreId(0), msg });
+            return false;
+        };
+        let mut out = Vec::new();
+        if let Err(conflict) = broker.on_message(shard, message, &mut out) {
+            let text =
+                format!("osd.{} cannot go on: {conflict}; run `kermes store fsck`", self.core.me);
+            log(fx, LogLevel::Error, text);
+            self.on_device_failed(now, fx);
+        }
+        let mut delivered = false;
+        for (shard, message) in out {
+            delivered |= self.route_to_shard(shard, message, fx);
+        }
+        delivered
+    }
+
+    /// Returns whether the shard is on this core.
+    pub(super) fn route_to_shard(&mut self, shard: u16, message: ToShard, fx: &mut Fx) -> bool {
+        let to = CoreId(core_of(shard, self.core.config.cores));
+        if self.core.is_core(to) {
+            let slot = (shard / self.core.config.cores) as usize;
+            self.shards[slot].store_mut().on_broker_message(message);
+        } else {
+            fx.push(Effect::Hop { to, msg: OsdHop::FromBroker { shard, message } });
+        }
+        self.core.is_core(to)
     }
 }
 
@@ -705,7 +685,7 @@ impl Node for OsdNode {
     }
 
     fn use_receive_memory(&mut self, memory: Rc<dyn ReceiveMemory>) {
-        self.messenger.use_receive_memory(memory);
+        self.core.messenger.use_receive_memory(memory);
     }
 
     fn use_probes(&mut self, probes: Rc<dyn StageProbes>) {
@@ -720,7 +700,7 @@ impl Node for OsdNode {
 
     fn handle(&mut self, now: Now, input: Input<OsdHop>, fx: &mut Fx) {
         let mut events = std::mem::take(&mut self.events);
-        let input = self.messenger.handle(now, input, &mut self.auth, &mut events, fx);
+        let input = self.core.messenger.handle(now, input, &mut self.core.auth, &mut events, fx);
         for event in events.drain(..) {
             self.on_event(now, event, fx);
         }
@@ -740,17 +720,13 @@ impl Node for OsdNode {
     }
 
     fn end_of_turn(&mut self, now: Now, fx: &mut Fx) {
-        if self.device_failed {
+        if self.core.device_failed {
             return;
         }
-        if !self.stalled.is_empty() {
-            self.run_stalled(now, fx);
-        }
-        if !self.watchers_closed.is_empty() {
-            self.say_watchers_closed(now, fx);
-        }
+        self.run_stalled(now, fx);
+        self.say_watchers_closed(now, fx);
         self.run_background(now, fx);
-        let view = self.view.clone();
+        let view = self.core.view.clone();
         loop {
             for slot in 0..self.shards.len() {
                 let mut outs = std::mem::take(&mut self.outs);
@@ -764,10 +740,8 @@ impl Node for OsdNode {
         }
         self.say_wishes(now, fx);
         self.check_bench(now, fx);
-        if self.stats_soon {
-            self.stats_soon = false;
-            self.stats_at = self.stats_at.min(now.mono + Duration::from_millis(20));
-            self.tick_at = self.tick_at.min(now.mono + TICK_BUSY);
+        if self.stats.end_of_turn(now.mono) {
+            self.core.tick_at = self.core.tick_at.min(now.mono + TICK_BUSY);
         }
     }
 
@@ -775,11 +749,12 @@ impl Node for OsdNode {
         let leader = self.leader.as_ref().map_or(Instant::NEVER, |leader| {
             leader.mon.next_deadline().min(leader.heartbeats.next_deadline())
         });
-        self.messenger
+        self.core
+            .messenger
             .next_deadline()
             .min(leader)
-            .min(self.tick_at)
-            .min(self.stats_at)
+            .min(self.core.tick_at)
+            .min(self.stats.next_deadline())
             .min(self.shards_wake_at())
     }
 }

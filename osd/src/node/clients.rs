@@ -1,23 +1,37 @@
 //! Sessions of clients: what they may do, which maps they have, and their requests.
 
-use super::{Fx, OsdHop, OsdNode, Parked, WAITING_FOR_MAP_MAX, WAITING_OF_ONE_MAX, log};
+use super::{Core, Fx, OsdHop, log};
 use crate::client_op::{Arrival, ClientOp, INTERNAL, Origin, is_paused_when_full};
+use crate::config;
+use crate::observe::{Kept, OPS_TOLD_MAX};
 use crate::ops::kinds::op_writes;
 use crate::ops::perm;
 use messenger::caps::{ObjectAccess, OsdCaps};
 use messenger::message::Message;
-use messenger::messages::internal::kind as internal;
+use messenger::messages::internal::SlowOps;
 use messenger::messages::op::{Op, OpCode};
-use messenger::messages::peer::{Heartbeat, OsdCores, PeerMessage};
-use messenger::messages::{OsdOp, OsdOpHead, OsdOpReply, TypedMessage, kind};
+use messenger::messages::peer::PeerMessage;
+use messenger::messages::{OsdOp, OsdOpHead, OsdOpReply, TypedMessage, WatchNotify};
 use messenger::table::PeerInfo;
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use types::errno::{EPERM, ESHUTDOWN};
 use types::node::{ConnId, Effect, LogLevel};
 use types::time::Now;
-use types::{
-    DecodeError, EntityAddr, EntityAddrVec, EntityKind, EntityName, Epoch, Instant, OsdId,
-};
+use types::{DecodeError, EntityAddr, EntityAddrVec, EntityName, Epoch, FixedMap, Instant, OsdId};
+
+/// Messages that wait for a newer map.
+const WAITING_FOR_MAP_MAX: usize = 8192;
+
+/// Of these, of one connection.
+const WAITING_OF_ONE_MAX: usize = 512;
+
+/// Waits for a newer map.
+#[derive(Debug)]
+pub(super) enum Parked {
+    Client { conn: ConnId, message: Message, came: Came },
+    Op(Box<ClientOp>),
+    Peer { from: OsdId, message: PeerMessage },
+}
 
 /// How a message came.
 #[derive(Debug, Clone, Copy)]
@@ -32,7 +46,7 @@ pub(super) struct Came {
 pub(super) struct Session {
     pub name: EntityName,
     caps: OsdCaps,
-    pub(super) allow_all: bool,
+    pub allow_all: bool,
     addrs: EntityAddrVec,
     ip: std::net::IpAddr,
     /// By which dumps name the client.
@@ -43,9 +57,9 @@ pub(super) struct Session {
     promised: usize,
     /// Requests whose replies would not fit in the connection's send queue, in order: a client that
     /// reads nothing has no more under way than the queue holds.
-    pub(super) stalled: VecDeque<(Message, Came)>,
+    stalled: VecDeque<(Message, Came)>,
     /// It has watched objects or notified others of them.
-    pub(super) watches: bool,
+    watches: bool,
 }
 
 impl Session {
@@ -54,16 +68,71 @@ impl Session {
     }
 }
 
-impl OsdNode {
-    pub(super) fn on_ready(&mut self, now: Now, conn: ConnId, peer: PeerInfo, fx: &mut Fx) {
-        if !peer.accepted {
-            self.peers.on_ready(now, conn);
-            self.say_transport(conn, &peer, fx);
-            return;
+/// The sessions that this core has accepted, and the messages that cannot be passed to a shard yet.
+#[derive(Debug, Default)]
+pub(super) struct Clients {
+    sessions: FixedMap<ConnId, Session>,
+    parked: VecDeque<Parked>,
+    /// Connections with requests that wait until their clients have read more.
+    stalled: BTreeSet<ConnId>,
+    /// Connections with watches that have closed in this turn.
+    watchers_closed: Vec<ConnId>,
+}
+
+impl Clients {
+    pub fn session(&self, conn: ConnId) -> Option<&Session> {
+        self.sessions.get(&conn)
+    }
+
+    /// How many sessions there are, and how many messages wait for a newer map.
+    pub fn counts(&self) -> (usize, usize) {
+        (self.sessions.len(), self.parked.len())
+    }
+
+    pub fn take_parked(&mut self) -> VecDeque<Parked> {
+        std::mem::take(&mut self.parked)
+    }
+
+    pub fn take_watchers_closed(&mut self) -> Vec<ConnId> {
+        std::mem::take(&mut self.watchers_closed)
+    }
+
+    /// Takes the stalled connections. Each that stalls again is noted again.
+    pub fn take_stalled(&mut self) -> BTreeSet<ConnId> {
+        std::mem::take(&mut self.stalled)
+    }
+
+    /// Returns the next operation of a stalled connection, if its client has read enough.
+    pub fn next_stalled(
+        &mut self,
+        core: &mut Core,
+        now: Now,
+        conn: ConnId,
+        fx: &mut Fx,
+    ) -> Option<Box<ClientOp>> {
+        while !self.stalled.contains(&conn) {
+            let (message, came) = self.sessions.get_mut(&conn)?.stalled.pop_front()?;
+            if let Some(op) = self.take_request(core, now, conn, message, came, fx) {
+                return Some(op);
+            }
         }
-        if peer.name.kind == EntityKind::Osd as u8 {
-            self.messenger.send(now, conn, self.cores_of_ours().into_message(0), fx);
-        }
+        None
+    }
+
+    /// Sends a reply on a connection of this core.
+    pub fn reply(
+        &mut self,
+        core: &mut Core,
+        now: Now,
+        origin: Origin,
+        reply: OsdOpReply,
+        fx: &mut Fx,
+    ) {
+        self.settle(core, origin, fx);
+        core.messenger.send(now, origin.conn, reply.into_message(origin.tid), fx);
+    }
+
+    pub fn on_accepted(&mut self, conn: ConnId, peer: PeerInfo) {
         // Capabilities that cannot be read allow nothing.
         let caps = if peer.caps.allow_all {
             OsdCaps::allow_all()
@@ -84,164 +153,107 @@ impl OsdNode {
         };
         self.sessions.insert(conn, session);
     }
-
-    pub(super) fn on_message(
+    /// Checks a request. Returns it as an operation unless it waits here, is refused or is dropped.
+    pub fn on_request(
         &mut self,
-        now: Now,
-        conn: ConnId,
-        mut message: Message,
-        came: Came,
-        fx: &mut Fx,
-    ) {
-        if message.kind == kind::OSD_OP {
-            self.on_client_message(now, conn, message, came, fx);
-            return;
-        }
-        self.messenger.release(conn, came.charge, fx);
-        match message.kind {
-            kind::COMMAND => self.on_command(now, conn, &message, fx),
-            kind::OSD_OP_REPLY if self.peers.osd_of(conn).is_some() => {
-                self.on_fetch_reply(now, &mut message, fx)
-            }
-            kind::MON_SUBSCRIBE if self.is_osd(conn) => {
-                self.on_maps_wanted(now, conn, &message, fx)
-            }
-            kind::OSD_MAP if self.is_osd(conn) => self.on_peer_maps(now, message, fx),
-            internal::HEARTBEAT => self.on_heartbeat(now, conn, &message, fx),
-            internal::OSD_CORES => {
-                if let Ok(said) = OsdCores::from_message(&message) {
-                    self.on_cores(now, conn, said, fx);
-                }
-            }
-            kind if PeerMessage::is_kind(kind) => {
-                let Some(session) = self.sessions.get(&conn) else { return };
-                if session.name.kind != EntityKind::Osd as u8 || session.name.num < 0 {
-                    return;
-                }
-                let from = OsdId(session.name.num as u32);
-                self.on_peer_message(now, from, message, fx);
-            }
-            _ => {}
-        }
-    }
-
-    /// Whether an OSD is at the other end, whichever end has dialled.
-    fn is_osd(&self, conn: ConnId) -> bool {
-        let accepted =
-            self.sessions.get(&conn).is_some_and(|s| s.name.kind == EntityKind::Osd as u8);
-        accepted || self.peers.osd_of(conn).is_some()
-    }
-
-    fn on_heartbeat(&mut self, now: Now, conn: ConnId, message: &Message, fx: &mut Fx) {
-        let Ok(beat) = Heartbeat::from_message(message) else { return };
-        if self.is_osd(conn) {
-            self.note_peer_epoch(now, self.config.core, conn, beat.epoch, fx);
-        }
-        if !beat.reply {
-            let Some(session) = self.sessions.get(&conn) else { return };
-            if session.name.kind == EntityKind::Osd as u8 && session.name.num >= 0 {
-                self.on_asked(now, conn, OsdId(session.name.num as u32), beat, fx);
-            }
-        } else if let Some(osd) = self.peers.osd_of(conn) {
-            self.on_heartbeat_reply(now, osd, beat, fx);
-        } else {
-            self.on_front_reply(now, conn);
-        }
-    }
-
-    fn refuse(&mut self, now: Now, op: &mut ClientOp, result: i32, fx: &mut Fx) {
-        let (epoch, versions) = (self.history.epoch(), Default::default());
-        let reply = op.reply(epoch, result, false, versions, Vec::new());
-        self.reply(now, op.origin, reply, fx);
-    }
-
-    pub(super) fn on_client_message(
-        &mut self,
+        core: &mut Core,
         now: Now,
         conn: ConnId,
         message: Message,
         came: Came,
         fx: &mut Fx,
-    ) {
+    ) -> Option<Box<ClientOp>> {
         let Some(session) = self.sessions.get_mut(&conn) else {
-            self.messenger.release(conn, came.charge, fx);
-            return;
+            core.messenger.release(conn, came.charge, fx);
+            return None;
         };
         if !session.stalled.is_empty() {
             session.stalled.push_back((message, came));
-            return;
+            return None;
         }
-        self.take_client_message(now, conn, message, came, fx);
+        self.take_request(core, now, conn, message, came, fx)
     }
 
     /// Nothing of this client waits before the request.
-    fn take_client_message(
+    fn take_request(
         &mut self,
+        core: &mut Core,
         now: Now,
         conn: ConnId,
         mut message: Message,
         came: Came,
         fx: &mut Fx,
-    ) {
+    ) -> Option<Box<ClientOp>> {
         let charge = came.charge;
-        let Some(session) = self.sessions.get(&conn) else { return };
+        let session = self.sessions.get(&conn)?;
         let client = session.name;
         let head = match OsdOpHead::peek(&message) {
             Ok(head) => head,
-            Err(e) => return self.refuse_unread(conn, client, charge, e, fx),
+            Err(e) => {
+                self.refuse_unread(core, conn, client, charge, e, fx);
+                return None;
+            }
         };
         // Before anything is dropped: the map that shows us as up may reach the client first (after
         // a start it may be the first one that comes here), and then it has no reason to send again.
-        let Some(view) = self.view.as_ref().filter(|view| head.epoch <= view.map.epoch) else {
-            self.park(Parked::Client { conn, message, came }, fx);
-            return;
+        let Some(view) = core.view.as_ref().filter(|view| head.epoch <= view.map.epoch) else {
+            self.park(core, Parked::Client { conn, message, came }, fx);
+            return None;
         };
         let (epoch, booted) = (view.map.epoch, view.booted);
         let arrival = session.arrival(came, now.mono);
         let sent = session.sent_epoch;
         // By a newer map the client learns where to send what is dropped here.
         if head.epoch < epoch && sent < epoch {
-            self.share_maps(now, conn, head.epoch.max(sent), fx);
+            self.share_maps(core, now, conn, head.epoch.max(sent), fx);
         }
         if !booted {
-            self.messenger.release(conn, charge, fx);
-            return;
+            core.messenger.release(conn, charge, fx);
+            return None;
         }
         let (input_bytes, input_crc) = (message.data.len(), message.data.known_crc());
         let decoded = match OsdOp::take_from(&mut message) {
             Ok(op) => op,
-            Err(e) => return self.refuse_unread(conn, client, charge, e, fx),
+            Err(e) => {
+                self.refuse_unread(core, conn, client, charge, e, fx);
+                return None;
+            }
         };
         let promise = reply_bytes_max(&decoded.ops);
-        let limit = self.messenger.config().limits.send_queue_bytes;
-        let room = self.messenger.send_room(conn);
-        let Some(session) = self.sessions.get_mut(&conn) else { return };
+        let limit = core.messenger.config().limits.send_queue_bytes;
+        let room = core.messenger.send_room(conn);
+        let session = self.sessions.get_mut(&conn)?;
         // However large, one reply alone goes out.
         let idle = session.promised == 0 && room == limit;
-        let gone = || self.messenger.peer(conn).is_none();
+        let gone = || core.messenger.peer(conn).is_none();
         if session.promised + promise > room && !idle && !gone() {
             put_back(&mut message, decoded, input_bytes, input_crc);
             session.stalled.push_front((message, came));
             self.stalled.insert(conn);
-            return;
+            return None;
         }
         session.promised += promise;
         let about_watches = |op: &Op| matches!(op.code, OpCode::WATCH | OpCode::NOTIFY);
         session.watches |= decoded.ops.iter().any(about_watches);
-        let origin = Origin { core: self.config.core, conn, charge, promise, tid: message.tid };
-        let verdict = self.check_client(conn, &decoded);
+        let origin = Origin { core: core.config.core, conn, charge, promise, tid: message.tid };
+        let verdict = self.check(core, conn, &decoded);
         let mut op = Box::new(ClientOp::new(origin, client, arrival, decoded));
         op.note_input(input_bytes, input_crc);
         match verdict {
-            Verdict::Run => self.run_op(now, op, fx),
-            Verdict::Drop => self.dropped(origin, fx),
-            Verdict::Refuse(result) => self.refuse(now, &mut op, result, fx),
+            Verdict::Run => return Some(op),
+            Verdict::Drop => self.settle(core, origin, fx),
+            Verdict::Refuse(result) => {
+                let reply = op.reply(epoch, result, false, Default::default(), Vec::new());
+                self.reply(core, now, origin, reply, fx);
+            }
         }
+        None
     }
 
     /// Its client would wait for an answer that never comes.
     fn refuse_unread(
         &mut self,
+        core: &mut Core,
         conn: ConnId,
         client: EntityName,
         charge: usize,
@@ -249,12 +261,12 @@ impl OsdNode {
         fx: &mut Fx,
     ) {
         log(fx, LogLevel::Warn, format!("request of {client} cannot be read: {error}"));
-        self.messenger.release(conn, charge, fx);
-        self.reset_client(conn, fx);
+        core.messenger.release(conn, charge, fx);
+        self.reset(core, conn, fx);
     }
 
-    fn check_client(&self, conn: ConnId, op: &OsdOp) -> Verdict {
-        let (Some(session), Some(view)) = (self.sessions.get(&conn), &self.view) else {
+    fn check(&self, core: &Core, conn: ConnId, op: &OsdOp) -> Verdict {
+        let (Some(session), Some(view)) = (self.sessions.get(&conn), &core.view) else {
             return Verdict::Drop;
         };
         let map = &view.map;
@@ -294,28 +306,8 @@ impl OsdNode {
         Verdict::Run
     }
 
-    /// To the PG's shard, on this core or another.
-    pub(super) fn run_op(&mut self, now: Now, op: Box<ClientOp>, fx: &mut Fx) {
-        let (core, slot) = self.place_of(op.pg);
-        if !self.is_core(core) {
-            self.hops.ops += 1;
-            fx.push(Effect::Hop { to: core, msg: OsdHop::ClientOp(op) });
-            return;
-        }
-        // The landing core may have had the map first, or the first map.
-        let Some(view) = self.view.clone().filter(|view| op.epoch <= view.map.epoch) else {
-            self.park(Parked::Op(op), fx);
-            return;
-        };
-        self.scheduler.on_client(now.mono);
-        let mut outs = std::mem::take(&mut self.outs);
-        self.shards[slot].on_client_op(now, &view, op, &mut outs);
-        self.outs = outs;
-        self.perform(now, slot, fx);
-    }
-
     /// A client that would wait with more than its share is closed, and sends again.
-    fn park(&mut self, parked: Parked, fx: &mut Fx) {
+    pub fn park(&mut self, core: &mut Core, parked: Parked, fx: &mut Fx) {
         let whose = |parked: &Parked| match parked {
             Parked::Client { conn, .. } => Some(*conn),
             Parked::Op(op) => (op.origin.conn != INTERNAL).then_some(op.origin.conn),
@@ -328,8 +320,8 @@ impl OsdNode {
             return;
         }
         match parked {
-            Parked::Client { conn, .. } => self.reset_client(conn, fx),
-            Parked::Op(op) if self.is_core(op.origin.core) => self.reset_client(op.origin.conn, fx),
+            Parked::Client { conn, .. } => self.reset(core, conn, fx),
+            Parked::Op(op) if core.is_core(op.origin.core) => self.reset(core, op.origin.conn, fx),
             Parked::Op(op) => {
                 let msg = OsdHop::Reset { conn: op.origin.conn };
                 fx.push(Effect::Hop { to: op.origin.core, msg });
@@ -339,12 +331,8 @@ impl OsdNode {
         }
     }
 
-    pub(super) fn park_peer(&mut self, from: OsdId, message: PeerMessage, fx: &mut Fx) {
-        self.park(Parked::Peer { from, message }, fx);
-    }
-
     /// The connection is gone, and with it what its client waits for.
-    pub(super) fn forget_client(&mut self, conn: ConnId) {
+    pub fn forget(&mut self, conn: ConnId) {
         if self.sessions.remove(&conn).is_some_and(|session| session.watches) {
             self.watchers_closed.push(conn);
         }
@@ -352,77 +340,102 @@ impl OsdNode {
         self.parked.retain(|p| !matches!(p, Parked::Client { conn: c, .. } if *c == conn));
     }
 
-    /// Goes on with clients that have read some of their replies.
-    pub(super) fn run_stalled(&mut self, now: Now, fx: &mut Fx) {
-        for conn in std::mem::take(&mut self.stalled) {
-            while let Some(session) = self.sessions.get_mut(&conn)
-                && let Some((message, came)) = session.stalled.pop_front()
-            {
-                let rest = std::mem::take(&mut session.stalled);
-                self.take_client_message(now, conn, message, came, fx);
-                let Some(session) = self.sessions.get_mut(&conn) else { break };
-                session.stalled.extend(rest);
-                if self.stalled.contains(&conn) {
-                    break;
-                }
-            }
-        }
-    }
-
     /// A request has been answered, or will not be.
-    fn settle(&mut self, origin: Origin, fx: &mut Fx) {
-        self.messenger.release(origin.conn, origin.charge, fx);
+    fn settle(&mut self, core: &mut Core, origin: Origin, fx: &mut Fx) {
+        core.messenger.release(origin.conn, origin.charge, fx);
         if let Some(session) = self.sessions.get_mut(&origin.conn) {
             session.promised = session.promised.saturating_sub(origin.promise);
         }
     }
 
-    /// After a new map.
-    pub(super) fn run_parked(&mut self, now: Now, fx: &mut Fx) {
-        for parked in std::mem::take(&mut self.parked) {
-            match parked {
-                Parked::Client { conn, message, came } => {
-                    self.on_client_message(now, conn, message, came, fx)
-                }
-                Parked::Op(op) => self.run_op(now, op, fx),
-                Parked::Peer { from, message } => self.run_peer(now, from, message, fx),
-            }
-        }
-    }
-
-    fn share_maps(&mut self, now: Now, conn: ConnId, from: Epoch, fx: &mut Fx) {
-        let Some(update) = self.history.share(from) else { return };
+    fn share_maps(&mut self, core: &mut Core, now: Now, conn: ConnId, from: Epoch, fx: &mut Fx) {
+        let Some(update) = core.history.share(from) else { return };
         if let Some(session) = self.sessions.get_mut(&conn) {
-            session.sent_epoch = self.history.epoch();
+            session.sent_epoch = core.history.epoch();
         }
-        self.messenger.send(now, conn, update.into_message(0), fx);
+        core.messenger.send(now, conn, update.into_message(0), fx);
     }
-
-    pub(super) fn reply(&mut self, now: Now, origin: Origin, reply: OsdOpReply, fx: &mut Fx) {
-        if self.is_core(origin.core) {
-            if origin.conn == INTERNAL {
-                return self.on_fetched(now, origin.tid, reply, fx);
-            }
-            self.settle(origin, fx);
-            self.messenger.send(now, origin.conn, reply.into_message(origin.tid), fx);
-        } else {
-            fx.push(Effect::Hop { to: origin.core, msg: OsdHop::Reply { origin, reply } });
-        }
-    }
-
-    pub(super) fn dropped(&mut self, origin: Origin, fx: &mut Fx) {
-        if self.is_core(origin.core) {
-            self.settle(origin, fx);
+    pub fn dropped(&mut self, core: &mut Core, origin: Origin, fx: &mut Fx) {
+        if core.is_core(origin.core) {
+            self.settle(core, origin, fx);
         } else {
             fx.push(Effect::Hop { to: origin.core, msg: OsdHop::Dropped { origin } });
         }
     }
-
-    pub(super) fn reset_client(&mut self, conn: ConnId, fx: &mut Fx) {
+    pub fn reset(&mut self, core: &mut Core, conn: ConnId, fx: &mut Fx) {
         if self.sessions.contains_key(&conn) {
-            self.forget_client(conn);
-            self.messenger.close(conn, fx);
+            self.forget(conn);
+            core.messenger.close(conn, fx);
         }
+    }
+
+    /// A client that reads nothing loses its connection before its queue grows: it comes again and hears
+    /// what it has missed.
+    pub fn tell_watcher(
+        &mut self,
+        core: &mut Core,
+        now: Now,
+        conn: ConnId,
+        message: WatchNotify,
+        fx: &mut Fx,
+    ) {
+        if !self.sessions.contains_key(&conn) {
+            return;
+        }
+        let limit = core.messenger.config().limits.send_queue_bytes;
+        let (room, bytes) = (core.messenger.send_room(conn), message.bytes());
+        if bytes > room && room < limit {
+            return self.reset(core, conn, fx);
+        }
+        core.messenger.send(now, conn, message.into_message(0), fx);
+    }
+
+    /// Requests that wait for a newer map for longer than they should. What waits until its client reads
+    /// more is not late by our fault.
+    pub fn slow_parked(&self, core: &Core, now: Instant) -> SlowOps {
+        let since = self.parked.iter().filter_map(|parked| match parked {
+            Parked::Op(op) => Some(op.track.stamps.received()),
+            Parked::Client { came, .. } => Some(came.since),
+            Parked::Peer { .. } => None,
+        });
+        SlowOps::among(since.map(|at| now.since(at)), config::tracking(&core.settings).complaint)
+    }
+
+    /// What waits on this core: for a newer map, or for its client to read.
+    pub(super) fn parked_ops(&self, core: &Core) -> Vec<Kept> {
+        let waits = "waiting for a newer map";
+        let parked = self.parked.iter().filter_map(|parked| match parked {
+            Parked::Op(op) => Some(op.kept(Some(waits))),
+            Parked::Client { conn, message, came } => {
+                self.waiting_op(core, *conn, message, *came, waits)
+            }
+            Parked::Peer { .. } => None,
+        });
+        let stalled = self.stalled.iter().filter_map(|conn| Some((conn, self.sessions.get(conn)?)));
+        let stalled = stalled.flat_map(|(conn, session)| {
+            session.stalled.iter().filter_map(|(message, came)| {
+                self.waiting_op(core, *conn, message, *came, "waiting for the client to read")
+            })
+        });
+        parked.chain(stalled).take(OPS_TOLD_MAX).collect()
+    }
+
+    /// A request that has not become an operation yet, if it can be read.
+    fn waiting_op(
+        &self,
+        core: &Core,
+        conn: ConnId,
+        message: &Message,
+        came: Came,
+        waits: &'static str,
+    ) -> Option<Kept> {
+        let session = self.sessions.get(&conn)?;
+        let arrival = session.arrival(came, came.since);
+
+        let origin =
+            Origin { core: core.config.core, conn, charge: 0, promise: 0, tid: message.tid };
+        let op = OsdOp::from_message(message).ok()?;
+        Some(ClientOp::new(origin, session.name, arrival, op).kept(Some(waits)))
     }
 }
 

@@ -6,27 +6,76 @@ pub mod heartbeat;
 pub mod relay;
 mod stats;
 
+use super::{Core, Fx, OsdConfig, Peers, Wishes};
 use crate::core_stats::CoreStats;
+use crate::pg::MapView;
 use boot::Boot;
-use heartbeat::Heartbeats;
-use messenger::messages::internal::Space;
+use heartbeat::{Heartbeats, Links};
+use messenger::auth::AuthName;
+use messenger::messages::TypedMessage;
+use messenger::messages::internal::{AliveRequest, PgTemp, Space};
 use messenger::mon_client::MonClient;
 use std::collections::BTreeMap;
+use types::EntityKind;
 use types::node::CoreId;
+use types::time::Now;
 
 /// State of the parts that only core 0 has.
 pub(crate) struct Leader {
     pub mon: MonClient,
-    pub boot: Boot,
+    boot: Boot,
     pub heartbeats: Heartbeats,
     pub lag: relay::Lag,
-    pub cores_mounted: u16,
+    cores_mounted: u16,
     /// What each core said last, this one too.
-    pub core_stats: BTreeMap<CoreId, CoreStats>,
+    core_stats: BTreeMap<CoreId, CoreStats>,
     pub stats_sequence: u64,
 }
 
 impl Leader {
+    pub fn new(config: &OsdConfig) -> Self {
+        let me = config.superblock.osd;
+        let mut mon_seed = config.seed;
+        mon_seed[0] ^= 0x5a;
+        Self {
+            mon: MonClient::new(
+                messenger::mon_client::MonClientConfig {
+                    name: AuthName::new(EntityKind::Osd, &me.0.to_string()),
+                    key: config.key,
+                    monitors: config.monitors.clone(),
+                    services: messenger::mon_client::CLIENT_SERVICES,
+                    hostname: config.hostname.clone(),
+                },
+                mon_seed,
+            ),
+            boot: Boot::default(),
+            heartbeats: Heartbeats::default(),
+            lag: Default::default(),
+            cores_mounted: 0,
+            core_stats: BTreeMap::new(),
+            stats_sequence: 0,
+        }
+    }
+
+    /// The heartbeats, and the sessions that they use.
+    pub fn watch<'a>(&'a mut self, peers: &'a mut Peers) -> (&'a mut Heartbeats, Links<'a>) {
+        (&mut self.heartbeats, Links { peers, mon: &mut self.mon })
+    }
+
+    /// Sends the monitor what the PGs of one core want the next map to say.
+    pub fn on_wishes(&mut self, core: &mut Core, now: Now, wishes: Wishes, fx: &mut Fx) {
+        let (osd, epoch) = (core.me, core.history.epoch());
+        let Some(view) = core.view.as_ref().filter(|view| view.booted) else { return };
+        if wishes.alive > view.up_thru(osd) {
+            let request = AliveRequest { osd, epoch, up_thru: wishes.alive };
+            self.send_mon(core, now, request.into_message(0), fx);
+        }
+        if !wishes.lend.is_empty() {
+            let pgs = wishes.lend.into_iter().collect();
+            self.send_mon(core, now, PgTemp { osd, epoch, pgs }.into_message(0), fx);
+        }
+    }
+
     /// A core has mounted its shards.
     pub(super) fn note_space(&mut self, core: CoreId, space: Space) {
         self.core_stats.insert(core, CoreStats { space, ..CoreStats::default() });

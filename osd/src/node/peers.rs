@@ -5,15 +5,15 @@
 //! hops. What is sent before waits for that: the messages of a PG stay in order, as they never change to
 //! another session but by a loss, of which the PGs hear. docs/design/0006
 
-use super::{Fx, OsdHop, OsdNode, log};
+use super::{Core, Fx, log};
 use messenger::auth::ClientAuth;
 use messenger::message::Message;
-use messenger::messages::peer::{OsdCores, PeerMessage};
+use messenger::messages::peer::OsdCores;
 use messenger::table::{CloseCause, Messenger, Policy};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use types::errno::ECONNREFUSED;
-use types::node::{CloseReason, ConnId, Effect, LogLevel};
+use types::node::{CloseReason, ConnId, LogLevel};
 use types::shard::CoreAddrs;
 use types::time::Now;
 use types::{EntityAddrVec, EntityKind, FixedMap, Instant, OsdId, PgId};
@@ -30,7 +30,7 @@ const READY_WITHIN: Duration = Duration::from_secs(5);
 const AVOID: Duration = Duration::from_secs(600);
 
 #[derive(Debug, Default)]
-pub(super) struct Peers {
+pub(crate) struct Peers {
     pub credentials: Option<ClientAuth>,
     by_osd: BTreeMap<OsdId, Peer>,
     by_conn: FixedMap<ConnId, (OsdId, Line)>,
@@ -267,184 +267,182 @@ fn close(messenger: &mut Messenger, conns: Vec<ConnId>, fx: &mut Fx) {
     conns.into_iter().for_each(|conn| messenger.close(conn, fx));
 }
 
-impl OsdNode {
+/// Dialling and sending.
+impl Peers {
     /// About a PG: to the core of the peer that serves it, if that is known.
-    pub(crate) fn send_peer(
+    pub fn send(
         &mut self,
+        core: &mut Core,
         now: Now,
         to: OsdId,
         pg: PgId,
         message: Message,
         fx: &mut Fx,
     ) {
-        if !self.reach(now, to, fx) {
+        if !self.reach(core, now, to, fx) {
             return;
         }
-        let home = self.view.as_ref().map_or(pg, |view| view.map.home_of(pg));
-        let conn = match self.peers.next(to, home) {
+        let home = core.view.as_ref().map_or(pg, |view| view.map.home_of(pg));
+        let conn = match self.next(to, home) {
             Some(Next::Session(conn)) => Some(conn),
-            Some(Next::Dial(core)) => self.dial_core(now, to, core, fx),
+            Some(Next::Dial(index)) => self.dial_core(core, now, to, index, fx),
             Some(Next::Nowhere) => {
-                let bytes_max = self.config.limits.send_queue_bytes;
-                if !self.peers.keep(to, pg, message, bytes_max) {
-                    self.lose_peer(now, to, fx);
+                let bytes_max = core.config.limits.send_queue_bytes;
+                if !self.keep(to, pg, message, bytes_max) {
+                    self.lose_peer(core, now, to, fx);
                 }
                 return;
             }
             None => None,
         };
         if let Some(conn) = conn {
-            self.messenger.send(now, conn, message, fx);
+            core.messenger.send(now, conn, message, fx);
         }
     }
 
     /// About the OSD: to any of its cores. Core 0 only.
-    pub(crate) fn send_peer_osd(&mut self, now: Now, to: OsdId, message: Message, fx: &mut Fx) {
-        if self.reach(now, to, fx)
-            && let Some(conn) = self.peers.by_osd.get(&to).and_then(|peer| peer.map)
+    pub fn send_to_osd(
+        &mut self,
+        core: &mut Core,
+        now: Now,
+        to: OsdId,
+        message: Message,
+        fx: &mut Fx,
+    ) {
+        if self.reach(core, now, to, fx)
+            && let Some(conn) = self.by_osd.get(&to).and_then(|peer| peer.map)
         {
-            self.messenger.send(now, conn, message, fx);
+            core.messenger.send(now, conn, message, fx);
         }
     }
 
     /// Whether there are sessions with an OSD that is up, the first one dialled if need be.
-    fn reach(&mut self, now: Now, osd: OsdId, fx: &mut Fx) -> bool {
-        let addrs = self.view.as_ref().and_then(|view| view.map.cluster_addrs(osd));
+    fn reach(&mut self, core: &mut Core, now: Now, osd: OsdId, fx: &mut Fx) -> bool {
+        let addrs = core.view.as_ref().and_then(|view| view.map.cluster_addrs(osd));
         let Some(addrs) = addrs else { return false };
-        if let Some(peer) = self.peers.by_osd.get(&osd) {
+        if let Some(peer) = self.by_osd.get(&osd) {
             let closed = matches!(peer.way, Way::Closed);
             if peer.addrs != *addrs {
-                close(&mut self.messenger, self.peers.hang_up(osd), fx);
+                close(&mut core.messenger, self.hang_up(osd), fx);
             } else if !closed || now.mono < peer.redial_at {
                 return !closed;
             }
         }
         let addrs = addrs.clone();
-        let Some(conn) = self.dial(now, &addrs, fx) else { return false };
-        self.peers.dialled(now, osd, addrs, conn);
+        let Some(conn) = self.dial(core, now, &addrs, fx) else { return false };
+        self.dialled(now, osd, addrs, conn);
         true
     }
 
-    fn dial_core(&mut self, now: Now, osd: OsdId, core: u16, fx: &mut Fx) -> Option<ConnId> {
-        let Way::Cores(cores) = &self.peers.by_osd.get(&osd)?.way else { return None };
-        let addrs = cores.addrs_of(core)?.clone();
-        let conn = self.dial(now, &addrs, fx)?;
-        self.peers.core_dialled(now, osd, core, conn);
+    fn dial_core(
+        &mut self,
+        core: &mut Core,
+        now: Now,
+        osd: OsdId,
+        index: u16,
+        fx: &mut Fx,
+    ) -> Option<ConnId> {
+        let Way::Cores(cores) = &self.by_osd.get(&osd)?.way else { return None };
+        let addrs = cores.addrs_of(index)?.clone();
+        let conn = self.dial(core, now, &addrs, fx)?;
+        self.core_dialled(now, osd, index, conn);
         Some(conn)
     }
 
-    pub(super) fn dial(&mut self, now: Now, addrs: &EntityAddrVec, fx: &mut Fx) -> Option<ConnId> {
-        let credentials = self.peers.credentials.clone()?;
-        self.wake_at(now.mono + REDIAL);
+    pub fn dial(
+        &mut self,
+        core: &mut Core,
+        now: Now,
+        addrs: &EntityAddrVec,
+        fx: &mut Fx,
+    ) -> Option<ConnId> {
+        let credentials = self.credentials.clone()?;
+        core.wake_at(now.mono + REDIAL);
         let kind = EntityKind::Osd;
-        Some(self.messenger.connect(now, addrs, kind, Policy::Lossy, credentials, fx))
+        Some(core.messenger.connect(now, addrs, kind, Policy::Lossy, credentials, fx))
     }
 
     /// An OSD has said where its cores listen.
-    pub(super) fn on_cores(&mut self, now: Now, conn: ConnId, said: OsdCores, fx: &mut Fx) {
-        let Some((osd, way)) = self.peers.told(conn, said) else { return };
+    pub fn on_cores(
+        &mut self,
+        core: &mut Core,
+        now: Now,
+        conn: ConnId,
+        said: OsdCores,
+        fx: &mut Fx,
+    ) {
+        let Some((osd, way)) = self.told(conn, said) else { return };
         let to_cores = matches!(way, Way::Cores(_));
-        let waiting = self.peers.decide(osd, way);
+        let waiting = self.decide(osd, way);
         if to_cores
-            && self.leader.is_none()
-            && let Some(peer) = self.peers.by_osd.get_mut(&osd)
+            && !core.is_leader()
+            && let Some(peer) = self.by_osd.get_mut(&osd)
             && peer.avoided.is_empty()
         {
             peer.map = None;
-            self.peers.by_conn.remove(&conn);
-            self.messenger.close(conn, fx);
+            self.by_conn.remove(&conn);
+            core.messenger.close(conn, fx);
         }
-        waiting.into_iter().for_each(|(pg, message)| self.send_peer(now, osd, pg, message, fx));
+        waiting.into_iter().for_each(|(pg, message)| self.send(core, now, osd, pg, message, fx));
     }
 
-    /// What we say to an OSD that has dialled us.
-    pub(super) fn cores_of_ours(&self) -> OsdCores {
-        let store_shards = self.config.superblock.shards as u32;
-        let addrs = self.config.cluster.as_ref().map_or(&self.config.core_addrs, |c| &c.of_cores);
-        OsdCores { store_shards, addrs: addrs.clone() }
-    }
-
-    fn lose_core(&mut self, now: Now, osd: OsdId, core: u16, fx: &mut Fx) {
+    fn lose_core(&mut self, core: &mut Core, now: Now, osd: OsdId, index: u16, fx: &mut Fx) {
         let text = format!(
-            "core {core} of osd.{osd} does not answer at its own port: messages for it go to the address in the map"
+            "core {index} of osd.{osd} does not answer at its own port: messages for it go to the address in the map"
         );
         log(fx, LogLevel::Warn, text);
-        self.peers.avoid(now, osd, core);
-        self.lose_peer(now, osd, fx);
+        self.avoid(now, osd, index);
+        self.lose_peer(core, now, osd, fx);
     }
 
-    fn lose_peer(&mut self, now: Now, osd: OsdId, fx: &mut Fx) {
-        close(&mut self.messenger, self.peers.lose(now, osd), fx);
-        let redial_at = self.peers.by_osd.get(&osd).map(|peer| peer.redial_at);
-        self.wake_at(redial_at.unwrap_or(now.mono + REDIAL));
+    fn lose_peer(&mut self, core: &mut Core, now: Now, osd: OsdId, fx: &mut Fx) {
+        close(&mut core.messenger, self.lose(now, osd), fx);
+        let redial_at = self.by_osd.get(&osd).map(|peer| peer.redial_at);
+        core.wake_at(redial_at.unwrap_or(now.mono + REDIAL));
     }
 
-    pub(super) fn on_peer_closed(&mut self, now: Now, conn: ConnId, why: CloseCause, fx: &mut Fx) {
-        let Some((osd, line)) = self.peers.by_conn.get(&conn).copied() else { return };
+    /// A session has closed. Returns its OSD if that refuses connections.
+    pub fn on_closed(
+        &mut self,
+        core: &mut Core,
+        now: Now,
+        conn: ConnId,
+        why: CloseCause,
+        fx: &mut Fx,
+    ) -> Option<OsdId> {
+        let (osd, line) = self.by_conn.get(&conn).copied()?;
         match line {
-            Line::Core(core) if self.peers.was_unreached(osd, core) => {
-                self.lose_core(now, osd, core, fx)
+            Line::Core(index) if self.was_unreached(osd, index) => {
+                self.lose_core(core, now, osd, index, fx)
             }
-            _ => self.lose_peer(now, osd, fx),
+            _ => self.lose_peer(core, now, osd, fx),
         }
         // A core's port may be closed to us alone.
-        if why == CloseCause::Transport(CloseReason::Os(-ECONNREFUSED)) && line == Line::Map {
-            self.on_peer_refused(now, osd, fx);
-        }
+        (why == CloseCause::Transport(CloseReason::Os(-ECONNREFUSED)) && line == Line::Map)
+            .then_some(osd)
     }
 
-    /// What is due with time.
-    pub(super) fn peers_tick(&mut self, now: Now, fx: &mut Fx) {
-        let (silent, unreached) = self.peers.late(now);
+    /// Gives up on sessions that do not become ready. Returns the OSDs for which messages may have been lost.
+    pub fn on_tick(&mut self, core: &mut Core, now: Now, fx: &mut Fx) -> Vec<OsdId> {
+        let (silent, unreached) = self.late(now);
         for osd in silent {
-            let waiting = self.peers.decide(osd, Way::Map);
-            waiting.into_iter().for_each(|(pg, message)| self.send_peer(now, osd, pg, message, fx));
+            let waiting = self.decide(osd, Way::Map);
+            waiting
+                .into_iter()
+                .for_each(|(pg, message)| self.send(core, now, osd, pg, message, fx));
         }
-        for (osd, core) in unreached {
-            self.lose_core(now, osd, core, fx);
+        for (osd, index) in unreached {
+            self.lose_core(core, now, osd, index, fx);
         }
-        for osd in self.peers.take_lost(now) {
-            self.ask_whether_alive(now, osd, fx);
-            self.each_shard(now, fx, |shard, now, view, out| {
-                shard.on_peer_reset(now, view, osd, out)
-            });
-        }
+        self.take_lost(now)
     }
+}
 
-    pub(super) fn on_peer_message(&mut self, now: Now, from: OsdId, message: Message, fx: &mut Fx) {
-        let Ok(pg) = PeerMessage::peek_pg(&message) else { return };
-        let (core, _) = self.place_of(pg);
-        if !self.is_core(core) {
-            self.hops.peers += 1;
-            fx.push(Effect::Hop { to: core, msg: OsdHop::Peer { from, message } });
-            return;
-        }
-        if let Ok(message) = PeerMessage::decode(&message) {
-            self.run_peer(now, from, message, fx);
-        }
-    }
-
-    pub(super) fn run_peer(&mut self, now: Now, from: OsdId, message: PeerMessage, fx: &mut Fx) {
-        let Some(view) = self.view.clone() else { return };
-        if message.epoch > view.map.epoch {
-            self.park_peer(from, message, fx);
-            return;
-        }
-        if !view.booted {
-            return;
-        }
-        let (core, slot) = self.place_of(message.pg);
-        if !self.is_core(core) {
-            // A PG that the map has just made.
-            let message = message.encode();
-            fx.push(Effect::Hop { to: core, msg: OsdHop::Peer { from, message } });
-            return;
-        }
-        let mut outs = std::mem::take(&mut self.outs);
-        self.shards[slot].on_peer(now, &view, from, message, &mut outs);
-        self.outs = outs;
-        self.perform(now, slot, fx);
-    }
+/// What we say to an OSD that has dialled us.
+pub(super) fn cores_of_ours(core: &Core) -> OsdCores {
+    let store_shards = core.config.superblock.shards as u32;
+    let addrs = core.config.cluster.as_ref().map_or(&core.config.core_addrs, |c| &c.of_cores);
+    OsdCores { store_shards, addrs: addrs.clone() }
 }
 
 #[cfg(test)]

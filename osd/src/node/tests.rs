@@ -8,6 +8,7 @@ use crate::ops::OpRequest;
 use maps::osd_map::osd_state;
 use maps::pool::PgPool;
 use maps::{MonMap, OsdMap};
+use messenger::auth::AuthName;
 use messenger::auth::{AuthMethod, AuthServer, EntityAuth, Mode, PeerCaps};
 use messenger::messages::internal::{MarkDown, MarkDownAck, OsdBoot, kind};
 use messenger::messages::op::Op;
@@ -17,12 +18,15 @@ use messenger::messages::{
 };
 use seastore::{MkfsParams, mkfs_plan, probe, superblock_offsets};
 use std::cell::RefCell;
+use std::collections::VecDeque;
 use types::enc::Encode;
 use types::node::{Heap, IoError, aligned_buf, recv_room};
+use types::shard::shard_of;
 use types::{
     EntityAddr, Epoch, Fsid, HObject, ObjectLocator, PoolId, ReqId, ShardedPgId, SnapContext,
     SnapId, UTime,
 };
+use types::{EntityKind, PgId};
 
 const DEVICE: u64 = 64 << 20;
 const SHARDS: u16 = 2;
@@ -115,7 +119,7 @@ impl World {
             self.input(core, Input::Start);
         }
         self.settle();
-        assert!(self.nodes.iter().all(|n| n.booted()), "{:?}", self.errors);
+        assert!(self.nodes.iter().all(|n| n.core.booted()), "{:?}", self.errors);
     }
 
     fn before_start(cores: u16) -> Self {
@@ -394,7 +398,7 @@ impl World {
             layout: None,
             track: Track::new(self.now.mono, Kind::Write),
         };
-        let core = self.nodes[0].place_of(pg).0;
+        let core = self.nodes[0].core.place_of(pg).0;
         self.input(
             core.0 as usize,
             Input::Hop { from: ELSEWHERE, msg: OsdHop::ClientOp(Box::new(op)) },
@@ -439,7 +443,7 @@ fn after_a_failed_write_nothing_is_acknowledged_and_the_monitor_knows_at_once() 
             w.fault = Some(Box::new(is_write));
             w.send(100, failing, Op::write_full(pattern(8)));
             let mut fx = Vec::new();
-            let core = w.nodes[0].place_of(PgId { pool: POOL, seed: failing }).0.0 as usize;
+            let core = w.nodes[0].core.place_of(PgId { pool: POOL, seed: failing }).0.0 as usize;
             w.nodes[core].end_of_turn(w.now, &mut fx);
             w.perform(core, fx);
             w.settle();

@@ -148,6 +148,11 @@ impl Shard {
         self.with(now, view, out, |parts, cx| parts.on_map(cx, gap, new_pools, mine));
     }
 
+    /// The process is stopping, so this shard serves no more reads.
+    pub fn end_reads(&mut self) {
+        self.shared.lease.ended = true;
+    }
+
     /// The lease has been extended.
     pub fn on_lease(&mut self, now: Now, view: &View, out: &mut Vec<Out>) {
         self.with(now, view, out, |parts, cx| parts.requests.on_lease(cx));

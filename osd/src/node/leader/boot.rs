@@ -4,19 +4,20 @@
 //! asked for; when the newest is here, OSD_BOOT goes out until a map shows this OSD as up at its
 //! address. A map that shows it as down (marked wrongly, or while it was away) begins that anew.
 
+use super::Leader;
 use crate::crush_place::Place;
-use crate::node::{Fx, OsdHop, OsdNode, log};
+use crate::node::{Core, Fx, OsdHop, log};
+use crate::shard::Shard;
 use bytes::Bytes;
 use maps::OsdMap;
 use messenger::message::Message;
-use messenger::messages::force::ForceOrder;
+
 use messenger::messages::internal::{
-    ERASURE_CODING, FENCES_RANGES, MarkDown, OsdBoot, RotatingKeysReply, RotatingKeysRequest, kind,
+    ERASURE_CODING, FENCES_RANGES, MarkDown, OsdBoot, RotatingKeysReply, RotatingKeysRequest,
 };
-use messenger::messages::scrub::ScrubOrder;
-use messenger::messages::{OsdMapUpdate, SubscribeItem, TypedMessage};
-use messenger::mon_client::MonEvent;
-use messenger::table::Event;
+
+use messenger::messages::{SubscribeItem, TypedMessage};
+
 use seastore::{Miss, Store, Transaction, TxnOp};
 use std::rc::Rc;
 use std::time::Duration;
@@ -66,7 +67,7 @@ pub(crate) fn osd_object() -> HObject {
 }
 
 /// How many PGs each pool has. A map that knows of none is no help to who rebuilds the monitors from it.
-fn pg_nums(map: &OsdMap) -> Vec<(PoolId, u32)> {
+pub(crate) fn pg_nums(map: &OsdMap) -> Vec<(PoolId, u32)> {
     map.pools.iter().map(|(id, pool)| (*id, pool.pg_num)).collect()
 }
 
@@ -76,245 +77,158 @@ pub fn stored_map(store: &Store) -> Result<Option<OsdMap>, Miss> {
     Ok(bytes.and_then(|bytes| OsdMap::decode(bytes).ok()))
 }
 
-impl OsdNode {
-    /// Every shard of one more core is mounted.
-    pub(crate) fn on_core_mounted(&mut self, now: Now, fx: &mut Fx) {
-        let cores = self.config.cores;
-        let Some(leader) = &mut self.leader else { return };
-        leader.cores_mounted += 1;
-        if leader.cores_mounted < cores || leader.boot.started {
-            return;
-        }
-        leader.boot.started = true;
-        if let Some(bytes) = self.shards[0].take_stored_map() {
-            self.to_others(fx, || OsdHop::StoredMap(bytes.clone()));
-            self.on_stored_map(&bytes, fx);
-        }
-        let epoch = self.history.epoch();
-        let Some(leader) = &mut self.leader else { return };
-        leader.boot.stored = epoch;
+impl Leader {
+    /// One more core has mounted its shards. Returns true when the last one has.
+    pub fn on_core_mounted(&mut self, cores: u16) -> bool {
+        self.cores_mounted += 1;
+        self.cores_mounted >= cores && !std::mem::replace(&mut self.boot.started, true)
+    }
+
+    /// Connects to a monitor, and asks for the maps that follow the stored one.
+    pub fn start(&mut self, core: &mut Core, now: Now, fx: &mut Fx) {
+        let epoch = core.history.epoch();
+        self.boot.stored = epoch;
         // From the stored map on; without one, the newest full map.
         let start = if epoch.0 == 0 { 0 } else { epoch.0 as u64 + 1 };
         let item = SubscribeItem { start, once: false };
-        leader.mon.subscribe(now, &mut self.messenger, "osdmap", item, fx);
-        leader.mon.start(now, &mut self.messenger, fx);
+        self.mon.subscribe(now, &mut core.messenger, "osdmap", item, fx);
+        self.mon.start(now, &mut core.messenger, fx);
     }
 
-    pub(crate) fn send_mon(&mut self, now: Now, message: Message, fx: &mut Fx) -> bool {
-        let Some(leader) = &mut self.leader else { return false };
-        leader.mon.send(now, &mut self.messenger, message, fx)
+    /// A session with a monitor is ready.
+    pub fn on_connected(&mut self, core: &mut Core, now: Now, fx: &mut Fx) {
+        self.ask_keys(core, now, fx);
+        self.boot.sent_at = None;
+        self.try_boot(core, now, fx);
     }
 
-    /// Gives the monitor's events to the mon client.
-    pub(crate) fn leader_event(&mut self, now: Now, event: Event, fx: &mut Fx) -> Option<Event> {
-        let Some(leader) = &mut self.leader else { return Some(event) };
-        let mut out = Vec::new();
-        let left = leader.mon.on_event(now, &mut self.messenger, event, &mut out, fx);
-        for event in out {
-            self.on_mon(now, event, fx);
-        }
-        left
+    /// The central configuration has arrived.
+    pub fn on_configured(&mut self, core: &mut Core, now: Now, fx: &mut Fx) {
+        self.boot.configured = true;
+        self.try_boot(core, now, fx);
     }
 
-    fn on_mon(&mut self, now: Now, event: MonEvent, fx: &mut Fx) {
-        match event {
-            MonEvent::Ready { .. } => {
-                self.ask_keys(now, fx);
-                if let Some(leader) = &mut self.leader {
-                    leader.boot.sent_at = None;
-                }
-                self.stats_full_at = Instant::ZERO;
-                self.stats_at = now.mono;
-                self.try_boot(now, fx);
-            }
-            MonEvent::Tickets => {
-                let Some(leader) = &mut self.leader else { return };
-                if let Some(auth) = leader.mon.service_auth(EntityKind::Osd) {
-                    self.to_others(fx, || OsdHop::Credentials(Box::new(auth.clone())));
-                    self.set_credentials(auth);
-                }
-            }
-            MonEvent::OsdMap(update) => self.on_osd_maps(now, update, fx),
-            MonEvent::Version { newest, .. } => {
-                if let Some(leader) = &mut self.leader {
-                    leader.boot.confirmed = Some(Epoch(newest as u32));
-                }
-                self.check_identity(now, fx);
-            }
-            MonEvent::AuthFailed { errno } => {
-                let text = format!("the monitor refuses osd.{}: errno {errno}", self.me);
-                log(fx, LogLevel::Error, text);
-            }
-            MonEvent::Config(update) => {
-                self.to_others(fx, || OsdHop::Options(update.options.clone()));
-                self.on_options(&update.options);
-                if let Some(leader) = &mut self.leader {
-                    leader.boot.configured = true;
-                }
-                self.try_boot(now, fx);
-            }
-            MonEvent::Other(message) => self.on_mon_message(now, message, fx),
-            _ => {}
-        }
+    /// The leading monitor has named its newest epoch.
+    pub fn on_version(&mut self, core: &mut Core, now: Now, newest: Epoch, fx: &mut Fx) {
+        self.boot.confirmed = Some(newest);
+        self.check_identity(core, now, fx);
     }
 
-    fn on_mon_message(&mut self, now: Now, message: Message, fx: &mut Fx) {
-        match message.kind {
-            kind::ROTATING_KEYS_REPLY => {
-                let Ok(reply) = RotatingKeysReply::from_message(&message) else { return };
-                if !self.auth.take(&reply) {
-                    log(fx, LogLevel::Error, "a rotating key cannot be read".into());
-                    return;
-                }
-                let left = self.auth.expires.to_duration().saturating_sub(now.wall.to_duration());
-                let wait = (left / 2).clamp(Duration::from_secs(5), Duration::from_secs(600));
-                if let Some(leader) = &mut self.leader {
-                    leader.boot.keys_at = now.mono + wait;
-                }
-                self.to_others(fx, || OsdHop::Secrets(Box::new(reply.clone())));
-                self.try_boot(now, fx);
-            }
-            // A monitor whose store is older than this OSD's map asks for that map.
-            messenger::messages::kind::MON_SUBSCRIBE => {
-                if let Some(update) = self.history.share(Epoch(0)) {
-                    self.send_mon(now, update.into_message(0), fx);
-                }
-            }
-            kind::SCRUB_ORDER => {
-                let Ok(order) = ScrubOrder::from_message(&message) else { return };
-                self.to_others(fx, || OsdHop::Scrub(order.clone()));
-                self.order_scrubs(now, &order, fx);
-            }
-            kind::FORCE_ORDER => {
-                let Ok(order) = ForceOrder::from_message(&message) else { return };
-                self.to_others(fx, || OsdHop::Force(order.clone()));
-                self.order_first(now, &order, fx);
-            }
-            kind::MARK_DOWN_ACK => {
-                if let Some(leader) = &mut self.leader {
-                    leader.boot.down_acked = true;
-                }
-                self.try_exit(now, fx);
-            }
-            _ => {}
-        }
+    pub fn on_down_acked(&mut self, core: &mut Core, now: Now, shards: &[Shard], fx: &mut Fx) {
+        self.boot.down_acked = true;
+        self.try_exit(core, now, shards, fx);
     }
 
-    fn ask_keys(&mut self, now: Now, fx: &mut Fx) {
-        if !self.auth.needs_keys() {
+    pub fn on_keys(&mut self, core: &mut Core, now: Now, reply: &RotatingKeysReply, fx: &mut Fx) {
+        if !core.auth.take(reply) {
+            log(fx, LogLevel::Error, "a rotating key cannot be read".into());
             return;
         }
-        if let Some(leader) = &mut self.leader {
-            leader.boot.keys_at = now.mono + KEYS_RETRY;
-        }
-        let request = RotatingKeysRequest { service: EntityKind::Osd as u32 };
-        self.send_mon(now, request.into_message(0), fx);
+        let left = core.auth.expires.to_duration().saturating_sub(now.wall.to_duration());
+        let wait = (left / 2).clamp(Duration::from_secs(5), Duration::from_secs(600));
+        self.boot.keys_at = now.mono + wait;
+        core.to_others(fx, || OsdHop::Secrets(Box::new(reply.clone())));
+        self.try_boot(core, now, fx);
     }
 
-    /// Why the store is not the one that the map knows under this OSD's number, if it is not.
-    fn stranger(&self) -> Option<String> {
-        let map = self.history.map()?;
-        let known = *map.uuid.get(self.me.0 as usize)?;
-        let ours = self.config.superblock.osd_uuid;
-        (map.exists(self.me) && known != Fsid::default() && known != ours)
-            .then(|| format!("the cluster knows osd.{} as {known}, the store is {ours}", self.me))
+    pub fn are_keys_due(&self, now: Now) -> bool {
+        self.mon.is_ready() && now.mono >= self.boot.keys_at
     }
 
-    pub(super) fn on_osd_maps(&mut self, now: Now, update: OsdMapUpdate, fx: &mut Fx) {
-        // `/etc/ceph/ceph.conf` need not name the cluster, so a device may come as far as here.
-        let (ours, theirs) = (self.config.superblock.cluster, update.fsid);
-        if ours != theirs {
-            return Self::leave(
-                format!("the store belongs to cluster {ours}, the monitor to {theirs}"),
-                fx,
-            );
-        }
-        let message = update.clone().into_message(0);
-        self.to_others(fx, || OsdHop::Maps(message.clone()));
-        let pgs_before = self.history.map().map(|map| pg_nums(map));
-        let whole = self.apply_maps(now, &update, fx);
-        let has_new_pgs = self.history.map().map(|map| pg_nums(map)) != pgs_before;
-        self.check_identity(now, fx);
-        let epoch = self.history.epoch();
-        let booted = self.booted();
-        let Some(leader) = &mut self.leader else { return };
-        leader.boot.newest = leader.boot.newest.max(update.newest);
+    /// Maps have been applied, or with `!whole` could not be. `newest` is the monitor's newest epoch. Returns true if the
+    /// OSD has come up.
+    pub fn on_maps(
+        &mut self,
+        core: &mut Core,
+        now: Now,
+        newest: Epoch,
+        whole: bool,
+        fx: &mut Fx,
+    ) -> bool {
+        self.check_identity(core, now, fx);
+        let epoch = core.history.epoch();
+        let booted = core.booted();
+        self.boot.newest = self.boot.newest.max(newest);
         if whole {
-            leader.mon.got("osdmap", epoch.0 as u64);
+            self.mon.got("osdmap", epoch.0 as u64);
         } else {
             let item = SubscribeItem { start: 0, once: false };
-            leader.mon.subscribe(now, &mut self.messenger, "osdmap", item, fx);
+            self.mon.subscribe(now, &mut core.messenger, "osdmap", item, fx);
         }
-        let was_up = std::mem::replace(&mut leader.boot.was_up, booted);
+        let was_up = std::mem::replace(&mut self.boot.was_up, booted);
         if booted && !was_up {
-            leader.boot.sent_at = None;
-            leader.boot.is_placed = true;
-            log(fx, LogLevel::Info, format!("osd.{} is up at epoch {epoch}", self.me));
-            self.stats_soon = true;
+            self.boot.sent_at = None;
+            self.boot.is_placed = true;
+            log(fx, LogLevel::Info, format!("osd.{} is up at epoch {epoch}", core.me));
         } else if !booted && was_up {
-            log(fx, LogLevel::Warn, format!("map {epoch} shows osd.{} as down", self.me));
+            log(fx, LogLevel::Warn, format!("map {epoch} shows osd.{} as down", core.me));
         }
-        self.try_boot(now, fx);
-        self.store_map(now, has_new_pgs);
-        self.heartbeat_tick(now, fx);
-        self.try_exit(now, fx);
+        self.try_boot(core, now, fx);
+        booted && !was_up
+    }
+
+    pub fn send_mon(&mut self, core: &mut Core, now: Now, message: Message, fx: &mut Fx) -> bool {
+        self.mon.send(now, &mut core.messenger, message, fx)
+    }
+
+    pub fn ask_keys(&mut self, core: &mut Core, now: Now, fx: &mut Fx) {
+        if !core.auth.needs_keys() {
+            return;
+        }
+        self.boot.keys_at = now.mono + KEYS_RETRY;
+        let request = RotatingKeysRequest { service: EntityKind::Osd as u32 };
+        self.send_mon(core, now, request.into_message(0), fx);
     }
 
     /// Leaves if the leader's map knows another store under this number. A monitor that lags may show the disk that this
     /// one replaces.
-    fn check_identity(&mut self, now: Now, fx: &mut Fx) {
-        let (Some(why), Some(leader)) = (self.stranger(), &mut self.leader) else { return };
-        match leader.boot.confirmed {
-            Some(epoch) if self.history.epoch() >= epoch => Self::leave(why, fx),
+    pub fn check_identity(&mut self, core: &mut Core, now: Now, fx: &mut Fx) {
+        let Some(why) = stranger(core) else { return };
+        match self.boot.confirmed {
+            Some(epoch) if core.history.epoch() >= epoch => leave(why, fx),
             Some(_) => {}
             None => {
-                leader.mon.get_version(now, &mut self.messenger, "osdmap", fx);
+                self.mon.get_version(now, &mut core.messenger, "osdmap", fx);
             }
         }
     }
 
-    fn leave(why: String, fx: &mut Fx) {
-        log(fx, LogLevel::Error, why);
-        fx.push(Effect::Exit { code: EXIT_NOT_OURS });
-    }
-
-    fn try_boot(&mut self, now: Now, fx: &mut Fx) {
-        if self.stranger().is_some() {
+    pub fn try_boot(&mut self, core: &mut Core, now: Now, fx: &mut Fx) {
+        if stranger(core).is_some() {
             return;
         }
-        let booted = self.booted();
-        let epoch = self.history.epoch();
+        let booted = core.booted();
+        let epoch = core.history.epoch();
         let space = self.all_stats().space;
-        let Some(leader) = &mut self.leader else { return };
-        let boot = &mut leader.boot;
+        let boot = &mut self.boot;
         let due = boot.sent_at.is_none_or(|at| now.mono.since(at) >= BOOT_AGAIN);
         if booted || !due || boot.stop_at.is_some() || epoch.0 == 0 || epoch < boot.newest {
             return;
         }
-        if !boot.configured || !leader.heartbeats.is_heard(now.mono) {
+        if !boot.configured || !self.heartbeats.is_heard(now.mono) {
             return;
         }
-        if !self.auth.has_keys() || !leader.mon.is_ready() {
+        if !core.auth.has_keys() || !self.mon.is_ready() {
             return;
         }
         boot.sent_at = Some(now.mono);
-        let place = if boot.is_placed { Ok(Place::unchanged()) } else { Place::of(&self.settings) };
+        let place = if boot.is_placed { Ok(Place::unchanged()) } else { Place::of(&core.settings) };
         let place = place.unwrap_or_else(|why| {
-            let text = format!("osd.{} stays where it is in the CRUSH map: {why}", self.me);
+            let text = format!("osd.{} stays where it is in the CRUSH map: {why}", core.me);
             log(fx, LogLevel::Error, text);
             Place::unchanged()
         });
         let message = OsdBoot {
-            osd: self.me,
-            uuid: self.config.superblock.osd_uuid,
-            public_addrs: self.config.addrs.clone(),
-            cluster_addrs: self
+            osd: core.me,
+            uuid: core.config.superblock.osd_uuid,
+            public_addrs: core.config.addrs.clone(),
+            cluster_addrs: core
                 .config
                 .cluster
                 .as_ref()
-                .map_or(&self.config.addrs, |c| &c.shared)
+                .map_or(&core.config.addrs, |c| &c.shared)
                 .clone(),
-            core_addrs: self.config.core_addrs.clone(),
+            core_addrs: core.config.core_addrs.clone(),
             epoch,
             features: features::PACIFIC
                 | features::JOINS
@@ -324,27 +238,26 @@ impl OsdNode {
                 | FENCES_RANGES
                 | ERASURE_CODING
                 | features::MERGES,
-            store_shards: self.config.superblock.shards as u32,
+            store_shards: core.config.superblock.shards as u32,
             space,
-            hostname: self.config.hostname.clone(),
-            version: self.config.version.clone(),
-            device_class: self.config.device_class.clone(),
+            hostname: core.config.hostname.clone(),
+            version: core.config.version.clone(),
+            device_class: core.config.device_class.clone(),
             crush_location: place.location,
             crush_stays: place.stays,
             crush_weight: place.weight,
-            device_node: self.config.device_node.clone(),
+            device_node: core.config.device_node.clone(),
         };
-        self.send_mon(now, message.into_message(0), fx);
+        self.send_mon(core, now, message.into_message(0), fx);
     }
 
     /// Stores the newest map, so that a restart asks only for what came since.
-    fn store_map(&mut self, now: Now, at_once: bool) {
-        let is_usable = self.stranger().is_none() && !self.device_failed;
-        let Some(map) = self.history.map().filter(|_| is_usable).cloned() else {
+    pub fn store_map(&mut self, core: &mut Core, now: Now, at_once: bool, shard: &mut Shard) {
+        let is_usable = stranger(core).is_none() && !core.device_failed;
+        let Some(map) = core.history.map().filter(|_| is_usable).cloned() else {
             return;
         };
-        let Some(leader) = &mut self.leader else { return };
-        let boot = &mut leader.boot;
+        let boot = &mut self.boot;
         if map.epoch == boot.stored || (!at_once && now.mono < boot.store_at) {
             return;
         }
@@ -352,91 +265,72 @@ impl OsdNode {
         boot.store_at = now.mono + STORE_MAP_EVERY;
         let o = Rc::new(osd_object());
         let pairs = vec![(Bytes::from_static(MAP_KEY), Bytes::from(map.encode()))];
-        self.shards[0].submit_raw(Transaction::from(vec![TxnOp::OmapSet { o, pairs }]));
+        shard.submit_raw(Transaction::from(vec![TxnOp::OmapSet { o, pairs }]));
     }
 
-    pub(crate) fn leader_tick(&mut self, now: Now, fx: &mut Fx) {
-        if now.mono >= self.stats_at {
-            self.send_stats(now, fx);
+    /// One more core answers no reads.
+    pub fn on_reads_ended(&mut self, core: &mut Core, now: Now, shards: &[Shard], fx: &mut Fx) {
+        self.boot.reading = self.boot.reading.saturating_sub(1);
+        if self.boot.reading > 0 {
+            return;
         }
-        let Some(leader) = &mut self.leader else { return };
-        let mut out = Vec::new();
-        if now.mono >= leader.mon.next_deadline() {
-            leader.mon.on_tick(now, &mut self.messenger, &mut out, fx);
-        }
-        let keys_due = leader.mon.is_ready() && now.mono >= leader.boot.keys_at;
-        for event in out {
-            self.on_mon(now, event, fx);
-        }
-        if keys_due {
-            self.ask_keys(now, fx);
-        }
-        self.try_boot(now, fx);
-        self.store_map(now, false);
-        self.heartbeat_tick(now, fx);
-        self.try_exit(now, fx);
+        let up_from = core.up_from();
+        let epoch = core.history.epoch();
+        let told = core.booted() && {
+            let message = MarkDown { osd: core.me, epoch, up_from, dead: true };
+            self.send_mon(core, now, message.into_message(0), fx)
+        };
+        self.boot.down_acked = !told;
+        self.try_exit(core, now, shards, fx);
     }
 
-    pub(crate) fn on_stop(&mut self, now: Now, fx: &mut Fx) {
-        if !self.device_failed {
-            self.store_map(now, true);
+    pub fn try_exit(&mut self, core: &mut Core, now: Now, shards: &[Shard], fx: &mut Fx) {
+        // What a failed device has not finished, it never will.
+        let quiet = core.device_failed || shards.iter().all(|s| s.is_quiet());
+        let Some(stop_at) = self.boot.stop_at else { return };
+        if (self.boot.down_acked && quiet) || now.mono >= stop_at {
+            fx.push(Effect::Exit { code: self.boot.exit_code });
+        } else {
+            core.wake_at(now.mono + Duration::from_millis(20));
         }
-        self.go_down(now, 0, fx);
     }
 
     /// Tells the monitor when no core answers reads any more, so that the map changes at once and not when
     /// peers miss the heartbeats, and ends the process with the highest `code` of all calls when it has
     /// answered, at the latest after [`STOP_WAIT`].
-    pub(crate) fn go_down(&mut self, now: Now, code: i32, fx: &mut Fx) {
-        let cores = self.config.cores;
-        let Some(leader) = &mut self.leader else { return };
-        leader.boot.exit_code = leader.boot.exit_code.max(code);
-        if leader.boot.stop_at.is_some() {
-            self.try_exit(now, fx);
+    pub fn go_down(
+        &mut self,
+        core: &mut Core,
+        now: Now,
+        code: i32,
+        shards: &mut [Shard],
+        fx: &mut Fx,
+    ) {
+        let cores = core.config.cores;
+        self.boot.exit_code = self.boot.exit_code.max(code);
+        if self.boot.stop_at.is_some() {
+            self.try_exit(core, now, shards, fx);
             return;
         }
-        leader.boot.stop_at = Some(now.mono + STOP_WAIT);
-        leader.boot.reading = cores;
-        self.to_others(fx, || OsdHop::EndReads);
-        self.end_reads();
-        self.on_reads_ended(now, fx);
-        self.wake_at(now.mono + Duration::from_millis(20));
+        self.boot.stop_at = Some(now.mono + STOP_WAIT);
+        self.boot.reading = cores;
+        core.to_others(fx, || OsdHop::EndReads);
+        shards.iter_mut().for_each(Shard::end_reads);
+        self.on_reads_ended(core, now, shards, fx);
+        core.wake_at(now.mono + Duration::from_millis(20));
     }
+}
 
-    /// This core answers no reads from now on.
-    pub(crate) fn end_reads(&mut self) {
-        self.shards.iter_mut().for_each(|shard| shard.shared.lease.ended = true);
-    }
+/// Why the store is not the one that the map knows under this OSD's number, if it is not.
+fn stranger(core: &Core) -> Option<String> {
+    let map = core.history.map()?;
+    let known = *map.uuid.get(core.me.0 as usize)?;
+    let ours = core.config.superblock.osd_uuid;
+    (map.exists(core.me) && known != Fsid::default() && known != ours)
+        .then(|| format!("the cluster knows osd.{} as {known}, the store is {ours}", core.me))
+}
 
-    /// One more core answers no reads.
-    pub(crate) fn on_reads_ended(&mut self, now: Now, fx: &mut Fx) {
-        let Some(leader) = &mut self.leader else { return };
-        leader.boot.reading = leader.boot.reading.saturating_sub(1);
-        if leader.boot.reading > 0 {
-            return;
-        }
-        let up_from =
-            self.view.as_ref().and_then(|v| v.map.info_of(self.me)).map_or(Epoch(0), |i| i.up_from);
-        let epoch = self.history.epoch();
-        let told = self.booted() && {
-            let message = MarkDown { osd: self.me, epoch, up_from, dead: true };
-            self.send_mon(now, message.into_message(0), fx)
-        };
-        if let Some(leader) = &mut self.leader {
-            leader.boot.down_acked = !told;
-        }
-        self.try_exit(now, fx);
-    }
-
-    fn try_exit(&mut self, now: Now, fx: &mut Fx) {
-        // What a failed device has not finished, it never will.
-        let quiet = self.device_failed || self.shards.iter().all(|s| s.is_quiet());
-        let Some(leader) = &mut self.leader else { return };
-        let Some(stop_at) = leader.boot.stop_at else { return };
-        if (leader.boot.down_acked && quiet) || now.mono >= stop_at {
-            fx.push(Effect::Exit { code: leader.boot.exit_code });
-        } else {
-            self.wake_at(now.mono + Duration::from_millis(20));
-        }
-    }
+pub(crate) fn leave(why: String, fx: &mut Fx) {
+    log(fx, LogLevel::Error, why);
+    fx.push(Effect::Exit { code: EXIT_NOT_OURS });
 }

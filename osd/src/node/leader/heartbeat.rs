@@ -4,14 +4,15 @@
 //!
 //! An OSD with a cluster network is asked at its address for clients too, its *front*, and is silent if either is.
 
-use crate::node::{Fx, OsdHop, OsdNode};
+use crate::node::{Core, Fx, Peers};
 use crate::pg::LEASE;
 use messenger::messages::TypedMessage;
 use messenger::messages::internal::OsdFailure;
 use messenger::messages::peer::Heartbeat;
+use messenger::mon_client::MonClient;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
-use types::node::{ConnId, CoreId, Effect};
+use types::node::{ConnId, CoreId};
 use types::time::Now;
 use types::{Epoch, Instant, OsdId};
 
@@ -55,6 +56,12 @@ impl Peer {
     }
 }
 
+/// The sessions on which heartbeats and failure reports are sent.
+pub(crate) struct Links<'a> {
+    pub peers: &'a mut Peers,
+    pub mon: &'a mut MonClient,
+}
+
 /// What an OSD has given to hear.
 enum Heard {
     Answer,
@@ -93,48 +100,62 @@ impl Heartbeats {
     pub fn next_deadline(&self) -> Instant {
         if self.peers.is_empty() { Instant::NEVER } else { self.look_at }
     }
-}
 
-impl OsdNode {
-    pub(crate) fn on_neighbours(&mut self, core: CoreId, osds: Vec<OsdId>) {
-        if let Some(leader) = &mut self.leader {
-            let hb = &mut leader.heartbeats;
-            let new = hb.neighbours.get(&core) != Some(&osds);
-            hb.neighbours.insert(core, osds);
-            if new {
-                // Reads wait for the first answers.
-                hb.next = Instant::ZERO;
-            }
+    /// Sets the OSDs with which one core shares PGs.
+    pub fn set_neighbours(&mut self, core: CoreId, osds: Vec<OsdId>) {
+        if self.neighbours.get(&core) != Some(&osds) {
+            // Reads wait for the first replies.
+            self.next = Instant::ZERO;
+        }
+        self.neighbours.insert(core, osds);
+    }
+
+    pub fn on_front_reply(&mut self, now: Now, conn: ConnId) {
+        if let Some(front) = self.front_of(conn) {
+            front.last_answer = now.mono;
         }
     }
 
-    pub(crate) fn heartbeat_tick(&mut self, now: Now, fx: &mut Fx) {
-        let (Some(view), Some(leader)) = (self.view.clone(), &mut self.leader) else { return };
-        let hb = &mut leader.heartbeats;
-        if !view.booted && hb.peers.is_empty() {
+    pub fn on_closed(&mut self, conn: ConnId) {
+        if let Some(front) = self.front_of(conn) {
+            front.conn = None;
+        }
+    }
+
+    pub(crate) fn on_tick(
+        &mut self,
+        core: &mut Core,
+        links: &mut Links<'_>,
+        now: Now,
+        fx: &mut Fx,
+    ) {
+        let Some(view) = core.view.clone() else { return };
+
+        if !view.booted && self.peers.is_empty() {
             return;
         }
-        if now.mono < hb.next.min(hb.look_at) {
+        if now.mono < self.next.min(self.look_at) {
             return;
         }
         // Who was late itself cannot tell whether others are.
-        let late = if hb.peers.is_empty() { Duration::ZERO } else { now.mono.since(hb.look_at) };
-        hb.look_at = now.mono + LOOK;
-        let grace = Duration::from_secs(self.settings.number("osd_heartbeat_grace").max(1));
-        let asks = now.mono >= hb.next;
+        let late =
+            if self.peers.is_empty() { Duration::ZERO } else { now.mono.since(self.look_at) };
+        self.look_at = now.mono + LOOK;
+        let grace = Duration::from_secs(core.settings.number("osd_heartbeat_grace").max(1));
+        let asks = now.mono >= self.next;
         if asks {
-            hb.next = now.mono + INTERVAL;
+            self.next = now.mono + INTERVAL;
         }
         let wanted: BTreeSet<OsdId> = match view.booted {
-            true => hb.neighbours.values().flatten().copied().collect(),
-            false => hb.peers.keys().copied().collect(),
+            true => self.neighbours.values().flatten().copied().collect(),
+            false => self.peers.keys().copied().collect(),
         };
         let up_from = |osd: OsdId| view.map.info_of(osd).map_or(Epoch(0), |i| i.up_from);
-        hb.peers.retain(|osd, peer| {
+        self.peers.retain(|osd, peer| {
             let stays =
                 wanted.contains(osd) && view.map.is_up(*osd) && peer.up_from == up_from(*osd);
             if !stays && let Some(Front { conn: Some(conn), .. }) = peer.front {
-                self.messenger.close(conn, fx);
+                core.messenger.close(conn, fx);
             }
             stays
         });
@@ -152,7 +173,7 @@ impl OsdNode {
                 reported_at: Instant::ZERO,
                 reported: false,
             };
-            let peer = hb.peers.entry(osd).or_insert_with(fresh);
+            let peer = self.peers.entry(osd).or_insert_with(fresh);
             if !view.booted {
                 // Silence counts from the next boot on.
                 peer.first_asked = now.mono;
@@ -170,162 +191,130 @@ impl OsdNode {
             }
         }
         for (osd, up_from, silent) in reports {
-            self.report(now, osd, up_from, Heard::Silence(silent), fx);
+            report(core, links, now, osd, up_from, Heard::Silence(silent), fx);
         }
         for osd in ask {
-            self.ask(now, osd, fx);
+            self.ask(core, links, now, osd, fx);
         }
     }
 
-    fn ask(&mut self, now: Now, osd: OsdId, fx: &mut Fx) {
-        let beat = Heartbeat { reply: false, epoch: self.history.epoch(), stamp: now.mono.0 };
-        self.send_peer_osd(now, osd, beat.into_message(0), fx);
-        if let Some(conn) = self.reach_front(now, osd, fx) {
-            self.messenger.send(now, conn, beat.into_message(0), fx);
+    fn ask(&mut self, core: &mut Core, links: &mut Links<'_>, now: Now, osd: OsdId, fx: &mut Fx) {
+        let beat = Heartbeat { reply: false, epoch: core.history.epoch(), stamp: now.mono.0 };
+        links.peers.send_to_osd(core, now, osd, beat.into_message(0), fx);
+        if let Some(conn) = self.reach_front(core, links, now, osd, fx) {
+            core.messenger.send(now, conn, beat.into_message(0), fx);
         }
     }
 
     fn front(&mut self, osd: OsdId) -> Option<&mut Front> {
-        self.leader.as_mut()?.heartbeats.peers.get_mut(&osd)?.front.as_mut()
+        self.peers.get_mut(&osd)?.front.as_mut()
     }
 
     /// The session with the front of an OSD that has one, dialled if need be.
-    fn reach_front(&mut self, now: Now, osd: OsdId, fx: &mut Fx) -> Option<ConnId> {
+    fn reach_front(
+        &mut self,
+        core: &mut Core,
+        links: &mut Links<'_>,
+        now: Now,
+        osd: OsdId,
+        fx: &mut Fx,
+    ) -> Option<ConnId> {
         if self.front(osd)?.conn.is_none() {
-            let addrs = self.view.as_ref()?.map.client_addrs(osd)?.clone();
-            self.front(osd)?.conn = self.dial(now, &addrs, fx);
+            let addrs = core.view.as_ref()?.map.client_addrs(osd)?.clone();
+            self.front(osd)?.conn = links.peers.dial(core, now, &addrs, fx);
         }
         self.front(osd)?.conn
     }
 
-    pub(crate) fn on_front_reply(&mut self, now: Now, conn: ConnId) {
-        if let Some(front) =
-            self.leader.as_mut().and_then(|leader| leader.heartbeats.front_of(conn))
-        {
-            front.last_answer = now.mono;
-        }
-    }
-
-    pub(crate) fn on_front_closed(&mut self, conn: ConnId) {
-        if let Some(front) =
-            self.leader.as_mut().and_then(|leader| leader.heartbeats.front_of(conn))
-        {
-            front.conn = None;
-        }
-    }
-
     /// A session with an OSD was lost: dials it again, which shows whether it is gone.
-    pub(crate) fn ask_whether_alive(&mut self, now: Now, osd: OsdId, fx: &mut Fx) {
-        let leader = self.leader.as_ref();
-        if leader.is_some_and(|leader| leader.heartbeats.peers.contains_key(&osd)) {
-            self.ask(now, osd, fx);
-        }
-    }
-
-    /// Another OSD asks whether we are there.
-    pub(crate) fn on_asked(
+    pub(crate) fn ask_whether_alive(
         &mut self,
+        core: &mut Core,
+        links: &mut Links<'_>,
         now: Now,
-        conn: ConnId,
         osd: OsdId,
-        beat: Heartbeat,
         fx: &mut Fx,
     ) {
-        if self.leader.is_some() {
-            let beat = self.confirm(now, osd, beat, fx);
-            self.answer(now, conn, beat, fx);
-        } else {
-            fx.push(Effect::Hop { to: CoreId(0), msg: OsdHop::Asked { conn, osd, beat } });
+        if self.peers.contains_key(&osd) {
+            self.ask(core, links, now, osd, fx);
         }
-    }
-
-    /// Core 0 alone confirms leases: each core hears of that before it gets the next map, whose intervals
-    /// wait for leases that were confirmed before.
-    pub(crate) fn confirm(
-        &mut self,
-        now: Now,
-        osd: OsdId,
-        beat: Heartbeat,
-        fx: &mut Fx,
-    ) -> Heartbeat {
-        let at = now.mono;
-        self.note_answered(osd, at);
-        self.to_others(fx, || OsdHop::Answered { osd, at });
-        Heartbeat { reply: true, epoch: self.history.epoch(), ..beat }
-    }
-
-    pub(crate) fn note_answered(&mut self, osd: OsdId, at: Instant) {
-        self.answered.note(osd, at);
-        if let Some(view) = &mut self.view {
-            view.set_answered(&self.answered);
-        }
-    }
-
-    pub(crate) fn answer(&mut self, now: Now, conn: ConnId, beat: Heartbeat, fx: &mut Fx) {
-        self.messenger.send(now, conn, beat.into_message(0), fx);
-    }
-
-    fn report(&mut self, now: Now, target: OsdId, up_from: Epoch, heard: Heard, fx: &mut Fx) {
-        let silent = match heard {
-            Heard::Answer => Duration::ZERO,
-            Heard::Silence(silent) => silent,
-            // For monitors that know only of silence.
-            Heard::Refusal => Duration::from_secs(30),
-        };
-        let report = OsdFailure {
-            target,
-            reporter: self.me,
-            epoch: self.history.epoch(),
-            failed_for_ms: silent.as_millis() as u64,
-            alive: matches!(heard, Heard::Answer),
-            target_up_from: up_from,
-            refused: matches!(heard, Heard::Refusal),
-        };
-        self.send_mon(now, report.into_message(0), fx);
     }
 
     /// No process listens at its address: it is gone, there is no need to wait.
-    pub(crate) fn on_peer_refused(&mut self, now: Now, osd: OsdId, fx: &mut Fx) {
-        let Some(view) = &self.view else { return };
+    pub(crate) fn on_refused(
+        &mut self,
+        core: &mut Core,
+        links: &mut Links<'_>,
+        now: Now,
+        osd: OsdId,
+        fx: &mut Fx,
+    ) {
+        let Some(view) = &core.view else { return };
         if !view.booted || !view.map.is_up(osd) {
             return;
         }
         let up_from = view.map.info_of(osd).map_or(Epoch(0), |i| i.up_from);
-        let Some(leader) = &mut self.leader else { return };
-        if let Some(peer) = leader.heartbeats.peers.get_mut(&osd) {
+        if let Some(peer) = self.peers.get_mut(&osd) {
             if now.mono.since(peer.reported_at) < Duration::from_secs(1) && peer.reported {
                 return;
             }
             peer.reported = true;
             peer.reported_at = now.mono;
         }
-        self.report(now, osd, up_from, Heard::Refusal, fx);
+        report(core, links, now, osd, up_from, Heard::Refusal, fx);
     }
 
-    pub(crate) fn on_heartbeat_reply(
+    /// Takes the reply to a heartbeat. Returns the read lease if the reply extends it.
+    pub(crate) fn on_reply(
         &mut self,
+        core: &mut Core,
+        links: &mut Links<'_>,
         now: Now,
         osd: OsdId,
         beat: Heartbeat,
         fx: &mut Fx,
-    ) {
-        let epoch = self.history.epoch();
-        let Some(leader) = &mut self.leader else { return };
-        let hb = &mut leader.heartbeats;
-        let Some(peer) = hb.peers.get_mut(&osd) else { return };
+    ) -> Option<BTreeMap<OsdId, Instant>> {
+        let epoch = core.history.epoch();
+
+        let peer = self.peers.get_mut(&osd)?;
         peer.last_answer = now.mono;
         peer.late = now.mono.since(Instant(beat.stamp)).max(peer.late - peer.late / 16);
         let back = peer.heard_at() >= peer.reported_at && std::mem::take(&mut peer.reported);
         let up_from = peer.up_from;
-        // A newer map there may have begun an interval of which we do not know.
-        if beat.epoch <= epoch {
-            hb.lease.insert(osd, Instant(beat.stamp) + LEASE);
-            let lease = hb.lease.clone();
-            self.to_others(fx, || OsdHop::Lease(lease.clone()));
-            self.on_lease(now, lease, fx);
-        }
         if back {
-            self.report(now, osd, up_from, Heard::Answer, fx);
+            report(core, links, now, osd, up_from, Heard::Answer, fx);
         }
+        // A newer map there may have begun an interval of which we do not know.
+        (beat.epoch <= epoch).then(|| {
+            self.lease.insert(osd, Instant(beat.stamp) + LEASE);
+            self.lease.clone()
+        })
     }
+}
+
+fn report(
+    core: &mut Core,
+    links: &mut Links<'_>,
+    now: Now,
+    target: OsdId,
+    up_from: Epoch,
+    heard: Heard,
+    fx: &mut Fx,
+) {
+    let silent = match heard {
+        Heard::Answer => Duration::ZERO,
+        Heard::Silence(silent) => silent,
+        // For monitors that know only of silence.
+        Heard::Refusal => Duration::from_secs(30),
+    };
+    let report = OsdFailure {
+        target,
+        reporter: core.me,
+        epoch: core.history.epoch(),
+        failed_for_ms: silent.as_millis() as u64,
+        alive: matches!(heard, Heard::Answer),
+        target_up_from: up_from,
+        refused: matches!(heard, Heard::Refusal),
+    };
+    links.mon.send(now, &mut core.messenger, report.into_message(0), fx);
 }

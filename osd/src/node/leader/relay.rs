@@ -3,9 +3,9 @@
 //!
 //! The RADOS paper has every peer push what another one lacks. Asking one peer brings each epoch once.
 
-use crate::node::{Fx, OsdHop, OsdNode};
+use crate::node::{Core, Fx, OsdHop};
 use messenger::message::Message;
-use messenger::messages::{OsdMapUpdate, Subscribe, SubscribeItem, TypedMessage};
+use messenger::messages::{Subscribe, SubscribeItem, TypedMessage};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use types::node::{ConnId, CoreId, Effect};
@@ -40,75 +40,41 @@ impl Lag {
         }
         is_due
     }
-}
 
-impl OsdNode {
-    /// A heartbeat with this epoch came by a connection of `core`. Core 0 only.
-    pub(crate) fn note_peer_epoch(
+    /// A heartbeat with epoch `theirs` has arrived on a connection of the core `via`.
+    pub(crate) fn on_peer_epoch(
         &mut self,
+        core: &mut Core,
         now: Now,
-        core: CoreId,
+        via: CoreId,
         conn: ConnId,
         theirs: Epoch,
         fx: &mut Fx,
     ) {
-        let ours = self.history.epoch();
-        let Some(leader) = self.leader.as_mut().filter(|_| ours > Epoch(0)) else { return };
-        match leader.lag.asks(now.mono, ours, theirs) {
-            true if self.is_core(core) => self.ask_for_maps(now, conn, fx),
-            true => fx.push(Effect::Hop { to: core, msg: OsdHop::AskForMaps { conn } }),
+        let ours = core.history.epoch();
+        match ours > Epoch(0) && self.asks(now.mono, ours, theirs) {
+            true if core.is_core(via) => ask_for_maps(core, now, conn, fx),
+            true => fx.push(Effect::Hop { to: via, msg: OsdHop::AskForMaps { conn } }),
             false => {}
         }
     }
+}
 
-    pub(crate) fn ask_for_maps(&mut self, now: Now, conn: ConnId, fx: &mut Fx) {
-        let item = SubscribeItem { start: self.history.epoch().next().0.into(), once: true };
-        let request =
-            Subscribe { what: BTreeMap::from([("osdmap".into(), item)]), hostname: String::new() };
-        self.messenger.send(now, conn, request.into_message(0), fx);
-    }
+pub(crate) fn ask_for_maps(core: &mut Core, now: Now, conn: ConnId, fx: &mut Fx) {
+    let item = SubscribeItem { start: core.history.epoch().next().0.into(), once: true };
+    let request =
+        Subscribe { what: BTreeMap::from([("osdmap".into(), item)]), hostname: String::new() };
+    core.messenger.send(now, conn, request.into_message(0), fx);
+}
 
-    /// A peer asks. It gets no full map: that would skip epochs which the monitors may still have.
-    pub(crate) fn on_maps_wanted(
-        &mut self,
-        now: Now,
-        conn: ConnId,
-        message: &Message,
-        fx: &mut Fx,
-    ) {
-        let Ok(request) = Subscribe::from_message(message) else { return };
-        let has = request
-            .what
-            .get("osdmap")
-            .and_then(|item| u32::try_from(item.start.checked_sub(1)?).ok());
-        let update = has.and_then(|has| self.history.share(Epoch(has)));
-        if let Some(update) = update.filter(|update| update.fulls.is_empty()) {
-            self.messenger.send(now, conn, update.into_message(0), fx);
-        }
-    }
-
-    /// A peer sends maps. Core 0 takes them as it takes the monitor's, and tells the monitor not to send them too.
-    pub(crate) fn on_peer_maps(&mut self, now: Now, message: Message, fx: &mut Fx) {
-        if self.leader.is_none() {
-            return fx.push(Effect::Hop { to: CoreId(0), msg: OsdHop::PeerMaps(message) });
-        }
-        let Ok(update) = OsdMapUpdate::from_message(&message) else { return };
-        let before = self.history.epoch();
-        let follows = before > Epoch(0) && update.incrementals.contains_key(&before.next());
-        if !follows || update.fsid != self.config.superblock.cluster {
-            return;
-        }
-        // Only the monitor says which epoch a boot has to wait for.
-        self.on_osd_maps(
-            now,
-            OsdMapUpdate { fulls: BTreeMap::new(), newest: before, ..update },
-            fx,
-        );
-        let epoch = self.history.epoch();
-        if let Some(leader) = self.leader.as_mut().filter(|_| epoch > before) {
-            let item = SubscribeItem { start: epoch.next().0.into(), once: false };
-            leader.mon.subscribe(now, &mut self.messenger, "osdmap", item, fx);
-        }
+/// A peer asks. It gets no full map: that would skip epochs which the monitors may still have.
+pub(crate) fn share_maps(core: &mut Core, now: Now, conn: ConnId, message: &Message, fx: &mut Fx) {
+    let Ok(request) = Subscribe::from_message(message) else { return };
+    let has =
+        request.what.get("osdmap").and_then(|item| u32::try_from(item.start.checked_sub(1)?).ok());
+    let update = has.and_then(|has| core.history.share(Epoch(has)));
+    if let Some(update) = update.filter(|update| update.fulls.is_empty()) {
+        core.messenger.send(now, conn, update.into_message(0), fx);
     }
 }
 

@@ -1,0 +1,426 @@
+//! The control plane of a core: new maps, and on core 0 the events of the monitor and the replies to heartbeats.
+
+use super::leader::boot::{leave, pg_nums};
+use super::{Fx, OsdHop, OsdNode, log};
+use crate::map::{Step, View, shows_up};
+use maps::OsdMap;
+use messenger::message::Message;
+use messenger::messages::SubscribeItem;
+use messenger::messages::force::ForceOrder;
+use messenger::messages::internal::{RotatingKeysReply, kind};
+use messenger::messages::peer::Heartbeat;
+use messenger::messages::scrub::ScrubOrder;
+use messenger::messages::{OsdMapUpdate, TypedMessage};
+use messenger::mon_client::MonEvent;
+use messenger::table::Event;
+use std::collections::BTreeMap;
+use std::collections::BTreeSet;
+use types::node::ConnId;
+use types::node::{CoreId, Effect, LogLevel};
+use types::time::Now;
+use types::{EntityKind, Epoch, Instant};
+use types::{OsdId, PgId};
+
+impl OsdNode {
+    pub(super) fn on_stored_map(&mut self, bytes: &[u8], fx: &mut Fx) {
+        match OsdMap::decode(bytes) {
+            Ok(map) => {
+                let view = View::new(map.clone().into(), false, self.answered.clone());
+                let pgs = self.shards.iter_mut().flat_map(|shard| shard.shared.pgs.values_mut());
+                pgs.for_each(|slot| slot.pg.on_stored_map(&view));
+                self.core.history.set(map)
+            }
+            Err(e) => {
+                log(fx, LogLevel::Error, format!("the stored map cannot be read: {e}"));
+                self.gap_next = true;
+            }
+        }
+    }
+
+    pub(super) fn on_maps_message(&mut self, now: Now, message: &Message, fx: &mut Fx) {
+        if let Ok(update) = OsdMapUpdate::from_message(message) {
+            self.apply_maps(now, &update, fx);
+        }
+    }
+
+    /// Applies every epoch of `update` that is new. False if a full map is needed.
+    pub(super) fn apply_maps(&mut self, now: Now, update: &OsdMapUpdate, fx: &mut Fx) -> bool {
+        let before = self.core.history.epoch();
+        loop {
+            let previous = self.core.history.map().cloned();
+            match self.core.history.step(update) {
+                Ok(None) => break,
+                Ok(Some(step))
+                    if previous.is_some_and(|map| self.crosses_shards(&map, &step.map, fx)) =>
+                {
+                    self.on_device_failed(now, fx);
+                    return true;
+                }
+                Ok(Some(step)) => self.on_map(now, step, fx),
+                Err(epoch) => {
+                    log(fx, LogLevel::Error, format!("map {epoch} cannot be applied"));
+                    self.gap_next = true;
+                    return false;
+                }
+            }
+        }
+        if self.core.history.epoch() != before {
+            self.run_parked(now, fx);
+        }
+        true
+    }
+
+    /// Returns whether `next` splits or merges PGs across this OSD's store shards, and logs what to do then.
+    ///
+    /// Monitors avoid that, but they learn of a resharded store only when its OSD boots. The map is not applied.
+    fn crosses_shards(&self, previous: &OsdMap, next: &OsdMap, fx: &mut Fx) -> bool {
+        let superblock = &self.core.config.superblock;
+        let crossing = next.pools.iter().find_map(|(id, pool)| {
+            let before = previous.pools.get(id).filter(|_| superblock.resharded.is_some())?;
+            let crosses = !pool.keeps_store_shards(before, superblock.shards.into());
+            crosses.then_some((id, before.pg_num, pool.pg_num))
+        });
+        let Some((pool, from, to)) = crossing else { return false };
+        let (me, shards) = (self.core.me, 1 << from.min(to).max(1).ilog2());
+        let text = format!(
+            "osd.{me} cannot go on: pool {pool} went from {from} to {to} PGs before the monitors knew of \
+             its {} store shards; run `kermes store reshard --shards {shards}`, start the OSD once without \
+             --cores, and then add shards again",
+            superblock.shards
+        );
+        log(fx, LogLevel::Error, text);
+        true
+    }
+
+    fn on_map(&mut self, now: Now, step: Step, fx: &mut Fx) {
+        let gap = step.gap || std::mem::take(&mut self.gap_next);
+        if gap {
+            self.gap_end = step.map.epoch;
+        }
+        // Skipped epochs begin an interval here, and perhaps nowhere else. Another boot begins one for all members.
+        let is_new =
+            step.map.info_of(self.core.me).is_some_and(|info| info.up_from >= self.gap_end);
+        let booted = is_new && shows_up(&step.map, self.core.me, &self.core.config.addrs);
+        let view = View::new(step.map, booted, self.answered.clone());
+        self.core.view = Some(view.clone());
+        let (mine, neighbours) = self.mine(&view);
+        for slot in 0..self.shards.len() {
+            let of_shard: Vec<PgId> =
+                mine.iter().copied().filter(|pg| self.core.place_of(*pg).1 == slot).collect();
+            let mut outs = std::mem::take(&mut self.outs);
+            self.shards[slot].on_map(now, &view, gap, &step.new_pools, &of_shard, &mut outs);
+            self.outs = outs;
+            self.perform(now, slot, fx);
+        }
+        let core = self.core.config.core;
+        if let Some(leader) = &mut self.leader {
+            leader.heartbeats.set_neighbours(core, neighbours);
+        } else {
+            fx.push(Effect::Hop { to: CoreId(0), msg: OsdHop::Neighbours(neighbours) });
+        }
+    }
+
+    /// PGs of this core's shards of which this OSD has a copy or is to have one, and the OSDs it shares
+    /// them with.
+    fn mine(&mut self, view: &View) -> (Vec<PgId>, Vec<OsdId>) {
+        let mut scratch = maps::Scratch::new();
+        let mut mine = Vec::new();
+        let mut neighbours = BTreeSet::new();
+        let me = self.core.me.0 as i32;
+
+        for pg in self
+            .placed
+            .candidates(&view.map, self.core.me, |pg| self.core.is_core(self.core.place_of(pg).0))
+        {
+            let mapping = view.map.pg_to_up_acting_with(pg, &mut scratch);
+            if mapping.acting.contains(&me) || mapping.up.contains(&me) {
+                let all = mapping.acting_osds().chain(mapping.up_osds());
+                neighbours.extend(all.filter(|o| *o != self.core.me));
+                mine.push(pg);
+            }
+        }
+
+        (mine, neighbours.into_iter().collect())
+    }
+
+    /// Every shard of the core `from` is mounted. When that holds for all cores, the OSD starts from its stored map.
+    pub(super) fn on_core_mounted(
+        &mut self,
+        now: Now,
+        from: CoreId,
+        space: messenger::messages::internal::Space,
+        fx: &mut Fx,
+    ) {
+        let Some(leader) = &mut self.leader else { return };
+        leader.note_space(from, space);
+        if !leader.on_core_mounted(self.core.config.cores) {
+            return;
+        }
+        if let Some(bytes) = self.shards[0].take_stored_map() {
+            self.core.to_others(fx, || OsdHop::StoredMap(bytes.clone()));
+            self.on_stored_map(&bytes, fx);
+        }
+        if let Some(leader) = &mut self.leader {
+            leader.start(&mut self.core, now, fx);
+        }
+    }
+
+    /// Gives the monitor's events to the mon client.
+    pub(super) fn leader_event(&mut self, now: Now, event: Event, fx: &mut Fx) -> Option<Event> {
+        let Some(leader) = &mut self.leader else { return Some(event) };
+        let mut out = Vec::new();
+        let left = leader.mon.on_event(now, &mut self.core.messenger, event, &mut out, fx);
+        for event in out {
+            self.on_mon(now, event, fx);
+        }
+        left
+    }
+
+    fn on_mon(&mut self, now: Now, event: MonEvent, fx: &mut Fx) {
+        let Some(leader) = &mut self.leader else { return };
+        match event {
+            MonEvent::Ready { .. } => {
+                self.stats.request_all();
+                self.stats.request_at(now.mono);
+                leader.on_connected(&mut self.core, now, fx);
+            }
+            MonEvent::Tickets => {
+                if let Some(auth) = leader.mon.service_auth(EntityKind::Osd) {
+                    self.core.to_others(fx, || OsdHop::Credentials(Box::new(auth.clone())));
+                    self.peers.credentials = Some(auth);
+                }
+            }
+            MonEvent::OsdMap(update) => self.on_osd_maps(now, update, fx),
+            MonEvent::Version { newest, .. } => {
+                leader.on_version(&mut self.core, now, Epoch(newest as u32), fx)
+            }
+            MonEvent::AuthFailed { errno } => {
+                let text = format!("the monitor refuses osd.{}: errno {errno}", self.core.me);
+                log(fx, LogLevel::Error, text);
+            }
+            MonEvent::Config(update) => {
+                self.core.to_others(fx, || OsdHop::Options(update.options.clone()));
+                self.on_options(&update.options);
+                if let Some(leader) = &mut self.leader {
+                    leader.on_configured(&mut self.core, now, fx);
+                }
+            }
+            MonEvent::Other(message) => self.on_mon_message(now, message, fx),
+            _ => {}
+        }
+    }
+
+    fn on_mon_message(&mut self, now: Now, message: Message, fx: &mut Fx) {
+        let Some(leader) = &mut self.leader else { return };
+        match message.kind {
+            kind::ROTATING_KEYS_REPLY => {
+                let Ok(reply) = RotatingKeysReply::from_message(&message) else { return };
+                leader.on_keys(&mut self.core, now, &reply, fx);
+            }
+            // A monitor whose store is older than this OSD's map asks for that map.
+            messenger::messages::kind::MON_SUBSCRIBE => {
+                if let Some(update) = self.core.history.share(Epoch(0)) {
+                    leader.send_mon(&mut self.core, now, update.into_message(0), fx);
+                }
+            }
+            kind::SCRUB_ORDER => {
+                let Ok(order) = ScrubOrder::from_message(&message) else { return };
+                self.core.to_others(fx, || OsdHop::Scrub(order.clone()));
+                self.order_scrubs(now, &order, fx);
+            }
+            kind::FORCE_ORDER => {
+                let Ok(order) = ForceOrder::from_message(&message) else { return };
+                self.core.to_others(fx, || OsdHop::Force(order.clone()));
+                self.order_first(now, &order, fx);
+            }
+            kind::MARK_DOWN_ACK => leader.on_down_acked(&mut self.core, now, &self.shards, fx),
+            _ => {}
+        }
+    }
+
+    pub(super) fn on_osd_maps(&mut self, now: Now, update: OsdMapUpdate, fx: &mut Fx) {
+        // `/etc/ceph/ceph.conf` need not name the cluster, so a device may come as far as here.
+        let (ours, theirs) = (self.core.config.superblock.cluster, update.fsid);
+        if ours != theirs {
+            return leave(
+                format!("the store belongs to cluster {ours}, the monitor to {theirs}"),
+                fx,
+            );
+        }
+        let message = update.clone().into_message(0);
+        self.core.to_others(fx, || OsdHop::Maps(message.clone()));
+        let pgs_before = self.core.history.map().map(|map| pg_nums(map));
+        let whole = self.apply_maps(now, &update, fx);
+        let has_new_pgs = self.core.history.map().map(|map| pg_nums(map)) != pgs_before;
+        let Some(leader) = &mut self.leader else { return };
+        if leader.on_maps(&mut self.core, now, update.newest, whole, fx) {
+            self.stats.request_soon();
+        }
+        self.leader_upkeep(now, has_new_pgs, fx);
+    }
+
+    /// A peer sends maps. Core 0 takes them as it takes the monitor's, and tells the monitor not to send them too.
+    pub(super) fn on_peer_maps(&mut self, now: Now, message: Message, fx: &mut Fx) {
+        if self.leader.is_none() {
+            return fx.push(Effect::Hop { to: CoreId(0), msg: OsdHop::PeerMaps(message) });
+        }
+        let Ok(update) = OsdMapUpdate::from_message(&message) else { return };
+        let before = self.core.history.epoch();
+        let follows = before > Epoch(0) && update.incrementals.contains_key(&before.next());
+        if !follows || update.fsid != self.core.config.superblock.cluster {
+            return;
+        }
+        // Only the monitor says which epoch a boot has to wait for.
+        self.on_osd_maps(
+            now,
+            OsdMapUpdate { fulls: BTreeMap::new(), newest: before, ..update },
+            fx,
+        );
+        let epoch = self.core.history.epoch();
+        if let Some(leader) = self.leader.as_mut().filter(|_| epoch > before) {
+            let item = SubscribeItem { start: epoch.next().0.into(), once: false };
+            leader.mon.subscribe(now, &mut self.core.messenger, "osdmap", item, fx);
+        }
+    }
+
+    pub(super) fn leader_tick(&mut self, now: Now, fx: &mut Fx) {
+        let Some(leader) = &mut self.leader else { return };
+        let mut out = Vec::new();
+        if now.mono >= leader.mon.next_deadline() {
+            leader.mon.on_tick(now, &mut self.core.messenger, &mut out, fx);
+        }
+        let keys_due = leader.are_keys_due(now);
+        for event in out {
+            self.on_mon(now, event, fx);
+        }
+        let Some(leader) = &mut self.leader else { return };
+        if keys_due {
+            leader.ask_keys(&mut self.core, now, fx);
+        }
+        leader.try_boot(&mut self.core, now, fx);
+        self.leader_upkeep(now, false, fx);
+    }
+
+    /// Stores the map, sends heartbeats and exits, as far as each is due. `store_now`: the map must not wait.
+    fn leader_upkeep(&mut self, now: Now, store_now: bool, fx: &mut Fx) {
+        let Some(leader) = &mut self.leader else { return };
+        leader.store_map(&mut self.core, now, store_now, &mut self.shards[0]);
+        let (heartbeats, mut links) = leader.watch(&mut self.peers);
+        heartbeats.on_tick(&mut self.core, &mut links, now, fx);
+        leader.try_exit(&mut self.core, now, &self.shards, fx);
+    }
+
+    pub(super) fn on_stop(&mut self, now: Now, fx: &mut Fx) {
+        let Some(leader) = &mut self.leader else { return };
+        if !self.core.device_failed {
+            leader.store_map(&mut self.core, now, true, &mut self.shards[0]);
+        }
+        leader.go_down(&mut self.core, now, 0, &mut self.shards, fx);
+    }
+
+    /// Informs the PGs of sessions with other OSDs that were lost. Core 0 dials again, which shows whether an OSD is gone.
+    pub(super) fn peers_tick(&mut self, now: Now, fx: &mut Fx) {
+        for osd in self.peers.on_tick(&mut self.core, now, fx) {
+            if let Some((heartbeats, mut links)) =
+                self.leader.as_mut().map(|leader| leader.watch(&mut self.peers))
+            {
+                heartbeats.ask_whether_alive(&mut self.core, &mut links, now, osd, fx);
+            }
+            self.each_shard(now, fx, |shard, now, view, out| {
+                shard.on_peer_reset(now, view, osd, out)
+            });
+        }
+    }
+
+    pub(super) fn on_heartbeat_reply(
+        &mut self,
+        now: Now,
+        osd: OsdId,
+        beat: Heartbeat,
+        fx: &mut Fx,
+    ) {
+        let Some((heartbeats, mut links)) =
+            self.leader.as_mut().map(|leader| leader.watch(&mut self.peers))
+        else {
+            return;
+        };
+        if let Some(lease) = heartbeats.on_reply(&mut self.core, &mut links, now, osd, beat, fx) {
+            self.core.to_others(fx, || OsdHop::Lease(lease.clone()));
+            self.on_lease(now, lease, fx);
+        }
+    }
+
+    /// Another OSD asks whether we are there.
+    pub(super) fn on_asked(
+        &mut self,
+        now: Now,
+        conn: ConnId,
+        osd: OsdId,
+        beat: Heartbeat,
+        fx: &mut Fx,
+    ) {
+        if self.core.is_leader() {
+            let beat = self.confirm(now, osd, beat, fx);
+            self.answer(now, conn, beat, fx);
+        } else {
+            fx.push(Effect::Hop { to: CoreId(0), msg: OsdHop::Asked { conn, osd, beat } });
+        }
+    }
+
+    /// Core 0 alone confirms leases: each core hears of that before it gets the next map, whose intervals
+    /// wait for leases that were confirmed before.
+    pub(super) fn confirm(
+        &mut self,
+        now: Now,
+        osd: OsdId,
+        beat: Heartbeat,
+        fx: &mut Fx,
+    ) -> Heartbeat {
+        let at = now.mono;
+        self.note_answered(osd, at);
+        self.core.to_others(fx, || OsdHop::Answered { osd, at });
+        Heartbeat { reply: true, epoch: self.core.history.epoch(), ..beat }
+    }
+
+    pub(super) fn note_answered(&mut self, osd: OsdId, at: Instant) {
+        self.answered.note(osd, at);
+        if let Some(view) = &mut self.core.view {
+            view.set_answered(&self.answered);
+        }
+    }
+
+    pub(super) fn answer(&mut self, now: Now, conn: ConnId, beat: Heartbeat, fx: &mut Fx) {
+        self.core.messenger.send(now, conn, beat.into_message(0), fx);
+    }
+
+    pub(super) fn on_lease(&mut self, now: Now, until: BTreeMap<OsdId, Instant>, fx: &mut Fx) {
+        self.each_shard(now, fx, |shard, now, view, out| {
+            shard.shared.lease.until.clone_from(&until);
+            shard.on_lease(now, view, out);
+        });
+    }
+
+    /// The monitor wants PGs scrubbed: each core has some.
+    pub(super) fn order_scrubs(&mut self, now: Now, order: &ScrubOrder, fx: &mut Fx) {
+        self.each_shard(now, fx, |shard, now, view, out| {
+            shard.order_scrubs(order);
+            shard.on_scrub_time(now, view, out);
+        });
+    }
+
+    /// The monitor wants members of some PGs to get first what they lack.
+    pub(super) fn order_first(&mut self, now: Now, order: &ForceOrder, fx: &mut Fx) {
+        self.each_shard(now, fx, |shard, now, view, out| shard.order_first(now, view, order, out));
+    }
+
+    pub(super) fn say_wishes(&mut self, now: Now, fx: &mut Fx) {
+        if self.wishes.is_empty() {
+            return;
+        }
+        let wishes = std::mem::take(&mut self.wishes);
+        match &mut self.leader {
+            Some(leader) => leader.on_wishes(&mut self.core, now, wishes, fx),
+            None => fx.push(Effect::Hop { to: CoreId(0), msg: OsdHop::Wishes(wishes) }),
+        }
+    }
+}

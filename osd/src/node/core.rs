@@ -1,0 +1,64 @@
+//! What all parts of one core share: its configuration, its sessions' table, and the map.
+
+use super::{Fx, OsdConfig, OsdHop};
+use crate::auth::OsdAuth;
+use crate::map::{MapHistory, View};
+use messenger::table::Messenger;
+use types::node::{CoreId, Effect};
+use types::options::Settings;
+use types::shard::{core_of, shard_of};
+use types::{Epoch, Instant, OsdId, PgId};
+
+pub(crate) struct Core {
+    pub config: OsdConfig,
+    pub me: OsdId,
+    pub messenger: Messenger,
+    pub auth: OsdAuth,
+    pub history: MapHistory,
+    pub view: Option<View>,
+    pub settings: Settings,
+    /// The device has failed under one of the shards, which all share it. No effect of a shard is performed from then
+    /// on, and the OSD only reports to the monitor that it is going down.
+    pub device_failed: bool,
+    pub tick_at: Instant,
+}
+
+impl Core {
+    /// Whether this is core 0, which acts for the whole OSD.
+    pub fn is_leader(&self) -> bool {
+        self.is_core(CoreId(0))
+    }
+
+    /// The epoch in which this OSD was last marked up.
+    pub fn up_from(&self) -> Epoch {
+        self.view
+            .as_ref()
+            .and_then(|view| view.map.info_of(self.me))
+            .map_or(Epoch(0), |info| info.up_from)
+    }
+
+    pub fn is_core(&self, core: CoreId) -> bool {
+        core == self.config.core
+    }
+
+    /// The core and local index of a PG's shard.
+    pub fn place_of(&self, pg: PgId) -> (CoreId, usize) {
+        let home = self.view.as_ref().map_or(pg, |view| view.map.home_of(pg));
+        let shard = shard_of(home, self.config.superblock.shards);
+        (CoreId(core_of(shard, self.config.cores)), (shard / self.config.cores) as usize)
+    }
+
+    pub fn booted(&self) -> bool {
+        self.view.as_ref().is_some_and(|v| v.booted)
+    }
+
+    pub fn to_others(&self, fx: &mut Fx, mut msg: impl FnMut() -> OsdHop) {
+        for core in (0..self.config.cores).map(CoreId).filter(|c| *c != self.config.core) {
+            fx.push(Effect::Hop { to: core, msg: msg() });
+        }
+    }
+
+    pub fn wake_at(&mut self, at: Instant) {
+        self.tick_at = self.tick_at.min(at);
+    }
+}
