@@ -7,101 +7,105 @@ use messenger::messages::op::cmp_op;
 use std::cmp::Ordering;
 use types::enc::put_blob;
 
-impl Context<'_> {
-    /// The value before the message. ENOENT without an object, ENODATA without the xattr.
-    pub fn xattr_before(&self, name: &[u8]) -> Result<Bytes, Fail> {
-        if self.before.is_none() {
-            return Err(errno::ENOENT.into());
-        }
-        if name.is_empty() {
-            return Err(errno::ENODATA.into());
-        }
-        Ok(self.object.xattr(&stored_name(name))?.ok_or(errno::ENODATA)?)
+/// The value before the message. ENOENT without an object, ENODATA without the xattr.
+pub(super) fn xattr_before(cx: &Context<'_>, name: &[u8]) -> Result<Bytes, Fail> {
+    if cx.before.is_none() {
+        return Err(errno::ENOENT.into());
     }
+    if name.is_empty() {
+        return Err(errno::ENODATA.into());
+    }
+    Ok(cx.object.xattr(&stored_name(name))?.ok_or(errno::ENODATA)?)
+}
 
-    pub fn get_xattr(&self, name: &[u8], out: &mut Vec<Piece>) -> OpResult {
-        out.push(Piece::Bytes(self.xattr_before(name)?));
-        DONE
-    }
+pub(super) fn get_xattr(cx: &Context<'_>, name: &[u8], out: &mut Vec<Piece>) -> OpResult {
+    out.push(Piece::Bytes(xattr_before(cx, name)?));
+    DONE
+}
 
-    /// The xattrs that clients set, by their names.
-    pub fn client_xattrs(&self) -> Result<Vec<(Bytes, Bytes)>, Fail> {
-        let all = self.object.xattrs()?.into_iter();
-        let theirs = all.filter(|(name, _)| name.len() > 1 && name[0] == info::USER_PREFIX);
-        Ok(theirs.map(|(name, value)| (name.slice(1..), value)).collect())
-    }
+/// The xattrs that clients set, by their names.
+pub(super) fn client_xattrs(cx: &Context<'_>) -> Result<Vec<(Bytes, Bytes)>, Fail> {
+    let all = cx.object.xattrs()?.into_iter();
+    let theirs = all.filter(|(name, _)| name.len() > 1 && name[0] == info::USER_PREFIX);
+    Ok(theirs.map(|(name, value)| (name.slice(1..), value)).collect())
+}
 
-    pub fn get_xattrs(&self, out: &mut Vec<Piece>) -> OpResult {
-        if self.before.is_none() {
-            // An empty map goes out with the error, as from Ceph.
-            out.push(Piece::Bytes(Bytes::from_static(&[0; 4])));
-            return Err(errno::ENOENT.into());
-        }
-        let xattrs = self.client_xattrs()?;
-        let mut reply = Vec::new();
-        (xattrs.len() as u32).encode(&mut reply);
-        for (name, value) in &xattrs {
-            put_blob(&mut reply, name);
-            put_blob(&mut reply, value);
-        }
-        out.push(Piece::Bytes(reply.into()));
-        DONE
+pub(super) fn get_xattrs(cx: &Context<'_>, out: &mut Vec<Piece>) -> OpResult {
+    if cx.before.is_none() {
+        // An empty map goes out with the error, as from Ceph.
+        out.push(Piece::Bytes(Bytes::from_static(&[0; 4])));
+        return Err(errno::ENOENT.into());
     }
+    let xattrs = client_xattrs(cx)?;
+    let mut reply = Vec::new();
+    (xattrs.len() as u32).encode(&mut reply);
+    for (name, value) in &xattrs {
+        put_blob(&mut reply, name);
+        put_blob(&mut reply, value);
+    }
+    out.push(Piece::Bytes(reply.into()));
+    DONE
+}
 
-    /// True answers 1, false ECANCELED. A missing xattr compares as an empty one. The comparison
-    /// reads `value op xattr`.
-    pub fn compare_xattr(&self, name: &[u8], value: &[u8], op: u8, mode: u8) -> OpResult {
-        let stored = match self.xattr_before(name) {
-            Err(Fail::Errno(errno::ENODATA)) => Bytes::new(),
-            other => other?,
-        };
-        let order = match mode {
-            cmp_op::MODE_STRING => value.cmp(&stored),
-            cmp_op::MODE_U64 => {
-                let Some(value) = value.first_chunk::<8>() else {
-                    return Err(errno::EINVAL.into());
-                };
-                u64::from_le_bytes(*value).cmp(&parse_u64(&stored))
-            }
-            _ => return Err(errno::EINVAL.into()),
-        };
-        let holds = match op {
-            cmp_op::EQ => order == Ordering::Equal,
-            cmp_op::NE => order != Ordering::Equal,
-            cmp_op::GT => order == Ordering::Greater,
-            cmp_op::GTE => order != Ordering::Less,
-            cmp_op::LT => order == Ordering::Less,
-            cmp_op::LTE => order != Ordering::Greater,
-            _ => return Err(errno::EINVAL.into()),
-        };
-        if holds { Ok(Some(1)) } else { Err(errno::ECANCELED.into()) }
-    }
+/// True answers 1, false ECANCELED. A missing xattr compares as an empty one. The comparison
+/// reads `value op xattr`.
+pub(super) fn compare_xattr(
+    cx: &Context<'_>,
+    name: &[u8],
+    value: &[u8],
+    op: u8,
+    mode: u8,
+) -> OpResult {
+    let stored = match xattr_before(cx, name) {
+        Err(Fail::Errno(errno::ENODATA)) => Bytes::new(),
+        other => other?,
+    };
+    let order = match mode {
+        cmp_op::MODE_STRING => value.cmp(&stored),
+        cmp_op::MODE_U64 => {
+            let Some(value) = value.first_chunk::<8>() else {
+                return Err(errno::EINVAL.into());
+            };
+            u64::from_le_bytes(*value).cmp(&parse_u64(&stored))
+        }
+        _ => return Err(errno::EINVAL.into()),
+    };
+    let holds = match op {
+        cmp_op::EQ => order == Ordering::Equal,
+        cmp_op::NE => order != Ordering::Equal,
+        cmp_op::GT => order == Ordering::Greater,
+        cmp_op::GTE => order != Ordering::Less,
+        cmp_op::LT => order == Ordering::Less,
+        cmp_op::LTE => order != Ordering::Greater,
+        _ => return Err(errno::EINVAL.into()),
+    };
+    if holds { Ok(Some(1)) } else { Err(errno::ECANCELED.into()) }
+}
 
-    pub fn set_xattr(&mut self, name: &[u8], value: Bytes) -> OpResult {
-        if value.len() as u64 > self.limits.xattr_value_bytes_max {
-            return Err(errno::EFBIG.into());
-        }
-        if name.len() > self.limits.xattr_name_bytes_max {
-            return Err(errno::ENAMETOOLONG.into());
-        }
-        if name.is_empty() {
-            return Err(errno::EINVAL.into());
-        }
-        self.create_if_missing();
-        self.change(Change::SetXattr { name: stored_name(name), value });
-        DONE
+pub(super) fn set_xattr(cx: &mut Context<'_>, name: &[u8], value: Bytes) -> OpResult {
+    if value.len() as u64 > cx.limits.xattr_value_bytes_max {
+        return Err(errno::EFBIG.into());
     }
+    if name.len() > cx.limits.xattr_name_bytes_max {
+        return Err(errno::ENAMETOOLONG.into());
+    }
+    if name.is_empty() {
+        return Err(errno::EINVAL.into());
+    }
+    cx.create_if_missing();
+    cx.change(Change::SetXattr { name: stored_name(name), value });
+    DONE
+}
 
-    pub fn remove_xattr(&mut self, name: &[u8]) -> OpResult {
-        if !self.exists {
-            return Err(errno::ENOENT.into());
-        }
-        if name.is_empty() {
-            return Err(errno::EINVAL.into());
-        }
-        self.change(Change::RemoveXattr { name: stored_name(name) });
-        DONE
+pub(super) fn remove_xattr(cx: &mut Context<'_>, name: &[u8]) -> OpResult {
+    if !cx.exists {
+        return Err(errno::ENOENT.into());
     }
+    if name.is_empty() {
+        return Err(errno::EINVAL.into());
+    }
+    cx.change(Change::RemoveXattr { name: stored_name(name) });
+    DONE
 }
 
 /// The number at the start of `text` as C's strtoull reads it: blanks and a sign may come first, 0

@@ -95,7 +95,7 @@ impl classes::Object for Target<'_, '_> {
     }
 
     fn watchers(&mut self) -> Result<Vec<Caller>, classes::Fail> {
-        let watchers = self.context.watchers().map_err(|fail| self.failure(fail))?;
+        let watchers = super::watch::watchers(self.context).map_err(|fail| self.failure(fail))?;
         Ok(watchers.into_iter().map(|watcher| watcher.client).collect())
     }
 
@@ -109,20 +109,20 @@ impl classes::Object for Target<'_, '_> {
     }
 
     fn xattr(&self, name: &[u8]) -> Result<Bytes, classes::Fail> {
-        self.context.xattr_before(name).map_err(|fail| self.failure(fail))
+        super::attr::xattr_before(self.context, name).map_err(|fail| self.failure(fail))
     }
 
     fn xattrs(&self) -> Result<Pairs, classes::Fail> {
         self.existed()?;
-        self.context.client_xattrs().map_err(|fail| self.failure(fail))
+        super::attr::client_xattrs(self.context).map_err(|fail| self.failure(fail))
     }
 
     fn omap_header(&self) -> Result<Bytes, classes::Fail> {
-        self.context.header().map_err(|fail| self.failure(fail))
+        super::omap::header(self.context).map_err(|fail| self.failure(fail))
     }
 
     fn omap_get(&self, key: &[u8]) -> Result<Option<Bytes>, classes::Fail> {
-        self.context.omap_value(key).map_err(|fail| self.failure(fail))
+        super::omap::omap_value(self.context, key).map_err(|fail| self.failure(fail))
     }
 
     fn omap_scan(
@@ -143,18 +143,22 @@ impl classes::Object for Target<'_, '_> {
         let context = &mut *self.context;
         context.user_modify = true;
         let result = match edit {
-            Edit::Create { exclusive } => context.create(exclusive),
-            Edit::Remove => context.delete(),
-            Edit::Write { offset, data } => context.write(extent(offset, data.len() as u64), data),
-            Edit::WriteFull { data } => context.write_full(data.len() as u64, data),
-            Edit::Zero { offset, len } => context.zero(extent(offset, len)),
-            Edit::Truncate { size } => context.truncate(extent(size, 0)),
-            Edit::SetXattr { name, value } => context.set_xattr(name, value),
-            Edit::OmapSet { pairs } => context.omap_set(pairs),
-            Edit::OmapSetHeader { header } => context.omap_set_header(header),
-            Edit::OmapRemove { keys } => context.omap_remove(keys),
-            Edit::OmapRemoveRange { first, end } => context.omap_remove_range(first, end),
-            Edit::OmapClear => context.omap_clear(),
+            Edit::Create { exclusive } => super::data::create(context, exclusive),
+            Edit::Remove => super::data::delete(context),
+            Edit::Write { offset, data } => {
+                super::data::write(context, extent(offset, data.len() as u64), data)
+            }
+            Edit::WriteFull { data } => super::data::write_full(context, data.len() as u64, data),
+            Edit::Zero { offset, len } => super::data::zero(context, extent(offset, len)),
+            Edit::Truncate { size } => super::data::truncate(context, extent(size, 0)),
+            Edit::SetXattr { name, value } => super::attr::set_xattr(context, name, value),
+            Edit::OmapSet { pairs } => super::omap::omap_set(context, pairs),
+            Edit::OmapSetHeader { header } => super::omap::omap_set_header(context, header),
+            Edit::OmapRemove { keys } => super::omap::omap_remove(context, keys),
+            Edit::OmapRemoveRange { first, end } => {
+                super::omap::omap_remove_range(context, first, end)
+            }
+            Edit::OmapClear => super::omap::omap_clear(context),
         };
         result.map(drop).map_err(|fail| self.failure(fail))
     }

@@ -26,55 +26,53 @@ impl Sum {
     }
 }
 
-impl Context<'_> {
-    /// Output: count, then one checksum per chunk. `init` is the seed, 4 bytes or 8 for xxhash64.
-    pub fn checksum(
-        &self,
-        kind: u8,
-        offset: u64,
-        mut len: u64,
-        chunk_size: u32,
-        init: &[u8],
-        out: &mut Vec<Piece>,
-    ) -> OpResult {
-        let chunk_size = chunk_size as u64;
-        if chunk_size > 0 && (len == 0 || !len.is_multiple_of(chunk_size)) {
-            return Err(errno::EINVAL.into());
-        }
-        let size = self.info.size;
-        if offset == 0 && len == 0 {
-            len = size;
-        } else if offset >= size {
-            return DONE;
-        } else if offset.saturating_add(len) > size {
-            len = size - offset;
-            if chunk_size > 0 && !len.is_multiple_of(chunk_size) {
-                return Err(errno::EINVAL.into());
-            }
-        }
-        let mut init = Reader::new(init);
-        let sum = match kind {
-            XXHASH32 => Sum::XxHash32(init.u32()?),
-            XXHASH64 => Sum::XxHash64(init.u64()?),
-            CRC32C => Sum::Crc32c(init.u32()?),
-            _ => return Err(errno::EINVAL.into()),
-        };
-        let mut reply = Vec::new();
-        if len == 0 {
-            0u32.encode(&mut reply);
-            out.push(Piece::Bytes(reply.into()));
-            return DONE;
-        }
-        let bytes = self.bytes(self.stored(offset, len)?)?;
-        if bytes.len() as u64 != len {
-            // Bytes that this message itself has added cannot be read yet.
-            return Err(errno::EINVAL.into());
-        }
-        let chunk = if chunk_size == 0 { bytes.len() } else { chunk_size as usize };
-        let chunks = bytes.chunks_exact(chunk);
-        (chunks.len() as u32).encode(&mut reply);
-        chunks.for_each(|chunk| sum.put(chunk, &mut reply));
-        out.push(Piece::Bytes(reply.into()));
-        DONE
+/// Output: count, then one checksum per chunk. `init` is the seed, 4 bytes or 8 for xxhash64.
+pub(super) fn checksum(
+    cx: &Context<'_>,
+    kind: u8,
+    offset: u64,
+    mut len: u64,
+    chunk_size: u32,
+    init: &[u8],
+    out: &mut Vec<Piece>,
+) -> OpResult {
+    let chunk_size = chunk_size as u64;
+    if chunk_size > 0 && (len == 0 || !len.is_multiple_of(chunk_size)) {
+        return Err(errno::EINVAL.into());
     }
+    let size = cx.info.size;
+    if offset == 0 && len == 0 {
+        len = size;
+    } else if offset >= size {
+        return DONE;
+    } else if offset.saturating_add(len) > size {
+        len = size - offset;
+        if chunk_size > 0 && !len.is_multiple_of(chunk_size) {
+            return Err(errno::EINVAL.into());
+        }
+    }
+    let mut init = Reader::new(init);
+    let sum = match kind {
+        XXHASH32 => Sum::XxHash32(init.u32()?),
+        XXHASH64 => Sum::XxHash64(init.u64()?),
+        CRC32C => Sum::Crc32c(init.u32()?),
+        _ => return Err(errno::EINVAL.into()),
+    };
+    let mut reply = Vec::new();
+    if len == 0 {
+        0u32.encode(&mut reply);
+        out.push(Piece::Bytes(reply.into()));
+        return DONE;
+    }
+    let bytes = cx.bytes(cx.stored(offset, len)?)?;
+    if bytes.len() as u64 != len {
+        // Bytes that this message itself has added cannot be read yet.
+        return Err(errno::EINVAL.into());
+    }
+    let chunk = if chunk_size == 0 { bytes.len() } else { chunk_size as usize };
+    let chunks = bytes.chunks_exact(chunk);
+    (chunks.len() as u32).encode(&mut reply);
+    chunks.for_each(|chunk| sum.put(chunk, &mut reply));
+    out.push(Piece::Bytes(reply.into()));
+    DONE
 }

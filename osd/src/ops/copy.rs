@@ -301,120 +301,118 @@ pub(super) fn with_prefix(name: &[u8]) -> Bytes {
 const FLAGS_KNOWN: u8 = 0x3f;
 pub(super) const FLAG_TRUNCATE_SEQ: u8 = 0x20;
 
-impl Context<'_> {
-    /// Input: cursor, then the most bytes to answer.
-    pub fn copy_get(&self, input: &[u8], out: &mut Vec<Piece>) -> OpResult {
-        let mut input = Reader::new(input);
-        let mut cursor = CopyCursor::decode(&mut input)?;
-        let mut left = input.u64()?.min(COPY_CHUNK_BYTES) as i64;
-        let info = self.before.as_ref().ok_or(errno::ENOENT)?;
-        let mut reply = CopyData {
-            size: info.size,
-            mtime: info.mtime,
-            truncate_seq: info.truncate_seq as u64,
-            truncate_size: info.truncate_size,
-            data_digest: !0,
-            omap_digest: !0,
-            ..CopyData::default()
-        };
-        if !cursor.attr_complete {
-            reply.attrs = self.client_xattrs()?.into_iter().collect();
-            cursor.attr_complete = true;
-        }
-        if cursor.data_offset > info.size {
-            return Err(errno::EINVAL.into());
-        }
-        if left > 0 && !cursor.data_complete {
-            let range = self.stored(cursor.data_offset, left as u64)?;
-            reply.data = self.bytes(range)?;
-            left -= range.len as i64;
-            cursor.data_offset += range.len;
-            cursor.data_complete = cursor.data_offset == info.size;
-        }
-        if !info.has_omap {
-            cursor.omap_complete = true;
-        } else if left > 0 && cursor.data_complete && !cursor.omap_complete {
-            if cursor.omap_offset.is_empty() {
-                reply.omap_header = self.object.omap_header()?;
-            }
-            let after = cursor.omap_offset.clone();
-            let after = (!after.is_empty()).then_some(&after[..]);
-            let mut more = false;
-            self.object.omap_scan(after, b"", &mut |key, value| {
-                if left <= 0 {
-                    more = true;
-                    return false;
-                }
-                left -= (key.len() + value.len() + 8) as i64;
-                reply.omap.push((Bytes::copy_from_slice(key), Bytes::copy_from_slice(value)));
-                true
-            })?;
-            if let Some((key, _)) = reply.omap.last() {
-                cursor.omap_offset = key.clone();
-            }
-            cursor.omap_complete = !more;
-        }
-        reply.cursor = cursor;
-        out.push(Piece::Bytes(reply.to_vec().into()));
-        DONE
+/// Input: cursor, then the most bytes to answer.
+pub(super) fn copy_get(cx: &Context<'_>, input: &[u8], out: &mut Vec<Piece>) -> OpResult {
+    let mut input = Reader::new(input);
+    let mut cursor = CopyCursor::decode(&mut input)?;
+    let mut left = input.u64()?.min(COPY_CHUNK_BYTES) as i64;
+    let info = cx.before.as_ref().ok_or(errno::ENOENT)?;
+    let mut reply = CopyData {
+        size: info.size,
+        mtime: info.mtime,
+        truncate_seq: info.truncate_seq as u64,
+        truncate_size: info.truncate_size,
+        data_digest: !0,
+        omap_digest: !0,
+        ..CopyData::default()
+    };
+    if !cursor.attr_complete {
+        reply.attrs = super::attr::client_xattrs(cx)?.into_iter().collect();
+        cursor.attr_complete = true;
     }
+    if cursor.data_offset > info.size {
+        return Err(errno::EINVAL.into());
+    }
+    if left > 0 && !cursor.data_complete {
+        let range = cx.stored(cursor.data_offset, left as u64)?;
+        reply.data = cx.bytes(range)?;
+        left -= range.len as i64;
+        cursor.data_offset += range.len;
+        cursor.data_complete = cursor.data_offset == info.size;
+    }
+    if !info.has_omap {
+        cursor.omap_complete = true;
+    } else if left > 0 && cursor.data_complete && !cursor.omap_complete {
+        if cursor.omap_offset.is_empty() {
+            reply.omap_header = cx.object.omap_header()?;
+        }
+        let after = cursor.omap_offset.clone();
+        let after = (!after.is_empty()).then_some(&after[..]);
+        let mut more = false;
+        cx.object.omap_scan(after, b"", &mut |key, value| {
+            if left <= 0 {
+                more = true;
+                return false;
+            }
+            left -= (key.len() + value.len() + 8) as i64;
+            reply.omap.push((Bytes::copy_from_slice(key), Bytes::copy_from_slice(value)));
+            true
+        })?;
+        if let Some((key, _)) = reply.omap.last() {
+            cursor.omap_offset = key.clone();
+        }
+        cursor.omap_complete = !more;
+    }
+    reply.cursor = cursor;
+    out.push(Piece::Bytes(reply.to_vec().into()));
+    DONE
+}
 
-    /// Replaces the object by `source`, its version and mtime included.
-    pub fn copy_from(
-        &mut self,
-        index: usize,
-        code: OpCode,
-        flags: u8,
-        source: CopySource,
-        truncate: Option<(u32, u64)>,
-    ) -> OpResult {
-        if code == OpCode::COPY_FROM2 && flags & !FLAGS_KNOWN != 0 {
-            return Err(errno::EINVAL.into());
-        }
-        let target = &self.request.object;
-        let source_key = if source.locator.key == source.name { "" } else { &source.locator.key };
-        if source.name == target.name
-            && source_key == target.key
-            && source.locator.nspace == target.nspace
-            && source.locator.pool == target.pool
-            && source.snap == SnapId::HEAD
-        {
-            return Err(errno::EINVAL.into());
-        }
-        let copied = match self.object.copied(index) {
-            None => return Err(Fail::Need(Need::Copy { op_index: index, source })),
-            Some(Copied::Failed(errno)) => return Err(Fail::Refuse(*errno)),
-            Some(Copied::Object(copied)) => copied,
-        };
-        if self.exists {
-            self.change(Change::Remove);
-        }
-        self.exists = true;
-        self.change(Change::Touch);
-        let mut size = 0;
-        for part in &copied.data {
-            self.change(Change::Write { offset: size, data: part.clone() });
-            size += part.len() as u64;
-        }
-        for (name, value) in &copied.xattrs {
-            self.change(Change::SetXattr { name: name.clone(), value: value.clone() });
-        }
-        self.info.has_omap = !copied.omap.is_empty() || !copied.omap_header.is_empty();
-        if !copied.omap_header.is_empty() {
-            self.change(Change::OmapSetHeader { header: copied.omap_header.clone() });
-        }
-        if !copied.omap.is_empty() {
-            self.change(Change::OmapSet { pairs: copied.omap.clone() });
-        }
-        (self.info.truncate_seq, self.info.truncate_size) =
-            truncate.unwrap_or((copied.truncate_seq, copied.truncate_size));
-        self.info.size = size;
-        self.info.user_version = copied.user_version;
-        self.info.mtime = copied.mtime;
-        self.mtime = UTime::default();
-        self.copied_user_version = Some(copied.user_version);
-        DONE
+/// Replaces the object by `source`, its version and mtime included.
+pub(super) fn copy_from(
+    cx: &mut Context<'_>,
+    index: usize,
+    code: OpCode,
+    flags: u8,
+    source: CopySource,
+    truncate: Option<(u32, u64)>,
+) -> OpResult {
+    if code == OpCode::COPY_FROM2 && flags & !FLAGS_KNOWN != 0 {
+        return Err(errno::EINVAL.into());
     }
+    let target = &cx.request.object;
+    let source_key = if source.locator.key == source.name { "" } else { &source.locator.key };
+    if source.name == target.name
+        && source_key == target.key
+        && source.locator.nspace == target.nspace
+        && source.locator.pool == target.pool
+        && source.snap == SnapId::HEAD
+    {
+        return Err(errno::EINVAL.into());
+    }
+    let copied = match cx.object.copied(index) {
+        None => return Err(Fail::Need(Need::Copy { op_index: index, source })),
+        Some(Copied::Failed(errno)) => return Err(Fail::Refuse(*errno)),
+        Some(Copied::Object(copied)) => copied,
+    };
+    if cx.exists {
+        cx.change(Change::Remove);
+    }
+    cx.exists = true;
+    cx.change(Change::Touch);
+    let mut size = 0;
+    for part in &copied.data {
+        cx.change(Change::Write { offset: size, data: part.clone() });
+        size += part.len() as u64;
+    }
+    for (name, value) in &copied.xattrs {
+        cx.change(Change::SetXattr { name: name.clone(), value: value.clone() });
+    }
+    cx.info.has_omap = !copied.omap.is_empty() || !copied.omap_header.is_empty();
+    if !copied.omap_header.is_empty() {
+        cx.change(Change::OmapSetHeader { header: copied.omap_header.clone() });
+    }
+    if !copied.omap.is_empty() {
+        cx.change(Change::OmapSet { pairs: copied.omap.clone() });
+    }
+    (cx.info.truncate_seq, cx.info.truncate_size) =
+        truncate.unwrap_or((copied.truncate_seq, copied.truncate_size));
+    cx.info.size = size;
+    cx.info.user_version = copied.user_version;
+    cx.info.mtime = copied.mtime;
+    cx.mtime = UTime::default();
+    cx.copied_user_version = Some(copied.user_version);
+    DONE
 }
 
 #[cfg(test)]

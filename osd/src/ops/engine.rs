@@ -162,74 +162,78 @@ impl Context<'_> {
             self.user_modify = true;
         }
         match op.request()? {
-            Args::Read(extent) | Args::SyncRead(extent) => self.read(extent, out),
-            Args::SparseRead(extent) => self.sparse_read(extent, out),
-            Args::MapExt(extent) => self.map_extents(extent, out),
-            Args::Stat => self.stat(out),
+            Args::Read(extent) | Args::SyncRead(extent) => data::read(self, extent, out),
+            Args::SparseRead(extent) => data::sparse_read(self, extent, out),
+            Args::MapExt(extent) => data::map_extents(self, extent, out),
+            Args::Stat => data::stat(self, out),
             Args::Checksum { kind, offset, length, chunk_size, init } => {
-                self.checksum(kind, offset, length, chunk_size, &init, out)
+                checksum::checksum(self, kind, offset, length, chunk_size, &init, out)
             }
-            Args::CmpExt { extent, data } => self.compare_extent(extent, &data),
+            Args::CmpExt { extent, data } => data::compare_extent(self, extent, &data),
             Args::AssertVersion { version } => self.assert_version(version),
-            Args::ListWatchers => self.list_watchers(out),
-            Args::Watch { cookie, op, timeout_sec, .. } => self.watch(cookie, op, timeout_sec),
+            Args::ListWatchers => watch::list_watchers(self, out),
+            Args::Watch { cookie, op, timeout_sec, .. } => {
+                watch::watch(self, cookie, op, timeout_sec)
+            }
             Args::Notify { cookie, timeout_sec, payload } => {
-                self.notify(cookie, timeout_sec, payload, out)
+                watch::notify(self, cookie, timeout_sec, payload, out)
             }
             Args::NotifyAck { notify_id, cookie, reply } => {
-                self.notify_ack(notify_id, cookie, reply)
+                watch::notify_ack(self, notify_id, cookie, reply)
             }
-            Args::ListSnaps => self.list_snaps(out),
+            Args::ListSnaps => snaps::list_snaps(self, out),
             Args::IsDirty => self.is_dirty(out),
-            Args::CopyGet { cursor, .. } => self.copy_get(&cursor, out),
+            Args::CopyGet { cursor, .. } => copy::copy_get(self, &cursor, out),
 
-            Args::GetXattr { name } => self.get_xattr(&name, out),
-            Args::GetXattrs => self.get_xattrs(out),
-            Args::CmpXattr { name, value, op, mode } => self.compare_xattr(&name, &value, op, mode),
-            Args::SetXattr { name, value } => self.set_xattr(&name, value),
-            Args::RmXattr { name } => self.remove_xattr(&name),
+            Args::GetXattr { name } => attr::get_xattr(self, &name, out),
+            Args::GetXattrs => attr::get_xattrs(self, out),
+            Args::CmpXattr { name, value, op, mode } => {
+                attr::compare_xattr(self, &name, &value, op, mode)
+            }
+            Args::SetXattr { name, value } => attr::set_xattr(self, &name, value),
+            Args::RmXattr { name } => attr::remove_xattr(self, &name),
 
-            Args::OmapGetKeys { start_after, max } => self.omap_keys(&start_after, max, out),
+            Args::OmapGetKeys { start_after, max } => omap::omap_keys(self, &start_after, max, out),
             Args::OmapGetVals { start_after, max, prefix } => {
-                self.omap_values(&start_after, max, &prefix, out)
+                omap::omap_values(self, &start_after, max, &prefix, out)
             }
-            Args::OmapGetHeader => self.omap_header(out),
-            Args::OmapGetValsByKeys { keys } => self.omap_values_by_keys(keys, out),
-            Args::OmapCmp { assertions } => self.compare_omap(assertions),
-            Args::OmapSetVals { pairs } => self.omap_set(pairs),
-            Args::OmapSetHeader { header } => self.omap_set_header(header),
-            Args::OmapClear => self.omap_clear(),
-            Args::OmapRmKeys { keys } => self.omap_remove(keys),
-            Args::OmapRmKeyRange { first, last } => self.omap_remove_range(first, last),
+            Args::OmapGetHeader => omap::omap_header(self, out),
+            Args::OmapGetValsByKeys { keys } => omap::omap_values_by_keys(self, keys, out),
+            Args::OmapCmp { assertions } => omap::compare_omap(self, assertions),
+            Args::OmapSetVals { pairs } => omap::omap_set(self, pairs),
+            Args::OmapSetHeader { header } => omap::omap_set_header(self, header),
+            Args::OmapClear => omap::omap_clear(self),
+            Args::OmapRmKeys { keys } => omap::omap_remove(self, keys),
+            Args::OmapRmKeyRange { first, last } => omap::omap_remove_range(self, first, last),
 
-            Args::Write { extent, data } => self.write(extent, data),
-            Args::WriteFull { data } => self.write_full(op.extent().length, data),
+            Args::Write { extent, data } => data::write(self, extent, data),
+            Args::WriteFull { data } => data::write_full(self, op.extent().length, data),
             Args::WriteSame { offset, length, data } => {
-                self.write_same(offset, length, &data, op.input.len())
+                data::write_same(self, offset, length, &data, op.input.len())
             }
-            Args::Append { data } => self.append(op.extent().length, data),
-            Args::Truncate(extent) => self.truncate(extent),
+            Args::Append { data } => data::append(self, op.extent().length, data),
+            Args::Truncate(extent) => data::truncate(self, extent),
             Args::TrimTrunc(extent) => {
-                self.truncate(Extent { offset: extent.truncate_size, ..extent })
+                data::truncate(self, Extent { offset: extent.truncate_size, ..extent })
             }
-            Args::Zero(extent) => self.zero(extent),
-            Args::Delete => self.delete(),
-            Args::Create { exclusive } => self.create(exclusive),
+            Args::Zero(extent) => data::zero(self, extent),
+            Args::Delete => data::delete(self),
+            Args::Create { exclusive } => data::create(self, exclusive),
             Args::SetAllocHint { object_size, write_size, flags } => {
-                self.set_alloc_hint(object_size, write_size, flags)
+                data::set_alloc_hint(self, object_size, write_size, flags)
             }
             Args::Undirty => self.undirty(),
-            Args::Rollback { snap } => self.rollback(snap),
+            Args::Rollback { snap } => snaps::rollback(self, snap),
             Args::CopyFrom { source, locator, snap, version, flags, fadvise, truncate } => {
                 let source = copy::CopySource { name: source, locator, snap, version, fadvise };
                 let truncate = truncate.filter(|_| flags & copy::FLAG_TRUNCATE_SEQ != 0);
-                self.copy_from(index, code, flags, source, truncate)
+                copy::copy_from(self, index, code, flags, source, truncate)
             }
             Args::Call { input, .. } => call::run(self, op, &input, out),
-            Args::Other(OpCode::TMAPGET) => self.tmap_get(out),
-            Args::Other(OpCode::TMAPPUT) => self.tmap_put(&op.input),
-            Args::Other(OpCode::TMAPUP) => self.tmap_update(&op.input),
-            Args::Other(OpCode::TMAP2OMAP) => self.tmap_to_omap(op.args[0]),
+            Args::Other(OpCode::TMAPGET) => tmap::tmap_get(self, out),
+            Args::Other(OpCode::TMAPPUT) => tmap::tmap_put(self, &op.input),
+            Args::Other(OpCode::TMAPUP) => tmap::tmap_update(self, &op.input),
+            Args::Other(OpCode::TMAP2OMAP) => tmap::tmap_to_omap(self, op.args[0]),
             _ => Err(errno::EOPNOTSUPP.into()),
         }
     }
@@ -456,14 +460,14 @@ fn finish_write(
             }
         }
     }
-    let clones = match context.keep_snapshots(stored.as_ref()) {
+    let clones = match snaps::keep_snapshots(&mut context, stored.as_ref()) {
         Ok(made) => made.into_iter().collect(),
         Err(Fail::Need(need)) => return Err(need),
         Err(Fail::Errno(errno) | Fail::Refuse(errno)) => {
             return Ok(refused(context.request, errno));
         }
     };
-    let usage = context.measure(stored.as_ref()).map_err(Need::Metadata)?;
+    let usage = usage::measure(&mut context, stored.as_ref()).map_err(Need::Metadata)?;
     let info = (context.exists || context.info.is_whiteout).then(|| {
         context.info.dirty = !context.undirty;
         if context.mtime != UTime::default() {

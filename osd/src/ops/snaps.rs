@@ -174,128 +174,126 @@ pub fn find(object: &dyn ObjectReader, snap: SnapId) -> Result<At, Miss> {
     Ok(if at == At::Head && info.is_whiteout { At::Nothing } else { at })
 }
 
-impl Context<'_> {
-    /// Bytes that the message's changes touch, of an object that had `size`.
-    fn changed_ranges(&self, size: u64) -> Ranges {
-        let mut ranges = self.rolled_back.clone();
-        for change in &self.changes {
-            match change {
-                Change::Write { offset, data } => ranges.insert(*offset, data.len() as u64),
-                Change::Zero { offset, len } => ranges.insert(*offset, *len),
-                Change::Truncate { size: to } => ranges.insert(*to, size.saturating_sub(*to)),
-                Change::Remove => ranges.insert(0, size),
-                _ => {}
-            }
+/// Bytes that the message's changes touch, of an object that had `size`.
+fn changed_ranges(cx: &Context<'_>, size: u64) -> Ranges {
+    let mut ranges = cx.rolled_back.clone();
+    for change in &cx.changes {
+        match change {
+            Change::Write { offset, data } => ranges.insert(*offset, data.len() as u64),
+            Change::Zero { offset, len } => ranges.insert(*offset, *len),
+            Change::Truncate { size: to } => ranges.insert(*to, size.saturating_sub(*to)),
+            Change::Remove => ranges.insert(0, size),
+            _ => {}
         }
-        ranges
     }
+    ranges
+}
 
-    /// The last step of a write: keeps what snapshots have of the object, and returns the clone that is
-    /// made of it before the write. An object that is deleted stays as a whiteout if it has clones.
-    pub fn keep_snapshots(
-        &mut self,
-        stored: Option<&ObjectInfo>,
-    ) -> Result<Option<CloneChange>, Fail> {
-        let context = &self.request.snap_context;
-        let has_clones = stored.is_some_and(|info| info.has_clones);
-        if context.seq == 0 && !has_clones {
-            return Ok(None);
-        }
-        let before = match stored {
-            Some(info) => clones_of(self.object, info)?,
-            None => Clones::default(),
-        };
-        let mut clones = before.clone();
-        let newer: Vec<u64> =
-            context.snaps.iter().copied().take_while(|snap| *snap > clones.seq).collect();
-        let mut made = None;
-        if let Some(before) = self.before.as_ref().filter(|_| !newer.is_empty()) {
-            let (id, size) = (context.seq, before.size);
-            clones.clones.push(Clone { id, size, snaps: newer, overlap: whole(size) });
-            let usage = self.object.usage(SnapId::HEAD, before)?.of_clone();
-            made = Some(CloneChange::made(id, before, usage));
-        }
-        clones.seq = clones.seq.max(context.seq);
-        let size = self.before.as_ref().map_or(0, |info| info.size);
-        clones.changed(&self.changed_ranges(size));
-        self.unshared_bytes = clones.unshared_bytes();
-        let is_new = |change: &Change| matches!(change, Change::Remove | Change::CopyOf { .. });
-        let lost = !self.exists || self.changes.iter().any(is_new);
-        self.info.has_clones = self.exists || !clones.clones.is_empty();
-        if !self.info.has_clones {
-            return Ok(made);
-        }
-        if !self.exists {
-            self.changes.push(Change::Touch);
-            self.info = ObjectInfo { is_whiteout: true, has_clones: true, ..ObjectInfo::default() };
-        }
-        if lost || clones != before {
-            let name = Bytes::from_static(CLONES_XATTR);
-            self.changes.push(Change::SetXattr { name, value: clones.to_vec().into() });
-        }
-        Ok(made)
+/// The last step of a write: keeps what snapshots have of the object, and returns the clone that is
+/// made of it before the write. An object that is deleted stays as a whiteout if it has clones.
+pub(super) fn keep_snapshots(
+    cx: &mut Context<'_>,
+    stored: Option<&ObjectInfo>,
+) -> Result<Option<CloneChange>, Fail> {
+    let context = &cx.request.snap_context;
+    let has_clones = stored.is_some_and(|info| info.has_clones);
+    if context.seq == 0 && !has_clones {
+        return Ok(None);
     }
-
-    /// Makes the object what it was at `snap`.
-    pub fn rollback(&mut self, snap: SnapId) -> OpResult {
-        let stored = self.object.state()?.map(|state| state.info);
-        let clones = match &stored {
-            Some(info) => clones_of(self.object, info)?,
-            None => Clones::default(),
-        };
-        match clones.at(snap.0) {
-            At::Head => self.touched |= self.exists,
-            At::Nothing if self.exists => drop(self.delete()?),
-            At::Nothing => {}
-            At::Clone(id) => {
-                let info = self.object.clone_info(SnapId(id))?.ok_or(errno::EIO)?;
-                let later = clones.clones.iter().filter(|clone| clone.id >= id);
-                let mut same = whole(self.info.size);
-                later.for_each(|clone| same.intersect(&clone.overlap));
-                let mut changed = whole(self.info.size);
-                changed.subtract(&same);
-                self.rolled_back.union(&changed);
-                let watchers = self.watchers()?;
-                self.change(Change::CopyOf { snap: SnapId(id) });
-                self.set_watchers(watchers)?;
-                self.exists = true;
-                self.info.size = info.size;
-                self.info.has_omap = info.has_omap;
-            }
-        }
-        DONE
+    let before = match stored {
+        Some(info) => clones_of(cx.object, info)?,
+        None => Clones::default(),
+    };
+    let mut clones = before.clone();
+    let newer: Vec<u64> =
+        context.snaps.iter().copied().take_while(|snap| *snap > clones.seq).collect();
+    let mut made = None;
+    if let Some(before) = cx.before.as_ref().filter(|_| !newer.is_empty()) {
+        let (id, size) = (context.seq, before.size);
+        clones.clones.push(Clone { id, size, snaps: newer, overlap: whole(size) });
+        let usage = cx.object.usage(SnapId::HEAD, before)?.of_clone();
+        made = Some(CloneChange::made(id, before, usage));
     }
+    clones.seq = clones.seq.max(context.seq);
+    let size = cx.before.as_ref().map_or(0, |info| info.size);
+    clones.changed(&changed_ranges(cx, size));
+    cx.unshared_bytes = clones.unshared_bytes();
+    let is_new = |change: &Change| matches!(change, Change::Remove | Change::CopyOf { .. });
+    let lost = !cx.exists || cx.changes.iter().any(is_new);
+    cx.info.has_clones = cx.exists || !clones.clones.is_empty();
+    if !cx.info.has_clones {
+        return Ok(made);
+    }
+    if !cx.exists {
+        cx.changes.push(Change::Touch);
+        cx.info = ObjectInfo { is_whiteout: true, has_clones: true, ..ObjectInfo::default() };
+    }
+    if lost || clones != before {
+        let name = Bytes::from_static(CLONES_XATTR);
+        cx.changes.push(Change::SetXattr { name, value: clones.to_vec().into() });
+    }
+    Ok(made)
+}
 
-    /// `obj_list_snap_response_t`: clones in order, then the head.
-    pub fn list_snaps(&self, out: &mut Vec<Piece>) -> OpResult {
-        let stored = self.object.state()?.map(|state| state.info);
-        let clones = match &stored {
-            Some(info) => clones_of(self.object, info)?,
-            None => Clones::default(),
-        };
-        let mut reply = Vec::new();
-        let put = |out: &mut Vec<u8>, id: SnapId, snaps: &[u64], overlap: &Ranges, size: u64| {
-            versioned(out, 1, 1, |out| {
-                id.encode(out);
-                snaps.encode(out);
-                overlap.encode(out);
-                size.encode(out);
-            });
-        };
-        versioned(&mut reply, 2, 1, |reply| {
-            (clones.clones.len() as u32 + u32::from(self.exists)).encode(reply);
-            for clone in &clones.clones {
-                let snaps: Vec<u64> = clone.snaps.iter().rev().copied().collect();
-                put(reply, SnapId(clone.id), &snaps, &clone.overlap, clone.size);
-            }
-            if self.exists {
-                put(reply, SnapId::HEAD, &[], &Ranges::default(), self.info.size);
-            }
-            clones.seq.encode(reply);
+/// Makes the object what it was at `snap`.
+pub(super) fn rollback(cx: &mut Context<'_>, snap: SnapId) -> OpResult {
+    let stored = cx.object.state()?.map(|state| state.info);
+    let clones = match &stored {
+        Some(info) => clones_of(cx.object, info)?,
+        None => Clones::default(),
+    };
+    match clones.at(snap.0) {
+        At::Head => cx.touched |= cx.exists,
+        At::Nothing if cx.exists => drop(super::data::delete(cx)?),
+        At::Nothing => {}
+        At::Clone(id) => {
+            let info = cx.object.clone_info(SnapId(id))?.ok_or(errno::EIO)?;
+            let later = clones.clones.iter().filter(|clone| clone.id >= id);
+            let mut same = whole(cx.info.size);
+            later.for_each(|clone| same.intersect(&clone.overlap));
+            let mut changed = whole(cx.info.size);
+            changed.subtract(&same);
+            cx.rolled_back.union(&changed);
+            let watchers = super::watch::watchers(cx)?;
+            cx.change(Change::CopyOf { snap: SnapId(id) });
+            super::watch::set_watchers(cx, watchers)?;
+            cx.exists = true;
+            cx.info.size = info.size;
+            cx.info.has_omap = info.has_omap;
+        }
+    }
+    DONE
+}
+
+/// `obj_list_snap_response_t`: clones in order, then the head.
+pub(super) fn list_snaps(cx: &Context<'_>, out: &mut Vec<Piece>) -> OpResult {
+    let stored = cx.object.state()?.map(|state| state.info);
+    let clones = match &stored {
+        Some(info) => clones_of(cx.object, info)?,
+        None => Clones::default(),
+    };
+    let mut reply = Vec::new();
+    let put = |out: &mut Vec<u8>, id: SnapId, snaps: &[u64], overlap: &Ranges, size: u64| {
+        versioned(out, 1, 1, |out| {
+            id.encode(out);
+            snaps.encode(out);
+            overlap.encode(out);
+            size.encode(out);
         });
-        out.push(Piece::Bytes(reply.into()));
-        DONE
-    }
+    };
+    versioned(&mut reply, 2, 1, |reply| {
+        (clones.clones.len() as u32 + u32::from(cx.exists)).encode(reply);
+        for clone in &clones.clones {
+            let snaps: Vec<u64> = clone.snaps.iter().rev().copied().collect();
+            put(reply, SnapId(clone.id), &snaps, &clone.overlap, clone.size);
+        }
+        if cx.exists {
+            put(reply, SnapId::HEAD, &[], &Ranges::default(), cx.info.size);
+        }
+        clones.seq.encode(reply);
+    });
+    out.push(Piece::Bytes(reply.into()));
+    DONE
 }
 
 /// Forgets removed snapshots of an object; `seen` are its clones that were found. Clones that show no

@@ -34,65 +34,63 @@ impl Encode for Tmap {
     }
 }
 
-impl Context<'_> {
-    pub fn tmap_get(&self, out: &mut Vec<Piece>) -> OpResult {
-        self.read(Extent::default(), out)
-    }
+pub(super) fn tmap_get(cx: &Context<'_>, out: &mut Vec<Piece>) -> OpResult {
+    super::data::read(cx, Extent::default(), out)
+}
 
-    /// Replaces the data by a map, sorted if it was not.
-    pub fn tmap_put(&mut self, input: &Bytes) -> OpResult {
-        let map = Tmap::decode(&mut Reader::new(input))?;
-        let sorted = Bytes::from(map.to_vec());
-        let data = if sorted.len() == input.len() { sorted } else { input.clone() };
-        self.write_full(data.len() as u64, data)
-    }
+/// Replaces the data by a map, sorted if it was not.
+pub(super) fn tmap_put(cx: &mut Context<'_>, input: &Bytes) -> OpResult {
+    let map = Tmap::decode(&mut Reader::new(input))?;
+    let sorted = Bytes::from(map.to_vec());
+    let data = if sorted.len() == input.len() { sorted } else { input.clone() };
+    super::data::write_full(cx, data.len() as u64, data)
+}
 
-    fn tmap_before(&self) -> Result<Option<Tmap>, engine::Fail> {
-        if self.info.size == 0 {
-            return Ok(None);
-        }
-        let bytes = self.bytes(self.stored(0, self.info.size)?)?;
-        Ok(Some(Tmap::decode(&mut Reader::new(&bytes))?))
+fn tmap_before(cx: &Context<'_>) -> Result<Option<Tmap>, engine::Fail> {
+    if cx.info.size == 0 {
+        return Ok(None);
     }
+    let bytes = cx.bytes(cx.stored(0, cx.info.size)?)?;
+    Ok(Some(Tmap::decode(&mut Reader::new(&bytes))?))
+}
 
-    /// Input: a sequence of commands, each a letter, a key and for some a value.
-    pub fn tmap_update(&mut self, input: &[u8]) -> OpResult {
-        let mut r = Reader::new(input);
-        if r.is_empty() {
-            return DONE;
-        }
-        let mut map = self.tmap_before()?.unwrap_or_default();
-        while !r.is_empty() {
-            let command = r.u8()?;
-            let key = Bytes::copy_from_slice(r.blob()?);
-            match command {
-                HEADER => map.header = key,
-                SET => {
-                    map.pairs.insert(key, Bytes::copy_from_slice(r.blob()?));
-                }
-                CREATE if map.pairs.contains_key(&key) => return Err(errno::EEXIST.into()),
-                CREATE => {
-                    map.pairs.insert(key, Bytes::copy_from_slice(r.blob()?));
-                }
-                REMOVE => {
-                    map.pairs.remove(&key).ok_or(errno::ENOENT)?;
-                }
-                REMOVE_IF_THERE => {
-                    map.pairs.remove(&key);
-                }
-                _ => return Err(errno::EINVAL.into()),
+/// Input: a sequence of commands, each a letter, a key and for some a value.
+pub(super) fn tmap_update(cx: &mut Context<'_>, input: &[u8]) -> OpResult {
+    let mut r = Reader::new(input);
+    if r.is_empty() {
+        return DONE;
+    }
+    let mut map = tmap_before(cx)?.unwrap_or_default();
+    while !r.is_empty() {
+        let command = r.u8()?;
+        let key = Bytes::copy_from_slice(r.blob()?);
+        match command {
+            HEADER => map.header = key,
+            SET => {
+                map.pairs.insert(key, Bytes::copy_from_slice(r.blob()?));
             }
+            CREATE if map.pairs.contains_key(&key) => return Err(errno::EEXIST.into()),
+            CREATE => {
+                map.pairs.insert(key, Bytes::copy_from_slice(r.blob()?));
+            }
+            REMOVE => {
+                map.pairs.remove(&key).ok_or(errno::ENOENT)?;
+            }
+            REMOVE_IF_THERE => {
+                map.pairs.remove(&key);
+            }
+            _ => return Err(errno::EINVAL.into()),
         }
-        let data = map.to_vec();
-        self.write_full(data.len() as u64, data.into())
     }
+    let data = map.to_vec();
+    super::data::write_full(cx, data.len() as u64, data.into())
+}
 
-    pub fn tmap_to_omap(&mut self, flags: u8) -> OpResult {
-        let Some(map) = self.tmap_before()? else {
-            return if flags & NULL_OK != 0 { DONE } else { Err(errno::ENODATA.into()) };
-        };
-        self.truncate(Extent::default())?;
-        self.omap_set_header(map.header)?;
-        self.omap_set(map.pairs.into_iter().collect())
-    }
+pub(super) fn tmap_to_omap(cx: &mut Context<'_>, flags: u8) -> OpResult {
+    let Some(map) = tmap_before(cx)? else {
+        return if flags & NULL_OK != 0 { DONE } else { Err(errno::ENODATA.into()) };
+    };
+    super::data::truncate(cx, Extent::default())?;
+    super::omap::omap_set_header(cx, map.header)?;
+    super::omap::omap_set(cx, map.pairs.into_iter().collect())
 }

@@ -259,56 +259,57 @@ impl Base<'_> {
     }
 }
 
-impl Context<'_> {
-    /// The last step of a write: carries the object's usage over its changes. `stored` is its info before them.
-    pub(super) fn measure(&mut self, stored: Option<&ObjectInfo>) -> Result<UsageChange, Miss> {
-        let old = stored.map(|info| self.object.usage(SnapId::HEAD, info)).transpose()?;
-        let old_size = stored.map_or(0, |info| info.size);
-        let before = old.map_or_else(Usage::default, |old| old.of_head(old_size));
-        if !self.exists && !self.info.is_whiteout {
-            return Ok(UsageChange { before, after: Usage::default() });
-        }
-        let old = old.unwrap_or_default();
-        let is_estimate = stored.is_some_and(|info| !info.is_measured);
-        let mut old_blocks = old.allocated_blocks(old_size);
-
-        // Only the changes after the last removal or rollback count.
-        let is_reset = |change: &Change| matches!(change, Change::Remove | Change::CopyOf { .. });
-        let reset = self.changes.iter().rposition(is_reset);
-        let changes = &self.changes[reset.map_or(0, |at| at + 1)..];
-        let (base, omap, xattr) = match reset.map(|at| &self.changes[at]) {
-            None => {
-                if is_estimate && old_blocks > 0 {
-                    let all = DataRange { offset: 0, len: blocks(old_size) * BLOCK };
-                    old_blocks = self.object.allocated_bytes(all)? / BLOCK;
-                }
-                let object = stored.map(|_| self.object);
-                let base = Base { blocks: blocks(old_size), allocated: old_blocks, object };
-                (base, old.omap, (!is_estimate).then_some(old))
-            }
-            Some(Change::CopyOf { snap }) => {
-                let info = self.object.clone_info(*snap)?.unwrap_or_default();
-                let clone = self.object.usage(*snap, &info)?;
-                let allocated = clone.allocated_blocks(info.size);
-                (Base { blocks: blocks(info.size), allocated, object: None }, clone.omap, None)
-            }
-            Some(_) => {
-                let base = Base { blocks: 0, allocated: 0, object: None };
-                (base, OmapUsage::default(), Some(Record::default()))
-            }
-        };
-        let (replaced, written) = base.apply(changes)?;
-        let allocated = base.allocated.saturating_sub(replaced) + written;
-        let mut record = Record {
-            hole_blocks: blocks(self.info.size).saturating_sub(allocated),
-            omap: omap.after(changes, base.object)?,
-            ..old
-        };
-        let replaced = if reset.is_some() { old_blocks } else { replaced };
-        record.follow_clones(self.unshared_bytes, replaced * BLOCK);
-        record.store(xattr, &mut self.info, &mut self.changes);
-        Ok(UsageChange { before, after: record.of_head(self.info.size) })
+/// The last step of a write: carries the object's usage over its changes. `stored` is its info before them.
+pub(super) fn measure(
+    cx: &mut Context<'_>,
+    stored: Option<&ObjectInfo>,
+) -> Result<UsageChange, Miss> {
+    let old = stored.map(|info| cx.object.usage(SnapId::HEAD, info)).transpose()?;
+    let old_size = stored.map_or(0, |info| info.size);
+    let before = old.map_or_else(Usage::default, |old| old.of_head(old_size));
+    if !cx.exists && !cx.info.is_whiteout {
+        return Ok(UsageChange { before, after: Usage::default() });
     }
+    let old = old.unwrap_or_default();
+    let is_estimate = stored.is_some_and(|info| !info.is_measured);
+    let mut old_blocks = old.allocated_blocks(old_size);
+
+    // Only the changes after the last removal or rollback count.
+    let is_reset = |change: &Change| matches!(change, Change::Remove | Change::CopyOf { .. });
+    let reset = cx.changes.iter().rposition(is_reset);
+    let changes = &cx.changes[reset.map_or(0, |at| at + 1)..];
+    let (base, omap, xattr) = match reset.map(|at| &cx.changes[at]) {
+        None => {
+            if is_estimate && old_blocks > 0 {
+                let all = DataRange { offset: 0, len: blocks(old_size) * BLOCK };
+                old_blocks = cx.object.allocated_bytes(all)? / BLOCK;
+            }
+            let object = stored.map(|_| cx.object);
+            let base = Base { blocks: blocks(old_size), allocated: old_blocks, object };
+            (base, old.omap, (!is_estimate).then_some(old))
+        }
+        Some(Change::CopyOf { snap }) => {
+            let info = cx.object.clone_info(*snap)?.unwrap_or_default();
+            let clone = cx.object.usage(*snap, &info)?;
+            let allocated = clone.allocated_blocks(info.size);
+            (Base { blocks: blocks(info.size), allocated, object: None }, clone.omap, None)
+        }
+        Some(_) => {
+            let base = Base { blocks: 0, allocated: 0, object: None };
+            (base, OmapUsage::default(), Some(Record::default()))
+        }
+    };
+    let (replaced, written) = base.apply(changes)?;
+    let allocated = base.allocated.saturating_sub(replaced) + written;
+    let mut record = Record {
+        hole_blocks: blocks(cx.info.size).saturating_sub(allocated),
+        omap: omap.after(changes, base.object)?,
+        ..old
+    };
+    let replaced = if reset.is_some() { old_blocks } else { replaced };
+    record.follow_clones(cx.unshared_bytes, replaced * BLOCK);
+    record.store(xattr, &mut cx.info, &mut cx.changes);
+    Ok(UsageChange { before, after: record.of_head(cx.info.size) })
 }
 
 /// Carries the usage of a head, which had `info`, over the `mutation` that leaves its clones with `unshared_bytes`.

@@ -90,122 +90,123 @@ pub fn connected_again(request: &OpRequest, limits: &Limits) -> Vec<WatchEvent> 
     request.ops.iter().filter_map(connected).collect()
 }
 
-impl Context<'_> {
-    /// Those who watch the object as the ops so far leave it.
-    pub fn watchers(&mut self) -> Result<Vec<Watcher>, engine::Fail> {
-        if let Some(watchers) = &self.watchers {
-            return Ok(watchers.clone());
-        }
-        let stored = match self.before {
-            Some(_) => self.object.xattr(WATCHERS_XATTR)?,
-            None => None,
-        };
-        // Who cannot be read is not told, and comes again when it hears nothing.
-        let watchers: Vec<Watcher> =
-            stored.and_then(|bytes| Vec::from_slice(&bytes).ok()).unwrap_or_default();
-        if !watchers.is_empty() {
-            self.events.push(WatchEvent::Known(watchers.clone()));
-        }
-        self.watchers = Some(watchers.clone());
-        Ok(watchers)
+/// Those who watch the object as the ops so far leave it.
+pub(super) fn watchers(cx: &mut Context<'_>) -> Result<Vec<Watcher>, engine::Fail> {
+    if let Some(watchers) = &cx.watchers {
+        return Ok(watchers.clone());
     }
+    let stored = match cx.before {
+        Some(_) => cx.object.xattr(WATCHERS_XATTR)?,
+        None => None,
+    };
+    // Who cannot be read is not told, and comes again when it hears nothing.
+    let watchers: Vec<Watcher> =
+        stored.and_then(|bytes| Vec::from_slice(&bytes).ok()).unwrap_or_default();
+    if !watchers.is_empty() {
+        cx.events.push(WatchEvent::Known(watchers.clone()));
+    }
+    cx.watchers = Some(watchers.clone());
+    Ok(watchers)
+}
 
-    pub fn set_watchers(&mut self, watchers: Vec<Watcher>) -> Result<(), engine::Fail> {
-        let name = Bytes::from_static(WATCHERS_XATTR);
-        if watchers.is_empty() {
-            self.change(Change::RemoveXattr { name });
-        } else {
-            let value = watchers.to_vec();
-            if value.len() > seastore::VALUE_BYTES_MAX {
-                return Err(errno::E2BIG.into());
-            }
-            self.change(Change::SetXattr { name, value: value.into() });
+pub(super) fn set_watchers(
+    cx: &mut Context<'_>,
+    watchers: Vec<Watcher>,
+) -> Result<(), engine::Fail> {
+    let name = Bytes::from_static(WATCHERS_XATTR);
+    if watchers.is_empty() {
+        cx.change(Change::RemoveXattr { name });
+    } else {
+        let value = watchers.to_vec();
+        if value.len() > seastore::VALUE_BYTES_MAX {
+            return Err(errno::E2BIG.into());
         }
-        self.watchers = Some(watchers);
-        Ok(())
+        cx.change(Change::SetXattr { name, value: value.into() });
     }
+    cx.watchers = Some(watchers);
+    Ok(())
+}
 
-    pub fn watch(&mut self, cookie: u64, op: u8, timeout: u32) -> OpResult {
-        if !self.exists {
-            return Err(errno::ENOENT.into());
+pub(super) fn watch(cx: &mut Context<'_>, cookie: u64, op: u8, timeout: u32) -> OpResult {
+    if !cx.exists {
+        return Err(errno::ENOENT.into());
+    }
+    let client = cx.request.caller;
+    let timeout = seconds(timeout, cx.limits.watch_timeout);
+    let watcher = Watcher { client, cookie, timeout };
+    let mut watchers = watchers(cx)?;
+    let is_it = |w: &Watcher| w.cookie == cookie && w.client.name == client.name;
+    let known = watchers.iter().position(is_it);
+    match (op, known) {
+        (watch_op::UNWATCH, Some(index)) => {
+            watchers.remove(index);
+            set_watchers(cx, watchers)?;
+            cx.events.push(WatchEvent::Left { cookie });
         }
-        let client = self.request.caller;
-        let timeout = seconds(timeout, self.limits.watch_timeout);
-        let watcher = Watcher { client, cookie, timeout };
-        let mut watchers = self.watchers()?;
-        let is_it = |w: &Watcher| w.cookie == cookie && w.client.name == client.name;
-        let known = watchers.iter().position(is_it);
-        match (op, known) {
-            (watch_op::UNWATCH, Some(index)) => {
-                watchers.remove(index);
-                self.set_watchers(watchers)?;
-                self.events.push(WatchEvent::Left { cookie });
-            }
-            (watch_op::WATCH | watch_op::LEGACY_WATCH, None) => {
-                watchers.push(watcher);
-                self.set_watchers(watchers)?;
-                let pings = op == watch_op::WATCH;
-                self.events.push(WatchEvent::Connected { watcher, pings });
-            }
-            (watch_op::RECONNECT | watch_op::PING, None) => return Err(errno::ENOTCONN.into()),
-            (watch_op::UNWATCH, None) => {}
-            // Who comes again does not say its timeout again.
-            (op, Some(index)) => {
-                let (watcher, pings) = (watchers[index], op != watch_op::LEGACY_WATCH);
-                self.events.push(WatchEvent::Connected { watcher, pings });
-            }
-            _ => return Err(errno::EINVAL.into()),
+        (watch_op::WATCH | watch_op::LEGACY_WATCH, None) => {
+            watchers.push(watcher);
+            set_watchers(cx, watchers)?;
+            let pings = op == watch_op::WATCH;
+            cx.events.push(WatchEvent::Connected { watcher, pings });
         }
-        DONE
-    }
-
-    /// The object is being deleted: nothing of it is left to watch.
-    pub fn forget_watchers(&mut self) -> Result<(), engine::Fail> {
-        if !self.watchers()?.is_empty() {
-            self.events.push(WatchEvent::Deleted);
+        (watch_op::RECONNECT | watch_op::PING, None) => return Err(errno::ENOTCONN.into()),
+        (watch_op::UNWATCH, None) => {}
+        // Who comes again does not say its timeout again.
+        (op, Some(index)) => {
+            let (watcher, pings) = (watchers[index], op != watch_op::LEGACY_WATCH);
+            cx.events.push(WatchEvent::Connected { watcher, pings });
         }
-        self.watchers = Some(Vec::new());
-        Ok(())
+        _ => return Err(errno::EINVAL.into()),
     }
+    DONE
+}
 
-    /// Output: the notification's id, by which the client knows the answer that follows.
-    pub fn notify(
-        &mut self,
-        cookie: u64,
-        timeout: u32,
-        payload: Bytes,
-        out: &mut Vec<Piece>,
-    ) -> OpResult {
-        self.watchers()?;
-        let notifies = |event: &&WatchEvent| matches!(event, WatchEvent::Notify { .. });
-        let id = self.request.notify_id + self.events.iter().filter(notifies).count() as u64;
-        let timeout = seconds(timeout, self.limits.notify_timeout);
-        self.events.push(WatchEvent::Notify { id, cookie, timeout, payload });
-        out.push(Piece::Bytes(id.to_vec().into()));
-        DONE
+/// The object is being deleted: nothing of it is left to watch.
+pub(super) fn forget_watchers(cx: &mut Context<'_>) -> Result<(), engine::Fail> {
+    if !watchers(cx)?.is_empty() {
+        cx.events.push(WatchEvent::Deleted);
     }
+    cx.watchers = Some(Vec::new());
+    Ok(())
+}
 
-    pub fn notify_ack(&mut self, id: u64, cookie: u64, reply: Bytes) -> OpResult {
-        self.events.push(WatchEvent::Answered { id, cookie, reply });
-        DONE
-    }
+/// Output: the notification's id, by which the client knows the answer that follows.
+pub(super) fn notify(
+    cx: &mut Context<'_>,
+    cookie: u64,
+    timeout: u32,
+    payload: Bytes,
+    out: &mut Vec<Piece>,
+) -> OpResult {
+    watchers(cx)?;
+    let notifies = |event: &&WatchEvent| matches!(event, WatchEvent::Notify { .. });
+    let id = cx.request.notify_id + cx.events.iter().filter(notifies).count() as u64;
+    let timeout = seconds(timeout, cx.limits.notify_timeout);
+    cx.events.push(WatchEvent::Notify { id, cookie, timeout, payload });
+    out.push(Piece::Bytes(id.to_vec().into()));
+    DONE
+}
 
-    /// `obj_list_watch_response_t`.
-    pub fn list_watchers(&mut self, out: &mut Vec<Piece>) -> OpResult {
-        let watchers = self.watchers()?;
-        let mut reply = Vec::new();
-        versioned(&mut reply, 1, 1, |reply| {
-            (watchers.len() as u32).encode(reply);
-            for watcher in &watchers {
-                versioned(reply, 2, 1, |reply| {
-                    watcher.client.name.encode(reply);
-                    watcher.cookie.encode(reply);
-                    (watcher.timeout.as_secs() as u32).encode(reply);
-                    watcher.client.addr.encode(reply);
-                });
-            }
-        });
-        out.push(Piece::Bytes(reply.into()));
-        DONE
-    }
+pub(super) fn notify_ack(cx: &mut Context<'_>, id: u64, cookie: u64, reply: Bytes) -> OpResult {
+    cx.events.push(WatchEvent::Answered { id, cookie, reply });
+    DONE
+}
+
+/// `obj_list_watch_response_t`.
+pub(super) fn list_watchers(cx: &mut Context<'_>, out: &mut Vec<Piece>) -> OpResult {
+    let watchers = watchers(cx)?;
+    let mut reply = Vec::new();
+    versioned(&mut reply, 1, 1, |reply| {
+        (watchers.len() as u32).encode(reply);
+        for watcher in &watchers {
+            versioned(reply, 2, 1, |reply| {
+                watcher.client.name.encode(reply);
+                watcher.cookie.encode(reply);
+                (watcher.timeout.as_secs() as u32).encode(reply);
+                watcher.client.addr.encode(reply);
+            });
+        }
+    });
+    out.push(Piece::Bytes(reply.into()));
+    DONE
 }
