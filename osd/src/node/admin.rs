@@ -284,9 +284,7 @@ impl OsdNode {
             &mut self.core,
             now,
             from,
-            pgs,
-            stats,
-            images.map(|images| *images),
+            (pgs, stats, images.map(|images| *images)),
             fx,
         ) {
             self.stats.request_all();

@@ -80,10 +80,10 @@ impl OsdNode {
 
     fn on_heartbeat(&mut self, now: Now, conn: ConnId, message: &Message, fx: &mut Fx) {
         let Ok(beat) = Heartbeat::from_message(message) else { return };
-        if self.is_osd(conn) {
-            if let Some(leader) = &mut self.leader {
-                leader.lag.on_peer_epoch(&mut self.core, now, CoreId(0), conn, beat.epoch, fx);
-            }
+        if self.is_osd(conn)
+            && let Some(leader) = &mut self.leader
+        {
+            leader.lag.on_peer_epoch(&mut self.core, now, CoreId(0), conn, beat.epoch, fx);
         }
         if !beat.reply {
             let Some(session) = self.clients.session(conn) else { return };

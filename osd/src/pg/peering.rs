@@ -76,7 +76,7 @@ pub(super) enum Step {
 #[derive(Debug, Clone)]
 pub(super) enum MemberStep {
     GetLog,
-    Copy { keep: EVersion, reset: bool, copy: Copying },
+    Copy { keep: EVersion, reset: bool, copy: Box<Copying> },
     Ready { keep: EVersion, reset: bool },
 }
 
@@ -398,7 +398,7 @@ impl Pg {
                     MemberStep::GetLog
                 }
                 _ => {
-                    let copy = Copying::everything(after.clone());
+                    let copy = Box::new(Copying::everything(after.clone()));
                     MemberStep::Copy { keep: tail, reset: true, copy }
                 }
             };
@@ -759,9 +759,11 @@ fn member_step(
     after: HObject,
 ) -> MemberStep {
     match repair {
-        Repair::Everything => {
-            MemberStep::Copy { keep: log.tail(), reset: true, copy: Copying::everything(after) }
-        }
+        Repair::Everything => MemberStep::Copy {
+            keep: log.tail(),
+            reset: true,
+            copy: Box::new(Copying::everything(after)),
+        },
         Repair::Objects { common, mut objects, mut other } => {
             objects.extend(dirty.iter().cloned());
             other.extend(dirty);
@@ -770,7 +772,7 @@ fn member_step(
                 return MemberStep::Ready { keep, reset };
             }
             let base = changed.map_or(0, |_| common.version);
-            MemberStep::Copy { keep, reset, copy: Copying::objects(objects, base, other) }
+            MemberStep::Copy { keep, reset, copy: Box::new(Copying::objects(objects, base, other)) }
         }
     }
 }

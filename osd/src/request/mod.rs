@@ -329,7 +329,9 @@ impl Requests {
         &'a self,
         pgs: &'a Pgs,
     ) -> impl Iterator<Item = (&'a ClientOp, &'static str)> {
-        let with = |reason: &'static str| move |op: &'a Box<ClientOp>| (&**op, reason);
+        fn with(reason: &'static str) -> impl Fn(&Box<ClientOp>) -> (&ClientOp, &'static str) {
+            move |op| (op, reason)
+        }
         let inactive = pgs.values().flat_map(|slot| &slot.waiting).map(with("waiting for active"));
         inactive
             .chain(pgs.values().flat_map(|slot| &slot.no_lease).map(with("waiting for readable")))

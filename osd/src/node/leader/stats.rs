@@ -33,9 +33,7 @@ impl Leader {
         core: &mut Core,
         now: Now,
         from: CoreId,
-        pgs: Vec<PgStat>,
-        stats: CoreStats,
-        images: Option<ImageStats>,
+        (pgs, stats, images): (Vec<PgStat>, CoreStats, Option<ImageStats>),
         fx: &mut Fx,
     ) -> bool {
         let fullness = self.fullness(core);
