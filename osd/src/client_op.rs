@@ -4,7 +4,6 @@ use crate::observe::{Kept, Kind, Stage, Track};
 use crate::ops::kinds::{op_frees, op_is_small, op_is_unwatch, op_writes};
 use crate::ops::layout::Layout;
 use crate::ops::{Caller, Change, DataRange, OpRequest, StoreReader, copy::Copied};
-
 use bytes::Bytes;
 use messenger::messages::op::OpCode;
 use messenger::messages::osd_op::flag;

@@ -4,7 +4,6 @@ use crate::observe::Tracking;
 use crate::ops::Limits;
 use crate::pg::scrub_record::Policy;
 use crate::scheduler::Profile;
-
 use std::time::Duration;
 use types::options::Settings;
 

@@ -12,7 +12,6 @@ mod control;
 mod core;
 mod fetch;
 pub mod leader;
-
 mod peers;
 mod placed;
 mod route;
@@ -20,7 +19,6 @@ mod stats;
 #[cfg(test)]
 mod tests;
 mod transports;
-
 mod wishes;
 
 use self::core::Core;
@@ -35,7 +33,6 @@ use crate::shard::Shard;
 use crate::watch::Told;
 use clients::{Came, Clients};
 use leader::Leader;
-
 use messenger::auth::ClientAuth;
 use messenger::auth::crypto::CryptoKey;
 use messenger::auth::required::Required;
@@ -46,7 +43,6 @@ use messenger::messages::internal::{PgStat, RotatingKeysReply, Space};
 use messenger::messages::peer::Heartbeat;
 use messenger::messages::scrub::ScrubOrder;
 use messenger::messages::{OsdOpReply, WatchNotify};
-
 use messenger::table::{Event, Limits, Messenger, MessengerConfig};
 use peers::Peers;
 use seastore::sharing::{Broker, ToBroker, ToShard};

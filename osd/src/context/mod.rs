@@ -14,17 +14,6 @@ mod store;
 mod usage;
 mod waits;
 
-pub use action::{Action, ChunkScrub, Out, Step, drop_all};
-pub use hints::Hints;
-pub use images::Images;
-pub use lost_pages::{LostPages, RebuildStage, acting_without};
-pub use range::{OBJECT_BYTES, REMOVALS_MAX, pg_range, range_of};
-pub use slot::PgSlot;
-pub use store::{LocalStore, add_meta_ops};
-pub use waits::{
-    ChunkId, Loading, OnDurable, Page, ReadTarget, ScanRequest, Sweeping, Task, TransferKey, Work,
-};
-
 use crate::client_op::{ClientOp, INTERNAL, ReplyVersions};
 use crate::map::View;
 use crate::observe::Recorder;
@@ -33,13 +22,23 @@ use crate::pg::info::CopyState;
 use crate::pg::scrub_record::Policy;
 use crate::pg::{self, Effect as PgEffect, Input as PgInput, MapView, Pg, PgState, PgTxn};
 use crate::scheduler::Class;
+pub use action::{Action, ChunkScrub, Out, Step, drop_all};
+pub use hints::Hints;
+pub use images::Images;
+pub use lost_pages::{LostPages, RebuildStage, acting_without};
 use messenger::messages::Outcome;
 use messenger::messages::peer::{Body, PeerMessage, RepAck, SpaceReport};
+pub use range::{OBJECT_BYTES, REMOVALS_MAX, pg_range, range_of};
 use seastore::{ObjectName, StoreConfig};
+pub use slot::PgSlot;
 use std::collections::BTreeMap;
 use std::rc::Rc;
+pub use store::{LocalStore, add_meta_ops};
 use types::time::Now;
 use types::{Instant, OsdId, PgId};
+pub use waits::{
+    ChunkId, Loading, OnDurable, Page, ReadTarget, ScanRequest, Sweeping, Task, TransferKey, Work,
+};
 
 /// The PGs of one shard.
 pub type Pgs = BTreeMap<PgId, PgSlot>;

@@ -3,19 +3,16 @@
 
 use super::transports;
 use super::{Fx, OsdHop, OsdNode};
+use crate::config;
 use crate::core_stats::CoreStats;
 use crate::observe::{BenchReport, Load};
-use messenger::messages::image_stats::ImageStats;
-use messenger::messages::internal::PgStat;
-use std::time::Duration;
-
-use crate::config;
 use crate::observe::{Change, Gather, Level, Part, Question, Reply, Request};
 use messenger::message::{Data, Message};
-
+use messenger::messages::image_stats::ImageStats;
+use messenger::messages::internal::PgStat;
 use messenger::messages::{Command, CommandReply, TypedMessage};
 use std::collections::BTreeMap;
-
+use std::time::Duration;
 use types::errno::{EBUSY, EINVAL, EPERM};
 use types::node::{ConnId, CoreId, Effect};
 use types::options::Override;

@@ -2,7 +2,6 @@
 //! tells the monitor, once a turn. What is lost on the way the PGs say again.
 
 use std::collections::BTreeMap;
-
 use types::{Epoch, OsdId, PgId};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

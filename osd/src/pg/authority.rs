@@ -5,7 +5,6 @@ use super::info::{CopyInfo, CopyState};
 use super::interval::{PastInterval, PastIntervals};
 use super::peering::Peering;
 use super::{LEASE, LEASE_BEFORE, LocalCopy, MapView};
-
 use std::collections::BTreeSet;
 use types::{Epoch, Instant, OsdId};
 

@@ -22,11 +22,10 @@ mod merge;
 mod missing;
 pub mod peering;
 pub mod queue;
-mod targets;
-
 pub mod replicate;
 pub mod scrub_record;
 mod split;
+mod targets;
 
 #[cfg(test)]
 mod world;
@@ -52,7 +51,6 @@ pub use split::Child;
 use std::collections::BTreeMap;
 use std::time::Duration;
 pub use targets::Targets;
-
 use types::{EVersion, Epoch, HObject, Instant, OsdId, PgId, PoolId, SnapId};
 
 /// How long a primary may serve reads after its members last confirmed it, and so how long a new

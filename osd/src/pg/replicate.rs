@@ -3,7 +3,6 @@
 
 use super::log::{Entry, EntryFields, EntryKind, StoredOutcome};
 use super::{Effect, MetaChange, Pg, PgTxn, Primary, Role, Token, log_key};
-
 use messenger::messages::peer::Change;
 use messenger::messages::peer::{Body, PgHead, RepOp, rep_op_message};
 use types::{EVersion, HObject, OsdId, ReqId};

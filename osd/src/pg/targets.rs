@@ -23,7 +23,6 @@ use super::missing::Copying;
 use super::peering::Progress;
 use super::replicate::NewWrite;
 use super::{Effect, LocalCopy, meta_object};
-
 use maps::map_flags;
 use messenger::messages::peer::{Body, Change};
 use std::collections::BTreeSet;

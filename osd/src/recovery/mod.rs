@@ -15,11 +15,10 @@ mod sharing;
 mod transfer;
 pub mod unreadable;
 
+use crate::context::Context;
 pub use pushes::Pushes;
 pub use rebuild::{Rebuild, note_damaged_replica};
 pub use receiver::Receiver;
-
-use crate::context::Context;
 
 /// How many objects a shard pushes to recovery targets at a time: 8 times `osd_max_backfills`, or only that number while
 /// the core has clients.

@@ -8,12 +8,10 @@
 
 use crate::client_op::{ClientOp, Origin};
 use crate::context::{Action, Context, Out, drop_all};
-
 use crate::ops::copy::{Copied, CopyFetch, CopySource};
 use messenger::messages::OsdOpReply;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
-
 use types::{Instant, PgId};
 
 /// Copies of one shard that hold fetched data; more wait for their turn.

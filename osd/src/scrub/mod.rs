@@ -22,7 +22,6 @@ pub use scanner::Scanner;
 #[cfg(test)]
 pub(crate) use scanner::{LOOK_BYTES, look_at};
 pub use scrubber::Scrubber;
-
 use std::collections::BTreeMap;
 use types::HObject;
 

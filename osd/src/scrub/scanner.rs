@@ -12,7 +12,6 @@ use crate::ops::info::INFO_XATTR;
 use bytes::Bytes;
 use messenger::messages::peer::{Body, Look, Seen, SeenObject};
 use seastore::{Miss, Piece, ReadData, ReadError};
-
 use types::hash::crc32c;
 use types::{FixedMap, HObject, PgId};
 

@@ -22,7 +22,6 @@ use seastore::{Miss, Store};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use types::enc::{Decode, Encode};
-
 use types::{Epoch, HObject, Instant, OsdId, PgId};
 
 /// Objects of one question, whose data and omap are looked at or not.

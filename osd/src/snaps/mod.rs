@@ -3,15 +3,13 @@
 
 mod trimmer;
 
-pub use trimmer::Trimmer;
-
 use crate::client_op::ClientOp;
 use crate::context::{Action, Context, Status};
-
 use crate::ops::errno;
 use crate::ops::snaps::{At, find};
 use maps::pool::pool_flags;
 use messenger::messages::osd_op::flag;
+pub use trimmer::Trimmer;
 use types::SnapId;
 
 /// Something other than an object's present state.

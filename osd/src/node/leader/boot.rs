@@ -11,13 +11,10 @@ use crate::shard::Shard;
 use bytes::Bytes;
 use maps::OsdMap;
 use messenger::message::Message;
-
 use messenger::messages::internal::{
     ERASURE_CODING, FENCES_RANGES, MarkDown, OsdBoot, RotatingKeysReply, RotatingKeysRequest,
 };
-
 use messenger::messages::{SubscribeItem, TypedMessage};
-
 use seastore::{Miss, Store, Transaction, TxnOp};
 use std::rc::Rc;
 use std::time::Duration;
