@@ -1,5 +1,6 @@
 """Calls of object classes for differential.py: each method with what it takes, what it refuses and what
 it makes of an object that another call has left. `--table classes` runs them."""
+import classes_cephfs
 import classes_journal
 import classes_rbd
 from wire import blob, client, many, struct_of, u8, u32, u64
@@ -223,5 +224,5 @@ def cas_steps(call):
 
 def steps(call):
     for table in (hello_steps, lock_steps, version_steps, refcount_steps, numops_steps, log_steps, timeindex_steps, user_steps, cas_steps,
-                  classes_rbd.steps, classes_journal.steps):
+                  classes_rbd.steps, classes_journal.steps, classes_cephfs.steps):
         yield from table(call)

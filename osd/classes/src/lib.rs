@@ -12,6 +12,7 @@
 
 mod call;
 mod cas;
+mod cephfs;
 mod fifo;
 mod hello;
 mod journal;
@@ -37,6 +38,7 @@ use types::{Reader, errno};
 pub const CLASSES: &[Class] = &[
     lock::CLASS,
     cas::CLASS,
+    cephfs::CLASS,
     hello::CLASS,
     journal::CLASS,
     log::CLASS,

@@ -30,36 +30,43 @@ pub trait Lister {
 /// Namespace that stands for all of them (`LIBRADOS_ALL_NSPACES`).
 pub const ALL_NSPACES: &str = "\u{1}";
 
-/// Ceph's filter `plain`: the xattr has this value.
+/// Which objects a listing includes.
 #[derive(Debug, PartialEq, Eq)]
-struct Filter {
-    /// As it is stored, a client's name behind an underscore. Empty: none, which has no bytes.
-    xattr: Bytes,
-    value: Bytes,
+enum Filter {
+    /// Ceph's filter `plain`: the xattr has this value. Its name is as it is stored, a client's name behind an
+    /// underscore. An empty name stands for none, which has no bytes.
+    Plain { xattr: Bytes, value: Bytes },
+    /// `cephfs.inode_tag`, for `cephfs-data-scan`: the first object of each file, unless a scrub has given it this tag.
+    UntaggedInodes { tag: Bytes },
 }
 
 impl Filter {
-    /// `None` for other filters: they are methods of object classes.
+    /// `None` for other filters of object classes.
     fn read(r: &mut Reader<'_>) -> DecodeResult<Option<Self>> {
         // The class and method by which the op is called, always the same two.
         r.blob()?;
         r.blob()?;
-        if r.blob()? != b"plain" {
-            return Ok(None);
-        }
-        let mut text = || r.blob().map(Bytes::copy_from_slice);
-        Ok(Some(Self { xattr: text()?, value: text()? }))
+        Ok(match r.blob()? {
+            b"plain" => Some(Self::Plain { xattr: r.get()?, value: r.get()? }),
+            b"cephfs.inode_tag" => {
+                Some(Self::UntaggedInodes { tag: r.versioned("InodeTagFilterArgs", 1)?.1.get()? })
+            }
+            _ => None,
+        })
     }
 
     fn passes(&self, object: &HObject, lister: &dyn Lister) -> Result<bool, Miss> {
-        if self.xattr.is_empty() {
-            return Ok(self.value.is_empty());
-        }
-        // Others are not clients'.
-        if self.xattr[0] != info::USER_PREFIX {
-            return Ok(false);
-        }
-        Ok(lister.xattr(object, &self.xattr)?.is_some_and(|value| value == self.value))
+        Ok(match self {
+            Self::Plain { xattr, value } if xattr.is_empty() => value.is_empty(),
+            // Others are not clients'.
+            Self::Plain { xattr, .. } if xattr[0] != info::USER_PREFIX => false,
+            Self::Plain { xattr, value } => lister.xattr(object, xattr)?.as_ref() == Some(value),
+            Self::UntaggedInodes { .. } if !object.name.ends_with(".00000000") => false,
+            Self::UntaggedInodes { tag } => {
+                let stored = lister.xattr(object, b"_scrub_tag")?;
+                tag.is_empty() || stored.is_none_or(|stored| Reader::new(&stored).blob() != Ok(tag))
+            }
+        })
     }
 }
 
