@@ -9,7 +9,9 @@ import errno
 import json
 import logging
 import os
+import signal
 import sys
+import threading
 import time
 from typing import Any
 
@@ -24,6 +26,8 @@ log = logging.getLogger(__name__)
 
 # A monitor replies to a request for work within seconds, even if there is none.
 TIMEOUT_SECONDS = 60
+STOP_SECONDS = 5
+STOP_SIGNALS = {signal.SIGINT, signal.SIGTERM}
 
 
 class Server:
@@ -40,6 +44,15 @@ class Server:
                 self.workers[fs_id] = Worker(Volume(self.cluster, name))
         for fs_id in self.workers.keys() - file_systems.values():
             self.workers.pop(fs_id).stop()
+
+    def exit_on_signal(self) -> None:
+        """Waits for a signal. Unmounting could wait for a metadata server forever, so the mounts are fenced instead."""
+        signal.sigwait(STOP_SIGNALS)
+        threading.Timer(STOP_SECONDS, os._exit, [0]).start()
+        for worker in list(self.workers.values()):
+            if worker.volume.address:
+                self.cluster.blocklist(worker.volume.address)
+        os._exit(0)
 
     def run(self, command: dict[str, Any], file_systems: dict[str, int]) -> dict[str, Any]:
         """Carries out one command, and returns the fields of its result."""
@@ -75,8 +88,8 @@ def restart_if_fenced(error: Exception) -> None:
         restart("another server has blocklisted this one")
 
 
-def serve(cluster: Cluster) -> None:
-    server, result = Server(cluster), dict[str, Any]()
+def serve(server: Server) -> None:
+    cluster, result = server.cluster, dict[str, Any]()
     while True:
         code, output, status = cluster.client.mgr_command(json.dumps({"prefix": "volumes next", **result}), b"")
         if code in (-errno.EACCES, -errno.EINVAL):
@@ -109,13 +122,17 @@ def main() -> None:
     options = {"client_mount_uid": "0", "client_mount_gid": "0", "rados_mon_op_timeout": str(TIMEOUT_SECONDS)}
     if args.keyring:
         options["keyring"] = args.keyring
+    # Threads inherit the mask, so it is set before librados starts any.
+    signal.pthread_sigmask(signal.SIG_BLOCK, STOP_SIGNALS)
     try:
         client = rados.Rados(conffile=args.conf, name=args.name, conf=options)
+        server = Server(Cluster(client))
+        threading.Thread(target=server.exit_on_signal, daemon=True).start()
         client.connect()
     except rados.Error as error:
         sys.exit(f"kermes-volumes: cannot connect as {args.name}: {error}")
     log.info("connected as %s", args.name)
-    serve(Cluster(client))
+    serve(server)
 
 
 if __name__ == "__main__":

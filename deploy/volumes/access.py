@@ -8,6 +8,7 @@ interrupted command completes it.
 import contextlib
 import errno
 import json
+import re
 from typing import Any
 
 import cephfs  # type: ignore[import-not-found]
@@ -88,6 +89,8 @@ def authorize(subvolume: Subvolume, auth_id: str, level: str, tenant: str | None
     volume = subvolume.volume
     if level not in LEVELS:
         raise Refused(errno.EINVAL, f"access level '{level}' is neither r nor rw")
+    if not re.fullmatch(r"[\w./-]+", subvolume.path, re.ASCII):
+        raise Refused(errno.EINVAL, f"the path {subvolume.path} has characters that capabilities cannot have")
     record = _load(volume, _key_file(auth_id))
     if not record and _key(volume, auth_id) and not allow_existing:
         raise Refused(errno.EPERM, f"auth ID: {auth_id} exists and not created by mgr plugin. Not allowed to modify")

@@ -11,7 +11,7 @@ from typing import Any
 
 import cephfs  # type: ignore[import-not-found]
 
-from layout import CLONES, QUOTA, TRASH, UNFINISHED, Refused, Volume, error_number, tracked_clone
+from layout import CLONES, QUOTA, TRASH, UNFINISHED, Refused, Subvolume, Volume, error_number, tracked_clone
 
 log = logging.getLogger(__name__)
 
@@ -73,18 +73,28 @@ class Worker:
 
 
 def empty_trash(volume: Volume) -> None:
+    """Deletes every entry that can be deleted, and then raises the last error."""
+    failure = None
     for name in volume.names(TRASH, only_directories=False):
-        entry = f"{TRASH}/{name}"
-        if stat.S_ISLNK(volume.fs.lstat(entry).st_mode):
-            # The files of a subvolume whose snapshots are retained cannot be moved out of it.
-            target = volume.fs.readlink(entry, 4096)
-            with volume.lock:
-                is_trash = b"/.trash/" in target and volume.exists(target.decode())
-            if is_trash:
-                remove_tree(volume, target)
-            volume.fs.unlink(entry)
-        else:
-            remove_tree(volume, entry.encode())
+        try:
+            purge(volume, f"{TRASH}/{name}")
+        except cephfs.Error as error:
+            failure = error
+    if failure:
+        raise failure
+
+
+def purge(volume: Volume, entry: str) -> None:
+    if not stat.S_ISLNK(volume.fs.lstat(entry).st_mode):
+        remove_tree(volume, entry.encode())
+        return
+    # The files of a subvolume whose snapshots are retained cannot be moved out of it.
+    target = volume.fs.readlink(entry, 4096)
+    with volume.lock:
+        is_trash = b"/.trash/" in target and volume.exists(target.decode())
+    if is_trash:
+        remove_tree(volume, target)
+    volume.fs.unlink(entry)
 
 
 def remove_tree(volume: Volume, top: bytes) -> None:
@@ -140,7 +150,7 @@ def finish_clone(volume: Volume, key: str, state: str, number: int = 0) -> None:
     """Gives an unfinished clone its final state, and releases its snapshot. The caller holds the volume's lock."""
     clone = tracked_clone(volume, key)
     if clone and clone.meta.has_section("source"):
-        source = clone.source()
+        origin = clone.source()
         if clone.state in UNFINISHED:
             if number:
                 text = "user interrupted clone operation" if state == "canceled" else os.strerror(number)
@@ -148,6 +158,8 @@ def finish_clone(volume: Volume, key: str, state: str, number: int = 0) -> None:
             else:
                 clone.meta.remove_section("source")
             clone.save(state=state)
+        # It is read again, because a subvolume may be restored from its own retained snapshot.
+        source = Subvolume(origin.group, origin.name)
         if source.exists and source.meta.has_option("clone snaps", key):
             source.meta.remove_option("clone snaps", key)
             source.save()

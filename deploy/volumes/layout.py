@@ -65,6 +65,10 @@ class Cluster:
             raise Refused(-code, status)
         return json.loads(output) if output else None
 
+    def blocklist(self, address: str) -> None:
+        """Fences a mount. The metadata servers then drop its session at once instead of waiting for it."""
+        self.command("osd blocklist", blocklistop="add", addr=address, expire=86400.0)
+
     def monitor_addresses(self) -> list[str]:
         return [mon["addr"].split("/")[0] for mon in self.command("mon dump")["mons"]]
 
@@ -77,16 +81,17 @@ class Volume:
         self.name = name
         self.lock = threading.Lock()
         self.fs: Any = None
+        self.address: str | None = None
 
     def mount(self) -> None:
-        """Mounts, and blocklists the mount of the previous server, which may still be copying or deleting."""
+        """Mounts, after blocklisting the mount of the previous server, which may still be copying or deleting."""
+        key = f"volumes/mount/{self.name}"
+        if previous := self.cluster.command("config-key dump", key=key).get(key):
+            self.cluster.blocklist(previous)
         self.fs = cephfs.LibCephFS(rados_inst=self.cluster.client)
         self.fs.mount(filesystem_name=self.name.encode())
-        key = f"volumes/mount/{self.name}"
-        own = self.fs.get_addrs()
-        for previous in self.cluster.command("config-key dump", key=key).get(key, "").split():
-            self.cluster.command("osd blocklist", blocklistop="add", addr=previous, expire=86400.0)
-        self.cluster.command("config-key set", key=key, val=own)
+        self.address = self.fs.get_addrs()
+        self.cluster.command("config-key set", key=key, val=self.address)
 
     def exists(self, path: str) -> bool:
         try:

@@ -39,7 +39,7 @@ pub(super) struct Relay {
     last_id: u16,
     /// The active server's session, and when it last asked for work.
     active: Option<(ConnId, Instant)>,
-    /// Requests for work that have not been answered, with the time of their arrival.
+    /// Requests for work that have not been answered, each with the time at which it is due.
     polls: Vec<(Waiting, Instant)>,
     /// Since when commands have waited without a server.
     unserved_since: Option<Instant>,
@@ -119,10 +119,12 @@ impl Monitor {
             self.finish(now, job.request, Ok(reply), fx);
         }
         self.drop_lost_server(now);
+        // A server that becomes active is told at once, so that it resumes the work of its predecessor.
+        let due = if self.relay.active.is_none() { now.mono } else { now.mono + POLL_MAX };
         if self.relay.active.is_none_or(|(conn, _)| conn == poll.conn) {
             self.relay.active = Some((poll.conn, now.mono));
         }
-        self.relay.polls.push((poll, now.mono));
+        self.relay.polls.push((poll, due));
     }
 
     fn drop_lost_server(&mut self, now: Now) {
@@ -137,11 +139,11 @@ impl Monitor {
     pub(super) fn run_relay(&mut self, now: Now, fx: &mut Fx) {
         self.drop_lost_server(now);
         let active = self.relay.active.map(|(conn, _)| conn);
-        for (poll, since) in std::mem::take(&mut self.relay.polls) {
+        for (poll, due) in std::mem::take(&mut self.relay.polls) {
             let is_active = active == Some(poll.conn);
             let job = self.relay.jobs.front().filter(|_| is_active);
-            if job.is_none() && active.is_some() && now.mono.since(since) < POLL_MAX {
-                self.relay.polls.push((poll, since));
+            if job.is_none() && active.is_some() && now.mono < due {
+                self.relay.polls.push((poll, due));
                 continue;
             }
             let file_systems = self.services.fs.map().file_systems.iter();
