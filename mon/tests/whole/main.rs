@@ -7,6 +7,7 @@ mod changes;
 mod disks;
 mod erasure;
 mod exporter;
+mod files;
 mod fullness;
 mod guards;
 mod health;

@@ -59,6 +59,10 @@ enum Token {
         client: usize,
         conn: ConnId,
     },
+    /// The monitor learns that nothing listens where it has tried to connect.
+    ProbeRefused {
+        conn: ConnId,
+    },
     Closed {
         pipe: usize,
         to: usize,
@@ -74,6 +78,7 @@ pub struct Peer {
     messenger: Messenger,
     pub mon: MonClient,
     pub map: Option<OsdMap>,
+    is_dead: bool,
 }
 
 pub struct World {
@@ -202,11 +207,15 @@ impl World {
     }
 
     pub fn add_as(&mut self, name: &str, modes: Vec<Mode>) -> usize {
+        self.add_at(name, modes, EntityAddrVec::default())
+    }
+
+    /// Adds a daemon that listens at `addrs`.
+    pub fn add_at(&mut self, name: &str, modes: Vec<Mode>, addrs: EntityAddrVec) -> usize {
         let peer = self.peers.len();
         let name = AuthName::parse(name).expect("a name");
         let number = name.id.parse().unwrap_or(-1);
-        let mut config =
-            MessengerConfig::new(EntityName::new(name.kind, number), EntityAddrVec::default());
+        let mut config = MessengerConfig::new(EntityName::new(name.kind, number), addrs);
         config.modes_to_mon = modes;
         // Tells peers' connections apart.
         config.first_conn = (peer as u64 + 1) << 32;
@@ -220,10 +229,25 @@ impl World {
         };
         let seed = [0x80 | peer as u8; 32];
         let messenger = Messenger::new(config, seed);
-        self.peers.push(Peer { messenger, mon: MonClient::new(mon, seed), map: None });
+        self.peers.push(Peer {
+            messenger,
+            mon: MonClient::new(mon, seed),
+            map: None,
+            is_dead: false,
+        });
         self.with(peer, |p, now, fx| p.mon.start(now, &mut p.messenger, fx));
         self.run();
         peer
+    }
+
+    /// The peer's process ends: its connections close, and new ones to its address are refused.
+    pub fn kill_peer(&mut self, peer: usize) {
+        self.peers[peer].is_dead = true;
+        for (pipe, p) in self.pipes.iter_mut().enumerate() {
+            if p.client == peer && std::mem::take(&mut p.open[0]) {
+                self.tokens.push_back(Token::Closed { pipe, to: 1, reason: CloseReason::Eof });
+            }
+        }
     }
 
     /// A client that follows the OSDMap.
@@ -323,8 +347,11 @@ impl World {
     }
 
     fn next_deadline(&self) -> Instant {
-        let peers =
-            self.peers.iter().map(|p| p.messenger.next_deadline().min(p.mon.next_deadline()));
+        let peers = self
+            .peers
+            .iter()
+            .filter(|p| !p.is_dead)
+            .map(|p| p.messenger.next_deadline().min(p.mon.next_deadline()));
         let monitor = self.monitor.iter().map(Node::next_deadline);
         peers.chain(monitor).min().unwrap_or(Instant::NEVER)
     }
@@ -364,6 +391,9 @@ impl World {
             }
             Token::Refused { client, conn } => {
                 self.give_peer(client, Input::Closed { conn, reason: CloseReason::Os(111) });
+            }
+            Token::ProbeRefused { conn } => {
+                self.give_monitor(Input::Closed { conn, reason: CloseReason::Os(111) });
             }
             Token::Closed { pipe, to, reason } => {
                 self.deliver(pipe, to);
@@ -414,6 +444,9 @@ impl World {
     }
 
     fn give_peer(&mut self, peer: usize, input: Input<()>) {
+        if self.peers[peer].is_dead {
+            return;
+        }
         let now = self.now;
         let mut heard = Vec::new();
         self.with(peer, |p, now, fx| {
@@ -454,10 +487,15 @@ impl World {
         let side = usize::from(who.is_none());
         for effect in fx {
             match effect {
-                Effect::Connect { conn, addr } => {
-                    assert_eq!(addr, mon_addr());
-                    self.connect(who.expect("a monitor dials no client"), conn);
-                }
+                Effect::Connect { conn, addr } => match who {
+                    Some(peer) => {
+                        assert_eq!(addr, mon_addr());
+                        self.connect(peer, conn);
+                    }
+                    None => self.probe(conn, addr),
+                },
+                // The monitor gives up a probe that was never answered.
+                Effect::Close { conn } if who.is_none() && !conn.is_accepted() => {}
                 Effect::Recv { conn, buf } => {
                     let pipe = self.pipe(side, conn);
                     self.pipes[pipe].lent[side] = Some(recv_room(buf, 4096));
@@ -486,6 +524,15 @@ impl World {
                 Effect::Log { .. } => {}
                 other => panic!("{other:?}"),
             }
+        }
+    }
+
+    /// A probe of a peer that is alive stays unanswered, as behind a firewall.
+    fn probe(&mut self, conn: ConnId, addr: SocketAddr) {
+        let listens =
+            |p: &Peer| p.messenger.config().addrs.0.iter().any(|own| own.sock == Some(addr));
+        if !self.peers.iter().any(|p| !p.is_dead && listens(p)) {
+            self.tokens.push_back(Token::ProbeRefused { conn });
         }
     }
 

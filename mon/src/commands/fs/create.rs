@@ -207,6 +207,7 @@ fn new(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     }
     let id = new_id(cx, args)?;
     pools.into_iter().for_each(|(pool, purpose)| tag(cx, pool, purpose, &name));
+    let osd_epoch = cx.services.osd.next_epoch();
     let map = cx.services.fs.edit();
     let mut fs = MdsMap {
         name,
@@ -218,6 +219,8 @@ fn new(cx: &mut Cx<'_>, args: &Args) -> Outcome {
         ..MdsMap::default()
     };
     if args.flag("recover") {
+        // The daemons of a removed file system on these pools are blocklisted in an earlier map.
+        fs.last_failure_osd_epoch = osd_epoch;
         keep_rank_zero(&mut fs);
         fs.set_flag(fs_flags::NOT_JOINABLE, true);
     }
