@@ -8,6 +8,7 @@ use anyhow::Context;
 
 /// The Debian packages of the ordinary steps.
 const PACKAGES: &str = "ceph-common ceph-base ceph-mon ceph-mgr ceph-osd ceph-grafana-dashboards \
+    ceph-mds ceph-fuse python3-cephfs \
     python3-rados python3-rbd python3-prometheus-client python3-venv libnbd-bin fio \
     util-linux bsdutils procps jq bc netcat-openbsd xz-utils iproute2 nftables \
     btrfs-progs xfsprogs lvm2 cryptsetup-bin fdisk bcache-tools e2fsprogs \
@@ -27,6 +28,9 @@ pub fn install(job: &Job<'_>) -> anyhow::Result<Outcome> {
     apt_install(job, PACKAGES)?;
     if is_long {
         apt_install(job, LONG_PACKAGES)?;
+        let mut cargo = job.command("cargo")?;
+        cargo.args(["install", "--debug", "--locked", "fsx@0.3.2", "--root"]);
+        job.succeed(cargo.arg(tools()))?;
     }
     qemu(job, is_long)?;
     prometheus(job)?;

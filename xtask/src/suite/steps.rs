@@ -97,6 +97,7 @@ const CEPH: Need = Programs("ceph rados rbd jq bc ss pgrep");
 const RADOS: Need = Python("rados");
 const IMAGES: &[Need] = &[CEPH, Python("rbd"), Programs("fio qemu-img nbdcopy")];
 const S3: &[Need] = &[CEPH, RADOS, Python("boto3"), Programs("radosgw radosgw-admin s3cmd rclone")];
+const FILES: &[Need] = &[Root, CEPH, RADOS, Python("cephfs"), Programs("ceph-mds ceph-fuse")];
 const HOSTS: Need = Programs("ip nft");
 
 /// Of the steps that may start, the first in this list does. Long ones come first, so that they end with the others.
@@ -132,6 +133,8 @@ pub const STEPS: &[Step] = &[
     Step::cluster("edges", "tests/edges: full clusters, damage, images, access, commands")
         .needs(IMAGES),
     Step::cluster("s3", "radosgw with boto3, s3cmd and rclone, while an OSD is killed").needs(S3),
+    Step::cluster("files", "CephFS: failover, ranks, snapshots, subvolumes and a full cluster")
+        .needs(FILES),
     Step::cluster("real-ceph", "our client on real Ceph, and our JSON beside real Ceph's")
         .needs(&[CEPH, Programs("ceph-mon ceph-mgr ceph-osd monmaptool ceph-authtool setpriv")]),
     Step::cluster("acceptance", "Debian's ceph and rados on a cluster, io_uring reactor"),
@@ -202,12 +205,14 @@ pub const STEPS: &[Step] = &[
     )
     .long()
     .needs(S3),
+    Step::cluster("files-fsx", "fsx on ceph-fuse").long().needs(FILES),
     Step::cluster("disks-zfs", "mkfs refuses a disk of a ZFS pool")
         .long()
         .needs(&[Root, Programs("zfs-fuse zpool")]),
     Step::vm("block-vm", "the store on NVMe and zoned devices in a virtual machine"),
     Step::vm("rdma-vm", "connections over RDMA in a virtual machine"),
     Step::vm("rdma-two-vms", "the same between two, over a network that loses packets"),
+    Step::vm("files-vm", "the kernel's CephFS client in a virtual machine"),
     Step::vm("images-vm", "an image as a guest's disk, and with the kernel's driver"),
     Step::cluster("package", "the Debian package on three hosts, by the manual's commands")
         .long()
