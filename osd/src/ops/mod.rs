@@ -16,6 +16,8 @@ pub mod copy;
 mod data;
 mod engine;
 #[cfg(test)]
+mod gateway_rules;
+#[cfg(test)]
 mod gateway_tests;
 pub mod info;
 pub mod kinds;
