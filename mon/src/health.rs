@@ -259,9 +259,9 @@ fn pg_lines(s: &Services, test: impl Fn(u64) -> bool) -> Vec<String> {
         let down: Vec<String> =
             stat.iter().flat_map(|s| &s.blocked_by).map(|osd| format!("osd.{osd}")).collect();
         let waits = if down.is_empty() { "" } else { "; it waits for " };
-        let (state, down) = (state_name(state), down.join(" or "));
-        let positions = missing_positions(s.osd.map(), pg).unwrap_or_default();
-        format!("pg {pg} is {state}, acting [{acting}]{waits}{down}{positions}")
+        let why = missing_positions(s.osd.map(), pg)
+            .unwrap_or_else(|| waits.to_owned() + &down.join(" or "));
+        format!("pg {pg} is {}, acting [{acting}]{why}", state_name(state))
     };
     s.stats.first_with_state(s.osd.map(), PG_DETAIL_MAX, test).into_iter().map(line).collect()
 }

@@ -8,7 +8,6 @@ use super::table::{Spec, cmd};
 use super::{Args, Cx, Failure, Outcome, Reply, answer, errno};
 use crate::balancer::places::places;
 use crate::mon_service::level;
-use crate::osd_service::snaps::ERASURE_CODING;
 use crate::services::Services;
 use crush::CrushMap;
 use kermes_erasure::Code;
@@ -326,9 +325,6 @@ fn check_releases(s: &Services) -> Result<(), Failure> {
         return refuse(format!(
             "osd.{osd} runs a release without erasure-coded pools: upgrade or remove it first"
         ));
-    }
-    if !s.osd.view().osds().any(|osd| s.osd.has_feature(osd, ERASURE_CODING)) {
-        return refuse("no OSD that stores erasure-coded pools has booted yet".into());
     }
     // Any monitor may come to lead. They are asked before the first such pool only, so that one may be down later.
     match s.mon.monitors_below(level::ERASURE_CODING).first() {
