@@ -7,6 +7,7 @@
 //! them, so that a client never hears of an epoch before the map. `peers` has how monitors find each
 //! other, come to the quorum and get the state.
 
+use crate::audit;
 use crate::auth_service::{AuthConfig, AuthService};
 use crate::autoscaler::{self, Autoscaler};
 use crate::balancer::Balancer;
@@ -412,7 +413,7 @@ impl Monitor {
                 .command_in(conn, msg)
                 .zip(self.sessions.get(&conn))
                 .is_some_and(|(args, session)| {
-                    commands::audit::is_logged(session, &args) || volumes::is_for_relay(&args)
+                    audit::is_logged(session, &args) || volumes::is_for_relay(&args)
                 }),
             kind::POOL_OP | kind::LOG => true,
             kind::MDS_BEACON | kind::MDS_OFFLOAD_TARGETS | kind::REMOVE_SNAPS => true,
@@ -720,10 +721,10 @@ impl Monitor {
             .ok_or_else(|| Failure::new(EINVAL, "command not known"))?;
         let session = &self.sessions[&conn];
         let (outcome, lines) = match session.check_command(spec, &args) {
-            Err(denied) => (Err(denied), vec![commands::audit::denied(session, spec, &args)]),
+            Err(denied) => (Err(denied), vec![audit::denied(session, spec, &args)]),
             Ok(()) => {
                 let outcome = self.run_allowed(now, conn, spec, &args, command.input.to_bytes());
-                let lines = commands::audit::ran(&self.sessions[&conn], spec, &args, &outcome);
+                let lines = audit::ran(&self.sessions[&conn], spec, &args, &outcome);
                 (outcome, lines)
             }
         };

@@ -4,7 +4,6 @@
 
 mod absent;
 pub mod args;
-pub(crate) mod audit;
 mod auth;
 mod autoscale;
 mod balancer;

@@ -92,7 +92,7 @@ impl Monitor {
             return Some(request);
         };
         let busy = Err(Failure::new(errno::EAGAIN, "too many commands wait for kermes-volumes"));
-        for line in commands::audit::ran(session, spec, &args, &busy) {
+        for line in crate::audit::ran(session, spec, &args, &busy) {
             let mon = &self.services.mon;
             self.services.log.audit(now.wall, (&mon.name, mon.rank()), line);
         }

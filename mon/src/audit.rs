@@ -4,8 +4,8 @@
 //! Everyone with `mon 'allow r'` can read the log, so it never holds a command's input, its output, or a
 //! value that may be a secret.
 
-use super::table::Spec;
-use super::{Args, Outcome};
+use crate::commands::table::{self, Spec};
+use crate::commands::{Args, Outcome};
 use crate::session::Session;
 use serde_json::{Map, Value};
 
@@ -14,7 +14,7 @@ const COMMAND_BYTES_MAX: usize = 1024;
 
 /// Whether a command changes state, if only by its line in this log.
 pub fn is_logged(session: &Session, args: &Args) -> bool {
-    super::table::find(args.prefix(), |name| args.has(name)).is_some_and(|spec| {
+    table::find(args.prefix(), |name| args.has(name)).is_some_and(|spec| {
         spec.perm.contains(['w', 'x']) || session.check_command(spec, args).is_err()
     })
 }
