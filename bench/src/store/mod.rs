@@ -396,7 +396,7 @@ mod tests {
         assert!(series.last().unwrap().overwrites <= written);
         let args = file.args("--workload randwrite --seconds 3 --interval 1");
         let report = report(&args, &outcome);
-        let image = report.image().draw();
+        let image = report.image().draw().unwrap();
         assert!(image.contains("full overwrites of the data"), "{image}");
         assert!(image.contains("write amplification") && !image.contains("NaN"), "{image}");
         let json = report.json();
