@@ -35,14 +35,6 @@ impl Placement {
             if index == 0 {
                 this.map = shard.look(osd::boot::stored_map)?;
             }
-            // Chunks belong to no collection, and would be left behind in their old shards.
-            let [start, end] =
-                [CHUNK_POOLS.start, CHUNK_POOLS.end].map(|id| HObject::lower_bound(PoolId(id), 0));
-            ensure!(
-                shard.look(|store| store.list(&start, &end, 1))?.is_empty(),
-                "a store with chunks of erasure-coded pools cannot be resharded; run the OSD with --cores {} or fewer",
-                sb.shards
-            );
             for (pg, bits) in shard.store.collections() {
                 this.pgs.entry(pg).or_insert(Held { bits, shards: Vec::new() }).shards.push(index);
             }
