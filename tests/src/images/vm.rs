@@ -12,6 +12,7 @@ use std::process::Stdio;
 const KERNEL: &str = include_str!("../../images/kernel.sh");
 const UBLK: &str = include_str!("../../images/ublk.sh");
 const DISK: &str = include_str!("../../images/disk.sh");
+const BOOT: &str = include_str!("../../images/boot.sh");
 /// Disks by `kermes rbd serve --vhost-user-blk`.
 const VHOST: &str = include_str!("../../images/vhost.sh");
 const VHOST_SECONDS: u32 = 900;
@@ -40,11 +41,15 @@ pub fn step() -> anyhow::Result<Outcome> {
     let output =
         vm(&[], &["bash", "-c", UBLK, "ublk.sh", &program, &monitor, &key, "ublk"])?.output()?;
     ensure!(output.status.success(), "ublk: {}", describe(&output));
-    let killed = killed(&c)?;
+    let killed = killed(&c, "disk", "")?;
+    std::fs::write(c.dir.join("boot.sh"), BOOT)?;
+    c.ok("bash boot.sh && rbd create --size 256M ours")?;
+    let library = c.ok("\"$KERMES\" run --print-library")?;
+    self::killed(&c, "ours", library.trim()).context("on libkermes_rbd.so")?;
     std::fs::write(c.dir.join("vhost.sh"), VHOST)?;
     let vhost = c.run_within(VHOST_SECONDS, "bash vhost.sh")?;
     ensure!(vhost.status.success(), "vhost.sh: {}", describe(&vhost));
-    Ok(Outcome::Passed(format!("{said}; {killed}; ublk and vhost-user disks as well")))
+    Ok(Outcome::Passed(format!("{said}; {killed}; libkermes_rbd.so, ublk and vhost-user as well")))
 }
 
 /// Of this machine, and not its loopback: virtual machines reach it. No packet is sent.
@@ -56,14 +61,18 @@ fn own_address() -> anyhow::Result<IpAddr> {
 }
 
 /// A machine writes files to its disk and is killed. Its file system survives, with every file that was stored.
-fn killed(c: &Cluster) -> anyhow::Result<String> {
-    let drive = format!("rbd:rbd/disk:conf={}", c.dir.join("ceph.conf").display());
+/// `preload` is a library to use in place of librbd, or empty.
+fn killed(c: &Cluster, image: &str, preload: &str) -> anyhow::Result<String> {
+    let drive = format!("rbd:rbd/{image}:conf={}", c.dir.join("ceph.conf").display());
     let options = format!(
         "-drive file={drive},format=raw,if=none,id=image,cache=writeback \
          -device virtio-blk-pci,drive=image,serial=image"
     );
-    let command =
-        |what, files| vm(&["-Q", &options], &["bash", "-c", DISK, "disk.sh", what, files]);
+    let command = |what, files| {
+        let mut command = vm(&["-Q", &options], &["bash", "-c", DISK, "disk.sh", what, files])?;
+        command.env("LD_PRELOAD", preload);
+        anyhow::Ok(command)
+    };
     let mut machine = command("fill", "")?.stdout(Stdio::piped()).spawn()?;
     let (mut stored, mut said) = (0, String::new());
     for line in BufReader::new(machine.stdout.take().context("its output")?).lines() {

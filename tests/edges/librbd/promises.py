@@ -1,0 +1,362 @@
+"""libkermes_rbd.so keeps librbd's promises, also to a client of Ceph's librbd on the same image."""
+
+import contextlib
+import ctypes
+import errno
+import os
+import random
+import select
+import signal
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from ctypes import byref, c_uint64, c_void_p
+
+import rados
+from _library import (
+    CALLBACK,
+    PATIENCE,
+    Client,
+    Image,
+    command,
+    completion,
+    connect_ceph,
+    library,
+    lockers,
+    ok,
+    osd_pid,
+    restricted_key,
+    result_of,
+    until,
+)
+
+import rbd
+
+OBJECT = 1 << 16
+SIZE = 16 * OBJECT
+DATA = random.Random(1).randbytes(SIZE)
+PIPE, EVENTFD = 1, 2
+cluster = connect_ceph()
+io = cluster.open_ioctx("rbd")
+KEY = restricted_key(cluster)
+client = Client(KEY)
+tests = []
+test = tests.append
+
+
+@contextlib.contextmanager
+def stopped_osds():
+    pids = [osd_pid(osd) for osd in range(3)]
+    for pid in pids:
+        os.kill(pid, signal.SIGSTOP)
+    try:
+        yield
+    finally:
+        for pid in pids:
+            os.kill(pid, signal.SIGCONT)
+
+
+@test
+def a_flush_completes_after_earlier_writes():
+    order = []
+    callbacks = [
+        CALLBACK(lambda *_, name=name: order.append(name))
+        for name in ("write", "write", "flush")
+    ]
+    with client.create("flush", SIZE) as image:
+        image.write(0, b"takes the lock")
+        small, large, flush = handles = [completion(callback) for callback in callbacks]
+        with stopped_osds():
+            ok(image.call("aio_write", 0, 512, DATA, small))
+            ok(image.call("aio_write", OBJECT, 2 * OBJECT, DATA, large))
+            ok(image.call("aio_flush", flush))
+            assert not library.rbd_aio_is_complete(flush)
+        assert [result_of(handle) for handle in reversed(handles)] == [0, 0, 0]
+        assert order == ["write", "write", "flush"]
+
+
+@test
+def closing_waits_for_requests_and_callbacks():
+    done = []
+    callback = CALLBACK(
+        lambda handle, _: done.append(
+            library.rbd_aio_get_return_value(c_void_p(handle))
+        )
+    )
+    with client.create("close", SIZE) as image:
+        for index in range(16):
+            handle = completion(callback)
+            ok(image.call("aio_write", index * OBJECT, 100, DATA, handle))
+            library.rbd_aio_release(handle)
+    assert done == [0] * 16
+
+
+@test
+def a_callback_may_wait_for_io():
+    found = []
+    with client.create("nested", SIZE) as image:
+        callback = CALLBACK(lambda *_: found.append(image.read(0, 100)))
+        handle = completion(callback)
+        ok(image.call("aio_write", 0, 100, DATA, handle))
+        assert (result_of(handle), found) == (0, [DATA[:100]])
+
+
+@test
+def every_kind_of_descriptor_announces_every_completion():
+    pipe = os.pipe()
+    plain, semaphore = os.eventfd(0, os.EFD_NONBLOCK), os.eventfd(0, os.EFD_SEMAPHORE)
+    with client.create("events", SIZE) as image:
+        image.write(0, DATA)
+    for reader, writer, kind in (
+        (*pipe, PIPE),
+        (plain, plain, EVENTFD),
+        (semaphore, semaphore, EVENTFD),
+    ):
+        with Image(client, "events") as image:
+            ok(image.call("set_image_notification", writer, kind))
+            pending = {}
+            for offset in range(0, SIZE, OBJECT):
+                handle, buffer = completion(), ctypes.create_string_buffer(100)
+                ok(image.call("aio_read", offset, 100, buffer, handle))
+                pending[handle.value] = (offset, buffer)
+            counted = 0
+            while counted < 16:
+                assert select.select([reader], [], [], PATIENCE)[0]
+                count = (
+                    len(os.read(reader, 100))
+                    if kind == PIPE
+                    else os.eventfd_read(reader)
+                )
+                handles = (c_void_p * count)()
+                for handle in handles[
+                    : ok(image.call("poll_io_events", handles, count))
+                ]:
+                    offset, buffer = pending.pop(handle)
+                    assert (result_of(c_void_p(handle)), buffer.raw) == (
+                        100,
+                        DATA[offset : offset + 100],
+                    )
+                    counted += 1
+            assert not select.select([reader], [], [], 0)[0]
+
+
+@test
+def threads_share_an_image():
+    nothing = CALLBACK(lambda *_: None)
+
+    def work(index):
+        for step in range(40):
+            data, handle = (
+                DATA[step : step + 1000],
+                completion(nothing if index % 2 else None),
+            )
+            ok(image.call("aio_write", index * OBJECT, 1000, data, handle))
+            assert (result_of(handle), image.read(index * OBJECT, 1000)) == (0, data)
+
+    with client.create("threads", SIZE) as image, ThreadPoolExecutor(6) as threads:
+        list(threads.map(work, range(6)))
+
+
+@test
+def the_lock_moves_between_the_libraries():
+    with client.create("lock", SIZE) as ours, rbd.Image(io, "lock") as theirs:
+        ours.write(0, b"ours")
+        assert ours.get("is_exclusive_lock_owner") == 1
+        # This program makes no call of our library while librbd asks it for the lock.
+        theirs.write(b"theirs", OBJECT)
+        assert (ours.get("is_exclusive_lock_owner"), ours.read(OBJECT, 6)) == (
+            0,
+            b"theirs",
+        )
+        ours.write(2 * OBJECT, b"again")
+        assert (theirs.is_exclusive_lock_owner(), theirs.read(2 * OBJECT, 5)) == (
+            False,
+            b"again",
+        )
+        assert ours.extents(100, SIZE) == [
+            (100, OBJECT - 100, True),
+            (OBJECT, OBJECT, True),
+            (2 * OBJECT, OBJECT, True),
+        ]
+
+
+@test
+def resizes_and_snapshots_are_seen_by_both():
+    with client.create("header", SIZE) as ours, rbd.Image(io, "header") as theirs:
+        ours.write(0, b"first")
+        theirs.create_snap("theirs")
+        theirs.resize(2 * SIZE)
+        assert ours.get("get_size") == 2 * SIZE
+        ours.write(0, b"second")
+        ours.write(SIZE, b"beyond")
+        assert ours.extents(0, 2 * SIZE, b"theirs", whole=0) == [
+            (0, 6, True),
+            (SIZE, 6, True),
+        ]
+        theirs.write(b"third", 0)
+        ok(ours.call("snap_create", b"ours"))
+        ok(ours.call("resize", SIZE))
+        theirs.write(b"fourth", 0)
+        assert (
+            theirs.size(),
+            [snapshot["name"] for snapshot in theirs.list_snaps()],
+        ) == (SIZE, ["theirs", "ours"])
+    for snapshot, content in (("theirs", b"first"), ("ours", b"third")):
+        with (
+            Image(client, "header", snapshot) as ours,
+            rbd.Image(io, "header", snapshot) as theirs,
+        ):
+            assert ours.read(0, 5) == theirs.read(0, 5) == content
+            assert (
+                ours.call("write", 0, 1, b"x") == ours.call("resize", 0) == -errno.EROFS
+            )
+
+
+@test
+def a_clone_names_and_shows_its_parent():
+    with client.create("parent", SIZE) as parent:
+        parent.write(0, DATA)
+    with rbd.Image(io, "parent") as parent:
+        parent.create_snap("base")
+        parent.protect_snap("base")
+    rbd.RBD().clone(io, "parent", "base", io, "child")
+    with Image(client, "child") as child:
+        names = [ctypes.create_string_buffer(20) for _ in range(3)]
+        ok(child.call("get_parent_info", names[0], 20, names[1], 20, names[2], 20))
+        assert [name.value for name in names] == [b"rbd", b"parent", b"base"]
+        child.write(10, b"own")
+        assert child.read(0, SIZE) == DATA[:10] + b"own" + DATA[13:]
+        assert sum(length for _, length, _ in child.extents(0, SIZE)) == SIZE
+
+
+@test
+def a_blocklisted_client_writes_nothing():
+    victim = Client(KEY)
+    with victim.create("fenced", SIZE) as ours, rbd.Image(io, "fenced") as theirs:
+        ours.write(0, b"before")
+        ((_, _, address),) = lockers(io, "fenced")
+        command(cluster, "osd blocklist", blocklistop="add", addr=address)
+        until(
+            "writes fail",
+            lambda: ours.call("write", 0, 6, b"before") == -errno.ESHUTDOWN,
+        )
+        assert (
+            ours.call("write", 0, 6, b"after!")
+            == ours.call("flush")
+            == -errno.ESHUTDOWN
+        )
+        theirs.write(b"theirs", 6)
+        assert theirs.read(0, 12) == b"beforetheirs"
+    victim.close()
+
+
+@test
+def a_forked_child_does_not_hang():
+    with client.create("fork", SIZE) as image:
+        is_done = threading.Event()
+
+        def keep_busy():
+            while not is_done.is_set():
+                image.write(OBJECT, b"parent")
+
+        with ThreadPoolExecutor(1) as thread:
+            busy = thread.submit(keep_busy)
+            if (child := os.fork()) == 0:
+                signal.alarm(PATIENCE)
+                inherited = {
+                    image.call("write", 0, 5, b"child"),
+                    image.call("flush"),
+                    image.call("close"),
+                }
+                client.close()
+                with Client(KEY).create("child-own", SIZE) as own:
+                    own.write(0, b"child")
+                os._exit(inherited != {-errno.ESHUTDOWN})
+            status = os.waitpid(child, 0)[1]
+            is_done.set()
+            busy.result()
+        assert (status, image.read(0, 5)) == (0, bytes(5))
+    with Image(client, "child-own") as image:
+        assert image.read(0, 5) == b"child"
+
+
+@test
+def a_key_that_is_limited_to_a_namespace_works_there():
+    rbd.RBD().namespace_create(io, "tenant")
+    tenant = Client(
+        restricted_key(cluster, "tenant", "pool=rbd namespace=tenant"), "tenant"
+    )
+    exists = ctypes.c_bool()
+    assert (
+        library.rbd_namespace_exists(tenant.io, b"tenant", byref(exists)),
+        exists.value,
+    ) == (0, True)
+    assert (
+        library.rbd_namespace_exists(client.io, b"other", byref(exists)),
+        exists.value,
+    ) == (0, False)
+    assert library.rbd_open(tenant.io, b"lock", byref(c_void_p()), None) == -errno.EPERM
+    library.rados_ioctx_set_namespace(tenant.io, b"tenant")
+    with tenant.create("own", SIZE) as image:
+        image.write(0, b"data")
+    ok(library.rbd_remove(tenant.io, b"own"))
+    tenant.close()
+
+
+@test
+def mistakes_are_errors():
+    handle = c_void_p()
+    assert library.rbd_open(client.io, b"none", byref(handle), None) == -errno.ENOENT
+    assert library.rbd_open(client.io, None, byref(handle), None) == -errno.EINVAL
+    assert (
+        library.rados_ioctx_create(client.rados, b"none", byref(handle))
+        == -errno.ENOENT
+    )
+    assert library.rados_connect(client.rados) == -errno.EISCONN
+    with client.create("edges", SIZE) as image:
+        assert (image.read(SIZE - 3, 10), image.read(SIZE, 0)) == (bytes(3), b"")
+        for offset in (SIZE, 2**64 - 1):
+            assert (
+                image.call("read", offset, 1, ctypes.create_string_buffer(1))
+                == -errno.EINVAL
+            )
+            assert (
+                image.call("write", offset - 1, 2, b"xx")
+                == image.call("discard", offset, 1)
+                == -errno.EINVAL
+            )
+        assert image.call("snap_remove", b"none") == -errno.ENOENT
+        assert image.call("resize", 2**64 - 1) == -errno.EINVAL
+        assert (
+            image.call("flatten")
+            == image.call("encryption_load", 0, None, 0)
+            == -errno.EOPNOTSUPP
+        )
+        # The image gains a feature that is not served.
+        with rbd.Image(io, "edges", read_only=True) as theirs:
+            header = f"rbd_header.{theirs.id()}"
+        journaling = rbd.RBD_FEATURE_JOURNALING.to_bytes(8, "little")
+        io.execute(header, "rbd", "set_features", journaling * 2)
+    assert (
+        library.rbd_open(client.io, b"edges", byref(handle), None) == -errno.EOPNOTSUPP
+    )
+
+
+@test
+def an_operation_with_an_unsupported_step_is_not_applied():
+    library.rados_create_write_op.restype = c_void_p
+    operation = c_void_p(library.rados_create_write_op())
+    library.rados_write_op_assert_exists(operation)
+    library.rados_write_op_write(operation, b"data", c_uint64(4), c_uint64(0))
+    assert (
+        library.rados_write_op_operate(operation, client.io, b"guarded", None, 0)
+        == -errno.EOPNOTSUPP
+    )
+    library.rados_release_write_op(operation)
+    with contextlib.suppress(rados.ObjectNotFound):
+        raise AssertionError(io.stat("guarded"))
+
+
+for function in tests:
+    function()
+    print("PASS", function.__name__, flush=True)
+client.close()
