@@ -529,14 +529,15 @@ impl ClientNode {
 
     /// Handles what the parts have to say to each other until they are silent.
     fn drain<H>(&mut self, now: Now, fx: &mut Fx<H>) {
-        loop {
+        while !self.mon_events.is_empty() || !self.objecter_events.is_empty() {
             let mon = std::mem::take(&mut self.mon_events);
-            let objecter = std::mem::take(&mut self.objecter_events);
-            if mon.is_empty() && objecter.is_empty() {
-                return;
-            }
+            let mut objecter = std::mem::take(&mut self.objecter_events);
             mon.into_iter().for_each(|e| self.on_mon_event(now, e, fx));
-            objecter.into_iter().for_each(|e| self.on_objecter_event(now, e, fx));
+            objecter.drain(..).for_each(|e| self.on_objecter_event(now, e, fx));
+            // Every reply passes through this list, so its memory is kept.
+            if self.objecter_events.is_empty() {
+                self.objecter_events = objecter;
+            }
         }
     }
 

@@ -30,7 +30,7 @@ use std::rc::Rc;
 use types::errno::EAGAIN;
 use types::node::{ConnId, Effect, LogLevel};
 use types::time::Now;
-use types::{Epoch, HObject, Instant, OsdId, PgId, PoolId, ReqId, ShardedPgId, features};
+use types::{Epoch, FixedMap, HObject, Instant, OsdId, PgId, PoolId, ReqId, ShardedPgId, features};
 use watches::Standing;
 
 /// Bytes and operations under way; what is beyond waits here. Keeps the send queue of a session
@@ -155,13 +155,16 @@ impl OpState {
 
 /// Where PGs lie in the map at hand, as far as operations asked: CRUSH is dear, and its answer stays the
 /// same until the next map. At most one entry for each PG.
-type Placed = BTreeMap<PgId, Rc<Mapping>>;
+type Placed = FixedMap<PgId, Rc<Mapping>>;
 
 #[derive(Debug)]
 pub struct Objecter {
     map: Option<OsdMap>,
     placed: Placed,
-    ops: BTreeMap<Tid, OpState>,
+    /// Boxed, because the map moves its values at every removal.
+    ops: BTreeMap<Tid, Box<OpState>>,
+    /// The target of an operation that was not placed yet.
+    nowhere: Target,
     /// Of those, the ones that are not on a session.
     homeless: BTreeSet<Tid>,
     /// Of the homeless, those that wait for room. They leave in order.
@@ -169,7 +172,9 @@ pub struct Objecter {
     /// Where the cores of OSDs listen; `None`: everything goes to the addresses in the map.
     cores: Option<CoreBook>,
     sessions: BTreeMap<Door, Session>,
-    conns: BTreeMap<ConnId, Door>,
+    conns: FixedMap<ConnId, Door>,
+    /// False only if no session is waiting to become ready, which spares every turn a look at all of them.
+    is_dialling: bool,
     deadlines: BTreeSet<(Instant, Tid)>,
     standing: BTreeMap<WatchId, Standing>,
     auth: Option<ClientAuth>,
@@ -189,12 +194,14 @@ impl Objecter {
         Self {
             cores: to_cores.then(CoreBook::default),
             map: None,
-            placed: Placed::new(),
+            placed: Placed::default(),
             ops: BTreeMap::new(),
+            nowhere: Target::default(),
+            is_dialling: false,
             homeless: BTreeSet::new(),
             throttled: BTreeSet::new(),
             sessions: BTreeMap::new(),
-            conns: BTreeMap::new(),
+            conns: FixedMap::default(),
             deadlines: BTreeSet::new(),
             standing: BTreeMap::new(),
             auth: None,
@@ -249,7 +256,7 @@ impl Objecter {
             flags: spec.wire_flags(),
             bytes: spec.ops.iter().map(|op| op.input.len()).sum(),
             spec,
-            target: Target::default(),
+            target: self.nowhere.clone(),
             sent: None,
             waits_at: None,
             attempts: 0,
@@ -257,7 +264,7 @@ impl Objecter {
             pool_bound: None,
             is_for_tail: false,
         };
-        self.ops.insert(tid, state);
+        self.ops.insert(tid, Box::new(state));
         self.homeless.insert(tid);
         match self.choose_tail(tid) {
             true => self.place_homeless(now, m, out, fx),
@@ -271,7 +278,7 @@ impl Objecter {
         self.remove(tid);
     }
 
-    fn remove(&mut self, tid: Tid) -> Option<OpState> {
+    fn remove(&mut self, tid: Tid) -> Option<Box<OpState>> {
         let op = self.ops.remove(&tid)?;
         self.homeless.remove(&tid);
         self.throttled.remove(&tid);

@@ -101,7 +101,7 @@ impl Objecter {
         let map = self.map.as_ref()?;
         let addrs = map.client_addrs(door.osd)?;
         let up_from = up_from(map, door.osd)?;
-        let auth = self.auth.clone()?;
+        let auth = self.auth.as_ref()?;
         let session =
             self.sessions.entry(door).or_insert_with(|| Session::new(addrs.clone(), up_from));
         if let Some(conn) = session.conn {
@@ -114,7 +114,7 @@ impl Objecter {
             (Some(core), Some(book)) => book.addrs_of(door.osd, core)?,
             _ => addrs,
         };
-        let conn = m.connect(now, target, EntityKind::Osd, Policy::Lossy, auth, fx);
+        let conn = m.connect(now, target, EntityKind::Osd, Policy::Lossy, auth.clone(), fx);
         session.addrs = addrs.clone();
         session.up_from = up_from;
         session.conn = Some(conn);
@@ -124,6 +124,7 @@ impl Objecter {
             None => Instant::NEVER,
         };
         self.conns.insert(conn, door);
+        self.is_dialling = true;
         Some((conn, true))
     }
 
@@ -193,6 +194,7 @@ impl Objecter {
                 if let (Some(core), Some(book)) = (door.core, &mut self.cores) {
                     book.answered(door.osd, core);
                 }
+                self.is_dialling = self.sessions.values().any(|s| s.conn.is_some() && !s.is_ready);
             }
             Event::AuthFailed { conn, errno, .. } if self.conns.contains_key(&conn) => {
                 let door = self.conns[&conn];
@@ -245,6 +247,9 @@ impl Objecter {
 
     /// When [`Objecter::sessions_tick`] is due.
     pub(super) fn sessions_deadline(&self) -> Instant {
+        if self.homeless.is_empty() && !self.is_dialling {
+            return Instant::NEVER;
+        }
         // A session is dialled for an operation that may go. One that waits for a map, a ticket or
         // room is placed when that comes: a dial that is overdue until then would keep us awake.
         let may_go = |tid: &Tid| !self.ops[tid].target.paused && !self.throttled.contains(tid);
