@@ -7,6 +7,7 @@ pub use client::Cluster;
 use client::{Builder, ClientConfig, Completion, OpReply, OpSpec, Request, Settled, SetupError};
 use messenger::message::Data;
 use messenger::messages::Op;
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -98,15 +99,24 @@ impl ConnectArgs {
         builder
     }
 
-    /// Connects, and waits for the first map.
-    pub async fn connect(&self) -> Result<Cluster> {
+    /// The options that ceph.conf and the environment set for this client.
+    pub fn local_options(&self) -> Result<BTreeMap<String, String>> {
+        Ok(self.builder().local_options()?)
+    }
+
+    /// Prints errors, or with `--verbose` all that the client does.
+    pub fn log(&self) -> client::Log {
         let verbose = self.verbose;
-        let log = move |level, text: &str| {
+        Arc::new(move |level, text: &str| {
             if verbose || level == LogLevel::Error {
                 eprintln!("{level:?}: {text}");
             }
-        };
-        let connected = Cluster::start(client_config(self)?, None, Arc::new(log)).await;
+        })
+    }
+
+    /// Connects, and waits for the first map.
+    pub async fn connect(&self) -> Result<Cluster> {
+        let connected = Cluster::start(client_config(self)?, None, self.log()).await;
         connected.map_err(|e| match e {
             client::Error::Connect(failure) => failure.into(),
             other => other.into(),

@@ -1,8 +1,10 @@
 //! Options of connections over RDMA, for what has them.
 
-use anyhow::{anyhow, bail, ensure};
+use crate::connect::ConnectArgs;
+use anyhow::{bail, ensure};
 use clap::{Args, ValueEnum};
-use runtime::rdma::{Fault, RdmaConfig, Way, counters};
+use client::ClientConfig;
+use runtime::rdma::{Fault, RdmaConfig, Settings, Way, counters};
 use std::fmt::Write;
 
 /// Has tests of the other end, with a peer that does wrong.
@@ -48,6 +50,52 @@ pub struct RdmaArgs {
     /// Payloads of at least this size are fetched by RDMA READ, smaller ones use SEND [default: 16384]
     #[arg(long, value_name = "BYTES", requires = "rdma_device")]
     pub rdma_rendezvous: Option<usize>,
+    /// Let peers fetch large payloads by RDMA READ. That saves a copy, but any host that reaches the device can
+    /// read that memory: turn it off if clients can [default: true]
+    #[arg(long, value_name = "BOOL", requires = "rdma_device")]
+    pub rdma_remote_reads: Option<bool>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub enum Transport {
+    Tcp,
+    /// Needs --rdma-device
+    Rdma,
+}
+
+/// How a client reaches OSDs.
+#[derive(Debug, Clone, Args)]
+pub struct TransportArgs {
+    /// How to reach OSDs; by default as kermes_transport in ceph.conf says, or tcp. TCP is the fallback
+    #[arg(long, value_enum)]
+    pub transport: Option<Transport>,
+    /// RDMA device, as `rdma link` names it; by default ms_async_rdma_device_name in ceph.conf
+    #[arg(long, value_name = "NAME")]
+    pub rdma_device: Option<String>,
+}
+
+impl TransportArgs {
+    /// `None`: all connections go over TCP.
+    pub fn config(
+        &self,
+        connect: &ConnectArgs,
+        client: &ClientConfig,
+    ) -> anyhow::Result<Option<RdmaConfig>> {
+        let mut options = connect.local_options()?;
+        if let Some(transport) = self.transport {
+            let name = if transport == Transport::Rdma { "rdma" } else { "tcp" };
+            options.insert(client::TRANSPORT.into(), name.into());
+        }
+        if let Some(device) = &self.rdma_device {
+            options.insert("ms_async_rdma_device_name".into(), device.clone());
+        }
+        let config = client::rdma_config(&options, client)?;
+        ensure!(
+            config.is_some() || self.rdma_device.is_none(),
+            "--rdma-device needs --transport rdma"
+        );
+        Ok(config)
+    }
 }
 
 /// What this process holds and has done over RDMA, in Prometheus's text format.
@@ -95,41 +143,16 @@ pub fn metrics(daemon: &str) -> String {
 impl RdmaArgs {
     /// Settings that ceph.conf gives (`setting`, by Ceph's names) where no option does.
     pub fn or_settings(mut self, setting: impl Fn(&str) -> Option<String>) -> anyhow::Result<Self> {
-        let number = |name: &str| -> anyhow::Result<Option<u8>> {
-            let Some(text) = setting(name) else { return Ok(None) };
-            match text.trim().parse() {
-                Ok(n) => Ok(Some(n)),
-                Err(_) => bail!("{name} = {text}: must be 0 to 255"),
-            }
-        };
-        if self.rdma_device.is_none() {
-            self.rdma_device = setting("ms_async_rdma_device_name")
-                .map(|name| name.trim().to_owned())
-                .filter(|name| !name.is_empty());
-        }
+        self.rdma_device = self.rdma_device.or_else(|| Settings::device(&setting));
         if self.rdma_device.is_none() {
             return Ok(self);
         }
-        if self.rdma_port.is_none() {
-            self.rdma_port = number("ms_async_rdma_port_num")?;
-        }
-        if self.rdma_gid_index.is_none() {
-            self.rdma_gid_index = number("ms_async_rdma_gid_idx")?;
-        }
-        if self.rdma_traffic_class.is_none()
-            && let Some(dscp) = number("ms_async_rdma_dscp")?
-        {
-            ensure!(dscp < 64, "ms_async_rdma_dscp = {dscp}: must be 0 to 63");
-            self.rdma_traffic_class = Some(dscp << 2);
-        }
-        if self.rdma_setup.is_none()
-            && let Some(text) = setting("ms_async_rdma_cm")
-        {
-            let is_cm = types::options::boolean(text.trim());
-            let is_cm =
-                is_cm.ok_or_else(|| anyhow!("ms_async_rdma_cm = {text}: must be true or false"))?;
-            self.rdma_setup = Some(if is_cm { Setup::Cm } else { Setup::Tcp });
-        }
+        let settings = Settings::read(setting)?;
+        let setup = settings.way.map(|way| if way == Way::Cm { Setup::Cm } else { Setup::Tcp });
+        self.rdma_port = self.rdma_port.or(settings.port);
+        self.rdma_gid_index = self.rdma_gid_index.or(settings.gid_index);
+        self.rdma_traffic_class = self.rdma_traffic_class.or(settings.traffic_class);
+        self.rdma_setup = self.rdma_setup.or(setup);
         Ok(self)
     }
 
@@ -154,6 +177,7 @@ impl RdmaArgs {
         config.gid_index = self.rdma_gid_index;
         config.traffic_class = self.rdma_traffic_class.unwrap_or(config.traffic_class);
         config.mtu = self.rdma_mtu;
+        config.allows_remote_reads = self.rdma_remote_reads.unwrap_or(config.allows_remote_reads);
         config.rendezvous_bytes = self.rdma_rendezvous.unwrap_or(config.rendezvous_bytes).max(1);
         config.way = match self.rdma_setup {
             Some(Setup::Tcp) => Way::Tcp,

@@ -37,6 +37,7 @@ mod object;
 mod ops;
 mod pool;
 mod post;
+mod transport;
 mod watch;
 
 pub use ::objecter::{
@@ -53,5 +54,6 @@ pub use local::LocalCluster;
 pub use object::{Object, Stat};
 pub use ops::{Answers, Asked, Pairs, ReadOps, WriteOps};
 pub use pool::{ObjectName, Pool, Snapshot};
+pub use transport::{TRANSPORT, rdma_config};
 pub use types::SnapId;
 pub use watch::{Notification, Watch};

@@ -5,11 +5,13 @@
 //! is I/O use it: `libkermes_rbd.so` and `kermes rbd serve`.
 
 use crate::engine::Log;
+use futures_util::FutureExt;
 use objecter::cluster::Cluster;
 use objecter::{ClientConfig, ClientNode, Completion, Failure, Heard, Request, RequestId, WatchId};
 use runtime::clock::Clock;
-use runtime::slabs::Slabs;
-use runtime::sockets::{Events, Poller, Sockets};
+use runtime::network::Network;
+use runtime::rdma::RdmaConfig;
+use runtime::sockets::{Events, Poller};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
 use std::convert::Infallible;
@@ -19,8 +21,9 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::task::{Poll, Waker};
 use std::time::Duration;
+use tokio::sync::Notify;
 use types::errno::ENOTCONN;
-use types::node::{Effect, Input, Node};
+use types::node::{Effect, Input, LogLevel, Node};
 use types::time::Now;
 use types::{FixedMap, Instant, UTime};
 
@@ -33,9 +36,7 @@ pub struct LocalCluster(Rc<RefCell<State>>);
 
 struct State {
     node: ClientNode,
-    sockets: Sockets,
-    /// Memory for large replies.
-    slabs: Rc<Slabs>,
+    network: Network,
     effects: Vec<Effect<Infallible>>,
     clock: Clock,
     replies: FixedMap<RequestId, Reply>,
@@ -46,7 +47,6 @@ struct State {
     op_timeout: Option<Duration>,
     /// The task of [`LocalCluster::drive`], while it waits for work.
     driver: Option<Waker>,
-    log: Log,
 }
 
 enum Reply {
@@ -63,14 +63,30 @@ struct Notices {
 
 impl LocalCluster {
     /// Starts to connect; [`Request::Connect`] waits for that. `op_timeout` limits operations that set no limit.
+    /// `rdma` comes from [`crate::rdma_config`].
     ///
     /// # Errors
     /// The system has no descriptors or random numbers to spare.
-    pub fn new(config: ClientConfig, op_timeout: Option<Duration>, log: Log) -> io::Result<Self> {
+    pub fn new(
+        config: ClientConfig,
+        rdma: Option<RdmaConfig>,
+        op_timeout: Option<Duration>,
+        log: Log,
+    ) -> io::Result<Self> {
+        let own_log = log.clone();
+        let mut network = Network::new(Box::new(move |level, text| own_log(level, text)))?;
+        if let Some(rdma) = rdma {
+            let device = rdma.device.clone();
+            if let Err(e) = network.use_rdma(rdma) {
+                log(
+                    LogLevel::Error,
+                    &format!("connections go over TCP: RDMA device {device}: {e}"),
+                );
+            }
+        }
         let mut state = State {
             node: ClientNode::new(config, runtime::clock::seed()?),
-            sockets: Sockets::new()?,
-            slabs: Rc::default(),
+            network,
             effects: Vec::new(),
             clock: Clock::new(),
             replies: FixedMap::default(),
@@ -79,9 +95,8 @@ impl LocalCluster {
             timer_count: 0,
             op_timeout,
             driver: None,
-            log,
         };
-        state.node.use_receive_memory(state.slabs.clone());
+        state.node.use_receive_memory(state.network.receive_memory());
         state.handle(state.clock.now(), Input::Start);
         Ok(Self(Rc::new(RefCell::new(state))))
     }
@@ -93,31 +108,28 @@ impl LocalCluster {
 
     /// Where the driver waits. Any thread may wait there, or wake the one that does.
     pub fn poller(&self) -> Arc<Poller> {
-        self.0.borrow().sockets.poller().clone()
+        self.0.borrow().network.poller().clone()
     }
 
     /// When [`LocalCluster::receive`] is due if no event comes before. Ask after [`LocalCluster::send`].
     pub fn deadline(&self) -> Instant {
         let state = self.0.borrow();
-        if state.sockets.pending() > 0 {
-            return Instant::ZERO;
-        }
         let timer = state.timers.first_key_value().map_or(Instant::NEVER, |((at, _), _)| *at);
-        timer.min(state.node.next_deadline()).min(state.slabs.deadline())
+        timer.min(state.node.next_deadline()).min(state.network.deadline())
     }
 
     /// Sends the requests that were made since the last call, with one system call for each connection.
     pub fn send(&self) {
         let state = &mut *self.0.borrow_mut();
-        let had_inputs = state.sockets.pending() > 0;
+        let had_inputs = state.network.pending() > 0;
         state.perform();
-        state.sockets.send();
+        state.network.send();
         // The node learns now what was sent, or the driver could not sleep.
-        if !had_inputs && state.sockets.pending() > 0 {
+        if !had_inputs && state.network.pending() > 0 {
             let now = state.clock.now();
             state.take_inputs(now);
             state.deliver(now);
-            state.sockets.send();
+            state.network.send();
         }
     }
 
@@ -125,7 +137,7 @@ impl LocalCluster {
     pub fn receive(&self, events: &Events) {
         let state = &mut *self.0.borrow_mut();
         let now = state.clock.now();
-        state.sockets.note(events);
+        state.network.note(events, now.mono);
         state.take_inputs(now);
         if state.node.next_deadline() <= now.mono {
             state.handle(now, Input::Tick);
@@ -133,16 +145,20 @@ impl LocalCluster {
         while let Some(timer) = state.timers.first_entry().filter(|t| t.key().0 <= now.mono) {
             timer.remove().wake();
         }
-        state.slabs.trim(now.mono);
         state.deliver(now);
     }
 
-    /// Drives the client as a task of tokio. It runs after the tasks that were ready before it, so their requests leave
-    /// together.
+    /// Drives the client as a task of a `LocalSet`. It runs after the tasks that were ready before it, so their requests leave
+    /// together. For `busy_poll` after each request or reply it keeps the thread from sleeping, as waking up takes longer
+    /// than anything else that a request does here.
     ///
     /// # Errors
     /// The runtime cannot watch the client's descriptor. Otherwise this never returns.
-    pub async fn drive(self) -> io::Result<Infallible> {
+    pub async fn drive(self, busy_poll: Duration) -> io::Result<Infallible> {
+        let spinner = Rc::new(Spinner::default());
+        if !busy_poll.is_zero() {
+            tokio::task::spawn_local(spinner.clone().run(busy_poll));
+        }
         let poller = self.poller().register()?;
         let (clock, mut events) = (Clock::new(), Events::default());
         let mut timer = std::pin::pin!(tokio::time::sleep(Duration::MAX));
@@ -170,10 +186,34 @@ impl LocalCluster {
             {
                 context.waker().wake_by_ref();
             }
+            spinner.has_worked.notify_one();
             self.0.borrow_mut().driver = Some(context.waker().clone());
             Poll::Pending
         })
         .await
+    }
+}
+
+/// Keeps a tokio thread looking for events instead of sleeping.
+#[derive(Default)]
+struct Spinner {
+    has_worked: Notify,
+}
+
+impl Spinner {
+    async fn run(self: Rc<Self>, busy_poll: Duration) {
+        loop {
+            self.has_worked.notified().await;
+            let mut busy_at = std::time::Instant::now();
+            while busy_at.elapsed() < busy_poll {
+                tokio::task::yield_now().await;
+                match self.has_worked.notified().now_or_never() {
+                    Some(()) => busy_at = std::time::Instant::now(),
+                    // Other threads that are ready need the CPU more.
+                    None => std::thread::yield_now(),
+                }
+            }
+        }
     }
 }
 
@@ -185,16 +225,14 @@ impl State {
 
     fn perform(&mut self) {
         for effect in self.effects.drain(..) {
-            if let Some(Effect::Log { level, text }) = self.sockets.perform(effect) {
-                (self.log)(level, &text);
-            }
+            self.network.perform(effect);
         }
     }
 
     /// Reads each connection at most once, so that one large reply does not delay the others.
     fn take_inputs(&mut self, now: Now) {
-        for _ in 0..self.sockets.pending() {
-            if let Some(input) = self.sockets.next_input() {
+        for _ in 0..self.network.pending() {
+            if let Some(input) = self.network.next_input(now.mono) {
                 self.handle(now, input);
             }
         }

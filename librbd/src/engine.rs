@@ -18,6 +18,7 @@ use crate::image::OpenImage;
 use crate::notification::Notification;
 use client::{ClientConfig, LocalCluster};
 use runtime::clock::Clock;
+use runtime::rdma::RdmaConfig;
 use runtime::sockets::{Events, Poller};
 use slab::Slab;
 use std::cell::{Cell, RefCell};
@@ -120,6 +121,7 @@ pub struct Submission<'a> {
 impl Engine {
     pub fn start(
         config: ClientConfig,
+        rdma: Option<RdmaConfig>,
         op_timeout: Option<Duration>,
         busy_poll: Duration,
     ) -> Result<Arc<Self>> {
@@ -128,7 +130,7 @@ impl Engine {
                 error::report(text);
             }
         };
-        let cluster = LocalCluster::new(config, op_timeout, Arc::new(log))?;
+        let cluster = LocalCluster::new(config, rdma, op_timeout, Arc::new(log))?;
         let poller = cluster.poller();
         let local = Local {
             cluster,
@@ -350,6 +352,8 @@ impl Engine {
         if spins && !self.busy_poll.is_zero() {
             let end = until.min(self.clock.now().mono + self.busy_poll);
             while events.is_empty() && self.clock.until(end) != Some(Duration::ZERO) {
+                // Other threads that are ready need the CPU more.
+                std::thread::yield_now();
                 self.poller.wait(Some(Duration::ZERO), &mut events);
             }
         }

@@ -5,7 +5,7 @@
 //! * [`uring`] runs the cores of an OSD, one ring each for disk, network, timers and wake-ups;
 //! * `glommio_driver` does the same on a glommio executor (feature `glommio`);
 //! * [`outside`] lets a tokio task talk to those cores;
-//! * [`sockets`] has the connections of a client that runs on its caller's thread;
+//! * [`network`] and [`sockets`] have the connections of a client that runs on its caller's thread;
 //! * [`epoll_driver`] runs nodes with nothing but connections, for comparison;
 //! * [`device`] opens block devices and files for direct I/O; [`kv`] is the monitors' store.
 
@@ -23,6 +23,7 @@ pub mod hop;
 pub mod kv;
 mod library;
 pub mod limits;
+pub mod network;
 pub mod outside;
 mod pool;
 pub mod probes;

@@ -84,6 +84,13 @@ impl Poller {
         self.control(libc::EPOLL_CTL_ADD, fd, events, token)
     }
 
+    /// Reports the next of `events` of a descriptor, which may have been watched before.
+    pub(crate) fn watch_once(&self, fd: RawFd, events: libc::c_int, token: u64) -> io::Result<()> {
+        let events = events | libc::EPOLLONESHOT;
+        self.control(libc::EPOLL_CTL_MOD, fd, events, token)
+            .or_else(|_| self.watch(fd, events, token))
+    }
+
     fn control(&self, op: libc::c_int, fd: RawFd, events: i32, token: u64) -> io::Result<()> {
         let mut event = libc::epoll_event { events: events as u32, u64: token };
         // SAFETY: the pointer is to one event, which the call reads.
@@ -167,6 +174,10 @@ impl Sockets {
 
     pub fn poller(&self) -> &Arc<Poller> {
         &self.poller
+    }
+
+    pub fn has(&self, conn: ConnId) -> bool {
+        self.conns.contains_key(&conn)
     }
 
     /// Performs an effect on a connection, and returns any other. Bytes to send wait for [`Sockets::send`].

@@ -4,6 +4,26 @@ use std::fs::File;
 use std::io;
 use std::os::fd::{AsRawFd, FromRawFd};
 use std::os::unix::net::UnixStream;
+use tokio::io::Interest;
+use tokio::io::unix::AsyncFd;
+
+/// An eventfd that another process signals. Every signal is an edge for epoll, so its counter is never read.
+pub struct Doorbell(AsyncFd<File>);
+
+impl Doorbell {
+    /// Registers it with the current tokio runtime.
+    pub fn new(eventfd: File) -> io::Result<Self> {
+        // SAFETY: the result owns the file, whose descriptor stays open and the same while it lives.
+        Ok(Self(unsafe { AsyncFd::register_with_interest(eventfd, Interest::READABLE) }?))
+    }
+
+    /// Waits for a signal since the last call. Returns false if there will be none.
+    pub async fn rung(&self) -> bool {
+        let Ok(mut guard) = self.0.readable().await else { return false };
+        guard.clear_ready();
+        !guard.ready().is_read_closed()
+    }
+}
 
 /// Copies the next bytes of `socket` to `buf` and leaves them, with any file descriptors, to be received.
 pub fn peek(socket: &UnixStream, buf: &mut [u8]) -> io::Result<usize> {

@@ -42,6 +42,8 @@ use types::node::LogLevel;
 pub struct RadosArgs {
     #[command(flatten)]
     connect: ConnectArgs,
+    #[command(flatten)]
+    transport: cli::rdma::TransportArgs,
     /// Pool of the objects
     #[arg(short = 'p', long, value_name = "POOL")]
     pool: String,
@@ -271,6 +273,7 @@ fn measure(args: &RadosArgs, hosts: &mut Hosts) -> anyhow::Result<Outcome> {
         let cpu = args.cores.cpu_first.map(|first| (first + core) % cpus);
         let (stopper, verbose) = (stopper.clone(), args.connect.verbose);
         let cpu_latency = cpu_latency.clone();
+        let rdma = args.transport.config(&args.connect, &config)?;
         // `None`: another core has failed, or a signal came.
         let body = move || -> anyhow::Result<Option<Outcome>> {
             let verdict = Verdict::default();
@@ -284,7 +287,7 @@ fn measure(args: &RadosArgs, hosts: &mut Hosts) -> anyhow::Result<Outcome> {
                 device: None,
                 port,
                 cpu,
-                rdma: None,
+                rdma,
                 cpu_latency,
                 log,
             };

@@ -106,7 +106,8 @@ impl Rados {
         let Settled { config, .. } = settled.map_err(|e| Errno::NOT_FOUND.because(e))?;
         let busy_poll: u16 = local.get("kermes_busy_poll_us")?.unwrap_or(0);
         let busy_poll = Duration::from_micros(busy_poll.into());
-        let engine = Engine::start(config, local.time("rados_osd_op_timeout")?, busy_poll)?;
+        let rdma = client::rdma_config(&local.0, &config).map_err(|e| Errno::INVALID.because(e))?;
+        let engine = Engine::start(config, rdma, local.time("rados_osd_op_timeout")?, busy_poll)?;
         let connected = engine.call(async |local| {
             let Completion::Connected { global_id, .. } =
                 local.cluster.request(Request::Connect).await?

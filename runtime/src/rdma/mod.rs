@@ -24,6 +24,7 @@ mod link;
 mod memory;
 pub mod reach;
 mod room;
+mod settings;
 mod setup;
 pub mod stream;
 mod sys;
@@ -31,6 +32,7 @@ mod verbs;
 
 pub use engine::{Rdma, first_accepted};
 pub use handout::Handout;
+pub use settings::{InvalidSetting, Settings};
 pub use verbs::{OpenError, Registered};
 
 use reach::Tried;
@@ -76,6 +78,8 @@ pub struct RdmaConfig {
     /// Payloads from this length on are fetched by RDMA READ, and as many bytes at a time.
     pub rendezvous_bytes: usize,
     pub piece_bytes: u32,
+    /// Without this, everything travels by SEND, and no memory is registered for any remote access.
+    pub allows_remote_reads: bool,
     /// Reads under way on one connection.
     pub reads: u8,
     /// Further ones, of this core, go over TCP.
@@ -110,6 +114,7 @@ impl RdmaConfig {
             buffer_bytes: 8 << 10,
             rendezvous_bytes: 16 << 10,
             piece_bytes: 64 << 10,
+            allows_remote_reads: true,
             reads: 4,
             connections_max: 256,
             patience: Duration::from_secs(3),
@@ -171,7 +176,7 @@ pub enum Event {
 
 impl Event {
     /// Whose it is, if a connection's that the node knows.
-    fn conn(&self) -> Option<ConnId> {
+    pub(crate) fn conn(&self) -> Option<ConnId> {
         match self {
             Self::Accepted { conn, .. }
             | Self::Connected { conn, .. }

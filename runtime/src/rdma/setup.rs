@@ -8,7 +8,7 @@ use super::link::{Key, Link, Opening, State, Wire};
 use super::reach::Tried;
 use super::sys::{self, cm_event};
 use super::verbs::{AsyncEvent, QueuePair};
-use super::{Event, Fault, Way, counters, gid};
+use super::{Event, Fault, RdmaConfig, Way, counters, gid};
 use crate::socket;
 use crate::uring::SHARED_LISTENER;
 use std::io::{self, Read, Write};
@@ -229,7 +229,9 @@ impl Rdma {
     }
 
     fn agree(&mut self, key: Key, peer: &Hello) {
-        let terms = self.hello().terms(peer, self.config.rendezvous_bytes);
+        let RdmaConfig { allows_remote_reads, rendezvous_bytes, .. } = self.config;
+        let rendezvous_bytes = if allows_remote_reads { rendezvous_bytes } else { usize::MAX };
+        let terms = self.hello().terms(peer, rendezvous_bytes);
         if let Some(link) = self.links[key as usize].as_mut() {
             link.stream = Some(super::stream::Stream::new(terms));
         }

@@ -1,0 +1,70 @@
+//! The options of ceph.conf that describe an RDMA device, for daemons and clients alike.
+
+use super::{RdmaConfig, Way};
+
+/// Each is `None` where it is not set.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Settings {
+    pub port: Option<u8>,
+    pub gid_index: Option<u8>,
+    pub traffic_class: Option<u8>,
+    pub way: Option<Way>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct InvalidSetting {
+    name: &'static str,
+    value: String,
+    expected: &'static str,
+}
+
+impl std::fmt::Display for InvalidSetting {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{} = {}: must be {}", self.name, self.value, self.expected)
+    }
+}
+impl std::error::Error for InvalidSetting {}
+
+impl Settings {
+    /// The device's name. `setting` returns the value of an option.
+    pub fn device(setting: impl Fn(&str) -> Option<String>) -> Option<String> {
+        let name = setting("ms_async_rdma_device_name")?;
+        Some(name.trim().to_owned()).filter(|name| !name.is_empty())
+    }
+
+    pub fn read(setting: impl Fn(&str) -> Option<String>) -> Result<Self, InvalidSetting> {
+        let number = |name, max: u8, expected| {
+            let parse = |text: &str| text.parse().ok().filter(|number| *number <= max);
+            parsed(name, setting(name), expected, parse)
+        };
+        let flag = |name| parsed(name, setting(name), "true or false", types::options::boolean);
+        Ok(Self {
+            port: number("ms_async_rdma_port_num", u8::MAX, "0 to 255")?,
+            gid_index: number("ms_async_rdma_gid_idx", u8::MAX, "0 to 255")?,
+            traffic_class: number("ms_async_rdma_dscp", 63, "0 to 63")?.map(|dscp| dscp << 2),
+            way: flag("ms_async_rdma_cm")?.map(|is_cm| if is_cm { Way::Cm } else { Way::Tcp }),
+        })
+    }
+
+    /// These settings over the defaults.
+    pub fn config(self, device: &str) -> RdmaConfig {
+        let default = RdmaConfig::new(device);
+        RdmaConfig {
+            port: self.port.unwrap_or(default.port),
+            gid_index: self.gid_index,
+            traffic_class: self.traffic_class.unwrap_or(default.traffic_class),
+            way: self.way.unwrap_or(default.way),
+            ..default
+        }
+    }
+}
+
+fn parsed<T>(
+    name: &'static str,
+    value: Option<String>,
+    expected: &'static str,
+    parse: impl FnOnce(&str) -> Option<T>,
+) -> Result<Option<T>, InvalidSetting> {
+    let parse = |value: String| parse(value.trim()).ok_or(InvalidSetting { name, value, expected });
+    value.map(parse).transpose()
+}
