@@ -39,6 +39,7 @@ const LAYERS: &[(&str, &[&str])] = &[
         ],
     ),
     ("runtime", &["types"]),
+    ("serve", &["client", "rbd", "runtime"]),
     ("librbd", &["types", "messenger", "objecter", "client", "rbd", "runtime"]),
     ("client", &["types", "maps", "messenger", "objecter", "runtime"]),
 ];

@@ -8,7 +8,6 @@ pub mod mon;
 pub mod osd;
 pub mod rados;
 pub mod rbd;
-pub mod rbd_serve;
 pub mod run;
 pub mod status;
 

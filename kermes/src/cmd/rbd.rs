@@ -1,13 +1,13 @@
 //! `kermes rbd`: block images, from the command line.
 
 mod bench;
-mod defaults;
 mod diff;
 mod images;
 mod info;
 mod names;
 mod pools;
 mod print;
+mod serve;
 mod settings;
 mod snapshots;
 mod transfer;
@@ -15,7 +15,6 @@ mod trash;
 mod usage;
 
 use super::connect::{Cluster, ConnectArgs, Format, FormatArgs, block_on, pool_id};
-use super::rbd_serve;
 use crate::progress::Progress;
 use anyhow::{Context, Result};
 use clap::{Args, Subcommand};
@@ -144,7 +143,7 @@ pub enum RbdCommand {
     /// Namespaces: parts of a pool for different users
     #[command(subcommand)]
     Namespace(pools::NamespaceCommand),
-    Serve(rbd_serve::ServeArgs),
+    Serve(serve::ServeArgs),
     /// Make a pool ready for images
     #[command(subcommand)]
     Pool(pools::PoolCommand),
@@ -192,11 +191,11 @@ fn exit_code(error: &anyhow::Error) -> u8 {
 }
 
 async fn run_command(args: RbdArgs) -> Result<()> {
-    if let RbdCommand::Serve(serve) = &args.command {
-        serve.prepare_process();
+    if let RbdCommand::Serve(serve) = args.command {
+        return serve::serve(&args.connect, args.place, serve).await;
     }
     let cluster = args.connect.connect().await?;
-    let defaults = defaults::read(&args.connect, &cluster).await?;
+    let defaults = read_settings(&args.connect, cluster.central_options().await?)?;
     let pool = args.place.pool.or_else(|| defaults.pool().map(Into::into));
     let session = Session {
         cluster,
@@ -234,13 +233,15 @@ async fn run_command(args: RbdArgs) -> Result<()> {
         RbdCommand::ImageMeta(command) => settings::metadata(s, command).await,
         RbdCommand::Config(command) => settings::config(s, command).await,
         RbdCommand::Namespace(command) => pools::namespace(s, command).await,
-        RbdCommand::Serve(args) => {
-            let name = s.place.parse(&args.image)?;
-            let pool = s.pool_of(&name).await?;
-            rbd_serve::serve(&pool, &name.image, name.snapshot.as_deref(), args).await
-        }
+        RbdCommand::Serve(_) => unreachable!("it has a client of its own"),
         RbdCommand::Pool(command) => pools::pool(s, command).await,
     }
+}
+
+/// librbd's settings, without those of any pool: ceph.conf overrides the monitors' configuration database.
+fn read_settings(connect: &ConnectArgs, mut central: BTreeMap<String, String>) -> Result<Settings> {
+    central.extend(connect.local_options()?);
+    Ok(Settings::new(central))
 }
 
 impl Session {

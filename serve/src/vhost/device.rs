@@ -2,6 +2,7 @@
 
 use super::inflight::Record;
 use super::request::{DISCARD_MAX, SECTOR, SEGMENT_BYTES_MAX, SEGMENTS_MAX};
+use std::fs::File;
 use std::os::unix::net::UnixStream;
 use std::sync::mpsc as replies;
 use vhost::vhost_user::message::VhostUserVirtioFeatures;
@@ -21,6 +22,8 @@ const DISCARD_UNIT: u32 = 64 << 10;
 pub enum Event {
     /// There may be requests in this ring.
     Kick { queue: usize, ring: Ring },
+    /// The guest kicks this ring by this eventfd from now on, or not at all.
+    Kicker { queue: usize, ring: Ring, eventfd: Option<File> },
     /// The ring is taken away from the guest: to be answered when none of its requests is under way.
     Stop { queue: usize, done: replies::Sender<()> },
     /// Bytes of the image.

@@ -1,9 +1,9 @@
 //! The NBD protocol, "fixed newstyle" with simple replies (doc/proto.md of the NBD project).
 
-use super::super::connect::Cluster;
-use super::write_zeros;
+use crate::Export;
 use anyhow::{Result, bail, ensure};
 use bytes::{Bytes, BytesMut};
+use client::LocalCluster;
 use rbd::io::{Disk, IoError};
 use std::sync::Arc;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader, BufWriter};
@@ -14,6 +14,9 @@ const PAYLOAD_MAX: u32 = 32 << 20;
 /// Payloads of one client that are under way, in pages, and room for a request without one.
 const PAGE: u32 = 4096;
 const PAGES_MAX: u32 = (64 << 20) / PAGE;
+
+/// One system call moves the requests or the replies of a queue of 32 blocks of 4 KiB.
+const BUFFER_BYTES: usize = 160 << 10;
 
 const MAGIC: u64 = u64::from_be_bytes(*b"NBDMAGIC");
 const OPTION_MAGIC: u64 = u64::from_be_bytes(*b"IHAVEOPT");
@@ -64,12 +67,6 @@ mod command {
     pub const NO_HOLE: u16 = 1 << 1;
 }
 
-#[derive(Clone)]
-pub struct Export {
-    pub name: String,
-    pub disk: Disk<Cluster>,
-}
-
 impl Export {
     fn flags(&self) -> u16 {
         // Every write is on stable media when it is answered, whichever connection it came by.
@@ -85,13 +82,13 @@ pub async fn serve(
     mut write: impl AsyncWrite + Unpin + 'static,
     export: Export,
 ) -> Result<()> {
-    let mut read = BufReader::new(read);
+    let mut read = BufReader::with_capacity(BUFFER_BYTES, read);
     if !negotiate(&mut read, &mut write, &export).await? {
         return Ok(());
     }
     let (replies, mut to_write) = mpsc::unbounded_channel::<Reply>();
     let writer = tokio::task::spawn_local(async move {
-        let mut write = BufWriter::with_capacity(64 << 10, write);
+        let mut write = BufWriter::with_capacity(BUFFER_BYTES, write);
         while let Some(mut reply) = to_write.recv().await {
             loop {
                 write.write_all(&reply.head).await?;
@@ -276,14 +273,14 @@ async fn transmit(
     }
 }
 
-async fn run(disk: &Disk<Cluster>, request: Request, data: Bytes) -> Result<Bytes, IoError> {
+async fn run(disk: &Disk<LocalCluster>, request: Request, data: Bytes) -> Result<Bytes, IoError> {
     let Request { offset, len, .. } = request;
     match request.command {
         command::READ => return disk.read(offset, len.into()).await,
         command::WRITE => disk.write(offset, data).await?,
         command::FLUSH => disk.flush().await?,
         command::WRITE_ZEROES if request.flags & command::NO_HOLE != 0 => {
-            write_zeros(disk, offset, len.into()).await?;
+            disk.write_zeros(offset, len.into()).await?;
         }
         command::TRIM | command::WRITE_ZEROES => disk.discard(offset, len.into()).await?,
         _ => return Err(IoError::Features(0)),

@@ -1,8 +1,7 @@
 //! One request: a header and data that the guest wrote, room for data, and a byte for the outcome (Virtio 1.2, 5.2.6).
 
-use super::super::super::connect::Cluster;
-use super::super::nbd::Export;
-use super::super::write_zeros;
+use crate::Export;
+use client::LocalCluster;
 use rbd::io::{Disk, IoError};
 use std::cell::RefCell;
 use std::io::{Read, Write};
@@ -72,7 +71,7 @@ enum Work {
 
 /// The image that requests are for.
 pub struct Target {
-    pub disk: Disk<Cluster>,
+    pub disk: Disk<LocalCluster>,
     /// What guests find in `/sys/block/vda/serial`.
     serial: Vec<u8>,
     pages: Semaphore,
@@ -137,7 +136,7 @@ impl Target {
                 room.write_all(&vec![0; rest])?;
             }
             Work::Discard { offset, len } => self.disk.discard(offset, len).await?,
-            Work::Zero { offset, len } => write_zeros(&self.disk, offset, len).await?,
+            Work::Zero { offset, len } => self.disk.write_zeros(offset, len).await?,
         }
         Ok(())
     }

@@ -1,4 +1,4 @@
-//! The connection to a virtual machine monitor: one thread that serves its messages and waits for the guest's kicks.
+//! The connection to a virtual machine monitor: one thread that serves its messages.
 //!
 //! The crate `vhost` parses the messages. The event loop of `vhost-user-backend` is not used, because it is limited to
 //! 64 queues and supports neither in-flight tracking nor configuration changes.
@@ -7,7 +7,7 @@ use super::device::{self, Event, Memory, RING_MAX, Ring};
 use super::inflight::{self, Record};
 use std::fs::File;
 use std::io::{self, Write};
-use std::os::fd::{AsRawFd, OwnedFd};
+use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 use std::sync::{Arc, Mutex, mpsc as replies};
 use tokio::sync::mpsc;
@@ -26,37 +26,24 @@ use vhost_user_backend::VringT;
 use virtio_bindings::virtio_ring::VIRTIO_RING_F_EVENT_IDX;
 use virtio_queue::QueueT;
 use vm_memory::{GuestAddress, GuestAddressSpace, GuestMemoryMmap, GuestRegionMmap};
-use vmm_sys_util::epoll::{ControlOperation, Epoll, EpollEvent, EventSet};
 use vmm_sys_util::sock_ctrl_msg::ScmSocket;
 
-/// The epoll token of the socket. The token of a kick is the number of its queue.
-const SOCKET: u64 = u64::MAX;
 /// The limit of memory regions that KVM has.
 const REGIONS_MAX: u64 = 509;
 const UNSUPPORTED: Error = Error::InvalidOperation("not supported");
 
 /// Serves a monitor until it disconnects.
 pub fn serve(socket: UnixStream, device: Device) -> Result<()> {
-    let epoll = device.epoll.clone();
-    let readable = EpollEvent::new(EventSet::IN, SOCKET);
-    epoll.ctl(ControlOperation::Add, socket.as_raw_fd(), readable).map_err(Error::SocketError)?;
     let device = Arc::new(Mutex::new(device));
     let locked = || device.lock().expect("only this thread uses it");
     let stream = socket.try_clone().map_err(Error::SocketError)?;
     let mut messages = BackendReqHandler::from_stream(stream, device.clone());
     loop {
-        // One event at a time, because a message may replace the descriptor that the next event is for.
-        let mut event = [EpollEvent::default()];
-        match epoll.wait(-1, &mut event) {
-            Err(e) if e.kind() == io::ErrorKind::Interrupted => continue,
-            waited => waited.map_err(Error::SocketError)?,
-        };
-        match event[0].data() {
-            SOCKET => match receive_channel(&socket).map_err(Error::SocketError)? {
-                Some(channel) => locked().send(Event::Channel(channel)),
-                None => messages.handle_request()?,
-            },
-            queue => locked().on_kick(queue as u32)?,
+        match receive_channel(&socket) {
+            Ok(Some(channel)) => locked().send(Event::Channel(channel)),
+            Ok(None) => messages.handle_request()?,
+            Err(e) if e.kind() == io::ErrorKind::Interrupted => {}
+            Err(e) => return Err(Error::SocketError(e)),
         }
     }
 }
@@ -90,7 +77,6 @@ pub struct Device {
     /// Where the monitor has the guest's memory: it names rings by its own addresses.
     regions: Vec<VhostUserMemoryRegion>,
     rings: Vec<Ring>,
-    epoll: Arc<Epoll>,
     events: mpsc::Sender<Event>,
 }
 
@@ -103,8 +89,8 @@ impl Device {
     ) -> io::Result<Self> {
         let ring = |_| Ring::new(memory.clone(), RING_MAX as u16).map_err(io::Error::other);
         let rings = (0..queues).map(ring).collect::<io::Result<_>>()?;
-        let (features, epoll) = (device::features(is_read_only), Arc::new(Epoll::new()?));
-        Ok(Self { features, memory, regions: Vec::new(), rings, epoll, events })
+        let features = device::features(is_read_only);
+        Ok(Self { features, memory, regions: Vec::new(), rings, events })
     }
 
     fn send(&self, event: Event) {
@@ -122,13 +108,6 @@ impl Device {
         self.rings.get(queue.into() as usize).ok_or(Error::InvalidParam)
     }
 
-    fn on_kick(&self, queue: u32) -> Result<()> {
-        match self.ring(queue)?.read_kick() {
-            Err(e) if e.kind() != io::ErrorKind::WouldBlock => Err(Error::ReqHandlerError(e)),
-            _ => self.poll(queue),
-        }
-    }
-
     /// Has the client's thread look for requests, if the ring is started.
     fn poll(&self, queue: u32) -> Result<()> {
         let ring = self.ring(queue)?;
@@ -139,19 +118,10 @@ impl Device {
         Ok(())
     }
 
-    /// Closing the old descriptor would not take it out of the epoll set, because the monitor still has it open.
-    fn replace_kick(&self, queue: u32, kick: Option<File>) -> Result<()> {
-        let ring = self.ring(queue)?;
-        let control = |operation| {
-            let Some(fd) = ring.get_ref().get_kick().as_ref().map(AsRawFd::as_raw_fd) else {
-                return Ok(());
-            };
-            let event = EpollEvent::new(EventSet::IN, queue.into());
-            self.epoll.ctl(operation, fd, event).map_err(Error::ReqHandlerError)
-        };
-        control(ControlOperation::Delete)?;
-        ring.set_kick(kick);
-        control(ControlOperation::Add)
+    fn replace_kick(&self, queue: u32, eventfd: Option<File>) -> Result<()> {
+        let ring = self.ring(queue)?.clone();
+        self.send(Event::Kicker { queue: queue as usize, ring, eventfd });
+        Ok(())
     }
 
     fn guest_address(&self, address: u64) -> Result<u64> {

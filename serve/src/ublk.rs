@@ -1,9 +1,8 @@
 //! A disk of this machine's kernel, by ublk.
 
-use super::nbd::Export;
-use super::write_zeros;
-use crate::cmd::connect::Cluster;
+use crate::Export;
 use anyhow::{Context, Result, bail};
+use client::LocalCluster;
 use rbd::io::{Disk, IoError};
 use runtime::ublk::{Control, Operation, Queues, Request};
 use std::io;
@@ -64,7 +63,7 @@ pub async fn serve(
     }
 }
 
-async fn perform(queues: &Queues, disk: &Disk<Cluster>, request: &Request) -> io::Result<()> {
+async fn perform(queues: &Queues, disk: &Disk<LocalCluster>, request: &Request) -> io::Result<()> {
     let Request { operation, offset, len, .. } = *request;
     let failed = |error: IoError| io::Error::from_raw_os_error(error.errno());
     match operation {
@@ -76,7 +75,7 @@ async fn perform(queues: &Queues, disk: &Disk<Cluster>, request: &Request) -> io
         }
         Operation::Flush => disk.flush().await.map_err(failed),
         Operation::Discard => disk.discard(offset, len).await.map_err(failed),
-        Operation::WriteZeros => write_zeros(disk, offset, len).await.map_err(failed),
+        Operation::WriteZeros => disk.write_zeros(offset, len).await.map_err(failed),
         Operation::Unknown => Err(io::ErrorKind::Unsupported.into()),
     }
 }

@@ -1,15 +1,19 @@
 //! Rings of one machine: requests are taken out, run side by side, and given back in the order in which they end.
 
-use super::super::nbd::Export;
 use super::device::{Event, Memory, RING_MAX, Ring};
 use super::inflight::Record;
 use super::request::{Chain, Target};
+use crate::Export;
+use runtime::unix::Doorbell;
 use std::cell::{Cell, RefCell};
+use std::fs::File;
 use std::io::Write;
 use std::os::unix::net::UnixStream;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::task::{AbortHandle, spawn_local};
 use vhost::vhost_user::message::BackendReq;
 use vhost_user_backend::{VringState, VringT};
 use virtio_queue::{QueueOwnedT, QueueT};
@@ -25,6 +29,7 @@ pub struct Rings {
     memory: Memory,
     queues: Vec<Queue>,
     channel: RefCell<Option<UnixStream>>,
+    busy_poll: Duration,
 }
 
 struct Queue {
@@ -36,26 +41,33 @@ struct Queue {
     record: RefCell<Option<Record>>,
     /// The record was consulted since the ring was started.
     is_recovered: Cell<bool>,
+    /// The task that waits for the guest's kicks.
+    watcher: Cell<Option<AbortHandle>>,
 }
 
 impl Rings {
-    pub fn new(export: &Export, queues: u16, memory: Memory) -> Self {
+    pub fn new(export: &Export, queues: u16, memory: Memory, busy_poll: Duration) -> Self {
         let queue = |_| Queue {
             slots: Arc::new(Semaphore::new(UNDER_WAY_MAX)),
             is_telling: Cell::new(false),
             record: RefCell::new(None),
             is_recovered: Cell::new(false),
+            watcher: Cell::new(None),
         };
         let queues = (0..queues).map(queue).collect();
-        Self { target: Target::new(export), memory, queues, channel: RefCell::new(None) }
+        Self { target: Target::new(export), memory, queues, channel: RefCell::new(None), busy_poll }
     }
 
     pub fn handle(self: &Rc<Self>, event: Event) {
         match event {
             Event::Kick { queue, ring } => self.take(queue, &ring),
+            Event::Kicker { queue, ring, eventfd } => {
+                let watch = |eventfd| spawn_local(self.clone().watch(queue, ring, eventfd));
+                self.queues[queue].replace_watcher(eventfd.map(|fd| watch(fd).abort_handle()));
+            }
             Event::Stop { queue, done } => {
                 let rings = self.clone();
-                tokio::task::spawn_local(async move {
+                spawn_local(async move {
                     rings.queues[queue].idle().await;
                     rings.queues[queue].is_recovered.set(false);
                     let _ = done.send(());
@@ -68,7 +80,7 @@ impl Rings {
             Event::Channel(channel) => *self.channel.borrow_mut() = Some(channel),
             Event::Size(reply) => {
                 let disk = self.target.disk.clone();
-                tokio::task::spawn_local(async move {
+                spawn_local(async move {
                     match disk.size().await {
                         Ok(size) => drop(reply.send(size)),
                         Err(error) => eprintln!("kermes: the size of the image: {error}"),
@@ -101,7 +113,7 @@ impl Rings {
         }
         for chain in chains {
             let Ok(slot) = self.queues[queue].slots.clone().try_acquire_owned() else { break };
-            tokio::task::spawn_local(self.clone().run(queue, ring.clone(), chain, slot));
+            spawn_local(self.clone().run(queue, ring.clone(), chain, slot));
         }
         // The earlier server may have died between completing a request and interrupting the guest.
         let _ = state.signal_used_queue();
@@ -133,28 +145,37 @@ impl Rings {
         }
     }
 
-    /// Starts all requests that are in the ring.
+    /// Takes no more requests from a machine that is gone.
+    pub fn stop_watching(&self) {
+        self.queues.iter().for_each(|queue| queue.replace_watcher(None));
+    }
+
+    /// Serves a ring whenever the guest kicks it, and polls it while it is busy.
+    async fn watch(self: Rc<Self>, queue: usize, ring: Ring, eventfd: File) {
+        let doorbell = match Doorbell::new(eventfd) {
+            Ok(doorbell) => doorbell,
+            Err(e) => {
+                return eprintln!("kermes: the kicks of queue {queue} cannot be received: {e}");
+            }
+        };
+        while doorbell.rung().await {
+            let mut busy_at = Instant::now();
+            while busy_at.elapsed() < self.busy_poll {
+                if self.take_available(queue, &ring, &mut ring.get_mut()) > 0 {
+                    busy_at = Instant::now();
+                }
+                tokio::task::yield_now().await;
+            }
+            self.take(queue, &ring);
+        }
+    }
+
+    /// Starts all requests that are in the ring, and asks the guest for a kick with its next one.
     fn take(self: &Rc<Self>, queue: usize, ring: &Ring) {
         let mut state = ring.get_mut();
-        if !state.is_enabled() || !state.get_queue().ready() {
-            return;
-        }
-        if !self.queues[queue].is_recovered.replace(true) {
-            self.recover(queue, ring, &mut state);
-        }
         let mut is_first = true;
-        loop {
-            // Kicks cost the guest an exit, and there is no need for them here. Errors show below, as an empty ring.
-            let _ = state.disable_notification();
-            let mut taken = 0;
-            while let Ok(slot) = self.queues[queue].slots.clone().try_acquire_owned()
-                && let Some(chain) =
-                    state.get_queue_mut().pop_descriptor_chain(self.memory.memory())
-            {
-                self.queues[queue].note(|record| record.taken(chain.head_index()));
-                tokio::task::spawn_local(self.clone().run(queue, ring.clone(), chain, slot));
-                taken += 1;
-            }
+        while is_started(&state) {
+            let taken = self.take_available(queue, ring, &mut state);
             let has_more = state.enable_notification().unwrap_or(false);
             // A ring with more, of which none can be taken, has an index that makes no sense.
             if !has_more || taken == 0 && !is_first {
@@ -162,6 +183,32 @@ impl Rings {
             }
             is_first = false;
         }
+    }
+
+    /// Starts the requests that are in the ring, and returns their number. It leaves the guest's kicks off.
+    fn take_available(
+        self: &Rc<Self>,
+        queue: usize,
+        ring: &Ring,
+        state: &mut VringState<Memory>,
+    ) -> usize {
+        if !is_started(state) {
+            return 0;
+        }
+        if !self.queues[queue].is_recovered.replace(true) {
+            self.recover(queue, ring, state);
+        }
+        // Kicks cost the guest an exit. Errors show below, as an empty ring.
+        let _ = state.disable_notification();
+        let mut taken = 0;
+        while let Ok(slot) = self.queues[queue].slots.clone().try_acquire_owned()
+            && let Some(chain) = state.get_queue_mut().pop_descriptor_chain(self.memory.memory())
+        {
+            self.queues[queue].note(|record| record.taken(chain.head_index()));
+            spawn_local(self.clone().run(queue, ring.clone(), chain, slot));
+            taken += 1;
+        }
+        taken
     }
 
     async fn run(
@@ -188,7 +235,17 @@ impl Rings {
     }
 }
 
+fn is_started(state: &VringState<Memory>) -> bool {
+    state.is_enabled() && state.get_queue().ready()
+}
+
 impl Queue {
+    fn replace_watcher(&self, new: Option<AbortHandle>) {
+        if let Some(old) = self.watcher.replace(new) {
+            old.abort();
+        }
+    }
+
     fn note(&self, change: impl FnOnce(&Record)) {
         if let Some(record) = &*self.record.borrow() {
             change(record);

@@ -1,8 +1,8 @@
 //! A disk of a virtual machine: virtio-blk (Virtio 1.2, 5.2) over vhost-user (QEMU's docs/interop/vhost-user.rst).
 //!
-//! One thread talks with the machine's monitor and waits for the guest (`connection.rs`). It passes on that
-//! there are requests; the thread of the image's client takes them from the rings and puts them back, so that
-//! nothing of a request crosses threads. Data are copied once, between the guest's memory and a buffer of the client.
+//! One thread talks with the machine's monitor (`connection.rs`). The thread of the image's client waits for the
+//! guest's kicks, takes requests from the rings and puts them back, so that nothing of a request crosses threads.
+//! Data are copied once, between the guest's memory and a buffer of the client.
 
 mod connection;
 mod device;
@@ -11,7 +11,7 @@ mod request;
 mod rings;
 
 use super::bind;
-use super::nbd::Export;
+use crate::Export;
 use anyhow::{Context, Result, anyhow};
 use connection::Device;
 use device::Memory;
@@ -30,7 +30,7 @@ const EVENTS_MAX: usize = 64;
 const RETRY: Duration = Duration::from_secs(1);
 
 /// Serves one machine after the other.
-pub async fn serve(path: &str, queues: u16, export: &Export) -> Result<()> {
+pub async fn serve(path: &str, queues: u16, busy_poll: Duration, export: &Export) -> Result<()> {
     let (listener, _file) = bind(path).with_context(|| path.to_owned())?;
     println!("serving {} at {path} (vhost-user-blk)", export.name);
     loop {
@@ -39,7 +39,7 @@ pub async fn serve(path: &str, queues: u16, export: &Export) -> Result<()> {
         let (events, mut received) = mpsc::channel(EVENTS_MAX);
         let memory = Memory::new(GuestMemoryMmap::new());
         let device = Device::new(export.disk.is_read_only(), queues, memory.clone(), events)?;
-        let rings = Rc::new(Rings::new(export, queues, memory));
+        let rings = Rc::new(Rings::new(export, queues, memory, busy_poll));
         let resizes = tokio::task::spawn_local(announce_resizes(export.clone(), rings.clone()));
         // A thread of its own, and not one of the runtime, which would wait for it when the program ends.
         let machine = std::thread::spawn(move || connection::serve(socket, device));
@@ -47,6 +47,7 @@ pub async fn serve(path: &str, queues: u16, export: &Export) -> Result<()> {
             rings.handle(event);
         }
         resizes.abort();
+        rings.stop_watching();
         // Writes of a machine that is gone end before the next one reads.
         rings.idle().await;
         match machine.join().map_err(|_| anyhow!("vhost-user has failed"))? {

@@ -1,0 +1,127 @@
+//! `kermes rbd serve`: an image as a block device of other programs.
+
+use super::names::Place;
+use super::read_settings;
+use crate::cmd::connect::{ConnectArgs, client_config, unexpected};
+use anyhow::{Context, Result};
+use clap::Args;
+use cli::rdma::TransportArgs;
+use client::{Completion, LocalCluster, Request};
+use rbd::io::Disk;
+use rbd::{At, Cluster, ImageRef, Pool};
+use rbd_serve::{Export, Protocol};
+use std::time::Duration;
+
+/// Serve an image as a block device, until SIGINT or SIGTERM
+///
+/// Examples:
+///   kermes rbd serve rbd/disk --nbd /run/disk.sock
+///   qemu-img info nbd+unix:///?socket=/run/disk.sock
+///   kermes rbd serve rbd/disk@monday --nbd 127.0.0.1:10809
+///   kermes rbd serve rbd/disk --ublk
+///   kermes rbd serve rbd/disk --vhost-user-blk /run/disk.sock
+///   qemu-system-x86_64 -m 4G -object memory-backend-memfd,id=m,size=4G,share=on -numa node,memdev=m \
+///     -chardev socket,id=c,path=/run/disk.sock -device vhost-user-blk-pci,chardev=c ...
+///   cloud-hypervisor --memory size=4G,shared=on --disk vhost_user=true,socket=/run/disk.sock ...
+///
+/// What is written is on stable media when the client hears of it. Other clients may use the image in turn:
+/// the exclusive lock is given up when one asks for it. There is no authentication: every program that
+/// reaches an address has the image. A socket is this user's alone.
+///
+/// By vhost-user the image is the disk of one virtual machine at a time, whose memory is shared with this
+/// program: a request takes no system call of the machine's monitor.
+#[derive(Debug, Args)]
+#[command(verbatim_doc_comment)]
+pub struct ServeArgs {
+    /// POOL/[NAMESPACE/]IMAGE[@SNAPSHOT]; the pool is rbd by default
+    pub image: String,
+    #[command(flatten)]
+    pub at: Address,
+    /// The most queues that a virtual machine (256 by default) or the kernel (8 by default) may have
+    #[arg(long, value_name = "COUNT", conflicts_with = "nbd")]
+    #[arg(value_parser = clap::value_parser!(u16).range(1..=i64::from(rbd_serve::VHOST_QUEUES_MAX)))]
+    pub queues: Option<u16>,
+    /// Refuse writes
+    #[arg(long)]
+    pub read_only: bool,
+    /// Poll for this long after each request and reply before sleeping; 0 saves CPU time and adds latency
+    #[arg(long, value_name = "MICROSECONDS", default_value_t = 200)]
+    pub busy_poll_us: u16,
+    #[command(flatten)]
+    pub transport: TransportArgs,
+}
+
+/// Where the image is served, and by which protocol.
+#[derive(Debug, Args)]
+#[group(required = true, multiple = false)]
+pub struct Address {
+    /// As a network block device: path of a socket, or an address with its port
+    #[arg(long, value_name = "SOCKET|ADDR")]
+    pub nbd: Option<String>,
+    /// As the disk of a virtual machine of QEMU or cloud-hypervisor: path of a socket
+    #[arg(long, value_name = "SOCKET")]
+    pub vhost_user_blk: Option<String>,
+    /// As a disk of this machine, /dev/ublkbN; needs root, Linux 6.5 and the module ublk_drv
+    #[arg(long)]
+    pub ublk: bool,
+}
+
+impl ServeArgs {
+    /// To be called before the process starts a thread.
+    fn prepare_process(&self) {
+        if self.at.ublk
+            && let Err(e) = runtime::ublk::become_io_flusher()
+        {
+            eprintln!(
+                "kermes: PR_SET_IO_FLUSHER needs CAP_SYS_RESOURCE; the device may deadlock when memory is low: {e}"
+            );
+        }
+    }
+}
+
+/// The client runs on this thread, so it does not share the connection of the other commands.
+pub async fn serve(connect: &ConnectArgs, place: Place, args: ServeArgs) -> Result<()> {
+    args.prepare_process();
+    let config = client_config(connect)?;
+    let rdma = args.transport.config(connect, &config)?;
+    let cluster = LocalCluster::new(config, rdma, None, connect.log())?;
+    let busy_poll = Duration::from_micros(args.busy_poll_us.into());
+    let driver = tokio::task::spawn_local(cluster.clone().drive(busy_poll));
+    let served = async {
+        let disk = open(&cluster, connect, place, &args).await?;
+        let protocol = match (args.at.nbd, args.at.vhost_user_blk, args.queues) {
+            (_, Some(path), queues) => Protocol::VhostUserBlk { path, queues, busy_poll },
+            (Some(address), None, _) => Protocol::Nbd { address },
+            (None, None, queues) => Protocol::Ublk { queues },
+        };
+        rbd_serve::serve(&Export { name: args.image, disk }, protocol).await
+    };
+    tokio::select! {
+        result = served => result,
+        ended = driver => match ended?? {},
+    }
+}
+
+async fn open(
+    cluster: &LocalCluster,
+    connect: &ConnectArgs,
+    place: Place,
+    args: &ServeArgs,
+) -> Result<Disk<LocalCluster>> {
+    cluster.request(Request::Connect).await?;
+    let settings = read_settings(connect, cluster.inspect(|node| node.central_options().clone()))?;
+    let pool = place.pool.or_else(|| settings.pool().map(Into::into));
+    let name = Place { pool, ..place }.parse(&args.image)?;
+    let found = cluster.request(Request::FindPool { name: name.pool.clone() }).await;
+    let pool = match found.with_context(|| format!("pool '{}'", name.pool))? {
+        Completion::Pool(id) => Pool::new(cluster.clone(), id, &name.namespace),
+        other => return Err(unexpected(other)),
+    };
+    let image = ImageRef::Name(&name.image);
+    let disk = match &name.snapshot {
+        Some(snapshot) => Disk::open_read_only(&pool, image, At::Snapshot(snapshot)).await,
+        None if args.read_only => Disk::open_read_only(&pool, image, At::Head).await,
+        None => Disk::open(&pool, image).await,
+    };
+    disk.with_context(|| args.image.clone())
+}
