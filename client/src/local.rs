@@ -1,13 +1,19 @@
 //! A client that runs on the thread that uses it.
 //!
 //! [`crate::Cluster`] hands every request to a thread of its own, which costs two wake-ups. A [`LocalCluster`] encodes a
-//! request when its future is first polled, and its owner decides when to send and when to wait. Programs whose only work
+//! request at once, and its owner decides when to send and when to wait. Programs whose only work
 //! is I/O use it: `libkermes_rbd.so` and `kermes rbd serve`.
+
+mod in_place;
 
 use crate::engine::Log;
 use futures_util::FutureExt;
-use objecter::cluster::Cluster;
-use objecter::{ClientConfig, ClientNode, Completion, Failure, Heard, Request, RequestId, WatchId};
+use in_place::InPlace;
+use objecter::cluster::{Cluster, ReadBuffer, op_result};
+use objecter::{
+    ClientConfig, ClientNode, Completion, Failure, Heard, OpReply, OpSpec, Request, RequestId,
+    WatchId,
+};
 use runtime::clock::Clock;
 use runtime::network::Network;
 use runtime::rdma::RdmaConfig;
@@ -17,9 +23,10 @@ use std::collections::{BTreeMap, VecDeque};
 use std::convert::Infallible;
 use std::future::poll_fn;
 use std::io;
+use std::pin::{Pin, pin};
 use std::rc::Rc;
 use std::sync::Arc;
-use std::task::{Poll, Waker};
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 use tokio::sync::Notify;
 use types::errno::ENOTCONN;
@@ -37,6 +44,7 @@ pub struct LocalCluster(Rc<RefCell<State>>);
 struct State {
     node: ClientNode,
     network: Network,
+    in_place: InPlace,
     effects: Vec<Effect<Infallible>>,
     clock: Clock,
     replies: FixedMap<RequestId, Reply>,
@@ -87,6 +95,7 @@ impl LocalCluster {
         let mut state = State {
             node: ClientNode::new(config, runtime::clock::seed()?),
             network,
+            in_place: InPlace::default(),
             effects: Vec::new(),
             clock: Clock::new(),
             replies: FixedMap::default(),
@@ -99,6 +108,15 @@ impl LocalCluster {
         state.node.use_receive_memory(state.network.receive_memory());
         state.handle(state.clock.now(), Input::Start);
         Ok(Self(Rc::new(RefCell::new(state))))
+    }
+
+    fn start(&self, request: Request, buffer: Option<Box<dyn ReadBuffer>>) -> Pending<'_> {
+        let state = &mut *self.0.borrow_mut();
+        let (id, has_buffer) = (state.submit(request), buffer.is_some());
+        if let Some(buffer) = buffer {
+            state.in_place.offer(id, buffer);
+        }
+        Pending { cluster: self, id, has_buffer, is_done: false }
     }
 
     /// Reads the client's state: its map, or the options that the monitors have set.
@@ -114,6 +132,9 @@ impl LocalCluster {
     /// When [`LocalCluster::receive`] is due if no event comes before. Ask after [`LocalCluster::send`].
     pub fn deadline(&self) -> Instant {
         let state = self.0.borrow();
+        if state.in_place.is_ready(state.network.tcp()) {
+            return Instant::ZERO;
+        }
         let timer = state.timers.first_key_value().map_or(Instant::NEVER, |((at, _), _)| *at);
         timer.min(state.node.next_deadline()).min(state.network.deadline())
     }
@@ -138,6 +159,9 @@ impl LocalCluster {
         let state = &mut *self.0.borrow_mut();
         let now = state.clock.now();
         state.network.note(events, now.mono);
+        for input in state.in_place.receive(&mut state.node, state.network.tcp_mut()) {
+            state.handle(now, input);
+        }
         state.take_inputs(now);
         if state.node.next_deadline() <= now.mono {
             state.handle(now, Input::Tick);
@@ -161,7 +185,7 @@ impl LocalCluster {
         }
         let poller = self.poller().register()?;
         let (clock, mut events) = (Clock::new(), Events::default());
-        let mut timer = std::pin::pin!(tokio::time::sleep(Duration::MAX));
+        let mut timer = pin!(tokio::time::sleep(Duration::MAX));
         let mut timer_at = Instant::NEVER;
         poll_fn(|context| {
             if let Poll::Ready(ready) = poller.poll_read_ready(context) {
@@ -225,7 +249,11 @@ impl State {
 
     fn perform(&mut self) {
         for effect in self.effects.drain(..) {
-            self.network.perform(effect);
+            match &effect {
+                Effect::Recv { conn, buf }
+                    if self.in_place.begin(&self.node, self.network.tcp(), *conn, buf) => {}
+                _ => self.network.perform(effect),
+            }
         }
     }
 
@@ -263,7 +291,7 @@ impl State {
         }
     }
 
-    fn submit(&mut self, mut request: Request, waker: &Waker) -> RequestId {
+    fn submit(&mut self, mut request: Request) -> RequestId {
         match &mut request {
             Request::Op(spec) => spec.timeout = spec.timeout.or(self.op_timeout),
             Request::Unwatch(watch) => {
@@ -274,7 +302,7 @@ impl State {
         }
         let now = self.clock.now();
         let id = self.node.submit(now, request, &mut self.effects);
-        self.replies.insert(id, Reply::Awaited(waker.clone()));
+        self.replies.insert(id, Reply::Awaited(Waker::noop().clone()));
         // Some requests are answered from the map at hand.
         self.deliver(now);
         self.wake_driver();
@@ -284,6 +312,44 @@ impl State {
     fn wake_driver(&mut self) {
         if let Some(driver) = self.driver.take() {
             driver.wake();
+        }
+    }
+}
+
+/// A request in flight. Dropping it gives the request up.
+struct Pending<'a> {
+    cluster: &'a LocalCluster,
+    id: RequestId,
+    has_buffer: bool,
+    is_done: bool,
+}
+
+impl Future for Pending<'_> {
+    type Output = Completion;
+
+    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Completion> {
+        let replies = &mut self.cluster.0.borrow_mut().replies;
+        if let Some(Reply::Awaited(waker)) = replies.get_mut(&self.id) {
+            waker.clone_from(context.waker());
+            return Poll::Pending;
+        }
+        self.is_done = true;
+        match replies.remove(&self.id) {
+            Some(Reply::Arrived(completion)) => Poll::Ready(completion),
+            _ => Poll::Ready(Completion::Failed(Failure::Stopped)),
+        }
+    }
+}
+
+impl Drop for Pending<'_> {
+    fn drop(&mut self) {
+        let state = &mut *self.cluster.0.borrow_mut();
+        if !self.is_done {
+            state.replies.remove(&self.id);
+            state.node.cancel(self.id);
+        }
+        if self.has_buffer {
+            state.in_place.withdraw(self.id, state.network.tcp_mut());
         }
     }
 }
@@ -299,30 +365,23 @@ impl<F: FnMut(&mut State)> Drop for Cleanup<'_, F> {
 
 impl Cluster for LocalCluster {
     async fn request(&self, request: Request) -> Result<Completion, Failure> {
-        let mut request = Some(request);
-        let submit = poll_fn(|context| {
-            let request = request.take().expect("it is ready at the first poll");
-            Poll::Ready(self.0.borrow_mut().submit(request, context.waker()))
-        });
-        let id = submit.await;
-        let _cancel = Cleanup(self, |state| {
-            if state.replies.remove(&id).is_some() {
-                state.node.cancel(id);
-            }
-        });
-        let reply = poll_fn(|context| {
-            let replies = &mut self.0.borrow_mut().replies;
-            if let Some(Reply::Awaited(waker)) = replies.get_mut(&id) {
-                waker.clone_from(context.waker());
-                return Poll::Pending;
-            }
-            Poll::Ready(replies.remove(&id))
-        });
-        match reply.await {
-            Some(Reply::Arrived(Completion::Failed(failure))) => Err(failure),
-            Some(Reply::Arrived(completion)) => Ok(completion),
-            _ => Err(Failure::Stopped),
+        match self.start(request, None).await {
+            Completion::Failed(failure) => Err(failure),
+            completion => Ok(completion),
         }
+    }
+
+    // These two start the request when they are called. A future that held it would be copied with all its callers.
+    fn op(&self, spec: OpSpec) -> impl Future<Output = Result<OpReply, Failure>> {
+        self.op_into(spec, None)
+    }
+
+    fn op_into(
+        &self,
+        spec: OpSpec,
+        buffer: Option<Box<dyn ReadBuffer>>,
+    ) -> impl Future<Output = Result<OpReply, Failure>> {
+        self.start(Request::Op(spec), buffer).map(op_result)
     }
 
     async fn heard(&self, watch: WatchId) -> Heard {

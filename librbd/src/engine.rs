@@ -8,6 +8,7 @@
 //! * It runs callbacks, and is the poller while requests with callbacks are in flight. A callback may take a lock that its
 //!   program holds during another call, so it cannot run inside that call.
 //! * It is the poller while no caller comes, to answer other clients and keep watches alive.
+//! * It keeps the time for a caller that is the poller, whose every sleep would otherwise set and cancel a kernel timer.
 //! * It sends the rest of a burst of submissions together.
 
 use crate::completion::Completion;
@@ -31,7 +32,7 @@ use types::Instant;
 use types::node::LogLevel;
 
 /// The background thread becomes the poller when no caller has been one for this long.
-const STANDBY: Duration = Duration::from_millis(10);
+const STANDBY: Duration = Duration::from_millis(50);
 /// A request of this size is sent at once: its system call costs little beside its bytes.
 const LARGE_BYTES: usize = 64 << 10;
 /// This many submissions with no reply between them are a burst.
@@ -99,6 +100,8 @@ unsafe impl Send for Core {}
 struct Sleep {
     until: Instant,
     is_callers: bool,
+    /// Without a timeout, the background thread ends it.
+    has_timeout: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -212,13 +215,13 @@ impl Engine {
         let is_reaped = notification.is_some_and(|notification| notification.signals_ahead());
         let in_background = !is_reaped && (completion.has_callback() || notification.is_some());
         completion.bind(self, is_reaped)?;
+        let (own, own_notification) = (local.clone(), notification.cloned());
         notification.inspect(|notification| notification.on_submit());
-        let (own, notification) = (local.clone(), notification.cloned());
         local.in_flight.update(|count| count + 1);
         local.in_background.update(|count| count + usize::from(in_background));
         local.executor.spawn(async move {
             completion.finish(work(&own).await);
-            own.on_finished(Delivery { completion, notification }, in_background);
+            own.on_finished(Delivery { completion, notification: own_notification }, in_background);
         });
         local.executor.run();
         core.unsent += 1;
@@ -227,6 +230,8 @@ impl Engine {
         if bytes >= LARGE_BYTES || !self.defer_send(&mut core, is_reaped) {
             core.send();
         }
+        // After the send, this system call overlaps with the OSD's work.
+        notification.inspect(|notification| notification.signal_ahead());
         self.publish(&mut core);
         Ok(())
     }
@@ -314,7 +319,7 @@ impl Engine {
                 break;
             }
             if core.poller.is_none() {
-                core = self.poll_once(core, Sleep { until: limit, is_callers: true });
+                core = self.poll_once(core, limit, true);
             } else {
                 self.publish(&mut core);
                 core.followers += 1;
@@ -332,25 +337,26 @@ impl Engine {
         core.has_callers = true;
         core.send();
         if core.poller.is_none() {
-            core = self.poll_once(core, Sleep { until: Instant::ZERO, is_callers: true });
+            core = self.poll_once(core, Instant::ZERO, true);
             core.send();
         }
         self.publish(&mut core);
     }
 
     /// Is the poller for one wait, and runs the tasks that can go on after it.
-    fn poll_once<'a>(&'a self, mut core: Guard<'a>, sleep: Sleep) -> Guard<'a> {
+    fn poll_once<'a>(&'a self, mut core: Guard<'a>, limit: Instant, is_callers: bool) -> Guard<'a> {
         let Some(local) = &core.local else { return core };
-        let until = sleep.until.min(local.cluster.deadline());
-        let spins = local.in_flight.get() > 0 || sleep.is_callers;
+        let (now, until) = (self.clock.now().mono, limit.min(local.cluster.deadline()));
+        let spins = local.in_flight.get() > 0 || is_callers;
         // This thread has seen the news, and its deadline is the newest: only the others have to be woken.
-        core.poller = Some(Sleep { until: Instant::ZERO, ..sleep });
+        core.poller = Some(Sleep { until: Instant::ZERO, is_callers, has_timeout: true });
         self.publish(&mut core);
-        core.poller = Some(Sleep { until, ..sleep });
+        let has_timeout = core.background != Background::Standby || until <= now + STANDBY;
+        core.poller = Some(Sleep { until, is_callers, has_timeout });
         drop(core);
         let mut events = Events::default();
         if spins && !self.busy_poll.is_zero() {
-            let end = until.min(self.clock.now().mono + self.busy_poll);
+            let end = until.min(now + self.busy_poll);
             while events.is_empty() && self.clock.until(end) != Some(Duration::ZERO) {
                 // Other threads that are ready need the CPU more.
                 std::thread::yield_now();
@@ -358,7 +364,7 @@ impl Engine {
             }
         }
         if events.is_empty() {
-            self.poller.wait(self.clock.until(until), &mut events);
+            self.poller.wait(has_timeout.then(|| self.clock.until(until)).flatten(), &mut events);
         }
         let mut core = self.relock();
         core.poller = None;
@@ -383,8 +389,10 @@ impl Engine {
                 core = self.deliver(core, &mut batch);
             } else if is_needed && core.poller.is_none() {
                 core.background = Background::Polling;
-                core = self.poll_once(core, Sleep { until: Instant::NEVER, is_callers: false });
+                core = self.poll_once(core, Instant::NEVER, false);
             } else {
+                let soon = self.clock.now().mono + STANDBY;
+                self.return_timeout(&mut core, soon);
                 self.publish(&mut core);
                 (core.background, core.has_callers) = (Background::Standby, false);
                 core = wait_on(&self.standby, core, Some(STANDBY));
@@ -392,8 +400,21 @@ impl Engine {
         }
     }
 
+    /// Has a poller whose deadline is not after `limit` keep its own time.
+    fn return_timeout(&self, core: &mut Core, limit: Instant) {
+        if let Some(sleep) = &mut core.poller
+            && !sleep.has_timeout
+            && sleep.until <= limit
+        {
+            sleep.has_timeout = true;
+            self.poller.wake();
+        }
+    }
+
     fn deliver<'a>(&'a self, mut core: Guard<'a>, batch: &mut VecDeque<Delivery>) -> Guard<'a> {
         core.taken += batch.len() as u64;
+        // A callback may take any time.
+        self.return_timeout(&mut core, Instant::NEVER);
         self.publish(&mut core);
         drop(core);
         for Delivery { completion, notification } in batch.drain(..) {

@@ -5,9 +5,13 @@
 
 use crate::error::{Errno, Result};
 use bytes::{Bytes, BytesMut};
+use objecter::cluster::ReadBuffer;
 use std::ffi::{CStr, c_char, c_void};
 use std::mem::MaybeUninit;
 use tokio::sync::oneshot;
+
+/// A smaller reply usually arrives with one system call, before it is known whose it is.
+const TARGET_BYTES_MIN: usize = 256 << 10;
 
 /// Where a function stores a result.
 pub type Out<'a, T> = &'a mut MaybeUninit<T>;
@@ -76,12 +80,37 @@ impl AsRef<[u8]> for Buffer {
     }
 }
 
+/// A buffer that a read may be received into.
+struct Target(Buffer);
+
+impl AsRef<[u8]> for Target {
+    fn as_ref(&self) -> &[u8] {
+        self.0.as_ref()
+    }
+}
+
+impl AsMut<[u8]> for Target {
+    fn as_mut(&mut self) -> &mut [u8] {
+        // SAFETY: the caller has passed `len` writable bytes, which are not 0, and leaves them alone until its read is
+        // complete. The client stops writing before that.
+        unsafe { std::slice::from_raw_parts_mut(self.0.start, self.0.len) }
+    }
+}
+
+impl ReadBuffer for Target {}
+
 impl Buffer {
+    /// The buffer as the target of a read, if that is large enough to gain from it.
+    pub fn target(self) -> Option<Box<dyn ReadBuffer>> {
+        (self.len >= TARGET_BYTES_MIN).then(|| Box::new(Target(self)) as _)
+    }
+
     /// Copies as much of `data` as fits, and returns the rest.
     pub fn fill<'a>(&self, data: &'a [u8]) -> &'a [u8] {
         let (fits, rest) = data.split_at(data.len().min(self.len));
-        if !fits.is_empty() {
-            // SAFETY: the caller has passed `len` writable bytes, and `data` is this library's memory.
+        // Data that was received in place is there already.
+        if !fits.is_empty() && fits.as_ptr() != self.start {
+            // SAFETY: the caller has passed `len` writable bytes, and `data` is other memory.
             unsafe { self.start.copy_from_nonoverlapping(fits.as_ptr(), fits.len()) };
         }
         rest

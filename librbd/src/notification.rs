@@ -59,9 +59,13 @@ impl Notification {
 
     pub fn on_submit(&self) {
         if self.signals_ahead() {
-            let mut state = self.state();
-            state.outstanding += 1;
-            state.signal_ahead(0);
+            self.state().outstanding += 1;
+        }
+    }
+
+    pub fn signal_ahead(&self) {
+        if self.signals_ahead() {
+            self.state().signal_ahead(0);
         }
     }
 

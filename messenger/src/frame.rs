@@ -14,6 +14,7 @@ use crate::oversized::Discard;
 use bytes::{Buf, Bytes, BytesMut};
 use ring::aead::{AES_128_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
 use std::fmt;
+use std::ops::Range;
 use types::hash::crc32c;
 
 /// Frame tags.
@@ -227,6 +228,15 @@ pub enum Step {
     Need(usize),
 }
 
+/// A MESSAGE that has arrived up to its data, or into it. Nothing of it is verified yet.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Partial {
+    pub header: MessageHeader,
+    /// Where its data lies in the frame.
+    pub data: Range<usize>,
+    pub frame_len: usize,
+}
+
 /// Cuts frames out of a byte stream.
 #[derive(Default)]
 pub struct FrameReader {
@@ -240,6 +250,8 @@ pub struct FrameReader {
     /// Bound of front, middle and data together, if there is one besides the limits of each.
     message_bytes_max: Option<usize>,
     discard: Option<Discard>,
+    /// The data of the frame that has begun, if it was received outside the buffer.
+    supplied: Option<Data>,
 }
 
 impl FrameReader {
@@ -265,6 +277,22 @@ impl FrameReader {
             Some(_) => SECURE_HEAD + padded(front) + padded(middle),
             None => PREAMBLE + MESSAGE_HEADER + 4 + front + middle,
         })
+    }
+
+    /// The MESSAGE that has begun in `buf`, if its data can be received elsewhere. Encrypted data cannot.
+    pub fn partial(&self, buf: &[u8]) -> Option<Partial> {
+        let is_plain = self.gcm.is_none() && self.head.excess == 0 && self.supplied.is_none();
+        let start = self.data_at().filter(|start| is_plain && *start <= buf.len())?;
+        let header = MessageHeader::decode(buf[PREAMBLE..].first_chunk()?);
+        Some(Partial { header, data: start..start + self.head.lens[3], frame_len: self.head.total })
+    }
+
+    /// Hands over the data of the [`FrameReader::partial`] frame. The buffer goes on without it, with the epilogue.
+    pub fn supply(&mut self, data: Data) {
+        assert!(self.begun && data.len() == self.head.lens[3], "it is the partial frame's data");
+        self.head.total -= std::mem::take(&mut self.head.lens[3]);
+        self.known = None;
+        self.supplied = Some(data);
     }
 
     /// Takes the next frame from the front of `buf`. Without `messages` a MESSAGE is refused by its
@@ -307,6 +335,9 @@ impl FrameReader {
         if head.excess > 0 {
             self.begin_discard(&frame)?;
             return Ok(self.discard(buf));
+        }
+        if self.supplied.is_some() {
+            return supplied_frame(frame, head, self.supplied.take().unwrap_or_default());
         }
         match &mut self.gcm {
             Some(gcm) => secure_frame(gcm, frame, head),
@@ -444,6 +475,19 @@ fn crc_frame(mut frame: BytesMut, head: &Head) -> Result<Step, FrameError> {
     frame.advance(first.start);
     whole.segments[0] = frame.freeze();
     Ok(Step::Frame(whole))
+}
+
+/// `frame` and `head` are without the data.
+#[cold]
+fn supplied_frame(mut frame: BytesMut, head: &Head, data: Data) -> Result<Step, FrameError> {
+    // The last word is the checksum of the data. If it is right, this makes it that of no data, which the frame has.
+    let (crc, word) = (data.crc(), frame.last_chunk_mut().expect("it has an epilogue"));
+    *word = (u32::from_le_bytes(*word) ^ crc ^ crc32c(!0, &[])).to_le_bytes();
+    let mut step = crc_frame(frame, head)?;
+    if let Step::Frame(frame) = &mut step {
+        (frame.segments[3], frame.data_crc) = (data.into_bytes(), Some(crc));
+    }
+    Ok(step)
 }
 
 /// The segments of a MESSAGE that lie behind its header, each at a multiple of `unit`.

@@ -16,7 +16,9 @@ use crate::auth::cephx::authorizer::Authorizer;
 use crate::auth::cephx::mon::MonExchange;
 use crate::auth::crypto::CryptoKey;
 use crate::auth::{AuthMethod, AuthName, AuthReply, AuthServer, ClientAuth, Mode, PeerCaps};
-use crate::frame::{Frame, FrameError, FrameReader, FrameWriter, MessageHeader, Step, tag};
+use crate::frame::{
+    Frame, FrameError, FrameReader, FrameWriter, MessageHeader, Partial, Step, tag,
+};
 use crate::legacy::{self, LegacyLink};
 use crate::message::{Data, Message};
 use bytes::{Bytes, BytesMut};
@@ -285,6 +287,17 @@ impl Link {
             Some(legacy) => legacy.stream().data_at(),
             None => self.reader.data_at(),
         }
+    }
+
+    /// See [`FrameReader::partial`].
+    pub fn partial(&self, buf: &[u8]) -> Option<Partial> {
+        self.reader.partial(buf)
+    }
+
+    /// See [`FrameReader::supply`].
+    pub fn supply(&mut self, data: Data) {
+        self.wanted -= data.len();
+        self.reader.supply(data);
     }
 
     /// The next event in `buf`, or how many bytes `buf` must hold before there can be one.

@@ -11,9 +11,10 @@ mod timers;
 
 pub use crate::api::*;
 pub use crate::auth::{AuthServer, ClientAuth, NoServer};
+use crate::frame::Partial;
 use crate::legacy::LegacyLink;
 use crate::link::{Link, LinkContext, LinkEvent, Next};
-use crate::message::Message;
+use crate::message::{Data, Message};
 use bytes::{Bytes, BytesMut};
 use conn::{Session, Transport, message_bytes};
 use rand_chacha::ChaCha12Rng;
@@ -193,6 +194,19 @@ impl Messenger {
         let Some(s) = self.sessions.get(&conn) else { return 0 };
         let unsent = s.transport.and_then(|t| self.transports.get(&t)).map_or(0, |t| t.unsent);
         self.config.limits.send_queue_bytes.saturating_sub(s.queued(unsent))
+    }
+
+    /// The message that has begun in `buf`, which an [`Effect::Recv`] has lent for `conn`. A driver may receive its data
+    /// at another place, and pass that to [`Messenger::supply`].
+    pub fn partial(&self, conn: ConnId, buf: &[u8]) -> Option<Partial> {
+        self.transports.get(&conn)?.link.partial(buf)
+    }
+
+    /// Takes the data of the [`Messenger::partial`] message. The buffer comes back with the rest of the frame.
+    pub fn supply(&mut self, conn: ConnId, data: Data) {
+        if let Some(transport) = self.transports.get_mut(&conn) {
+            transport.link.supply(data);
+        }
     }
 
     /// The other end, once ready.

@@ -58,6 +58,14 @@ impl Network {
         self.tcp.poller()
     }
 
+    pub fn tcp(&self) -> &Sockets {
+        &self.tcp
+    }
+
+    pub fn tcp_mut(&mut self) -> &mut Sockets {
+        &mut self.tcp
+    }
+
     pub fn receive_memory(&self) -> Rc<Slabs> {
         self.slabs.clone()
     }

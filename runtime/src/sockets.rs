@@ -10,7 +10,7 @@
 use crate::tokio_driver::advance;
 use bytes::{Bytes, BytesMut};
 use std::collections::VecDeque;
-use std::io::{self, IoSlice};
+use std::io::{self, IoSlice, Read};
 use std::net::{Shutdown, SocketAddr, TcpStream};
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd, RawFd};
 use std::sync::Arc;
@@ -316,6 +316,25 @@ impl Sockets {
             Err(error) => self.fail(conn, reason(&error)),
         }
         None
+    }
+
+    pub fn is_readable(&self, conn: ConnId) -> bool {
+        self.conns.get(&conn).is_some_and(|c| c.is_readable)
+    }
+
+    /// Receives into `target`, which is not empty, from a connection that has no buffer lent. Returns the length.
+    pub fn receive_into(&mut self, conn: ConnId, target: &mut [u8]) -> usize {
+        let Some(c) = self.conns.get_mut(&conn).filter(|c| c.is_readable) else { return 0 };
+        match c.stream.read(target) {
+            Ok(0) => self.fail(conn, CloseReason::Eof),
+            Ok(got) => {
+                c.is_readable = got == target.len() || c.has_ended;
+                return got;
+            }
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => c.is_readable = false,
+            Err(error) => self.fail(conn, reason(&error)),
+        }
+        0
     }
 
     /// Writes all that waits, with one system call for each connection.

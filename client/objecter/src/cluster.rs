@@ -4,6 +4,19 @@ use crate::{Completion, Failure, Heard, OpReply, OpSpec, Request, WatchId};
 use std::time::Duration;
 use types::UTime;
 
+/// Memory of the caller that the data of a read may be received into.
+pub trait ReadBuffer: AsRef<[u8]> + AsMut<[u8]> + Send {}
+
+/// The outcome of [`Request::Op`], in which the OSD's error is a failure too.
+pub fn op_result(completion: Completion) -> Result<OpReply, Failure> {
+    match completion {
+        Completion::Op(reply) if reply.result < 0 => Err(Failure::Errno(reply.result)),
+        Completion::Op(reply) => Ok(reply),
+        Completion::Failed(failure) => Err(failure),
+        _ => Err(Failure::BadReply),
+    }
+}
+
 /// A client, and what such code needs of the machine. Clones are handles to the same client.
 #[allow(async_fn_in_trait, reason = "all runs on the thread that has the client")]
 pub trait Cluster: Clone + 'static {
@@ -23,10 +36,16 @@ pub trait Cluster: Clone + 'static {
 
     /// Operations on one object, all or none.
     async fn op(&self, spec: OpSpec) -> Result<OpReply, Failure> {
-        match self.request(Request::Op(spec)).await? {
-            Completion::Op(reply) if reply.result < 0 => Err(Failure::Errno(reply.result)),
-            Completion::Op(reply) => Ok(reply),
-            _ => Err(Failure::BadReply),
-        }
+        op_result(self.request(Request::Op(spec)).await?)
+    }
+
+    /// As [`Cluster::op`], for one read of the buffer's length. A client that can receives the data into the buffer, and
+    /// the reply's output is then that memory. The buffer is not used after the future has ended.
+    async fn op_into(
+        &self,
+        spec: OpSpec,
+        _buffer: Option<Box<dyn ReadBuffer>>,
+    ) -> Result<OpReply, Failure> {
+        self.op(spec).await
     }
 }

@@ -8,10 +8,11 @@ use maps::OsdMap;
 use messenger::auth::crypto::CryptoKey;
 use messenger::auth::required::Required;
 use messenger::auth::{AuthName, NoServer};
+use messenger::frame::Partial;
 use messenger::message::Data;
 use messenger::messages::op::{ListEntry, ListReply};
 use messenger::messages::pool::pool_op;
-use messenger::messages::{Op, PoolOpReply, PoolStatsReply, StatfsReply, SubscribeItem};
+use messenger::messages::{Op, PoolOpReply, PoolStatsReply, StatfsReply, SubscribeItem, kind};
 use messenger::mon_client::{CLIENT_SERVICES, MonClient, MonClientConfig, MonEvent, MonRequestId};
 use messenger::table::{Event, Messenger, MessengerConfig};
 use std::collections::{BTreeMap, VecDeque};
@@ -19,7 +20,7 @@ use std::convert::Infallible;
 use std::rc::Rc;
 use std::time::Duration;
 use types::errno::ENOTCONN;
-use types::node::{Effect, Input, Node, ReceiveMemory};
+use types::node::{ConnId, Effect, Input, Node, ReceiveMemory};
 use types::time::Now;
 use types::{
     Decode, EntityAddrVec, EntityKind, EntityName, Epoch, HObject, Instant, OsdId, PoolId, SnapId,
@@ -325,6 +326,18 @@ impl ClientNode {
     /// of the same turn, which are to be taken first.
     pub fn take_notices(&mut self) -> impl Iterator<Item = (WatchId, Heard)> + '_ {
         self.notices.drain(..)
+    }
+
+    /// The request whose reply has begun in `buf`. See [`Messenger::partial`].
+    pub fn partial_reply(&self, conn: ConnId, buf: &[u8]) -> Option<(RequestId, Partial)> {
+        let partial = self.messenger.partial(conn, buf)?;
+        let (id, _) = self.ops.get(&Tid(partial.header.tid))?;
+        (partial.header.kind == kind::OSD_OP_REPLY).then_some((*id, partial))
+    }
+
+    /// Takes the data of the [`ClientNode::partial_reply`].
+    pub fn supply(&mut self, conn: ConnId, data: Data) {
+        self.messenger.supply(conn, data);
     }
 
     /// Starts a request. Exactly one completion will name it.

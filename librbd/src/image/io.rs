@@ -7,6 +7,7 @@ use crate::error::{Errno, Result, count, status};
 use crate::ffi::{Address, Buffers, Vector};
 use crate::notification::Notification;
 use bytes::Bytes;
+use objecter::cluster::ReadBuffer;
 use std::ffi::c_int;
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,110 +20,139 @@ const REAP_WAIT_MAX: Duration = Duration::from_millis(100);
 /// `RBD_WRITE_ZEROES_FLAG_THICK_PROVISION`.
 const THICK_PROVISION: c_int = 1;
 
-enum Io {
-    Read {
-        offset: u64,
-        to: Buffers,
-    },
-    Write {
-        offset: u64,
-        data: Bytes,
-        returned: Option<oneshot::Receiver<()>>,
-    },
-    Discard {
-        offset: u64,
-        len: u64,
-    },
-    /// Zeros that take space.
-    Zero {
-        offset: u64,
-        len: u64,
-    },
-    Flush,
-}
+/// A request. Each kind has a future of its own, because every submission copies its future.
+trait Io: Send + 'static {
+    /// Whether its completion has the number of bytes as its result, and not 0.
+    const REPORTS_LENGTH: bool = false;
 
-impl Io {
-    fn read(offset: u64, to: Address, len: usize) -> Self {
-        Self::Read { offset, to: Buffers::One(to.with_len(len)) }
-    }
-
-    fn write(image: &Image, offset: u64, from: Address, len: usize) -> Self {
-        let buffer = from.with_len(len);
-        if len < LEND_BYTES_MIN || !image.may_lend_buffers {
-            return Self::Write { offset, data: buffer.to_bytes(), returned: None };
-        }
-        let (data, returned) = buffer.lend();
-        Self::Write { offset, data, returned: Some(returned) }
-    }
-
-    fn zeros(offset: u64, len: usize, flags: c_int) -> Result<Self> {
-        match flags {
-            0 => Ok(Self::Discard { offset, len: len as u64 }),
-            THICK_PROVISION => Ok(Self::Zero { offset, len: len as u64 }),
-            _ => Err(Errno::INVALID),
-        }
+    /// The data that it moves.
+    fn bytes(&self) -> usize {
+        0
     }
 
     /// Returns the number of bytes.
+    async fn run(self, image: &OpenImage) -> Result<usize>;
+}
+
+struct Read {
+    offset: u64,
+    to: Buffers,
+    /// The same buffer, if the data may be received there.
+    target: Option<Box<dyn ReadBuffer>>,
+}
+
+struct Write {
+    offset: u64,
+    data: Bytes,
+    /// Resolves when `data`, if it is the caller's buffer, is no longer used.
+    returned: Option<oneshot::Receiver<()>>,
+}
+
+struct Zero {
+    offset: u64,
+    len: u64,
+    takes_space: bool,
+}
+
+struct Flush;
+
+/// As in librbd, a read or a discard ends at the end of the image.
+async fn clip(image: &OpenImage, offset: u64, len: u64) -> Result<u64> {
+    match image.disk.size().await?.checked_sub(offset) {
+        _ if len == 0 => Ok(0),
+        Some(rest @ 1..) => Ok(len.min(rest)),
+        _ => Err(Errno::INVALID),
+    }
+}
+
+impl Read {
+    fn new(offset: u64, to: Address, len: usize) -> Self {
+        let buffer = to.with_len(len);
+        Self { offset, to: Buffers::One(buffer), target: buffer.target() }
+    }
+}
+
+impl Io for Read {
+    const REPORTS_LENGTH: bool = true;
+
+    fn bytes(&self) -> usize {
+        self.to.len()
+    }
+
     async fn run(self, image: &OpenImage) -> Result<usize> {
-        let OpenImage { disk, barrier } = image;
-        let _ticket = (!matches!(self, Self::Flush)).then(|| barrier.enter());
-        // As in librbd, a read or a discard ends at the end of the image.
-        let clip = async |offset: u64, len: u64| match disk.size().await?.checked_sub(offset) {
-            _ if len == 0 => Ok(0),
-            Some(rest @ 1..) => Ok(len.min(rest)),
-            _ => Err(Errno::INVALID),
-        };
-        // Rare requests are boxed, which keeps the future of the others small.
-        match self {
-            Self::Read { offset, to } => {
-                let data = disk.read(offset, clip(offset, to.len() as u64).await?).await?;
-                to.fill(&data);
-                Ok(data.len())
-            }
-            Self::Write { offset, data, returned } => {
-                let len = data.len();
-                let result = disk.write(offset, data).await;
-                if let Some(returned) = returned {
-                    let _ = returned.await;
-                }
-                Ok(result.map(|()| len)?)
-            }
-            Self::Discard { offset, len } => {
-                let len = clip(offset, len).await?;
-                Box::pin(disk.discard(offset, len)).await?;
-                Ok(len as usize)
-            }
-            Self::Zero { offset, len } => {
-                let len = clip(offset, len).await?;
-                Box::pin(disk.write_zeros(offset, len)).await?;
-                Ok(len as usize)
-            }
-            Self::Flush => {
-                barrier.wait().await;
-                Ok(disk.flush().await.map(|()| 0)?)
-            }
+        let _ticket = image.barrier.enter();
+        let len = clip(image, self.offset, self.to.len() as u64).await?;
+        let data = image.disk.read_into(self.offset, len, self.target).await?;
+        self.to.fill(&data);
+        Ok(data.len())
+    }
+}
+
+impl Write {
+    fn new(image: &Image, offset: u64, from: Address, len: usize) -> Self {
+        let buffer = from.with_len(len);
+        if len < LEND_BYTES_MIN || !image.may_lend_buffers {
+            return Self { offset, data: buffer.to_bytes(), returned: None };
         }
+        let (data, returned) = buffer.lend();
+        Self { offset, data, returned: Some(returned) }
+    }
+}
+
+impl Io for Write {
+    fn bytes(&self) -> usize {
+        self.data.len()
+    }
+
+    async fn run(self, image: &OpenImage) -> Result<usize> {
+        let (_ticket, len) = (image.barrier.enter(), self.data.len());
+        let result = image.disk.write(self.offset, self.data).await;
+        if let Some(returned) = self.returned {
+            let _ = returned.await;
+        }
+        Ok(result.map(|()| len)?)
+    }
+}
+
+impl Zero {
+    fn new(offset: u64, len: usize, flags: c_int) -> Result<Self> {
+        match flags {
+            0 | THICK_PROVISION => Ok(Self { offset, len: len as u64, takes_space: flags != 0 }),
+            _ => Err(Errno::INVALID),
+        }
+    }
+}
+
+impl Io for Zero {
+    async fn run(self, image: &OpenImage) -> Result<usize> {
+        let _ticket = image.barrier.enter();
+        let len = clip(image, self.offset, self.len).await?;
+        match self.takes_space {
+            true => image.disk.write_zeros(self.offset, len).await?,
+            false => image.disk.discard(self.offset, len).await?,
+        }
+        Ok(len as usize)
+    }
+}
+
+impl Io for Flush {
+    async fn run(self, image: &OpenImage) -> Result<usize> {
+        image.barrier.wait().await;
+        Ok(image.disk.flush().await.map(|()| 0)?)
     }
 }
 
 impl Image {
-    fn perform(&self, io: Io) -> Result<usize> {
+    fn perform(&self, io: impl Io) -> Result<usize> {
         self.call(async |image| io.run(image).await)
     }
 
-    fn submit(&self, io: Io, handle: Handle) -> Result<()> {
-        let (key, is_read) = (self.key, matches!(io, Io::Read { .. }));
-        let bytes = match &io {
-            Io::Read { to, .. } => to.len(),
-            Io::Write { data, .. } => data.len(),
-            _ => 0,
-        };
-        let submission =
-            Submission { completion: handle.share(), notification: self.notification.get(), bytes };
+    fn submit<I: Io>(&self, io: I, handle: Handle) -> Result<()> {
+        let (key, notification) = (self.key, self.notification.get());
+        let submission = Submission { completion: handle.share(), notification, bytes: io.bytes() };
         self.engine.submit(submission, async move |local| {
             let bytes = io.run(&*find(local, key)?).await?;
-            Ok(if is_read { bytes } else { 0 })
+            Ok(if I::REPORTS_LENGTH { bytes } else { 0 })
         })
     }
 
@@ -163,7 +193,7 @@ extern "C" fn rbd_poll_io_events(image: &Image, out: *mut Handle, capacity: c_in
 
 #[unsafe(no_mangle)]
 extern "C" fn rbd_read(image: &Image, offset: u64, len: usize, to: Address) -> isize {
-    count(|| image.perform(Io::read(offset, to, len)))
+    count(|| image.perform(Read::new(offset, to, len)))
 }
 
 /// The flags of this function and its siblings are hints for caches.
@@ -174,7 +204,7 @@ extern "C" fn rbd_read2(image: &Image, offset: u64, len: usize, to: Address, _: 
 
 #[unsafe(no_mangle)]
 extern "C" fn rbd_write(image: &Image, offset: u64, len: usize, from: Address) -> isize {
-    count(|| image.perform(Io::write(image, offset, from, len)))
+    count(|| image.perform(Write::new(image, offset, from, len)))
 }
 
 #[unsafe(no_mangle)]
@@ -186,7 +216,7 @@ extern "C" fn rbd_write2(image: &Image, offset: u64, len: usize, from: Address, 
 extern "C" fn rbd_discard(image: &Image, offset: u64, len: u64) -> c_int {
     count(|| {
         c_int::try_from(len).map_err(|_| Errno::INVALID)?;
-        image.perform(Io::Discard { offset, len })
+        image.perform(Zero { offset, len, takes_space: false })
     }) as c_int
 }
 
@@ -198,12 +228,12 @@ extern "C" fn rbd_write_zeroes(
     flags: c_int,
     _: c_int,
 ) -> isize {
-    count(|| image.perform(Io::zeros(offset, len, flags)?))
+    count(|| image.perform(Zero::new(offset, len, flags)?))
 }
 
 #[unsafe(no_mangle)]
 extern "C" fn rbd_flush(image: &Image) -> c_int {
-    status(|| image.perform(Io::Flush).map(drop))
+    status(|| image.perform(Flush).map(drop))
 }
 
 /// There is no cache to drop.
@@ -220,7 +250,7 @@ extern "C" fn rbd_aio_read(
     to: Address,
     handle: Handle,
 ) -> c_int {
-    status(|| image.submit(Io::read(offset, to, len), handle))
+    status(|| image.submit(Read::new(offset, to, len), handle))
 }
 
 #[unsafe(no_mangle)]
@@ -235,6 +265,7 @@ extern "C" fn rbd_aio_read2(
     rbd_aio_read(image, offset, len, to, handle)
 }
 
+/// The data is copied. QEMU passes its guest's memory here, which may change between the receive and the checksum.
 #[unsafe(no_mangle)]
 extern "C" fn rbd_aio_readv(
     image: &Image,
@@ -243,7 +274,7 @@ extern "C" fn rbd_aio_readv(
     offset: u64,
     handle: Handle,
 ) -> c_int {
-    status(|| image.submit(Io::Read { offset, to: vector.with_count(count)? }, handle))
+    status(|| image.submit(Read { offset, to: vector.with_count(count)?, target: None }, handle))
 }
 
 #[unsafe(no_mangle)]
@@ -254,7 +285,7 @@ extern "C" fn rbd_aio_write(
     from: Address,
     handle: Handle,
 ) -> c_int {
-    status(|| image.submit(Io::write(image, offset, from, len), handle))
+    status(|| image.submit(Write::new(image, offset, from, len), handle))
 }
 
 #[unsafe(no_mangle)]
@@ -280,13 +311,13 @@ extern "C" fn rbd_aio_writev(
 ) -> c_int {
     status(|| {
         let data = vector.with_count(count)?.to_bytes();
-        image.submit(Io::Write { offset, data, returned: None }, handle)
+        image.submit(Write { offset, data, returned: None }, handle)
     })
 }
 
 #[unsafe(no_mangle)]
 extern "C" fn rbd_aio_discard(image: &Image, offset: u64, len: u64, handle: Handle) -> c_int {
-    status(|| image.submit(Io::Discard { offset, len }, handle))
+    status(|| image.submit(Zero { offset, len, takes_space: false }, handle))
 }
 
 #[unsafe(no_mangle)]
@@ -298,10 +329,10 @@ extern "C" fn rbd_aio_write_zeroes(
     flags: c_int,
     _: c_int,
 ) -> c_int {
-    status(|| image.submit(Io::zeros(offset, len, flags)?, handle))
+    status(|| image.submit(Zero::new(offset, len, flags)?, handle))
 }
 
 #[unsafe(no_mangle)]
 extern "C" fn rbd_aio_flush(image: &Image, handle: Handle) -> c_int {
-    status(|| image.submit(Io::Flush, handle))
+    status(|| image.submit(Flush, handle))
 }

@@ -257,3 +257,32 @@ fn a_preamble_that_differs_from_the_last_one_is_checked() {
         assert_eq!(step, Err(FrameError::PreambleCrc), "byte {at}");
     }
 }
+
+#[test]
+fn data_that_was_received_elsewhere_is_verified() {
+    let (mut writer, mut reader) = pair(false);
+    let (front, limits) = (Bytes::from_static(b"front"), Limits::default());
+    // Two frames with the same preamble, of which the second has a wrong byte.
+    for supplied in [b"payload", b"paylord"] {
+        let mut out = Vec::new();
+        writer.message(&header(1), &front, &Bytes::new(), &data(&[b"payload"]), &mut out).unwrap();
+        let whole = flat(&out);
+        let mut buf = BytesMut::from(&whole[..whole.len() - EPILOGUE_CRC - 2]);
+        assert_eq!(reader.next(&mut buf, &limits, true), Ok(Step::Need(whole.len())));
+        let partial = reader.partial(&buf).unwrap();
+        assert_eq!((partial.header, &whole[partial.data.clone()]), (header(1), &b"payload"[..]));
+        buf.truncate(partial.data.start);
+        reader.supply(data(&[supplied]));
+        assert_eq!(reader.partial(&buf), None);
+        buf.extend_from_slice(&whole[partial.data.end..]);
+        match reader.next(&mut buf, &limits, true) {
+            Ok(Step::Frame(frame)) if supplied == b"payload" => {
+                assert_eq!((&frame.segments[1], &frame.segments[3][..]), (&front, &supplied[..]));
+            }
+            other => {
+                let refused = Err(FrameError::SegmentCrc { segment: 3 });
+                assert_eq!((supplied, other), (b"paylord", refused));
+            }
+        }
+    }
+}

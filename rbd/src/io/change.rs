@@ -12,6 +12,7 @@ use futures_util::future::{join_all, try_join_all};
 use messenger::messages::Op;
 use objecter::Failure;
 use std::collections::{BTreeMap, BTreeSet};
+use std::pin::pin;
 use types::SnapContext;
 use types::errno::{EBLOCKLISTED, ENOENT};
 
@@ -54,7 +55,7 @@ impl<C: Cluster> Disk<C> {
 impl<C: Cluster> Inner<C> {
     /// `data`: `None` for zeros.
     async fn change(&self, offset: u64, len: u64, data: Option<&Bytes>) -> Result<(), IoError> {
-        let work = async {
+        let work = pin!(async {
             self.take_turn(Way::Write, if data.is_some() { len } else { 0 }).await;
             let layers = self.begin().await?;
             let layout = layers[0].layout();
@@ -74,7 +75,7 @@ impl<C: Cluster> Inner<C> {
             };
             self.end();
             result
-        };
+        });
         let result = self.unless_lost(work).await;
         if let Err(IoError::Cluster(Failure::Errno(errno @ EBLOCKLISTED))) = result {
             self.lose(errno);

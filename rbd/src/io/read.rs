@@ -10,12 +10,23 @@ use futures_util::FutureExt;
 use futures_util::future::{LocalBoxFuture, try_join_all};
 use messenger::messages::Op;
 use messenger::messages::osd_op::flag;
+use objecter::cluster::ReadBuffer;
 use objecter::{Failure, OpSpec};
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
 impl<C: Cluster> Disk<C> {
     pub async fn read(&self, offset: u64, len: u64) -> Result<Bytes, IoError> {
+        self.read_into(offset, len, None).await
+    }
+
+    /// As [`Disk::read`]. The result may be `buffer`, of `len` bytes, in which case the data was never copied.
+    pub async fn read_into(
+        &self,
+        offset: u64,
+        len: u64,
+        buffer: Option<Box<dyn ReadBuffer>>,
+    ) -> Result<Bytes, IoError> {
         let layers = self.0.layers().await?;
         check_range(&layers, offset, len)?;
         self.0.take_turn(Way::Read, len).await;
@@ -24,7 +35,9 @@ impl<C: Cluster> Disk<C> {
         {
             let reply = match self.0.is_absent(object) {
                 true => None,
-                false => found(image.data.cluster.op(read_spec(image, object, &[run])).await)?,
+                false => found(
+                    image.data.cluster.op_into(read_spec(image, object, &[run]), buffer).await,
+                )?,
             };
             let outcome = reply.and_then(|reply| reply.outcomes.into_iter().next());
             return Ok(padded(outcome.unwrap_or_default().output.into_bytes(), len as usize));

@@ -76,11 +76,12 @@ def ok(result):
 class Client:
     """A connection of our library to the pool rbd."""
 
-    def __init__(self, key, name="vm"):
+    def __init__(self, key, name="vm", **options):
         self.rados, self.io = c_void_p(), c_void_p()
         ok(library.rados_create(byref(self.rados), name.encode()))
         ok(library.rados_conf_read_file(self.rados, CONF.encode()))
-        ok(library.rados_conf_set(self.rados, b"key", key.encode()))
+        for option, value in {"key": key, **options}.items():
+            ok(library.rados_conf_set(self.rados, option.encode(), value.encode()))
         ok(library.rados_connect(self.rados))
         ok(library.rados_ioctx_create(self.rados, b"rbd", byref(self.io)))
 

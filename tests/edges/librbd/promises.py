@@ -75,6 +75,39 @@ def a_flush_completes_after_earlier_writes():
 
 
 @test
+def a_large_read_that_has_failed_leaves_its_buffer_alone():
+    data, zeros = DATA * 4, bytes(4 * SIZE)
+    with client.create("in-place", 2 * len(data), order=22) as image:
+        image.write(0, data + DATA)
+        assert image.read(0, len(data)) == data
+        assert image.read(len(data), len(data)) == DATA + zeros[SIZE:]
+    hasty, handle = Client(KEY, rados_osd_op_timeout="2"), c_void_p()
+    until(
+        "it opens",
+        lambda: (
+            library.rbd_open_read_only(hasty.io, b"in-place", byref(handle), None) == 0
+        ),
+    )
+    size, start = c_uint64(len(data)), c_uint64(0)
+    reads = [(completion(), ctypes.create_string_buffer(len(data))) for _ in range(12)]
+    for done, buffer in reads:
+        ok(library.rbd_aio_read(handle, start, size, buffer, done))
+    library.rbd_aio_wait_for_complete(reads[0][0])
+    # The OSD has more replies than its socket holds, so it stops in the middle of one.
+    with stopped_osds():
+        for done, buffer in reads:
+            result = result_of(done)
+            assert result == -errno.ETIMEDOUT or buffer.raw == data
+            ctypes.memset(buffer, 0, len(data))
+    last = ctypes.create_string_buffer(len(data))
+    until("it reads again", lambda: library.rbd_read(handle, start, size, last) > 0)
+    assert last.raw == data
+    assert all(buffer.raw == zeros for _, buffer in reads)
+    ok(library.rbd_close(handle))
+    hasty.close()
+
+
+@test
 def closing_waits_for_requests_and_callbacks():
     done = []
     callback = CALLBACK(
