@@ -12,6 +12,7 @@ use std::process::Stdio;
 const KERNEL: &str = include_str!("../../images/kernel.sh");
 const UBLK: &str = include_str!("../../images/ublk.sh");
 const DISK: &str = include_str!("../../images/disk.sh");
+const RDMA: &str = include_str!("../../images/rdma.sh");
 const BOOT: &str = include_str!("../../images/boot.sh");
 /// Disks by `kermes rbd serve --vhost-user-blk`.
 const VHOST: &str = include_str!("../../images/vhost.sh");
@@ -41,6 +42,9 @@ pub fn step() -> anyhow::Result<Outcome> {
     let output =
         vm(&[], &["bash", "-c", UBLK, "ublk.sh", &program, &monitor, &key, "ublk"])?.output()?;
     ensure!(output.status.success(), "ublk: {}", describe(&output));
+    let script = ["bash", "-c", RDMA, "rdma.sh", &program, "rxe0", "10.0.2.15"];
+    let output = vm(&[], &script)?.output()?;
+    ensure!(output.status.success(), "clients over RDMA: {}", describe(&output));
     let killed = killed(&c, "disk", "")?;
     std::fs::write(c.dir.join("boot.sh"), BOOT)?;
     c.ok("bash boot.sh && rbd create --size 256M ours")?;
