@@ -5,6 +5,7 @@
 
 mod cargo;
 mod codegen;
+mod cycles;
 mod links;
 mod mutants;
 mod suite;

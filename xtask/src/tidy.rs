@@ -74,6 +74,7 @@ pub fn tidy() -> anyhow::Result<()> {
     for file in tracked("*.rs")? {
         check_file(&file, &mut findings)?;
     }
+    crate::cycles::check(&tracked("*.rs")?, &mut findings)?;
     let mut citing = tracked("*.md")?;
     citing.extend(tracked("*.rs")?);
     crate::links::check(&citing, &mut findings)?;
