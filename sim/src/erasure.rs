@@ -7,6 +7,8 @@
 //! * In the end, m OSDs are lost for good, and the editor reads everything once more.
 
 mod editor;
+#[cfg(test)]
+mod tests;
 
 use crate::chance::Chance;
 use crate::check::stores;

@@ -327,6 +327,36 @@ pub fn check_redundancy(disks: Vec<(OsdId, Disk)>, least: usize) -> Vec<String> 
     chunks::check_redundancy(&copies, &chunks, least)
 }
 
+/// The only shard of a disk, and the chunks in it.
+#[cfg(test)]
+fn mount_chunks(disk: Disk) -> (Mounted, Vec<seastore::ObjectName>) {
+    let superblock = disk.superblock().unwrap();
+    let mut mounted = Mounted::open(disk, superblock, 0).unwrap();
+    let mut names = mounted.look(|s| s.list(&HObject::min(), &HObject::max(), usize::MAX)).unwrap();
+    names.retain(|name| chunk_of(name).is_some());
+    (mounted, names)
+}
+
+/// The position of each chunk on a disk with one shard.
+#[cfg(test)]
+pub(crate) fn chunks_on(disk: Disk) -> Vec<u8> {
+    mount_chunks(disk).1.iter().filter_map(|name| Some(chunk_of(name)?.1.position)).collect()
+}
+
+/// Changes a byte of the longest chunk through the store, so that no checksum shows it.
+#[cfg(test)]
+pub(crate) fn spoil_chunk(disk: Disk) -> Disk {
+    let (mut mounted, names) = mount_chunks(disk);
+    let chunks = names.into_iter().map(|o| (mounted.read(&o, u32::MAX.into()).unwrap(), o));
+    let (old, o) = chunks.max_by_key(|(data, _)| data.len()).unwrap();
+    let write = TxnOp::Write { o, offset: 0, data: vec![!old[0]].into() };
+    mounted.store.submit(vec![write].into(), 1).unwrap();
+    let mut fx = Vec::new();
+    mounted.store.end_of_turn(&mut fx);
+    mounted.perform(fx);
+    mounted.disk
+}
+
 /// What a copy still has of removed snapshots. A clone that its head does not know was made for a write that did not
 /// come, and stays as long as its snapshot.
 fn left_of(removed: &BTreeSet<u64>, copy: &PgCopy) -> Vec<String> {
