@@ -4,7 +4,7 @@
 //! * An [`Editor`] changes parts of objects, and compares every byte that it reads with a model.
 //! * During the chaos, the disks are examined as a power cut would leave them: every stripe that a
 //!   log names has its chunks.
-//! * In the end, m OSDs are lost for good, and the editor reads everything once more.
+//! * In the end, m OSDs are lost permanently, and the editor reads everything once more.
 
 mod editor;
 #[cfg(test)]

@@ -111,6 +111,7 @@ pub struct ShardPart {
     pub pgs: u64,
     pub pgs_primary: u64,
     pub pgs_stray: u64,
+    pub unfolded_bytes: u64,
     pub space_total: u64,
     pub space_used: u64,
     pub space_available: u64,

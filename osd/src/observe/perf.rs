@@ -198,6 +198,11 @@ fn osd(parts: &[Part]) -> Vec<Counter> {
         ),
         counter("numpg_stray", Reading::Gauge(total(|s| s.pgs_stray)), "those that may go"),
         counter(
+            "erasure_unencoded_bytes",
+            Reading::Gauge(total(|s| s.unfolded_bytes)),
+            "recent writes to erasure-coded PGs that are replicated and wait to be encoded",
+        ),
+        counter(
             "heartbeat_to_peers",
             Reading::Gauge(parts.iter().map(|p| p.heartbeat_peers).sum()),
             "OSDs that are asked for a sign of life",

@@ -177,6 +177,7 @@ impl Shard {
             pgs_primary: self.shared.pgs.values().filter(|slot| slot.pg.is_primary()).count()
                 as u64,
             pgs_stray: self.shared.pgs.values().filter(|slot| slot.pg.is_stray()).count() as u64,
+            unfolded_bytes: self.parts.requests.backends.erasure.unfolded_bytes(),
             store: self.shared.store.counters(),
             under_way: self.under_way().count() as u64,
             ..ShardPart::default()

@@ -54,6 +54,8 @@ const IN_FLIGHT_MAX: usize = 4;
 pub struct Folds {
     /// Objects that may have stripes to fold.
     written: BTreeMap<HObject, Due>,
+    /// The sum of their `Due::bytes`, and of those of the objects that are being looked at.
+    pub waiting_bytes: u64,
     has_overflowed: bool,
     is_running: bool,
     /// The object of each fold in progress, and what has happened to it since it was read.
@@ -65,6 +67,8 @@ struct Due {
     /// Each write moves this on, up to `latest`.
     at: Instant,
     latest: Instant,
+    /// What has been written to its overlay, or the spans of the stripes that a survey has found due.
+    bytes: u64,
 }
 
 struct Watch {
@@ -92,21 +96,28 @@ pub fn on_write(cx: &Context<'_>, primary: &Rc<Primary>, write: &NewWrite) {
         }
     }
     if write.kind == EntryKind::Delete {
-        folds.written.remove(&write.object);
+        folds.waiting_bytes -= folds.written.remove(&write.object).map_or(0, |due| due.bytes);
     } else if write.changes.iter().any(|change| replaced_by(change).is_some()) {
         drop(folds);
-        enqueue(primary, &write.object, cx.now.mono + primary.tuning.fold_delay);
+        let written = |change: &Change| match change {
+            Change::Write { data, .. } => data.len() as u64,
+            _ => 0,
+        };
+        let at = cx.now.mono + primary.tuning.fold_delay;
+        enqueue(primary, &write.object, at, write.changes.iter().map(written).sum());
     }
 }
 
 /// Has `object` looked at when it has not been written until `at`.
-pub fn enqueue(primary: &Rc<Primary>, object: &HObject, at: Instant) {
+pub fn enqueue(primary: &Rc<Primary>, object: &HObject, at: Instant, bytes: u64) {
     let mut folds = primary.folds.borrow_mut();
     if let Some(due) = folds.written.get_mut(object) {
-        due.at = at.min(due.latest);
+        (due.at, due.bytes) = (at.min(due.latest), due.bytes + bytes);
+        folds.waiting_bytes += bytes;
     } else if folds.written.len() < WRITTEN_MAX {
         let latest = at + primary.tuning.fold_delay * (DELAYS_MAX - 1);
-        folds.written.insert(object.clone(), Due { at, latest });
+        folds.written.insert(object.clone(), Due { at, latest, bytes });
+        folds.waiting_bytes += bytes;
     } else {
         folds.has_overflowed = true;
     }
@@ -121,7 +132,14 @@ async fn run(primary: Rc<Primary>) {
         let now = primary.io.now();
         let is_due = |_: &HObject, due: &mut Due| due.at <= now;
         let due: Vec<_> = primary.folds.borrow_mut().written.extract_if(.., is_due).collect();
-        join(due.iter().map(|(object, _)| fold_object(&primary, object)), IN_FLIGHT_MAX).await;
+        let fold = async |(object, due): &(HObject, Due)| {
+            if fold_object(&primary, object).await == Outcome::Retry {
+                let pause = primary.tuning.fold_delay * DELAYS_AFTER_FAILURE;
+                enqueue(&primary, object, primary.io.now() + pause, due.bytes);
+            }
+            primary.folds.borrow_mut().waiting_bytes -= due.bytes;
+        };
+        join(due.iter().map(fold), IN_FLIGHT_MAX).await;
     }
     primary.folds.borrow_mut().is_running = false;
     if std::mem::take(&mut primary.folds.borrow_mut().has_overflowed) {
@@ -129,7 +147,7 @@ async fn run(primary: Rc<Primary>) {
     }
 }
 
-async fn fold_object(primary: &Rc<Primary>, object: &HObject) {
+async fn fold_object(primary: &Rc<Primary>, object: &HObject) -> Outcome {
     let name = object.clone();
     let due = primary.wait_for(move |primary, cx| {
         let is_current = cx.store.is_current();
@@ -139,10 +157,10 @@ async fn fold_object(primary: &Rc<Primary>, object: &HObject) {
         let outcome = fold_stripe(primary, object, index).await;
         primary.folds.borrow_mut().watched.remove(object);
         if outcome == Outcome::Retry {
-            let pause = primary.tuning.fold_delay * DELAYS_AFTER_FAILURE;
-            return enqueue(primary, object, primary.io.now() + pause);
+            return outcome;
         }
     }
+    Outcome::Ended
 }
 
 fn info_of(cx: &Context<'_>, object: &HObject) -> Result<Option<ObjectInfo>, Miss> {

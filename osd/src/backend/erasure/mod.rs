@@ -329,6 +329,11 @@ impl Erasure {
         self.io.wake_at()
     }
 
+    /// About how many bytes of overlay wait for the folder to look at them.
+    pub fn unfolded_bytes(&self) -> u64 {
+        self.primaries.values().map(|primary| primary.folds.borrow().waiting_bytes).sum()
+    }
+
     pub fn health(&self, pg: PgId) -> Health {
         let Some(primary) = self.primaries.get(&pg) else { return Health::default() };
         let survey = primary.survey.borrow();

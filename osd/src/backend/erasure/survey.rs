@@ -226,7 +226,8 @@ impl Page {
                 stripes.insert(stripe.id, (primary.pins.pin(stripe), index));
             }
             if !due.is_empty() {
-                fold::enqueue(primary, object, cx.now.mono);
+                let bytes = due.len() as u64 * u64::from(primary.tuning.stripe_bytes);
+                fold::enqueue(primary, object, cx.now.mono, bytes);
             }
         }
         objects.retain(|object| object.hash_reversed() <= upto);
