@@ -12,7 +12,15 @@ use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 use types::enc::Decode;
 use types::time::Now;
-use types::{DecodeError, PgId};
+use types::{DecodeError, HObject, PgId, PoolId, SnapId};
+
+/// The key of the stored map in the omap of [`osd_object`].
+pub(crate) const MAP_KEY: &[u8] = b"osdmap";
+
+/// Holds what belongs to the OSD and not to a PG; in the first shard.
+pub(crate) fn osd_object() -> HObject {
+    HObject { pool: PoolId(-1), name: "osd".into(), snap: SnapId(0), ..HObject::min() }
+}
 
 /// What the store has of a PG.
 enum Loaded {
@@ -81,7 +89,7 @@ impl Loader {
         }
         // The first shard of all keeps what belongs to the OSD.
         if shared.store.index == 0 {
-            match shared.store.omap_get(&crate::boot::osd_object(), crate::boot::MAP_KEY) {
+            match shared.store.omap_get(&osd_object(), MAP_KEY) {
                 Ok(map) => self.stored_map = map.map(Bytes::copy_from_slice),
                 Err(miss) => return shared.store.wait_task(&miss, Work::LoadMap.into(), out),
             }

@@ -20,6 +20,7 @@ use crate::watch::Link;
 use bench::Bench;
 use bytes::Bytes;
 use dispatch::Parts;
+pub(crate) use loader::{MAP_KEY, osd_object};
 use messenger::messages::OsdOpReply;
 use messenger::messages::force::ForceOrder;
 use messenger::messages::internal::pg_state;

@@ -7,7 +7,7 @@
 use super::Leader;
 use crate::crush_place::Place;
 use crate::node::{Core, Fx, OsdHop, log};
-use crate::shard::Shard;
+use crate::shard::{MAP_KEY, Shard, osd_object};
 use bytes::Bytes;
 use maps::OsdMap;
 use messenger::message::Message;
@@ -20,7 +20,7 @@ use std::rc::Rc;
 use std::time::Duration;
 use types::node::{Effect, LogLevel};
 use types::time::Now;
-use types::{EntityKind, Epoch, Fsid, HObject, Instant, PoolId, SnapId, features};
+use types::{EntityKind, Epoch, Fsid, Instant, PoolId, features};
 
 const BOOT_AGAIN: Duration = Duration::from_secs(1);
 /// The map is stored so often while it changes; at once when there are more PGs.
@@ -31,8 +31,6 @@ const EXIT_NOT_OURS: i32 = 1;
 /// is queued, and a daemon that is told to stop has two.
 const STOP_WAIT: Duration = Duration::from_millis(700);
 const KEYS_RETRY: Duration = Duration::from_secs(2);
-
-pub(crate) const MAP_KEY: &[u8] = b"osdmap";
 
 #[derive(Debug, Default)]
 pub struct Boot {
@@ -56,11 +54,6 @@ pub struct Boot {
     /// Cores that may still answer reads.
     reading: u16,
     down_acked: bool,
-}
-
-/// Holds what belongs to the OSD and not to a PG; in the first shard.
-pub(crate) fn osd_object() -> HObject {
-    HObject { pool: PoolId(-1), name: "osd".into(), snap: SnapId(0), ..HObject::min() }
 }
 
 /// How many PGs each pool has. A map that knows of none is no help to who rebuilds the monitors from it.

@@ -123,8 +123,8 @@ fn pgs_are_loaded_before_the_shard_counts_as_mounted() {
         w.send(tid, "a", Op::append(Bytes::from_static(b"x")));
     }
     let map = TxnOp::OmapSet {
-        o: Rc::new(crate::boot::osd_object()),
-        pairs: vec![(Bytes::from_static(crate::boot::MAP_KEY), Bytes::from_static(b"map"))],
+        o: Rc::new(osd_object()),
+        pairs: vec![(Bytes::from_static(MAP_KEY), Bytes::from_static(b"map"))],
     };
     w.shard.submit_raw(vec![map].into());
     w.settle();
