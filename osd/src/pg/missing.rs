@@ -6,6 +6,8 @@ use types::HObject;
 
 /// Objects of one member that are copied at the same time.
 const COPIES_IN_FLIGHT_MAX: usize = 8;
+/// The same while clients wait for single objects, which queue behind these on the network and on the device.
+const COPIES_IN_FLIGHT_MAX_SHALLOW: usize = 2;
 
 /// Objects on their way to one member (or to us).
 #[derive(Debug, Clone, Default)]
@@ -22,6 +24,8 @@ pub(super) struct Copying {
     pub listing: bool,
     pub queue: BTreeSet<HObject>,
     pub in_flight: BTreeSet<HObject>,
+    /// Clients will wait for single objects, so few others are in flight.
+    pub is_shallow: bool,
     /// Objects of `queue` that clients wait for.
     urgent: BTreeSet<HObject>,
     /// Objects after `cursor` that were queued before the listing reached them.
@@ -103,8 +107,9 @@ impl Copying {
         // What is on its way may be wanted once more after that. Clones and head of one object go one after the
         // other, the oldest first: each is made from one before it (`recovery/sharing.rs`).
         let waits = |o: &HObject| self.in_flight.iter().any(|other| is_same_but_snap(o, other));
-        let ordinary =
-            self.queue.iter().take_while(|_| self.in_flight.len() < COPIES_IN_FLIGHT_MAX);
+        let most =
+            if self.is_shallow { COPIES_IN_FLIGHT_MAX_SHALLOW } else { COPIES_IN_FLIGHT_MAX };
+        let ordinary = self.queue.iter().take_while(|_| self.in_flight.len() < most);
         let object = self.urgent.iter().chain(ordinary).find(|o| !waits(o))?.clone();
         self.urgent.remove(&object);
         self.queue.remove(&object);

@@ -295,6 +295,9 @@ impl Targets {
                 }
             }
         };
+        if let Step::Preparing { copy, .. } | Step::Following { copy, .. } = &mut joiner.step {
+            copy.is_shallow = local.info.mapping.shortfall() > 0;
+        }
         fx.extend(joiner.request().map(|body| Effect::Send { to: from, body }));
     }
 
