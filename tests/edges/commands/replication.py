@@ -6,13 +6,17 @@ import os
 
 import rados
 
-cluster = rados.Rados(conffile=os.environ["CEPH_CONF"], conf={"rados_osd_op_timeout": "120"})
+cluster = rados.Rados(
+    conffile=os.environ["CEPH_CONF"], conf={"rados_osd_op_timeout": "120"}
+)
 cluster.connect()
 pool = cluster.open_ioctx("rbd")
 
 
 def command(prefix, **arguments):
-    request = json.dumps({"prefix": prefix, "format": "json", "pool": "rbd", **arguments})
+    request = json.dumps(
+        {"prefix": prefix, "format": "json", "pool": "rbd", **arguments}
+    )
     result, output, error = cluster.mon_command(request, b"")
     assert result == 0, error
     return json.loads(output) if output else None

@@ -14,12 +14,18 @@ from pathlib import Path
 
 import rados
 
-KERMES, PORT, HOME = os.environ["KERMES"], int(os.environ["PORT"]), Path("cluster").resolve()
+KERMES, PORT, HOME = (
+    os.environ["KERMES"],
+    int(os.environ["PORT"]),
+    Path("cluster").resolve(),
+)
 MISSED_MIB = int(os.environ.get("MISSED_MIB", "1024"))
 
 
 def status():
-    _, output, _ = cluster.mon_command(json.dumps({"prefix": "status", "format": "json"}), b"")
+    _, output, _ = cluster.mon_command(
+        json.dumps({"prefix": "status", "format": "json"}), b""
+    )
     return json.loads(output)
 
 
@@ -47,10 +53,14 @@ def kill(osd):
 
 
 options = ["--osds", "3", "--osd-size", f"{2 * MISSED_MIB + 512}MiB", "--pool", "p:3:8"]
-subprocess.run([KERMES, "dev", "up", "--dir", HOME, "--port", str(PORT), *options], check=True)
+subprocess.run(
+    [KERMES, "dev", "up", "--dir", HOME, "--port", str(PORT), *options], check=True
+)
 returned = None
 try:
-    cluster = rados.Rados(conffile=str(HOME / "ceph.conf"), conf={"rados_osd_op_timeout": "300"})
+    cluster = rados.Rados(
+        conffile=str(HOME / "ceph.conf"), conf={"rados_osd_op_timeout": "300"}
+    )
     cluster.connect()
     pool = cluster.open_ioctx("p")
     command = kill(1)
@@ -68,8 +78,12 @@ try:
         start = time.monotonic()
         pool.write(f"object{len(waits) % MISSED_MIB}", b"new")
         waits.append(time.monotonic() - start)
-        during_recovery += any("active" in state and "remapped" in state for state in states())
-    print(f"{len(waits)} writes, {during_recovery} during recovery, longest {max(waits):.3f} s")
+        during_recovery += any(
+            "active" in state and "remapped" in state for state in states()
+        )
+    print(
+        f"{len(waits)} writes, {during_recovery} during recovery, longest {max(waits):.3f} s"
+    )
     assert during_recovery > 0
     for n in range(min(len(waits), MISSED_MIB)):
         assert pool.read(f"object{n}", 1 << 20) == b"new" + block[3:], n

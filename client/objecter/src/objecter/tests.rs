@@ -253,15 +253,27 @@ fn a_read_goes_to_the_tail_unless_another_operation_on_its_object_is_in_flight()
         pool: id,
         seed: pool.seed_of_hash(types::ObjectLocator::new(id, "").hash_of("object")),
     };
-    let acting: Vec<OsdId> = map.pg_to_up_acting(pg).acting_osds().collect();
-    assert!(acting.len() > 1);
+    let acting = [map.pg_to_up_acting(pg).primary().unwrap(), OsdId(map.max_osd())];
+    let addrs = map.client_addrs(acting[0]).unwrap().clone();
     maps::replication::Scheme::Chain.set(&mut pool);
-    w.incremental(|inc| drop(inc.new_pools.insert(id, pool)));
+    w.incremental(|inc| {
+        inc.new_pools.insert(id, pool);
+        inc.new_max_osd = Some(acting[1].0 + 1);
+        for up in [
+            &mut inc.new_up_client,
+            &mut inc.new_up_cluster,
+            &mut inc.new_hb_back_up,
+            &mut inc.new_hb_front_up,
+        ] {
+            up.insert(acting[1], addrs.clone());
+        }
+        inc.new_pg_temp.insert(pg, acting.iter().map(|osd| osd.0 as i32).collect());
+    });
     let osd = |w: &World, tid| w.o.ops[&tid].osd(tid);
     let read = w.submit(id, Op::read(0, 1));
     assert_eq!(osd(&w, read), acting.last().copied());
     let write = w.write();
     let later = w.submit(id, Op::read(0, 1));
     assert_eq!([read, write, later].map(|tid| osd(&w, tid)), [Some(acting[0]); 3]);
-    assert_eq!(w.sent(read), (w.sent(write).0, 2));
+    assert_eq!(w.sent(read).0, w.sent(write).0);
 }
