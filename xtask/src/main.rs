@@ -8,6 +8,7 @@ mod codegen;
 mod cycles;
 mod links;
 mod mutants;
+mod spread;
 mod suite;
 mod tidy;
 mod wording;
