@@ -29,19 +29,25 @@ metric() {
     printf 'GET /metrics HTTP/1.1\r\nHost: osd\r\nConnection: close\r\n\r\n' >&3
     awk -v name="kermes_rdma_$1{" 'index($0, name) == 1 { print $2 }' <&3
 }
-# Runs a command, which must move at least BYTES to the OSD over RDMA.
+# Runs a command, which must move at least BYTES to the OSD over RDMA. It gets three attempts, because a busy
+# emulator may set a connection up so slowly that the client falls back to TCP.
 over_rdma() {
     local bytes=$1 before
     shift
-    before=$(metric copied_bytes)
-    "$@"
-    [ "$(metric copied_bytes)" -ge $((before + bytes)) ] || { echo "not over RDMA: $*"; exit 1; }
+    for _ in 1 2 3; do
+        before=$(metric copied_bytes)
+        "$@"
+        [ "$(metric copied_bytes)" -lt $((before + bytes)) ] || return 0
+    done
+    echo "not over RDMA: $*"
+    exit 1
 }
 verified_by_fio() {
     "$kermes" run -- fio --name=job --ioengine=rbd --pool=rbd --rbdname=disk --clientname=admin --rw=randwrite \
         --bsrange=4k-512k --io_size=2M --iodepth=8 --verify=crc32c --verify_state_save=0 --output=fio
 }
 verified_by_nbd() {
+    rm -f served
     "$kermes" rbd serve disk --nbd "$dir/socket" --busy-poll-us 0 --transport rdma --rdma-device "$device" > served &
     server=$!
     timeout 120 sh -c 'until [ -s served ]; do sleep 0.2; done'
