@@ -34,23 +34,25 @@ while True:
 
 const READER: &str = r#"
 import rados, sys, hashlib
+from concurrent.futures import ThreadPoolExecutor
 conf, files = sys.argv[1], sys.argv[2:]
 c = rados.Rados(conffile=conf); c.connect()
 io = c.open_ioctx('p1')
 def body(name):
     return (hashlib.sha256(name.encode()).digest() * 400)[:1 + int(hashlib.md5(name.encode()).hexdigest(), 16) % 12000]
-bad = 0
 lines = [line for f in files for line in open(f).read().split('\n')[:-1]]
 names = sorted(set(line.split(' ')[0] for line in lines))
-for name in names:
+def is_lost(name):
     try:
         ok = io.read(name, 20000) == body(name)
     except rados.Error as e:
         ok = False
         print(name, e)
     if not ok:
-        bad += 1
         print('LOST', name)
+    return not ok
+with ThreadPoolExecutor(8) as pool:
+    bad = sum(pool.map(lambda part: sum(map(is_lost, names[part::8])), range(8)))
 print('%d acknowledged objects, %d lost' % (len(names), bad), flush=True)
 # The threads of librados must not outlive what they use.
 io.close(); c.shutdown()

@@ -10,8 +10,8 @@ use std::time::Duration;
 
 /// How long it stays away.
 const AWAY: Duration = Duration::from_secs(3);
-/// Writes at a time.
-const DEPTH: u32 = 16;
+/// Writes in flight. Everything that they write is read back four times, so a deeper queue makes the step much longer.
+const DEPTH: u32 = 4;
 
 /// Clients that watch an object hear of it while its primary, and one of them, die.
 fn watched(c: &Cluster) -> anyhow::Result<String> {
