@@ -126,7 +126,7 @@ pub const STEPS: &[Step] = &[
     Step::cluster("cpu-latency", "OSDs keep CPUs out of deep idle states only under load")
         .load(Load::OnlyCluster)
         .needs(&[Root, CEPH]),
-    Step::cluster("images-cli", "kermes rbd and rbd serve beside librbd").needs(IMAGES),
+    Step::cluster("images-cli", "kermes rbd and rbd serve beside librbd").long().needs(IMAGES),
     Step::cluster("chaos", "OSDs die, hang, lose disks and networks under load")
         .load(Load::Hosts)
         .needs(&[CEPH, RADOS, HOSTS]),
@@ -138,7 +138,7 @@ pub const STEPS: &[Step] = &[
     Step::cluster("real-ceph", "our client on real Ceph, and our JSON beside real Ceph's")
         .needs(&[CEPH, Programs("ceph-mon ceph-mgr ceph-osd monmaptool ceph-authtool setpriv")]),
     Step::cluster("acceptance", "Debian's ceph and rados on a cluster, io_uring reactor"),
-    Step::cluster("acceptance-glommio", "the same with the glommio reactor"),
+    Step::cluster("acceptance-glommio", "the same with the glommio reactor").long(),
     Step::cluster("images", "Debian's rbd and qemu-img print what they print on Ceph")
         .needs(IMAGES),
     Step::cluster("images-kills", "librbd and fio verify every byte while OSDs are killed")
