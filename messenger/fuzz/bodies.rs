@@ -129,10 +129,6 @@ pub fn bodies() -> Vec<Body> {
         },
         Body::Activated,
         Body::Drop,
-        Body::Chunks(ChunkMessage::Reply(
-            RequestId { epoch: Epoch(3), number: 4 },
-            Reply::Listed { chunks: vec![ChunkId::default()], is_last: true },
-        )),
         Body::Follow { keep: EVersion { epoch: 1, version: 2 }, reset: false, entries },
         Body::Whole { complete: 0 },
         // Recorded inputs go by number: what is new comes last.
@@ -152,6 +148,10 @@ pub fn bodies() -> Vec<Body> {
         Body::Push { object: object.clone(), seq: 6, chunk: begins(Some((SnapId(7), b("info")))) },
         Body::Push { object: object.clone(), seq: 7, chunk: begins(None) },
         Body::PushAck { object, seq: 6, begun: true },
+        Body::Chunks(ChunkMessage::Reply(
+            RequestId { epoch: Epoch(3), number: 4 },
+            Reply::Listed { chunks: vec![ChunkId::default()], is_last: true },
+        )),
     ]
 }
 
