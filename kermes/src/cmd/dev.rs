@@ -480,10 +480,10 @@ fn daemons(dir: &Path) -> anyhow::Result<Vec<String>> {
     Ok(names)
 }
 
-/// Stops every daemon of the folder, monitors last, and removes the folder if asked.
+/// Stops every daemon of the directory, monitors last, and removes the directory if asked.
 ///
 /// # Errors
-/// If a daemon cannot be stopped: then the folder stays.
+/// If a daemon cannot be stopped: then the directory stays.
 pub fn down(path: &Path, wipe: bool) -> anyhow::Result<()> {
     let dir = folder(path)?;
     process::stop(&process::all_running(&dir)?)?;

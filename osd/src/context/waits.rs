@@ -101,7 +101,7 @@ pub enum Work {
     },
     /// A question of a scrub.
     Look(Box<ScanRequest>),
-    /// The scrub under way, if this is still its number.
+    /// The running scrub, if it still has this number.
     Scrub {
         pg: PgId,
         number: u32,
@@ -121,7 +121,7 @@ pub struct ChunkId {
 /// The PG, the member that gets the object, and the object.
 pub type TransferKey = (PgId, OsdId, HObject);
 
-/// A PG on its way into memory.
+/// A PG that is being loaded into memory.
 #[derive(Debug)]
 pub struct Loading {
     pub pg: PgId,

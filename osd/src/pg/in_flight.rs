@@ -21,11 +21,11 @@ struct Held {
     write_id: u64,
 }
 
-/// A write on its way.
+/// A write in flight.
 #[derive(Debug, Clone)]
 struct InFlight {
     version: u64,
-    /// Who has not acknowledged: one bit per place in the acting set, then one per joiner.
+    /// The OSDs that have not acknowledged: one bit per position in the acting set, then one per recovery target.
     waiting: u32,
     write_id: u64,
     /// Of the same request, sent again.
@@ -38,11 +38,11 @@ struct InFlight {
     is_chained: bool,
 }
 
-/// Writes, and bytes of them, by which a joiner may be behind before clients wait for it.
+/// Writes, and bytes of them, by which a recovery target may lag before clients wait for it.
 const ANSWERED_MAX: usize = 1024;
 const ANSWERED_BYTES_MAX: usize = 8 << 20;
 
-/// For joiners that lack the object.
+/// The form of a write for recovery targets that are missing its object.
 #[derive(Debug, Clone)]
 struct EntryAlone {
     /// As [`InFlight::waiting`].
@@ -50,11 +50,11 @@ struct EntryAlone {
     message: Message,
 }
 
-/// Writes that clients have the answer of and joiners do not have yet.
+/// Writes that were acknowledged to clients and that recovery targets do not have yet.
 #[derive(Debug, Clone, Default)]
 struct Answered {
     writes: usize,
-    /// Data that are kept for joiners.
+    /// The size of the data that is kept for recovery targets.
     bytes: usize,
 }
 
@@ -205,10 +205,10 @@ impl Writes {
             object: (local.info.mapping.shortfall() > 0).then(|| Box::new(write.object.clone())),
             is_chained: first.is_some() && members > 2,
         };
-        for (index, joiner) in targets.iter().filter(|(_, j)| j.follows()) {
+        for (index, target) in targets.iter().filter(|(_, t)| t.follows()) {
             let message =
                 in_flight.message_for(members + index).expect("made for those who follow");
-            fx.push(Effect::Replicate { to: joiner.osd, message: message.clone() });
+            fx.push(Effect::Replicate { to: target.osd, message: message.clone() });
         }
         self.in_flight.push_back(in_flight);
     }
@@ -266,13 +266,13 @@ impl Writes {
         }
     }
 
-    /// Whom clients wait for: the acting set, and joiners that lack nothing, are far behind, or count towards
-    /// `min_size`.
+    /// Returns the OSDs that clients wait for: the acting set, and targets that are complete, lag far behind, or
+    /// count towards `min_size`.
     fn needed_places(&self, local: &LocalCopy, targets: &Targets) -> u32 {
         let members = local.info.mapping.acting.len();
         let far = self.answered.writes >= ANSWERED_MAX || self.answered.bytes >= ANSWERED_BYTES_MAX;
-        let (joiners, is_short) = (targets.iter(), local.info.mapping.shortfall() > 0);
-        let needed = joiners.filter(|(_, joiner)| far || is_short || joiner.lacks_nothing());
+        let is_short = local.info.mapping.shortfall() > 0;
+        let needed = targets.iter().filter(|(_, target)| far || is_short || target.lacks_nothing());
         needed.fold((1u64 << members).wrapping_sub(1) as u32, |all, (at, _)| {
             all | 1 << (members + at)
         })
@@ -291,10 +291,10 @@ impl Writes {
     }
 }
 
-/// Place in the acting set, or behind it among the joiners.
+/// Returns the position of `osd` in the acting set, or behind it among the recovery targets.
 fn place_of(local: &LocalCopy, targets: &Targets, osd: OsdId) -> Option<usize> {
     let acting = &local.info.mapping.acting;
     let member = acting.iter().position(|m| m.osd == osd);
-    let joiner = || targets.osds().position(|target| target == osd);
-    member.or_else(|| joiner().map(|index| acting.len() + index))
+    let among_targets = || targets.osds().position(|target| target == osd);
+    member.or_else(|| among_targets().map(|index| acting.len() + index))
 }

@@ -191,7 +191,7 @@ impl LocalCopy {
             meta = self.forget_log(!empty);
         } else {
             self.info.state = CopyState::Recovering;
-            // A joiner needs no spares: the PG serves with enough other copies.
+            // A recovery target needs no rollback clones: the PG serves with enough other replicas.
             let spares = self.info.mapping.contains(self.me) && objects.len() <= SPARES_MAX;
             meta.extend(
                 self.dirty.add(objects, if spares { Dirt::Untouched } else { Dirt::Lacking }),

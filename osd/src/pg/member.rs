@@ -35,7 +35,7 @@ impl Pg {
         let since = self.local.info.since;
         match &self.role {
             Role::Member { active: false, .. } => {}
-            // The answer was lost, or is on its way.
+            // The reply was lost, or is still in flight.
             Role::Member { active: true, .. } if self.local.info.last_started == since => {
                 self.local.persist_info(Token::Activated(since), fx);
                 return;
@@ -76,7 +76,7 @@ impl Pg {
         match self.role {
             Role::Member { active: false, .. } => {}
             Role::Member { active: true, .. } => {
-                // The answer was lost, or is on its way.
+                // The reply was lost, or is still in flight.
                 let last = entries.last().and_then(|bytes| Entry::parse(bytes).ok());
                 self.ack_due |=
                     last.map_or(keep, |entry| entry.version).version <= self.local.durable;

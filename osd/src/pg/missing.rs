@@ -9,12 +9,12 @@ const COPIES_IN_FLIGHT_MAX: usize = 8;
 /// The same while clients wait for single objects, which queue behind these on the network and on the device.
 const COPIES_IN_FLIGHT_MAX_SHALLOW: usize = 2;
 
-/// Objects on their way to one member (or to us).
+/// The objects that are being recovered on one replica, which may be this OSD.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Copying {
     pub prepared: bool,
     /// What is there is removed first.
-    pub anew: bool,
+    pub wipe: bool,
     /// The member has objects as they were in this version; 0: it is not known what it has.
     base: u64,
     /// But not these.
@@ -42,7 +42,7 @@ impl Copying {
         Self { queue: objects, base, other, ..Self::default() }
     }
     pub fn everything(after: HObject) -> Self {
-        Self { cursor: Some(after), anew: true, ..Self::default() }
+        Self { cursor: Some(after), wipe: true, ..Self::default() }
     }
     /// The version of which the member has this object.
     pub fn base_of(&self, object: &HObject) -> Option<u64> {
@@ -50,7 +50,7 @@ impl Copying {
     }
     /// The request that comes before the first object. `keep`: what the member has is compared first.
     pub fn prepare(&self, keep: bool) -> Body {
-        Body::Prepare { wipe: self.anew, objects: self.queue.iter().cloned().collect(), keep }
+        Body::Prepare { wipe: self.wipe, objects: self.queue.iter().cloned().collect(), keep }
     }
     pub fn done(&self) -> bool {
         let is_listed = self.prepared && self.cursor.is_none();
@@ -104,7 +104,7 @@ impl Copying {
         if !self.prepared {
             return None;
         }
-        // What is on its way may be wanted once more after that. Clones and head of one object go one after the
+        // An object in flight may have to be sent again afterwards. Clones and head of one object go one after the
         // other, the oldest first: each is made from one before it (`recovery/sharing.rs`).
         let waits = |o: &HObject| self.in_flight.iter().any(|other| is_same_but_snap(o, other));
         let most =

@@ -196,7 +196,7 @@ impl Pg {
     }
 
     /// OSDs outside the acting set go down without an end of the interval. Returns false if peering has to begin
-    /// anew, because the authority is one of them.
+    /// again, because one of them has the authoritative log.
     pub(super) fn forget_down(&mut self, view: &dyn MapView) -> bool {
         let Some(p) = self.peering() else { return true };
         match p.step {
@@ -655,7 +655,7 @@ impl Pg {
         true
     }
 
-    /// The authority says that some of an object for this primary is lost. True if peering begins anew.
+    /// Handles the source's report that part of an object for this primary is lost. Returns true if peering restarts.
     pub fn on_source_damage(
         &mut self,
         now: Instant,

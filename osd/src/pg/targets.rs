@@ -1,21 +1,21 @@
-//! Members that are not whole yet, while the PG serves without them.
+//! Recovery and backfill targets: replicas that are incomplete while the PG serves without them.
 //!
-//! The map names them in its up set, and `pg_temp` leaves them out of the acting set. The primary asks a
-//! joiner for its log and tells it what that lacks (`Follow`). Where the logs do not meet, the joiner first
-//! notes what will be replaced (`Prepare`): what has changed since it left, or everything if that is not
-//! known. From then on it gets every write and acknowledges it like a member, so that its log cannot fall
-//! behind: of an object that it lacks, only the entry. The objects that it lacks are pushed meanwhile; one that
-//! is written while it is on its way gets the write too (`recovery/pushes.rs` keeps the order). When nothing is
-//! left, the joiner is told so (`Whole`), and the monitor is asked to let it serve.
+//! The map has them in its up set, and `pg_temp` leaves them out of the acting set. The primary requests a
+//! target's log and sends it the entries that it is missing (`Follow`). If the logs do not overlap, the target first
+//! records which objects will be replaced (`Prepare`): those changed since it left, or all if that is
+//! unknown. From then on it receives and acknowledges every write like an acting replica, so that its log cannot fall
+//! behind; for an object that it is missing, it receives only the log entry. Missing objects are pushed meanwhile; one that
+//! is written while its push is in flight gets the write too (`recovery/pushes.rs` keeps the order). When nothing is
+//! left, the primary notifies the target (`Whole`) and asks the monitor to let it serve.
 //!
-//! A joiner is no authority: it was last activated before it was left out, and remembers the later
+//! A target never has the authoritative log: it was last activated before it was left out, and remembers the later
 //! intervals in which others may have served.
 //!
 //! The acting set may be smaller than `min_size` if targets make up the difference. Then a write is acknowledged only when
 //! enough of them have all of its object, which is pushed first (`in_flight.rs`).
 //!
-//! A joiner with little room gets entries alone: clients are not refused for it, and what they write is
-//! copied when there is room.
+//! A target with little free space receives only log entries, so that it does not block clients. The objects that they write are
+//! recovered when it has space.
 
 use super::info::{CopyInfo, CopyState};
 use super::log::{Entry, EntryKind, PgLog, Repair, compare};
@@ -32,7 +32,7 @@ use types::{EVersion, HObject, OsdId};
 const IDLE_MAX: u32 = 8;
 
 #[derive(Debug, Clone)]
-pub(super) struct Joiner {
+pub(super) struct Target {
     pub osd: OsdId,
     step: Step,
     /// Ticks since its last answer.
@@ -67,18 +67,18 @@ impl Step {
     /// For people.
     fn name(&self) -> &'static str {
         match self {
-            Self::Log => "asked for its log",
-            Self::Preparing { copy, .. } if copy.anew => "notes that its copy is too old",
-            Self::Preparing { .. } => "notes what has changed",
-            Self::Following { told: Some(_), .. } => "takes the log over",
-            Self::Following { .. } => "gets objects",
-            Self::Last => "notes that it lacks nothing",
-            Self::Whole => "waits for a map that names it",
+            Self::Log => "waiting for its log",
+            Self::Preparing { copy, .. } if copy.wipe => "preparing a full backfill",
+            Self::Preparing { .. } => "recording changed objects",
+            Self::Following { told: Some(_), .. } => "adopting the log",
+            Self::Following { .. } => "receiving objects",
+            Self::Last => "marking itself complete",
+            Self::Whole => "waiting to join the acting set",
         }
     }
 }
 
-impl Joiner {
+impl Target {
     fn new(osd: OsdId) -> Self {
         Self { osd, step: Step::Log, idle: 0, short: false }
     }
@@ -128,7 +128,7 @@ impl Joiner {
     }
 }
 
-/// Tells a joiner to go on with our log behind `keep`.
+/// Tells a target to go on with our log behind `keep`.
 fn follow(log: &PgLog, keep: EVersion, reset: bool) -> Body {
     let entries = log.after(keep.version).map(|e| e.bytes().clone()).collect();
     Body::Follow { keep, reset, entries }
@@ -137,17 +137,17 @@ fn follow(log: &PgLog, keep: EVersion, reset: bool) -> Body {
 /// The recovery and backfill targets of an active primary.
 #[derive(Debug, Clone, Default)]
 pub struct Targets {
-    joiners: Vec<Joiner>,
+    targets: Vec<Target>,
 }
 
 impl Targets {
     pub fn is_empty(&self) -> bool {
-        self.joiners.is_empty()
+        self.targets.is_empty()
     }
 
     /// How many targets have all of `object`.
     pub(super) fn count_with(&self, object: &HObject) -> usize {
-        self.joiners.iter().filter(|joiner| joiner.has(object)).count()
+        self.targets.iter().filter(|target| target.has(object)).count()
     }
 
     /// Pushes these objects before all others.
@@ -157,8 +157,8 @@ impl Targets {
         fx: &mut Vec<Effect>,
     ) {
         for object in objects {
-            for joiner in &mut self.joiners {
-                if let Step::Following { copy, .. } = &mut joiner.step {
+            for target in &mut self.targets {
+                if let Step::Following { copy, .. } = &mut target.step {
                     copy.hurry(object);
                 }
             }
@@ -167,42 +167,42 @@ impl Targets {
     }
 
     /// Each target with its index. Its place among those who get a write is that index behind the acting set.
-    pub(super) fn iter(&self) -> impl Iterator<Item = (usize, &Joiner)> {
-        self.joiners.iter().enumerate()
+    pub(super) fn iter(&self) -> impl Iterator<Item = (usize, &Target)> {
+        self.targets.iter().enumerate()
     }
 
-    /// Copies that joiners lack, where the PG has this number of objects.
+    /// Copies that targets lack, where the PG has this number of objects.
     pub fn lacking(&self, objects: u64) -> u64 {
-        let of = |joiner: &Joiner| match &joiner.step {
+        let of = |target: &Target| match &target.step {
             Step::Log => objects,
             Step::Preparing { copy, .. } | Step::Following { copy, .. } => copy.lacking(objects),
             Step::Last | Step::Whole => 0,
         };
-        self.joiners.iter().map(of).sum()
+        self.targets.iter().map(of).sum()
     }
 
-    /// All joiners that lack something are filled anew, none by the log alone.
+    /// Returns whether every incomplete target needs a full backfill, and none only recovery by the log.
     pub fn is_filling(&self) -> bool {
-        let copies = self.joiners.iter().filter_map(|joiner| match &joiner.step {
-            Step::Preparing { copy, .. } | Step::Following { copy, .. } => Some(copy.anew),
+        let copies = self.targets.iter().filter_map(|target| match &target.step {
+            Step::Preparing { copy, .. } | Step::Following { copy, .. } => Some(copy.wipe),
             _ => None,
         });
-        copies.reduce(|all, anew| all && anew).unwrap_or(false)
+        copies.reduce(|all, wipe| all && wipe).unwrap_or(false)
     }
 
     /// OSDs that get writes, or will get them, beside the acting set.
     pub fn osds(&self) -> impl Iterator<Item = OsdId> {
-        self.joiners.iter().map(|joiner| joiner.osd)
+        self.targets.iter().map(|target| target.osd)
     }
 
     /// The flag that holds back what is copied to this OSD while the PG serves.
     pub(super) fn held_by(&self, local: &LocalCopy, osd: OsdId) -> Option<u32> {
         // Writes wait for a target without which the PG has too few copies, so nothing holds it back.
         let is_optional = local.info.mapping.shortfall() == 0;
-        let joiner = self.joiners.iter().find(|joiner| joiner.osd == osd && is_optional)?;
+        let target = self.targets.iter().find(|target| target.osd == osd && is_optional)?;
         let full = local.info.mapping.acting.len() >= local.info.mapping.size as usize;
-        let anew = matches!(&joiner.step, Step::Following { copy, .. } if copy.anew);
-        Some(match anew {
+        let wipe = matches!(&target.step, Step::Following { copy, .. } if copy.wipe);
+        Some(match wipe {
             true if full => map_flags::NOBACKFILL | map_flags::NOREBALANCE,
             true => map_flags::NOBACKFILL,
             false => map_flags::NORECOVER,
@@ -211,23 +211,23 @@ impl Targets {
 
     /// Whether clients are refused when this OSD has no room.
     pub fn needs_room_of(&self, osd: OsdId) -> bool {
-        let lacks = |joiner: &Joiner| joiner.osd == osd && !joiner.lacks_nothing();
-        !self.joiners.iter().any(lacks)
+        let lacks = |target: &Target| target.osd == osd && !target.lacks_nothing();
+        !self.targets.iter().any(lacks)
     }
 
-    /// Before a write: which joiners have room for it.
+    /// Before a write: which targets have room for it.
     pub fn note_room(&mut self, has_room: impl Fn(OsdId) -> bool) {
-        for joiner in &mut self.joiners {
-            joiner.short = !has_room(joiner.osd);
+        for target in &mut self.targets {
+            target.short = !has_room(target.osd);
         }
     }
 
     pub(super) fn progress(&self, progress: &mut Progress) {
-        for joiner in &self.joiners {
-            progress.joining.push((joiner.osd, joiner.step.name()));
-            if let Step::Following { copy, .. } = &joiner.step {
+        for target in &self.targets {
+            progress.joining.push((target.osd, target.step.name()));
+            if let Step::Following { copy, .. } = &target.step {
                 let objects = copy.in_flight.iter().cloned();
-                progress.copying.extend(objects.map(|object| (joiner.osd, object)));
+                progress.copying.extend(objects.map(|object| (target.osd, object)));
             }
         }
     }
@@ -236,26 +236,26 @@ impl Targets {
         let mapping = &local.info.mapping;
         // OSDs that do not know how to join get their part while the PG peers.
         let absent = mapping.up.iter().filter(|m| mapping.announced && !mapping.contains(m.osd));
-        self.joiners = absent.map(|m| Joiner::new(m.osd)).collect();
-        let ask = |joiner: &Joiner| Effect::Send { to: joiner.osd, body: Body::GetLog };
-        fx.extend(self.joiners.iter().map(ask));
+        self.targets = absent.map(|m| Target::new(m.osd)).collect();
+        let ask = |target: &Target| Effect::Send { to: target.osd, body: Body::GetLog };
+        fx.extend(self.targets.iter().map(ask));
         self.admit(local, fx);
     }
 
-    /// The last version that the log may forget for all that joiners have to be told.
+    /// The last version that the log may forget for all that targets have to be told.
     pub(super) fn forgettable(&self) -> u64 {
         // A backfill needs no entries, and its target may take long to answer.
-        let as_of = self.joiners.iter().filter_map(|joiner| match &joiner.step {
-            Step::Preparing { as_of, copy } if !copy.anew => Some(*as_of),
+        let as_of = self.targets.iter().filter_map(|target| match &target.step {
+            Step::Preparing { as_of, copy } if !copy.wipe => Some(*as_of),
             _ => None,
         });
         as_of.min().unwrap_or(u64::MAX)
     }
 
-    fn joiner(&mut self, osd: OsdId) -> Option<&mut Joiner> {
-        let joiner = self.joiners.iter_mut().find(|joiner| joiner.osd == osd)?;
-        joiner.idle = 0;
-        Some(joiner)
+    fn target(&mut self, osd: OsdId) -> Option<&mut Target> {
+        let target = self.targets.iter_mut().find(|target| target.osd == osd)?;
+        target.idle = 0;
+        Some(target)
     }
 
     pub(super) fn on_log(
@@ -267,10 +267,10 @@ impl Targets {
         dirty: Vec<HObject>,
         fx: &mut Vec<Effect>,
     ) {
-        let Some(joiner) = self.joiners.iter_mut().find(|joiner| joiner.osd == from) else {
+        let Some(target) = self.targets.iter_mut().find(|target| target.osd == from) else {
             return;
         };
-        if !matches!(joiner.step, Step::Log) {
+        if !matches!(target.step, Step::Log) {
             return;
         }
         let repair = match info.state {
@@ -278,10 +278,10 @@ impl Targets {
             _ => compare(&local.log, Some(&local.changed), log),
         };
         let as_of = local.log.head().version;
-        *joiner = match repair {
+        *target = match repair {
             Repair::Everything => {
                 let copy = Copying::everything(meta_object(local.id));
-                Joiner { step: Step::Preparing { copy, as_of }, ..Joiner::new(from) }
+                Target { step: Step::Preparing { copy, as_of }, ..Target::new(from) }
             }
             Repair::Objects { common, mut objects, mut other } => {
                 objects.extend(dirty.iter().cloned());
@@ -289,40 +289,40 @@ impl Targets {
                 let copy = Copying::objects(objects, common.version, other);
                 match local.log.follow_from(common) {
                     (_, true) => {
-                        Joiner { step: Step::Preparing { copy, as_of }, ..Joiner::new(from) }
+                        Target { step: Step::Preparing { copy, as_of }, ..Target::new(from) }
                     }
-                    (keep, false) => Joiner::following(from, follow(&local.log, keep, false), copy),
+                    (keep, false) => Target::following(from, follow(&local.log, keep, false), copy),
                 }
             }
         };
-        if let Step::Preparing { copy, .. } | Step::Following { copy, .. } = &mut joiner.step {
+        if let Step::Preparing { copy, .. } | Step::Following { copy, .. } = &mut target.step {
             copy.is_shallow = local.info.mapping.shortfall() > 0;
         }
-        fx.extend(joiner.request().map(|body| Effect::Send { to: from, body }));
+        fx.extend(target.request().map(|body| Effect::Send { to: from, body }));
     }
 
     /// It has noted what will be replaced.
     pub(super) fn on_prepared(&mut self, local: &LocalCopy, from: OsdId, fx: &mut Vec<Effect>) {
-        let preparing = |j: &&mut Joiner| j.osd == from && matches!(j.step, Step::Preparing { .. });
-        let Some(joiner) = self.joiners.iter_mut().find(preparing) else { return };
-        let Step::Preparing { mut copy, as_of } = std::mem::replace(&mut joiner.step, Step::Log)
+        let preparing = |t: &&mut Target| t.osd == from && matches!(t.step, Step::Preparing { .. });
+        let Some(target) = self.targets.iter_mut().find(preparing) else { return };
+        let Step::Preparing { mut copy, as_of } = std::mem::replace(&mut target.step, Step::Log)
         else {
             return;
         };
         let tail = local.log.tail();
-        if !copy.anew {
+        if !copy.wipe {
             let later = local.log.after(as_of).filter(|e| e.kind != EntryKind::Failed);
             copy.queue.extend(later.map(Entry::object));
         }
         let told = follow(&local.log, tail, true);
         fx.push(Effect::Send { to: from, body: told.clone() });
-        *joiner = Joiner::following(from, told, copy);
+        *target = Target::following(from, told, copy);
     }
 
     /// It has acknowledged writes, and so it has taken over our log before.
     pub(super) fn on_ack(&mut self, from: OsdId, fx: &mut Vec<Effect>) {
-        let Some(joiner) = self.joiner(from) else { return };
-        if let Step::Following { told: told @ Some(_), copy, .. } = &mut joiner.step {
+        let Some(target) = self.target(from) else { return };
+        if let Step::Following { told: told @ Some(_), copy, .. } = &mut target.step {
             *told = None;
             copy.prepared = true;
             self.step(fx);
@@ -330,7 +330,7 @@ impl Targets {
     }
 
     fn step(&mut self, fx: &mut Vec<Effect>) {
-        for Joiner { osd, step, .. } in &mut self.joiners {
+        for Target { osd, step, .. } in &mut self.targets {
             let Step::Following { copy, .. } = step else { continue };
             if let Some(after) = copy.wants_listing() {
                 fx.push(Effect::List { after });
@@ -352,8 +352,8 @@ impl Targets {
         done: bool,
         fx: &mut Vec<Effect>,
     ) {
-        for joiner in &mut self.joiners {
-            if let Step::Following { copy, .. } = &mut joiner.step {
+        for target in &mut self.targets {
+            if let Step::Following { copy, .. } = &mut target.step {
                 copy.on_listed(after, objects.to_vec(), done);
             }
         }
@@ -362,7 +362,7 @@ impl Targets {
 
     /// The beginning of `object` is on its way to `osd`: what changes from now on comes behind it.
     pub fn on_begun(&mut self, osd: OsdId, object: &HObject) {
-        if let Some(Joiner { step: Step::Following { copy, begun, .. }, .. }) = self.joiner(osd)
+        if let Some(Target { step: Step::Following { copy, begun, .. }, .. }) = self.target(osd)
             && copy.in_flight.contains(object)
             && !copy.queue.contains(object)
         {
@@ -371,7 +371,7 @@ impl Targets {
     }
 
     pub(super) fn on_pushed(&mut self, osd: OsdId, object: &HObject, fx: &mut Vec<Effect>) {
-        if let Some(Joiner { step: Step::Following { copy, begun, .. }, .. }) = self.joiner(osd) {
+        if let Some(Target { step: Step::Following { copy, begun, .. }, .. }) = self.target(osd) {
             copy.copied += copy.in_flight.remove(object) as u64;
             begun.remove(object);
             self.step(fx);
@@ -379,8 +379,8 @@ impl Targets {
     }
 
     pub(super) fn on_whole(&mut self, local: &LocalCopy, osd: OsdId, fx: &mut Vec<Effect>) {
-        if let Some(joiner) = self.joiner(osd).filter(|j| matches!(j.step, Step::Last)) {
-            joiner.step = Step::Whole;
+        if let Some(target) = self.target(osd).filter(|t| matches!(t.step, Step::Last)) {
+            target.step = Step::Whole;
             self.admit(local, fx);
         }
     }
@@ -391,7 +391,7 @@ impl Targets {
         if !mapping.is_lent() {
             return;
         }
-        let joined = self.joiners.iter().filter(|j| matches!(j.step, Step::Whole)).map(|j| j.osd);
+        let joined = self.targets.iter().filter(|t| matches!(t.step, Step::Whole)).map(|t| t.osd);
         let joined: Vec<OsdId> = joined.collect();
         let whole = |osd: OsdId| mapping.contains(osd) || joined.contains(&osd);
         let all =
@@ -406,21 +406,21 @@ impl Targets {
 
     /// The session with it was lost: says again what it may not have heard. Writes follow.
     pub(super) fn remind(&mut self, osd: OsdId, fx: &mut Vec<Effect>) {
-        let request = self.joiner(osd).and_then(|joiner| joiner.request());
+        let request = self.target(osd).and_then(|target| target.request());
         fx.extend(request.map(|body| Effect::Send { to: osd, body }));
     }
 
     /// Says again what has had no answer.
     pub(super) fn on_tick(&mut self, local: &LocalCopy, fx: &mut Vec<Effect>) {
-        for joiner in &mut self.joiners {
-            joiner.idle += 1;
-            if joiner.idle < IDLE_MAX {
+        for target in &mut self.targets {
+            target.idle += 1;
+            if target.idle < IDLE_MAX {
                 continue;
             }
-            joiner.idle = 0;
-            let to = joiner.osd;
-            fx.extend(joiner.request().map(|body| Effect::Send { to, body }));
-            if let Step::Following { told: None, copy, .. } = &joiner.step {
+            target.idle = 0;
+            let to = target.osd;
+            fx.extend(target.request().map(|body| Effect::Send { to, body }));
+            if let Step::Following { told: None, copy, .. } = &target.step {
                 if copy.listing
                     && let Some(after) = copy.cursor.clone()
                 {
@@ -433,7 +433,7 @@ impl Targets {
         self.admit(local, fx);
     }
 
-    /// The places of joiners that get writes, and of those among them that lack this object.
+    /// Returns the positions of the targets that receive writes, and of those among them that are missing this object.
     pub(super) fn places_for(&mut self, local: &LocalCopy, write: &NewWrite) -> (u32, u32) {
         let members = local.info.mapping.acting.len();
         let source = write.changes.iter().find_map(|change| match change {
@@ -441,11 +441,11 @@ impl Targets {
             _ => None,
         });
         let (mut following, mut lacking) = (0, 0);
-        for (index, joiner) in self.joiners.iter_mut().enumerate().filter(|(_, j)| j.follows()) {
+        for (index, target) in self.targets.iter_mut().enumerate().filter(|(_, t)| t.follows()) {
             let place = 1 << (members + index);
             following |= place;
             // What has failed has changed nothing.
-            if write.kind != EntryKind::Failed && joiner.skips(&write.object, source.as_ref()) {
+            if write.kind != EntryKind::Failed && target.skips(&write.object, source.as_ref()) {
                 lacking |= place;
             }
         }

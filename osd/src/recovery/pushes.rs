@@ -61,7 +61,7 @@ impl Pushes {
                 // What the member had is gone.
                 _ if t.keeps && base.is_none() => drop(self.transfers.remove(&key)),
                 None => return,
-                // What was written since may have arrived: the object begins anew.
+                // What was written since may have arrived: the push restarts.
                 Some(_) if t.outdated => drop(self.transfers.remove(&key)),
                 Some(_) => return self.send_chunk(cx, key),
             }
@@ -229,7 +229,7 @@ impl Pushes {
         }
         let data = match result {
             Ok(data) => data.into_bytes(),
-            // It was removed after the last chunk, and the joiner knows.
+            // It was removed after the last chunk, and the target knows.
             Err(ReadError::NotFound) if t.seq & 0xffff > 0 => Bytes::new(),
             Err(e @ (ReadError::Io { .. } | ReadError::Corrupt(_))) => {
                 return cx.defer(Action::PushUnreadable(Box::new((key, e))));
@@ -423,7 +423,7 @@ impl Pushes {
         (self.transfers.len(), self.queued.len())
     }
 
-    /// Objects of this PG wait in line, and none is on its way.
+    /// Objects of this PG are queued, and none is in flight.
     pub fn is_waiting(&self, pg: PgId) -> bool {
         let first = (pg, OsdId(0), HObject::min());
         let under_way = self.transfers.range(first..).next().is_some_and(|((of, ..), _)| *of == pg);

@@ -28,7 +28,7 @@ const LOST_BYTES_MAX: u64 = 1 << 20;
 /// An object with a larger omap gets no spare: the store shares data with a clone, and copies the omap.
 const SPARE_OMAP_BYTES_MAX: u64 = 1 << 20;
 
-/// An object on its way here.
+/// An object that this OSD is receiving.
 #[derive(Debug)]
 struct Receiving {
     next: u32,
@@ -258,7 +258,7 @@ impl Receiver {
         cx.store.submit(txn, then);
     }
 
-    /// What it waited for is in memory. Writes may have overtaken it: then it is asked for anew.
+    /// Resumes a push whose metadata is in memory. If writes have overtaken it, the object is requested again.
     pub fn on_metadata(
         &mut self,
         cx: &mut Context<'_>,

@@ -1,4 +1,4 @@
-//! Reservations at the target: how many objects a shard takes at a time as a joiner.
+//! Reservations at the target: how many objects a shard accepts at a time for recovery and backfill.
 //!
 //! Each primary limits what it sends (`pushes.rs`), but a new OSD has hundreds of primaries. The first chunk of an
 //! object has no data, and its sender goes on when it is acknowledged. So the acknowledgement waits until one of a

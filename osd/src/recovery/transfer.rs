@@ -22,7 +22,7 @@ const CHUNK_OMAP_BYTES: usize = 1 << 20;
 /// The version of which the member has the object, if it does.
 pub type Base = Option<u64>;
 
-/// An object on its way from here.
+/// An object that this OSD is sending.
 #[derive(Debug, Default)]
 pub struct Transfer {
     /// Number of the transfer in the high half, of the chunk in the low half.

@@ -210,7 +210,7 @@ impl Writes {
         if !cx.store.is_current()
             && let Some(slot) = cx.pgs.get_mut(&pg)
         {
-            // A count under way would not see the change in the store.
+            // A running count would not see the change in the store.
             slot.usage.cancel_scan();
         }
     }

@@ -33,7 +33,7 @@ struct Repair {
 #[derive(Debug, Default)]
 pub struct Repairs {
     queued: VecDeque<((PgId, HObject), Repair)>,
-    /// Of this primary: the one under way.
+    /// The repairs that this primary is running.
     active: BTreeMap<(PgId, HObject), Repair>,
     /// Of another primary: copies that are being replaced here, with the number of its request.
     here: BTreeMap<(PgId, HObject), u32>,
@@ -126,7 +126,7 @@ impl Repairs {
         }
         let Some(op) = repair.op.take() else { return };
         repair.wrong.remove(0);
-        let text = format!("pg {id}: osd.{from} has {} anew", op.request.object);
+        let text = format!("pg {id}: osd.{from} has repaired {}", op.request.object);
         cx.out.push(Out::Alarm(text));
         cx.defer(Action::RunHeld(op));
     }

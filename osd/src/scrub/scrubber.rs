@@ -27,8 +27,8 @@ use types::{Epoch, HObject, Instant, OsdId, PgId};
 /// Objects of one question, whose data and omap are looked at or not.
 const OBJECTS_DEEP: usize = 64;
 const OBJECTS_LIGHT: usize = 256;
-/// After this many, a question ends at an object whose metadata are not in memory. A plan begins anew when they have
-/// been fetched, and a small cache may never hold those of a whole question.
+/// After this many, a request ends at an object whose metadata are not in memory. A plan restarts when they have
+/// been fetched, and a small cache may never hold those of a whole request.
 const OBJECTS_AT_HAND: usize = 16;
 
 /// Silence after which members are asked again.
@@ -49,7 +49,7 @@ struct Wanted {
     repair: bool,
 }
 
-/// The scrub under way.
+/// The running scrub.
 #[derive(Debug)]
 struct Scrub {
     pg: PgId,
@@ -60,7 +60,7 @@ struct Scrub {
     /// Everything up to this object has been compared, but for what is behind `from`.
     after: HObject,
     from: Option<Place>,
-    /// Of the question under way, and where to go on after it.
+    /// The number of the request in flight, and where to continue after it.
     number: u32,
     next: Option<(HObject, Option<Place>)>,
     answers: BTreeMap<OsdId, Seen>,
@@ -212,7 +212,7 @@ impl Scrubber {
         self.scrub.as_ref().is_some_and(|scrub| (scrub.pg, scrub.number) == (pg, number))
     }
 
-    /// It cannot go on, and would not if it began anew.
+    /// Abandons a scrub that cannot continue, and that a restart would not help.
     pub fn drop_scrub(&mut self, cx: &mut Context<'_>) {
         let Some(scrub) = self.scrub.take() else { return };
         let last = self.pauses.get(&scrub.pg).map_or(Duration::ZERO, |(_, pause)| *pause);
@@ -224,7 +224,7 @@ impl Scrubber {
         cx.report_soon(scrub.pg);
     }
 
-    /// The PG is not as it was when its scrub began: it begins anew when all members are there.
+    /// Stops a scrub whose PG has changed since it began. It restarts when all replicas are present.
     fn give_up_scrub(&mut self, cx: &mut Context<'_>) {
         let Some(scrub) = self.scrub.take() else { return };
         cx.report_soon(scrub.pg);

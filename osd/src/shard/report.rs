@@ -96,8 +96,8 @@ impl Shard {
         })
     }
 
-    /// PGs that are not clean, copies that do not serve, and some operations under way, for people who look for
-    /// the cause.
+    /// Describes PGs that are not clean, replicas that do not serve, and some operations in flight, for
+    /// troubleshooting.
     pub fn unclean_pgs(&self, view: &View) -> Vec<String> {
         let clean = |pg: &Pg| match pg.is_primary() {
             true => pg.state() == PgState::ActiveClean && pg.waits_for().0 == 0,
@@ -134,7 +134,7 @@ impl Shard {
         lines
     }
 
-    /// Operations that have been under way for longer than `osd_op_complaint_time`.
+    /// Operations that have been in flight for longer than `osd_op_complaint_time`.
     pub fn slow_ops(&self, now: Instant) -> SlowOps {
         let ages = self.under_way().map(|(op, _)| now.since(op.track.stamps.received()));
         SlowOps::among(ages, self.shared.recorder.tracking.complaint)

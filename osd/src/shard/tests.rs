@@ -611,7 +611,7 @@ fn a_copy_that_is_left_over_says_so_until_the_primary_lets_it_go() {
     again.shard.on_map(NOW, &view, false, &[], &[PG], &mut out);
     again.take(out);
     again.settle();
-    assert!(again.shard.shared.pgs.contains_key(&PG), "it is wanted again");
+    assert!(again.shard.shared.pgs.contains_key(&PG), "the map assigns it here again");
 
     let mut primary = World::new();
     assert_eq!(primary.told(Body::Info { info: heard }), [(PRIMARY, Body::Drop)]);

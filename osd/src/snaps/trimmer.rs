@@ -134,7 +134,7 @@ impl Trimmer {
         }
     }
 
-    /// The metadata that the search missed are in memory. If they cannot be read, it begins anew later.
+    /// The metadata that the search missed are in memory. If they cannot be read, it restarts later.
     pub fn on_metadata(&mut self, now: Instant, pg: PgId, since: Epoch, found: bool) {
         let of = |trimming: &Trimming| trimming.pg == pg && trimming.since == since;
         match &mut self.trimming {

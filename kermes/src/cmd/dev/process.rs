@@ -64,11 +64,11 @@ struct Marks {
 impl Marks {
     fn new(dir: &Path, name: &str) -> Self {
         let kind = name.split('.').next().unwrap_or_default().to_owned();
-        let folder = dir.join(name);
+        let home = dir.join(name);
         let (store, told) = match kind.as_str() {
-            "mon" => (crate::cmd::mon::store_path(&folder), folder),
-            "osd" => (folder.join("block"), folder.join("block")),
-            _ => (folder.join("keyring"), folder.join("keyring")),
+            "mon" => (crate::cmd::mon::store_path(&home), home),
+            "osd" => (home.join("block"), home.join("block")),
+            _ => (home.join("keyring"), home.join("keyring")),
         };
         let open = [store, dir.join("log").join(format!("{name}.log"))];
         let open = open.iter().filter_map(|path| FileId::of(path)).collect();

@@ -20,7 +20,7 @@ record! {
     struct Intent(1, 1) {
         action: i32,
         part: i64,
-        /// Tags are no longer used. Here and in [`Info`] they are stored empty.
+        /// Tags are unused. Here and in [`Info`] they are stored empty.
         part_tag: Bytes,
     }
 

@@ -20,7 +20,7 @@ const LISTED_MAX: i32 = 512;
 record! {
     /// `part_header`.
     struct Header(1, 1) {
-        /// Tags are no longer used: this one is empty, and those of requests are ignored.
+        /// Tags are unused: this one is empty, and those of requests are ignored.
         tag: Bytes,
         sizes: Sizes,
         /// Begins every entry, so that an offset which is not that of an entry is noticed.

@@ -80,7 +80,7 @@ impl Queue {
         self.overflow_changed |= self.overflow.contains_key(&id);
         let released = self.state.reservations.remove(&id).or_else(|| self.overflow.remove(&id))?;
         // A reservation does not record how many frames it includes. They are released when the last one ends, or
-        // they would fill the queue for good.
+        // they would fill the queue permanently.
         let was_last = self.state.reservations.is_empty() && self.overflow.is_empty();
         self.state.reserved_bytes =
             if was_last { 0 } else { self.state.reserved_bytes.saturating_sub(released.bytes) };

@@ -1,6 +1,6 @@
 //! Finds the chunks that this shard holds for PGs in which its OSD has no position.
 //!
-//! Such an OSD is a *stray*. No map or log records where chunks used to be, so a stray reports itself
+//! Such an OSD is a *stray*. No map or log records where chunks were placed before, so a stray reports itself
 //! to the PG's primary until that has moved or removed them. Chunks of deleted pools are removed.
 
 use super::holder::{CHUNK_POOLS, bound_after, chunk_of, chunk_pool, position_of};

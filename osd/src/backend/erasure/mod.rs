@@ -329,7 +329,7 @@ impl Erasure {
         self.io.wake_at()
     }
 
-    /// About how many bytes of overlay wait for the folder to look at them.
+    /// About how many bytes of overlay are waiting to be folded into chunks.
     pub fn unfolded_bytes(&self) -> u64 {
         self.primaries.values().map(|primary| primary.folds.borrow().waiting_bytes).sum()
     }

@@ -31,7 +31,7 @@ pub struct Staged(BTreeMap<u32, StagedWrite>);
 
 struct StagedWrite {
     reqid: ReqId,
-    /// `None` once the write is on its way to the log.
+    /// `None` once the write has been submitted to the log.
     request: Option<(Box<ClientOp>, Execution)>,
     /// They end only when the log has the write: until then no layout names the stripes.
     _pins: Vec<Pin>,
