@@ -8,6 +8,7 @@
 mod cold;
 mod garbage;
 mod gather;
+mod scattered;
 mod victims;
 
 use crate::event::{Corrupt, StoreEvent};
@@ -24,6 +25,7 @@ use crate::tree::TreeError;
 use crate::tree::pages::{MissingPage, PageId, Pages};
 use bytes::Bytes;
 use cold::Head;
+use scattered::ScatteredReads;
 use std::collections::VecDeque;
 use types::hash::crc32c;
 use types::node::{BLOCK_SIZE, IoError};
@@ -119,6 +121,7 @@ pub(crate) struct Cleaner {
     gathered_from: Vec<u32>,
     /// Blocks that were gathered since the mount.
     gathered: u64,
+    scattered: ScatteredReads,
 }
 impl Cleaner {
     pub fn is_cleaning(&self) -> bool {

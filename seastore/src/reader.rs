@@ -132,8 +132,8 @@ impl Store {
         self.begin_read(o, (offset, len), token, Afterwards::Keep, fx)
     }
 
-    /// As [`Store::read`]; blocks that took many requests are then written side by side, if the store has room and
-    /// time for it. For reads that are likely to come again.
+    /// As [`Store::read`]; a range that takes many requests for the second time is then written contiguously, if
+    /// the store has the free space and is not cleaning.
     pub fn read_and_gather(
         &mut self,
         o: &HObject,
@@ -344,7 +344,7 @@ impl Store {
         };
         if result.is_ok()
             && read.afterwards == Afterwards::Gather
-            && self.wants_to_gather(plan.crcs.len(), plan.ios.len())
+            && self.wants_to_gather((&read.object, read.offset), plan.crcs.len(), plan.ios.len())
         {
             self.gather(plan.blocks());
         }

@@ -7,6 +7,7 @@
 use super::Live;
 use crate::format::BLOCK;
 use crate::store::Store;
+use types::HObject;
 
 /// A read is scattered if it took at least this number of requests, and one for every [`RUN_BLOCKS`] blocks.
 const REQUESTS_MIN: usize = 8;
@@ -17,16 +18,26 @@ const BLOCKS_MAX: usize = 1024;
 const GENERATION: usize = 0;
 
 impl Store {
-    /// Whether a read of this number of blocks and requests is worth it, and now is a time for it.
-    pub(crate) fn wants_to_gather(&self, blocks: usize, requests: usize) -> bool {
-        requests >= REQUESTS_MIN
+    /// Records a read of `blocks` blocks that took `requests` requests, and returns whether to gather its blocks.
+    pub(crate) fn wants_to_gather(
+        &mut self,
+        (object, offset): (&HObject, u64),
+        blocks: usize,
+        requests: usize,
+    ) -> bool {
+        let wants = requests >= REQUESTS_MIN
             && requests * RUN_BLOCKS >= blocks
+            && self.cleaner.scattered.repeats(object, offset)
             && !(self.cleaner.is_gathering() || self.cleaner.is_cleaning() || self.config.salvage)
             // Every block once, and one more for each that is written: write amplification grows by one at most.
             && self.cleaner.gathered < self.meta.data_blocks + self.counters.user_bytes / BLOCK
             // In a fuller store each block that is written costs the cleaner several.
             && self.meta.data_blocks < self.data_blocks_max() / 5 * 4
-            && self.has_room_to_gather()
+            && self.has_room_to_gather();
+        if wants {
+            self.cleaner.scattered.forget(object, offset);
+        }
+        wants
     }
 
     fn has_room_to_gather(&self) -> bool {

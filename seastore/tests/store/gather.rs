@@ -38,11 +38,15 @@ fn gather(world: &mut World, model: &[u8]) -> usize {
 }
 
 #[test]
-fn the_second_large_read_takes_few_requests_and_clones_stay_shared() {
+fn the_second_large_read_gathers_and_clones_stay_shared() {
     for mut world in [World::new(64 << 20, 8 << 20), World::zoned(8 << 20)] {
         let model = scattered(&mut world, &mut Rng(1));
         world.submit(vec![TxnOp::Clone { o: name(1), to: name(2) }], 0).unwrap();
         world.run();
+        let written = world.store.counters().device_bytes;
+        assert!(gather(&mut world, &model) > 100);
+        world.run();
+        assert_eq!(world.store.counters().device_bytes, written, "a single read writes nothing");
         assert!(gather(&mut world, &model) > 100);
         world.run();
         assert!(gather(&mut world, &model) < 8);
@@ -59,6 +63,7 @@ fn writes_and_crashes_in_the_middle_of_gathering_lose_nothing() {
     let (mut world, mut rng) = (World::new(64 << 20, 8 << 20), Rng(2));
     let mut model = scattered(&mut world, &mut rng);
     for round in 0..120 {
+        gather(&mut world, &model);
         gather(&mut world, &model);
         for _ in 0..rng.below(8) {
             world.turn();

@@ -60,6 +60,8 @@ impl Run {
     fn begin_read(&mut self, what: &str) {
         let o = self.some_name();
         let (offset, len) = (self.rng.below(self.len_max), self.rng.below(self.len_max));
+        // A range is gathered only when it is read again.
+        let offset = if self.next_read % 3 == 1 { 0 } else { offset };
         let expected = self.model.get(&*o).map(|object| {
             let end = object.data.len().min((offset + len) as usize);
             Bytes::copy_from_slice(object.data.get(offset as usize..end).unwrap_or(&[]))
