@@ -20,6 +20,8 @@ use std::time::{Duration, Instant, SystemTime};
 
 /// Between two times at which everything has to be healthy again.
 const ROUND: Duration = Duration::from_secs(25);
+/// A replicated pool changes to the next of these in each round, under the client that checks linearizability.
+const SCHEMES: [&str; 3] = ["primary-copy", "chain", "splay"];
 
 #[derive(Debug, Args)]
 pub struct ChaosArgs {
@@ -75,7 +77,12 @@ pub fn run(pool: Pool, time: Duration, seed: Option<u64>) -> anyhow::Result<Outc
     let registers = Registers::start(&c)?;
     let (begin, mut chance) = (Instant::now(), Chance::new(seed));
     let (mut rounds, mut objects, mut slowest) = (0, 0, Duration::ZERO);
-    while begin.elapsed() < time {
+    while rounds < SCHEMES.len() || begin.elapsed() < time {
+        if pool == Pool::Replicated {
+            let scheme = SCHEMES[rounds % SCHEMES.len()];
+            c.ok(&format!("ceph osd pool set p1 replication {scheme}"))?;
+            println!("round {rounds}: {scheme}");
+        }
         let name = format!("round-{rounds}");
         let writer = Writer::start(&c, &name, 2)?;
         let loads =
