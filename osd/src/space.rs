@@ -101,6 +101,12 @@ impl Space {
         };
         self.available > bytes.saturating_add(free_at(floor, self.capacity).max(self.reserve()))
     }
+
+    /// Whether a fold may store a chunk of `bytes`. Folds free space, so they may use the reserve, and more of it on a
+    /// device whose own overlay they free.
+    pub fn takes_fold(&self, bytes: u64, frees_here: bool) -> bool {
+        self.available > bytes.saturating_add(self.reserve() / 4 * if frees_here { 2 } else { 3 })
+    }
 }
 
 /// Bytes that a chunk adds, metadata twice: a checkpoint needs room for them too.

@@ -54,8 +54,9 @@ pub fn encode(plan: &mut Plan, seed: u64) {
     let stripe_bytes =
         if plan.habits.full { 128 << 10 } else { *chance.pick(&[16 << 10, 32 << 10]) };
     let fold_delay = Duration::from_millis(*chance.pick(&[20, 200, 1000]));
-    plan.erasure = Some(Coding { k, m, tuning: Tuning { stripe_bytes, fold_delay } });
     plan.osds = k + m + *chance.pick(&[0, 1, 1, 2]);
+    let burst_bytes = u64::from(stripe_bytes) * *chance.pick(&[0, 1, 4]);
+    plan.erasure = Some(Coding { k, m, tuning: Tuning { stripe_bytes, fold_delay, burst_bytes } });
     plan.habits.bytes_max = plan.habits.bytes_max.max(40_000);
 }
 

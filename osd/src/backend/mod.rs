@@ -44,11 +44,8 @@ impl Backends {
         read: ReadPart<'_>,
     ) -> Option<Result<ReadData, ReadError>> {
         let range = read.range.offset..read.range.offset + read.range.len;
-        match read.layout.filter(|layout| !layout.stripes_in(&range).is_empty()) {
-            Some(layout) => {
-                self.erasure.read(cx, read, layout);
-                None
-            }
+        match read.layout.filter(|layout| layout.is_any_live(&range)) {
+            Some(layout) => self.erasure.read(cx, read, layout).map(Ok),
             None => replicated::read(cx, read),
         }
     }

@@ -82,6 +82,16 @@ impl Stripe {
     pub fn new(index: u32, tag: Tag, len: u32, live: Ranges) -> Self {
         Self { index, tag, len, live_bytes_at_first: live.bytes(), live }
     }
+
+    /// Bytes of the blocks that are entirely live, and so take no space in the overlay.
+    pub fn live_block_bytes(&self) -> u64 {
+        let blocks = |live: Range<u32>| {
+            let end = u64::from(live.end);
+            let end = if live.end == self.len { end.div_ceil(BLOCK) } else { end / BLOCK };
+            end.saturating_sub(u64::from(live.start).div_ceil(BLOCK))
+        };
+        self.live.iter().map(blocks).sum::<u64>() * BLOCK
+    }
 }
 
 impl Layout {
@@ -137,6 +147,13 @@ impl Layout {
     /// The encoded stripes whose spans overlap `range`.
     pub fn stripes_in(&self, range: &Range<u64>) -> &[Stripe] {
         &self.stripes[self.overlapping(range)]
+    }
+
+    /// Whether any byte of `range` is read from chunks.
+    pub fn is_any_live(&self, range: &Range<u64>) -> bool {
+        let has_any =
+            |s: &Stripe| s.live.within(relative(range, &self.span(s.index))).next().is_some();
+        self.stripes_in(range).iter().any(has_any)
     }
 
     /// Adds a stripe in place of the one with its index.

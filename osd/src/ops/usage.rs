@@ -8,6 +8,7 @@ mod omap;
 
 use super::engine::Context;
 use super::info::INFO_XATTR;
+use super::layout::{LAYOUT_XATTR, Layout};
 use super::snaps::{CLONES_XATTR, Clones};
 use super::{Change, DataRange, Mutation, ObjectInfo, ObjectReader};
 use bytes::Bytes;
@@ -35,6 +36,12 @@ pub struct Usage {
     /// Keys, values and header.
     pub omap_bytes: u64,
     pub omap_keys: u64,
+    /// The part of `allocated_bytes` that only clones have.
+    pub clone_bytes: u64,
+    /// In an erasure-coded pool, the part of `allocated_bytes` that heads read from chunks.
+    pub encoded_bytes: u64,
+    /// The data in those chunks that have been overwritten since.
+    pub dead_bytes: u64,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -68,7 +75,26 @@ impl Usage {
             allocated_bytes: f(self.allocated_bytes, other.allocated_bytes),
             omap_bytes: f(self.omap_bytes, other.omap_bytes),
             omap_keys: f(self.omap_keys, other.omap_keys),
+            clone_bytes: f(self.clone_bytes, other.clone_bytes),
+            encoded_bytes: f(self.encoded_bytes, other.encoded_bytes),
+            dead_bytes: f(self.dead_bytes, other.dead_bytes),
         }
+    }
+
+    /// Adds what the layout of a head says about its chunks.
+    pub fn with_layout(mut self, layout: &Layout) -> Self {
+        for stripe in layout.stripes() {
+            let live = stripe.live_block_bytes();
+            self.encoded_bytes += live;
+            self.dead_bytes +=
+                (blocks(stripe.live_bytes_at_first.into()) * BLOCK).saturating_sub(live);
+        }
+        self
+    }
+
+    /// In an erasure-coded pool, the data of heads that are replicated and not encoded.
+    pub fn overlay_bytes(&self) -> u64 {
+        self.allocated_bytes.saturating_sub(self.clone_bytes + self.encoded_bytes)
     }
 }
 
@@ -89,7 +115,12 @@ pub fn of_stored(store: &Store, object: &HObject) -> Result<Usage, Miss> {
         store.xattr(object, INFO_XATTR)?.and_then(|bytes| ObjectInfo::from_slice(bytes).ok());
     let info = info.unwrap_or(ObjectInfo { size: stat.size, ..ObjectInfo::default() });
     let record = Record::read(store, object, &info)?;
-    Ok(if object.snap == SnapId::HEAD { record.of_head(info.size) } else { record.of_clone() })
+    if object.snap != SnapId::HEAD {
+        return Ok(record.of_clone());
+    }
+    let layout =
+        store.xattr(object, LAYOUT_XATTR)?.and_then(|bytes| Layout::from_slice(bytes).ok());
+    Ok(layout.iter().fold(record.of_head(info.size), Usage::with_layout))
 }
 
 fn blocks(bytes: u64) -> u64 {
@@ -130,6 +161,7 @@ impl Record {
         Usage {
             data_bytes: allocated.min(size) + self.kept_bytes,
             allocated_bytes: allocated + blocks(self.kept_bytes) * BLOCK,
+            clone_bytes: blocks(self.kept_bytes) * BLOCK,
             ..self.of_clone()
         }
     }

@@ -4,7 +4,7 @@ use super::stores::{Copies, PgCopy};
 use bytes::Bytes;
 use kermes_erasure::{Code, Verdict};
 use messenger::messages::peer::chunks::StripeId;
-use osd::backend::erasure::Encoded;
+use osd::backend::erasure::{Encoded, KEPT_MARK};
 use osd::ops::layout::{LAYOUT_XATTR, Layout};
 use osd::pg::info::CopyState;
 use std::collections::{BTreeMap, BTreeSet};
@@ -28,7 +28,7 @@ fn stripes_of(copy: &PgCopy) -> Vec<(&HObject, Encoded)> {
 }
 
 /// In a clean cluster each stripe has exactly one chunk at each position, with valid parity, so it
-/// survives the loss of any m of them. There are no other chunks.
+/// survives the loss of any m of them. There are no other chunks but those that are marked as kept.
 pub(super) fn check_clean(copies: &Copies, mut chunks: Chunks) -> Vec<String> {
     let (mut findings, mut seen) = (Vec::new(), BTreeSet::new());
     for (pg, members) in copies {
@@ -66,6 +66,7 @@ pub(super) fn check_clean(copies: &Copies, mut chunks: Chunks) -> Vec<String> {
             }
         }
     }
+    chunks.retain(|_, held| held.keys().all(|(_, position)| *position != KEPT_MARK));
     let garbage = chunks.iter().map(|((_, id), held)| format!("{id} is left at {:?}", held.keys()));
     findings.into_iter().chain(garbage).collect()
 }

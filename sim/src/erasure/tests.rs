@@ -19,7 +19,11 @@ impl Edited {
 
     /// `meanwhile` is called four times for each second that the editor works.
     fn with(k: u32, m: u32, osds: u32, mut meanwhile: impl FnMut(&mut Cluster)) -> Self {
-        let tuning = Tuning { stripe_bytes: 16 << 10, fold_delay: Duration::from_millis(20) };
+        let tuning = Tuning {
+            stripe_bytes: 16 << 10,
+            fold_delay: Duration::from_millis(20),
+            burst_bytes: 0,
+        };
         let coding = Coding { k, m, tuning };
         let mut plan = Plan { osds, size: m + 1, erasure: Some(coding), mons: 1, ..plan_of(1) };
         (plan.shards, plan.zoned_one_in, plan.miss_one_in) = (1, u64::MAX, 0);

@@ -3,73 +3,37 @@
 //! A fold reads the stripe as a client would, stores it under a new tag, and then logs one entry that
 //! names the tag and frees the overlay. Clients keep writing meanwhile. What they change stays in the
 //! overlay, and is not live in the new stripe.
-//!
-//! A fold rewrites the whole stripe, so it is done only when it frees a good part of one. That bounds
-//! both the overlay's space and the bytes that a small write costs.
 
-use super::garbage;
-use super::primary::{Pin, Primary, encoded};
+use super::primary::{Pin, Primary, encoded, info_of};
 use super::read::{Failure, Read};
-use super::task::join;
 use super::write::is_too_long;
+use super::{folder, garbage};
 use crate::backend::replicated;
 use crate::context::Context;
 use crate::ops::info::INFO_XATTR;
 use crate::ops::layout::{BLOCK, Layout, Ranges, Stripe, relative, replaced_by};
+use crate::ops::usage::{Usage, UsageChange};
 use crate::ops::{Change, ObjectInfo};
 use crate::pg::log::EntryKind;
 use crate::pg::replicate::NewWrite;
-use crate::scheduler::Class;
 use bytes::Bytes;
-use messenger::messages::peer::chunks::{Purpose, Tag};
+use messenger::messages::peer::chunks::{Purpose, Reply, Tag};
 use seastore::{Miss, Piece, ReadData};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::rc::Rc;
 use std::time::Duration;
-use types::{Decode, EVersion, HObject, Instant, ReqId, SnapId};
+use types::{EVersion, HObject, ReqId, SnapId};
 
-/// A stripe is folded when its overlay and its dead bytes reach this fraction of it: one eighth.
-const DEBT_DIVISOR: u64 = 8;
+/// How long a fold waits for its object before it begins. It keeps its reservation meanwhile.
+const BEGIN_PATIENCE: Duration = Duration::from_millis(200);
 
-/// The same while an object has clones, which may keep the old chunks.
-const DEBT_DIVISOR_WITH_CLONES: u64 = 2;
+/// How long a fold waits for its object to log the new stripe.
+const COMMIT_PATIENCE: Duration = Duration::from_secs(5);
 
-/// A stripe with more live ranges is folded in any case, to keep its layout short.
-const RANGES_MAX: usize = 256;
-
-/// An object that is written all the time is looked at after this many times the usual delay.
-const DELAYS_MAX: u32 = 5;
-
-/// The pause after a fold that has failed, as a multiple of the usual delay.
-const DELAYS_AFTER_FAILURE: u32 = 5;
-
-/// The objects of one PG that are remembered as written. A survey finds the others.
-const WRITTEN_MAX: usize = 16384;
-
-/// The objects of one PG that are folded at a time.
-const IN_FLIGHT_MAX: usize = 4;
-
+/// The object of each fold in progress, and what has happened to it since it was read.
 #[derive(Default)]
-pub struct Folds {
-    /// Objects that may have stripes to fold.
-    written: BTreeMap<HObject, Due>,
-    /// The sum of their `Due::bytes`, and of those of the objects that are being looked at.
-    pub waiting_bytes: u64,
-    has_overflowed: bool,
-    is_running: bool,
-    /// The object of each fold in progress, and what has happened to it since it was read.
-    watched: BTreeMap<HObject, Watch>,
-}
-
-#[derive(Clone, Copy)]
-struct Due {
-    /// Each write moves this on, up to `latest`.
-    at: Instant,
-    latest: Instant,
-    /// What has been written to its overlay, or the spans of the stripes that a survey has found due.
-    bytes: u64,
-}
+pub struct Watches(BTreeMap<HObject, Watch>);
 
 struct Watch {
     span: Range<u64>,
@@ -81,131 +45,26 @@ struct Watch {
 }
 
 /// Notes a write that is being logged.
-pub fn on_write(cx: &Context<'_>, primary: &Rc<Primary>, write: &NewWrite) {
-    if write.kind == EntryKind::Failed {
-        return;
-    }
-    let mut folds = primary.folds.borrow_mut();
-    if let Some(watch) = folds.watched.get_mut(&write.object) {
-        watch.is_void |= std::mem::replace(&mut watch.version, write.version) != write.prior;
-        for change in &write.changes {
-            watch.is_void |= matches!(change, Change::Remove | Change::CopyOf { .. });
-            if let Some(range) = replaced_by(change) {
-                watch.changed.insert(relative(&range, &watch.span));
-            }
+pub fn on_write(primary: &Primary, write: &NewWrite) {
+    let mut watches = primary.watches.borrow_mut();
+    let watch = watches.0.get_mut(&write.object).filter(|_| write.kind != EntryKind::Failed);
+    let Some(watch) = watch else { return };
+    watch.is_void |= std::mem::replace(&mut watch.version, write.version) != write.prior;
+    for change in &write.changes {
+        watch.is_void |= matches!(change, Change::Remove | Change::CopyOf { .. });
+        if let Some(range) = replaced_by(change) {
+            watch.changed.insert(relative(&range, &watch.span));
         }
     }
-    if write.kind == EntryKind::Delete {
-        folds.waiting_bytes -= folds.written.remove(&write.object).map_or(0, |due| due.bytes);
-    } else if write.changes.iter().any(|change| replaced_by(change).is_some()) {
-        drop(folds);
-        let written = |change: &Change| match change {
-            Change::Write { data, .. } => data.len() as u64,
-            _ => 0,
-        };
-        let at = cx.now.mono + primary.tuning.fold_delay;
-        enqueue(primary, &write.object, at, write.changes.iter().map(written).sum());
-    }
-}
-
-/// Has `object` looked at when it has not been written until `at`.
-pub fn enqueue(primary: &Rc<Primary>, object: &HObject, at: Instant, bytes: u64) {
-    let mut folds = primary.folds.borrow_mut();
-    if let Some(due) = folds.written.get_mut(object) {
-        (due.at, due.bytes) = (at.min(due.latest), due.bytes + bytes);
-        folds.waiting_bytes += bytes;
-    } else if folds.written.len() < WRITTEN_MAX {
-        let latest = at + primary.tuning.fold_delay * (DELAYS_MAX - 1);
-        folds.written.insert(object.clone(), Due { at, latest, bytes });
-        folds.waiting_bytes += bytes;
-    } else {
-        folds.has_overflowed = true;
-    }
-    if !std::mem::replace(&mut folds.is_running, true) {
-        primary.spawn(run(primary.clone()));
-    }
-}
-
-async fn run(primary: Rc<Primary>) {
-    while !primary.folds.borrow().written.is_empty() {
-        primary.io.sleep(primary.tuning.fold_delay / 4).await;
-        let now = primary.io.now();
-        let is_due = |_: &HObject, due: &mut Due| due.at <= now;
-        let due: Vec<_> = primary.folds.borrow_mut().written.extract_if(.., is_due).collect();
-        let fold = async |(object, due): &(HObject, Due)| {
-            if fold_object(&primary, object).await == Outcome::Retry {
-                let pause = primary.tuning.fold_delay * DELAYS_AFTER_FAILURE;
-                enqueue(&primary, object, primary.io.now() + pause, due.bytes);
-            }
-            primary.folds.borrow_mut().waiting_bytes -= due.bytes;
-        };
-        join(due.iter().map(fold), IN_FLIGHT_MAX).await;
-    }
-    primary.folds.borrow_mut().is_running = false;
-    if std::mem::take(&mut primary.folds.borrow_mut().has_overflowed) {
-        super::survey::request(&primary);
-    }
-}
-
-async fn fold_object(primary: &Rc<Primary>, object: &HObject) -> Outcome {
-    let name = object.clone();
-    let due = primary.wait_for(move |primary, cx| {
-        let is_current = cx.store.is_current();
-        is_current.then(|| due_stripes(cx, primary, &name)).transpose()
-    });
-    for index in due.await.unwrap_or_default() {
-        let outcome = fold_stripe(primary, object, index).await;
-        primary.folds.borrow_mut().watched.remove(object);
-        if outcome == Outcome::Retry {
-            return outcome;
-        }
-    }
-    Outcome::Ended
-}
-
-fn info_of(cx: &Context<'_>, object: &HObject) -> Result<Option<ObjectInfo>, Miss> {
-    Ok(cx.store.xattr(object, INFO_XATTR)?.and_then(|bytes| ObjectInfo::from_slice(bytes).ok()))
-}
-
-/// The indices of the stripes of `object` that are worth folding.
-pub fn due_stripes(
-    cx: &Context<'_>,
-    primary: &Primary,
-    object: &HObject,
-) -> Result<Vec<u32>, Miss> {
-    let least = primary.tuning.encoded_bytes_min();
-    let (Some(info), Some(layout)) = (info_of(cx, object)?, primary.layout(cx, object)?) else {
-        return Ok(Vec::new());
-    };
-    let mut due = Vec::new();
-    for index in 0..info.size.div_ceil(layout.stripe_bytes().into()) as u32 {
-        let (span, stripe) = (layout.span(index), layout.stripe(index));
-        let len = span.end.min(info.size) - span.start;
-        if stripe.is_some_and(|stripe| stripe.live.count() > RANGES_MAX) {
-            due.push(index);
-            continue;
-        }
-        // Chunks written now would lack the positions that are down, and may be less safe than the
-        // overlay. The survey of the next interval comes back to the object.
-        if primary.holes() > 0 {
-            continue;
-        }
-        let overlay = cx.store.allocated_bytes(object, span.start, len)?;
-        let dead = stripe.map_or(0, |s| s.live_bytes_at_first.saturating_sub(s.live.bytes()));
-        let may_share = stripe.is_some() && (info.has_clones || object.snap != SnapId::HEAD);
-        let divisor = if may_share { DEBT_DIVISOR_WITH_CLONES } else { DEBT_DIVISOR };
-        if overlay.max(dead.into()) >= least.max(len / divisor) {
-            due.push(index);
-        }
-    }
-    Ok(due)
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Outcome {
+pub enum Outcome {
     /// The stripe is folded, or there is no use in trying again.
     Ended,
     Retry,
+    /// An OSD has no space for its chunk.
+    Full,
 }
 
 /// A stripe that has been read and is stored under a new tag.
@@ -218,46 +77,45 @@ struct Folded {
     pin: Pin,
 }
 
-async fn fold_stripe(primary: &Rc<Primary>, object: &HObject, index: u32) -> Outcome {
-    let bytes = u64::from(primary.tuning.stripe_bytes);
-    primary.io.take_turn(Class::Backfill, bytes).await;
-    let name = object.clone();
-    let (read, old_tag) = match primary.wait_for(move |p, cx| begin(cx, p, &name, index)).await {
+/// Folds one stripe if it is still ripe. `rank` is its place in the queue for a reservation.
+pub async fn fold_stripe(
+    primary: &Rc<Primary>,
+    object: &HObject,
+    index: u32,
+    rank: u32,
+) -> Outcome {
+    let reservation = primary.fold_reservations.take(&primary.io, rank).await;
+    let (name, patience) = (object.clone(), primary.io.now() + BEGIN_PATIENCE);
+    let begun = primary.wait_for(move |primary, cx| {
+        let is_free = !primary.watches.borrow().0.contains_key(&name);
+        if is_free && primary.is_settled(cx, name.hash) {
+            return begin(cx, primary, &name, index).map(Some);
+        }
+        Ok((cx.now.mono >= patience).then_some(Begun::Busy))
+    });
+    let (read, old_tag) = match begun.await {
         Ok(Begun::Reading(read, old_tag)) => (read, old_tag),
         Ok(Begun::Busy) => return Outcome::Retry,
-        Ok(Begun::Gone) | Err(_) => return Outcome::Ended,
+        Ok(Begun::Needless) | Err(_) => return Outcome::Ended,
     };
-    let (data, written) = match read.finish(primary, false).await {
-        Ok(data) => flatten(data),
-        Err(Failure::Chunks(_)) => return Outcome::Retry,
-        // The scrub repairs the overlay, and its survey comes back to the object.
-        Err(Failure::Overlay(_)) => return Outcome::Ended,
-    };
-    if data.is_empty() {
-        return Outcome::Ended;
-    }
-    let pin = primary.new_stripe(object, data.len() as u32);
-    garbage::suspect(primary, [pin.stripe.id]);
-    if !primary.store(pin.stripe, &data, Purpose::Fold).await {
-        return Outcome::Retry;
-    }
-    let folded = Folded { object: object.clone(), index, old_tag, written, pin };
-    let patience = primary.io.now() + Duration::from_secs(5);
-    let committed = primary.wait_for(move |primary, cx| {
-        if primary.is_settled(cx, folded.object.hash) && cx.store.accepting() {
-            return folded.commit(cx, primary).map(Some);
+    let stored = store(primary, object, read).await;
+    drop(reservation);
+    let outcome = match stored {
+        Ok((pin, written)) => {
+            Folded { object: object.clone(), index, old_tag, written, pin }.commit(primary).await
         }
-        Ok((cx.now.mono >= patience).then_some(Outcome::Retry))
-    });
-    committed.await.unwrap_or(Outcome::Ended)
+        Err(outcome) => outcome,
+    };
+    primary.watches.borrow_mut().0.remove(object);
+    outcome
 }
 
 enum Begun {
     /// With the tag that the stripe has now.
     Reading(Read, Option<Tag>),
-    /// A request holds the object.
+    /// A request or another fold has the object.
     Busy,
-    Gone,
+    Needless,
 }
 
 /// Starts to read a stripe, and to watch for the writes that the read does not see.
@@ -266,12 +124,12 @@ fn begin(
     primary: &Primary,
     object: &HObject,
     index: u32,
-) -> Result<Option<Begun>, Miss> {
-    if !primary.is_settled(cx, object.hash) {
-        return Ok(cx.store.is_current().then_some(Begun::Busy));
+) -> Result<Begun, Miss> {
+    if folder::ripe_stripes(cx, primary, object, index..index + 1)?.is_empty() {
+        return Ok(Begun::Needless);
     }
     let (Some(info), Some(layout)) = (info_of(cx, object)?, primary.layout(cx, object)?) else {
-        return Ok(Some(Begun::Gone));
+        return Ok(Begun::Needless);
     };
     let span = layout.span(index);
     let read = Read::start(
@@ -281,8 +139,32 @@ fn begin(
         span.start..info.size.clamp(span.start, span.end),
     );
     let watch = Watch { span, version: info.version, changed: Ranges::default(), is_void: false };
-    primary.folds.borrow_mut().watched.insert(object.clone(), watch);
-    Ok(Some(Begun::Reading(read, layout.stripe(index).map(|stripe| stripe.tag))))
+    primary.watches.borrow_mut().0.insert(object.clone(), watch);
+    Ok(Begun::Reading(read, layout.stripe(index).map(|stripe| stripe.tag)))
+}
+
+/// Stores what `read` returns as a new stripe. Returns that, and its parts that are not holes.
+async fn store(
+    primary: &Rc<Primary>,
+    object: &HObject,
+    read: Read,
+) -> Result<(Pin, Ranges), Outcome> {
+    let (data, written) = match read.finish(primary, false).await {
+        Ok(data) => flatten(data),
+        Err(Failure::Chunks(_)) => return Err(Outcome::Retry),
+        // The scrub repairs the overlay, and its survey comes back to the object.
+        Err(Failure::Overlay(_)) => return Err(Outcome::Ended),
+    };
+    if data.is_empty() {
+        return Err(Outcome::Ended);
+    }
+    let pin = primary.new_stripe(object, data.len() as u32);
+    garbage::suspect(primary, [pin.stripe.id]);
+    match primary.store(pin.stripe, &data, Purpose::Fold).await {
+        Reply::Done => Ok((pin, written)),
+        Reply::Full => Err(Outcome::Full),
+        _ => Err(Outcome::Retry),
+    }
 }
 
 /// The bytes up to the last one that is not a hole, and the ranges that are not holes.
@@ -308,15 +190,27 @@ fn flatten(read: ReadData) -> (Bytes, Ranges) {
 }
 
 impl Folded {
+    async fn commit(self, primary: &Rc<Primary>) -> Outcome {
+        let patience = primary.io.now() + COMMIT_PATIENCE;
+        let committed = primary.wait_for(move |primary, cx| {
+            if primary.is_settled(cx, self.object.hash) && cx.store.accepting() {
+                return self.log(cx, primary).map(Some);
+            }
+            Ok((cx.now.mono >= patience).then_some(Outcome::Retry))
+        });
+        committed.await.unwrap_or(Outcome::Ended)
+    }
+
     /// Logs the new stripe, unless its object has been replaced since it was read.
-    fn commit(&self, cx: &mut Context<'_>, primary: &Rc<Primary>) -> Result<Outcome, Miss> {
+    fn log(&self, cx: &mut Context<'_>, primary: &Rc<Primary>) -> Result<Outcome, Miss> {
         let Self { object, index, .. } = self;
         let (Some(info), Some(mut layout)) = (info_of(cx, object)?, primary.layout(cx, object)?)
         else {
             return Ok(Outcome::Ended);
         };
-        let watch = primary.folds.borrow_mut().watched.remove(object);
-        let watch = watch.filter(|watch| !watch.is_void && watch.version == info.version);
+        let watches = primary.watches.borrow();
+        let watch =
+            watches.0.get(object).filter(|watch| !watch.is_void && watch.version == info.version);
         let old = layout.stripe(*index).map(|stripe| encoded(object, stripe).id);
         // The write that has replaced the stripe has also queued the object again.
         let Some(watch) = watch.filter(|_| old.map(|id| id.tag) == self.old_tag) else {
@@ -326,7 +220,9 @@ impl Folded {
             Stripe::new(*index, self.pin.stripe.id.tag, self.pin.stripe.len, self.written.clone());
         stripe.live.subtract(&watch.changed);
         let mut changes = free_overlay(&layout, &stripe, info.size);
+        let before = Usage::default().with_layout(&layout);
         layout.set(stripe);
+        let after = Usage::default().with_layout(&layout);
         changes.push(layout.to_change());
         let slot = primary.slot(cx).filter(|_| !changes.iter().any(is_too_long));
         let Some(version) = slot.map(|slot| slot.pg.next_version()) else {
@@ -350,6 +246,9 @@ impl Folded {
             write_id: 0,
         };
         replicated::submit(cx, primary.pg, write);
+        if object.snap == SnapId::HEAD {
+            primary.count(cx, object, UsageChange { before, after });
+        }
         garbage::suspect(primary, old);
         Ok(Outcome::Ended)
     }

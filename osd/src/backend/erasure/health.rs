@@ -2,6 +2,7 @@
 
 use super::survey::Findings;
 use crate::map::View;
+use crate::ops::usage::Usage;
 use crate::pg::Pg;
 use messenger::messages::internal::{PgStat, pg_state};
 use types::{HObject, OsdId};
@@ -15,10 +16,23 @@ pub struct Health {
     pub(super) current: Option<Findings>,
 }
 
+/// The monitor multiplies a PG's stored bytes by (k+m)/k. So what has m+1 replicas is reported as the
+/// encoded data that would take as much space.
+pub fn stored_bytes(usage: Usage, (k, m): (usize, usize)) -> u64 {
+    let encoded = usage.allocated_bytes - usage.overlay_bytes() + usage.dead_bytes;
+    let replicated = usage.overlay_bytes() + usage.omap_bytes;
+    encoded + replicated * ((m + 1) * k) as u64 / (k + m) as u64
+}
+
 impl Health {
     /// The first objects that have a stripe with fewer than k chunks.
     pub fn unfound(&self) -> Vec<HObject> {
         self.last.as_ref().map(|last| last.unfound_names.clone()).unwrap_or_default()
+    }
+
+    /// The stripes of a lost log whose chunks are kept.
+    pub fn kept_stripes(&self) -> u64 {
+        self.last.as_ref().map_or(0, |last| last.kept)
     }
 
     /// Objects with a lost chunk, and with a misplaced one. For the part of the PG that the first

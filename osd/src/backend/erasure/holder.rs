@@ -5,20 +5,22 @@
 //! never changes, so a holder has no state to agree on and takes no part in peering.
 
 use super::stripe::{Positions, bit};
-use super::task::{Answer, Io, join};
-use crate::context::{Context, REMOVALS_MAX};
+use super::task::{Answer, Io, Token, join, race};
+use crate::context::{Context, REMOVALS_MAX, ReadTarget};
 use crate::ops::layout::{BLOCK, STRIPE_BYTES_MAX};
 use crate::ops::{sparse_write, txn_op};
+use crate::scheduler::Class;
 use crate::space::Transfer;
 use bytes::Bytes;
 use maps::OsdMap;
 use messenger::messages::peer::chunks::{
     ChunkId, ChunkMessage, Purpose, Reply, Request, RequestId, StripeId, Tag,
 };
-use seastore::{Miss, ObjectName, ReadError, Store, Transaction, TxnOp};
+use seastore::{Miss, ObjectName, ReadData, ReadError, Store, Transaction, TxnOp};
 use std::collections::BTreeMap;
 use std::ops::Range;
-use types::{Epoch, HObject, OsdId, PgId, PoolId, SnapId};
+use std::time::Duration;
+use types::{Epoch, FixedMap, HObject, OsdId, PgId, PoolId, SnapId};
 
 /// The chunks of pool `p` are objects of the pool with the ID `CHUNK_POOLS.start + p`.
 pub const CHUNK_POOLS: Range<i64> = 1 << 62..3 << 61;
@@ -28,6 +30,13 @@ const LISTED_MAX: usize = 512;
 
 /// The most chunks that one request may remove.
 pub const REMOVED_MAX: usize = REMOVALS_MAX;
+
+/// An empty chunk with this position marks its stripe as kept: no scrub removes it as an orphan.
+pub const KEPT_MARK: u8 = 0xfe;
+
+/// The longest that the reply to a rebuilt chunk waits for the scheduler. It is well below the time
+/// after which the request counts as failed.
+const PACING_MAX: Duration = Duration::from_secs(4);
 
 /// No chunk is longer.
 const CHUNK_BYTES_MAX: u64 = STRIPE_BYTES_MAX as u64;
@@ -77,6 +86,23 @@ pub struct Holder {
     /// The newest epoch in which a primary has listed each PG. A chunk that an earlier primary sent
     /// is refused from then on, because nothing would find and remove it before the next scrub.
     listed_in: BTreeMap<PgId, Epoch>,
+    /// Requests for one chunk that wait for the device. They are the most frequent, and need no task.
+    gets: FixedMap<Token, Get>,
+}
+
+#[derive(Debug)]
+struct Get {
+    pg: PgId,
+    from: OsdId,
+    id: RequestId,
+    chunk: ChunkId,
+}
+
+impl Get {
+    fn reply(self, io: &Io, result: Result<ReadData, ReadError>) {
+        let reply = data_reply([(self.chunk, result.map(ReadData::into_bytes))]);
+        io.send(self.pg, self.from, ChunkMessage::Reply(self.id, reply));
+    }
 }
 
 impl Holder {
@@ -90,6 +116,13 @@ impl Holder {
         request: Request,
     ) {
         let refusal = self.refusal(cx, pg, id.epoch, &request);
+        if let (None, &Request::Get { stripe, positions, offset, len }) = (&refusal, &request)
+            && positions.is_power_of_two()
+        {
+            let chunk = ChunkId { stripe, position: positions.trailing_zeros() as u8 };
+            return self.get(cx, io, Get { pg, from, id, chunk }, (offset, len));
+        }
+        let pacing = pacing(&request).filter(|_| from != cx.me && cx.has_clients());
         // A change is submitted at once, so that it keeps its order with later requests.
         let txn = refusal.is_none().then(|| transaction(pg.pool, &request)).flatten();
         let submitted = txn.map(|txn| io.submit(cx, txn));
@@ -104,14 +137,38 @@ impl Holder {
                 },
                 (.., Request::Get { stripe, positions, offset, len }) => {
                     let range = u64::from(offset)..u64::from(offset) + u64::from(len);
-                    get(io, pg.pool, stripe, positions, range).await
+                    get_any(io, pg.pool, stripe, positions, range).await
                 }
                 (.., Request::Digest { chunk }) => digest(io, pg.pool, chunk).await,
                 (.., Request::List { from, last }) => list_durable(io, pg.pool, from, last).await,
                 _ => Reply::Failed,
             };
+            if let Some((class, bytes)) = pacing.filter(|_| reply == Reply::Done) {
+                race(io.take_turn(class, bytes), io.sleep(PACING_MAX)).await;
+            }
             io.send(pg, from, ChunkMessage::Reply(id, reply));
         });
+    }
+
+    fn get(&mut self, cx: &mut Context<'_>, io: &Io, get: Get, (offset, len): (u32, u32)) {
+        let (object, token) = (object_of(get.pg.pool, get.chunk), io.next_number());
+        match cx.store.read(&object, offset.into(), len.into(), ReadTarget::Erasure(token), cx.out)
+        {
+            Some(result) => get.reply(io, result),
+            None => drop(self.gets.insert(token, get)),
+        }
+    }
+
+    /// Takes what the store has read. Returns it if no request for one chunk waits for it.
+    pub fn on_read(
+        &mut self,
+        io: &Io,
+        token: Token,
+        result: Result<ReadData, ReadError>,
+    ) -> Option<Result<ReadData, ReadError>> {
+        let Some(get) = self.gets.remove(&token) else { return Some(result) };
+        get.reply(io, result);
+        None
     }
 
     fn refusal(
@@ -136,8 +193,9 @@ impl Holder {
             }
             Request::Put { purpose, data, .. } => {
                 let (space, bytes) = (cx.store.space(), data.len() as u64);
+                let has_log = cx.pgs.get(&pg).is_some_and(|slot| slot.pg.mapping().contains(cx.me));
                 let has_space = match purpose {
-                    Purpose::Fold => space.fits(bytes),
+                    Purpose::Fold => space.takes_fold(bytes, has_log),
                     Purpose::Write | Purpose::Rebuild => space.takes(Transfer::Recovery, bytes),
                     Purpose::Move => space.takes(Transfer::Backfill, bytes),
                 };
@@ -151,6 +209,20 @@ impl Holder {
 
     pub fn on_map(&mut self, map: &OsdMap) {
         self.listed_in.retain(|pg, _| map.pools.contains_key(&pg.pool));
+    }
+}
+
+/// What a request costs in this OSD's scheduler. The primary keeps its reservation until it has the
+/// reply, so a late reply slows the many primaries that rebuild onto one OSD.
+fn pacing(request: &Request) -> Option<(Class, u64)> {
+    match request {
+        Request::Put { purpose: Purpose::Rebuild, data, .. } => {
+            Some((Class::Recovery, data.len() as u64))
+        }
+        Request::Put { purpose: Purpose::Move, data, .. } => {
+            Some((Class::Backfill, data.len() as u64))
+        }
+        _ => None,
     }
 }
 
@@ -185,7 +257,7 @@ async fn read(
     Ok(pending.data().await?.into_bytes())
 }
 
-async fn get(
+async fn get_any(
     io: &Io,
     pool: PoolId,
     stripe: StripeId,
@@ -193,14 +265,12 @@ async fn get(
     range: Range<u64>,
 ) -> Reply {
     let chunk = |position| ChunkId { stripe, position };
-    let mut wanted = vec![chunk(positions.trailing_zeros() as u8)];
-    if !positions.is_power_of_two() {
-        let [start, end] = [0, u8::MAX].map(|position| object_of(pool, chunk(position)));
-        let Ok(held) = io.look_up(move |cx| list(cx.store, &start, &end, LISTED_MAX)).await else {
-            return Reply::Failed;
-        };
-        wanted = held.into_iter().filter(|chunk| positions & bit(chunk.position) != 0).collect();
-    }
+    let [start, end] = [0, u8::MAX].map(|position| object_of(pool, chunk(position)));
+    let Ok(mut wanted) = io.look_up(move |cx| list(cx.store, &start, &end, LISTED_MAX)).await
+    else {
+        return Reply::Failed;
+    };
+    wanted.retain(|chunk| positions & bit(chunk.position) != 0);
     let reads = wanted.iter().map(|chunk| read(io, pool, *chunk, range.clone()));
     data_reply(wanted.iter().copied().zip(join(reads, usize::MAX).await))
 }

@@ -6,17 +6,23 @@
 //! [`Layout`] says which. Two rules make that safe: a log entry names only chunks that are already
 //! durable, and chunks are removed only when no log can name them again.
 //!
-//! Reading order: `stripe` and `holder` (chunks), `primary` (what its tasks share), `read`, `write`,
-//! `fold`, `garbage`, `survey` and `rebuild`, `census`. `task` runs them all.
+//! Reading order: `stripe` and `holder` (chunks), `primary` (what its tasks share), `read` and
+//! `shortcut`, `write`, `fold`, `folder` and `backlog`, `garbage`, `survey` and `rebuild`, `census`. `task` runs them all.
 
+mod backlog;
 mod census;
 mod fold;
+mod folder;
 mod garbage;
 mod health;
 mod holder;
+mod lost;
+mod parked;
 mod primary;
 mod read;
 mod rebuild;
+mod reservations;
+mod shortcut;
 mod stripe;
 mod survey;
 mod task;
@@ -27,17 +33,23 @@ use crate::client_op::{ClientOp, Origin};
 use crate::context::{Action, ChunkScrub, Context, Out, Step, drop_all};
 use crate::ops::Execution;
 use crate::ops::layout::{BLOCK, Layout, STRIPE_BYTES_MAX};
+use crate::pg::Verdict;
+use crate::pg::log::EntryKind;
 use crate::pg::replicate::NewWrite;
 use census::Census;
-pub use health::Health;
+pub use health::{Health, stored_bytes};
 use holder::Holder;
-pub use holder::{CHUNK_POOLS, chunk_of};
+pub use holder::{CHUNK_POOLS, KEPT_MARK, chunk_of, chunk_pool};
 use kermes_erasure::Code;
+pub use lost::possible_holders;
 use messenger::messages::peer::chunks::{ChunkMessage, Request};
 use messenger::messages::peer::{Body, PeerMessage};
+use parked::Parked;
 use primary::Primary;
-use read::{Failure, Read};
-use seastore::ReadError;
+use read::Read;
+use reservations::{Reservations, STRIPES_IN_FLIGHT};
+use seastore::ReadData;
+use shortcut::{ClientRead, Shortcuts};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::rc::Rc;
@@ -46,7 +58,7 @@ pub use stripe::Encoded;
 pub use task::Answer;
 use task::{Call, Io, Token};
 use types::shard::shard_of;
-use types::{Epoch, Instant, OsdId, PgId};
+use types::{Epoch, Instant, OsdId, PgId, SnapId};
 
 /// The sizes and times of encoding. Only the simulator changes them, to have small objects encoded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -55,11 +67,17 @@ pub struct Tuning {
     pub stripe_bytes: u32,
     /// An object is folded when it has not been written for this long.
     pub fold_delay: Duration,
+    /// The least budget of a PG's overlay, and how much folding a PG may owe before writes wait.
+    pub burst_bytes: u64,
 }
 
 impl Default for Tuning {
     fn default() -> Self {
-        Self { stripe_bytes: STRIPE_BYTES_MAX, fold_delay: Duration::from_secs(2) }
+        Self {
+            stripe_bytes: STRIPE_BYTES_MAX,
+            fold_delay: Duration::from_secs(2),
+            burst_bytes: 4 << 20,
+        }
     }
 }
 
@@ -76,6 +94,10 @@ pub struct Erasure {
     pub tuning: Tuning,
     io: Io,
     primaries: BTreeMap<PgId, Rc<Primary>>,
+    shortcuts: Shortcuts,
+    parked: Parked,
+    fold_reservations: Reservations,
+    rebuild_reservations: Reservations,
     holder: Holder,
     census: Rc<Census>,
     /// The store has been searched for chunks since it was mounted.
@@ -84,6 +106,8 @@ pub struct Erasure {
     is_in_use: bool,
     /// The last map that has been seen.
     epoch: Epoch,
+    /// Its flags that stop rebuilds or moves.
+    holding_flags: u32,
 }
 
 impl fmt::Debug for Erasure {
@@ -104,6 +128,14 @@ fn run_soon(cx: &mut Context<'_>) {
     cx.defer(Action::Step(Step::Erasure(0)));
 }
 
+/// Sends a message to another OSD, unless the map shows this one as down.
+fn send(cx: &mut Context<'_>, pg: PgId, to: OsdId, message: ChunkMessage) {
+    if cx.view.booted {
+        let (epoch, body) = (cx.view.map.epoch, Body::Chunks(message));
+        cx.out.push(Out::Peer { to, pg, message: PeerMessage { pg, epoch, body }.encode() });
+    }
+}
+
 /// The request path.
 impl Erasure {
     /// The state of an erasure-coded PG of which this OSD is the primary.
@@ -113,7 +145,9 @@ impl Erasure {
             return (primary.since == slot.pg.since()).then(|| primary.clone());
         }
         let (k, m) = cx.view.map.erasure_shape(pg.pool)?;
-        let primary = Primary::new(self.io.clone(), slot, Code::new(k, m).ok()?, self.tuning);
+        let reservations = (self.fold_reservations.clone(), self.rebuild_reservations.clone());
+        let primary =
+            Primary::new(self.io.clone(), slot, (Code::new(k, m).ok()?, self.tuning), reservations);
         Some(self.primaries.entry(pg).or_insert(Rc::new(primary)).clone())
     }
 
@@ -144,28 +178,21 @@ impl Erasure {
         Some(op)
     }
 
-    /// Starts to read a range that has encoded stripes. `Action::ReadDone` follows.
-    pub fn read(&mut self, cx: &mut Context<'_>, read: ReadPart<'_>, layout: &Layout) {
+    /// Reads a range that is at least partly in chunks. Returns `None` if `Action::ReadDone` follows.
+    pub fn read(
+        &mut self,
+        cx: &mut Context<'_>,
+        read: ReadPart<'_>,
+        layout: &Layout,
+    ) -> Option<ReadData> {
         // Without it the interval has ended, and the client sends its request again.
-        let Some(primary) = self.primary(cx, read.pg) else { return };
+        let primary = self.primary(cx, read.pg)?;
         let ReadPart { job, part, object, range, .. } = read;
-        let started =
+        let read =
             Read::start(cx, &primary, (object, layout), range.offset..range.offset + range.len);
-        primary.clone().spawn(async move {
-            let result = match started.finish(&primary, true).await {
-                Ok(data) => Ok(data),
-                Err(Failure::Overlay(error)) => Err(error),
-                Err(Failure::Chunks(stripe)) => {
-                    let text = format!("stripe {}: too few chunks can be read", stripe.id);
-                    primary.alarm(text).await;
-                    // No replica of the overlay can help, so the client gets EIO.
-                    Err(ReadError::NotFound)
-                }
-            };
-            let done = Action::ReadDone { job, part, result: Box::new(result) };
-            primary.io.with(|cx| cx.defer(done)).await;
-        });
-        run_soon(cx);
+        let data = self.shortcuts.start(cx, ClientRead { primary, read, job, part });
+        self.run_if_ready(cx);
+        data
     }
 
     /// See [`super::Backends::prepare`].
@@ -179,7 +206,7 @@ impl Erasure {
             drop_all(vec![op.origin], cx.out);
             return None;
         };
-        let prepared = write::prepare(cx, &primary, op, execution);
+        let prepared = write::prepare(cx, (&primary, &mut self.parked), op, execution);
         self.run_if_ready(cx);
         prepared
     }
@@ -187,11 +214,22 @@ impl Erasure {
     /// Sees every write of a PG as it goes to the log.
     pub fn on_submit(&mut self, cx: &mut Context<'_>, pg: PgId, write: &NewWrite) {
         let Some(primary) = self.primaries.get(&pg) else { return };
-        fold::on_write(cx, primary, write);
+        fold::on_write(primary, write);
+        if write.kind == EntryKind::Delete {
+            folder::on_removed(primary, &write.object);
+        } else if write.kind == EntryKind::Modify && write.object.snap != SnapId::HEAD {
+            // A new clone has the overlay of its head.
+            folder::on_write(cx, primary, &write.object, 0);
+        }
         if primary.staged.borrow_mut().on_logged(write.object.hash, write.reqid) {
             cx.release(pg, write.object.hash);
         }
         self.run_if_ready(cx);
+    }
+
+    /// The writes that wait for folds, or for the first survey of their PG.
+    pub fn parked(&self) -> impl Iterator<Item = &Box<ClientOp>> {
+        self.parked.ops()
     }
 
     fn run_if_ready(&self, cx: &mut Context<'_>) {
@@ -215,19 +253,23 @@ impl Erasure {
                 Call::Send { pg, to, message } if to == cx.me => {
                     self.receive(cx, (pg, to), message)
                 }
-                Call::Send { pg, to, message } if cx.view.booted => {
-                    let (epoch, body) = (cx.view.map.epoch, Body::Chunks(message));
-                    let message = PeerMessage { pg, epoch, body }.encode();
-                    cx.out.push(Out::Peer { to, pg, message });
-                }
-                Call::Send { .. } => {}
+                Call::Send { pg, to, message } => send(cx, pg, to, message),
             }
         }
+        self.parked.resume(cx);
     }
 
     /// The store or the scheduler has completed a call.
     pub fn on_answer(&mut self, cx: &mut Context<'_>, token: Token, answer: Answer) {
-        self.io.answer(token, answer);
+        let left = match answer {
+            Answer::Read(result) => (self.shortcuts.on_read(cx, token, result))
+                .and_then(|result| self.holder.on_read(&self.io, token, result))
+                .map(Answer::Read),
+            other => Some(other),
+        };
+        if let Some(answer) = left {
+            self.io.answer(token, answer);
+        }
         self.run(cx);
     }
 
@@ -251,7 +293,11 @@ impl Erasure {
                 }
                 self.holder.serve(cx, &self.io, (pg, from), id, request);
             }
-            ChunkMessage::Reply(id, reply) => self.io.on_reply(from, id, reply),
+            ChunkMessage::Reply(id, reply) => {
+                if let Some(reply) = self.shortcuts.on_reply(cx, (from, id), reply) {
+                    self.io.on_reply(from, id, reply);
+                }
+            }
             ChunkMessage::Notice => {
                 let Some(primary) = self.primary(cx, pg) else { return };
                 let has_position = primary.present().any(|(_, osd)| osd == from);
@@ -266,7 +312,21 @@ impl Erasure {
 
     pub fn on_active(&mut self, cx: &mut Context<'_>, pg: PgId) {
         if let Some(primary) = self.primary(cx, pg) {
+            let is_empty = primary.slot(cx).is_some_and(|slot| slot.pg.log().head().version == 0);
+            primary.began_empty.set(is_empty);
             survey::request(&primary);
+            run_soon(cx);
+        }
+    }
+
+    /// The operator gives up what the last survey of a PG has not found. There is no older version to
+    /// revert to.
+    pub fn on_verdict(&mut self, cx: &mut Context<'_>, pg: PgId, verdict: Verdict) {
+        if let Some(primary) = self.primaries.get(&pg)
+            && verdict == Verdict::Delete
+            && possible_holders(cx.view).is_empty()
+        {
+            survey::request_giving_up(primary);
             run_soon(cx);
         }
     }
@@ -275,6 +335,8 @@ impl Erasure {
     pub fn end_interval(&mut self, pg: PgId, origins: &mut Vec<Origin>) {
         if let Some(primary) = self.primaries.remove(&pg) {
             origins.extend(primary.staged.borrow().origins());
+            self.parked.end_interval(pg, origins);
+            self.shortcuts.end_interval(pg);
             self.io.cancel(pg);
         }
     }
@@ -290,7 +352,14 @@ impl Erasure {
             return;
         }
         self.holder.on_map(map);
+        let flags = map.flags & rebuild::HOLDING_FLAGS;
+        let has_cleared_flag = std::mem::replace(&mut self.holding_flags, flags) & !flags != 0;
         for primary in self.primaries.values() {
+            let is_incomplete =
+                primary.survey.borrow().last.as_ref().is_some_and(|last| last.is_incomplete);
+            if has_cleared_flag && is_incomplete {
+                survey::request(primary);
+            }
             primary.strays.borrow_mut().retain(|osd| map.is_up(*osd));
         }
         self.census.request(&self.io);
@@ -322,6 +391,9 @@ impl Erasure {
     /// time is up, and those to `lost`, whose session has ended.
     pub fn on_time(&mut self, cx: &mut Context<'_>, lost: Option<OsdId>) {
         self.io.fail_requests(cx.now.mono, lost);
+        self.shortcuts.fail_requests(cx.now.mono, lost);
+        let limit = STRIPES_IN_FLIGHT.saturating_mul(cx.settings.backfills.max(1));
+        self.rebuild_reservations.set_limit(&self.io, limit);
         self.run(cx);
     }
 
@@ -331,7 +403,7 @@ impl Erasure {
 
     /// About how many bytes of overlay are waiting to be folded into chunks.
     pub fn unfolded_bytes(&self) -> u64 {
-        self.primaries.values().map(|primary| primary.folds.borrow().waiting_bytes).sum()
+        self.primaries.values().map(|primary| folder::waiting_bytes(primary)).sum()
     }
 
     pub fn health(&self, pg: PgId) -> Health {

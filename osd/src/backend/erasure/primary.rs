@@ -4,23 +4,28 @@
 //! all of this is dropped, so no task ever sees the positions change.
 
 use super::Tuning;
-use super::fold::Folds;
+use super::fold::Watches;
+use super::folder::Folder;
 use super::garbage::Garbage;
+use super::reservations::Reservations;
 use super::stripe::Encoded;
 use super::survey::Survey;
 use super::task::{Io, join};
 use super::write::Staged;
 use crate::context::{Context, PgSlot};
+use crate::ops::ObjectInfo;
+use crate::ops::info::INFO_XATTR;
 use crate::ops::layout::{Layout, LayoutError, Stripe};
+use crate::ops::usage::UsageChange;
 use bytes::Bytes;
 use kermes_erasure::Code;
 use messenger::messages::peer::chunks::{Purpose, Reply, Request, StripeId, Tag};
 use seastore::{Miss, ReadError};
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
-use types::{Epoch, HObject, OsdId, PgId};
+use types::{Decode, Epoch, HObject, OsdId, PgId};
 
 /// Between two looks at a condition that no event announces, and that mostly holds soon.
 pub const POLL: Duration = Duration::from_millis(20);
@@ -38,9 +43,19 @@ pub struct Primary {
     pub strays: RefCell<BTreeSet<OsdId>>,
     pub pins: Pins,
     pub staged: RefCell<Staged>,
-    pub folds: RefCell<Folds>,
+    /// The hashes of the objects that are held by parked writes.
+    pub parked: RefCell<BTreeSet<u32>>,
+    pub folder: RefCell<Folder>,
+    pub watches: RefCell<Watches>,
     pub garbage: RefCell<Garbage>,
     pub survey: RefCell<Survey>,
+    /// The log was empty when the interval began. Chunks from before that belong to a log that is lost.
+    pub began_empty: Cell<bool>,
+    /// The unfound stripes that the operator has given up.
+    pub given_up: RefCell<BTreeSet<StripeId>>,
+    /// These are shared by all PGs of the shard.
+    pub fold_reservations: Reservations,
+    pub rebuild_reservations: Reservations,
 }
 
 /// The stripes whose chunks must stay although no layout may name them: those that are being read or
@@ -81,8 +96,17 @@ pub fn encoded(object: &HObject, stripe: &Stripe) -> Encoded {
     Encoded { id, len: stripe.len }
 }
 
+pub fn info_of(cx: &Context<'_>, object: &HObject) -> Result<Option<ObjectInfo>, Miss> {
+    Ok(cx.store.xattr(object, INFO_XATTR)?.and_then(|bytes| ObjectInfo::from_slice(bytes).ok()))
+}
+
 impl Primary {
-    pub fn new(io: Io, slot: &PgSlot, code: Code, tuning: Tuning) -> Self {
+    pub fn new(
+        io: Io,
+        slot: &PgSlot,
+        (code, tuning): (Code, Tuning),
+        (fold_reservations, rebuild_reservations): (Reservations, Reservations),
+    ) -> Self {
         let members = &slot.pg.mapping().positions;
         let osd_at =
             |position: usize| members.get(position).copied().flatten().map(|member| member.osd);
@@ -96,9 +120,15 @@ impl Primary {
             strays: RefCell::default(),
             pins: Pins::default(),
             staged: RefCell::default(),
-            folds: RefCell::default(),
+            parked: RefCell::default(),
+            folder: RefCell::default(),
+            watches: RefCell::default(),
             garbage: RefCell::default(),
             survey: RefCell::default(),
+            began_empty: Cell::new(false),
+            given_up: RefCell::default(),
+            fold_reservations,
+            rebuild_reservations,
         }
     }
 
@@ -129,6 +159,18 @@ impl Primary {
         self.positions.iter().filter(|osd| osd.is_none()).count()
     }
 
+    /// While a position has no OSD, a fold would replace a stripe by one with fewer chunks. The survey
+    /// of the next interval finds what is left to fold.
+    pub fn can_fold(&self) -> bool {
+        self.holes() == 0
+    }
+
+    /// The first write hides that the log was empty, so it waits until a survey has marked the chunks
+    /// of a lost log.
+    pub fn is_writable(&self) -> bool {
+        !self.began_empty.get() || self.survey.borrow().last.is_some()
+    }
+
     /// Every OSD that may have chunks of this PG.
     pub fn holders(&self) -> Vec<OsdId> {
         self.present().map(|(_, osd)| osd).chain(self.strays.borrow().iter().copied()).collect()
@@ -146,9 +188,22 @@ impl Primary {
             let mut missing = slot.pg.local.dirty().chain(&slot.replaced);
             !slot.pg.is_incomplete() && missing.all(|object| object.hash != hash)
         };
-        self.slot(cx).is_some_and(|slot| is_intact(slot) && !slot.queues.is_held(hash))
+        let is_free =
+            |slot: &PgSlot| !slot.queues.is_held(hash) || self.parked.borrow().contains(&hash);
+        self.slot(cx).is_some_and(|slot| is_intact(slot) && is_free(slot))
             && cx.store.is_current()
             && !cx.store.lost.damages(cx.view, self.pg)
+    }
+
+    /// Adjusts the PG's usage for a write that the back end itself has just logged.
+    pub fn count(&self, cx: &mut Context<'_>, object: &HObject, change: UsageChange) {
+        let Some(slot) = cx.pgs.get_mut(&self.pg) else { return };
+        slot.usage.note(object, change);
+        slot.changed = true;
+        if !cx.store.is_current() {
+            // A count in progress would not see the change in the store.
+            slot.usage.cancel_scan();
+        }
     }
 
     /// Runs `look` until it returns something.
@@ -182,14 +237,15 @@ impl Primary {
         self.pins.pin(Encoded { id: StripeId { reversed_hash: object.hash_reversed(), tag }, len })
     }
 
-    /// Encodes `data` and stores the chunks. Returns true once they are durable at every position that
-    /// has an OSD. Only then may a log entry name the stripe.
-    pub async fn store(&self, stripe: Encoded, data: &Bytes, purpose: Purpose) -> bool {
+    /// Encodes `data` and stores the chunks. Returns [`Reply::Done`] once they are durable at every
+    /// position that has an OSD. Only then may a log entry name the stripe.
+    pub async fn store(&self, stripe: Encoded, data: &Bytes, purpose: Purpose) -> Reply {
         let chunks = stripe.encode(self.code, data);
         let put = |(position, osd): (u8, OsdId)| {
             let data = chunks[usize::from(position)].clone();
             self.request(osd, Request::Put { chunk: stripe.chunk(position), purpose, data })
         };
-        join(self.present().map(put), usize::MAX).await.iter().all(|reply| *reply == Reply::Done)
+        let replies = join(self.present().map(put), usize::MAX).await;
+        replies.into_iter().find(|reply| *reply != Reply::Done).unwrap_or(Reply::Done)
     }
 }

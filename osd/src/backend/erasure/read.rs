@@ -2,8 +2,8 @@
 //! overlay.
 //!
 //! A chunk is first requested from the OSD of its position. If that is down, does not have the chunk
-//! or cannot read it, every holder is asked for the same range of its own chunk, and the first k
-//! replies are decoded. A request names the stripe's tag, so no reply can be of other contents.
+//! or cannot read it, the same range of k other positions is read and decoded. If that fails too, every
+//! holder is asked for any chunk. A request names the stripe's tag, so no reply can be of other contents.
 
 use super::primary::{Pin, Primary, encoded};
 use super::stripe::{ALL_POSITIONS, Encoded, Positions, bit, decode};
@@ -12,7 +12,7 @@ use super::task::{Pending, for_each, join};
 use crate::context::Context;
 use crate::ops::layout::{Layout, relative};
 use bytes::Bytes;
-use messenger::messages::peer::chunks::{Reply, Request};
+use messenger::messages::peer::chunks::{ChunkId, Reply, Request};
 use seastore::{Piece, ReadData, ReadError};
 use std::ops::Range;
 use std::rc::Rc;
@@ -132,14 +132,20 @@ impl Gathered {
 async fn read_chunk(
     primary: &Rc<Primary>,
     stripe: Encoded,
-    position: u8,
-    range: Range<u32>,
+    (position, range): (u8, Range<u32>),
+    silent: Option<OsdId>,
 ) -> Result<Bytes, Unavailable> {
     let (mut found, wanted) = (Gathered::default(), bit(position));
-    if let Some(osd) = primary.osd_at(position) {
+    if let Some(osd) = primary.osd_at(position).filter(|osd| Some(*osd) != silent) {
         found.add(primary, (stripe, range.clone()), &[(osd, wanted)], wanted).await;
     }
     if !found.has(position) {
+        let others = primary.present().filter(|(at, _)| *at != position);
+        let requests: Vec<_> =
+            others.map(|(at, osd)| (osd, bit(at))).take(primary.code.data_count()).collect();
+        found.add(primary, (stripe, range.clone()), &requests, wanted).await;
+    }
+    if !found.suffices(primary, wanted) {
         found.add_any(primary, (stripe, range.clone()), 0, wanted).await;
     }
     let data = decode(primary.code, &found.chunks, position, range.end - range.start);
@@ -164,15 +170,28 @@ impl Part {
         self.live[0].start..self.live[self.live.len() - 1].end
     }
 
-    async fn read(&self, primary: &Rc<Primary>, waits: bool) -> Result<Bytes, Failure> {
+    async fn read(
+        &self,
+        primary: &Rc<Primary>,
+        waits: bool,
+        mut silent: Option<OsdId>,
+    ) -> Result<Bytes, Failure> {
         let (mut pause, mut unreadable_tries) = (RETRY_MIN, 0);
         loop {
-            match read_chunk(primary, self.pin.stripe, self.position, self.extent()).await {
+            match read_chunk(
+                primary,
+                self.pin.stripe,
+                (self.position, self.extent()),
+                silent.take(),
+            )
+            .await
+            {
                 Ok(data) => return Ok(data),
                 Err(Unavailable::Unreadable) => unreadable_tries += 1,
                 Err(Unavailable::Unfound) => {}
             }
-            if !waits || unreadable_tries == UNREADABLE_TRIES {
+            let is_given_up = primary.given_up.borrow().contains(&self.pin.stripe.id);
+            if !waits || is_given_up || unreadable_tries == UNREADABLE_TRIES {
                 return Err(Failure::Chunks(self.pin.stripe));
             }
             primary.io.sleep(pause).await;
@@ -187,6 +206,8 @@ pub struct Read {
     range: Range<u64>,
     overlay: Option<Pending>,
     parts: Vec<Part>,
+    /// An OSD that has just failed to reply, and is not asked first.
+    pub silent: Option<OsdId>,
 }
 
 impl Read {
@@ -216,12 +237,30 @@ impl Read {
         }
         let needs_overlay = live_bytes < range.end - range.start;
         let overlay = needs_overlay.then(|| primary.io.read(cx, object, range.clone()));
-        Self { range, overlay, parts }
+        Self { range, overlay, parts, silent: None }
+    }
+
+    /// The chunk and its range, if they are all that the read needs.
+    pub fn only_chunk(&self) -> Option<(ChunkId, Range<u32>)> {
+        let ([part], None) = (&self.parts[..], &self.overlay) else { return None };
+        Some((part.pin.stripe.chunk(part.position), part.extent()))
+    }
+
+    pub async fn finish_for_client(self, primary: &Rc<Primary>) -> Result<ReadData, ReadError> {
+        match self.finish(primary, true).await {
+            Ok(data) => Ok(data),
+            Err(Failure::Overlay(error)) => Err(error),
+            Err(Failure::Chunks(stripe)) => {
+                primary.alarm(format!("stripe {}: too few chunks can be read", stripe.id)).await;
+                // No replica of the overlay can help, so the client gets EIO.
+                Err(ReadError::NotFound)
+            }
+        }
     }
 
     /// With `waits`, the read waits for chunks that are unfound.
     pub async fn finish(self, primary: &Rc<Primary>, waits: bool) -> Result<ReadData, Failure> {
-        let reads = self.parts.iter().map(|part| part.read(primary, waits));
+        let reads = self.parts.iter().map(|part| part.read(primary, waits, self.silent));
         let chunks = join(reads, IN_FLIGHT_MAX).await;
         let overlay = match self.overlay {
             Some(pending) => pending.data().await.map_err(Failure::Overlay)?,

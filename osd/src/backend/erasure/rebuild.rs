@@ -95,9 +95,16 @@ pub async fn restore(primary: &Rc<Primary>, copies: Copies<'_>) -> Outcome {
     let (stripe, mut left) = (copies.stripe, copies.needs(primary));
     // Of an unfound stripe the chunks that exist still go to their positions.
     let wanted = left.misplaced | if left.is_unfound { 0 } else { left.lost };
-    if wanted != 0 {
-        let is_move = wanted & left.lost == 0;
-        wait_for_turn(primary, stripe, is_move).await;
+    let is_move = wanted & left.lost == 0;
+    if wanted != 0 && is_held_back(primary, is_move).await {
+        left.has_failed = true;
+    } else if wanted != 0 {
+        // Stripes with the fewest spare chunks go first, and moves go last.
+        let spare = copies.found().count_ones().saturating_sub(primary.code.data_count() as u32);
+        let (class, rank) =
+            if is_move { (Class::Backfill, u32::MAX) } else { (Class::Recovery, spare) };
+        let _reservation = primary.rebuild_reservations.take(&primary.io, rank).await;
+        primary.io.take_turn(class, stripe.chunk_span(primary.code).into()).await;
         let mut found = Gathered::default();
         let part = (stripe, 0..stripe.chunk_span(primary.code));
         found.add(primary, part.clone(), &copies.sources(primary, wanted), wanted).await;
@@ -125,16 +132,15 @@ pub async fn restore(primary: &Rc<Primary>, copies: Copies<'_>) -> Outcome {
     left
 }
 
-/// Waits for the scheduler, and while a flag of the cluster holds such work back.
-async fn wait_for_turn(primary: &Rc<Primary>, stripe: Encoded, is_move: bool) {
-    let (class, flags) = match is_move {
-        true => (Class::Backfill, map_flags::NOBACKFILL | map_flags::NOREBALANCE),
-        false => (Class::Recovery, map_flags::NORECOVER),
-    };
-    let is_allowed =
-        primary.wait_for(move |_, cx| Ok((cx.view.map.flags & flags == 0).then_some(())));
-    is_allowed.await.expect("no metadata are read");
-    primary.io.take_turn(class, stripe.chunk_span(primary.code).into()).await;
+/// The flags of the cluster that stop rebuilds or moves.
+pub const HOLDING_FLAGS: u32 = map_flags::NORECOVER | MOVE_HOLDING_FLAGS;
+const MOVE_HOLDING_FLAGS: u32 = map_flags::NOBACKFILL | map_flags::NOREBALANCE;
+
+/// Whether a flag stops such work. The survey does not wait for it: that would keep lost chunks
+/// behind misplaced ones, and the pins of its page would keep the chunks of deleted objects.
+async fn is_held_back(primary: &Primary, is_move: bool) -> bool {
+    let flags = if is_move { MOVE_HOLDING_FLAGS } else { map_flags::NORECOVER };
+    primary.io.with(move |cx| cx.view.map.flags & flags != 0).await
 }
 
 /// Stores the chunks of `positions`, as far as they follow from `found`. Returns those that are

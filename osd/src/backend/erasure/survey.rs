@@ -8,17 +8,21 @@
 //! Chunks that no object names are *orphans*. The primary's word is not enough to remove them, because
 //! it may be the one replica that has lost their object. They go only with a scrub that has found all
 //! log positions to agree, and a survey that meets one asks for such a scrub.
+//!
+//! Orphans of a PG whose log is empty belong to a log that was lost with all its OSDs. They are *kept*:
+//! their holders store a mark beside them, and only `mark_unfound_lost` removes a marked stripe.
 
-use super::holder::bound_after;
+use super::holder::{KEPT_MARK, bound_after};
 use super::primary::{Pin, Primary, encoded};
 use super::rebuild::{self, Copies, Outcome};
 use super::stripe::{Encoded, Positions};
 use super::task::join;
-use super::{fold, garbage};
+use super::{folder, garbage, lost};
 use crate::context::{Action, ChunkScrub, Context, OBJECT_BYTES};
 use crate::scheduler::Class;
+use bytes::Bytes;
 use maps::pool::reversed_hash_range;
-use messenger::messages::peer::chunks::{ChunkId, Reply, Request, StripeId};
+use messenger::messages::peer::chunks::{ChunkId, Purpose, Reply, Request, StripeId};
 use seastore::{Miss, ObjectName};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -31,6 +35,9 @@ const PAGE_OBJECTS: usize = 128;
 
 /// The stripes of one PG that are rebuilt or verified at a time.
 const IN_FLIGHT_MAX: usize = 4;
+
+/// The marks of kept stripes that one PG stores or removes at a time.
+const MARKS_IN_FLIGHT_MAX: usize = 64;
 
 /// The pause before a survey that has left work undone is repeated. It doubles up to the maximum.
 const RETRY_MIN: Duration = Duration::from_millis(500);
@@ -59,19 +66,32 @@ pub struct Findings {
     /// Stripes that a deep scrub has found damaged: those that it has repaired, and the others.
     pub repaired: u64,
     pub damaged: u64,
-    /// Orphans were found and kept.
+    /// Orphans were found that a scrub may remove.
     pub has_orphans: bool,
+    /// A read still needs a stripe that no object names any more. Its chunks may be on strays.
+    pub has_pinned_orphans: bool,
+    /// The stripes of a lost log that are kept.
+    pub kept: u64,
     /// An OSD had no space for a chunk.
     pub is_too_full: bool,
     /// Something could not be done or looked at, and may work later.
     pub is_incomplete: bool,
 }
 
+/// What a pass does besides bringing chunks to their positions.
+#[derive(Debug, Clone, Copy, Default)]
+struct Orders {
+    scrub: Option<ChunkScrub>,
+    /// The operator gives up the unfound objects and the kept stripes.
+    gives_up: bool,
+}
+
 #[derive(Default)]
 pub struct Survey {
     is_running: bool,
     is_wanted: bool,
-    scrub: Option<ChunkScrub>,
+    /// For the next pass.
+    orders: Orders,
     /// A scrub was requested for orphans, and none has removed them since.
     has_requested_scrub: bool,
     /// Of the last pass that has ended.
@@ -93,8 +113,16 @@ pub fn request(primary: &Rc<Primary>) {
 
 /// The same for a scrub. `Action::ChunksScrubbed` follows.
 pub fn request_scrub(primary: &Rc<Primary>, order: ChunkScrub) {
-    primary.survey.borrow_mut().scrub = Some(order);
+    primary.survey.borrow_mut().orders.scrub = Some(order);
     request(primary);
+}
+
+/// The same for `mark_unfound_lost`, if the last pass has found anything to give up.
+pub fn request_giving_up(primary: &Rc<Primary>) {
+    if primary.survey.borrow().last.as_ref().is_some_and(|last| last.unfound + last.kept > 0) {
+        primary.survey.borrow_mut().orders.gives_up = true;
+        request(primary);
+    }
 }
 
 /// Rebuilds chunks that their OSDs have failed to read.
@@ -113,23 +141,32 @@ pub fn repair_soon(primary: &Rc<Primary>, stripe: Encoded, unreadable: Positions
 async fn run(primary: Rc<Primary>) {
     let (pg, mut pause) = (primary.pg, RETRY_MIN);
     while std::mem::take(&mut primary.survey.borrow_mut().is_wanted) {
-        let scrub = primary.survey.borrow_mut().scrub.take();
-        let findings = pass(&primary, scrub).await;
-        let Findings { is_incomplete, damaged, unfound, repaired, .. } = findings;
+        let orders = std::mem::take(&mut primary.survey.borrow_mut().orders);
+        let findings = pass(&primary, orders).await;
+        let Findings {
+            is_incomplete, damaged, unfound, repaired, kept, has_pinned_orphans, ..
+        } = findings;
+        if kept > primary.survey.borrow().last.as_ref().map_or(0, |last| last.kept) {
+            let text = format!(
+                "the chunks of {kept} stripes are kept because the log that named them is lost; \
+                 `ceph pg {pg} mark_unfound_lost delete` removes them"
+            );
+            primary.alarm(text).await;
+        }
         let needs_scrub = primary.survey.borrow_mut().finish(findings);
         let report = move |cx: &mut Context<'_>| {
             cx.report_soon(pg);
             if needs_scrub {
                 cx.defer(Action::Scrub(pg));
             }
-            if let Some(order) = scrub {
+            if let Some(order) = orders.scrub {
                 let errors = (!is_incomplete).then_some(damaged);
                 cx.defer(Action::ChunksScrubbed { order, errors, repaired });
             }
         };
         primary.io.with(report).await;
         // Unfound objects may be deleted, and then the PG is clean again.
-        if is_incomplete || unfound > 0 {
+        if is_incomplete || has_pinned_orphans || unfound > 0 {
             let until = primary.io.now() + pause;
             while !primary.survey.borrow().is_wanted && primary.io.now() < until {
                 primary.io.sleep(RETRY_MIN).await;
@@ -150,7 +187,7 @@ impl Survey {
     }
 }
 
-async fn pass(primary: &Rc<Primary>, scrub: Option<ChunkScrub>) -> Findings {
+async fn pass(primary: &Rc<Primary>, orders: Orders) -> Findings {
     let mut findings = Findings::default();
     let (strays, mut from) = (primary.strays.borrow().clone(), None);
     loop {
@@ -158,17 +195,23 @@ async fn pass(primary: &Rc<Primary>, scrub: Option<ChunkScrub>) -> Findings {
         else {
             return Findings { is_incomplete: true, ..findings };
         };
-        compare(primary, &page, scrub, &mut findings).await;
+        compare(primary, &page, orders, &mut findings).await;
         primary.survey.borrow_mut().current = Some(findings.clone());
         if page.is_last {
             break;
         }
         from = Some(page.hashes.end() + 1);
-        let class = if scrub.is_some() { Class::Scrub } else { Class::Recovery };
+        let class = if orders.scrub.is_some() { Class::Scrub } else { Class::Recovery };
         primary.io.take_turn(class, page.objects.len() as u64 * OBJECT_BYTES / 8).await;
     }
+    if orders.gives_up && !findings.is_incomplete {
+        primary.began_empty.set(false);
+    }
     // A stray may keep chunks for the positions that have no OSD, and then reads need it.
-    let is_done = !findings.is_incomplete && !findings.has_orphans && findings.unfound == 0;
+    let is_done = !findings.is_incomplete
+        && !findings.has_orphans
+        && !findings.has_pinned_orphans
+        && findings.unfound + findings.kept == 0;
     if is_done && primary.holes() == 0 {
         primary.strays.borrow_mut().retain(|osd| !strays.contains(osd));
     }
@@ -209,9 +252,9 @@ impl Page {
         let mut stripes = BTreeMap::new();
         let mut is_incomplete = slot.pg.is_being_copied() || !slot.replaced.is_empty();
         for (index, object) in objects.iter().enumerate() {
-            let look =
-                || Ok((primary.layout(cx, object)?, fold::due_stripes(cx, primary, object)?));
-            let (layout, due) = match look() {
+            let ripe = || folder::ripe_stripes(cx, primary, object, 0..u32::MAX);
+            let look = || Ok((primary.layout(cx, object)?, ripe()?));
+            let (layout, ripe) = match look() {
                 Ok(found) => found,
                 // A small cache may never hold the metadata of a whole page.
                 Err(_) if object.hash != objects[0].hash => {
@@ -225,10 +268,8 @@ impl Page {
                 let stripe = encoded(object, stripe);
                 stripes.insert(stripe.id, (primary.pins.pin(stripe), index));
             }
-            if !due.is_empty() {
-                let bytes = due.len() as u64 * u64::from(primary.tuning.stripe_bytes);
-                fold::enqueue(primary, object, cx.now.mono, bytes);
-            }
+            let bytes = ripe.iter().map(|stripe| stripe.excess_bytes).sum();
+            folder::on_found(primary, object, cx.now.mono, bytes);
         }
         objects.retain(|object| object.hash_reversed() <= upto);
         stripes.retain(|stripe, _| stripe.reversed_hash <= upto);
@@ -258,18 +299,59 @@ async fn list(primary: &Primary, osd: OsdId, hashes: &RangeInclusive<u32>) -> Op
     }
 }
 
+/// The OSDs that have chunks of each stripe, with the positions of those chunks.
+type Held = BTreeMap<StripeId, Vec<(OsdId, u8)>>;
+
+/// Has each orphan removed, or marks it as kept, or leaves it to a scrub.
+async fn handle_orphans(
+    primary: &Rc<Primary>,
+    orphans: Held,
+    orders: Orders,
+    findings: &mut Findings,
+) {
+    let mut unmarked = Vec::new();
+    for (stripe, copies) in orphans {
+        // The collector knows every stripe of this interval already.
+        let is_old = stripe.tag.epoch < primary.since;
+        let is_marked = copies.iter().any(|(_, position)| *position == KEPT_MARK);
+        let is_kept = is_marked || is_old && primary.began_empty.get();
+        if is_kept && !orders.gives_up {
+            findings.kept += 1;
+            let holders = copies.iter().filter(|(osd, _)| !copies.contains(&(*osd, KEPT_MARK)));
+            unmarked
+                .extend(holders.map(|(osd, _)| (*osd, ChunkId { stripe, position: KEPT_MARK })));
+        } else if is_old && primary.pins.contains(stripe) {
+            findings.has_pinned_orphans = true;
+        } else if is_kept || orders.scrub.is_some_and(|scrub| scrub.removes_orphans) {
+            garbage::suspect_at(primary, stripe, copies);
+        } else {
+            findings.has_orphans |= is_old;
+        }
+    }
+    let mark = |(osd, chunk)| {
+        primary.request(osd, Request::Put { chunk, purpose: Purpose::Fold, data: Bytes::new() })
+    };
+    let replies = join(unmarked.into_iter().map(mark), MARKS_IN_FLIGHT_MAX).await;
+    findings.is_incomplete |= replies.iter().any(|reply| *reply != Reply::Done);
+}
+
+/// Removes the marks of stripes that objects name again, because their log has been restored.
+async fn remove_marks(primary: &Primary, named: &Held) {
+    let marks = named.iter().flat_map(|(stripe, copies)| {
+        let marked = copies.iter().filter(|(_, position)| *position == KEPT_MARK);
+        marked.map(|(osd, _)| (*osd, ChunkId { stripe: *stripe, position: KEPT_MARK }))
+    });
+    let remove = |(osd, mark)| primary.request(osd, Request::Remove { chunks: vec![mark] });
+    join(marks.map(remove), MARKS_IN_FLIGHT_MAX).await;
+}
+
 /// The page's stripes are pinned and were complete before the OSDs are asked, so a chunk that they do
 /// not list is really missing. A chunk that they list beyond those may be of a newer stripe: the
 /// collector decides that.
-async fn compare(
-    primary: &Rc<Primary>,
-    page: &Page,
-    scrub: Option<ChunkScrub>,
-    findings: &mut Findings,
-) {
+async fn compare(primary: &Rc<Primary>, page: &Page, orders: Orders, findings: &mut Findings) {
     let holders = primary.holders();
     let lists = join(holders.iter().map(|osd| list(primary, *osd, &page.hashes)), usize::MAX).await;
-    let mut held: BTreeMap<StripeId, Vec<(OsdId, u8)>> = BTreeMap::new();
+    let mut held = Held::new();
     let mut silent = Vec::new();
     for (osd, chunks) in holders.into_iter().zip(lists) {
         silent.extend(chunks.is_none().then_some(osd));
@@ -277,13 +359,9 @@ async fn compare(
             held.entry(chunk.stripe).or_default().push((osd, chunk.position));
         }
     }
-    for (stripe, copies) in held.extract_if(.., |stripe, _| !page.stripes.contains_key(stripe)) {
-        match scrub.is_some_and(|scrub| scrub.removes_orphans) {
-            true => garbage::suspect_at(primary, stripe, copies),
-            // The collector knows every stripe of this interval already.
-            false => findings.has_orphans |= stripe.tag.epoch < primary.since,
-        }
-    }
+    let orphans = held.extract_if(.., |stripe, _| !page.stripes.contains_key(stripe)).collect();
+    handle_orphans(primary, orphans, orders, findings).await;
+    remove_marks(primary, &held).await;
     let copies = |stripe: Encoded| Copies {
         stripe,
         held: held.get(&stripe.id).map_or(&[], Vec::as_slice),
@@ -306,7 +384,12 @@ async fn compare(
     }
     let restore = async |(pin, index): &(Pin, usize)| {
         let mut outcome = rebuild::restore(primary, copies(pin.stripe)).await;
-        if let Some(scrub) = scrub.filter(|scrub| scrub.is_deep && outcome == Outcome::default()) {
+        if outcome.is_unfound && orders.gives_up && lost::give_up(primary, pin.stripe.id).await {
+            return (*index, Outcome::default());
+        }
+        if let Some(scrub) =
+            orders.scrub.filter(|scrub| scrub.is_deep && outcome == Outcome::default())
+        {
             outcome =
                 rebuild::verify(primary, pin.stripe, &page.objects[*index], scrub.repairs).await;
         }

@@ -13,7 +13,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::future::poll_fn;
 use std::ops::Range;
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::rc::Rc;
 use std::task::{self, Poll, Waker};
 use std::time::Duration;
@@ -28,7 +28,7 @@ type Job = Box<dyn FnOnce(&mut Context<'_>)>;
 
 /// A read that has no reply after this long is tried elsewhere. Its OSD may hang and not be marked
 /// down yet.
-const READ_TIMEOUT: Duration = Duration::from_secs(3);
+pub const READ_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Any other request counts as failed after this long.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -116,6 +116,10 @@ impl Drop for Pending {
 }
 
 impl Pending {
+    pub fn token(&self) -> Token {
+        self.token
+    }
+
     pub async fn data(self) -> Result<ReadData, ReadError> {
         match self.await {
             Answer::Read(result) => result,
@@ -145,7 +149,8 @@ impl Io {
         self.0.borrow().now
     }
 
-    fn pending(&self) -> Pending {
+    /// A call that the caller has answered by other means, under its token.
+    pub fn pending(&self) -> Pending {
         let token = self.next_number();
         self.0.borrow_mut().slots.insert(token, Slot::Waiting(None));
         Pending { io: self.clone(), token }
@@ -344,6 +349,16 @@ pub async fn for_each<F: Future>(
             }
         }
         if running.is_empty() { Poll::Ready(()) } else { Poll::Pending }
+    })
+    .await
+}
+
+/// Runs two futures until one of them ends, and cancels the other.
+pub async fn race(first: impl Future<Output = ()>, second: impl Future<Output = ()>) {
+    let (mut first, mut second) = (pin!(first), pin!(second));
+    poll_fn(|context| match first.as_mut().poll(context) {
+        Poll::Pending => second.as_mut().poll(context),
+        ready => ready,
     })
     .await
 }

@@ -5,15 +5,17 @@
 //! at all positions while the object is held, and the log entry then carries their tags and no data.
 //! If staging fails, the write goes to the overlay after all.
 
-use super::garbage;
+use super::parked::Parked;
 use super::primary::{Pin, Primary, encoded};
 use super::task::join;
+use super::{folder, garbage};
 use crate::client_op::{ClientOp, Origin};
 use crate::context::{Action, Context, Status};
 use crate::ops::layout::{Layout, LayoutError, Stripe, replaced_by};
+use crate::ops::usage::Usage;
 use crate::ops::{Change, Disposition, Execution, errno};
 use bytes::Bytes;
-use messenger::messages::peer::chunks::{Purpose, StripeId};
+use messenger::messages::peer::chunks::{Purpose, Reply, StripeId};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use types::{HObject, ReqId};
@@ -54,6 +56,61 @@ impl Staged {
 struct Direct {
     changes: Vec<Change>,
     stripes: Vec<(Pin, Bytes)>,
+    result: Aftermath,
+}
+
+/// What a write leaves of its object's overlay.
+#[derive(Default)]
+struct Aftermath {
+    usage: Usage,
+    /// A stripe that the write changes may be worth folding.
+    may_be_ripe: bool,
+}
+
+/// The two ways to log a write.
+#[derive(Default)]
+struct Plan {
+    /// With its data in the overlay.
+    replicated: Aftermath,
+    direct: Direct,
+    /// Stripes that may lose their last reference. The collector finds out whether they have.
+    released: Vec<StripeId>,
+}
+
+impl Aftermath {
+    /// `changes` leave the object with `layout` and `size`. `usage` does not include the layout yet.
+    fn of(
+        primary: &Primary,
+        (layout, size): (&Layout, u64),
+        changes: &[Change],
+        usage: Usage,
+    ) -> Self {
+        let usage = usage.with_layout(layout);
+        let is_ripe =
+            |range| folder::may_be_ripe(primary, (layout, size), range, usage.overlay_bytes());
+        Self { usage, may_be_ripe: changes.iter().filter_map(replaced_by).any(is_ripe) }
+    }
+
+    /// The bytes that the write adds to the backlog of folds.
+    fn backlog_bytes(&self, execution: &Execution) -> u64 {
+        let growth =
+            self.usage.overlay_bytes().saturating_sub(execution.usage.before.overlay_bytes());
+        if self.may_be_ripe { growth } else { 0 }
+    }
+
+    /// The write is about to be logged in this way.
+    fn account(
+        self,
+        cx: &Context<'_>,
+        primary: &Rc<Primary>,
+        op: &ClientOp,
+        execution: &mut Execution,
+    ) {
+        if self.may_be_ripe {
+            folder::on_write(cx, primary, &op.request.object, self.backlog_bytes(execution));
+        }
+        execution.usage.after = self.usage;
+    }
 }
 
 enum Refusal {
@@ -70,15 +127,26 @@ impl From<LayoutError> for Refusal {
 /// Returns the write if it can be logged now.
 pub fn prepare(
     cx: &mut Context<'_>,
-    primary: &Rc<Primary>,
+    (primary, parked): (&Rc<Primary>, &mut Parked),
     mut op: Box<ClientOp>,
     mut execution: Execution,
 ) -> Option<(Box<ClientOp>, Execution)> {
+    if !primary.is_writable() {
+        parked.add(cx, primary, op);
+        return None;
+    }
     match adapt(cx, primary, &mut op, &mut execution) {
-        Ok(direct) if direct.stripes.is_empty() => return Some((op, execution)),
-        Ok(direct) => {
+        Ok(plan) if !plan.direct.stripes.is_empty() => {
             cx.hold(&op);
-            stage(primary, op, execution, direct);
+            stage(primary, op, execution, plan);
+        }
+        Ok(plan) if plan.replicated.backlog_bytes(&execution) > 0 && folder::is_behind(primary) => {
+            parked.add(cx, primary, op)
+        }
+        Ok(plan) => {
+            garbage::suspect(primary, plan.released);
+            plan.replicated.account(cx, primary, &op, &mut execution);
+            return Some((op, execution));
         }
         Err(Refusal::Layout(error)) => on_layout_error(cx, op, error),
         Err(Refusal::TooFragmented) => {
@@ -102,17 +170,16 @@ pub fn on_layout_error(cx: &mut Context<'_>, op: Box<ClientOp>, error: LayoutErr
     }
 }
 
-/// Adds the new layout to the changes of `execution`, and returns the alternative with staged stripes.
+/// Adds the new layout to the changes of `execution`, and the old one to its usage.
 fn adapt(
     cx: &Context<'_>,
     primary: &Rc<Primary>,
     op: &mut ClientOp,
     execution: &mut Execution,
-) -> Result<Direct, Refusal> {
+) -> Result<Plan, Refusal> {
     let head = &op.request.object;
     let stripe_bytes = primary.tuning.stripe_bytes;
     let load = |snap| Layout::load(cx.store, &HObject { snap, ..head.clone() }, stripe_bytes);
-    // Stripes that may lose their last reference. The collector finds out whether they have.
     let mut released: Vec<StripeId> = Vec::new();
     let ids = |layout: &Layout| -> Vec<StripeId> {
         layout.stripes().iter().map(|stripe| encoded(head, stripe).id).collect()
@@ -120,9 +187,11 @@ fn adapt(
     for clone in &execution.clones {
         released.extend(ids(&load(clone.snap)?));
     }
-    let mut direct = Direct::default();
+    let (mut direct, usage) = (Direct::default(), execution.usage.after);
+    let mut replicated = Aftermath { usage, may_be_ripe: false };
     if let Disposition::Write(mutation) = &mut execution.disposition {
         let old = op.layout.take().map_or_else(|| load(head.snap), |layout| Ok(*layout))?;
+        execution.usage.before = execution.usage.before.with_layout(&old);
         let size = mutation.size();
         let changes = mutation.changes_mut();
         // These changes replace the layout along with all other xattrs.
@@ -135,7 +204,7 @@ fn adapt(
         };
         // Chunks without any redundancy would be less safe than the overlay.
         if primary.holes() < primary.code.parity_count() {
-            direct = Direct::plan(primary, (head, size), &base, changes, first);
+            direct = Direct::plan(primary, (head, size, usage), &base, changes, first);
         }
         let (mut layout, mut is_changed) = (base, false);
         for range in changes[first..].iter().filter_map(replaced_by) {
@@ -147,6 +216,9 @@ fn adapt(
         if changes.last().into_iter().chain(direct.changes.last()).any(is_too_long) {
             return Err(Refusal::TooFragmented);
         }
+        replicated = Aftermath::of(primary, (&layout, size), changes, usage);
+        // Stripes that waited because of the trimmed clones may be ripe.
+        replicated.may_be_ripe |= op.trims.is_some() && !layout.stripes().is_empty();
         let is_gone =
             |stripe: &&Stripe| layout.stripe(stripe.index).is_none_or(|s| s.tag != stripe.tag);
         released
@@ -154,8 +226,7 @@ fn adapt(
     }
     // A later change of the same request may have replaced a new stripe, and staging may fail.
     released.extend(direct.stripes.iter().map(|(pin, _)| pin.stripe.id));
-    garbage::suspect(primary, released);
-    Ok(direct)
+    Ok(Plan { replicated, direct, released })
 }
 
 /// Whether this change stores a layout that is too long.
@@ -165,10 +236,10 @@ pub fn is_too_long(change: &Change) -> bool {
 }
 
 impl Direct {
-    /// `base` is the layout to which `changes[first..]` apply, and `size` the object's after them.
+    /// `base` is the layout to which `changes[first..]` apply, and `size` and `usage` are the object's after them.
     fn plan(
         primary: &Primary,
-        (object, size): (&HObject, u64),
+        (object, size, usage): (&HObject, u64, Usage),
         base: &Layout,
         changes: &[Change],
         first: usize,
@@ -178,7 +249,7 @@ impl Direct {
         if !changes[first..].iter().any(is_large) {
             return Self::default();
         }
-        let mut direct = Self { changes: changes[..first].to_vec(), stripes: Vec::new() };
+        let mut direct = Self { changes: changes[..first].to_vec(), ..Self::default() };
         let mut layout = base.clone();
         let stripe_bytes = u64::from(layout.stripe_bytes());
         for change in &changes[first..] {
@@ -220,11 +291,14 @@ impl Direct {
             );
         }
         direct.changes.push(layout.to_change());
+        direct.result = Aftermath::of(primary, (&layout, size), changes, usage);
         direct
     }
 }
 
-fn stage(primary: &Rc<Primary>, op: Box<ClientOp>, execution: Execution, direct: Direct) {
+fn stage(primary: &Rc<Primary>, op: Box<ClientOp>, execution: Execution, plan: Plan) {
+    let Plan { replicated, direct, released } = plan;
+    garbage::suspect(primary, released);
     let (hash, reqid) = (op.hash, op.request.reqid);
     let stripes: Vec<_> =
         direct.stripes.iter().map(|(pin, data)| (pin.stripe, data.clone())).collect();
@@ -235,20 +309,27 @@ fn stage(primary: &Rc<Primary>, op: Box<ClientOp>, execution: Execution, direct:
     primary.spawn(async move {
         let stores =
             stripes.iter().map(|(stripe, data)| owner.store(*stripe, data, Purpose::Write));
-        let is_stored = join(stores, IN_FLIGHT_MAX).await.into_iter().all(|is_stored| is_stored);
-        let changes = is_stored.then_some(direct.changes);
+        let is_stored = join(stores, IN_FLIGHT_MAX).await.iter().all(|reply| *reply == Reply::Done);
+        let way =
+            if is_stored { (Some(direct.changes), direct.result) } else { (None, replicated) };
         let primary = owner.clone();
-        owner.io.with(move |cx| commit(cx, &primary, hash, changes)).await;
+        owner.io.with(move |cx| commit(cx, &primary, hash, way)).await;
     });
 }
 
 /// Passes a staged write on to the log: with these changes, or else with its data in the overlay.
-fn commit(cx: &mut Context<'_>, primary: &Primary, hash: u32, changes: Option<Vec<Change>>) {
+fn commit(
+    cx: &mut Context<'_>,
+    primary: &Rc<Primary>,
+    hash: u32,
+    (changes, result): (Option<Vec<Change>>, Aftermath),
+) {
     let mut staged = primary.staged.borrow_mut();
     let write = staged.0.get_mut(&hash).filter(|_| primary.slot(cx).is_some());
     let Some((op, mut execution)) = write.and_then(|write| write.request.take()) else { return };
     if let (Some(changes), Disposition::Write(mutation)) = (changes, &mut execution.disposition) {
         *mutation.changes_mut() = changes;
     }
+    result.account(cx, primary, &op, &mut execution);
     cx.defer(Action::Commit(op, Box::new(execution)));
 }

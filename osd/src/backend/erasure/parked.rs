@@ -1,0 +1,50 @@
+//! Writes that wait until their PG's back end takes them: for folds, or for the PG's first survey.
+//!
+//! Each holds its object, so that later requests keep their order. It is executed again when it is
+//! resumed, so a fold may change the object meanwhile.
+
+use super::folder;
+use super::primary::Primary;
+use crate::client_op::{ClientOp, Origin};
+use crate::context::{Action, Context};
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use types::PgId;
+
+#[derive(Default)]
+pub struct Parked(BTreeMap<PgId, Queue>);
+
+struct Queue {
+    primary: Rc<Primary>,
+    #[allow(clippy::vec_box)] // Requests are boxed everywhere else.
+    ops: Vec<Box<ClientOp>>,
+}
+
+impl Parked {
+    pub fn add(&mut self, cx: &mut Context<'_>, primary: &Rc<Primary>, op: Box<ClientOp>) {
+        cx.hold(&op);
+        primary.parked.borrow_mut().insert(op.hash);
+        let new = || Queue { primary: primary.clone(), ops: Vec::new() };
+        self.0.entry(op.pg).or_insert_with(new).ops.push(op);
+    }
+
+    /// Runs the writes that need not wait any longer, in the order of their arrival.
+    pub fn resume(&mut self, cx: &mut Context<'_>) {
+        let is_ready = |_: &PgId, Queue { primary, .. }: &mut Queue| {
+            primary.is_writable() && !folder::is_behind(primary)
+        };
+        for (_, Queue { primary, ops }) in self.0.extract_if(.., is_ready) {
+            primary.parked.borrow_mut().clear();
+            ops.into_iter().for_each(|op| cx.defer(Action::RunHeld(op)));
+        }
+    }
+
+    pub fn end_interval(&mut self, pg: PgId, origins: &mut Vec<Origin>) {
+        origins
+            .extend(self.0.remove(&pg).into_iter().flat_map(|queue| queue.ops).map(|op| op.origin));
+    }
+
+    pub fn ops(&self) -> impl Iterator<Item = &Box<ClientOp>> {
+        self.0.values().flat_map(|queue| &queue.ops)
+    }
+}
