@@ -110,16 +110,13 @@ fn nonsense_is_answered_without_panic_and_in_bounds() {
     }
 }
 
-/// The map of an image of 10 TiB, all of which is written. Each call is one turn of the core, for which others wait.
+/// The map of an image of 10 TiB, all of which is written.
 #[test]
-#[allow(clippy::disallowed_methods)] // The clock only tells people.
-fn a_snapshot_of_a_large_image_is_short() {
+fn the_object_map_of_a_large_image_takes_snapshots() {
     const OBJECTS: u64 = 10 << 18;
     let mut object = Object::new();
     let mut call = |method: &str, input: &[u8]| {
-        let started = std::time::Instant::now();
         let done = object.run(vec![Op::call("rbd", method, input)]);
-        println!("{method}: {:?}", started.elapsed());
         assert!(done.result >= 0, "{method}: {}", done.result);
         object.memory.object.as_ref().expect("the map is there").data.clone()
     };
