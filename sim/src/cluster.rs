@@ -373,6 +373,29 @@ impl Cluster {
         self.mons.iter().map(|mon| mon.host).chain(self.osds.iter().map(|osd| osd.host)).collect()
     }
 
+    /// What OSDs say of their PGs that are not clean.
+    pub(crate) fn unclean(&self) -> Vec<String> {
+        let mut lines = Vec::new();
+        for osd in &self.osds {
+            let nodes: Vec<&osd::OsdNode> = match self.world.node::<Cores>(osd.host) {
+                Some(cores) => cores.nodes().iter().collect(),
+                None => self.world.node(osd.host).into_iter().collect(),
+            };
+            let pgs = nodes.iter().flat_map(|node| node.unclean_pgs());
+            lines.extend(pgs.map(|pg| format!("osd.{}: {pg}", osd.id)));
+        }
+        lines
+    }
+
+    /// Runs the world until `holds`. Returns false if that has not happened within `patience`.
+    pub(crate) fn run_until(&mut self, patience: Duration, holds: impl Fn(&Self) -> bool) -> bool {
+        let end = self.world.now() + patience;
+        while !holds(self) && self.world.now() < end {
+            self.world.run_for(Duration::from_millis(100));
+        }
+        holds(self)
+    }
+
     /// Names daemons that have ended of themselves.
     pub(crate) fn exited(&self, failures: &mut Vec<String>) {
         for host in self.hosts() {
@@ -608,7 +631,7 @@ pub(crate) fn heal(
         failures.push(format!("not clean after healing: {} (as of {at} s)", report.last));
     }
     if !clean || !done(history) {
-        failures.extend(unclean(cluster));
+        failures.extend(cluster.unclean());
     }
     for osd in &cluster.osds {
         let host = osd.host;
@@ -617,20 +640,6 @@ pub(crate) fn heal(
         }
     }
     clean
-}
-
-/// What OSDs say of their PGs that are not clean.
-fn unclean(cluster: &Cluster) -> Vec<String> {
-    let mut lines = Vec::new();
-    for osd in &cluster.osds {
-        let nodes: Vec<&osd::OsdNode> = match cluster.world.node::<Cores>(osd.host) {
-            Some(cores) => cores.nodes().iter().collect(),
-            None => cluster.world.node(osd.host).into_iter().collect(),
-        };
-        let pgs = nodes.iter().flat_map(|node| node.unclean_pgs());
-        lines.extend(pgs.map(|pg| format!("osd.{}: {pg}", osd.id)));
-    }
-    lines
 }
 
 pub(crate) fn check(history: &SharedHistory, failures: &mut Vec<String>) {

@@ -3,7 +3,8 @@
 //! [`world`] owns time, order and chance; [`disk`] the fate of unflushed writes; [`cluster`] puts a
 //! monitor, OSDs and clients ([`workload`]) into it, [`faults`] lets things go wrong; [`check`] says
 //! what must hold all the same. In [`hostile`] worlds a [`stranger`] sends mutated requests. [`scale`] has
-//! clusters of thousands of OSDs, for their maps. The pool of an [`erasure`] world is erasure-coded.
+//! clusters of thousands of OSDs, for their maps. The pool of an [`erasure`] world is erasure-coded. An
+//! [`unfound`] world loses more than its pool tolerates.
 
 pub mod chance;
 pub mod check;
@@ -15,8 +16,10 @@ pub mod faults;
 pub mod hostile;
 pub mod mutate;
 pub mod operator;
+mod probe;
 pub mod replication;
 pub mod scale;
 pub mod stranger;
+pub mod unfound;
 pub mod workload;
 pub mod world;

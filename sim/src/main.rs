@@ -34,6 +34,9 @@ struct Args {
     /// Give each world an erasure-coded pool.
     #[arg(long)]
     erasure: bool,
+    /// Run worlds in which objects are unfound until a lost OSD returns.
+    #[arg(long, conflicts_with_all = ["erasure", "full"])]
+    unfound: bool,
     /// Run each seed twice and compare the hashes of their traces.
     #[arg(long)]
     twice: bool,
@@ -81,7 +84,11 @@ fn main() -> ExitCode {
         println!("seed {}: panic", SEED.load(Relaxed));
         usual(panic)
     }));
-    let run = if args.erasure { sim::erasure::run } else { run };
+    let run = match args {
+        Args { erasure: true, .. } => sim::erasure::run,
+        Args { unfound: true, .. } => sim::unfound::run,
+        _ => run,
+    };
     let begin = Instant::now();
     let (mut failed, mut events, mut answered, mut crashes) = (0u64, 0u64, 0u64, 0u64);
     let (mut refused, mut lost, mut snapshots) = (0, 0, 0);

@@ -6,3 +6,4 @@ mod fills;
 mod full;
 mod scale;
 mod strangers;
+mod unfound;

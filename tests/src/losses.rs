@@ -65,11 +65,13 @@ fn unfound_objects_are_given_up(daemons: &Daemons<'_>) -> anyhow::Result<()> {
     daemons.end(&Fault::DiskLost(0))?;
     c.until(STATES, "2 down")?;
     c.ok("ceph osd unset norecover && ceph osd lost 1 --yes-i-really-mean-it")?;
-    c.until(STATES, "2 down+recovery_unfound")?;
+    c.until(STATES, "recovery_unfound")?;
+    c.ok("echo again | rados -p p2 put kept -")?;
     retry(|| c.prints(DETAIL, &["OBJECT_UNFOUND", "24/"]))?;
-    c.prints("ceph pg 1.0 list_unfound", &[r#""num_unfound": 12"#, r#""oid": "o7""#])?;
-    c.prints("ceph pg 1.0 mark_unfound_lost revert 2>&1", &["12 objects unfound"])?;
-    c.prints("ceph pg 2.0 mark_unfound_lost delete 2>&1", &["12 objects unfound"])?;
+    // A PG that peers to admit its new replica names no unfound objects.
+    retry(|| c.prints("ceph pg 1.0 list_unfound", &[r#""num_unfound": 12"#, r#""oid": "o7""#]))?;
+    retry(|| c.prints("ceph pg 1.0 mark_unfound_lost revert 2>&1", &["12 objects unfound"]))?;
+    retry(|| c.prints("ceph pg 2.0 mark_unfound_lost delete 2>&1", &["12 objects unfound"]))?;
     daemons.end(&Fault::DiskLost(1))?;
     c.until(STATES, "2 active+clean")?;
     // The new members have what the verdicts left.

@@ -292,10 +292,10 @@ impl Context<'_> {
     /// Gives an input to a PG's state machine and performs its effects.
     pub fn input(&mut self, id: PgId, input: PgInput) {
         let Some(slot) = self.pgs.get_mut(&id) else { return };
-        let state = (slot.pg.state(), slot.pg.unfound().is_some());
+        let state = (slot.pg.state(), slot.pg.awaits_verdict());
         let mut fx = std::mem::take(&mut self.pending.pg_effects);
         slot.pg.handle(self.now.mono, self.view, input, &mut fx);
-        if (slot.pg.state(), slot.pg.unfound().is_some()) != state {
+        if (slot.pg.state(), slot.pg.awaits_verdict()) != state {
             slot.state_since = self.now.wall;
             slot.changed = true;
             if slot.pg.state() == PgState::ActiveClean {

@@ -23,7 +23,7 @@ pub struct PgSlot {
     /// The object that holds the PG's info and log.
     pub meta: ObjectName,
     pub queues: ObjectQueues<Box<ClientOp>>,
-    /// Requests that wait for the PG to become active.
+    /// Requests that wait for the PG to become active, or for an unfound object.
     pub waiting: VecDeque<Box<ClientOp>>,
     /// Reads that wait for the lease. Each holds its object.
     pub no_lease: VecDeque<Box<ClientOp>>,

@@ -158,7 +158,7 @@ fn recovery_state(pg: &PgTold) -> Value {
         now.insert("down_osds_we_would_probe".into(), numbers(&progress.blocked_by).into());
         now.insert("peering_blocked_by".into(), who.into());
     }
-    if pg.unfound.is_some() {
+    if pg.unfound.is_some() && !pg.is_active {
         let text = "no whole copy is left; mark_unfound_lost goes on with what this osd has";
         now.insert("comment".into(), json!(text));
     }
@@ -241,7 +241,7 @@ pub struct PgTold {
     pub last_started: Epoch,
     pub is_active: bool,
     pub progress: Progress,
-    /// The first unfound objects, while the PG waits for a verdict on them.
+    /// The first unfound objects, if there are any.
     pub unfound: Option<Vec<HObject>>,
     /// The first objects that have a stripe with too few chunks. Only requests for them wait.
     pub unfound_stripes: Vec<HObject>,

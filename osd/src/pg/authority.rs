@@ -151,6 +151,24 @@ impl Survey<'_> {
             .expect("there is our own")
     }
 
+    /// The first epoch of the last interval from which our own log may have entries. Every member of that interval has
+    /// all acknowledged writes that our log names.
+    pub(super) fn last_followed(self) -> Epoch {
+        let (known, newest) = (self.knowledge(), Epoch(self.local.log.head().epoch));
+        let firsts = known.past.intervals.iter().map(|i| i.first).filter(|first| *first <= newest);
+        let first = if known.past.unknown { Some(newest) } else { firsts.max() };
+        first.unwrap_or_default().max(known.started).max(Epoch(1))
+    }
+
+    /// Whether a member of an interval in doubt has lost its log. Its objects may be intact, and a backfill would
+    /// overwrite them.
+    pub(super) fn has_damaged_witness(self) -> bool {
+        let in_doubt = self.in_doubt();
+        self.copies().iter().any(|(osd, copy)| {
+            copy.state == CopyState::Incomplete && in_doubt.iter().any(|i| i.acting.contains(osd))
+        })
+    }
+
     /// When no member of an earlier interval serves reads any more that has not said so.
     pub(super) fn old_leases_end(self, view: &dyn MapView, interval_began: Instant) -> Instant {
         let lease = if self.local.info.mapping.announced { LEASE } else { LEASE_BEFORE };

@@ -84,6 +84,10 @@ impl Mapping {
     pub fn writes_like(&self, other: &Self) -> bool {
         (self.is_chain, self.shortfall()) == (other.is_chain, other.shortfall())
     }
+    /// Whether every OSD respects the marks of unfound objects. Those that count targets do, in replicated pools.
+    pub fn keeps_marks(&self) -> bool {
+        self.min_size > 0
+    }
     pub fn is_erasure_coded(&self) -> bool {
         !self.positions.is_empty()
     }

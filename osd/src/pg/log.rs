@@ -5,6 +5,7 @@
 //! is found by subtraction.
 
 use super::changed::Changed;
+use super::marks::{Mark, Marks, Need};
 use bytes::Bytes;
 use std::collections::{BTreeSet, VecDeque};
 use types::enc::{DecodeError, Encode, Reader, Result};
@@ -116,6 +117,22 @@ impl Entry {
         })
     }
 
+    /// The same entry at another place in a log.
+    pub fn with_version(&self, version: EVersion) -> Self {
+        let Self { kind, prior, user_version, result, reqid, .. } = *self;
+        let (object, outcomes) = (&self.object(), self.outcomes());
+        Self::new(&EntryFields {
+            kind,
+            version,
+            prior,
+            user_version,
+            result,
+            reqid,
+            object,
+            outcomes,
+        })
+    }
+
     /// Checks all of `bytes`, so that [`Entry::object`] cannot fail later. Takes a copy: an entry stays
     /// for thousands of writes, and the message that it came in holds the data of its own.
     pub fn parse(bytes: &[u8]) -> Result<Self> {
@@ -178,6 +195,7 @@ pub struct PgLog {
     /// Where the entries of each epoch begin, also of those that are forgotten: enough to say of any version
     /// whether it was one of this log.
     epochs: VecDeque<EVersion>,
+    marks: Marks,
 }
 
 impl PgLog {
@@ -205,6 +223,14 @@ impl PgLog {
         self.entries.is_empty()
     }
 
+    pub fn marks(&self) -> &Marks {
+        &self.marks
+    }
+    /// Which copies have `object`, if it is unfound.
+    pub fn need_of(&self, object: &HObject) -> Option<Need> {
+        Need::of(self.get(self.marks.version_of(object)?)?)
+    }
+
     /// `entry` follows the head.
     pub fn append(&mut self, entry: Entry) {
         let (head, version) = (self.head(), entry.version);
@@ -222,6 +248,7 @@ impl PgLog {
             }
             self.epochs.push_back(version);
         }
+        self.marks.note(&entry);
         self.entries.push_back(entry);
     }
 
@@ -231,7 +258,7 @@ impl PgLog {
     }
     /// The entry of a request that was executed before.
     pub fn find(&self, reqid: &ReqId) -> Option<&Entry> {
-        self.get(*self.requests.get(reqid)?)
+        self.get(*self.requests.get(reqid)?).filter(|entry| Mark::of(entry) != Some(Mark::Undone))
     }
     /// Entries above `version`.
     pub fn after(&self, version: u64) -> impl DoubleEndedIterator<Item = &Entry> {
@@ -265,10 +292,13 @@ impl PgLog {
             let entry = self.entries.pop_back().expect("there is a last entry");
             self.forget(&entry);
         }
+        if self.marks.newest() > version {
+            self.marks = Marks::of(self.entries.iter());
+        }
     }
 
     /// Forgets the oldest entries when [`TRIM_BATCH`] more than [`ENTRIES_KEPT`] have gathered, but
-    /// none above `complete`. Returns the range of versions forgotten.
+    /// none above `complete` and no mark of an unfound object. Returns the range of versions forgotten.
     pub fn trim(&mut self, complete: u64) -> Option<(u64, u64)> {
         if self.entries.len() < ENTRIES_KEPT + TRIM_BATCH {
             return None;
@@ -276,6 +306,7 @@ impl PgLog {
         let first = self.tail.version + 1;
         while self.entries.len() > ENTRIES_KEPT
             && self.entries.front().is_some_and(|e| e.version.version <= complete)
+            && self.entries.front().is_some_and(|e| !self.marks.pins(e, complete))
         {
             let entry = self.entries.pop_front().expect("there is a first entry");
             self.tail = entry.version;
@@ -302,13 +333,13 @@ impl PgLog {
             };
             *entry = elsewhere;
         }
-        self.find_requests();
-        theirs.find_requests();
+        self.index();
+        theirs.index();
         (theirs, given)
     }
 
-    /// The log of two PGs that become one in `epoch`. It has the last requests of both under new versions, and meets
-    /// no earlier log. Its head follows from theirs alone, as members may have trimmed differently.
+    /// The log of two PGs that become one in `epoch`. It has the last requests and the marks of both under new versions,
+    /// and meets no earlier log. Its head follows from theirs alone, as members may have trimmed differently.
     pub fn merged(logs: [&Self; 2], epoch: u32) -> Self {
         let mut entries = Vec::new();
         for log in logs {
@@ -321,23 +352,16 @@ impl PgLog {
         let [one, other] = logs;
         let head = one.head().version.max(other.head().version) + 2 * ENTRIES_KEPT as u64 + 1;
         let mut log = Self::new(EVersion { epoch, version: head - entries.len() as u64 });
-        for (_, entry) in entries {
-            log.append(Entry::new(&EntryFields {
-                kind: entry.kind,
-                version: EVersion { epoch, version: log.head().version + 1 },
-                prior: entry.prior,
-                user_version: entry.user_version,
-                result: entry.result,
-                reqid: entry.reqid,
-                object: &entry.object(),
-                outcomes: entry.outcomes(),
-            }));
+        let marks = logs.iter().flat_map(|of| of.marks.iter().filter_map(|(_, at)| of.get(at)));
+        for entry in entries.into_iter().map(|(_, entry)| entry).chain(marks) {
+            log.append(entry.with_version(EVersion { epoch, version: log.head().version + 1 }));
         }
         log.raise_user_version(one.last_user_version.max(other.last_user_version));
         log
     }
 
-    fn find_requests(&mut self) {
+    fn index(&mut self) {
+        self.marks = Marks::of(self.entries.iter());
         self.requests = FixedMap::default();
         let asked = self.entries.iter().filter(|entry| entry.reqid != ReqId::default());
         self.requests.extend(asked.map(|entry| (entry.reqid, entry.version.version)));

@@ -17,6 +17,7 @@ pub mod info;
 pub mod interval;
 mod local;
 pub mod log;
+mod marks;
 mod member;
 mod merge;
 mod missing;
@@ -26,6 +27,7 @@ pub mod replicate;
 pub mod scrub_record;
 mod split;
 mod targets;
+mod unfound;
 
 #[cfg(test)]
 mod world;
@@ -44,7 +46,7 @@ use messenger::message::Message;
 use messenger::messages::peer::Body;
 use messenger::messages::peer::Change;
 use peering::Peering;
-pub use peering::{Progress, Verdict};
+pub use peering::Progress;
 use replicate::Parked;
 use seastore::{ObjectName, TxnOp};
 pub use split::Child;
@@ -52,6 +54,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 pub use targets::Targets;
 use types::{EVersion, Epoch, HObject, Instant, OsdId, PgId, PoolId, SnapId};
+use unfound::Search;
+pub use unfound::{Verdict, verdict_writes};
 
 /// How long a primary may serve reads after its members last confirmed it, and so how long a new
 /// primary waits for an old one that does not answer.
@@ -140,7 +144,7 @@ pub enum Input {
     },
     /// The session with this OSD was lost; what was sent may not have arrived.
     PeerReset(OsdId),
-    /// The operator gives up the unfound objects.
+    /// The operator gives up the unfound objects of a PG that is down.
     Verdict(Verdict),
     Tick,
 }
@@ -299,6 +303,8 @@ pub struct Pg {
     announced: bool,
     /// An authority that could not read an object, and in which interval. Until the next activation.
     damaged: Option<(OsdId, Epoch)>,
+    /// Empty unless this is a primary that has had unfound objects in this interval.
+    search: Search,
 
     /// Replica: the primary has said so in this interval. Primary: the version of which it has said that.
     told: u64,
@@ -319,7 +325,7 @@ pub enum PgState {
     Recovering,
     /// It has peered, and waits to be merged.
     Sealed,
-    /// It serves, and lacks members or has some that are not whole.
+    /// It serves, and lacks members, has some that are not whole, or has unfound objects.
     Active,
     ActiveClean,
 }
@@ -375,6 +381,7 @@ impl Pg {
             role: Role::Member { active: false, parked: BTreeMap::new() },
             announced: false,
             damaged: None,
+            search: Search::default(),
             told: 0,
             head_before: 0,
             ack_due: false,
@@ -485,15 +492,21 @@ impl Pg {
         full && self.targets.is_empty() && !mapping.is_lent()
     }
 
+    /// The same, and no object is unfound: no other copy is of any use.
+    fn is_clean(&self) -> bool {
+        self.is_whole() && self.local.log.marks().is_empty()
+    }
+
     /// Members that the PG can lose and still have a copy.
     pub fn margin(&self) -> usize {
         self.local.info.mapping.acting.len().saturating_sub(1)
     }
 
-    /// Time brings nothing new: it serves, and no member joins.
+    /// Time brings nothing new: it serves, no member joins, and no mark has to be repeated.
     pub fn is_settled(&self) -> bool {
         let joins = !self.targets.is_empty() || self.local.info.mapping.is_lent();
-        !self.is_primary() || self.is_active() && !joins && !self.writes.has_chained()
+        let has_work = joins || self.writes.has_chained() || !self.local.log.marks().is_empty();
+        !self.is_primary() || self.is_active() && !has_work
     }
 
     /// The map flags that pause pushes to `osd`, if those are background work.
@@ -506,7 +519,7 @@ impl Pg {
             Role::Primary(Primary::Undersized) => PgState::Undersized,
             Role::Primary(Primary::Peering(p)) => p.state(),
             Role::Primary(Primary::Sealed) => PgState::Sealed,
-            Role::Primary(Primary::Active) if self.is_whole() => PgState::ActiveClean,
+            Role::Primary(Primary::Active) if self.is_clean() => PgState::ActiveClean,
             Role::Primary(Primary::Active) => PgState::Active,
         }
     }
@@ -609,6 +622,7 @@ impl Pg {
         self.interval_began = now.max(Instant(1));
         self.writes = Writes::default();
         self.targets = Targets::default();
+        self.search = Search::default();
         self.sweep = None;
         self.told = 0;
         self.ack_due = false;
@@ -702,7 +716,7 @@ impl Pg {
             Body::Drop => self.on_drop(fx),
             Body::Info { info } => self.on_info(now, view, from, info.map(Into::into), fx),
             Body::Log { info, entries, dirty } => {
-                self.on_log(from, info.into(), entries, dirty, fx)
+                self.on_log(view, from, info.into(), entries, dirty, fx)
             }
             Body::Prepared => self.on_prepared(from, fx),
             Body::Listed { after, objects, done } if self.sweep.is_some() => {

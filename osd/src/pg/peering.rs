@@ -21,12 +21,13 @@
 //! is the longest only by writes that were never acknowledged, and its bad block would replace the others' good ones.
 //!
 //! If all complete copies are lost, the OSD with the best remaining one becomes the primary, and the objects that it is
-//! missing are *unfound*. The other objects can be read. The PG takes no writes until `ceph pg N mark_unfound_lost`, because a lost disk may turn up.
+//! missing are *unfound* (`unfound.rs`). A PG that has some does a `Search` for them between steps 4 and 5.
 
 use super::authority::Survey;
 use super::info::{CopyInfo, CopyState};
 use super::log::{Entry, EntryFields, EntryKind, PgLog, Repair, compare};
 use super::missing::Copying;
+use super::unfound::{self, Search, Source, Verdict};
 use super::{
     Changed, Dirt, Effect, LocalCopy, MapView, MetaChange, Pg, PgState, Primary, Role, Token,
     meta_object,
@@ -53,7 +54,8 @@ pub(super) enum Step {
     Blocked,
     /// An old primary that does not answer may still serve reads until its lease ends.
     OldLease,
-    /// No whole copy is left, and ours is the best: the operator has to say what becomes of what it lacks.
+    /// No whole copy is left, and ours is the best but cannot serve: the operator has to say what becomes of what it
+    /// lacks.
     Unfound,
     /// Others are to serve: a map will say so.
     Lending,
@@ -67,6 +69,8 @@ pub(super) enum Step {
         reset: bool,
         copy: Box<Copying>,
     },
+    /// Other OSDs are asked for unfound objects.
+    Search,
     Members(BTreeMap<OsdId, MemberStep>),
     Activating {
         waiting: BTreeMap<OsdId, Body>,
@@ -100,15 +104,6 @@ impl Peering {
     pub(super) fn is_asking(&self) -> bool {
         matches!(self.step, Step::Info | Step::Blocked | Step::OldLease | Step::Unfound)
     }
-}
-
-/// What becomes of unfound objects.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Verdict {
-    /// They stay as this copy has them: older, perhaps with some newer blocks. Those whose older contents are gone
-    /// are deleted.
-    Revert,
-    Delete,
 }
 
 /// What a primary does before it serves, for people.
@@ -172,6 +167,7 @@ impl Pg {
             Step::OldLease => "Peering/WaitReadable",
             Step::Lending => "Peering/WaitActingChange",
             Step::AuthorityLog { .. } => "Peering/GetLog",
+            Step::Search => "Peering/GetMissing",
             Step::Own { copy, .. } => {
                 progress.copying = in_flight(self.local.me, copy);
                 "Peering/Recovering"
@@ -188,7 +184,10 @@ impl Pg {
         };
         progress.copies = p.replies.iter().map(|(osd, info)| (*osd, info.clone())).collect();
         let silent = p.asked.iter().filter(|osd| !p.replies.contains_key(osd));
-        progress.asked = silent.copied().collect();
+        progress.asked = match p.step {
+            Step::Search => self.search.silent().collect(),
+            _ => silent.copied().collect(),
+        };
         if matches!(p.step, Step::Blocked) {
             progress.blocked_by = p.survey(&self.local).blocked_by(view).into_iter().collect();
         }
@@ -198,10 +197,11 @@ impl Pg {
     /// OSDs outside the acting set go down without an end of the interval. Returns false if peering has to begin
     /// again, because one of them has the authoritative log.
     pub(super) fn forget_down(&mut self, view: &dyn MapView) -> bool {
+        self.search.retain(|osd| view.is_up(osd));
         let Some(p) = self.peering() else { return true };
         match p.step {
             Step::AuthorityLog { from } | Step::Own { from, .. } => view.is_up(from),
-            Step::Members(_) | Step::Activating { .. } => true,
+            Step::Search | Step::Members(_) | Step::Activating { .. } => true,
             _ => {
                 let before = p.replies.len();
                 p.replies.retain(|osd, _| view.is_up(*osd));
@@ -247,16 +247,17 @@ impl Pg {
         let Role::Primary(Primary::Peering(p)) = &self.role else { return };
         let (best, authority) = p.survey(&self.local).best_copy(self.damaged.map(|(osd, _)| osd));
         if authority.state != CopyState::Complete {
-            return self.wait_for_verdict(best, fx);
+            return self.on_no_whole_copy(view, best, fx);
         }
         if let Some(acting) = p.survey(&self.local).better_acting(view, &authority) {
             self.peering().expect("still peering").step = Step::Lending;
             fx.push(Effect::Lend { acting });
             return;
         }
+        self.search = Search::among(view, me, &self.local.log);
         let p = self.peering().expect("still peering");
         match best {
-            osd if osd == me => self.start_members(fx),
+            osd if osd == me => self.step_search(fx),
             from => {
                 p.step = Step::AuthorityLog { from };
                 fx.push(Effect::Send { to: from, body: Body::GetLog });
@@ -274,13 +275,15 @@ impl Pg {
         fx: &mut Vec<Effect>,
     ) {
         if self.is_active() {
-            // A copy that was left when the PG moved away, and did not hear that it may go.
-            if info.is_some() && self.is_whole() && !self.local.info.mapping.names(from) {
-                fx.push(Effect::Send { to: from, body: Body::Drop });
+            return info.into_iter().for_each(|info| self.on_stray(from, &info, fx));
+        }
+        let Some(p) = self.peering() else { return };
+        if matches!(p.step, Step::Search) {
+            if self.search.on_info(from, info) {
+                self.step_search(fx);
             }
             return;
         }
-        let Some(p) = self.peering() else { return };
         if p.is_asking() {
             if p.replies.insert(from, info).is_none() {
                 p.heard_at = now;
@@ -289,8 +292,24 @@ impl Pg {
         }
     }
 
+    /// A copy that was left when the PG moved away, and did not hear that it may go.
+    fn on_stray(&mut self, from: OsdId, info: &CopyInfo, fx: &mut Vec<Effect>) {
+        if self.local.info.mapping.names(from) {
+            return;
+        }
+        if self.is_clean() {
+            fx.push(Effect::Send { to: from, body: Body::Drop });
+        } else if self.search.has_missed(&self.local.log, from, info) {
+            // Any other acting set starts an interval, and with it a search.
+            let mapping = &self.local.info.mapping;
+            let stay = mapping.acting.iter().map(|m| m.osd).take(mapping.size as usize - 1);
+            fx.push(Effect::Lend { acting: stay.chain([from]).collect() });
+        }
+    }
+
     pub(super) fn on_log(
         &mut self,
+        view: &dyn MapView,
         from: OsdId,
         info: CopyInfo,
         entries: Vec<Bytes>,
@@ -305,7 +324,23 @@ impl Pg {
         let Role::Primary(Primary::Peering(p)) = &mut self.role else { return };
         match &mut p.step {
             Step::AuthorityLog { from: authority } if *authority == from => {
-                self.start_own(from, log, fx)
+                self.search = Search::among(view, self.local.me, &log);
+                let (info, dirty) = (self.local.copy_info(), self.local.dirty().cloned().collect());
+                match (Source { info, log: &self.local.log, dirty }).has_any(&log) {
+                    true => self.yield_to(from, fx),
+                    false => self.start_own(from, log, self.local.info.mapping.announced, fx),
+                }
+            }
+            Step::Search => {
+                if self.next_source() != Some(from) {
+                    return;
+                }
+                self.search.on_examined(from);
+                let source = Source { info, log: &log, dirty: dirty.into_iter().collect() };
+                match source.deliver(&self.local.log, self.local.epoch) {
+                    Some(log) => self.start_own(from, log, false, fx),
+                    None => self.step_search(fx),
+                }
             }
             Step::Members(members) => {
                 let Some(step @ MemberStep::GetLog) = members.get_mut(&from) else { return };
@@ -322,13 +357,13 @@ impl Pg {
         }
     }
 
-    fn start_own(&mut self, from: OsdId, log: PgLog, fx: &mut Vec<Effect>) {
+    /// Makes this copy what `log` says, with objects from `from`. `in_parts`: that OSD knows what has changed in them.
+    fn start_own(&mut self, from: OsdId, log: PgLog, in_parts: bool, fx: &mut Vec<Effect>) {
         let repair = if self.local.info.state == CopyState::Incomplete {
             Repair::Everything
         } else {
             compare(&log, None, &self.local.log)
         };
-        let announced = self.local.info.mapping.announced;
         let (keep, reset, copy, objects) = match repair {
             Repair::Everything => {
                 (log.tail(), true, Copying::everything(meta_object(self.local.id)), Vec::new())
@@ -337,7 +372,7 @@ impl Pg {
                 objects.extend(self.local.dirty.iter().cloned());
                 other.extend(self.local.dirty.iter().cloned());
                 let list = objects.iter().cloned().collect();
-                let base = if announced { common.version } else { 0 };
+                let base = if in_parts { common.version } else { 0 };
                 (common, false, Copying::objects(objects, base, other), list)
             }
         };
@@ -374,13 +409,33 @@ impl Pg {
         let entries = log.after(keep.version).cloned().collect();
         // This copy is as good as the authority's now, and knows as much of who may have served.
         let Role::Primary(Primary::Peering(p)) = &self.role else { return };
+        self.local.log.raise_user_version(log.last_user_version());
         let known = p.survey(&self.local).knowledge();
         (self.local.info.last_started, self.local.info.past) = (known.started, known.past);
         fx.push(Effect::meta(self.local.become_whole(keep, reset, entries), Token::Nothing));
-        self.start_members(fx);
+        self.step_search(fx);
     }
 
-    pub(super) fn start_members(&mut self, fx: &mut Vec<Effect>) {
+    fn next_source(&self) -> Option<OsdId> {
+        self.search.next(&self.local.log, self.damaged.map(|(osd, _)| osd))
+    }
+
+    /// Sends the requests that the search for unfound objects waits for, or goes on to the members.
+    fn step_search(&mut self, fx: &mut Vec<Effect>) {
+        if self.local.log.marks().is_empty() {
+            self.search = Search::default();
+        }
+        let queries = self.search.silent().map(|to| Effect::Send { to, body: Body::Query });
+        let log = self.next_source().map(|to| Effect::Send { to, body: Body::GetLog });
+        let requests: Vec<Effect> = queries.chain(log).collect();
+        if requests.is_empty() {
+            return self.start_members(fx);
+        }
+        fx.extend(requests);
+        self.peering().expect("called while peering").step = Step::Search;
+    }
+
+    fn start_members(&mut self, fx: &mut Vec<Effect>) {
         let head = self.local.log.head();
         let tail = self.local.log.tail();
         let me = self.local.me;
@@ -554,7 +609,7 @@ impl Pg {
         self.role = Role::Primary(Primary::Active);
         self.targets.start(&self.local, fx);
         // While the PG lacks members, what was left elsewhere may still be of use.
-        for osd in strays.into_iter().filter(|_| self.is_whole()) {
+        for osd in strays.into_iter().filter(|_| self.is_clean()) {
             if !self.local.info.mapping.names(osd) && view.is_up(osd) {
                 fx.push(Effect::Send { to: osd, body: Body::Drop });
             }
@@ -562,33 +617,53 @@ impl Pg {
         fx.push(Effect::Active);
     }
 
-    /// `Some` while the PG waits for a verdict. A copy whose fill had not ended lacks more than it can name.
-    pub fn unfound(&self) -> Option<impl ExactSizeIterator<Item = &HObject>> {
-        let Role::Primary(Primary::Peering(p)) = &self.role else { return None };
-        matches!(p.step, Step::Unfound).then(|| self.local.dirty.iter())
+    /// Whether this primary serves no writes before the operator has given up the unfound objects.
+    pub fn awaits_verdict(&self) -> bool {
+        matches!(&self.role, Role::Primary(Primary::Peering(p)) if matches!(p.step, Step::Unfound))
+    }
+
+    /// The unfound objects, if there are any. A copy whose backfill had not ended lacks more than it can name.
+    pub fn unfound(&self) -> Option<Vec<&HObject>> {
+        let marks = self.local.log.marks();
+        match self.awaits_verdict() {
+            true => Some(self.local.dirty.iter().collect()),
+            false if marks.is_empty() || !self.is_active() => None,
+            false => Some(marks.iter().map(|(object, _)| object).collect()),
+        }
     }
 
     /// Whether `object` can be read while the PG waits for a verdict on others. A backfill that has not ended leaves no
     /// object of which that is known.
     pub fn is_found(&self, object: &HObject) -> bool {
-        let is_other = |unfound: &HObject| unfound.hash != object.hash;
-        self.local.info.state == CopyState::Recovering
-            && self.unfound().is_some_and(|mut unfound| unfound.all(is_other))
+        self.awaits_verdict()
+            && self.local.info.state == CopyState::Recovering
+            && self.local.dirty.iter().all(|unfound| unfound.hash != object.hash)
     }
 
     /// The best copy that is left is that of `holder`, and is not whole.
-    pub(super) fn wait_for_verdict(&mut self, holder: OsdId, fx: &mut Vec<Effect>) {
-        let step = if holder == self.local.me {
-            Step::Unfound
-        } else {
-            let mapping = &self.local.info.mapping;
-            let others = mapping.acting.iter().map(|m| m.osd).filter(|osd| *osd != holder);
-            let acting =
-                std::iter::once(holder).chain(others).take(mapping.size as usize).collect();
-            fx.push(Effect::Lend { acting });
-            Step::Lending
-        };
-        self.peering().expect("called while peering").step = step;
+    fn on_no_whole_copy(&mut self, view: &dyn MapView, holder: OsdId, fx: &mut Vec<Effect>) {
+        if holder != self.local.me {
+            return self.yield_to(holder, fx);
+        }
+        let Role::Primary(Primary::Peering(p)) = &mut self.role else { return };
+        let (survey, info) = (p.survey(&self.local), &self.local.info);
+        let can_serve = info.state == CopyState::Recovering && info.mapping.keeps_marks();
+        if !can_serve || survey.has_damaged_witness() {
+            p.step = Step::Unfound;
+            return;
+        }
+        let served = survey.last_followed();
+        unfound::fork(&mut self.local, served, fx);
+        self.start_interval(self.interval_began, view, fx);
+    }
+
+    /// Has the monitor make `osd` the primary.
+    fn yield_to(&mut self, osd: OsdId, fx: &mut Vec<Effect>) {
+        let mapping = &self.local.info.mapping;
+        let others = mapping.acting.iter().map(|m| m.osd).filter(|other| *other != osd);
+        let acting = std::iter::once(osd).chain(others).take(mapping.size as usize).collect();
+        fx.push(Effect::Lend { acting });
+        self.peering().expect("called while peering").step = Step::Lending;
     }
 
     pub(super) fn on_verdict(
@@ -598,8 +673,10 @@ impl Pg {
         verdict: Verdict,
         fx: &mut Vec<Effect>,
     ) {
-        let Some(unfound) = self.unfound() else { return };
-        let objects: Vec<HObject> = unfound.cloned().collect();
+        if !self.awaits_verdict() {
+            return;
+        }
+        let objects: Vec<HObject> = self.local.dirty().cloned().collect();
         let goes =
             |o: &HObject| verdict == Verdict::Delete || self.local.dirt(o) == Some(Dirt::Torn);
         let remove = |o: &HObject| vec![MetaChange::RemoveObject(Box::new(o.clone()))];
@@ -687,6 +764,9 @@ impl Pg {
         self.tell_news(fx);
         if self.is_active() {
             self.targets.on_tick(&self.local, fx);
+            for write in unfound::renewals(&self.local.log, self.next_version()) {
+                self.submit(write, fx);
+            }
         }
         self.sweep_tick(fx);
         let Some(p) = self.peering() else { return };
@@ -697,6 +777,7 @@ impl Pg {
             }
             // Those who were chosen may be gone.
             Step::Lending => self.choose_authority(view, fx),
+            Step::Search => self.step_search(fx),
             Step::AuthorityLog { from } => {
                 fx.push(Effect::Send { to: *from, body: Body::GetLog });
             }

@@ -11,6 +11,7 @@ use messenger::message::Data;
 use messenger::messages::op::OpCode;
 use messenger::messages::osd_op::Outcome;
 use seastore::{Miss, Store};
+use std::collections::BTreeSet;
 use types::{Decode, HObject};
 
 /// Replies to a listing, or returns it with the metadata that it needs first.
@@ -25,7 +26,9 @@ pub fn run(
     };
     let pool = cx.view.map.pools.get(&op.pg.pool);
     let has_snapshots = pool.is_some_and(|pool| pool.snap_seq > 0);
-    let lister = StoreLister { store: cx.store, start, end, has_snapshots };
+    let unfound = cx.pgs.get(&op.pg).and_then(|slot| slot.pg.unfound());
+    let unfound = unfound.into_iter().flatten().cloned().collect();
+    let lister = StoreLister { store: cx.store, start, end, has_snapshots, unfound };
     let (mut result, mut outcomes) = (0, Vec::with_capacity(op.request.ops.len()));
     for o in &op.request.ops {
         if o.code == OpCode::SCRUBLS {
@@ -59,6 +62,8 @@ struct StoreLister<'a> {
     start: HObject,
     end: HObject,
     has_snapshots: bool,
+    /// These are listed too, although the store may have no version of them.
+    unfound: BTreeSet<HObject>,
 }
 
 impl pgls::Lister for StoreLister<'_> {
@@ -66,6 +71,7 @@ impl pgls::Lister for StoreLister<'_> {
         const PAGE: usize = 256;
         let mut from = from.max(&self.start).clone();
         let mut again = false;
+        let mut unfound = self.unfound.range(from.clone()..).peekable();
         loop {
             let found = self.store.list(&from, &self.end, PAGE)?;
             let full = found.len() == PAGE;
@@ -73,16 +79,23 @@ impl pgls::Lister for StoreLister<'_> {
                 if (again && **o == from) || o.name.is_empty() {
                     continue;
                 }
+                while let Some(before) = unfound.next_if(|before| *before <= &**o) {
+                    if before != &**o && !visit(before) {
+                        return Ok(());
+                    }
+                }
                 if !visit(o) {
                     return Ok(());
                 }
             }
             match found.last() {
                 Some(last) if full => from = (**last).clone(),
-                _ => return Ok(()),
+                _ => break,
             }
             again = true;
         }
+        unfound.all(visit);
+        Ok(())
     }
     fn xattr(&self, object: &HObject, stored_name: &[u8]) -> Result<Option<Bytes>, Miss> {
         Ok(self.store.xattr(object, stored_name)?.map(Bytes::copy_from_slice))

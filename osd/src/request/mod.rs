@@ -17,6 +17,7 @@ use crate::context::{Action, Context, Out, PgSlot, Pgs, Status};
 use crate::map::View;
 use crate::observe::Stage;
 use crate::ops::{self, Disposition, Execution, Need, errno};
+use crate::pg::{Input as PgInput, Verdict, verdict_writes};
 use crate::snaps;
 use admission::Admission;
 use copy_from::Copies;
@@ -60,6 +61,9 @@ impl Requests {
         }
         if op.is_pg_op() {
             return cx.defer(Action::List(op));
+        }
+        if slot.pg.log().marks().blocks(op.hash) {
+            return slot.waiting.push_back(op);
         }
         if !cx.view.map.pg_holds(op.pg, op.hash) {
             cx.out.push(Out::Dropped { origin: op.origin });
@@ -277,6 +281,19 @@ impl Requests {
         std::mem::take(&mut slot.waiting).into_iter().for_each(|op| cx.defer(Action::Admit(op)));
     }
 
+    /// Gives up the unfound objects of a PG, and runs the requests that waited for them.
+    pub fn on_verdict(&mut self, cx: &mut Context<'_>, pg: PgId, verdict: Verdict) {
+        let Some(slot) = cx.pgs.get_mut(&pg).filter(|slot| slot.pg.is_active()) else {
+            return cx.input(pg, PgInput::Verdict(verdict));
+        };
+        slot.usage.forget();
+        for write in verdict_writes(slot.pg.log(), slot.pg.next_version(), verdict) {
+            self.backends.submit(cx, pg, write);
+        }
+        cx.report_soon(pg);
+        self.on_active(cx, pg);
+    }
+
     /// Runs the reads that waited for the lease.
     pub fn on_lease(&mut self, cx: &mut Context<'_>) {
         let active = cx.pgs.values_mut().filter(|slot| slot.pg.is_primary());
@@ -332,7 +349,12 @@ impl Requests {
         fn with(reason: &'static str) -> impl Fn(&Box<ClientOp>) -> (&ClientOp, &'static str) {
             move |op| (op, reason)
         }
-        let inactive = pgs.values().flat_map(|slot| &slot.waiting).map(with("waiting for active"));
+        let inactive = pgs.values().flat_map(|slot| {
+            let is_active = slot.pg.is_active();
+            let reason =
+                if is_active { "waiting for missing object" } else { "waiting for active" };
+            slot.waiting.iter().map(with(reason))
+        });
         inactive
             .chain(pgs.values().flat_map(|slot| &slot.no_lease).map(with("waiting for readable")))
             .chain(
@@ -366,6 +388,7 @@ fn may_read_at_replica(cx: &Context<'_>, op: &ClientOp) -> bool {
             && !op.is_pg_op()
             && slot.pg.is_everywhere(object)
             && !slot.pg.is_being_copied()
+            && !slot.pg.log().marks().blocks(op.hash)
             && cx.lease.holds(cx.now.mono, cx.me, &slot.pg)
             // What is delayed is not in the store yet.
             && cx.store.is_current()

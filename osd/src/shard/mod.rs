@@ -205,7 +205,7 @@ impl Shard {
         verdict: pg::Verdict,
         out: &mut Vec<Out>,
     ) {
-        self.with(now, view, out, |_, cx| cx.input(id, PgInput::Verdict(verdict)));
+        self.with(now, view, out, |parts, cx| parts.requests.on_verdict(cx, id, verdict));
     }
 
     /// Queues the scrubs that the monitor has ordered.
@@ -261,7 +261,7 @@ impl Shard {
                     slot.changed |= std::mem::replace(&mut slot.is_queued, is_queued) != is_queued;
                 }
                 parts.input(cx, id, PgInput::Tick);
-                if cx.pgs.get(&id).is_some_and(|slot| slot.pg.unfound().is_some()) {
+                if cx.pgs.get(&id).is_some_and(|slot| slot.pg.awaits_verdict()) {
                     // Reads of the other objects need not wait.
                     parts.requests.on_active(cx, id);
                     parts.settle(cx);

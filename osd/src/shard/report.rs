@@ -91,7 +91,9 @@ impl Shard {
             last_started: pg.last_started(),
             is_active: pg.is_active(),
             progress: pg.progress(view),
-            unfound: pg.unfound().map(|objects| objects.take(UNFOUND_TOLD_MAX).cloned().collect()),
+            unfound: pg
+                .unfound()
+                .map(|objects| objects.into_iter().take(UNFOUND_TOLD_MAX).cloned().collect()),
             unfound_stripes: self.parts.requests.backends.erasure.health(id).unfound(),
         })
     }
@@ -225,6 +227,9 @@ fn active_state(slot: &PgSlot) -> u64 {
     if mapping.acting.len() < mapping.size as usize {
         state |= pg_state::UNDERSIZED | pg_state::DEGRADED;
     }
+    if !pg.log().marks().is_empty() {
+        state |= pg_state::RECOVERY_UNFOUND | pg_state::DEGRADED;
+    }
     if mapping.is_lent() {
         state |= pg_state::REMAPPED;
     }
@@ -255,7 +260,7 @@ fn pg_stat(slot: &PgSlot, usage: Usage, scrubbing: u64, now: Now, view: &View) -
         PgState::ActiveClean => pg_state::ACTIVE | pg_state::CLEAN,
         PgState::Active => active_state(slot),
         PgState::Undersized => pg_state::UNDERSIZED | pg_state::DEGRADED | pg_state::PEERED,
-        PgState::Down if pg.unfound().is_some() => pg_state::DOWN | pg_state::RECOVERY_UNFOUND,
+        PgState::Down if pg.awaits_verdict() => pg_state::DOWN | pg_state::RECOVERY_UNFOUND,
         PgState::Down => pg_state::DOWN,
         PgState::Sealed => pg_state::PEERED | pg_state::PREMERGE,
         PgState::Recovering if slot.has_too_full_target() => {

@@ -11,6 +11,7 @@ mod sharing;
 mod snaps;
 mod split;
 mod sweep;
+mod unfound;
 mod unreadable;
 mod usage;
 

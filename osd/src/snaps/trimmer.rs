@@ -152,7 +152,9 @@ impl Trimmer {
         self.retry_at.retain(|_, at| cx.now.mono < *at);
         let next = cx.pgs.iter().find_map(|(id, slot)| {
             let removed = map.removed_snaps_queue.get(&id.pool)?;
-            let serves = slot.pg.is_active() && !slot.purged.contains_all(removed);
+            // The trim of an unfound object would wait, and with it those of all other PGs.
+            let can_trim = slot.pg.is_active() && slot.pg.log().marks().is_empty();
+            let serves = can_trim && !slot.purged.contains_all(removed);
             (serves && !self.retry_at.contains_key(id))
                 .then(|| (*id, slot.pg.since(), removed.clone()))
         });

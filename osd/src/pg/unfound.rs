@@ -1,0 +1,218 @@
+//! Objects whose newest version no known copy has. Start with [`fork`].
+//!
+//! If all complete copies are lost, the log of the best remaining one *forks*: it marks the objects that this copy is
+//! missing (`marks.rs`), and the PG serves the others. The old contents of marked objects are replicated like any data.
+//!
+//! An OSD that returns with such an object has an outdated log, so recovery would overwrite its copy. Therefore a
+//! primary with marks does a [`Search`] of all OSDs in each interval before it changes any other copy, and no stray is
+//! dropped. An OSD that has such an object does not stay the primary, which would begin by overwriting its own copy.
+
+use super::info::{CopyInfo, CopyState};
+use super::log::{ENTRIES_KEPT, Entry, EntryFields, EntryKind, PgLog};
+use super::marks::{Mark, Need};
+use super::replicate::NewWrite;
+use super::{Dirt, Effect, LocalCopy, MapView, MetaChange, Token};
+use messenger::messages::peer::Change;
+use std::collections::{BTreeMap, BTreeSet};
+use types::{EVersion, Epoch, HObject, OsdId, ReqId};
+
+/// The most marks that are repeated at one tick.
+const RENEWALS_MAX: usize = 1024;
+
+/// What becomes of unfound objects.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Verdict {
+    /// They stay as this copy has them: older, perhaps with some newer blocks. Those whose older contents are gone
+    /// are deleted.
+    Revert,
+    Delete,
+}
+
+/// Makes this copy authoritative, with marks for the objects that it is missing. `served` is the first epoch of the
+/// last interval from which its log has entries.
+pub(super) fn fork(local: &mut LocalCopy, served: Epoch, fx: &mut Vec<Effect>) {
+    let (log, fork) = (&local.log, local.log.head());
+    // Without entries from a later interval than its own, the log does not tell which writes the copy is missing.
+    let has_followed = served > local.info.last_started;
+    let changes = log.after(0).filter(|entry| entry.kind != EntryKind::Failed);
+    let newest: BTreeMap<HObject, EVersion> = changes.map(|e| (e.object(), e.version)).collect();
+    let mut entries = Vec::new();
+    for (object, version) in local.dirty().zip(fork.version + 1..) {
+        let known = newest.get(object).copied().unwrap_or(log.tail());
+        let need = Need { version: if has_followed { known } else { fork }, served, fork };
+        let is_torn = local.dirt(object) == Some(Dirt::Torn);
+        if is_torn {
+            let removal = MetaChange::RemoveObject(Box::new(object.clone()));
+            fx.push(Effect::meta(vec![removal], Token::Nothing));
+        }
+        let kind = if is_torn { EntryKind::Delete } else { EntryKind::Modify };
+        let version = EVersion { epoch: local.epoch.0, version };
+        entries.push(log.need_of(object).unwrap_or(need).mark(kind, version, object));
+    }
+    local.info.last_started = local.info.since;
+    local.info.past.clear();
+    fx.push(Effect::meta(local.become_whole(fork, false, entries), Token::Nothing));
+}
+
+/// The unfound objects of `log` that a copy has, as far as its info tells.
+fn covered<'a>(log: &'a PgLog, copy: &'a CopyInfo) -> impl Iterator<Item = (&'a HObject, Need)> {
+    let has_objects = copy.state != CopyState::Incomplete && copy.head.version > 0;
+    let needs = log.marks().iter().filter_map(|(object, _)| Some((object, log.need_of(object)?)));
+    needs.filter(move |(_, need)| {
+        has_objects && (copy.head >= need.version || copy.last_started >= need.served)
+    })
+}
+
+/// A copy that may have unfound objects.
+pub(super) struct Source<'a> {
+    pub info: CopyInfo,
+    pub log: &'a PgLog,
+    pub dirty: BTreeSet<HObject>,
+}
+
+impl Source<'_> {
+    fn is_intact(&self, object: &HObject) -> bool {
+        !self.dirty.contains(object) && self.log.marks().version_of(object).is_none()
+    }
+
+    fn found<'a>(&'a self, log: &'a PgLog) -> impl Iterator<Item = (&'a HObject, Need)> {
+        covered(log, &self.info).filter(|(object, _)| self.is_intact(object))
+    }
+
+    pub fn has_any(&self, log: &PgLog) -> bool {
+        self.found(log).next().is_some()
+    }
+
+    /// `log` as it is when the objects that this copy has are taken from it, or `None` if there are none.
+    ///
+    /// The two logs may differ in their last writes to those objects. The new entries make the requests that count as
+    /// executed agree with the data, so that a resent request is applied exactly once.
+    pub fn deliver(&self, log: &PgLog, epoch: Epoch) -> Option<PgLog> {
+        let found: BTreeMap<&HObject, Need> = self.found(log).collect();
+        let forks: BTreeMap<u32, EVersion> = found.iter().map(|(o, n)| (o.hash, n.fork)).collect();
+        let mut new = (!found.is_empty()).then(|| log.clone())?;
+        let next = |log: &PgLog| EVersion { epoch: epoch.0, version: log.head().version + 1 };
+
+        let lacks = |e: &&Entry| e.kind != EntryKind::Failed && !self.log.contains(e.version);
+        for entry in log.after(self.log.tail().version).filter(lacks) {
+            let object = entry.object();
+            if entry.reqid != ReqId::default() && found.contains_key(&object) {
+                let undone = Mark::Undone.fields(EntryKind::Failed, next(&new), &object);
+                new.append(Entry::new(&EntryFields { reqid: entry.reqid, ..undone }));
+            }
+        }
+        // A later write may have made a clone, which has to come with its head.
+        let is_news = |e: &&Entry| Mark::of(e).is_none() && !log.contains(e.version);
+        for entry in self.log.after(0).filter(is_news) {
+            let object = entry.object();
+            let is_later = forks.get(&object.hash).is_some_and(|fork| entry.version > *fork);
+            if is_later && self.is_intact(&object) {
+                new.append(entry.with_version(next(&new)));
+            }
+        }
+        for object in found.keys() {
+            new.append(Entry::new(&Mark::Settled.fields(EntryKind::Modify, next(&new), object)));
+        }
+        new.raise_user_version(self.log.last_user_version());
+        Some(new)
+    }
+}
+
+/// A primary's search for unfound objects in one interval.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Search {
+    /// OSDs that have not described their copies yet.
+    silent: BTreeSet<OsdId>,
+    /// Copies whose logs have not been examined yet.
+    copies: BTreeMap<OsdId, CopyInfo>,
+    examined: BTreeSet<OsdId>,
+}
+
+impl Search {
+    /// Among all other OSDs that are up, if `log` has marks.
+    pub fn among(view: &dyn MapView, me: OsdId, log: &PgLog) -> Self {
+        let osds = if log.marks().is_empty() { Vec::new() } else { view.osds() };
+        let silent = osds.into_iter().filter(|osd| *osd != me && view.is_up(*osd)).collect();
+        Self { silent, ..Self::default() }
+    }
+
+    pub fn silent(&self) -> impl Iterator<Item = OsdId> {
+        self.silent.iter().copied()
+    }
+
+    pub fn retain(&mut self, is_up: impl Fn(OsdId) -> bool) {
+        self.silent.retain(|osd| is_up(*osd));
+        self.copies.retain(|osd, _| is_up(*osd));
+    }
+
+    /// Returns true if this was the last reply.
+    pub fn on_info(&mut self, from: OsdId, info: Option<CopyInfo>) -> bool {
+        let is_new = self.silent.remove(&from);
+        self.copies.extend(info.filter(|_| is_new).map(|info| (from, info)));
+        is_new && self.silent.is_empty()
+    }
+
+    /// The OSD whose log is examined next: the newest copy first, but not one that has had a read error.
+    pub fn next(&self, log: &PgLog, damaged: Option<OsdId>) -> Option<OsdId> {
+        let useful = self.copies.iter().filter(|(_, copy)| covered(log, copy).next().is_some());
+        let best = useful.max_by_key(|(osd, copy)| (Some(**osd) != damaged, copy.head));
+        best.filter(|_| self.silent.is_empty()).map(|(osd, _)| *osd)
+    }
+
+    pub fn on_examined(&mut self, osd: OsdId) {
+        self.copies.remove(&osd);
+        self.examined.insert(osd);
+    }
+
+    /// Whether another search might find something in this copy.
+    pub fn has_missed(&self, log: &PgLog, osd: OsdId, copy: &CopyInfo) -> bool {
+        !self.examined.contains(&osd) && covered(log, copy).next().is_some()
+    }
+}
+
+fn write_of(fields: EntryFields<'_>, changes: Vec<Change>) -> NewWrite {
+    let EntryFields { kind, version, prior, user_version, result, reqid, object, outcomes } =
+        fields;
+    NewWrite {
+        kind,
+        version,
+        prior,
+        user_version,
+        result,
+        reqid,
+        object: object.clone(),
+        changes,
+        data_crc: None,
+        outcomes,
+        write_id: 0,
+    }
+}
+
+fn versions(next: EVersion) -> impl Iterator<Item = EVersion> {
+    (next.version..).map(move |version| EVersion { version, ..next })
+}
+
+/// The writes, from version `next` on, by which an active primary gives up its unfound objects.
+pub fn verdict_writes(log: &PgLog, next: EVersion, verdict: Verdict) -> Vec<NewWrite> {
+    let (kind, changes) = match verdict {
+        Verdict::Revert => (EntryKind::Failed, Vec::new()),
+        Verdict::Delete => (EntryKind::Delete, vec![Change::Remove]),
+    };
+    let write = |((object, _), version)| {
+        write_of(Mark::Settled.fields(kind, version, object), changes.clone())
+    };
+    log.marks().iter().zip(versions(next)).map(write).collect()
+}
+
+/// The writes, from version `next` on, that repeat the marks which keep the log from being trimmed. The more marks
+/// there are, the longer the log may grow, so that repeats are never more frequent than other writes.
+pub(super) fn renewals(log: &PgLog, next: EVersion) -> Vec<NewWrite> {
+    let age_max = (ENTRIES_KEPT + 2 * log.marks().iter().len()) as u64;
+    let old = log.marks().iter().filter(|(_, marked)| marked + age_max < next.version);
+    let write = |((object, marked), version)| {
+        let outcomes = log.get(marked).map(Entry::outcomes).unwrap_or_default();
+        let fields = Mark::Unfound.fields(EntryKind::Failed, version, object);
+        write_of(EntryFields { outcomes, ..fields }, Vec::new())
+    };
+    old.take(RENEWALS_MAX).zip(versions(next)).map(write).collect()
+}

@@ -1,0 +1,81 @@
+//! Requests in a PG that has an unfound object.
+
+use super::*;
+use crate::pg::Verdict;
+use crate::pg::log::{ENTRIES_KEPT, TRIM_BATCH};
+
+impl World {
+    /// The only copy of a PG has an old version of "x", and is missing "never" altogether.
+    fn with_unfound() -> Self {
+        let mut w =
+            Self::with_features(&[0], 0, types::features::JOINS | maps::replication::FEATURE);
+        w.next_interval();
+        w.send(100, "x", Op::write_full(Bytes::from_static(b"old")));
+        w.settle();
+        for name in ["x", "never"] {
+            let local = &mut w.shard.shared.pgs.get_mut(&PG).unwrap().pg.local;
+            local.repair(&HObject::head(PG.pool, "", "", name), PRIMARY, &mut Vec::new());
+        }
+        w.next_interval();
+        w.replies.clear();
+        w
+    }
+
+    fn next_interval(&mut self) {
+        let map = Rc::make_mut(&mut self.view.map);
+        map.epoch = map.epoch.next();
+        (map.info[0].up_from, map.info[0].up_thru) = (map.epoch, map.epoch);
+        self.map();
+    }
+
+    fn unfound_count(&self) -> usize {
+        self.shard.shared.pgs[&PG].pg.unfound().map_or(0, |objects| objects.len())
+    }
+}
+
+#[test]
+fn only_requests_for_an_unfound_object_wait_for_the_verdict() {
+    for (verdict, result) in [(Verdict::Revert, 0), (Verdict::Delete, errno::ENOENT)] {
+        let mut w = World::with_unfound().restarted();
+        w.send(1, "x", Op::read(0, 0));
+        w.send(2, "x", Op::append(Bytes::from_static(b"new")));
+        w.send(3, "y", Op::append(Bytes::from_static(b"other")));
+        w.settle();
+        assert_eq!((w.results(), w.unfound_count()), (vec![(3, 0)], 2));
+
+        let mut out = Vec::new();
+        w.shard.on_verdict(NOW, &w.view, PG, verdict, &mut out);
+        w.take(out);
+        w.settle();
+        assert_eq!(w.results()[1..], [(1, result), (2, 0)]);
+        let mut w = w.restarted();
+        w.send(4, "x", Op::read(0, 0));
+        w.settle();
+        let data = if verdict == Verdict::Revert { "oldnew" } else { "new" };
+        assert_eq!(w.replies[0].1.outcomes[0].output.to_bytes(), data);
+        assert_eq!(w.shard.shared.pgs[&PG].pg.state(), PgState::ActiveClean);
+    }
+}
+
+#[test]
+fn objects_stay_unfound_while_the_log_is_trimmed() {
+    let mut w = World::with_unfound();
+    for tid in 0..10 * ENTRIES_KEPT as u64 {
+        w.send(tid, "y", Op::create(false));
+        let mut out = Vec::new();
+        w.shard.on_tick(NOW, &w.view, &mut out);
+        w.take(out);
+        w.settle();
+    }
+    assert!(w.shard.shared.pgs[&PG].pg.log().len() <= ENTRIES_KEPT + 4 * TRIM_BATCH);
+    assert_eq!(w.restarted().unfound_count(), 2);
+}
+
+#[test]
+fn a_listing_names_unfound_objects() {
+    let mut w = World::with_unfound();
+    w.send(1, "", Op::pgnls(10, 0, &HObject::min()));
+    w.settle();
+    let listed = w.replies[0].1.outcomes[0].output.to_bytes();
+    assert!(listed.windows(5).any(|name| name == b"never"), "{listed:?}");
+}
