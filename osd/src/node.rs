@@ -310,6 +310,7 @@ impl OsdNode {
                 view: None,
                 settings: Settings::new(By::OSD, &config.options),
                 device_failed: false,
+                withheld_features: 0,
                 tick_at: Instant::NEVER,
                 config,
             },
@@ -321,6 +322,10 @@ impl OsdNode {
     /// For the simulator, whose objects are small.
     pub fn set_erasure_tuning(&mut self, tuning: crate::backend::erasure::Tuning) {
         self.shards.iter_mut().for_each(|shard| shard.set_erasure_tuning(tuning));
+    }
+    /// For the simulator: boots with the features of the previous release, so that the cluster behaves as a mixed one.
+    pub fn use_previous_features(&mut self) {
+        self.core.withheld_features = leader::NEW_FEATURES;
     }
     /// Of the newest map that this core has.
     pub fn epoch(&self) -> Epoch {

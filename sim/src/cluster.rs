@@ -4,6 +4,7 @@
 //! must become active+clean and every operation must be answered (progress).
 
 mod losses;
+mod permanent;
 #[cfg(test)]
 mod tests;
 
@@ -13,11 +14,13 @@ use crate::check::{linear, stores};
 use crate::cores::{Cores, SharedHops};
 use crate::disk::Disk;
 use crate::erasure::{self, Coding, Inspector};
-use crate::faults::Plan;
+use crate::faults::{Fault, Plan};
 use crate::operator::{Operator, Report, SharedReport};
+use crate::rare::{Coverage, Rare};
 use crate::workload::{Habits, History, LastLook, SharedHistory, Workload};
 use crate::world::{ProcessId, Weather, World};
 use losses::Losses;
+use maps::replication::{Scheme, osd_without_feature};
 use messenger::auth::crypto::CryptoKey;
 use messenger::auth::{AuthName, EntityAuth};
 use messenger::table::Limits;
@@ -57,6 +60,7 @@ pub struct Outcome {
     pub op_hops: u64,
     /// Messages of other OSDs that did.
     pub peer_hops: u64,
+    pub coverage: Coverage,
     pub failures: Vec<String>,
     /// The last lines that processes logged, when something failed.
     pub tail: Vec<String>,
@@ -67,6 +71,8 @@ pub(crate) struct Osd {
     pub host: ProcessId,
     key: CryptoKey,
     addr: SocketAddr,
+    /// It boots with the features of the previous release.
+    is_old: bool,
 }
 
 pub(crate) struct Mon {
@@ -177,7 +183,8 @@ impl Cluster {
             let key = key(&mut chance);
             new_osds.push(mon::NewOsd { id, uuid, key });
             let host = world.add_host(&format!("osd.{id}"), disk, Some(addr));
-            osds.push(Osd { id, host, key, addr });
+            let is_old = plan.mixes_releases && (id == 0 || chance.once_in(2));
+            osds.push(Osd { id, host, key, addr, is_old });
         }
         let admin_key = key(&mut chance);
         let option = |name: &str, value: String| ("global".into(), name.into(), value);
@@ -253,6 +260,14 @@ impl Cluster {
         self.mons.iter().map(|mon| mon.addr.clone()).collect()
     }
 
+    /// Whether the monitors would accept a command that needs this release's features.
+    fn is_upgraded(&self) -> bool {
+        let mut monitors =
+            self.mons.iter().filter_map(|mon| self.world.node::<mon::Monitor>(mon.host));
+        monitors.any(|mon| osd_without_feature(mon.services().osd.map()).is_none())
+            && self.osds.iter().all(|osd| !osd.is_old)
+    }
+
     /// One of the monitors.
     pub(crate) fn some_mon(&mut self) -> ProcessId {
         let index = match self.mons.len() {
@@ -263,7 +278,7 @@ impl Cluster {
     }
 
     fn start_osd(&mut self, index: usize) {
-        let Osd { id, host, addr, .. } = self.osds[index];
+        let Osd { id, host, addr, is_old, .. } = self.osds[index];
         let key = self.osds[index].key;
         self.nonce += 1;
         let msgr2 = |addr| EntityAddrVec::one(EntityAddr::msgr2(addr, self.nonce));
@@ -313,6 +328,9 @@ impl Cluster {
                 options: Default::default(),
             });
             self.erasure.into_iter().for_each(|coding| node.set_erasure_tuning(coding.tuning));
+            if is_old {
+                node.use_previous_features();
+            }
             node
         };
         debug_assert_eq!(superblock.cluster, self.fsid);
@@ -418,6 +436,7 @@ impl Cluster {
             crashes: self.crashes,
             op_hops: self.hops.ops.get(),
             peer_hops: self.hops.peers.get(),
+            coverage: self.world.coverage,
             tail: if failures.is_empty() { Vec::new() } else { self.world.tail.into() },
             failures,
         }
@@ -461,6 +480,9 @@ impl Cluster {
             let host = self.osds[index].host;
             let stays = self.world.is_running(host) || self.away.contains_key(&host);
             if !stays && !self.losses.keeps_down(host) && self.world.chance.once_in(patience) {
+                if self.osds[index].is_old {
+                    self.osds[index].is_old = self.world.chance.once_in(3);
+                }
                 self.start_osd(index);
             }
         }
@@ -485,7 +507,26 @@ pub fn plan_of(seed: u64) -> Plan {
 
 /// One world from one seed.
 pub fn run(seed: u64, log: LogLevel) -> Outcome {
-    run_with(seed, log, chaos_of(seed))
+    run_plan(seed, log, chaos_of(seed), |plan| {
+        let mut chance = Chance::new(seed ^ 0x0073_7461_7973);
+        plan.mixes_releases = chance.once_in(6);
+        // Writes to full devices wait for the removals of the last look.
+        plan.keeps_faults = chance.once_in(3) && !plan.habits.full;
+    })
+}
+
+/// The world of a seed with three replicas, in which one disk misdirects writes and no other disk does harm.
+pub fn run_misdirected(seed: u64, log: LogLevel) -> Outcome {
+    run_plan(seed, log, chaos_of(seed), |plan| {
+        plan.faults.retain(|fault| !matches!(fault, Fault::DiskDies | Fault::Rot));
+        plan.faults.extend([
+            Fault::Misdirect,
+            Fault::Misdirect,
+            Fault::Misdirect,
+            Fault::OsdCrashes,
+        ]);
+        (plan.size, plan.weather.read_error_once_in, plan.habits.read_errors) = (3, 0, true);
+    })
 }
 
 /// How long the chaos of a seed's world lasts.
@@ -493,7 +534,7 @@ pub(crate) fn chaos_of(seed: u64) -> Duration {
     Duration::from_secs(*Chance::new(!seed).pick(&CHAOS))
 }
 
-/// As [`run`], with chaos for so long.
+/// The world of a seed with one release and no permanent faults, with chaos for so long.
 pub fn run_with(seed: u64, log: LogLevel, chaos: Duration) -> Outcome {
     run_plan(seed, log, chaos, |_| {})
 }
@@ -523,17 +564,26 @@ pub fn run_plan(
     let history = cluster.add_clients(plan.habits, end);
     let mut inspector = plan.erasure.map(|coding| Inspector::new(&mut cluster, &plan, coding, end));
     let has_schemes = plan.erasure.is_none() && !plan.only_restarts;
-    let mut schemes = has_schemes.then(|| crate::replication::Schemes::start(seed, &report));
+    let start_schemes = || crate::replication::Schemes::start(seed, &report);
+    let mut schemes = (has_schemes && !plan.mixes_releases).then(start_schemes);
     cluster.world.weather = plan.weather.clone();
     while cluster.world.now() < end && failures.is_empty() {
         let calm = Duration::from_millis(cluster.world.chance.within(20..plan.calm_ms_max));
         cluster.world.run_for(calm);
+        if has_schemes && schemes.is_none() && cluster.is_upgraded() {
+            cluster.world.coverage.note(Rare::Upgraded);
+            schemes = Some(start_schemes());
+        }
         schemes.iter_mut().for_each(|schemes| schemes.step(&report));
         plan.misfortune(&mut cluster, &report);
         cluster.replace(&report, 3);
         cluster.restart_some(2);
         inspector.iter_mut().for_each(|inspector| inspector.spot_check(&cluster, &mut failures));
         epochs.compare(&cluster, &mut failures);
+    }
+    cluster.retire_bad_disk();
+    if plan.keeps_faults && failures.is_empty() {
+        failures.extend(permanent::demand_progress(&mut cluster, &plan, &history, &report).err());
     }
     let clean = heal(&mut cluster, &plan, &history, &report, &mut failures);
     inspector.iter().for_each(|inspector| inspector.settle(&mut cluster, &report, &mut failures));
@@ -544,6 +594,12 @@ pub fn run_plan(
     check_stores(&cluster, seed, clean.then_some(&history.borrow()), &mut failures);
     if let Some(inspector) = inspector.filter(|_| failures.is_empty()) {
         inspector.lose_osds(&mut cluster, &report, &mut failures);
+    }
+    let report = report.borrow();
+    cluster.world.coverage.merge(&report.coverage);
+    for scheme in report.done.iter().filter_map(|(order, _)| Scheme::named(order["val"].as_str()?))
+    {
+        cluster.world.coverage.note(Rare::Scheme(scheme.name()));
     }
     let history = history.borrow();
     let (refused, lost, snapshots) = (history.refused, history.lost, history.snapshots);

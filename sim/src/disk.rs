@@ -60,12 +60,14 @@ impl Disk {
     }
     /// What mkfs has written.
     pub fn superblock(&self) -> Result<Superblock, ProbeError> {
-        let offsets = match self.traits() {
+        let [first, last] = self.superblock_offsets().map(|offset| self.read(offset, BLOCK_SIZE));
+        seastore::probe(self.size, &first, &last)
+    }
+    pub fn superblock_offsets(&self) -> [u64; 2] {
+        match self.traits() {
             None => seastore::superblock_offsets(self.size),
             Some(traits) => seastore::zoned_superblock_offsets(traits.bytes),
-        };
-        let [first, last] = offsets.map(|offset| self.read(offset, BLOCK_SIZE));
-        seastore::probe(self.size, &first, &last)
+        }
     }
 
     /// Blocks share the memory of the write that brought them.
@@ -234,6 +236,13 @@ impl Disk {
     /// Where the last writes went.
     pub fn newest(&self) -> &VecDeque<Range<u64>> {
         &self.newest
+    }
+
+    /// Leaves the disk as if the stable block at `from` had been written to `to`, and never to its own place.
+    pub fn misdirect(&mut self, from: u64, to: u64) {
+        if let Some(block) = self.stable.remove(&from) {
+            self.stable.insert(to, block);
+        }
     }
 
     /// Flips a bit of a stable block, if there is one at or after `offset`. Returns where.

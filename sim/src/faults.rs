@@ -48,6 +48,8 @@ pub enum Fault {
     MonStoreDies,
     /// A block of data changes on a disk.
     Rot,
+    /// An earlier write turns out to have gone to the wrong place of a disk. Only `sim --misdirect` has it.
+    Misdirect,
 }
 
 /// Each kind, and how often it comes beside the others.
@@ -109,6 +111,10 @@ pub struct Plan {
     pub only_restarts: bool,
     /// Monitors.
     pub mons: usize,
+    /// Some OSDs begin with the features of the previous release, and are upgraded when they restart.
+    pub mixes_releases: bool,
+    /// Before everything is healed, the cluster has to make progress with permanent faults.
+    pub keeps_faults: bool,
 }
 
 impl Plan {
@@ -189,6 +195,8 @@ impl Plan {
             to_cores: true,
             only_restarts: false,
             mons,
+            mixes_releases: false,
+            keeps_faults: false,
         }
     }
 
@@ -251,6 +259,7 @@ impl Plan {
             Fault::DiskDies => c.lose_disk(),
             Fault::MonStoreDies => c.lose_mon_store(mon),
             Fault::Rot => c.rot(),
+            Fault::Misdirect => c.misdirect(),
         }
     }
 
@@ -258,7 +267,10 @@ impl Plan {
     fn change(&self, c: &mut Cluster, report: &SharedReport) {
         let chance = &mut c.world.chance;
         let osd = chance.within(0..self.osds as u64);
-        let needs_two = self.faults.iter().any(|f| matches!(f, Fault::DiskDies | Fault::Rot));
+        let needs_two = self
+            .faults
+            .iter()
+            .any(|f| matches!(f, Fault::DiskDies | Fault::Rot | Fault::Misdirect));
         let order = match chance.within(0..8) {
             0..2 => json!({ "prefix": "osd out", "ids": [osd.to_string()] }),
             2 => json!({ "prefix": "osd in", "ids": [osd.to_string()] }),

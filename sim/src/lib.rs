@@ -17,6 +17,7 @@ pub mod hostile;
 pub mod mutate;
 pub mod operator;
 mod probe;
+pub mod rare;
 pub mod replication;
 pub mod scale;
 pub mod stranger;

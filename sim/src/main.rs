@@ -37,6 +37,12 @@ struct Args {
     /// Run worlds in which objects are unfound until a lost OSD returns.
     #[arg(long, conflicts_with_all = ["erasure", "full"])]
     unfound: bool,
+    /// Run worlds in which a disk misdirects writes.
+    #[arg(long, conflicts_with_all = ["erasure", "unfound"])]
+    misdirect: bool,
+    /// Print how many worlds have reached each rare state.
+    #[arg(long)]
+    coverage: bool,
     /// Run each seed twice and compare the hashes of their traces.
     #[arg(long)]
     twice: bool,
@@ -87,11 +93,13 @@ fn main() -> ExitCode {
     let run = match args {
         Args { erasure: true, .. } => sim::erasure::run,
         Args { unfound: true, .. } => sim::unfound::run,
+        Args { misdirect: true, .. } => sim::cluster::run_misdirected,
         _ => run,
     };
     let begin = Instant::now();
     let (mut failed, mut events, mut answered, mut crashes) = (0u64, 0u64, 0u64, 0u64);
     let (mut refused, mut lost, mut snapshots) = (0, 0, 0);
+    let mut campaign = sim::rare::Campaign::default();
     let count = seeds.end - seeds.start;
     let seeds = (seeds.start..).filter(|seed| !args.full || plan_of(*seed).habits.full);
     let seeds = seeds.filter(|seed| !args.pg_num || plan_of(*seed).splits);
@@ -110,6 +118,7 @@ fn main() -> ExitCode {
                 ));
             }
         }
+        campaign.add(&outcome.coverage);
         events += outcome.events;
         answered += outcome.answered;
         refused += outcome.refused;
@@ -126,7 +135,13 @@ fn main() -> ExitCode {
          ({refused} refused), {snapshots} snapshots whole, {lost} objects lost, {crashes} crashes, {:.1} s",
         begin.elapsed().as_secs_f64()
     );
-    ExitCode::from(u8::from(failed > 0))
+    for (state, worlds) in campaign.counts().iter().filter(|_| args.coverage) {
+        println!("{worlds:6} {state:?}");
+    }
+    let is_ordinary = !(args.full || args.pg_num || args.erasure || args.unfound || args.misdirect);
+    let missed = if is_ordinary { campaign.missed() } else { Vec::new() };
+    missed.iter().for_each(|state| println!("no world has reached {state:?}"));
+    ExitCode::from(u8::from(failed > 0 || !missed.is_empty()))
 }
 
 fn print(outcome: &Outcome, shown: usize) {

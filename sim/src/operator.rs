@@ -1,5 +1,6 @@
 //! A client that makes the pool and watches the cluster's state.
 
+use crate::rare::Coverage;
 use bytes::Bytes;
 use messenger::message::Data;
 use objecter::{ClientConfig, ClientNode, Completion, Request, RequestId};
@@ -31,6 +32,8 @@ pub struct Report {
     pub pg_num: u32,
     /// Another number was ordered at some time.
     pub pg_num_changes: bool,
+    /// The states of PGs that the monitor has shown.
+    pub coverage: Coverage,
 }
 impl Default for Report {
     fn default() -> Self {
@@ -43,6 +46,7 @@ impl Default for Report {
             done: Vec::new(),
             pg_num: PGS,
             pg_num_changes: false,
+            coverage: Coverage::default(),
         }
     }
 }
@@ -176,6 +180,7 @@ impl Operator {
             && whole == pgs;
         report.clean = report.whole && clean == pgs;
         report.at = now.mono;
+        report.coverage.note_pg_states(&states.to_string());
         report.last = format!("{up} OSDs up, {clean} of {pgs} PGs clean: {states}");
     }
 }

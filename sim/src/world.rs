@@ -182,6 +182,7 @@ pub struct World {
     pub different: Vec<String>,
     /// A write has met a block that could not be read.
     pub has_spoiled_block: bool,
+    pub coverage: crate::rare::Coverage,
     /// The last lines that processes logged.
     pub tail: VecDeque<String>,
 }
@@ -210,6 +211,7 @@ impl World {
             alarms: Vec::new(),
             different: Vec::new(),
             has_spoiled_block: false,
+            coverage: Default::default(),
             tail: VecDeque::new(),
         }
     }
@@ -596,6 +598,7 @@ impl World {
         {
             self.different.push(line.clone());
         }
+        self.coverage.note_line(text);
         self.has_spoiled_block |= text.starts_with("object ") && text.contains(": read at ");
         if level == LogLevel::Error && self.alarms.len() < TAIL_LINES {
             self.alarms.push(line.clone());

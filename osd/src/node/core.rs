@@ -20,6 +20,8 @@ pub(crate) struct Core {
     /// The device has failed under one of the shards, which all share it. No effect of a shard is performed from then
     /// on, and the OSD only reports to the monitor that it is going down.
     pub device_failed: bool,
+    /// Features that this OSD does not announce when it boots.
+    pub withheld_features: u64,
     pub tick_at: Instant,
 }
 

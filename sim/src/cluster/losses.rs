@@ -15,6 +15,8 @@ use types::node::{BLOCK_SIZE, LogLevel};
 pub(super) struct Losses {
     disk: Loss,
     mon_store: Loss,
+    /// The first OSD's disk has misdirected a write.
+    has_misdirected: bool,
 }
 
 #[derive(Debug, Default)]
@@ -39,6 +41,13 @@ impl Loss {
 }
 
 impl Losses {
+    /// Whether no daemon waits for the operator.
+    pub fn are_replaced(&self) -> bool {
+        [&self.disk, &self.mon_store]
+            .iter()
+            .all(|loss| matches!(loss, Loss::NotYet | Loss::Replaced))
+    }
+
     pub fn keeps_down(&self, host: ProcessId) -> bool {
         let is_of =
             |loss: &Loss| matches!(loss, Loss::Happened(of) | Loss::Ordered(of, _) if *of == host);
@@ -94,6 +103,39 @@ impl Cluster {
             let bit = self.world.chance.within(0..BLOCK_SIZE as u64 * 8);
             self.world.host(host).disk.rot(at, bit);
             self.world.note(host, LogLevel::Info, &format!("its block at {at:#x} rots"));
+        }
+    }
+
+    /// Moves a run of blocks of any kind on the first OSD's disk to the place of others. As with rot, they are far from
+    /// the end of what is written.
+    pub(crate) fn misdirect(&mut self) {
+        let host = self.osds[0].host;
+        let disk = &self.world.hosts[host.0 as usize].disk;
+        let is_old = |at: &u64| disk.newest().iter().all(|write| !write.contains(at));
+        let blocks = disk.blocks().keys().filter(|at| !disk.superblock_offsets().contains(at));
+        let blocks: Vec<u64> = blocks.copied().filter(is_old).collect();
+        if blocks.is_empty() || !matches!(self.losses.disk, Loss::NotYet) {
+            return;
+        }
+        let [from, to] =
+            [(); 2].map(|()| self.world.chance.within(0..blocks.len() as u64) as usize);
+        let count = self.world.chance.within(1..5) as usize;
+        for (from, to) in blocks[from..].iter().zip(&blocks[to..]).take(count) {
+            self.world.host(host).disk.misdirect(*from, *to);
+            self.world.note(
+                host,
+                LogLevel::Info,
+                &format!("its block at {from:#x} went to {to:#x}"),
+            );
+        }
+        self.losses.has_misdirected = true;
+    }
+
+    /// The operator takes a disk out of service that has misdirected writes.
+    pub(crate) fn retire_bad_disk(&mut self) {
+        if std::mem::take(&mut self.losses.has_misdirected) {
+            self.crash(self.osds[0].host);
+            self.losses.disk = Loss::Happened(self.osds[0].host);
         }
     }
 

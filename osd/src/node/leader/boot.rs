@@ -11,9 +11,7 @@ use crate::shard::{MAP_KEY, Shard, osd_object};
 use bytes::Bytes;
 use maps::OsdMap;
 use messenger::message::Message;
-use messenger::messages::internal::{
-    ERASURE_CODING, FENCES_RANGES, MarkDown, OsdBoot, RotatingKeysReply, RotatingKeysRequest,
-};
+use messenger::messages::internal::{MarkDown, OsdBoot, RotatingKeysReply, RotatingKeysRequest};
 use messenger::messages::{SubscribeItem, TypedMessage};
 use seastore::{Miss, Store, Transaction, TxnOp};
 use std::rc::Rc;
@@ -222,11 +220,9 @@ impl Leader {
             epoch,
             features: features::PACIFIC
                 | features::JOINS
-                | maps::replication::FEATURE
                 | features::SNAPSHOTS
                 | features::SPLITS
-                | FENCES_RANGES
-                | ERASURE_CODING
+                | super::NEW_FEATURES & !core.withheld_features
                 | features::MERGES,
             store_shards: core.config.superblock.shards as u32,
             space,

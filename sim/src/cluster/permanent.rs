@@ -1,0 +1,101 @@
+//! Faults that are never healed. A majority of the monitors and enough replicas have to make progress without the rest.
+//!
+//! A cluster that is healed completely can hide a fault, because any restart repairs what was stuck.
+
+use super::{Cluster, HEAL_PATIENCE};
+use crate::chance::Chance;
+use crate::faults::{Fault, Plan};
+use crate::operator::SharedReport;
+use crate::probe::{Probe, names};
+use crate::rare::Rare;
+use crate::workload::SharedHistory;
+use crate::world::{ProcessId, Weather};
+use serde_json::json;
+use types::Instant;
+use types::node::LogLevel;
+
+/// What is wrong with a daemon that is not healed.
+#[derive(Debug, Clone, Copy)]
+enum Condition {
+    Down,
+    Isolated,
+    /// It sends, and receives nothing.
+    Deaf,
+    /// It receives, and nothing that it sends arrives.
+    Mute,
+}
+
+/// Heals all but a minority of the monitors and one OSD, and demands that the rest serves every object.
+pub(super) fn demand_progress(
+    c: &mut Cluster,
+    plan: &Plan,
+    history: &SharedHistory,
+    report: &SharedReport,
+) -> Result<(), String> {
+    let mut chance = Chance::new(c.world.chance.word());
+    // A daemon that has lost its data has used up the redundancy.
+    let has = |fault| plan.faults.contains(&fault);
+    let minority = if has(Fault::MonStoreDies) { 0 } else { (c.mons.len() - 1) / 2 };
+    let first = chance.within(0..c.mons.len() as u64) as usize;
+    let mons = c.mons.iter().cycle().skip(first).take(minority);
+    let mut victims: Vec<ProcessId> = mons.map(|mon| mon.host).collect();
+    let osd = Some(chance.pick(&c.osds)).filter(|_| !has(Fault::DiskDies));
+    let osd = osd.map(|osd| (osd.id, osd.host));
+    victims.extend(osd.map(|(_, host)| host));
+
+    c.world.cut.clear();
+    c.away.clear();
+    c.world.hosts.iter_mut().for_each(|host| host.slowness = 1);
+    c.world.weather = Weather::calm();
+    let conditions = [Condition::Down, Condition::Isolated, Condition::Deaf, Condition::Mute];
+    victims.iter().for_each(|victim| afflict(c, *victim, *chance.pick(&conditions)));
+    plan.restore(report);
+    let mark = |prefix, id: u32| json!({ "prefix": prefix, "ids": [id.to_string()] });
+    report.borrow_mut().orders.extend(osd.map(|(id, _)| mark("osd out", id)));
+
+    let began = c.world.now();
+    let is_served = |c: &Cluster| {
+        let report = report.borrow();
+        let is_current = report.at > began + HEAL_PATIENCE / 12 && report.orders.is_empty();
+        is_current && history.borrow().pending() == 0 && c.losses.are_replaced()
+    };
+    while !is_served(c) && c.world.now() < began + HEAL_PATIENCE {
+        c.replace(report, 1);
+        c.restart_some(1);
+        c.world.run_for(std::time::Duration::from_millis(500));
+    }
+    let result = match is_served(c) {
+        true => Probe::start(c).and_then(|probe| probe.write_and_read(c, &names("majority"))),
+        false => Err(format!("{} requests or a command have no reply", history.borrow().pending())),
+    };
+    // The OSD may have been the whole acting set of the last interval, and then its PG has to wait for it.
+    let is_excused = osd.is_some() && report.borrow().last.contains("\"down\"");
+    let result = match result {
+        Ok(()) => {
+            c.world.coverage.note(Rare::ServedByMajority);
+            Ok(())
+        }
+        Err(_) if is_excused => Ok(()),
+        Err(failure) => {
+            let (states, pgs) = (report.borrow().last.clone(), c.unclean().join("\n"));
+            Err(format!("with permanent faults, {failure}: {states}\n{pgs}"))
+        }
+    };
+    report.borrow_mut().orders.extend(osd.map(|(id, _)| mark("osd in", id)));
+    result
+}
+
+fn afflict(c: &mut Cluster, victim: ProcessId, condition: Condition) {
+    c.world.note(victim, LogLevel::Info, &format!("stays {condition:?}"));
+    // The last number is that of the probe, which starts later.
+    let others = (0..=c.world.hosts.len() as u32).map(ProcessId).filter(|other| *other != victim);
+    match condition {
+        Condition::Down => {
+            c.crash(victim);
+            c.away.insert(victim, Instant::NEVER);
+        }
+        Condition::Isolated => c.world.cut.extend(others.flat_map(|o| [(o, victim), (victim, o)])),
+        Condition::Deaf => c.world.cut.extend(others.map(|other| (other, victim))),
+        Condition::Mute => c.world.cut.extend(others.map(|other| (victim, other))),
+    }
+}
