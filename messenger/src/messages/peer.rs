@@ -125,6 +125,8 @@ pub struct Chunk {
     pub parts: Vec<(u64, u64)>,
     /// Offset and length of data that cannot be read at the sender: they are not in `data`.
     pub lost: Vec<(u64, u64)>,
+    /// In a later chunk than the first: the checksum that the one block in `lost` should have. It travels as the size.
+    pub lost_checksum: Option<u32>,
     /// In the first chunk: what the object may begin with, so that less has to come.
     pub beginning: Option<Box<Beginning>>,
     /// With `keep`: xattrs and header are all that the object has, and the omap keys that have changed follow.
@@ -297,6 +299,8 @@ pub struct PeerMessage {
 const VERSION: u16 = 1;
 /// Of a [`Chunk`] with data that are lost.
 const VERSION_LOST: u16 = 2;
+/// The bit above [`Chunk::lost_checksum`] in the field of the size.
+const HAS_CHECKSUM: u64 = 1 << 32;
 
 impl PeerMessage {
     /// Whether messages of this number are about a PG.
@@ -488,7 +492,7 @@ fn encode_flat(head: PgHead, body: &Body) -> Vec<u8> {
                 first,
                 last,
                 absent,
-                c.size,
+                c.lost_checksum.map_or(c.size, |checksum| HAS_CHECKSUM | u64::from(checksum)),
                 xattrs,
                 header,
                 omap,
@@ -733,11 +737,14 @@ impl<'a> Front<'a> {
     fn push(&mut self, data: &Data) -> Result<(schema::Result<schema::PgHeadRef<'a>>, Body)> {
         let t: schema::PgPushRef<'_> = self.root()?;
         let object = self.hobject(t.object())?;
+        let (first, size) = (self.value(t.first())?, self.value(t.size())?);
+        let lost_checksum = (!first && size & HAS_CHECKSUM != 0).then_some(size as u32);
         let chunk = Chunk {
-            first: self.value(t.first())?,
+            first,
+            lost_checksum,
             last: self.value(t.last())?,
             absent: self.value(t.absent())?,
-            size: self.value(t.size())?,
+            size: if lost_checksum.is_some() { 0 } else { size },
             xattrs: self.list(t.xattrs(), Self::pair)?,
             omap_header: self.copied(t.omap_header())?,
             omap: self.list(t.omap(), Self::pair)?,

@@ -39,6 +39,8 @@ pub enum ReadTarget {
         part: usize,
     },
     Transfer(TransferKey),
+    /// The block that this chunk names as lost, which arrived in this interval.
+    OldBlock(Box<(ChunkId, Chunk, Epoch)>),
     /// Data of the object with this number in an answer to a scrub.
     Look {
         id: u64,

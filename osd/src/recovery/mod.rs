@@ -2,10 +2,11 @@
 //! objects move ([`crate::pg`]); this module reads, sends, receives and removes them.
 //!
 //! * [`Pushes`] sends objects chunk by chunk. `transfer.rs` makes the chunks, and `sharing.rs` keeps clones shared.
-//! * [`Receiver`] stores them, within the limits of `reservations.rs`.
+//! * [`Receiver`] stores them, within the limits of `reservations.rs`. `old_blocks.rs` keeps what the sender has lost.
 //! * [`scan`] lists a PG for backfill, and removes the objects that should not be there.
 //! * [`Rebuild`] replaces the PGs that depend on a lost page of metadata.
 
+mod old_blocks;
 mod pushes;
 mod rebuild;
 mod receiver;

@@ -350,7 +350,7 @@ impl Pushes {
         };
         // To replace a copy that is damaged too, perhaps in another place, all helps.
         if !is_fill || has_lost {
-            return self.send_lost(cx, key);
+            return self.send_lost(cx, key, &error);
         }
         let offset = t.offset;
         let found = self.unreadable.entry((*pg, object.clone())).or_default();
@@ -376,15 +376,21 @@ impl Pushes {
         let text = format!("pg {pg}: {object} is copied to osd.{to} without what is lost: {error}");
         cx.out.push(Out::Alarm(text));
         cx.request_repair(*pg);
-        self.send_lost(cx, key);
+        self.send_lost(cx, key, &error);
     }
 
     /// Says that the block which is next cannot be had.
-    fn send_lost(&mut self, cx: &mut Context<'_>, key: TransferKey) {
+    fn send_lost(&mut self, cx: &mut Context<'_>, key: TransferKey, error: &ReadError) {
         let next_bytes = chunk_bytes(cx, &key);
         let Some(t) = self.transfers.get_mut(&key) else { return };
         let len = t.chunk_bytes.min(t.size.saturating_sub(t.offset));
-        let chunk = Chunk { offset: t.offset, lost: vec![(t.offset, len)], ..Chunk::default() };
+        // A push of changes alone sends only blocks that differ.
+        let lost_checksum = match error {
+            ReadError::Corrupt(corrupt) if !t.keeps && len == BLOCK => Some(corrupt.expected),
+            _ => None,
+        };
+        let (offset, lost) = (t.offset, vec![(t.offset, len)]);
+        let chunk = Chunk { offset, lost, lost_checksum, ..Chunk::default() };
         self.end_chunk(cx, key, chunk, next_bytes);
     }
 

@@ -8,8 +8,9 @@
 //! the whole object has begun: then that is asked for.
 
 use super::reservations::{Held, Reservations, SENDERS};
-use super::{pushes_max, sharing};
-use crate::context::{Action, ChunkId, Context, OnDurable, REMOVALS_MAX, Work};
+use super::unreadable::BLOCK;
+use super::{old_blocks, pushes_max, sharing};
+use crate::context::{Action, ChunkId, Context, OnDurable, REMOVALS_MAX, ReadTarget, Work};
 use crate::ops::info::INFO_XATTR;
 use crate::ops::{sparse_write, txn_op};
 use crate::pg::{Dirt, Effect as PgEffect, Input as PgInput, MetaChange, Pg, Token};
@@ -17,8 +18,8 @@ use crate::scrub::RepairState;
 use crate::space::{Transfer, added_bytes};
 use bytes::Bytes;
 use messenger::messages::peer::{Body, Chunk};
-use seastore::{Miss, ObjectName, Transaction, TxnOp};
-use std::collections::BTreeMap;
+use seastore::{Miss, ObjectName, ReadData, ReadError, Transaction, TxnOp};
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use types::{Epoch, HObject, PgId};
 
@@ -52,6 +53,8 @@ fn is_later(transfer: u32, than: u32) -> bool {
 pub struct Receiver {
     receiving: BTreeMap<(PgId, HObject), Receiving>,
     reservations: Reservations,
+    /// Blocks that senders have lost and that differ here, by their object and offset.
+    differing: BTreeSet<(PgId, HObject, u64)>,
 }
 
 impl Receiver {
@@ -104,6 +107,14 @@ impl Receiver {
             }
             _ => return,
         }
+        if chunk.lost_checksum.is_some()
+            && !is_repair
+            && !self.differing.contains(&(id, key.1.clone(), chunk.offset))
+        {
+            let since = slot.pg.since();
+            let id = ChunkId { pg: id, from, object: key.1, seq };
+            return self.read_old_block(cx, (id, chunk, since), repair);
+        }
         let mut fx = Vec::new();
         if !chunk.lost.is_empty() && slot.pg.on_source_damage(cx.now.mono, cx.view, &mut fx) {
             return cx.perform(id, &mut fx);
@@ -128,12 +139,19 @@ impl Receiver {
             }
         }
         let o: ObjectName = Rc::new(key.1.clone());
+        // An object under repair may be damaged in any way, and an erasure-coded one arrives without its holes.
+        let pg = &cx.pgs[&id].pg;
+        let is_plain = !repair.is_active() && !pg.is_replica() && !pg.mapping().is_erasure_coded();
         let look = || {
+            let in_place = match is_plain && chunk.first && cx.store.space().fits(chunk.size) {
+                true => old_blocks::begin_in_place(cx.store, &o, &chunk)?,
+                false => None,
+            };
             Ok((
                 becomes(cx, id, &o, &chunk)?,
                 // What is wrong with an object under repair may be wrong with its clones too.
-                if repair.is_active() {
-                    None
+                if repair.is_active() || in_place.is_some() {
+                    in_place
                 } else {
                     sharing::begin_with(cx.store, &o, &chunk, |clone| {
                         self.is_complete(cx, id, clone)
@@ -158,7 +176,7 @@ impl Receiver {
         let last = chunk.last;
         let mut ops = Vec::new();
         let is_begun = match chunk.first {
-            true => beginning.is_some() || chunk.keys_follow,
+            true => beginning.is_some() && chunk.beginning.is_some() || chunk.keys_follow,
             false => self.receiving.get(&key).is_some_and(|r| r.begun),
         };
         if let Some(beginning) = beginning {
@@ -256,6 +274,42 @@ impl Receiver {
         };
         cx.perform(id, &mut fx);
         cx.store.submit(txn, then);
+    }
+
+    /// Reads the block that `chunk` names as lost. The chunk is sent again if that cannot be done now.
+    fn read_old_block(
+        &mut self,
+        cx: &mut Context<'_>,
+        (id, chunk, since): (ChunkId, Chunk, Epoch),
+        repair: RepairState,
+    ) {
+        if !cx.store.is_current() {
+            return;
+        }
+        let target = ReadTarget::OldBlock(Box::new((id.clone(), chunk.clone(), since)));
+        if let Some(result) = cx.store.read(&id.object, chunk.offset, BLOCK, target, cx.out) {
+            self.on_old_block(cx, (id, chunk, since), result, repair);
+        }
+    }
+
+    /// Continues with a chunk that names a lost block, and leaves the old block if it is the same.
+    pub fn on_old_block(
+        &mut self,
+        cx: &mut Context<'_>,
+        (id, mut chunk, since): (ChunkId, Chunk, Epoch),
+        result: Result<ReadData, ReadError>,
+        repair: RepairState,
+    ) {
+        let Some(slot) = cx.pgs.get(&id.pg).filter(|slot| slot.pg.since() == since) else { return };
+        let old = result.ok().map(ReadData::into_bytes).zip(chunk.lost_checksum.take());
+        if old.is_some_and(|(block, checksum)| old_blocks::is_unchanged(&block, checksum)) {
+            // The chunk changes nothing, so it cannot undo the writes that have arrived during the read.
+            chunk.lost.clear();
+            chunk.as_of = chunk.as_of.max(slot.pg.log().head().version);
+        } else {
+            self.differing.insert((id.pg, id.object.clone(), chunk.offset));
+        }
+        self.on_metadata(cx, id, chunk, repair);
     }
 
     /// Resumes a push whose metadata is in memory. If writes have overtaken it, the object is requested again.
@@ -451,6 +505,7 @@ impl Receiver {
 
     pub fn end_interval(&mut self, id: PgId) {
         self.receiving.retain(|(pg, _), _| *pg != id);
+        self.differing.retain(|(pg, ..)| *pg != id);
         self.reservations.forget(id);
     }
 

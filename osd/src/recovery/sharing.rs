@@ -51,6 +51,18 @@ impl Offer {
         })?;
         Ok(offer)
     }
+
+    /// Names everything below `size` that is not sent as a hole, for a member that overwrites its old data in place.
+    fn with_all_holes(mut self, size: u64) -> Self {
+        let (mut holes, mut at) = (Vec::new(), 0);
+        while at < size {
+            let (start, end) = self.parts.next(at, size).unwrap_or((size, size));
+            holes.extend((start > at).then_some((at, start - at)));
+            at = end;
+        }
+        self.beginning.holes = holes;
+        self
+    }
 }
 
 /// The best offer for an object that has `size` bytes. `base`: the member has it as it was in this
@@ -89,7 +101,7 @@ pub fn find(
         }
     }
     let has_holes = base.is_none() && stored < size;
-    Ok(best.or_else(|| has_holes.then_some(whole)))
+    Ok(best.or_else(|| has_holes.then(|| whole.with_all_holes(size))))
 }
 
 /// The changes that make the beginning of `object` as `chunk` offers it; `None` if it offers none or that

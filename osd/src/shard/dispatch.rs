@@ -283,6 +283,10 @@ impl Parts {
         match cx.store.take_read(token) {
             Some(ReadTarget::Job { job, part }) => self.requests.on_read(cx, job, part, result),
             Some(ReadTarget::Transfer(key)) => self.pushes.on_read(cx, key, token, result),
+            Some(ReadTarget::OldBlock(waiting)) => {
+                let repair = self.pulls.state(&self.repairs, waiting.0.pg, &waiting.0.object);
+                self.receiver.on_old_block(cx, *waiting, result, repair)
+            }
             Some(ReadTarget::Look { id, index }) => self.scanner.on_read(cx, (id, index), result),
             Some(ReadTarget::Erasure(token)) => {
                 self.erasure().on_answer(cx, token, Answer::Read(result))
@@ -312,7 +316,10 @@ impl Parts {
                 let answer = Answer::Read(result.map(|()| ReadData::default()));
                 self.erasure().on_answer(cx, token, answer)
             }
-            ReadTarget::Look { .. } | ReadTarget::Cache | ReadTarget::Probe(_) => {}
+            ReadTarget::Look { .. }
+            | ReadTarget::OldBlock(_)
+            | ReadTarget::Cache
+            | ReadTarget::Probe(_) => {}
         }
     }
 

@@ -153,3 +153,42 @@ fn two_damaged_copies_make_a_whole_one() {
         }
     }
 }
+
+/// The sender has lost two blocks. One has changed since the receiver's version, and the other has not.
+#[test]
+fn a_whole_push_leaves_an_old_block_that_the_sender_has_lost_if_it_is_the_same() {
+    let mut sender = World::with_acting(&[1, 0]).with_rot_at(&[ROTTEN, ROTTEN_TOO]);
+    let hole = TxnOp::Zero { o: object().into(), offset: BLOCK, len: BLOCK };
+    sender.shard.submit_raw(vec![hole].into());
+    sender.settle();
+    let mut receiver = World::with_acting(&[1, 0]).with_rot_at(&[]);
+    let older = [
+        TxnOp::Write { o: object().into(), offset: ROTTEN_TOO, data: Bytes::from_static(b"old") },
+        TxnOp::Write { o: object().into(), offset: 20 * BLOCK, data: Bytes::from_static(b"old") },
+        TxnOp::SetXattr { o: object().into(), name: "_old".into(), value: Bytes::new() },
+        TxnOp::OmapSet { o: object().into(), pairs: vec![("old".into(), Bytes::new())] },
+    ];
+    receiver.shard.submit_raw(older.to_vec().into());
+    receiver.told(Body::Prepare { wipe: false, objects: vec![object()], keep: false });
+    for _ in 0..TRANSFERS {
+        let mut next = Some(Body::Pull { object: object(), base: None });
+        while let Some((_, push)) = next.and_then(|body| sender.told(body).pop()) {
+            next = receiver.told(push).pop().map(|(_, ack)| ack);
+        }
+    }
+    receiver.told(activate(&[]));
+
+    let store = &receiver.shard.shared.store;
+    let stat = store.stat(&object()).unwrap().unwrap();
+    assert_eq!((stat.size, stat.omap_count), (BYTES as u64, 0));
+    assert_eq!(store.xattr(&object(), b"_old"), Ok(None));
+    let mut lost = Vec::new();
+    for body in receiver.pull() {
+        let Body::Push { chunk, .. } = body else { panic!("{body:?}") };
+        for (at, byte) in (chunk.offset..).zip(&chunk.data) {
+            assert_eq!(*byte, if at / BLOCK == 1 { 0 } else { (at / BLOCK) as u8 + 100 });
+        }
+        lost.extend(chunk.lost);
+    }
+    assert_eq!(lost, [(ROTTEN_TOO, BLOCK)]);
+}
