@@ -4,7 +4,7 @@ use super::usage::UsageCount;
 use crate::client_op::{ClientOp, Origin};
 use crate::pg::queue::ObjectQueues;
 use crate::pg::scrub_record::{RECORD_KEY, Record};
-use crate::pg::{Pg, meta_object};
+use crate::pg::{Pg, PgState, meta_object};
 use crate::space::{AMPLE, ROOM_CAP};
 use bytes::Bytes;
 use maps::snaps::SnapSet;
@@ -134,6 +134,13 @@ impl PgSlot {
             |osd: &&OsdId| !self.pg.is_active() || !self.pg.targets.needs_room_of(**osd);
         self.refuses_transfers && !self.pg.is_active()
             || self.rooms.keys().filter(is_target).any(|osd| self.is_too_full(*osd))
+    }
+
+    /// An OSD that has no space for what it has to receive before this primary can serve.
+    pub fn too_full_member(&self, me: OsdId) -> Option<OsdId> {
+        let replica = || self.rooms.keys().copied().find(|osd| self.is_too_full(*osd));
+        let osd = self.refuses_transfers.then_some(me).or_else(replica);
+        osd.filter(|_| self.pg.state() == PgState::Recovering)
     }
 
     /// Before a write of `bytes`: a target without space for it gets the log entry alone.

@@ -11,7 +11,11 @@ use seastore::{
     StoreEffect, StoreEvent, SubmitError, Transaction, TxnOp,
 };
 use std::collections::VecDeque;
-use types::{FixedMap, HObject};
+use std::time::Duration;
+use types::{FixedMap, HObject, Instant};
+
+/// How long a transaction that has to be stored may be refused as full. Other shards may free space meanwhile.
+const FULL_PATIENCE: Duration = Duration::from_secs(10);
 
 /// Dereferences to the [`Store`], for metadata and statistics.
 pub struct LocalStore {
@@ -29,6 +33,8 @@ pub struct LocalStore {
     submitted: VecDeque<(u64, OnDurable)>,
     /// The last of those transactions, which the store has not accepted yet.
     delayed: VecDeque<(Transaction, u64)>,
+    /// The token of the last transaction that was delayed as full, and when a tick first found it still delayed.
+    refused: Option<(u64, Option<Instant>)>,
     reads: FixedMap<u64, ReadTarget>,
     /// The continuations of chunks that were not stored after all. Their senders repeat them.
     dropped_chunks: VecDeque<OnDurable>,
@@ -58,6 +64,7 @@ impl LocalStore {
             next_token: 1,
             submitted: VecDeque::new(),
             delayed: VecDeque::new(),
+            refused: None,
             reads: FixedMap::default(),
             dropped_chunks: VecDeque::new(),
             retries: Vec::new(),
@@ -138,7 +145,11 @@ impl LocalStore {
         match self.store.try_submit(&mut txn, token) {
             Ok(()) => None,
             Err(SubmitError::Full) if self.try_drop(token) => None,
-            Err(SubmitError::Full | SubmitError::Busy | SubmitError::NotMounted) => Some(txn),
+            Err(SubmitError::Full) => {
+                self.refused = self.refused.filter(|(of, _)| *of == token).or(Some((token, None)));
+                Some(txn)
+            }
+            Err(SubmitError::Busy | SubmitError::NotMounted) => Some(txn),
             // Every copy of the PG lacks an entry of its log from now on, and will not be loaded.
             Err(SubmitError::Invalid { op, what }) => {
                 self.alarms.push(format!("the store refuses change {op} of a write: {what}"));
@@ -160,6 +171,14 @@ impl LocalStore {
                 return self.delayed.push_front((txn, token));
             }
         }
+    }
+
+    /// Whether a transaction has found no space for too long. The deletes that would free some are queued behind it, and
+    /// cannot pass it, because logs and acknowledgements depend on the order.
+    pub fn is_wedged(&mut self, now: Instant) -> bool {
+        let first = self.delayed.front().map(|(_, token)| *token);
+        let refused = self.refused.as_mut().filter(|(token, _)| Some(*token) == first);
+        refused.is_some_and(|(_, since)| now >= *since.get_or_insert(now) + FULL_PATIENCE)
     }
 
     /// If the transaction with this token is optional or stores a chunk, forgets it and returns true.

@@ -146,6 +146,8 @@ pub enum Input {
     PeerReset(OsdId),
     /// The operator gives up the unfound objects of a PG that is down.
     Verdict(Verdict),
+    /// This member refuses the objects that it needs for peering, for lack of space.
+    TooFull(OsdId),
     Tick,
 }
 
@@ -545,6 +547,7 @@ impl Pg {
             Input::PeerReset(osd) => self.on_peer_reset(osd, fx),
             Input::Swept { after, upto } => self.on_swept(&after, upto, fx),
             Input::Verdict(verdict) => self.on_verdict(now, view, verdict, fx),
+            Input::TooFull(osd) => self.on_too_full(view, osd, fx),
             Input::Tick => {
                 self.writes.on_tick(&self.local, &self.targets, now, fx);
                 self.on_tick(now, view, fx)

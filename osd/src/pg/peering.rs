@@ -732,6 +732,27 @@ impl Pg {
         true
     }
 
+    /// Has the complete copies serve without `osd`, which becomes a target. Otherwise the PG would take no deletes.
+    pub(super) fn on_too_full(&mut self, view: &dyn MapView, osd: OsdId, fx: &mut Vec<Effect>) {
+        let Role::Primary(Primary::Peering(p)) = &self.role else { return };
+        let mapping = &self.local.info.mapping;
+        let mut acting: Vec<OsdId> = match &p.step {
+            Step::Own { .. } if osd == self.local.me => {
+                p.survey(&self.local).whole_others().filter(|other| view.is_up(*other)).collect()
+            }
+            Step::Members(members)
+                if matches!(members.get(&osd), Some(MemberStep::Copy { .. })) =>
+            {
+                mapping.acting.iter().map(|m| m.osd).filter(|other| *other != osd).collect()
+            }
+            _ => return,
+        };
+        acting.truncate(mapping.size as usize);
+        if mapping.announced && mapping.may_serve_with(&acting) {
+            fx.push(Effect::Lend { acting });
+        }
+    }
+
     /// Handles the source's report that part of an object for this primary is lost. Returns true if peering restarts.
     pub fn on_source_damage(
         &mut self,

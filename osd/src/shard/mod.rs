@@ -245,6 +245,10 @@ impl Shard {
 
     pub fn on_tick(&mut self, now: Now, view: &View, out: &mut Vec<Out>) {
         self.shared.recorder.now = now;
+        if self.shared.store.is_wedged(now.mono) {
+            // Nothing that is delayed has been acknowledged, so a restart loses nothing, and lets deletes through.
+            return out.push(Out::Failed(StoreError::ReserveExhausted));
+        }
         let strays = now.mono >= self.strays_at;
         if strays {
             self.strays_at = now.mono + STRAYS_EVERY;
@@ -261,6 +265,9 @@ impl Shard {
                     slot.changed |= std::mem::replace(&mut slot.is_queued, is_queued) != is_queued;
                 }
                 parts.input(cx, id, PgInput::Tick);
+                if let Some(osd) = cx.pgs.get(&id).and_then(|slot| slot.too_full_member(cx.me)) {
+                    parts.input(cx, id, PgInput::TooFull(osd));
+                }
                 if cx.pgs.get(&id).is_some_and(|slot| slot.pg.awaits_verdict()) {
                     // Reads of the other objects need not wait.
                     parts.requests.on_active(cx, id);

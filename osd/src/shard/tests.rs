@@ -55,6 +55,8 @@ pub(super) struct World {
     /// The device refuses reads.
     pub(super) reads_fail: bool,
     pub(super) alarms: Vec<String>,
+    /// Why the shard has ended its OSD.
+    failure: Option<StoreError>,
     /// Device requests that have not completed.
     due: VecDeque<StoreEffect>,
     pub(super) replies: Vec<(u64, OsdOpReply)>,
@@ -145,6 +147,7 @@ impl World {
             disk,
             reads_fail: false,
             alarms: Vec::new(),
+            failure: None,
             due: VecDeque::new(),
             replies: Vec::new(),
             dropped: Vec::new(),
@@ -181,6 +184,7 @@ impl World {
                 }
                 Out::Lend { acting, .. } => self.lent.push(acting),
                 Out::Alarm(text) => self.alarms.push(text),
+                Out::Failed(error) => self.failure = Some(error),
                 _ => {}
             }
         }

@@ -154,3 +154,43 @@ fn a_waiting_write_goes_back_to_its_client_and_is_never_applied_late() {
         assert_eq!((w.results(), &w.dropped[..]), (vec![], &[1, 2, 3][..]));
     }
 }
+
+/// Several primaries may each admit writes on the same report of free space.
+#[test]
+fn a_replica_that_cannot_store_a_logged_write_restarts_and_then_takes_deletes() {
+    let mut w = World::with_acting(&[1, 0]);
+    w.told(activate(&[]));
+    let op = |version, change| {
+        Body::RepOp(RepOp {
+            entry: entry(3, version).bytes().clone(),
+            changes: vec![change],
+            complete: 0,
+        })
+    };
+    let is_acknowledged = |sent: Vec<(OsdId, Body)>, version| {
+        sent.iter().any(|(_, body)| matches!(body, Body::RepAck(ack) if ack.version == version))
+    };
+    let data = Bytes::from(vec![5; 2 << 20]);
+    let write = |version| op(version, Change::Write { offset: version << 21, data: data.clone() });
+    let refused = (1..).find(|v| !is_acknowledged(w.told(write(*v)), *v)).unwrap();
+    assert!(!is_acknowledged(w.told(op(refused + 1, Change::Remove)), refused + 1));
+    for (seconds, failure) in [(1, None), (11, Some(StoreError::ReserveExhausted))] {
+        w.at(seconds, Shard::on_tick);
+        assert_eq!(w.failure, failure);
+    }
+    let mut w = w.restarted();
+    w.told(Body::Activate { keep: entry(3, refused - 1).version, reset: false, entries: vec![] });
+    assert!(is_acknowledged(w.told(op(refused, Change::Remove)), refused));
+}
+
+#[test]
+fn a_pg_serves_without_a_member_that_has_no_space_for_the_last_writes() {
+    let mut w = World::with_features(&[0, 1], 0, types::features::JOINS);
+    w.told(Body::Info { info: None });
+    w.at(1, Shard::on_tick);
+    assert_eq!(w.lent, Vec::<Vec<OsdId>>::new());
+    let space = SpaceReport { refuses_transfers: true, ..FULL };
+    w.told(Body::RepAck(RepAck { version: 0, space }));
+    w.at(2, Shard::on_tick);
+    assert_eq!(w.lent, [[OsdId(0)]]);
+}
