@@ -19,24 +19,31 @@ pub const COMMANDS: &[Spec] = &[
         "set an option",
         set,
     ),
-    cmd("config rm", "who:String name:String", "config", "rw", "take an option away", rm),
+    cmd("config rm", "who:String name:String", "config", "rw", "remove an option", rm),
     cmd(
         "config get",
         "who:String key:String,req=false",
         "config",
         "r",
-        "options that hold for an entity",
+        "options that apply to an entity",
         get,
     ),
     cmd("config dump", "", "mon", "r", "all options that are set", dump),
-    cmd("config log", "num:Int,req=false", "config", "r", "what was changed lately", log),
-    cmd("config reset", "num:Int,range=0", "config", "rw", "go back to an earlier version", reset),
+    cmd("config log", "num:Int,req=false", "config", "r", "recent configuration changes", log),
+    cmd(
+        "config reset",
+        "num:Int,range=0",
+        "config",
+        "rw",
+        "revert the configuration to an earlier version",
+        reset,
+    ),
     cmd(
         "config assimilate-conf",
         "",
         "config",
         "rw",
-        "take over a ceph.conf (-i FILE); what has to stay in files comes back",
+        "import a ceph.conf (-i FILE), and print the options that must stay in the file",
         assimilate,
     ),
     cmd(
@@ -44,7 +51,7 @@ pub const COMMANDS: &[Spec] = &[
         "who:String key:String,req=false",
         "config",
         "r",
-        "options of a running daemon that were given",
+        "options that are set for a running daemon",
         show,
     ),
     cmd(
@@ -52,17 +59,17 @@ pub const COMMANDS: &[Spec] = &[
         "who:String",
         "config",
         "r",
-        "options of a running daemon, defaults too",
+        "options of a running daemon, including defaults",
         show,
     ),
-    cmd("config help", "key:String", "config", "r", "what an option means", help),
+    cmd("config help", "key:String", "config", "r", "describe an option", help),
     cmd("config ls", "", "config", "r", "options that the monitor knows", ls),
     cmd(
         "config generate-minimal-conf",
         "",
         "config",
         "r",
-        "a configuration file that finds the cluster",
+        "a minimal ceph.conf for clients",
         minimal,
     ),
     cmd("config-key get", "key:String", "config-key", "r", "value of a key", key_get),
@@ -84,7 +91,7 @@ pub const COMMANDS: &[Spec] = &[
     ),
     cmd("config-key rm", "key:String", "config-key", "rw", "remove a key", key_rm),
     cmd("config-key del", "key:String", "config-key", "rw", "remove a key", key_rm),
-    cmd("config-key exists", "key:String", "config-key", "r", "whether a key is there", key_exists),
+    cmd("config-key exists", "key:String", "config-key", "r", "whether a key exists", key_exists),
     cmd("config-key ls", "", "config-key", "r", "names of keys", key_ls),
     cmd("config-key list", "", "config-key", "r", "names of keys", key_ls),
     cmd("config-key dump", "key:String,req=false", "config-key", "r", "keys and values", key_dump),
@@ -98,7 +105,7 @@ fn refused(e: ConfigError, who: &str, name: &str) -> Failure {
         ConfigError::UnknownTarget => format!("unrecognized config target '{who}'"),
         ConfigError::Value(why) => format!("error parsing value: {why}"),
         ConfigError::OnlyInFiles => {
-            format!("{name} is read before there is a monitor to ask: it belongs in ceph.conf")
+            format!("{name} is read before the monitors are contacted: it belongs in ceph.conf")
         }
     })
 }
@@ -114,7 +121,8 @@ fn set(cx: &mut Cx<'_>, args: &Args) -> Outcome {
 /// What to know of a setting that daemons of Kermes do not take from here; most have none.
 fn remark(option: OptionInfo) -> String {
     let name = option.name;
-    if option.by == By::NONE {
+    // Ceph's metadata servers read their options from here.
+    if option.by == By::NONE && !name.starts_with("mds_") {
         return format!("{name} is stored, but Kermes does not use it");
     }
     match option.when {
@@ -214,7 +222,8 @@ fn show(cx: &mut Cx<'_>, args: &Args) -> Outcome {
             let central = central.map(|(name, (_, text))| (name.to_owned(), text.to_owned()));
             let mut settings = Settings::new(By::OSD, &Default::default());
             settings.follow(&central.collect());
-            let more = format!("`ceph tell {who} config show` adds what its own ceph.conf says");
+            let more =
+                format!("`ceph tell {who} config show` includes the settings of its ceph.conf");
             (settings, more)
         }
         Some(name)
@@ -359,6 +368,7 @@ fn help(_: &mut Cx<'_>, args: &Args) -> Outcome {
     let (min, max) = option.limits.split_once("..").unwrap_or_default();
     let at_run_time = option.when == When::AnyTime;
     let about = match (option.help, option.by) {
+        ("", By::NONE) if key.starts_with("mds_") => "for metadata servers",
         ("", By::NONE) => "not used by Kermes",
         ("", _) => "for clients",
         (help, _) => help,

@@ -91,8 +91,8 @@ fn monitors(s: &Services, out: &mut Exposition) {
         ("hostname", &s.mon.hostname),
         ("ceph_version", VERSION),
     ];
-    out.metric("ceph_mgr_metadata", "gauge", "The monitor that leads.").add(&labels, 1.0);
-    let help = "1 for the monitor that leads: managers' commands are its own.";
+    out.metric("ceph_mgr_metadata", "gauge", "The leading monitor.").add(&labels, 1.0);
+    let help = "1 for the leading monitor, which serves the manager's commands.";
     out.metric("ceph_mgr_status", "gauge", help).add(&labels[..1], 1.0);
 }
 
@@ -150,7 +150,7 @@ fn osds(s: &Services, out: &mut Exposition) {
     for (osd, daemon) in on_disk() {
         by_disk.entry(disk(osd)).or_default().push(daemon);
     }
-    let help = "The same with one series for each disk, whatever OSDs share it.";
+    let help = "Disks of OSDs, with one series for each disk.";
     let mut human = out.metric("ceph_disk_occupation_human", "untyped", help);
     for ((device, instance), daemons) in by_disk {
         let daemons = daemons.join(", ");
@@ -167,31 +167,26 @@ fn osds(s: &Services, out: &mut Exposition) {
     let weight = |osd| Some(f64::from(map.weight_of(osd)) / f64::from(maps::WEIGHT_IN));
     let reported = |osd: OsdId| s.stats.osds.get(&osd.0);
     let ms = |us: u32| f64::from(us.div_ceil(1000));
-    each("ceph_osd_weight", "untyped", "Share of its data that an OSD takes.", &weight);
+    each("ceph_osd_weight", "untyped", "The OSD's reweight, from 0 to 1.", &weight);
     each("ceph_osd_up", "untyped", "1 for OSDs that are up.", &|o| Some(map.is_up(o).into()));
-    each("ceph_osd_in", "untyped", "1 for OSDs that get data.", &|o| Some(map.is_in(o).into()));
-    each("ceph_osd_apply_latency_ms", "gauge", "Until a write is applied.", &|osd| {
+    each("ceph_osd_in", "untyped", "1 for OSDs that are in.", &|o| Some(map.is_in(o).into()));
+    each("ceph_osd_apply_latency_ms", "gauge", "Time until a write is applied.", &|osd| {
         Some(ms(reported(osd)?.apply_latency_us))
     });
-    each("ceph_osd_commit_latency_ms", "gauge", "Until a write is durable.", &|osd| {
+    each("ceph_osd_commit_latency_ms", "gauge", "Time until a write is durable.", &|osd| {
         Some(ms(reported(osd)?.commit_latency_us))
     });
     let total = |osd| Some(s.stats.space_of(osd)?.total as f64);
     let used = |osd| Some(s.stats.space_of(osd)?.used as f64);
     each("ceph_osd_stat_bytes", "gauge", "Size of the OSD's store.", &total);
-    each("ceph_osd_stat_bytes_used", "gauge", "Of that, used.", &used);
+    each("ceph_osd_stat_bytes_used", "gauge", "Used space.", &used);
     let pgs = s.stats.pgs_per_osd(map);
     let pgs = |osd: OsdId| Some(pgs.get(&osd.0).copied().unwrap_or_default() as f64);
     each("ceph_osd_numpg", "gauge", "Placement groups.", &pgs);
     let recovered = |osd| Some(s.stats.led_by(osd).recovered as f64);
-    each(
-        "ceph_osd_recovery_ops",
-        "counter",
-        "Objects copied to members that lacked them.",
-        &recovered,
-    );
+    each("ceph_osd_recovery_ops", "counter", "Objects recovered or backfilled.", &recovered);
     let recovered = |osd| Some((s.stats.led_by(osd).recovered_kib << 10) as f64);
-    each("ceph_osd_recovery_bytes", "counter", "The data of those.", &recovered);
+    each("ceph_osd_recovery_bytes", "counter", "Bytes recovered or backfilled.", &recovered);
     let slow =
         |osd| if map.is_up(osd) { reported(osd).map_or(0, |stat| stat.slow.count) } else { 0 };
     let help = "Requests that have been in flight for too long, by daemon.";
@@ -214,7 +209,7 @@ fn osd_counters(s: &Services, out: &mut Exposition) {
         ("op", "all", |done| done.all()),
         ("op_r", "reads", |done| done.reads),
         ("op_w", "writes", |done| done.writes),
-        ("op_rw", "both at once", |done| done.read_writes),
+        ("op_rw", "read-modify-writes", |done| done.read_writes),
     ];
     for (kind, what, of) in KINDS {
         let mut counter = |tail: &str, help: &str, value: fn(OpTotals) -> f64| {
@@ -224,30 +219,30 @@ fn osd_counters(s: &Services, out: &mut Exposition) {
                 metric.add(&[("ceph_daemon", daemon)], value(of(&stat.done)));
             }
         };
-        counter("", "Operations of clients", |t| t.count as f64);
+        counter("", "Client operations", |t| t.count as f64);
         if kind != "op_r" {
-            counter("_in_bytes", "Data that came with them", |t| t.in_bytes as f64);
+            counter("_in_bytes", "Bytes in requests", |t| t.in_bytes as f64);
         }
         if kind != "op_w" {
-            counter("_out_bytes", "Data in answers", |t| t.out_bytes as f64);
+            counter("_out_bytes", "Bytes in replies", |t| t.out_bytes as f64);
         }
-        counter("_latency_sum", "Seconds until the reply", |t| t.latency_ns as f64 / 1e9);
-        counter("_latency_count", "Operations in that sum", |t| t.timed as f64);
+        counter("_latency_sum", "Total latency in seconds", |t| t.latency_ns as f64 / 1e9);
+        counter("_latency_count", "Operations in the total latency", |t| t.timed as f64);
     }
 }
 
 fn space(s: &Services, out: &mut Exposition) {
     let (map, space) = (s.osd.map(), s.stats.space());
     out.single("ceph_cluster_total_bytes", "gauge", "Size of all OSDs.", space.total as f64);
-    out.single("ceph_cluster_total_used_bytes", "gauge", "Of that, used.", space.used as f64);
-    out.single("ceph_cluster_total_used_raw_bytes", "gauge", "The same.", space.used as f64);
+    out.single("ceph_cluster_total_used_bytes", "gauge", "Used space.", space.used as f64);
+    out.single("ceph_cluster_total_used_raw_bytes", "gauge", "Used raw space.", space.used as f64);
     let sum = s.stats.sum(map, None).counts;
     for (what, count) in [
         ("degraded", sum.num_objects_degraded),
         ("misplaced", sum.num_objects_misplaced),
         ("unfound", sum.num_objects_unfound),
     ] {
-        let help = format!("Copies of objects that are {what}.");
+        let help = format!("Number of {what} objects.");
         out.single(&format!("ceph_num_objects_{what}"), "gauge", &help, count.max(0) as f64);
     }
     for (bit, name) in [
@@ -289,16 +284,16 @@ fn pools(s: &Services, out: &mut Exposition) {
     type Figure = (&'static str, &'static str, &'static str, fn(&PoolSpace, f64) -> f64);
     /// The second argument is the number of copies.
     const FIGURES: [Figure; 16] = [
-        ("max_avail", "gauge", "Data that it can still take.", |p, _| p.max_avail as f64),
-        ("avail_raw", "gauge", "The same with all copies.", |p, size| p.max_avail as f64 * size),
-        ("stored", "gauge", "Data of clients.", |p, _| p.stored as f64),
-        ("stored_raw", "gauge", "The same with all copies.", |p, size| p.stored as f64 * size),
+        ("max_avail", "gauge", "Bytes that the pool can still store (MAX AVAIL).", |p, _| {
+            p.max_avail as f64
+        }),
+        ("avail_raw", "gauge", "MAX AVAIL with redundancy.", |p, size| p.max_avail as f64 * size),
+        ("stored", "gauge", "Bytes of client data (STORED).", |p, _| p.stored as f64),
+        ("stored_raw", "gauge", "STORED with redundancy.", |p, size| p.stored as f64 * size),
         ("objects", "gauge", "Objects.", |p, _| p.objects as f64),
         ("dirty", "gauge", "Objects that a cache tier has changed.", |p, _| p.dirty as f64),
-        ("quota_bytes", "gauge", "Data that it may have; 0: any.", |p, _| p.quota_bytes as f64),
-        ("quota_objects", "gauge", "Objects that it may have; 0: any.", |p, _| {
-            p.quota_objects as f64
-        }),
+        ("quota_bytes", "gauge", "Quota in bytes; 0: none.", |p, _| p.quota_bytes as f64),
+        ("quota_objects", "gauge", "Quota in objects; 0: none.", |p, _| p.quota_objects as f64),
         ("rd", "counter", "Reads.", |p, _| p.io.reads as f64),
         ("rd_bytes", "counter", "Data read.", |p, _| (p.io.read_kib << 10) as f64),
         ("wr", "counter", "Writes.", |p, _| p.io.writes as f64),
@@ -306,7 +301,7 @@ fn pools(s: &Services, out: &mut Exposition) {
         ("compress_bytes_used", "gauge", "Space of compressed data.", |_, _| 0.0),
         ("compress_under_bytes", "gauge", "Data that are compressed.", |_, _| 0.0),
         ("bytes_used", "gauge", "Space on devices.", |p, _| p.used as f64),
-        ("percent_used", "gauge", "Share of its space that is used, 0 to 1.", |p, size| {
+        ("percent_used", "gauge", "Used fraction of the pool's space, from 0 to 1.", |p, size| {
             p.ratio(size)
         }),
     ];
@@ -324,17 +319,19 @@ fn pools(s: &Services, out: &mut Exposition) {
         }
     };
     let rate = |id| s.stats.client_io(Some(id));
-    each("ceph_pool_recovering_objects_per_sec", "Objects being copied.", &|id| rate(id).recovered);
-    each("ceph_pool_recovering_bytes_per_sec", "Data of those.", &|id| {
+    each("ceph_pool_recovering_objects_per_sec", "Objects recovered per second.", &|id| {
+        rate(id).recovered
+    });
+    each("ceph_pool_recovering_bytes_per_sec", "Bytes recovered per second.", &|id| {
         rate(id).recovered_kib << 10
     });
-    each("ceph_pool_recovering_keys_per_sec", "Keys of those, which are not counted.", &|_| 0);
+    each("ceph_pool_recovering_keys_per_sec", "Omap keys recovered per second; always 0.", &|_| 0);
     let sums: BTreeMap<_, _> =
         map.pools.keys().map(|id| (*id, s.stats.sum(map, Some(*id)).counts)).collect();
-    each("ceph_pool_num_objects_recovered", "Objects that were copied.", &|id| {
+    each("ceph_pool_num_objects_recovered", "Objects recovered.", &|id| {
         sums[&id].num_objects_recovered.max(0) as u64
     });
-    each("ceph_pool_num_bytes_recovered", "Data of those.", &|id| {
+    each("ceph_pool_num_bytes_recovered", "Bytes recovered.", &|id| {
         sums[&id].num_bytes_recovered.max(0) as u64
     });
     let help = "Objects that scrubbing has repaired.";
@@ -361,7 +358,7 @@ fn pgs(s: &Services, out: &mut Exposition) {
     };
     add(&mut out.metric("ceph_pg_total", "gauge", "Placement groups."), &|_| true);
     for (bit, name) in pg_state::names() {
-        let help = format!("Placement groups that are {name}, perhaps among other things.");
+        let help = format!("Placement groups whose state includes {name}.");
         add(&mut out.metric(&format!("ceph_pg_{name}"), "gauge", &help), &|state| state & bit != 0);
     }
     let help = "Placement groups that have not reported.";

@@ -100,6 +100,11 @@ struct Files {
     checked: BTreeSet<(Gid, usize)>,
 }
 
+/// The metrics of a cluster that has a file system and a metadata server.
+pub fn metrics() -> String {
+    mon::exporter::metrics(Files::new(&["x"]).world.monitor().services())
+}
+
 impl Files {
     fn new(names: &[&str]) -> Self {
         let auth = mon::AuthConfig { required: Required::nothing(), ..Default::default() };

@@ -8,7 +8,7 @@ use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 use std::path::{Path, PathBuf};
-use types::options::{By, FOLLOWED, Kind, When};
+use types::options::{self, By, FOLLOWED, Kind, OptionInfo, When};
 
 const GENERATED: &str =
     "<!-- Generated: UPDATE_EXPECT=1 cargo test -p kermes-mon --test whole reference -->";
@@ -131,32 +131,40 @@ fn every_command_of_ceph_is_implemented_or_refused_with_a_reason() {
     check_page("commands.md", &page);
 }
 
-/// Adds the string literals below `directory` that look like the code of a health check.
-fn codes_in_sources(directory: &Path, codes: &mut BTreeSet<String>) {
-    let families = ["MON_", "OBJECT_", "OLD_", "OSD_", "PG_", "POOL_", "TOO_"];
+/// The path and the text of each source file below `directory`, except files and directories of tests.
+fn sources(directory: &Path) -> Vec<(PathBuf, String)> {
+    let mut all = Vec::new();
     for entry in std::fs::read_dir(directory).expect("a directory") {
         let path = entry.expect("an entry").path();
-        if path.is_dir() {
-            codes_in_sources(&path, codes);
+        if path.file_stem().is_some_and(|stem| stem.to_string_lossy().ends_with("tests")) {
             continue;
         }
-        let source = std::fs::read_to_string(&path).expect("a source file");
-        let is_code = |text: &&str| {
-            text.chars().all(|c| c.is_ascii_uppercase() || c == '_')
-                && families.iter().any(|family| text.starts_with(family))
-        };
-        if source.contains("Severity::") {
-            codes.extend(source.split('"').filter(is_code).map(str::to_owned));
+        if path.is_dir() {
+            all.extend(sources(&path));
+        } else if path.extension().is_some_and(|extension| extension == "rs") {
+            let text = std::fs::read_to_string(&path).expect("a source file");
+            all.push((path, text));
         }
     }
+    all
+}
+
+/// The string literals of the monitor's sources that look like the code of a health check.
+fn codes_in_sources() -> BTreeSet<String> {
+    let families = ["MON_", "OBJECT_", "OLD_", "OSD_", "PG_", "POOL_", "TOO_"];
+    let is_code = |text: &&str| {
+        text.chars().all(|c| c.is_ascii_uppercase() || c == '_')
+            && families.iter().any(|family| text.starts_with(family))
+    };
+    let sources = sources(&in_crate("src"));
+    let raising = sources.iter().filter(|(_, source)| source.contains("Severity::"));
+    raising.flat_map(|(_, source)| source.split('"').filter(is_code)).map(str::to_owned).collect()
 }
 
 #[test]
 fn every_health_check_has_a_remedy_or_a_reason_for_its_absence() {
     let is_known = |code: &str| KNOWN.iter().any(|known| known.code == code);
-    let mut raised = BTreeSet::new();
-    codes_in_sources(&in_crate("src"), &mut raised);
-    for code in raised {
+    for code in codes_in_sources() {
         assert!(is_known(&code), "add {code} and its remedy to mon/src/exporter/known.rs");
     }
     let mut page = String::from(
@@ -190,52 +198,84 @@ fn every_health_check_has_a_remedy_or_a_reason_for_its_absence() {
     check_page("health.md", &page);
 }
 
-#[test]
-fn every_option_has_a_description_and_every_number_a_unit() {
-    let mut page = String::from(
-        "# Options\n\n\
-         These options take effect. Kermes also accepts, checks and stores every other option of Ceph 16.2.15, passes\n\
-         it on to clients, and reports that it does not use it.\n\n\
-         The later source wins: default, `ceph config set`, ceph.conf, `ceph tell DAEMON config set`. Within\n\
-         `ceph config set` the more specific section wins: `global`, `client`, `client.rgw`, `client.rgw.host1`. Within a\n\
-         section, a mask for a nearer bucket wins (`osd/host:a` over `osd/rack:r1`), then one for a class (`osd/class:ssd`).\n\n\
-         Sizes take binary units (`64K` is 65536), other integers decimal ones (`64K` is 64000). An option that changes\n\
-         *at start* is read from ceph.conf or the command line only.\n\n\
-         | option | default | unit | allowed | changes | read by | description |\n\
-         | --- | --- | --- | --- | --- | --- | --- |\n",
-    );
+/// The cells from `option` to `allowed` of an option's row, and its description.
+fn option_cells(option: &OptionInfo) -> (String, String) {
+    let name = option.name;
+    let (description, unit) = match option.kind {
+        Kind::Bool | Kind::Text | Kind::Uuid | Kind::Level => (option.help, ""),
+        _ => option.help.strip_suffix(')').and_then(|help| help.rsplit_once(" (")).unwrap_or_else(
+            || panic!("end the help of {name} with its unit, such as \" (seconds)\""),
+        ),
+    };
+    assert!(!description.is_empty(), "{name} has no help");
+    let default = match option.kind {
+        Kind::Float => option.default.trim_end_matches('0').trim_end_matches('.'),
+        _ => option.default,
+    };
     let code =
         |text: &str| if text.is_empty() { String::new() } else { format!("`{}`", cell(text)) };
+    let (default, allowed) = (code(default), code(option.limits));
+    (format!("`{name}` | {default} | {unit} | {allowed}"), cell(description))
+}
+
+#[test]
+fn every_option_has_a_description_and_every_number_a_unit() {
+    let (mut daemons, mut clients) = (String::new(), String::new());
     for option in FOLLOWED {
-        let name = option.name;
-        let (description, unit) = match option.kind {
-            Kind::Bool | Kind::Text | Kind::Uuid | Kind::Level => (option.help, ""),
-            _ => option
-                .help
-                .strip_suffix(')')
-                .and_then(|help| help.rsplit_once(" ("))
-                .unwrap_or_else(|| {
-                    panic!("end the help of {name} with its unit, such as \" (seconds)\"")
-                }),
-        };
-        assert!(!description.is_empty(), "{name} has no help");
-        let default = match option.kind {
-            Kind::Float => option.default.trim_end_matches('0').trim_end_matches('.'),
-            _ => option.default,
-        };
+        let (cells, description) = option_cells(option);
+        if option.by == By::CLIENTS {
+            let central = if option.when == When::AnyTime { "yes" } else { "no" };
+            writeln!(clients, "| {cells} | {central} | {description} |").unwrap();
+            continue;
+        }
         let changes = if option.when == When::AnyTime { "at run time" } else { "at start" };
         let readers = [(By::MON, "mon"), (By::OSD, "osd"), (By::CLIENTS, "clients")].into_iter();
         let readers: Vec<_> =
             readers.filter(|(by, _)| option.by.meets(*by)).map(|(_, n)| n).collect();
-        let (default, allowed, readers) = (code(default), code(option.limits), readers.join(", "));
-        let description = cell(description);
-        writeln!(
-            page,
-            "| `{name}` | {default} | {unit} | {allowed} | {changes} | {readers} | {description} |"
-        )
-        .unwrap();
+        let readers = readers.join(", ");
+        writeln!(daemons, "| {cells} | {changes} | {readers} | {description} |").unwrap();
     }
+    let page = format!(
+        "# Options\n\n\
+         These options take effect. Kermes also accepts, checks and stores every other option of Ceph 16.2.15, and passes\n\
+         it on to Ceph's clients, metadata servers and gateways, which use theirs as they do with Ceph.\n\n\
+         The later source wins: default, `ceph config set`, ceph.conf, `ceph tell DAEMON config set`. Within\n\
+         `ceph config set` the more specific section wins: `global`, `client`, `client.rgw`, `client.rgw.host1`. Within a\n\
+         section, a mask for a nearer bucket wins (`osd/host:a` over `osd/rack:r1`), then one for a class (`osd/class:ssd`).\n\n\
+         Sizes take binary units (`64K` is 65536), other integers decimal ones (`64K` is 64000).\n\n\
+         ## Monitors and OSDs\n\n\
+         An option that changes *at start* is read from ceph.conf or the command line only.\n\n\
+         | option | default | unit | allowed | changes | read by | description |\n\
+         | --- | --- | --- | --- | --- | --- | --- |\n\
+         {daemons}\n\
+         ## Kermes's clients\n\n\
+         `kermes rbd` and [libkermes_rbd.so](../librbd.md) read these when they connect, from ceph.conf and `CEPH_ARGS`. Those marked\n\
+         *central* can also be set with `ceph config set client`. `rbd config pool set` overrides the [defaults of images](../images.md#settings).\n\n\
+         | option | default | unit | allowed | central | description |\n\
+         | --- | --- | --- | --- | --- | --- |\n\
+         {clients}"
+    );
     check_page("options.md", &page);
+}
+
+#[test]
+fn every_option_of_ceph_that_the_code_names_is_on_the_page() {
+    // These are also names of fields in JSON output.
+    let fields = ["osd_objectstore", "osd_uuid"];
+    for name in
+        ["cli", "client", "client/objecter", "kermes", "librbd", "mon", "osd", "rbd", "runtime"]
+    {
+        for (path, source) in sources(&in_crate("..").join(name).join("src")) {
+            let code = source.split("#[cfg(test)]\nmod tests {").next().unwrap_or_default();
+            let named = code.split('"').filter(|text| text.contains('_') && !fields.contains(text));
+            let missing = named.filter_map(options::find).find(|option| option.help.is_empty());
+            assert!(
+                missing.is_none(),
+                "{} reads {missing:?}: move it to types/src/options/followed.rs",
+                path.display()
+            );
+        }
+    }
 }
 
 /// A table of the metrics in Prometheus's text format.
@@ -258,12 +298,23 @@ fn metrics_table(exposition: &str) -> String {
 #[test]
 fn every_metric_is_listed() {
     let monitor = mon::exporter::metrics(crate::exporter::world().monitor().services());
+    let with_files = crate::files::metrics();
+    let is_of_files = |metric: &&str| {
+        metric
+            .split_once(' ')
+            .is_some_and(|(name, _)| name.contains("_fs_") || name.contains("_mds_"))
+    };
+    let files = with_files.split("# HELP ").filter(is_of_files);
+    let files: String = files.map(|metric| format!("# HELP {metric}")).collect();
     let osd = std::fs::read_to_string(in_crate("../osd/testdata/metrics.txt"))
         .expect("the OSD's metrics");
     let page = format!(
         "# Metrics\n\n[Monitoring](../monitoring.md) explains how to enable them. Metrics that begin with `ceph_` have the names,\n\
-         types and labels of Ceph's exporter.\n\n## From the leading monitor\n\n{}\n## From each OSD\n\n{}",
+         types and labels of Ceph's exporter.\n\n## From the leading monitor\n\n{}\n\
+         With a [file system](../files.md) it adds these, and the metadata servers' own counters as `ceph_mds_*`:\n\n{}\n\
+         ## From each OSD\n\n{}\nAn OSD that uses RDMA adds [`kermes_rdma_*`](../rdma.md#metrics).\n",
         metrics_table(&monitor),
+        metrics_table(&files),
         metrics_table(&osd),
     );
     check_page("metrics.md", &page);
