@@ -6,21 +6,31 @@ use crate::report::Report;
 use crate::sweep::{self, Parameter, Point};
 use crate::tally::Measured;
 use crate::{fio, html};
-use anyhow::Context;
+use anyhow::{Context, bail};
 use serde_json::{Value, json};
+
+/// The options that the benchmarks have in common.
+pub struct Common<'a> {
+    pub load: &'a LoadArgs,
+    pub output: &'a OutputArgs,
+    /// `None` for a benchmark that runs on one host only.
+    pub hosts: Option<&'a HostsArgs>,
+}
 
 /// The options of one of the benchmarks, which can run it.
 pub trait Benchmark: Clone {
     type Outcome;
 
-    fn load(&self) -> &LoadArgs;
-    fn output(&self) -> &OutputArgs;
-    /// Returns `None` for a benchmark that runs on one host only.
-    fn hosts(&self) -> Option<&HostsArgs>;
-    /// Sets a swept option.
-    fn set(&mut self, parameter: Parameter, value: u64) -> anyhow::Result<()>;
+    fn common(&self) -> Common<'_>;
+    fn load_mut(&mut self) -> &mut LoadArgs;
+    fn set_cores(&mut self, _cores: u64) -> anyhow::Result<()> {
+        bail!("--sweep cores: this benchmark runs one job on one core")
+    }
+    fn set_jobs(&mut self, _jobs: u64) -> anyhow::Result<()> {
+        bail!("--sweep jobs: this benchmark runs one job on one core")
+    }
     /// Drops the options that apply only to the first or the last run of a sweep.
-    fn place_in_sweep(&mut self, is_first: bool, is_last: bool);
+    fn place_in_sweep(&mut self, _is_first: bool, _is_last: bool) {}
     /// Checks what clap does not.
     fn check(&self) -> anyhow::Result<()>;
     /// Describes the load. It must be the same on all hosts.
@@ -32,13 +42,13 @@ pub trait Benchmark: Clone {
 }
 
 pub fn run<B: Benchmark>(benchmark: &B) -> anyhow::Result<()> {
-    let output = benchmark.output();
-    let points = sweep::points(&benchmark.load().sweep)?;
+    let Common { load, output, hosts } = benchmark.common();
+    let points = sweep::points(&load.sweep)?;
     let variants = variants(benchmark, &points)?;
     let files = output.create()?;
     let signature: Vec<String> = variants.iter().map(B::signature).collect();
-    let mut hosts = Hosts::connect(benchmark.hosts(), &signature)?;
-    let is_sweep = !benchmark.load().sweep.is_empty();
+    let mut hosts = Hosts::connect(hosts, &signature)?;
+    let is_sweep = !load.sweep.is_empty();
     let is_text = !output.json && !output.fio_json;
     let mut outcomes = Vec::new();
     for (variant, point) in variants.iter().zip(&points) {
@@ -79,7 +89,7 @@ fn variants<B: Benchmark>(benchmark: &B, points: &[Point]) -> anyhow::Result<Vec
     let mut variants = Vec::new();
     for (index, point) in points.iter().enumerate() {
         let mut variant = benchmark.clone();
-        point.0.iter().try_for_each(|(parameter, value)| variant.set(*parameter, *value))?;
+        point.0.iter().try_for_each(|(parameter, value)| set(&mut variant, *parameter, *value))?;
         variant.place_in_sweep(index == 0, index + 1 == points.len());
         match point.0.is_empty() {
             true => variant.check()?,
@@ -88,6 +98,16 @@ fn variants<B: Benchmark>(benchmark: &B, points: &[Point]) -> anyhow::Result<Vec
         variants.push(variant);
     }
     Ok(variants)
+}
+
+fn set(benchmark: &mut impl Benchmark, parameter: Parameter, value: u64) -> anyhow::Result<()> {
+    match parameter {
+        Parameter::Bs => benchmark.load_mut().bs = value,
+        Parameter::Depth => benchmark.load_mut().depth = value.try_into()?,
+        Parameter::Cores => benchmark.set_cores(value)?,
+        Parameter::Jobs => benchmark.set_jobs(value)?,
+    }
+    Ok(())
 }
 
 fn print_row(point: &Point, report: &Report<'_>, is_first: bool) {

@@ -7,8 +7,7 @@ mod wire;
 use super::hosts::{Hosts, HostsArgs};
 use super::options::{CoresArgs, CpuLatencyArgs, LoadArgs, OutputArgs};
 use super::report::{Cpu, Report, Unit, object};
-use super::runner::Benchmark;
-use super::sweep::Parameter;
+use super::runner::{Benchmark, Common};
 use super::tally::Measured;
 use anyhow::{Context, anyhow, bail, ensure};
 use clap::{Args, Subcommand, ValueEnum};
@@ -75,7 +74,7 @@ enum Mode {
     Summed,
 }
 
-/// What moves the server's bytes. The client is always on io_uring.
+/// The server's event loop. The client always uses io_uring.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum Reactor {
     /// The built-in io_uring event loop
@@ -281,29 +280,23 @@ fn serve(args: &ServerArgs) -> anyhow::Result<i32> {
 impl Benchmark for ClientArgs {
     type Outcome = Outcome;
 
-    fn load(&self) -> &LoadArgs {
-        &self.load
+    fn common(&self) -> Common<'_> {
+        Common { load: &self.load, output: &self.output, hosts: Some(&self.hosts) }
     }
 
-    fn output(&self) -> &OutputArgs {
-        &self.output
+    fn load_mut(&mut self) -> &mut LoadArgs {
+        &mut self.load
     }
 
-    fn hosts(&self) -> Option<&HostsArgs> {
-        Some(&self.hosts)
-    }
-
-    fn set(&mut self, parameter: Parameter, value: u64) -> anyhow::Result<()> {
-        match parameter {
-            Parameter::Bs => self.load.bs = value,
-            Parameter::Depth => self.load.depth = value.try_into()?,
-            Parameter::Cores => self.cores.cores = value.try_into()?,
-            Parameter::Jobs => self.connections = value.try_into()?,
-        }
+    fn set_cores(&mut self, cores: u64) -> anyhow::Result<()> {
+        self.cores.cores = cores.try_into()?;
         Ok(())
     }
 
-    fn place_in_sweep(&mut self, _is_first: bool, _is_last: bool) {}
+    fn set_jobs(&mut self, jobs: u64) -> anyhow::Result<()> {
+        self.connections = jobs.try_into()?;
+        Ok(())
+    }
 
     fn check(&self) -> anyhow::Result<()> {
         // Without replies only the server counts, and it counts the messages of all hosts.
@@ -329,7 +322,7 @@ impl Benchmark for ClientArgs {
     }
 }
 
-/// What is said of a run.
+/// Builds the report of a run.
 fn report<'a>(args: &'a ClientArgs, outcome: &'a Outcome) -> Report<'a> {
     let measured = &outcome.measured;
     let mode = args.mode.to_possible_value().expect("no mode is hidden").get_name().to_owned();

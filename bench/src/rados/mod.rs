@@ -9,8 +9,7 @@ use super::content::{self, OBJECT_BYTES};
 use super::hosts::{Hosts, HostsArgs};
 use super::options::{CoresArgs, LoadArgs, OutputArgs};
 use super::report::{Cpu, Report, Unit, object};
-use super::runner::Benchmark;
-use super::sweep::Parameter;
+use super::runner::{Benchmark, Common};
 use super::tally::Measured;
 use anyhow::{Context, anyhow, ensure};
 use clap::{Args, ValueEnum};
@@ -99,25 +98,21 @@ impl RadosArgs {
 impl Benchmark for RadosArgs {
     type Outcome = Outcome;
 
-    fn load(&self) -> &LoadArgs {
-        &self.load
+    fn common(&self) -> Common<'_> {
+        Common { load: &self.load, output: &self.output, hosts: Some(&self.hosts) }
     }
 
-    fn output(&self) -> &OutputArgs {
-        &self.output
+    fn load_mut(&mut self) -> &mut LoadArgs {
+        &mut self.load
     }
 
-    fn hosts(&self) -> Option<&HostsArgs> {
-        Some(&self.hosts)
+    fn set_cores(&mut self, cores: u64) -> anyhow::Result<()> {
+        self.cores.cores = cores.try_into()?;
+        Ok(())
     }
 
-    fn set(&mut self, parameter: Parameter, value: u64) -> anyhow::Result<()> {
-        match parameter {
-            Parameter::Bs => self.load.bs = value,
-            Parameter::Depth => self.load.depth = value.try_into()?,
-            Parameter::Cores => self.cores.cores = value.try_into()?,
-            Parameter::Jobs => self.jobs = value.try_into()?,
-        }
+    fn set_jobs(&mut self, jobs: u64) -> anyhow::Result<()> {
+        self.jobs = jobs.try_into()?;
         Ok(())
     }
 
@@ -165,7 +160,7 @@ impl Benchmark for RadosArgs {
     }
 }
 
-/// What is said of a run.
+/// Builds the report of a run.
 fn report<'a>(args: &'a RadosArgs, outcome: &'a Outcome) -> Report<'a> {
     let measured = &outcome.measured;
     let value = args.workload.to_possible_value().expect("no pattern is hidden");

@@ -376,7 +376,7 @@ impl Load {
                 return false;
             }
             if self.plan.verify && !self.is_as_written(object, offset, data) {
-                let why = format!("{}: not what was written there", what());
+                let why = format!("{}: the data differs from what was written", what());
                 self.fail(why, fx);
                 return false;
             }

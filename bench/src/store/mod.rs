@@ -5,13 +5,12 @@ mod load;
 
 use super::access::Access;
 use super::content;
-use super::hosts::{Hosts, HostsArgs};
+use super::hosts::Hosts;
 use super::options::{LoadArgs, OutputArgs};
 use super::report::{Cpu, Report, Unit, object};
-use super::runner::Benchmark;
-use super::sweep::Parameter;
+use super::runner::{Benchmark, Common};
 use super::tally::Measured;
-use anyhow::{Context, anyhow, bail, ensure};
+use anyhow::{Context, anyhow, ensure};
 use clap::{Args, ValueEnum};
 use cli::connect::{human_bytes, parse_bytes};
 use cli::daemon;
@@ -120,27 +119,12 @@ impl Workload {
 impl Benchmark for StoreArgs {
     type Outcome = Outcome;
 
-    fn load(&self) -> &LoadArgs {
-        &self.load
+    fn common(&self) -> Common<'_> {
+        Common { load: &self.load, output: &self.output, hosts: None }
     }
 
-    fn output(&self) -> &OutputArgs {
-        &self.output
-    }
-
-    fn hosts(&self) -> Option<&HostsArgs> {
-        None
-    }
-
-    fn set(&mut self, parameter: Parameter, value: u64) -> anyhow::Result<()> {
-        match parameter {
-            Parameter::Bs => self.load.bs = value,
-            Parameter::Depth => self.load.depth = value.try_into()?,
-            Parameter::Cores | Parameter::Jobs => {
-                bail!("--sweep {parameter}: the store is measured with one job on one core")
-            }
-        }
-        Ok(())
+    fn load_mut(&mut self) -> &mut LoadArgs {
+        &mut self.load
     }
 
     fn place_in_sweep(&mut self, is_first: bool, _is_last: bool) {
@@ -169,7 +153,7 @@ impl Benchmark for StoreArgs {
     }
 }
 
-/// What is said of a run.
+/// Builds the report of a run.
 fn report<'a>(args: &'a StoreArgs, outcome: &'a Outcome) -> Report<'a> {
     let (measured, mount) = (&outcome.measured, &outcome.mount);
     let value = args.workload.to_possible_value().expect("no workload is hidden");
@@ -254,7 +238,7 @@ fn measure(args: &StoreArgs) -> anyhow::Result<Outcome> {
         })?;
     }
     let (mut device, superblock) =
-        storetool::open_store(&args.device, None).context("--mkfs makes a store")?;
+        storetool::open_store(&args.device, None).context("--mkfs creates a store")?;
     ensure!(
         (1..=superblock.shards).contains(&args.shards),
         "--shards {}: the store has {}",
@@ -415,7 +399,7 @@ mod tests {
         submit(&file.0, TxnOp::Write { o, offset: 0, data });
         file.run("--workload randread --size 4M").unwrap();
         let wrong = file.run("--workload randread --size 4M --verify").unwrap_err().to_string();
-        assert!(wrong.ends_with("not what was written there"), "{wrong}");
+        assert!(wrong.ends_with("the data differs from what was written"), "{wrong}");
     }
 
     #[test]
@@ -425,7 +409,7 @@ mod tests {
             let text = format!("{:#}", file.run(more).unwrap_err());
             assert!(text.contains(why), "{more}: {text}");
         };
-        refused("--workload randread", "--mkfs makes a store: ");
+        refused("--workload randread", "--mkfs creates a store: ");
         refused("--workload randread --bs 5000", "power of two");
         refused("--workload randread --depth 0", "--depth 0");
         file.run("--mkfs --workload seqwrite --size 4M").unwrap();
