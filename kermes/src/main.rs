@@ -8,6 +8,8 @@ mod cmd;
 mod crush_hook;
 mod daemon;
 mod http;
+#[cfg(test)]
+mod manual_tests;
 mod notify;
 mod private;
 
