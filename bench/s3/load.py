@@ -100,7 +100,7 @@ class Connection:
         self.head = bytes(head)
         if not head.startswith(b"http/1.1 2"):
             raise RuntimeError(
-                f"the gateway answers {bytes(head.splitlines()[0])!r}: {body!r}"
+                f"the gateway replies {bytes(head.splitlines()[0])!r}: {body!r}"
             )
         return body
 
@@ -127,7 +127,7 @@ def run(endpoint: Endpoint, requests: Iterator[bytes], connections: int) -> int:
             selector.register(connection.socket, selectors.EVENT_READ, connection)
         while selector.get_map():
             if not (ready := selector.select(TIMEOUT_SECONDS)):
-                raise TimeoutError("the gateway does not answer")
+                raise TimeoutError("the gateway does not respond")
             for key, _ in ready:
                 connection = key.data
                 if connection.receive() is None:

@@ -66,7 +66,7 @@ pub enum Transport {
 /// How a client reaches OSDs.
 #[derive(Debug, Clone, Args)]
 pub struct TransportArgs {
-    /// How to reach OSDs; by default as kermes_transport in ceph.conf says, or tcp. TCP is the fallback
+    /// Transport to OSDs; by default kermes_transport in ceph.conf, or tcp. TCP is the fallback
     #[arg(long, value_enum)]
     pub transport: Option<Transport>,
     /// RDMA device, as `rdma link` names it; by default ms_async_rdma_device_name in ceph.conf

@@ -194,7 +194,7 @@ impl Cluster {
     /// # Errors
     /// [`Error::Stopped`], or what the monitors say.
     pub async fn usage(&self) -> Result<Usage, Error> {
-        let during = || During::new("ask for", "the cluster's usage");
+        let during = || During::new("get", "the cluster's usage");
         match self.request(Request::Statfs { pool: None }).await {
             Ok(Completion::Statfs(reply)) => Ok(Usage {
                 total_bytes: reply.kb * 1024,

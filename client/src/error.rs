@@ -132,24 +132,24 @@ impl fmt::Display for Error {
             Self::Setup(error) => error.fmt(f),
             Self::Thread(why) => write!(f, "the client cannot start: {why}"),
             Self::Connect(failure) => write!(f, "connect: {failure}"),
-            Self::NotFound(during) => write!(f, "{during}: there is none"),
-            Self::Exists(during) => write!(f, "{during}: it exists"),
+            Self::NotFound(during) => write!(f, "{during}: not found"),
+            Self::Exists(during) => write!(f, "{during}: already exists"),
             Self::NoPool(during) => write!(f, "{during}: the pool does not exist"),
             Self::Full(during) => write!(f, "{during}: the pool or the cluster is full"),
-            Self::Denied(during) => write!(f, "{during}: this client may not do it"),
+            Self::Denied(during) => write!(f, "{during}: permission denied"),
             Self::Busy(during) => write!(f, "{during}: another client has it locked or uses it"),
             Self::Condition(during) => write!(f, "{during}: a condition does not hold"),
             Self::Differs { during, offset } => write!(f, "{during}: it differs at {offset}"),
             Self::Blocklisted(during) => {
-                write!(f, "{during}: the cluster has locked this client out")
+                write!(f, "{during}: this client is blocklisted")
             }
-            Self::TimedOut(during) => write!(f, "{during}: no answer in time"),
+            Self::TimedOut(during) => write!(f, "{during}: timed out"),
             Self::WatchLost { during, errno } => {
                 write!(f, "{during}: the watch is lost: {}", os(errno))
             }
             Self::Command { errno, status } if status.is_empty() => os(errno).fmt(f),
             Self::Command { status, .. } => f.write_str(status),
-            Self::BadReply(during) => write!(f, "{during}: the answer cannot be read"),
+            Self::BadReply(during) => write!(f, "{during}: the reply cannot be decoded"),
             Self::Stopped(during) => write!(f, "{during}: the client has stopped"),
             Self::Os { during, errno } => write!(f, "{during}: {}", os(errno)),
         }
@@ -164,7 +164,7 @@ mod tests {
     #[test]
     fn errors_have_names_and_say_what_was_done() {
         let of = |errno| Error::of(Failure::Errno(errno), During::new("read", "p/o"));
-        assert_eq!(of(-2).to_string(), "read p/o: there is none");
+        assert_eq!(of(-2).to_string(), "read p/o: not found");
         assert!(matches!(of(-17), Error::Exists(_)) && matches!(of(-28), Error::Full(_)));
         assert!(
             matches!(of(-34), Error::Condition(_)) && matches!(of(-108), Error::Blocklisted(_))

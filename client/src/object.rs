@@ -321,9 +321,9 @@ impl Object {
     /// [`Error::NotFound`] without the object.
     pub async fn lock_holders(&self, name: &str) -> Result<Lock, Error> {
         let call = lock::get_info(name);
-        let reply = self.run("ask for locks of", flag::READ, vec![call.op.clone()]).await?;
+        let reply = self.run("list the locks of", flag::READ, vec![call.op.clone()]).await?;
         let answer: Result<Lock, Failure> = call.answer(&reply, 0);
-        answer.map_err(|failure| Error::of(failure, self.during("ask for locks of")))
+        answer.map_err(|failure| Error::of(failure, self.during("list the locks of")))
     }
 
     async fn lock_op(&self, operation: &'static str, op: Op) -> Result<(), Error> {

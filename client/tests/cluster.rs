@@ -17,7 +17,7 @@ async fn bytes_attributes_and_omap() -> Result<(), Error> {
     let pool = cluster.pool("p").await?.namespace("bytes");
     let object = pool.object("o");
     let missing = object.read_full().await.unwrap_err();
-    assert_eq!(missing.to_string(), "read p/bytes/o: there is none");
+    assert_eq!(missing.to_string(), "read p/bytes/o: not found");
     assert!(matches!(missing, Error::NotFound(_)));
     assert!(matches!(cluster.pool("nowhere").await, Err(Error::NoPool(_))));
 

@@ -40,15 +40,15 @@ tests:
           - exp_labels: {severity: warning, ceph_daemon: osd.0, hostname: h0}
             exp_annotations:
               summary: osd.0 on h0 is down
-              description: Its data are served from other copies. Look at its log and its disk, and start it again.
+              description: Its data is served from other replicas. Check its log and its disk, and start it again.
       - {eval_time: 80m, alertname: KermesPgsInactive}
       - eval_time: 70m
         alertname: KermesPgsNotClean
         exp_alerts:
           - exp_labels: {severity: warning, pool_id: "1", name: rbd}
             exp_annotations:
-              summary: 20 placement groups of pool rbd have lacked copies for an hour
-              description: Copies are made anew by themselves where OSDs are up, in and have room.
+              summary: 20 placement groups of pool rbd have been degraded for an hour
+              description: Recovery is automatic if enough OSDs are up and in, and have free space.
 
   - name: nothing answers
     interval: 1m
@@ -59,8 +59,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical}
             exp_annotations:
-              summary: No monitor says how the cluster is
-              description: Either no monitor leads, or Prometheus does not reach it. `ceph -s` tells which.
+              summary: No monitor reports the cluster's state
+              description: Either there is no quorum, or Prometheus cannot reach the leading monitor. `ceph -s` shows which.
 
   - name: what is wrong inside
     interval: 1m

@@ -8,8 +8,8 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: No monitor says how the cluster is
-          description: Either no monitor leads, or Prometheus does not reach it. `ceph -s` tells which.
+          summary: No monitor reports the cluster's state
+          description: Either there is no quorum, or Prometheus cannot reach the leading monitor. `ceph -s` shows which.
 
       - alert: KermesHealthError
         expr: ceph_health_status == 2
@@ -17,7 +17,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: The cluster's health is HEALTH_ERR
-          description: "`ceph health detail`, or the monitor's web page, says what is wrong."
+          description: "`ceph health detail`, or the monitor's web page, shows the cause."
 
       - alert: KermesHealthWarning
         expr: ceph_health_status == 1
@@ -25,7 +25,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The cluster's health has been HEALTH_WARN for a quarter of an hour
-          description: "`ceph health detail`, or the monitor's web page, says what is wrong."
+          description: "`ceph health detail`, or the monitor's web page, shows the cause."
 
       - alert: KermesOsdDown
         expr: (ceph_osd_up == 0) + on (ceph_daemon) group_left (hostname) 0 * ceph_osd_metadata
@@ -33,7 +33,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.ceph_daemon }} on {{ $labels.hostname }} is down"
-          description: Its data are served from other copies. Look at its log and its disk, and start it again.
+          description: Its data is served from other replicas. Check its log and its disk, and start it again.
 
       - alert: KermesOsdNearFull
         expr: ceph_osd_stat_bytes_used / ceph_osd_stat_bytes > 0.85
@@ -50,38 +50,38 @@ groups:
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: As it has grown for two days, the cluster is full within five
+          summary: At the growth rate of the last two days, the cluster will be full within five days
 
       - alert: KermesPgsInactive
         expr: (ceph_pg_total - ceph_pg_active) * on (pool_id) group_left (name) ceph_pool_metadata > 0
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $value }} placement groups of pool {{ $labels.name }} serve nothing"
-          description: Clients wait for their data. Start the OSDs that hold copies; `ceph pg dump_stuck` names them.
+          summary: "{{ $value }} placement groups of pool {{ $labels.name }} are inactive"
+          description: Clients wait for their data. Start the OSDs that hold replicas; `ceph pg dump_stuck` names them.
 
       - alert: KermesPgsNotClean
         expr: (ceph_pg_total - ceph_pg_clean) * on (pool_id) group_left (name) ceph_pool_metadata > 0
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} placement groups of pool {{ $labels.name }} have lacked copies for an hour"
-          description: Copies are made anew by themselves where OSDs are up, in and have room.
+          summary: "{{ $value }} placement groups of pool {{ $labels.name }} have been degraded for an hour"
+          description: Recovery is automatic if enough OSDs are up and in, and have free space.
 
       - alert: KermesDataDamaged
         expr: ceph_health_detail{name=~"PG_DAMAGED|OSD_SCRUB_ERRORS|OBJECT_UNFOUND"} == 1
         labels: {severity: critical}
         annotations:
-          summary: Copies of objects differ or are missing ({{ $labels.name }})
-          description: "`ceph health detail` names the placement groups, `ceph pg repair PG` mends copies that differ."
+          summary: Replicas of objects differ or are missing ({{ $labels.name }})
+          description: "`ceph health detail` names the placement groups, `ceph pg repair PG` repairs them."
 
       - alert: KermesSlowOperations
         expr: ceph_daemon_health_metrics{type="SLOW_OPS"} > 0
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} requests wait for too long at {{ $labels.ceph_daemon }}"
-          description: "`ceph tell {{ $labels.ceph_daemon }} dump_historic_slow_ops` says where the time went."
+          summary: "{{ $value }} requests are slow at {{ $labels.ceph_daemon }}"
+          description: "`ceph tell {{ $labels.ceph_daemon }} dump_historic_slow_ops` shows where the time went."
 
       - alert: KermesMonitorOut
         expr: ceph_mon_quorum_status == 0
@@ -89,7 +89,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.ceph_daemon }} is not in the quorum"
-          description: The others go on while they are more than half of all.
+          description: The cluster keeps working while a majority of the monitors is in the quorum.
 
       - alert: KermesClockSkew
         expr: ceph_health_detail{name="MON_CLOCK_SKEW"} == 1
@@ -97,4 +97,4 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The clocks of the monitors differ
-          description: Tickets of clients may end too early. Let the hosts follow a time server.
+          description: Clients' tickets may expire early. Synchronise the hosts' clocks with NTP.

@@ -67,7 +67,7 @@ impl Asker {
         match tokio::time::timeout(2 * DAEMON_PATIENCE, asked).await {
             Ok(Some(text)) => text,
             Ok(None) => "ERROR: (108) the daemon is going down\n".into(),
-            Err(_) => "ERROR: (110) the daemon does not answer\n".into(),
+            Err(_) => "ERROR: (110) the daemon does not respond\n".into(),
         }
     }
 }
@@ -97,7 +97,7 @@ impl AdminSocket {
     pub fn bind(path: &Path) -> anyhow::Result<Self> {
         let what = || format!("cannot make the admin socket {}", path.display());
         match StdUnixStream::connect(path) {
-            Ok(_) => bail!("{}: another daemon answers there", what()),
+            Ok(_) => bail!("{}: another daemon is listening on it", what()),
             Err(e) if e.kind() == ErrorKind::ConnectionRefused => {
                 std::fs::remove_file(path).with_context(what)?;
             }

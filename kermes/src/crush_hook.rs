@@ -52,7 +52,7 @@ fn ask(program: &str, cluster: &str, entity: &Entity) -> anyhow::Result<String> 
             None => {
                 child.kill()?;
                 child.wait()?;
-                anyhow::bail!("no answer within {} s", PATIENCE.as_secs());
+                anyhow::bail!("no output within {} s", PATIENCE.as_secs());
             }
         }
     };
@@ -61,7 +61,7 @@ fn ask(program: &str, cluster: &str, entity: &Entity) -> anyhow::Result<String> 
     let output = child.stdout.take().expect("it is piped");
     output.take(ANSWER_MAX).read_to_string(&mut answer)?;
     let answer = answer.trim().to_owned();
-    ensure!(!answer.is_empty(), "it says nothing");
+    ensure!(!answer.is_empty(), "it printed nothing");
     Ok(answer)
 }
 
@@ -87,6 +87,6 @@ mod tests {
         let why = |program| run("x", &osd, &mut options(&[(HOOK, program)])).unwrap_err();
         assert!(format!("{:#}", why("/bin/false")).contains("exit status: 1"));
         assert!(format!("{:#}", why("/no/such")).contains("crush_location_hook = /no/such: "));
-        assert!(format!("{:#}", why("/bin/true")).contains("says nothing"));
+        assert!(format!("{:#}", why("/bin/true")).contains("printed nothing"));
     }
 }

@@ -19,7 +19,7 @@ pub fn shortage(room: &DiskRoom) -> Option<String> {
     (room.total > 0 && available < needed).then(|| {
         let mib = |bytes: u64| bytes >> 20;
         format!(
-            "the disk is full: {} MiB are free, and a monitor needs {} MiB for its store to stay whole",
+            "the disk is full: {} MiB are free, and a monitor needs {} MiB for its store to stay intact",
             mib(available),
             mib(needed)
         )

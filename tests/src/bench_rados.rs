@@ -61,7 +61,11 @@ pub fn check(c: &impl Shell, pool: &str) -> anyhow::Result<()> {
     ))?;
     // It stops at the wrong byte, however long it takes to get there.
     let wrong = bench("--workload seqread --bs 64k --verify").replace("seconds 1 ", "seconds 300 ");
-    c.fails(&wrong, 1, "kermes_bench.2: at 2949120: not what any bench has written there")?;
+    c.fails(
+        &wrong,
+        1,
+        "kermes_bench.2: at 2949120: the data was not written by any benchmark run",
+    )?;
     c.ok(&format!("{} > before.json", bench("--workload randread")))?;
     c.prints("$KERMES bench compare before.json before.json", &["nothing is worse"])?;
     c.fails("$KERMES bench rados --pool nowhere --workload randread", 1, "does not exist")?;

@@ -428,7 +428,7 @@ impl Load {
     fn wrong(&self, object: u64, offset: u64, found: Option<(u64, u64)>, wanted: u64) -> String {
         let name = &self.names[object as usize];
         match found {
-            None => format!("{name}: at {offset}: not what any bench has written there"),
+            None => format!("{name}: at {offset}: the data was not written by any benchmark run"),
             Some((least, most)) => format!(
                 "{name}: at {offset}: found data of writes {least} to {most}, but {wanted} was acknowledged"
             ),

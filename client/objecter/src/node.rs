@@ -156,11 +156,11 @@ impl std::fmt::Display for Failure {
         let os = |errno: i32| std::io::Error::from_raw_os_error(-errno);
         match self {
             Self::Refused { errno } => write!(f, "the monitor refused us: {}", os(*errno)),
-            Self::NoMonitor => write!(f, "no monitor answers"),
+            Self::NoMonitor => write!(f, "no monitor responds"),
             Self::NoSuchPool => write!(f, "the pool does not exist"),
-            Self::TimedOut => write!(f, "no answer in time"),
+            Self::TimedOut => write!(f, "timed out"),
             Self::Errno(errno) => os(*errno).fmt(f),
-            Self::BadReply => write!(f, "the answer cannot be read"),
+            Self::BadReply => write!(f, "the reply cannot be decoded"),
             Self::Stopped => write!(f, "the client has stopped"),
         }
     }

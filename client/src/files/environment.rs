@@ -53,7 +53,9 @@ impl Environment {
             let value = match value {
                 Some(value) => value,
                 None if is_switch => "true".into(),
-                None => words.next().with_context(|| format!("CEPH_ARGS: {flag} of what?"))?.into(),
+                None => {
+                    words.next().with_context(|| format!("CEPH_ARGS: {flag} needs a value"))?.into()
+                }
             };
             match option {
                 "conf" => all.conf = Some(value.into()),
@@ -94,6 +96,6 @@ mod tests {
         let wrong = |text: &str| Environment::parse(text, "").unwrap_err().to_string();
         assert_eq!(wrong("--format json"), "CEPH_ARGS: '--format' is not known here");
         assert_eq!(wrong("-x"), "CEPH_ARGS: '-x' is not known here");
-        assert_eq!(wrong("--id"), "CEPH_ARGS: --id of what?");
+        assert_eq!(wrong("--id"), "CEPH_ARGS: --id needs a value");
     }
 }

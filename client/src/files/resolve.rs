@@ -81,12 +81,13 @@ impl Resolver {
         };
         let what = || format!("the configuration has no 'mon host', and records of {service}");
         for name in &names {
-            let records = self.ask(name).with_context(|| format!("{} cannot be had", what()))?;
+            let records =
+                self.ask(name).with_context(|| format!("{} cannot be looked up", what()))?;
             if !records.is_empty() {
                 return Ok(records);
             }
         }
-        let text = format!("{} are not there (asked for {})", what(), names.join(", "));
+        let text = format!("{} do not exist (queried {})", what(), names.join(", "));
         Err(Error::new(text))
     }
 
@@ -122,7 +123,7 @@ fn ask_server(server: SocketAddr, name: &str, patience: Duration) -> Result<Vec<
     let answer = Packet::parse(&answer)?;
     match answer.rcode() {
         RCODE::NoError | RCODE::NameError => {}
-        code => return Err(Error::new(format!("answers {code:?}"))),
+        code => return Err(Error::new(format!("replied with {code:?}"))),
     }
     let mut records: Vec<_> = answer
         .answers
@@ -157,7 +158,7 @@ fn over_udp(server: SocketAddr, query: &[u8], patience: Duration) -> Result<Vec<
         socket.set_read_timeout(Some(left.max(Duration::from_millis(1))))?;
         let length = match socket.recv(&mut answer) {
             Err(e) if matches!(e.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) => {
-                return Err(Error::new(format!("does not answer within {patience:?}")));
+                return Err(Error::new(format!("does not respond within {patience:?}")));
             }
             length => length?,
         };
@@ -179,7 +180,7 @@ fn over_tcp(server: SocketAddr, query: &[u8], patience: Duration) -> Result<Vec<
     stream.read_exact(&mut length)?;
     let mut answer = vec![0; u16::from_be_bytes(length).into()];
     stream.read_exact(&mut answer)?;
-    if answers(&answer, query) { Ok(answer) } else { Err(Error::new("answers something else")) }
+    if answers(&answer, query) { Ok(answer) } else { Err(Error::new("replied to another query")) }
 }
 
 #[cfg(test)]
@@ -254,9 +255,7 @@ mod tests {
     fn a_service_without_records_is_named() {
         let server = name_server(1, false);
         let wrong = resolver(server).find("other", Some("example.test")).unwrap_err().to_string();
-        assert!(
-            wrong.ends_with("of _other._tcp are not there (asked for _other._tcp.example.test)")
-        );
+        assert!(wrong.ends_with("of _other._tcp do not exist (queried _other._tcp.example.test)"));
     }
 
     #[test]

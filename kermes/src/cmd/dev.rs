@@ -64,7 +64,7 @@ pub struct UpArgs {
     /// Directory of the cluster.
     #[arg(long, value_name = "DIR")]
     pub dir: PathBuf,
-    /// Monitors of a new cluster. Three go on when one dies, five when two do.
+    /// Monitors of a new cluster. Three survive the loss of one, five the loss of two.
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=5))]
     pub mons: u32,
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..=64))]
@@ -77,8 +77,8 @@ pub struct UpArgs {
     /// Size of each OSD's file, which is sparse.
     #[arg(long, value_name = "SIZE", default_value = "10GiB", value_parser = super::connect::parse_bytes)]
     pub osd_size: u64,
-    /// Write the files once, so that no block of them is the file system's to allocate later: a
-    /// write that has to be durable waits for that.
+    /// Write the files in full first, so that durable writes do not wait for the file system to
+    /// allocate blocks.
     #[arg(long, conflicts_with = "device")]
     pub preallocate: bool,
     /// Block devices for OSDs instead of files, the first for osd.0. May be given several times.
@@ -98,8 +98,8 @@ pub struct UpArgs {
     /// and a bucket. The cluster keeps the gateway and its port.
     #[arg(long, value_name = "PORT", num_args = 0..=1, default_missing_value = "7480")]
     pub s3: Option<u16>,
-    /// Port of the first monitor, with the others behind it; OSDs take the ones from ten above it, and their
-    /// cores, where an OSD has several, those behind. By default 3300, or the next range that is free; the cluster keeps it.
+    /// Port of the first monitor; by default 3300, or the next free range. Further monitors use the following
+    /// ports, and OSDs and their cores those from ten above it. The cluster keeps its ports.
     #[arg(long, value_name = "PORT")]
     pub port: Option<u16>,
     #[arg(long, value_enum, default_value_t = Auth::Cephx)]
@@ -108,10 +108,10 @@ pub struct UpArgs {
     #[arg(long, value_name = "PORT")]
     pub metrics_port: Option<u16>,
     /// Serve a web page of the cluster at this port, 9283 if none is given, and metrics of all of it at
-    /// /metrics. Further monitors have the ports behind it.
+    /// /metrics. Further monitors use the following ports.
     #[arg(long, value_name = "PORT", num_args = 0..=1, default_missing_value = "9283")]
     pub web_port: Option<u16>,
-    /// What drives the OSDs' cores.
+    /// Event loop of the OSDs' cores.
     #[arg(long, value_enum, default_value_t = osd_cmd::Reactor::Auto)]
     pub reactor: osd_cmd::Reactor,
     /// See `kermes osd --help`.
@@ -125,7 +125,7 @@ pub struct UpArgs {
     /// connections are set up over TCP.
     #[arg(long, value_name = "NAME")]
     pub rdma_device: Option<String>,
-    /// How OSDs find each other's queue pairs.
+    /// How RDMA connections are set up.
     #[arg(long, value_enum, value_name = "WAY", default_value_t = Setup::Cm, requires = "rdma_device")]
     pub rdma_setup: Setup,
 }
@@ -176,7 +176,7 @@ pub fn run(args: &DevArgs) -> anyhow::Result<i32> {
                 // A cluster that has served may only need more time, or serve with less.
                 up(args, None).map_err(|e| {
                     let dir = args.dir.display();
-                    anyhow!("{e:#}; what was started runs on: kermes dev down --dir {dir} stops it")
+                    anyhow!("{e:#}; the started daemons keep running: kermes dev down --dir {dir} stops them")
                 })?;
             } else {
                 let started = Started::new(None)?;
@@ -322,7 +322,7 @@ fn osd_devices(dir: &Path) -> anyhow::Result<Vec<(u32, PathBuf)>> {
 /// written last, so that an interrupted start is begun anew.
 fn create(args: &UpArgs, port: u16) -> anyhow::Result<()> {
     let spare = args.device.len().saturating_sub(args.osds as usize);
-    ensure!(spare == 0, "{spare} devices more than OSDs");
+    ensure!(spare == 0, "{spare} more devices than OSDs");
     // All of them before the first one is written to.
     for device in args.device.iter().filter(|_| !args.force) {
         osd_cmd::check_unused(device)?;

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 /// Write man pages, and completions for bash, zsh and fish.
 ///
-/// Packages of Kermes bring them. After `cargo install`: `kermes help-files ~/.local/share`, and for zsh
+/// The package includes them. After `cargo install`: `kermes help-files ~/.local/share`, and for zsh
 /// `fpath+=~/.local/share/zsh/vendor-completions` before `compinit` in .zshrc.
 #[derive(Debug, Args)]
 pub struct HelpFilesArgs {

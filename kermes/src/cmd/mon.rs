@@ -33,8 +33,8 @@ const CONNECT_PATIENCE: Duration = Duration::from_secs(30);
 
 /// Keep the cluster's maps, keys and configuration.
 ///
-/// `kermes mon mkfs` makes the store of a new cluster once; `kermes mon --data DIR` then serves it
-/// until it is told to stop (SIGTERM or Ctrl-C).
+/// `kermes mon mkfs` creates the store of a new cluster once. `kermes mon --data DIR` then serves it
+/// until SIGTERM or Ctrl-C.
 #[derive(Debug, Args)]
 #[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
 pub struct MonArgs {
@@ -46,21 +46,21 @@ pub struct MonArgs {
 
 #[derive(Debug, Subcommand)]
 enum MonCommand {
-    /// Make the store of a new cluster, and the keyring of client.admin.
+    /// Create the store of a new cluster, and the keyring of client.admin.
     Mkfs(MkfsArgs),
-    /// Make the store of one more monitor for a cluster that runs, or of one that has lost its store.
+    /// Create the store of an additional monitor of a running cluster, or replace a lost store.
     ///
-    /// It copies what the monitors keep. Start the monitor then: it joins the quorum by itself. The
-    /// configuration has to name monitors that run, and a client that may do everything.
+    /// This copies the monitors' state. Then start the monitor, which joins the quorum by itself. The
+    /// configuration must name running monitors, and a key with full access.
     Join(JoinArgs),
     /// Make a monitor the only one, when most of the others are permanently lost.
     ///
-    /// Never while another monitor of the cluster runs or may come back: they would be two clusters with
-    /// the same data. The others can join again with new stores.
+    /// WARNING: never do this while another monitor of the cluster runs or may come back, because there
+    /// would be two clusters over the same OSDs. The others can join again with new stores.
     Alone(AloneArgs),
-    /// Make a monitor's store from the OSDs' stores, when no monitor is left.
+    /// Rebuild a monitor's store from the OSDs' stores, when no monitor is left.
     ///
-    /// No OSD may run. Maps come from the devices, keys from keyrings; the central configuration is lost. The
+    /// All OSDs must be stopped. Maps come from the devices, keys from keyrings; the central configuration is lost. The
     /// monitor is the only one, and others can join it.
     Rebuild(rebuild::RebuildArgs),
 }
@@ -82,7 +82,7 @@ pub struct MkfsArgs {
     /// Where to write the keyring of client.admin.
     #[arg(long, value_name = "FILE")]
     pub keyring: PathBuf,
-    /// Spread copies over hosts (1) or only over OSDs (0).
+    /// Failure domain of the default CRUSH rule: hosts (1) or OSDs (0).
     #[arg(long, value_name = "0|1", default_value_t = 1)]
     pub chooseleaf_type: u16,
 }
@@ -98,11 +98,11 @@ pub struct JoinArgs {
     /// Address at which it will listen, as clients reach it. Not needed for one that the cluster knows.
     #[arg(long, value_name = "ADDR:PORT")]
     pub listen: Option<SocketAddr>,
-    /// Replace the store that is there.
+    /// Replace an existing store.
     #[arg(long)]
     pub force: bool,
-    /// Configuration that names monitors which run, and the keyring of client.admin. Without it the usual
-    /// places.
+    /// Configuration that names running monitors and the keyring of client.admin; by default found as
+    /// for other commands ($CEPH_CONF, ...).
     #[arg(short, long, value_name = "FILE")]
     pub conf: Option<PathBuf>,
 }
@@ -115,7 +115,7 @@ pub struct AloneArgs {
     /// Name of the monitor.
     #[arg(long, value_name = "NAME")]
     pub name: String,
-    /// The others are lost.
+    /// Confirm that the other monitors are permanently lost.
     #[arg(long, required = true)]
     pub others_are_lost: bool,
 }
@@ -128,16 +128,16 @@ pub struct RunArgs {
     /// Name of the monitor.
     #[arg(long, value_name = "NAME", default_value = "a")]
     pub name: String,
-    /// Configuration file; its options win over the central configuration.
+    /// Configuration file; its options override the central configuration.
     #[arg(short, long, value_name = "FILE")]
     pub conf: Option<PathBuf>,
     /// Serve a web page of the cluster at http://ADDR:PORT/, and metrics for Prometheus at /metrics, under
-    /// the names of Ceph's exporter. Who reaches the address may read both. Off by default;
-    /// `metrics_listen` in ceph.conf says the same, and `ceph config set mgr
+    /// the names of Ceph's exporter. Anyone who can reach it may read both. Off by default;
+    /// `metrics_listen` in ceph.conf does the same, and `ceph config set mgr
     /// mgr/prometheus/server_port 9283` does it for every monitor from its next start on.
     #[arg(long, value_name = "ADDR:PORT")]
     pub metrics: Option<SocketAddr>,
-    /// Least severe lines to log.
+    /// Lowest severity to log.
     #[arg(long, value_enum, default_value_t = daemon::Verbosity::Info)]
     pub log: daemon::Verbosity,
 }
@@ -158,7 +158,7 @@ pub fn new_key() -> anyhow::Result<CryptoKey> {
 pub fn make_store(data: &Path, params: &mon::MkfsParams) -> anyhow::Result<()> {
     let path = store_path(data);
     if path.exists() {
-        bail!("{} is there already; a new cluster needs an empty folder", path.display());
+        bail!("{} already exists; a new cluster needs an empty directory", path.display());
     }
     store::write(data, &mon::mkfs(params)?)
 }
@@ -191,7 +191,7 @@ fn mkfs(args: &MkfsArgs) -> anyhow::Result<()> {
         config: Vec::new(),
     };
     if args.keyring.exists() {
-        bail!("{} is there already", args.keyring.display());
+        bail!("{} already exists", args.keyring.display());
     }
     make_store(&args.data, &params)?;
     let admin = AuthName::new(EntityKind::Client, "admin");
@@ -213,7 +213,7 @@ async fn join(args: &JoinArgs) -> anyhow::Result<()> {
     let path = store_path(&args.data);
     ensure!(
         args.force || !path.exists(),
-        "{} is there already; --force replaces it, once the monitor does not run",
+        "{} already exists; stop the monitor, and replace it with --force",
         path.display()
     );
     let _lock = store::lock(&args.data)?;
@@ -232,7 +232,7 @@ async fn join(args: &JoinArgs) -> anyhow::Result<()> {
             let command = json!({"prefix": "mon add", "name": args.name, "addr": addr});
             order(&cluster, command).await?;
         }
-        None => ensure!(is_known, "mon.{} is new: --listen says where it will be", args.name),
+        None => ensure!(is_known, "mon.{} is new: set its address with --listen", args.name),
     }
     let state = order(&cluster, json!({"prefix": mon::STATE_COMMAND})).await?;
     let changes = mon::log::state_in(&state)?;

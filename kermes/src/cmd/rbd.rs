@@ -30,8 +30,8 @@ use types::PoolId;
 
 /// Block images: create, list, resize, snapshots, clones, trash, settings
 ///
-/// An image is a disk whose blocks lie in objects of a pool. QEMU, the kernel and Ceph's `rbd` can use images that
-/// are made here, and the other way round. Images are named [POOL/[NAMESPACE/]]IMAGE[@SNAPSHOT].
+/// An image is a disk that is stored in the objects of a pool. Images are interchangeable with those of QEMU, the
+/// kernel and Ceph's `rbd`. They are named [POOL/[NAMESPACE/]]IMAGE[@SNAPSHOT].
 ///
 /// Examples:
 ///   kermes rbd pool init rbd
@@ -42,7 +42,7 @@ use types::PoolId;
 ///   kermes rbd -p mypool ls -l
 ///   kermes rbd info disk --format json
 ///
-/// Exit code: 0 done, else the errno that `rbd` exits with: 2 for what is not there and for wrong options,
+/// Exit code: 0 on success, else the errno that `rbd` exits with: 2 for "not found" and for wrong usage,
 /// 16 for an image that is open. Works with any cluster that speaks Ceph's protocol.
 #[derive(Debug, Args)]
 #[command(verbatim_doc_comment)]
@@ -53,7 +53,7 @@ pub struct RbdArgs {
     pub format: FormatArgs,
     #[command(flatten)]
     pub place: Place,
-    /// Do not say how far something is
+    /// Do not print progress
     #[arg(long, global = true)]
     pub no_progress: bool,
     #[command(subcommand)]
@@ -68,40 +68,40 @@ pub enum RbdCommand {
     Ls {
         /// [POOL[/NAMESPACE]]
         pool: Option<String>,
-        /// Sizes, snapshots, parents and locks too
+        /// Also show sizes, snapshots, parents and locks
         #[arg(short, long)]
         long: bool,
     },
-    /// What an image is made of
+    /// Show an image's size, layout and features
     Info {
         image: Option<String>,
     },
-    /// Who has an image open
+    /// List the clients that have an image open
     Status {
         image: Option<String>,
     },
-    /// Remove an image; its snapshots have to be removed before
+    /// Remove an image; remove its snapshots first
     #[command(visible_alias = "remove")]
     Rm {
         image: Option<String>,
     },
-    /// Give an image another name
+    /// Rename an image
     #[command(visible_alias = "rename")]
     Mv {
         #[arg(num_args = 1..=2, value_names = ["IMAGE", "NEW_NAME"], required = true)]
         names: Vec<String>,
     },
-    /// Give an image another size
+    /// Resize an image
     Resize {
         image: Option<String>,
         /// 10G, 512M; without a unit MiB
         #[arg(short, long, value_parser = images::parse_size)]
         size: u64,
-        /// What lies beyond the new size may be lost
+        /// Allow shrinking, which discards the data beyond the new size
         #[arg(long)]
         allow_shrink: bool,
     },
-    /// Snapshots: an image as it was
+    /// Manage snapshots
     #[command(subcommand, visible_alias = "snapshot")]
     Snap(snapshots::SnapCommand),
     Clone(images::CloneArgs),
@@ -109,7 +109,7 @@ pub enum RbdCommand {
     Children {
         image: Option<String>,
     },
-    /// Copy to a clone what it shows of its parent, so that it needs that no more
+    /// Copy the parent's data into a clone, and detach the clone from its parent
     Flatten {
         image: Option<String>,
     },
@@ -125,26 +125,26 @@ pub enum RbdCommand {
     /// Copy an image with its snapshots
     #[command(subcommand)]
     Deep(transfer::DeepCommand),
-    /// Images that were removed but can be had back
+    /// Manage the trash, from which removed images can be restored
     #[command(subcommand)]
     Trash(trash::TrashCommand),
-    /// Locks that users put on an image
+    /// Manage advisory locks
     #[command(subcommand)]
     Lock(settings::LockCommand),
-    /// Switch features of an image on and off
+    /// Enable and disable features of an image
     #[command(subcommand)]
     Feature(settings::FeatureCommand),
-    /// Keys and values of your own
+    /// Manage an image's key-value metadata
     #[command(subcommand)]
     ImageMeta(settings::MetaCommand),
-    /// Settings of clients, for one image
+    /// Override client settings for one image
     #[command(subcommand)]
     Config(settings::ConfigCommand),
-    /// Namespaces: parts of a pool for different users
+    /// Manage namespaces, which separate the users of a pool
     #[command(subcommand)]
     Namespace(pools::NamespaceCommand),
     Serve(serve::ServeArgs),
-    /// Make a pool ready for images
+    /// Prepare a pool for images
     #[command(subcommand)]
     Pool(pools::PoolCommand),
 }

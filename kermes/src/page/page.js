@@ -434,7 +434,7 @@ const ask = async () => {
     if (!failing) console.warn(error);
     failing = true;
     const since = answered ? ` This page shows the state at ${new Date(answered).toLocaleTimeString()}.` : "";
-    alarm(`The monitor does not answer.${since}`);
+    alarm(`The monitor does not respond.${since}`);
     $("main").classList.toggle("old", true);
     document.title = "No reply – Kermes";
   }

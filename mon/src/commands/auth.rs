@@ -32,7 +32,7 @@ pub const COMMANDS: &[Spec] = &[
         "entity:String caps:String,n=N,req=false",
         "auth",
         "rwx",
-        "keyring of an entity, which is made if it is not there",
+        "keyring of an entity, which is created if it does not exist",
         get_or_create,
     ),
     cmd(
@@ -40,7 +40,7 @@ pub const COMMANDS: &[Spec] = &[
         "entity:String caps:String,n=N,req=false",
         "auth",
         "rwx",
-        "key of an entity, which is made if it is not there",
+        "key of an entity, which is created if it does not exist",
         get_or_create,
     ),
     cmd(
@@ -51,7 +51,7 @@ pub const COMMANDS: &[Spec] = &[
         "set the capabilities of an entity",
         caps,
     ),
-    cmd("auth import", "", "auth", "rwx", "take entities from a keyring", import),
+    cmd("auth import", "", "auth", "rwx", "import entities from a keyring", import),
     cmd("auth rm", "entity:String", "auth", "rwx", "remove an entity", rm),
     cmd("auth del", "entity:String", "auth", "rwx", "remove an entity", rm),
 ];

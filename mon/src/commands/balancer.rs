@@ -9,24 +9,24 @@ use serde_json::{Value, json};
 use types::{OsdId, PgId, PoolId, UTime};
 
 pub const COMMANDS: &[Spec] = &[
-    cmd("balancer status", "", "mgr", "r", "what the balancer does", status),
-    cmd("balancer on", "", "mgr", "rw", "even out PGs over OSDs", switch),
-    cmd("balancer off", "", "mgr", "rw", "leave PGs where they are", switch),
+    cmd("balancer status", "", "mgr", "r", "state of the balancer", status),
+    cmd("balancer on", "", "mgr", "rw", "enable automatic balancing", switch),
+    cmd("balancer off", "", "mgr", "rw", "disable automatic balancing", switch),
     cmd(
         "balancer mode",
         "mode:Choices,strings=none|crush-compat|upmap",
         "mgr",
         "rw",
-        "how PGs are evened out",
+        "set the balancer's mode",
         mode,
     ),
-    cmd("balancer pool ls", "", "mgr", "r", "pools whose PGs may move, if not all may", pool_ls),
+    cmd("balancer pool ls", "", "mgr", "r", "list the pools that balancing is limited to", pool_ls),
     cmd(
         "balancer pool add",
         "pools:String,n=N",
         "mgr",
         "rw",
-        "let PGs of a pool move, if not all may",
+        "add a pool to those that balancing is limited to",
         pool_change,
     ),
     cmd(
@@ -34,7 +34,7 @@ pub const COMMANDS: &[Spec] = &[
         "pools:String,n=N",
         "mgr",
         "rw",
-        "take a pool off that list",
+        "remove a pool from those that balancing is limited to",
         pool_change,
     ),
     cmd(
@@ -42,7 +42,7 @@ pub const COMMANDS: &[Spec] = &[
         "option:String,req=false",
         "mgr",
         "r",
-        "how uneven PGs lie: now, after a plan, or of a pool",
+        "score the PG distribution of the cluster, a pool or a plan",
         eval,
     ),
     cmd(
@@ -50,14 +50,14 @@ pub const COMMANDS: &[Spec] = &[
         "plan:String pools:String,n=N,req=false",
         "mgr",
         "rw",
-        "make a plan",
+        "create a plan",
         optimize,
     ),
     cmd("balancer ls", "", "mgr", "r", "plans", ls),
-    cmd("balancer show", "plan:String", "mgr", "r", "the commands that a plan stands for", show),
-    cmd("balancer rm", "plan:String", "mgr", "rw", "forget a plan", rm),
-    cmd("balancer reset", "", "mgr", "rw", "forget all plans", reset),
-    cmd("balancer execute", "plan:String", "mgr", "rw", "carry out a plan", execute),
+    cmd("balancer show", "plan:String", "mgr", "r", "show the commands of a plan", show),
+    cmd("balancer rm", "plan:String", "mgr", "rw", "discard a plan", rm),
+    cmd("balancer reset", "", "mgr", "rw", "discard all plans", reset),
+    cmd("balancer execute", "plan:String", "mgr", "rw", "execute a plan", execute),
 ];
 
 /// These commands answer with the same text in every format.

@@ -11,14 +11,28 @@ use types::UTime;
 pub const COMMANDS: &[Spec] = &[
     cmd("crash ls", "", "mgr", "r", "all crashes", ls),
     cmd("crash ls-new", "", "mgr", "r", "crashes that are not archived", ls),
-    cmd("crash stat", "", "mgr", "r", "how many there are, and of what age", stat),
-    cmd("crash info", "id:String", "mgr", "r", "the report of one", info),
+    cmd("crash stat", "", "mgr", "r", "count crashes by age", stat),
+    cmd("crash info", "id:String", "mgr", "r", "the report of a crash", info),
     cmd("crash json_report", "hours:String", "mgr", "r", "crashes by program", json_report),
-    cmd("crash post", "", "mgr", "rw", "keep a report (-i FILE)", post),
-    cmd("crash archive", "id:String", "mgr", "w", "stop warning of one", archive),
-    cmd("crash archive-all", "", "mgr", "w", "stop warning of all", archive),
-    cmd("crash rm", "id:String", "mgr", "rw", "forget one", rm),
-    cmd("crash prune", "keep:String", "mgr", "rw", "forget those older than some days", prune),
+    cmd("crash post", "", "mgr", "rw", "store a crash report (-i FILE)", post),
+    cmd(
+        "crash archive",
+        "id:String",
+        "mgr",
+        "w",
+        "acknowledge a crash, which ends its warning",
+        archive,
+    ),
+    cmd("crash archive-all", "", "mgr", "w", "acknowledge all crashes", archive),
+    cmd("crash rm", "id:String", "mgr", "rw", "remove a crash report", rm),
+    cmd(
+        "crash prune",
+        "keep:String",
+        "mgr",
+        "rw",
+        "remove crash reports older than a number of days",
+        prune,
+    ),
 ];
 
 const DAY: u32 = 86_400;

@@ -19,7 +19,7 @@ pub const COMMANDS: &[Spec] = &[
         "epoch:Int,range=0,req=false states:Choices,n=N,req=false,strings=up|down|in|out|destroyed",
         "osd",
         "r",
-        "OSDs in their places",
+        "OSDs in the CRUSH hierarchy",
         osd_tree,
     ),
     cmd(
@@ -27,7 +27,7 @@ pub const COMMANDS: &[Spec] = &[
         "epoch:Int,range=0,req=false bucket:String states:Choices,n=N,req=false,strings=up|down|in|out|destroyed",
         "osd",
         "r",
-        "OSDs below a bucket in their places",
+        "OSDs in the CRUSH hierarchy below a bucket",
         osd_tree,
     ),
     cmd(
@@ -43,7 +43,7 @@ pub const COMMANDS: &[Spec] = &[
         "output_method:Choices,req=false,strings=plain|tree filter_by:Choices,req=false,strings=class|name filter:String,req=false",
         "osd",
         "r",
-        "space of OSDs",
+        "utilization of OSDs",
         osd_df,
     ),
 ];

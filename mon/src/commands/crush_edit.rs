@@ -17,7 +17,7 @@ pub const COMMANDS: &[Spec] = &[
         "id:OsdName weight:Float,range=0.0 args:String,goodchars=[A-Za-z0-9-_.=],n=N",
         "osd",
         "rw",
-        "put an OSD in its place with a weight",
+        "set an OSD's CRUSH location and weight",
         set,
     ),
     cmd(
@@ -41,7 +41,7 @@ pub const COMMANDS: &[Spec] = &[
         "id:OsdName weight:Float,range=0.0 args:String,goodchars=[A-Za-z0-9-_.=],n=N",
         "osd",
         "rw",
-        "add an OSD or change its place and weight",
+        "add an OSD, or change its CRUSH location and weight",
         add,
     ),
     cmd(
@@ -49,7 +49,7 @@ pub const COMMANDS: &[Spec] = &[
         "id:OsdName weight:Float,range=0.0 args:String,goodchars=[A-Za-z0-9-_.=],n=N",
         "osd",
         "rw",
-        "put an OSD in its place and keep its weight",
+        "set an OSD's CRUSH location and keep its weight",
         create_or_move,
     ),
     cmd(
@@ -65,7 +65,7 @@ pub const COMMANDS: &[Spec] = &[
         "name:String args:String,goodchars=[A-Za-z0-9-_.=],n=N",
         "osd",
         "rw",
-        "put a bucket in one more place",
+        "link a bucket to an additional location",
         link,
     ),
     cmd(
@@ -89,7 +89,7 @@ pub const COMMANDS: &[Spec] = &[
         "name:String,goodchars=[A-Za-z0-9-_.] ancestor:String,goodchars=[A-Za-z0-9-_.],req=false",
         "osd",
         "rw",
-        "take a bucket from its place",
+        "unlink a bucket from its location",
         rm,
     ),
     cmd(
@@ -97,7 +97,7 @@ pub const COMMANDS: &[Spec] = &[
         "name:String,goodchars=[A-Za-z0-9-_.] weight:Float,range=0.0",
         "osd",
         "rw",
-        "weight of an OSD",
+        "set the CRUSH weight of an OSD",
         reweight,
     ),
     cmd(
@@ -105,7 +105,7 @@ pub const COMMANDS: &[Spec] = &[
         "name:String,goodchars=[A-Za-z0-9-_.] weight:Float,range=0.0",
         "osd",
         "rw",
-        "weight of all OSDs below a bucket",
+        "set the CRUSH weight of all OSDs below a bucket",
         reweight_subtree,
     ),
     cmd(
@@ -113,7 +113,7 @@ pub const COMMANDS: &[Spec] = &[
         "",
         "osd",
         "rw",
-        "make the weights of buckets the sums again",
+        "recalculate the weights of all buckets",
         reweight_all,
     ),
     cmd(
@@ -121,7 +121,7 @@ pub const COMMANDS: &[Spec] = &[
         "name:String,goodchars=[A-Za-z0-9-_.] type:String args:String,goodchars=[A-Za-z0-9-_.=],n=N,req=false",
         "osd",
         "rw",
-        "make a bucket",
+        "create a bucket",
         add_bucket,
     ),
     cmd(
@@ -137,7 +137,7 @@ pub const COMMANDS: &[Spec] = &[
         "name:String,goodchars=[A-Za-z0-9-_.] root:String,goodchars=[A-Za-z0-9-_.] type:String,goodchars=[A-Za-z0-9-_.] class:String,goodchars=[A-Za-z0-9-_.],req=false",
         "osd",
         "rw",
-        "make a rule for replicated pools",
+        "create a rule for replicated pools",
         rule_create,
     ),
     cmd(
@@ -145,7 +145,7 @@ pub const COMMANDS: &[Spec] = &[
         "name:String,goodchars=[A-Za-z0-9-_.] root:String,goodchars=[A-Za-z0-9-_.] type:String,goodchars=[A-Za-z0-9-_.] mode:Choices,req=false,strings=firstn|indep",
         "osd",
         "rw",
-        "make a rule for replicated pools",
+        "create a rule for replicated pools",
         rule_create,
     ),
     cmd(
@@ -169,10 +169,17 @@ pub const COMMANDS: &[Spec] = &[
         "class:String ids:String,n=N",
         "osd",
         "rw",
-        "device class of OSDs",
+        "set the device class of OSDs",
         set_class,
     ),
-    cmd("osd crush class create", "class:String", "osd", "rw", "make a device class", create_class),
+    cmd(
+        "osd crush class create",
+        "class:String",
+        "osd",
+        "rw",
+        "create a device class",
+        create_class,
+    ),
     cmd(
         "osd crush class rm",
         "class:String",
@@ -194,7 +201,7 @@ pub const COMMANDS: &[Spec] = &[
         "ids:String,n=N",
         "osd",
         "rw",
-        "take OSDs out of their device class",
+        "remove the device class of OSDs",
         rm_class,
     ),
     cmd(
@@ -210,7 +217,7 @@ pub const COMMANDS: &[Spec] = &[
         "profile:Choices,strings=legacy|argonaut|bobtail|firefly|hammer|jewel|optimal|default",
         "osd",
         "rw",
-        "tunables of placement",
+        "select a profile of CRUSH tunables",
         tunables,
     ),
 ];

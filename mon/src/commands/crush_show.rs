@@ -47,10 +47,10 @@ pub const COMMANDS: &[Spec] = &[
         "node:String,goodchars=[A-Za-z0-9-_.]",
         "osd",
         "r",
-        "what a bucket holds",
+        "the items in a bucket",
         ls,
     ),
-    cmd("osd crush show-tunables", "", "osd", "r", "tunables of placement", show_tunables),
+    cmd("osd crush show-tunables", "", "osd", "r", "the CRUSH tunables", show_tunables),
     cmd(
         "osd crush get-tunable",
         "tunable:Choices,strings=straw_calc_version",

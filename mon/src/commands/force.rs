@@ -15,7 +15,7 @@ const POOLS: &str = "who:Poolname,n=N";
 
 const RECOVERY: &str = "recover these PGs first";
 const BACKFILL: &str = "backfill these PGs first";
-const NO_LONGER: &str = "recover or backfill them in their usual order";
+const NO_LONGER: &str = "restore the normal priority of these PGs";
 
 pub const COMMANDS: &[Spec] = &[
     cmd("pg force-recovery", PGS, "pg", "rw", RECOVERY, force),

@@ -11,7 +11,7 @@ pub const COMMANDS: &[Spec] = &[cmd(
      sort_by:Choices,req=false,strings=write_ops|write_bytes|write_latency|read_ops|read_bytes|read_latency",
     "mgr",
     "r",
-    "what clients do with each image",
+    "I/O statistics of each image",
     stats,
 )];
 

@@ -8,7 +8,7 @@ pub const COMMANDS: &[Spec] = &[cmd(
     "width:Int,req=false print_header:Bool,req=false",
     "mgr",
     "r",
-    "what clients do in each second",
+    "client IOPS and throughput",
     iostat,
 )];
 

@@ -31,22 +31,8 @@ pub const COMMANDS: &[Spec] = &[
         switch_module,
     ),
     cmd("mgr versions", "", "mgr", "r", "versions of running managers", versions),
-    cmd(
-        "mgr metadata",
-        "who:String,req=false",
-        "mgr",
-        "r",
-        "what managers say of themselves",
-        metadata,
-    ),
-    cmd(
-        "mgr count-metadata",
-        "property:String",
-        "mgr",
-        "r",
-        "what managers say of one thing",
-        count,
-    ),
+    cmd("mgr metadata", "who:String,req=false", "mgr", "r", "metadata of managers", metadata),
+    cmd("mgr count-metadata", "property:String", "mgr", "r", "count managers by a property", count),
 ];
 
 fn dump(cx: &mut Cx<'_>, args: &Args) -> Outcome {

@@ -13,10 +13,10 @@ pub const COMMANDS: &[Spec] = &[
         "code:String ttl:String,req=false sticky:Bool,req=false",
         "mon",
         "rw",
-        "stop warning of something, for a while or until it is over",
+        "mute a health check, for a time or until it clears",
         mute,
     ),
-    cmd("health unmute", "code:String,req=false", "mon", "rw", "warn of it again", unmute),
+    cmd("health unmute", "code:String,req=false", "mon", "rw", "unmute a health check", unmute),
 ];
 
 fn mute(cx: &mut Cx<'_>, args: &Args) -> Outcome {

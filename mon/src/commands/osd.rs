@@ -9,8 +9,22 @@ use std::collections::BTreeMap;
 use types::{OsdId, PgId, PoolId};
 
 pub const COMMANDS: &[Spec] = &[
-    cmd("osd in", "ids:String,n=N", "osd", "rw", "let OSDs hold data", mark_in),
-    cmd("osd out", "ids:String,n=N", "osd", "rw", "move data away from OSDs", mark_out),
+    cmd(
+        "osd in",
+        "ids:String,n=N",
+        "osd",
+        "rw",
+        "mark OSDs in, so that they receive data",
+        mark_in,
+    ),
+    cmd(
+        "osd out",
+        "ids:String,n=N",
+        "osd",
+        "rw",
+        "mark OSDs out, so that their data moves to others",
+        mark_out,
+    ),
     cmd(
         "osd down",
         "ids:String,n=N definitely_dead:Bool,req=false",
@@ -24,7 +38,7 @@ pub const COMMANDS: &[Spec] = &[
         "id:OsdName weight:Float,range=0.0|1.0",
         "osd",
         "rw",
-        "share of its weight that an OSD takes",
+        "set an OSD's reweight, from 0 to 1",
         reweight,
     ),
     cmd(
@@ -40,7 +54,7 @@ pub const COMMANDS: &[Spec] = &[
         "id:OsdName weight:Float,range=0.0|1.0",
         "osd",
         "rw",
-        "how readily an OSD is a primary",
+        "set an OSD's primary affinity, from 0 to 1",
         affinity,
     ),
     cmd(
@@ -48,7 +62,7 @@ pub const COMMANDS: &[Spec] = &[
         "id:OsdName yes_i_really_mean_it:Bool,req=false",
         "osd",
         "rw",
-        "say that an OSD's data will not come back",
+        "mark an OSD permanently lost; this can lose data",
         lost,
     ),
     cmd(
@@ -56,7 +70,7 @@ pub const COMMANDS: &[Spec] = &[
         "newmax:Int,range=0",
         "osd",
         "rw",
-        "how many OSD ids there are",
+        "set max_osd, the number of OSD ids",
         setmaxosd,
     ),
     cmd(
@@ -64,7 +78,7 @@ pub const COMMANDS: &[Spec] = &[
         "pgid:Pgid id:OsdName,n=N,req=false",
         "osd",
         "rw",
-        "serve a PG by these OSDs",
+        "set a PG's pg_temp",
         pg_temp,
     ),
     cmd(
@@ -89,7 +103,7 @@ pub const COMMANDS: &[Spec] = &[
         "pgid:Pgid",
         "osd",
         "rw",
-        "replace no OSDs of a PG",
+        "remove a PG's pg-upmap-items",
         rm_pg_upmap_items,
     ),
 ];

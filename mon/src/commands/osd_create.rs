@@ -16,7 +16,7 @@ pub const COMMANDS: &[Spec] = &[
         "uuid:UUID,req=true id:OsdName,req=false",
         "osd",
         "rw",
-        "make an OSD with its key",
+        "create an OSD with its key",
         new,
     ),
     cmd(
@@ -24,7 +24,7 @@ pub const COMMANDS: &[Spec] = &[
         "uuid:UUID,req=false id:OsdName,req=false",
         "osd",
         "rw",
-        "make an OSD without a key",
+        "create an OSD without a key",
         create,
     ),
     cmd("osd rm", "ids:String,n=N", "osd", "rw", "remove OSDs that are down", rm),
@@ -33,7 +33,7 @@ pub const COMMANDS: &[Spec] = &[
         "id:OsdName force:Bool,req=false yes_i_really_mean_it:Bool,req=false",
         "osd",
         "rw",
-        "say that an OSD's data are gone; its id stays",
+        "mark an OSD destroyed, and keep its id for a replacement",
         destroy,
     ),
     cmd(
@@ -41,7 +41,7 @@ pub const COMMANDS: &[Spec] = &[
         "id:OsdName force:Bool,req=false yes_i_really_mean_it:Bool,req=false",
         "osd",
         "rw",
-        "remove an OSD with its key and its place",
+        "remove an OSD with its key and its CRUSH entry",
         purge,
     ),
     cmd(

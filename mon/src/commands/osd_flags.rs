@@ -27,7 +27,7 @@ pub const COMMANDS: &[Spec] = &[
         "ratio:Float,range=0.0|1.0",
         "osd",
         "rw",
-        "used share at which an OSD is full",
+        "set the usage ratio at which an OSD is full",
         set_full,
     ),
     cmd(
@@ -35,7 +35,7 @@ pub const COMMANDS: &[Spec] = &[
         "ratio:Float,range=0.0|1.0",
         "osd",
         "rw",
-        "used share at which backfill stops",
+        "set the usage ratio at which backfill stops",
         set_backfillfull,
     ),
     cmd(
@@ -43,7 +43,7 @@ pub const COMMANDS: &[Spec] = &[
         "ratio:Float,range=0.0|1.0",
         "osd",
         "rw",
-        "used share at which to warn",
+        "set the usage ratio at which an OSD is nearfull",
         set_nearfull,
     ),
     cmd(
@@ -51,7 +51,7 @@ pub const COMMANDS: &[Spec] = &[
         "version:String yes_i_really_mean_it:Bool,req=false",
         "osd",
         "rw",
-        "oldest clients that may come",
+        "the oldest client release that may connect",
         set_min_client,
     ),
     cmd(
@@ -59,7 +59,7 @@ pub const COMMANDS: &[Spec] = &[
         "",
         "osd",
         "r",
-        "oldest clients that may come",
+        "the oldest client release that may connect",
         get_min_client,
     ),
     cmd(
@@ -67,11 +67,11 @@ pub const COMMANDS: &[Spec] = &[
         "release:Choices,strings=luminous|mimic|nautilus|octopus|pacific yes_i_really_mean_it:Bool,req=false",
         "osd",
         "rw",
-        "oldest OSDs that may come",
+        "the oldest OSD release that may boot",
         require_release,
     ),
-    cmd("osd pause", "", "osd", "rw", "stop all clients", pause),
-    cmd("osd unpause", "", "osd", "rw", "let clients go on", pause),
+    cmd("osd pause", "", "osd", "rw", "pause all client I/O", pause),
+    cmd("osd unpause", "", "osd", "rw", "resume client I/O", pause),
 ];
 
 const SETTABLE: [(&str, u32); 12] = [

@@ -15,11 +15,11 @@ pub const COMMANDS: &[Spec] = &[
     cmd("osd unset-group", GROUP, "osd", "rw", "clear flags of OSDs", set),
     cmd("osd add-noup", IDS, "osd", "rw", "keep OSDs from being marked up", set),
     cmd("osd add-nodown", IDS, "osd", "rw", "keep OSDs from being marked down", set),
-    cmd("osd add-noin", IDS, "osd", "rw", "keep OSDs from coming in", set),
+    cmd("osd add-noin", IDS, "osd", "rw", "keep OSDs from being marked in", set),
     cmd("osd add-noout", IDS, "osd", "rw", "keep OSDs from being marked out", set),
     cmd("osd rm-noup", IDS, "osd", "rw", "let OSDs be marked up again", set),
     cmd("osd rm-nodown", IDS, "osd", "rw", "let OSDs be marked down again", set),
-    cmd("osd rm-noin", IDS, "osd", "rw", "let OSDs come in again", set),
+    cmd("osd rm-noin", IDS, "osd", "rw", "let OSDs be marked in again", set),
     cmd("osd rm-noout", IDS, "osd", "rw", "let OSDs be marked out again", set),
 ];
 

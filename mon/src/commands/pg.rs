@@ -20,7 +20,7 @@ const DEBUG: &str = "debugop:Choices,strings=unfound_objects_exist|degraded_pgs_
 pub const COMMANDS: &[Spec] = &[
     cmd("pg stat", "", "pg", "r", "PGs in one line", stat),
     cmd("pg dump", DUMP, "pg", "r", "state of all PGs", dump),
-    cmd("pg map", "pgid:Pgid", "pg", "r", "where a PG is", map),
+    cmd("pg map", "pgid:Pgid", "pg", "r", "the up and acting sets of a PG", map),
     cmd("pg dump_json", DUMP, "pg", "r", "state of all PGs, as JSON", dump_as_json),
     cmd("pg dump_pools_json", "", "pg", "r", "sums of each pool, as JSON", dump_pools),
     cmd("pg debug", DEBUG, "pg", "r", "whether objects are unfound, or PGs degraded", debug),

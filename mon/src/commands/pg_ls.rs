@@ -30,7 +30,7 @@ pub const COMMANDS: &[Spec] = &[
         "osd:OsdName pool:Int,req=false states:String,n=N,req=false",
         "pg",
         "r",
-        "PGs that an OSD leads",
+        "PGs whose primary is an OSD",
         ls_by_osd,
     ),
     cmd(
@@ -38,7 +38,7 @@ pub const COMMANDS: &[Spec] = &[
         "stuckops:Choices,n=N,req=false,strings=inactive|unclean|undersized|degraded|stale threshold:Int,req=false",
         "pg",
         "r",
-        "PGs that have been in a bad state for long",
+        "PGs that are stuck in a state",
         dump_stuck,
     ),
 ];

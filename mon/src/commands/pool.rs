@@ -21,7 +21,7 @@ pub const COMMANDS: &[Spec] = &[
         "pool:Poolname pg_num:Int,range=0,req=false pgp_num:Int,range=0,req=false pool_type:Choices,req=false,strings=replicated|erasure erasure_code_profile:String,goodchars=[A-Za-z0-9-_.],req=false rule:String,req=false expected_num_objects:Int,range=0,req=false size:Int,range=0,req=false pg_num_min:Int,range=0,req=false pg_num_max:Int,range=0,req=false autoscale_mode:Choices,req=false,strings=on|off|warn bulk:Bool,req=false target_size_bytes:Int,range=0,req=false target_size_ratio:Float,range=0.0,req=false",
         "osd",
         "rw",
-        "make a pool",
+        "create a pool",
         create,
     ),
     cmd(
@@ -56,10 +56,10 @@ pub const COMMANDS: &[Spec] = &[
         "pool:Poolname field:Choices,strings=max_objects|max_bytes val:String",
         "osd",
         "rw",
-        "limit the size of a pool",
+        "set a pool's quota",
         set_quota,
     ),
-    cmd("osd pool get-quota", "pool:Poolname", "osd", "r", "limits of a pool", get_quota),
+    cmd("osd pool get-quota", "pool:Poolname", "osd", "r", "quotas of a pool", get_quota),
 ];
 
 /// The pool of that name, with edits of this turn.

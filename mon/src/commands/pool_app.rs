@@ -13,7 +13,7 @@ pub const COMMANDS: &[Spec] = &[
         "pool:Poolname app:String,goodchars=[A-Za-z0-9-_.] yes_i_really_mean_it:Bool,req=false",
         "osd",
         "rw",
-        "say that an application uses a pool",
+        "enable an application on a pool",
         enable,
     ),
     cmd(
@@ -21,7 +21,7 @@ pub const COMMANDS: &[Spec] = &[
         "pool:Poolname app:String yes_i_really_mean_it:Bool,req=false",
         "osd",
         "rw",
-        "say that an application uses a pool no more",
+        "disable an application on a pool",
         disable,
     ),
     cmd(

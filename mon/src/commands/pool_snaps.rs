@@ -12,7 +12,14 @@ use types::PoolId;
 use types::time::Now;
 
 pub const COMMANDS: &[Spec] = &[
-    cmd("osd pool mksnap", "pool:Poolname snap:String", "osd", "rw", "snapshot of a pool", make),
+    cmd(
+        "osd pool mksnap",
+        "pool:Poolname snap:String",
+        "osd",
+        "rw",
+        "create a snapshot of a pool",
+        make,
+    ),
     cmd(
         "osd pool rmsnap",
         "pool:Poolname snap:String",

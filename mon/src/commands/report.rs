@@ -15,7 +15,7 @@ pub const COMMANDS: &[Spec] = &[cmd(
     "tags:String,n=N,req=false",
     "mon",
     "r",
-    "all that is known, with a checksum",
+    "the full state of the cluster, with a checksum",
     report,
 )];
 

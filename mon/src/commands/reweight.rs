@@ -15,24 +15,17 @@ const UTILIZATION: &str = "oload:Int,req=false max_change:Float,req=false max_os
 const BY_PG: &str = "oload:Int,req=false max_change:Float,req=false max_osds:Int,req=false pools:Poolname,n=N,req=false";
 
 pub const COMMANDS: &[Spec] = &[
-    cmd(
-        "osd reweight-by-utilization",
-        UTILIZATION,
-        "osd",
-        "rw",
-        "take PGs from the fullest OSDs",
-        run,
-    ),
+    cmd("osd reweight-by-utilization", UTILIZATION, "osd", "rw", "reweight the fullest OSDs", run),
     cmd(
         "osd test-reweight-by-utilization",
         UTILIZATION,
         "osd",
         "r",
-        "show what that would do",
+        "dry run of the reweighting",
         run,
     ),
-    cmd("osd reweight-by-pg", BY_PG, "osd", "rw", "take PGs from OSDs with the most", run),
-    cmd("osd test-reweight-by-pg", BY_PG, "osd", "r", "show what that would do", run),
+    cmd("osd reweight-by-pg", BY_PG, "osd", "rw", "reweight the OSDs with the most PGs", run),
+    cmd("osd test-reweight-by-pg", BY_PG, "osd", "r", "dry run of the reweighting", run),
 ];
 
 const TOO_LOW: &str = "You must give a percentage higher than 100. The reweighting threshold will be calculated as <average-utilization> times <input-percentage>. For example, an argument of 200 would reweight OSDs which are twice as utilized as the average OSD.\n";

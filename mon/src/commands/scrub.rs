@@ -12,19 +12,26 @@ const WHO: &str = "who:String";
 const POOLS: &str = "who:Poolname,n=N";
 
 pub const COMMANDS: &[Spec] = &[
-    cmd("pg scrub", "pgid:Pgid", "pg", "rw", "compare what the members of a PG have", pg),
-    cmd("pg deep-scrub", "pgid:Pgid", "pg", "rw", "compare it with data and omap", pg),
+    cmd("pg scrub", "pgid:Pgid", "pg", "rw", "compare the metadata of a PG's replicas", pg),
+    cmd(
+        "pg deep-scrub",
+        "pgid:Pgid",
+        "pg",
+        "rw",
+        "compare the metadata, data and omap of a PG's replicas",
+        pg,
+    ),
     cmd(
         "pg repair",
         "pgid:Pgid",
         "pg",
         "rw",
-        "deep-scrub a PG and replace copies that are wrong",
+        "deep-scrub a PG and repair its inconsistent objects",
         pg,
     ),
-    cmd("osd scrub", WHO, "osd", "rw", "scrub all PGs that an OSD leads", osd),
-    cmd("osd deep-scrub", WHO, "osd", "rw", "deep-scrub all PGs that an OSD leads", osd),
-    cmd("osd repair", WHO, "osd", "rw", "repair all PGs that an OSD leads", osd),
+    cmd("osd scrub", WHO, "osd", "rw", "scrub all PGs whose primary is an OSD", osd),
+    cmd("osd deep-scrub", WHO, "osd", "rw", "deep-scrub all PGs whose primary is an OSD", osd),
+    cmd("osd repair", WHO, "osd", "rw", "repair all PGs whose primary is an OSD", osd),
     cmd("osd pool scrub", POOLS, "osd", "rw", "scrub all PGs of pools", pool),
     cmd("osd pool deep-scrub", POOLS, "osd", "rw", "deep-scrub all PGs of pools", pool),
     cmd("osd pool repair", POOLS, "osd", "rw", "repair all PGs of pools", pool),

@@ -20,7 +20,7 @@ pub const COMMANDS: &[Spec] = &[
         "detail:Choices,req=false,strings=detail",
         "mon",
         "r",
-        "what is wrong with the cluster",
+        "health of the cluster",
         health,
     ),
     cmd(
@@ -43,9 +43,9 @@ pub const COMMANDS: &[Spec] = &[
         "hosts and their daemons",
         node_ls,
     ),
-    cmd("progress", "", "mgr", "r", "what takes time, and how far it is", progress),
-    cmd("progress json", "", "mgr", "r", "the same for programs", progress_events),
-    cmd("progress clear", "", "mgr", "rw", "forget what has been done", progress_clear),
+    cmd("progress", "", "mgr", "r", "progress of recovery and other long operations", progress),
+    cmd("progress json", "", "mgr", "r", "progress, as JSON", progress_events),
+    cmd("progress clear", "", "mgr", "rw", "clear the completed progress events", progress_clear),
     cmd("time-sync-status", "", "mon", "r", "clock skew between monitors", time_sync),
 ];
 

@@ -12,11 +12,11 @@ pub const COMMANDS: &[Spec] = &[
         "channels:String,n=N,req=false",
         "mgr",
         "r",
-        "what would be sent: nothing",
+        "show the report, which is empty",
         show,
     ),
-    cmd("telemetry show-device", "", "mgr", "r", "what would be sent of devices: nothing", show),
-    cmd("telemetry show-all", "", "mgr", "r", "what would be sent at all: nothing", show),
+    cmd("telemetry show-device", "", "mgr", "r", "show the device report, which is empty", show),
+    cmd("telemetry show-all", "", "mgr", "r", "show all reports, which are empty", show),
     cmd("telemetry off", "", "mgr", "rw", "send no reports", off),
 ];
 

@@ -320,7 +320,7 @@ impl Monitor {
         if part.config <= self.log.members().config {
             return;
         }
-        let text = format!("takes the state of the quorum, entry {}", part.committed);
+        let text = format!("synchronises from the quorum, at entry {}", part.committed);
         self.log_line(LogLevel::Info, text, fx);
         let installed = self.log.install(&fetch.bytes, fx);
         self.after_log(now, installed, fx);

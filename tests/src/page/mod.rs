@@ -96,7 +96,7 @@ fn page(c: &Cluster, browser: &Browser) -> anyhow::Result<Duration> {
     let noticed = browser.wait_for("2 of 3 OSDs up", PATIENCE)?;
     browser.wait_for("1 osds down", PATIENCE)?;
     c.kill(pid("mon.a")?, "KILL")?;
-    browser.wait_for("The monitor does not answer", PATIENCE)?;
+    browser.wait_for("The monitor does not respond", PATIENCE)?;
     Ok(noticed)
 }
 

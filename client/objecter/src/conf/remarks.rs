@@ -16,7 +16,7 @@ impl Conf {
                 Ok(value) => value.unwrap_or_default(),
                 // The sentence has the line where there is one.
                 Err(e) => {
-                    wrong.push(format!("{e}; it is not followed"));
+                    wrong.push(format!("{e}; it is ignored"));
                     continue;
                 }
             };
@@ -26,13 +26,13 @@ impl Conf {
                 Some(option) => {
                     let refused = option.normal(&value).err().filter(|_| !value.is_empty());
                     wrong.extend(
-                        refused.map(|why| format!("{place}: {name}: {why}; it is not followed")),
+                        refused.map(|why| format!("{place}: {name}: {why}; it is ignored")),
                     );
                 }
             }
         }
         if !idle.is_empty() {
-            wrong.push(format!("Kermes does not follow {}", idle.join(", ")));
+            wrong.push(format!("Kermes does not use {}", idle.join(", ")));
         }
         if !unknown.is_empty() {
             wrong.push(format!("unknown options: {}", unknown.join(", ")));
@@ -51,10 +51,9 @@ mod tests {
                       log file = \xe9\nosd max write sise = 1\nosd journal size = 1G\nmon host = 10.0.0.1\n";
         let mut conf = Conf::read(bytes).unwrap();
         let said = [
-            "line 5: the value of 'log_file' is not in UTF-8; it is not followed",
-            "line 3: osd_max_object_size: 'many' is not a size, for example 4096, 64K or 1G; it is not \
-             followed",
-            "Kermes does not follow bluestore_min_alloc_size, osd_journal_size",
+            "line 5: the value of 'log_file' is not in UTF-8; it is ignored",
+            "line 3: osd_max_object_size: 'many' is not a size, for example 4096, 64K or 1G; it is ignored",
+            "Kermes does not use bluestore_min_alloc_size, osd_journal_size",
             "unknown options: osd_max_write_sise (line 6)",
         ];
         assert_eq!(conf.remarks(&Entity::client("x")), said);

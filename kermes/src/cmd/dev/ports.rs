@@ -132,6 +132,6 @@ pub fn check_osd(addr: SocketAddr, id: u32, is_asked_for: bool) -> anyhow::Resul
         !is_asked_for,
         "port {port}, which osd.{id} would have, is taken; --port chooses others"
     );
-    println!("port {port}, which osd.{id} would have, is taken: it takes another");
+    println!("port {port} is in use, so osd.{id} uses another");
     Ok(SocketAddr::new(addr.ip(), 0))
 }

@@ -142,7 +142,7 @@ pub fn spawn(dir: &Path, name: &str, mut command: Command) -> anyhow::Result<Dae
         let command = std::fs::read(format!("/proc/{pid}/cmdline"));
         if command.is_ok_and(|c| c.is_empty()) && !wait_for_end(pid, Instant::now() + END_PATIENCE)?
         {
-            bail!("{name}, process {pid}, has been told to end and does not");
+            bail!("{name}, process {pid}, does not exit after being signalled");
         }
     }
     let log_path = dir.join("log").join(format!("{name}.log"));

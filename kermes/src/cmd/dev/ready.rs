@@ -89,7 +89,7 @@ pub async fn wait_until_clean(
         Err(e) => {
             // Another cluster's monitor may have refused us, while ours waits for its port in vain.
             let ended = tokio::time::timeout(END_PATIENCE, watch.end()).await;
-            let what = || format!("the monitor does not answer; see {}/log", dir.display());
+            let what = || format!("the monitor does not respond; see {}/log", dir.display());
             return Err(ended.unwrap_or_else(|_| e.context(what())));
         }
     };
@@ -116,7 +116,7 @@ pub async fn wait_until_clean(
             return Ok(());
         }
         if Instant::now() > deadline {
-            let silent = silent.map(|osd| format!(", osd.{osd} does not say that it is active"));
+            let silent = silent.map(|osd| format!(", osd.{osd} does not report that it is active"));
             bail!(
                 "after {} s {up} of {osds} OSDs are up and {clean} of {pgs} PGs active+clean{}; \
                  see {}/log",

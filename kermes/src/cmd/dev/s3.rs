@@ -106,7 +106,9 @@ async fn start(
     started: Option<&Started>,
 ) -> anyhow::Result<Daemon> {
     TcpListener::bind(address).with_context(|| {
-        format!("the S3 gateway cannot listen at {address}; a new one takes --s3 PORT")
+        format!(
+            "the S3 gateway cannot listen at {address}; choose a new gateway's port with --s3 PORT"
+        )
     })?;
     let home = dir.join(DAEMON);
     std::fs::create_dir_all(&home)?;
@@ -165,7 +167,7 @@ fn create_bucket(access: &Access) -> anyhow::Result<()> {
     stream.write_all(access.create_bucket_request().as_bytes())?;
     let mut status = String::new();
     BufReader::new(stream).read_line(&mut status)?;
-    ensure!(status.starts_with("HTTP/1.1 200"), "the gateway answers {}", status.trim());
+    ensure!(status.starts_with("HTTP/1.1 200"), "the gateway replies {}", status.trim());
     Ok(())
 }
 

@@ -24,7 +24,7 @@ pub struct RebuildArgs {
     /// Keyring with the key of client.admin; also those of the OSDs, and of clients.
     #[arg(long, value_name = "FILE", required = true, num_args = 1..)]
     pub keyring: Vec<PathBuf>,
-    /// Devices or files of the OSDs, as many as there are.
+    /// Devices or files of all OSDs that are available.
     #[arg(long, value_name = "PATH", required = true, num_args = 1..)]
     pub device: Vec<PathBuf>,
 }
@@ -35,7 +35,7 @@ fn names(osds: &[OsdId]) -> String {
 
 pub fn run(args: &RebuildArgs) -> anyhow::Result<()> {
     let path = store_path(&args.data);
-    ensure!(!path.exists(), "{} is there already", path.display());
+    ensure!(!path.exists(), "{} already exists", path.display());
     let mut keyring = Keyring::default();
     for path in &args.keyring {
         let text = std::fs::read_to_string(path).with_context(|| path.display().to_string())?;

@@ -21,7 +21,7 @@ pub fn own_address(monitors: &[EntityAddrVec]) -> anyhow::Result<SocketAddr> {
         Ok(socket.local_addr()?.ip())
     };
     let ip = socks.map(from).find_map(Result::ok);
-    let ip = ip.context("this host has no way to any monitor; --listen says where to be")?;
+    let ip = ip.context("no route to any monitor; set --listen")?;
     Ok(SocketAddr::new(ip, 0))
 }
 

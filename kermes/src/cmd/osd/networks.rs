@@ -30,7 +30,7 @@ impl Network {
         let found = own
             .and_then(|own| choose(&text, &own.iter().map(|card| card.ip()).collect::<Vec<_>>()));
         let warn = |why| {
-            let text = format!("{name} = {text} is not followed: {why:#}");
+            let text = format!("{name} = {text} is ignored: {why:#}");
             log(runtime::clock::Clock::new().now(), LogLevel::Warn, &text);
         };
         found.map_err(warn).ok().map(|ip| SocketAddr::new(ip, 0))

@@ -46,7 +46,7 @@ fn answer_questions(
                             }
                             _ => reply.into_text(),
                         },
-                        Err(_) => "ERROR: (110) a core does not answer\n".into(),
+                        Err(_) => "ERROR: (110) a core does not respond\n".into(),
                     }
                 }
             };
@@ -153,7 +153,7 @@ pub fn run_cores(
                 (None, _) => runtime::tokio_driver::run_core(node, resources),
             };
             if let Err(e) = &result {
-                eprintln!("{name} cannot go on: {e}");
+                eprintln!("{name} cannot continue: {e}");
             }
             let _ = ended.send((core, result.unwrap_or(1)));
         };

@@ -26,33 +26,33 @@ pub enum IoType {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Pattern {
-    /// Anywhere
+    /// Random offsets
     Rand,
-    /// Each of the threads goes through a part of the image
+    /// Sequential: each thread covers its own part of the image
     Seq,
-    /// All threads together go through the image
+    /// Sequential: all threads together cover the image
     FullSeq,
 }
 
-/// Measure reads and writes of an image, whose data are lost when it writes
+/// Benchmark an image; writes overwrite its data
 #[derive(Debug, Clone, Args)]
 pub struct BenchArgs {
     /// [POOL/[NAMESPACE/]]IMAGE
     image: Option<String>,
     #[arg(long, value_enum)]
     io_type: IoType,
-    /// Bytes of one read or write
+    /// Block size: bytes per read or write
     #[arg(long, default_value = "4K", value_parser = parse_bytes)]
     io_size: u64,
     /// Queue depth: reads and writes in flight
     #[arg(long, default_value_t = 16)]
     io_threads: u64,
-    /// Bytes of all reads and writes
+    /// Total bytes to read and write
     #[arg(long, default_value = "1G", value_parser = parse_bytes)]
     io_total: u64,
     #[arg(long, value_enum, default_value = "seq")]
     io_pattern: Pattern,
-    /// Reads in a hundred operations of `readwrite`
+    /// Percentage of reads in `readwrite`
     #[arg(long, default_value_t = 50, value_parser = clap::value_parser!(u64).range(..=100))]
     rw_mix_read: u64,
 }

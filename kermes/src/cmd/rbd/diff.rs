@@ -17,19 +17,19 @@ use std::fs::File;
 use std::io::{BufReader, BufWriter, Read, Write};
 use std::ops::Range;
 
-/// Write what has changed in an image since a snapshot, or all its data, to a file for import-diff
+/// Write an image's changes since a snapshot, or all its data, to a file for import-diff
 #[derive(Debug, Args)]
 pub struct ExportDiffArgs {
     /// [POOL/[NAMESPACE/]]IMAGE[@SNAPSHOT], and the file; '-' for stdout
     #[arg(num_args = 0..=2, value_names = ["IMAGE", "FILE"])]
     words: Vec<String>,
-    /// The file, where it is not among the arguments
+    /// The file, instead of the positional argument
     #[arg(long, value_name = "FILE")]
     path: Option<String>,
-    /// The snapshot that the other image is at
+    /// The snapshot at which the diff starts
     #[arg(long, value_name = "SNAP")]
     from_snap: Option<String>,
-    /// All bytes of objects that have changed
+    /// Export changed objects in full
     #[arg(long)]
     whole_object: bool,
 }
@@ -107,19 +107,19 @@ pub async fn export(s: &Session, args: ExportDiffArgs) -> Result<()> {
     written.with_context(|| format!("export-diff {name} {file}"))
 }
 
-/// Change an image as a file of export-diff says
+/// Apply a file of export-diff to an image
 ///
-/// The image has to be as it was at the snapshot that the changes begin with. It gets the snapshot that they end with.
-/// If it fails on the way, `snap rollback` to the first snapshot and another try bring it right.
+/// The image must be unchanged since the diff's start snapshot. The end snapshot is then created.
+/// After a failure, run `snap rollback` to the start snapshot, and import again.
 #[derive(Debug, Args)]
 pub struct ImportDiffArgs {
     /// The file, '-' for stdin; and [POOL/[NAMESPACE/]]IMAGE
     #[arg(num_args = 0..=2, value_names = ["FILE", "IMAGE"])]
     words: Vec<String>,
-    /// The file, where it is not among the arguments
+    /// The file, instead of the positional argument
     #[arg(long, value_name = "FILE")]
     path: Option<String>,
-    /// Zeros of this length and more take no space
+    /// Runs of zeros of at least this length are not allocated
     #[arg(long, default_value = "4K", value_parser = crate::cmd::connect::parse_bytes)]
     sparse_size: u64,
 }
@@ -168,7 +168,7 @@ async fn apply(s: &Session, name: &Name, source: impl Read, sparse: usize) -> Re
     let image = s.open(name).await?;
     let has = |snapshot: &String| image.snapshot_named(snapshot).is_some();
     if let Some(from) = head.from.filter(|from| !has(from)) {
-        return usage(format!("the changes begin with snapshot {from}, which the image lacks"));
+        return usage(format!("the diff starts at snapshot {from}, which the image does not have"));
     }
     if let Some(to) = head.to.as_ref().filter(|to| has(to)) {
         return Err(Error::SnapshotExists).context(to.clone());

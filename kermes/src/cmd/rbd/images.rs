@@ -17,22 +17,22 @@ pub fn parse_size(text: &str) -> Result<u64, String> {
     }
 }
 
-/// What an image is made of, for the commands that create one.
+/// The layout and features of a new image.
 #[derive(Debug, Args)]
 pub struct ShapeArgs {
-    /// Bytes of a data object: 4K to 32M, a power of two; 4M by default
+    /// Object size: a power of two from 4K to 32M; 4M by default
     #[arg(long, value_parser = crate::cmd::connect::parse_bytes)]
     object_size: Option<u64>,
     /// Features, separated by commas: layering, exclusive-lock, object-map, fast-diff, deep-flatten (these by default)
     #[arg(long, value_delimiter = ',', value_parser = parse_feature)]
     image_feature: Vec<u64>,
-    /// Bytes that go to one object before the next one's turn
+    /// Stripe unit: consecutive bytes that go to one object
     #[arg(long, value_parser = crate::cmd::connect::parse_bytes, requires = "stripe_count")]
     stripe_unit: Option<u64>,
-    /// Over how many objects a stripe goes
+    /// Number of objects in a stripe
     #[arg(long, requires = "stripe_unit")]
     stripe_count: Option<u64>,
-    /// Pool for the data, if it is another than the image's
+    /// Separate pool for the image's data
     #[arg(long, value_name = "POOL")]
     data_pool: Option<String>,
 }
@@ -83,7 +83,7 @@ impl ShapeArgs {
     }
 }
 
-/// Make an image, which is as if full of zeros and takes no space yet
+/// Create an empty, thin-provisioned image
 #[derive(Debug, Args)]
 pub struct CreateArgs {
     /// [POOL/[NAMESPACE/]]IMAGE
@@ -149,7 +149,7 @@ pub async fn flatten(s: &Session, image: Option<&str>) -> Result<()> {
     flat.with_context(|| format!("flatten {name}"))
 }
 
-/// Make an image that begins as a snapshot of another and takes space only for what is changed
+/// Create a copy-on-write clone of a snapshot
 ///
 /// The snapshot has to be protected first, unless all clients of the cluster are of Mimic or newer
 /// (`ceph osd set-require-min-compat-client mimic`).

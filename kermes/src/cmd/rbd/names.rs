@@ -23,16 +23,16 @@ pub fn usage<T>(text: impl Into<String>) -> Result<T> {
 /// some of them, so these have ids of their own.
 #[derive(Debug, Clone, clap::Args)]
 pub struct Place {
-    /// Pool of images whose names do not say one; by default the setting rbd_default_pool, or 'rbd'
+    /// Pool of images whose names specify none; by default the setting rbd_default_pool, or 'rbd'
     #[arg(id = "pool_option", short = 'p', long = "pool", value_name = "POOL", global = true)]
     pub pool: Option<String>,
     /// Namespace within the pool
     #[arg(id = "namespace_option", long = "namespace", value_name = "NAMESPACE", global = true)]
     pub namespace: Option<String>,
-    /// Image, where it is not among the arguments
+    /// Image, instead of the positional argument
     #[arg(id = "image_option", long = "image", value_name = "IMAGE", global = true)]
     pub image: Option<String>,
-    /// Snapshot, where the image's name does not say one
+    /// Snapshot, if the image's name specifies none
     #[arg(id = "snap_option", long = "snap", value_name = "SNAP", global = true)]
     pub snap: Option<String>,
 }
@@ -85,7 +85,7 @@ impl Place {
             _ => return usage(format!("'{text}' is not [POOL/[NAMESPACE/]]IMAGE[@SNAPSHOT]")),
         };
         if image.is_empty() || snapshot.as_deref() == Some("") {
-            return usage(format!("'{text}' lacks a name"));
+            return usage(format!("'{text}' has an empty name"));
         }
         let (pool, namespace) = self.pool_and_namespace(place.as_deref())?;
         Ok(Name { pool, namespace, image: image.to_owned(), snapshot })
@@ -96,7 +96,7 @@ impl Place {
         match (argument, &self.image) {
             (Some(text), None) => self.parse(text),
             (None, Some(text)) => self.parse(text),
-            (None, None) => usage("which image? give [POOL/]IMAGE"),
+            (None, None) => usage("missing image name: expected [POOL/]IMAGE"),
             (Some(one), Some(other)) => usage(format!("which image, '{one}' or '{other}'?")),
         }
     }
@@ -130,7 +130,7 @@ impl Place {
 pub fn words<'a, const N: usize>(given: &'a [String], wanted: &str) -> Result<&'a [String; N]> {
     match given.try_into() {
         Ok(words) => Ok(words),
-        Err(_) => usage(format!("after the image comes {wanted}, not '{}'", given.join(" "))),
+        Err(_) => usage(format!("expected {wanted} after the image, not '{}'", given.join(" "))),
     }
 }
 

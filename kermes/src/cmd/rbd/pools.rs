@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 #[derive(Debug, Subcommand)]
 pub enum NamespaceCommand {
-    /// Make a namespace
+    /// Create a namespace
     Create {
         /// POOL/NAMESPACE; or --pool and --namespace
         namespace: Option<String>,
@@ -59,10 +59,10 @@ async fn list(s: &Session, pool: Option<&str>) -> Result<()> {
 
 #[derive(Debug, Subcommand)]
 pub enum PoolCommand {
-    /// Say that a pool is for images, and see that it can have them
+    /// Enable the application rbd on a pool, and check that it can hold images
     Init {
         pool: Option<String>,
-        /// Also if the pool is used for something else
+        /// Proceed even if another application uses the pool
         #[arg(long)]
         force: bool,
     },

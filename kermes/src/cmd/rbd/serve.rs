@@ -24,12 +24,12 @@ use std::time::Duration;
 ///     -chardev socket,id=c,path=/run/disk.sock -device vhost-user-blk-pci,chardev=c ...
 ///   cloud-hypervisor --memory size=4G,shared=on --disk vhost_user=true,socket=/run/disk.sock ...
 ///
-/// What is written is on stable media when the client hears of it. Other clients may use the image in turn:
-/// the exclusive lock is given up when one asks for it. There is no authentication: every program that
-/// reaches an address has the image. A socket is this user's alone.
+/// A write is durable when it completes. Other clients can share the image: the server releases the
+/// exclusive lock on request. There is no authentication, so every program that can reach a TCP
+/// address has full access. A socket is accessible only to its owner.
 ///
-/// By vhost-user the image is the disk of one virtual machine at a time, whose memory is shared with this
-/// program: a request takes no system call of the machine's monitor.
+/// Over vhost-user the image is the disk of one virtual machine at a time. The guest's memory is shared
+/// with this program, so requests bypass the hypervisor's process.
 #[derive(Debug, Args)]
 #[command(verbatim_doc_comment)]
 pub struct ServeArgs {

@@ -13,11 +13,11 @@ use serde_json::{Map, Value, json};
 
 #[derive(Debug, Subcommand)]
 pub enum LockCommand {
-    /// Lock an image, for users who agree to look: nothing else heeds it but clients that lock it too
+    /// Take an advisory lock, which only affects other clients that lock the image
     Add {
         #[arg(value_names = ["IMAGE", "LOCK_ID"], num_args = 1..=2, required = true)]
         words: Vec<String>,
-        /// Others may have it too if they say the same
+        /// Take a shared lock, which other clients can take with the same tag
         #[arg(long, value_name = "TAG")]
         shared: Option<String>,
     },
@@ -98,12 +98,12 @@ async fn list_locks(s: &Session, image: Option<&str>) -> Result<()> {
 
 #[derive(Debug, Subcommand)]
 pub enum FeatureCommand {
-    /// Switch on: exclusive-lock, object-map, fast-diff
+    /// Enable exclusive-lock, object-map or fast-diff
     Enable {
         #[arg(value_names = ["IMAGE", "FEATURE"], num_args = 1.., required = true)]
         words: Vec<String>,
     },
-    /// Switch off: exclusive-lock, object-map, fast-diff, deep-flatten
+    /// Disable exclusive-lock, object-map, fast-diff or deep-flatten
     Disable {
         #[arg(value_names = ["IMAGE", "FEATURE"], num_args = 1.., required = true)]
         words: Vec<String>,
@@ -217,14 +217,14 @@ const CONFIG: &str = "conf_";
 
 #[derive(Debug, Subcommand)]
 pub enum ConfigCommand {
-    /// For one image
+    /// Settings of one image
     #[command(subcommand)]
     Image(ImageConfigCommand),
 }
 
 #[derive(Debug, Subcommand)]
 pub enum ImageConfigCommand {
-    /// Let clients open this image with another setting, for example rbd_cache false
+    /// Override a client setting for this image, for example rbd_cache false
     Set {
         #[arg(value_names = ["IMAGE", "KEY", "VALUE"], num_args = 2..=3, required = true)]
         words: Vec<String>,
@@ -234,10 +234,10 @@ pub enum ImageConfigCommand {
         #[arg(value_names = ["IMAGE", "KEY"], num_args = 1..=2, required = true)]
         words: Vec<String>,
     },
-    /// List the settings that this image has of its own
+    /// List the settings that this image overrides
     #[command(visible_alias = "ls")]
     List { image: Option<String> },
-    /// Let clients go by their own configuration again
+    /// Remove an override
     #[command(visible_alias = "rm")]
     Remove {
         #[arg(value_names = ["IMAGE", "KEY"], num_args = 1..=2, required = true)]

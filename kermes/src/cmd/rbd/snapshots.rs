@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 #[derive(Debug, Subcommand)]
 pub enum SnapCommand {
-    /// Keep an image as it is now
+    /// Create a snapshot
     #[command(visible_alias = "add")]
     Create {
         /// [POOL/[NAMESPACE/]]IMAGE@SNAPSHOT
@@ -20,18 +20,18 @@ pub enum SnapCommand {
     #[command(visible_alias = "list")]
     Ls {
         image: Option<String>,
-        /// Also those that are kept for clones or belong to groups
+        /// Include snapshots that are kept for clones or belong to groups
         #[arg(short, long)]
         all: bool,
     },
     /// Remove a snapshot; one with clones is hidden until they are gone
     #[command(visible_alias = "remove")]
     Rm { snapshot: Option<String> },
-    /// Keep a snapshot from being removed, so that it can have clones
+    /// Protect a snapshot from removal, so that it can be cloned
     Protect { snapshot: Option<String> },
-    /// Let a snapshot without clones be removed
+    /// Unprotect a snapshot that has no clones
     Unprotect { snapshot: Option<String> },
-    /// Give a snapshot another name
+    /// Rename a snapshot
     Rename {
         /// IMAGE@SNAPSHOT
         from: String,
@@ -40,10 +40,10 @@ pub enum SnapCommand {
     },
     /// Remove all snapshots of an image
     Purge { image: Option<String> },
-    /// Give an image the data that it had at a snapshot; what was written since is lost
+    /// Roll an image back to a snapshot; all later writes are lost
     #[command(visible_alias = "revert")]
     Rollback { snapshot: Option<String> },
-    /// How many snapshots an image may have
+    /// Limit the number of an image's snapshots
     #[command(subcommand)]
     Limit(LimitCommand),
 }

@@ -105,7 +105,7 @@ impl Target {
     }
 }
 
-/// Write the bytes of an image or a snapshot to a file
+/// Export an image or a snapshot to a file
 #[derive(Debug, Args)]
 pub struct ExportArgs {
     /// [POOL/[NAMESPACE/]]IMAGE[@SNAPSHOT]
@@ -143,7 +143,7 @@ pub async fn export(s: &Session, args: ExportArgs) -> Result<()> {
     out.set_len(image.size).and_then(|()| out.sync_all()).with_context(|| file.clone())
 }
 
-/// Make an image with the bytes of a file
+/// Import a file as a new image
 #[derive(Debug, Args)]
 pub struct ImportArgs {
     /// The file; '-' for stdin
@@ -165,7 +165,7 @@ pub async fn import(s: &Session, args: ImportArgs) -> Result<()> {
     let name = match (&args.target, file.rsplit('/').next()) {
         (Some(target), _) => s.place.without_snapshot(Some(target))?,
         (None, Some(name)) if name != "-" && !name.is_empty() => s.place.parse(name)?,
-        _ => return usage("which image? what comes from stdin has no name"),
+        _ => return usage("an import from stdin needs an image name"),
     };
     let (mut source, size): (Box<dyn Read>, Option<u64>) = match &file[..] {
         "-" => (Box::new(std::io::stdin()), None),
@@ -288,11 +288,11 @@ pub enum DeepCommand {
     /// Copy an image with its snapshots and metadata; the copy of a clone has no parent
     #[command(visible_alias = "copy")]
     Cp {
-        /// [POOL/[NAMESPACE/]]IMAGE[@SNAPSHOT]; with a snapshot, what is newer is left out
+        /// [POOL/[NAMESPACE/]]IMAGE[@SNAPSHOT]; with a snapshot, later changes are left out
         source: String,
         /// [POOL/[NAMESPACE/]]IMAGE
         target: String,
-        /// Changes nothing; Debian's rbd keeps the parent without it
+        /// Accepted for compatibility with Ceph's rbd; the copy is always flattened
         #[arg(long)]
         flatten: bool,
         #[command(flatten)]

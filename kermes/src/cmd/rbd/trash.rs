@@ -11,27 +11,27 @@ use std::time::Duration;
 
 #[derive(Debug, Subcommand)]
 pub enum TrashCommand {
-    /// Move an image to the trash; its data stay until it is removed there
+    /// Move an image to the trash, which keeps its data
     #[command(visible_alias = "move")]
     Mv {
         image: Option<String>,
-        /// Keep it for so long at least: 30m, 12h, 7d
+        /// Protect it from removal for this long: 30m, 12h, 7d
         #[arg(long, value_parser = humantime::parse_duration, default_value = "0s")]
         expires_at: Duration,
     },
-    /// List what is in the trash: ids and names
+    /// List the ids and names of the images in the trash
     #[command(visible_alias = "list")]
     Ls {
         /// [POOL[/NAMESPACE]]
         pool: Option<String>,
-        /// Also images whose removal was interrupted
+        /// Include images whose removal was interrupted
         #[arg(short, long)]
         all: bool,
-        /// When it was removed, and until when it is kept
+        /// Also show when each was moved, and until when it is protected
         #[arg(short, long)]
         long: bool,
     },
-    /// Give an image back, under its old name or that of --image
+    /// Restore an image, under its old name or that of --image
     Restore {
         /// [POOL/[NAMESPACE/]]ID, as `trash ls` shows it
         #[arg(value_name = "ID")]
@@ -43,11 +43,11 @@ pub enum TrashCommand {
         /// [POOL/[NAMESPACE/]]ID, as `trash ls` shows it
         #[arg(value_name = "ID")]
         image_id: String,
-        /// Also before its time
+        /// Remove it even if it is still protected
         #[arg(long)]
         force: bool,
     },
-    /// Remove all images that users have moved to the trash and whose time is over
+    /// Remove all expired images that users have moved to the trash
     Purge {
         /// [POOL[/NAMESPACE]]
         pool: Option<String>,

@@ -10,18 +10,18 @@ use rbd::{At, ImageRef, OpenError, features, pools};
 use serde_json::{Value, json};
 use types::SnapId;
 
-/// How much space images and snapshots take
+/// Show the space that images and snapshots use
 ///
-/// A snapshot has what was written since the one before it, and the image what was written since its last one. Object
-/// maps tell it at once; an image without the feature fast-diff takes a question for each of its objects.
+/// A snapshot counts the data written since the previous one, and the image that since its last snapshot. Without
+/// the feature fast-diff, this needs one request for each object.
 #[derive(Debug, Args)]
 pub struct UsageArgs {
     /// [POOL/[NAMESPACE/]]IMAGE[@SNAPSHOT]; all images of the pool by default
     image: Option<String>,
-    /// Only what is newer than this snapshot
+    /// Count only changes after this snapshot
     #[arg(long, value_name = "SNAP")]
     from_snap: Option<String>,
-    /// Count bytes and not whole objects, which takes a question for each object
+    /// Count bytes instead of whole objects, which needs one request for each object
     #[arg(long)]
     exact: bool,
     /// One sum for an image and its snapshots
