@@ -1,14 +1,16 @@
 //! `kermes store export`.
 
+use super::chunks::{bits_in, is_chunk, range_of_chunks, stored_map};
 use super::file::{Begin, Frame, Lost, Writer};
 use super::fsck::finding_of;
 use super::shard::{Mode, Next, Readers, Shard, shard_of_pg};
 use super::show::{find, omap_part};
-use super::{DeviceArgs, What, print_json, range_of};
-use anyhow::{Context, Result, bail};
+use super::{DeviceArgs, Range, What, print_json, range_of};
+use anyhow::{Context, Result, anyhow, bail};
 use bytes::Bytes;
 use cli::connect::{Format, human_bytes};
 use cli::progress::Progress;
+use osd::ops::layout::LAYOUT_XATTR;
 use seastore::{Finding, ObjectInfo, ObjectName, ObjectScan, Piece};
 use serde_json::json;
 use std::collections::VecDeque;
@@ -69,6 +71,12 @@ pub fn export(args: &DeviceArgs, what: &What, path: &Path, skip_damaged: bool) -
             if let Some(finding) = shard.outdated_one(&o) {
                 bail!("{finding}: only what it was before is left");
             }
+            if shard.look(|store| Ok(store.xattr(&o, LAYOUT_XATTR)?.is_some())).unwrap_or(false) {
+                bail!(
+                    "{name} is erasure-coded, and its data are in chunks on several OSDs: export its \
+                     placement group from each of them with --pg"
+                );
+            }
             export.out.put(&Frame::Begin(begin)).with_context(failed)?;
             if let Some(finding) = shard.damaged_journal() {
                 export.damage(&finding, Lost::Objects)?;
@@ -122,13 +130,28 @@ impl Export {
         begin: Begin,
         pg: PgId,
     ) -> Result<()> {
+        let map = stored_map(readers, sb).unwrap_or_default();
+        let mapped = bits_in(map.as_ref(), pg);
         let mut shard = Shard::mount(readers, sb, shard_of_pg(readers, sb, pg)?, Mode::Look)?;
-        let found = shard.store.collections().find(|(held, _)| *held == pg);
-        let Some((_, bits)) = found else {
-            bail!("no placement group {pg} here: `kermes store info --format json` lists them");
+        let held = shard.store.collections().find(|(held, _)| *held == pg).map(|(_, bits)| bits);
+        let absent = || {
+            anyhow!("no placement group {pg} here: `kermes store info --format json` lists them")
         };
-        self.put(&Frame::Begin(Begin { pg: Some((pg, bits)), ..begin }))?;
-        let (start, end) = range_of(pg, bits);
+        // The stored map and the collection may be on different sides of a split. The wider range has all chunks.
+        let chunk_bits = held.into_iter().chain(mapped).min().ok_or_else(absent)?;
+        self.put(&Frame::Begin(Begin { pg: Some((pg, held.unwrap_or(chunk_bits))), ..begin }))?;
+        if let Some(bits) = held {
+            self.range(&mut shard, range_of(pg, bits))?;
+        }
+        let (start, end) = range_of_chunks(pg, chunk_bits);
+        let first = shard.look(|store| store.list(&start, &end, 1));
+        if mapped.is_some() || first.is_ok_and(|first| !first.is_empty()) {
+            self.range(&mut shard, (start, end))?;
+        }
+        if held.is_none() && self.objects == 0 { Err(absent()) } else { Ok(()) }
+    }
+
+    fn range(&mut self, shard: &mut Shard<'_>, (start, end): Range) -> Result<()> {
         for finding in shard.outdated() {
             if finding.object.as_ref().is_none_or(|o| start <= **o && **o < end) {
                 self.damage(&finding, Lost::Objects)?;
@@ -145,7 +168,7 @@ impl Export {
                 Next::Objects(found) => {
                     for (o, info) in found {
                         if !shard.outdated.contains_key(&o) {
-                            self.object(&mut shard, &o, &info)?;
+                            self.object(shard, &o, &info)?;
                         }
                     }
                 }
@@ -154,6 +177,9 @@ impl Export {
     }
 
     fn object(&mut self, shard: &mut Shard<'_>, o: &ObjectName, info: &ObjectInfo) -> Result<()> {
+        if is_chunk(o) {
+            return self.chunk(shard, o, info.size);
+        }
         self.put(&Frame::Object { name: (**o).clone(), size: info.size })?;
         let xattrs = shard.look(|store| {
             let mut pairs = Vec::new();
@@ -175,6 +201,19 @@ impl Export {
         }
         self.omap(shard, o, info)?;
         self.data(shard, o, info.size)?;
+        self.objects += 1;
+        self.put(&Frame::ObjectEnd)
+    }
+
+    /// A damaged chunk is left out entirely: with a hole it would decode to wrong data, while an absent
+    /// one is rebuilt.
+    fn chunk(&mut self, shard: &mut Shard<'_>, o: &ObjectName, size: u64) -> Result<()> {
+        let data = match shard.read(o, 0, size)?.result {
+            Ok(data) => data,
+            Err(error) => return self.damage(&finding_of(o, 0, &error), Lost::Objects),
+        };
+        self.put(&Frame::Object { name: (**o).clone(), size })?;
+        self.pieces(0, data.pieces)?;
         self.objects += 1;
         self.put(&Frame::ObjectEnd)
     }

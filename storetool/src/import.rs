@@ -1,5 +1,6 @@
 //! `kermes store import`.
 
+use super::chunks::is_chunk;
 use super::file::{Begin, Frame, Frames, Lost};
 use super::shard::{Mode, Next, Readers, Shard, shard_of_pg};
 use super::writer::Writer;
@@ -8,6 +9,8 @@ use anyhow::{Context, Result, bail, ensure};
 use bytes::Bytes;
 use cli::connect::{Format, human_bytes};
 use cli::progress::Progress;
+use osd::backend::erasure::chunk_of;
+use osd::ops::layout::STRIPE_BYTES_MAX;
 use seastore::{ObjectName, ObjectScan, Superblock, TxnOp};
 use serde_json::json;
 use std::fs::File;
@@ -21,6 +24,8 @@ const TXN_BYTES: usize = 4 << 20;
 #[derive(Default)]
 struct Verified {
     objects: u64,
+    /// How many of the objects are chunks.
+    chunks: u64,
     lost: u64,
     names: Vec<HObject>,
 }
@@ -48,6 +53,9 @@ pub fn import(args: &DeviceArgs, path: &Path, force: bool) -> Result<i32> {
     );
     let readers = Readers::new(device);
     let mut import = match begin.pg {
+        Some((pg, _)) if verified.chunks > 0 && verified.chunks == verified.objects => {
+            Import::of_chunks(&readers, sb, pg)?
+        }
         Some((pg, bits)) => Import::of_pg(&readers, sb, pg, bits, force)?,
         None => {
             let name = verified.names.first().context("the file holds no object")?;
@@ -104,7 +112,10 @@ fn verify(mut frames: Frames<File>, begin: &Begin, progress: &mut Progress) -> R
                 ensure!(size <= seastore::OBJECT_SIZE_MAX, "an object is too large");
                 if let Some((pg, bits)) = begin.pg {
                     let (start, end) = range_of(pg, bits);
-                    let own = start <= name && name < end;
+                    let is_own_chunk = chunk_of(&name).is_some_and(|(pool, _)| pool == pg.pool)
+                        && size <= STRIPE_BYTES_MAX.into();
+                    verified.chunks += u64::from(is_own_chunk);
+                    let own = is_own_chunk || start <= name && name < end;
                     ensure!(own, "object {} is not of PG {pg}", shown(&name));
                 } else {
                     ensure!(verified.names.is_empty(), "it holds more than one object");
@@ -199,6 +210,12 @@ impl<'a> Import<'a> {
         Ok(this)
     }
 
+    /// A chunk never changes, so chunks are added to whatever the store has of their PG.
+    fn of_chunks(readers: &'a Readers, sb: Superblock, pg: PgId) -> Result<Self> {
+        let index = shard_of_pg(readers, sb, pg)?;
+        Ok(Self::new(Writer::mount(readers, sb, index)?, index, None))
+    }
+
     /// Removes what is left of the placement group.
     fn remove_all(&mut self, start: &HObject, end: &HObject, force: bool) -> Result<()> {
         loop {
@@ -265,7 +282,11 @@ impl<'a> Import<'a> {
         match frame {
             Frame::Object { name, size } => {
                 let name = ObjectName::from(name);
-                let to = if self.pg.is_some() { name.clone() } else { on_its_way() };
+                let to =
+                    if self.pg.is_some() || is_chunk(&name) { name.clone() } else { on_its_way() };
+                if is_chunk(&name) {
+                    self.push(TxnOp::Remove { o: to.clone() }, 0)?;
+                }
                 self.object = Some((to.clone(), name));
                 self.push(TxnOp::Touch { o: to.clone() }, 0)?;
                 self.push(TxnOp::Truncate { o: to, size }, 0)?;
@@ -298,7 +319,9 @@ impl<'a> Import<'a> {
             Frame::Lost(_) => {}
             Frame::Begin(_) | Frame::End { .. } => bail!("a part is at a wrong place"),
         }
-        if self.ops_bytes >= TXN_BYTES {
+        // An OSD uses a chunk as soon as it exists, so it must never be there in part.
+        let is_in_chunk = self.object.as_ref().is_some_and(|(_, name)| is_chunk(name));
+        if self.ops_bytes >= TXN_BYTES && !is_in_chunk {
             self.commit()?;
         }
         Ok(())

@@ -4,6 +4,7 @@
 //! But for `mkfs`, `import` and `reshard` nothing is written: what a mount would append to the journal stays in
 //! memory.
 
+mod chunks;
 mod device;
 mod export;
 mod file;
@@ -98,7 +99,8 @@ enum StoreCommand {
     /// Write one object or placement group to a file
     ///
     /// Data (holes stay holes), xattrs, omap, and of a placement group its log and state: all that an
-    /// OSD needs to use it where it is imported. Bytes that are damaged end the export, unless
+    /// OSD needs to use it where it is imported. Of an erasure-coded placement group, also the chunks that
+    /// this OSD has. Bytes that are damaged end the export, unless
     /// --skip-damaged: then they are said, left out and noted in the file.
     ///
     /// Exit codes: 0 exported whole; 1 exported without what is damaged; 2 not exported, no file is left.

@@ -1,5 +1,6 @@
 //! `kermes store info`, `list` and `dump`.
 
+use super::chunks::{chunks_only, stored_map};
 use super::shard::{Mode, Next, Readers, Shard};
 use super::{DeviceArgs, print_json, range_of, range_of_name, shown};
 use anyhow::{Result, bail};
@@ -27,10 +28,24 @@ pub fn info(args: &DeviceArgs) -> Result<i32> {
     if sb.is_resharding() {
         lines.push("resharding is unfinished; `kermes store reshard` continues it".into());
     }
+    // A damaged store is described all the same.
+    let map = stored_map(&readers, sb).unwrap_or_default();
     for index in 0..sb.shards {
-        let one = Shard::mount(&readers, sb, index, Mode::Look)?;
+        let mut one = Shard::mount(&readers, sb, index, Mode::Look)?;
+        let chunks = chunks_only(&mut one, map.as_ref()).unwrap_or_else(|error| {
+            eprintln!(
+                "kermes: shard {index}: PGs that have only chunks here are not listed: {error:#}"
+            );
+            Default::default()
+        });
+        for pool in chunks.unknown_pools {
+            eprintln!(
+                "kermes: shard {index} has chunks of pool {pool}, which is not in the stored map; their PGs are not listed"
+            );
+        }
         let (space, report) = (one.store.statfs(), one.report);
-        let pgs: Vec<String> = one.store.collections().map(|(pg, _)| pg.to_string()).collect();
+        let pgs = one.store.collections().map(|(pg, _)| pg).chain(chunks.pgs);
+        let pgs: Vec<String> = pgs.map(|pg| pg.to_string()).collect();
         lines.push(format!(
             "shard {index}: {} PGs, {} objects, {} of data and {} of metadata, {} of {} available",
             pgs.len(),
