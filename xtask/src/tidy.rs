@@ -79,8 +79,10 @@ pub fn tidy() -> anyhow::Result<()> {
     let mut citing = tracked("*.md")?;
     citing.extend(tracked("*.rs")?);
     crate::links::check(&citing, &mut findings)?;
-    for file in tracked("*.md")?.into_iter().chain(tracked("kermes/src/*.rs")?) {
-        crate::wording::check(&file, &std::fs::read_to_string(&file)?, &mut findings);
+    for pattern in crate::wording::READ_BY_USERS {
+        for file in tracked(pattern)? {
+            crate::wording::check(&file, &std::fs::read_to_string(&file)?, &mut findings);
+        }
     }
     for finding in &findings {
         eprintln!("{finding}");

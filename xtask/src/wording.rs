@@ -2,10 +2,22 @@
 
 use std::path::Path;
 
+/// The pages, and the sources that have help texts, as patterns of `git ls-files`.
+pub const READ_BY_USERS: &[&str] = &[
+    "*.md",
+    "deploy/prometheus/alerts.yml",
+    "kermes/src/page/page.html",
+    "bench/src/*.rs",
+    "cli/src/*.rs",
+    "kermes/src/*.rs",
+    "storetool/src/*.rs",
+];
+
 /// Each phrase, and the field's term for it.
 const PHRASES: &[(&str, &str)] = &[
     ("under way", "in flight, or queue depth"),
     ("on its way", "in flight"),
+    ("on their way", "in flight"),
     ("in turns", "interleaved"),
     ("for good", "permanently"),
     ("anew", "again"),
@@ -23,7 +35,7 @@ const PHRASES: &[(&str, &str)] = &[
 
 /// Adds a finding for each phrase in a page, or in the help texts of a source file.
 pub fn check(file: &Path, text: &str, findings: &mut Vec<String>) {
-    let is_page = file.extension().is_some_and(|extension| extension == "md");
+    let is_page = file.extension().is_none_or(|extension| extension != "rs");
     let lines = if is_page { text.lines().zip(1..).collect() } else { help_lines(text) };
     for (line, number) in lines {
         // Identifiers keep their names, and stand between backticks.
