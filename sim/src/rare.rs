@@ -28,7 +28,7 @@ const LOGGED: [&str; 6] = [
     "PGs are sealed",
     "is replaced by the copy of",
     "no free space for a copy",
-    " anew",
+    " has repaired ",
 ];
 
 fn all() -> impl Iterator<Item = Rare> {
