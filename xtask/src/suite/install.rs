@@ -16,7 +16,7 @@ const PACKAGES: &str = "ceph-common ceph-base ceph-mon ceph-mgr ceph-osd ceph-gr
     chromium chromium-driver shellcheck";
 /// The further packages of `--long`.
 const LONG_PACKAGES: &str =
-    "systemd-container dpkg-dev binutils rbd-mirror zfs-fuse ibverbs-providers";
+    "systemd-container dpkg-dev binutils rbd-mirror zfs-fuse ibverbs-providers libacl1-dev acl";
 /// The versions are fixed, so that a new rule of a linter does not fail an old commit.
 const LINTERS: &[&str] = &["ruff==0.17.8", "mypy==2.5.0"];
 const DENY: &str = "cargo-deny@0.22.2";
@@ -29,7 +29,7 @@ pub fn install(job: &Job<'_>) -> anyhow::Result<Outcome> {
     if is_long {
         apt_install(job, LONG_PACKAGES)?;
         let mut cargo = job.command("cargo")?;
-        cargo.args(["install", "--debug", "--locked", "fsx@0.3.2", "--root"]);
+        cargo.args(["install", "--debug", "--locked", "fsx@0.3.2", "pjdfstest@0.2.2", "--root"]);
         job.succeed(cargo.arg(tools()))?;
     }
     qemu(job, is_long)?;
