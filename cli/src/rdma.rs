@@ -51,7 +51,7 @@ pub struct RdmaArgs {
     #[arg(long, value_name = "BYTES", requires = "rdma_device")]
     pub rdma_rendezvous: Option<usize>,
     /// Let peers fetch large payloads by RDMA READ. That saves a copy, but any host that reaches the device can
-    /// read that memory: turn it off if clients can [default: true]
+    /// read that memory: turn it on only in a network of OSDs [default: false for an OSD, true for `bench msgr`]
     #[arg(long, value_name = "BOOL", requires = "rdma_device")]
     pub rdma_remote_reads: Option<bool>,
 }

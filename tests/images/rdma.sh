@@ -20,7 +20,7 @@ pid=$(cat pids/osd.0.pid)
 kill "$pid"
 tail --pid="$pid" -f /dev/null
 "$kermes" osd --device osd.0/block --keyring osd.0/keyring --conf "$CEPH_CONF" --listen "$address:21410" --cpu-latency off \
-    --rdma-device "$device" --rdma-remote-reads false --rdma-timeout 17 --metrics-listen 127.0.0.1:21490 >> log/osd.0.log 2>&1 &
+    --rdma-device "$device" --rdma-timeout 17 --metrics-listen 127.0.0.1:21490 >> log/osd.0.log 2>&1 &
 echo $! > pids/osd.0.pid
 "$kermes" rbd create --size 8M disk
 

@@ -69,6 +69,7 @@ pub fn run(args: &DemoArgs) -> anyhow::Result<i32> {
         host: None,
         rdma_device: None,
         rdma_setup: super::rdma::Setup::Cm,
+        rdma_remote_reads: false,
     };
     println!("$ kermes dev up --dir {} --pool demo:{OSDS}:32", dir.display());
     let begin = Instant::now();

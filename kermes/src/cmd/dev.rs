@@ -128,6 +128,9 @@ pub struct UpArgs {
     /// How RDMA connections are set up.
     #[arg(long, value_enum, value_name = "WAY", default_value_t = Setup::Cm, requires = "rdma_device")]
     pub rdma_setup: Setup,
+    /// Let OSDs fetch large payloads from each other by RDMA READ, as `kermes osd --rdma-remote-reads true` does.
+    #[arg(long, requires = "rdma_device")]
+    pub rdma_remote_reads: bool,
 }
 
 #[derive(Debug, Args)]
@@ -270,6 +273,9 @@ fn osd_command(args: &UpArgs, id: u32, device: &Path, listen: &str) -> Vec<Strin
     if let Some(device) = &args.rdma_device {
         add("--rdma-device", device.clone());
         add("--rdma-setup", name(args.rdma_setup.to_possible_value()));
+        if args.rdma_remote_reads {
+            add("--rdma-remote-reads", "true".to_owned());
+        }
     }
     if let Some(wanted) = args.cpu_latency {
         add("--cpu-latency", wanted.to_string());

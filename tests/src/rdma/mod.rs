@@ -321,6 +321,7 @@ impl RdmaArgs {
         let metrics_port = METRICS_PORT.to_string();
         args.extend(["--cores-per-osd", "2", "--rdma-setup", way, "--metrics-port", &metrics_port]);
         args.extend(["--osd-size", "1GiB", "--host", &self.address, "--rdma-device", &self.device]);
+        args.push("--rdma-remote-reads");
         self.store.iter().for_each(|store| args.extend(["--device", store]));
         if !self.store.is_empty() {
             args.push("--force");

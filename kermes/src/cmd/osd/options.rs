@@ -30,6 +30,8 @@ pub fn rdma_config(
     let Some(mut config) = rdma.config()? else { return Ok(None) };
     ensure!(matches!(args.reactor, Reactor::Auto | Reactor::Uring), "RDMA needs --reactor uring");
     config.returns = true;
+    // An OSD's memory holds the data of all clients, so exposing it is the operator's decision.
+    config.allows_remote_reads = rdma.rdma_remote_reads.unwrap_or(false);
     config.except = monitors.iter().filter_map(|m| m.msgr2().and_then(|a| a.sock)).collect();
     Ok(Some(config))
 }
