@@ -389,8 +389,8 @@ impl Request {
             Command::PgQuery if self.change.is_some() => {
                 let status = match self.find_pg(parts) {
                     Err(refused) => return refused,
-                    Ok(pg) if pg.unfound.is_none() && !pg.unfound_stripes.is_empty() => {
-                        "pg has objects with too few chunks, which are not given up this way: remove or overwrite those that list_unfound names".into()
+                    Ok(pg) if !pg.unfound_stripes.is_empty() || pg.kept_stripes > 0 => {
+                        return self.answer_verdict_on_chunks(pg);
                     }
                     Ok(pg) if pg.unfound.is_none() => "pg has no unfound objects".into(),
                     Ok(pg) => format!(
@@ -405,6 +405,27 @@ impl Request {
                 Err(reply) => reply,
             },
         }
+    }
+
+    /// `mark_unfound_lost` for an erasure-coded PG that has chunks to give up.
+    fn answer_verdict_on_chunks(&self, pg: &PgTold) -> Reply {
+        if !matches!(self.change, Some(Change::Verdict(_, Verdict::Delete))) {
+            return Reply::refused(EINVAL, "mode must be 'delete' for an erasure-coded pool");
+        }
+        if !pg.possible_holders.is_empty() {
+            let osds: Vec<_> = pg.possible_holders.iter().map(|osd| format!("osd.{osd}")).collect();
+            let text = format!(
+                "nothing is marked lost while OSDs that may have the missing chunks are down: {}; \
+                 start them, or run `ceph osd lost` for each",
+                osds.join(", ")
+            );
+            return Reply::refused(EINVAL, text);
+        }
+        let status = match pg.stat.sum.num_objects_unfound {
+            0 => format!("removing the chunks of {} stripes whose log is lost", pg.kept_stripes),
+            count => format!("pg has {count} objects unfound and apparently lost marking"),
+        };
+        Reply { status, ..Reply::default() }
     }
 
     fn format(&self, value: &Value) -> String {

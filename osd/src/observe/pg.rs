@@ -245,4 +245,8 @@ pub struct PgTold {
     pub unfound: Option<Vec<HObject>>,
     /// The first objects that have a stripe with too few chunks. Only requests for them wait.
     pub unfound_stripes: Vec<HObject>,
+    /// The stripes of a lost log whose chunks are kept.
+    pub kept_stripes: u64,
+    /// The OSDs that are down and may have chunks of either kind.
+    pub possible_holders: Vec<OsdId>,
 }

@@ -362,6 +362,7 @@ impl Requests {
             )
             .chain(self.store_busy.iter().map(with("waiting for room")))
             .chain(self.admission.ops().map(with("waiting for free space")))
+            .chain(self.backends.erasure.parked().map(with("waiting for encoding")))
             .chain(self.copies.ops().map(with("waiting for the source of a copy")))
     }
 }

@@ -205,6 +205,7 @@ impl Shard {
         verdict: pg::Verdict,
         out: &mut Vec<Out>,
     ) {
+        self.with(now, view, out, |parts, cx| parts.erasure().on_verdict(cx, id, verdict));
         self.with(now, view, out, |parts, cx| parts.requests.on_verdict(cx, id, verdict));
     }
 

@@ -3,6 +3,7 @@
 
 use super::Shard;
 use super::dispatch::{Parts, continue_count};
+use crate::backend::erasure;
 use crate::client_op::ClientOp;
 use crate::context::{Out, PgSlot, Shared, pg_range};
 use crate::map::View;
@@ -80,7 +81,7 @@ impl Shard {
     /// `None` where this OSD is not its primary.
     pub fn query(&self, now: Now, view: &View, id: PgId) -> Option<PgTold> {
         let slot = self.shared.pgs.get(&id).filter(|slot| slot.pg.is_primary())?;
-        let pg = &slot.pg;
+        let (pg, chunks) = (&slot.pg, self.parts.requests.backends.erasure.health(id));
 
         Some(PgTold {
             stat: self.parts.pg_stat(slot, slot.usage.latest(), now, view),
@@ -94,7 +95,9 @@ impl Shard {
             unfound: pg
                 .unfound()
                 .map(|objects| objects.into_iter().take(UNFOUND_TOLD_MAX).cloned().collect()),
-            unfound_stripes: self.parts.requests.backends.erasure.health(id).unfound(),
+            unfound_stripes: chunks.unfound(),
+            kept_stripes: chunks.kept_stripes(),
+            possible_holders: erasure::possible_holders(view),
         })
     }
 
@@ -208,7 +211,8 @@ impl Parts {
     fn pg_stat(&self, slot: &PgSlot, usage: Usage, now: Now, view: &View) -> PgStat {
         let id = slot.pg.id();
         let mut stat = pg_stat(slot, usage, self.scrubber.state(id), now, view);
-        if slot.pg.mapping().is_erasure_coded() {
+        if let Some(shape) = view.map.erasure_shape(id.pool) {
+            stat.stored_bytes = erasure::stored_bytes(usage, shape);
             self.requests.backends.erasure.health(id).complete(&slot.pg, view, &mut stat);
         }
         stat
