@@ -27,6 +27,9 @@ pub(crate) const PROFILE: &str = "coded";
 /// The most examinations of the disks during the chaos of one world. Each mounts every store.
 const SPOT_CHECKS_MAX: u32 = 4;
 
+/// Longer than a stray takes to report itself and to be emptied.
+const STRAY_PATIENCE: Duration = Duration::from_secs(6);
+
 #[derive(Debug, Clone, Copy)]
 pub struct Coding {
     pub k: u32,
@@ -58,6 +61,12 @@ pub fn encode(plan: &mut Plan, seed: u64) {
     let burst_bytes = u64::from(stripe_bytes) * *chance.pick(&[0, 1, 4]);
     plan.erasure = Some(Coding { k, m, tuning: Tuning { stripe_bytes, fold_delay, burst_bytes } });
     plan.habits.bytes_max = plan.habits.bytes_max.max(40_000);
+}
+
+fn map_of(cluster: &Cluster) -> &maps::OsdMap {
+    let mut monitors =
+        cluster.mons.iter().filter_map(|mon| cluster.world.node::<mon::Monitor>(mon.host));
+    monitors.next().expect("a monitor runs").services().osd.map()
 }
 
 /// The checks of one erasure world.
@@ -103,10 +112,15 @@ impl Inspector {
         self.read_everything(cluster, "after healing", failures);
         let scrub = |id: u32| json!({ "prefix": "osd deep-scrub", "who": id.to_string() });
         report.borrow_mut().orders.extend(cluster.osds.iter().map(|osd| scrub(osd.id)));
-        cluster.world.run_for(Duration::from_secs(20));
-        let patience = cluster.world.now() + HEAL_PATIENCE;
-        while !report.borrow().clean && cluster.world.now() < patience {
-            cluster.world.run_for(Duration::from_secs(1));
+        cluster.world.run_for(Duration::from_secs(20) - STRAY_PATIENCE);
+        // The balancer may move a PG at any time, and that is clean before its strays are empty.
+        let (patience, mut epoch) = (cluster.world.now() + HEAL_PATIENCE, None);
+        while cluster.world.now() < patience {
+            let now = Some(map_of(cluster).epoch).filter(|_| report.borrow().clean);
+            if std::mem::replace(&mut epoch, now) == now && now.is_some() {
+                break;
+            }
+            cluster.world.run_for(STRAY_PATIENCE);
         }
         if !report.borrow().clean {
             failures.push(format!("not clean after a deep scrub: {}", report.borrow().last));

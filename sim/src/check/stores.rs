@@ -343,6 +343,22 @@ pub(crate) fn chunks_on(disk: Disk) -> Vec<u8> {
     mount_chunks(disk).1.iter().filter_map(|name| Some(chunk_of(name)?.1.position)).collect()
 }
 
+/// The bytes of object data on a disk with one shard.
+#[cfg(test)]
+pub(crate) fn data_bytes_on(disk: Disk) -> u64 {
+    mount_chunks(disk).0.store.statfs().data
+}
+
+/// The same without chunks.
+#[cfg(test)]
+pub(crate) fn overlay_bytes_on(disk: Disk) -> u64 {
+    let (mut mounted, chunks) = mount_chunks(disk);
+    let bytes_of =
+        |o: &seastore::ObjectName| mounted.look(|s| s.allocated_bytes(o, 0, u64::MAX)).unwrap();
+    let chunk_bytes: u64 = chunks.iter().map(bytes_of).sum();
+    mounted.store.statfs().data - chunk_bytes
+}
+
 /// Changes a byte of the longest chunk through the store, so that no checksum shows it.
 #[cfg(test)]
 pub(crate) fn spoil_chunk(disk: Disk) -> Disk {

@@ -1,9 +1,21 @@
 //! Worlds with an erasure-coded pool in which one chosen thing happens.
 
+mod losses;
+mod scripted;
+mod space;
+mod tell;
+
 use super::*;
 use crate::check::stores::{chunks_on, spoil_chunk};
 use crate::cluster::{POOL, check_stores, plan_of};
 use crate::workload::History;
+
+fn calm_plan(coding: Coding, osds: u32) -> Plan {
+    let mut plan = Plan { osds, size: coding.m + 1, erasure: Some(coding), mons: 1, ..plan_of(1) };
+    (plan.shards, plan.zoned_one_in, plan.miss_one_in) = (1, u64::MAX, 0);
+    (plan.scrubs, plan.trims, plan.habits.read_errors) = (false, false, false);
+    plan
+}
 
 /// A calm cluster in which the editor has worked for a while.
 struct Edited {
@@ -25,9 +37,7 @@ impl Edited {
             burst_bytes: 0,
         };
         let coding = Coding { k, m, tuning };
-        let mut plan = Plan { osds, size: m + 1, erasure: Some(coding), mons: 1, ..plan_of(1) };
-        (plan.shards, plan.zoned_one_in, plan.miss_one_in) = (1, u64::MAX, 0);
-        (plan.scrubs, plan.trims, plan.habits.read_errors) = (false, false, false);
+        let plan = calm_plan(coding, osds);
         let mut cluster = Cluster::new(1, LogLevel::Error, &plan, &[]);
         let report = cluster.add_operator(&plan);
         cluster.world.run_for(Duration::from_secs(3));
@@ -96,8 +106,7 @@ fn at_every_moment_each_stripe_of_a_clean_pool_has_all_its_chunks() {
 #[test]
 fn with_fewer_than_k_chunks_objects_are_unfound_until_their_osds_return_as_strays() {
     let mut edited = Edited::new(3, 1, 6);
-    let monitor = edited.cluster.world.node::<mon::Monitor>(edited.cluster.mons[0].host).unwrap();
-    let map = monitor.services().osd.map();
+    let map = map_of(&edited.cluster);
     let locator = types::ObjectLocator::new(map.pool_id(POOL).unwrap(), "");
     // These two positions have chunks and no log.
     let lost = map.pg_to_up_acting(map.object_to_pg(&locator, "edited0").unwrap()).up[2..].to_vec();
