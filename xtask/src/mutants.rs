@@ -35,6 +35,8 @@ enum Of {
     Seastore,
     Messenger,
     Osd,
+    /// The erasure back end of the OSD.
+    Erasure,
 }
 
 impl Of {
@@ -43,6 +45,7 @@ impl Of {
             Self::Seastore => "xtask/testdata/mutants-seastore.txt",
             Self::Messenger => "xtask/testdata/mutants-messenger.txt",
             Self::Osd => "xtask/testdata/mutants-osd.txt",
+            Self::Erasure => "xtask/testdata/mutants-erasure.txt",
         }
     }
     fn package(self) -> &'static str {
@@ -50,6 +53,7 @@ impl Of {
             Self::Seastore => "kermes-seastore",
             Self::Messenger => "kermes-messenger",
             Self::Osd => "kermes-osd",
+            Self::Erasure => "kermes-sim",
         }
     }
     fn tests(self) -> &'static [&'static [&'static str]] {
@@ -58,6 +62,7 @@ impl Of {
             Self::Messenger => &[&["--lib"], &["--test", "messenger-tests"]],
             // Small worlds of PGs, and shards one by one.
             Self::Osd => &[&["--lib", "pg::"], &["--lib", "shard::"]],
+            Self::Erasure => &[&["--lib", "erasure::"], &["--tests", "erasure_coded_pools"]],
         }
     }
 }

@@ -248,7 +248,7 @@ fn style(job: &Job<'_>) -> anyhow::Result<Outcome> {
 }
 
 fn mutants(job: &Job<'_>, args: &[&str]) -> anyhow::Result<Outcome> {
-    for of in ["seastore", "messenger", "osd"] {
+    for of in ["seastore", "messenger", "osd", "erasure"] {
         job.run(own_program(), &[&["mutants", "--of", of], args].concat())?;
     }
     Ok(Outcome::Passed(String::new()))
