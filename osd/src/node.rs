@@ -391,7 +391,7 @@ impl OsdNode {
                 Out::Mounted(report) => self.on_mounted(now, slot, report, fx),
                 Out::Failed(e) => {
                     let (me, shard) = (self.core.me, self.shards[slot].index());
-                    let text = format!("osd.{me} cannot go on: store shard {shard}: {e}");
+                    let text = format!("osd.{me} cannot continue: store shard {shard}: {e}");
                     log(fx, LogLevel::Error, text);
                     self.on_device_failed(now, fx);
                 }
@@ -653,8 +653,10 @@ impl OsdNode {
         };
         let mut out = Vec::new();
         if let Err(conflict) = broker.on_message(shard, message, &mut out) {
-            let text =
-                format!("osd.{} cannot go on: {conflict}; run `kermes store fsck`", self.core.me);
+            let text = format!(
+                "osd.{} cannot continue: {conflict}; run `kermes store fsck`",
+                self.core.me
+            );
             log(fx, LogLevel::Error, text);
             self.on_device_failed(now, fx);
         }

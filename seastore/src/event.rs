@@ -162,10 +162,10 @@ impl fmt::Display for SubmitError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Full => write!(f, "no space left in the store"),
-            Self::Busy => write!(f, "the store has to clean before it takes more"),
+            Self::Busy => write!(f, "the store has to clean before it accepts more writes"),
             Self::Invalid { op, what } => write!(f, "operation {op}: {what}"),
             Self::NotMounted => write!(f, "the store is not mounted"),
-            Self::Salvaged => write!(f, "the store is mounted to look at what is left"),
+            Self::Salvaged => write!(f, "the store is mounted for salvage"),
             Self::Failed(e) => write!(f, "{e}"),
         }
     }
@@ -267,7 +267,7 @@ impl fmt::Display for BadCopy {
             Some(error) => write!(f, "cannot be read ({error})")?,
             None => write!(f, "is damaged")?,
         }
-        write!(f, "; the other one is whole, and both are written anew")
+        write!(f, "; the other one is intact, and both are rewritten")
     }
 }
 
@@ -327,7 +327,7 @@ impl fmt::Display for StoreError {
                 write!(f, "read at {device_offset:#x} failed while mounting: {error}")
             }
             Self::NoAnchor { device_offsets: [a, b] } => {
-                write!(f, "neither of the checkpoint anchors at {a:#x} and {b:#x} is whole")
+                write!(f, "neither of the checkpoint anchors at {a:#x} and {b:#x} is intact")
             }
             Self::CheckpointCorrupt { part, device_offset, copy_offset } => {
                 write!(f, "the checkpoint's {part} is corrupt at {device_offset:#x}")?;
@@ -347,7 +347,7 @@ impl fmt::Display for StoreError {
             Self::ZoneFailed { device_offset } => {
                 write!(
                     f,
-                    "the zone at {device_offset:#x}, where the journal goes on, takes no writes"
+                    "the zone at {device_offset:#x}, where the journal continues, accepts no writes"
                 )
             }
         }

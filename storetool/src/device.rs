@@ -167,7 +167,7 @@ pub fn repair_superblock(
             .and_then(|()| device.write(offset, &superblock.encode(), true))
             .and_then(|()| of_zone(ZoneOp::Finish))
             .with_context(|| format!("cannot repair the superblock at {offset}"))?;
-        let text = format!("the superblock at {offset} was damaged and is whole again: {why}");
+        let text = format!("the superblock at {offset} was damaged and has been repaired: {why}");
         log(runtime::clock::Clock::new().now(), LogLevel::Warn, &text);
     }
     Ok(())

@@ -83,7 +83,7 @@ pub fn export(args: &DeviceArgs, what: &What, path: &Path, skip_damaged: bool) -
             }
             export.object(&mut shard, &o, &info)?;
         }
-        (None, None) => bail!("say what to export: --pg or --object"),
+        (None, None) => bail!("specify what to export: --pg or --object"),
     }
     export.out.put(&Frame::End { objects: export.objects }).with_context(failed)?;
     let file = export.out.finish().with_context(failed)?.into_inner().with_context(failed)?;
@@ -115,7 +115,7 @@ impl Export {
     /// Says what is damaged; the end, unless it is to be left out.
     fn damage(&mut self, finding: &Finding, lost: Lost) -> Result<()> {
         if !self.skip_damaged {
-            bail!("{finding}; --skip-damaged leaves it out and goes on");
+            bail!("{finding}; --skip-damaged leaves it out and continues");
         }
         self.progress.hide();
         eprintln!("kermes: {finding}; left out");

@@ -46,7 +46,7 @@ pub fn import(args: &DeviceArgs, path: &Path, force: bool) -> Result<i32> {
     let verified = verify(frames, &begin, &mut progress).with_context(at)?;
     ensure!(
         begin.cluster == sb.cluster || force,
-        "{} is of cluster {}, the store of {}; --force takes it all the same",
+        "{} is of cluster {}, the store of {}; --force imports it anyway",
         path.display(),
         begin.cluster,
         sb.cluster
@@ -222,7 +222,7 @@ impl<'a> Import<'a> {
             let mut scan = ObjectScan::new(&self.writer.shard(self.shard).store, start, end);
             let found = match self.writer.shard(self.shard).next_objects(&mut scan)? {
                 Next::Done => return Ok(()),
-                Next::Lost(finding) => bail!("what is there cannot be removed: {finding}"),
+                Next::Lost(finding) => bail!("the existing data cannot be removed: {finding}"),
                 Next::Objects(found) => found,
             };
             ensure!(

@@ -42,12 +42,12 @@ pub const PROTECTED_FILE: &str = "power-loss protection is a setting for block d
 /// From the first object on, before the second.
 type Range = (HObject, HObject);
 
-/// Make, check and look into the object store on a device
+/// Create, check and inspect the object store on a device
 ///
 /// The device must not be in use: stop its OSD first. Only `mkfs`, `import` and `reshard` write to it.
 ///
-/// Exit codes: 0 done, and nothing is wrong; 1 done, and something is wrong with the store, which was
-/// said; 2 it could not be done.
+/// Exit codes: 0 success; 1 the command ran and reported damage in the store; 2 the command could
+/// not run.
 #[derive(Debug, Args)]
 pub struct StoreArgs {
     #[command(subcommand)]
@@ -56,14 +56,14 @@ pub struct StoreArgs {
 
 #[derive(Debug, Subcommand)]
 enum StoreCommand {
-    /// Make an empty store on a block device or file
+    /// Create an empty store on a block device or file
     ///
     /// As `kermes osd mkfs`. Refuses to overwrite anything without --force.
     Mkfs(Box<MkfsArgs>),
     /// Check every tree, reference count, checksum of metadata and free-space figure
     ///
-    /// One line for each fault: what is wrong, which object is hurt, where on the device. Goes on past
-    /// damage. With --deep all data are read too, many reads at a time.
+    /// Prints one line for each fault, with the affected object and its address on the device, and
+    /// continues past damage. With --deep, all data is read too.
     ///
     /// Exit codes: 0 clean; 1 faults were found; 2 the device cannot be opened or holds no store.
     Fsck {
@@ -73,7 +73,7 @@ enum StoreCommand {
         #[arg(long)]
         deep: bool,
     },
-    /// Whose it is, how it is divided, what it holds
+    /// Show the store's cluster, OSD, format, shards and usage
     Info {
         #[command(flatten)]
         device: DeviceArgs,
@@ -86,9 +86,9 @@ enum StoreCommand {
         #[arg(long, value_name = "PG", value_parser = parse_pg)]
         pg: Option<PgId>,
     },
-    /// Everything of one object but its data
+    /// Show the metadata of one object
     ///
-    /// Values are shown with their first 64 bytes; --format json has them whole.
+    /// Only the first 64 bytes of each value are shown; --format json has them in full.
     Dump {
         #[command(flatten)]
         device: DeviceArgs,
@@ -99,30 +99,30 @@ enum StoreCommand {
     /// Write one object or placement group to a file
     ///
     /// Data (holes stay holes), xattrs, omap, and of a placement group its log and state: all that an
-    /// OSD needs to use it where it is imported. Of an erasure-coded placement group, also the chunks that
-    /// this OSD has. Bytes that are damaged end the export, unless
-    /// --skip-damaged: then they are said, left out and noted in the file.
+    /// OSD needs to use it after an import. Of an erasure-coded placement group, also the chunks that
+    /// this OSD has. Damage ends the export. With --skip-damaged, it is reported, left out and recorded
+    /// in the file.
     ///
-    /// Exit codes: 0 exported whole; 1 exported without what is damaged; 2 not exported, no file is left.
+    /// Exit codes: 0 exported completely; 1 exported without the damaged parts; 2 failed, and no file is left.
     Export {
         #[command(flatten)]
         device: DeviceArgs,
         #[command(flatten)]
         what: What,
-        /// File to make; it must not exist
+        /// File to create; it must not exist
         #[arg(long, value_name = "FILE")]
         file: PathBuf,
-        /// Leave out what is damaged and go on
+        /// Leave out damaged parts and continue
         #[arg(long)]
         skip_damaged: bool,
     },
-    /// Put what `export` wrote into a store
+    /// Import a file of `export` into a store
     ///
-    /// The whole file is verified before anything is written: a damaged or cut one changes nothing. A
-    /// placement group becomes known to the store with the last transaction; of an import that is cut
-    /// short no OSD sees anything, and --force starts again.
+    /// The whole file is verified first, so a damaged or truncated one changes nothing. A placement
+    /// group becomes visible with the last transaction, so an OSD sees nothing of an interrupted
+    /// import; repeat it with --force.
     ///
-    /// Exit codes: 0 imported; 1 imported, and the file says that something was lost before; 2 not
+    /// Exit codes: 0 imported; 1 imported, but the file records damage that the export skipped; 2 not
     /// imported.
     Import {
         #[command(flatten)]
@@ -130,7 +130,7 @@ enum StoreCommand {
         /// File that `export` wrote
         #[arg(long, value_name = "FILE")]
         file: PathBuf,
-        /// Replace the object or placement group that is there; take one of another cluster
+        /// Replace an existing object or placement group, and accept a file from another cluster
         #[arg(long)]
         force: bool,
     },

@@ -31,8 +31,8 @@ pub struct MkfsArgs {
     /// the number later, except on a zoned device, where the default is as many as fit, up to 8.
     #[arg(long, value_name = "N")]
     pub shards: Option<u16>,
-    /// Overwrite whatever is there. Without it a device is refused that has a partition table, a file
-    /// system, swap, or is part of an array, a volume group or a pool, by whatever `blkid` knows it.
+    /// Overwrite existing contents. Without this, a device with any signature that `blkid` knows is refused,
+    /// such as a partition table, a file system, swap, RAID or LVM.
     #[arg(long)]
     pub force: bool,
 }

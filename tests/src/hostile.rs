@@ -129,7 +129,7 @@ fn starts(c: &mut Cluster) -> anyhow::Result<()> {
             c.until("ceph osd stat", " 0 up")?;
             c.ok(&format!(
                 "{start} & until ceph osd stat | grep -q ' 1 up'; do kill -0 $! || exit; done; \
-                 kill $!; wait; {check} -q 'is whole again' said"
+                 kill $!; wait; {check} -q 'has been repaired' said"
             ))?;
         }
     }

@@ -62,7 +62,9 @@ const SCENARIOS: &[(&str, Scenario)] = &[
     ("edges-long", |_| scripts::run(&[scripts::LONG.into()])),
     ("failover", |_| failover::run()),
     ("files", |_| scripts::run(&["tests/files".into()])),
-    ("files-fsx", |_| scripts::run(&["tests/files/long/fsx.py".into(), "tests/files/long/pjdfstest.py".into()])),
+    ("files-fsx", |_| {
+        scripts::run(&["tests/files/long/fsx.py".into(), "tests/files/long/pjdfstest.py".into()])
+    }),
     ("files-vm", |_| scripts::run(&["tests/files/long/kernel.py".into()])),
     ("hostile", |_| hostile::run()),
     ("images", |_| images::run()),

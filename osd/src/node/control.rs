@@ -83,7 +83,7 @@ impl OsdNode {
         let Some((pool, from, to)) = crossing else { return false };
         let (me, shards) = (self.core.me, 1 << from.min(to).max(1).ilog2());
         let text = format!(
-            "osd.{me} cannot go on: pool {pool} went from {from} to {to} PGs before the monitors knew of \
+            "osd.{me} cannot continue: pool {pool} went from {from} to {to} PGs before the monitors knew of \
              its {} store shards; run `kermes store reshard --shards {shards}`, start the OSD once without \
              --cores, and then add shards again",
             superblock.shards

@@ -388,7 +388,7 @@ impl Peers {
 
     fn lose_core(&mut self, core: &mut Core, now: Now, osd: OsdId, index: u16, fx: &mut Fx) {
         let text = format!(
-            "core {index} of osd.{osd} does not answer at its own port: messages for it go to the address in the map"
+            "core {index} of osd.{osd} does not respond at its own port: messages for it go to the address in the map"
         );
         log(fx, LogLevel::Warn, text);
         self.avoid(now, osd, index);

@@ -96,7 +96,7 @@ const TABLE: &[Row] = &[
         "bench",
         "count?:Int size?:Int object_size?:Int object_num?:Int",
         Command::Bench,
-        "write count bytes (1 GiB) to the store in blocks of size (4 MiB) and tell how fast it was",
+        "write count bytes (1 GiB) to the store in blocks of size (4 MiB), and report the rate",
     ),
     ("cache drop", "", Command::CacheDrop, "do nothing: OSDs cache no object data"),
     ("config diff", "", Command::ConfigDiff, "options that are not at their default"),
@@ -104,14 +104,14 @@ const TABLE: &[Row] = &[
     ("config get", "var", Command::ConfigGet, "the value of one option"),
     ("config set", "var val*", Command::ConfigSet, "set an option until the daemon ends"),
     ("config show", "", Command::ConfigShow, "every option and its value"),
-    ("config unset", "var", Command::ConfigUnset, "take back what config set has set"),
+    ("config unset", "var", Command::ConfigUnset, "undo config set"),
     ("dump_blocked_ops", FILTER, Command::BlockedOps, "ops in flight for too long"),
-    ("dump_historic_ops", FILTER, Command::HistoricOps, "the slowest ops of the last while"),
+    ("dump_historic_ops", FILTER, Command::HistoricOps, "the slowest recent ops"),
     (
         "dump_historic_ops_by_duration",
         FILTER,
         Command::HistoricOpsByDuration,
-        "the slowest ops of the last while, the slowest first",
+        "the slowest recent ops, sorted by duration",
     ),
     ("dump_historic_slow_ops", FILTER, Command::SlowOps, "the last ops slower than a threshold"),
     ("dump_ops_in_flight", FILTER, Command::Ops, "ops in flight"),
@@ -121,9 +121,9 @@ const TABLE: &[Row] = &[
         Command::FlushStats,
         "report PGs now; prints what `osd last-stat-seq` will reach",
     ),
-    ("get_command_descriptions", "", Command::Descriptions, "commands, for programs"),
-    ("git_version", "", Command::GitVersion, "what the program was built from"),
-    ("help", "", Command::Help, "commands, for people"),
+    ("get_command_descriptions", "", Command::Descriptions, "signatures of the commands, as JSON"),
+    ("git_version", "", Command::GitVersion, "the commit that the program was built from"),
+    ("help", "", Command::Help, "list the commands"),
     ("injectargs", "injected_args*", Command::InjectArgs, "set options given as --name=value"),
     ("list_unfound", "pgid?:Pgid offset?", Command::PgQuery, "the unfound objects of a PG"),
     (
@@ -141,16 +141,16 @@ const TABLE: &[Row] = &[
         Command::HistogramDump,
         "counts by latency and size, and by latency of each stage",
     ),
-    ("perf histogram schema", "", Command::HistogramSchema, "what histograms there are"),
-    ("perf reset", "var", Command::PerfReset, "begin the counters of ops anew: all"),
-    ("perf schema", "", Command::PerfSchema, "what counters there are"),
+    ("perf histogram schema", "", Command::HistogramSchema, "axes of the histograms"),
+    ("perf reset", "var", Command::PerfReset, "reset the counters of ops: all"),
+    ("perf schema", "", Command::PerfSchema, "types and descriptions of the counters"),
     ("perfcounters_dump", "", Command::PerfDump, ""),
     ("perfcounters_schema", "", Command::PerfSchema, ""),
     ("pg", "pgid:Pgid cmd mulcmd?", Command::PgQuery, ""),
-    ("query", "", Command::PgQuery, "how a PG is, of which this OSD is the primary"),
+    ("query", "", Command::PgQuery, "state of a PG whose primary is this OSD"),
     ("send_beacon", "", Command::FlushStats, "report to the monitor now"),
     ("stages", "", Command::Stages, "where the time of ops goes: percentiles per stage, us"),
-    ("status", "", Command::Status, "who this OSD is and how it is"),
+    ("status", "", Command::Status, "identity and state of this OSD"),
     ("version", "", Command::Version, "version of the protocol that clients see"),
 ];
 
@@ -436,7 +436,7 @@ impl Request {
     }
 
     fn json(&self, parts: &[Part]) -> Result<Value, Reply> {
-        let first = parts.first().ok_or_else(|| Reply::refused(EINVAL, "no core has answered"))?;
+        let first = parts.first().ok_or_else(|| Reply::refused(EINVAL, "no core has replied"))?;
         let filters = self.words("filterstr");
         let selected = || (self.word("logger"), self.word("counter"));
         Ok(match self.command {

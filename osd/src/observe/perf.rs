@@ -129,11 +129,11 @@ fn osd(parts: &[Part]) -> Vec<Counter> {
         counter(
             "op_hop",
             Reading::Count(parts.iter().map(|p| p.hops.ops).sum()),
-            "ops that came in on another core than their PG's, and hopped there",
+            "ops that arrived on another core than their PG's",
         ),
-        counter("op_in_bytes", Reading::Bytes(all(|k| k.in_bytes)), "data that came with ops")
+        counter("op_in_bytes", Reading::Bytes(all(|k| k.in_bytes)), "bytes in requests")
             .nick("wr", 8),
-        counter("op_out_bytes", Reading::Bytes(all(|k| k.out_bytes)), "data in answers")
+        counter("op_out_bytes", Reading::Bytes(all(|k| k.out_bytes)), "bytes in replies")
             .nick("rd", 8),
         counter(
             "op_latency",
@@ -149,7 +149,7 @@ fn osd(parts: &[Part]) -> Vec<Counter> {
         counter(
             "op_prepare_latency",
             Reading::Time(mean(|k| k.prepare)),
-            "from an op's start until the device is given its work",
+            "from an op's start until it is submitted to the device",
         ),
     ];
     for kind in Kind::ALL {
@@ -157,15 +157,15 @@ fn osd(parts: &[Part]) -> Vec<Counter> {
         let name = |tail: &str| format!("op_{}{tail}", kind.letters());
         out.push(counter(name(""), Reading::Count(of.count), "ops of this kind"));
         if kind != Kind::Read {
-            out.push(counter(name("_in_bytes"), Reading::Bytes(of.in_bytes), "data that came"));
+            out.push(counter(name("_in_bytes"), Reading::Bytes(of.in_bytes), "bytes in requests"));
         }
         if kind != Kind::Write {
-            out.push(counter(name("_out_bytes"), Reading::Bytes(of.out_bytes), "data in answers"));
+            out.push(counter(name("_out_bytes"), Reading::Bytes(of.out_bytes), "bytes in replies"));
         }
         let times = [
             ("_latency", average(&of.whole), "from the first bytes to the reply"),
             ("_process_latency", of.process, "from the start to the reply"),
-            ("_prepare_latency", of.prepare, "from the start until the device has its work"),
+            ("_prepare_latency", of.prepare, "from the start until submission to the device"),
         ];
         out.extend(times.map(|(tail, time, help)| counter(name(tail), Reading::Time(time), help)));
     }
@@ -175,28 +175,40 @@ fn osd(parts: &[Part]) -> Vec<Counter> {
         counter(
             "op_before_queue_op_lat",
             Reading::Time(stats.before_queue),
-            "until on its PG's core",
+            "until an op reaches its PG's core",
         ),
-        counter("op_before_dequeue_op_lat", Reading::Time(stats.before_start), "until it starts"),
-        counter("subop", subops, "writes of other primaries"),
-        counter("subop_in_bytes", subop_bytes, "data of those"),
-        counter("subop_latency", Reading::Time(stats.subops), "until those are durable here"),
-        counter("subop_w", subops, "writes of other primaries"),
-        counter("subop_w_in_bytes", subop_bytes, "data of those"),
-        counter("subop_w_latency", Reading::Time(stats.subops), "until those are durable here"),
+        counter(
+            "op_before_dequeue_op_lat",
+            Reading::Time(stats.before_start),
+            "until an op starts",
+        ),
+        counter("subop", subops, "replica writes"),
+        counter("subop_in_bytes", subop_bytes, "bytes of replica writes"),
+        counter("subop_latency", Reading::Time(stats.subops), "until a replica write is durable"),
+        counter("subop_w", subops, "replica writes"),
+        counter("subop_w_in_bytes", subop_bytes, "bytes of replica writes"),
+        counter("subop_w_latency", Reading::Time(stats.subops), "until a replica write is durable"),
         counter(
             "subop_hop",
             Reading::Count(parts.iter().map(|p| p.hops.peers).sum()),
             "messages of OSDs that came in on another core than their PG's",
         ),
         counter("numpg", Reading::Gauge(total(|s| s.pgs)), "placement groups").nick("pgs", 5),
-        counter("numpg_primary", Reading::Gauge(total(|s| s.pgs_primary)), "those served here"),
+        counter(
+            "numpg_primary",
+            Reading::Gauge(total(|s| s.pgs_primary)),
+            "PGs whose primary is this OSD",
+        ),
         counter(
             "numpg_replica",
             Reading::Gauge(total(|s| s.pgs - s.pgs_primary - s.pgs_stray)),
-            "those with a copy here",
+            "PGs with a replica on this OSD",
         ),
-        counter("numpg_stray", Reading::Gauge(total(|s| s.pgs_stray)), "those that may go"),
+        counter(
+            "numpg_stray",
+            Reading::Gauge(total(|s| s.pgs_stray)),
+            "stray PGs, which can be removed",
+        ),
         counter(
             "erasure_unencoded_bytes",
             Reading::Gauge(total(|s| s.unfolded_bytes)),
@@ -205,7 +217,7 @@ fn osd(parts: &[Part]) -> Vec<Counter> {
         counter(
             "heartbeat_to_peers",
             Reading::Gauge(parts.iter().map(|p| p.heartbeat_peers).sum()),
-            "OSDs that are asked for a sign of life",
+            "heartbeat peers",
         ),
         counter(
             "messages_delayed_for_map",
@@ -240,13 +252,17 @@ fn store(c: &seastore::StoreCounters) -> Vec<Counter> {
     vec![
         counter("user_bytes", Reading::Bytes(c.user_bytes), "written to objects"),
         counter("device_bytes", Reading::Bytes(c.device_bytes), "written to the device"),
-        counter("checkpoint_bytes", Reading::Bytes(c.checkpoint_bytes), "of those, checkpoints"),
-        counter("cleaner_bytes", Reading::Bytes(c.cleaner_bytes), "of those, moved data"),
+        counter("checkpoint_bytes", Reading::Bytes(c.checkpoint_bytes), "written by checkpoints"),
+        counter("cleaner_bytes", Reading::Bytes(c.cleaner_bytes), "rewritten by the cleaner"),
         counter("checkpoints", Reading::Count(c.checkpoints), "checkpoints"),
         counter("segments_cleaned", Reading::Count(c.segments_cleaned), "segments made free"),
-        counter("discarded_bytes", Reading::Bytes(c.discarded_bytes), "given back to the device"),
+        counter("discarded_bytes", Reading::Bytes(c.discarded_bytes), "discarded on the device"),
         counter("page_reads", Reading::Count(c.page_reads), "metadata pages read"),
-        counter("reads_tried_again", Reading::Count(c.reads_tried_again), "reads refused once"),
+        counter(
+            "reads_tried_again",
+            Reading::Count(c.reads_tried_again),
+            "device reads that were retried",
+        ),
     ]
 }
 
@@ -274,8 +290,8 @@ fn messenger(part: &Part) -> Vec<Counter> {
             Reading::Count(c.duplicates_dropped),
             "messages that came twice",
         ),
-        counter("reconnects", Reading::Count(c.reconnects), "sessions that were taken up again"),
-        counter("timeouts", Reading::Count(c.timeouts), "connections that fell silent"),
+        counter("reconnects", Reading::Count(c.reconnects), "sessions that reconnected"),
+        counter("timeouts", Reading::Count(c.timeouts), "connections that timed out"),
         counter("send_queue_full", Reading::Count(c.send_queue_full), "peers that did not read"),
     ]
 }

@@ -159,7 +159,7 @@ fn recovery_state(pg: &PgTold) -> Value {
         now.insert("peering_blocked_by".into(), who.into());
     }
     if pg.unfound.is_some() && !pg.is_active {
-        let text = "no whole copy is left; mark_unfound_lost goes on with what this osd has";
+        let text = "no complete replica is left; mark_unfound_lost continues with this OSD's";
         now.insert("comment".into(), json!(text));
     }
     if step == "Peering/Incomplete" {

@@ -75,7 +75,7 @@ impl Metrics {
         }
         for ((peer, transport), count) in sum {
             let name = "kermes_osd_peer_sessions";
-            let help = "Sessions that this OSD has made with another one, by what carries them.";
+            let help = "Sessions that this OSD has opened to another OSD, by transport.";
             let lines = self.metric(name, "gauge", help);
             let labels = format!("{daemon},peer=\"osd.{peer}\",transport=\"{}\"", transport.name());
             let _ = writeln!(lines, "{name}{{{labels}}} {count}");

@@ -373,7 +373,9 @@ impl Pushes {
             return self.abort(cx, &key, error);
         }
         found.has_lost = true;
-        let text = format!("pg {pg}: {object} is copied to osd.{to} without what is lost: {error}");
+        let text = format!(
+            "pg {pg}: {object} is copied to osd.{to} without its unreadable parts: {error}"
+        );
         cx.out.push(Out::Alarm(text));
         cx.request_repair(*pg);
         self.send_lost(cx, key, &error);

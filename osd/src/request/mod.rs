@@ -360,7 +360,7 @@ impl Requests {
             .chain(
                 pgs.values().flat_map(|slot| slot.queues.iter()).map(with("waiting for rw locks")),
             )
-            .chain(self.store_busy.iter().map(with("waiting for room")))
+            .chain(self.store_busy.iter().map(with("waiting for the store's queue")))
             .chain(self.admission.ops().map(with("waiting for free space")))
             .chain(self.backends.erasure.parked().map(with("waiting for encoding")))
             .chain(self.copies.ops().map(with("waiting for the source of a copy")))

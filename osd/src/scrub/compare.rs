@@ -95,7 +95,7 @@ impl fmt::Display for Finding {
         ];
         let mut wrong = self.shown.iter().filter(|(_, shown)| shown.errors != 0).peekable();
         if wrong.peek().is_none() {
-            return write!(f, "no two members have the same");
+            return write!(f, "no two replicas agree");
         }
         for (index, (osd, shown)) in wrong.enumerate() {
             let words = WORDS.iter().filter(|(bit, _)| shown.errors & bit != 0);

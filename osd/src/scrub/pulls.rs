@@ -104,7 +104,7 @@ impl Pulls {
                     op.damage = op.damage.repaired();
                     return cx.defer(Action::RunHeld(op));
                 }
-                cx.out.push(Out::Alarm(format!("pg {id}: no other member has sent {object}")));
+                cx.out.push(Out::Alarm(format!("pg {id}: no other replica has sent {object}")));
                 if op.damage == Damage::Wrong {
                     return cx.defer(Action::RepairFailed(op));
                 }

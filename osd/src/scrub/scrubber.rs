@@ -243,7 +243,7 @@ impl Scrubber {
             return self.give_up_scrub(cx);
         }
         if scrub.tries > TRIES_MAX {
-            let text = format!("pg {id} is not scrubbed: its members do not all answer");
+            let text = format!("pg {id} is not scrubbed: some of its replicas do not respond");
             cx.out.push(Out::Alarm(text));
             return self.drop_scrub(cx);
         }
@@ -321,7 +321,7 @@ impl Scrubber {
         let reads = scrub.wanted.kind == Kind::Deep && objects > 0;
         let bytes = if reads { LOOK_BYTES } else { (objects * OBJECT_BYTES).min(LOOK_BYTES) };
         for (object, finding) in differences(answers) {
-            let text = format!("pg {id}: copies of {object} are not the same: {finding}");
+            let text = format!("pg {id}: replicas of {object} are not the same: {finding}");
             cx.out.push(Out::Alarm(text));
             scrub.findings.add(object, finding);
         }

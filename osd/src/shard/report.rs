@@ -70,7 +70,7 @@ impl Shard {
         let parts = &self.parts;
         let waiting = (parts.loader.ops().map(|op| (op, "waiting for active")))
             .chain(parts.requests.waiting(&self.shared.pgs))
-            .chain(parts.pulls.ops().map(|op| (op, "waiting for another member's copy")));
+            .chain(parts.pulls.ops().map(|op| (op, "waiting for repair from another replica")));
         parts
             .requests
             .executing()
@@ -126,7 +126,7 @@ impl Shard {
         let mut lines: Vec<String> = unclean.map(text).collect();
         if !lines.is_empty() || !self.shared.store.is_current() {
             let (in_flight, queued) = self.parts.pushes.counts();
-            lines.push(format!("{in_flight} objects on their way, {queued} later; {} changes wait for room in {:?}",
+            lines.push(format!("{in_flight} objects in flight, {queued} queued; {} changes wait for the store in {:?}",
                 self.shared.store.delayed_count(),
                 self.shared.store.statfs(),
             ));

@@ -145,7 +145,7 @@ impl Ring {
     pub(super) fn remark(&self) -> Option<String> {
         let bytes = limits::locked_bytes_max().filter(|_| self.is_small)?;
         Some(format!(
-            "the io_uring has room for {} requests at a time, as only {} KiB of memory may be locked \
+            "the io_uring has only {} entries, as only {} KiB of memory may be locked \
              (RLIMIT_MEMLOCK)",
             SMALL.0,
             bytes >> 10
