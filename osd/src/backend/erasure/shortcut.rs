@@ -106,7 +106,7 @@ impl Shortcuts {
         (from, id): (OsdId, RequestId),
         reply: Reply,
     ) -> Option<Reply> {
-        if !self.0.get(&id.number).is_some_and(|sent| (sent.osd, sent.epoch) == (from, id.epoch)) {
+        if self.0.get(&id.number).is_none_or(|sent| (sent.osd, sent.epoch) != (from, id.epoch)) {
             return Some(reply);
         }
         let InFlight { read, position, len, .. } = self.0.remove(&id.number)?;
