@@ -216,3 +216,38 @@ pub(super) fn renewals(log: &PgLog, next: EVersion) -> Vec<NewWrite> {
     };
     old.take(RENEWALS_MAX).zip(versions(next)).map(write).collect()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::super::log::tests::entry;
+    use super::*;
+
+    fn log_of(entries: &[Entry]) -> PgLog {
+        let mut log = PgLog::default();
+        entries.iter().for_each(|entry| log.append(entry.clone()));
+        log
+    }
+
+    /// The PG knows two writes to its unfound object. The source has one, two or three.
+    #[test]
+    fn requests_count_as_executed_if_the_found_object_has_them() {
+        let writes = [1, 2, 3].map(|version| entry(1, version, "x"));
+        let (mut log, fork) = (log_of(&writes[..2]), writes[1].version);
+        let need = Need { version: fork, served: Epoch(1), fork };
+        let marked = EVersion { epoch: 2, version: 3 };
+        log.append(need.mark(EntryKind::Modify, marked, &writes[0].object()));
+        for count in 1..=3 {
+            let theirs = log_of(&writes[..count]);
+            let (state, head, tail) = (CopyState::Complete, theirs.head(), theirs.tail());
+            let info =
+                CopyInfo { state, last_started: Epoch(1), head, tail, past: Default::default() };
+            let mut source = Source { info, log: &theirs, dirty: BTreeSet::new() };
+            let found = source.deliver(&log, Epoch(3)).expect("it was a replica");
+            assert!(found.marks().is_empty());
+            let executed = writes.each_ref().map(|write| found.find(&write.reqid).is_some());
+            assert_eq!(executed, [true, count > 1, count > 2]);
+            source.info.last_started = Epoch(0);
+            assert_eq!(source.has_any(&log), count > 1, "a former target needs every known write");
+        }
+    }
+}

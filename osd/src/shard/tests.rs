@@ -493,7 +493,11 @@ pub(super) const PRIMARY: OsdId = OsdId(1);
 impl World {
     /// What we say when the PG's primary says `body`.
     pub(super) fn told(&mut self, body: Body) -> Vec<(OsdId, Body)> {
-        let message = PeerMessage { pg: PG, epoch: Epoch(3), body };
+        self.told_in(Epoch(3), body)
+    }
+
+    fn told_in(&mut self, epoch: Epoch, body: Body) -> Vec<(OsdId, Body)> {
+        let message = PeerMessage { pg: PG, epoch, body };
         let mut out = Vec::new();
         self.shard.on_peer(NOW, &self.view, PRIMARY, message, &mut out);
         self.take(out);

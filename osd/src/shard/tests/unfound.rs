@@ -79,3 +79,22 @@ fn a_listing_names_unfound_objects() {
     let listed = w.replies[0].1.outcomes[0].output.to_bytes();
     assert!(listed.windows(5).any(|name| name == b"never"), "{listed:?}");
 }
+
+#[test]
+fn a_returning_primary_that_has_an_unfound_object_yields_and_pulls_nothing() {
+    let mut other = World::with_unfound();
+    let log = other.told_in(other.view.map.epoch, Body::GetLog).pop().unwrap().1;
+    let Body::Log { info, .. } = log.clone() else { panic!("{log:?}") };
+
+    let mut w = World::with_features(&[0], 0, types::features::JOINS);
+    w.next_interval();
+    w.send(1, "x", Op::write_full(Bytes::from_static(b"new")));
+    w.settle();
+    let mut map = (*World::with_features(&[0, 1], 0, types::features::JOINS).view.map).clone();
+    map.epoch = Epoch(9);
+    w.view = View::new(Rc::new(map), true, Default::default());
+    w.map();
+    w.told_in(Epoch(9), Body::Info { info: Some(info) });
+    assert_eq!(w.told_in(Epoch(9), log), []);
+    assert_eq!(w.lent, [[PRIMARY, OsdId(0)]]);
+}
