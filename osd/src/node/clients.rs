@@ -30,7 +30,7 @@ const WAITING_OF_ONE_MAX: usize = 512;
 pub(super) enum Parked {
     Client { conn: ConnId, message: Message, came: Came },
     Op(Box<ClientOp>),
-    Peer { from: OsdId, message: PeerMessage },
+    Peer { from: OsdId, message: Box<PeerMessage> },
 }
 
 /// How a message came.

@@ -125,7 +125,7 @@ impl OsdNode {
                     self.on_client_message(now, conn, message, came, fx)
                 }
                 Parked::Op(op) => self.run_op(now, op, fx),
-                Parked::Peer { from, message } => self.run_peer(now, from, message, fx),
+                Parked::Peer { from, message } => self.run_peer(now, from, *message, fx),
             }
         }
     }
@@ -157,7 +157,11 @@ impl OsdNode {
     pub(super) fn run_peer(&mut self, now: Now, from: OsdId, message: PeerMessage, fx: &mut Fx) {
         let Some(view) = self.core.view.clone() else { return };
         if message.epoch > view.map.epoch {
-            self.clients.park(&mut self.core, Parked::Peer { from, message }, fx);
+            self.clients.park(
+                &mut self.core,
+                Parked::Peer { from, message: Box::new(message) },
+                fx,
+            );
             return;
         }
         if !view.booted {
