@@ -155,9 +155,17 @@ impl Survey<'_> {
     /// all acknowledged writes that our log names.
     pub(super) fn last_followed(self) -> Epoch {
         let (known, newest) = (self.knowledge(), Epoch(self.local.log.head().epoch));
-        let firsts = known.past.intervals.iter().map(|i| i.first).filter(|first| *first <= newest);
-        let first = if known.past.unknown { Some(newest) } else { firsts.max() };
-        first.unwrap_or_default().max(known.started).max(Epoch(1))
+        let own = &self.local.info;
+        let began = known.past.intervals.iter().chain(&own.past.intervals);
+        let last = began.filter(|i| i.first <= newest).max_by_key(|i| (i.first, i.last));
+        // Unseen epochs may hide a later interval, unless this one is known to reach the newest entry. A target that
+        // restarts and finds the maps trimmed records its interval with the first epoch alone.
+        let reaches = |i: &&PastInterval| {
+            !known.past.unknown
+                || i.last >= newest
+                || i.first == i.last && i.first > own.last_started
+        };
+        last.filter(reaches).map_or(newest, |i| i.first).max(known.started).max(Epoch(1))
     }
 
     /// Whether a member of an interval in doubt has lost its log. Its objects may be intact, and a backfill would
