@@ -7,7 +7,7 @@
 use super::primary::{Pin, Primary, encoded, info_of};
 use super::read::{Failure, Read};
 use super::write::is_too_long;
-use super::{folder, garbage};
+use super::{garbage, policy};
 use crate::backend::replicated;
 use crate::context::Context;
 use crate::ops::info::INFO_XATTR;
@@ -125,7 +125,7 @@ fn begin(
     object: &HObject,
     index: u32,
 ) -> Result<Begun, Miss> {
-    if folder::ripe_stripes(cx, primary, object, index..index + 1)?.is_empty() {
+    if policy::ripe_stripes(cx, primary, object, index..index + 1)?.is_empty() {
         return Ok(Begun::Needless);
     }
     let (Some(info), Some(layout)) = (info_of(cx, object)?, primary.layout(cx, object)?) else {

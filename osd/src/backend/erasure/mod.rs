@@ -7,17 +7,17 @@
 //! durable, and chunks are removed only when no log can name them again.
 //!
 //! Reading order: `stripe` and `holder` (chunks), `primary` (what its tasks share), `read` and
-//! `shortcut`, `write`, `fold`, `folder` and `backlog`, `garbage`, `survey` and `rebuild`, `census`. `task` runs them all.
+//! `shortcut`, `write`, `fold`, `policy` and `backlog`, `garbage`, `survey` and `rebuild`, `census`. `task` runs them all.
 
 mod backlog;
 mod census;
 mod fold;
-mod folder;
 mod garbage;
 mod health;
 mod holder;
 mod lost;
 mod parked;
+mod policy;
 mod primary;
 mod read;
 mod rebuild;
@@ -216,10 +216,10 @@ impl Erasure {
         let Some(primary) = self.primaries.get(&pg) else { return };
         fold::on_write(primary, write);
         if write.kind == EntryKind::Delete {
-            folder::on_removed(primary, &write.object);
+            policy::on_removed(primary, &write.object);
         } else if write.kind == EntryKind::Modify && write.object.snap != SnapId::HEAD {
             // A new clone has the overlay of its head.
-            folder::on_write(cx, primary, &write.object, 0);
+            policy::on_write(cx, primary, &write.object, 0);
         }
         if primary.staged.borrow_mut().on_logged(write.object.hash, write.reqid) {
             cx.release(pg, write.object.hash);
@@ -403,7 +403,7 @@ impl Erasure {
 
     /// About how many bytes of overlay are waiting to be folded into chunks.
     pub fn unfolded_bytes(&self) -> u64 {
-        self.primaries.values().map(|primary| folder::waiting_bytes(primary)).sum()
+        self.primaries.values().map(|primary| policy::waiting_bytes(primary)).sum()
     }
 
     pub fn health(&self, pg: PgId) -> Health {

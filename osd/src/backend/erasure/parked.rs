@@ -3,7 +3,7 @@
 //! Each holds its object, so that later requests keep their order. It is executed again when it is
 //! resumed, so a fold may change the object meanwhile.
 
-use super::folder;
+use super::policy;
 use super::primary::Primary;
 use crate::client_op::{ClientOp, Origin};
 use crate::context::{Action, Context};
@@ -31,7 +31,7 @@ impl Parked {
     /// Runs the writes that need not wait any longer, in the order of their arrival.
     pub fn resume(&mut self, cx: &mut Context<'_>) {
         let is_ready = |_: &PgId, Queue { primary, .. }: &mut Queue| {
-            primary.is_writable() && !folder::is_behind(primary)
+            primary.is_writable() && !policy::is_behind(primary)
         };
         for (_, Queue { primary, ops }) in self.0.extract_if(.., is_ready) {
             primary.parked.borrow_mut().clear();

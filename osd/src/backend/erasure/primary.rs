@@ -5,8 +5,8 @@
 
 use super::Tuning;
 use super::fold::Watches;
-use super::folder::Folder;
 use super::garbage::Garbage;
+use super::policy::FoldPolicy;
 use super::reservations::Reservations;
 use super::stripe::Encoded;
 use super::survey::Survey;
@@ -45,7 +45,7 @@ pub struct Primary {
     pub staged: RefCell<Staged>,
     /// The hashes of the objects that are held by parked writes.
     pub parked: RefCell<BTreeSet<u32>>,
-    pub folder: RefCell<Folder>,
+    pub policy: RefCell<FoldPolicy>,
     pub watches: RefCell<Watches>,
     pub garbage: RefCell<Garbage>,
     pub survey: RefCell<Survey>,
@@ -121,7 +121,7 @@ impl Primary {
             pins: Pins::default(),
             staged: RefCell::default(),
             parked: RefCell::default(),
-            folder: RefCell::default(),
+            policy: RefCell::default(),
             watches: RefCell::default(),
             garbage: RefCell::default(),
             survey: RefCell::default(),

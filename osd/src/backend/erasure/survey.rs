@@ -17,7 +17,7 @@ use super::primary::{Pin, Primary, encoded};
 use super::rebuild::{self, Copies, Outcome};
 use super::stripe::{Encoded, Positions};
 use super::task::join;
-use super::{folder, garbage, lost};
+use super::{garbage, lost, policy};
 use crate::context::{Action, ChunkScrub, Context, OBJECT_BYTES};
 use crate::scheduler::Class;
 use bytes::Bytes;
@@ -252,7 +252,7 @@ impl Page {
         let mut stripes = BTreeMap::new();
         let mut is_incomplete = slot.pg.is_being_copied() || !slot.replaced.is_empty();
         for (index, object) in objects.iter().enumerate() {
-            let ripe = || folder::ripe_stripes(cx, primary, object, 0..u32::MAX);
+            let ripe = || policy::ripe_stripes(cx, primary, object, 0..u32::MAX);
             let look = || Ok((primary.layout(cx, object)?, ripe()?));
             let (layout, ripe) = match look() {
                 Ok(found) => found,
@@ -269,7 +269,7 @@ impl Page {
                 stripes.insert(stripe.id, (primary.pins.pin(stripe), index));
             }
             let bytes = ripe.iter().map(|stripe| stripe.excess_bytes).sum();
-            folder::on_found(primary, object, cx.now.mono, bytes);
+            policy::on_found(primary, object, cx.now.mono, bytes);
         }
         objects.retain(|object| object.hash_reversed() <= upto);
         stripes.retain(|stripe, _| stripe.reversed_hash <= upto);

@@ -8,7 +8,7 @@
 use super::parked::Parked;
 use super::primary::{Pin, Primary, encoded};
 use super::task::join;
-use super::{folder, garbage};
+use super::{garbage, policy};
 use crate::client_op::{ClientOp, Origin};
 use crate::context::{Action, Context, Status};
 use crate::ops::layout::{Layout, LayoutError, Stripe, replaced_by};
@@ -87,7 +87,7 @@ impl Aftermath {
     ) -> Self {
         let usage = usage.with_layout(layout);
         let is_ripe =
-            |range| folder::may_be_ripe(primary, (layout, size), range, usage.overlay_bytes());
+            |range| policy::may_be_ripe(primary, (layout, size), range, usage.overlay_bytes());
         Self { usage, may_be_ripe: changes.iter().filter_map(replaced_by).any(is_ripe) }
     }
 
@@ -107,7 +107,7 @@ impl Aftermath {
         execution: &mut Execution,
     ) {
         if self.may_be_ripe {
-            folder::on_write(cx, primary, &op.request.object, self.backlog_bytes(execution));
+            policy::on_write(cx, primary, &op.request.object, self.backlog_bytes(execution));
         }
         execution.usage.after = self.usage;
     }
@@ -140,7 +140,7 @@ pub fn prepare(
             cx.hold(&op);
             stage(primary, op, execution, plan);
         }
-        Ok(plan) if plan.replicated.backlog_bytes(&execution) > 0 && folder::is_behind(primary) => {
+        Ok(plan) if plan.replicated.backlog_bytes(&execution) > 0 && policy::is_behind(primary) => {
             parked.add(cx, primary, op)
         }
         Ok(plan) => {

@@ -36,7 +36,7 @@ const DELAYS_AFTER_FAILURE: u32 = 5;
 const IN_FLIGHT_MAX: usize = 4;
 
 #[derive(Default)]
-pub struct Folder {
+pub struct FoldPolicy {
     backlog: Backlog,
     is_running: bool,
     /// The tasks that fold what is owed, their objects, and the bytes that they have yet to retire.
@@ -56,35 +56,35 @@ enum Urgency {
 
 /// Whether writes that add to the backlog have to wait for folds.
 pub fn is_behind(primary: &Primary) -> bool {
-    primary.folder.borrow().backlog.owed_bytes() > primary.tuning.burst_bytes
+    primary.policy.borrow().backlog.owed_bytes() > primary.tuning.burst_bytes
 }
 
 pub fn waiting_bytes(primary: &Primary) -> u64 {
-    primary.folder.borrow().backlog.bytes()
+    primary.policy.borrow().backlog.bytes()
 }
 
 /// A write is about to be logged that adds `bytes` to the overlay of a stripe that may be ripe.
 pub fn on_write(cx: &Context<'_>, primary: &Rc<Primary>, object: &HObject, bytes: u64) {
     enqueue(primary, object, (cx.now.mono + primary.tuning.fold_delay, Instant::ZERO), bytes);
     let data_bytes = primary.slot(cx).map_or(0, |slot| slot.usage.latest().allocated_bytes);
-    let mut folder = primary.folder.borrow_mut();
-    folder.backlog.charge(bytes, budget(data_bytes, primary.tuning.burst_bytes));
-    if folder.backlog.owed_bytes() > folder.urgent_bytes && folder.urgent_tasks < IN_FLIGHT_MAX {
-        folder.urgent_tasks += 1;
+    let mut policy = primary.policy.borrow_mut();
+    policy.backlog.charge(bytes, budget(data_bytes, primary.tuning.burst_bytes));
+    if policy.backlog.owed_bytes() > policy.urgent_bytes && policy.urgent_tasks < IN_FLIGHT_MAX {
+        policy.urgent_tasks += 1;
         primary.spawn(fold_owed(primary.clone()));
     }
 }
 
 /// A survey has found that `object` has `bytes` to fold.
 pub fn on_found(primary: &Rc<Primary>, object: &HObject, now: Instant, bytes: u64) {
-    let known = primary.folder.borrow().backlog.bytes_of(object);
+    let known = primary.policy.borrow().backlog.bytes_of(object);
     if bytes > known {
         enqueue(primary, object, (now, Instant::ZERO), bytes - known);
     }
 }
 
 pub fn on_removed(primary: &Primary, object: &HObject) {
-    let backlog = &mut primary.folder.borrow_mut().backlog;
+    let backlog = &mut primary.policy.borrow_mut().backlog;
     let bytes = backlog.take(object).unwrap_or(0);
     backlog.retire(bytes);
 }
@@ -96,22 +96,22 @@ fn enqueue(
     bytes: u64,
 ) {
     let latest = cold_at + primary.tuning.fold_delay * (DELAYS_MAX - 1);
-    let mut folder = primary.folder.borrow_mut();
-    folder.backlog.add(object, Entry { cold_at, latest, paused_until, bytes });
-    if !std::mem::replace(&mut folder.is_running, true) {
+    let mut policy = primary.policy.borrow_mut();
+    policy.backlog.add(object, Entry { cold_at, latest, paused_until, bytes });
+    if !std::mem::replace(&mut policy.is_running, true) {
         primary.spawn(fold_cold(primary.clone()));
     }
 }
 
 async fn fold_cold(primary: Rc<Primary>) {
     let delay = primary.tuning.fold_delay;
-    while !primary.folder.borrow().backlog.is_empty() {
+    while !primary.policy.borrow().backlog.is_empty() {
         primary.io.sleep(delay / 4).await;
-        let cold = primary.folder.borrow().backlog.cold(primary.io.now());
+        let cold = primary.policy.borrow().backlog.cold(primary.io.now());
         // A full OSD would refuse the other objects too, after their stripes were read and encoded.
         let is_full = Cell::new(false);
         let fold = async |object: &HObject| {
-            let bytes = primary.folder.borrow_mut().backlog.take_if_cold(object, primary.io.now());
+            let bytes = primary.policy.borrow_mut().backlog.take_if_cold(object, primary.io.now());
             if let Some(bytes) = bytes
                 && fold_object(&primary, object, bytes, Urgency::Background).await == Outcome::Full
             {
@@ -122,34 +122,34 @@ async fn fold_cold(primary: Rc<Primary>) {
         if is_full.get() {
             primary.io.sleep(delay * DELAYS_AFTER_FAILURE).await;
         }
-        if primary.folder.borrow_mut().backlog.take_overflow() {
+        if primary.policy.borrow_mut().backlog.take_overflow() {
             super::survey::request(&primary);
         }
     }
-    primary.folder.borrow_mut().is_running = false;
+    primary.policy.borrow_mut().is_running = false;
 }
 
 /// One such task runs as long as anything is owed, so no write waits for a fold that does not come.
 async fn fold_owed(primary: Rc<Primary>) {
     let take = || {
-        let folder = &mut *primary.folder.borrow_mut();
-        if folder.backlog.owed_bytes() <= folder.urgent_bytes {
+        let policy = &mut *primary.policy.borrow_mut();
+        if policy.backlog.owed_bytes() <= policy.urgent_bytes {
             return None;
         }
         let (object, bytes) =
-            folder.backlog.take_fullest(primary.io.now(), &folder.urgent_objects)?;
-        folder.urgent_objects.insert(object.clone());
-        folder.urgent_bytes += bytes;
+            policy.backlog.take_fullest(primary.io.now(), &policy.urgent_objects)?;
+        policy.urgent_objects.insert(object.clone());
+        policy.urgent_bytes += bytes;
         Some((object, bytes))
     };
     while let Some((object, bytes)) = take() {
         fold_object(&primary, &object, bytes, Urgency::Owed).await;
-        primary.folder.borrow_mut().urgent_objects.remove(&object);
+        primary.policy.borrow_mut().urgent_objects.remove(&object);
     }
-    let mut folder = primary.folder.borrow_mut();
-    folder.urgent_tasks -= 1;
-    if folder.urgent_tasks == 0 {
-        folder.backlog.cancel_debt();
+    let mut policy = primary.policy.borrow_mut();
+    policy.urgent_tasks -= 1;
+    if policy.urgent_tasks == 0 {
+        policy.backlog.cancel_debt();
     }
 }
 
@@ -161,9 +161,9 @@ async fn fold_object(
     urgency: Urgency,
 ) -> Outcome {
     let retire = |bytes: u64| {
-        let mut folder = primary.folder.borrow_mut();
-        folder.backlog.retire(bytes);
-        folder.urgent_bytes -= if urgency == Urgency::Owed { bytes } else { 0 };
+        let mut policy = primary.policy.borrow_mut();
+        policy.backlog.retire(bytes);
+        policy.urgent_bytes -= if urgency == Urgency::Owed { bytes } else { 0 };
     };
     let name = object.clone();
     let ripe = primary.wait_for(move |primary, cx| {
