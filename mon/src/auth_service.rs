@@ -160,6 +160,8 @@ impl AuthService {
             }
         } else if key == kv::key("auth", "rotating") {
             self.rotating = value.map_or(Ok(BTreeMap::new()), BTreeMap::from_slice)?;
+            // Secrets that were staged meanwhile would replace these under the same IDs, and void their tickets.
+            self.staged_rotating = None;
         } else if key == kv::key("auth", "global_id") {
             self.global_id_end = value.map_or(Ok(GLOBAL_ID_FIRST), u64::from_slice)?;
         } else if kv::name_in(key, "auth/ids_of") == Some(&self.mon) {
@@ -402,6 +404,21 @@ mod tests {
         assert_eq!(again.new_global_id(), None);
         commit(&mut again);
         assert!(again.new_global_id().unwrap() > given);
+    }
+
+    #[test]
+    fn a_rotation_while_another_is_in_flight_does_not_replace_its_secrets() {
+        let (mut auth, mut in_flight) = (fresh(), Vec::new());
+        auth.rotate(NOW);
+        auth.stage(&mut in_flight);
+        auth.rotate(NOW);
+        for change in in_flight {
+            let KvChange::Put { key, value } = change else { panic!("nothing is removed") };
+            auth.apply(&key, Some(&value)).unwrap();
+        }
+        let first = auth.current_secret(EntityKind::Osd).unwrap();
+        commit(&mut auth);
+        assert_eq!(auth.current_secret(EntityKind::Osd), Some(first));
     }
 
     #[test]
