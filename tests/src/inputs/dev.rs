@@ -48,7 +48,7 @@ fn taken_ports(c: &Cluster) -> anyhow::Result<()> {
     };
     let up = "$KERMES dev up --dir d --osds 3 --osd-size 1GiB";
     let taken = (port + 11).to_string();
-    let wanted = format!("port {taken} is in use, so osd.1 uses another");
+    let wanted = format!("port {taken}, which osd.1 would have, is taken");
     c.fails(&hold(&taken, &format!("{up} --port {port}")), 1, &wanted)?;
     c.ok("test ! -e dev/d")?;
     // Without --port it is another range.
