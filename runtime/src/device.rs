@@ -325,12 +325,17 @@ mod tests {
         std::fs::write(&path, vec![1; 16 * BLOCK_SIZE]).unwrap();
         let cached = || {
             let file = File::open(&path).unwrap();
-            let mut buf = [0u8; BLOCK_SIZE];
-            let part = libc::iovec { iov_base: buf.as_mut_ptr().cast(), iov_len: buf.len() };
-            // SAFETY: the descriptor is open and the vector describes `buf`; RWF_NOWAIT reads what
-            // the page cache holds and refuses anything else.
-            let n = unsafe { libc::preadv2(file.as_raw_fd(), &part, 1, 0, libc::RWF_NOWAIT) };
-            n == BLOCK_SIZE as isize
+            let (fd, mut resident) = (file.as_raw_fd(), 0u8);
+            // A read, even one that does not wait, would start to fill the cache.
+            // SAFETY: the mapping is of an open file, is never dereferenced, and is removed here. It has
+            // one page, for which mincore writes one byte.
+            unsafe {
+                let page =
+                    libc::mmap(std::ptr::null_mut(), 1, libc::PROT_READ, libc::MAP_SHARED, fd, 0);
+                assert_eq!(libc::mincore(page, 1, &raw mut resident), 0);
+                libc::munmap(page, 1);
+            }
+            resident & 1 == 1
         };
         assert!(cached(), "the page cache holds what was just written");
         let device = Device::open(&path).unwrap();
