@@ -147,13 +147,12 @@ impl Cluster {
             .arg(&self.dir)
             .args(&self.up_args)
             .output()?;
+        // `dev up` waits for a minute, and recovery under load on a busy machine can take longer.
+        let is_recovering =
+            String::from_utf8_lossy(&output.stderr).contains("PGs active+clean; see");
+        let is_up = output.status.success() || is_recovering && self.wait_healthy().is_ok();
         let took = begin.elapsed();
-        ensure!(
-            output.status.success(),
-            "kermes dev up: {}\n{}",
-            describe(&output),
-            self.last_words()
-        );
+        ensure!(is_up, "kermes dev up: {}\n{}", describe(&output), self.last_words());
         Ok(took)
     }
 
