@@ -17,7 +17,8 @@ use std::collections::BTreeSet;
 use types::enc::{Decode, Encode};
 use types::{EVersion, Epoch, HObject, OsdId, PgId};
 
-/// Key of a mark in the meta object's omap: objects of an incomplete copy are whole unless they are dirty.
+/// Key of a mark in the meta object's omap: objects of an incomplete copy are whole unless they are dirty. Its value is
+/// the epoch since which the copy has been kept.
 pub const KEPT_KEY: &[u8] = b"k";
 
 #[derive(Debug, Clone)]
@@ -36,8 +37,8 @@ pub struct LocalCopy {
     pub(super) complete: u64,
     /// The version up to which everything is durable here.
     pub(super) durable: u64,
-    /// This copy is backfilled and keeps its objects.
-    pub(super) kept: bool,
+    /// This copy is backfilled and keeps its objects, since this epoch.
+    pub(super) kept: Option<Epoch>,
     /// It will keep them, once everything that was there is removed.
     pub(super) keeps_next: bool,
     /// The copy is being removed, because its PG has moved away.
@@ -66,7 +67,7 @@ impl LocalCopy {
 
             durable: 0,
 
-            kept: false,
+            kept: None,
             keeps_next: false,
 
             dropping: false,
@@ -180,7 +181,7 @@ impl LocalCopy {
         let mut meta = Vec::new();
         // Of a copy without a log nothing is known: one that could not be read may have been there.
         let is_known = match self.info.state {
-            CopyState::Incomplete => self.kept,
+            CopyState::Incomplete => self.kept.is_some(),
             _ => self.log.head().version > 0,
         };
         let has_some = keep && is_known;
@@ -280,7 +281,7 @@ impl LocalCopy {
     ) -> Vec<MetaChange> {
         let mut meta = self.take_log(keep, reset, entries);
         meta.extend(self.dirty.clear());
-        if self.kept {
+        if self.kept.is_some() {
             meta.push(self.keep_change(false));
         }
         self.info.state = CopyState::Complete;
@@ -292,8 +293,9 @@ impl LocalCopy {
     }
 
     /// As it was stored.
-    pub fn set_kept(&mut self, kept: bool) {
-        self.kept = kept;
+    pub fn set_kept(&mut self, mark: Option<&[u8]>) {
+        // Earlier releases store no epoch.
+        self.kept = mark.map(|mark| Epoch::from_slice(mark).unwrap_or(Epoch(0)));
     }
 
     /// Makes this copy a backfill target. With `kept`, every object that it has is intact, though perhaps outdated.
@@ -305,12 +307,21 @@ impl LocalCopy {
 
     /// This copy is being filled, and may have objects already.
     pub(super) fn is_kept(&self) -> bool {
-        self.info.state == CopyState::Incomplete && self.kept
+        self.info.state == CopyState::Incomplete && self.kept.is_some()
     }
 
     /// Whether it may have this object whole.
     pub fn may_have(&self, object: &HObject) -> bool {
         self.is_kept() && !self.dirty.contains(object)
+    }
+
+    /// Whether an object that is not dirty, and whose info has this version, is known to have that version's contents.
+    ///
+    /// The primary sends a target the changes to an object as soon as it has sent the object's first chunk. If that chunk
+    /// is lost, refused or overtaken, the changes give a new version to old contents. So a version proves nothing if it
+    /// was made while this copy was being backfilled.
+    pub fn trusts(&self, version: EVersion) -> bool {
+        self.kept.is_none_or(|since| version.epoch < since.0)
     }
 
     /// A copy of the whole object begins: it is not whole before its end. Returns what is to be stored with that,
@@ -332,11 +343,11 @@ impl LocalCopy {
     }
 
     pub(super) fn keep_change(&mut self, kept: bool) -> MetaChange {
-        self.kept = kept;
+        self.kept = kept.then(|| self.kept.unwrap_or(self.info.since));
         let key = Bytes::from_static(KEPT_KEY);
-        match kept {
-            true => MetaChange::Set { key, value: Bytes::new() },
-            false => MetaChange::Remove { key },
+        match self.kept {
+            Some(since) => MetaChange::Set { key, value: since.to_vec().into() },
+            None => MetaChange::Remove { key },
         }
     }
 

@@ -135,7 +135,7 @@ impl Pg {
             return;
         }
         let mut meta = self.local.dirty.clear();
-        if self.local.kept {
+        if self.local.kept.is_some() {
             meta.push(self.local.keep_change(false));
         }
         self.local.info.state = CopyState::Complete;

@@ -6,8 +6,7 @@
 //! replaced. It peers like any other then.
 
 use super::log::Entry;
-use super::{Effect, KEPT_KEY, LocalCopy, MetaChange, log_key};
-use bytes::Bytes;
+use super::{Effect, LocalCopy, MetaChange, log_key};
 use maps::pool::{child_seeds, parent_seed};
 use types::{Epoch, HObject, PgId};
 
@@ -75,8 +74,8 @@ impl LocalCopy {
         };
         let mut theirs: Vec<MetaChange> = pg.log.after(0).map(set_entry).collect();
         theirs.extend(pg.dirty.store_all());
-        if pg.kept {
-            theirs.push(MetaChange::Set { key: Bytes::from_static(KEPT_KEY), value: Bytes::new() });
+        if pg.kept.is_some() {
+            theirs.push(pg.keep_change(true));
         }
         theirs.push(pg.reshaped_info(epoch));
         Child { pg, meta: theirs }

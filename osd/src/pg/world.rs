@@ -390,7 +390,7 @@ impl World {
         let dirty = dirty.map(|(k, v)| (k.clone(), v.clone()));
         let Some(info) = disk.meta.get(INFO_KEY) else { return self.replace(osd) };
         let mut pg = Pg::load(ID, OsdId(osd as u32), info, dirty, entries).unwrap();
-        pg.local.set_kept(disk.meta.contains_key(KEPT_KEY));
+        pg.local.set_kept(disk.meta.get(KEPT_KEY).map(|mark| &mark[..]));
         let mut fx = Vec::new();
         for map in &self.history {
             pg.handle(Instant(1), &Past(map), Input::Map { gap: false }, &mut fx);

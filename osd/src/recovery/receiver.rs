@@ -11,7 +11,7 @@ use super::reservations::{Held, Reservations, SENDERS};
 use super::unreadable::BLOCK;
 use super::{old_blocks, pushes_max, sharing};
 use crate::context::{Action, ChunkId, Context, OnDurable, REMOVALS_MAX, ReadTarget, Work};
-use crate::ops::info::INFO_XATTR;
+use crate::ops::info::{INFO_XATTR, ObjectInfo};
 use crate::ops::{sparse_write, txn_op};
 use crate::pg::{Dirt, Effect as PgEffect, Input as PgInput, MetaChange, Pg, Token};
 use crate::scrub::RepairState;
@@ -21,7 +21,7 @@ use messenger::messages::peer::{Body, Chunk};
 use seastore::{Miss, ObjectName, ReadData, ReadError, Transaction, TxnOp};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
-use types::{Epoch, HObject, PgId};
+use types::{Decode, Epoch, HObject, PgId};
 
 /// More is nonsense: a sender says it of single blocks.
 const LOST_BYTES_MAX: u64 = 1 << 20;
@@ -41,6 +41,8 @@ struct Receiving {
     is_in_step: bool,
     /// The last chunk is durable.
     is_whole: bool,
+    /// Its version will show that it is whole, so it need not be remembered.
+    is_trusted: bool,
 }
 
 /// Whether one transfer of an object began after another.
@@ -119,7 +121,12 @@ impl Receiver {
         if !chunk.lost.is_empty() && slot.pg.on_source_damage(cx.now.mono, cx.view, &mut fx) {
             return cx.perform(id, &mut fx);
         }
-        if chunk.first && slot.pg.local.may_have(&key.1) && !slot.replaced.contains(&key.1) {
+        let is_trusted = match chunk.first {
+            true => info_of(&chunk).is_none_or(|info| is_trusted(&slot.pg, info)),
+            false => self.receiving.get(&key).is_some_and(|r| r.is_trusted),
+        };
+        let may_have = slot.pg.local.may_have(&key.1) && !slot.replaced.contains(&key.1);
+        if chunk.first && is_trusted && may_have {
             let since = slot.pg.since();
             match has_same(cx, &key.1, &chunk) {
                 Ok(true) => {
@@ -153,8 +160,8 @@ impl Receiver {
                 if repair.is_active() || in_place.is_some() {
                     in_place
                 } else {
-                    sharing::begin_with(cx.store, &o, &chunk, |clone| {
-                        self.is_complete(cx, id, clone)
+                    sharing::begin_with(cx.store, &o, &chunk, |clone, info| {
+                        self.is_complete(cx, id, clone, info)
                     })?
                 },
                 xattrs_gone(cx, &o, &chunk)?,
@@ -264,8 +271,14 @@ impl Receiver {
         slot.usage.forget();
         let since = slot.pg.since();
         let stored = if seq & 0xffff == 0 { seq } else { stored };
-        let receiving =
-            Receiving { next: seq + 1, stored, begun: is_begun, is_in_step, is_whole: false };
+        let receiving = Receiving {
+            next: seq + 1,
+            stored,
+            begun: is_begun,
+            is_in_step,
+            is_whole: false,
+            is_trusted,
+        };
         self.receiving.insert(key.clone(), receiving);
         let then = OnDurable::ChunkStored {
             chunk: ChunkId { pg: id, from, object: key.1, seq },
@@ -328,12 +341,14 @@ impl Receiver {
         self.on_chunk(cx, id, chunk, repair);
     }
 
-    /// A PG that is filled may have millions of objects, so those that are whole are forgotten. A first chunk that comes
-    /// late is then either older than the log, or finds the object as it says.
+    /// A PG that is filled may have millions of objects, so those that are whole and trusted are forgotten. A first
+    /// chunk that comes late is then either older than the log, or finds the object as it says.
     fn forget_received(&mut self, cx: &mut Context<'_>, key: (PgId, HObject)) {
         let compares =
             cx.pgs.get(&key.0).is_some_and(|s| s.pg.is_joining() && s.pg.local.may_have(&key.1));
-        if compares && self.receiving.get(&key).is_some_and(|r| r.is_whole && r.is_in_step) {
+        if compares
+            && self.receiving.get(&key).is_some_and(|r| r.is_whole && r.is_in_step && r.is_trusted)
+        {
             self.receiving.remove(&key);
         }
     }
@@ -490,12 +505,13 @@ impl Receiver {
     }
 
     /// Whether a local object is as its info says, and not partly replaced.
-    fn is_complete(&self, cx: &Context<'_>, pg: PgId, object: &HObject) -> bool {
+    fn is_complete(&self, cx: &Context<'_>, pg: PgId, object: &HObject, info: &[u8]) -> bool {
         let Some(slot) = cx.pgs.get(&pg) else { return false };
         let received =
             self.receiving.get(&(pg, object.clone())).map(|receiving| receiving.is_whole);
         !slot.replaced.contains(object)
-            && received.unwrap_or_else(|| !slot.pg.local.is_dirty(object))
+            && received
+                .unwrap_or_else(|| !slot.pg.local.is_dirty(object) && is_trusted(&slot.pg, info))
     }
 
     /// Forgets how far an object has been received. Each sender numbers its transfers itself.
@@ -554,19 +570,27 @@ fn becomes(cx: &Context<'_>, pg: PgId, object: &HObject, chunk: &Chunk) -> Resul
     Ok(if fits { Dirt::Spared } else { unspared })
 }
 
+/// The object's info in a first chunk.
+fn info_of(chunk: &Chunk) -> Option<&[u8]> {
+    chunk.xattrs.iter().find(|(name, _)| name == INFO_XATTR).map(|(_, info)| &info[..])
+}
+
+/// Whether a local object with this info has the contents that go with it.
+fn is_trusted(pg: &Pg, info: &[u8]) -> bool {
+    ObjectInfo::from_slice(info).is_ok_and(|info| pg.local.trusts(info.version))
+}
+
 /// Whether the object is here as the sender has it: its info names the change that made it so.
 fn has_same(cx: &Context<'_>, object: &HObject, chunk: &Chunk) -> Result<bool, Miss> {
-    let theirs = chunk.xattrs.iter().find(|(name, _)| name == INFO_XATTR);
     let ours = cx.store.xattr(object, INFO_XATTR)?;
-    Ok(theirs.is_some_and(|(_, theirs)| ours.is_some_and(|ours| ours == theirs)))
+    Ok(ours.is_some() && ours == info_of(chunk))
 }
 
 /// Whether another member's copy, of which this is the first chunk, is of the version that is here. If it is
 /// not, or if there is none, the members disagree: then what is here stays.
 fn is_as_ours(cx: &Context<'_>, object: &HObject, chunk: &Chunk) -> bool {
-    let theirs = chunk.xattrs.iter().find(|(name, _)| name == INFO_XATTR);
     match cx.store.xattr(object, INFO_XATTR) {
-        Ok(Some(ours)) => theirs.is_some_and(|(_, theirs)| theirs == ours),
+        Ok(Some(ours)) => info_of(chunk) == Some(ours),
         _ => !chunk.absent,
     }
 }

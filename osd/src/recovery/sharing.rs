@@ -105,12 +105,12 @@ pub fn find(
 }
 
 /// The changes that make the beginning of `object` as `chunk` offers it; `None` if it offers none or that
-/// cannot be. `is_complete` tells whether a local object is as its info says.
+/// cannot be. `is_complete` tells whether a local object is as this info of it says.
 pub fn begin_with(
     store: &Store,
     object: &ObjectName,
     chunk: &Chunk,
-    is_complete: impl Fn(&HObject) -> bool,
+    is_complete: impl Fn(&HObject, &[u8]) -> bool,
 ) -> Result<Option<Vec<TxnOp>>, Miss> {
     let Some(beginning) = chunk.beginning.as_ref().filter(|_| chunk.first) else { return Ok(None) };
     let o = || object.clone();
@@ -119,7 +119,7 @@ pub fn begin_with(
         let clone = HObject { snap: *snap, ..(**object).clone() };
 
         let ours = store.xattr(&clone, INFO_XATTR)?;
-        if ours.is_none_or(|ours| ours != theirs) || !is_complete(&clone) {
+        if ours.is_none_or(|ours| ours != theirs) || !is_complete(&clone, theirs) {
             return Ok(None);
         }
         let has_omap = store.stat(&clone)?.is_some_and(|stat| has_omap(&stat));

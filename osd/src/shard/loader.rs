@@ -242,6 +242,6 @@ fn try_load(shared: &Shared, loading: &mut Loading) -> Result<Loaded, Miss> {
             Err(e) => return Ok(Loaded::Damaged(e)),
         };
     pg.local.check_spares(|spare| shared.store.exists(spare))?;
-    pg.local.set_kept(shared.store.omap_get(&meta, pg::KEPT_KEY)?.is_some());
+    pg.local.set_kept(shared.store.omap_get(&meta, pg::KEPT_KEY)?);
     Ok(Loaded::Whole(pg, shared.store.omap_get(&meta, RECORD_KEY)?.map(copy)))
 }

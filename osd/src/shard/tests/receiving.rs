@@ -2,6 +2,7 @@
 
 use super::*;
 use super::{NOW, PG, PRIMARY, World};
+use crate::ops::info::ObjectInfo;
 use bytes::Bytes;
 use messenger::messages::peer::PeerMessage;
 use types::{HObject, OsdId};
@@ -172,7 +173,7 @@ fn a_joiner_forgets_whole_objects_and_still_knows_their_chunks() {
     let mut w = World::with_acting(&[1, 0]);
     w.told(Body::Prepare { wipe: true, objects: vec![], keep: true });
     w.told(Body::Follow { keep: Default::default(), reset: true, entries: vec![] });
-    let xattrs = vec![(Bytes::from_static(INFO_XATTR), Bytes::from_static(b"a version"))];
+    let xattrs = vec![(Bytes::from_static(INFO_XATTR), ObjectInfo::default().to_xattr())];
     let (begin, end) = (1 << 16, 1 << 16 | 1);
     let (first, last) = (Chunk { xattrs, ..first() }, Chunk { last: true, ..data(end) });
     assert_eq!(w.told(push(begin, first.clone())), ack(begin));
@@ -209,5 +210,33 @@ fn backfill_stops_at_the_backfillfull_ratio_and_recovery_below_the_full_ratio() 
         assert!((ratio - 1..=ratio).contains(&percent), "{percent}% for a ratio of {ratio}%");
         let [(PRIMARY, Body::RepAck(ack))] = &said[..] else { panic!("{said:?}") };
         assert!(ack.space.refuses_transfers && !ack.space.is_full);
+    }
+}
+
+/// The first chunk of a backfill is lost, and a write to its object arrives all the same.
+#[test]
+fn a_version_from_during_the_backfill_does_not_spare_an_object_its_copy() {
+    let mut w = World::with_acting(&[1, 0]);
+    let epoch = w.shard.shared.pgs[&PG].pg.since().0;
+    w.told(Body::Prepare { wipe: true, objects: Vec::new(), keep: true });
+    for (name, epoch, is_spared) in [("before", epoch - 1, true), ("during", epoch, false)] {
+        let version = types::EVersion { epoch, version: 1 };
+        let value = ObjectInfo { version, ..ObjectInfo::default() }.to_xattr();
+        let xattrs = vec![(Bytes::from_static(INFO_XATTR), value)];
+        let (name_of_info, value) = xattrs[0].clone();
+        w.shard.submit_raw(
+            vec![TxnOp::SetXattr { o: named(name).into(), name: name_of_info, value }].into(),
+        );
+        w.settle();
+        let said = w.told(Body::Push {
+            object: named(name),
+            seq: 1 << 16,
+            chunk: Chunk { xattrs, ..first() },
+        });
+        assert_eq!(
+            matches!(said[..], [(PRIMARY, Body::Have { .. })]),
+            is_spared,
+            "{name}: {said:?}"
+        );
     }
 }
