@@ -85,6 +85,8 @@ pub enum StoreEvent {
     /// One of the two copies of a part of the checkpoint is of no use. The mount goes on with the
     /// other one, and the store has both written anew.
     BadCopy(BadCopy),
+    /// An inner page of a tree could not be read, and has been made again from its children. Nothing is lost.
+    PageRebuilt { page: u32, device_offset: u64 },
     /// A mount that salvages: changes of the journal to this object need metadata that are damaged
     /// or cannot be read, or lie in or behind the record of [`StoreEvent::JournalDamaged`]; whose
     /// address this is then. The object is as it was before the first of them, and may be missing.

@@ -1,5 +1,7 @@
 //! Metadata and old data that have to be read before a transaction, a caller or the cleaner can go on.
 
+mod rebuild;
+
 use crate::event::{CheckpointPart, Corrupt, ReadError, StoreEffect, StoreError, StoreEvent};
 use crate::meta::touch::Needs;
 use crate::meta::{is_group, is_onode};
@@ -9,7 +11,8 @@ use crate::tree::pager::PageError;
 use crate::tree::pages::{PageId, Pages};
 use crate::txn::ObjectName;
 use bytes::Bytes;
-use std::collections::BTreeMap;
+use rebuild::PageRebuild;
+use std::collections::{BTreeMap, BTreeSet};
 use types::hash::crc32c;
 use types::node::{BLOCK_SIZE, IoError};
 use types::{HObject, PoolId};
@@ -102,6 +105,10 @@ pub(crate) struct Fetching {
     after_queue: Vec<u64>,
     /// By token.
     injected: BTreeMap<u64, u64>,
+    /// Pages that cannot be read and may be inner ones.
+    rebuilds: BTreeMap<PageId, PageRebuild>,
+    /// Corrupt pages that could not be rebuilt, by their device offsets. Each try reads a whole tree.
+    beyond_rebuild: BTreeSet<u64>,
 }
 
 impl Fetching {
@@ -230,18 +237,71 @@ impl Store {
                 return self.read_device(Io::Fetch { key }, offset, BLOCK_SIZE);
             }
         }
-        let waiters = self.fetching.waiters.remove(&key).unwrap_or_default();
-        let Some(place) = place else { return };
+        let Some(place) = place else { return drop(self.fetching.waiters.remove(&key)) };
         self.fetching.refused.remove(&place);
         let segment = self.segments.of(place);
         self.segments.reader_left(segment);
         if matches!(self.phase, Phase::Failed(_) | Phase::Closed) {
+            return drop(self.fetching.waiters.remove(&key));
+        }
+        let error = self.take_fetched(key, place, result).err();
+        // The tools that salvage report a store as it is.
+        if let (FetchKey::Page(id), Some(error), false) = (key, error, self.config.salvage)
+            && !self.meta.pager.is_resident(id)
+            && !self.fetching.beyond_rebuild.contains(&error.device_offset())
+            && let Some(rebuild) = PageRebuild::start(&self.meta, &mut self.segments, id, error)
+        {
+            return self.continue_rebuild(id, rebuild);
+        }
+        self.wake_waiters(key, error);
+    }
+
+    /// A page has been read for the rebuild of `lost`.
+    pub(crate) fn on_rebuild_read(
+        &mut self,
+        lost: PageId,
+        page: PageId,
+        result: Result<Bytes, IoError>,
+    ) {
+        let Some(mut rebuild) = self.fetching.rebuilds.remove(&lost) else { return };
+        if !matches!(self.phase, Phase::Failed(_)) {
+            rebuild.on_read(page, result.as_deref().ok());
+            self.continue_rebuild(lost, rebuild);
+        }
+    }
+
+    fn continue_rebuild(&mut self, lost: PageId, mut rebuild: PageRebuild) {
+        while let Some((page, place)) = rebuild.next_read() {
+            let (offset, len) =
+                (self.journal.device_offset(place.addr), place.blocks as usize * BLOCK_SIZE);
+            self.counters.page_reads += 1;
+            self.read_device(Io::Rebuild { lost, page }, offset, len);
+        }
+        if !rebuild.has_read_all() {
+            self.fetching.rebuilds.insert(lost, rebuild);
             return;
         }
-        if let Err(error) = self.take_fetched(key, place, result) {
-            self.fetching.failed.insert(key, error);
+        let (key, error) = (FetchKey::Page(lost), rebuild.error);
+        let device_offset = error.device_offset();
+        let Some(rebuilt) = rebuild.finish(&mut self.segments, lost) else {
+            if matches!(error, FetchError::Corrupt { .. }) {
+                self.fetching.beyond_rebuild.insert(device_offset);
+            }
+            return self.wake_waiters(key, Some(error));
+        };
+        // The journal holds no pages, so a replay after a crash rebuilds it again and comes to the same contents.
+        self.meta.pager.restore(lost, rebuilt.page);
+        for id in rebuilt.empty {
+            self.meta.pager.free_unread(id);
         }
-        let error = self.fetching.failed.get(&key).copied();
+        self.checkpoint_wanted = true;
+        self.events.push(StoreEvent::PageRebuilt { page: lost.0, device_offset });
+        self.wake_waiters(key, None);
+    }
+
+    fn wake_waiters(&mut self, key: FetchKey, error: Option<FetchError>) {
+        let waiters = self.fetching.waiters.remove(&key).unwrap_or_default();
+        self.fetching.failed.extend(error.map(|error| (key, error)));
         for waiter in waiters {
             match waiter {
                 Waiter::Queue => self.drain_queue(),

@@ -38,7 +38,7 @@ impl LostPage {
         self.id.0
     }
 
-    /// Whether [`Store::drop_lost_pages`] accepts it. The pages below an inner one cannot be found any more.
+    /// Whether [`Store::drop_lost_pages`] accepts it. An inner page is lost only if it could not be rebuilt.
     pub fn can_be_dropped(&self) -> bool {
         self.is_leaf
     }
@@ -87,12 +87,7 @@ impl Store {
         let ReadError::Metadata { page, .. } = error else { return None };
         let (id, pager) = (PageId(*page), &self.meta.pager);
         let place = pager.place_of(id).filter(|_| !pager.is_resident(id))?;
-        let tree = match place.kind {
-            PageKind::Onode => self.meta.onodes,
-            PageKind::Lba => self.meta.lba,
-            PageKind::Omap => self.meta.omap,
-        };
-        let mut todo = vec![(tree.root, None, &[][..], None)];
+        let mut todo = vec![(self.meta.tree(place.kind).root, None, &[][..], None)];
         while let Some((at, above, low, high)) = todo.pop() {
             if at == id {
                 let (low, high) = (low.to_vec(), Option::map(high, <[u8]>::to_vec));

@@ -104,6 +104,14 @@ impl Meta {
         }
     }
 
+    pub fn tree(&self, kind: PageKind) -> Tree {
+        match kind {
+            PageKind::Onode => self.onodes,
+            PageKind::Lba => self.lba,
+            PageKind::Omap => self.omap,
+        }
+    }
+
     /// Sizes the tables of spots for the objects and blocks that are stored, within `bytes_max` of memory each.
     pub fn fit_spots(&mut self, bytes_max: usize) {
         self.onode_spots.fit(self.objects, bytes_max);

@@ -12,6 +12,7 @@
 
 pub(crate) mod check;
 mod cursor;
+pub(crate) mod orphans;
 pub(crate) mod page;
 pub(crate) mod pager;
 pub(crate) mod pages;

@@ -401,6 +401,9 @@ impl Shard {
                 out.push(Out::Alarm(text));
             }
             StoreEvent::BadCopy(bad) => out.push(Out::Alarm(bad.to_string())),
+            StoreEvent::PageRebuilt { page, device_offset } => out.push(Out::Alarm(format!(
+                "metadata page {page} at {device_offset:#x} could not be read, and is rebuilt from the pages below it"
+            ))),
             // No OSD salvages.
             StoreEvent::Outdated { .. } | StoreEvent::JournalDamaged { .. } => {}
             StoreEvent::DiscardRefused { device_offset, error } => {

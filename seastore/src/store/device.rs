@@ -3,6 +3,7 @@
 use super::{Phase, Store};
 use crate::event::{IoCompletion, StoreEffect, StoreError, StoreEvent};
 use crate::fetch::FetchKey;
+use crate::tree::pages::PageId;
 use bytes::Bytes;
 use types::node::IoError;
 
@@ -18,6 +19,7 @@ pub(crate) enum Io {
     CheckpointFlush,
     Read { read: u64, index: usize },
     Fetch { key: FetchKey },
+    Rebuild { lost: PageId, page: PageId },
     Injected { token: u64 },
     Clean { segment: u32 },
     Cold { generation: usize, to: u32, device_offset: u64 },
@@ -86,6 +88,7 @@ impl Store {
             }
             Io::Read { read: id, index } => self.on_read(id, index, read),
             Io::Fetch { key } => self.on_fetched(key, read),
+            Io::Rebuild { lost, page } => self.on_rebuild_read(lost, page, read),
             Io::Injected { token } => self.on_injected(token, read),
             Io::Clean { segment } => self.on_clean_read(segment, read),
             Io::Cold { generation, to, device_offset } => {

@@ -264,10 +264,27 @@ impl Pager {
             "the checkpoint in progress would end the wait for the next one"
         );
         self.has_replaced = true;
+        self.restore(id, page);
+    }
+    /// Puts `page` in the place of one that cannot be read and stood for the same contents.
+    pub fn restore(&mut self, id: PageId, page: Page) {
         self.settle();
         self.generations.advance_all();
         self.put(id, page);
         self.make_dirty(id);
+    }
+    /// Frees a page, which need not be in memory.
+    pub fn free_unread(&mut self, id: PageId) {
+        if let Some(place) = self.place_of(id).filter(|_| !self.is_resident(id)) {
+            self.put(id, Page::new(place.kind, 0));
+        }
+        self.free(id);
+    }
+    /// The pages of one tree that are in memory. This does not count as a use of them.
+    pub fn resident(&self, kind: PageKind) -> impl Iterator<Item = (PageId, &Page)> {
+        let pages = (0..).map(PageId).zip(&self.slots);
+        let pages = pages.filter_map(|(id, slot)| Some((id, slot.page.as_deref()?)));
+        pages.filter(move |(_, page)| page.kind() == kind)
     }
     pub fn has_replaced(&self) -> bool {
         self.has_replaced
