@@ -764,7 +764,9 @@ impl Meta {
 /// What an object is found by, together with others.
 fn number_of(o: &HObject) -> u64 {
     let other = (o.pool.0 as u64) << 32 ^ o.snap.0.rotate_right(16);
-    o.hash as u64 ^ other
+    // The chunks of an erasure-coded object share its hash, and differ at the ends of their names.
+    let name_end = o.name.as_bytes().last_chunk().map_or(0, |end| u64::from_le_bytes(*end));
+    o.hash as u64 ^ other ^ name_end.rotate_left(32)
 }
 /// Whether a value of the onode tree is one.
 pub(crate) fn is_onode(value: &[u8]) -> bool {
