@@ -31,6 +31,8 @@ const COMPLETED_MAX: usize = 50;
 /// Of one OSD: space in bytes, and how its operations do.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct OsdStat {
+    /// The newest map that it had.
+    pub epoch: Epoch,
     pub up_from: Epoch,
     pub sequence: u64,
     pub total: u64,

@@ -1,7 +1,7 @@
 //! The checks before an OSD is stopped or destroyed.
 //!
 //! PG reports lag behind the map by seconds, and scripts act on the first "yes". So a report counts only
-//! if it describes the PG as the newest map places it; any other PG is unknown, and that means "no".
+//! if it describes the PG as the newest map places it, and the PG has been nowhere else since; any other PG is unknown, and that means "no".
 
 use super::table::{Spec, cmd};
 use super::{Args, Cx, Failure, Format, Outcome, Reply, answer, errno};
@@ -9,8 +9,9 @@ use crate::pg_stats::{PgStat, is_placed_as, pg_state, present};
 use crate::services::Services;
 use maps::OsdMap;
 use serde_json::{Value, json};
-use std::collections::BTreeSet;
-use types::OsdId;
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use types::{Epoch, OsdId};
 
 pub const COMMANDS: &[Spec] = &[
     cmd(
@@ -46,14 +47,48 @@ pub fn osd_args(cx: &Cx<'_>, args: &Args) -> Result<BTreeSet<OsdId>, Failure> {
     Ok(osds)
 }
 
-/// Whether a report shows its PG in `state`, on the OSDs where `map` places it, and since their last boots.
-fn is_reported(map: &OsdMap, stat: &PgStat, state: u64) -> bool {
-    let mapping = map.pg_to_up_acting(stat.pgid);
-    let knows_boot =
-        |osd: OsdId| map.info_of(osd).is_some_and(|i| i.up_from <= stat.reported_epoch);
-    stat.state & (state | pg_state::STALE) == state
-        && is_placed_as(stat, &mapping)
-        && present(&stat.acting).all(knows_boot)
+/// The most epochs by which a primary's last report may lag. Each costs a CRUSH computation for its PGs.
+const LAG_EPOCHS_MAX: u32 = 16;
+
+/// Decides whether PG reports still hold.
+struct Reports<'a> {
+    services: &'a Services,
+    /// The past maps that have been needed so far.
+    past: RefCell<BTreeMap<Epoch, Option<OsdMap>>>,
+}
+
+impl<'a> Reports<'a> {
+    fn new(services: &'a Services) -> Self {
+        Self { services, past: RefCell::default() }
+    }
+
+    /// Whether a report shows its PG in `state`, on the OSDs where the newest map places it, and since their last boots.
+    fn show(&self, stat: &PgStat, state: u64) -> bool {
+        let map = self.services.osd.view();
+        let knows_boot =
+            |osd: OsdId| map.info_of(osd).is_some_and(|i| i.up_from <= stat.reported_epoch);
+        stat.state & (state | pg_state::STALE) == state
+            && is_placed_as(stat, &map.pg_to_up_acting(stat.pgid))
+            && present(&stat.acting).all(knows_boot)
+            && self.has_stayed(stat)
+    }
+
+    /// Whether every map that the primary has not reported on places the PG as its report does. A PG that has moved
+    /// away and back may have taken writes elsewhere.
+    fn has_stayed(&self, stat: &PgStat) -> bool {
+        let Services { osd: maps, stats, .. } = self.services;
+        // Each report of an OSD includes the PGs that have changed.
+        let primary = stat.acting_primary.and_then(|primary| stats.osds.get(&primary.0));
+        let known = primary.map_or(Epoch(0), |primary| primary.epoch).max(stat.reported_epoch);
+        let is_same_at = |epoch: Epoch| {
+            let mut past = self.past.borrow_mut();
+            let map = past.entry(epoch).or_insert_with(|| maps.map_at(epoch)).as_ref();
+            map.is_some_and(|map| is_placed_as(stat, &map.pg_to_up_acting(stat.pgid)))
+        };
+        let last = maps.epoch().0.saturating_sub(u32::from(!maps.has_edits()));
+        last <= known.0.saturating_add(LAG_EPOCHS_MAX)
+            && (known.0.saturating_add(1)..=last).map(Epoch).all(is_same_at)
+    }
 }
 
 /// PGs by what becomes of them without some OSDs.
@@ -68,7 +103,7 @@ struct Without {
 impl Without {
     fn new(services: &Services, osds: &BTreeSet<OsdId>) -> Self {
         let map = services.osd.view();
-        let mut without = Self::default();
+        let (mut without, reports) = (Self::default(), Reports::new(services));
         let stops_any = osds.iter().any(|osd| map.is_up(*osd));
         for (pg, stat) in services.stats.all(map) {
             let acting: Vec<OsdId> = map.pg_to_up_acting(pg).acting_osds().collect();
@@ -78,7 +113,7 @@ impl Without {
             // set may hold their only copy. Counting OSDs then says nothing of what can be read.
             let must_be_clean = stops_any && map.erasure_shape(pg.pool).is_some();
             let state = pg_state::ACTIVE | if must_be_clean { pg_state::CLEAN } else { 0 };
-            let is_active = stat.is_some_and(|stat| is_reported(map, &stat, state));
+            let is_active = stat.is_some_and(|stat| reports.show(&stat, state));
             let group = match (left < acting.len(), left < needed) {
                 _ if !is_active || acting.len() < needed => &mut without.inactive_already,
                 (false, _) => continue,
@@ -150,8 +185,9 @@ struct Needs {
 impl Needs {
     fn new(services: &Services, osds: &BTreeSet<OsdId>) -> Self {
         let (map, stats) = (services.osd.view(), &services.stats);
+        let reports = Reports::new(services);
         let is_clean = |stat: &PgStat| {
-            is_reported(map, stat, pg_state::ACTIVE | pg_state::CLEAN)
+            reports.show(stat, pg_state::ACTIVE | pg_state::CLEAN)
                 && present(&stat.acting).count() >= map.pools[&stat.pgid.pool].size as usize
         };
         // The map of a monitor that is catching up may lack whole pools.

@@ -251,6 +251,7 @@ impl Monitor {
             return;
         }
         let stat = OsdStat {
+            epoch: stats.epoch,
             up_from: stats.up_from,
             sequence: stats.sequence,
             total: stats.space.total,

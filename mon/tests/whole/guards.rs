@@ -127,6 +127,23 @@ fn an_osd_that_was_just_marked_out_is_not_safe_to_destroy() {
 }
 
 #[test]
+fn a_report_from_before_a_pg_moved_away_and_back_does_not_count() {
+    let (mut w, admin, peers) = cluster(4, 3);
+    let acting = report_clean(&mut w, &peers);
+    let spare = (0..4).map(OsdId).find(|osd| !acting.contains(osd)).unwrap();
+    for flag in ["noout", "noin"] {
+        assert_eq!(w.command(admin, &format!(r#"{{"prefix":"osd set","key":"{flag}"}}"#)).0, 0);
+    }
+    assert_eq!(ask(&mut w, admin, "safe-to-destroy", spare), 0, "these epochs move nothing");
+    assert_eq!(ask(&mut w, admin, "out", acting[0]), 0);
+    assert_eq!(ask(&mut w, admin, "in", acting[0]), 0);
+    assert_ne!(ask(&mut w, admin, "safe-to-destroy", spare), 0);
+    assert_eq!(ask(&mut w, admin, "ok-to-stop", acting[1]), EBUSY);
+    assert_eq!(report_clean(&mut w, &peers), acting);
+    assert_eq!(ask(&mut w, admin, "safe-to-destroy", spare), 0);
+}
+
+#[test]
 fn an_osd_that_has_just_booted_does_not_make_it_ok_to_stop_the_next() {
     let (mut w, admin, peers) = cluster(3, 3);
     let acting = report_clean(&mut w, &peers);
