@@ -33,7 +33,7 @@ use std::collections::BTreeMap;
 use types::node::KvChange;
 
 /// The version of this layout. It is raised when an earlier release would misread a store.
-pub const FORMAT_VERSION: u32 = 1;
+pub const FORMAT_VERSION: u32 = 2;
 
 /// The loaded store.
 pub type KvMap = BTreeMap<Vec<u8>, Vec<u8>>;

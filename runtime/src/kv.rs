@@ -3,16 +3,49 @@
 //! redb keeps a checksum of every page but verifies them only on request. A monitor reads its store
 //! once, at the start, so that is when all of them are verified.
 
-use redb::{Database, ReadableDatabase, ReadableTable, TableDefinition, WriteTransaction};
+use redb::{
+    Database, ReadableDatabase, ReadableTable, TableDefinition, TableHandle, WriteTransaction,
+};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::fs::{File, OpenOptions};
 use std::path::Path;
 use types::node::{IoError, KvChange};
 
-const TABLE: TableDefinition<&[u8], &[u8]> = TableDefinition::new("kermes");
+const TABLE: TableDefinition<&[u8], &[u8]> = TableDefinition::new("entries");
+/// The same table in format 1.
+const FIRST_TABLE: TableDefinition<&[u8], &[u8]> = TableDefinition::new("kermes");
+/// An empty table of that name. Releases that do not look at the format fail to open it, and print its type.
+const REFUSAL: TableDefinition<(), NeedsLaterRelease> = TableDefinition::new("kermes");
 /// One row: the format version, and the release that wrote it. Stores without this table have version 1.
 const FORMAT: TableDefinition<(), (u32, &str)> = TableDefinition::new("format");
+
+/// A type whose name is a message.
+#[derive(Debug)]
+struct NeedsLaterRelease;
+
+impl redb::Value for NeedsLaterRelease {
+    type SelfType<'a> = ();
+    type AsBytes<'a> = [u8; 0];
+
+    fn fixed_width() -> Option<usize> {
+        Some(0)
+    }
+    fn from_bytes<'a>(_: &'a [u8])
+    where
+        Self: 'a,
+    {
+    }
+    fn as_bytes<'a, 'b: 'a>((): &'a ()) -> [u8; 0]
+    where
+        Self: 'b,
+    {
+        []
+    }
+    fn type_name() -> redb::TypeName {
+        redb::TypeName::new("a monitor store of format 2 or later, which kermes 0.1.0 cannot read")
+    }
+}
 
 /// The layout of keys and values that a program writes, which is also the newest that it reads.
 #[derive(Debug, Clone, Copy)]
@@ -180,6 +213,12 @@ impl Kv {
         let mut table = txn.open_table(FORMAT).map_err(kv_error)?;
         table.insert((), (format.version, format.release)).map_err(kv_error)?;
         drop(table);
+        if !txn.list_tables().map_err(kv_error)?.any(|table| table.name() == TABLE.name()) {
+            // A new store has neither table, and opening makes one.
+            txn.open_table(FIRST_TABLE).map_err(kv_error)?;
+            txn.rename_table(FIRST_TABLE, TABLE).map_err(kv_error)?;
+            txn.open_table(REFUSAL).map_err(kv_error)?;
+        }
         txn.commit().map_err(kv_error)
     }
 }
@@ -240,6 +279,26 @@ mod tests {
             let loaded = Kv::open(&file.0, FIRST).and_then(|kv| kv.load());
             assert!(matches!(loaded, Err(KvError::Damaged(_))), "{loaded:?}");
         }
+    }
+
+    #[test]
+    fn a_store_of_the_first_releases_is_migrated_and_then_refused_by_them() {
+        let (file, kv) = Scratch::new("first");
+        drop(kv);
+        std::fs::remove_file(&file.0).unwrap();
+        let db = Database::create(&file.0).unwrap();
+        let txn = db.begin_write().unwrap();
+        txn.open_table(FIRST_TABLE).unwrap().insert(&b"a"[..], &b"1"[..]).unwrap();
+        txn.commit().unwrap();
+        drop(db);
+        for version in [2, 2, 3] {
+            let kv = Kv::open(&file.0, Format { version, release: "kermes 2" }).unwrap();
+            assert_eq!(kv.load().unwrap(), BTreeMap::from([(b"a".to_vec(), b"1".to_vec())]));
+        }
+        let db = Database::open(&file.0).unwrap();
+        let txn = db.begin_read().unwrap();
+        let refusal = txn.open_table(FIRST_TABLE).unwrap_err().to_string();
+        assert!(refusal.contains("which kermes 0.1.0 cannot read"), "{refusal}");
     }
 
     #[test]
