@@ -8,6 +8,7 @@ use bytes::{Bytes, BytesMut};
 use objecter::cluster::ReadBuffer;
 use std::ffi::{CStr, c_char, c_void};
 use std::mem::MaybeUninit;
+use std::ops::Range;
 use tokio::sync::oneshot;
 
 /// A smaller reply usually arrives with one system call, before it is known whose it is.
@@ -100,6 +101,15 @@ impl AsMut<[u8]> for Target {
 impl ReadBuffer for Target {}
 
 impl Buffer {
+    /// As much of `range` as lies in the buffer.
+    pub fn part(self, range: Range<usize>) -> Self {
+        let start = range.start.min(self.len);
+        Self {
+            start: self.start.wrapping_add(start),
+            len: range.end.clamp(start, self.len) - start,
+        }
+    }
+
     /// The buffer as the target of a read, if that is large enough to gain from it.
     pub fn target(self) -> Option<Box<dyn ReadBuffer>> {
         (self.len >= TARGET_BYTES_MIN).then(|| Box::new(Target(self)) as _)
@@ -184,8 +194,12 @@ impl Buffers {
         self.list().iter().fold(0, |len, buffer| len.saturating_add(buffer.len))
     }
 
-    pub fn fill(&self, data: &[u8]) {
-        self.list().iter().fold(data, |rest, buffer| buffer.fill(rest));
+    /// Copies `data` to `offset` of all buffers together.
+    pub fn fill_at(&self, mut offset: usize, mut data: &[u8]) {
+        for buffer in self.list() {
+            data = buffer.part(offset..usize::MAX).fill(data);
+            offset = offset.saturating_sub(buffer.len);
+        }
     }
 
     pub fn to_bytes(&self) -> Bytes {

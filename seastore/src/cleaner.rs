@@ -26,7 +26,7 @@ use crate::tree::pages::{MissingPage, PageId, Pages};
 use bytes::Bytes;
 use cold::Head;
 use scattered::ScatteredReads;
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use types::hash::crc32c;
 use types::node::{BLOCK_SIZE, IoError};
 
@@ -117,8 +117,8 @@ pub(crate) struct Cleaner {
     rewrites: Vec<PageId>,
     /// While segments are cleaned, operations begin until the journal has appended this many blocks.
     allowance: u64,
-    /// While blocks of a read are moved, the segments that they come from. There is no victim then.
-    gathered_from: Vec<u32>,
+    /// While blocks of reads are moved, the segments that they come from. There is no victim then.
+    gathered_from: BTreeSet<u32>,
     /// Blocks that were gathered since the mount.
     gathered: u64,
     scattered: ScatteredReads,

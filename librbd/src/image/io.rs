@@ -4,11 +4,12 @@ use super::{Image, OpenImage, find};
 use crate::completion::Handle;
 use crate::engine::Submission;
 use crate::error::{Errno, Result, count, status};
-use crate::ffi::{Address, Buffers, Vector};
+use crate::ffi::{Address, Buffer, Buffers, Vector};
 use crate::notification::Notification;
 use bytes::Bytes;
-use objecter::cluster::ReadBuffer;
+use rbd::io::PART_BYTES;
 use std::ffi::c_int;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -38,7 +39,7 @@ struct Read {
     offset: u64,
     to: Buffers,
     /// The same buffer, if the data may be received there.
-    target: Option<Box<dyn ReadBuffer>>,
+    target: Option<Buffer>,
 }
 
 struct Write {
@@ -68,7 +69,7 @@ async fn clip(image: &OpenImage, offset: u64, len: u64) -> Result<u64> {
 impl Read {
     fn new(offset: u64, to: Address, len: usize) -> Self {
         let buffer = to.with_len(len);
-        Self { offset, to: Buffers::One(buffer), target: buffer.target() }
+        Self { offset, to: Buffers::One(buffer), target: Some(buffer) }
     }
 }
 
@@ -82,9 +83,17 @@ impl Io for Read {
     async fn run(self, image: &OpenImage) -> Result<usize> {
         let _ticket = image.barrier.enter();
         let len = clip(image, self.offset, self.to.len() as u64).await?;
-        let data = image.disk.read_into(self.offset, len, self.target).await?;
-        self.to.fill(&data);
-        Ok(data.len())
+        let (to, target) = (self.to, self.target);
+        let buffer_for =
+            move |part: Range<u64>| target?.part(part.start as usize..part.end as usize).target();
+        if len <= PART_BYTES {
+            to.fill_at(0, &image.disk.read_into(self.offset, len, buffer_for(0..len)).await?);
+        } else {
+            let take = |at: u64, data: Bytes| to.fill_at(at as usize, &data);
+            // The box keeps this rare future out of that of every small read.
+            Box::pin(image.disk.read_in_parts((self.offset, len), buffer_for, take)).await?;
+        }
+        Ok(len as usize)
     }
 }
 

@@ -24,6 +24,7 @@ mod whole;
 
 pub(crate) use lock::holder as lock_holder;
 pub(crate) use object_map::invalidate as invalidate_map;
+pub use read::PART_BYTES;
 pub use whole::with_disk;
 
 use crate::calls::header;

@@ -13,7 +13,12 @@ use messenger::messages::osd_op::flag;
 use objecter::cluster::ReadBuffer;
 use objecter::{Failure, OpSpec};
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::rc::Rc;
+
+/// The size of the requests of a large read. Device, checksum and network then work on different parts at the same time,
+/// and a part stays in the CPU's cache from its checksum to its send (docs/design/0013-measured-choices.md).
+pub const PART_BYTES: u64 = 512 << 10;
 
 impl<C: Cluster> Disk<C> {
     pub async fn read(&self, offset: u64, len: u64) -> Result<Bytes, IoError> {
@@ -30,6 +35,36 @@ impl<C: Cluster> Disk<C> {
         let layers = self.0.layers().await?;
         check_range(&layers, offset, len)?;
         self.0.take_turn(Way::Read, len).await;
+        self.read_range(&layers, offset, len, buffer).await
+    }
+
+    /// As [`Disk::read_into`], with requests of at most [`PART_BYTES`] that are all in flight together. `buffer_for` is
+    /// asked for the buffer of each range of the result, and `take` gets each part with its place in the result.
+    pub async fn read_in_parts(
+        &self,
+        (offset, len): (u64, u64),
+        buffer_for: impl Fn(Range<u64>) -> Option<Box<dyn ReadBuffer>>,
+        take: impl Fn(u64, Bytes),
+    ) -> Result<(), IoError> {
+        let layers = self.0.layers().await?;
+        check_range(&layers, offset, len)?;
+        self.0.take_turn(Way::Read, len).await;
+        let read = async |part: Range<u64>| {
+            let (start, buffer) = (part.start, buffer_for(part.clone()));
+            take(start, self.read_range(&layers, offset + start, part.end - start, buffer).await?);
+            Ok(())
+        };
+        let parts = (0..len).step_by(PART_BYTES as usize).map(|at| at..len.min(at + PART_BYTES));
+        try_join_all(parts.map(read)).await.map(drop)
+    }
+
+    async fn read_range(
+        &self,
+        layers: &Layers<C>,
+        offset: u64,
+        len: u64,
+        buffer: Option<Box<dyn ReadBuffer>>,
+    ) -> Result<Bytes, IoError> {
         let image = &layers[0];
         if let (Some((object, run)), None) = (image.layout().single_run(offset, len), &image.parent)
         {
@@ -42,8 +77,8 @@ impl<C: Cluster> Disk<C> {
             let outcome = reply.and_then(|reply| reply.outcomes.into_iter().next());
             return Ok(padded(outcome.unwrap_or_default().output.into_bytes(), len as usize));
         }
-        let absent = self.0.absent_objects(&layers, offset, len);
-        Ok(read_layer(&layers, &absent, offset, len).await?)
+        let absent = self.0.absent_objects(layers, offset, len);
+        Ok(read_layer(layers, &absent, offset, len).await?)
     }
 }
 

@@ -12,7 +12,7 @@ use types::HObject;
 /// A read is scattered if it took at least this number of requests, and one for every [`RUN_BLOCKS`] blocks.
 const REQUESTS_MIN: usize = 8;
 const RUN_BLOCKS: usize = 16;
-/// Blocks of one read that are moved, at most.
+/// Blocks that wait to be moved, at most.
 const BLOCKS_MAX: usize = 1024;
 /// They go where blocks go that move for the first time.
 const GENERATION: usize = 0;
@@ -28,7 +28,8 @@ impl Store {
         let wants = requests >= REQUESTS_MIN
             && requests * RUN_BLOCKS >= blocks
             && self.cleaner.scattered.repeats(object, offset)
-            && !(self.cleaner.is_gathering() || self.cleaner.is_cleaning() || self.config.salvage)
+            && self.cleaner.heads[GENERATION].pool.len() + blocks.min(BLOCKS_MAX) <= BLOCKS_MAX
+            && !(self.cleaner.is_cleaning() || self.config.salvage)
             // Every block once, and one more for each that is written: write amplification grows by one at most.
             && self.cleaner.gathered < self.meta.data_blocks + self.counters.user_bytes / BLOCK
             // In a fuller store each block that is written costs the cleaner several.
@@ -51,14 +52,15 @@ impl Store {
             now.is_some_and(|(place, crc, _)| (place, crc) == (live.moved.from, live.crc))
         });
         // A move is known to be outdated by its block's place, so no place may be used again before it is applied.
-        let mut from: Vec<u32> =
-            blocks.iter().map(|live| self.segments.of(live.moved.from)).collect();
-        from.sort_unstable();
-        from.dedup();
-        from.iter().for_each(|segment| self.segments.get(*segment).readers += 1);
-        self.cleaner.gathered_from = from;
+        for segment in
+            blocks.iter().map(|live| self.segments.of(live.moved.from)).collect::<Vec<_>>()
+        {
+            if self.cleaner.gathered_from.insert(segment) {
+                self.segments.get(segment).readers += 1;
+            }
+        }
         self.cleaner.gathered += blocks.len() as u64;
-        self.cleaner.heads[GENERATION].pool = blocks;
+        self.cleaner.heads[GENERATION].pool.append(&mut blocks);
     }
 
     /// Whether there is more to do without waiting.

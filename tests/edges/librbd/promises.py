@@ -75,6 +75,22 @@ def a_flush_completes_after_earlier_writes():
 
 
 @test
+def the_parts_of_a_large_read_arrive_in_their_places():
+    data, start = DATA * 3, 12345
+    expected = data[start:] + bytes(SIZE)
+    with client.create("parts", 4 * SIZE, order=21) as image:
+        image.write(0, data)
+        assert image.read(start, 4 * SIZE) == expected
+        sizes = [7, SIZE + 1, 0, len(expected) - SIZE - 8]
+        buffers = [ctypes.create_string_buffer(size) for size in sizes]
+        pairs = [n for b in buffers for n in (ctypes.addressof(b), len(b))]
+        vector, done = (c_uint64 * len(pairs))(*pairs), completion()
+        ok(image.call("aio_readv", vector, len(sizes), start, done))
+        assert result_of(done) == len(expected)
+        assert b"".join(buffer.raw for buffer in buffers) == expected
+
+
+@test
 def a_large_read_that_has_failed_leaves_its_buffer_alone():
     data, zeros = DATA * 4, bytes(4 * SIZE)
     with client.create("in-place", 2 * len(data), order=22) as image:
