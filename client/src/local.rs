@@ -197,7 +197,7 @@ impl LocalCluster {
             }
             self.send();
             let deadline = self.deadline();
-            if deadline <= clock.now().mono {
+            if deadline <= clock.mono() {
                 self.receive(&Events::default());
                 context.waker().wake_by_ref();
             } else if deadline < timer_at || timer.is_elapsed() {
@@ -406,12 +406,12 @@ impl Cluster for LocalCluster {
         let key = {
             let state = &mut *self.0.borrow_mut();
             state.timer_count += 1;
-            (state.clock.now().mono + time, state.timer_count)
+            (state.clock.mono() + time, state.timer_count)
         };
         let _cancel = Cleanup(self, |state| drop(state.timers.remove(&key)));
         poll_fn(|context| {
             let state = &mut *self.0.borrow_mut();
-            if key.0 <= state.clock.now().mono {
+            if key.0 <= state.clock.mono() {
                 return Poll::Ready(());
             }
             state.timers.insert(key, context.waker().clone());

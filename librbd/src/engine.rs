@@ -288,7 +288,7 @@ impl Engine {
 
     /// As [`Engine::wait_until`], for at most `limit`.
     pub fn wait_at_most(&self, limit: Duration, mut is_done: impl FnMut() -> bool) -> Result<()> {
-        self.wait(self.lock()?, self.clock.now().mono + limit, |_| is_done())
+        self.wait(self.lock()?, self.clock.mono() + limit, |_| is_done())
     }
 
     /// Waits for the callbacks of all requests that have finished, unless this is one of them.
@@ -346,7 +346,7 @@ impl Engine {
     /// Is the poller for one wait, and runs the tasks that can go on after it.
     fn poll_once<'a>(&'a self, mut core: Guard<'a>, limit: Instant, is_callers: bool) -> Guard<'a> {
         let Some(local) = &core.local else { return core };
-        let (now, until) = (self.clock.now().mono, limit.min(local.cluster.deadline()));
+        let (now, until) = (self.clock.mono(), limit.min(local.cluster.deadline()));
         let spins = local.in_flight.get() > 0 || is_callers;
         // This thread has seen the news, and its deadline is the newest: only the others have to be woken.
         core.poller = Some(Sleep { until: Instant::ZERO, is_callers, has_timeout: true });
@@ -391,7 +391,7 @@ impl Engine {
                 core.background = Background::Polling;
                 core = self.poll_once(core, Instant::NEVER, false);
             } else {
-                let soon = self.clock.now().mono + STANDBY;
+                let soon = self.clock.mono() + STANDBY;
                 self.return_timeout(&mut core, soon);
                 self.publish(&mut core);
                 (core.background, core.has_callers) = (Background::Standby, false);

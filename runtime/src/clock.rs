@@ -21,10 +21,11 @@ impl Clock {
     }
     pub fn now(&self) -> Now {
         let wall = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or(Duration::ZERO);
-        Now {
-            mono: Instant(self.start.elapsed().as_nanos() as u64),
-            wall: UTime::from_duration(wall),
-        }
+        Now { mono: self.mono(), wall: UTime::from_duration(wall) }
+    }
+    /// The monotonic clock alone, for half the cost.
+    pub fn mono(&self) -> Instant {
+        Instant(self.start.elapsed().as_nanos() as u64)
     }
     /// How long from now until `deadline`; `None` for never.
     pub fn until(&self, deadline: Instant) -> Option<Duration> {

@@ -98,9 +98,10 @@ fn run_on<N: Node>(ring: Ring, mut node: N, resources: Resources<N::Hop>) -> io:
     if let Some(transports) = core.transports() {
         node.use_transports(transports);
     }
-    node.handle(core.clock.now(), Input::Start, &mut effects);
+    let mut now = core.clock.now();
+    node.handle(now, Input::Start, &mut effects);
     loop {
-        node.end_of_turn(core.clock.now(), &mut effects);
+        node.end_of_turn(now, &mut effects);
         for effect in effects.drain(..) {
             core.perform(effect);
         }
@@ -119,7 +120,7 @@ fn run_on<N: Node>(ring: Ring, mut node: N, resources: Resources<N::Hop>) -> io:
             events += 1;
             node.handle(core.clock.now(), Input::Hop { from, msg }, &mut effects);
         }
-        let now = core.clock.now();
+        now = core.clock.now();
         while let Some(stream) = core.port.take_handed() {
             if let Some(input) = core.take(stream) {
                 node.handle(now, input, &mut effects);
@@ -426,9 +427,9 @@ impl<H> Core<H> {
             .min(self.slabs.deadline())
             .min(self.cpu_latency.deadline())
             .min(self.rdma_deadline());
-        let now = self.clock.now().mono;
+        let now = self.clock.mono();
         let awake = self.rdma.as_mut().is_some_and(|rdma| rdma.keeps_awake(now));
-        let patience = self.clock.until(deadline);
+        let patience = (deadline != Instant::NEVER).then(|| deadline.since(now));
         let busy = awake
             || self.busy_poll.polls(now)
             || self.polled_reads.as_ref().is_some_and(PolledReads::is_busy)
