@@ -101,8 +101,18 @@ pub fn bodies() -> Vec<Body> {
     let seen = Seen { as_of: 7, failed: true, objects: vec![seen_object; 2] };
     let absent = Chunk { last: true, absent: true, ..Chunk::default() };
     vec![
-        Body::RepOp(RepOp { entry: b("entry"), complete: 4, changes: changes() }),
-        Body::RepOp(RepOp { entry: b(""), complete: u64::MAX, changes: vec![] }),
+        Body::RepOp(RepOp {
+            tail_replies: false,
+            entry: b("entry"),
+            complete: 4,
+            changes: changes(),
+        }),
+        Body::RepOp(RepOp {
+            tail_replies: false,
+            entry: b(""),
+            complete: u64::MAX,
+            changes: vec![],
+        }),
         Body::RepAck(RepAck {
             version: 8,
             space: messenger::messages::peer::SpaceReport::with_room(9),
@@ -144,7 +154,7 @@ pub fn bodies() -> Vec<Body> {
         Body::Have { object: object.clone(), seq: 3 },
         Body::Prepare { wipe: true, objects: vec![], keep: true },
         Body::Push { object: object.clone(), seq: 5, chunk: lost },
-        Body::RepOp(RepOp { entry: b("clone"), complete: 5, changes: copies }),
+        Body::RepOp(RepOp { tail_replies: false, entry: b("clone"), complete: 5, changes: copies }),
         Body::Push { object: object.clone(), seq: 6, chunk: begins(Some((SnapId(7), b("info")))) },
         Body::Push { object: object.clone(), seq: 7, chunk: begins(None) },
         Body::PushAck { object, seq: 6, begun: true },

@@ -69,7 +69,12 @@ fn a_newer_encoding_is_refused_by_its_header() {
 
 #[test]
 fn the_fixed_headers_have_their_layout() {
-    let op = RepOp { entry: bytes("entry"), complete: 0x0807, changes: changes()[..2].to_vec() };
+    let op = RepOp {
+        tail_replies: false,
+        entry: bytes("entry"),
+        complete: 0x0807,
+        changes: changes()[..2].to_vec(),
+    };
     let encoded = message(Body::RepOp(op)).encode();
     let mut expected = vec![1, 0, 0, 0, 5, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 4, 0, 0, 0, 5, 0, 0, 0];
     expected.extend([7, 8, 0, 0, 0, 0, 0, 0]);
@@ -100,7 +105,8 @@ fn the_fixed_headers_have_their_layout() {
 fn the_data_of_a_write_is_not_copied() {
     let data = Bytes::from(vec![7u8; 4096]);
     let change = Change::Write { offset: 0, data: data.clone() };
-    let op = RepOp { entry: bytes("entry"), complete: 0, changes: vec![change] };
+    let op =
+        RepOp { tail_replies: false, entry: bytes("entry"), complete: 0, changes: vec![change] };
     let encoded = message(Body::RepOp(op)).encode();
     assert_eq!(encoded.data.parts()[0].as_ptr(), data.as_ptr());
     let Body::RepOp(op) = PeerMessage::decode(&encoded).unwrap().body else { panic!() };
@@ -111,7 +117,7 @@ fn the_data_of_a_write_is_not_copied() {
 
 #[test]
 fn writes_and_the_data_segment_have_the_same_length() {
-    let op = RepOp { entry: bytes("entry"), complete: 4, changes: changes() };
+    let op = RepOp { tail_replies: false, entry: bytes("entry"), complete: 4, changes: changes() };
     let encoded = message(Body::RepOp(op)).encode();
     for data in ["", "helloagai", "helloagain!"] {
         let wrong = Message { data: bytes(data).into(), ..encoded.clone() };

@@ -4,6 +4,7 @@ use crate::observe::{Kept, Kind, Stage, Track};
 use crate::ops::kinds::{op_frees, op_is_small, op_is_unwatch, op_writes};
 use crate::ops::layout::Layout;
 use crate::ops::{Caller, Change, DataRange, OpRequest, StoreReader, copy::Copied};
+use crate::pg::TailReply;
 use bytes::Bytes;
 use messenger::messages::op::OpCode;
 use messenger::messages::osd_op::flag;
@@ -34,6 +35,7 @@ const FLAGS: &[(u32, &str)] = &[
     (flag::FULL_FORCE, "full_force"),
     (flag::RETURNVEC, "returnvec"),
     (flag::SUPPORTSPOOLEIO, "supports_pool_eio"),
+    (flag::TAIL_REPLIES, "tail_replies"),
 ];
 
 /// In place of a connection: the request is this OSD's own.
@@ -332,7 +334,7 @@ impl ClientOp {
         ops.iter_mut().for_each(|op| op.input = Bytes::new());
         // The log's are of the first attempt, and a client may come again with fewer ops.
         outcomes.truncate(ops.len());
-        let acks = flag::ACK | flag::ONNVRAM | flag::ONDISK;
+        let acks = flag::ACK | flag::ONNVRAM | flag::ONDISK | flag::TAIL_REPLIES;
         let done = flag::ONDISK | if executed { flag::ACK } else { 0 };
         OsdOpReply {
             name: std::mem::take(&mut self.request.object.name),
@@ -347,6 +349,23 @@ impl ClientOp {
             replay_version: versions.replay,
             user_version: versions.user,
         }
+    }
+}
+
+/// The reply of a PG's tail to a write that has succeeded. It holds for every attempt, and names neither object nor ops.
+pub fn tail_reply(pg: PgId, epoch: Epoch, write: &TailReply) -> OsdOpReply {
+    OsdOpReply {
+        name: String::new(),
+        pg,
+        flags: (flag::ACK | flag::ONDISK | flag::TAIL_REPLIES).into(),
+        result: 0,
+        bad_replay_version: write.version,
+        epoch,
+        ops: Vec::new(),
+        outcomes: Vec::new(),
+        retry_attempt: -1,
+        replay_version: write.version,
+        user_version: write.user_version,
     }
 }
 

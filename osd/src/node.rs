@@ -368,6 +368,9 @@ impl OsdNode {
             match out {
                 Out::Store(_) => Self::perform_store(slot, out, fx),
                 Out::Reply { origin, reply } => self.reply(now, origin, reply, fx),
+                Out::TailReply { reqid, reply } => {
+                    self.clients.reply_by_name(&mut self.core, now, reqid, reply, fx)
+                }
                 Out::Dropped { origin } => self.clients.dropped(&mut self.core, origin, fx),
                 Out::Reset { core, conn } if self.core.is_core(core) => {
                     self.clients.reset(&mut self.core, conn, fx)

@@ -41,6 +41,8 @@ pub mod flag {
     /// A write returns the outputs and results of its operations.
     pub const RETURNVEC: u32 = 0x400_0000;
     pub const SUPPORTSPOOLEIO: u32 = 0x800_0000;
+    /// Not of Ceph. In a write, the client also takes a reply from the last replica. In a reply, it is that one.
+    pub const TAIL_REPLIES: u32 = 0x8000_0000;
 }
 
 /// Tracing ids at the end of a message, zero. 24 bytes.

@@ -6,7 +6,7 @@
 
 pub mod chunks;
 
-pub use super::replication::{Change, RepAck, RepOp, SpaceReport};
+pub use super::replication::{Change, RepAck, RepOp, RepOpHead, SpaceReport};
 pub use super::scrub::{Look, Place, Seen, SeenObject};
 
 use super::internal::{addrs_of, addrs_table, build, flat, kind};
@@ -317,7 +317,9 @@ impl PeerMessage {
         let mut data = Data::default();
         let front = match &self.body {
             Body::RepOp(op) => {
-                return rep_op_message(head, &op.entry, &op.changes, op.complete);
+                let head =
+                    RepOpHead { pg: head, complete: op.complete, tail_replies: op.tail_replies };
+                return rep_op_message(head, &op.entry, &op.changes);
             }
             Body::RepAck(ack) => ack.encode(head),
             Body::Chunks(message) => message.encode(head, &mut data),
@@ -382,9 +384,9 @@ impl PeerMessage {
 }
 
 /// A [`RepOp`] of these parts, encoded.
-pub fn rep_op_message(head: PgHead, entry: &[u8], changes: &[Change], complete: u64) -> Message {
+pub fn rep_op_message(head: RepOpHead, entry: &[u8], changes: &[Change]) -> Message {
     let mut data = Data::default();
-    let front = replication::encode_rep_op(head, entry, changes, complete, &mut data);
+    let front = replication::encode_rep_op(head, entry, changes, &mut data);
     message(kind::REP_OP, front, data)
 }
 

@@ -61,7 +61,8 @@ pub enum Change {
 /// ```text
 /// | offset | size | front, little endian                                    |
 /// |      0 |    1 | format, 1                                               |
-/// |      1 |    3 | 0                                                       |
+/// |      1 |    1 | flags: 1 tail_replies                                   |
+/// |      2 |    2 | 0                                                       |
 /// |      4 |    4 | PG seed                                                 |
 /// |      8 |    8 | pool, i64                                               |
 /// |     16 |    4 | newest map that the sender had applied to the PG        |
@@ -77,6 +78,16 @@ pub struct RepOp {
     pub changes: Vec<Change>,
     /// Every acting member has everything up to this version of the log on stable media.
     pub complete: u64,
+    /// The tail replies to the client too, so every member acknowledges this write to it.
+    pub tail_replies: bool,
+}
+
+/// What a [`RepOp`] says besides its entry and its changes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct RepOpHead {
+    pub pg: PgHead,
+    pub complete: u64,
+    pub tail_replies: bool,
 }
 
 impl RepOp {
@@ -90,7 +101,7 @@ impl RepOp {
     }
 }
 
-/// Member to primary: everything up to `version` of the log is on stable media here.
+/// Member to primary, or to a tail that replies: everything up to `version` of the log is on stable media here.
 ///
 /// ```text
 /// | offset | size | front, little endian                                    |
@@ -125,6 +136,9 @@ impl SpaceReport {
 }
 
 const REP_OP_HEADER: usize = 32;
+/// The offset of a [`RepOp`]'s flags, which earlier releases skip.
+const FLAGS_AT: usize = 1;
+const TAIL_REPLIES: u8 = 1;
 const REP_ACK_SIZE: usize = 40;
 /// Room for the changes of a small write: touch, write, and the xattr with the object's info.
 const CHANGES_HINT: usize = 512;
@@ -159,16 +173,16 @@ pub(super) fn peek(front: &[u8]) -> Result<PgHead> {
 
 /// The front of a [`RepOp`] of these parts; what it writes is appended to `data`.
 pub(super) fn encode_rep_op(
-    head: PgHead,
+    head: RepOpHead,
     entry: &[u8],
     changes: &[Change],
-    complete: u64,
     data: &mut Data,
 ) -> Vec<u8> {
     let mut out = Vec::with_capacity(REP_OP_HEADER + entry.len() + CHANGES_HINT);
     let entry_len = u32::try_from(entry.len()).expect("an entry is smaller than 4 GiB");
-    put_head(head, entry_len, &mut out);
-    complete.encode(&mut out);
+    put_head(head.pg, entry_len, &mut out);
+    out[FLAGS_AT] = if head.tail_replies { TAIL_REPLIES } else { 0 };
+    head.complete.encode(&mut out);
     debug_assert_eq!(out.len(), REP_OP_HEADER);
     out.extend_from_slice(entry);
     put_changes(&mut out, data, changes);
@@ -184,7 +198,8 @@ impl RepOp {
         let entry = super::share(front, r.take("log entry", entry_len as usize)?);
         let changes = get_changes(&mut r, front, data)?;
         r.finish("replicated write")?;
-        Ok((head, Self { entry, changes, complete }))
+        let tail_replies = front[FLAGS_AT] & TAIL_REPLIES != 0;
+        Ok((head, Self { entry, changes, complete, tail_replies }))
     }
 }
 

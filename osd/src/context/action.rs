@@ -14,7 +14,7 @@ use seastore::{Miss, MountReport, ReadData, ReadError, StoreEffect, StoreError};
 use std::collections::BTreeSet;
 use std::ops::Range;
 use types::node::{ConnId, CoreId};
-use types::{Epoch, HObject, Instant, OsdId, PgId};
+use types::{Epoch, HObject, Instant, OsdId, PgId, ReqId};
 
 /// What a shard asks of its core.
 #[derive(Debug)]
@@ -23,6 +23,11 @@ pub enum Out {
     /// An answer to a client; releases what the request held.
     Reply {
         origin: Origin,
+        reply: OsdOpReply,
+    },
+    /// A reply to a client whose request went to the primary. It is sent if that client has a session with this core.
+    TailReply {
+        reqid: ReqId,
         reply: OsdOpReply,
     },
     /// The request is dropped: the client sends it again to whom its map names.

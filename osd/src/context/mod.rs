@@ -14,7 +14,7 @@ mod store;
 mod usage;
 mod waits;
 
-use crate::client_op::{ClientOp, INTERNAL, ReplyVersions};
+use crate::client_op::{ClientOp, INTERNAL, ReplyVersions, tail_reply};
 use crate::map::View;
 use crate::observe::Recorder;
 use crate::ops::{Limits, errno, txn_op};
@@ -349,6 +349,10 @@ impl Context<'_> {
             }
             PgEffect::Replicate { to, message } => self.out.push(Out::Peer { to, pg: id, message }),
             PgEffect::Persist { txn, token } => self.persist(id, txn, token, write_id),
+            PgEffect::TailReply(write) => {
+                let reply = tail_reply(id, self.view.map.epoch, &write);
+                self.out.push(Out::TailReply { reqid: write.reqid, reply })
+            }
             PgEffect::Alive { epoch } => self.out.push(Out::Alive(epoch)),
             PgEffect::Lend { acting } => self.out.push(Out::Lend { pg: id, acting }),
             effect => return Some(effect),

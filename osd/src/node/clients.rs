@@ -17,7 +17,9 @@ use std::collections::{BTreeSet, VecDeque};
 use types::errno::{EPERM, ESHUTDOWN};
 use types::node::{ConnId, Effect, LogLevel};
 use types::time::Now;
-use types::{DecodeError, EntityAddr, EntityAddrVec, EntityName, Epoch, FixedMap, Instant, OsdId};
+use types::{
+    DecodeError, EntityAddr, EntityAddrVec, EntityName, Epoch, FixedMap, Instant, OsdId, ReqId,
+};
 
 /// Messages that wait for a newer map.
 const WAITING_FOR_MAP_MAX: usize = 8192;
@@ -72,6 +74,8 @@ impl Session {
 #[derive(Debug, Default)]
 pub(super) struct Clients {
     sessions: FixedMap<ConnId, Session>,
+    /// The newest session of each name.
+    by_name: FixedMap<EntityName, ConnId>,
     parked: VecDeque<Parked>,
     /// Connections with requests that wait until their clients have read more.
     stalled: BTreeSet<ConnId>,
@@ -132,6 +136,23 @@ impl Clients {
         core.messenger.send(now, origin.conn, reply.into_message(origin.tid), fx);
     }
 
+    /// Sends the reply to a request that another OSD has taken, if its client is connected here and reads its replies.
+    pub fn reply_by_name(
+        &self,
+        core: &mut Core,
+        now: Now,
+        reqid: ReqId,
+        reply: OsdOpReply,
+        fx: &mut Fx,
+    ) {
+        let Some(&conn) = self.by_name.get(&reqid.name) else { return };
+        let (message, room) = (reply.into_message(reqid.tid), core.messenger.send_room(conn));
+        let promised = self.sessions.get(&conn).map_or(0, |session| session.promised);
+        if promised + core.messenger.config().limits.send_queue_bytes / 2 <= room {
+            core.messenger.send(now, conn, message, fx);
+        }
+    }
+
     pub fn on_accepted(&mut self, conn: ConnId, peer: PeerInfo) {
         // Capabilities that cannot be read allow nothing.
         let caps = if peer.caps.allow_all {
@@ -151,6 +172,7 @@ impl Clients {
             stalled: VecDeque::new(),
             watches: false,
         };
+        self.by_name.insert(session.name, conn);
         self.sessions.insert(conn, session);
     }
     /// Checks a request. Returns it as an operation unless it waits here, is refused or is dropped.
@@ -333,8 +355,11 @@ impl Clients {
 
     /// The connection is gone, and with it what its client waits for.
     pub fn forget(&mut self, conn: ConnId) {
-        if self.sessions.remove(&conn).is_some_and(|session| session.watches) {
-            self.watchers_closed.push(conn);
+        if let Some(session) = self.sessions.remove(&conn) {
+            self.watchers_closed.extend(session.watches.then_some(conn));
+            if self.by_name.get(&session.name) == Some(&conn) {
+                self.by_name.remove(&session.name);
+            }
         }
         self.stalled.remove(&conn);
         self.parked.retain(|p| !matches!(p, Parked::Client { conn: c, .. } if *c == conn));

@@ -4,7 +4,7 @@ use super::log::Entry;
 use super::replicate::NewWrite;
 use super::{Effect, LocalCopy, Targets};
 use messenger::message::Message;
-use messenger::messages::peer::{PgHead, rep_op_message};
+use messenger::messages::peer::{PgHead, RepOpHead, rep_op_message};
 use std::collections::VecDeque;
 use std::time::Duration;
 use types::{HObject, Instant, OsdId};
@@ -176,9 +176,10 @@ impl Writes {
         let (following, lacking) = targets.places_for(local, write);
         let members = local.info.mapping.acting.len();
         assert!(members + targets.osds().count() <= 32, "one bit for each");
-        let head = PgHead { pg: local.id, epoch: local.epoch };
+        let pg = PgHead { pg: local.id, epoch: local.epoch };
+        let head = RepOpHead { pg, complete: local.complete, tail_replies: write.tail_replies };
         let message = (members > 1 || following != lacking).then(|| {
-            let mut message = rep_op_message(head, entry.bytes(), &write.changes, local.complete);
+            let mut message = rep_op_message(head, entry.bytes(), &write.changes);
             if let Some(crc) = write.data_crc {
                 message.data.set_crc(crc);
             }
@@ -192,7 +193,7 @@ impl Writes {
             }
         }
         let entry_alone = (lacking != 0).then(|| {
-            let message = rep_op_message(head, entry.bytes(), &[], local.complete);
+            let message = rep_op_message(head, entry.bytes(), &[]);
             Box::new(EntryAlone { places: lacking, message })
         });
         let in_flight = InFlight {

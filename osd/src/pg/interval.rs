@@ -80,6 +80,10 @@ impl Mapping {
         let replicas = self.acting.iter().map(|m| m.osd).filter(|osd| *osd != primary);
         std::iter::once(primary).chain(replicas).skip_while(|link| *link != osd).nth(1)
     }
+    /// The last member of the acting set that is not the primary.
+    pub fn tail(&self) -> Option<OsdId> {
+        self.acting.iter().map(|m| m.osd).rfind(|osd| Some(*osd) != self.primary)
+    }
     /// Whether writes travel and are acknowledged in the same way. A change of that starts an interval.
     pub fn writes_like(&self, other: &Self) -> bool {
         (self.is_chain, self.shortfall()) == (other.is_chain, other.shortfall())

@@ -26,6 +26,7 @@ pub mod queue;
 pub mod replicate;
 pub mod scrub_record;
 mod split;
+mod tail;
 mod targets;
 mod unfound;
 
@@ -52,6 +53,8 @@ use seastore::{ObjectName, TxnOp};
 pub use split::Child;
 use std::collections::BTreeMap;
 use std::time::Duration;
+use tail::TailReplies;
+pub use tail::TailReply;
 pub use targets::Targets;
 use types::{EVersion, Epoch, HObject, Instant, OsdId, PgId, PoolId, SnapId};
 use unfound::Search;
@@ -256,6 +259,8 @@ pub enum Effect {
     Reply {
         write_id: u64,
     },
+    /// This OSD is the tail, and knows the same of this write.
+    TailReply(TailReply),
     /// The PG serves from now on.
     Active,
     /// A new interval: whatever clients wait for here, they send again; transfers end.
@@ -299,6 +304,7 @@ pub struct Pg {
     /// Empty unless this is an active primary.
     pub targets: Targets,
     writes: Writes,
+    tail_replies: TailReplies,
     interval_began: Instant,
     role: Role,
     /// The monitor has noted that we were alive in this interval.
@@ -379,6 +385,7 @@ impl Pg {
             local,
             targets: Targets::default(),
             writes: Writes::default(),
+            tail_replies: TailReplies::default(),
             interval_began: Instant::ZERO,
             role: Role::Member { active: false, parked: BTreeMap::new() },
             announced: false,
@@ -624,6 +631,7 @@ impl Pg {
         self.local.undo_transfers(fx);
         self.interval_began = now.max(Instant(1));
         self.writes = Writes::default();
+        self.tail_replies = TailReplies::default();
         self.targets = Targets::default();
         self.search = Search::default();
         self.sweep = None;

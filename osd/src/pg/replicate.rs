@@ -1,10 +1,10 @@
 //! One write: it is logged and sent to the replicas, all at once or along a chain. Each replica acknowledges to the
-//! primary, which replies to the client when the write is durable on all of them.
+//! primary, which replies to the client when the write is durable on all of them. The tail may reply too (`tail.rs`).
 
 use super::log::{Entry, EntryFields, EntryKind, StoredOutcome};
 use super::{Effect, MetaChange, Pg, PgTxn, Primary, Role, Token, log_key};
 use messenger::messages::peer::Change;
-use messenger::messages::peer::{Body, PgHead, RepOp, rep_op_message};
+use messenger::messages::peer::{Body, PgHead, RepOp, RepOpHead, rep_op_message};
 use types::{EVersion, HObject, OsdId, ReqId};
 
 /// Changes from the primary that cannot be applied yet.
@@ -17,6 +17,7 @@ pub(super) struct Parked {
     object: HObject,
     changes: Vec<Change>,
     complete: u64,
+    tail_replies: bool,
 }
 
 /// What the op engine made of a client's message.
@@ -36,6 +37,8 @@ pub struct NewWrite {
     pub outcomes: Vec<StoredOutcome>,
     /// Comes back in [`Effect::Reply`].
     pub write_id: u64,
+    /// The client takes a reply from the tail, and the log entry says all that the reply has to.
+    pub tail_replies: bool,
 }
 
 /// A resent request.
@@ -84,6 +87,13 @@ impl Pg {
             object: &write.object,
             outcomes: std::mem::take(&mut write.outcomes),
         });
+        // The tail hears nothing from recovery targets, for which a reply may have to wait.
+        let mapping = &self.local.info.mapping;
+        write.tail_replies &=
+            self.targets.is_empty() && mapping.shortfall() == 0 && mapping.tail().is_some();
+        if write.tail_replies {
+            self.tail_replies.expect(&self.local, &entry);
+        }
         self.writes.send(&self.local, &mut self.targets, &entry, &write, fx);
         self.apply(entry, write.object, write.changes, self.local.complete, fx);
     }
@@ -130,12 +140,12 @@ impl Pg {
         if mapping.primary != Some(from) && mapping.successor(from) != Some(self.local.me) {
             return;
         }
-        let RepOp { entry, changes, complete } = op;
+        let RepOp { entry, changes, complete, tail_replies } = op;
         let Ok((entry, object)) = Entry::parse_with_object(&entry) else { return };
         let head = self.local.log.head().version;
         let Role::Member { active, parked } = &mut self.role else { return };
         let version = entry.version.version;
-        let change = Parked { entry, object, changes, complete };
+        let change = Parked { entry, object, changes, complete, tail_replies };
         if *active && version <= head {
             // Sent again after its session was lost: acknowledged again, once durable.
             self.ack_due |= version <= self.local.durable;
@@ -151,18 +161,20 @@ impl Pg {
 
     /// The change after the log's head. False if it is of another history.
     fn apply_next(&mut self, change: Parked, fx: &mut Vec<Effect>) -> bool {
-        let Parked { entry, object, mut changes, complete } = change;
+        let Parked { entry, object, mut changes, complete, tail_replies } = change;
         if !entry.follows(self.local.log.head()) {
             return false;
         }
         self.local.complete = self.local.complete.max(complete);
         self.told = self.local.complete;
         if let Some(to) = self.local.info.mapping.successor(self.local.me) {
-            let head = PgHead { pg: self.local.id, epoch: self.local.epoch };
-            fx.push(Effect::Replicate {
-                to,
-                message: rep_op_message(head, entry.bytes(), &changes, complete),
-            });
+            let pg = PgHead { pg: self.local.id, epoch: self.local.epoch };
+            let head = RepOpHead { pg, complete, tail_replies };
+            let message = rep_op_message(head, entry.bytes(), &changes);
+            fx.push(Effect::Replicate { to, message });
+        }
+        if tail_replies {
+            self.tail_replies.expect(&self.local, &entry);
         }
         if changes.is_empty() && entry.kind == EntryKind::Delete && self.local.is_kept() {
             // It may be an old one that the primary does not list any more.
@@ -202,6 +214,15 @@ impl Pg {
             }
             _ => {}
         }
+        self.advance_tail_replies(fx);
+    }
+
+    /// A tail that has replied to a write also serves reads of it, without waiting to hear from the primary.
+    fn advance_tail_replies(&mut self, fx: &mut Vec<Effect>) {
+        if let Some(version) = self.tail_replies.advance(&self.local, fx) {
+            self.local.complete = self.local.complete.max(version);
+            self.told = self.local.complete;
+        }
     }
 
     /// The acknowledgement to send once per batch: to whom, and up to which version.
@@ -223,6 +244,9 @@ impl Pg {
         if self.is_active() {
             self.writes.on_ack(&mut self.local, &self.targets, from, version, fx);
             self.targets.on_ack(from, fx);
+        } else if self.is_replica() {
+            self.tail_replies.on_ack(&self.local, from, version);
+            self.advance_tail_replies(fx);
         }
     }
 

@@ -185,6 +185,7 @@ fn write_of(fields: EntryFields<'_>, changes: Vec<Change>) -> NewWrite {
         data_crc: None,
         outcomes,
         write_id: 0,
+        tail_replies: false,
     }
 }
 

@@ -131,6 +131,8 @@ struct World {
     /// The last acknowledged write of each block.
     acked: BTreeMap<(HObject, u64), u64>,
     acked_count: usize,
+    /// The writes to which a tail has replied. Those with even IDs are marked for that.
+    tail_replies: Vec<u64>,
     /// Copies of objects that were not whole, because the member had the rest.
     parts_sent: usize,
     /// This OSD cannot read what it is to send.
@@ -196,7 +198,8 @@ impl World {
                     let chunk = Chunk { omap: omap.collect(), keep, ..Chunk::default() };
                     self.post(osd, to, Body::Push { object, seq: 0, chunk });
                 }
-                Effect::Reply { write_id } => {
+                Effect::Reply { write_id }
+                | Effect::TailReply(TailReply { user_version: write_id, .. }) => {
                     let block = (object_of(write_id), offset_of(write_id));
                     let has_it = |disk: &&Disk| {
                         let data =
@@ -212,7 +215,10 @@ impl World {
                     );
                     let last = self.acked.entry(block).or_default();
                     *last = write_id.max(*last);
-                    self.acked_count += 1;
+                    match effect {
+                        Effect::Reply { .. } => self.acked_count += 1,
+                        _ => self.tail_replies.push(write_id),
+                    }
                 }
                 Effect::List { after } => {
                     let (objects, done) = self.listed(osd, &after);
@@ -437,6 +443,7 @@ impl World {
             data_crc: None,
             outcomes: Vec::new(),
             write_id,
+            tail_replies: write_id.is_multiple_of(2),
         };
         pg.submit(write, &mut fx);
         self.perform(primary, fx);
@@ -488,6 +495,7 @@ impl World {
             lent: Vec::new(),
             acked: BTreeMap::new(),
             acked_count: 0,
+            tail_replies: Vec::new(),
             parts_sent: 0,
             damaged: None,
             random: seed,

@@ -177,6 +177,12 @@ impl Writes {
         let keep = op.request.flags & flag::RETURNVEC != 0;
         let logged: usize = outcomes.iter().map(|(_, output)| 8 + output.len()).sum();
         let data_crc = op.crc_of(&changes);
+        // The tail knows only the log entry, and finds the client by the name in it, which must be the sender's own.
+        let tail_replies = op.request.flags & flag::TAIL_REPLIES != 0
+            && op.request.reqid.name == op.request.caller.name
+            && result == 0
+            && execution.events.is_empty()
+            && outcomes.iter().all(|(result, output)| *result == 0 && output.is_empty());
         let write = NewWrite {
             kind,
             version,
@@ -193,6 +199,7 @@ impl Writes {
                 Vec::new()
             },
             write_id,
+            tail_replies,
         };
 
         slot.usage.note(&op.request.object, execution.usage);
@@ -312,6 +319,7 @@ fn commit_clone(
         data_crc: None,
         outcomes: Vec::new(),
         write_id: 0,
+        tail_replies: false,
     };
     backends.submit(cx, pg, write);
 }

@@ -198,6 +198,7 @@ impl Parts {
         let current = epoch >= since;
         if let Body::RepAck(RepAck { space, .. }) = body
             && current
+            && slot.pg.is_primary()
         {
             cx.on_space_report(id, from, space);
         }

@@ -526,7 +526,7 @@ pub(super) fn activate(entries: &[Entry]) -> Body {
 
 fn rep_op(entry: &Entry) -> Body {
     let changes = vec![Change::Touch];
-    Body::RepOp(RepOp { entry: entry.bytes().clone(), changes, complete: 0 })
+    Body::RepOp(RepOp { tail_replies: false, entry: entry.bytes().clone(), changes, complete: 0 })
 }
 
 #[test]

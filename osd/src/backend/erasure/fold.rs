@@ -244,6 +244,7 @@ impl Folded {
             data_crc: None,
             outcomes: Vec::new(),
             write_id: 0,
+            tail_replies: false,
         };
         replicated::submit(cx, primary.pg, write);
         if object.snap == SnapId::HEAD {

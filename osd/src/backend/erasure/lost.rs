@@ -95,6 +95,7 @@ fn remove(cx: &mut Context<'_>, primary: &Primary, object: &HObject) -> Result<(
         data_crc: None,
         outcomes: Vec::new(),
         write_id: 0,
+        tail_replies: false,
     };
     super::fold::on_write(primary, &write);
     replicated::submit(cx, primary.pg, write);

@@ -28,6 +28,37 @@ fn the_primary_of_a_chain_sends_a_write_once() {
 }
 
 #[test]
+fn the_tail_replies_when_every_member_has_the_write_and_then_serves_it() {
+    let mut w = chain();
+    w.write(2);
+    for link in [(0, 1), (1, 2)] {
+        for (epoch, body) in w.wire.remove(&link).unwrap() {
+            w.deliver(link.0, link.1 as usize, epoch, body);
+        }
+    }
+    assert_eq!(w.tail_replies, [0; 0], "nothing is durable yet");
+    // The primary hears from nobody.
+    while w.step() {
+        w.wire.retain(|(_, to), _| *to != 0);
+    }
+    assert_eq!((&w.tail_replies[..], w.acked_count), (&[2][..], 0));
+    assert!(w.pgs[2].as_ref().unwrap().is_everywhere(&object_of(2)));
+}
+
+#[test]
+fn the_tail_does_not_reply_without_the_acknowledgement_of_a_member() {
+    for silent in [0, 1] {
+        let mut w = chain();
+        w.write(2);
+        while w.step() {
+            let to_tail = w.wire.entry((silent, 2)).or_default();
+            to_tail.retain(|(_, body)| !matches!(body, Body::RepAck(_)));
+        }
+        assert_eq!((w.tail_replies.len(), w.acked_count), (0, 1), "osd.{silent}");
+    }
+}
+
+#[test]
 fn a_write_that_is_lost_between_two_replicas_is_sent_directly() {
     let mut w = chain();
     w.write(1);

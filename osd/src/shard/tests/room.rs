@@ -162,6 +162,7 @@ fn a_replica_that_cannot_store_a_logged_write_restarts_and_then_takes_deletes() 
     w.told(activate(&[]));
     let op = |version, change| {
         Body::RepOp(RepOp {
+            tail_replies: false,
             entry: entry(3, version).bytes().clone(),
             changes: vec![change],
             complete: 0,
