@@ -31,6 +31,16 @@ pub const PARITY_COUNTS: RangeInclusive<usize> = 1..=TARGETS_MAX;
 pub struct Code {
     data_count: usize,
     parity_count: usize,
+    order: Order,
+}
+
+/// Which chunks the first m + 1 positions of a PG store. These also keep its log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Order {
+    /// The chunks are in the order of their indexes, so that m + 1 positions can serve reads by themselves.
+    DataFirst,
+    /// Data chunk 0, the parity, and then the other data: the order of pools that earlier releases have created.
+    ParityFirst,
 }
 
 /// A k or an m for which there is no code.
@@ -58,7 +68,12 @@ impl Code {
         if !PARITY_COUNTS.contains(&parity_count) {
             return Err(ShapeError::ParityCount(parity_count));
         }
-        Ok(Code { data_count, parity_count })
+        Ok(Code { data_count, parity_count, order: Order::DataFirst })
+    }
+
+    /// The same code with its chunks at other positions. [`Code::new`] has the data first.
+    pub fn with_order(self, order: Order) -> Code {
+        Code { order, ..self }
     }
 
     /// k.
@@ -81,12 +96,11 @@ impl Code {
         self.parity_count + 1
     }
 
-    /// The index of the chunk that a position of the acting set stores: first data chunk 0, then the
-    /// parity, then the other data. Clients take the first OSD that is up for the primary, and in
-    /// this order that is a log position whenever one is up.
+    /// The index of the chunk that a position of the acting set stores.
     pub fn chunk_at(self, position: usize) -> usize {
         assert!(position < self.chunk_count(), "{self:?} has no position {position}");
         match position {
+            _ if self.order == Order::DataFirst => position,
             0 => 0,
             _ if position <= self.parity_count => self.data_count + position - 1,
             _ => position - self.parity_count,
@@ -97,6 +111,7 @@ impl Code {
     pub fn position_of(self, chunk: usize) -> usize {
         assert!(chunk < self.chunk_count(), "{self:?} has no chunk {chunk}");
         match chunk {
+            _ if self.order == Order::DataFirst => chunk,
             0 => 0,
             _ if chunk < self.data_count => chunk + self.parity_count,
             _ => chunk - self.data_count + 1,

@@ -126,10 +126,12 @@ fn verify_names_the_one_wrong_chunk() {
 }
 
 #[test]
-fn parity_follows_the_first_position() {
+fn both_orders_of_chunks_are_fixed() {
     let code = Code::new(4, 2).unwrap();
-    assert_eq!([0, 1, 2, 3, 4, 5].map(|position| code.chunk_at(position)), [0, 4, 5, 1, 2, 3]);
-    for code in all_codes() {
+    let chunks = |code: Code| [0, 1, 2, 3, 4, 5].map(|position| code.chunk_at(position));
+    assert_eq!(chunks(code), [0, 1, 2, 3, 4, 5]);
+    assert_eq!(chunks(code.with_order(Order::ParityFirst)), [0, 4, 5, 1, 2, 3]);
+    for code in all_codes().flat_map(|code| [code, code.with_order(Order::ParityFirst)]) {
         assert!((0..code.chunk_count()).all(|p| code.position_of(code.chunk_at(p)) == p));
     }
 }

@@ -9,6 +9,9 @@ use types::PoolId;
 
 /// The pool property that holds k. Ceph keeps properties and does not look at them.
 const DATA_CHUNKS: &str = "kermes_erasure_k";
+/// The same in a pool whose first k positions store the data. A release that assumes the other order finds no k in such a
+/// pool, and so does not serve it.
+const DATA_CHUNKS_FIRST: &str = "kermes_erasure_k_first";
 
 impl PgPool {
     /// Makes this new pool erasure-coded, with Ceph's default `min_size`: k + 1, or k if m is 1.
@@ -20,12 +23,23 @@ impl PgPool {
         self.properties.insert(DATA_CHUNKS.into(), k.to_string());
     }
 
+    /// Makes the first k positions of this new erasure-coded pool store the data chunks.
+    pub fn put_data_first(&mut self) {
+        let k = self.properties.remove(DATA_CHUNKS);
+        self.properties.extend(k.map(|k| (DATA_CHUNKS_FIRST.into(), k)));
+    }
+
+    pub fn has_data_first(&self) -> bool {
+        !self.is_replicated() && self.properties.contains_key(DATA_CHUNKS_FIRST)
+    }
+
     /// `(k, m)` of an erasure-coded pool that a Kermes monitor created.
     pub fn erasure_shape(&self) -> Option<(usize, usize)> {
         if self.is_replicated() {
             return None;
         }
-        let k: usize = self.properties.get(DATA_CHUNKS)?.parse().ok()?;
+        let k = self.properties.get(DATA_CHUNKS_FIRST).or_else(|| self.properties.get(DATA_CHUNKS));
+        let k: usize = k?.parse().ok()?;
         (1..usize::from(self.size)).contains(&k).then(|| (k, usize::from(self.size) - k))
     }
 

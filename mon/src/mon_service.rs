@@ -19,6 +19,7 @@ const VERSION_UNREPORTED: &str = "ceph version 16.2.15 (kermes 0.1.0) pacific (s
 pub mod level {
     pub const FILE_SYSTEMS: u16 = 2;
     pub const ERASURE_CODING: u16 = 2;
+    pub const DATA_FIRST: u16 = 3;
 }
 
 /// Names of the bits of the MonMap's features.

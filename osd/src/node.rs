@@ -325,7 +325,11 @@ impl OsdNode {
     }
     /// For the simulator: boots with the features of the previous release, so that the cluster behaves as a mixed one.
     pub fn use_previous_features(&mut self) {
-        self.core.withheld_features = leader::NEW_FEATURES;
+        self.withhold_features(leader::NEW_FEATURES);
+    }
+    /// For the simulator: boots without these features.
+    pub fn withhold_features(&mut self, features: u64) {
+        self.core.withheld_features |= features;
     }
     /// Of the newest map that this core has.
     pub fn epoch(&self) -> Epoch {

@@ -91,6 +91,8 @@ pub(crate) struct Cluster {
     pub away: BTreeMap<ProcessId, Instant>,
     pub crashes: u32,
     erasure: Option<Coding>,
+    /// The features without which all OSDs boot.
+    withheld_features: u64,
     miss_one_in: u32,
     cache_bytes: usize,
     cores_max: u16,
@@ -222,6 +224,7 @@ impl Cluster {
             away: BTreeMap::new(),
             crashes: 0,
             erasure: plan.erasure,
+            withheld_features: erasure::withheld_features(seed),
             miss_one_in: plan.miss_one_in,
             cache_bytes: plan.cache_bytes,
             cores_max: plan.cores_max,
@@ -328,6 +331,7 @@ impl Cluster {
                 options: Default::default(),
             });
             self.erasure.into_iter().for_each(|coding| node.set_erasure_tuning(coding.tuning));
+            node.withhold_features(self.withheld_features);
             if is_old {
                 node.use_previous_features();
             }

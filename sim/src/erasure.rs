@@ -63,6 +63,11 @@ pub fn encode(plan: &mut Plan, seed: u64) {
     plan.habits.bytes_max = plan.habits.bytes_max.max(40_000);
 }
 
+/// In one world of five, an erasure-coded pool gets the order of chunks that earlier releases gave it.
+pub(crate) fn withheld_features(seed: u64) -> u64 {
+    if seed % 5 == 4 { messenger::messages::internal::DATA_FIRST } else { 0 }
+}
+
 fn map_of(cluster: &Cluster) -> &maps::OsdMap {
     let mut monitors =
         cluster.mons.iter().filter_map(|mon| cluster.world.node::<mon::Monitor>(mon.host));

@@ -231,6 +231,8 @@ impl SlowOps {
 pub const FENCES_RANGES: u64 = 1 << 49;
 /// In [`OsdBoot::features`]: the OSD stores erasure-coded pools.
 pub const ERASURE_CODING: u64 = 1 << 53;
+/// In [`OsdBoot::features`]: it also stores those whose first positions have the data chunks.
+pub const DATA_FIRST: u64 = 1 << 50;
 
 /// OSD to monitor: I am up. Answered by the map in which it is.
 #[derive(Debug, Clone, PartialEq)]

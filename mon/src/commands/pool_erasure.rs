@@ -270,6 +270,7 @@ pub struct Layout {
     pub rule: u8,
     /// The CRUSH map with that rule, which may be new.
     pub crush: CrushMap,
+    is_data_first: bool,
 }
 
 impl Layout {
@@ -289,7 +290,7 @@ impl Layout {
                 return Err(Failure::not_found(format!("specified rule {name} doesn't exist")));
             }
         };
-        Ok(Self { profile_name, profile, rule, crush })
+        Ok(Self { profile_name, profile, rule, crush, is_data_first: knows_data_first(s) })
     }
 
     /// k + m.
@@ -300,6 +301,9 @@ impl Layout {
     pub fn apply_to(&self, pool: &mut PgPool) {
         let code = self.profile.code;
         pool.make_erasure_coded(code.data_count() as u8, code.parity_count() as u8);
+        if self.is_data_first {
+            pool.put_data_first();
+        }
         pool.stripe_width = code.data_count() as u32 * self.profile.stripe_unit;
         pool.erasure_code_profile.clone_from(&self.profile_name);
     }
@@ -316,6 +320,13 @@ impl Layout {
             )
         })
     }
+}
+
+/// Whether every daemon knows pools with the data chunks first. During an upgrade a new pool gets the earlier order.
+fn knows_data_first(s: &Services) -> bool {
+    let monitors_know =
+        s.osd.has_data_first_pools() || s.mon.monitors_below(level::DATA_FIRST).is_empty();
+    monitors_know && s.osd.all_store_data_first()
 }
 
 /// Refuses while a daemon would mishandle an erasure-coded pool.

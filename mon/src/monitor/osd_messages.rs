@@ -28,6 +28,7 @@ fn beyond_first_release(features: u64) -> String {
         (features::MERGES, snaps::MERGES),
         (internal::FENCES_RANGES, snaps::RANGE_BLOCKLIST),
         (internal::ERASURE_CODING, snaps::ERASURE_CODING),
+        (internal::DATA_FIRST, snaps::DATA_FIRST),
     ];
     let said = all.into_iter().filter(|(bit, _)| features::has(features, *bit));
     said.map(|(_, name)| name).collect::<Vec<_>>().join(" ")
@@ -122,6 +123,14 @@ impl Monitor {
         if needs_erasure_coding && !features::has(boot.features, internal::ERASURE_CODING) {
             let text = format!(
                 "boot of osd.{} refused: its release cannot store erasure-coded pools",
+                boot.osd
+            );
+            return self.log_line(LogLevel::Warn, text, fx);
+        }
+        let needs_data_first = self.services.osd.has_data_first_pools();
+        if needs_data_first && !features::has(boot.features, internal::DATA_FIRST) {
+            let text = format!(
+                "boot of osd.{} refused: its release does not know the order of chunks of an erasure-coded pool",
                 boot.osd
             );
             return self.log_line(LogLevel::Warn, text, fx);

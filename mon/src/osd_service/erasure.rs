@@ -6,7 +6,7 @@
 
 use super::OsdService;
 use super::diff::{changed, removed};
-use super::snaps::ERASURE_CODING;
+use super::snaps::{DATA_FIRST, ERASURE_CODING};
 use maps::{AFFINITY_DEFAULT, Incremental, OsdMap, Scratch};
 use std::collections::BTreeMap;
 use types::{OsdId, PgId};
@@ -15,6 +15,16 @@ impl OsdService {
     /// Whether the next map has an erasure-coded pool.
     pub fn has_erasure_coded_pools(&self) -> bool {
         self.view().pools.values().any(|pool| !pool.is_replicated())
+    }
+
+    /// Whether one of them has the data chunks at its first positions.
+    pub fn has_data_first_pools(&self) -> bool {
+        self.view().pools.values().any(|pool| pool.has_data_first())
+    }
+
+    /// Whether every OSD, up or down, can store such a pool.
+    pub fn all_store_data_first(&self) -> bool {
+        self.osds_without(DATA_FIRST).into_iter().all(|osd| self.view().is_destroyed(osd))
     }
 
     /// OSDs, up or down, whose last boot was of a release without erasure coding.

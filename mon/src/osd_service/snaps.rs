@@ -27,6 +27,8 @@ pub const MERGES: &str = "merges";
 pub const RANGE_BLOCKLIST: &str = "range-blocklist";
 /// Among them: it stores erasure-coded pools.
 pub const ERASURE_CODING: &str = "erasure-coding";
+/// Among them: it stores erasure-coded pools whose first positions have the data chunks.
+pub const DATA_FIRST: &str = "data-first";
 
 /// Why a request about snapshots of a pool is refused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -4,7 +4,7 @@ use crate::guards::{ask, report, send_boot, send_boot_with};
 use crate::world::World;
 use messenger::auth::Mode;
 use messenger::messages::TypedMessage;
-use messenger::messages::internal::{ERASURE_CODING, PgTemp, pg_state};
+use messenger::messages::internal::{DATA_FIRST, ERASURE_CODING, PgTemp, pg_state};
 use serde_json::{Value, json};
 use types::errno::{EBUSY, EINVAL, ENOENT, EOPNOTSUPP, EPERM};
 use types::{OsdId, PgId, PoolId};
@@ -91,6 +91,25 @@ fn profiles_are_completed_checked_and_kept_while_in_use() {
     }
     let mut remove = |name| c.run(json!({"prefix": "osd erasure-code-profile rm", "name": name})).0;
     assert_eq!([remove("e42"), remove("x"), remove("x")], [EBUSY, 0, 0]);
+}
+
+#[test]
+fn a_pool_gets_its_data_first_once_every_osd_knows_that_order_and_then_keeps_others_out() {
+    let mut c = Cluster::with_pool(6, 1);
+    for id in 0..6 {
+        assert_eq!(c.create(&format!("before{id}"), "e42", 1).0, 0);
+        assert_eq!(c.ask("down", OsdId(id)), 0);
+        send_boot_with(&mut c.world, c.osds[id as usize], id, ERASURE_CODING | DATA_FIRST);
+    }
+    assert_eq!(c.create("after", "e42", 1).0, 0);
+    let map = c.map();
+    let data_first = map.pools.iter().filter(|(_, pool)| pool.has_data_first());
+    let found: Vec<_> =
+        data_first.map(|(id, pool)| (map.pool_name(*id), pool.erasure_shape())).collect();
+    assert_eq!(found, [(Some("after"), Some((4, 2)))]);
+    assert_eq!(c.ask("down", OsdId(0)), 0);
+    c.boot(0);
+    assert!(!c.map().is_up(OsdId(0)));
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use super::stores::{Copies, PgCopy};
 use bytes::Bytes;
-use kermes_erasure::{Code, Verdict};
+use kermes_erasure::{Code, Order, Verdict};
 use messenger::messages::peer::chunks::StripeId;
 use osd::backend::erasure::{Encoded, KEPT_MARK};
 use osd::ops::layout::{LAYOUT_XATTR, Layout};
@@ -29,7 +29,14 @@ fn stripes_of(copy: &PgCopy) -> Vec<(&HObject, Encoded)> {
 
 /// In a clean cluster each stripe has exactly one chunk at each position, with valid parity, so it
 /// survives the loss of any m of them. There are no other chunks but those that are marked as kept.
-pub(super) fn check_clean(copies: &Copies, mut chunks: Chunks) -> Vec<String> {
+pub(super) fn check_clean(copies: &Copies, chunks: Chunks) -> Vec<String> {
+    // The disks do not say which order of chunks the pool has, but all stripes must have the same.
+    let findings = [Order::DataFirst, Order::ParityFirst]
+        .map(|order| check_in_order(copies, chunks.clone(), order));
+    findings.into_iter().min_by_key(Vec::len).unwrap_or_default()
+}
+
+fn check_in_order(copies: &Copies, mut chunks: Chunks, order: Order) -> Vec<String> {
     let (mut findings, mut seen) = (Vec::new(), BTreeSet::new());
     for (pg, members) in copies {
         let newest = members.values().max_by_key(|copy| copy.info.since).expect("a PG has a copy");
@@ -37,6 +44,7 @@ pub(super) fn check_clean(copies: &Copies, mut chunks: Chunks) -> Vec<String> {
         let parity_count = mapping.size as usize - 1;
         let data_count = mapping.positions.len().saturating_sub(parity_count);
         let Ok(code) = Code::new(data_count, parity_count) else { continue };
+        let code = code.with_order(order);
         for (name, stripe) in stripes_of(newest) {
             if !seen.insert((pg.pool, stripe.id)) {
                 continue;

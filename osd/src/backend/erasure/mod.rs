@@ -40,7 +40,7 @@ use census::Census;
 pub use health::{Health, stored_bytes};
 use holder::Holder;
 pub use holder::{CHUNK_POOLS, KEPT_MARK, chunk_of, chunk_pool};
-use kermes_erasure::Code;
+use kermes_erasure::{Code, Order};
 pub use lost::possible_holders;
 use messenger::messages::peer::chunks::{ChunkMessage, Request};
 use messenger::messages::peer::{Body, PeerMessage};
@@ -122,6 +122,12 @@ impl Drop for Erasure {
     }
 }
 
+fn code_of(pool: &maps::PgPool) -> Option<Code> {
+    let (k, m) = pool.erasure_shape()?;
+    let order = if pool.has_data_first() { Order::DataFirst } else { Order::ParityFirst };
+    Some(Code::new(k, m).ok()?.with_order(order))
+}
+
 /// Has the tasks run when the request path has returned. In the middle of a request they would see a
 /// write that is only partly logged.
 fn run_soon(cx: &mut Context<'_>) {
@@ -144,10 +150,9 @@ impl Erasure {
         if let Some(primary) = self.primaries.get(&pg) {
             return (primary.since == slot.pg.since()).then(|| primary.clone());
         }
-        let (k, m) = cx.view.map.erasure_shape(pg.pool)?;
+        let code = code_of(cx.view.map.pool(pg.pool)?)?;
         let reservations = (self.fold_reservations.clone(), self.rebuild_reservations.clone());
-        let primary =
-            Primary::new(self.io.clone(), slot, (Code::new(k, m).ok()?, self.tuning), reservations);
+        let primary = Primary::new(self.io.clone(), slot, (code, self.tuning), reservations);
         Some(self.primaries.entry(pg).or_insert(Rc::new(primary)).clone())
     }
 
