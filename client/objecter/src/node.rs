@@ -317,6 +317,11 @@ impl ClientNode {
         &self.central_options
     }
 
+    /// See [`Objecter::assume_stripe_bytes`].
+    pub fn assume_stripe_bytes(&mut self, bytes: u64) {
+        self.objecter.assume_stripe_bytes(bytes);
+    }
+
     /// What has been answered since the last call.
     pub fn take_completions(&mut self) -> impl Iterator<Item = (RequestId, Completion)> + '_ {
         self.completions.drain(..)

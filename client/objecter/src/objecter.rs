@@ -5,12 +5,13 @@
 //! * An operation keeps its tid for life, so that an OSD that has executed it answers from its log.
 //! * Operations of one object leave in the order of submission, resends included, and by one session:
 //!   the one with the core that serves their PG (`cores.rs`), or with the OSD at the map's address.
+//!   Plain reads may go to a replica instead (`replicas.rs`).
 //! * An operation is in exactly one place: on a session, or homeless (no map, pool, primary, ticket
 //!   or room; paused; held back by the OSD).
 
 mod cores;
+mod replicas;
 mod sessions;
-mod tail;
 mod watches;
 
 use crate::notice::{Heard, Notified, WatchId};
@@ -24,6 +25,7 @@ use messenger::messages::{
     Backoff, OsdMapUpdate, OsdOp, OsdOpHead, OsdOpReply, TypedMessage, WatchNotify, kind,
 };
 use messenger::table::Messenger;
+use replicas::Replica;
 use sessions::{Door, Session};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -132,22 +134,22 @@ struct OpState {
     bytes: usize,
     /// Newest epoch that is known to exist: without the pool in that map, the pool does not exist.
     pool_bound: Option<Epoch>,
-    /// It is a balanced read for the last replica.
-    is_for_tail: bool,
+    /// It is a balanced read for this replica.
+    replica: Option<Replica>,
 }
 
 impl OpState {
     /// Where it is to go: the primary, or for a balanced read the member whose turn it is.
     fn osd(&self, tid: Tid) -> Option<OsdId> {
+        if let Some(replica) = self.replica {
+            return replica.osd(&self.target.mapping);
+        }
         let acting = &self.target.mapping.acting;
         if self.flags & flag::BALANCE_READS == 0
             || acting.is_empty()
             || self.target.is_erasure_coded
         {
             return self.target.osd();
-        }
-        if self.is_for_tail {
-            return tail::tail_of(&self.target.mapping);
         }
         u32::try_from(acting[tid.0 as usize % acting.len()]).ok().map(OsdId)
     }
@@ -179,8 +181,9 @@ pub struct Objecter {
     standing: BTreeMap<WatchId, Standing>,
     auth: Option<ClientAuth>,
     tid_next: u64,
-    /// An operation has been submitted for a pool that is read at its tail.
-    has_read_tail: bool,
+    /// An operation has been submitted for a pool whose replicas serve reads.
+    uses_replicas: bool,
+    stripe_bytes: u64,
     in_flight_bytes: usize,
     asked_newest: bool,
     /// Every send, in order.
@@ -206,7 +209,8 @@ impl Objecter {
             standing: BTreeMap::new(),
             auth: None,
             tid_next: 1,
-            has_read_tail: false,
+            uses_replicas: false,
+            stripe_bytes: replicas::STRIPE_BYTES,
             in_flight_bytes: 0,
             asked_newest: false,
             #[cfg(test)]
@@ -262,11 +266,11 @@ impl Objecter {
             attempts: 0,
             deadline,
             pool_bound: None,
-            is_for_tail: false,
+            replica: None,
         };
         self.ops.insert(tid, Box::new(state));
         self.homeless.insert(tid);
-        match self.choose_tail(tid) {
+        match self.choose_replica(tid) {
             true => self.place_homeless(now, m, out, fx),
             false => self.place(now, tid, true, m, out, fx),
         }
@@ -356,6 +360,14 @@ impl Objecter {
         }
         self.throttled.remove(&tid);
         let pg = op.target.pg.expect("only operations with a target have a primary");
+        let takes_tail_reply = op.flags & flag::TAIL_REPLIES != 0;
+        let tail = takes_tail_reply.then(|| Replica::Tail.osd(&op.target.mapping)).flatten();
+        // The tail replies only to a client that is connected to it. Nothing waits for that.
+        if let Some(door) =
+            tail.filter(|tail| *tail != osd).and_then(|tail| self.door(now, tail, pg, out))
+        {
+            self.connect_ahead(now, door, m, fx);
+        }
         let door = self.door(now, osd, pg, out);
         self.ops.get_mut(&tid).expect("looked up above").waits_at = door;
         let Some(door) = door else { return };
@@ -633,19 +645,22 @@ impl Objecter {
         &mut self,
         conn: ConnId,
         tid: Tid,
-        reply: OsdOpReply,
+        mut reply: OsdOpReply,
         out: &mut Vec<ObjecterEvent>,
     ) -> bool {
         let Some(op) = self.ops.get_mut(&tid) else { return false };
-        // A reply to an earlier attempt: the answer to the last one is on its way.
-        if op.sent != Some(conn)
+        let is_of_tail =
+            op.flags & reply.flags as u32 & flag::TAIL_REPLIES != 0 && reply.ops.is_empty();
+        if is_of_tail {
+            reply.outcomes.resize_with(op.spec.ops.len(), Default::default);
+        } else if op.sent != Some(conn)
             || reply.retry_attempt >= 0 && reply.retry_attempt != op.attempts - 1
         {
+            // A reply to an earlier attempt: the answer to the last one is on its way.
             return false;
         }
         if reply.result == EAGAIN && op.flags & flag::BALANCE_READS != 0 {
-            op.flags &= !flag::BALANCE_READS;
-            op.is_for_tail = false;
+            op.set_replica(None);
             self.recall(tid);
             return true;
         }

@@ -45,6 +45,9 @@ impl Backends {
     ) -> Option<Result<ReadData, ReadError>> {
         let range = read.range.offset..read.range.offset + read.range.len;
         match read.layout.filter(|layout| layout.is_any_live(&range)) {
+            Some(layout) if cx.pgs.get(&read.pg).is_some_and(|slot| slot.pg.is_replica()) => {
+                erasure::replica_read::read(cx, read, layout)
+            }
             Some(layout) => self.erasure.read(cx, read, layout).map(Ok),
             None => replicated::read(cx, read),
         }

@@ -151,9 +151,19 @@ impl Layout {
 
     /// Whether any byte of `range` is read from chunks.
     pub fn is_any_live(&self, range: &Range<u64>) -> bool {
-        let has_any =
-            |s: &Stripe| s.live.within(relative(range, &self.span(s.index))).next().is_some();
-        self.stripes_in(range).iter().any(has_any)
+        self.live_in(range.clone()).next().is_some()
+    }
+
+    /// The parts of `range` that are read from chunks, ascending. Each lies in one stripe.
+    pub fn live_in(&self, range: Range<u64>) -> impl Iterator<Item = Range<u64>> {
+        self.stripes_in(&range).iter().flat_map(move |stripe| {
+            let span = self.span(stripe.index);
+            let at = move |offset: u32| span.start + u64::from(offset);
+            stripe
+                .live
+                .within(relative(&range, &span))
+                .map(move |live| at(live.start)..at(live.end))
+        })
     }
 
     /// Adds a stripe in place of the one with its index.

@@ -12,6 +12,7 @@ mod watchers;
 mod write;
 
 use crate::backend::Backends;
+use crate::backend::erasure::replica_read::{self, Unable};
 use crate::client_op::{ClientOp, Damage, Origin, ReplyVersions};
 use crate::context::{Action, Context, Out, PgSlot, Pgs, Status};
 use crate::map::View;
@@ -182,15 +183,24 @@ impl Requests {
     ///
     /// The reply is the one that the primary would give. While the replica's lease holds, no later interval takes writes,
     /// and a crash cannot undo changes that are durable on the whole acting set.
-    fn read_at_replica(&mut self, cx: &mut Context<'_>, mut op: Box<ClientOp>) {
+    fn read_at_replica(&mut self, cx: &mut Context<'_>, op: Box<ClientOp>) {
         if !may_read_at_replica(cx, &op) {
             return cx.redirect(op);
         }
+        let Some(mut op) = self.backends.erasure.load_layout(cx, op) else { return };
         cx.recorder.mark(&mut op.track, Stage::Started);
         match ops::execute(&op.request, &op.reader(cx.store, 0), &cx.settings.limits) {
             // Only the primary knows the watchers.
-            Ok(done) if matches!(done.disposition, Disposition::Read) && done.events.is_empty() => {
-                self.answer_read(cx, op, done)
+            Ok(mut done)
+                if matches!(done.disposition, Disposition::Read) && done.events.is_empty() =>
+            {
+                match replica_read::divide(cx, &op, &mut done.ops) {
+                    Ok(()) => self.answer_read(cx, op, done),
+                    Err(Unable::Miss(miss)) => {
+                        self.reads.await_metadata(cx, op, &miss, Goal::AGAIN)
+                    }
+                    Err(Unable::Elsewhere) => cx.redirect(op),
+                }
             }
             Err(Need::Metadata(miss)) => self.reads.await_metadata(cx, op, &miss, Goal::AGAIN),
             _ => cx.redirect(op),
@@ -384,7 +394,6 @@ fn may_read_at_replica(cx: &Context<'_>, op: &ClientOp) -> bool {
     let Some(slot) = cx.pgs.get(&op.pg) else { return false };
     let object = &op.request.object;
     op.is_for_any_member()
-        && !slot.pg.mapping().is_erasure_coded()
             && op.request.snap == SnapId::HEAD
             && !op.is_pg_op()
             && slot.pg.is_everywhere(object)

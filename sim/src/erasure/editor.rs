@@ -86,8 +86,10 @@ impl Editor {
         (stripe_bytes, until): (u64, Instant),
         edits: SharedEdits,
     ) -> Self {
+        let mut client = ClientNode::new(config, chance.seed());
+        client.assume_stripe_bytes(stripe_bytes);
         Self {
-            client: ClientNode::new(config, chance.seed()),
+            client,
             chance,
             habits,
             stripe_bytes,
@@ -212,7 +214,11 @@ impl Editor {
             2..10 => {
                 let is_of_snapshot = !snaps.is_empty() && self.chance.once_in(3);
                 let snap = is_of_snapshot.then(|| *self.chance.pick(&snaps));
-                let range = if self.chance.once_in(3) { self.everything() } else { self.range() };
+                let range = match self.chance.within(0..3) {
+                    0 => self.everything(),
+                    1 => self.range(),
+                    _ => self.range_in_block(),
+                };
                 self.read(pool, index, snap, range)
             }
             _ => {
@@ -221,6 +227,13 @@ impl Editor {
             }
         };
         self.submit(now, request, purpose, fx);
+    }
+
+    /// A range that one chunk has, so that a replica may serve it.
+    fn range_in_block(&mut self) -> Range<usize> {
+        let start = self.chance.within(0..STRIPES * self.stripe_bytes);
+        start as usize
+            ..self.chance.within(start + 1..(start + 1).next_multiple_of(BLOCK) + 1) as usize
     }
 
     fn everything(&self) -> Range<usize> {

@@ -128,6 +128,21 @@ impl Objecter {
         Some((conn, true))
     }
 
+    /// Opens the session at `door` for the operation that is being placed. Not while others wait: they are sent when
+    /// their session opens, and would be overtaken.
+    pub(super) fn connect_ahead<H>(
+        &mut self,
+        now: Now,
+        door: Door,
+        m: &mut Messenger,
+        fx: &mut Vec<Effect<H>>,
+    ) {
+        let is_open = self.sessions.get(&door).is_some_and(|session| session.conn.is_some());
+        if !is_open && self.homeless.len() == 1 {
+            self.session(now, door, m, fx);
+        }
+    }
+
     /// Sessions with OSDs that are down, gone, elsewhere now or have started again.
     pub(super) fn close_dead_sessions<H>(&mut self, m: &mut Messenger, fx: &mut Vec<Effect<H>>) {
         let Some(map) = &self.map else { return };

@@ -7,6 +7,7 @@ use std::convert::Infallible;
 use std::time::Duration;
 use types::{EVersion, EntityAddrVec, EntityKind, EntityName};
 
+mod replicas;
 mod to_cores;
 mod watches;
 

@@ -6,8 +6,8 @@
 //! [`Layout`] says which. Two rules make that safe: a log entry names only chunks that are already
 //! durable, and chunks are removed only when no log can name them again.
 //!
-//! Reading order: `stripe` and `holder` (chunks), `primary` (what its tasks share), `read` and
-//! `shortcut`, `write`, `fold`, `policy` and `backlog`, `garbage`, `survey` and `rebuild`, `census`. `task` runs them all.
+//! Reading order: `stripe` and `holder` (chunks), `primary` (what its tasks share), `read`,
+//! `shortcut` and `replica_read`, `write`, `fold`, `policy` and `backlog`, `garbage`, `survey` and `rebuild`, `census`. `task` runs them all.
 
 mod backlog;
 mod census;
@@ -21,6 +21,7 @@ mod policy;
 mod primary;
 mod read;
 mod rebuild;
+pub mod replica_read;
 mod reservations;
 mod shortcut;
 mod stripe;
