@@ -85,8 +85,11 @@ class Cluster:
         done = subprocess.run([NEW, "daemon", socket, "mon_status"], capture_output=True, check=False)
         return done.returncode == 0 and json.loads(done.stdout)["state"] in ("leader", "peon")
 
-    def upgrade(self, name):
-        """Restarts a daemon with the new binary and the arguments that the old one had."""
+    def upgrade(self, name, refusing=None):
+        """Restarts a daemon with the new binary and the arguments that the old one had.
+
+        The old binary `refusing` is tried first, and must say why it cannot open the monitor's store.
+        """
         before = self.up_from(name) if name.startswith("osd.") else None
         pid_file = self.directory / "pids" / f"{name}.pid"
         pid = int(pid_file.read_text().split()[0])
@@ -94,6 +97,9 @@ class Cluster:
         assert any(str(self.directory) in word for word in arguments), f"process {pid} is not {name}"
         os.kill(pid, signal.SIGTERM)
         wait_for(f"{name} to stop", lambda: not is_running(pid))
+        if refusing:
+            tried = subprocess.run([refusing, *arguments], capture_output=True, text=True, check=False, timeout=PATIENCE_SECONDS)
+            assert tried.returncode == 1 and "kermes 0.1.0 cannot read" in tried.stderr, tried
         with open(self.directory / "log" / f"{name}.log", "a") as log:
             daemon = subprocess.Popen([NEW, *arguments], stdout=log, stderr=log)
         pid_file.write_text(str(daemon.pid))
@@ -219,6 +225,7 @@ def upgrade(cluster, old, has_rbd):
         assert client.open_ioctx("rbd").read(name) == Path(cluster.conf).read_bytes()
         client.shutdown()
         print(f"  {name} upgraded", flush=True)
+    cluster.upgrade(cluster.mons[0], refusing=old)
     if not has_rbd:
         workloads.append(Image(cluster))
         workloads[-1].start()
