@@ -27,8 +27,11 @@ const DEL_DEV: u32 = 0x05;
 const START_DEV: u32 = 0x06;
 const STOP_DEV: u32 = 0x07;
 const SET_PARAMS: u32 = 0x08;
+const UPDATE_SIZE: u32 = 0x15;
 const F_CMD_IOCTL_ENCODE: u64 = 1 << 6;
 const F_USER_COPY: u64 = 1 << 7;
+/// Linux 6.16 has this flag, and earlier kernels clear it.
+const F_UPDATE_SIZE: u64 = 1 << 10;
 const PARAMS_BASIC_AND_DISCARD: u32 = 3;
 
 /// `_IOWR('u', number, ..)` for a command of this size.
@@ -58,6 +61,7 @@ pub struct Control {
     file: File,
     id: u32,
     queues: u16,
+    flags: u64,
 }
 
 impl Control {
@@ -70,12 +74,13 @@ impl Control {
             (2, &DEPTH.to_ne_bytes()),
             (8, &REQUEST_BYTES_MAX.to_ne_bytes()),
             (12, &u32::MAX.to_ne_bytes()),
-            (24, &(F_CMD_IOCTL_ENCODE | F_USER_COPY).to_ne_bytes()),
+            (24, &(F_CMD_IOCTL_ENCODE | F_USER_COPY | F_UPDATE_SIZE).to_ne_bytes()),
         ]);
         command(&file, u32::MAX, ADD_DEV, &mut info, 0)?;
         let id = u32::from_ne_bytes(info[12..16].try_into().expect("four bytes"));
-        let control = Self { file, id, queues: u16::from_ne_bytes([info[0], info[1]]) };
-        if u64::from_ne_bytes(info[24..32].try_into().expect("eight bytes")) & F_USER_COPY == 0 {
+        let flags = u64::from_ne_bytes(info[24..32].try_into().expect("eight bytes"));
+        let control = Self { file, id, queues: u16::from_ne_bytes([info[0], info[1]]), flags };
+        if flags & F_USER_COPY == 0 {
             return Err(io::ErrorKind::Unsupported.into());
         }
         // `ublk_params`: its length and types, `ublk_param_basic` from 8 on, `ublk_param_discard` from 40 on.
@@ -102,6 +107,14 @@ impl Control {
     /// Makes the block device appear. The kernel reads its partitions meanwhile, which another thread has to serve.
     pub fn start(&self) -> io::Result<()> {
         command(&self.file, self.id, START_DEV, &mut [], std::process::id().into())
+    }
+
+    /// Changes the size of the block device. Call it only between [`Control::start`] and [`Control::stop`].
+    pub fn resize(&self, bytes: u64) -> io::Result<()> {
+        if self.flags & F_UPDATE_SIZE == 0 {
+            return Err(io::Error::new(io::ErrorKind::Unsupported, "resizing needs Linux 6.16"));
+        }
+        command(&self.file, self.id, UPDATE_SIZE, &mut [], bytes >> SECTOR_SHIFT)
     }
 
     /// Makes it go. The kernel writes what it has cached meanwhile, which another thread has to serve.

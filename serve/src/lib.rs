@@ -32,6 +32,19 @@ pub struct Export {
     pub disk: Disk<LocalCluster>,
 }
 
+impl Export {
+    /// Waits until the image's size is no longer `known`, also through errors, and returns the new one.
+    async fn resized(&self, known: u64) -> u64 {
+        const RETRY: Duration = Duration::from_secs(1);
+        loop {
+            match self.disk.resized(known).await {
+                Ok(size) => return size,
+                Err(_) => tokio::time::sleep(RETRY).await,
+            }
+        }
+    }
+}
+
 /// How an image is served. `queues` is the most that a guest or the kernel may use, if not the default.
 #[derive(Debug, Clone)]
 pub enum Protocol {

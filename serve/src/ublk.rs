@@ -20,7 +20,8 @@ pub async fn serve(
     end: impl Future<Output = Result<()>>,
 ) -> Result<()> {
     let disk = &export.disk;
-    let control = Control::add(disk.size().await?, queues, disk.is_read_only());
+    let size = disk.size().await?;
+    let control = Control::add(size, queues, disk.is_read_only());
     let control = Arc::new(
         control
             .context("/dev/ublk-control, which needs root, Linux 6.5 and `modprobe ublk_drv`")?,
@@ -34,7 +35,7 @@ pub async fn serve(
     let life = async {
         order(Control::start).await?;
         println!("serving {} at {}", export.name, control.path());
-        ended = Some(end.await);
+        ended = Some(follow_size(export, &control, size, end).await);
         order(Control::stop).await
     };
     let served = async {
@@ -60,6 +61,29 @@ pub async fn serve(
     match ended {
         Some(ended) => ended,
         None => bail!("{} was stopped by another program", control.path()),
+    }
+}
+
+/// Gives the device each new size of the image until `end`. No resize is left in flight, because the device is stopped next.
+async fn follow_size(
+    export: &Export,
+    control: &Arc<Control>,
+    mut size: u64,
+    end: impl Future<Output = Result<()>>,
+) -> Result<()> {
+    let mut end = std::pin::pin!(end);
+    loop {
+        size = tokio::select! {
+            result = &mut end => return result,
+            size = export.resized(size) => size,
+        };
+        let own = control.clone();
+        if let Err(error) = spawn_blocking(move || own.resize(size)).await? {
+            let (name, path) = (&export.name, control.path());
+            eprintln!(
+                "kermes: {name} now has {size} bytes, but {path} keeps its size until the server restarts: {error}"
+            );
+        }
     }
 }
 

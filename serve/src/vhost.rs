@@ -26,8 +26,6 @@ use vm_memory::GuestMemoryMmap;
 pub const QUEUES_MAX: u16 = 256;
 /// Events on their way to the client's thread. Threads that have more wait.
 const EVENTS_MAX: usize = 64;
-/// The delay before a header that could not be read is read again.
-const RETRY: Duration = Duration::from_secs(1);
 
 /// Serves one machine after the other.
 pub async fn serve(path: &str, queues: u16, busy_poll: Duration, export: &Export) -> Result<()> {
@@ -58,16 +56,10 @@ pub async fn serve(path: &str, queues: u16, busy_poll: Duration, export: &Export
 }
 
 async fn announce_resizes(export: Export, rings: Rc<Rings>) {
-    let mut known = None;
+    // An image whose header cannot be read now is announced as soon as it can.
+    let mut size = export.disk.size().await.unwrap_or(0);
     loop {
-        let size = match known {
-            None => export.disk.size().await,
-            Some(known) => export.disk.resized(known).await,
-        };
-        match size {
-            Ok(size) if known.replace(size).is_some() => rings.announce_resize(),
-            Ok(_) => {}
-            Err(_) => tokio::time::sleep(RETRY).await,
-        }
+        size = export.resized(size).await;
+        rings.announce_resize();
     }
 }

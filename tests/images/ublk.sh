@@ -9,7 +9,7 @@ printf '[global]\nmon host = %s\nkeyring = /tmp/keyring\n' "$2" > $CEPH_CONF
 modprobe ublk_drv
 serve() {
     rm -f /tmp/served
-    "$kermes" rbd serve "$image" --ublk "$@" > /tmp/served &
+    "$kermes" rbd serve "$image" --ublk "$@" > /tmp/served 2> /tmp/warned &
     timeout 60 sh -c 'until grep -qs ublkb /tmp/served; do sleep 0.1; done'
     disk=$(grep -o '/dev/.*' /tmp/served)
 }
@@ -39,4 +39,12 @@ serve
 blkdiscard -f --zeroout --length 1M "$disk" 2> /dev/null
 blkdiscard -f --offset 1M "$disk" 2> /dev/null
 cmp -n 64M "$disk" /dev/zero
+# A kernel that can resize the device does so, and with another the server warns.
+"$kermes" rbd resize --size 512M "$image" 2> /dev/null
+if printf '6.16\n%s\n' "$(uname -r)" | sort -VC; then
+    timeout 60 sh -c "until [ \$(blockdev --getsize64 $disk) = $((512 << 20)) ]; do sleep 0.1; done"
+    dd if=/dev/urandom of="$disk" bs=1M seek=511 count=1 oflag=direct status=none
+else
+    timeout 60 sh -c 'until grep -q "keeps its size" /tmp/warned; do sleep 0.1; done'
+fi
 stop
