@@ -78,6 +78,8 @@ pub struct ClientOp {
     pub trims: Option<Vec<u64>>,
     /// In an erasure-coded pool, the object's layout as of the request's last execution.
     pub layout: Option<Box<Layout>>,
+    /// Its chunks could not be stored, so its data go to the overlay.
+    pub staging_failed: bool,
     pub track: Track,
 }
 
@@ -165,6 +167,7 @@ impl ClientOp {
             damage: Damage::None,
             trims: None,
             layout: None,
+            staging_failed: false,
             track,
         }
     }
@@ -206,6 +209,7 @@ impl ClientOp {
             damage: Damage::None,
             trims: None,
             layout: None,
+            staging_failed: false,
             track: Track::new(now, Kind::Read),
         }
     }

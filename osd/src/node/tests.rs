@@ -396,6 +396,7 @@ impl World {
             damage: Default::default(),
             trims: None,
             layout: None,
+            staging_failed: false,
             track: Track::new(self.now.mono, Kind::Write),
         };
         let core = self.nodes[0].core.place_of(pg).0;

@@ -270,6 +270,7 @@ impl World {
             damage: Default::default(),
             trims: None,
             layout: None,
+            staging_failed: false,
             track: Track::new(NOW.mono, Kind::Write),
         };
         let mut out = Vec::new();

@@ -3,7 +3,7 @@
 //! Most writes go to the overlay, like writes to a replicated pool, and only take their ranges out of
 //! the layout. Stripes that a write covers entirely are *staged* instead: they are encoded and stored
 //! at all positions while the object is held, and the log entry then carries their tags and no data.
-//! If staging fails, the write goes to the overlay after all.
+//! If staging fails, the write runs again and goes to the overlay.
 
 use super::parked::Parked;
 use super::primary::{Pin, Primary, encoded};
@@ -203,7 +203,7 @@ fn adapt(
             None => old.clone(),
         };
         // Chunks without any redundancy would be less safe than the overlay.
-        if primary.holes() < primary.code.parity_count() {
+        if primary.holes() < primary.code.parity_count() && !op.staging_failed {
             direct = Direct::plan(primary, (head, size, usage), &base, changes, first);
         }
         let (mut layout, mut is_changed) = (base, false);
@@ -297,7 +297,7 @@ impl Direct {
 }
 
 fn stage(primary: &Rc<Primary>, op: Box<ClientOp>, execution: Execution, plan: Plan) {
-    let Plan { replicated, direct, released } = plan;
+    let Plan { direct, released, .. } = plan;
     garbage::suspect(primary, released);
     let (hash, reqid) = (op.hash, op.request.reqid);
     let stripes: Vec<_> =
@@ -310,24 +310,31 @@ fn stage(primary: &Rc<Primary>, op: Box<ClientOp>, execution: Execution, plan: P
         let stores =
             stripes.iter().map(|(stripe, data)| owner.store(*stripe, data, Purpose::Write));
         let is_stored = join(stores, IN_FLIGHT_MAX).await.iter().all(|reply| *reply == Reply::Done);
-        let way =
-            if is_stored { (Some(direct.changes), direct.result) } else { (None, replicated) };
+        let stored = is_stored.then_some((direct.changes, direct.result));
         let primary = owner.clone();
-        owner.io.with(move |cx| commit(cx, &primary, hash, way)).await;
+        owner.io.with(move |cx| commit(cx, &primary, hash, stored)).await;
     });
 }
 
-/// Passes a staged write on to the log: with these changes, or else with its data in the overlay.
+/// Passes a staged write on to the log, with the changes that name its chunks if they are `stored`.
 fn commit(
     cx: &mut Context<'_>,
     primary: &Rc<Primary>,
     hash: u32,
-    (changes, result): (Option<Vec<Change>>, Aftermath),
+    stored: Option<(Vec<Change>, Aftermath)>,
 ) {
     let mut staged = primary.staged.borrow_mut();
     let write = staged.0.get_mut(&hash).filter(|_| primary.slot(cx).is_some());
-    let Some((op, mut execution)) = write.and_then(|write| write.request.take()) else { return };
-    if let (Some(changes), Disposition::Write(mutation)) = (changes, &mut execution.disposition) {
+    let Some((mut op, mut execution)) = write.and_then(|write| write.request.take()) else {
+        return;
+    };
+    let Some((changes, result)) = stored else {
+        // The usual cause is a full OSD, so the write has to be admitted again before its data go to the log.
+        staged.0.remove(&hash);
+        op.staging_failed = true;
+        return cx.defer(Action::RunHeld(op));
+    };
+    if let Disposition::Write(mutation) = &mut execution.disposition {
         *mutation.changes_mut() = changes;
     }
     result.account(cx, primary, &op, &mut execution);
