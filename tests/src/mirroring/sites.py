@@ -114,7 +114,7 @@ class Site:
 def main():
     a, b = Site("a", sys.argv[1]), Site("b", sys.argv[2])
     for site in (a, b):
-        site.run("rbd", "pool", "init", POOL)
+        site.run("rbd", "pool", "init", "--force", POOL)
         site.run(
             "rbd", "mirror", "pool", "enable", "--site-name", site.name, POOL, "image"
         )
