@@ -215,8 +215,14 @@ impl RdmaArgs {
             command.args(["bench", "msgr", "client", &server.address, "--seconds", "100"]);
             command.args(options).args(more.split_whitespace());
             let mut client = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn()?;
-            std::thread::sleep(Duration::from_secs(3));
-            let during = held(&self.device)?;
+            let mut during = before;
+            for _ in 0..20 {
+                std::thread::sleep(Duration::from_secs(3));
+                during = held(&self.device)?;
+                if during.queue_pairs > before.queue_pairs {
+                    break;
+                }
+            }
             client.kill()?;
             client.wait()?;
             ensure!(during.queue_pairs > before.queue_pairs, "{more}: no queue pairs: {during:?}");
