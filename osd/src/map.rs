@@ -141,20 +141,34 @@ impl View {
 #[derive(Debug, Clone, Default)]
 pub struct Answered {
     by_osd: Rc<BTreeMap<OsdId, Instant>>,
+    /// The last answer to each OSD while the map showed it as down, and the epoch of its last boot then. Its lease counts
+    /// only if it boots again: an OSD that cannot boot keeps asking, and its former PGs must not wait for that.
+    while_down: Rc<BTreeMap<OsdId, (Instant, Epoch)>>,
     /// Before that an earlier process may have answered.
     started: Instant,
 }
 impl Answered {
     pub fn since(started: Instant) -> Self {
-        Self { by_osd: Rc::default(), started }
+        Self { started, ..Self::default() }
     }
     pub fn note(&mut self, osd: OsdId, at: Instant) {
         let last = Rc::make_mut(&mut self.by_osd).entry(osd).or_default();
         *last = at.max(*last);
     }
-    fn last(&self, osd: OsdId) -> Instant {
-        self.by_osd.get(&osd).copied().unwrap_or(self.started)
+    pub fn note_while_down(&mut self, osd: OsdId, at: Instant, boot: Epoch) {
+        self.note(osd, self.last(osd, boot));
+        Rc::make_mut(&mut self.while_down).insert(osd, (at, boot));
     }
+    fn last(&self, osd: OsdId, boot: Epoch) -> Instant {
+        let while_up = self.by_osd.get(&osd).copied().unwrap_or(self.started);
+        let before_boot = self.while_down.get(&osd).filter(|(_, then)| *then != boot);
+        before_boot.map_or(while_up, |(at, _)| while_up.max(*at))
+    }
+}
+
+/// The epoch in which the OSD last came up.
+pub fn last_boot(map: &OsdMap, osd: OsdId) -> Epoch {
+    map.info_of(osd).map_or(Epoch(0), |info| info.up_from)
 }
 
 /// Whether `map` shows the OSD as up, at these addresses.
@@ -228,7 +242,7 @@ impl MapView for View {
         said || !self.map.exists(osd) || self.map.is_destroyed(osd)
     }
     fn answered_at(&self, osd: OsdId) -> Instant {
-        self.answered.last(osd)
+        self.answered.last(osd, last_boot(&self.map, osd))
     }
     fn osds(&self) -> Vec<OsdId> {
         // An OSD that has never been up has nothing.

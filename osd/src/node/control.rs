@@ -383,7 +383,11 @@ impl OsdNode {
     }
 
     pub(super) fn note_answered(&mut self, osd: OsdId, at: Instant) {
-        self.answered.note(osd, at);
+        let map = self.core.view.as_ref().map(|view| &view.map);
+        match map.filter(|map| !map.is_up(osd)) {
+            Some(map) => self.answered.note_while_down(osd, at, crate::map::last_boot(map, osd)),
+            None => self.answered.note(osd, at),
+        }
         if let Some(view) = &mut self.core.view {
             view.set_answered(&self.answered);
         }
