@@ -6,6 +6,7 @@
 use anyhow::Context;
 use serde_json::Value;
 use std::path::PathBuf;
+use std::process::Command;
 
 /// Builds what cluster steps and the simulator need, so that they can start before the unit tests are built.
 pub const BUILD_PROGRAMS: &[&str] = &[
@@ -27,6 +28,18 @@ pub fn target() -> PathBuf {
     let target =
         std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| "target".into(), PathBuf::from);
     std::path::absolute(target).expect("the current directory exists")
+}
+
+/// Removes the variables that `cargo run` has set for this program. Build scripts that watch them would run again, and
+/// everything that depends on them would be compiled again.
+pub fn hide_own_package(command: &mut Command) -> &mut Command {
+    for (name, _) in std::env::vars_os() {
+        let is_ours = |prefix: &&str| name.as_encoded_bytes().starts_with(prefix.as_bytes());
+        if ["CARGO_PKG_", "CARGO_MANIFEST_"].iter().any(is_ours) {
+            command.env_remove(name);
+        }
+    }
+    command
 }
 
 /// Returns the path of a program that [`BUILD_PROGRAMS`] builds.

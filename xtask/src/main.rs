@@ -82,7 +82,9 @@ fn main() -> ExitCode {
 
 /// Builds `scenarios` and replaces this process with it. It returns only with an error.
 fn forward() -> anyhow::Result<()> {
-    let status = Command::new("cargo").args(cargo::BUILD_PROGRAMS).status()?;
+    let status =
+        cargo::hide_own_package(Command::new("cargo").args(cargo::BUILD_PROGRAMS)).status()?;
     anyhow::ensure!(status.success(), "the build failed: {status}");
-    Err(Command::new(cargo::program("scenarios")).args(std::env::args_os().skip(1)).exec().into())
+    let mut scenarios = Command::new(cargo::program("scenarios"));
+    Err(cargo::hide_own_package(&mut scenarios).args(std::env::args_os().skip(1)).exec().into())
 }

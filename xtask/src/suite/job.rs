@@ -82,13 +82,7 @@ impl<'a> Job<'a> {
         let mut command = Command::new(program);
         command.env(MARK, &self.directory).env("TMPDIR", &self.directory);
         command.stdin(Stdio::null()).stdout(self.log.try_clone()?).stderr(self.log.try_clone()?);
-        // `cargo run` sets these for this program. Build scripts that watch them would run again.
-        for (name, _) in std::env::vars_os() {
-            let is_ours = |prefix: &&str| name.as_encoded_bytes().starts_with(prefix.as_bytes());
-            if ["CARGO_PKG_", "CARGO_MANIFEST_"].iter().any(is_ours) {
-                command.env_remove(name);
-            }
-        }
+        crate::cargo::hide_own_package(&mut command);
         Ok(command)
     }
 
