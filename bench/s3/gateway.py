@@ -46,9 +46,10 @@ class Gateway:
             "--keyring",
             keyring,
         ]
+        # Without tcp_nodelay, a small GET measures the client's delayed acknowledgement: 40 ms on any cluster.
         command += [
             "--rgw-frontends",
-            f"beast endpoint=127.0.0.1:{port}",
+            f"beast endpoint=127.0.0.1:{port} tcp_nodelay=1",
             "--rgw-data",
             directory,
         ]

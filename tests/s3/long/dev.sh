@@ -15,6 +15,8 @@ echo hello > FILE
 put=$(grep ' s3cmd ' usage)
 eval "$put"
 "$KERMES" dev status --dir own | grep 'rgw.a .*running'
+until ceph -c own/ceph.conf service dump | grep frontend_config > frontend; do sleep 1; done
+grep tcp_nodelay=1 frontend
 "$KERMES" dev down --dir own
 test -z "$(ss -Hltn "sport = :$s3_port")"
 

@@ -115,7 +115,9 @@ async fn start(
     let cluster = ConnectArgs::admin(&dir.join("ceph.conf"), UP_PATIENCE).connect().await?;
     write_keyring(&cluster, ENTITY, &CAPS, &home.join("keyring")).await?;
     let mut gateway = Command::new(RGW.find()?);
-    gateway.args(["-f", "--name", ENTITY, "--rgw-frontends", &format!("beast endpoint={address}")]);
+    // Without `tcp_nodelay`, the body of a small response waits 40 ms for the acknowledgement of its headers.
+    let frontend = format!("beast endpoint={address} tcp_nodelay=1");
+    gateway.args(["-f", "--name", ENTITY, "--rgw-frontends", &frontend]);
     for option in ["--rgw-data", "--run-dir", "--crash-dir"] {
         gateway.arg(option).arg(&home);
     }
