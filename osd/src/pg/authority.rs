@@ -50,6 +50,15 @@ impl Survey<'_> {
             .expect("one has the greatest");
         let mut past = best.1.clone();
         past.intervals.retain(|i| i.last >= started);
+        if past.unknown {
+            // Other copies may have seen the trimmed epochs. A recovery target may even have stored their writes.
+            let seen = copies.iter().flat_map(|c| &c.1.intervals);
+            for interval in seen.filter(|i| i.first > started) {
+                if !past.intervals.contains(interval) {
+                    past.intervals.push(interval.clone());
+                }
+            }
+        }
         Knowledge { started, past }
     }
 
@@ -116,13 +125,19 @@ impl Survey<'_> {
 
     /// The copy whose log counts. It is whole, unless all whole ones that served last are lost.
     pub(super) fn best_copy(self, damaged: Option<OsdId>) -> (OsdId, CopyInfo) {
-        let (started, copies) = (self.knowledge().started, self.copies());
+        let (Knowledge { started, past }, copies) = (self.knowledge(), self.copies());
         let whole = copies.iter().filter(|(_, copy)| is_whole_since(copy, started));
         let usual = whole.map(|(_, copy)| copy.head).max();
         // Joiners have writes of intervals in which they were not activated.
+        let first_in_doubt = self.in_doubt().iter().map(|interval| interval.first).min();
         let lost_from = match started {
             Epoch(0) => Some(Epoch(1)),
-            _ => self.in_doubt().iter().map(|interval| interval.first).min(),
+            // An interval that began in a trimmed epoch is recorded with a later one.
+            _ if past.unknown => {
+                let last_known = usual.map_or(0, |head| head.epoch).max(started.0);
+                first_in_doubt.map(|first| first.min(Epoch(last_known + 1)))
+            }
+            _ => first_in_doubt,
         };
         let counts = |copy: &CopyInfo| {
             let is_newer = lost_from.is_some_and(|first| copy.head.epoch >= first.0);
@@ -239,5 +254,64 @@ impl Survey<'_> {
         }
         let is_up_set = chosen.iter().eq(mapping.up.iter().map(|m| &m.osd));
         Some(if is_up_set { Vec::new() } else { chosen })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::pg::dirty::Dirty;
+    use crate::pg::info::PgInfo;
+    use crate::pg::interval::tests::mapping;
+    use crate::pg::log::PgLog;
+    use types::{EVersion, PgId, PoolId};
+
+    fn past(intervals: &[(u32, u32, &[u32])]) -> PastIntervals {
+        let mut past = PastIntervals { unknown: true, ..PastIntervals::default() };
+        for (first, last, acting) in intervals {
+            let members: Vec<_> = acting.iter().map(|osd| (*osd, 1)).collect();
+            past.add(Epoch(*first), Epoch(*last), &mapping(&members, 1));
+        }
+        past
+    }
+
+    /// osd.1 served with osd.0 from epoch 105 to 118, and has missed the maps since. osd.0 has lost its disk.
+    /// osd.2 was last activated long ago, and has stored writes as a recovery target.
+    fn best_beside_target(head: EVersion, seen: &[(u32, u32, &[u32])]) -> OsdId {
+        let own_head = EVersion { epoch: 118, version: 518 };
+        let info = PgInfo {
+            state: CopyState::Complete,
+            last_started: Epoch(105),
+            log_tail: own_head,
+            log_head: own_head,
+            last_user_version: 0,
+            since: Epoch(133),
+            mapping: mapping(&[(1, 131), (2, 133)], 3),
+            past: past(&[(105, 105, &[1, 0])]),
+        };
+        let id = PgId { pool: PoolId(1), seed: 0 };
+        let local = LocalCopy::new(id, OsdId(1), info, PgLog::new(own_head), Dirty::default());
+        let target =
+            CopyInfo { last_started: Epoch(43), head, past: past(seen), ..local.copy_info() };
+        let replies = [(OsdId(0), None), (OsdId(2), Some(target))].into();
+        Peering { replies, ..Peering::default() }.survey(&local).best_copy(None).0
+    }
+
+    #[test]
+    fn writes_that_only_a_target_has_left_count_although_the_maps_are_trimmed() {
+        let head = EVersion { epoch: 120, version: 523 };
+        assert_eq!(best_beside_target(head, &[(105, 118, &[1, 0]), (119, 125, &[0])]), OsdId(2));
+        assert_eq!(
+            best_beside_target(head, &[(122, 125, &[0])]),
+            OsdId(2),
+            "it saw that start late"
+        );
+    }
+
+    #[test]
+    fn writes_that_a_member_of_their_interval_lacks_do_not_count() {
+        let head = EVersion { epoch: 118, version: 519 };
+        assert_eq!(best_beside_target(head, &[(110, 118, &[1, 0])]), OsdId(1));
+        assert_eq!(best_beside_target(head, &[(105, 118, &[1, 0]), (119, 125, &[0])]), OsdId(1));
     }
 }

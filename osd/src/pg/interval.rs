@@ -154,9 +154,10 @@ impl PastIntervals {
     /// Remembers that `mapping` held from `first` to `last`.
     pub fn add(&mut self, first: Epoch, last: Epoch, mapping: &Mapping) {
         let Some(primary) = mapping.primary.filter(|_| mapping.may_serve()) else { return };
-        if self.intervals.len() == INTERVALS_MAX {
+        if self.intervals.len() >= INTERVALS_MAX {
+            // The first may be the one in which this copy was activated, and the newest explain its last entries.
             self.unknown = true;
-            return;
+            self.intervals.remove(1);
         }
         let acting = mapping.acting.iter().map(|m| m.osd).collect();
         self.intervals.push(PastInterval { first, last, acting, primary });
@@ -298,6 +299,15 @@ pub(crate) mod tests {
         past.add(Epoch(4), Epoch(6), &mapping(&[(0, 1), (1, 4)], 2));
         assert_eq!(past.intervals.len(), 1);
         assert_eq!(PastIntervals::from_slice(&past.to_vec()), Ok(past));
+    }
+
+    #[test]
+    fn a_long_past_keeps_its_first_interval_and_its_newest() {
+        let mut past = PastIntervals::default();
+        (1..=100).for_each(|epoch| past.add(Epoch(epoch), Epoch(epoch), &mapping(&[(0, 1)], 1)));
+        let kept: Vec<u32> = past.intervals.iter().map(|interval| interval.first.0).collect();
+        assert_eq!(kept, [1].into_iter().chain(38..=100).collect::<Vec<_>>());
+        assert!(past.unknown);
     }
 
     #[test]
