@@ -37,8 +37,11 @@ struct Args {
     /// Run worlds in which objects are unfound until a lost OSD returns.
     #[arg(long, conflicts_with_all = ["erasure", "full"])]
     unfound: bool,
+    /// Run worlds in which the only complete replica is lost during a recovery.
+    #[arg(long, conflicts_with_all = ["erasure", "full", "unfound"])]
+    sole_replica: bool,
     /// Run worlds in which a disk misdirects writes.
-    #[arg(long, conflicts_with_all = ["erasure", "unfound"])]
+    #[arg(long, conflicts_with_all = ["erasure", "unfound", "sole_replica"])]
     misdirect: bool,
     /// Print how many worlds have reached each rare state.
     #[arg(long)]
@@ -93,6 +96,7 @@ fn main() -> ExitCode {
     let run = match args {
         Args { erasure: true, .. } => sim::erasure::run,
         Args { unfound: true, .. } => sim::unfound::run,
+        Args { sole_replica: true, .. } => sim::unfound::run_sole_replica,
         Args { misdirect: true, .. } => sim::cluster::run_misdirected,
         _ => run,
     };
@@ -138,7 +142,8 @@ fn main() -> ExitCode {
     for (state, worlds) in campaign.counts().iter().filter(|_| args.coverage) {
         println!("{worlds:6} {state:?}");
     }
-    let is_ordinary = !(args.full || args.pg_num || args.erasure || args.unfound || args.misdirect);
+    let is_story = args.unfound || args.sole_replica;
+    let is_ordinary = !(args.full || args.pg_num || args.erasure || args.misdirect || is_story);
     let missed = if is_ordinary { campaign.missed() } else { Vec::new() };
     missed.iter().for_each(|state| println!("no world has reached {state:?}"));
     ExitCode::from(u8::from(failed > 0 || !missed.is_empty()))

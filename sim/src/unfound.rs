@@ -2,6 +2,8 @@
 //!
 //! Meanwhile the PGs have to serve all objects but the unfound ones, through crashes, splits and trimmed logs. The OSD
 //! that returns has to deliver the unfound objects, so that in the end the whole history is linearizable.
+//!
+//! In those of [`run_sole_replica`] only one disk is lost, so the other OSDs have to put every object together.
 
 use crate::chance::Chance;
 use crate::cluster::{Cluster, HEAL_PATIENCE, Outcome, check, check_stores, heal, plan_of};
@@ -35,6 +37,17 @@ struct Story {
 
 /// The world of a seed.
 pub fn run(seed: u64, log: LogLevel) -> Outcome {
+    run_story(seed, log, Story::tell)
+}
+
+/// A world in which the only complete replica is lost while a recovery target counts towards `min_size`.
+pub fn run_sole_replica(seed: u64, log: LogLevel) -> Outcome {
+    run_story(seed, log, Story::tell_of_sole_replica)
+}
+
+type Telling = fn(&mut Story, u64) -> Result<SharedHistory, String>;
+
+fn run_story(seed: u64, log: LogLevel, tell: Telling) -> Outcome {
     let usual = plan_of(seed);
     let rest_max = Duration::from_millis(200);
     let habits =
@@ -48,7 +61,7 @@ pub fn run(seed: u64, log: LogLevel) -> Outcome {
     let mut story = Story { cluster, plan, report, chance: Chance::new(seed ^ 0x756e_666f_756e) };
     let mut failures = Vec::new();
     let mut answered = 0;
-    match story.tell(seed) {
+    match tell(&mut story, seed) {
         Err(failure) => {
             failures.push(format!("{failure}: {}", story.report.borrow().last));
             failures.extend(story.cluster.unclean());
@@ -71,11 +84,16 @@ fn mark(state: &str, osds: &[usize]) -> Value {
 }
 
 impl Story {
-    fn tell(&mut self, seed: u64) -> Result<SharedHistory, String> {
+    /// Leaves all PGs on the first three OSDs, with recovery paused.
+    fn begin(&mut self, seed: u64) -> Result<(), String> {
         self.wait("a new cluster is not clean", |report| report.borrow().clean)?;
         Schemes::start(seed, &self.report);
         self.order([mark("out", &SPARES), json!({ "prefix": "osd set", "key": "norecover" })])?;
-        self.wait("it is not clean without the spares", |report| report.borrow().clean)?;
+        self.wait("it is not clean without the spares", |report| report.borrow().clean)
+    }
+
+    fn tell(&mut self, seed: u64) -> Result<SharedHistory, String> {
+        self.begin(seed)?;
         let probe = Probe::start(&mut self.cluster)?;
         let until = self.cluster.world.now() + Duration::from_secs(12);
         let history = self.cluster.add_clients(self.plan.habits, until);
@@ -107,6 +125,53 @@ impl Story {
             Some(name) => Err(format!("{name} is not listed beside unfound objects")),
             None => Ok(history),
         }
+    }
+
+    /// The last acknowledged writes are on the target alone, and earlier ones on a replica that is down. Those two return in
+    /// either order, perhaps after the maps of that time are trimmed.
+    fn tell_of_sole_replica(&mut self, seed: u64) -> Result<SharedHistory, String> {
+        self.begin(seed)?;
+        let until = self.cluster.world.now() + Duration::from_secs(10);
+        let history = self.cluster.add_clients(self.plan.habits, until);
+        let [sole, outdated, target] =
+            [LOST[0], LOST[1], TARGET].map(|at| self.cluster.osds[at].host);
+        self.run_for_ms(500..1500);
+        self.cluster.crash(target);
+        self.run_for_ms(2500..3500);
+        self.cluster.restart_some(1);
+        self.run_for_ms(0..1500);
+        for host in [outdated, sole] {
+            self.cluster.crash(host);
+            self.cluster.away.insert(host, types::Instant::NEVER);
+            let longest = *self.chance.pick(&[100, 400, 1600]);
+            self.run_for_ms(0..longest);
+        }
+        let mut absent = vec![outdated];
+        if self.chance.once_in(2) {
+            self.cluster.crash(target);
+            self.cluster.away.insert(target, types::Instant::NEVER);
+            absent.insert(self.chance.within(0..2) as usize, target);
+        }
+        let flag = |verb: &str| json!({ "prefix": format!("osd {verb}"), "key": "norecover" });
+        for _ in 0..*self.chance.pick(&[0, 20]) {
+            self.order([flag("set"), flag("unset")])?;
+        }
+        let lost = json!({ "prefix": "osd lost", "id": LOST[0], "yes_i_really_mean_it": true });
+        self.order([mark("down", &LOST[..1]), mark("out", &LOST[..1]), mark("in", &SPARES)])?;
+        self.order([lost, flag("unset")])?;
+        for host in absent {
+            self.cluster.away.remove(&host);
+            self.cluster.restart_some(1);
+            self.run_for_ms(0..12_000);
+        }
+        let is_idle = |_: &Cluster| history.borrow().pending() == 0;
+        if !self.cluster.run_until(HEAL_PATIENCE, is_idle) {
+            return Err("requests wait although only one disk is lost".into());
+        }
+        self.wait_until_all_is_found()?;
+        // A PG that moved at the very end would still have its stray.
+        self.order([json!({ "prefix": "balancer off" })])?;
+        Ok(history)
     }
 
     /// Leaves the target with the log of all acknowledged writes, and without the objects of many. The last writes
@@ -146,6 +211,10 @@ impl Story {
             self.plan.misfortune(&mut self.cluster, &self.report);
             self.cluster.restart_some(1);
         }
+        self.wait_until_all_is_found()
+    }
+
+    fn wait_until_all_is_found(&mut self) -> Result<(), String> {
         self.wait("objects stay unfound", |report| {
             let states = &report.borrow().last;
             !["unfound", "peer", "down", "unknown", "stale"].iter().any(|s| states.contains(s))

@@ -10,3 +10,10 @@ fn a_returning_osd_delivers_unfound_objects_to_pgs_that_have_served_meanwhile() 
         assert!(outcome.failures.is_empty(), "seed {seed}: {:#?}", outcome.failures);
     }
 }
+
+#[test]
+fn no_acknowledged_write_is_lost_with_the_only_complete_replica() {
+    // The target is still down when the others could serve again.
+    let outcome = sim::unfound::run_sole_replica(5, LogLevel::Error);
+    assert!(outcome.failures.is_empty(), "{:#?}", outcome.failures);
+}

@@ -85,7 +85,8 @@ impl Survey<'_> {
             past.intervals.iter().flat_map(|i| i.acting.clone()).collect();
         // A member mostly knows who has served, and then the rest of the cluster is not asked.
         let mut members = self.local.info.mapping.acting.iter().filter(|m| m.osd != self.local.me);
-        if past.unknown && members.all(|m| self.peering.replies.contains_key(&m.osd)) {
+        let is_unknown = past.unknown && members.all(|m| self.peering.replies.contains_key(&m.osd));
+        if is_unknown || self.left_to_targets(view).is_some() {
             wanted.extend(view.osds());
         }
         wanted.retain(|osd| view.is_up(*osd));
@@ -107,6 +108,21 @@ impl Survey<'_> {
         past.intervals
     }
 
+    /// Whether the replies of `interval` waited for recovery targets, because its acting set was below `min_size`.
+    fn counted_targets(self, interval: &PastInterval) -> bool {
+        interval.acting.len() < self.local.info.mapping.min_size as usize
+    }
+
+    /// The first epoch from which recovery targets alone may have acknowledged writes, because the acting set that they
+    /// completed has lost its copies. Intervals do not record their targets, so any OSD may have been one.
+    fn left_to_targets(self, view: &dyn MapView) -> Option<Epoch> {
+        let has_nothing = |osd: &OsdId| {
+            *osd == self.local.me || self.peering.replies.contains_key(osd) || view.is_lost(*osd)
+        };
+        let left = |i: &PastInterval| self.counted_targets(i) && i.acting.iter().all(has_nothing);
+        self.in_doubt().into_iter().filter(left).map(|interval| interval.first).min()
+    }
+
     /// OSDs that are down, not given up, and may have acknowledged writes that no other has.
     pub(super) fn blocked_by(self, view: &dyn MapView) -> BTreeSet<OsdId> {
         let known = self.knowledge();
@@ -118,6 +134,9 @@ impl Survey<'_> {
                 Epoch(0) => !view.died_before_pool(*osd, self.local.id.pool),
                 started => view.down_at(*osd) > started,
             }));
+        }
+        if let Some(first) = self.left_to_targets(view) {
+            down.extend(view.osds().into_iter().filter(|osd| view.down_at(*osd) > first));
         }
         down.retain(|osd| !view.is_up(*osd) && !view.is_lost(*osd));
         down
