@@ -17,3 +17,9 @@ fn no_acknowledged_write_is_lost_with_the_only_complete_replica() {
     let outcome = sim::unfound::run_sole_replica(5, LogLevel::Error);
     assert!(outcome.failures.is_empty(), "{:#?}", outcome.failures);
 }
+
+#[test]
+fn an_outdated_replica_delivers_an_object_whose_last_write_was_not_acknowledged() {
+    let outcome = sim::cluster::run(1506, LogLevel::Error);
+    assert!(outcome.failures.is_empty(), "{:#?}", outcome.failures);
+}

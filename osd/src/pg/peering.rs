@@ -653,7 +653,8 @@ impl Pg {
             return;
         }
         let served = survey.last_followed();
-        unfound::fork(&mut self.local, served, fx);
+        let unchanged = (survey.unchanged_since_start(), survey.knowledge().started);
+        unfound::fork(&mut self.local, served, unchanged, fx);
         self.start_interval(self.interval_began, view, fx);
     }
 

@@ -29,8 +29,14 @@ pub enum Verdict {
 }
 
 /// Makes this copy authoritative, with marks for the objects that it is missing. `served` is the first epoch of the
-/// last interval from which its log has entries.
-pub(super) fn fork(local: &mut LocalCopy, served: Epoch, fx: &mut Vec<Effect>) {
+/// last interval from which its log has entries. The objects in `unchanged` have had no acknowledged write after the
+/// interval that began with `started`, so its replicas can deliver them.
+pub(super) fn fork(
+    local: &mut LocalCopy,
+    served: Epoch,
+    (unchanged, started): (BTreeSet<HObject>, Epoch),
+    fx: &mut Vec<Effect>,
+) {
     let (log, fork) = (&local.log, local.log.head());
     // Without entries from a later interval than its own, the log does not tell which writes the copy is missing.
     let has_followed = served > local.info.last_started;
@@ -39,6 +45,7 @@ pub(super) fn fork(local: &mut LocalCopy, served: Epoch, fx: &mut Vec<Effect>) {
     let mut entries = Vec::new();
     for (object, version) in local.dirty().zip(fork.version + 1..) {
         let known = newest.get(object).copied().unwrap_or(log.tail());
+        let served = if unchanged.contains(object) { started } else { served };
         let need = Need { version: if has_followed { known } else { fork }, served, fork };
         let is_torn = local.dirt(object) == Some(Dirt::Torn);
         if is_torn {
