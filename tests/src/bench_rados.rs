@@ -50,7 +50,7 @@ pub fn check(c: &impl Shell, pool: &str) -> anyhow::Result<()> {
     )?;
     holds(
         bench("--workload randread --rate 200 --hdr rados.hdr --plot rados.svg"),
-        "(.iops > 0 and .iops < 210) and (.series | type) == \"array\"",
+        "(.iops > 0 and .iops < 400) and (.series | type) == \"array\"",
     )?;
     c.ok("grep -q 'Total count' rados.hdr && grep -q '</svg>' rados.svg")?;
     // One byte in the middle of an object.

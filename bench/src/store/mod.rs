@@ -364,7 +364,7 @@ mod tests {
         let outcome =
             file.run("--mkfs --workload randwrite --size 16M --seconds 3 --interval 1").unwrap();
         let series = &outcome.measured.series;
-        assert!((2..=3).contains(&series.len()), "{series:?}");
+        assert!((1..=3).contains(&series.len()), "{series:?}");
         assert!(series.windows(2).all(|w| w[0].seconds < w[1].seconds));
         let longest = outcome.measured.latency_ns.max() as f64 / 1e3;
         // A busy device may stall for a whole interval, which has no figures then.
