@@ -49,6 +49,19 @@ struct Wanted {
     repair: bool,
 }
 
+/// The PGs that are to be scrubbed even if that is not due.
+#[derive(Debug, Default)]
+struct Queue(BTreeMap<PgId, Wanted>);
+
+impl Queue {
+    /// One scrub serves all requests for a PG, so it does the most that any of them asks for.
+    fn add(&mut self, pg: PgId, wanted: Wanted) {
+        let queued = self.0.entry(pg).or_insert(wanted);
+        queued.kind = queued.kind.max(wanted.kind);
+        queued.repair |= wanted.repair;
+    }
+}
+
 /// The running scrub.
 #[derive(Debug)]
 struct Scrub {
@@ -105,8 +118,7 @@ pub struct Scrubber {
     scrub: Option<Scrub>,
     /// The number of the last request.
     last_number: u32,
-    /// PGs that are to be scrubbed even if that is not due.
-    wanted: BTreeMap<PgId, Wanted>,
+    queue: Queue,
     /// After a scrub that could not be done: when the next one may start, and how long that pause is.
     pauses: BTreeMap<PgId, (Instant, Duration)>,
     /// What the last scrub of each PG has found, until the interval ends.
@@ -123,17 +135,17 @@ impl Scrubber {
 
     /// Queues a deep scrub with repair.
     pub fn request_repair(&mut self, pg: PgId) {
-        self.wanted.insert(pg, Wanted { kind: Kind::Deep, repair: true });
+        self.queue.add(pg, Wanted { kind: Kind::Deep, repair: true });
     }
 
-    /// Queues a light scrub, unless a scrub is queued already.
+    /// Queues a light scrub.
     pub fn request_light(&mut self, pg: PgId) {
-        self.wanted.entry(pg).or_insert(Wanted { kind: Kind::Light, repair: false });
+        self.queue.add(pg, Wanted { kind: Kind::Light, repair: false });
     }
 
-    /// Queues a deep scrub, unless a scrub is queued already.
+    /// Queues a deep scrub.
     pub fn request_deep(&mut self, pg: PgId) {
-        self.wanted.entry(pg).or_insert(Wanted { kind: Kind::Deep, repair: false });
+        self.queue.add(pg, Wanted { kind: Kind::Deep, repair: false });
     }
 
     /// A replica has an unreadable block. A running scrub of the PG may still reach it.
@@ -147,14 +159,12 @@ impl Scrubber {
     pub fn order(&mut self, pgs: &Pgs, order: &ScrubOrder) {
         let kind = if order.deep || order.repair { Kind::Deep } else { Kind::Light };
         let is_meant = |id: &PgId| order.pgs.is_empty() || order.pgs.contains(id);
-        let led = pgs.iter().filter(|(id, slot)| slot.pg.is_primary() && is_meant(id));
-        let wanted = led.map(|(id, slot)| {
+        for (id, slot) in pgs.iter().filter(|(id, slot)| slot.pg.is_primary() && is_meant(id)) {
             self.pauses.remove(id);
             // A light one would forget what only a deep one sees.
             let kind = if slot.record.deep_errors > 0 { Kind::Deep } else { kind };
-            (*id, Wanted { kind, repair: order.repair })
-        });
-        self.wanted.extend(wanted);
+            self.queue.add(*id, Wanted { kind, repair: order.repair });
+        }
     }
 
     pub fn next_deadline(&self) -> Instant {
@@ -171,7 +181,7 @@ impl Scrubber {
                 && slot.pg.mapping().holes() == 0
                 && self.pauses.get(&slot.pg.id()).is_none_or(|(until, _)| cx.now.mono >= *until)
         };
-        let ordered = self.wanted.iter().find(|(id, _)| cx.pgs.get(id).is_some_and(is_ready));
+        let ordered = self.queue.0.iter().find(|(id, _)| cx.pgs.get(id).is_some_and(is_ready));
         let ordered = ordered.map(|(id, wanted)| (*id, *wanted));
         let due = || {
             let map = &cx.view.map;
@@ -183,7 +193,7 @@ impl Scrubber {
             })
         };
         let Some((pg, wanted)) = ordered.or_else(due) else { return };
-        let is_ordered = self.wanted.remove(&pg).is_some();
+        let is_ordered = self.queue.0.remove(&pg).is_some();
         let Some(slot) = cx.pgs.get(&pg) else { return };
         let Some((start, _)) = pg_range(cx.view, pg) else { return };
         let since = slot.pg.since();
@@ -219,7 +229,7 @@ impl Scrubber {
         let pause = (last * 2).clamp(PAUSE_MIN, PAUSE_MAX);
         self.pauses.insert(scrub.pg, (cx.now.mono + pause, pause));
         if scrub.is_ordered {
-            self.wanted.entry(scrub.pg).or_insert(scrub.wanted);
+            self.queue.add(scrub.pg, scrub.wanted);
         }
         cx.report_soon(scrub.pg);
     }
@@ -229,7 +239,7 @@ impl Scrubber {
         let Some(scrub) = self.scrub.take() else { return };
         cx.report_soon(scrub.pg);
         if cx.pgs.get(&scrub.pg).is_some_and(|slot| slot.pg.is_primary()) {
-            self.wanted.entry(scrub.pg).or_insert(scrub.wanted);
+            self.queue.add(scrub.pg, scrub.wanted);
         }
     }
 

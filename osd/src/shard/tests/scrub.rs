@@ -108,6 +108,28 @@ fn answers_of_another_version_are_asked_for_again() {
 }
 
 #[test]
+fn an_interrupted_repair_is_not_replaced_by_a_queued_light_scrub() {
+    let mut w = World::with_objects(&[("a", 10)]);
+    w.order(true);
+    w.shard.parts.scrubber.request_light(PG);
+    let (number, _, seen) = w.asked().unwrap();
+    w.told(Body::Seen { number, seen: Seen { failed: true, ..seen } });
+    w.go_on(11_000);
+    assert!(w.state() & pg_state::DEEP_SCRUB != 0);
+    assert_eq!(w.shard.parts.scrubber.repairs(), Some(true));
+}
+
+#[test]
+fn a_light_order_does_not_replace_a_queued_repair() {
+    let mut w = World::with_objects(&[("a", 10)]);
+    w.shard.parts.scrubber.request_repair(PG);
+    w.shard.order_scrubs(&ScrubOrder { pgs: vec![PG], deep: false, repair: false });
+    w.go_on(0);
+    assert!(w.state() & pg_state::DEEP_SCRUB != 0);
+    assert_eq!(w.shard.parts.scrubber.repairs(), Some(true));
+}
+
+#[test]
 fn a_wrong_copy_is_named_and_replaced_when_that_is_asked_for() {
     let mut w = World::with_objects(&[("a", 10), ("b", 10)]);
     let rot = |objects: &mut Vec<SeenObject>| {
