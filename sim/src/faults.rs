@@ -207,7 +207,7 @@ impl Plan {
             return c.crash(victim);
         }
         if self.splits && c.world.chance.once_in(3) {
-            change_pg_num(c, report);
+            change_pg_num(c, self.shards, report);
             if c.world.chance.once_in(2) {
                 wait_for_merge(c);
             }
@@ -312,14 +312,15 @@ impl Plan {
 }
 
 /// The pool is to have more PGs, up to twice as many, or fewer, down to half.
-fn change_pg_num(c: &mut Cluster, report: &SharedReport) {
+fn change_pg_num(c: &mut Cluster, shards: u16, report: &SharedReport) {
     let mut report = report.borrow_mut();
     let step = c.world.chance.within(1..report.pg_num as u64 + 1) as u32;
     let pg_num = match c.world.chance.once_in(3) {
         true => report.pg_num + step,
         false => report.pg_num - step.div_ceil(2),
     };
-    if PGS.contains(&pg_num) && report.orders.len() < 4 {
+    // The monitor refuses fewer PGs than a store has shards.
+    if PGS.contains(&pg_num) && pg_num >= shards.into() && report.orders.len() < 4 {
         (report.pg_num, report.pg_num_changes) = (pg_num, true);
         c.world.note(c.mons[0].host, LogLevel::Info, &format!("the pool is to have {pg_num} PGs"));
         report.orders.push_back(pool_set("pg_num", pg_num as u64));

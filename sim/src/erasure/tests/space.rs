@@ -129,7 +129,8 @@ fn folding_and_deletion_free_space_on_osds_that_are_filled_to_the_failsafe_ratio
     }
     assert!((0..3).all(|osd| pool.positions_on(osd).is_empty()), "nothing is folded yet");
     let full_bytes = pool.data_bytes();
-    pool.cluster.world.run_for(tuning.fold_delay * 12);
+    // A fold that finds an OSD full pauses for five delays, and that happens several times.
+    pool.cluster.world.run_for(tuning.fold_delay * 40);
     assert!(pool.data_bytes() < full_bytes * 8 / 10, "folds free space");
     let writes = (count..count + 4).map(|number| write(&pool, number, flag::FULL_TRY));
     assert!(pool.run(writes.collect()).iter().all(|(result, _)| *result == 0));
