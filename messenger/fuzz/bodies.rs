@@ -150,7 +150,7 @@ pub fn bodies() -> Vec<Body> {
         Body::Seen { number: 5, seen: Seen::default() },
         Body::Mend { object: object.clone(), number: 1 },
         Body::Mended { object: object.clone(), number: 1 },
-        Body::Scrubbed { record: b("record") },
+        Body::Scrubbed { record: b("record"), is_offer: false },
         Body::Have { object: object.clone(), seq: 3 },
         Body::Prepare { wipe: true, objects: vec![], keep: true },
         Body::Push { object: object.clone(), seq: 5, chunk: lost },
@@ -162,6 +162,7 @@ pub fn bodies() -> Vec<Body> {
             RequestId { epoch: Epoch(3), number: 4 },
             Reply::Listed { chunks: vec![ChunkId::default()], is_last: true },
         )),
+        Body::Scrubbed { record: b("record"), is_offer: true },
     ]
 }
 

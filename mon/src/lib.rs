@@ -38,6 +38,7 @@ pub mod pg_stats;
 pub mod placement;
 pub mod quorum;
 pub mod rebuild;
+pub mod scrub_orders;
 pub mod service_map;
 pub mod services;
 mod session;

@@ -25,7 +25,7 @@ use crate::mon_service::MonService;
 use crate::osd_service::{OsdService, OsdStoreError};
 use crate::pg_stats::PgStats;
 use crate::quorum::catch_up::{self, CatchUp};
-use crate::services::Services;
+use crate::services::{Order, Services};
 use crate::session::Sessions;
 use crate::snap_purge::SnapPurge;
 use messenger::Message;
@@ -192,6 +192,7 @@ fn load_services(
         snap_purge: SnapPurge::default(),
         balancer: Balancer::default(),
         autoscaler: Autoscaler::load(store),
+        scrub_orders: Default::default(),
         orders: Vec::new(),
     };
     services.obey_configuration();
@@ -321,6 +322,8 @@ impl Monitor {
         }
         let services = &mut self.services;
         services.snap_purge.on_tick(now.mono, &mut services.osd, &services.stats);
+        let repeated = services.scrub_orders.on_tick(services.osd.map(), &services.stats);
+        services.orders.extend(repeated.into_iter().map(|(osd, order)| (osd, Order::Scrub(order))));
         services.osd.follow_pg_targets(&services.stats);
         services.osd.follow_merges(now.mono, &services.stats);
         services.balancer.on_tick(now, &mut services.osd, &services.stats, &services.config);

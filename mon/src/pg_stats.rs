@@ -517,7 +517,7 @@ pub(crate) mod tests {
     const POOL: PoolId = PoolId(1);
     const PG: PgId = PgId { pool: POOL, seed: 0 };
 
-    fn at(s: u64) -> Now {
+    pub fn at(s: u64) -> Now {
         Now { mono: Instant(s * 1_000_000_000), wall: UTime { sec: s as u32, nsec: 0 } }
     }
 
@@ -564,7 +564,7 @@ pub(crate) mod tests {
     fn no_osds() -> OsdMap {
         OsdMap::new(Fsid::default(), UTime::default())
     }
-    fn map() -> OsdMap {
+    pub fn map() -> OsdMap {
         let mut map = no_osds();
         map.set_max_osd(1);
         map.state[0] = maps::osd_state::EXISTS | maps::osd_state::UP;

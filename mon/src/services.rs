@@ -13,6 +13,7 @@ use crate::mon_service::MonService;
 use crate::osd_service::{OsdService, OsdStoreError};
 use crate::pg_stats::PgStats;
 use crate::quorum::catch_up::CatchUp;
+use crate::scrub_orders::ScrubOrders;
 use crate::service_map::ServiceMap;
 use crate::snap_purge::SnapPurge;
 use messenger::messages::force::ForceOrder;
@@ -36,6 +37,7 @@ pub struct Services {
     pub stats: PgStats,
     pub service_map: ServiceMap,
     pub snap_purge: SnapPurge,
+    pub scrub_orders: ScrubOrders,
     pub balancer: Balancer,
     pub autoscaler: Autoscaler,
     /// What commands have OSDs do: sent when the command has been carried out.

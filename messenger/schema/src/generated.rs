@@ -5237,6 +5237,10 @@ mod root {
             pub blocked_by: ::core::option::Option<::planus::alloc::vec::Vec<u32>>,
             /// The field `large_omap_objects` in the table `PgStat`
             pub large_omap_objects: u64,
+            /// The field `scrubbed_nsec` in the table `PgStat`
+            pub scrubbed_nsec: u32,
+            /// The field `deep_scrubbed_nsec` in the table `PgStat`
+            pub deep_scrubbed_nsec: u32,
         }
 
         #[allow(clippy::derivable_impls)]
@@ -5286,6 +5290,8 @@ mod root {
                     purged: ::core::default::Default::default(),
                     blocked_by: ::core::default::Default::default(),
                     large_omap_objects: 0,
+                    scrubbed_nsec: 0,
+                    deep_scrubbed_nsec: 0,
                 }
             }
         }
@@ -5343,6 +5349,8 @@ mod root {
                 field_purged: impl ::planus::WriteAsOptional<::planus::Offset<[u64]>>,
                 field_blocked_by: impl ::planus::WriteAsOptional<::planus::Offset<[u32]>>,
                 field_large_omap_objects: impl ::planus::WriteAsDefault<u64, u64>,
+                field_scrubbed_nsec: impl ::planus::WriteAsDefault<u32, u32>,
+                field_deep_scrubbed_nsec: impl ::planus::WriteAsDefault<u32, u32>,
             ) -> ::planus::Offset<Self> {
                 let prepared_pool = field_pool.prepare(builder, &0);
                 let prepared_seed = field_seed.prepare(builder, &0);
@@ -5388,8 +5396,10 @@ mod root {
                 let prepared_purged = field_purged.prepare(builder);
                 let prepared_blocked_by = field_blocked_by.prepare(builder);
                 let prepared_large_omap_objects = field_large_omap_objects.prepare(builder, &0);
+                let prepared_scrubbed_nsec = field_scrubbed_nsec.prepare(builder, &0);
+                let prepared_deep_scrubbed_nsec = field_deep_scrubbed_nsec.prepare(builder, &0);
 
-                let mut table_writer: ::planus::table_writer::TableWriter<90> =
+                let mut table_writer: ::planus::table_writer::TableWriter<94> =
                     ::core::default::Default::default();
                 if prepared_pool.is_some() {
                     table_writer.write_entry::<i64>(0);
@@ -5516,6 +5526,12 @@ mod root {
                 }
                 if prepared_blocked_by.is_some() {
                     table_writer.write_entry::<::planus::Offset<[u32]>>(41);
+                }
+                if prepared_scrubbed_nsec.is_some() {
+                    table_writer.write_entry::<u32>(43);
+                }
+                if prepared_deep_scrubbed_nsec.is_some() {
+                    table_writer.write_entry::<u32>(44);
                 }
                 if prepared_uncounted.is_some() {
                     table_writer.write_entry::<bool>(31);
@@ -5706,6 +5722,16 @@ mod root {
                         {
                             object_writer.write::<_, _, 4>(&prepared_blocked_by);
                         }
+                        if let ::core::option::Option::Some(prepared_scrubbed_nsec) =
+                            prepared_scrubbed_nsec
+                        {
+                            object_writer.write::<_, _, 4>(&prepared_scrubbed_nsec);
+                        }
+                        if let ::core::option::Option::Some(prepared_deep_scrubbed_nsec) =
+                            prepared_deep_scrubbed_nsec
+                        {
+                            object_writer.write::<_, _, 4>(&prepared_deep_scrubbed_nsec);
+                        }
                         if let ::core::option::Option::Some(prepared_uncounted) = prepared_uncounted
                         {
                             object_writer.write::<_, _, 1>(&prepared_uncounted);
@@ -5785,6 +5811,8 @@ mod root {
                     &self.purged,
                     &self.blocked_by,
                     self.large_omap_objects,
+                    self.scrubbed_nsec,
+                    self.deep_scrubbed_nsec,
                 )
             }
         }
@@ -11134,6 +11162,521 @@ mod root {
                 T42,
             )>
         {
+            /// Setter for the [`scrubbed_nsec` field](PgStat#structfield.scrubbed_nsec).
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn scrubbed_nsec<T43>(
+                self,
+                value: T43,
+            ) -> PgStatBuilder<(
+                T0,
+                T1,
+                T2,
+                T3,
+                T4,
+                T5,
+                T6,
+                T7,
+                T8,
+                T9,
+                T10,
+                T11,
+                T12,
+                T13,
+                T14,
+                T15,
+                T16,
+                T17,
+                T18,
+                T19,
+                T20,
+                T21,
+                T22,
+                T23,
+                T24,
+                T25,
+                T26,
+                T27,
+                T28,
+                T29,
+                T30,
+                T31,
+                T32,
+                T33,
+                T34,
+                T35,
+                T36,
+                T37,
+                T38,
+                T39,
+                T40,
+                T41,
+                T42,
+                T43,
+            )>
+            where
+                T43: ::planus::WriteAsDefault<u32, u32>,
+            {
+                let (
+                    v0,
+                    v1,
+                    v2,
+                    v3,
+                    v4,
+                    v5,
+                    v6,
+                    v7,
+                    v8,
+                    v9,
+                    v10,
+                    v11,
+                    v12,
+                    v13,
+                    v14,
+                    v15,
+                    v16,
+                    v17,
+                    v18,
+                    v19,
+                    v20,
+                    v21,
+                    v22,
+                    v23,
+                    v24,
+                    v25,
+                    v26,
+                    v27,
+                    v28,
+                    v29,
+                    v30,
+                    v31,
+                    v32,
+                    v33,
+                    v34,
+                    v35,
+                    v36,
+                    v37,
+                    v38,
+                    v39,
+                    v40,
+                    v41,
+                    v42,
+                ) = self.0;
+                PgStatBuilder((
+                    v0, v1, v2, v3, v4, v5, v6, v7, v8, v9, v10, v11, v12, v13, v14, v15, v16, v17,
+                    v18, v19, v20, v21, v22, v23, v24, v25, v26, v27, v28, v29, v30, v31, v32, v33,
+                    v34, v35, v36, v37, v38, v39, v40, v41, v42, value,
+                ))
+            }
+
+            /// Sets the [`scrubbed_nsec` field](PgStat#structfield.scrubbed_nsec) to the default value.
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn scrubbed_nsec_as_default(
+                self,
+            ) -> PgStatBuilder<(
+                T0,
+                T1,
+                T2,
+                T3,
+                T4,
+                T5,
+                T6,
+                T7,
+                T8,
+                T9,
+                T10,
+                T11,
+                T12,
+                T13,
+                T14,
+                T15,
+                T16,
+                T17,
+                T18,
+                T19,
+                T20,
+                T21,
+                T22,
+                T23,
+                T24,
+                T25,
+                T26,
+                T27,
+                T28,
+                T29,
+                T30,
+                T31,
+                T32,
+                T33,
+                T34,
+                T35,
+                T36,
+                T37,
+                T38,
+                T39,
+                T40,
+                T41,
+                T42,
+                ::planus::DefaultValue,
+            )> {
+                self.scrubbed_nsec(::planus::DefaultValue)
+            }
+        }
+
+        impl<
+            T0,
+            T1,
+            T2,
+            T3,
+            T4,
+            T5,
+            T6,
+            T7,
+            T8,
+            T9,
+            T10,
+            T11,
+            T12,
+            T13,
+            T14,
+            T15,
+            T16,
+            T17,
+            T18,
+            T19,
+            T20,
+            T21,
+            T22,
+            T23,
+            T24,
+            T25,
+            T26,
+            T27,
+            T28,
+            T29,
+            T30,
+            T31,
+            T32,
+            T33,
+            T34,
+            T35,
+            T36,
+            T37,
+            T38,
+            T39,
+            T40,
+            T41,
+            T42,
+            T43,
+        >
+            PgStatBuilder<(
+                T0,
+                T1,
+                T2,
+                T3,
+                T4,
+                T5,
+                T6,
+                T7,
+                T8,
+                T9,
+                T10,
+                T11,
+                T12,
+                T13,
+                T14,
+                T15,
+                T16,
+                T17,
+                T18,
+                T19,
+                T20,
+                T21,
+                T22,
+                T23,
+                T24,
+                T25,
+                T26,
+                T27,
+                T28,
+                T29,
+                T30,
+                T31,
+                T32,
+                T33,
+                T34,
+                T35,
+                T36,
+                T37,
+                T38,
+                T39,
+                T40,
+                T41,
+                T42,
+                T43,
+            )>
+        {
+            /// Setter for the [`deep_scrubbed_nsec` field](PgStat#structfield.deep_scrubbed_nsec).
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn deep_scrubbed_nsec<T44>(
+                self,
+                value: T44,
+            ) -> PgStatBuilder<(
+                T0,
+                T1,
+                T2,
+                T3,
+                T4,
+                T5,
+                T6,
+                T7,
+                T8,
+                T9,
+                T10,
+                T11,
+                T12,
+                T13,
+                T14,
+                T15,
+                T16,
+                T17,
+                T18,
+                T19,
+                T20,
+                T21,
+                T22,
+                T23,
+                T24,
+                T25,
+                T26,
+                T27,
+                T28,
+                T29,
+                T30,
+                T31,
+                T32,
+                T33,
+                T34,
+                T35,
+                T36,
+                T37,
+                T38,
+                T39,
+                T40,
+                T41,
+                T42,
+                T43,
+                T44,
+            )>
+            where
+                T44: ::planus::WriteAsDefault<u32, u32>,
+            {
+                let (
+                    v0,
+                    v1,
+                    v2,
+                    v3,
+                    v4,
+                    v5,
+                    v6,
+                    v7,
+                    v8,
+                    v9,
+                    v10,
+                    v11,
+                    v12,
+                    v13,
+                    v14,
+                    v15,
+                    v16,
+                    v17,
+                    v18,
+                    v19,
+                    v20,
+                    v21,
+                    v22,
+                    v23,
+                    v24,
+                    v25,
+                    v26,
+                    v27,
+                    v28,
+                    v29,
+                    v30,
+                    v31,
+                    v32,
+                    v33,
+                    v34,
+                    v35,
+                    v36,
+                    v37,
+                    v38,
+                    v39,
+                    v40,
+                    v41,
+                    v42,
+                    v43,
+                ) = self.0;
+                PgStatBuilder((
+                    v0, v1, v2, v3, v4, v5, v6, v7, v8, v9, v10, v11, v12, v13, v14, v15, v16, v17,
+                    v18, v19, v20, v21, v22, v23, v24, v25, v26, v27, v28, v29, v30, v31, v32, v33,
+                    v34, v35, v36, v37, v38, v39, v40, v41, v42, v43, value,
+                ))
+            }
+
+            /// Sets the [`deep_scrubbed_nsec` field](PgStat#structfield.deep_scrubbed_nsec) to the default value.
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn deep_scrubbed_nsec_as_default(
+                self,
+            ) -> PgStatBuilder<(
+                T0,
+                T1,
+                T2,
+                T3,
+                T4,
+                T5,
+                T6,
+                T7,
+                T8,
+                T9,
+                T10,
+                T11,
+                T12,
+                T13,
+                T14,
+                T15,
+                T16,
+                T17,
+                T18,
+                T19,
+                T20,
+                T21,
+                T22,
+                T23,
+                T24,
+                T25,
+                T26,
+                T27,
+                T28,
+                T29,
+                T30,
+                T31,
+                T32,
+                T33,
+                T34,
+                T35,
+                T36,
+                T37,
+                T38,
+                T39,
+                T40,
+                T41,
+                T42,
+                T43,
+                ::planus::DefaultValue,
+            )> {
+                self.deep_scrubbed_nsec(::planus::DefaultValue)
+            }
+        }
+
+        impl<
+            T0,
+            T1,
+            T2,
+            T3,
+            T4,
+            T5,
+            T6,
+            T7,
+            T8,
+            T9,
+            T10,
+            T11,
+            T12,
+            T13,
+            T14,
+            T15,
+            T16,
+            T17,
+            T18,
+            T19,
+            T20,
+            T21,
+            T22,
+            T23,
+            T24,
+            T25,
+            T26,
+            T27,
+            T28,
+            T29,
+            T30,
+            T31,
+            T32,
+            T33,
+            T34,
+            T35,
+            T36,
+            T37,
+            T38,
+            T39,
+            T40,
+            T41,
+            T42,
+            T43,
+            T44,
+        >
+            PgStatBuilder<(
+                T0,
+                T1,
+                T2,
+                T3,
+                T4,
+                T5,
+                T6,
+                T7,
+                T8,
+                T9,
+                T10,
+                T11,
+                T12,
+                T13,
+                T14,
+                T15,
+                T16,
+                T17,
+                T18,
+                T19,
+                T20,
+                T21,
+                T22,
+                T23,
+                T24,
+                T25,
+                T26,
+                T27,
+                T28,
+                T29,
+                T30,
+                T31,
+                T32,
+                T33,
+                T34,
+                T35,
+                T36,
+                T37,
+                T38,
+                T39,
+                T40,
+                T41,
+                T42,
+                T43,
+                T44,
+            )>
+        {
             /// Finish writing the builder to get an [Offset](::planus::Offset) to a serialized [PgStat].
             #[inline]
             pub fn finish(self, builder: &mut ::planus::Builder) -> ::planus::Offset<PgStat>
@@ -11188,6 +11731,8 @@ mod root {
             T40: ::planus::WriteAsOptional<::planus::Offset<[u64]>>,
             T41: ::planus::WriteAsOptional<::planus::Offset<[u32]>>,
             T42: ::planus::WriteAsDefault<u64, u64>,
+            T43: ::planus::WriteAsDefault<u32, u32>,
+            T44: ::planus::WriteAsDefault<u32, u32>,
         > ::planus::WriteAs<::planus::Offset<PgStat>>
             for PgStatBuilder<(
                 T0,
@@ -11233,6 +11778,8 @@ mod root {
                 T40,
                 T41,
                 T42,
+                T43,
+                T44,
             )>
         {
             type Prepared = ::planus::Offset<PgStat>;
@@ -11287,6 +11834,8 @@ mod root {
             T40: ::planus::WriteAsOptional<::planus::Offset<[u64]>>,
             T41: ::planus::WriteAsOptional<::planus::Offset<[u32]>>,
             T42: ::planus::WriteAsDefault<u64, u64>,
+            T43: ::planus::WriteAsDefault<u32, u32>,
+            T44: ::planus::WriteAsDefault<u32, u32>,
         > ::planus::WriteAsOptional<::planus::Offset<PgStat>>
             for PgStatBuilder<(
                 T0,
@@ -11332,6 +11881,8 @@ mod root {
                 T40,
                 T41,
                 T42,
+                T43,
+                T44,
             )>
         {
             type Prepared = ::planus::Offset<PgStat>;
@@ -11389,6 +11940,8 @@ mod root {
             T40: ::planus::WriteAsOptional<::planus::Offset<[u64]>>,
             T41: ::planus::WriteAsOptional<::planus::Offset<[u32]>>,
             T42: ::planus::WriteAsDefault<u64, u64>,
+            T43: ::planus::WriteAsDefault<u32, u32>,
+            T44: ::planus::WriteAsDefault<u32, u32>,
         > ::planus::WriteAsOffset<PgStat>
             for PgStatBuilder<(
                 T0,
@@ -11434,6 +11987,8 @@ mod root {
                 T40,
                 T41,
                 T42,
+                T43,
+                T44,
             )>
         {
             #[inline]
@@ -11482,11 +12037,13 @@ mod root {
                     v40,
                     v41,
                     v42,
+                    v43,
+                    v44,
                 ) = &self.0;
                 PgStat::create(
                     builder, v0, v1, v2, v3, v4, v5, v6, v7, v8, v9, v10, v11, v12, v13, v14, v15,
                     v16, v17, v18, v19, v20, v21, v22, v23, v24, v25, v26, v27, v28, v29, v30, v31,
-                    v32, v33, v34, v35, v36, v37, v38, v39, v40, v41, v42,
+                    v32, v33, v34, v35, v36, v37, v38, v39, v40, v41, v42, v43, v44,
                 )
             }
         }
@@ -11811,6 +12368,22 @@ mod root {
                     self.0.access(42, "PgStat", "large_omap_objects")?.unwrap_or(0),
                 )
             }
+
+            /// Getter for the [`scrubbed_nsec` field](PgStat#structfield.scrubbed_nsec).
+            #[inline]
+            pub fn scrubbed_nsec(&self) -> ::planus::Result<u32> {
+                ::core::result::Result::Ok(
+                    self.0.access(43, "PgStat", "scrubbed_nsec")?.unwrap_or(0),
+                )
+            }
+
+            /// Getter for the [`deep_scrubbed_nsec` field](PgStat#structfield.deep_scrubbed_nsec).
+            #[inline]
+            pub fn deep_scrubbed_nsec(&self) -> ::planus::Result<u32> {
+                ::core::result::Result::Ok(
+                    self.0.access(44, "PgStat", "deep_scrubbed_nsec")?.unwrap_or(0),
+                )
+            }
         }
 
         impl<'a> ::core::fmt::Debug for PgStatRef<'a> {
@@ -11869,6 +12442,8 @@ mod root {
                     f.field("blocked_by", &field_blocked_by);
                 }
                 f.field("large_omap_objects", &self.large_omap_objects());
+                f.field("scrubbed_nsec", &self.scrubbed_nsec());
+                f.field("deep_scrubbed_nsec", &self.deep_scrubbed_nsec());
                 f.finish()
             }
         }
@@ -11964,6 +12539,10 @@ mod root {
                     large_omap_objects: ::core::convert::TryInto::try_into(
                         value.large_omap_objects()?,
                     )?,
+                    scrubbed_nsec: ::core::convert::TryInto::try_into(value.scrubbed_nsec()?)?,
+                    deep_scrubbed_nsec: ::core::convert::TryInto::try_into(
+                        value.deep_scrubbed_nsec()?,
+                    )?,
                 })
             }
         }
@@ -12037,7 +12616,7 @@ mod root {
         /// The table `MarkDown` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MarkDown` in the file `messenger/schema/kermes.fbs:158`
+        /// * Table `MarkDown` in the file `messenger/schema/kermes.fbs:161`
         #[derive(
             Clone,
             Debug,
@@ -12419,7 +12998,7 @@ mod root {
         /// The table `MarkDownAck` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MarkDownAck` in the file `messenger/schema/kermes.fbs:165`
+        /// * Table `MarkDownAck` in the file `messenger/schema/kermes.fbs:168`
         #[derive(
             Clone,
             Debug,
@@ -12717,7 +13296,7 @@ mod root {
         /// The table `AliveRequest` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `AliveRequest` in the file `messenger/schema/kermes.fbs:166`
+        /// * Table `AliveRequest` in the file `messenger/schema/kermes.fbs:169`
         #[derive(
             Clone,
             Debug,
@@ -13066,7 +13645,7 @@ mod root {
         /// The table `PgTemp` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgTemp` in the file `messenger/schema/kermes.fbs:168`
+        /// * Table `PgTemp` in the file `messenger/schema/kermes.fbs:171`
         #[derive(
             Clone,
             Debug,
@@ -13423,7 +14002,7 @@ mod root {
         /// The table `PgTempEntry` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgTempEntry` in the file `messenger/schema/kermes.fbs:169`
+        /// * Table `PgTempEntry` in the file `messenger/schema/kermes.fbs:172`
         #[derive(
             Clone,
             Debug,
@@ -13776,7 +14355,7 @@ mod root {
         /// The table `ScrubOrder` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `ScrubOrder` in the file `messenger/schema/kermes.fbs:172`
+        /// * Table `ScrubOrder` in the file `messenger/schema/kermes.fbs:175`
         #[derive(
             Clone,
             Debug,
@@ -14138,7 +14717,7 @@ mod root {
         /// The table `ScrubPg` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `ScrubPg` in the file `messenger/schema/kermes.fbs:173`
+        /// * Table `ScrubPg` in the file `messenger/schema/kermes.fbs:176`
         #[derive(
             Clone,
             Debug,
@@ -14431,7 +15010,7 @@ mod root {
         /// The table `ForceOrder` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `ForceOrder` in the file `messenger/schema/kermes.fbs:176`
+        /// * Table `ForceOrder` in the file `messenger/schema/kermes.fbs:179`
         #[derive(
             Clone,
             Debug,
@@ -14795,7 +15374,7 @@ mod root {
         /// The table `RotatingKeysRequest` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `RotatingKeysRequest` in the file `messenger/schema/kermes.fbs:178`
+        /// * Table `RotatingKeysRequest` in the file `messenger/schema/kermes.fbs:181`
         #[derive(
             Clone,
             Debug,
@@ -15077,7 +15656,7 @@ mod root {
         /// The table `RotatingKeysReply` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `RotatingKeysReply` in the file `messenger/schema/kermes.fbs:179`
+        /// * Table `RotatingKeysReply` in the file `messenger/schema/kermes.fbs:182`
         #[derive(
             Clone,
             Debug,
@@ -15416,7 +15995,7 @@ mod root {
         /// The table `RotatingKey` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `RotatingKey` in the file `messenger/schema/kermes.fbs:180`
+        /// * Table `RotatingKey` in the file `messenger/schema/kermes.fbs:183`
         #[derive(
             Clone,
             Debug,
@@ -15875,7 +16454,7 @@ mod root {
         /// The table `Heartbeat` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `Heartbeat` in the file `messenger/schema/kermes.fbs:193`
+        /// * Table `Heartbeat` in the file `messenger/schema/kermes.fbs:196`
         #[derive(
             Clone,
             Debug,
@@ -16220,7 +16799,7 @@ mod root {
         /// The table `OsdCores` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `OsdCores` in the file `messenger/schema/kermes.fbs:201`
+        /// * Table `OsdCores` in the file `messenger/schema/kermes.fbs:204`
         #[derive(
             Clone,
             Debug,
@@ -16536,7 +17115,7 @@ mod root {
         /// The struct `PgHead` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Struct `PgHead` in the file `messenger/schema/kermes.fbs:208`
+        /// * Struct `PgHead` in the file `messenger/schema/kermes.fbs:211`
         #[derive(
             Copy,
             Clone,
@@ -16759,7 +17338,7 @@ mod root {
         /// The struct `Version` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Struct `Version` in the file `messenger/schema/kermes.fbs:214`
+        /// * Struct `Version` in the file `messenger/schema/kermes.fbs:217`
         #[derive(
             Copy,
             Clone,
@@ -16964,7 +17543,7 @@ mod root {
         /// The enum `CopyState` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Enum `CopyState` in the file `messenger/schema/kermes.fbs:217`
+        /// * Enum `CopyState` in the file `messenger/schema/kermes.fbs:220`
         #[derive(
             Copy,
             Clone,
@@ -17137,7 +17716,7 @@ mod root {
         /// The table `CopyInfo` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `CopyInfo` in the file `messenger/schema/kermes.fbs:219`
+        /// * Table `CopyInfo` in the file `messenger/schema/kermes.fbs:222`
         #[derive(
             Clone,
             Debug,
@@ -17624,7 +18203,7 @@ mod root {
         /// The table `PastInterval` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PastInterval` in the file `messenger/schema/kermes.fbs:229`
+        /// * Table `PastInterval` in the file `messenger/schema/kermes.fbs:232`
         #[derive(
             Clone,
             Debug,
@@ -18023,7 +18602,7 @@ mod root {
         /// The table `Blob` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `Blob` in the file `messenger/schema/kermes.fbs:232`
+        /// * Table `Blob` in the file `messenger/schema/kermes.fbs:235`
         #[derive(
             Clone,
             Debug,
@@ -18278,7 +18857,7 @@ mod root {
         /// The table `Pair` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `Pair` in the file `messenger/schema/kermes.fbs:233`
+        /// * Table `Pair` in the file `messenger/schema/kermes.fbs:236`
         #[derive(
             Clone,
             Debug,
@@ -18584,7 +19163,7 @@ mod root {
         /// The table `PgRequest` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgRequest` in the file `messenger/schema/kermes.fbs:236`
+        /// * Table `PgRequest` in the file `messenger/schema/kermes.fbs:239`
         #[derive(
             Clone,
             Debug,
@@ -18832,7 +19411,7 @@ mod root {
         /// The table `PgWhole` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgWhole` in the file `messenger/schema/kermes.fbs:238`
+        /// * Table `PgWhole` in the file `messenger/schema/kermes.fbs:241`
         #[derive(
             Clone,
             Debug,
@@ -19114,7 +19693,7 @@ mod root {
         /// The table `PgObject` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgObject` in the file `messenger/schema/kermes.fbs:240`
+        /// * Table `PgObject` in the file `messenger/schema/kermes.fbs:243`
         #[derive(
             Clone,
             Debug,
@@ -19543,7 +20122,7 @@ mod root {
         /// The table `PgInfo` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgInfo` in the file `messenger/schema/kermes.fbs:251`
+        /// * Table `PgInfo` in the file `messenger/schema/kermes.fbs:254`
         #[derive(
             Clone,
             Debug,
@@ -19842,7 +20421,7 @@ mod root {
         /// The table `PgLog` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgLog` in the file `messenger/schema/kermes.fbs:252`
+        /// * Table `PgLog` in the file `messenger/schema/kermes.fbs:255`
         #[derive(
             Clone,
             Debug,
@@ -20232,7 +20811,7 @@ mod root {
         /// The table `PgPrepare` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgPrepare` in the file `messenger/schema/kermes.fbs:259`
+        /// * Table `PgPrepare` in the file `messenger/schema/kermes.fbs:262`
         #[derive(
             Clone,
             Debug,
@@ -20624,7 +21203,7 @@ mod root {
         /// The table `PgPush` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgPush` in the file `messenger/schema/kermes.fbs:261`
+        /// * Table `PgPush` in the file `messenger/schema/kermes.fbs:264`
         #[derive(
             Clone,
             Debug,
@@ -21978,7 +22557,7 @@ mod root {
         /// The table `Beginning` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `Beginning` in the file `messenger/schema/kermes.fbs:292`
+        /// * Table `Beginning` in the file `messenger/schema/kermes.fbs:295`
         #[derive(
             Clone,
             Debug,
@@ -22337,7 +22916,7 @@ mod root {
         /// The table `PgListed` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgListed` in the file `messenger/schema/kermes.fbs:293`
+        /// * Table `PgListed` in the file `messenger/schema/kermes.fbs:296`
         #[derive(
             Clone,
             Debug,
@@ -22727,7 +23306,7 @@ mod root {
         /// The table `PgActivate` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgActivate` in the file `messenger/schema/kermes.fbs:294`
+        /// * Table `PgActivate` in the file `messenger/schema/kermes.fbs:297`
         #[derive(
             Clone,
             Debug,
@@ -23110,7 +23689,7 @@ mod root {
         /// The table `PgLook` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgLook` in the file `messenger/schema/kermes.fbs:298`
+        /// * Table `PgLook` in the file `messenger/schema/kermes.fbs:301`
         #[derive(
             Clone,
             Debug,
@@ -23677,7 +24256,7 @@ mod root {
         /// The table `PgSeen` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgSeen` in the file `messenger/schema/kermes.fbs:310`
+        /// * Table `PgSeen` in the file `messenger/schema/kermes.fbs:313`
         #[derive(
             Clone,
             Debug,
@@ -24119,7 +24698,7 @@ mod root {
         /// The table `SeenObject` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `SeenObject` in the file `messenger/schema/kermes.fbs:311`
+        /// * Table `SeenObject` in the file `messenger/schema/kermes.fbs:314`
         #[derive(
             Clone,
             Debug,
@@ -24665,7 +25244,7 @@ mod root {
         /// The table `PgScrubbed` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgScrubbed` in the file `messenger/schema/kermes.fbs:323`
+        /// * Table `PgScrubbed` in the file `messenger/schema/kermes.fbs:326`
         #[derive(
             Clone,
             Debug,
@@ -24962,7 +25541,7 @@ mod root {
         /// The table `MonBallot` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonBallot` in the file `messenger/schema/kermes.fbs:332`
+        /// * Table `MonBallot` in the file `messenger/schema/kermes.fbs:335`
         #[derive(
             Clone,
             Debug,
@@ -25307,7 +25886,7 @@ mod root {
         /// The table `MonLog` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonLog` in the file `messenger/schema/kermes.fbs:335`
+        /// * Table `MonLog` in the file `messenger/schema/kermes.fbs:338`
         #[derive(
             Clone,
             Debug,
@@ -26421,7 +27000,7 @@ mod root {
         /// The table `MonStanding` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonStanding` in the file `messenger/schema/kermes.fbs:358`
+        /// * Table `MonStanding` in the file `messenger/schema/kermes.fbs:361`
         #[derive(
             Clone,
             Debug,
@@ -27129,7 +27708,7 @@ mod root {
         /// The table `MonStateRequest` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonStateRequest` in the file `messenger/schema/kermes.fbs:360`
+        /// * Table `MonStateRequest` in the file `messenger/schema/kermes.fbs:363`
         #[derive(
             Clone,
             Debug,
@@ -27406,7 +27985,7 @@ mod root {
         /// The table `MonState` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonState` in the file `messenger/schema/kermes.fbs:362`
+        /// * Table `MonState` in the file `messenger/schema/kermes.fbs:365`
         #[derive(
             Clone,
             Debug,
@@ -27845,7 +28424,7 @@ mod root {
         /// The table `MonWish` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonWish` in the file `messenger/schema/kermes.fbs:364`
+        /// * Table `MonWish` in the file `messenger/schema/kermes.fbs:367`
         #[derive(
             Clone,
             Debug,
@@ -28244,7 +28823,7 @@ mod root {
         /// The table `MonCaller` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonCaller` in the file `messenger/schema/kermes.fbs:367`
+        /// * Table `MonCaller` in the file `messenger/schema/kermes.fbs:370`
         #[derive(
             Clone,
             Debug,
@@ -29192,7 +29771,7 @@ mod root {
         /// The table `MonForward` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonForward` in the file `messenger/schema/kermes.fbs:384`
+        /// * Table `MonForward` in the file `messenger/schema/kermes.fbs:387`
         #[derive(
             Clone,
             Debug,
@@ -29870,7 +30449,7 @@ mod root {
         /// The table `MonForwarded` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonForwarded` in the file `messenger/schema/kermes.fbs:399`
+        /// * Table `MonForwarded` in the file `messenger/schema/kermes.fbs:402`
         #[derive(
             Clone,
             Debug,

@@ -57,6 +57,7 @@ pub mod kind {
     pub const PG_MENDED: u16 = 0x6b43;
     pub const PG_SCRUBBED: u16 = 0x6b44;
     pub const PG_HAVE: u16 = 0x6b45;
+    pub const PG_SCRUB_OFFER: u16 = 0x6b46;
     pub const MON_LOG: u16 = 0x6b50;
     pub const MON_STANDING: u16 = 0x6b51;
     pub const MON_STATE_REQUEST: u16 = 0x6b52;
@@ -483,8 +484,8 @@ pub struct PgStat {
 /// The last scrub of a PG and the last deep one: the version that it had then, and when.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct ScrubTimes {
-    pub light: (EVersion, u32),
-    pub deep: (EVersion, u32),
+    pub light: (EVersion, UTime),
+    pub deep: (EVersion, UTime),
 }
 
 fn pg_stat_to_table(p: &PgStat) -> schema::PgStat {
@@ -524,10 +525,12 @@ fn pg_stat_to_table(p: &PgStat) -> schema::PgStat {
         uncounted: p.uncounted,
         scrubbed_version: p.scrubbed.light.0.version,
         scrubbed_epoch: p.scrubbed.light.0.epoch,
-        scrubbed_sec: p.scrubbed.light.1,
+        scrubbed_sec: p.scrubbed.light.1.sec,
+        scrubbed_nsec: p.scrubbed.light.1.nsec,
         deep_scrubbed_version: p.scrubbed.deep.0.version,
         deep_scrubbed_epoch: p.scrubbed.deep.0.epoch,
-        deep_scrubbed_sec: p.scrubbed.deep.1,
+        deep_scrubbed_sec: p.scrubbed.deep.1.sec,
+        deep_scrubbed_nsec: p.scrubbed.deep.1.nsec,
         deep_scrub_errors: s.num_deep_scrub_errors as u64,
         large_omap_objects: s.num_large_omap_objects as u64,
         objects_repaired: s.num_objects_repaired as u64,
@@ -540,6 +543,10 @@ fn pg_stat_to_table(p: &PgStat) -> schema::PgStat {
 fn snaps(numbers: Option<Vec<u64>>) -> SnapSet {
     let (pairs, _) = numbers.as_deref().unwrap_or_default().as_chunks::<2>();
     pairs.iter().map(|[first, count]| (*first, *count)).collect()
+}
+
+fn time(sec: u32, nsec: u32) -> UTime {
+    UTime { sec, nsec: nsec.min(999_999_999) }
 }
 
 fn version(epoch: u32, version: u64) -> EVersion {
@@ -586,8 +593,14 @@ fn pg_stat_from_table(t: schema::PgStat) -> PgStat {
         stored_bytes: t.stored_bytes,
         uncounted: t.uncounted,
         scrubbed: ScrubTimes {
-            light: (version(t.scrubbed_epoch, t.scrubbed_version), t.scrubbed_sec),
-            deep: (version(t.deep_scrubbed_epoch, t.deep_scrubbed_version), t.deep_scrubbed_sec),
+            light: (
+                version(t.scrubbed_epoch, t.scrubbed_version),
+                time(t.scrubbed_sec, t.scrubbed_nsec),
+            ),
+            deep: (
+                version(t.deep_scrubbed_epoch, t.deep_scrubbed_version),
+                time(t.deep_scrubbed_sec, t.deep_scrubbed_nsec),
+            ),
         },
         purged: snaps(t.purged),
         blocked_by: osds(t.blocked_by),

@@ -245,9 +245,11 @@ pub enum Body {
         object: HObject,
         number: u32,
     },
-    /// Primary: remember this of the last scrubs.
+    /// The record of the PG's last scrubs.
     Scrubbed {
         record: Bytes,
+        /// No scrub has just ended, so the receiver keeps its own record if that is newer.
+        is_offer: bool,
     },
     /// About the chunks of an erasure-coded PG. The receiver need not have the PG's log.
     Chunks(ChunkMessage),
@@ -278,7 +280,9 @@ impl Body {
             Self::Seen { .. } => kind::PG_SEEN,
             Self::Mend { .. } => kind::PG_MEND,
             Self::Mended { .. } => kind::PG_MENDED,
-            Self::Scrubbed { .. } => kind::PG_SCRUBBED,
+            Self::Scrubbed { is_offer: false, .. } => kind::PG_SCRUBBED,
+            // Older releases ignore this kind. They would store any record that came with the other.
+            Self::Scrubbed { is_offer: true, .. } => kind::PG_SCRUB_OFFER,
             Self::Have { .. } => kind::PG_HAVE,
             Self::Chunks(_) => kind::PG_CHUNKS,
         }
@@ -305,7 +309,7 @@ const HAS_CHECKSUM: u64 = 1 << 32;
 impl PeerMessage {
     /// Whether messages of this number are about a PG.
     pub fn is_kind(kind: u16) -> bool {
-        let known = kind::PG_LOOK..=kind::PG_HAVE;
+        let known = kind::PG_LOOK..=kind::PG_SCRUB_OFFER;
         matches!(kind, kind::REP_OP | kind::REP_ACK | kind::PG_QUERY..=kind::PG_WHOLE)
             || known.contains(&kind)
             || kind == kind::PG_CHUNKS
@@ -554,7 +558,7 @@ fn encode_flat(head: PgHead, body: &Body) -> Vec<u8> {
             let root = schema::PgSeen::create(b, h, *number, seen.as_of, seen.failed, objects);
             finish(b, root)
         }
-        Body::Scrubbed { record } => {
+        Body::Scrubbed { record, .. } => {
             let root = schema::PgScrubbed::create(b, h, &record[..]);
             finish(b, root)
         }
@@ -672,9 +676,10 @@ impl<'a> Front<'a> {
                 };
                 (t.head(), Body::Seen { number: self.value(t.number())?, seen })
             }
-            kind::PG_SCRUBBED => {
+            kind @ (kind::PG_SCRUBBED | kind::PG_SCRUB_OFFER) => {
                 let t: schema::PgScrubbedRef<'_> = self.root()?;
-                (t.head(), Body::Scrubbed { record: self.copied(t.record())? })
+                let is_offer = kind == kind::PG_SCRUB_OFFER;
+                (t.head(), Body::Scrubbed { record: self.copied(t.record())?, is_offer })
             }
             kind::PG_LISTED => {
                 let t: schema::PgListedRef<'_> = self.root()?;

@@ -401,8 +401,8 @@ fn our_own_messages_round_trip() {
         blocked_by: Vec::new(),
         uncounted: true,
         scrubbed: internal::ScrubTimes {
-            light: (EVersion { epoch: 1, version: 2 }, 3),
-            deep: (EVersion { epoch: 4, version: 5 }, 6),
+            light: (EVersion { epoch: 1, version: 2 }, UTime { sec: 3, nsec: 7 }),
+            deep: (EVersion { epoch: 4, version: 5 }, UTime { sec: 6, nsec: 8 }),
         },
         purged: maps::snaps::SnapSet::from_iter([(2, 3), (7, 1)]),
     };

@@ -154,9 +154,9 @@ fn since(p: &PgStat) -> String {
 
 /// Version and time of the last scrub and of the last deep one.
 fn scrubs(p: &PgStat) -> [(String, String); 2] {
-    [p.scrubbed.light, p.scrubbed.deep].map(|(version, sec)| {
+    [p.scrubbed.light, p.scrubbed.deep].map(|(version, at)| {
         // OSDs of earlier versions say nothing of it.
-        let at = if sec == 0 { since(p) } else { stamp(UTime { sec, nsec: 0 }) };
+        let at = if at.sec == 0 { since(p) } else { stamp(at) };
         (version.to_string(), at)
     })
 }

@@ -3,8 +3,8 @@
 use super::osd::need_pg;
 use super::table::{Spec, cmd};
 use super::{Args, Cx, Failure, Outcome, Reply, errno};
+use crate::scrub_orders::Kind;
 use crate::services::Order;
-use messenger::messages::scrub::ScrubOrder;
 use std::collections::{BTreeMap, BTreeSet};
 use types::{OsdId, PgId};
 
@@ -42,9 +42,16 @@ pub(super) fn word(args: &Args) -> &str {
     args.prefix().rsplit(' ').next().unwrap_or_default()
 }
 
+fn kind(args: &Args) -> Kind {
+    match word(args) {
+        "scrub" => Kind::Light,
+        "repair" => Kind::Repair,
+        _ => Kind::Deep,
+    }
+}
+
 fn order(args: &Args, pgs: Vec<PgId>) -> Order {
-    let word = word(args);
-    Order::Scrub(ScrubOrder { pgs, deep: word != "scrub", repair: word == "repair" })
+    Order::Scrub(kind(args).order(pgs))
 }
 
 /// Who leads a PG and can be told.
@@ -60,6 +67,7 @@ fn pg(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let pg = need_pg(cx, args)?;
     let osd = leader(cx, pg)?;
     cx.services.orders.push((osd, order(args, vec![pg])));
+    cx.services.scrub_orders.add(pg, kind(args), Some(osd), &cx.services.stats);
     Ok(Reply::status(format!("instructing pg {pg} on osd.{osd} to {}", word(args))))
 }
 
@@ -90,9 +98,12 @@ fn pool(cx: &mut Cx<'_>, args: &Args) -> Outcome {
         pools.insert(super::pool::find(cx, &name)?);
     }
     let mut led: BTreeMap<OsdId, Vec<PgId>> = BTreeMap::new();
-    for pg in pools.iter().flat_map(|pool| map.pgs_of_pool(*pool)) {
+    let pgs: Vec<PgId> = pools.iter().flat_map(|pool| map.pgs_of_pool(*pool)).collect();
+    for pg in pgs {
         // A PG without a primary is scrubbed when it has one again.
-        if let Ok(osd) = leader(cx, pg) {
+        let primary = leader(cx, pg).ok();
+        cx.services.scrub_orders.add(pg, kind(args), primary, &cx.services.stats);
+        if let Some(osd) = primary {
             led.entry(osd).or_default().push(pg);
         }
     }

@@ -351,7 +351,7 @@ impl Monitor {
         self.send(now, conn, reply.into_message(tid), fx);
     }
 
-    /// What commands have OSDs do. One that is not connected is not told, as with Ceph.
+    /// What commands have OSDs do. One that is not connected gets only scrub orders, later.
     pub(super) fn send_orders(&mut self, now: Now, fx: &mut Fx) {
         for (osd, order) in std::mem::take(&mut self.services.orders) {
             if let Some(conn) = self.sessions.of_osd(osd) {
@@ -360,6 +360,8 @@ impl Monitor {
                     Order::Force(order) => order.into_message(0),
                 };
                 self.send(now, conn, message, fx);
+            } else if let Order::Scrub(order) = order {
+                self.services.scrub_orders.on_unsent(&order);
             }
         }
     }

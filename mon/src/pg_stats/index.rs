@@ -16,7 +16,7 @@ pub struct Index {
 
 /// What the index has of a PG.
 fn keys(stat: &PgStat) -> ((Option<OsdId>, u64), [u32; 2]) {
-    ((stat.acting_primary, stat.state), [stat.scrubbed.light.1, stat.scrubbed.deep.1])
+    ((stat.acting_primary, stat.state), [stat.scrubbed.light.1.sec, stat.scrubbed.deep.1.sec])
 }
 
 impl Index {

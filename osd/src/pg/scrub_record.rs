@@ -149,6 +149,17 @@ impl Record {
         Self { light: never, deep: never, ..Self::default() }
     }
 
+    /// Whether this record is to replace `other`, which is of another replica. A record without a
+    /// version dates from the creation of a replica, so the oldest of those is the PG's.
+    pub fn supersedes(&self, other: &Self) -> bool {
+        let is_of_scrub = |record: &Self| record.light.0 != EVersion::default();
+        match (is_of_scrub(self), is_of_scrub(other)) {
+            (true, true) => self.light.1 > other.light.1,
+            (false, false) => self.light.1 < other.light.1,
+            (is_of_scrub, _) => is_of_scrub,
+        }
+    }
+
     pub fn errors(&self) -> u64 {
         self.light_errors + self.deep_errors
     }
@@ -174,8 +185,7 @@ impl Record {
     }
 
     pub fn times(&self) -> ScrubTimes {
-        let of = |(version, at): (EVersion, UTime)| (version, at.sec);
-        ScrubTimes { light: of(self.light), deep: of(self.deep) }
+        ScrubTimes { light: self.light, deep: self.deep }
     }
 }
 
@@ -191,6 +201,20 @@ mod tests {
     }
     fn pg(seed: u32) -> PgId {
         PgId { pool: PoolId(1), seed }
+    }
+
+    #[test]
+    fn the_last_scrub_supersedes_earlier_ones_and_any_new_replica() {
+        let scrubbed = |hours| Record {
+            light: (EVersion { epoch: 2, version: 3 }, at(hours)),
+            ..Record::default()
+        };
+        let ascending = [Record::new(at(9)), Record::new(at(3)), scrubbed(1), scrubbed(2)];
+        for (i, one) in ascending.iter().enumerate() {
+            for (j, other) in ascending.iter().enumerate() {
+                assert_eq!(one.supersedes(other), i > j, "{i} and {j}");
+            }
+        }
     }
 
     #[test]

@@ -9,6 +9,7 @@
 mod compare;
 mod large_omap;
 mod pulls;
+pub mod records;
 mod repairs;
 mod scanner;
 mod scrubber;

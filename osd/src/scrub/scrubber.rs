@@ -4,13 +4,12 @@
 //! whose replies are not all of the same version is repeated.
 
 use super::scanner::{LOOK_BYTES, LOOK_PAIRS};
-use super::{Findings, LargeOmaps, compare};
+use super::{Findings, LargeOmaps, compare, records};
 use crate::context::{
-    Action, ChunkScrub, Context, OBJECT_BYTES, OnDurable, Out, PgSlot, Pgs, ScanRequest, Step,
-    Work, pg_range,
+    Action, ChunkScrub, Context, OBJECT_BYTES, Out, PgSlot, Pgs, ScanRequest, Step, Work, pg_range,
 };
 use crate::pg::PgState;
-use crate::pg::scrub_record::{Kind, Record};
+use crate::pg::scrub_record::Kind;
 use crate::scheduler::Class;
 use bytes::Bytes;
 use maps::pool::pool_flags;
@@ -21,7 +20,6 @@ use messenger::messages::scrub::ScrubOrder;
 use seastore::{Miss, Store};
 use std::collections::BTreeMap;
 use std::time::Duration;
-use types::enc::{Decode, Encode};
 use types::{Epoch, HObject, Instant, OsdId, PgId};
 
 /// Objects of one question, whose data and omap are looked at or not.
@@ -403,25 +401,12 @@ impl Scrubber {
             record.large_omaps = scrub.large_omaps.count();
         }
         self.findings.insert(scrub.pg, scrub.findings);
-        let others: Vec<OsdId> = slot.pg.others().collect();
         let id = scrub.pg;
-        let bytes = Bytes::from(record.to_vec());
-        for osd in others {
-            cx.send(id, osd, Body::Scrubbed { record: bytes.clone() });
-        }
-        store_record(cx, id, record);
-        cx.report_soon(id);
+        records::publish(cx, id, record);
         let may_repair =
             scrub.wanted.kind == Kind::Deep && all <= cx.settings.scrub.errors_repaired;
         if all > 0 && (scrub.wanted.repair || may_repair) {
             cx.defer(Action::RepairFindings { pg: id, is_ordered: scrub.wanted.repair });
-        }
-    }
-
-    /// The primary has finished a scrub, and sends its record to this replica.
-    pub fn on_scrubbed(cx: &mut Context<'_>, id: PgId, record: &[u8]) {
-        if let Ok(record) = Record::from_slice(record) {
-            store_record(cx, id, record);
         }
     }
 
@@ -451,12 +436,6 @@ impl Scrubber {
     /// Forgets a PG that this OSD has removed.
     pub fn forget(&mut self, pg: PgId) {
         self.pauses.remove(&pg);
-    }
-}
-
-fn store_record(cx: &mut Context<'_>, id: PgId, record: Record) {
-    if let Some(slot) = cx.pgs.get_mut(&id) {
-        cx.store.submit(vec![slot.set_record(record)].into(), OnDurable::Nothing);
     }
 }
 

@@ -11,7 +11,7 @@ use crate::context::{
 use crate::pg::{Effect as PgEffect, Input as PgInput};
 use crate::recovery::{Pushes, Rebuild, Receiver, note_damaged_replica, scan};
 use crate::request::Requests;
-use crate::scrub::{Pulls, Repairs, Scanner, Scrubber};
+use crate::scrub::{Pulls, Repairs, Scanner, Scrubber, records};
 use crate::snaps::Trimmer;
 use messenger::messages::peer::{Body, PeerMessage, RepAck, Seen};
 use seastore::{ReadData, ReadError};
@@ -142,6 +142,7 @@ impl Parts {
             }
             PgEffect::Active => {
                 cx.out.push(Out::StateChanged);
+                records::offer_to_replicas(cx, pg);
                 self.erasure().on_active(cx, pg);
                 self.requests.on_active(cx, pg)
             }
@@ -202,6 +203,9 @@ impl Parts {
         {
             cx.on_space_report(id, from, space);
         }
+        if matches!(body, Body::Query) && current {
+            records::offer_to_primary(cx, id, from);
+        }
         match body {
             Body::Push { object, seq, chunk } if current => {
                 let repair = self.pulls.state(&self.repairs, id, &object);
@@ -229,7 +233,9 @@ impl Parts {
             Body::Mended { object, number } if current => {
                 self.repairs.on_repaired(cx, id, (from, number), object)
             }
-            Body::Scrubbed { record } if current => Scrubber::on_scrubbed(cx, id, &record),
+            Body::Scrubbed { record, is_offer } if current => {
+                records::on_record(cx, id, &record, is_offer)
+            }
             // Of an interval that is over here.
             Body::Look { .. }
             | Body::Seen { .. }
