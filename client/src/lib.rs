@@ -42,8 +42,8 @@ mod watch;
 
 pub use ::objecter::{
     ClientConfig, ClientNode, Completion, Failure, Heard, Notified, Objecter, ObjecterEvent,
-    OpFailure, OpReply, OpSpec, Page, Request, RequestId, Tid, WatchId, Watcher, WatcherId,
-    Watchers, class, conf, node, objecter, op,
+    OpFailure, OpReply, OpSpec, Page, Request, RequestId, SharedAddress, Tid, WatchId, Watcher,
+    WatcherId, Watchers, class, conf, node, objecter, op,
 };
 pub use builder::{Builder, Settled, SetupError};
 pub use cluster::{Cluster, Usage};

@@ -12,7 +12,7 @@ use in_place::InPlace;
 use objecter::cluster::{Cluster, ReadBuffer, op_result};
 use objecter::{
     ClientConfig, ClientNode, Completion, Failure, Heard, OpReply, OpSpec, Request, RequestId,
-    WatchId,
+    SharedAddress, WatchId,
 };
 use runtime::clock::Clock;
 use runtime::network::Network;
@@ -122,6 +122,11 @@ impl LocalCluster {
     /// Reads the client's state: its map, or the options that the monitors have set.
     pub fn inspect<T>(&self, read: impl FnOnce(&ClientNode) -> T) -> T {
         read(&self.0.borrow().node)
+    }
+
+    /// See [`ClientNode::use_address`]. Call it before the client is driven.
+    pub fn use_address(&self, address: SharedAddress) {
+        self.0.borrow_mut().node.use_address(address);
     }
 
     /// Where the driver waits. Any thread may wait there, or wake the one that does.

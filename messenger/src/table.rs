@@ -99,6 +99,16 @@ impl Messenger {
         self.config.name = name;
     }
 
+    /// What tells the address of a client from those of others on its host.
+    pub fn nonce(&self) -> u32 {
+        self.nonce
+    }
+
+    /// Replaces the nonce. Sessions that exist keep the old one.
+    pub fn set_nonce(&mut self, nonce: u32) {
+        self.nonce = nonce;
+    }
+
     /// Where we listen, when it is known only after the start.
     pub fn set_addrs(&mut self, addrs: EntityAddrVec) {
         self.config.addrs = addrs;

@@ -14,7 +14,9 @@ mod notice;
 pub mod objecter;
 pub mod op;
 
-pub use node::{ClientConfig, ClientNode, Completion, Failure, Page, Request, RequestId};
+pub use node::{
+    ClientConfig, ClientNode, Completion, Failure, Page, Request, RequestId, SharedAddress,
+};
 pub use notice::{Heard, Notified, WatchId, Watcher, WatcherId, Watchers};
 pub use objecter::{Objecter, ObjecterEvent, Tid};
 pub use op::{OpFailure, OpReply, OpSpec};

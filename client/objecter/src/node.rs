@@ -42,6 +42,10 @@ pub struct ClientConfig {
     pub to_cores: bool,
 }
 
+/// See [`ClientNode::shared_address`].
+#[derive(Debug, Clone, Copy)]
+pub struct SharedAddress(u32);
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RequestId(pub u64);
 
@@ -315,6 +319,22 @@ impl ClientNode {
     /// The options that the monitors' configuration database sets for this client. They arrive before the first map.
     pub fn central_options(&self) -> &BTreeMap<String, String> {
         &self.central_options
+    }
+
+    /// This client's address, for other clients of the process to use too, so that one blocklist entry fences them all.
+    /// It is `None` before the first map, and unless all OSDs are known to keep several connections of one address.
+    /// An OSD of Ceph closes all but the last.
+    pub fn shared_address(&self) -> Option<SharedAddress> {
+        let map = self.map()?;
+        let is_ours =
+            |osd: OsdId| map.xinfo[osd.0 as usize].features & maps::replication::FEATURE != 0;
+        let mut up = map.osds().filter(|osd| map.is_up(*osd)).peekable();
+        (up.peek().is_some() && up.all(is_ours)).then(|| SharedAddress(self.messenger.nonce()))
+    }
+
+    /// Uses the address of another client of this process. Call it before the first connection.
+    pub fn use_address(&mut self, address: SharedAddress) {
+        self.messenger.set_nonce(address.0);
     }
 
     /// See [`Objecter::assume_stripe_bytes`].
