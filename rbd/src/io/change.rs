@@ -6,7 +6,7 @@ use super::stripe::Run;
 use super::{Disk, Inner, IoError, Layers};
 use crate::calls::clones;
 use crate::calls::object_map::State;
-use crate::{Cluster, found};
+use crate::{Cluster, Image, found};
 use bytes::Bytes;
 use futures_util::future::{join_all, try_join_all};
 use messenger::messages::Op;
@@ -96,10 +96,11 @@ impl<C: Cluster> Inner<C> {
         let shown = image.parent.as_ref().map_or(0, |parent| parent.overlap.min(layers[1].size));
         let below = image.layout().bytes_of(object, shown);
         let removes = data.is_none() && is_whole && below.is_empty();
-        self.state.until(|state| state.take(object, removes)).await;
         let result = if removes {
+            self.take_alone(object).await;
             Box::pin(self.remove_object(layers, object)).await
         } else {
+            self.state.until(|state| state.take(object, false)).await;
             self.write_object(layers, object, (runs, is_whole), &below, data).await
         };
         self.state.change(|state| state.give_back(object));
@@ -133,12 +134,7 @@ impl<C: Cluster> Inner<C> {
         self.mark(image, object, State::Exists).await?;
         let bytes = image.object_bytes();
         let ops = match data {
-            Some(data) => {
-                let part =
-                    |run: &Run| data.slice(run.offset as usize..(run.offset + run.len) as usize);
-                let writes = runs.iter().map(|run| Op::write(run.at, part(run)));
-                std::iter::once(Op::set_alloc_hint(bytes, bytes)).chain(writes).collect()
-            }
+            Some(data) => write_ops(image, runs, data),
             // An empty object hides what the parent has.
             None if is_whole => vec![Op::create(false), Op::truncate(0)],
             None => runs.iter().map(|run| zero(*run, bytes)).collect(),
@@ -184,6 +180,14 @@ impl<C: Cluster> Inner<C> {
     pub(super) fn is_absent(&self, object: u64) -> bool {
         self.state.look(|state| state.map.as_ref().is_some_and(|map| map.is_absent(object)))
     }
+}
+
+/// The operations that write these runs of `data` to one object.
+pub(super) fn write_ops<C: Cluster>(image: &Image<C>, runs: &[Run], data: &Bytes) -> Vec<Op> {
+    let part = |run: &Run| data.slice(run.offset as usize..(run.offset + run.len) as usize);
+    let writes = runs.iter().map(|run| Op::write(run.at, part(run)));
+    let bytes = image.object_bytes();
+    std::iter::once(Op::set_alloc_hint(bytes, bytes)).chain(writes).collect()
 }
 
 fn zero(run: Run, object_bytes: u64) -> Op {

@@ -304,13 +304,11 @@ impl<C: Cluster> Inner<C> {
     pub(super) async fn give_up(&self) {
         let held = self.state.until(|state| match state.lock {
             Lock::Acquiring | Lock::Releasing => None,
-            Lock::Held => {
-                state.lock = Lock::Releasing;
-                Some(true)
-            }
-            _ => Some(false),
+            lock => Some(lock == Lock::Held),
         });
         if held.await {
+            // This also recalls a loan.
+            self.state.change(|state| state.lock = Lock::Releasing);
             self.release(Lock::Yielded).await;
         }
     }

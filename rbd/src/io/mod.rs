@@ -12,6 +12,7 @@ mod attend;
 mod change;
 mod forward;
 mod limits;
+mod loan;
 mod lock;
 mod messages;
 mod object_map;
@@ -22,6 +23,7 @@ pub(crate) mod stripe;
 mod tests;
 mod whole;
 
+pub use loan::{Borrowed, Loan};
 pub(crate) use lock::holder as lock_holder;
 pub(crate) use object_map::invalidate as invalidate_map;
 pub use read::PART_BYTES;
@@ -121,6 +123,10 @@ struct State<C> {
     changes: usize,
     /// While this is not 0, no change begins.
     pauses: usize,
+    /// A [`Loan`] is one of the changes.
+    is_lent: bool,
+    /// The changes that wait for the loan to end.
+    recalls: usize,
     /// A maintenance operation has its turn ([`Disk::paused`]).
     is_maintained: bool,
     requests: forward::Requests,
@@ -194,6 +200,8 @@ impl<C: Cluster> Disk<C> {
             lock,
             changes: 0,
             pauses: 0,
+            is_lent: false,
+            recalls: 0,
             is_maintained: false,
             requests: forward::Requests::default(),
             objects: BTreeMap::new(),

@@ -133,7 +133,7 @@ impl<C: Cluster> Inner<C> {
     ) -> Result<(), IoError> {
         self.unless_lost(async {
             let layers = self.begin().await?;
-            self.state.until(|state| state.take(object, true)).await;
+            self.take_alone(object).await;
             let result = work(&layers).await;
             self.state.change(|state| state.give_back(object));
             self.end();
