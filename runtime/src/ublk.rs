@@ -6,7 +6,7 @@
 
 mod queues;
 
-pub use queues::{Operation, Queues, Request};
+pub use queues::{Channel, Operation, Queues, Request};
 
 use io_uring::{IoUring, cqueue, opcode, squeue, types::Fd};
 use std::fs::File;
@@ -98,6 +98,11 @@ impl Control {
         ]);
         command(&control.file, id, SET_PARAMS, &mut params, 0)?;
         Ok(control)
+    }
+
+    /// The number of queues that the kernel has granted.
+    pub fn queues(&self) -> u16 {
+        self.queues
     }
 
     pub fn path(&self) -> String {

@@ -1,9 +1,13 @@
 //! An image as a block device of other programs, by NBD, vhost-user-blk or ublk. Start with [`serve`].
 //!
-//! One thread takes the requests of all queues, and runs the image and the objecter itself, so a request never changes
-//! threads. There is only one, because the exclusive lock and the object map belong to one client.
+//! Each queue is served by a thread that runs the image and the objecter itself (`threads.rs`). The exclusive lock and
+//! the object map stay with the first thread (`owner.rs`), which lends the image to the others (`borrower.rs`).
 
+mod borrower;
+mod export;
 mod nbd;
+mod owner;
+mod threads;
 mod ublk;
 mod vhost;
 
@@ -15,9 +19,11 @@ use rbd::io::Disk;
 use std::fs::{Metadata, Permissions};
 use std::io::ErrorKind;
 use std::os::unix::fs::{FileTypeExt, MetadataExt, PermissionsExt};
+use std::sync::Arc;
 use std::time::Duration;
+use threads::Threads;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::{TcpListener, UnixListener};
+use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
 use tokio::signal::unix::{SignalKind, signal};
 
 /// Time after the loss of the image in which clients hear of their errors.
@@ -25,22 +31,24 @@ const LAST_ANSWERS: Duration = Duration::from_secs(1);
 /// How long a server that is ending waits for the cluster to take back its lock and its watch.
 const CLOSE_LIMIT: Duration = Duration::from_secs(30);
 
-/// An open image, and the name by which clients and messages call it.
+/// How the queues are spread over threads.
 #[derive(Clone)]
-pub struct Export {
-    pub name: String,
-    pub disk: Disk<LocalCluster>,
+pub struct Options {
+    /// The most threads that serve queues. Queues beyond that share them.
+    pub threads: usize,
+    /// How long a thread polls after its last request or reply. That also spares a guest its kicks.
+    pub busy_poll: Duration,
+    /// Makes the client of each thread but the first.
+    pub new_client: Arc<dyn Fn() -> std::io::Result<LocalCluster> + Send + Sync>,
 }
 
-impl Export {
-    /// Waits until the image's size is no longer `known`, also through errors, and returns the new one.
-    async fn resized(&self, known: u64) -> u64 {
-        const RETRY: Duration = Duration::from_secs(1);
-        loop {
-            match self.disk.resized(known).await {
-                Ok(size) => return size,
-                Err(_) => tokio::time::sleep(RETRY).await,
-            }
+/// Waits until the image's size differs from `known`, also through errors, and returns the new one.
+async fn resized(disk: &Disk<LocalCluster>, known: u64) -> u64 {
+    const RETRY: Duration = Duration::from_secs(1);
+    loop {
+        match disk.resized(known).await {
+            Ok(size) => return size,
+            Err(_) => tokio::time::sleep(RETRY).await,
         }
     }
 }
@@ -52,11 +60,9 @@ pub enum Protocol {
     Nbd {
         address: String,
     },
-    /// A ring is polled for `busy_poll` after its last request, which spares the guest its kicks.
     VhostUserBlk {
         path: String,
         queues: Option<u16>,
-        busy_poll: Duration,
     },
     Ublk {
         queues: Option<u16>,
@@ -64,9 +70,15 @@ pub enum Protocol {
 }
 
 /// Serves until SIGINT or SIGTERM, or until the image is lost, and closes the image. It runs in a `LocalSet`, beside
-/// [`LocalCluster::drive`].
-pub async fn serve(export: &Export, protocol: Protocol) -> Result<()> {
-    let disk = &export.disk;
+/// [`LocalCluster::drive`]. `name` is what clients and messages call the image.
+pub async fn serve(
+    name: &str,
+    disk: &Disk<LocalCluster>,
+    protocol: Protocol,
+    options: Options,
+) -> Result<()> {
+    let busy_poll = options.busy_poll;
+    let threads = &Threads::new(name, disk, options).await?;
     let attended = disk.clone();
     let mut attended = tokio::task::spawn_local(async move { attended.attend().await });
     let (mut terminate, mut interrupt) =
@@ -83,17 +95,19 @@ pub async fn serve(export: &Export, protocol: Protocol) -> Result<()> {
         }
     };
     let result = match protocol {
-        Protocol::Nbd { address } => first_of(accept(&address, export), end).await,
-        Protocol::VhostUserBlk { path, queues, busy_poll } => {
+        Protocol::Nbd { address } => first_of(accept(&address, threads), end).await,
+        Protocol::VhostUserBlk { path, queues } => {
             let queues = queues.unwrap_or(VHOST_QUEUES_MAX);
-            first_of(vhost::serve(&path, queues, busy_poll, export), end).await
+            first_of(vhost::serve(&path, queues, busy_poll, threads), end).await
         }
-        Protocol::Ublk { queues } => ublk::serve(queues.unwrap_or(ublk::QUEUES), export, end).await,
+        Protocol::Ublk { queues } => {
+            ublk::serve(queues.unwrap_or(ublk::QUEUES), disk, threads, end).await
+        }
     };
     // Every acknowledged write is durable, so an unreachable cluster must not keep the process alive.
     let is_closed = tokio::time::timeout(CLOSE_LIMIT, disk.close()).await.is_ok();
     result?;
-    ensure!(is_closed, "{} was not closed; its lock is free once its watch expires", export.name);
+    ensure!(is_closed, "{name} was not closed; its lock is free once its watch expires");
     Ok(())
 }
 
@@ -140,34 +154,54 @@ fn bind(path: &str) -> Result<(UnixListener, SocketFile<'_>)> {
     Ok((listener, file))
 }
 
-async fn accept(at: &str, export: &Export) -> Result<()> {
+async fn accept(at: &str, threads: &Threads) -> Result<()> {
+    let (name, connections) = (&threads.description().name, Connections::new(threads));
     if is_path(at) {
         let (listener, _file) = bind(at).with_context(|| at.to_owned())?;
-        println!("serving {} at nbd+unix:///?socket={at}", export.name);
+        println!("serving {name} at nbd+unix:///?socket={at}");
         loop {
-            let (stream, _) = listener.accept().await?;
-            let (read, write) = stream.into_split();
-            attend(read, write, export.clone());
+            let stream = listener.accept().await?.0.into_std()?;
+            connections.serve(|| Ok(UnixStream::from_std(stream)?.into_split()));
         }
     }
     let listener = TcpListener::bind(at).await.with_context(|| at.to_owned())?;
-    println!("serving {} at nbd://{}", export.name, listener.local_addr()?);
+    println!("serving {name} at nbd://{}", listener.local_addr()?);
     loop {
-        let (stream, _) = listener.accept().await?;
+        let stream = listener.accept().await?.0.into_std()?;
         stream.set_nodelay(true)?;
-        let (read, write) = stream.into_split();
-        attend(read, write, export.clone());
+        connections.serve(|| Ok(TcpStream::from_std(stream)?.into_split()));
     }
 }
 
-fn attend(
-    read: impl AsyncRead + Unpin + 'static,
-    write: impl AsyncWrite + Unpin + 'static,
-    export: Export,
-) {
-    tokio::task::spawn_local(async move {
-        if let Err(e) = nbd::serve(read, write, export).await {
-            eprintln!("kermes: a client of the block device: {e:#}");
-        }
-    });
+/// The NBD connections of each thread.
+struct Connections<'a> {
+    threads: &'a Threads,
+    /// Each connection has a reference to the counter of its thread.
+    counters: Vec<Arc<()>>,
+}
+
+impl<'a> Connections<'a> {
+    fn new(threads: &'a Threads) -> Self {
+        Self { threads, counters: (0..threads.count()).map(|_| Arc::new(())).collect() }
+    }
+
+    /// Serves a connection on the first of the threads that have the fewest. `register` runs on that thread.
+    fn serve<R: AsyncRead + Unpin + 'static, W: AsyncWrite + Unpin + 'static>(
+        &self,
+        register: impl FnOnce() -> std::io::Result<(R, W)> + Send + 'static,
+    ) {
+        let count = |index: &usize| Arc::strong_count(&self.counters[*index]);
+        let index = (0..self.counters.len()).min_by_key(count).unwrap_or(0);
+        let counter = self.counters[index].clone();
+        self.threads.spawn(index, async move |export| {
+            let served = async {
+                let (read, write) = register()?;
+                nbd::serve(read, write, export).await
+            };
+            if let Err(e) = served.await {
+                eprintln!("kermes: a client of the block device: {e:#}");
+            }
+            drop(counter);
+        });
+    }
 }

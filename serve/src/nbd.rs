@@ -1,10 +1,9 @@
 //! The NBD protocol, "fixed newstyle" with simple replies (doc/proto.md of the NBD project).
 
-use crate::Export;
+use crate::export::{Command, Export};
 use anyhow::{Result, bail, ensure};
 use bytes::{Bytes, BytesMut};
-use client::LocalCluster;
-use rbd::io::{Disk, IoError};
+use rbd::io::IoError;
 use std::sync::Arc;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader, BufWriter};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
@@ -72,7 +71,7 @@ impl Export {
         // Every write is on stable media when it is answered, whichever connection it came by.
         let all = flag::HAS_FLAGS | flag::FLUSH | flag::FUA | flag::MULTI_CONN;
         let writes = flag::TRIM | flag::WRITE_ZEROES;
-        all | if self.disk.is_read_only() { flag::READ_ONLY } else { writes }
+        all | if self.description.is_read_only { flag::READ_ONLY } else { writes }
     }
 }
 
@@ -131,7 +130,7 @@ async fn negotiate(
         match option {
             option::EXPORT_NAME => {
                 ensure!(is_export(&data, export), "there is no such export");
-                write.write_u64(export.disk.size().await?).await?;
+                write.write_u64(export.size().await?).await?;
                 write.write_u16(export.flags()).await?;
                 if client & handshake::NO_ZEROES as u32 == 0 {
                     write.write_all(&[0; 124]).await?;
@@ -143,7 +142,7 @@ async fn negotiate(
                 return Ok(false);
             }
             option::LIST => {
-                let name = export.name.as_bytes();
+                let name = export.description.name.as_bytes();
                 let entry = [&(name.len() as u32).to_be_bytes()[..], name].concat();
                 reply(write, option, answer::SERVER, &entry).await?;
                 reply(write, option, answer::ACK, &[]).await?;
@@ -172,7 +171,7 @@ async fn negotiate(
 
 /// There is one export; it is also that of clients that name none.
 fn is_export(name: &[u8], export: &Export) -> bool {
-    name.is_empty() || name == export.name.as_bytes()
+    name.is_empty() || name == export.description.name.as_bytes()
 }
 
 async fn describe(
@@ -181,10 +180,10 @@ async fn describe(
     export: &Export,
 ) -> Result<()> {
     let mut data = info::EXPORT.to_be_bytes().to_vec();
-    data.extend(export.disk.size().await?.to_be_bytes());
+    data.extend(export.size().await?.to_be_bytes());
     data.extend(export.flags().to_be_bytes());
     reply(write, option, answer::INFO, &data).await?;
-    let preferred = (export.disk.object_bytes() as u32).clamp(PAGE, PAYLOAD_MAX).min(64 << 10);
+    let preferred = (export.description.object_bytes as u32).clamp(PAGE, PAYLOAD_MAX).min(64 << 10);
     let mut data = info::BLOCK_SIZE.to_be_bytes().to_vec();
     [1, preferred, PAYLOAD_MAX].iter().for_each(|size: &u32| data.extend(size.to_be_bytes()));
     reply(write, option, answer::INFO, &data).await?;
@@ -256,11 +255,11 @@ async fn transmit(
             }
             _ => Bytes::new(),
         };
-        let (disk, replies) = (export.disk.clone(), replies.clone());
+        let (export, replies) = (export.clone(), replies.clone());
         // A task of its own ends also when the client has left, as a write must.
         tokio::task::spawn_local(async move {
             let handle = request.handle;
-            let (errno, data) = match run(&disk, request, data).await {
+            let (errno, data) = match run(&export, request, data).await {
                 Ok(data) => (0, data),
                 Err(error) => (errno(&error), Bytes::new()),
             };
@@ -273,19 +272,19 @@ async fn transmit(
     }
 }
 
-async fn run(disk: &Disk<LocalCluster>, request: Request, data: Bytes) -> Result<Bytes, IoError> {
-    let Request { offset, len, .. } = request;
-    match request.command {
-        command::READ => return disk.read(offset, len.into()).await,
-        command::WRITE => disk.write(offset, data).await?,
-        command::FLUSH => disk.flush().await?,
+async fn run(export: &Export, request: Request, data: Bytes) -> Result<Bytes, IoError> {
+    let (offset, len) = (request.offset, request.len.into());
+    let command = match request.command {
+        command::READ => Command::Read { offset, len },
+        command::WRITE => Command::Write { offset, data },
+        command::FLUSH => Command::Flush,
         command::WRITE_ZEROES if request.flags & command::NO_HOLE != 0 => {
-            disk.write_zeros(offset, len.into()).await?;
+            Command::WriteZeros { offset, len }
         }
-        command::TRIM | command::WRITE_ZEROES => disk.discard(offset, len.into()).await?,
+        command::TRIM | command::WRITE_ZEROES => Command::Discard { offset, len },
         _ => return Err(IoError::Features(0)),
-    }
-    Ok(Bytes::new())
+    };
+    export.run(command).await
 }
 
 /// The errors that NBD has.

@@ -1,13 +1,16 @@
 //! A disk of this machine's kernel, by ublk.
 
-use crate::Export;
+use crate::export::{Command, Export};
+use crate::resized;
+use crate::threads::Threads;
 use anyhow::{Context, Result, bail};
 use client::LocalCluster;
-use rbd::io::{Disk, IoError};
-use runtime::ublk::{Control, Operation, Queues, Request};
+use rbd::io::Disk;
+use runtime::ublk::{Channel, Control, Operation, Queues, Request};
 use std::io;
 use std::rc::Rc;
 use std::sync::Arc;
+use tokio::sync::{oneshot, watch};
 use tokio::task::{JoinSet, spawn_blocking};
 
 /// The default number of queues.
@@ -16,47 +19,59 @@ pub const QUEUES: u16 = 8;
 /// Serves until `end`, and after it until the kernel has written what it has cached.
 pub async fn serve(
     queues: u16,
-    export: &Export,
+    disk: &Disk<LocalCluster>,
+    threads: &Threads,
     end: impl Future<Output = Result<()>>,
 ) -> Result<()> {
-    let disk = &export.disk;
+    let name = &threads.description().name;
     let size = disk.size().await?;
     let control = Control::add(size, queues, disk.is_read_only());
     let control = Arc::new(
         control
             .context("/dev/ublk-control, which needs root, Linux 6.5 and `modprobe ublk_drv`")?,
     );
-    let queues = Rc::new(Queues::open(&control).with_context(|| control.path())?);
+    let channel = Channel::open(&control).with_context(|| control.path())?;
+    let (wanted, is_wanted) = watch::channel(());
+    let (mut servers, mut openings) = (JoinSet::new(), Vec::new());
+    for index in 0..threads.count().min(control.queues().into()) {
+        let numbers: Vec<u16> =
+            (0..control.queues()).skip(index).step_by(threads.count()).collect();
+        let (channel, is_wanted) = (channel.clone(), is_wanted.clone());
+        let (opened, opening) = oneshot::channel();
+        openings.push(opening);
+        servers.spawn_local(threads.spawn(index, async move |export| {
+            let queues = Queues::open(channel, &numbers)?;
+            let _ = opened.send(());
+            serve_queues(Rc::new(queues), export, is_wanted).await
+        }));
+    }
+    drop(channel);
     let order = async |what: fn(&Control) -> io::Result<()>| {
         let own = control.clone();
         spawn_blocking(move || what(&own)).await?.with_context(|| control.path())
     };
-    let (mut under_way, mut ended) = (JoinSet::new(), None);
+    let mut ended = None;
     let life = async {
-        order(Control::start).await?;
-        println!("serving {} at {}", export.name, control.path());
-        ended = Some(follow_size(export, &control, size, end).await);
-        order(Control::stop).await
-    };
-    let served = async {
-        while let Some(request) = queues.next().await? {
-            let (queues, disk) = (queues.clone(), disk.clone());
-            under_way.spawn_local(async move {
-                let result = perform(&queues, &disk, &request).await;
-                queues.answer(request, result)
-            });
-            while let Some(answered) = under_way.try_join_next() {
-                answered??;
+        for opening in openings {
+            // The start would wait for ever for a queue that is not open. Its server has the error.
+            if opening.await.is_err() {
+                return std::future::pending().await;
             }
         }
-        Ok(())
+        order(Control::start).await?;
+        println!("serving {name} at {}", control.path());
+        ended = Some(follow_size(name, disk, &control, size, end).await);
+        order(Control::stop).await
     };
     let result = tokio::select! {
         result = life => result,
-        result = served => result,
+        Some(served) = servers.join_next() => {
+            served.map_err(Into::into).and_then(|served| served?).with_context(|| control.path())
+        }
     };
-    // A change has to be awaited to its end, and the device goes only when nothing holds its queues.
-    under_way.join_all().await;
+    // The device goes only when nothing holds its queues.
+    drop(wanted);
+    servers.join_all().await;
     result?;
     match ended {
         Some(ended) => ended,
@@ -64,9 +79,39 @@ pub async fn serve(
     }
 }
 
+/// Serves until the device is stopped, or until the sender of `is_wanted` is dropped.
+async fn serve_queues(
+    queues: Rc<Queues>,
+    export: Export,
+    mut is_wanted: watch::Receiver<()>,
+) -> Result<()> {
+    let mut in_flight = JoinSet::new();
+    let served = async {
+        while let Some(request) = queues.next().await? {
+            let (queues, export) = (queues.clone(), export.clone());
+            in_flight.spawn_local(async move {
+                let result = perform(&queues, &export, &request).await;
+                queues.answer(request, result)
+            });
+            while let Some(answered) = in_flight.try_join_next() {
+                answered??;
+            }
+        }
+        Ok(())
+    };
+    let result = tokio::select! {
+        result = served => result,
+        _ = is_wanted.changed() => Ok(()),
+    };
+    // A change has to be awaited to its end.
+    in_flight.join_all().await;
+    result
+}
+
 /// Gives the device each new size of the image until `end`. No resize is left in flight, because the device is stopped next.
 async fn follow_size(
-    export: &Export,
+    name: &str,
+    disk: &Disk<LocalCluster>,
     control: &Arc<Control>,
     mut size: u64,
     end: impl Future<Output = Result<()>>,
@@ -75,11 +120,11 @@ async fn follow_size(
     loop {
         size = tokio::select! {
             result = &mut end => return result,
-            size = export.resized(size) => size,
+            size = resized(disk, size) => size,
         };
         let own = control.clone();
         if let Err(error) = spawn_blocking(move || own.resize(size)).await? {
-            let (name, path) = (&export.name, control.path());
+            let path = control.path();
             eprintln!(
                 "kermes: {name} now has {size} bytes, but {path} keeps its size until the server restarts: {error}"
             );
@@ -87,19 +132,16 @@ async fn follow_size(
     }
 }
 
-async fn perform(queues: &Queues, disk: &Disk<LocalCluster>, request: &Request) -> io::Result<()> {
+async fn perform(queues: &Queues, export: &Export, request: &Request) -> io::Result<()> {
     let Request { operation, offset, len, .. } = *request;
-    let failed = |error: IoError| io::Error::from_raw_os_error(error.errno());
-    match operation {
-        Operation::Read => {
-            queues.give_data(request, &disk.read(offset, len).await.map_err(failed)?)
-        }
-        Operation::Write => {
-            disk.write(offset, queues.take_data(request)?.into()).await.map_err(failed)
-        }
-        Operation::Flush => disk.flush().await.map_err(failed),
-        Operation::Discard => disk.discard(offset, len).await.map_err(failed),
-        Operation::WriteZeros => disk.write_zeros(offset, len).await.map_err(failed),
-        Operation::Unknown => Err(io::ErrorKind::Unsupported.into()),
-    }
+    let command = match operation {
+        Operation::Read => Command::Read { offset, len },
+        Operation::Write => Command::Write { offset, data: queues.take_data(request)?.into() },
+        Operation::Flush => Command::Flush,
+        Operation::Discard => Command::Discard { offset, len },
+        Operation::WriteZeros => Command::WriteZeros { offset, len },
+        Operation::Unknown => return Err(io::ErrorKind::Unsupported.into()),
+    };
+    let data = export.run(command).await.map_err(|e| io::Error::from_raw_os_error(e.errno()))?;
+    if operation == Operation::Read { queues.give_data(request, &data) } else { Ok(()) }
 }

@@ -9,7 +9,7 @@ printf '[global]\nmon host = %s\nkeyring = /tmp/keyring\n' "$2" > $CEPH_CONF
 modprobe ublk_drv
 serve() {
     rm -f /tmp/served
-    "$kermes" rbd serve "$image" --ublk "$@" > /tmp/served 2> /tmp/warned &
+    "$kermes" rbd serve "$image" --ublk --threads 2 "$@" > /tmp/served 2> /tmp/warned &
     timeout 60 sh -c 'until grep -qs ublkb /tmp/served; do sleep 0.1; done'
     disk=$(grep -o '/dev/.*' /tmp/served)
 }

@@ -75,7 +75,7 @@ read_again() {
 
 # serve IMAGE SOCKET
 serve() {
-    "$KERMES" rbd serve "$1" --vhost-user-blk "$folder/$2" > "$folder/$2.said" 2>&1 &
+    "$KERMES" rbd serve "$1" --vhost-user-blk "$folder/$2" --threads 2 > "$folder/$2.said" 2>&1 &
     servers+=($!)
     for _ in $(seq 100); do
         [ -S "$folder/$2" ] && return

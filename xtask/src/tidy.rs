@@ -39,7 +39,7 @@ const LAYERS: &[(&str, &[&str])] = &[
         ],
     ),
     ("runtime", &["types"]),
-    ("serve", &["client", "rbd", "runtime"]),
+    ("serve", &["client", "rbd", "runtime", "types"]),
     ("librbd", &["types", "messenger", "objecter", "client", "rbd", "runtime"]),
     ("client", &["types", "maps", "messenger", "objecter", "runtime"]),
 ];

@@ -4,10 +4,12 @@
 use super::{Control, DEPTH, SECTOR_SHIFT, code, laid_out};
 use io_uring::{IoUring, opcode, types::Fd};
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io;
 use std::os::fd::{AsRawFd, RawFd};
 use std::os::unix::fs::FileExt;
+use std::sync::Arc;
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 
@@ -98,29 +100,38 @@ impl Drop for Descriptors {
     }
 }
 
-/// All queues of a device. The kernel ties them to the thread that opens them, which runs tokio.
+/// The character file of a device. The kernel lets it be opened only once, so the threads of its queues share it.
+#[derive(Clone)]
+pub struct Channel(Arc<File>);
+
+impl Channel {
+    pub fn open(control: &Control) -> io::Result<Self> {
+        let path = format!("/dev/ublkc{}", control.id);
+        Ok(Self(Arc::new(File::options().read(true).write(true).open(path)?)))
+    }
+}
+
+/// Some queues of a device. The kernel ties them to the thread that opens them, which runs tokio.
 pub struct Queues {
     /// Of `ring`, and dropped before it.
     ready: AsyncFd<RawFd>,
     ring: RefCell<IoUring>,
-    descriptors: Vec<Descriptors>,
-    file: File,
+    /// By the number of their queue.
+    descriptors: BTreeMap<u16, Descriptors>,
+    file: Arc<File>,
 }
 
 impl Queues {
-    pub fn open(control: &Control) -> io::Result<Self> {
-        let file =
-            File::options().read(true).write(true).open(format!("/dev/ublkc{}", control.id))?;
-        let descriptors = (0..control.queues)
-            .map(|queue| Descriptors::map(&file, queue))
-            .collect::<io::Result<_>>()?;
-        let ring = IoUring::new(u32::from(control.queues) * u32::from(DEPTH))?;
+    pub fn open(Channel(file): Channel, numbers: &[u16]) -> io::Result<Self> {
+        let map = |queue: &u16| Ok((*queue, Descriptors::map(&file, *queue)?));
+        let descriptors = numbers.iter().map(map).collect::<io::Result<_>>()?;
+        let ring = IoUring::new(numbers.len() as u32 * u32::from(DEPTH))?;
         // SAFETY: the descriptor is that of `ring`, which stays open until `ready` has been dropped.
         let ready =
             unsafe { AsyncFd::register_with_interest(ring.as_raw_fd(), Interest::READABLE) }?;
         let queues = Self { ready, ring: RefCell::new(ring), descriptors, file };
-        for queue in 0..control.queues {
-            (0..DEPTH).try_for_each(|tag| queues.submit(FETCH_REQ, queue, tag, 0))?;
+        for queue in numbers {
+            (0..DEPTH).try_for_each(|tag| queues.submit(FETCH_REQ, *queue, tag, 0))?;
         }
         Ok(queues)
     }
@@ -139,8 +150,7 @@ impl Queues {
             errno => return Err(io::Error::from_raw_os_error(errno)),
         }
         let (queue, tag) = ((done.user_data() >> 16) as u16, done.user_data() as u16);
-        let Descriptor { op_flags, sectors, first_sector, .. } =
-            self.descriptors[queue as usize].get(tag);
+        let Descriptor { op_flags, sectors, first_sector, .. } = self.descriptors[&queue].get(tag);
         let operation = match op_flags as u8 {
             0 => Operation::Read,
             1 => Operation::Write,

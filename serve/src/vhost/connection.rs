@@ -247,7 +247,8 @@ impl VhostUserBackendReqHandlerMut for Device {
     }
 
     fn set_inflight_fd(&mut self, shape: &VhostUserInflight, file: File) -> Result<()> {
-        self.send(Event::Records(Record::map(shape, file).map_err(Error::ReqHandlerError)?));
+        let records = Record::map(shape, file).map_err(Error::ReqHandlerError)?;
+        self.send(Event::Records(records.into_iter().map(Some).collect()));
         Ok(())
     }
 

@@ -28,8 +28,8 @@ pub enum Event {
     Stop { queue: usize, done: replies::Sender<()> },
     /// Bytes of the image.
     Size(replies::Sender<u64>),
-    /// Where each queue records its requests in flight.
-    Records(Vec<Record>),
+    /// Where each queue records its requests in flight. A thread gets `None` for the queues of other threads.
+    Records(Vec<Option<Record>>),
     /// The socket for requests to the monitor.
     Channel(UnixStream),
 }

@@ -1,8 +1,7 @@
 //! One request: a header and data that the guest wrote, room for data, and a byte for the outcome (Virtio 1.2, 5.2.6).
 
-use crate::Export;
-use client::LocalCluster;
-use rbd::io::{Disk, IoError};
+use crate::export::{Command, Export};
+use rbd::io::IoError;
 use std::cell::RefCell;
 use std::io::{Read, Write};
 use tokio::sync::{Semaphore, SemaphorePermit};
@@ -20,7 +19,7 @@ pub const SEGMENTS_MAX: u32 = 126;
 const PAYLOAD_MAX: usize = SEGMENT_BYTES_MAX as usize * SEGMENTS_MAX as usize;
 /// The most that is discarded or zeroed at once: with objects of 4 MiB, 256 requests that go out together.
 pub const DISCARD_MAX: u64 = 1 << 30;
-/// Payloads of one machine that are under way.
+/// Payloads that one thread has in flight for one machine.
 const PAGE: usize = 4096;
 const PAGES_MAX: usize = (64 << 20) / PAGE;
 const _: () = assert!(PAYLOAD_MAX <= PAGES_MAX * PAGE);
@@ -71,7 +70,7 @@ enum Work {
 
 /// The image that requests are for.
 pub struct Target {
-    pub disk: Disk<LocalCluster>,
+    pub export: Export,
     /// What guests find in `/sys/block/vda/serial`.
     serial: Vec<u8>,
     pages: Semaphore,
@@ -81,10 +80,10 @@ pub struct Target {
 
 impl Target {
     pub fn new(export: &Export) -> Self {
-        let name = export.name.rsplit('/').next().unwrap_or_default();
+        let name = export.description.name.rsplit('/').next().unwrap_or_default();
         let serial = name.bytes().take(blk::VIRTIO_BLK_ID_BYTES as usize).collect();
         let pages = Semaphore::new(PAGES_MAX);
-        Self { disk: export.disk.clone(), serial, pages, said: RefCell::new(None) }
+        Self { export: export.clone(), serial, pages, said: RefCell::new(None) }
     }
 
     /// Does what the guest asks. Returns how many bytes of its memory were written.
@@ -119,15 +118,15 @@ impl Target {
         match parse(request, room.available_bytes())? {
             Work::Read { offset, len } => {
                 let _taken = self.take_pages(len).await;
-                room.write_all(&self.disk.read(offset, len as u64).await?)?;
+                room.write_all(&self.export.run(Command::Read { offset, len: len as u64 }).await?)?;
             }
             Work::Write { offset, len } => {
                 let _taken = self.take_pages(len).await;
                 let mut data = vec![0; len];
                 request.read_exact(&mut data)?;
-                self.disk.write(offset, data.into()).await?;
+                self.export.run(Command::Write { offset, data: data.into() }).await?;
             }
-            Work::Flush => self.disk.flush().await?,
+            Work::Flush => _ = self.export.run(Command::Flush).await?,
             Work::Name => {
                 let len = self.serial.len().min(room.available_bytes());
                 room.write_all(&self.serial[..len])?;
@@ -135,8 +134,12 @@ impl Target {
                 let rest = room.available_bytes().min(blk::VIRTIO_BLK_ID_BYTES as usize - len);
                 room.write_all(&vec![0; rest])?;
             }
-            Work::Discard { offset, len } => self.disk.discard(offset, len).await?,
-            Work::Zero { offset, len } => self.disk.write_zeros(offset, len).await?,
+            Work::Discard { offset, len } => {
+                _ = self.export.run(Command::Discard { offset, len }).await?
+            }
+            Work::Zero { offset, len } => {
+                _ = self.export.run(Command::WriteZeros { offset, len }).await?
+            }
         }
         Ok(())
     }

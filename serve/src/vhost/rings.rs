@@ -1,9 +1,9 @@
-//! Rings of one machine: requests are taken out, run side by side, and given back in the order in which they end.
+//! The rings of one machine that one thread serves: requests are taken out, run side by side, and given back in the order in which they end.
 
 use super::device::{Event, Memory, RING_MAX, Ring};
 use super::inflight::Record;
 use super::request::{Chain, Target};
-use crate::Export;
+use crate::export::Export;
 use runtime::unix::Doorbell;
 use std::cell::{Cell, RefCell};
 use std::fs::File;
@@ -75,13 +75,15 @@ impl Rings {
             }
             Event::Records(records) => {
                 let mut records = records.into_iter();
-                self.queues.iter().for_each(|queue| *queue.record.borrow_mut() = records.next());
+                self.queues
+                    .iter()
+                    .for_each(|queue| *queue.record.borrow_mut() = records.next().flatten());
             }
             Event::Channel(channel) => *self.channel.borrow_mut() = Some(channel),
             Event::Size(reply) => {
-                let disk = self.target.disk.clone();
+                let export = self.target.export.clone();
                 spawn_local(async move {
-                    match disk.size().await {
+                    match export.size().await {
                         Ok(size) => drop(reply.send(size)),
                         Err(error) => eprintln!("kermes: the size of the image: {error}"),
                     }

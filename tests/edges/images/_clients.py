@@ -1,4 +1,5 @@
 """What the tests of images share: `kermes rbd` as a command and as an NBD server, and a connection for librbd."""
+import copy
 import os
 import socket
 import struct
@@ -49,13 +50,16 @@ def wait_until(what, condition):
 class Server:
     """A running `kermes rbd serve`."""
 
-    def __init__(self, image, protocol):
+    def __init__(self, image, protocol, *options):
         self.path = os.path.join(tempfile.mkdtemp(), "socket")
         pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE}
-        self.process = subprocess.Popen(command("serve", image, protocol, self.path), **pipes)
+        self.process = subprocess.Popen(command("serve", image, protocol, self.path, *options), **pipes)
         if not self.process.stdout.readline():
             message = self.process.communicate()[1].decode()
             raise Refused(self.process.returncode, message)
+        self.connect()
+
+    def connect(self):
         self.socket = socket.socket(socket.AF_UNIX)
         self.socket.settimeout(PATIENCE)
         self.socket.connect(self.path)
@@ -87,8 +91,17 @@ class Server:
 class Nbd(Server):
     """An image behind an NBD socket, with the methods of librbd's images."""
 
-    def __init__(self, image):
-        super().__init__(image, "--nbd")
+    def __init__(self, image, *options):
+        super().__init__(image, "--nbd", *options)
+
+    def another(self):
+        """One more connection to the same server."""
+        other = copy.copy(self)
+        other.connect()
+        return other
+
+    def connect(self):
+        super().connect()
         self.receive(18)
         self.socket.sendall(struct.pack(">I8sII", 3, b"IHAVEOPT", 1, 0))
         self.receive(10)

@@ -89,7 +89,7 @@ io = cluster.open_ioctx("rbd")
 # Without exclusive-lock, the second server need not wait for the watch of the first to expire.
 rbd.RBD().create(io, "disk", 1 << 20, features=1)
 kermes("config", "image", "set", "disk", "rbd_qos_write_bps_limit", "1")
-machine, server = Machine(), Server("disk", "--vhost-user-blk")
+machine, server = Machine(), Server("disk", "--vhost-user-blk", "--threads", 4)
 machine.attach(server)
 # The limit holds all writes but the first for minutes, and the read overtakes them.
 writes = [machine.submit(WRITE) for _ in range(4)]
@@ -104,7 +104,7 @@ with rbd.Image(io, "disk") as image:
     # The call would wait for the dead server's watch if it went through librbd.
     io.execute("rbd_header." + image.id(), "rbd", "metadata_remove", b"\x1c\0\0\0conf_rbd_qos_write_bps_limit")
 
-with Server("disk", "--vhost-user-blk") as server:
+with Server("disk", "--vhost-user-blk", "--threads", 4) as server:
     machine.attach(server)
     wait_until("all requests are complete", lambda: len(machine.completed()) >= machine.submitted)
     assert select.select([machine.call], [], [], PATIENCE)[0], "the guest got no interrupt"
@@ -116,7 +116,7 @@ with Server("disk", "--vhost-user-blk") as server:
             assert image.read(512 * number, 512) == bytes([number + 1]) * 512
 
 rbd.RBD().create(io, "growing", 1 << 20)
-with Server("growing", "--vhost-user-blk") as server:
+with Server("growing", "--vhost-user-blk", "--threads", 4) as server:
     machine = Machine()
     machine.attach(server)
     machine.submit(WRITE)

@@ -9,7 +9,8 @@ use cli::rdma::TransportArgs;
 use client::{Completion, LocalCluster, Request};
 use rbd::io::Disk;
 use rbd::{At, Cluster, ImageRef, Pool};
-use rbd_serve::{Export, Protocol};
+use rbd_serve::{Options, Protocol};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// Serve an image as a block device, until SIGINT or SIGTERM
@@ -41,6 +42,10 @@ pub struct ServeArgs {
     #[arg(long, value_name = "COUNT", conflicts_with = "nbd")]
     #[arg(value_parser = clap::value_parser!(u16).range(1..=i64::from(rbd_serve::VHOST_QUEUES_MAX)))]
     pub queues: Option<u16>,
+    /// The most threads that serve queues or NBD connections, one each [default: half of the CPUs]
+    #[arg(long, value_name = "COUNT")]
+    #[arg(value_parser = clap::value_parser!(u16).range(1..=i64::from(rbd_serve::VHOST_QUEUES_MAX)))]
+    pub threads: Option<u16>,
     /// Refuse writes
     #[arg(long)]
     pub read_only: bool,
@@ -84,22 +89,31 @@ pub async fn serve(connect: &ConnectArgs, place: Place, args: ServeArgs) -> Resu
     args.prepare_process();
     let config = client_config(connect)?;
     let rdma = args.transport.config(connect, &config)?;
-    let cluster = LocalCluster::new(config, rdma, None, connect.log())?;
+    let log = connect.log();
+    let new_client = move || LocalCluster::new(config.clone(), rdma.clone(), None, log.clone());
+    let cluster = new_client()?;
     let busy_poll = Duration::from_micros(args.busy_poll_us.into());
     let driver = tokio::task::spawn_local(cluster.clone().drive(busy_poll));
     let served = async {
         let disk = open(&cluster, connect, place, &args).await?;
         let protocol = match (args.at.nbd, args.at.vhost_user_blk, args.queues) {
-            (_, Some(path), queues) => Protocol::VhostUserBlk { path, queues, busy_poll },
+            (_, Some(path), queues) => Protocol::VhostUserBlk { path, queues },
             (Some(address), None, _) => Protocol::Nbd { address },
             (None, None, queues) => Protocol::Ublk { queues },
         };
-        rbd_serve::serve(&Export { name: args.image, disk }, protocol).await
+        let threads = args.threads.map_or_else(default_threads, usize::from);
+        let options = Options { threads, busy_poll, new_client: Arc::new(new_client) };
+        rbd_serve::serve(&args.image, &disk, protocol, options).await
     };
     tokio::select! {
         result = served => result,
         ended = driver => match ended?? {},
     }
+}
+
+/// A busy thread polls, and the programs that use the disk need CPUs too.
+fn default_threads() -> usize {
+    std::thread::available_parallelism().map_or(1, |cpus| (cpus.get() / 2).max(1))
 }
 
 async fn open(

@@ -1,0 +1,86 @@
+//! The image on a thread other than the first, with a client of its own.
+//!
+//! The thread sends its reads to the OSDs itself, and its overwrites too while it has a loan. Everything else goes to
+//! the first thread, and so does a request that has failed here, because that thread knows whether the image is lost.
+
+use crate::export::Command;
+use crate::owner::{Owner, Share};
+use bytes::Bytes;
+use client::LocalCluster;
+use rbd::io::{Borrowed, Disk, IoError};
+use std::cell::{Cell, OnceCell, RefCell};
+use std::rc::Rc;
+
+pub struct Borrower {
+    owner: Owner,
+    /// The image, open for reading, once this thread's client has connected.
+    disk: OnceCell<Disk<LocalCluster>>,
+    /// The value of [`Owner::header_changes`] that `disk` has been told of.
+    header_changes: Cell<Option<u64>>,
+    /// Each write in flight here has a reference too.
+    loan: RefCell<Option<Rc<(Borrowed<LocalCluster>, Share)>>>,
+}
+
+impl Borrower {
+    pub fn new(owner: Owner) -> Self {
+        Self {
+            owner,
+            disk: OnceCell::new(),
+            header_changes: Cell::new(None),
+            loan: RefCell::new(None),
+        }
+    }
+
+    /// Reads from `disk` from now on. If its client has the owner's address, this also takes each loan and returns it.
+    pub async fn attach(&self, disk: Disk<LocalCluster>, has_owners_address: bool) {
+        let (disk, mut loans) = (self.disk.get_or_init(|| disk), self.owner.loans());
+        loans.mark_changed();
+        while has_owners_address && loans.changed().await.is_ok() {
+            let share = loans.borrow_and_update().clone();
+            self.loan.replace(share.map(|share| Rc::new((Borrowed::new(disk), share))));
+        }
+    }
+
+    pub async fn run(&self, command: Command) -> Result<Bytes, IoError> {
+        if let Ok(Some(data)) = self.run_here(&command).await {
+            return Ok(data);
+        }
+        let written = match &command {
+            Command::Write { offset, data } => Some((*offset, data.len() as u64)),
+            _ => None,
+        };
+        // The owner may have to wait for the loan to end, so this request must not keep it.
+        let loan = self.loan.borrow().as_ref().map(Rc::downgrade).unwrap_or_default();
+        let data = self.owner.run(command).await?;
+        if let (Some((offset, len)), Some(loan)) = (written, loan.upgrade()) {
+            loan.0.on_owner_wrote(offset, len);
+        }
+        Ok(data)
+    }
+
+    pub async fn size(&self) -> Result<u64, IoError> {
+        self.owner.size().await
+    }
+
+    /// Returns `None` for a request that only the owner can run.
+    async fn run_here(&self, command: &Command) -> Result<Option<Bytes>, IoError> {
+        let Some(disk) = self.disk.get() else { return Ok(None) };
+        let changes = Some(self.owner.header_changes());
+        if self.header_changes.replace(changes) != changes {
+            disk.forget_header();
+        }
+        let loan = || self.loan.borrow().clone();
+        Ok(match command {
+            Command::Read { offset, len } if !disk.has_limits().await? => {
+                Some(disk.read(*offset, *len).await?)
+            }
+            Command::Write { offset, data } => match loan() {
+                Some(loan) => loan.0.write(*offset, data).await?.then(Bytes::new),
+                None => None,
+            },
+            // Writes are durable when they complete, and an image that is lent is not lost.
+            Command::Flush => loan().map(|_| Bytes::new()),
+            _ => None,
+        })
+    }
+}

@@ -1,0 +1,102 @@
+//! What the first thread does for the others: it lends them the image, and runs the requests that they cannot.
+//!
+//! [`rbd::io::Loan`] has the rules of a loan.
+
+use crate::export::Command;
+use bytes::Bytes;
+use client::LocalCluster;
+use rbd::io::{Disk, IoError, Loan};
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+use tokio::sync::{mpsc, oneshot, watch};
+use tokio::task::spawn_local;
+
+/// The pause between two loans. Discards come in bursts, and each would recall a new loan.
+const LOAN_PAUSE: Duration = Duration::from_millis(100);
+
+/// A share of a loan. The loan ends when it has been recalled and all of its shares are dropped.
+pub type Share = mpsc::Sender<Infallible>;
+
+type Reply<T> = oneshot::Sender<Result<T, IoError>>;
+
+enum Question {
+    Run(Command, Reply<Bytes>),
+    Size(Reply<u64>),
+}
+
+/// The first thread, as the others reach it.
+#[derive(Clone)]
+pub struct Owner {
+    /// Its length is bounded by what the queues of the other threads may have in flight.
+    questions: mpsc::UnboundedSender<Question>,
+    loans: watch::Receiver<Option<Share>>,
+    header_changes: Arc<AtomicU64>,
+}
+
+impl Owner {
+    /// Starts the owner's tasks on this thread.
+    pub fn start(disk: &Disk<LocalCluster>) -> Self {
+        let (questions, asked) = mpsc::unbounded_channel();
+        let (offers, loans) = watch::channel(None);
+        let header_changes = Arc::new(AtomicU64::new(0));
+        spawn_local(answer(disk.clone(), asked));
+        spawn_local(lend(disk.clone(), offers));
+        let (disk, changes) = (disk.clone(), header_changes.clone());
+        spawn_local(async move {
+            disk.follow_header(|| _ = changes.fetch_add(1, Ordering::Release)).await
+        });
+        Self { questions, loans, header_changes }
+    }
+
+    pub async fn run(&self, command: Command) -> Result<Bytes, IoError> {
+        self.ask(|reply| Question::Run(command, reply)).await
+    }
+
+    pub async fn size(&self) -> Result<u64, IoError> {
+        self.ask(Question::Size).await
+    }
+
+    /// The loan that is on offer, if any.
+    pub fn loans(&self) -> watch::Receiver<Option<Share>> {
+        self.loans.clone()
+    }
+
+    /// A number that changes whenever the image's header may have changed.
+    pub fn header_changes(&self) -> u64 {
+        self.header_changes.load(Ordering::Acquire)
+    }
+
+    async fn ask<T>(&self, question: impl FnOnce(Reply<T>) -> Question) -> Result<T, IoError> {
+        let (reply, answer) = oneshot::channel();
+        // The first thread ends only with the program.
+        let _ = self.questions.send(question(reply));
+        answer.await.unwrap_or(Err(IoError::Cluster(client::Failure::Stopped)))
+    }
+}
+
+async fn answer(disk: Disk<LocalCluster>, mut asked: mpsc::UnboundedReceiver<Question>) {
+    while let Some(question) = asked.recv().await {
+        let disk = disk.clone();
+        spawn_local(async move {
+            match question {
+                Question::Run(command, reply) => drop(reply.send(command.run_on(&disk).await)),
+                Question::Size(reply) => drop(reply.send(disk.size().await)),
+            }
+        });
+    }
+}
+
+async fn lend(disk: Disk<LocalCluster>, offers: watch::Sender<Option<Share>>) {
+    loop {
+        let loan = Loan::begin(&disk).await;
+        let (share, mut shares) = mpsc::channel(1);
+        offers.send_replace(Some(share));
+        loan.recalled().await;
+        offers.send_replace(None);
+        shares.recv().await;
+        drop(loan);
+        tokio::time::sleep(LOAN_PAUSE).await;
+    }
+}

@@ -1,0 +1,155 @@
+//! The threads that serve queues. The first is the caller's, and each other one starts with its first queue.
+
+use crate::Options;
+use crate::borrower::Borrower;
+use crate::export::{Access, Description, Export};
+use crate::owner::Owner;
+use anyhow::Result;
+use client::{LocalCluster, Request, SharedAddress};
+use rbd::io::Disk;
+use rbd::{At, Cluster, Image, ImageRef, Pool};
+use std::cell::OnceCell;
+use std::io;
+use std::rc::Rc;
+use std::time::Duration;
+use tokio::sync::{mpsc, oneshot};
+use tokio::task::{LocalSet, spawn_local};
+use types::{PoolId, SnapId};
+
+/// The pause before a thread tries again to open the image.
+const RETRY: Duration = Duration::from_secs(10);
+
+/// Starts a task on the thread that gets it.
+type Job = Box<dyn FnOnce(Export) + Send>;
+
+pub struct Threads {
+    first: Export,
+    disk: Disk<LocalCluster>,
+    image: Rc<Image<LocalCluster>>,
+    options: Options,
+    /// Its tasks start with the second thread, so that a single queue does not pay for them.
+    owner: OnceCell<Owner>,
+    /// `None` for a thread that could not be started. The first thread does its work.
+    others: Vec<OnceCell<Option<mpsc::UnboundedSender<Job>>>>,
+}
+
+impl Threads {
+    pub async fn new(name: &str, disk: &Disk<LocalCluster>, options: Options) -> Result<Self> {
+        let description = Description {
+            name: name.to_owned(),
+            is_read_only: disk.is_read_only(),
+            object_bytes: disk.object_bytes(),
+        };
+        Ok(Self {
+            first: Export {
+                description: Rc::new(description),
+                access: Access::Owner(disk.clone()),
+            },
+            disk: disk.clone(),
+            image: disk.image().await?,
+            owner: OnceCell::new(),
+            others: (1..options.threads).map(|_| OnceCell::new()).collect(),
+            options,
+        })
+    }
+
+    pub fn count(&self) -> usize {
+        1 + self.others.len()
+    }
+
+    pub fn description(&self) -> &Description {
+        &self.first.description
+    }
+
+    /// Starts `work` on the thread with this index. It runs to its end, whether or not its result is awaited.
+    pub fn spawn<T: Send + 'static>(
+        &self,
+        index: usize,
+        work: impl AsyncFnOnce(Export) -> T + Send + 'static,
+    ) -> oneshot::Receiver<T> {
+        let (done, result) = oneshot::channel();
+        let job = move |export| drop(spawn_local(async move { done.send(work(export).await) }));
+        let start = || {
+            let warn = |e: &io::Error| eprintln!("kermes: thread {index} cannot be started: {e}");
+            self.start(index).inspect_err(warn).ok()
+        };
+        match index.checked_sub(1).and_then(|at| self.others[at].get_or_init(start).as_ref()) {
+            Some(jobs) => drop(jobs.send(Box::new(job))),
+            None => job(self.first.clone()),
+        }
+        result
+    }
+
+    fn start(&self, index: usize) -> io::Result<mpsc::UnboundedSender<Job>> {
+        let (pool, description) = (&self.image.pool, self.description().clone());
+        let source = Source {
+            options: self.options.clone(),
+            address: pool.cluster.inspect(|client| client.shared_address()),
+            pool: (pool.id, pool.namespace.clone()),
+            id: self.image.id.clone(),
+            snapshot: self.image.at,
+        };
+        let owner = self.owner.get_or_init(|| Owner::start(&self.disk)).clone();
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let (jobs, mut received) = mpsc::unbounded_channel::<Job>();
+        let serve = async move || {
+            let borrower = Rc::new(Borrower::new(owner));
+            spawn_local(source.keep_open(borrower.clone(), index));
+            let export =
+                Export { description: Rc::new(description), access: Access::Borrower(borrower) };
+            while let Some(job) = received.recv().await {
+                job(export.clone());
+            }
+            // Ending would return the loan while writes are in flight, so the thread ends with the program.
+            std::future::pending::<()>().await;
+        };
+        let thread = std::thread::Builder::new().name(format!("queue-{index}"));
+        thread.spawn(move || LocalSet::new().block_on(&runtime, serve()))?;
+        Ok(jobs)
+    }
+}
+
+/// What another thread needs to open the image.
+struct Source {
+    options: Options,
+    address: Option<SharedAddress>,
+    pool: (PoolId, String),
+    id: String,
+    snapshot: SnapId,
+}
+
+impl Source {
+    async fn keep_open(self, borrower: Rc<Borrower>, index: usize) {
+        let disk = loop {
+            match self.open().await {
+                Ok(disk) => break disk,
+                Err(e) => eprintln!(
+                    "kermes: thread {index} passes its requests to the first until it can open the image: {e:#}"
+                ),
+            }
+            tokio::time::sleep(RETRY).await;
+        };
+        borrower.attach(disk, self.address.is_some()).await;
+    }
+
+    async fn open(&self) -> Result<Disk<LocalCluster>> {
+        let cluster = (self.options.new_client)()?;
+        self.address.inspect(|address| cluster.use_address(*address));
+        let mut driver = spawn_local(cluster.clone().drive(self.options.busy_poll));
+        let open = async {
+            cluster.request(Request::Connect).await?;
+            let pool = Pool::new(cluster.clone(), self.pool.0, &self.pool.1);
+            let at = if self.snapshot == SnapId::HEAD {
+                At::Head
+            } else {
+                At::SnapshotId(self.snapshot)
+            };
+            Ok(Disk::open_read_only(&pool, ImageRef::Id(&self.id), at).await?)
+        };
+        let opened: Result<_> = tokio::select! {
+            opened = open => opened,
+            ended = &mut driver => match ended?? {},
+        };
+        opened.inspect_err(|_| driver.abort())
+    }
+}
