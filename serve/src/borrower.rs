@@ -3,13 +3,19 @@
 //! The thread sends its reads to the OSDs itself, and its overwrites too while it has a loan. Everything else goes to
 //! the first thread, and so does a request that has failed here, because that thread knows whether the image is lost.
 
-use crate::export::Command;
+use crate::command::Command;
 use crate::owner::{Owner, Share};
 use bytes::Bytes;
 use client::LocalCluster;
 use rbd::io::{Borrowed, Disk, IoError};
 use std::cell::{Cell, OnceCell, RefCell};
 use std::rc::Rc;
+
+/// This thread's part of a loan.
+struct Loan {
+    image: Borrowed<LocalCluster>,
+    _share: Share,
+}
 
 pub struct Borrower {
     owner: Owner,
@@ -18,7 +24,7 @@ pub struct Borrower {
     /// The value of [`Owner::header_changes`] that `disk` has been told of.
     header_changes: Cell<Option<u64>>,
     /// Each write in flight here has a reference too.
-    loan: RefCell<Option<Rc<(Borrowed<LocalCluster>, Share)>>>,
+    loan: RefCell<Option<Rc<Loan>>>,
 }
 
 impl Borrower {
@@ -37,7 +43,8 @@ impl Borrower {
         loans.mark_changed();
         while has_owners_address && loans.changed().await.is_ok() {
             let share = loans.borrow_and_update().clone();
-            self.loan.replace(share.map(|share| Rc::new((Borrowed::new(disk), share))));
+            self.loan
+                .replace(share.map(|_share| Rc::new(Loan { image: Borrowed::new(disk), _share })));
         }
     }
 
@@ -53,7 +60,7 @@ impl Borrower {
         let loan = self.loan.borrow().as_ref().map(Rc::downgrade).unwrap_or_default();
         let data = self.owner.run(command).await?;
         if let (Some((offset, len)), Some(loan)) = (written, loan.upgrade()) {
-            loan.0.on_owner_wrote(offset, len);
+            loan.image.on_owner_wrote(offset, len);
         }
         Ok(data)
     }
@@ -75,7 +82,7 @@ impl Borrower {
                 Some(disk.read(*offset, *len).await?)
             }
             Command::Write { offset, data } => match loan() {
-                Some(loan) => loan.0.write(*offset, data).await?.then(Bytes::new),
+                Some(loan) => loan.image.write(*offset, data).await?.then(Bytes::new),
                 None => None,
             },
             // Writes are durable when they complete, and an image that is lent is not lost.

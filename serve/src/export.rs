@@ -1,6 +1,7 @@
 //! The image as the queues of one thread see it.
 
 use crate::borrower::Borrower;
+use crate::command::Command;
 use bytes::Bytes;
 use client::LocalCluster;
 use rbd::io::{Disk, IoError};
@@ -27,44 +28,6 @@ pub enum Access {
     /// This is the first thread, which has the watch, the exclusive lock and the object map.
     Owner(Disk<LocalCluster>),
     Borrower(Rc<Borrower>),
-}
-
-/// A request to the image.
-#[derive(Debug, Clone)]
-pub enum Command {
-    Read {
-        offset: u64,
-        len: u64,
-    },
-    Write {
-        offset: u64,
-        data: Bytes,
-    },
-    Flush,
-    /// Zeros that need take no space.
-    Discard {
-        offset: u64,
-        len: u64,
-    },
-    /// Zeros that take space.
-    WriteZeros {
-        offset: u64,
-        len: u64,
-    },
-}
-
-impl Command {
-    /// Returns the data of a read, and otherwise nothing.
-    pub async fn run_on(self, disk: &Disk<LocalCluster>) -> Result<Bytes, IoError> {
-        match self {
-            Self::Read { offset, len } => return disk.read(offset, len).await,
-            Self::Write { offset, data } => disk.write(offset, data).await?,
-            Self::Flush => disk.flush().await?,
-            Self::Discard { offset, len } => disk.discard(offset, len).await?,
-            Self::WriteZeros { offset, len } => disk.write_zeros(offset, len).await?,
-        }
-        Ok(Bytes::new())
-    }
 }
 
 impl Export {

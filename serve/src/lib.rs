@@ -4,6 +4,7 @@
 //! the object map stay with the first thread (`owner.rs`), which lends the image to the others (`borrower.rs`).
 
 mod borrower;
+mod command;
 mod export;
 mod nbd;
 mod owner;

@@ -1,6 +1,7 @@
 //! The NBD protocol, "fixed newstyle" with simple replies (doc/proto.md of the NBD project).
 
-use crate::export::{Command, Export};
+use crate::command::Command;
+use crate::export::Export;
 use anyhow::{Result, bail, ensure};
 use bytes::{Bytes, BytesMut};
 use rbd::io::IoError;

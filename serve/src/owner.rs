@@ -2,7 +2,7 @@
 //!
 //! [`rbd::io::Loan`] has the rules of a loan.
 
-use crate::export::Command;
+use crate::command::Command;
 use bytes::Bytes;
 use client::LocalCluster;
 use rbd::io::{Disk, IoError, Loan};

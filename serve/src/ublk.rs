@@ -1,6 +1,7 @@
 //! A disk of this machine's kernel, by ublk.
 
-use crate::export::{Command, Export};
+use crate::command::Command;
+use crate::export::Export;
 use crate::resized;
 use crate::threads::Threads;
 use anyhow::{Context, Result, bail};

@@ -1,6 +1,7 @@
 //! One request: a header and data that the guest wrote, room for data, and a byte for the outcome (Virtio 1.2, 5.2.6).
 
-use crate::export::{Command, Export};
+use crate::command::Command;
+use crate::export::Export;
 use rbd::io::IoError;
 use std::cell::RefCell;
 use std::io::{Read, Write};
