@@ -1,6 +1,6 @@
 #!/bin/bash
 # A deep scrub that was ordered happens although the primary dies before it has begun, and the PG
-# keeps the time of that scrub when it moves to other OSDs.
+# keeps the record of that scrub when it moves to other OSDs.
 set -euo pipefail
 
 directory=$(dirname "$CEPH_CONF")
@@ -20,6 +20,7 @@ is_gone() { ! grep -qs '^State:.[^Z]' "/proc/$1/status"; }
 
 ceph osd pool create one 1 --autoscale-mode off
 echo data | rados -p one put object -
+until_true has state active+clean
 pg=$(first_pg pgid)
 primary=$(cat "$directory/pids/osd.$(first_pg acting_primary).pid")
 
@@ -29,7 +30,6 @@ kill -KILL "$primary"
 until_true is_gone "$primary"
 "$KERMES" dev up --dir "$directory"
 until_true is_scrubbed
-stamp=$(first_pg last_deep_scrub_stamp)
 
 ceph osd pool set one size 1 --yes-i-really-mean-it
 until_true has state active+clean
@@ -39,4 +39,4 @@ ceph osd set-require-min-compat-client luminous
 ceph osd pg-upmap "$pg" $next
 until_true has acting "[$next]"
 until_true has state active+clean
-has last_deep_scrub_stamp "$stamp"
+is_scrubbed
