@@ -1,6 +1,7 @@
 //! Worlds with an erasure-coded pool in which one chosen thing happens.
 
 mod losses;
+mod reads;
 mod scripted;
 mod space;
 mod tell;
