@@ -260,6 +260,7 @@ impl Store {
     fn earn(&mut self, gain: u32) {
         let segment = self.segments.blocks() as u64;
         let room = self.writable_bytes(RESERVE_CLEANER + RESERVE_FREEING) / BLOCK;
+        let room = room.saturating_sub(self.cleaner_lead());
         // Operations must leave free segments for the broker, or it would never get any.
         let room = room.saturating_sub(if self.exchange.owes() { 2 * segment } else { 0 });
         // From a quarter of the gain to four times as much.

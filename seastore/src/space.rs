@@ -22,6 +22,9 @@ pub(crate) const REPLAY_STEPS: u64 = 250_000;
 /// Segments of the room for cleaning that small changes of metadata may take. The owner has to say of
 /// itself what it does also when a store is full, or has become smaller by a segment that went bad.
 const SMALL_SEGMENTS: u64 = 2;
+/// The cleaner keeps one further segment free for this many that the shard has, up to a limit.
+const SEGMENTS_PER_CUSHION: u64 = 128;
+const CUSHION_MAX: u64 = 3;
 
 /// What a transaction takes, as far as its operations tell.
 #[derive(Debug, Clone, Copy)]
@@ -282,10 +285,20 @@ impl Store {
         (head + free * (blocks - lost)) * BLOCK
     }
 
+    /// Blocks that the cleaner frees ahead of need, so that operations do not all wait for it at once.
+    ///
+    /// When a checkpoint begins, the reserve grows by the dirty pages, because it then covers that checkpoint and the
+    /// next one. Segments are also taken and freed whole, which a cushion evens out in a shard that can spare it.
+    pub(crate) fn cleaner_lead(&self) -> u64 {
+        let cushion = (self.segments.sound_count() / SEGMENTS_PER_CUSHION).min(CUSHION_MAX);
+        self.meta.pager.dirty_bytes() as u64 / BLOCK + cushion * self.segments.blocks() as u64
+    }
+
     /// Fewer free segments than this, and the cleaner works.
     pub(crate) fn free_wanted(&self) -> u64 {
         let least = self.checkpoint_segments() + RESERVE_CLEANER + RESERVE_FREEING + 2;
-        least + self.discarder.free_wanted() + self.exchange.owes() as u64
+        let lead = self.cleaner_lead() / self.segments.blocks() as u64;
+        least + lead + self.discarder.free_wanted() + self.exchange.owes() as u64
     }
 
     /// Whether now is a good time to start an operation that writes. While `false`, hold new

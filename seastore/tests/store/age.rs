@@ -21,6 +21,8 @@ pub struct Bench {
     pub source: Bytes,
     pub rng: Rng,
     objects: u64,
+    /// The length of an xattr that every write sets, if it is not 0.
+    xattr_bytes: usize,
     /// Turns that one operation waited to begin, at most.
     longest_wait: u32,
     /// Transactions that turned out to have no room.
@@ -52,6 +54,7 @@ impl Bench {
             source: rng.bytes(1 << 20),
             rng,
             objects: 0,
+            xattr_bytes: 0,
             longest_wait: 0,
             refused: 0,
         };
@@ -130,7 +133,12 @@ impl Bench {
     fn try_write(&mut self, object: u64, block: u64, blocks: u64) -> Result<(), SubmitError> {
         let at = self.rng.below(256 - blocks + 1) as usize * BLOCK;
         let data = self.source.slice(at..at + blocks as usize * BLOCK);
-        self.submit(TxnOp::Write { o: name(object), offset: block * 4096, data })
+        let mut ops = vec![TxnOp::Write { o: name(object), offset: block * 4096, data }];
+        if self.xattr_bytes > 0 {
+            let value = self.source.slice(at..at + self.xattr_bytes);
+            ops.push(TxnOp::SetXattr { o: name(object), name: Bytes::from_static(b"_"), value });
+        }
+        self.submit_all(ops, true)
     }
     fn write(&mut self, object: u64, block: u64, blocks: u64) {
         let written = self.try_write(object, block, blocks);
@@ -279,6 +287,23 @@ fn operations_go_on_in_small_steps_while_large_segments_are_cleaned() {
     line("large segments", &written);
     println!("an operation waited up to {} turns", b.longest_wait);
     assert!(b.longest_wait <= 28, "{} turns", b.longest_wait);
+}
+
+/// A checkpoint claims free segments for all dirty pages at once, so the cleaner must provide them beforehand.
+#[test]
+fn operations_go_on_when_a_checkpoint_of_many_segments_begins() {
+    let mut b = Bench::new(320 << 20, 64 << 20);
+    b.xattr_bytes = 3000;
+    b.fill(b.store.statfs().available * 85 / 100);
+    let data = b.objects * OBJECT;
+    b.overwrite(data / 4, 0);
+    b.longest_wait = 0;
+    let written = b.overwrite(data / 4, 0);
+    line("large checkpoints", &written);
+    assert!(written.checkpoints >= 3 && written.segments_cleaned > 0, "{written:?}");
+    assert!(written.checkpoint_bytes / written.checkpoints > 3 << 20, "{written:?}");
+    println!("an operation waited up to {} turns", b.longest_wait);
+    assert!(b.longest_wait <= 8, "{} turns", b.longest_wait);
 }
 
 /// What is reported as available can be written, and not much more; at full, removing is always
