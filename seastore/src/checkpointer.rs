@@ -71,6 +71,8 @@ pub(crate) struct Checkpointer {
     journal: JournalPosition,
     pages: VecDeque<(PageId, Rc<Page>)>,
     pages_blocks: u64,
+    /// What `pages_blocks` was at the start.
+    frozen_blocks: u64,
     /// Those that have changed.
     chunks: Vec<u32>,
     parts: VecDeque<TableWrite>,
@@ -90,6 +92,11 @@ impl Checkpointer {
     /// Blocks for which it still has to find a place; those of table and root are `parts`, about.
     pub fn blocks_left(&self, parts: u64) -> u64 {
         if self.stage == Stage::Pages { self.pages_blocks + parts } else { 0 }
+    }
+
+    /// The share of its pages that it has submitted, or `None` once that is all of them.
+    pub fn percent_written(&self) -> Option<u64> {
+        (self.pages_blocks > 0).then(|| 100 - 100 * self.pages_blocks / self.frozen_blocks)
     }
 
     /// In one write with the one before, where it lies behind that in the same copy.
@@ -193,6 +200,7 @@ impl Store {
             },
             pages: frozen.pages.into(),
             pages_blocks,
+            frozen_blocks: pages_blocks,
             chunks: Vec::new(),
             parts: VecDeque::new(),
             root,

@@ -302,7 +302,8 @@ impl Store {
         }
         let blocks = STEP_BLOCKS.max(victim.least).min(left);
         let under_way = self.cleaner.under_way();
-        if under_way + blocks > UNDER_WAY_MAX && !self.cleaner.is_still() {
+        let is_saturated = under_way + blocks > UNDER_WAY_MAX && !self.cleaner.is_still();
+        if is_saturated || self.is_ahead_of_checkpoint() {
             return false;
         }
         let place = self.segments.start(victim.segment) + victim.at;

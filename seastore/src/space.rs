@@ -2,7 +2,7 @@
 
 mod class;
 
-use crate::checkpointer::COPIES_APART;
+use crate::checkpointer::{COPIES_APART, Checkpointer};
 use crate::event::{StoreEvent, SubmitError};
 use crate::format::BLOCK;
 use crate::meta::touch::Takes;
@@ -170,10 +170,22 @@ impl Store {
     /// Checkpoints do not keep up: journal, steps of a replay or dirty pages have reached twice what
     /// starts one.
     fn must_wait(&self) -> bool {
-        self.journal.blocks * BLOCK > 2 * self.journal_bytes()
-            || self.meta.replay_steps() > 2 * REPLAY_STEPS
-            || self.meta.pager.dirty_bytes() > 2 * self.dirty_bytes_wanted()
-            || self.queue.len() > 4096
+        self.exceeds_percent_of_checkpoint(200) || self.queue.len() > 4096
+    }
+
+    /// Whether clients and the cleaner have got ahead of the running checkpoint. Their limit rises with its progress,
+    /// so that they wait for single writes of it, and not for all that is left at [`Store::must_wait`].
+    pub(crate) fn is_ahead_of_checkpoint(&self) -> bool {
+        let written = self.checkpointer.as_ref().and_then(Checkpointer::percent_written);
+        written.is_some_and(|percent| self.exceeds_percent_of_checkpoint(125 + percent * 5 / 8))
+    }
+
+    /// Whether the journal, its replay steps or the dirty pages exceed this share of what starts a checkpoint.
+    fn exceeds_percent_of_checkpoint(&self, percent: u64) -> bool {
+        100 * self.journal.blocks * BLOCK > percent * self.journal_bytes()
+            || 100 * self.meta.replay_steps() > percent * REPLAY_STEPS
+            || 100 * self.meta.pager.dirty_bytes() as u64
+                > percent * self.dirty_bytes_wanted() as u64
     }
 
     /// Length of the journal that starts a checkpoint: less in a shard that has given segments away.
@@ -311,16 +323,19 @@ impl Store {
         accepting
     }
     fn has_room(&self, bytes: u64) -> bool {
-        let reserve = RESERVE_CLEANER + RESERVE_FREEING;
         matches!(self.phase, Phase::Ready)
             && !self.must_wait()
             && !self.is_paced()
-            && self.queued_bytes + bytes <= self.writable_bytes(reserve)
+            && !self.is_ahead_of_checkpoint()
+            && self.has_segments_for(bytes)
+    }
+    fn has_segments_for(&self, bytes: u64) -> bool {
+        self.queued_bytes + bytes <= self.writable_bytes(RESERVE_CLEANER + RESERVE_FREEING)
     }
     /// Whether the cleaner has to make room.
     pub(crate) fn is_short(&self) -> bool {
         let wanted = self.room_wanted.get();
-        self.is_below_wanted() || (wanted > 0 && !self.has_room(wanted))
+        self.is_below_wanted() || (wanted > 0 && !self.has_segments_for(wanted))
     }
     /// Whether fewer segments are free than the cleaner wants.
     pub(crate) fn is_below_wanted(&self) -> bool {

@@ -306,6 +306,23 @@ fn operations_go_on_when_a_checkpoint_of_many_segments_begins() {
     assert!(b.longest_wait <= 8, "{} turns", b.longest_wait);
 }
 
+/// Clients that write faster than a checkpoint would reach the journal's limit, and then wait for all the rest of it.
+#[test]
+fn operations_keep_pace_with_a_slow_checkpoint() {
+    let mut b = Bench::new(1 << 30, 128 << 20);
+    b.xattr_bytes = 3000;
+    for i in 0..30_000 {
+        b.write(i % 5000, 0, 1);
+        if i % 400 == 399 {
+            b.turn();
+        }
+    }
+    let counters = b.store.counters();
+    assert!(counters.checkpoints >= 3, "{counters:?}");
+    assert!(b.longest_wait <= 6, "{} turns", b.longest_wait);
+    assert_eq!(counters.cleaner_bytes, 0, "waiting for a checkpoint is no reason to clean");
+}
+
 /// What is reported as available can be written, and not much more; at full, removing is always
 /// possible, and what was removed can be written again.
 #[test]

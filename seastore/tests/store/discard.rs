@@ -101,7 +101,8 @@ fn nothing_waits_for_a_discard() {
     let mut held = Vec::new();
     // As full as it can be: every free segment counts.
     let mut token = 0;
-    'fill: for index in 0.. {
+    // The first objects are written twice, which frees segments to discard.
+    'fill: for index in (0..8).chain(0..) {
         for part in 0..4 {
             let data = rng.bytes(MIB as usize / 4);
             let op = TxnOp::Write { o: name(index), offset: part * (MIB / 4), data };

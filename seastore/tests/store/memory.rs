@@ -49,7 +49,7 @@ fn all_that_is_written_comes_from_the_memory_that_was_lent() {
     }));
     world.mount().unwrap();
     let (mut model, mut rng) = (Model::new(), Rng(3));
-    for token in 0..3_000 {
+    for token in 0..4_000 {
         let len = if rng.chance(20) { 40_000 } else { 4096 };
         let (o, offset) = (name(rng.below(12)), rng.below(200) * 4096);
         // Not at the start of a block of memory.
