@@ -14,6 +14,7 @@ mod polled_reads;
 mod polling;
 mod rdma;
 mod setup;
+mod timer;
 
 pub use polling::Polling;
 pub use setup::{Refused, Ring};
@@ -39,6 +40,7 @@ use std::net::TcpListener;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
+use timer::Timer;
 use types::node::{Effect, Input, IoError, LogLevel, Node};
 use types::time::Instant;
 
@@ -183,6 +185,7 @@ struct Core<H> {
     log: crate::LogSink,
     exit: Option<i32>,
     wake_armed: bool,
+    timer: Timer,
     completions: Vec<(u64, i32, u32)>,
 }
 
@@ -235,6 +238,7 @@ impl<H> Core<H> {
             log: resources.log,
             exit: None,
             wake_armed: false,
+            timer: Timer::default(),
             completions: Vec::new(),
         };
         core.use_polling(polling);
@@ -429,13 +433,12 @@ impl<H> Core<H> {
             .min(self.rdma_deadline());
         let now = self.clock.mono();
         let awake = self.rdma.as_mut().is_some_and(|rdma| rdma.keeps_awake(now));
-        let patience = (deadline != Instant::NEVER).then(|| deadline.since(now));
         let busy = awake
             || self.busy_poll.polls(now)
             || self.polled_reads.as_ref().is_some_and(PolledReads::is_busy)
             || self.port.is_blocked()
             || self.net.has_failed()
-            || patience.is_some_and(|p| p.is_zero())
+            || deadline <= now
             || !self.uring.completion().is_empty();
         let result = if busy || !self.port.sleep() {
             let to_submit = self.uring.submission().len() as u32;
@@ -444,14 +447,12 @@ impl<H> Core<H> {
                 self.uring.submitter().enter::<libc::sigset_t>(to_submit, 0, ENTER_GETEVENTS, None)
             }
         } else {
-            let result = match patience {
-                Some(p) => {
-                    let spec = ring::Timespec::from(p);
-                    let args = ring::SubmitArgs::new().timespec(&spec);
-                    self.uring.submitter().submit_with_args(1, &args)
-                }
-                None => self.uring.submit_and_wait(1),
-            };
+            if self.timer.arm(now, deadline) {
+                let time = Box::new(ring::Timespec::from(deadline.since(now)));
+                let entry = opcode::Timeout::new(&raw const *time).build();
+                self.submit(Op::Timeout { _time: time }, entry);
+            }
+            let result = self.uring.submit_and_wait(1);
             self.port.awake();
             result
         };
@@ -475,11 +476,12 @@ impl<H> Core<H> {
             self.warn("the device has no polled queues, so reads use interrupts");
         }
         // One reading for the batch: the completions had all arrived by then.
-        let (now, events) = (self.clock.now(), completions.len());
+        let (now, mut events) = (self.clock.now(), 0);
         completions.iter().for_each(|(key, ..)| self.slab.prefetch(*key));
         for (key, result, flags) in completions.drain(..) {
             let more = cqueue::more(flags);
             let op = if more { self.slab.peek(key) } else { self.slab.remove(key) };
+            events += usize::from(!matches!(op, Op::Timeout { .. }));
             if let Some(input) = self.completed(op, result, flags) {
                 node.handle(now, input, effects);
             }
@@ -541,7 +543,7 @@ impl<H> Core<H> {
                 self.rdma_ready(opened, token);
                 None
             }
-            Op::Cancel => None,
+            Op::Cancel | Op::Timeout { .. } => None,
             Op::Shared => unreachable!("peek returns a usable copy"),
         }
     }

@@ -2,6 +2,7 @@
 
 use crate::pool::ReadBuf;
 use bytes::{Buf, Bytes, BytesMut};
+use io_uring::types::Timespec;
 use std::collections::VecDeque;
 use types::node::{ConnId, IoId};
 
@@ -50,6 +51,9 @@ pub enum Op {
         by_hole: bool,
     },
     Wake,
+    Timeout {
+        _time: Box<Timespec>,
+    },
     /// Ends accepts.
     Cancel,
     /// A poll of one of RDMA's descriptors, since the device had been `opened` so often.
