@@ -52,8 +52,10 @@ impl Waker {
     }
 }
 
-/// What one core shows the others.
+/// What one core shows the others. The core writes here at every sleep, so no other core's doorbell may lie in the same
+/// pair of cache lines.
 #[derive(Debug)]
+#[repr(align(128))]
 struct Doorbell {
     waker: Waker,
     sleeping: AtomicBool,
