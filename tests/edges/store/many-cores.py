@@ -1,0 +1,62 @@
+#!/usr/bin/python3
+"""On OSDs with 32 cores, every core serves its PGs without a message to another core or a wake-up of one."""
+
+import json
+import os
+import signal
+import subprocess
+from pathlib import Path
+
+signal.alarm(240)
+KERMES, PORT = os.environ["KERMES"], int(os.environ["PORT"])
+DIR = Path("many").resolve()
+CORES, OSDS = 32, 2
+os.environ["CEPH_CONF"] = str(DIR / "ceph.conf")
+
+
+def run(*args):
+    done = subprocess.run([*map(str, args)], capture_output=True, text=True, check=False)
+    assert done.returncode == 0, (args, done.stdout, done.stderr)
+    return done.stdout
+
+
+def totals():
+    """Client operations, hops and `write` calls of all cores. The ring does all I/O, so a `write` wakes another core."""
+    operations = hops = wakeups = 0
+    for osd in range(OSDS):
+        counters = json.loads(run("ceph", "tell", f"osd.{osd}", "perf", "dump"))["osd"]
+        operations += counters["op"]
+        hops += counters["op_hop"] + counters["subop_hop"]
+        pid = (DIR / "pids" / f"osd.{osd}.pid").read_text().strip()
+        cores = [task for task in Path(f"/proc/{pid}/task").iterdir() if (task / "comm").read_text().startswith("core-")]
+        assert len(cores) == CORES, cores
+        for core in cores:
+            wakeups += int(dict(line.split(": ") for line in (core / "io").read_text().splitlines())["syscw"])
+    return operations, hops, wakeups
+
+
+def growth(command, operations):
+    """What `totals` grows by while a command is repeated for at least this many operations."""
+    before = now = totals()
+    while now[0] - before[0] < operations:
+        run(*command)
+        now = totals()
+    return [new - old for old, new in zip(before, now)]
+
+
+cluster = ["--dir", DIR, "--port", PORT, "--web-port", PORT + 90, "--cpu-latency", "off"]
+try:
+    run(KERMES, "dev", "up", *cluster, "--osds", OSDS, "--cores-per-osd", CORES, "--osd-size", "2GiB", "--pool", "many:2:128")
+    bench = [KERMES, "bench", "rados", "--pool", "many", "--objects", 96, "--depth", 64, "--warm-up", 0]
+    # Shards tell each other of their free space while they fill, so the objects are written first.
+    run(*bench, "--workload", "randread", "--seconds", 1)
+    for workload in ["randwrite", "randread"]:
+        operations, hops, wakeups = growth([*bench, "--workload", workload, "--seconds", 2], 20_000)
+        print(f"{workload}: {operations} operations, {hops} hops, {wakeups} wake-ups")
+        # Statistics and commands pass between the cores, at a rate that does not depend on the load.
+        assert hops == 0 and wakeups < operations / 10
+    # Ceph's client knows one address for each OSD, which shows that the counters see what is shared.
+    operations, hops, wakeups = growth(["rados", "-p", "many", "bench", 1, "write", "-b", 4096, "-t", 1], 100)
+    assert hops > operations / 2 and wakeups > operations / 2, (operations, hops, wakeups)
+finally:
+    run(KERMES, "dev", "down", "--dir", DIR, "--wipe")
