@@ -57,8 +57,18 @@ impl Probe {
         c: &mut Cluster,
         requests: impl IntoIterator<Item = Request>,
     ) -> Result<Vec<Completion>, String> {
-        *self.mailbox.borrow_mut() =
-            Mailbox { queued: requests.into_iter().collect(), ..Mailbox::default() };
+        *self.mailbox.borrow_mut() = Mailbox::default();
+        self.submit(requests);
+        self.wait(c)
+    }
+
+    /// Submits the requests without running the world.
+    pub fn submit(&self, requests: impl IntoIterator<Item = Request>) {
+        self.mailbox.borrow_mut().queued.extend(requests);
+    }
+
+    /// Runs the world until all submitted requests have completed.
+    pub fn wait(&self, c: &mut Cluster) -> Result<Vec<Completion>, String> {
         let left = || {
             let mailbox = self.mailbox.borrow();
             mailbox.queued.len() + mailbox.in_flight.len()

@@ -38,6 +38,28 @@ fn mark_lost(pool: &mut Scripted, mode: &str) -> CommandReply {
     reply
 }
 
+/// No object names the stripe when its OSDs return, so only the read is a reason to remember them.
+#[test]
+fn a_waiting_read_gets_its_chunks_from_strays_after_the_object_was_replaced() {
+    let mut pool = Scripted::new(Coding { k: 3, m: 1, tuning: patient() }, 6, 64 << 20);
+    let data = pool.write_objects(1, 128 * KIB).remove(0);
+    let lost = pool.locate("0").1[2..].to_vec();
+    take_out(&mut pool, &lost);
+    pool.wait_until("unfound", |pool| pool.has_state("recovery_unfound"));
+    for op in [Op::read(0, 0), Op::write_full("new".into())] {
+        pool.probe.submit([Request::Op(pool.spec("0", op))]);
+        pool.cluster.world.run_for(Duration::from_secs(10));
+    }
+    pool.wait_until("replaced", |pool| !pool.has_state("recovery_unfound"));
+
+    pool.cluster.away.clear();
+    pool.cluster.restart_some(1);
+    let replies = pool.probe.wait(&mut pool.cluster).unwrap();
+    let [Completion::Op(read), Completion::Op(write)] = &replies[..] else { panic!("{replies:?}") };
+    assert!(write.result == 0 && read.output(0).to_bytes() == data);
+    pool.wait_until("no chunks", |pool| (0..6).all(|osd| pool.positions_on(osd).is_empty()));
+}
+
 #[test]
 fn mark_unfound_lost_deletes_an_object_with_too_few_chunks_and_keeps_its_intact_snapshot() {
     let mut pool = Scripted::new(Coding { k: 3, m: 1, tuning: patient() }, 6, 64 << 20);
