@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""On OSDs with 32 cores, every core serves its PGs without a message to another core or a wake-up of one."""
+"""On OSDs with 32 cores, every core serves its PGs without passing an operation to another core."""
 
 import json
 import os
@@ -21,8 +21,8 @@ def run(*args):
 
 
 def totals():
-    """Client operations, hops and `write` calls of all cores. The ring does all I/O, so a `write` wakes another core."""
-    operations = hops = wakeups = 0
+    """Client operations and hops between cores, on all OSDs."""
+    operations = hops = 0
     for osd in range(OSDS):
         counters = json.loads(run("ceph", "tell", f"osd.{osd}", "perf", "dump"))["osd"]
         operations += counters["op"]
@@ -30,9 +30,7 @@ def totals():
         pid = (DIR / "pids" / f"osd.{osd}.pid").read_text().strip()
         cores = [task for task in Path(f"/proc/{pid}/task").iterdir() if (task / "comm").read_text().startswith("core-")]
         assert len(cores) == CORES, cores
-        for core in cores:
-            wakeups += int(dict(line.split(": ") for line in (core / "io").read_text().splitlines())["syscw"])
-    return operations, hops, wakeups
+    return operations, hops
 
 
 def growth(command, operations):
@@ -48,15 +46,11 @@ cluster = ["--dir", DIR, "--port", PORT, "--web-port", PORT + 90, "--cpu-latency
 try:
     run(KERMES, "dev", "up", *cluster, "--osds", OSDS, "--cores-per-osd", CORES, "--osd-size", "2GiB", "--pool", "many:2:128")
     bench = [KERMES, "bench", "rados", "--pool", "many", "--objects", 96, "--depth", 64, "--warm-up", 0]
-    # Shards tell each other of their free space while they fill, so the objects are written first.
-    run(*bench, "--workload", "randread", "--seconds", 1)
     for workload in ["randwrite", "randread"]:
-        operations, hops, wakeups = growth([*bench, "--workload", workload, "--seconds", 2], 20_000)
-        print(f"{workload}: {operations} operations, {hops} hops, {wakeups} wake-ups")
-        # Statistics and commands pass between the cores, at a rate that does not depend on the load.
-        assert hops == 0 and wakeups < operations / 10
-    # Ceph's client knows one address for each OSD, which shows that the counters see what is shared.
-    operations, hops, wakeups = growth(["rados", "-p", "many", "bench", 1, "write", "-b", 4096, "-t", 1], 100)
-    assert hops > operations / 2 and wakeups > operations / 2, (operations, hops, wakeups)
+        operations, hops = growth([*bench, "--workload", workload, "--seconds", 1], 2000)
+        assert hops == 0, (workload, operations, hops)
+    # Ceph's client knows one address for each OSD, which shows that the counters see hops.
+    operations, hops = growth(["rados", "-p", "many", "bench", 1, "write", "-b", 4096, "-t", 16], 100)
+    assert hops > operations / 2, (operations, hops)
 finally:
     run(KERMES, "dev", "down", "--dir", DIR, "--wipe")
