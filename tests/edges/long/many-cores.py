@@ -1,5 +1,8 @@
 #!/usr/bin/python3
-"""On OSDs with 32 cores, every core serves its PGs without passing an operation to another core."""
+"""On OSDs with 32 cores, every core serves its PGs without passing an operation to another core.
+
+It needs an idle machine, because a client uses the address in the map for a core that takes over a second to answer.
+"""
 
 import json
 import os
