@@ -15,6 +15,7 @@ mod polling;
 mod rdma;
 mod setup;
 mod timer;
+mod wait;
 
 pub use polling::Polling;
 pub use setup::{Refused, Ring};
@@ -51,7 +52,7 @@ const LINGER: Duration = Duration::from_millis(800);
 /// Completions handled in one turn. Their effects are submitted before the next ones are handled, so
 /// that the device and the network work meanwhile. Shorter turns cost more system calls, sends and
 /// wake-ups per operation (docs/design/0013-measured-choices.md).
-const TURN_COMPLETIONS: usize = 16;
+const TURN_COMPLETIONS: usize = 20;
 /// The first listener may be other cores' too: see [`Resources`].
 pub(crate) const SHARED_LISTENER: usize = 0;
 /// The device's index among the registered files.
@@ -441,26 +442,18 @@ impl<H> Core<H> {
             || deadline <= now
             || !self.uring.completion().is_empty();
         let result = if busy || !self.port.sleep() {
-            let to_submit = self.uring.submission().len() as u32;
-            // SAFETY: no argument pointer is passed. GETEVENTS lets deferred completions run.
-            unsafe {
-                self.uring.submitter().enter::<libc::sigset_t>(to_submit, 0, ENTER_GETEVENTS, None)
-            }
+            wait::poll(&mut self.uring)
         } else {
             if self.timer.arm(now, deadline) {
                 let time = Box::new(ring::Timespec::from(deadline.since(now)));
                 let entry = opcode::Timeout::new(&raw const *time).build();
                 self.submit(Op::Timeout { _time: time }, entry);
             }
-            let result = self.uring.submit_and_wait(1);
+            let result = wait::sleep(&mut self.uring);
             self.port.awake();
             result
         };
-        match result {
-            Ok(_) => Ok(()),
-            Err(e) if is_transient(&e) => Ok(()),
-            Err(e) => Err(e),
-        }
+        result.or_else(|e| if is_transient(&e) { Ok(()) } else { Err(e) })
     }
 
     /// Gives the node what has completed, and says how much that was.
@@ -632,7 +625,6 @@ impl<H> Drop for Core<H> {
     }
 }
 
-const ENTER_GETEVENTS: u32 = 1;
 /// BLOCK_URING_CMD_DISCARD of linux/blkdev.h, _IO(0x12, 0).
 const BLOCK_DISCARD: u32 = 0x1200;
 

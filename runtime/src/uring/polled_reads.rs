@@ -3,7 +3,8 @@
 //! A polled ring cannot serve sockets, so these reads have a ring of their own. Writes stay on the
 //! core's ring, because a flush cannot be polled.
 
-use super::{ENTER_GETEVENTS, is_transient};
+use super::is_transient;
+use super::wait::ENTER_GETEVENTS;
 use io_uring::{IoUring, squeue};
 use std::io;
 use std::os::fd::RawFd;

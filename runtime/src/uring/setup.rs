@@ -123,6 +123,7 @@ impl Ring {
         let uring = IoUring::builder()
             .setup_single_issuer()
             .setup_defer_taskrun()
+            .setup_taskrun_flag()
             // The thread that enables it is its issuer.
             .setup_r_disabled()
             .setup_cqsize(completions)
