@@ -37,6 +37,8 @@ const STANDBY: Duration = Duration::from_millis(50);
 const LARGE_BYTES: usize = 64 << 10;
 /// This many submissions with no reply between them are a burst.
 const BURST: usize = 3;
+/// A caller's queue is sent in this many batches, so that the caller, the OSD and its device each have one to work on.
+const BATCHES: u64 = 3;
 
 thread_local! {
     static IS_BACKGROUND: Cell<bool> = const { Cell::new(false) };
@@ -216,7 +218,7 @@ impl Engine {
         let in_background = !is_reaped && (completion.has_callback() || notification.is_some());
         completion.bind(self, is_reaped)?;
         let (own, own_notification) = (local.clone(), notification.cloned());
-        notification.inspect(|notification| notification.on_submit());
+        let queue_depth = notification.and_then(|notification| notification.on_submit());
         local.in_flight.update(|count| count + 1);
         local.in_background.update(|count| count + usize::from(in_background));
         local.executor.spawn(async move {
@@ -227,7 +229,7 @@ impl Engine {
         core.unsent += 1;
         core.burst += 1;
         core.has_callers |= !in_background;
-        if bytes >= LARGE_BYTES || !self.defer_send(&mut core, is_reaped) {
+        if bytes >= LARGE_BYTES || !self.defer_send(&mut core, queue_depth) {
             core.send();
         }
         // After the send, this system call overlaps with the OSD's work.
@@ -236,12 +238,11 @@ impl Engine {
         Ok(())
     }
 
-    /// Whether a thread that is about to come will send the request with others.
-    fn defer_send(&self, core: &mut Core, is_reaped: bool) -> bool {
-        let in_flight = core.local.as_ref().map_or(0, |local| local.in_flight.get());
-        if is_reaped {
-            // The caller comes back to reap. Half of its queue is sent before, to keep the OSDs busy meanwhile.
-            return core.poller.is_none() && core.unsent < in_flight.saturating_sub(core.unsent);
+    /// Whether a thread that is about to come will send the request with others. A caller that comes back to reap has a
+    /// `queue_depth`.
+    fn defer_send(&self, core: &mut Core, queue_depth: Option<u64>) -> bool {
+        if let Some(depth) = queue_depth {
+            return core.poller.is_none() && core.unsent as u64 * BATCHES < depth;
         }
         if core.background != Background::Running && core.burst < BURST {
             return false;

@@ -57,10 +57,11 @@ impl Notification {
         self.kind == Kind::Ahead
     }
 
-    pub fn on_submit(&self) {
-        if self.signals_ahead() {
-            self.state().outstanding += 1;
-        }
+    /// If the descriptor is signalled ahead, returns the number of requests that are not reaped yet.
+    pub fn on_submit(&self) -> Option<u64> {
+        let mut state = self.signals_ahead().then(|| self.state())?;
+        state.outstanding += 1;
+        Some(state.outstanding)
     }
 
     pub fn signal_ahead(&self) {
