@@ -212,9 +212,14 @@ mod tests {
 
     /// Serves `queries` of them on loopback. With `cut` the records only come over TCP.
     fn name_server(queries: usize, cut: bool) -> SocketAddr {
-        let udp = UdpSocket::bind("127.0.0.1:0").unwrap();
+        // A port that is free for UDP may be in use for TCP.
+        let bind_both = |_| {
+            let udp = UdpSocket::bind("127.0.0.1:0").unwrap();
+            let tcp = TcpListener::bind(udp.local_addr().unwrap()).ok()?;
+            Some((udp, cut.then_some(tcp)))
+        };
+        let (udp, tcp) = (0..100).find_map(bind_both).expect("a port that is free for both");
         let addr = udp.local_addr().unwrap();
-        let tcp = cut.then(|| TcpListener::bind(addr).unwrap());
         std::thread::spawn(move || {
             for _ in 0..queries {
                 let mut query = [0; 512];
