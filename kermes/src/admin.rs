@@ -277,6 +277,10 @@ mod tests {
         assert!(!path.exists());
         // What a daemon that was killed left behind is replaced.
         drop(StdUnixListener::bind(&path).unwrap());
+        // A child that another test has just forked keeps the listener open until it executes its program.
+        while std::os::unix::net::UnixStream::connect(&path).is_ok() {
+            std::thread::sleep(Duration::from_millis(10));
+        }
         drop(AdminSocket::bind(&path).unwrap());
         std::fs::remove_file(&path).unwrap();
     }
