@@ -3,8 +3,7 @@
 //! A polled ring cannot serve sockets, so these reads have a ring of their own. Writes stay on the
 //! core's ring, because a flush cannot be polled.
 
-use super::is_transient;
-use super::wait::ENTER_GETEVENTS;
+use super::{is_transient, wait};
 use io_uring::{IoUring, squeue};
 use std::io;
 use std::os::fd::RawFd;
@@ -60,11 +59,7 @@ impl PolledReads {
         if !self.is_busy() {
             return Ok(());
         }
-        let queued = self.uring.submission().len() as u32;
-        // SAFETY: no argument pointer is passed.
-        match unsafe {
-            self.uring.submitter().enter::<libc::sigset_t>(queued, 0, ENTER_GETEVENTS, None)
-        } {
+        match wait::poll(&mut self.uring) {
             Err(e) if !is_transient(&e) => Err(e),
             _ => Ok(()),
         }

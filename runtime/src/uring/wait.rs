@@ -3,7 +3,7 @@
 use io_uring::IoUring;
 use std::io;
 
-pub(super) const ENTER_GETEVENTS: u32 = 1;
+const ENTER_GETEVENTS: u32 = 1;
 
 /// Submits the queued entries and posts the completions that are ready, without sleeping.
 pub(super) fn poll(uring: &mut IoUring) -> io::Result<()> {
