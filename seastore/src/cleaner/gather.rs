@@ -25,9 +25,14 @@ impl Store {
         blocks: usize,
         requests: usize,
     ) -> bool {
-        let wants = requests >= REQUESTS_MIN
-            && requests * RUN_BLOCKS >= blocks
-            && self.cleaner.scattered.repeats(object, offset)
+        if requests < REQUESTS_MIN || requests * RUN_BLOCKS < blocks {
+            // A range that has become contiguous starts anew, so that a single later pass does not gather it.
+            if blocks >= REQUESTS_MIN {
+                self.cleaner.scattered.forget(object, offset);
+            }
+            return false;
+        }
+        let wants = self.cleaner.scattered.repeats(object, offset)
             && self.cleaner.heads[GENERATION].pool.len() + blocks.min(BLOCKS_MAX) <= BLOCKS_MAX
             && !(self.cleaner.is_cleaning() || self.config.salvage)
             // Every block once, and one more for each that is written: write amplification grows by one at most.

@@ -24,8 +24,10 @@ impl ScatteredReads {
     }
 
     pub fn forget(&mut self, object: &HObject, offset: u64) {
-        let (word, bit) = self.slot(object, offset);
-        *word &= !bit;
+        if !self.words.is_empty() {
+            let (word, bit) = self.slot(object, offset);
+            *word &= !bit;
+        }
     }
 
     fn slot(&mut self, object: &HObject, offset: u64) -> (&mut u64, u64) {

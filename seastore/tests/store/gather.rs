@@ -57,6 +57,20 @@ fn the_second_large_read_gathers_and_clones_stay_shared() {
     }
 }
 
+#[test]
+fn a_contiguous_read_between_two_scattered_ones_prevents_gathering() {
+    let (mut world, mut rng) = (World::new(64 << 20, 8 << 20), Rng(4));
+    for _ in 0..2 {
+        let mut model = scattered(&mut world, &mut rng);
+        assert!(gather(&mut world, &model) > 100);
+        world.run();
+        assert_eq!(world.store.counters().cleaner_bytes, 0);
+        write(&mut world, &mut model, &mut rng, 0, BLOCKS);
+        world.run();
+        assert!(gather(&mut world, &model) < 8);
+    }
+}
+
 /// The device is written over several times, so the cleaner works too.
 #[test]
 fn writes_and_crashes_in_the_middle_of_gathering_lose_nothing() {
