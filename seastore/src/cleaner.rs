@@ -16,7 +16,7 @@ use crate::fetch::{FetchKey, Waiter, no_object};
 use crate::format::BLOCK;
 use crate::journal::change::reader::ChangeReader;
 use crate::journal::change::{Change, Moved};
-use crate::journal::record::{HEADER_BYTES, RAW, RecordHeader};
+use crate::journal::record::{COLD, HEADER_BYTES, RAW, RecordHeader};
 use crate::meta::touch::{Needs, Toucher};
 use crate::segments::{Segments, VISITS_MAX};
 use crate::space::{RESERVE_CLEANER, RESERVE_FREEING};
@@ -129,6 +129,9 @@ impl Cleaner {
     }
     fn is_gathering(&self) -> bool {
         !self.gathered_from.is_empty()
+    }
+    pub fn gathers_from(&self, segment: u32) -> bool {
+        self.gathered_from.contains(&segment)
     }
     pub fn waits_for_pages(&self) -> bool {
         self.waits.is_some()
@@ -368,7 +371,7 @@ impl Store {
                 victim.bad |= header.flags & RAW == 0;
                 continue;
             }
-            self.candidates(victim, deltas, &mut candidates);
+            self.candidates(victim, deltas, header.flags & COLD != 0, &mut candidates);
         }
         let next = if ended { self.segments.blocks() } else { victim.at + at };
         victim.gain += next - victim.at;
@@ -379,7 +382,9 @@ impl Store {
         victim.state = State::Looking { start, buf, candidates };
     }
 
-    fn candidates(&self, victim: &Victim, deltas: Bytes, out: &mut Vec<Candidate>) {
+    /// Appends the data blocks of one record. A move describes them only in a cold record: in the journal it
+    /// refers to a block of another record, which may be in the same segment.
+    fn candidates(&self, victim: &Victim, deltas: Bytes, is_cold: bool, out: &mut Vec<Candidate>) {
         let mut reader = ChangeReader::new(deltas, self.segments.end(), None);
         let own = |place: u32| self.segments.of(place) == victim.segment;
         while let Some(Ok(change)) = reader.next() {
@@ -394,7 +399,7 @@ impl Store {
                         }
                     }
                 }
-                Change::Move { to, moves } if own(to) => {
+                Change::Move { to, moves } if is_cold && own(to) => {
                     let places = to..;
                     let found = places.zip(moves);
                     out.extend(found.map(|(place, m)| Candidate { laddr: m.laddr, place }));

@@ -134,6 +134,10 @@ impl Fetching {
     pub fn under_way(&self) -> usize {
         self.waiters.len()
     }
+    pub fn is_reading_block(&self, place: u32) -> bool {
+        let keys = FetchKey::Block(place, 0)..=FetchKey::Block(place, u32::MAX);
+        self.waiters.range(keys).next().is_some()
+    }
     pub fn page_error(&self, id: PageId) -> Option<FetchError> {
         self.failed.get(&FetchKey::Page(id)).copied()
     }

@@ -62,6 +62,9 @@ pub(crate) struct InFlight {
     pub kills: Vec<(u32, u32)>,
     /// Its data, by place, that reads find in memory until it is durable.
     pub fresh: Vec<u32>,
+    ends_group: bool,
+    /// The last record of the last group that its header says is durable.
+    confirms: u64,
 }
 
 /// What to write: (device offset, aligned bytes).
@@ -75,6 +78,10 @@ pub(crate) struct Journal {
     pub head: Head,
     /// Records up to this sequence are on stable media.
     pub durable: u64,
+    /// The last durable record that ends a group.
+    durable_group: u64,
+    /// A durable record says that all groups up to this sequence are durable, so no mount verifies their data.
+    pub confirmed: u64,
     pub in_flight: VecDeque<InFlight>,
     /// Blocks of data that are not durable yet, by the place of their first one.
     pub fresh: BTreeMap<u32, Bytes>,
@@ -118,6 +125,8 @@ impl Journal {
             layout,
             head: Head { segment: 0, block: 0, next: 1, sequence: 1, previous: 0 },
             durable: 0,
+            durable_group: 0,
+            confirmed: 0,
             in_flight: VecDeque::new(),
             fresh: BTreeMap::new(),
             start: 1,
@@ -353,7 +362,16 @@ impl Journal {
         };
         self.submitted = tokens.last().copied().unwrap_or(self.submitted);
         let fresh = std::mem::take(&mut self.fresh_of_open);
-        self.in_flight.push_back(InFlight { sequence, waiting, tokens, kills, fresh });
+        let (ends_group, confirms) = (!more, self.durable_group);
+        self.in_flight.push_back(InFlight {
+            sequence,
+            waiting,
+            tokens,
+            kills,
+            fresh,
+            ends_group,
+            confirms,
+        });
     }
 
     /// Writes an empty record where the mount found the journal's end, if its segment has room: a
@@ -381,6 +399,10 @@ impl Journal {
         self.in_flight[(sequence - first) as usize].waiting -= 1;
         while let Some(flight) = self.in_flight.pop_front_if(|f| f.waiting == 0) {
             self.durable = flight.sequence;
+            self.confirmed = flight.confirms;
+            if flight.ends_group {
+                self.durable_group = flight.sequence;
+            }
             segments.release_kills(&flight.kills);
             for place in flight.fresh {
                 self.fresh.remove(&place);

@@ -31,6 +31,7 @@ mod driver;
 pub mod event;
 mod fetch;
 pub mod format;
+mod in_place;
 mod joined_crc;
 mod journal;
 mod layout;
@@ -62,6 +63,7 @@ pub use format::{
     MkfsError, MkfsParams, ProbeError, Superblock, mkfs_plan, probe, superblock_offsets,
     zoned_superblock_offsets,
 };
+pub use in_place::RewriteInPlace;
 pub use lost_page::{DependentSearch, HashPosition, LostPage};
 pub use report::{SpaceReport, UTILISATION_STEPS, Usage};
 pub use scan::{ObjectScan, Scanned};

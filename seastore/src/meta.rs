@@ -27,6 +27,8 @@ use types::{HObject, PgId};
 
 /// Blocks of a group.
 pub(crate) const GROUP: u64 = 64;
+/// Blocks form an extent if this many are contiguous on the device, because such a request reads efficiently.
+pub(crate) const EXTENT_BLOCKS: u32 = 16;
 /// Blocks for which an object gets logical addresses at a time (4 MiB).
 pub(crate) const CHUNK: u32 = 1024;
 /// Removing more blocks of one object than this is left to the background.
@@ -258,6 +260,23 @@ impl Meta {
     pub fn block(&self, laddr: u64) -> Result<Option<(u32, u32, u16)>, TreeError> {
         let Some(group) = self.group_ref(laddr / GROUP)? else { return Ok(None) };
         Ok(group.get((laddr % GROUP) as u8).map(|b| (b.place, b.crc, b.refs)))
+    }
+
+    /// The place of a block, if the pages that moving it would change are in memory.
+    pub fn touch_block(&self, laddr: u64) -> Option<u32> {
+        self.touch_group(laddr / GROUP).ok()?;
+        self.block(laddr).ok()?.map(|(place, _, _)| place)
+    }
+
+    /// Whether the block at `place` is in line with another one, an extent's length or two away.
+    pub fn is_in_extent(&self, laddr: u64, place: u32) -> bool {
+        let is_in_line = |distance: i32| {
+            let (other, _, _) = self.block(laddr.checked_add_signed(distance.into())?).ok()??;
+            Some(place.checked_add_signed(distance)? == other)
+        };
+        [1, -1, 2, -2]
+            .into_iter()
+            .any(|steps| is_in_line(steps * EXTENT_BLOCKS as i32) == Some(true))
     }
 
     /// Shows place and checksum of `blocks` blocks from `laddr` on; `None` for those that are not
@@ -555,7 +574,7 @@ impl Meta {
         }
     }
 
-    fn move_blocks(&mut self, to: u32, moves: &[Moved], segments: &mut Segments) {
+    pub fn move_blocks(&mut self, to: u32, moves: &[Moved], segments: &mut Segments) {
         self.steps += moves.len() as u64;
         for (to, moved) in (to..).zip(moves) {
             let (number, index) = (moved.laddr / GROUP, (moved.laddr % GROUP) as u8);
@@ -568,6 +587,20 @@ impl Meta {
                 segments.kill(moved.from);
                 segments.birth(to);
             }
+        }
+    }
+
+    /// Gives the first block of `run` the checksum `crc`, if it is that block of `o` and no other object shares it.
+    pub fn replace_checksum(&mut self, o: &ObjectName, run: &WrittenRun, crc: u32) {
+        let laddr = self.opened(o).and_then(|onode| onode.laddr_of(run.block));
+        if laddr.is_some_and(|(laddr, _)| laddr == run.laddr)
+            && let Some((place, _, 1)) = self.block(run.laddr).expect(RESIDENT)
+        {
+            let (number, index) = (run.laddr / GROUP, (run.laddr % GROUP) as u8);
+            let (spot, key) = (self.lba_spots.of(number), key::lba_key(number));
+            self.lba.update(&mut self.pager, spot, &key, |bytes| {
+                set_in_place(bytes, index, place, crc);
+            });
         }
     }
 

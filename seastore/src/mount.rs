@@ -8,6 +8,7 @@
 mod behind;
 mod chain;
 mod checkpoint;
+mod left_out;
 mod replay;
 mod zoned;
 

@@ -158,6 +158,7 @@ impl Store {
             Phase::Failed(e) => return Err(ReadError::Failed(*e)),
             _ => return Err(ReadError::NotMounted),
         }
+        self.in_place.pace.on_operation(len.min(READ_BLOCKS_MAX as u64 * BLOCK) / BLOCK);
         let object: ObjectName = o.clone().into();
         let mut read = PendingRead {
             token,

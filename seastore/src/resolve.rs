@@ -8,8 +8,9 @@
 use crate::event::{ReadError, StoreEvent};
 use crate::fetch::Staged;
 use crate::format::BLOCK;
-use crate::journal::change::{self, Change, WrittenRun};
-use crate::meta::key;
+use crate::in_place::{Displaced, RewriteInPlace};
+use crate::journal::change::{self, Change, Moved, WrittenRun};
+use crate::meta::{EXTENT_BLOCKS, key};
 use crate::store::Store;
 use crate::txn::{ObjectName, TxnOp, copies_bytes};
 use bytes::{Bytes, BytesMut};
@@ -70,6 +71,29 @@ impl Store {
     pub(crate) fn change(&mut self, change: Change) {
         self.meta.apply(&change, &mut self.segments);
         self.journal.put_change(&mut self.segments, |out, last| change::put(out, &change, last));
+    }
+
+    /// Points blocks to their homes, where their copies are durable, unless they have changed meanwhile.
+    pub(crate) fn move_home(&mut self, blocks: &[Displaced]) {
+        let has_room = self.has_segments_for_moves(blocks.len() as u64);
+        for &Displaced { laddr, home, place, .. } in blocks {
+            let Some(current) = self.meta.touch_block(laddr) else { continue };
+            if !self.segments.may_revive(home) || self.cleaner.gathers_from(self.segments.of(home))
+            {
+                continue;
+            }
+            // A read of the home's old contents for a partial write would be staged under that place.
+            if current != place || !has_room || self.fetching.is_reading_block(home) {
+                self.in_place.backlog.insert(&self.segments, laddr, home, self.journal.newest());
+                continue;
+            }
+            self.data_cache.forget(home..home + 1);
+            self.staged.remove(&home);
+            let moves = [Moved { laddr, from: place }];
+            self.meta.move_blocks(home, &moves, &mut self.segments);
+            self.journal
+                .put_change(&mut self.segments, |out, _| change::put_move(out, home, &moves));
+        }
     }
 
     /// What a block of the object holds, and whether that is what was written there; `None` for a hole.
@@ -150,6 +174,8 @@ impl Store {
     ) {
         let shared = self.meta.ensured(o).shared;
         let mut left = blocks as u32;
+        let keeps_homes =
+            left < EXTENT_BLOCKS && self.in_place.pace.policy != RewriteInPlace::Never;
         if left == 0 {
             self.meta.grow(end);
             self.journal.put_change(&mut self.segments, |out, last| {
@@ -182,6 +208,16 @@ impl Store {
                 let (laddr, blocks) = self.meta.laddr_for(block + at, count - at);
                 let run = WrittenRun { block: block + at, blocks, laddr, place: place + at };
                 let own = &crcs[at as usize..(at + blocks) as usize];
+                if keeps_homes {
+                    for laddr in laddr..laddr + blocks as u64 {
+                        self.in_place.backlog.displace(
+                            &self.meta,
+                            &self.segments,
+                            laddr,
+                            self.journal.newest(),
+                        );
+                    }
+                }
                 self.meta.put_run(&run, own, &mut self.segments);
                 runs.push(run);
                 at += blocks;

@@ -59,6 +59,8 @@ pub(crate) struct Segment {
     pub broken: bool,
     /// The shard owns it according to its journal, including records that are not durable yet.
     pub owned: bool,
+    /// How often it has been freed since the mount.
+    pub generation: u32,
 }
 
 impl Segment {
@@ -119,6 +121,7 @@ impl Segments {
             cleaning: false,
             broken: false,
             owned: false,
+            generation: 0,
         };
         Self {
             all: (0..count).map(|i| Segment { owned: i < own, ..blank }).collect(),
@@ -253,6 +256,14 @@ impl Segments {
     pub fn birth(&mut self, place: u32) {
         self.all[(place >> self.shift) as usize].live += 1;
     }
+    /// Whether a dead block may become live again at `place`.
+    ///
+    /// The cleaner recognises an outdated move by the block's place, so no block may return to a victim. An empty
+    /// segment is about to be freed.
+    pub fn may_revive(&self, place: u32) -> bool {
+        let s = &self.all[self.of(place) as usize];
+        !s.cleaning && s.live > 0
+    }
     /// A block of data is of no more use.
     pub fn kill(&mut self, place: u32) {
         let segment = place >> self.shift;
@@ -314,6 +325,7 @@ impl Segments {
             let s = &mut self.all[i as usize];
             if s.is_reapable(journal_start) {
                 s.visits = 0;
+                s.generation = s.generation.wrapping_add(1);
                 s.usage = if s.broken { Use::Broken } else { Use::Free };
                 if !s.broken {
                     self.stale.push_back(i);

@@ -37,6 +37,18 @@ impl<T> Slots<T> {
         id
     }
 
+    pub fn contains(&self, id: u64) -> bool {
+        let slot = index_of(id).and_then(|index| self.slots.get(index));
+        slot.is_some_and(|(used, value)| *used == (id >> 32) as u16 && value.is_some())
+    }
+
+    /// The numbers of the values for which `is_wanted` holds.
+    pub fn ids_where(&self, is_wanted: impl Fn(&T) -> bool) -> Vec<u64> {
+        let wanted =
+            (0..).zip(&self.slots).filter(|(_, (_, v))| v.as_ref().is_some_and(&is_wanted));
+        wanted.map(|(index, (used, _))| number(*used, index)).collect()
+    }
+
     pub fn get_mut(&mut self, id: u64) -> Option<&mut T> {
         let (used, value) = self.slots.get_mut(index_of(id)?)?;
         if *used == (id >> 32) as u16 { value.as_mut() } else { None }

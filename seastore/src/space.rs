@@ -332,6 +332,12 @@ impl Store {
     fn has_segments_for(&self, bytes: u64) -> bool {
         self.queued_bytes + bytes <= self.writable_bytes(RESERVE_CLEANER + RESERVE_FREEING)
     }
+    /// Whether the journal and the next checkpoint can take moves of `blocks` blocks, each of which may dirty a page.
+    pub(crate) fn has_segments_for_moves(&self, blocks: u64) -> bool {
+        let writable = self.writable_bytes_after(blocks * BLOCK, RESERVE_CLEANER + RESERVE_FREEING);
+        // A move takes less than 64 bytes, and the record may need another block for its header.
+        !self.must_wait() && self.queued_bytes + 64 * blocks + BLOCK <= writable
+    }
     /// Whether the cleaner has to make room.
     pub(crate) fn is_short(&self) -> bool {
         let wanted = self.room_wanted.get();

@@ -13,6 +13,7 @@ use crate::discard::Discarder;
 use crate::event::*;
 use crate::fetch::{Fetching, Staged};
 use crate::format::Superblock;
+use crate::in_place::{InPlaceWriter, RewriteInPlace};
 use crate::journal::Journal;
 use crate::journal::change::WrittenRun;
 use crate::layout::Layout;
@@ -34,6 +35,7 @@ pub(crate) use queue::Waiting;
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
+use types::Instant;
 use types::node::WriteMemory;
 
 /// Records on their way at once. Above it changes gather in the open one.
@@ -47,6 +49,8 @@ const GATHERED: usize = 4;
 const IN_FLIGHT_ZONED_MAX: usize = 2;
 /// Each table of leaf hints takes at most this fraction of the cache's budget, in addition to it.
 const SPOTS_PART: usize = 64;
+/// The backlog of blocks to rewrite in place takes at most this fraction of it, also in addition.
+const BACKLOG_PART: usize = 64;
 /// How to open one shard.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct StoreConfig {
@@ -129,6 +133,8 @@ pub struct StoreCounters {
     pub checkpoint_bytes: u64,
     /// Of those: data that the cleaner moved.
     pub cleaner_bytes: u64,
+    /// Of those: small overwrites that were rewritten in place.
+    pub in_place_bytes: u64,
     pub checkpoints: u64,
     pub segments_cleaned: u64,
     /// Bytes that the device was told to forget.
@@ -176,6 +182,7 @@ pub struct Store {
     /// Where checkpoints append: segment and block.
     pub(crate) meta_head: Option<(u32, u32)>,
     pub(crate) cleaner: Cleaner,
+    pub(crate) in_place: InPlaceWriter,
     pub(crate) discarder: Discarder,
     pub(crate) exchange: Exchange,
     /// Of a zoned device.
@@ -266,6 +273,7 @@ impl Store {
             checkpoint_wanted: false,
             meta_head: None,
             cleaner: Cleaner::default(),
+            in_place: InPlaceWriter::new(sb.zones.is_some(), budget / BACKLOG_PART),
             // A zone is reset instead.
             discarder: Discarder::new(config.discard && sb.zones.is_none()),
             exchange: Exchange::new(config.brokered && sb.shares_segments() && !config.salvage),
@@ -290,7 +298,30 @@ impl Store {
             let budget = bytes.max(StoreConfig::CACHE_BYTES_MIN);
             self.data_cache = DataCache::new(budget / 2);
             self.meta.pager.set_budget(budget);
+            self.in_place.backlog.set_budget(budget / BACKLOG_PART);
         }
+    }
+
+    /// Changes when small overwrites are rewritten in place. On a zoned device they never are.
+    pub fn set_rewrite_in_place(&mut self, policy: RewriteInPlace) {
+        if self.zones.is_none() {
+            self.in_place.pace.policy = policy;
+        }
+    }
+
+    /// Passes the time, before [`Store::end_of_turn`]. Without it the store never considers itself idle.
+    pub fn on_time(&mut self, now: Instant) {
+        self.in_place.pace.on_time(now);
+    }
+
+    /// When the store wants a turn even if nothing else happens.
+    pub fn wake_at(&self) -> Instant {
+        self.in_place.wake_at(&self.journal)
+    }
+
+    /// Bytes of small overwrites that wait to be rewritten in place.
+    pub fn displaced_bytes(&self) -> u64 {
+        self.in_place.backlog.blocks() * crate::format::BLOCK
     }
 
     /// Has what it writes put together in `memory`.
@@ -329,12 +360,19 @@ impl Store {
             if std::mem::take(&mut self.held) {
                 self.drain_queue();
             }
+            if let Some(batch) = self.in_place.batch.take_if(|batch| batch.is_durable()) {
+                let blocks = batch.finish(&mut self.segments);
+                self.move_home(&blocks);
+                self.reap_segments();
+            }
             self.step_cleaner();
             self.collect_garbage();
             if self.may_write_record() {
                 self.journal.close(false, &mut self.segments);
                 self.perform_writes();
             }
+            // These requests follow the record, so that clients do not wait for them.
+            self.rewrite_in_place();
             if self.step_checkpoint() {
                 // There may be nothing under way that would call for another turn.
                 self.step_cleaner();

@@ -184,6 +184,7 @@ impl Store {
     /// A change to the object is left out.
     pub(super) fn name_outdated(&mut self, mount: &mut Mount, change: &Change, device_offset: u64) {
         let Some(object) = change.object() else { return };
+        mount.replay.left_out.record(change);
         if mount.replay.outdated.insert(object.clone(), device_offset).is_none() {
             self.events.push(StoreEvent::Outdated { object: object.clone(), device_offset });
         }

@@ -8,6 +8,7 @@
 //! Memory: `AHEAD_BYTES` of deltas, and one group of records, as at most about `AHEAD_CHANGES` changes;
 //! pages asked for and not used yet fill a part of the cache.
 
+use super::left_out::LeftOutWrites;
 use super::*;
 use crate::fetch::Waiter;
 use crate::journal::change::Change;
@@ -40,6 +41,8 @@ struct Next {
     pages: u32,
     /// Of the deltas that are held for it and those before it.
     bytes: u32,
+    /// It is a write that was left out, of which only the checksum is taken; see [`LeftOutWrites`].
+    is_checksum_only: bool,
 }
 
 /// How far [`Store::replay`] came.
@@ -73,6 +76,7 @@ pub(super) struct Replay {
     applied: bool,
     /// Objects of which changes were passed over, and for what place of the device.
     pub outdated: BTreeMap<ObjectName, u64>,
+    pub left_out: LeftOutWrites,
 }
 
 impl Replay {
@@ -89,7 +93,7 @@ impl Replay {
 
     /// The change comes after those that are there.
     pub fn push(&mut self, change: Change) {
-        self.changes.push_back(Next { change, pages: 0, bytes: 0 });
+        self.changes.push_back(Next { change, pages: 0, bytes: 0, is_checksum_only: false });
     }
 
     fn take_first(&mut self) -> Option<Change> {
@@ -190,9 +194,13 @@ impl Store {
     /// Applies the first change. `false`: it waits for pages.
     fn replay_first(&mut self, mount: &mut Mount) -> Result<bool, StoreError> {
         let replay = &mut mount.replay;
-        let Some(Next { change, .. }) = replay.changes.front() else { return Ok(true) };
+        let Some(&Next { ref change, is_checksum_only, .. }) = replay.changes.front() else {
+            return Ok(true);
+        };
         let passed = |o: Option<&ObjectName>| o.and_then(|o| replay.outdated.get(o).copied());
-        if let Some(place) = passed(change.object()).or_else(|| passed(change.source())) {
+        if let Some(place) = passed(change.object()).or_else(|| passed(change.source()))
+            && !is_checksum_only
+        {
             // It builds on what was passed over.
             self.pass_over(mount, place);
             return Ok(true);
@@ -200,8 +208,21 @@ impl Store {
         let needs = self.needs_of_change(change);
         if needs.is_empty() {
             if let Some(change) = replay.take_first() {
-                self.meta.apply(&change, &mut self.segments);
+                match &change {
+                    Change::Write { o, runs, crcs, .. } if is_checksum_only => {
+                        self.meta.replace_checksum(o, &runs[0], crcs[0]);
+                    }
+                    _ => self.meta.apply(&change, &mut self.segments),
+                }
                 self.meta.close();
+                for change in replay.left_out.follow(&change, &self.meta) {
+                    replay.changes.push_back(Next {
+                        change,
+                        pages: 0,
+                        bytes: 0,
+                        is_checksum_only: true,
+                    });
+                }
                 replay.applied = true;
             }
             return Ok(true);

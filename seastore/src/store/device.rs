@@ -3,9 +3,11 @@
 use super::{Phase, Store};
 use crate::event::{IoCompletion, StoreEffect, StoreError, StoreEvent};
 use crate::fetch::FetchKey;
+use crate::in_place::Request;
+use crate::reader::PendingRead;
 use crate::tree::pages::PageId;
 use bytes::Bytes;
-use types::node::IoError;
+use types::node::{BLOCK_SIZE, IoError};
 
 /// Tries of a read that the device refuses.
 const READ_TRIES: u8 = 3;
@@ -23,6 +25,9 @@ pub(crate) enum Io {
     Injected { token: u64 },
     Clean { segment: u32 },
     Cold { generation: usize, to: u32, device_offset: u64 },
+    InPlaceRead { first: usize },
+    InPlaceWrite { device_offset: u64 },
+    InPlaceFlush,
     Discard { segment: u32, device_offset: u64 },
     Zone { device_offset: u64 },
 }
@@ -94,6 +99,18 @@ impl Store {
             Io::Cold { generation, to, device_offset } => {
                 self.on_cold_written(generation, to, device_offset, write)
             }
+            Io::InPlaceRead { first } => self
+                .in_place
+                .batch
+                .as_mut()
+                .expect("a batch outlives its requests")
+                .on_read(first, read.ok()),
+            Io::InPlaceWrite { device_offset } => self.on_rewritten(
+                write.map_err(|error| StoreError::WriteFailed { device_offset, error }),
+            ),
+            Io::InPlaceFlush => {
+                self.on_rewritten(write.map_err(|error| StoreError::FlushFailed { error }))
+            }
             Io::Discard { segment, device_offset } => {
                 self.on_discarded(segment, device_offset, write)
             }
@@ -136,6 +153,54 @@ impl Store {
         for (sequence, (offset, buf)) in writes {
             self.counters.device_bytes += buf.len() as u64;
             self.write_device(Io::Record { sequence, device_offset: offset }, offset, buf, true);
+        }
+    }
+
+    /// Starts a batch of in-place rewrites if one is due, and submits the requests that the batch is ready for.
+    pub(super) fn rewrite_in_place(&mut self) {
+        if !matches!(self.phase, Phase::Ready) {
+            return;
+        }
+        if let Some(count) = self.in_place.take_allowance(&self.journal)
+            && self.has_segments_for_moves(count as u64)
+        {
+            let reads = self.reads.ids_where(PendingRead::is_planned);
+            self.in_place.start_batch(count, reads, &self.meta, &self.journal, &mut self.segments);
+        }
+        let Some(batch) = &mut self.in_place.batch else { return };
+        for request in
+            batch.advance(&self.segments, &*self.journal.memory, |read| self.reads.contains(read))
+        {
+            match request {
+                Request::Read { first, place, blocks } => {
+                    let offset = self.journal.device_offset(place);
+                    self.read_device(Io::InPlaceRead { first }, offset, blocks * BLOCK_SIZE);
+                }
+                Request::Write { place, buf } => {
+                    self.counters.device_bytes += buf.len() as u64;
+                    self.counters.in_place_bytes += buf.len() as u64;
+                    let device_offset = self.journal.device_offset(place);
+                    self.write_device(
+                        Io::InPlaceWrite { device_offset },
+                        device_offset,
+                        buf,
+                        false,
+                    );
+                }
+                Request::Flush => {
+                    let io = self.new_io(Io::InPlaceFlush);
+                    self.out.push(StoreEffect::Flush { io });
+                }
+            }
+        }
+    }
+
+    fn on_rewritten(&mut self, result: Result<(), StoreError>) {
+        match result {
+            Ok(()) => {
+                self.in_place.batch.as_mut().expect("a batch outlives its requests").on_written()
+            }
+            Err(error) => self.fail(error),
         }
     }
 

@@ -4,6 +4,7 @@
 use super::{Phase, Store};
 use crate::event::{ReadError, StoreEvent, SubmitError};
 use crate::fetch::FetchError;
+use crate::format::BLOCK;
 use crate::meta::touch::{Needs, Takes, Toucher};
 use crate::space::Admitted;
 use crate::txn::{Transaction, TxnOp};
@@ -79,6 +80,7 @@ impl Store {
     }
 
     fn apply_ops(&mut self, ops: Vec<TxnOp>, token: u64) {
+        self.in_place.pace.on_operation(ops.iter().map(TxnOp::data_bytes).sum::<u64>() / BLOCK);
         for op in ops {
             self.counters.user_bytes += op.data_bytes();
             self.apply_op(op);

@@ -12,6 +12,7 @@ mod format;
 mod full;
 mod gather;
 mod group;
+mod in_place;
 mod inner_pages;
 mod large;
 mod limits;
