@@ -4,6 +4,7 @@ use crate::observe::Tracking;
 use crate::ops::Limits;
 use crate::pg::scrub_record::Policy;
 use crate::scheduler::Profile;
+use seastore::RewriteInPlace;
 use std::time::Duration;
 use types::options::Settings;
 
@@ -47,6 +48,14 @@ pub fn scrubs(settings: &Settings) -> Policy {
 
 pub fn pace(settings: &Settings) -> Profile {
     Profile::named(settings.get("osd_mclock_profile").unwrap_or_default())
+}
+
+pub fn rewrite_in_place(settings: &Settings) -> RewriteInPlace {
+    match settings.get("seastore_rewrite_in_place") {
+        Some("always") => RewriteInPlace::Always,
+        Some("never") => RewriteInPlace::Never,
+        _ => RewriteInPlace::Idle,
+    }
 }
 
 pub fn tracking(settings: &Settings) -> Tracking {

@@ -49,6 +49,7 @@ impl OsdNode {
             crate::memory::shard_cache_bytes(target, superblock, self.core.config.cores);
         for shard in &mut self.shards {
             shard.store_mut().set_cache_bytes(cache_bytes.min(self.core.config.store_cache_bytes));
+            shard.store_mut().set_rewrite_in_place(config::rewrite_in_place(&self.core.settings));
             shard.shared.settings.limits = limits;
             shard.shared.settings.backfills =
                 self.core.settings.number("osd_max_backfills").clamp(1, 64) as usize;

@@ -116,6 +116,8 @@ pub struct ShardPart {
     pub space_used: u64,
     pub space_available: u64,
     pub store: seastore::StoreCounters,
+    /// Small overwrites that wait to be rewritten in place.
+    pub displaced_bytes: u64,
     pub stats: Option<Box<Stats>>,
     /// All that are under way, and those of them that are described.
     pub under_way: u64,

@@ -103,7 +103,7 @@ pub fn sections(parts: &[Part]) -> Vec<Section> {
                 sections.push(Section { name, counters: stages(stats) });
             }
             let name = format!("store-shard-{}", shard.shard);
-            sections.push(Section { name, counters: store(&shard.store) });
+            sections.push(Section { name, counters: store(&shard.store, shard.displaced_bytes) });
         }
     }
     for part in parts {
@@ -248,12 +248,18 @@ fn stages(stats: &Stats) -> Vec<Counter> {
     out
 }
 
-fn store(c: &seastore::StoreCounters) -> Vec<Counter> {
+fn store(c: &seastore::StoreCounters, displaced_bytes: u64) -> Vec<Counter> {
     vec![
         counter("user_bytes", Reading::Bytes(c.user_bytes), "written to objects"),
         counter("device_bytes", Reading::Bytes(c.device_bytes), "written to the device"),
         counter("checkpoint_bytes", Reading::Bytes(c.checkpoint_bytes), "written by checkpoints"),
         counter("cleaner_bytes", Reading::Bytes(c.cleaner_bytes), "rewritten by the cleaner"),
+        counter("in_place_bytes", Reading::Bytes(c.in_place_bytes), "rewritten in place"),
+        counter(
+            "displaced_bytes",
+            Reading::GaugeBytes(displaced_bytes),
+            "waiting to be rewritten in place",
+        ),
         counter("checkpoints", Reading::Count(c.checkpoints), "checkpoints"),
         counter("segments_cleaned", Reading::Count(c.segments_cleaned), "segments made free"),
         counter("discarded_bytes", Reading::Bytes(c.discarded_bytes), "discarded on the device"),

@@ -301,6 +301,7 @@ impl Shard {
     pub fn wake_at(&self) -> Instant {
         let Parts { scrubber, requests, trimmer, .. } = &self.parts;
         let others = scrubber.next_deadline().min(requests.watchers.next_deadline());
+        let others = others.min(self.shared.store.wake_at());
         others.min(trimmer.next_deadline()).min(requests.backends.erasure.wake_at())
     }
 
@@ -344,6 +345,7 @@ impl Shard {
         if let Some(bench) = &mut self.parts.bench {
             bench.poll(&mut self.shared.store);
         }
+        self.store_mut().on_time(now.mono);
         loop {
             self.shared.store.end_of_turn(&mut self.events, out);
             if self.events.is_empty() {

@@ -184,6 +184,7 @@ impl Shard {
             pgs_stray: self.shared.pgs.values().filter(|slot| slot.pg.is_stray()).count() as u64,
             unfolded_bytes: self.parts.requests.backends.erasure.unfolded_bytes(),
             store: self.shared.store.counters(),
+            displaced_bytes: self.shared.store.displaced_bytes(),
             under_way: self.under_way().count() as u64,
             ..ShardPart::default()
         };
