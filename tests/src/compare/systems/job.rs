@@ -7,6 +7,13 @@ use crate::acceptance::directory;
 use anyhow::{Context, ensure};
 use serde::Serialize;
 use serde_json::Value;
+use std::time::{Duration, Instant};
+
+/// A system is quiet when its daemons together use less than this share of one CPU for one period.
+const QUIET_CPU_SHARE: f64 = 0.05;
+const QUIET_PERIOD: Duration = Duration::from_millis(400);
+/// Daemons that poll never become quiet.
+const QUIET_WAIT_MAX: Duration = Duration::from_secs(30);
 
 /// The figures of one run. Latency is from submission to completion.
 #[derive(Debug, Clone, Copy, Default, Serialize)]
@@ -63,20 +70,42 @@ impl Subject {
     pub fn measure(&mut self, load: Load, round: u32) -> anyhow::Result<Figures> {
         let seed = format!("--randseed={}", 1 + 100 * round + load as u32);
         let seeded = |job: Vec<String>| [job, vec!["--randrepeat=0".into(), seed.clone()]].concat();
-        if matches!(load, Load::Seqread | Load::FirstPass) && self.is_scattered {
+        if (load == Load::Seqread || load.follows_scatter()) && self.is_scattered {
             self.run(&self.extent.fill_job())?;
             self.is_scattered = false;
         }
-        if load == Load::FirstPass {
+        if load.follows_scatter() {
             self.run(&seeded(self.extent.scatter_job()))?;
         }
+        if load == Load::RestedPass {
+            self.wait_until_quiet()?;
+        }
         self.is_scattered |=
-            matches!(load, Load::Write | Load::Write1 | Load::FirstPass | Load::Sustained);
+            load.follows_scatter() || matches!(load, Load::Write | Load::Write1 | Load::Sustained);
         let job = seeded(load.job(self.extent));
         match load {
             Load::Sustained => self.measure_with_log(job),
             _ => self.figures(&self.run(&job)?, load.writes()),
         }
+    }
+
+    /// Waits until the daemons have finished their background work, which would slow down the next run.
+    pub fn wait_until_quiet(&self) -> anyhow::Result<()> {
+        let start = Instant::now();
+        while let Some(before) = self.system.daemon_cpu_us()? {
+            std::thread::sleep(QUIET_PERIOD);
+            let used_us = self.system.daemon_cpu_us()?.unwrap_or(before) - before;
+            let is_quiet = used_us < QUIET_CPU_SHARE * QUIET_PERIOD.as_micros() as f64;
+            let waited = start.elapsed();
+            if is_quiet || waited >= QUIET_WAIT_MAX {
+                if waited >= 2 * QUIET_PERIOD {
+                    let state = if is_quiet { "quiet" } else { "still busy" };
+                    eprintln!("{} is {state} after {:.1} s", self.name(), waited.as_secs_f64());
+                }
+                break;
+            }
+        }
+        Ok(())
     }
 
     fn measure_with_log(&self, mut job: Vec<String>) -> anyhow::Result<Figures> {

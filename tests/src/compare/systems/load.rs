@@ -12,7 +12,7 @@ pub struct Extent {
     /// The duration of each run
     #[arg(long, value_name = "N", default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..))]
     pub seconds: u32,
-    /// The number of random writes that precede the load `first-pass`
+    /// The number of random writes that precede the loads `first-pass` and `rested-pass`
     #[arg(long, value_name = "N", default_value_t = 100_000)]
     pub scatter: u64,
     /// The duration of the load `sustained`
@@ -38,6 +38,8 @@ pub enum Load {
     Write1,
     /// One pass of 4 MiB sequential reads, after --scatter random writes
     FirstPass,
+    /// The same, but the pass starts when the daemons have finished their background work
+    RestedPass,
     /// 4 KiB random writes at queue depth 32 for --sustained-seconds; choose --mib to fill the store
     Sustained,
 }
@@ -57,6 +59,7 @@ impl Load {
             Self::Write => "4 KiB random writes, depth 32",
             Self::Write1 => "4 KiB random writes, depth 1",
             Self::FirstPass => "4 MiB reads after random writes",
+            Self::RestedPass => "4 MiB reads after random writes and a pause",
             Self::Sustained => "sustained 4 KiB random writes",
         }
     }
@@ -64,6 +67,11 @@ impl Load {
     /// Returns whether the measured run writes.
     pub fn writes(self) -> bool {
         matches!(self, Self::Seqwrite | Self::Write | Self::Write1 | Self::Sustained)
+    }
+
+    /// Returns whether random writes precede the measured run.
+    pub fn follows_scatter(self) -> bool {
+        matches!(self, Self::FirstPass | Self::RestedPass)
     }
 
     /// Returns fio's options for the measured run.
@@ -77,7 +85,7 @@ impl Load {
             Self::Read1 => extent.job("randread", "4k", 1, &usual),
             Self::Write => extent.job("randwrite", "4k", 32, &usual),
             Self::Write1 => extent.job("randwrite", "4k", 1, &usual),
-            Self::FirstPass => extent.job("read", "4M", 4, ""),
+            Self::FirstPass | Self::RestedPass => extent.job("read", "4M", 4, ""),
             Self::Sustained => extent.job("randwrite", "4k", 32, &timed(extent.sustained_seconds)),
         }
     }

@@ -38,7 +38,8 @@ pub struct SystemsArgs {
     /// Do not write the disks once before the first load: they have been written already
     #[arg(long)]
     no_prefill: bool,
-    /// Seconds of rest after each run that writes, in which a system finishes its background work
+    /// Seconds of rest after each run that writes, in which a system finishes its background work. The
+    /// rest lasts up to 30 seconds longer while its daemons are busy
     #[arg(long, value_name = "N", default_value_t = 1)]
     rest: u64,
     /// Limit the wake-up latency of idle CPUs for the whole comparison, so that all systems have the same
@@ -95,8 +96,9 @@ pub fn compare(args: &SystemsArgs) -> anyhow::Result<()> {
                 let figures = subjects[index].measure(load, round)?;
                 print_progress(round, load, subjects[index].name(), &figures);
                 results.add(load, index, figures);
-                if load.writes() {
+                if load.writes() || load.follows_scatter() {
                     std::thread::sleep(Duration::from_secs(args.rest));
+                    subjects[index].wait_until_quiet()?;
                 }
             }
         }

@@ -13,6 +13,8 @@ enum Kind {
     Kermes,
     /// The same cluster through the installed librbd, on an image of its own
     KermesLibrbd,
+    /// Another cluster with `seastore_rewrite_in_place = always`, through Kermes's own library
+    KermesAlways,
     /// The installed Ceph, through librbd
     Ceph,
 }
@@ -46,6 +48,7 @@ pub struct StartArgs {
 #[derive(Default)]
 pub struct Clusters {
     kermes: Option<Cluster>,
+    kermes_always: Option<Cluster>,
     ceph: Option<Peer>,
 }
 
@@ -59,8 +62,13 @@ impl StartArgs {
         let parent = self.dir.clone().unwrap_or_else(std::env::temp_dir);
         let directory = |name: &str| parent.join(format!("compare-{name}-{}", std::process::id()));
         let mut clusters = Clusters::default();
-        if self.has_kermes() {
-            clusters.kermes = Some(self.start_kermes(&directory("kermes"))?);
+        if self.start.contains(&Kind::Kermes) || self.start.contains(&Kind::KermesLibrbd) {
+            clusters.kermes = Some(self.start_kermes(&directory("kermes"), self.port)?);
+        }
+        if self.start.contains(&Kind::KermesAlways) {
+            let cluster = self.start_kermes(&directory("kermes-always"), self.port + 250)?;
+            cluster.ok("ceph config set osd seastore_rewrite_in_place always")?;
+            clusters.kermes_always = Some(cluster);
         }
         if self.start.contains(&Kind::Ceph) {
             clusters.ceph = Some(self.start_ceph(&directory("ceph"))?);
@@ -68,15 +76,23 @@ impl StartArgs {
         let mut systems = Vec::new();
         for (index, kind) in self.start.iter().enumerate() {
             let image = format!("compare{index}");
-            systems.push(match (kind, &clusters.kermes, &clusters.ceph) {
-                (Kind::Kermes, Some(cluster), _) => System {
+            let with_library = |name: &str, cluster: &Cluster| -> anyhow::Result<System> {
+                Ok(System {
                     prefix: vec![kermes().display().to_string(), "run".into(), "--".into()],
-                    ..with_image("Kermes", cluster, cluster.osd_pids()?, &image, mib)?
-                },
-                (Kind::KermesLibrbd, Some(cluster), _) => {
+                    ..with_image(name, cluster, cluster.osd_pids()?, &image, mib)?
+                })
+            };
+            systems.push(match (kind, &clusters) {
+                (Kind::Kermes, Clusters { kermes: Some(cluster), .. }) => {
+                    with_library("Kermes", cluster)?
+                }
+                (Kind::KermesAlways, Clusters { kermes_always: Some(cluster), .. }) => {
+                    with_library("Kermes, always", cluster)?
+                }
+                (Kind::KermesLibrbd, Clusters { kermes: Some(cluster), .. }) => {
                     with_image("Kermes, librbd", cluster, cluster.osd_pids()?, &image, mib)?
                 }
-                (Kind::Ceph, _, Some(peer)) => {
+                (Kind::Ceph, Clusters { ceph: Some(peer), .. }) => {
                     with_image(&peer.version()?, peer, peer.osd_pids(), &image, mib)?
                 }
                 _ => unreachable!("the cluster of each system has been started"),
@@ -85,8 +101,8 @@ impl StartArgs {
         Ok((clusters, systems))
     }
 
-    fn start_kermes(&self, directory: &Path) -> anyhow::Result<Cluster> {
-        let Self { osds, size, osd_size, port, .. } = self;
+    fn start_kermes(&self, directory: &Path, port: u16) -> anyhow::Result<Cluster> {
+        let Self { osds, size, osd_size, .. } = self;
         let usual = format!(
             "--port {port} --osds {osds} --osd-size {osd_size}GiB --pool rbd:{size}:32 --preallocate"
         );
