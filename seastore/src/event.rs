@@ -90,7 +90,7 @@ pub enum StoreEvent {
     /// A mount that salvages: changes of the journal to this object need metadata that are damaged
     /// or cannot be read, or lie in or behind the record of [`StoreEvent::JournalDamaged`]; whose
     /// address this is then. The object is as it was before the first of them, and may be missing.
-    /// Only blocks that have been rewritten in place since then have their later contents.
+    /// The exception is a block that a later change rewrote in place, which has its later contents.
     /// Said once for each object, before [`StoreEvent::Mounted`].
     Outdated { object: ObjectName, device_offset: u64 },
     /// A mount that salvages: the journal's record with this number was durable and is damaged.

@@ -26,7 +26,7 @@ impl Store {
         requests: usize,
     ) -> bool {
         if requests < REQUESTS_MIN || requests * RUN_BLOCKS < blocks {
-            // A range that has become contiguous starts anew, so that a single later pass does not gather it.
+            // A range that has become contiguous is forgotten, so that a single later pass does not gather it.
             if blocks >= REQUESTS_MIN {
                 self.cleaner.scattered.forget(object, offset);
             }

@@ -9,7 +9,7 @@ use types::node::{BLOCK_SIZE, WriteMemory};
 /// The most blocks of one request.
 const REQUEST_BLOCKS_MAX: usize = 256;
 
-/// A block on its way home.
+/// A block that a batch copies to its home.
 pub(crate) struct Displaced {
     pub laddr: u64,
     pub home: u32,
