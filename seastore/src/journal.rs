@@ -5,9 +5,11 @@
 //! turns before; a guess that was too small costs another record in the same group.
 
 pub(crate) mod change;
+pub(crate) mod digest;
 pub(crate) mod record;
 
 use crate::format::BLOCK;
+use crate::journal::digest::Digest;
 use crate::journal::record::{FIRST, HEADER_BYTES, Home, MORE, RAW, RESUMED, RecordHeader};
 use crate::layout::Layout;
 use crate::segments::{Segments, Use};
@@ -49,7 +51,7 @@ struct OpenRecord {
     blocks_max: u32,
     data: Vec<Bytes>,
     data_blocks: u32,
-    crc_of_crcs: u32,
+    digest: Digest,
     raw: bool,
 }
 
@@ -196,7 +198,7 @@ impl Journal {
             blocks_max: left.min(self.record_blocks_max.max(header_blocks + 1)),
             data: Vec::new(),
             data_blocks: 0,
-            crc_of_crcs: !0,
+            digest: Digest::EMPTY,
             raw,
         });
         self.last = None;
@@ -251,11 +253,7 @@ impl Journal {
     pub fn put_data(&mut self, data: Bytes, crcs: &mut Vec<u32>) {
         let open = self.open.as_mut().expect("a place was reserved");
         let place = open.place + open.header_blocks + open.data_blocks;
-        for block in data.chunks_exact(BLOCK_SIZE) {
-            let crc = crc32c(!0, block);
-            open.crc_of_crcs = crc32c(open.crc_of_crcs, &crc.to_le_bytes());
-            crcs.push(crc);
-        }
+        crcs.extend(data.chunks_exact(BLOCK_SIZE).map(|block| open.digest.add_block(block)));
         open.data_blocks += (data.len() / BLOCK_SIZE) as u32;
         open.data.push(data.clone());
         self.fresh.insert(place, data);
@@ -329,7 +327,8 @@ impl Journal {
             delta_crc: crc32c(!0, &self.deltas),
             header_blocks: open.header_blocks,
             data_blocks: open.data_blocks,
-            data_crc: open.crc_of_crcs,
+            data_crc: open.digest.data_crc(),
+            hash: open.digest.hash_with(&self.deltas),
             next: self.head.next,
         };
         let mut head = [0; HEADER_BYTES];
@@ -386,7 +385,7 @@ impl Journal {
                 blocks_max: left,
                 data: Vec::new(),
                 data_blocks: 0,
-                crc_of_crcs: !0,
+                digest: Digest::EMPTY,
                 raw: false,
             });
             self.close(false, segments);

@@ -4,6 +4,7 @@ use super::{ColdRecord, Live, STEP_BLOCKS};
 use crate::event::StoreError;
 use crate::format::BLOCK;
 use crate::journal::change::{self, Moved};
+use crate::journal::digest::NO_HASH;
 use crate::journal::record::{COLD, FIRST, HEADER_BYTES, RecordHeader};
 use crate::journal::{front, gather};
 use crate::segments::Use;
@@ -119,6 +120,8 @@ impl Store {
             header_blocks,
             data_blocks: moves.len() as u32,
             data_crc: crc_of_crcs,
+            // Nothing refers to this record before it is durable, so no mount has to judge it.
+            hash: NO_HASH,
             next: 0,
         };
         let mut encoded = [0; HEADER_BYTES];

@@ -41,7 +41,7 @@ pub(crate) const RESUMED: u16 = 16;
 /// |     76 |    4 | crc32c of the crc32cs of the blocks                      |
 /// |     80 |    4 | segment in which the journal goes on after this one      |
 /// |     84 |    4 | blocks of header and deltas                              |
-/// |     88 |    8 | 0                                                        |
+/// |     88 |    8 | hash of data and deltas, or 0                            |
 /// ```
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct RecordHeader {
@@ -56,6 +56,7 @@ pub(crate) struct RecordHeader {
     pub header_blocks: u32,
     pub data_blocks: u32,
     pub data_crc: u32,
+    pub hash: u64,
     pub next: u32,
 }
 
@@ -92,6 +93,7 @@ impl RecordHeader {
         h[76..80].copy_from_slice(&self.data_crc.to_le_bytes());
         h[80..84].copy_from_slice(&self.next.to_le_bytes());
         h[84..88].copy_from_slice(&self.header_blocks.to_le_bytes());
+        h[88..96].copy_from_slice(&self.hash.to_le_bytes());
         let crc = crc32c(!0, &h[8..]);
         h[4..8].copy_from_slice(&crc.to_le_bytes());
         crc
@@ -121,6 +123,7 @@ impl RecordHeader {
             delta_crc: u32_at(68),
             data_blocks: u32_at(72),
             data_crc: u32_at(76),
+            hash: u64_at(88),
             next: u32_at(80),
             header_blocks: u32_at(84),
         })
@@ -146,6 +149,7 @@ mod tests {
             header_blocks: 1,
             data_blocks: 32,
             data_crc: 78,
+            hash: 79,
             next: 12,
         };
         let mut bytes = [0; HEADER_BYTES];

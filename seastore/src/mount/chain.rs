@@ -9,6 +9,7 @@
 //! records whose durability is not yet known, which are few more than one run has under way at once.
 
 use super::*;
+use crate::journal::digest::Digest;
 use crate::journal::record::{COLD, RESUMED};
 use std::collections::BTreeMap;
 
@@ -115,11 +116,11 @@ enum Step {
         index: usize,
     },
     /// The chain is broken: are the data of the first record that waits whole? Next block and the
-    /// checksum so far.
+    /// digest so far.
     Verify {
         broken: Broken,
         done: u32,
-        crc: u32,
+        digest: Digest,
     },
     /// On a zoned device: did the run after a crash go on in the next zone?
     Resumed {
@@ -446,7 +447,9 @@ impl Store {
                     }
                 }
                 Step::Superseded { broken, index } => self.superseded(mount, broken, index)?,
-                Step::Verify { broken, done, crc } => self.verify_data(mount, broken, done, crc)?,
+                Step::Verify { broken, done, digest } => {
+                    self.verify_data(mount, broken, done, digest)?
+                }
                 Step::Resumed { broken } => {
                     let (segment, next) = (mount.chain.head.segment, mount.chain.head.next);
                     let block = mount.chain.head.block;
@@ -526,7 +529,7 @@ impl Store {
         mount: &mut Mount,
         broken: Broken,
         done: u32,
-        mut crc: u32,
+        mut digest: Digest,
     ) -> Result<Next, StoreError> {
         let chain = &mut mount.chain;
         let Some(first) = chain.pending.front() else {
@@ -543,14 +546,14 @@ impl Store {
             let blocks = PART_BLOCKS.min(header.data_blocks - done);
             let at = block + header.header_blocks + done;
             let Some(data) = self.journal_blocks(chain, (segment, at), blocks)? else {
-                return Ok(Next::AfterRead(Step::Verify { broken, done, crc }));
+                return Ok(Next::AfterRead(Step::Verify { broken, done, digest }));
             };
             for block in data.chunks_exact(BLOCK_SIZE) {
-                crc = crc32c(crc, &crc32c(!0, block).to_le_bytes());
+                digest.add_block(block);
             }
-            return Ok(Next::Now(Step::Verify { broken, done: done + blocks, crc }));
+            return Ok(Next::Now(Step::Verify { broken, done: done + blocks, digest }));
         }
-        if crc == header.data_crc {
+        if digest.matches(&header, &chain.pending[0].deltas) {
             self.count_first(mount);
             return Ok(Next::Now(verify(broken)));
         }
@@ -621,5 +624,5 @@ impl Store {
 }
 
 fn verify(broken: Broken) -> Step {
-    Step::Verify { broken, done: 0, crc: !0 }
+    Step::Verify { broken, done: 0, digest: Digest::EMPTY }
 }

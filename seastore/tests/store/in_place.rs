@@ -651,11 +651,10 @@ fn random_operations_and_crashes_match_the_model() {
             _ => with_larger_segments(),
         };
         let mut rig = Rig::new(world, seed);
-        // A mount could not recognise a torn record of blocks with equal checksums.
         rig.has_equal_checksums = seed % 2 == 1;
         for _ in 0..8000 {
             random_step(&mut rig);
-            if !rig.has_equal_checksums && rig.rng.chance(400) {
+            if rig.rng.chance(400) {
                 rig.look_at_crashes();
             }
         }

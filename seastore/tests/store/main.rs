@@ -22,5 +22,6 @@ mod mount;
 mod reserves;
 mod rot;
 mod sharing;
+mod torn;
 mod world;
 mod zoned;
