@@ -6,6 +6,10 @@
 use crc_fast::{CrcAlgorithm, Digest};
 
 #[cfg(target_arch = "x86_64")]
+mod avx2;
+#[cfg(target_arch = "x86_64")]
+mod fold;
+#[cfg(target_arch = "x86_64")]
 mod wide;
 
 /// From this length on crc-fast is as fast: each instruction waits for the one before it, its wide vectors do
@@ -23,6 +27,10 @@ pub fn crc32c(seed: u32, bytes: &[u8]) -> u32 {
             // Without it 4 KiB would take what they take of crc-fast, 79 ns in the place of 58, and 256 bytes
             // 24 in that of 13.
             return unsafe { wide::crc32c(seed, bytes) };
+        }
+        avx2::BYTES_MIN.. if avx2::is_here() => {
+            // SAFETY: the processor has the features that `avx2::crc32c` needs.
+            return unsafe { avx2::crc32c(seed, bytes) };
         }
         ..LONG_BYTES_MIN if std::is_x86_feature_detected!("sse4.2") => {
             // SAFETY: the only condition of `short` is that the processor has SSE 4.2, and it was just
@@ -111,6 +119,16 @@ mod tests {
         if std::is_x86_feature_detected!("sse4.2") {
             // SAFETY: the processor has SSE 4.2.
             check_every_length(600, |seed, bytes| unsafe { short(seed, bytes) });
+        }
+    }
+
+    /// A processor with AVX-512 would not take this path otherwise.
+    #[cfg(target_arch = "x86_64")]
+    #[test]
+    fn the_avx2_path_is_correct_for_every_length() {
+        if avx2::is_here() {
+            // SAFETY: the processor has the features that `avx2::crc32c` needs.
+            check_every_length(1400, |seed, bytes| unsafe { avx2::crc32c(seed, bytes) });
         }
     }
 

@@ -3,6 +3,7 @@
 //! "Fast CRC Computation for Generic Polynomials Using PCLMULQDQ Instruction" (Gopal et al., 2009), in vectors of
 //! four. Polynomials are least significant bit first, as crc32c is.
 
+use crate::fold::{behind, further};
 use std::arch::x86_64::*;
 
 /// Below it, finding the remainder of all lanes takes longer than going word by word.
@@ -25,28 +26,6 @@ pub fn is_here() -> bool {
         && std::is_x86_feature_detected!("vpclmulqdq")
         && std::is_x86_feature_detected!("pclmulqdq")
         && std::is_x86_feature_detected!("sse4.2")
-}
-
-/// x^exponent modulo the polynomial.
-const fn power(exponent: usize) -> u32 {
-    let mut power = 1 << 31;
-    let mut done = 0;
-    while done < exponent {
-        power = power >> 1 ^ if power & 1 == 1 { 0x82f6_3b78 } else { 0 };
-        done += 1;
-    }
-    power
-}
-
-/// What the lower half of 128 bits, which are the higher powers, and the upper half are multiplied by to be `bytes`
-/// further. A product of 64 and 32 bits, least significant bit first, lies in 128 bits as if it had a factor x^33.
-const fn further(bytes: usize) -> [u32; 2] {
-    [power(8 * bytes + 31), power(8 * bytes - 33)]
-}
-
-/// The same for a checksum, which lies in 64 bits and will be reduced once more: that is a factor x^32.
-const fn behind(bytes: usize) -> u32 {
-    power(8 * bytes - 33)
 }
 
 const GROUP: [u32; 2] = further(256);
