@@ -580,10 +580,7 @@ impl Meta {
             let (number, index) = (moved.laddr / GROUP, (moved.laddr % GROUP) as u8);
             let now = self.group_ref(number).expect(RESIDENT).and_then(|group| group.get(index));
             if let Some(block) = now.filter(|b| b.place == moved.from) {
-                let (spot, key) = (self.lba_spots.of(number), key::lba_key(number));
-                self.lba.update(&mut self.pager, spot, &key, |bytes| {
-                    set_in_place(bytes, index, to, block.crc);
-                });
+                self.update_block(moved.laddr, to, block.crc);
                 segments.kill(moved.from);
                 segments.birth(to);
             }
@@ -596,12 +593,17 @@ impl Meta {
         if laddr.is_some_and(|(laddr, _)| laddr == run.laddr)
             && let Some((place, _, 1)) = self.block(run.laddr).expect(RESIDENT)
         {
-            let (number, index) = (run.laddr / GROUP, (run.laddr % GROUP) as u8);
-            let (spot, key) = (self.lba_spots.of(number), key::lba_key(number));
-            self.lba.update(&mut self.pager, spot, &key, |bytes| {
-                set_in_place(bytes, index, place, crc);
-            });
+            self.update_block(run.laddr, place, crc);
         }
+    }
+
+    /// Changes the place and the checksum of a block that exists.
+    fn update_block(&mut self, laddr: u64, place: u32, crc: u32) {
+        let (number, index) = (laddr / GROUP, (laddr % GROUP) as u8);
+        let (spot, key) = (self.lba_spots.of(number), key::lba_key(number));
+        self.lba.update(&mut self.pager, spot, &key, |bytes| {
+            set_in_place(bytes, index, place, crc);
+        });
     }
 
     // -- omap of the current object -------------------------------------------------------------
