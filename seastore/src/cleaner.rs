@@ -25,6 +25,7 @@ use crate::tree::TreeError;
 use crate::tree::pages::{MissingPage, PageId, Pages};
 use bytes::Bytes;
 use cold::Head;
+pub(crate) use gather::BLOCKS_MAX as GATHER_BLOCKS_MAX;
 use scattered::ScatteredReads;
 use std::collections::{BTreeSet, VecDeque};
 use types::hash::crc32c;
@@ -127,7 +128,7 @@ impl Cleaner {
     pub fn is_cleaning(&self) -> bool {
         !self.victims.is_empty()
     }
-    fn is_gathering(&self) -> bool {
+    pub fn is_gathering(&self) -> bool {
         !self.gathered_from.is_empty()
     }
     pub fn gathers_from(&self, segment: u32) -> bool {

@@ -9,6 +9,7 @@
 
 mod backlog;
 mod batch;
+mod homeless;
 mod pace;
 
 use crate::journal::Journal;
@@ -16,7 +17,8 @@ use crate::meta::Meta;
 use crate::segments::Segments;
 use backlog::Backlog;
 use batch::Batch;
-pub(crate) use batch::{Displaced, Request};
+pub(crate) use batch::{Destination, Displaced, Request};
+use homeless::HomelessGroups;
 use pace::Pace;
 pub use pace::RewriteInPlace;
 use types::Instant;
@@ -25,6 +27,7 @@ use types::Instant;
 #[derive(Default)]
 pub(crate) struct InPlaceWriter {
     pub backlog: Backlog,
+    homeless: HomelessGroups,
     pub pace: Pace,
     pub batch: Option<Batch>,
     /// The whole backlog waits until the journal has confirmed a record after this one.
@@ -42,10 +45,14 @@ impl InPlaceWriter {
         writer
     }
 
+    /// The number of blocks that wait to be rewritten.
+    pub fn blocks(&self) -> u64 {
+        self.backlog.blocks() + self.homeless.blocks()
+    }
+
     fn has_work(&self, journal: &Journal) -> bool {
-        self.backlog.blocks() > 0
-            && self.pace.policy != RewriteInPlace::Never
-            && self.stalled_at != Some(journal.confirmed)
+        let has_homes = self.backlog.blocks() > 0 && self.stalled_at != Some(journal.confirmed);
+        (has_homes || self.has_homeless()) && self.pace.policy != RewriteInPlace::Never
     }
 
     /// When the load has to be measured again.
@@ -56,8 +63,31 @@ impl InPlaceWriter {
     /// Returns the size of the batch that may start now.
     pub fn take_allowance(&mut self, journal: &Journal) -> Option<usize> {
         let is_ready = self.batch.is_none() && self.has_work(journal);
-        let backlog = self.backlog.blocks();
+        let backlog = self.blocks();
         is_ready.then(|| self.pace.take_batch(backlog))?.map(|count| count.min(backlog as usize))
+    }
+
+    /// Starts a batch that reads about `count` blocks without homes.
+    pub fn start_gathering(
+        &mut self,
+        count: usize,
+        meta: &Meta,
+        journal: &Journal,
+        segments: &mut Segments,
+    ) {
+        let blocks = self.homeless.take(count, meta, journal);
+        if !blocks.is_empty() {
+            self.batch = Some(Batch::new(blocks, Destination::Cleaner, segments));
+        }
+    }
+
+    pub fn has_homeless(&self) -> bool {
+        self.homeless.blocks() > 0
+    }
+
+    /// Leaves the blocks without homes where they are.
+    pub fn forget_homeless(&mut self) {
+        self.homeless = HomelessGroups::default();
     }
 
     /// Starts a batch of about `count` blocks, which writes nothing before `older_reads` have ended.
@@ -81,9 +111,13 @@ impl InPlaceWriter {
             // Reading a page of metadata for one block would cost more than the move gains.
             let Ok(Some((place, crc, _))) = meta.block(laddr) else { continue };
             // A large write or the cleaner may have given the block a better place.
-            if meta.is_in_extent(laddr, place) || !segments.may_revive(home) {
+            if meta.is_in_extent(laddr, place) {
                 continue;
             }
+            let Some(home) = home.filter(|home| segments.may_revive(*home)) else {
+                self.homeless.insert(laddr);
+                continue;
+            };
             if journal.fresh_block(place).is_some() {
                 self.backlog.insert(segments, laddr, home, journal.newest());
             } else {
@@ -91,7 +125,7 @@ impl InPlaceWriter {
             }
         }
         if !blocks.is_empty() {
-            self.batch = Some(Batch::new(blocks, older_reads, segments));
+            self.batch = Some(Batch::new(blocks, Destination::Homes { older_reads }, segments));
         }
     }
 }

@@ -321,7 +321,7 @@ impl Store {
 
     /// Bytes of small overwrites that wait to be rewritten in place.
     pub fn displaced_bytes(&self) -> u64 {
-        self.in_place.backlog.blocks() * crate::format::BLOCK
+        self.in_place.blocks() * crate::format::BLOCK
     }
 
     /// Has what it writes put together in `memory`.
@@ -360,11 +360,7 @@ impl Store {
             if std::mem::take(&mut self.held) {
                 self.drain_queue();
             }
-            if let Some(batch) = self.in_place.batch.take_if(|batch| batch.is_durable()) {
-                let blocks = batch.finish(&mut self.segments);
-                self.move_home(&blocks);
-                self.reap_segments();
-            }
+            self.finish_batch();
             self.step_cleaner();
             self.collect_garbage();
             if self.may_write_record() {

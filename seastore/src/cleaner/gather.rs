@@ -1,11 +1,13 @@
 //! Blocks of an object that small writes have scattered are put side by side again.
 //!
 //! A large read that took many requests has them all in memory, verified. They go the way of any live block that the
-//! cleaner moves, so what clones share stays shared, and nothing is read for it. Data that no client reads in large
-//! pieces are never moved so.
+//! cleaner moves, so what clones share stays shared, and nothing is read for it. An idle store also
+//! gathers the blocks that it cannot rewrite in place.
 
 use super::Live;
 use crate::format::BLOCK;
+use crate::in_place::Displaced;
+use crate::journal::change::Moved;
 use crate::store::Store;
 use types::HObject;
 
@@ -13,7 +15,7 @@ use types::HObject;
 const REQUESTS_MIN: usize = 8;
 const RUN_BLOCKS: usize = 16;
 /// Blocks that wait to be moved, at most.
-const BLOCKS_MAX: usize = 1024;
+pub(crate) const BLOCKS_MAX: usize = 1024;
 /// They go where blocks go that move for the first time.
 const GENERATION: usize = 0;
 
@@ -32,18 +34,32 @@ impl Store {
             }
             return false;
         }
-        let wants = self.cleaner.scattered.repeats(object, offset)
-            && self.cleaner.heads[GENERATION].pool.len() + blocks.min(BLOCKS_MAX) <= BLOCKS_MAX
+        let wants = self.cleaner.scattered.repeats(object, offset) && self.may_gather(blocks);
+        if wants {
+            self.cleaner.scattered.forget(object, offset);
+        }
+        wants
+    }
+
+    pub(crate) fn may_gather(&self, blocks: usize) -> bool {
+        self.cleaner.heads[GENERATION].pool.len() + blocks.min(BLOCKS_MAX) <= BLOCKS_MAX
             && !(self.cleaner.is_cleaning() || self.config.salvage)
             // Every block once, and one more for each that is written: write amplification grows by one at most.
             && self.cleaner.gathered < self.meta.data_blocks + self.counters.user_bytes / BLOCK
             // In a fuller store each block that is written costs the cleaner several.
             && self.meta.data_blocks < self.data_blocks_max() / 5 * 4
-            && self.has_room_to_gather();
-        if wants {
-            self.cleaner.scattered.forget(object, offset);
+            && self.has_room_to_gather()
+    }
+
+    /// Gathers those of `blocks` that have been read and verified.
+    pub(crate) fn gather_displaced(&mut self, mut blocks: Vec<Displaced>) {
+        if self.may_gather(blocks.len()) {
+            blocks.sort_unstable_by_key(|block| block.laddr);
+            let live = |Displaced { laddr, place, crc, data, .. }| {
+                Some(Live { moved: Moved { laddr, from: place }, crc, block: data? })
+            };
+            self.gather(blocks.into_iter().filter_map(live).collect());
         }
-        wants
     }
 
     fn has_room_to_gather(&self) -> bool {

@@ -90,14 +90,14 @@ impl Backlog {
         }
     }
 
-    /// Removes about `count` blocks that were displaced by records up to `confirmed`, and returns the logical address and
-    /// the home of those that still have one. Returns `None` if every block waits for a later record.
+    /// Removes about `count` blocks that were displaced by records up to `confirmed`, and returns the logical address of
+    /// each, with its home if it still has one. Returns `None` if every block waits for a later record.
     pub fn take(
         &mut self,
         segments: &Segments,
         count: usize,
         confirmed: u64,
-    ) -> Option<Vec<(u64, u32)>> {
+    ) -> Option<Vec<(u64, Option<u32>)>> {
         let (mut blocks, mut done) = (Vec::new(), Vec::new());
         let sweep = self.entries.range(self.cursor..).chain(self.entries.range(..self.cursor));
         for (extent, entry) in
@@ -105,12 +105,12 @@ impl Backlog {
         {
             done.push(*extent);
             self.blocks -= entry.mask.count_ones() as u64;
-            if entry.generation == segments.all[extent.segment as usize].generation {
-                let indexes = (0..GROUP).filter(|index| entry.mask >> index & 1 == 1);
-                let block =
-                    |index| (extent.group * GROUP + index, extent.base.wrapping_add(index as u32));
-                blocks.extend(indexes.map(block));
-            }
+            let has_homes = entry.generation == segments.all[extent.segment as usize].generation;
+            let indexes = (0..GROUP).filter(|index| entry.mask >> index & 1 == 1);
+            blocks.extend(indexes.map(|index| {
+                let home = extent.base.wrapping_add(index as u32);
+                (extent.group * GROUP + index, has_homes.then_some(home))
+            }));
             if blocks.len() >= count {
                 break;
             }

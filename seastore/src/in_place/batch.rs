@@ -12,12 +12,21 @@ const REQUEST_BLOCKS_MAX: usize = 256;
 /// A block that a batch copies to its home.
 pub(crate) struct Displaced {
     pub laddr: u64,
+    /// For [`Destination::Cleaner`] this equals `place`.
     pub home: u32,
     /// Where it was when the batch started.
     pub place: u32,
     pub crc: u32,
     /// Its contents, once they have been read and verified.
     pub data: Option<Bytes>,
+}
+
+/// Where the blocks of a batch go when they have been read.
+pub(crate) enum Destination {
+    /// `older_reads` are callers' reads that began before the batch, and so may still want the old contents of a home.
+    Homes { older_reads: Vec<u64> },
+    /// The cleaner writes them, so the batch ends with its reads.
+    Cleaner,
 }
 
 pub(crate) enum Request {
@@ -47,20 +56,19 @@ pub(crate) struct Batch {
     blocks: Vec<Displaced>,
     /// The segments of all places and homes, which must not be reused meanwhile.
     pinned: Vec<u32>,
-    /// Callers' reads that began before the batch, and so may still want the old contents of a home.
-    older_reads: Vec<u64>,
+    destination: Destination,
     stage: Stage,
     in_flight: usize,
 }
 
 impl Batch {
-    pub fn new(blocks: Vec<Displaced>, older_reads: Vec<u64>, segments: &mut Segments) -> Self {
+    pub fn new(blocks: Vec<Displaced>, destination: Destination, segments: &mut Segments) -> Self {
         let places = blocks.iter().flat_map(|block| [block.home, block.place]);
         let mut pinned: Vec<u32> = places.map(|place| segments.of(place)).collect();
         pinned.sort_unstable();
         pinned.dedup();
         pinned.iter().for_each(|segment| segments.get(*segment).readers += 1);
-        Self { blocks, pinned, older_reads, stage: Stage::New, in_flight: 0 }
+        Self { blocks, pinned, destination, stage: Stage::New, in_flight: 0 }
     }
 
     /// Returns the requests of the next stage, if the previous one has ended.
@@ -70,11 +78,17 @@ impl Batch {
         memory: &dyn WriteMemory,
         is_reading: impl Fn(u64) -> bool,
     ) -> Vec<Request> {
-        self.older_reads.retain(|read| is_reading(*read));
+        let may_write = match &mut self.destination {
+            Destination::Homes { older_reads } => {
+                older_reads.retain(|read| is_reading(*read));
+                older_reads.is_empty()
+            }
+            Destination::Cleaner => false,
+        };
         let (stage, requests) = match self.stage {
             _ if self.in_flight > 0 => return Vec::new(),
             Stage::New => (Stage::Reads, self.reads(segments)),
-            Stage::Reads if self.older_reads.is_empty() => match self.writes(segments, memory) {
+            Stage::Reads if may_write => match self.writes(segments, memory) {
                 // The flush keeps a request in flight, so that another turn follows and ends the batch.
                 writes if writes.is_empty() => (Stage::Flush, vec![Request::Flush]),
                 writes => (Stage::Writes, writes),
@@ -146,13 +160,17 @@ impl Batch {
         self.in_flight -= 1;
     }
 
-    pub fn is_durable(&self) -> bool {
-        self.stage == Stage::Flush && self.in_flight == 0
+    pub fn is_done(&self) -> bool {
+        let last = match self.destination {
+            Destination::Homes { .. } => Stage::Flush,
+            Destination::Cleaner => Stage::Reads,
+        };
+        self.stage == last && self.in_flight == 0
     }
 
-    /// Unpins the segments, and returns the blocks that were written.
-    pub fn finish(self, segments: &mut Segments) -> Vec<Displaced> {
+    /// Unpins the segments, and returns the blocks that are durable in their homes, or were read for the cleaner.
+    pub fn finish(self, segments: &mut Segments) -> (Vec<Displaced>, Destination) {
         self.pinned.iter().for_each(|segment| segments.reader_left(*segment));
-        self.blocks
+        (self.blocks, self.destination)
     }
 }

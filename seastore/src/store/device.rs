@@ -1,9 +1,10 @@
 //! Requests to the device: what each is for, and where its answer goes.
 
 use super::{Phase, Store};
+use crate::cleaner::GATHER_BLOCKS_MAX;
 use crate::event::{IoCompletion, StoreEffect, StoreError, StoreEvent};
 use crate::fetch::FetchKey;
-use crate::in_place::Request;
+use crate::in_place::{Destination, Request};
 use crate::reader::PendingRead;
 use crate::tree::pages::PageId;
 use bytes::Bytes;
@@ -164,8 +165,7 @@ impl Store {
         if let Some(count) = self.in_place.take_allowance(&self.journal)
             && self.has_segments_for_moves(count as u64)
         {
-            let reads = self.reads.ids_where(PendingRead::is_planned);
-            self.in_place.start_batch(count, reads, &self.meta, &self.journal, &mut self.segments);
+            self.start_batch(count);
         }
         let Some(batch) = &mut self.in_place.batch else { return };
         for request in
@@ -193,6 +193,35 @@ impl Store {
                 }
             }
         }
+    }
+
+    fn start_batch(&mut self, count: usize) {
+        let may_gather = self.may_gather(0);
+        let Self { in_place, meta, journal, segments, reads, cleaner, .. } = self;
+        if !in_place.has_homeless() {
+            in_place.start_batch(
+                count,
+                reads.ids_where(PendingRead::is_planned),
+                meta,
+                journal,
+                segments,
+            );
+        }
+        if !may_gather {
+            in_place.forget_homeless();
+        } else if in_place.batch.is_none() && !cleaner.is_gathering() {
+            in_place.start_gathering(count.min(GATHER_BLOCKS_MAX), meta, journal, segments);
+        }
+    }
+
+    /// Ends the batch if all its requests have.
+    pub(super) fn finish_batch(&mut self) {
+        let Some(batch) = self.in_place.batch.take_if(|batch| batch.is_done()) else { return };
+        match batch.finish(&mut self.segments) {
+            (blocks, Destination::Homes { .. }) => self.move_home(&blocks),
+            (blocks, Destination::Cleaner) => self.gather_displaced(blocks),
+        }
+        self.reap_segments();
     }
 
     fn on_rewritten(&mut self, result: Result<(), StoreError>) {

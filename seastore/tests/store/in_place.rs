@@ -247,6 +247,100 @@ fn an_idle_store_makes_an_object_contiguous_again() {
     rig.verify();
 }
 
+/// Returns a store whose object 1 has had every block replaced, so that a whole segment of its homes is void.
+fn with_replaced_object(seed: u64, has_equal_checksums: bool) -> Rig {
+    let mut rig = Rig::new(World::new(32 << 20, 8 << 20), seed);
+    rig.has_equal_checksums = has_equal_checksums;
+    // The whole device gets old contents, which a read that comes too early would find.
+    for _ in 0..40 {
+        rig.write(2, 0, BLOCKS);
+        rig.run();
+    }
+    rig.write(1, 0, BLOCKS);
+    // The rest of the object's last segment dies too.
+    rig.write(2, 0, BLOCKS);
+    rig.submit(TxnOp::Remove { o: name(2) });
+    for step in 0..BLOCKS {
+        rig.write(1, step * 101 % BLOCKS, 1);
+        rig.run();
+    }
+    rig.confirm();
+    rig
+}
+
+#[test]
+fn an_object_without_homes_is_gathered() {
+    let mut rig = with_replaced_object(20, false);
+    assert!(rig.requests_of_read() > 200);
+    assert!(rig.world.store.displaced_bytes() > BYTES * 9 / 10);
+    rig.start_batch();
+    while !rig.world.waiting.is_empty() {
+        rig.world.perform(0);
+        rig.world.turn();
+        if rig.world.waiting.iter().any(|effect| !is_read(effect)) {
+            rig.look_at_crashes();
+        }
+    }
+    rig.rest();
+    assert_eq!((rig.rewritten_blocks(), rig.world.store.displaced_bytes()), (0, 0));
+    assert!(rig.requests_of_read() < 10, "{}", rig.requests_of_read());
+    rig.verify();
+}
+
+#[test]
+fn a_block_that_is_overwritten_while_its_group_is_gathered_keeps_the_new_data() {
+    for is_before_batch in [true, false] {
+        let mut rig = with_replaced_object(21, true);
+        rig.world.store.set_rewrite_in_place(RewriteInPlace::Always);
+        let reads = if is_before_batch {
+            Vec::new()
+        } else {
+            rig.start_batch();
+            rig.hold_back(is_read)
+        };
+        assert_eq!(reads.is_empty(), is_before_batch);
+        rig.write(1, 7, 1);
+        rig.tick();
+        rig.tick();
+        rig.world.waiting.extend(reads);
+        rig.world.turn();
+        rig.perform_all(is_read);
+        rig.rest();
+        assert!(rig.requests_of_read() < 20);
+        rig.verify();
+    }
+}
+
+/// The batch ends at each of the cleaner's first steps, at some of which it holds blocks that it has not written yet.
+#[test]
+fn a_batch_of_blocks_without_homes_does_not_disturb_the_cleaner() {
+    for steps in 0..6 {
+        let mut rig = with_replaced_object(22, false);
+        rig.start_batch();
+        let reads = rig.hold_back(is_read);
+        let churn = |round| {
+            rig.churn(round);
+            rig.hold_back(is_read)
+        };
+        let mut slow = (0..100).map(churn).find(|reads| !reads.is_empty()).unwrap();
+        for _ in 0..steps {
+            let Some(read) = slow.pop() else { break };
+            rig.world.waiting.push(read);
+            rig.world.perform(0);
+            slow.extend(rig.hold_back(is_read));
+        }
+        rig.world.waiting = reads;
+        rig.run();
+        rig.world.waiting = slow;
+        rig.rest();
+        for round in 0..30 {
+            rig.churn(round);
+            rig.run();
+        }
+        rig.verify();
+    }
+}
+
 #[test]
 fn only_the_policy_always_rewrites_under_load() {
     for policy in [RewriteInPlace::Never, RewriteInPlace::Idle, RewriteInPlace::Always] {
