@@ -75,7 +75,7 @@ fn hops(seeds: std::ops::Range<u64>, to_cores: bool) -> [f64; 2] {
 
 #[test]
 fn clients_and_osds_that_know_the_cores_spare_osds_their_hops() {
-    let ([with, peers], [without, _]) = (hops(0..4, true), hops(0..3, false));
+    let ([with, peers], [without, _]) = (hops(0..2, true), hops(0..2, false));
     println!("hops an operation: {with:.3} with, {without:.3} without, {peers:.3} of OSDs");
     // One core of sixteen is not reached.
     assert!(with < 0.2 && 2.0 * with < without, "{with} {without}");

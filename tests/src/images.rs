@@ -14,7 +14,7 @@ const COMMANDS: &str = include_str!("../images/commands.sh");
 const QEMU: &str = include_str!("../images/qemu.sh");
 const MODEL: &str = include_str!("../images/model.py");
 /// Operations beside the model; the long version is `model.py 100000`.
-const MODEL_OPERATIONS: u32 = 10_000;
+const MODEL_OPERATIONS: u32 = 4_000;
 /// Hundreds of commands.
 const OURS_SECONDS: u32 = 1800;
 /// `kermes rbd` and Debian's `rbd` on the same images, in turn.

@@ -7,16 +7,16 @@ use super::steps::Suite;
 use anyhow::Context;
 
 /// The Debian packages of the ordinary steps.
-const PACKAGES: &str = "ceph-common ceph-base ceph-mon ceph-mgr ceph-osd ceph-grafana-dashboards \
+const PACKAGES: &str = "ceph-common ceph-base ceph-mon ceph-mgr ceph-osd \
     ceph-mds ceph-fuse python3-cephfs \
     python3-rados python3-rbd python3-prometheus-client python3-venv libnbd-bin fio \
     util-linux bsdutils procps jq bc netcat-openbsd xz-utils iproute2 nftables \
     btrfs-progs xfsprogs lvm2 cryptsetup-bin fdisk bcache-tools e2fsprogs \
     radosgw python3-boto3 s3cmd rclone \
-    chromium chromium-driver shellcheck";
+    shellcheck";
 /// The further packages of `--long`.
-const LONG_PACKAGES: &str =
-    "systemd-container dpkg-dev binutils rbd-mirror zfs-fuse ibverbs-providers libacl1-dev acl";
+const LONG_PACKAGES: &str = "systemd-container dpkg-dev binutils rbd-mirror zfs-fuse \
+    ibverbs-providers libacl1-dev acl chromium chromium-driver ceph-grafana-dashboards";
 /// The versions are fixed, so that a new rule of a linter does not fail an old commit.
 const LINTERS: &[&str] = &["ruff==0.17.8", "mypy==2.5.0"];
 const DENY: &str = "cargo-deny@0.22.2";
@@ -31,9 +31,9 @@ pub fn install(job: &Job<'_>) -> anyhow::Result<Outcome> {
         let mut cargo = job.command("cargo")?;
         cargo.args(["install", "--debug", "--locked", "fsx@0.3.2", "pjdfstest@0.2.2", "--root"]);
         job.succeed(cargo.arg(tools()))?;
+        prometheus(job)?;
     }
     qemu(job, is_long)?;
-    prometheus(job)?;
     linters(job)?;
     deny(job)?;
     Ok(Outcome::Passed(String::new()))

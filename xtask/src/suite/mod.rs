@@ -46,7 +46,7 @@ pub struct TestArgs {
     /// Steps with clusters that run at once [default: twice the number of CPUs, at most 8].
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     clusters: Option<u16>,
-    /// Worlds to simulate [default: 40; 4 with --quick].
+    /// Worlds to simulate [default: 16; 4 with --quick, 40 with --long].
     #[arg(long, value_name = "N")]
     seeds: Option<u32>,
     /// Rounds of killing daemons under load.

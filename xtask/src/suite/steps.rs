@@ -159,14 +159,14 @@ pub const STEPS: &[Step] = &[
     Step::cluster("quorum", "monitors die, lose their stores, join and leave"),
     Step::cluster("hostile", "garbage, wrong keys and wrong devices"),
     Step::cluster("crash", "kill -9 under load loses no acknowledged write"),
-    Step::cluster("cores", "one store of 4 shards on 1, 2 and 4 cores"),
-    Step::cluster("page", "the web page in Chromium, and the metrics for Ceph's dashboards").needs(
-        &[
+    Step::cluster("cores", "one store of 4 shards on 1, 2 and 4 cores").long(),
+    Step::cluster("page", "the web page in Chromium, and the metrics for Ceph's dashboards")
+        .long()
+        .needs(&[
             CEPH,
             Programs("chromium chromedriver prometheus promtool script"),
             Installed("/etc/grafana/dashboards/ceph-dashboard"),
-        ],
-    ),
+        ]),
     Step::cluster("block", "the store on loop devices").needs(&[Root, Programs("losetup")]),
     Step::cluster("losses", "more disks fail than a pool can bear"),
     Step::cluster("quorum-cut", "the leading monitor is cut off from the others")
@@ -270,7 +270,11 @@ fn deny(job: &Job<'_>) -> anyhow::Result<Outcome> {
 
 /// Runs each seed twice, with the seeds divided among the CPUs.
 fn sim(job: &Job<'_>) -> anyhow::Result<Outcome> {
-    let seeds = job.args.seeds.unwrap_or(if job.args.quick { 4 } else { 40 });
+    let seeds = job.args.seeds.unwrap_or(match job.args.suite() {
+        Suite::Quick => 4,
+        Suite::Full => 16,
+        Suite::Long => 40,
+    });
     let parts = (std::thread::available_parallelism()?.get() as u32).clamp(1, seeds.max(1));
     let mut children = Vec::new();
     for index in 0..parts {
