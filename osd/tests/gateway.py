@@ -236,6 +236,7 @@ def main():
     for table in gateway_index.TABLES + gateway_queues.TABLES:
         table(recorder)
     recorder.print()
+    LIBRADOS.rados_shutdown(recorder.cluster)
 
 
 if __name__ == "__main__":

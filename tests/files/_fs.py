@@ -1,5 +1,6 @@
 """A cluster with a file system for one test, its daemons, and libcephfs clients."""
 
+import atexit
 import contextlib
 import json
 import os
@@ -33,6 +34,7 @@ class Cluster:
         self.up("--fs", *options)
         self.client = rados.Rados(conffile=self.conf)
         self.client.connect()
+        atexit.register(self.client.shutdown)
 
     def up(self, *options):
         """Starts every daemon that is not running."""

@@ -1,5 +1,6 @@
 """What the S3 tests share: the cluster of the script, a gateway on it, and writers that run in the background."""
 
+import atexit
 import itertools
 import json
 import os
@@ -38,6 +39,7 @@ class Cluster:
         self.conf = Path(conf or os.environ["CEPH_CONF"])
         self.client = rados.Rados(conffile=str(self.conf))
         self.client.connect()
+        atexit.register(self.client.shutdown)
 
     def gateway(self):
         return Gateway(self.conf, Path("gateway").resolve(), PORT + 50)

@@ -291,7 +291,8 @@ fn listing(c: &Cluster) -> anyhow::Result<()> {
         i = c.open_ioctx('quick')\n\
         done = [i.aio_write_full('n%05d' % n, b'x') for n in range(10000)]\n\
         [d.wait_for_complete() for d in done]\n\
-        assert all(d.get_return_value() == 0 for d in done)\n";
+        assert all(d.get_return_value() == 0 for d in done)\n\
+        i.close(); c.shutdown()\n";
     std::fs::write(c.dir.join("many.py"), script)?;
     c.ok("/usr/bin/python3 many.py")?;
     c.ok("rados -p quick ls | grep '^n' > names; test $(wc -l < names) = 10000; \

@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """Ceph's client keeps writing and reading while a pool goes through the replication schemes."""
 
+import atexit
 import json
 import os
 
@@ -10,6 +11,7 @@ cluster = rados.Rados(
     conffile=os.environ["CEPH_CONF"], conf={"rados_osd_op_timeout": "120"}
 )
 cluster.connect()
+atexit.register(cluster.shutdown)
 pool = cluster.open_ioctx("rbd")
 
 

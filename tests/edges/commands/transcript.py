@@ -6,6 +6,7 @@ purpose are skipped, and the rest must pass on a new cluster of Ceph 16.2.15 wit
 Commands are parsed as the `ceph` program parses them, but in one process, which is far cheaper.
 """
 
+import atexit
 import contextlib
 import errno
 import io
@@ -31,6 +32,7 @@ class Cluster:
         timeouts = {f"rados_{kind}_op_timeout": str(PATIENCE_SECONDS) for kind in ("mon", "osd")}
         self.rados = rados.Rados(conffile="", conf=timeouts)
         self.rados.connect()
+        atexit.register(self.rados.shutdown)
         self.signatures = {}
 
     def send(self, target, command, data=b""):

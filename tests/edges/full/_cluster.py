@@ -1,5 +1,6 @@
 """A cluster of three small OSDs for one test, whose OSDs can be killed and started."""
 
+import atexit
 import contextlib
 import json
 import os
@@ -30,6 +31,7 @@ class Cluster:
     def __init__(self):
         self.client = rados.Rados(conffile=f"{DIR}/ceph.conf")
         self.client.connect()
+        atexit.register(self.client.shutdown)
 
     def command(self, prefix, **args):
         code, output, error = self.client.mon_command(json.dumps({"prefix": prefix, "format": "json", **args}), b"")

@@ -1,5 +1,7 @@
 """A pool fills up: writes wait without an error, health says why, and deleting lets them continue."""
 
+import atexit
+
 import rados
 from _cluster import cluster, until
 
@@ -10,6 +12,7 @@ FULL_TRY = 64
 with cluster("p:3:1") as c:
     io, other = c.client.open_ioctx("p"), rados.Rados(conffile="small/ceph.conf")
     other.connect()
+    atexit.register(other.shutdown)
 
     # Low ratios keep the test short, and leave room for a write to cross them on these tiny devices.
     for name, ratio in ("nearfull", 0.3), ("backfillfull", 0.4), ("full", 0.5):

@@ -1,4 +1,5 @@
 """What the tests of images share: `kermes rbd` as a command and as an NBD server, and a connection for librbd."""
+import atexit
 import copy
 import os
 import socket
@@ -25,6 +26,7 @@ def connect():
     options = {"rbd_cache": "false", "log_to_stderr": "false", "err_to_stderr": "false", "log_file": ""}
     cluster = rados.Rados(conffile=os.environ["CEPH_CONF"], conf=options)
     cluster.connect()
+    atexit.register(cluster.shutdown)
     return cluster
 
 

@@ -1,5 +1,6 @@
 """What the tests of libkermes_rbd.so share: the cluster, a restricted key, and the library through ctypes."""
 
+import atexit
 import ctypes
 import json
 import os
@@ -39,6 +40,7 @@ def connect_ceph():
     }
     cluster = rados.Rados(conffile=CONF, conf=options)
     cluster.connect()
+    atexit.register(cluster.shutdown)
     return cluster
 
 

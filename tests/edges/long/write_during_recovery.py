@@ -5,6 +5,7 @@ Writes have to complete while it is still being recovered. The longest wait is p
 MISSED_MIB sets how much it misses.
 """
 
+import atexit
 import json
 import os
 import signal
@@ -62,6 +63,7 @@ try:
         conffile=str(HOME / "ceph.conf"), conf={"rados_osd_op_timeout": "300"}
     )
     cluster.connect()
+    atexit.register(cluster.shutdown)
     pool = cluster.open_ioctx("p")
     command = kill(1)
     wait_for_osds(2)

@@ -1,5 +1,6 @@
 """Small overwrites are rewritten in place as the option says, and none is lost when the OSDs are killed meanwhile."""
 
+import atexit
 import json
 import os
 import random
@@ -75,6 +76,7 @@ up()
 try:
     cluster = rados.Rados(conffile=CONF)
     cluster.connect()
+    atexit.register(cluster.shutdown)
     io = cluster.open_ioctx("rbd")
 
     # By default an idle OSD does it, without any further request. The last writes of each object wait for a later record.

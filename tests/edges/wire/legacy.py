@@ -4,6 +4,7 @@ librados takes the first address of a daemon, so the cluster lists its v1 addres
 shows which protocol each of its connections used.
 """
 
+import atexit
 import errno
 import json
 import os
@@ -44,6 +45,7 @@ def restart_with(options):
 def connect(**conf):
     client = rados.Rados(conffile=str(CONF), conf=conf)
     client.connect()
+    atexit.register(client.shutdown)
     return client
 
 

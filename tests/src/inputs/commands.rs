@@ -14,6 +14,7 @@ for flag in rados.LIBRADOS_OPERATION_BALANCE_READS, rados.LIBRADOS_OPERATION_LOC
         with rados.ReadOpCtx() as op:
             kept = i.get_omap_keys(op, '', 10)
             i.operate_read_op(op, f'o{n}', flag=flag)
+i.close(); c.shutdown()
 ";
 
 pub fn check(c: &Cluster) -> anyhow::Result<()> {

@@ -5,6 +5,7 @@ In each mode an image is written on A, fails over to B, is written there, and fa
 receives must show every byte. Snapshots are created by schedule alone.
 """
 
+import atexit
 import contextlib
 import os
 import random
@@ -36,6 +37,7 @@ class Site:
         self.name, self.conf = name, conf
         self.cluster = rados.Rados(conffile=conf, conf={"err_to_stderr": "false"})
         self.cluster.connect()
+        atexit.register(self.cluster.shutdown)
         self.pool = self.cluster.open_ioctx(POOL)
 
     def run(self, program, *words, stdin=None):

@@ -1,6 +1,7 @@
 """Changes the cluster's maps and keys, one change after the other, until standard input ends; then reads
 every key whose change was acknowledged. Says how long changes took."""
 
+import atexit
 import json
 import os
 import select
@@ -19,6 +20,7 @@ def command(cluster, **words):
 
 cluster = rados.Rados(conffile=os.environ["CEPH_CONF"])
 cluster.connect(timeout=30)
+atexit.register(cluster.shutdown)
 took = []
 while not select.select([sys.stdin], [], [], 0)[0]:
     number = len(took)
