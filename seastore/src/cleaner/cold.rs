@@ -4,7 +4,7 @@ use super::{ColdRecord, Live, STEP_BLOCKS};
 use crate::event::StoreError;
 use crate::format::BLOCK;
 use crate::journal::change::{self, Moved};
-use crate::journal::digest::NO_HASH;
+use crate::journal::digest::{self, NO_HASH};
 use crate::journal::record::{COLD, FIRST, HEADER_BYTES, RecordHeader};
 use crate::journal::{front, gather};
 use crate::segments::Use;
@@ -103,10 +103,6 @@ impl Store {
             change::put_move(&mut deltas, place_of_next, moves);
             place_of_next += moves.len() as u32;
         }
-        let mut crc_of_crcs = !0;
-        for live in &now {
-            crc_of_crcs = crc32c(crc_of_crcs, &live.crc.to_le_bytes());
-        }
         self.cleaner.sequence = self.cleaner.sequence.max(self.journal.newest()) + 1;
         let header = RecordHeader {
             crc: 0,
@@ -119,7 +115,7 @@ impl Store {
             delta_crc: crc32c(!0, &deltas),
             header_blocks,
             data_blocks: moves.len() as u32,
-            data_crc: crc_of_crcs,
+            data_crc: digest::data_crc_of(now.iter().map(|live| live.crc)),
             // Nothing refers to this record before it is durable, so no mount has to judge it.
             hash: NO_HASH,
             next: 0,

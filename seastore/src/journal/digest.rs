@@ -10,6 +10,15 @@ use types::hash::crc32c;
 /// The hash in records that have none: those of the cleaner, and those of released versions.
 pub(crate) const NO_HASH: u64 = 0;
 
+/// Returns the `data_crc` of a record whose blocks have these checksums.
+pub(crate) fn data_crc_of(crcs: impl Iterator<Item = u32>) -> u32 {
+    crcs.fold(Digest::EMPTY.crc_of_crcs, add_crc)
+}
+
+fn add_crc(crc_of_crcs: u32, crc: u32) -> u32 {
+    crc32c(crc_of_crcs, &crc.to_le_bytes())
+}
+
 /// The digest of a record's data blocks so far.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Digest {
@@ -23,7 +32,7 @@ impl Digest {
     /// Adds the next block, and returns its checksum.
     pub fn add_block(&mut self, block: &[u8]) -> u32 {
         let crc = crc32c(!0, block);
-        self.crc_of_crcs = crc32c(self.crc_of_crcs, &crc.to_le_bytes());
+        self.crc_of_crcs = add_crc(self.crc_of_crcs, crc);
         self.hash = XxHash3_64::oneshot_with_seed(self.hash, block);
         crc
     }
