@@ -113,7 +113,8 @@ fn cycles_and_missing_buckets_end() {
         map.rules.push(Some(Rule { mask, steps }));
     }
     map.max_devices = 10;
-    let mut scratch = Scratch::new();
+    // A search in a cycle uses up its whole limit, which by default takes seconds.
+    let mut scratch = Scratch::with_work_max(1 << 16);
     for rule in 0..3 {
         let osds = map.do_rule(rule, 1, 3, &[0x10000; 10], None, &mut scratch);
         assert!(osds.iter().all(|osd| *osd == ITEM_NONE));
