@@ -12,6 +12,7 @@
 
 pub(crate) mod check;
 mod cursor;
+mod generations;
 pub(crate) mod orphans;
 pub(crate) mod page;
 pub(crate) mod pager;
@@ -326,6 +327,7 @@ impl Tree {
             let level = page.level();
             let mut parts = Vec::new();
             split_whole(page, &mut parts);
+            pages.narrow(id);
             let (parent, at) = if depth > 0 {
                 let (parent, at) = path.steps[depth - 1];
                 (parent, at as usize)

@@ -1,6 +1,7 @@
 //! Pages in memory: within a budget, copied when a checkpoint holds them, found again by the table.
 
 use crate::format::BLOCK;
+use crate::tree::generations::Generations;
 use crate::tree::page::{BadPage, PAGE_BYTES, Page, PageKind};
 use crate::tree::pages::{MissingPage, PageId, Pages};
 use crate::tree::s3fifo::S3Fifo;
@@ -32,6 +33,8 @@ impl std::error::Error for PageError {}
 #[derive(Default)]
 struct Slot {
     page: Option<Rc<Page>>,
+    /// The generation in which the page entered the memory, or was last split.
+    since: u64,
     /// The id names a page.
     allocated: bool,
     /// Changed since the last freeze.
@@ -95,23 +98,6 @@ pub(crate) struct Pager {
     generations: Generations,
 }
 
-/// [`Pages::generation`] of each tree. They are separate because every write appends to a PG log in the omap tree, which
-/// would otherwise invalidate the spots of objects and blocks.
-#[derive(Clone, Copy)]
-struct Generations([u64; 3]);
-
-impl Generations {
-    fn of(&self, kind: PageKind) -> u64 {
-        self.0[kind as usize - 1]
-    }
-    fn advance(&mut self, kind: PageKind) {
-        self.0[kind as usize - 1] += 1;
-    }
-    fn advance_all(&mut self) {
-        self.0 = self.0.map(|generation| generation + 1);
-    }
-}
-
 impl Pager {
     /// `budget` in bytes of memory.
     pub fn new(budget: usize) -> Self {
@@ -146,11 +132,11 @@ impl Pager {
             checkpointing: false,
             has_replaced: false,
             unplaced: 0,
-            generations: Generations([1; 3]),
+            generations: Generations::default(),
         }
     }
     pub fn set_table(&mut self, table: PageTable) {
-        self.generations.advance_all();
+        self.generations.invalidate_all();
         *self = Self { generations: self.generations, ..Self::with_table(self.budget, table) };
     }
     /// Blocks of all pages that have a place.
@@ -174,7 +160,7 @@ impl Pager {
         self.settle();
         let slot = &mut self.slots[id.0 as usize];
         if !slot.dirty && !slot.frozen && slot.page.take().is_some() {
-            self.generations.advance_all();
+            self.generations.invalidate_all();
             self.cache.remove(id);
         }
     }
@@ -269,7 +255,7 @@ impl Pager {
     /// Puts `page` in the place of one that cannot be read and stood for the same contents.
     pub fn restore(&mut self, id: PageId, page: Page) {
         self.settle();
-        self.generations.advance_all();
+        self.generations.invalidate_all();
         self.put(id, page);
         self.make_dirty(id);
     }
@@ -293,6 +279,7 @@ impl Pager {
         let slot = &mut self.slots[id.0 as usize];
         slot.bytes = page.memory_bytes() as u32;
         slot.page = Some(Rc::new(page));
+        slot.since = self.generations.advance();
         self.cache.insert(id, slot.bytes as usize);
     }
     fn make_dirty(&mut self, id: PageId) {
@@ -385,7 +372,7 @@ impl Pager {
             };
             let Some(id) = self.cache.evict_next(pinned) else { return };
             if let Some(inner) = self.slots[id.0 as usize].page.take().filter(|p| p.level() > 0) {
-                self.generations.advance(inner.kind());
+                self.generations.invalidate_paths(inner.kind());
             }
         }
     }
@@ -448,7 +435,6 @@ impl Pages for Pager {
     }
     fn allocate(&mut self, page: Page) -> PageId {
         self.settle();
-        self.generations.advance(page.kind());
         let id = self.reusable.pop().unwrap_or_else(|| {
             self.slots.push(Slot::default());
             PageId(self.slots.len() as u32 - 1)
@@ -462,7 +448,9 @@ impl Pages for Pager {
         self.settle();
         let slot = &mut self.slots[id.0 as usize];
         let page = slot.page.take().unwrap_or_else(|| panic!("page {} is not in memory", id.0));
-        self.generations.advance(page.kind());
+        if page.level() > 0 {
+            self.generations.invalidate_paths(page.kind());
+        }
         slot.allocated = false;
         if std::mem::take(&mut slot.dirty) {
             self.dirty_bytes -= slot.bytes as usize;
@@ -477,8 +465,15 @@ impl Pages for Pager {
     fn is_resident(&self, id: PageId) -> bool {
         self.slots.get(id.0 as usize).is_some_and(|slot| slot.page.is_some())
     }
-    fn generation(&self, kind: PageKind) -> u64 {
-        self.generations.of(kind)
+    fn narrow(&mut self, id: PageId) {
+        self.slots[id.0 as usize].since = self.generations.advance();
+    }
+    fn generation(&self) -> u64 {
+        self.generations.now()
+    }
+    fn has_path_of(&self, kind: PageKind, leaf: PageId, generation: u64) -> bool {
+        self.generations.has_paths_of(kind, generation)
+            && self.slots[leaf.0 as usize].since <= generation
     }
 }
 

@@ -39,7 +39,11 @@ pub(crate) trait Pages {
     fn free(&mut self, id: PageId);
     /// Whether `get` would find it. Does not count as a use.
     fn is_resident(&self, id: PageId) -> bool;
-    /// A number, never 0, that changes whenever a page of this tree is allocated or freed, or one of its inner pages
-    /// leaves the memory. An evicted leaf changes no path and no bounds.
-    fn generation(&self, kind: PageKind) -> u64;
+    /// Records that the page was split, and so has a lower upper bound.
+    fn narrow(&mut self, id: PageId);
+    /// The current generation, which is never 0.
+    fn generation(&self) -> u64;
+    /// Whether the path that led to this leaf in `generation` is still in memory, and leads there for at least the same
+    /// keys. Changes to other leaves do not matter: they can only widen this one's bounds.
+    fn has_path_of(&self, kind: PageKind, leaf: PageId, generation: u64) -> bool;
 }

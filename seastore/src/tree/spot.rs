@@ -24,8 +24,8 @@ pub(crate) struct Spot {
     leaf: PageId,
     /// The item that was looked for, or before which it belongs.
     item: u32,
-    /// [`Pages::generation`] when all pages from the root to the leaf were in memory and sound; until
-    /// it changes they are, and the leaf's bounds are what they were. 0: not looked at yet.
+    /// [`Pages::generation`] when all pages from the root to the leaf were in memory and sound, or 0 if that was
+    /// not verified. [`Pages::has_path_of`] tells whether it still holds.
     sound_in: u64,
     high: High,
 }
@@ -135,8 +135,11 @@ impl Tree {
         way: Way,
     ) -> Option<Found<'a>> {
         let spot = near.get();
-        let sound = spot.sound_in == pages.generation(self.kind);
-        if spot.leaf == PageId::NONE || way == Way::Sound && !sound {
+        if spot.leaf == PageId::NONE {
+            return None;
+        }
+        let sound = pages.has_path_of(self.kind, spot.leaf, spot.sound_in);
+        if way == Way::Sound && !sound {
             return None;
         }
         let (id, item) = (spot.leaf, spot.item as usize);
@@ -190,11 +193,8 @@ impl Tree {
             page = self.page(pages, id, Some(page.level()))?;
         }
         let item = page.search(key);
-        let (sound_in, high) = if sound {
-            (pages.generation(self.kind), High::of(bounds))
-        } else {
-            (0, High::Unknown)
-        };
+        let (sound_in, high) =
+            if sound { (pages.generation(), High::of(bounds)) } else { (0, High::Unknown) };
         let at = item.unwrap_or_else(|i| i) as u32;
         near.set(Spot { leaf: id, item: at, sound_in, high, ..near.get() });
         Ok(Some(Found { id, leaf: page, item }))

@@ -1,5 +1,6 @@
 #![allow(clippy::disallowed_types)] // Macros of proptest use Arc.
 
+use super::generations::Generations;
 use super::*;
 use bytes::Bytes;
 use proptest::collection::vec;
@@ -15,7 +16,8 @@ struct Store {
     dirty: BTreeSet<PageId>,
     last: u32,
     fetched: usize,
-    generation: u64,
+    generations: Generations,
+    since: BTreeMap<PageId, u64>,
     /// Few, so that each is of use to other keys than those it was made by.
     spots: [Rc<Cell<Spot>>; 3],
 }
@@ -29,34 +31,45 @@ impl Pages for Store {
         self.memory.get_mut(&id).expect("in memory")
     }
     fn allocate(&mut self, page: Page) -> PageId {
-        self.generation += 1;
         self.last += 1;
+        self.narrow(PageId(self.last));
         self.memory.insert(PageId(self.last), page);
         self.dirty.insert(PageId(self.last));
         PageId(self.last)
     }
     fn free(&mut self, id: PageId) {
-        self.generation += 1;
-        self.memory.remove(&id).expect("in memory");
+        self.take(id);
         self.device.remove(&id);
         self.dirty.remove(&id);
     }
     fn is_resident(&self, id: PageId) -> bool {
         self.memory.contains_key(&id)
     }
-    fn generation(&self, _: PageKind) -> u64 {
-        self.generation + 1
+    fn narrow(&mut self, id: PageId) {
+        self.since.insert(id, self.generations.advance());
+    }
+    fn generation(&self) -> u64 {
+        self.generations.now()
+    }
+    fn has_path_of(&self, kind: PageKind, leaf: PageId, generation: u64) -> bool {
+        self.generations.has_paths_of(kind, generation) && self.since[&leaf] <= generation
     }
 }
 
 impl Store {
+    fn take(&mut self, id: PageId) -> Page {
+        let page = self.memory.remove(&id).expect("in memory");
+        if page.level() > 0 {
+            self.generations.invalidate_paths(page.kind());
+        }
+        page
+    }
     /// Of every 16 pages, those with a bit of `which` leave the memory; dirty ones are written.
     fn evict(&mut self, which: u16) {
         let all: Vec<PageId> = self.memory.keys().copied().collect();
         for (i, id) in all.into_iter().enumerate() {
             if which >> (i % 16) & 1 == 1 {
-                let page = self.memory.remove(&id).unwrap();
-                self.generation += u64::from(page.level() > 0);
+                let page = self.take(id);
                 if self.dirty.remove(&id) {
                     self.device.insert(id, page.encode(id));
                 }
@@ -66,6 +79,7 @@ impl Store {
     fn fetch(&mut self, kind: PageKind, id: PageId) {
         let page = Page::decode(&self.device[&id], id, kind).unwrap();
         assert!(self.memory.insert(id, page).is_none());
+        self.narrow(id);
         self.fetched += 1;
     }
     /// Runs `look` again until nothing is missing.
