@@ -8,6 +8,7 @@ use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use objecter::{Completion, Failure, Heard, Request, WatchId};
+use std::collections::VecDeque;
 use types::errno::{EOPNOTSUPP, ETIMEDOUT};
 
 enum Event {
@@ -119,7 +120,12 @@ impl<C: Cluster> Inner<C> {
     }
 
     async fn next_to_say(&self) -> Event {
-        Event::Say(self.state.until(|state| state.said.pop_front()).await)
+        Event::Say(self.outbox.until(VecDeque::pop_front).await)
+    }
+
+    /// Queues a message for the other clients.
+    pub(super) fn post(&self, message: Message) {
+        self.outbox.change(|outbox| outbox.push_back(message));
     }
 
     /// Waits for the changes that began under the old header, if no lock keeps them apart from the notifier's work. That

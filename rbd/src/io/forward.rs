@@ -124,8 +124,7 @@ impl<C: Cluster> Disk<C> {
         let progress = |done, total| {
             let second = this.cluster.now().sec;
             if reported.replace(second) != second {
-                let message = Message::Progress { id, done, total };
-                this.state.change(|state| state.said.push_back(message));
+                this.post(Message::Progress { id, done, total });
             }
         };
         let result = match operation.run(self, &progress).await {
@@ -179,7 +178,7 @@ impl<C: Cluster> Inner<C> {
             let admission = state.requests.admit(id);
             if let Admission::Complete(result) = admission {
                 // The requester has missed the result.
-                state.said.push_back(Message::Complete { id, result });
+                self.post(Message::Complete { id, result });
             }
             (messages::response(0), admission == Admission::New)
         })

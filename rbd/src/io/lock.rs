@@ -171,7 +171,7 @@ impl<C: Cluster> Inner<C> {
         self.state.change(|state| {
             if state.lock == Lock::Acquiring {
                 state.lock = Lock::Held;
-                state.said.push_back(Message::Acquired(self.me()));
+                self.post(Message::Acquired(self.me()));
             }
         });
         Ok(true)

@@ -134,8 +134,6 @@ struct State<C> {
     /// While the lock is held, and the map can be trusted.
     map: Option<ObjectMap>,
     limits: Limits,
-    /// To be told to other clients.
-    said: VecDeque<Message>,
     /// How often another client has given the lock up.
     released: u64,
 }
@@ -157,6 +155,8 @@ struct Inner<C> {
     state: Shared<State<C>>,
     /// The error of [`Lock::Lost`]. Every change in flight waits for it, and must not be woken by each change of `state`.
     lost: Shared<Option<IoError>>,
+    /// Messages for other clients. [`Disk::attend`] always waits for them, and must not be woken by each write either.
+    outbox: Shared<VecDeque<Message>>,
 }
 
 impl<C: Cluster> Disk<C> {
@@ -207,7 +207,6 @@ impl<C: Cluster> Disk<C> {
             objects: BTreeMap::new(),
             map: None,
             limits,
-            said: VecDeque::new(),
             released: 0,
         };
         Ok(Self(Rc::new(Inner {
@@ -216,6 +215,7 @@ impl<C: Cluster> Disk<C> {
             client,
             state: Shared::new(state),
             lost: Shared::new(None),
+            outbox: Shared::new(VecDeque::new()),
         })))
     }
 
