@@ -18,6 +18,7 @@ use crate::fork::Process;
 use crate::image::OpenImage;
 use crate::notification::Notification;
 use client::{ClientConfig, LocalCluster};
+use runtime::allocator::reuse_blocks;
 use runtime::clock::Clock;
 use runtime::rdma::RdmaConfig;
 use runtime::sockets::{Events, Poller};
@@ -180,6 +181,7 @@ impl Engine {
 
     fn lock(&self) -> Result<Guard<'_>> {
         self.check_process()?;
+        reuse_blocks();
         Ok(self.relock())
     }
 
@@ -379,6 +381,7 @@ impl Engine {
 
     fn run_background(&self) {
         IS_BACKGROUND.set(true);
+        reuse_blocks();
         let (mut core, mut batch) = (self.relock(), VecDeque::new());
         loop {
             core.background = Background::Running;

@@ -27,4 +27,4 @@ mod unsupported;
 
 /// For this library's own memory; the program keeps its `malloc`.
 #[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+static ALLOCATOR: runtime::allocator::Allocator = runtime::allocator::Allocator;

@@ -5,8 +5,7 @@
 
 mod recent;
 
-pub use recent::Allocator;
-pub(crate) use recent::reuse_blocks;
+pub use recent::{Allocator, reuse_blocks};
 
 use std::time::Duration;
 use types::time::Instant;

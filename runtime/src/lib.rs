@@ -26,6 +26,7 @@ pub mod limits;
 pub mod network;
 pub mod outside;
 mod pool;
+mod prefetch;
 pub mod probes;
 pub mod process;
 pub mod rdma;

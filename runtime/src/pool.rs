@@ -215,12 +215,9 @@ impl ReadBuf {
     ///
     /// The device has just written it, so the checksum would otherwise wait for each cache line in turn.
     pub fn prefetch(&self) {
-        #[cfg(target_arch = "x86_64")]
         if let Kind::Registered(piece) = &self.0 {
-            use std::arch::x86_64::{_MM_HINT_T0, _mm_prefetch};
             for line in (0..types::node::BLOCK_SIZE).step_by(64) {
-                // SAFETY: every x86-64 processor has SSE, and a prefetch never faults or changes memory.
-                unsafe { _mm_prefetch::<_MM_HINT_T0>(piece.start().wrapping_add(line).cast()) };
+                crate::prefetch::prefetch(piece.start().wrapping_add(line));
             }
         }
     }

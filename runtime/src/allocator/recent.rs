@@ -1,4 +1,4 @@
-//! The program's allocator: mimalloc, behind a list of the blocks that a core has freed last.
+//! The allocator of the program and of `libkermes_rbd.so`: mimalloc, behind lists of the blocks that a thread has freed last.
 //!
 //! mimalloc hands out all free blocks of a 64 KiB page before it reuses one, so nearly every small
 //! allocation of an I/O path misses the CPU's cache. The block that was freed last is still there.
@@ -7,11 +7,14 @@ use mimalloc::MiMalloc;
 use std::alloc::{GlobalAlloc, Layout};
 use std::cell::Cell;
 use std::ptr;
+use types::node::BLOCK_SIZE;
 
 /// Sizes are rounded up to a multiple of this, which is also the alignment of every listed block.
 const STEP: usize = 16;
-const CLASSES: usize = 64;
-/// Blocks in each list, at most. All lists of a thread hold less than 4.3 MB.
+/// The classes up to 1 KiB. One more follows them, for the data of a small write.
+const SMALL_CLASSES: usize = 64;
+const CLASSES: usize = SMALL_CLASSES + 1;
+/// Blocks in each list, at most. All lists of a thread hold less than 4.8 MB.
 const LISTED_MAX: u32 = 128;
 
 /// Free blocks of one size, linked through their first word.
@@ -21,15 +24,55 @@ struct List {
     room: Cell<u32>,
 }
 
+impl List {
+    #[inline]
+    fn pop(&self) -> Option<*mut u8> {
+        let block = Some(self.head.get()).filter(|block| !block.is_null())?;
+        // SAFETY: `dealloc` wrote the next block's address there.
+        let next = unsafe { block.cast::<*mut u8>().read() };
+        // The next call reads that block, which another process may have pushed out of the cache.
+        crate::prefetch::prefetch(next);
+        self.head.set(next);
+        self.room.set(self.room.get() + 1);
+        Some(block)
+    }
+}
+
 thread_local! {
     static LISTS: [List; CLASSES] =
         const { [const { List { head: Cell::new(ptr::null_mut()), room: Cell::new(0) } }; CLASSES] };
+    static REUSE: Reuse = Reuse::start();
 }
 
-/// Makes the calling thread keep the blocks that it frees. They are not returned when it ends, so this is for threads
-/// that live as long as the process.
-pub(crate) fn reuse_blocks() {
-    LISTS.with(|lists| lists.iter().for_each(|list| list.room.set(LISTED_MAX)));
+/// Makes the calling thread keep the blocks that it frees, until it ends. Further calls do nothing.
+#[inline]
+pub fn reuse_blocks() {
+    // This fails only in a thread that is ending.
+    let _ = REUSE.try_with(|_| ());
+}
+
+/// Keeps the lists of its thread open while it lives.
+struct Reuse;
+
+impl Reuse {
+    fn start() -> Self {
+        LISTS.with(|lists| lists.iter().for_each(|list| list.room.set(LISTED_MAX)));
+        Self
+    }
+}
+
+impl Drop for Reuse {
+    fn drop(&mut self) {
+        LISTS.with(|lists| {
+            for (class, list) in lists.iter().enumerate() {
+                while let Some(block) = list.pop() {
+                    // SAFETY: a listed block comes from mimalloc, with the layout of its class.
+                    unsafe { MiMalloc.dealloc(block, layout_of(class)) };
+                }
+                list.room.set(0);
+            }
+        });
+    }
 }
 
 /// For `#[global_allocator]`.
@@ -38,11 +81,19 @@ pub struct Allocator;
 /// The list for this layout, and the layout with which its blocks come from mimalloc.
 #[inline]
 fn class_of(layout: Layout) -> Option<(usize, Layout)> {
-    let class = layout.size().wrapping_sub(1) / STEP;
-    if class >= CLASSES || layout.align() > STEP {
-        return None;
-    }
-    Some((class, Layout::from_size_align((class + 1) * STEP, STEP).ok()?))
+    let class = match layout.size().wrapping_sub(1) / STEP {
+        _ if layout.align() > STEP => return None,
+        small @ ..SMALL_CLASSES => small,
+        _ if layout.size() == BLOCK_SIZE => SMALL_CLASSES,
+        _ => return None,
+    };
+    Some((class, layout_of(class)))
+}
+
+#[inline]
+fn layout_of(class: usize) -> Layout {
+    let size = if class < SMALL_CLASSES { (class + 1) * STEP } else { BLOCK_SIZE };
+    Layout::from_size_align(size, STEP).expect("the size is small and the alignment a power of two")
 }
 
 // SAFETY: every block comes from mimalloc. One of a class is always allocated with the full size and alignment of that
@@ -54,17 +105,8 @@ unsafe impl GlobalAlloc for Allocator {
             // SAFETY: the caller's promise.
             return unsafe { MiMalloc.alloc(layout) };
         };
-        LISTS.with(|lists| {
-            let (list, block) = (&lists[class], lists[class].head.get());
-            if block.is_null() {
-                // SAFETY: the size of a class is not zero.
-                return unsafe { MiMalloc.alloc(layout) };
-            }
-            // SAFETY: `dealloc` wrote the next block's address there.
-            list.head.set(unsafe { block.cast::<*mut u8>().read() });
-            list.room.set(list.room.get() + 1);
-            block
-        })
+        // SAFETY: the size of a class is not zero.
+        LISTS.with(|lists| lists[class].pop()).unwrap_or_else(|| unsafe { MiMalloc.alloc(layout) })
     }
 
     #[inline]
@@ -129,6 +171,20 @@ mod tests {
         }
     }
 
+    #[test]
+    fn a_thread_that_ends_keeps_no_blocks() {
+        let is_listed = |class: usize| LISTS.with(|lists| !lists[class].head.get().is_null());
+        // SAFETY: the block is freed once, with the layout of its allocation.
+        let churn =
+            || unsafe { Allocator.dealloc(Allocator.alloc(layout(4096, 1)), layout(4096, 1)) };
+        let reuse = Reuse::start();
+        churn();
+        assert!(is_listed(SMALL_CLASSES));
+        drop(reuse);
+        churn();
+        assert!(!(0..CLASSES).any(is_listed));
+    }
+
     /// More blocks than the lists take grow and shrink across classes, and beyond the largest.
     #[test]
     fn blocks_keep_their_contents_and_alignment() {
@@ -136,6 +192,7 @@ mod tests {
         let mut live: Vec<(*mut u8, Layout, u8)> = Vec::new();
         for round in 0..6000usize {
             let size = 1 + round * 7919 % if round % 2 == 0 { 40 } else { 1500 };
+            let size = if round % 11 == 0 { BLOCK_SIZE } else { size };
             // SAFETY: blocks are accessed within their layouts, and given up once.
             unsafe {
                 let (block, layout) = if round % 1000 < 600 {
