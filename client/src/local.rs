@@ -17,7 +17,7 @@ use objecter::{
 use runtime::clock::Clock;
 use runtime::network::Network;
 use runtime::rdma::RdmaConfig;
-use runtime::sockets::{Events, Poller};
+use runtime::sockets::{Events, Poller, SPLICE_BYTES_MIN};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
 use std::convert::Infallible;
@@ -127,6 +127,19 @@ impl LocalCluster {
     /// See [`ClientNode::use_address`]. Call it before the client is driven.
     pub fn use_address(&self, address: SharedAddress) {
         self.0.borrow_mut().node.use_address(address);
+    }
+
+    /// Sends `data` without a copy while the result lives. The kernel may read it until the OSD has replied, so it must
+    /// keep its contents until its writes are complete.
+    ///
+    /// Returns `None` for data that is cheap to copy, and if operations time out: an OSD may still receive those later.
+    pub fn send_in_place(&self, data: &[u8]) -> Option<impl Drop + use<'_>> {
+        let state = &mut *self.0.borrow_mut();
+        if data.len() < SPLICE_BYTES_MIN || state.op_timeout.is_some() {
+            return None;
+        }
+        let stable = state.network.tcp_mut().declare_stable(data);
+        Some(Cleanup(self, move |state| state.network.tcp_mut().release(&stable)))
     }
 
     /// Where the driver waits. Any thread may wait there, or wake the one that does.

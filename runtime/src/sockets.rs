@@ -7,11 +7,19 @@
 //! Connections are edge-triggered and registered once for both directions. A read or a write that moves less than it
 //! could has emptied or filled the socket, so no system call is made in vain.
 
+mod splice;
+#[cfg(test)]
+mod tests;
+
+pub use splice::SPLICE_BYTES_MIN;
+
 use crate::tokio_driver::advance;
 use bytes::{Bytes, BytesMut};
+use splice::{Splicer, addresses_of};
 use std::collections::VecDeque;
 use std::io::{self, IoSlice, Read};
 use std::net::{Shutdown, SocketAddr, TcpStream};
+use std::ops::Range;
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd, RawFd};
 use std::sync::Arc;
 use std::time::Duration;
@@ -159,7 +167,12 @@ pub struct Sockets {
     to_write: Vec<ConnId>,
     /// The receive buffer that all connections share between frames.
     spare: BytesMut,
+    splicer: Splicer,
 }
+
+/// A buffer that is sent without a copy, until it is passed to [`Sockets::release`].
+#[must_use]
+pub struct Stable(Range<usize>);
 
 impl Sockets {
     pub fn new() -> io::Result<Self> {
@@ -169,6 +182,7 @@ impl Sockets {
             news: VecDeque::new(),
             to_write: Vec::new(),
             spare: BytesMut::new(),
+            splicer: Splicer::default(),
         })
     }
 
@@ -178,6 +192,17 @@ impl Sockets {
 
     pub fn has(&self, conn: ConnId) -> bool {
         self.conns.contains_key(&conn)
+    }
+
+    /// Lets the kernel read `buf` itself when it is sent, and at any time afterwards. Its contents must therefore stay
+    /// the same until the peer has received them.
+    pub fn declare_stable(&mut self, buf: &[u8]) -> Stable {
+        self.splicer.add_stable(addresses_of(buf));
+        Stable(addresses_of(buf))
+    }
+
+    pub fn release(&mut self, stable: &Stable) {
+        self.splicer.remove_stable(&stable.0);
     }
 
     /// Performs an effect on a connection, and returns any other. Bytes to send wait for [`Sockets::send`].
@@ -208,7 +233,7 @@ impl Sockets {
             }
             Effect::Close { conn } => {
                 // What fits into the socket is still sent.
-                let _ = self.conns.get_mut(&conn).map(Conn::write);
+                let _ = self.conns.get_mut(&conn).map(|c| c.write(&mut self.splicer));
                 self.remove(conn);
                 self.news.retain(|(of, _)| *of != conn);
             }
@@ -341,7 +366,7 @@ impl Sockets {
     pub fn send(&mut self) {
         let mut conns = std::mem::take(&mut self.to_write);
         for conn in conns.drain(..) {
-            match self.conns.get_mut(&conn).map(Conn::write) {
+            match self.conns.get_mut(&conn).map(|c| c.write(&mut self.splicer)) {
                 None | Some(Ok(0)) => {}
                 Some(Ok(bytes)) => self.news.push_back((conn, News::Sent(bytes))),
                 Some(Err(error)) => self.fail(conn, reason(&error)),
@@ -376,36 +401,51 @@ impl Conn {
     }
 
     /// Returns how many bytes the kernel has taken.
-    fn write(&mut self) -> io::Result<usize> {
+    fn write(&mut self, splicer: &mut Splicer) -> io::Result<usize> {
         let mut total = 0;
-        while self.is_writable && !self.queue.is_empty() {
-            let mut slices = [IoSlice::new(&[]); BUFFERS_MAX];
-            let mut offered = 0;
-            for (slice, buf) in slices.iter_mut().zip(&self.queue) {
-                *slice = IoSlice::new(buf);
-                offered += buf.len();
-            }
-            let sent = match send(&self.stream, &slices[..self.queue.len().min(BUFFERS_MAX)]) {
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => 0,
-                sent => sent?,
+        while let Some(first) = self.queue.front().filter(|_| self.is_writable) {
+            let sent = if splicer.takes(first) {
+                let spliced = splicer.send(&self.stream, first, self.queue.len() > 1)?;
+                self.is_writable = !spliced.is_socket_full;
+                spliced.bytes
+            } else {
+                self.write_copies(splicer)?
             };
             advance(&mut self.queue, sent);
             total += sent;
-            self.is_writable = sent == offered;
         }
         Ok(total)
+    }
+
+    /// Sends the buffers before the next one that is spliced. Returns how many bytes the kernel has taken.
+    fn write_copies(&mut self, splicer: &Splicer) -> io::Result<usize> {
+        let mut slices = [IoSlice::new(&[]); BUFFERS_MAX];
+        let (mut count, mut offered) = (0, 0);
+        let copied = self.queue.iter().take_while(|buf| !splicer.takes(buf));
+        for (slice, buf) in slices.iter_mut().zip(copied) {
+            *slice = IoSlice::new(buf);
+            count += 1;
+            offered += buf.len();
+        }
+        let sent = match send(&self.stream, &slices[..count], count < self.queue.len()) {
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => 0,
+            sent => sent?,
+        };
+        self.is_writable = sent == offered;
+        Ok(sent)
     }
 }
 
 /// A vectored write that raises no SIGPIPE, which would end a program that has not asked to ignore it.
-fn send(stream: &TcpStream, slices: &[IoSlice<'_>]) -> io::Result<usize> {
+fn send(stream: &TcpStream, slices: &[IoSlice<'_>], has_more: bool) -> io::Result<usize> {
+    let flags = libc::MSG_NOSIGNAL | if has_more { libc::MSG_MORE } else { 0 };
     // SAFETY: zero is valid for every field of msghdr. IoSlice has the layout of iovec, and the call only reads the
     // slices and what they point to.
     let sent = unsafe {
         let mut message: libc::msghdr = std::mem::zeroed();
         message.msg_iov = slices.as_ptr().cast_mut().cast();
         message.msg_iovlen = slices.len() as _;
-        libc::sendmsg(stream.as_raw_fd(), &raw const message, libc::MSG_NOSIGNAL)
+        libc::sendmsg(stream.as_raw_fd(), &raw const message, flags)
     };
     usize::try_from(sent).map_err(|_| io::Error::last_os_error())
 }

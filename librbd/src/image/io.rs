@@ -115,6 +115,8 @@ impl Io for Write {
 
     async fn run(self, image: &OpenImage) -> Result<usize> {
         let (_ticket, len) = (image.barrier.enter(), self.data.len());
+        let is_lent = self.returned.is_some();
+        let _in_place = is_lent.then(|| image.cluster.send_in_place(&self.data));
         let result = image.disk.write(self.offset, self.data).await;
         if let Some(returned) = self.returned {
             let _ = returned.await;

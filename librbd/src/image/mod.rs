@@ -32,6 +32,7 @@ pub struct Image {
 /// The part of an image that lives under the engine's lock.
 pub struct OpenImage {
     disk: Disk<LocalCluster>,
+    cluster: LocalCluster,
     barrier: Barrier,
 }
 
@@ -70,7 +71,8 @@ impl Image {
             })?;
             let attended = disk.clone();
             local.executor.spawn(async move { attended.attend().await });
-            let image = OpenImage { disk, barrier: Barrier::default() };
+            let image =
+                OpenImage { disk, cluster: local.cluster.clone(), barrier: Barrier::default() };
             Ok(local.images.borrow_mut().insert(Rc::new(image)))
         })?;
         let (engine, notification) = (io.connection.engine.clone(), OnceLock::new());
