@@ -126,9 +126,14 @@ pub fn train(directory: &Path) -> anyhow::Result<()> {
         "$KERMES rados -p rbd bench 2 write -b 4096 && $KERMES rbd create --size 64M training",
     )?;
     if has("fio") {
-        // A forked job of fio exits without writing the library's counters.
-        cluster.ok("$KERMES run -- fio --thread --name=training --ioengine=rbd --pool=rbd --rbdname=training \
-                    --rw=randrw --bs=4k --iodepth=32 --time_based --runtime=5")?;
+        // Code that the training does not reach is optimised for size, and queue depth 1 and large requests have their own paths.
+        for (size, depth) in [("4k", 32), ("4k", 1), ("4M", 4)] {
+            // A forked job of fio exits without writing the library's counters.
+            cluster.ok(&format!(
+                "$KERMES run -- fio --thread --name=training --ioengine=rbd --pool=rbd --rbdname=training \
+                 --rw=randrw --bs={size} --iodepth={depth} --time_based --runtime=5"
+            ))?;
+        }
     }
     cluster.stop().map(drop)
 }
