@@ -635,6 +635,27 @@ mod tests {
     }
 
     #[test]
+    fn a_path_to_a_freed_leaf_does_not_hold_for_the_leaf_that_reuses_its_id() {
+        let mut pager = Pager::new(1 << 20);
+        let kind = PageKind::Lba;
+        let (freed, kept) =
+            (pager.allocate(Page::new(kind, 0)), pager.allocate(Page::new(kind, 0)));
+        let verified = pager.generation();
+        assert!(pager.has_path_of(kind, freed, verified));
+
+        // An ID is reused only after the next checkpoint.
+        pager.free(freed);
+        for (id, page) in pager.freeze().pages {
+            pager.placed(id, Device::default().write(id, &page));
+        }
+        pager.thawed();
+        assert_eq!(pager.allocate(Page::new(kind, 0)), freed);
+
+        assert!(!pager.has_path_of(kind, freed, verified), "the new leaf has other bounds");
+        assert!(pager.has_path_of(kind, kept, verified));
+    }
+
+    #[test]
     fn damage_is_named() {
         let (mut pager, mut device) = (Pager::new(0), Device::default());
         let mut page = Page::new(PageKind::Lba, 0);
