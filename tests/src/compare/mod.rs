@@ -122,12 +122,19 @@ fn short(value: f64) -> String {
 }
 
 /// The one JSON value that a command prints, after whatever else it says.
-fn json_of(mut command: Command) -> anyhow::Result<Value> {
+fn json_of(command: Command) -> anyhow::Result<Value> {
+    Ok(preamble_and_json_of(command)?.1)
+}
+
+/// Runs a command, and returns what it prints before its JSON, and that JSON.
+fn preamble_and_json_of(mut command: Command) -> anyhow::Result<(String, Value)> {
     let output = command.stdin(Stdio::null()).output()?;
     ensure!(output.status.success(), "{command:?}: {}", crate::cluster::describe(&output));
     let text = String::from_utf8_lossy(&output.stdout);
-    let begin = text.find('{').unwrap_or(0);
-    serde_json::from_str(&text[begin..]).map_err(|e| anyhow::anyhow!("{command:?}: {e}: {text}"))
+    let (preamble, json) = text.split_at(text.find('{').unwrap_or(0));
+    let json =
+        serde_json::from_str(json).map_err(|e| anyhow::anyhow!("{command:?}: {e}: {text}"))?;
+    Ok((preamble.to_owned(), json))
 }
 
 /// User and system time of processes, microseconds.

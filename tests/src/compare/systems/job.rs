@@ -1,6 +1,7 @@
 //! Runs fio jobs on one system, and measures them together with the CPU time of fio and of the daemons.
 
-use super::super::json_of;
+use super::super::preamble_and_json_of;
+use super::client_cpu;
 use super::load::{Extent, Load};
 use super::system::System;
 use crate::acceptance::directory;
@@ -25,7 +26,7 @@ pub struct Figures {
     pub max_us: f64,
     /// Per operation, summed over all daemons. `None` if the system names no daemon.
     pub daemon_cpu_us: Option<f64>,
-    /// Per operation, of all of fio's processes and threads, without the cost of starting and connecting.
+    /// Per operation, of all of fio's threads, without the cost of starting and connecting.
     pub client_cpu_us: f64,
     /// The IOPS in the last tenth of a sustained run, divided by those in its first tenth.
     pub retained: Option<f64>,
@@ -35,8 +36,6 @@ pub struct Figures {
 pub struct Subject {
     system: System,
     extent: Extent,
-    /// The CPU time of a fio that only starts, connects and ends.
-    startup_cpu_us: f64,
     /// Whether random writes have reached the disk since it was last written sequentially.
     is_scattered: bool,
 }
@@ -49,15 +48,11 @@ struct Run {
 }
 
 impl Subject {
-    /// Writes the disk once if `prefill` is set, and measures what it costs to start fio on it.
+    /// Writes the disk once if `prefill` is set.
     pub fn prepare(system: System, extent: Extent, prefill: bool) -> anyhow::Result<Self> {
-        let mut subject = Self { system, extent, startup_cpu_us: f64::MAX, is_scattered: false };
+        let subject = Self { system, extent, is_scattered: false };
         if prefill {
             subject.run(&extent.fill_job())?;
-        }
-        for _ in 0..2 {
-            let used = subject.run(&extent.empty_job())?.client_cpu_us;
-            subject.startup_cpu_us = subject.startup_cpu_us.min(used);
         }
         Ok(subject)
     }
@@ -122,14 +117,15 @@ impl Subject {
     }
 
     fn run(&self, job: &[String]) -> anyhow::Result<Run> {
-        let (client_before, daemons_before) = (children_cpu_us()?, self.system.daemon_cpu_us()?);
-        let all = json_of(self.system.fio(job)).with_context(|| self.system.name.clone())?;
+        let daemons_before = self.system.daemon_cpu_us()?;
+        let name = || self.system.name.clone();
+        let (preamble, all) = preamble_and_json_of(self.system.fio(job)).with_context(name)?;
         let daemons = self.system.daemon_cpu_us()?.zip(daemons_before);
         let report = all["jobs"][0].clone();
         ensure!(report["error"] == 0, "{}: fio reports error {}", self.name(), report["error"]);
         Ok(Run {
             report,
-            client_cpu_us: children_cpu_us()? - client_before,
+            client_cpu_us: client_cpu::used_us(&preamble).with_context(name)?,
             daemon_cpu_us: daemons.map(|(after, before)| after - before),
         })
     }
@@ -149,20 +145,10 @@ impl Subject {
             p99_us: number("/lat_ns/percentile/99.000000")? / 1e3,
             max_us: number("/lat_ns/max")? / 1e3,
             daemon_cpu_us: run.daemon_cpu_us.map(|used| used / operations),
-            client_cpu_us: (run.client_cpu_us - self.startup_cpu_us).max(0.0) / operations,
+            client_cpu_us: run.client_cpu_us / operations,
             retained: None,
         })
     }
-}
-
-/// Returns the CPU time of this process's ended children and their descendants.
-///
-/// fio's own figure covers only the job's thread, and so misses the threads of a library such as librbd.
-fn children_cpu_us() -> anyhow::Result<f64> {
-    let stat = std::fs::read_to_string("/proc/self/stat")?;
-    // The fields cutime and cstime count ticks of 10 ms.
-    let fields = stat.rsplit(") ").next().unwrap_or_default().split(' ').skip(13).take(2);
-    Ok(fields.map(str::parse::<f64>).sum::<Result<f64, _>>()? * 1e4)
 }
 
 /// Divides the operations in the last tenth of fio's IOPS log by those in its first tenth.

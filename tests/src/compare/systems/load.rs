@@ -102,11 +102,6 @@ impl Extent {
         self.job("randwrite", "4k", 32, &format!("--io_size={}k", 4 * self.scatter))
     }
 
-    /// Returns a job that connects, reads one block and disconnects.
-    pub fn empty_job(self) -> Vec<String> {
-        self.job("read", "4k", 1, "--number_ios=1")
-    }
-
     fn job(self, pattern: &str, block: &str, depth: u32, limit: &str) -> Vec<String> {
         let options = format!(
             "--rw={pattern} --bs={block} --iodepth={depth} --size={}M {limit} \

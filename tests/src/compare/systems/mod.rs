@@ -1,8 +1,9 @@
 //! Any storage systems beside each other, each through its own fio engine.
 //!
 //! `system` describes a system, `started` starts Kermes and Ceph clusters, `load` has the fio jobs, `job` runs
-//! and measures one, and `report` writes the results. This file interleaves the runs.
+//! and measures one, `client_cpu` finds fio's CPU time, and `report` writes the results. This file interleaves the runs.
 
+mod client_cpu;
 mod job;
 mod load;
 mod report;

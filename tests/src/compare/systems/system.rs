@@ -1,5 +1,6 @@
 //! The description of a system under test: how fio reaches one disk of it, and which processes serve that disk.
 
+use super::client_cpu;
 use anyhow::{Context, ensure};
 use serde::Deserialize;
 use std::collections::BTreeMap;
@@ -46,7 +47,8 @@ impl System {
         let mut words = self.prefix.iter().map(String::as_str).chain(["fio"]);
         let mut command = Command::new(words.next().unwrap_or("fio"));
         command.args(words).envs(&self.env);
-        command.args(["--output-format=json", "--name=compare"]).args(job).args(&self.fio);
+        command.args(["--output-format=json", "--name=compare"]).args(client_cpu::fio_options());
+        command.args(job).args(&self.fio);
         command
     }
 
