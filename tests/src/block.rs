@@ -2,6 +2,7 @@
 
 use crate::acceptance::directory;
 use crate::cluster::{Cluster, PATIENCE, Shell, describe, has, kermes, target};
+use crate::scripts;
 use crate::steps::Outcome;
 use anyhow::{Context, bail, ensure};
 use clap::Args;
@@ -22,6 +23,8 @@ const ZONED_SERIAL: &str = "kermes-zoned";
 const ZONED: &str = "zoned=true,zoned.zone_size=16M,zoned.zone_capacity=12M,zoned.max_open=14,\
                      zoned.max_active=14";
 const ZONED_BYTES: u64 = 32 * (16 << 20);
+/// The test of rewriting in place, which starts a cluster of its own.
+const IN_PLACE: &str = "tests/edges/store/in-place.py";
 /// What a device needs at least, bytes.
 const DEVICE_BYTES: u64 = 512 << 20;
 
@@ -42,6 +45,8 @@ pub struct BlockArgs {
 pub fn block(args: &BlockArgs) -> anyhow::Result<()> {
     for device in &args.device {
         println!("{}: {}", device.display(), check(device)?);
+        scripts::run_on_device(Path::new(IN_PLACE), device)?;
+        println!("{}: rewrites in place lose nothing in two kills", device.display());
     }
     let mut zoned = args.zoned.clone();
     for serial in &args.zoned_serial {

@@ -56,7 +56,7 @@ enum Command {
     /// `cargo xtask test --only chaos` does it for two minutes. Network faults need `ip netns`.
     Chaos(chaos::ChaosArgs),
     /// Test the store on block devices, whose contents are lost: mkfs, verified writes, `kill -9`,
-    /// fsck, discards and flushes.
+    /// fsck, discards, flushes and rewrites in place.
     ///
     /// `cargo xtask test --only block,block-vm` does it on loop devices and in a virtual machine.
     Block(block::BlockArgs),

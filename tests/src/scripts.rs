@@ -81,6 +81,44 @@ fn is_test(path: &Path) -> bool {
 /// The working directory of a script. Dropping it stops the clusters that the script has started in it.
 struct Workspace(PathBuf);
 
+impl Workspace {
+    fn new() -> anyhow::Result<Self> {
+        let workspace = Self(directory("script"));
+        std::fs::create_dir(&workspace.0)?;
+        std::fs::set_permissions(&workspace.0, std::fs::Permissions::from_mode(0o755))?;
+        Ok(workspace)
+    }
+
+    /// Runs a script here, with one more variable in its environment.
+    fn run(&self, script: &Path, (variable, value): (&str, &Path)) -> anyhow::Result<Outcome> {
+        let (script, dir) = (script.canonicalize()?, &self.0);
+        let is_python = script.extension().is_some_and(|extension| extension == "py");
+        // The output goes to a file, because a daemon that the script starts would keep a pipe open.
+        let out = File::create(dir.join("out"))?;
+        let status = Command::new("timeout")
+            .args([HANG_SECONDS, if is_python { "/usr/bin/python3" } else { "bash" }])
+            .arg(&script)
+            .current_dir(dir)
+            .env("KERMES", kermes())
+            .env("KERMES_RELEASES", target().join("releases"))
+            .env(variable, value)
+            .env("PORT", ports::at(ports::SECOND).to_string())
+            .env("TMPDIR", dir)
+            .env("PYTHONDONTWRITEBYTECODE", "1")
+            .stdin(Stdio::null())
+            .stdout(out.try_clone()?)
+            .stderr(out)
+            .status()?;
+        let text = String::from_utf8_lossy(&std::fs::read(dir.join("out"))?).into_owned();
+        let last_line = text.lines().last().unwrap_or_default().to_owned();
+        if status.code() == Some(SKIPPED.into()) {
+            return Ok(Outcome::Skipped(last_line));
+        }
+        ensure!(status.success(), "{status}\n{text}");
+        Ok(Outcome::Passed(last_line))
+    }
+}
+
 impl Drop for Workspace {
     fn drop(&mut self) {
         let stop = r#"find "$1" -maxdepth 4 -type d -name pids -printf '%h\n' |
@@ -91,39 +129,17 @@ impl Drop for Workspace {
 }
 
 fn run_one(script: &Path) -> anyhow::Result<Outcome> {
-    let script = script.canonicalize()?;
-    let workspace = Workspace(directory("script"));
-    let dir = &workspace.0;
-    std::fs::create_dir(dir)?;
-    std::fs::set_permissions(dir, std::fs::Permissions::from_mode(0o755))?;
+    let workspace = Workspace::new()?;
     let web_port = ports::at(ports::HTTP).to_string();
     let args = ["--osd-size", "2GiB", "--pool", "rbd:3:8", "--web-port", &web_port];
     // With several shards on one core, the scripts also cover what passes between shards.
     let args = [&args[..], &["--shards", "4"]].concat();
-    let (c, _) = Cluster::up(&dir.join("c"), &args)?;
+    let (c, _) = Cluster::up(&workspace.0.join("c"), &args)?;
     c.ok("rbd pool init rbd")?;
-    let is_python = script.extension().is_some_and(|extension| extension == "py");
-    // The output goes to a file, because a daemon that the script starts would keep a pipe open.
-    let out = File::create(dir.join("out"))?;
-    let status = Command::new("timeout")
-        .args([HANG_SECONDS, if is_python { "/usr/bin/python3" } else { "bash" }])
-        .arg(&script)
-        .current_dir(dir)
-        .env("KERMES", kermes())
-        .env("KERMES_RELEASES", target().join("releases"))
-        .env("CEPH_CONF", c.dir.join("ceph.conf"))
-        .env("PORT", ports::at(ports::SECOND).to_string())
-        .env("TMPDIR", dir)
-        .env("PYTHONDONTWRITEBYTECODE", "1")
-        .stdin(Stdio::null())
-        .stdout(out.try_clone()?)
-        .stderr(out)
-        .status()?;
-    let text = String::from_utf8_lossy(&std::fs::read(dir.join("out"))?).into_owned();
-    let last_line = text.lines().last().unwrap_or_default().to_owned();
-    if status.code() == Some(SKIPPED.into()) {
-        return Ok(Outcome::Skipped(last_line));
-    }
-    ensure!(status.success(), "{status}\n{text}");
-    Ok(Outcome::Passed(last_line))
+    workspace.run(script, ("CEPH_CONF", &c.dir.join("ceph.conf")))
+}
+
+/// Runs a script that starts its own cluster on the block device `$DEVICE`.
+pub fn run_on_device(script: &Path, device: &Path) -> anyhow::Result<Outcome> {
+    Workspace::new()?.run(script, ("DEVICE", &device.canonicalize()?))
 }

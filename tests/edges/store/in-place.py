@@ -1,4 +1,7 @@
-"""Small overwrites are rewritten in place as the option says, and none is lost when the OSDs are killed meanwhile."""
+"""Small overwrites are rewritten in place as the option says, and none is lost when the OSDs are killed meanwhile.
+
+The store is in a file, or on the block device that `$DEVICE` names, whose contents are lost.
+"""
 
 import atexit
 import json
@@ -12,16 +15,17 @@ import rados
 
 KERMES, PORT = os.environ["KERMES"], int(os.environ["PORT"])
 CONF = "own/ceph.conf"
+DEVICE = os.environ.get("DEVICE")
 BLOCK, BLOCKS, OBJECTS = 4096, 1024, 4
 generator = random.Random(1)
 model = [bytearray(generator.randbytes(BLOCK * BLOCKS)) for _ in range(OBJECTS)]
 
 
 def up():
-    options = f"--dir own --port {PORT} --web-port {PORT + 90} --cpu-latency off --osds 1 --osd-size 1GiB --pool rbd:1:4"
-    subprocess.run(
-        [KERMES, "dev", "up", *options.split()], check=True, stdout=subprocess.DEVNULL
-    )
+    options = f"--dir own --port {PORT} --web-port {PORT + 90} --cpu-latency off --osds 1 --pool rbd:1:4"
+    store = ["--device", DEVICE, "--force"] if DEVICE else ["--osd-size", "1GiB"]
+    command = [KERMES, "dev", "up", *options.split(), *store]
+    subprocess.run(command, check=True, stdout=subprocess.DEVNULL)
 
 
 def tell(prefix, **arguments):
@@ -101,7 +105,8 @@ try:
         with open("own/pids/osd.0.pid") as file:
             os.kill(int(file.read()), signal.SIGKILL)
         subprocess.run([KERMES, "dev", "down", "--dir", "own"], check=True)
-        fsck = [KERMES, "store", "fsck", "--deep", "--device", "own/osd.0/block"]
+        store = DEVICE or "own/osd.0/block"
+        fsck = [KERMES, "store", "fsck", "--deep", "--device", store]
         subprocess.run(fsck, check=True)
         up()
         verify()
