@@ -191,7 +191,7 @@ pub const STEPS: &[Step] = &[
     Step::cluster("edges-long", "tests/edges/long, with upgrades from released versions")
         .long()
         .after(&["build", "releases"])
-        .needs(IMAGES),
+        .needs(&[CEPH, Python("rbd"), Programs("fio qemu-img nbdcopy"), HOSTS]),
     Step::cluster("chaos-erasure", "the faults of the step chaos on a 4+2 pool")
         .long()
         .load(Load::Hosts)
