@@ -166,6 +166,10 @@ class Generator:
             return verb, name, offset, pick.randbytes(size) if verb == "write" else size
         if verb == "snap create":
             return len(snapshots) < 3 and ("snap", name, "create", snapshot if is_careless else self.fresh("snap"))
+        # librbd releases the parent of a flattened image although the removed snapshot stays for its clones.
+        links = [view["name"] for view in image["snapshots"] if view["parent"] and view["children"]]
+        if verb == "snap rm" and snapshot in links and not image["parent"]:
+            return None
         if verb.startswith("snap ") or verb in ("rollback", "clone", "snap_rename"):
             if not snapshots and not is_careless:
                 return None
@@ -180,6 +184,8 @@ class Generator:
             return verb, name, bits, is_careless == bool(image["features"] & bits)
         # librbd aborts when it migrates a version 1 clone, or its parent, in a namespace.
         can_migrate = self.clone_format == 2 or "parent" not in image["keys"] and not protected
+        # It also aborts when it reads a snapshot of the target, if the source was flattened after that snapshot.
+        can_migrate &= bool(image["parent"]) or not any(view["parent"] for view in image["snapshots"])
         return {
             "export": (verb, name, pick.choice([None, *snapshots])),
             "copy": (verb, name, target),
