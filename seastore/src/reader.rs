@@ -23,6 +23,8 @@ const READ_BLOCKS_MAX: u32 = 1024;
 const GAP_BLOCKS_MAX: u32 = 4;
 /// The last requests of a plan, which a block may join.
 const REQUESTS_OPEN: usize = 8;
+/// A read with this many requests is bulk work. One of up to 64 KiB never is, so it does not wait for a scan.
+const BULK_REQUESTS_MIN: usize = 18;
 
 /// What becomes of blocks that were read from the device.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -201,8 +203,9 @@ impl Store {
                     self.put_aside(plan);
                     return Some(result);
                 }
+                let is_bulk = plan.ios.len() >= BULK_REQUESTS_MIN;
                 for (index, io) in plan.ios.iter().enumerate() {
-                    self.ask_blocks(Io::Read { read: id, index }, io.place, io.blocks);
+                    self.ask_blocks(Io::Read { read: id, index, is_bulk }, io.place, io.blocks);
                 }
                 read.plan = Some(plan);
             }
@@ -320,7 +323,7 @@ impl Store {
                     plan.ios[first..].iter().map(|io| (io.place, io.blocks)).collect();
                 read.waiting += apart.len() - 1;
                 for (index, (place, blocks)) in (first..).zip(apart) {
-                    self.ask_blocks(Io::Read { read: id, index }, place, blocks);
+                    self.ask_blocks(Io::Read { read: id, index, is_bulk: true }, place, blocks);
                 }
                 return self.segments.reader_left(self.segments.of(place));
             }

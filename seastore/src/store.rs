@@ -2,6 +2,7 @@
 //! `checkpointer`, `cleaner` and `mount`.
 
 mod allocated;
+mod bulk;
 mod device;
 mod look;
 mod queue;
@@ -28,6 +29,7 @@ use crate::tree::TreeError;
 use crate::tree::pager::Pager;
 use crate::tree::pages::{MissingPage, PageId};
 use crate::zones::Zones;
+use bulk::BulkQueue;
 pub(crate) use device::Io;
 use device::Outstanding;
 use queue::TRIES;
@@ -191,6 +193,7 @@ pub struct Store {
     /// Memory for the checksums and runs of a write.
     pub(crate) written: (Vec<u32>, Vec<WrittenRun>),
     ios: Slots<Outstanding>,
+    bulk: BulkQueue,
     pub(crate) events: Vec<StoreEvent>,
     /// Effects of calls that are given no place for them.
     pub(crate) out: Vec<StoreEffect>,
@@ -284,6 +287,7 @@ impl Store {
             }),
             written: Default::default(),
             ios: Slots::default(),
+            bulk: BulkQueue::default(),
             events: Vec::new(),
             out: Vec::new(),
             room_wanted: Cell::new(0),
@@ -415,6 +419,7 @@ impl Store {
             return;
         }
         self.phase = Phase::Failed(error);
+        self.bulk.clear();
         self.events.push(StoreEvent::Failed(error));
         for read in self.reads.drain() {
             let result = Err(ReadError::Failed(error));

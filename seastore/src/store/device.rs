@@ -20,7 +20,7 @@ pub(crate) enum Io {
     Record { sequence: u64, device_offset: u64 },
     Checkpoint { device_offset: u64 },
     CheckpointFlush,
-    Read { read: u64, index: usize },
+    Read { read: u64, index: usize, is_bulk: bool },
     Fetch { key: FetchKey },
     Rebuild { lost: PageId, page: PageId },
     Injected { token: u64 },
@@ -31,6 +31,16 @@ pub(crate) enum Io {
     InPlaceFlush,
     Discard { segment: u32, device_offset: u64 },
     Zone { device_offset: u64 },
+}
+
+impl Io {
+    /// Whether the request passes through the [`super::BulkQueue`].
+    fn is_bulk(&self) -> bool {
+        matches!(
+            self,
+            Self::Read { is_bulk: true, .. } | Self::InPlaceRead { .. } | Self::InPlaceWrite { .. }
+        )
+    }
 }
 
 /// A device request under way.
@@ -72,6 +82,7 @@ impl Store {
             got => Err(IoError::Short { wanted: request.len, got }),
         });
         if read.is_err() && self.try_again(request) {
+            self.release_bulk(request.io);
             fx.append(&mut self.out);
             return;
         }
@@ -92,7 +103,7 @@ impl Store {
                 let failed = |error| StoreError::FlushFailed { error };
                 self.on_checkpoint_io(0, write.map_err(failed))
             }
-            Io::Read { read: id, index } => self.on_read(id, index, read),
+            Io::Read { read: id, index, .. } => self.on_read(id, index, read),
             Io::Fetch { key } => self.on_fetched(key, read),
             Io::Rebuild { lost, page } => self.on_rebuild_read(lost, page, read),
             Io::Injected { token } => self.on_injected(token, read),
@@ -117,6 +128,8 @@ impl Store {
             }
             Io::Zone { .. } => {}
         }
+        // This follows the request's handler, which drops the waiting requests if it fails the store.
+        self.release_bulk(request.io);
         if self.zones.is_some() {
             self.continue_settling();
         }
@@ -126,6 +139,12 @@ impl Store {
         }
         events.append(&mut self.events);
         fx.append(&mut self.out);
+    }
+
+    fn release_bulk(&mut self, done: Io) {
+        if done.is_bulk() {
+            self.bulk.on_done(&mut self.out);
+        }
     }
 
     fn on_record(&mut self, sequence: u64, device_offset: u64, result: Result<(), IoError>) {
@@ -180,12 +199,10 @@ impl Store {
                     self.counters.device_bytes += buf.len() as u64;
                     self.counters.in_place_bytes += buf.len() as u64;
                     let device_offset = self.journal.device_offset(place);
-                    self.write_device(
-                        Io::InPlaceWrite { device_offset },
-                        device_offset,
-                        buf,
-                        false,
-                    );
+                    let io = self.new_io(Io::InPlaceWrite { device_offset });
+                    let write =
+                        StoreEffect::Write { io, offset: device_offset, buf, durable: false };
+                    self.bulk.push(write, &mut self.out);
                 }
                 Request::Flush => {
                     let io = self.new_io(Io::InPlaceFlush);
@@ -250,7 +267,11 @@ impl Store {
     fn ask(&mut self, request: Outstanding) {
         let Outstanding { offset, len, .. } = request;
         let io = self.start_io(request);
-        self.out.push(StoreEffect::Read { io, offset, len });
+        let read = StoreEffect::Read { io, offset, len };
+        match request.io.is_bulk() {
+            true => self.bulk.push(read, &mut self.out),
+            false => self.out.push(read),
+        }
     }
 
     fn start_io(&mut self, request: Outstanding) -> u64 {

@@ -2,6 +2,7 @@
 
 mod age;
 mod behind;
+mod bulk;
 mod common;
 mod copies;
 mod crash;
