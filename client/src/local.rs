@@ -269,7 +269,7 @@ impl State {
         for effect in self.effects.drain(..) {
             match &effect {
                 Effect::Recv { conn, buf }
-                    if self.in_place.begin(&self.node, self.network.tcp(), *conn, buf) => {}
+                    if self.in_place.begin(&self.node, self.network.tcp_mut(), *conn, buf) => {}
                 _ => self.network.perform(effect),
             }
         }
@@ -277,6 +277,7 @@ impl State {
 
     /// Reads each connection at most once, so that one large reply does not delay the others.
     fn take_inputs(&mut self, now: Now) {
+        self.network.tcp_mut().expect_payloads(2 * self.in_place.offers() > self.replies.len());
         for _ in 0..self.network.pending() {
             if let Some(input) = self.network.next_input(now.mono) {
                 self.handle(now, input);

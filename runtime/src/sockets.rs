@@ -32,6 +32,10 @@ const EVENTS_MAX: usize = 64;
 const BUFFERS_MAX: usize = 128;
 /// One read takes the replies to 32 reads of 4 KiB.
 const RECEIVE_BYTES: usize = 160 << 10;
+/// The first read of a reply whose data has a buffer of its own. It takes the head, and little of the data.
+const HEAD_BYTES: usize = 4 << 10;
+/// While this much of a payload is missing, the thread sleeps until it has arrived, instead of waking for each packet.
+const LOW_WATER_BYTES: usize = 256 << 10;
 /// The token of [`Poller::wake`].
 const WAKE: u64 = u64::MAX;
 
@@ -149,6 +153,8 @@ struct Conn {
     is_writable: bool,
     /// The peer has closed, or the connection broke: a read says which.
     has_ended: bool,
+    /// The socket's `SO_RCVLOWAT`. While it is not readable, this must not exceed what the peer is certain to send.
+    low_water: usize,
 }
 
 /// What the node has yet to learn.
@@ -168,6 +174,7 @@ pub struct Sockets {
     /// The receive buffer that all connections share between frames.
     spare: BytesMut,
     splicer: Splicer,
+    expects_payloads: bool,
 }
 
 /// A buffer that is sent without a copy, until it is passed to [`Sockets::release`].
@@ -183,6 +190,7 @@ impl Sockets {
             to_write: Vec::new(),
             spare: BytesMut::new(),
             splicer: Splicer::default(),
+            expects_payloads: false,
         })
     }
 
@@ -205,6 +213,12 @@ impl Sockets {
         self.splicer.remove_stable(&stable.0);
     }
 
+    /// Says whether most replies will be taken with [`Sockets::receive_into`]. Reads between frames are then short,
+    /// because the data that they bring has to be copied.
+    pub fn expect_payloads(&mut self, expects_payloads: bool) {
+        self.expects_payloads = expects_payloads;
+    }
+
     /// Performs an effect on a connection, and returns any other. Bytes to send wait for [`Sockets::send`].
     pub fn perform<H>(&mut self, effect: Effect<H>) -> Option<Effect<H>> {
         match effect {
@@ -222,6 +236,8 @@ impl Sockets {
                 c.lent = Some(if buf.is_empty() { BytesMut::new() } else { buf });
                 if c.is_readable {
                     self.news.push_back((conn, News::Readable));
+                } else {
+                    self.wake_after(conn, 1);
                 }
             }
             Effect::Send { conn, bufs } => {
@@ -260,6 +276,7 @@ impl Sockets {
             is_readable: false,
             is_writable: to.is_none(),
             has_ended: false,
+            low_water: 1,
         };
         self.conns.insert(conn, new);
         Ok(())
@@ -331,7 +348,8 @@ impl Sockets {
                 buf = BytesMut::with_capacity(RECEIVE_BYTES);
             }
         }
-        match c.read(&mut buf) {
+        let limit = if buf.is_empty() && self.expects_payloads { HEAD_BYTES } else { usize::MAX };
+        match c.read(&mut buf, limit) {
             Ok(0) => self.fail(conn, CloseReason::Eof),
             Ok(_) => return Some(buf),
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
@@ -341,6 +359,19 @@ impl Sockets {
             Err(error) => self.fail(conn, reason(&error)),
         }
         None
+    }
+
+    /// Says that the peer is certain to send `missing` more bytes for [`Sockets::receive_into`]. The owner calls it after
+    /// each of those reads.
+    pub fn wake_after(&mut self, conn: ConnId, missing: usize) {
+        let bytes = missing.clamp(1, LOW_WATER_BYTES);
+        if let Some(c) = self.conns.get_mut(&conn)
+            && !c.is_readable
+            && std::mem::replace(&mut c.low_water, bytes) != bytes
+            && let Err(error) = set_low_water(&c.stream, bytes)
+        {
+            self.fail(conn, reason(&error));
+        }
     }
 
     pub fn is_readable(&self, conn: ConnId) -> bool {
@@ -388,9 +419,9 @@ fn reason(error: &io::Error) -> CloseReason {
 
 impl Conn {
     /// Appends to `buf`. The socket does not block, so no signal interrupts the call.
-    fn read(&mut self, buf: &mut BytesMut) -> io::Result<usize> {
+    fn read(&mut self, buf: &mut BytesMut, limit: usize) -> io::Result<usize> {
         let spare = buf.spare_capacity_mut();
-        let (at, room) = (spare.as_mut_ptr().cast(), spare.len());
+        let (at, room) = (spare.as_mut_ptr().cast(), spare.len().min(limit));
         // SAFETY: the pointer and the length describe the buffer's spare capacity, which nothing else refers to.
         let got = unsafe { libc::recv(self.stream.as_raw_fd(), at, room, 0) };
         let got = usize::try_from(got).map_err(|_| io::Error::last_os_error())?;
@@ -434,6 +465,17 @@ impl Conn {
         self.is_writable = sent == offered;
         Ok(sent)
     }
+}
+
+/// Sets `SO_RCVLOWAT`. If that many bytes have arrived already, the kernel raises an event.
+fn set_low_water(stream: &TcpStream, bytes: usize) -> io::Result<()> {
+    let value = bytes as libc::c_int;
+    let (at, len) = ((&raw const value).cast(), size_of_val(&value) as libc::socklen_t);
+    // SAFETY: the pointer and the length describe `value`, which the call reads.
+    checked(unsafe {
+        libc::setsockopt(stream.as_raw_fd(), libc::SOL_SOCKET, libc::SO_RCVLOWAT, at, len)
+    })
+    .map(drop)
 }
 
 /// A vectored write that raises no SIGPIPE, which would end a program that has not asked to ignore it.

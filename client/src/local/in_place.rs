@@ -51,11 +51,16 @@ impl InPlace {
         self.offered.insert(request, buffer);
     }
 
+    /// The number of requests that have a buffer, and whose replies have not begun.
+    pub fn offers(&self) -> usize {
+        self.offered.len()
+    }
+
     /// Takes over `conn` if `buf`, which the node lends for it, holds the start of a reply that has a buffer.
     pub fn begin(
         &mut self,
         node: &ClientNode,
-        sockets: &Sockets,
+        sockets: &mut Sockets,
         conn: ConnId,
         buf: &[u8],
     ) -> bool {
@@ -73,6 +78,7 @@ impl InPlace {
         head.extend_from_slice(before);
         let epilogue = vec![0; frame.frame_len - frame.data.end];
         let (filled, crc) = (arrived.len(), crc32c(!0, arrived));
+        sockets.wake_after(conn, frame.frame_len - buf.len());
         self.transfers.push(Transfer { request, conn, head, target, epilogue, filled, crc });
         true
     }
@@ -123,6 +129,8 @@ impl Transfer {
         if let Some(at) = self.filled.checked_sub(data.len()) {
             self.filled += sockets.receive_into(self.conn, &mut self.epilogue[at..]);
         }
-        self.filled == data.len() + self.epilogue.len()
+        let missing = data.len() + self.epilogue.len() - self.filled;
+        sockets.wake_after(self.conn, missing);
+        missing == 0
     }
 }

@@ -1,8 +1,10 @@
 use super::*;
+use std::io::Write;
 use std::net::TcpListener;
 use std::os::unix::fs::FileExt;
 
 const CONN: ConnId = ConnId(1);
+const PATIENCE: Duration = Duration::from_secs(30);
 
 fn connected() -> (Sockets, TcpStream) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
@@ -84,4 +86,57 @@ fn a_broken_connection_raises_no_signal() {
     assert!(matches!(closed, Some(Input::Closed { reason: CloseReason::Os(libc::EPIPE), .. })));
     let status = std::fs::read_to_string("/proc/thread-self/status").unwrap();
     assert!(status.contains("SigPnd:\t0000000000000000"), "{status}");
+}
+
+/// Returns whether the connection becomes readable within `time`.
+fn becomes_readable(sockets: &mut Sockets, time: Duration) -> bool {
+    let end = std::time::Instant::now() + time;
+    while !sockets.is_readable(CONN) && std::time::Instant::now() < end {
+        let mut events = Events::default();
+        sockets.poller().wait(Some(Duration::from_millis(10)), &mut events);
+        sockets.note(&events);
+    }
+    sockets.is_readable(CONN)
+}
+
+/// Returns a connection that has received 100 of the 1000 bytes that it waits for.
+fn with_partial_payload() -> (Sockets, TcpStream) {
+    let (mut sockets, mut peer) = connected();
+    sockets.wake_after(CONN, 1000);
+    peer.write_all(&[1; 100]).unwrap();
+    assert!(!becomes_readable(&mut sockets, Duration::from_millis(50)));
+    (sockets, peer)
+}
+
+#[test]
+fn a_payload_is_reported_when_it_is_complete() {
+    let (mut sockets, mut peer) = with_partial_payload();
+    peer.write_all(&[1; 900]).unwrap();
+    assert!(becomes_readable(&mut sockets, PATIENCE));
+    assert_eq!(sockets.receive_into(CONN, &mut [0; 2000]), 1000);
+}
+
+#[test]
+fn an_ordinary_receive_gets_the_bytes_below_the_low_water_mark() {
+    let (mut sockets, _peer) = with_partial_payload();
+    sockets.perform(Effect::<()>::Recv { conn: CONN, buf: BytesMut::new() });
+    assert!(becomes_readable(&mut sockets, PATIENCE));
+}
+
+#[test]
+fn a_close_is_reported_in_the_middle_of_a_payload() {
+    let (mut sockets, peer) = with_partial_payload();
+    drop(peer);
+    assert!(becomes_readable(&mut sockets, PATIENCE));
+}
+
+#[test]
+fn the_read_before_an_expected_payload_is_short() {
+    let (mut sockets, mut peer) = connected();
+    sockets.expect_payloads(true);
+    sockets.perform(Effect::<()>::Recv { conn: CONN, buf: BytesMut::new() });
+    peer.write_all(&pattern(2 * HEAD_BYTES)).unwrap();
+    assert!(becomes_readable(&mut sockets, PATIENCE));
+    assert_eq!(sockets.receive(CONN).unwrap(), pattern(HEAD_BYTES));
+    assert!(sockets.is_readable(CONN));
 }
