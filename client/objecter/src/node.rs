@@ -23,7 +23,8 @@ use types::errno::ENOTCONN;
 use types::node::{ConnId, Effect, Input, Node, ReceiveMemory};
 use types::time::Now;
 use types::{
-    Decode, EntityAddrVec, EntityKind, EntityName, Epoch, HObject, Instant, OsdId, PoolId, SnapId,
+    Decode, EntityAddrVec, EntityKind, EntityName, Epoch, FixedMap, HObject, Instant, OsdId,
+    PoolId, SnapId,
 };
 
 #[derive(Debug, Clone)]
@@ -228,7 +229,7 @@ pub struct ClientNode {
     next_id: u64,
     /// Requests that need a map first.
     waiting: BTreeMap<RequestId, Waiting>,
-    ops: BTreeMap<Tid, (RequestId, OpUse)>,
+    ops: FixedMap<Tid, (RequestId, OpUse)>,
     /// Watches that do not stand yet, and notifications.
     standing: BTreeMap<WatchId, RequestId>,
     mon_requests: BTreeMap<MonRequestId, MonUse>,
@@ -297,7 +298,7 @@ impl ClientNode {
             objecter: Objecter::new(config.to_cores),
             next_id: 1,
             waiting: BTreeMap::new(),
-            ops: BTreeMap::new(),
+            ops: FixedMap::default(),
             standing: BTreeMap::new(),
             mon_requests: BTreeMap::new(),
             completions: VecDeque::new(),
@@ -682,7 +683,8 @@ impl ClientNode {
     fn fail_all(&mut self, failure: Failure) {
         self.dead = Some(failure);
         let waiting = std::mem::take(&mut self.waiting).into_keys();
-        let ops = std::mem::take(&mut self.ops).into_iter().map(|(tid, (id, _))| (tid, id));
+        // They fail in the order of their submission.
+        let ops: BTreeMap<_, _> = self.ops.drain().map(|(tid, (id, _))| (tid, id)).collect();
         let mut ids: Vec<RequestId> = waiting.collect();
         for (tid, id) in ops {
             self.objecter.cancel(tid);

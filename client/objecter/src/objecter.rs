@@ -163,8 +163,8 @@ type Placed = FixedMap<PgId, Rc<Mapping>>;
 pub struct Objecter {
     map: Option<OsdMap>,
     placed: Placed,
-    /// Boxed, because the map moves its values at every removal.
-    ops: BTreeMap<Tid, Box<OpState>>,
+    /// It has no order: operations are sent again in that of `homeless`.
+    ops: FixedMap<Tid, Box<OpState>>,
     /// The target of an operation that was not placed yet.
     nowhere: Target,
     /// Of those, the ones that are not on a session.
@@ -198,7 +198,7 @@ impl Objecter {
             cores: to_cores.then(CoreBook::default),
             map: None,
             placed: Placed::default(),
-            ops: BTreeMap::new(),
+            ops: FixedMap::default(),
             nowhere: Target::default(),
             is_dialling: false,
             homeless: BTreeSet::new(),

@@ -40,12 +40,12 @@ use object_map::ObjectMap;
 use objecter::{Completion, Failure, Request, WatchId};
 use shared::{AtEnd, Shared};
 use std::cell::Cell;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::pin::pin;
 use std::rc::Rc;
 use std::time::Duration;
 use stripe::Layout;
-use types::SnapId;
+use types::{FixedMap, SnapId};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum IoError {
@@ -130,7 +130,7 @@ struct State<C> {
     /// A maintenance operation has its turn ([`Disk::paused`]).
     is_maintained: bool,
     requests: forward::Requests,
-    objects: BTreeMap<u64, change::Use>,
+    objects: FixedMap<u64, change::Use>,
     /// While the lock is held, and the map can be trusted.
     map: Option<ObjectMap>,
     limits: Limits,
@@ -204,7 +204,7 @@ impl<C: Cluster> Disk<C> {
             recalls: 0,
             is_maintained: false,
             requests: forward::Requests::default(),
-            objects: BTreeMap::new(),
+            objects: FixedMap::default(),
             map: None,
             limits,
             released: 0,

@@ -93,7 +93,7 @@ impl Objecter {
             return false;
         }
         let mut earlier =
-            self.ops.range(..tid).filter(|(_, other)| other.is_on_object_of(&op.spec));
+            self.ops.iter().filter(|(id, other)| **id < tid && other.is_on_object_of(&op.spec));
         if is_plain_read(&op.spec) {
             let replica = match pool.filter(|_| is_data_first) {
                 Some(pool) => position_of(pool, &op.spec, self.stripe_bytes).map(Replica::Position),
