@@ -10,10 +10,11 @@ mod avx2;
 #[cfg(target_arch = "x86_64")]
 mod fold;
 #[cfg(target_arch = "x86_64")]
+mod sse;
+#[cfg(target_arch = "x86_64")]
 mod wide;
 
-/// From this length on crc-fast is as fast: each instruction waits for the one before it, its wide vectors do
-/// not.
+/// From this length on, folding is faster than a chain of CRC instructions, in which each waits for the previous one.
 const LONG_BYTES_MIN: usize = 384;
 
 /// crc32c with Ceph's convention: the caller gives the seed and there is no inversion, so
@@ -31,6 +32,10 @@ pub fn crc32c(seed: u32, bytes: &[u8]) -> u32 {
         avx2::BYTES_MIN.. if avx2::is_here() => {
             // SAFETY: the processor has the features that `avx2::crc32c` needs.
             return unsafe { avx2::crc32c(seed, bytes) };
+        }
+        LONG_BYTES_MIN.. if sse::is_here() => {
+            // SAFETY: the processor has the features that `sse::crc32c` needs.
+            return unsafe { sse::crc32c(seed, bytes) };
         }
         ..LONG_BYTES_MIN if std::is_x86_feature_detected!("sse4.2") => {
             // SAFETY: the only condition of `short` is that the processor has SSE 4.2, and it was just
@@ -129,6 +134,15 @@ mod tests {
         if avx2::is_here() {
             // SAFETY: the processor has the features that `avx2::crc32c` needs.
             check_every_length(1400, |seed, bytes| unsafe { avx2::crc32c(seed, bytes) });
+        }
+    }
+
+    #[cfg(target_arch = "x86_64")]
+    #[test]
+    fn the_sse_path_is_correct_for_every_length() {
+        if sse::is_here() {
+            // SAFETY: the processor has the features that `sse::crc32c` needs.
+            check_every_length(700, |seed, bytes| unsafe { sse::crc32c(seed, bytes) });
         }
     }
 
