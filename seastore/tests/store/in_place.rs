@@ -192,7 +192,12 @@ impl Rig {
     /// Reads object 1, and returns the number of device requests.
     fn requests_of_read(&mut self) -> usize {
         self.start_read(1, 0, BLOCKS, 0);
-        let requests = self.world.waiting.len();
+        let mut requests = 0;
+        while !self.reads.is_empty() {
+            requests += usize::from(is_read(&self.world.waiting[0]));
+            self.world.perform(0);
+            self.take_events();
+        }
         self.run();
         requests
     }
