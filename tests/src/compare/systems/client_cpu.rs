@@ -31,7 +31,8 @@ pub fn used_us(output: &str) -> anyhow::Result<f64> {
     let (before, after) = (thread_times(output, BEFORE), thread_times(output, AFTER));
     ensure!(
         !before.is_empty() && !after.is_empty(),
-        "fio printed no CPU times, for which it needs /bin/sh and /proc/PID/schedstat"
+        "fio printed no CPU times, for which it needs /bin/sh and /proc/PID/schedstat; \
+         an engine in LD_PRELOAD can keep the shell from starting, so name it only in --ioengine"
     );
     let used = after.iter().map(|(thread, times)| {
         // With several jobs, the first to start and the last to end count.
