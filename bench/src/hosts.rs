@@ -159,9 +159,13 @@ impl Hosts {
     fn lead(listener: &TcpListener, count: u16, load: &[String]) -> Result<Self> {
         let mut this = Self::alone();
         while this.machines.len() < count.into() {
-            eprintln!("{} of {count} hosts are at {}", this.machines.len(), listener.local_addr()?);
+            runtime::reportln!(
+                "{} of {count} hosts are at {}",
+                this.machines.len(),
+                listener.local_addr()?
+            );
             if let Err(error) = this.admit(listener.accept()?.0, load) {
-                eprintln!("kermes: {error:#}");
+                runtime::reportln!("kermes: {error:#}");
             }
         }
         Ok(this)

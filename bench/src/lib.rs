@@ -1,6 +1,8 @@
 //! `kermes bench`: `rados`, the whole path through a cluster; `store`, what one shard of a store does on
 //! a device; `msgr`, what a message costs. They share options, counting, output and comparison.
 
+#![deny(clippy::print_stderr, reason = "it panics on a full disk; use `runtime::reportln!`")]
+
 mod access;
 mod chart;
 mod compare;
@@ -78,15 +80,15 @@ fn join_cores<T>(threads: Vec<CoreThread<T>>, add: impl Fn(&mut T, &T)) -> anyho
 /// Progress stays on one line of a terminal, and is nowhere else.
 fn say(level: LogLevel, text: &str) {
     if level < LogLevel::Info {
-        eprintln!("{text}");
+        runtime::reportln!("{text}");
     } else if std::io::stderr().is_terminal() {
-        eprint!("\r{text}\x1b[K");
+        runtime::report!("\r{text}\x1b[K");
         let _ = std::io::stderr().flush();
     }
 }
 
 fn clear_line() {
     if std::io::stderr().is_terminal() {
-        eprint!("\r\x1b[K");
+        runtime::report!("\r\x1b[K");
     }
 }

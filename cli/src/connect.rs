@@ -109,7 +109,7 @@ impl ConnectArgs {
         let verbose = self.verbose;
         Arc::new(move |level, text: &str| {
             if verbose || level == LogLevel::Error {
-                eprintln!("{level:?}: {text}");
+                runtime::reportln!("{level:?}: {text}");
             }
         })
     }
@@ -134,7 +134,7 @@ pub fn client_config(args: &ConnectArgs) -> Result<ClientConfig> {
         other => other.into(),
     })?;
     if let Some(remark) = remark {
-        eprintln!("kermes: {remark}");
+        runtime::reportln!("kermes: {remark}");
     }
     Ok(config)
 }

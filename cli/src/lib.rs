@@ -1,6 +1,8 @@
 //! What the commands of `kermes` share, so that a command can live in a library crate of its own: the options
 //! of clients and of RDMA, output and progress, and the start of a daemon.
 
+#![deny(clippy::print_stderr, reason = "it panics on a full disk; use `runtime::reportln!`")]
+
 pub mod connect;
 pub mod daemon;
 pub mod out;

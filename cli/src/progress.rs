@@ -25,14 +25,14 @@ impl Progress {
     pub fn show(&mut self, state: &str) {
         if self.is_due() {
             self.shown = Some(Instant::now());
-            eprint!("\r{}: {state}\x1b[K", self.what);
+            runtime::report!("\r{}: {state}\x1b[K", self.what);
             let _ = std::io::stderr().flush();
         }
     }
     /// Takes the line away until it is shown again, so that another can be printed.
     pub fn hide(&mut self) {
         if self.shown.take().is_some() {
-            eprint!("\r\x1b[K");
+            runtime::report!("\r\x1b[K");
         }
     }
     /// A bar: `done` of `all`.

@@ -1,5 +1,6 @@
 //! The one binary: monitors, OSDs, clusters for development, and client commands.
 
+#![deny(clippy::print_stderr, reason = "it panics on a full disk; use `runtime::reportln!`")]
 // Doc comments here are texts of --help, in which brackets mark what is optional.
 #![allow(rustdoc::broken_intra_doc_links)]
 
@@ -74,7 +75,7 @@ fn main() -> ExitCode {
     match result {
         Ok(code) => code,
         Err(e) => {
-            eprintln!("kermes: {e:#}");
+            runtime::reportln!("kermes: {e:#}");
             ExitCode::FAILURE
         }
     }

@@ -30,7 +30,7 @@ pub fn when_ready(asker: &Asker, command: &'static str, is_ready: fn(&str) -> bo
             tokio::time::sleep(INTERVAL).await;
         };
         if let Err(e) = send(&socket, state) {
-            eprintln!("cannot notify systemd at {socket} that this daemon is ready: {e}");
+            runtime::reportln!("cannot notify systemd at {socket} that this daemon is ready: {e}");
         }
     });
 }

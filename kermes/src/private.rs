@@ -106,7 +106,7 @@ pub fn close_cluster(folder: &Path) {
     let of_osds = entries.filter(|path| path.join("keyring").exists());
     let all: Vec<PathBuf> = std::iter::once(folder.to_owned()).chain(of_osds).collect();
     let all: Vec<&Path> = all.iter().map(PathBuf::as_path).collect();
-    close(&all).iter().for_each(|(_, text)| eprintln!("{text}"));
+    close(&all).iter().for_each(|(_, text)| runtime::reportln!("{text}"));
 }
 
 #[cfg(test)]

@@ -9,6 +9,8 @@
 //! * [`epoll_driver`] runs nodes with nothing but connections, for comparison;
 //! * [`device`] opens block devices and files for direct I/O; [`kv`] is the monitors' store.
 
+#![deny(clippy::print_stderr, reason = "it panics on a full disk; use `runtime::reportln!`")]
+
 pub mod allocator;
 pub mod clock;
 pub mod cpu_latency;
@@ -35,6 +37,7 @@ pub mod signatures;
 pub mod slabs;
 pub mod socket;
 pub mod sockets;
+pub mod stderr;
 pub mod tokio_driver;
 pub mod ublk;
 pub mod unix;

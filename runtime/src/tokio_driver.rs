@@ -50,7 +50,7 @@ impl Default for Resources {
             listeners: Vec::new(),
             device: None,
             kv: None,
-            log: Box::new(|_, level, text| eprintln!("{level:?} {text}")),
+            log: Box::new(|_, level, text| crate::reportln!("{level:?} {text}")),
         }
     }
 }

@@ -3,6 +3,8 @@
 //! Each queue is served by a thread that runs the image and the objecter itself (`threads.rs`). The exclusive lock and
 //! the object map stay with the first thread (`owner.rs`), which lends the image to the others (`borrower.rs`).
 
+#![deny(clippy::print_stderr, reason = "it panics on a full disk; use `runtime::reportln!`")]
+
 mod borrower;
 mod command;
 mod export;
@@ -18,7 +20,7 @@ use anyhow::{Context, Result, ensure};
 use client::LocalCluster;
 use rbd::io::Disk;
 use std::fs::{Metadata, Permissions};
-use std::io::ErrorKind;
+use std::io::{ErrorKind, Write};
 use std::os::unix::fs::{FileTypeExt, MetadataExt, PermissionsExt};
 use std::sync::Arc;
 use std::time::Duration;
@@ -155,18 +157,23 @@ fn bind(path: &str) -> Result<(UnixListener, SocketFile<'_>)> {
     Ok((listener, file))
 }
 
+/// Prints where the image is served. A log that cannot be written must not keep a guest from its disk.
+fn announce(image: &str, place: &str) {
+    let _ = writeln!(std::io::stdout(), "serving {image} at {place}");
+}
+
 async fn accept(at: &str, threads: &Threads) -> Result<()> {
     let (name, connections) = (&threads.description().name, Connections::new(threads));
     if is_path(at) {
         let (listener, _file) = bind(at).with_context(|| at.to_owned())?;
-        println!("serving {name} at nbd+unix:///?socket={at}");
+        announce(name, &format!("nbd+unix:///?socket={at}"));
         loop {
             let stream = listener.accept().await?.0.into_std()?;
             connections.serve(|| Ok(UnixStream::from_std(stream)?.into_split()));
         }
     }
     let listener = TcpListener::bind(at).await.with_context(|| at.to_owned())?;
-    println!("serving {name} at nbd://{}", listener.local_addr()?);
+    announce(name, &format!("nbd://{}", listener.local_addr()?));
     loop {
         let stream = listener.accept().await?.0.into_std()?;
         stream.set_nodelay(true)?;
@@ -200,7 +207,7 @@ impl<'a> Connections<'a> {
                 nbd::serve(read, write, export).await
             };
             if let Err(e) = served.await {
-                eprintln!("kermes: a client of the block device: {e:#}");
+                runtime::reportln!("kermes: a client of the block device: {e:#}");
             }
             drop(counter);
         });

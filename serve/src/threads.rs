@@ -70,7 +70,8 @@ impl Threads {
         let (done, result) = oneshot::channel();
         let job = move |export| drop(spawn_local(async move { done.send(work(export).await) }));
         let start = || {
-            let warn = |e: &io::Error| eprintln!("kermes: thread {index} cannot be started: {e}");
+            let warn =
+                |e: &io::Error| runtime::reportln!("kermes: thread {index} cannot be started: {e}");
             self.start(index).inspect_err(warn).ok()
         };
         match index.checked_sub(1).and_then(|at| self.others[at].get_or_init(start).as_ref()) {
@@ -123,7 +124,7 @@ impl Source {
         let disk = loop {
             match self.open().await {
                 Ok(disk) => break disk,
-                Err(e) => eprintln!(
+                Err(e) => runtime::reportln!(
                     "kermes: thread {index} passes its requests to the first until it can open the image: {e:#}"
                 ),
             }

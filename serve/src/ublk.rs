@@ -60,7 +60,7 @@ pub async fn serve(
             }
         }
         order(Control::start).await?;
-        println!("serving {name} at {}", control.path());
+        crate::announce(name, &control.path());
         ended = Some(follow_size(name, disk, &control, size, end).await);
         order(Control::stop).await
     };
@@ -126,7 +126,7 @@ async fn follow_size(
         let own = control.clone();
         if let Err(error) = spawn_blocking(move || own.resize(size)).await? {
             let path = control.path();
-            eprintln!(
+            runtime::reportln!(
                 "kermes: {name} now has {size} bytes, but {path} keeps its size until the server restarts: {error}"
             );
         }

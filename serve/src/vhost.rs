@@ -31,7 +31,7 @@ const EVENTS_MAX: usize = 64;
 pub async fn serve(path: &str, queues: u16, busy_poll: Duration, threads: &Threads) -> Result<()> {
     let image = threads.description();
     let (listener, _file) = bind(path).with_context(|| path.to_owned())?;
-    println!("serving {} at {path} (vhost-user-blk)", image.name);
+    crate::announce(&image.name, &format!("{path} (vhost-user-blk)"));
     loop {
         let socket = listener.accept().await?.0.into_std()?;
         socket.set_nonblocking(false)?;
@@ -48,7 +48,7 @@ pub async fn serve(path: &str, queues: u16, busy_poll: Duration, threads: &Threa
         router.finish().await;
         match machine.join().map_err(|_| anyhow!("vhost-user has failed"))? {
             Ok(()) | Err(Error::Disconnected | Error::PartialMessage) => {}
-            Err(error) => eprintln!("kermes: a virtual machine with the image: {error}"),
+            Err(error) => runtime::reportln!("kermes: a virtual machine with the image: {error}"),
         }
     }
 }

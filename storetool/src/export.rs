@@ -118,7 +118,7 @@ impl Export {
             bail!("{finding}; --skip-damaged leaves it out and continues");
         }
         self.progress.hide();
-        eprintln!("kermes: {finding}; left out");
+        runtime::reportln!("kermes: {finding}; left out");
         self.lost += 1;
         self.put(&Frame::Lost(lost))
     }

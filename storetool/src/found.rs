@@ -27,7 +27,7 @@ pub fn found(path: &Path) -> anyhow::Result<Found> {
     for index in 0..sb.shards {
         let mut shard = Shard::mount(&readers, sb, index, Mode::Look).context(device.clone())?;
         if let Some(finding) = shard.damaged_journal() {
-            eprintln!("kermes: {device}: shard {index}: {finding}");
+            runtime::reportln!("kermes: {device}: shard {index}: {finding}");
         }
         if index == 0 {
             found.map = shard.look(osd::boot::stored_map).context(device.clone())?;

@@ -4,6 +4,8 @@
 //! But for `mkfs`, `import` and `reshard` nothing is written: what a mount would append to the journal stays in
 //! memory.
 
+#![deny(clippy::print_stderr, reason = "it panics on a full disk; use `runtime::reportln!`")]
+
 mod chunks;
 mod device;
 mod export;
@@ -192,7 +194,7 @@ pub fn run(args: &StoreArgs) -> Result<i32> {
         StoreCommand::Reshard { device, shards } => reshard::command(device, *shards),
     };
     result.or_else(|e| {
-        eprintln!("kermes: {e:#}");
+        runtime::reportln!("kermes: {e:#}");
         Ok(2)
     })
 }

@@ -33,13 +33,13 @@ pub fn info(args: &DeviceArgs) -> Result<i32> {
     for index in 0..sb.shards {
         let mut one = Shard::mount(&readers, sb, index, Mode::Look)?;
         let chunks = chunks_only(&mut one, map.as_ref()).unwrap_or_else(|error| {
-            eprintln!(
+            runtime::reportln!(
                 "kermes: shard {index}: PGs that have only chunks here are not listed: {error:#}"
             );
             Default::default()
         });
         for pool in chunks.unknown_pools {
-            eprintln!(
+            runtime::reportln!(
                 "kermes: shard {index} has chunks of pool {pool}, which is not in the stored map; their PGs are not listed"
             );
         }
@@ -115,7 +115,7 @@ pub fn list(args: &DeviceArgs, only: Option<PgId>) -> Result<i32> {
                 Some(_) => "; it is shown as it was before, if at all",
                 None => "",
             };
-            eprintln!("kermes: shard {index}: {finding}{shown}");
+            runtime::reportln!("kermes: shard {index}: {finding}{shown}");
             code = 1;
         }
         let mut pgs: Vec<(PgId, u8)> = one.store.collections().collect();
@@ -132,7 +132,9 @@ pub fn list(args: &DeviceArgs, only: Option<PgId>) -> Result<i32> {
                 Next::Done => break,
                 Next::Lost(finding) => {
                     out.flush()?;
-                    eprintln!("kermes: shard {index}: {finding}; the objects on it are not listed");
+                    runtime::reportln!(
+                        "kermes: shard {index}: {finding}; the objects on it are not listed"
+                    );
                     code = 1;
                 }
                 Next::Objects(found) => {
@@ -220,11 +222,11 @@ pub fn dump(args: &DeviceArgs, wanted: &str) -> Result<i32> {
     let (mut one, o, info) = find(&readers, sb, Mode::Look, wanted)?;
     let damaged = one.damaged_journal();
     if let Some(finding) = &damaged {
-        eprintln!("kermes: shard {}: {finding}", one.index);
+        runtime::reportln!("kermes: shard {}: {finding}", one.index);
     }
     let outdated = one.outdated_one(&o);
     if let Some(finding) = &outdated {
-        eprintln!("kermes: shard {}: {finding}; it is shown as it was before", one.index);
+        runtime::reportln!("kermes: shard {}: {finding}; it is shown as it was before", one.index);
     }
     let xattrs = one.look(|store| {
         let mut pairs = Vec::new();

@@ -27,7 +27,7 @@ impl<'a> Writer<'a> {
         let (mut shards, mode) = match donors.collect() {
             Ok(donors) => (donors, Mode::Share),
             Err(error) => {
-                eprintln!("only the free space of shard {index} can be used: {error:#}");
+                runtime::reportln!("only the free space of shard {index} can be used: {error:#}");
                 (Vec::new(), Mode::Change)
             }
         };

@@ -246,7 +246,7 @@ fn measure(args: &StoreArgs) -> anyhow::Result<Outcome> {
         superblock.shards
     );
     if args.power_loss_protected && !device.set_power_loss_protected() {
-        eprintln!("{}", storetool::PROTECTED_FILE);
+        runtime::reportln!("{}", storetool::PROTECTED_FILE);
     }
     if !args.output.json && !args.output.fio_json && args.load.sweep.is_empty() {
         println!("{}: {}", describe(&args.device), device.describe());

@@ -67,7 +67,7 @@ pub fn run(args: &DaemonArgs) -> anyhow::Result<i32> {
     }
     let answer = ask(&path, &Value::Object(command).to_string(), PATIENCE)?;
     if let Some(refusal) = answer.strip_prefix("ERROR: ") {
-        eprint!("{refusal}");
+        runtime::report!("{refusal}");
         return Ok(22);
     }
     println!("{}", answer.strip_suffix('\n').unwrap_or(&answer));

@@ -164,7 +164,7 @@ pub fn run(args: RbdArgs) -> Result<ExitCode> {
     match block_on(run_command(args)) {
         Ok(()) => Ok(ExitCode::SUCCESS),
         Err(e) => {
-            eprintln!("kermes: {e:#}");
+            runtime::reportln!("kermes: {e:#}");
             Ok(ExitCode::from(exit_code(&e)))
         }
     }

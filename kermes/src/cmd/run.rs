@@ -52,7 +52,7 @@ pub fn run(args: &RunArgs) -> Result<i32> {
         preload.extend([":".into(), others]);
     }
     let error = Command::new(program).args(arguments).env("LD_PRELOAD", preload).exec();
-    eprintln!("kermes: {}: {error}", program.display());
+    runtime::reportln!("kermes: {}: {error}", program.display());
     Ok(if error.kind() == ErrorKind::NotFound { 127 } else { 126 })
 }
 

@@ -153,7 +153,7 @@ impl Target {
     fn say(&self, error: IoError) {
         let mut said = self.said.borrow_mut();
         if said.as_ref() != Some(&error) {
-            eprintln!("kermes: a request of a virtual machine failed: {error}");
+            runtime::reportln!("kermes: a request of a virtual machine failed: {error}");
             *said = Some(error);
         }
     }

@@ -85,7 +85,7 @@ impl Rings {
                 spawn_local(async move {
                     match export.size().await {
                         Ok(size) => drop(reply.send(size)),
-                        Err(error) => eprintln!("kermes: the size of the image: {error}"),
+                        Err(error) => runtime::reportln!("kermes: the size of the image: {error}"),
                     }
                 });
             }
@@ -98,7 +98,7 @@ impl Rings {
         // Version 1 of the protocol, without a payload or a reply.
         let header = [u32::from(BackendReq::CONFIG_CHANGE_MSG), 1, 0];
         if let Err(e) = channel.write_all(header.map(u32::to_ne_bytes).as_flattened()) {
-            eprintln!("kermes: the virtual machine was not notified of the new size: {e}");
+            runtime::reportln!("kermes: the virtual machine was not notified of the new size: {e}");
         }
     }
 
@@ -111,7 +111,9 @@ impl Rings {
         state.get_queue_mut().set_next_avail(used.wrapping_add(heads.len() as u16));
         let chains = self.chains(state.get_queue(), &heads).unwrap_or_default();
         if chains.len() != heads.len() {
-            eprintln!("kermes: the requests in flight in queue {queue} cannot be recovered");
+            runtime::reportln!(
+                "kermes: the requests in flight in queue {queue} cannot be recovered"
+            );
         }
         for chain in chains {
             let Ok(slot) = self.queues[queue].slots.clone().try_acquire_owned() else { break };
@@ -157,7 +159,9 @@ impl Rings {
         let doorbell = match Doorbell::new(eventfd) {
             Ok(doorbell) => doorbell,
             Err(e) => {
-                return eprintln!("kermes: the kicks of queue {queue} cannot be received: {e}");
+                return runtime::reportln!(
+                    "kermes: the kicks of queue {queue} cannot be received: {e}"
+                );
             }
         };
         while doorbell.rung().await {

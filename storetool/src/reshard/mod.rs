@@ -56,7 +56,7 @@ pub(crate) fn command(args: &DeviceArgs, shards: u16) -> Result<i32> {
     let (device, sb) = open_store(&args.device, None)?;
     check_not_reused(&device, &sb)?;
     sb.upgraded().check_shard_count(shards)?;
-    let mut log: runtime::LogSink = Box::new(|_, _, text| eprintln!("kermes: {text}"));
+    let mut log: runtime::LogSink = Box::new(|_, _, text| runtime::reportln!("kermes: {text}"));
     let sb = upgrade_store(&device, sb, &mut log)?;
     let (mut progress, mut last) = (Progress::new("reshard"), Moved::default());
     reshard(&device, sb, shards, &mut |moved| {

@@ -199,7 +199,7 @@ fn end(daemon: &Daemon, told: std::io::Result<()>, deadline: Instant) -> anyhow:
     if wait_for_end(daemon.pid, deadline)? {
         return Ok(());
     }
-    eprintln!("{} does not stop: killed", daemon.name);
+    runtime::reportln!("{} does not stop: killed", daemon.name);
     let _ = runtime::process::signal(daemon.pid, KILL);
     if !wait_for_end(daemon.pid, Instant::now() + END_PATIENCE)? {
         bail!("it outlives SIGKILL");

@@ -23,7 +23,7 @@ impl State {
             let _ = client.kill();
         }
         if let Err(e) = process::stop(&std::mem::take(&mut self.daemons)) {
-            eprintln!("kermes: {e:#}");
+            runtime::reportln!("kermes: {e:#}");
         }
     }
 }
@@ -54,7 +54,7 @@ impl Started {
             });
             // Held until the end: nothing is started any more.
             let mut state = lock(&shared);
-            eprintln!("kermes: interrupted");
+            runtime::reportln!("kermes: interrupted");
             state.stop();
             if let Some(folder) = &state.folder {
                 let _ = std::fs::remove_dir_all(folder);

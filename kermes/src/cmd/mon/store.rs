@@ -36,7 +36,7 @@ pub fn write(data: &Path, changes: &[KvChange]) -> anyhow::Result<()> {
     };
     written().with_context(|| format!("cannot write {}", path.display()))?;
     for (_, text) in private::close_store(data, &path) {
-        eprintln!("{text}");
+        runtime::reportln!("{text}");
     }
     Ok(())
 }
@@ -54,7 +54,7 @@ pub fn open(data: &Path) -> anyhow::Result<(Kv, KvMap)> {
     let (usual_hook, name) = (std::panic::take_hook(), path.display().to_string());
     std::panic::set_hook(Box::new(move |panic| {
         let why = KvError::Damaged(panic.to_string().replace('\n', " "));
-        eprintln!("kermes: {name}: {why}; {HOW_TO_REPLACE}");
+        runtime::reportln!("kermes: {name}: {why}; {HOW_TO_REPLACE}");
         std::process::exit(1);
     }));
     let opened = Kv::open(&path, FORMAT).and_then(|kv| kv.load().map(|all| (kv, all)));

@@ -118,7 +118,7 @@ pub fn run_cores(
     let named = named.map(|config| format!("osd.{}", config.superblock.osd));
     std::thread::Builder::new().name("admin".into()).spawn(move || {
         if let Err(e) = answer_questions(outside, cores, served, named) {
-            eprintln!("no admin socket and no metrics: {e:#}");
+            runtime::reportln!("no admin socket and no metrics: {e:#}");
         }
     })?;
     let cpus = std::thread::available_parallelism().map_or(1, usize::from);
@@ -153,7 +153,7 @@ pub fn run_cores(
                 (None, _) => runtime::tokio_driver::run_core(node, resources),
             };
             if let Err(e) = &result {
-                eprintln!("{name} cannot continue: {e}");
+                runtime::reportln!("{name} cannot continue: {e}");
             }
             let _ = ended.send((core, result.unwrap_or(1)));
         };

@@ -180,7 +180,7 @@ pub async fn measure(pool: &Pool, args: &BenchArgs) -> Result<Summary> {
     let elapsed = tally.started.elapsed();
     progress.abort();
     if std::io::stderr().is_terminal() {
-        eprintln!();
+        runtime::report!("\n");
     }
     if args.pattern == Pattern::Write {
         let written = tally.next.get();
@@ -266,10 +266,10 @@ async fn progress(tally: Rc<Tally>, size: u64, threads: usize) {
             p50 as f64 / 1e3,
         );
         if std::io::stderr().is_terminal() {
-            eprint!("\r{line}  ");
+            runtime::report!("\r{line}  ");
             let _ = std::io::stderr().flush();
         } else {
-            eprintln!("{line}");
+            runtime::reportln!("{line}");
         }
         (before, at) = (done, now);
     }

@@ -77,7 +77,7 @@ impl ServeArgs {
         if self.at.ublk
             && let Err(e) = runtime::ublk::become_io_flusher()
         {
-            eprintln!(
+            runtime::reportln!(
                 "kermes: PR_SET_IO_FLUSHER needs CAP_SYS_RESOURCE; the device may deadlock when memory is low: {e}"
             );
         }

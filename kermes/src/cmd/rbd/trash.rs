@@ -109,7 +109,7 @@ async fn purge(s: &Session, pool: Option<&str>) -> Result<()> {
         if done == before || refused.is_empty() {
             let mut errors = errors.into_iter();
             let first = errors.next();
-            errors.for_each(|error| eprintln!("kermes: {error:#}"));
+            errors.for_each(|error| runtime::reportln!("kermes: {error:#}"));
             return first.map_or(Ok(()), Err);
         }
         due = refused;

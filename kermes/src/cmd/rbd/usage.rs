@@ -61,7 +61,7 @@ pub async fn usage_of(s: &Session, args: UsageArgs) -> Result<()> {
         for (name, id) in pools::images(&pool).await.context("du")? {
             let Some(image) = s.open_listed(&pool, &name, &id).await? else { continue };
             if let Err(why) = rbd::support::check_read(&image) {
-                eprintln!("warning: {name} is not counted: {why}");
+                runtime::reportln!("warning: {name} is not counted: {why}");
                 continue;
             }
             report.add(&image, None, &args).await.with_context(|| format!("du {name}"))?;
@@ -80,7 +80,7 @@ impl Report {
         let last = id_of(last)?;
         let mut from = id_of(args.from_snap.as_deref())?;
         if !image.has(features::FAST_DIFF) {
-            eprintln!(
+            runtime::reportln!(
                 "warning: fast-diff map is not enabled for {}. operation may be slow.",
                 image.name
             );
