@@ -33,12 +33,25 @@ pub fn run(c: &mut Cluster) -> anyhow::Result<String> {
     for _ in 0..2 {
         c.ok("rados -p p1 get rot rot.out && cmp rot.bin rot.out")?;
     }
-    let said = c.ok(&format!("grep -c 'is replaced by the copy of' log/osd.{primary}.log"))?;
-    ensure!(said.trim() == "1", "replaced {} times", said.trim());
+    check_repairs(&c.ok(&format!("grep ' ERROR ' log/osd.{primary}.log"))?)?;
     scrub(c, replica)?;
     Ok(format!(
         "a block of osd.{primary} rots: clients do not notice; one of osd.{replica}: found and repaired"
     ))
+}
+
+/// Checks in the primary's errors that the first repair lasted.
+///
+/// The write to the damaged block starts a scrub. If that and the first read both find the damage, each repairs it.
+fn check_repairs(errors: &str) -> anyhow::Result<()> {
+    let failed_reads = errors.matches(":rot:head: object ").count();
+    let findings = errors.matches(":rot:head are not the same").count();
+    let repairs = errors.matches("is replaced by the copy of").count();
+    ensure!(
+        failed_reads <= 1 && findings <= 1 && (1..=failed_reads + findings).contains(&repairs),
+        "{repairs} repairs for {failed_reads} failed reads and {findings} scrub findings:\n{errors}"
+    );
+    Ok(())
 }
 
 /// Writes an object with a mark, and says who has it.
