@@ -369,13 +369,15 @@ impl Store {
             self.collect_garbage();
             if self.may_write_record() {
                 self.journal.close(false, &mut self.segments);
-                self.perform_writes();
             }
+            // Moves may have filled records too. Those count as in flight, so the open record waits for them.
+            self.perform_writes();
             // These requests follow the record, so that clients do not wait for them.
             self.rewrite_in_place();
             if self.step_checkpoint() {
                 // There may be nothing under way that would call for another turn.
                 self.step_cleaner();
+                self.perform_writes();
                 self.step_checkpoint();
             }
             self.begin_handovers();
@@ -383,6 +385,7 @@ impl Store {
             self.follow_segments();
             self.evict_pages();
             self.meta.fit_spots(self.config.cache_bytes / SPOTS_PART);
+            debug_assert!(self.journal.writes.is_empty(), "a closed record was not submitted");
             if self.held && self.out.is_empty() && self.ios.is_empty() && !self.waits_for_space() {
                 // It was admitted, and nothing will make the room that it turned out to take.
                 self.fail(StoreError::ReserveExhausted);

@@ -762,3 +762,26 @@ fn random_operations_and_crashes_match_the_model() {
         rig.verify();
     }
 }
+
+/// The moves of a batch fill several records, which reach the limit of records in flight by themselves.
+#[test]
+fn a_write_in_the_turn_that_ends_a_batch_becomes_durable() {
+    for shards_on_core in [8, 4, 1] {
+        let (disk, superblock) = format(1 << 30, 1);
+        let config = StoreConfig { shards_on_core, ..StoreConfig::new(superblock, 0, 1) };
+        let mut rig = Rig::new(World::formatted(disk, config), 1);
+        rig.write(1, 0, 4 * BLOCKS);
+        rig.run();
+        for block in 0..2 * BLOCKS {
+            rig.overwrite(2 * block);
+        }
+        rig.start_batch();
+        rig.perform_all(|effect| !matches!(effect, StoreEffect::Flush { .. }));
+        rig.world.perform(0);
+        rig.write(2, 0, 1);
+        rig.run();
+        assert_eq!(rig.models.len(), 1, "a write hangs with {shards_on_core} shards on the core");
+        assert!(rig.rewritten_blocks() > 500, "the batch is too small to fill several records");
+        rig.verify();
+    }
+}
