@@ -346,7 +346,7 @@ impl Meta {
         self.store_group(number, &group);
     }
 
-    fn group_ref(&self, number: u64) -> Result<Option<GroupRef<'_>>, TreeError> {
+    pub fn group_ref(&self, number: u64) -> Result<Option<GroupRef<'_>>, TreeError> {
         let spot = self.lba_spots.of(number);
         Ok(self.lba.get(&self.pager, spot, &key::lba_key(number))?.map(group_of))
     }

@@ -1,6 +1,7 @@
 //! Which blocks have left their place in an extent, and where that place is.
 
-use crate::meta::{GROUP, Meta};
+use crate::meta::group::GroupRef;
+use crate::meta::{EXTENT_BLOCKS, GROUP, Meta};
 use crate::segments::Segments;
 use std::collections::BTreeMap;
 
@@ -23,6 +24,21 @@ impl Extent {
         let base = home.wrapping_sub((laddr % GROUP) as u32);
         Self { group: laddr / GROUP, base, segment: segments.of(home) }
     }
+
+    fn holds(&self, group: GroupRef<'_>, index: u8) -> bool {
+        group.get(index).is_some_and(|block| block.place == self.base.wrapping_add(index.into()))
+    }
+
+    /// Whether the extent has another block of the group, a multiple of the shortest extent away from `index`.
+    fn continues_in(&self, group: GroupRef<'_>, index: u8) -> bool {
+        let mut others = (index % EXTENT_BLOCKS as u8..GROUP as u8).step_by(EXTENT_BLOCKS as usize);
+        others.any(|other| other != index && self.holds(group, other))
+    }
+
+    /// Whether the extent may continue in a neighbouring group, which takes another lookup to find out.
+    fn reaches_edge_of(&self, group: GroupRef<'_>) -> bool {
+        self.holds(group, 0) || self.holds(group, GROUP as u8 - 1)
+    }
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -40,6 +56,8 @@ struct Entry {
 pub(crate) struct Backlog {
     entries: BTreeMap<Extent, Entry>,
     entries_max: usize,
+    /// The number of entries for each segment. Most segments with scattered blocks have none, which saves a search.
+    entries_in: Vec<u32>,
     blocks: u64,
     /// Batches sweep the logical addresses from here on, so that neighbours are written together.
     cursor: Extent,
@@ -56,13 +74,22 @@ impl Backlog {
 
     /// Records that the journal's record `sequence` is about to replace a block, if that is part of an extent.
     pub fn displace(&mut self, meta: &Meta, segments: &Segments, laddr: u64, sequence: u64) {
-        let Ok(Some((place, _, _))) = meta.block(laddr) else { return };
-        // An extent with an entry may have lost too many blocks to be recognised.
-        if self.entries.contains_key(&Extent::of(laddr, place, segments))
-            || meta.is_in_extent(laddr, place)
+        let Ok(Some(group)) = meta.group_ref(laddr / GROUP) else { return };
+        let index = (laddr % GROUP) as u8;
+        let Some(place) = group.get(index).map(|block| block.place) else { return };
+        let extent = Extent::of(laddr, place, segments);
+        // The cheapest test comes first. An extent with an entry may have lost too many blocks to be recognised.
+        if extent.continues_in(group, index)
+            || self.has_entry(&extent)
+            || extent.reaches_edge_of(group) && meta.is_in_extent(laddr, place)
         {
             self.insert(segments, laddr, place, sequence);
         }
+    }
+
+    fn has_entry(&self, extent: &Extent) -> bool {
+        self.entries_in.get(extent.segment as usize).is_some_and(|count| *count > 0)
+            && self.entries.contains_key(extent)
     }
 
     /// Records that a block has been at `home` until the record `sequence`. It replaces any earlier home of the block.
@@ -86,6 +113,8 @@ impl Backlog {
         }
         if !is_recorded && self.entries.len() < self.entries_max {
             self.entries.insert(extent, new);
+            self.entries_in.resize(self.entries_in.len().max(extent.segment as usize + 1), 0);
+            self.entries_in[extent.segment as usize] += 1;
             self.blocks += 1;
         }
     }
@@ -118,6 +147,7 @@ impl Backlog {
         self.cursor = Extent { group: done.last()?.group + 1, ..Extent::default() };
         for extent in &done {
             self.entries.remove(extent);
+            self.entries_in[extent.segment as usize] -= 1;
         }
         Some(blocks)
     }
