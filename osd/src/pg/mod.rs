@@ -24,7 +24,6 @@ mod missing;
 pub mod peering;
 pub mod queue;
 pub mod replicate;
-mod request_index;
 pub mod scrub_record;
 mod split;
 mod tail;
