@@ -52,13 +52,27 @@ fn create_directory(path: &Path) -> anyhow::Result<()> {
     Ok(std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o755))?)
 }
 
+/// What ends the steps of a run early: a signal, or the end of the time budget.
+pub struct Stop<'a> {
+    pub interrupted: &'a AtomicBool,
+    pub budget_end: Option<Instant>,
+}
+
+impl Stop<'_> {
+    pub fn budget_allows(&self, time: Duration) -> bool {
+        self.budget_end.is_none_or(|end| Instant::now() + time < end)
+    }
+}
+
 pub struct Job<'a> {
     pub step: &'a Step,
     pub args: &'a TestArgs,
     log: File,
     directory: PathBuf,
     deadline: Instant,
-    interrupted: &'a AtomicBool,
+    stop: &'a Stop<'a>,
+    /// Set when a process was killed for the budget, which tells that apart from a failure.
+    over_budget: AtomicBool,
 }
 
 impl<'a> Job<'a> {
@@ -66,7 +80,7 @@ impl<'a> Job<'a> {
         step: &'a Step,
         args: &'a TestArgs,
         scratch: &Scratch,
-        interrupted: &'a AtomicBool,
+        stop: &'a Stop<'a>,
     ) -> anyhow::Result<Self> {
         let path = log_path(step);
         std::fs::create_dir_all(path.with_file_name(""))?;
@@ -74,7 +88,8 @@ impl<'a> Job<'a> {
         let directory = scratch.0.join(step.name);
         create_directory(&directory)?;
         let limit = if step.suite == Suite::Long { LONG_HANG_LIMIT } else { HANG_LIMIT };
-        Ok(Self { step, args, log, directory, deadline: Instant::now() + limit, interrupted })
+        let (deadline, over_budget) = (Instant::now() + limit, AtomicBool::new(false));
+        Ok(Self { step, args, log, directory, deadline, stop, over_budget })
     }
 
     /// Returns a command that belongs to this step and writes to its log.
@@ -115,13 +130,15 @@ impl<'a> Job<'a> {
         result.map(|()| text)
     }
 
-    /// Waits for a child, unless the step hangs or the run is interrupted.
+    /// Waits for a child, unless the step hangs or the run is stopped.
     pub fn wait(&self, mut child: Child) -> anyhow::Result<ExitStatus> {
         loop {
             if let Some(status) = child.try_wait()? {
                 return Ok(status);
             }
-            let is_interrupted = self.interrupted.load(Ordering::Relaxed);
+            let is_over_budget = !self.stop.budget_allows(Duration::ZERO);
+            self.over_budget.fetch_or(is_over_budget, Ordering::Relaxed);
+            let is_interrupted = is_over_budget || self.stop.interrupted.load(Ordering::Relaxed);
             if is_interrupted || Instant::now() > self.deadline {
                 self.kill_all();
                 child.wait()?;
@@ -129,6 +146,10 @@ impl<'a> Job<'a> {
             }
             std::thread::sleep(POLL_INTERVAL);
         }
+    }
+
+    pub fn was_over_budget(&self) -> bool {
+        self.over_budget.load(Ordering::Relaxed)
     }
 
     pub fn log(&self, text: &str) -> anyhow::Result<()> {

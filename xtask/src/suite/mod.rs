@@ -2,6 +2,7 @@
 
 mod install;
 mod job;
+mod ledger;
 mod lint;
 mod needs;
 mod schedule;
@@ -10,7 +11,8 @@ mod unit;
 
 use anyhow::ensure;
 use clap::Args;
-use job::{Job, Scratch};
+use job::{Job, Scratch, Stop};
+use ledger::{Ledger, Pass};
 use schedule::Schedule;
 use signal_hook::consts::{SIGINT, SIGTERM};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -40,6 +42,12 @@ pub struct TestArgs {
     /// Run only these steps, separated by commas, and the builds that they need.
     #[arg(long, value_name = "STEP,..", value_delimiter = ',')]
     only: Vec<String>,
+    /// Leave out the steps that have passed on the current commit, or on any since COMMIT.
+    #[arg(long, value_name = "COMMIT", num_args = 0..=1, default_missing_value = "HEAD")]
+    resume: Option<String>,
+    /// Stop after this time, such as 45m or 2h, and print the steps that are left for --resume.
+    #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration)]
+    budget: Option<Duration>,
     /// List the steps and stop.
     #[arg(long)]
     list: bool,
@@ -66,8 +74,34 @@ impl TestArgs {
         }
     }
 
-    /// Returns the steps to run, in the order of [`STEPS`].
+    fn seeds(&self) -> u32 {
+        self.seeds.unwrap_or(match self.suite() {
+            Suite::Quick => 4,
+            Suite::Full => 16,
+            Suite::Long => 40,
+        })
+    }
+
+    /// Returns the value of the option that sets how much a step does, or 0 if it has none.
+    fn size(&self, step: &Step) -> u64 {
+        match step.name {
+            "sim" => self.seeds().into(),
+            "crash" => self.crash_rounds.into(),
+            "strangers" => self.stranger_seconds,
+            _ => 0,
+        }
+    }
+
+    /// Returns the steps that were asked for and those that they need, in the order of [`STEPS`].
     fn selection(&self) -> anyhow::Result<Vec<&'static Step>> {
+        self.selection_without(|_| false)
+    }
+
+    /// Returns the selection without the steps that are done, unless one that is not done needs them.
+    fn selection_without(
+        &self,
+        is_done: impl Fn(&Step) -> bool,
+    ) -> anyhow::Result<Vec<&'static Step>> {
         let mut names = Vec::new();
         for name in &self.only {
             names.push(steps::named(name)?.name);
@@ -75,6 +109,7 @@ impl TestArgs {
         if names.is_empty() {
             names.extend(STEPS.iter().filter(|s| s.suite <= self.suite()).map(|s| s.name));
         }
+        names.retain(|name| !steps::named(name).is_ok_and(&is_done));
         // A step depends only on steps above it, so one pass from the end finds them all.
         for step in STEPS.iter().rev() {
             if names.contains(&step.name) {
@@ -95,6 +130,8 @@ enum Outcome {
     Passed(String),
     Skipped(String),
     Failed(String),
+    /// The time budget did not suffice for it.
+    Left(String),
 }
 
 /// The result of one step.
@@ -110,6 +147,7 @@ impl std::fmt::Display for Report {
             Outcome::Passed(text) => ("ok", text),
             Outcome::Skipped(text) => ("skipped", text),
             Outcome::Failed(text) => ("FAILED", text),
+            Outcome::Left(text) => ("left", text),
         };
         write!(f, "{:<20} {word:<8} {:>5} s  {text}", self.step.name, self.took.as_secs())
     }
@@ -127,26 +165,52 @@ pub fn test(args: &TestArgs) -> anyhow::Result<()> {
     for signal in [SIGINT, SIGTERM] {
         signal_hook::flag::register(signal, interrupted.clone())?;
     }
-    let reports = run_all(args, &interrupted)?;
+    let mut ledger = Ledger::open(crate::cargo::target().join("test-passes.json"))?;
+    let (steps, mut reports) = resume(args, &ledger)?;
+    reports.extend(run_all(args, steps, &mut ledger, &interrupted)?);
     ensure!(!interrupted.load(Ordering::Relaxed), "the tests were interrupted");
+    reports.sort_by_key(|report| STEPS.iter().position(|step| step.name == report.step.name));
     println!();
     reports.iter().for_each(|report| println!("{report}"));
     let count = |is: fn(&Outcome) -> bool| reports.iter().filter(|r| is(&r.outcome)).count();
     let passed = count(|outcome| matches!(outcome, Outcome::Passed(_)));
     let skipped = count(|outcome| matches!(outcome, Outcome::Skipped(_)));
-    let failed = reports.len() - passed - skipped;
+    let failed = count(|outcome| matches!(outcome, Outcome::Failed(_)));
+    let left = count(|outcome| matches!(outcome, Outcome::Left(_)));
     let seconds = begin.elapsed().as_secs();
     println!("\n{} min {} s in all", seconds / 60, seconds % 60);
     println!("{passed} passed, {failed} failed, {skipped} skipped");
     ensure!(failed == 0, "{failed} steps failed");
+    ensure!(left == 0, "{left} steps are left; the same command with --resume runs them");
     Ok(())
 }
 
-/// Runs each selected step on a thread of its own as soon as the schedule allows it.
-fn run_all(args: &TestArgs, interrupted: &AtomicBool) -> anyhow::Result<Vec<Report>> {
+/// Divides the selection into the steps to run, and reports of those that `--resume` takes from the ledger.
+fn resume(args: &TestArgs, ledger: &Ledger) -> anyhow::Result<(Vec<&'static Step>, Vec<Report>)> {
+    let commits = args.resume.as_deref().map_or(Ok(Vec::new()), ledger::commits_since)?;
+    let pass = |step: &Step| ledger.pass(step.name, &commits, args.size(step));
+    let steps = args.selection_without(|step| pass(step).is_some())?;
+    let earlier = args.selection()?.into_iter().filter_map(|step| {
+        let pass = pass(step).filter(|_| steps.iter().all(|other| other.name != step.name))?;
+        let outcome = Outcome::Passed(format!("(on {:.8}) {}", pass.commit, pass.summary));
+        Some(Report { step, outcome, took: Duration::from_secs(pass.seconds) })
+    });
+    let earlier = earlier.collect();
+    Ok((steps, earlier))
+}
+
+/// Runs each step on a thread of its own as soon as the schedule allows it, and records how it ended.
+fn run_all(
+    args: &TestArgs,
+    steps: Vec<&'static Step>,
+    ledger: &mut Ledger,
+    interrupted: &AtomicBool,
+) -> anyhow::Result<Vec<Report>> {
+    let commit = ledger::clean_commit();
+    let stop = &Stop { interrupted, budget_end: args.budget.map(|time| Instant::now() + time) };
     let cpus = std::thread::available_parallelism()?.get();
     let clusters = args.clusters.map_or((2 * cpus).min(8), usize::from);
-    let mut schedule = Schedule::new(args.selection()?, clusters);
+    let mut schedule = Schedule::new(steps, clusters);
     let scratch = &Scratch::new()?;
     let mut reports: Vec<Report> = Vec::new();
     let (sender, ended) = mpsc::channel();
@@ -155,18 +219,11 @@ fn run_all(args: &TestArgs, interrupted: &AtomicBool) -> anyhow::Result<Vec<Repo
             while let Some(step) =
                 (!interrupted.load(Ordering::Relaxed)).then(|| schedule.start_next()).flatten()
             {
-                let did_not_pass = |name: &&str| {
-                    let is_it = |report: &&Report| report.step.name == *name;
-                    reports.iter().filter(is_it).any(|r| !matches!(r.outcome, Outcome::Passed(_)))
-                };
-                let blocker = step.after.iter().copied().find(did_not_pass);
+                let refusal = refusal(step, &reports, ledger.seconds(step.name), stop);
                 let sender = sender.clone();
                 scope.spawn(move || {
                     let begin = Instant::now();
-                    let outcome = match blocker {
-                        Some(name) => Outcome::Skipped(format!("the step {name} did not pass")),
-                        None => run_one(step, args, scratch, interrupted),
-                    };
+                    let outcome = refusal.unwrap_or_else(|| run_one(step, args, scratch, stop));
                     let _ = sender.send(Report { step, outcome, took: begin.elapsed() });
                 });
             }
@@ -182,15 +239,62 @@ fn run_all(args: &TestArgs, interrupted: &AtomicBool) -> anyhow::Result<Vec<Repo
                 print_log(report.step);
             }
             println!("{report}");
+            // A pass is not the commit's if the tree has changed during the run.
+            let commit = commit.clone().filter(|_| commit == ledger::clean_commit());
+            if !interrupted.load(Ordering::Relaxed)
+                && let Err(error) = record(ledger, &report, commit, args)
+            {
+                println!("{error:#}");
+            }
             schedule.end(report.step);
             reports.push(report);
         }
     });
-    reports.sort_by_key(|report| STEPS.iter().position(|step| step.name == report.step.name));
     Ok(reports)
 }
 
-fn run_one(step: &Step, args: &TestArgs, scratch: &Scratch, interrupted: &AtomicBool) -> Outcome {
+/// Returns the outcome of a step that must not start: one that it needs has not passed, or the budget is too short.
+fn refusal(
+    step: &Step,
+    ended: &[Report],
+    seconds: Option<u64>,
+    stop: &Stop<'_>,
+) -> Option<Outcome> {
+    for report in ended.iter().filter(|report| step.after.contains(&report.step.name)) {
+        let reason = format!("the step {} did not pass", report.step.name);
+        match report.outcome {
+            Outcome::Passed(_) => {}
+            Outcome::Left(_) => return Some(Outcome::Left(reason)),
+            _ => return Some(Outcome::Skipped(reason)),
+        }
+    }
+    // A step that others need keeps its work, so its last duration says little about the next.
+    let is_needed =
+        step.name == steps::INSTALL || STEPS.iter().any(|s| s.after.contains(&step.name));
+    let seconds = seconds.filter(|_| !is_needed);
+    let time = Duration::from_secs(seconds.unwrap_or_default());
+    (!stop.budget_allows(time))
+        .then(|| Outcome::Left(seconds.map_or_else(String::new, |s| format!("it last took {s} s"))))
+}
+
+fn record(
+    ledger: &mut Ledger,
+    report: &Report,
+    commit: Option<String>,
+    args: &TestArgs,
+) -> anyhow::Result<()> {
+    match (&report.outcome, commit) {
+        (Outcome::Passed(summary), Some(commit)) => {
+            let (size, seconds) = (args.size(report.step), report.took.as_secs());
+            ledger
+                .record(report.step.name, Pass { commit, size, seconds, summary: summary.clone() })
+        }
+        (Outcome::Failed(_), _) => ledger.forget(report.step.name),
+        _ => Ok(()),
+    }
+}
+
+fn run_one(step: &Step, args: &TestArgs, scratch: &Scratch, stop: &Stop<'_>) -> Outcome {
     if let Some(need) = step.needs.iter().find(|need| !need.is_met()) {
         return match args.install_deps && need.is_installable() {
             true => Outcome::Failed(format!("{need}, even after --install-deps")),
@@ -198,10 +302,14 @@ fn run_one(step: &Step, args: &TestArgs, scratch: &Scratch, interrupted: &Atomic
         };
     }
     let run = || {
-        let job = Job::start(step, args, scratch, interrupted)?;
+        let job = Job::start(step, args, scratch, stop)?;
         // A panic must end in a report too, or the run would wait for this step forever.
         let outcome = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| (step.run)(&job)));
+        let is_over_budget = job.was_over_budget();
         let cleaned = job.clean_up();
+        if is_over_budget {
+            return Ok(Outcome::Left("it was stopped at the end of the budget".into()));
+        }
         match outcome.unwrap_or_else(|_| Ok(Outcome::Failed("it panicked".into())))? {
             failed @ Outcome::Failed(_) => Ok(failed),
             outcome => cleaned.map(|()| outcome),
@@ -223,14 +331,36 @@ mod tests {
     use super::*;
     use clap::Parser;
 
-    fn selected(line: &str) -> Vec<&'static str> {
+    fn parse(line: &str) -> TestArgs {
         #[derive(Parser)]
         struct Line {
             #[command(flatten)]
             args: TestArgs,
         }
-        let args = Line::parse_from(line.split(' ')).args;
-        args.selection().unwrap().iter().map(|step| step.name).collect()
+        Line::parse_from(line.split(' ')).args
+    }
+
+    fn selected(line: &str) -> Vec<&'static str> {
+        parse(line).selection().unwrap().iter().map(|step| step.name).collect()
+    }
+
+    #[test]
+    fn resuming_builds_again_only_for_the_steps_that_are_left() {
+        let left = parse("test --long").selection_without(|step| step.name != "sim").unwrap();
+        assert_eq!(left.iter().map(|step| step.name).collect::<Vec<_>>(), ["build", "sim"]);
+    }
+
+    #[test]
+    fn a_step_that_cannot_end_within_the_budget_is_left() {
+        let budget_end = Some(Instant::now() + Duration::from_secs(3600));
+        let stop = Stop { interrupted: &AtomicBool::new(false), budget_end };
+        let (build, sim) = (steps::named("build").unwrap(), steps::named("sim").unwrap());
+        let is_left = |outcome| matches!(outcome, Some(Outcome::Left(_)));
+        assert!(is_left(refusal(sim, &[], Some(4000), &stop)));
+        assert_eq!(refusal(sim, &[], Some(60), &stop), None);
+        assert_eq!(refusal(build, &[], Some(4000), &stop), None);
+        let built = Report { step: build, outcome: Outcome::Left("".into()), took: Duration::ZERO };
+        assert!(is_left(refusal(sim, &[built], None, &stop)));
     }
 
     #[test]

@@ -270,11 +270,7 @@ fn deny(job: &Job<'_>) -> anyhow::Result<Outcome> {
 
 /// Runs each seed twice, with the seeds divided among the CPUs.
 fn sim(job: &Job<'_>) -> anyhow::Result<Outcome> {
-    let seeds = job.args.seeds.unwrap_or(match job.args.suite() {
-        Suite::Quick => 4,
-        Suite::Full => 16,
-        Suite::Long => 40,
-    });
+    let seeds = job.args.seeds();
     let parts = (std::thread::available_parallelism()?.get() as u32).clamp(1, seeds.max(1));
     let mut children = Vec::new();
     for index in 0..parts {
