@@ -1,26 +1,42 @@
-//! What a released version stored opens whole in this one.
+//! Checks that this build opens the clusters that released versions stored, and accepts their commands and flags.
 
 use crate::acceptance::directory;
 use crate::cluster::{describe, kermes};
 use crate::steps::Outcome;
 use anyhow::ensure;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-/// `open.sh KERMES DIR` unpacks a cluster that a release left on disk into DIR, starts it with the binary KERMES,
-/// compares every object, and stops it. It lies beside the repository, as it holds data.
-const OPEN: &str = "../shared/released/open.sh";
+/// The archives of the clusters, and `open.sh`, which checks them.
+const RELEASED: &str = "tests/released";
+/// A variable that names a second directory of the same layout.
+const MORE: &str = "KERMES_MORE_RELEASED";
 
 pub fn run() -> anyhow::Result<Outcome> {
-    let dir = directory("released");
+    let mut summary = open(Path::new(RELEASED))?;
+    if let Some(more) = std::env::var_os(MORE).map(PathBuf::from) {
+        summary += &format!("; in {}: {}", more.display(), open(&more)?);
+    }
+    Ok(Outcome::Passed(summary))
+}
+
+/// Runs the directory's `open.sh`, and returns its last line.
+fn open(released: &Path) -> anyhow::Result<String> {
+    let (script, dir) = (released.join("open.sh"), directory("released"));
     let output = Command::new("timeout")
-        .args(["900", "bash", OPEN])
-        .args([&kermes(), &dir])
+        .args(["900", "bash"])
+        .args([&script, &kermes(), &dir])
         .stdin(Stdio::null())
         .output()?;
     let _ = std::fs::remove_dir_all(&dir);
     ensure!(output.status.success(), "{}", describe(&output));
     let text = String::from_utf8_lossy(&output.stdout);
     let last = text.lines().last().unwrap_or_default();
-    ensure!(last.contains(" 0 bad"), "{OPEN} should have compared objects: {}", describe(&output));
-    Ok(Outcome::Passed(last.to_owned()))
+    let script = script.display();
+    ensure!(
+        last.contains(" 0 bad"),
+        "{script} should have compared objects: {}",
+        describe(&output)
+    );
+    Ok(last.to_owned())
 }

@@ -11,8 +11,6 @@ pub enum Need {
     Python(&'static str),
     /// A file of a Debian package.
     Installed(&'static str),
-    /// Test data that lie beside the repository.
-    Data(&'static str),
     /// A variable that names a program to boot virtual machines.
     VirtualMachine,
     /// Root, for loop devices, mounts and network namespaces.
@@ -24,7 +22,7 @@ impl Need {
         match self {
             Self::Programs(names) => names.split(' ').all(|name| find(name).is_some()),
             Self::Python(module) => succeeds("/usr/bin/python3", &format!("import {module}")),
-            Self::Installed(path) | Self::Data(path) => Path::new(path).exists(),
+            Self::Installed(path) => Path::new(path).exists(),
             Self::VirtualMachine => std::env::var_os("KERMES_VM").is_some(),
             Self::Root => succeeds("sh", "test $(id -u) = 0"),
         }
@@ -45,7 +43,7 @@ impl std::fmt::Display for Need {
                 write!(f, "not installed: {}", missing.join(", "))
             }
             Self::Python(module) => write!(f, "/usr/bin/python3 has no module {module}"),
-            Self::Installed(path) | Self::Data(path) => write!(f, "{path} does not exist"),
+            Self::Installed(path) => write!(f, "{path} does not exist"),
             Self::VirtualMachine => write!(f, "KERMES_VM is not set (docs/testing.md)"),
             Self::Root => write!(f, "it needs root"),
         }

@@ -1,7 +1,7 @@
 //! The table of test steps. Steps with clusters are implemented in tests/, under the same names.
 
 use super::job::Job;
-use super::needs::Need::{self, Data, Installed, Programs, Python, Root, VirtualMachine};
+use super::needs::Need::{self, Installed, Programs, Python, Root, VirtualMachine};
 use super::{Outcome, install, lint, needs, unit};
 use crate::cargo;
 use anyhow::{Context, ensure};
@@ -182,11 +182,8 @@ pub const STEPS: &[Step] = &[
         Programs("mkfs.btrfs mkfs.ext4 mkfs.xfs mkswap sfdisk cryptsetup pvcreate"),
         Programs("make-bcache ceph-osd losetup"),
     ]),
-    Step::cluster("released", "clusters that released versions stored").needs(&[
-        Data("../shared/released/open.sh"),
-        CEPH,
-        Python("rbd"),
-    ]),
+    Step::cluster("released", "clusters that released versions stored")
+        .needs(&[CEPH, Python("rbd")]),
     Step::cpu("releases", "the programs of released versions, from git history", releases).long(),
     Step::cluster("edges-long", "tests/edges/long, with upgrades from released versions")
         .long()
