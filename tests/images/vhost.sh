@@ -1,7 +1,7 @@
 # An image as the disk of virtual machines, by `kermes rbd serve --vhost-user-blk`, in the pool rbd of the cluster that
 # CEPH_CONF names. Prints PASS or FAIL for each check; fails if one did. Two machines boot, which takes some minutes.
-#   CEPH_CONF=d/ceph.conf KERMES=target/debug/kermes KERMES_VM=run-in-vm bash vhost.sh
-# KERMES_VM boots a machine of QEMU: see CONTRIBUTING.md.
+#   CEPH_CONF=d/ceph.conf KERMES=target/debug/kermes KERMES_VM=tests/vm/run bash vhost.sh
+# KERMES_VM boots a machine of QEMU: see docs/testing.md.
 
 export CEPH_ARGS='--log-to-stderr=false --err-to-stderr=false'
 KERMES=${KERMES:-kermes}

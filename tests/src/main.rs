@@ -68,7 +68,7 @@ enum Command {
     /// Test soft RoCE between two virtual machines, over a network that loses and delays packets,
     /// goes down, or filters RDMA.
     ///
-    /// KERMES_VM says how to run one: see docs/testing.md. The long form: --loss 0,0.1,1 --seconds 60
+    /// docs/testing.md describes the machines. The long form: --loss 0,0.1,1 --seconds 60
     RdmaTwoVms(rdma_two::TwoVmsArgs),
     /// Build a Debian package with the profile `dist`, and print its path.
     ///

@@ -2,7 +2,7 @@
 
 use super::Outcome;
 use super::job::Job;
-use super::needs::{find, tools};
+use super::needs::{find, kernel, tools};
 use super::steps::Suite;
 use anyhow::Context;
 
@@ -16,7 +16,8 @@ const PACKAGES: &str = "ceph-common ceph-base ceph-mon ceph-mgr ceph-osd \
     shellcheck";
 /// The further packages of `--long`.
 const LONG_PACKAGES: &str = "systemd-container dpkg-dev binutils rbd-mirror zfs-fuse \
-    ibverbs-providers libacl1-dev acl chromium chromium-driver ceph-grafana-dashboards";
+    ibverbs-providers libacl1-dev acl chromium chromium-driver ceph-grafana-dashboards \
+    busybox-static cpio kmod";
 /// The versions are fixed, so that a new rule of a linter does not fail an old commit.
 const LINTERS: &[&str] = &["ruff==0.17.8", "mypy==2.5.0"];
 const DENY: &str = "cargo-deny@0.22.2";
@@ -32,6 +33,7 @@ pub fn install(job: &Job<'_>) -> anyhow::Result<Outcome> {
         cargo.args(["install", "--debug", "--locked", "fsx@0.3.2", "pjdfstest@0.2.2", "--root"]);
         job.succeed(cargo.arg(tools()))?;
         prometheus(job)?;
+        job.succeed(job.command("tests/vm/install")?.arg(kernel()))?;
     }
     qemu(job, is_long)?;
     linters(job)?;

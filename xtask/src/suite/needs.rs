@@ -11,7 +11,7 @@ pub enum Need {
     Python(&'static str),
     /// A file of a Debian package.
     Installed(&'static str),
-    /// A variable that names a program to boot virtual machines.
+    /// The kernel that `tests/vm/run` boots, unless `KERMES_VM` names another program.
     VirtualMachine,
     /// Root, for loop devices, mounts and network namespaces.
     Root,
@@ -23,14 +23,18 @@ impl Need {
             Self::Programs(names) => names.split(' ').all(|name| find(name).is_some()),
             Self::Python(module) => succeeds("/usr/bin/python3", &format!("import {module}")),
             Self::Installed(path) => Path::new(path).exists(),
-            Self::VirtualMachine => std::env::var_os("KERMES_VM").is_some(),
+            Self::VirtualMachine => {
+                let is_other = |program: String| !program.ends_with("tests/vm/run");
+                std::env::var("KERMES_VM").is_ok_and(is_other)
+                    || kernel().join("initramfs").exists()
+            }
             Self::Root => succeeds("sh", "test $(id -u) = 0"),
         }
     }
 
     /// Whether `--install-deps` provides it.
     pub fn is_installable(self) -> bool {
-        matches!(self, Self::Programs(_) | Self::Python(_) | Self::Installed(_))
+        !matches!(self, Self::Root)
     }
 }
 
@@ -44,7 +48,7 @@ impl std::fmt::Display for Need {
             }
             Self::Python(module) => write!(f, "/usr/bin/python3 has no module {module}"),
             Self::Installed(path) => write!(f, "{path} does not exist"),
-            Self::VirtualMachine => write!(f, "KERMES_VM is not set (docs/testing.md)"),
+            Self::VirtualMachine => write!(f, "no guest kernel; --install-deps unpacks one"),
             Self::Root => write!(f, "it needs root"),
         }
     }
@@ -53,6 +57,11 @@ impl std::fmt::Display for Need {
 /// Returns the directory of the programs that `--install-deps` unpacks instead of installing them.
 pub fn tools() -> PathBuf {
     crate::cargo::target().join("tools")
+}
+
+/// Returns the directory of the kernel of virtual machines.
+pub fn kernel() -> PathBuf {
+    tools().join("kernel")
 }
 
 /// Returns the path of a program.
