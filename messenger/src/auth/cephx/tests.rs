@@ -363,10 +363,10 @@ fn mutated_bytes_never_panic() {
     }
 }
 
-/// Records the seeds of the fuzz target when asked to.
+/// The seeds of the fuzz target are the messages of a valid exchange. `UPDATE_SEEDS=1` records them again.
 #[test]
 fn seeds_of_the_exchange() {
-    let Some(directory) = std::env::var_os("UPDATE_CEPHX_SEEDS") else { return };
+    let directory = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("fuzz/seeds/cephx");
     let key = CryptoKey::new(UTime { sec: 1, nsec: 0 }, [7; 16]);
     let mut w = world();
     w.mon.add("client.a", key, "allow r", "allow *");
@@ -384,6 +384,10 @@ fn seeds_of_the_exchange() {
     let names = ["request", "answer", "done", "authorizer", "renewal", "ticket"];
     let all = [x.request(), answer, proven.payload, shown, renewal, info];
     for (name, bytes) in names.into_iter().zip(all) {
-        std::fs::write(std::path::Path::new(&directory).join(name), bytes).unwrap();
+        let path = directory.join(name);
+        if std::env::var_os("UPDATE_SEEDS").is_some() {
+            std::fs::write(&path, &bytes).unwrap();
+        }
+        assert!(std::fs::read(path).unwrap() == bytes, "the seed {name} is out of date");
     }
 }
