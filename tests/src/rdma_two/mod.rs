@@ -320,12 +320,12 @@ impl Pair {
     fn unconfirmed(&mut self, way: &str, port: u16) -> anyhow::Result<String> {
         let weather = self.relay.weather.clone();
         weather.is_unconfirmed.store(true, Relaxed);
+        // The relay also drops confirmations that are sent again, so a connection that waited for one would use TCP.
         let found = self.over_rdma(way, port, "--seconds 5 --bs 500 --connections 4");
         weather.is_unconfirmed.store(false, Relaxed);
-        let (found, lost) = (found?, weather.unconfirmed.load(Relaxed));
+        found?;
+        let lost = weather.unconfirmed.load(Relaxed);
         ensure!(lost >= 4, "{lost} confirmations lost, of 4 connections");
-        let longest = found["max_us"].as_f64().unwrap_or(f64::MAX) / 1e6;
-        ensure!(longest < 2.0, "an answer took {longest} s: {found}");
         Ok(format!("{way}: {lost} confirmations lost, 4 connections open"))
     }
 
