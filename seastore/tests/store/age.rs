@@ -268,7 +268,7 @@ fn a_store_is_filled_aged_emptied_and_filled_again() {
 /// `SEASTORE_AGE=1024 SEASTORE_TIMES=10 cargo test --release -p kermes-seastore --test store long_age
 /// -- --ignored --nocapture`
 #[test]
-#[ignore = "minutes; the store ages for ten times its capacity"]
+#[ignore = "ages the store for ten times its capacity; the step store-long runs it"]
 fn long_age() {
     let mib: u64 = setting("SEASTORE_AGE", 1024);
     let cache: usize = setting("SEASTORE_CACHE", 64);
@@ -394,7 +394,7 @@ fn full_is_where_the_store_says_again_and_again() {
 
 /// `SEASTORE_AGE=1024 cargo test --release -p kermes-seastore --test store age -- --ignored --nocapture`
 #[test]
-#[ignore = "minutes; prints the table of docs/performance/seastore.md"]
+#[ignore = "prints the table of docs/performance/seastore.md; the step store-long runs it"]
 fn write_amplification() {
     let mib: u64 = setting("SEASTORE_AGE", 1024);
     let times: f64 = setting("SEASTORE_TIMES", 10.0);

@@ -143,7 +143,7 @@ mod tests {
     use super::*;
 
     #[test]
-    #[ignore = "needs an llvm-profdata of rustc's LLVM version"]
+    #[ignore = "needs llvm-profdata; the step pgo runs it"]
     fn the_second_build_uses_the_counters_of_the_training() {
         let project = crate::acceptance::directory("pgo-test");
         std::fs::create_dir_all(project.join("src")).unwrap();

@@ -2,7 +2,7 @@
 
 use super::Outcome;
 use super::job::Job;
-use super::needs::{find, kernel, tools};
+use super::needs::{Need, find, kernel, llvm_version, tools};
 use super::steps::Suite;
 use anyhow::Context;
 
@@ -33,6 +33,10 @@ pub fn install(job: &Job<'_>) -> anyhow::Result<Outcome> {
         cargo.args(["install", "--debug", "--locked", "fsx@0.3.2", "pjdfstest@0.2.2", "--root"]);
         job.succeed(cargo.arg(tools()))?;
         prometheus(job)?;
+        if !Need::Profdata.is_met() {
+            // Debian may lack this version, and the step that needs it is then reported as skipped.
+            let _ = apt_install(job, &format!("llvm-{}", llvm_version()));
+        }
         job.succeed(job.command("tests/vm/install")?.arg(kernel()))?;
     }
     qemu(job, is_long)?;

@@ -13,6 +13,8 @@ pub enum Need {
     Installed(&'static str),
     /// The kernel that `tests/vm/run` boots, unless `KERMES_VM` names another program.
     VirtualMachine,
+    /// An `llvm-profdata` of rustc's LLVM version.
+    Profdata,
     /// Root, for loop devices, mounts and network namespaces.
     Root,
 }
@@ -28,13 +30,20 @@ impl Need {
                 std::env::var("KERMES_VM").is_ok_and(is_other)
                     || kernel().join("initramfs").exists()
             }
+            Self::Profdata => {
+                let of_rustup = "test -x \"$(rustc --print target-libdir)/../bin/llvm-profdata\"";
+                let of_debian = || find(&format!("llvm-profdata-{}", llvm_version())).is_some();
+                std::env::var_os("LLVM_PROFDATA").is_some()
+                    || succeeds("sh", of_rustup)
+                    || of_debian()
+            }
             Self::Root => succeeds("sh", "test $(id -u) = 0"),
         }
     }
 
-    /// Whether `--install-deps` provides it.
+    /// Whether `--install-deps` always provides it.
     pub fn is_installable(self) -> bool {
-        !matches!(self, Self::Root)
+        !matches!(self, Self::Profdata | Self::Root)
     }
 }
 
@@ -49,6 +58,9 @@ impl std::fmt::Display for Need {
             Self::Python(module) => write!(f, "/usr/bin/python3 has no module {module}"),
             Self::Installed(path) => write!(f, "{path} does not exist"),
             Self::VirtualMachine => write!(f, "no guest kernel; --install-deps unpacks one"),
+            Self::Profdata => {
+                write!(f, "no llvm-profdata; `rustup component add llvm-tools` has one")
+            }
             Self::Root => write!(f, "it needs root"),
         }
     }
@@ -62,6 +74,14 @@ pub fn tools() -> PathBuf {
 /// Returns the directory of the kernel of virtual machines.
 pub fn kernel() -> PathBuf {
     tools().join("kernel")
+}
+
+/// Returns the major version of rustc's LLVM, or an empty string if rustc does not report it.
+pub fn llvm_version() -> String {
+    let output = Command::new("rustc").arg("-vV").output().map(|o| o.stdout).unwrap_or_default();
+    let text = String::from_utf8_lossy(&output);
+    let version = text.lines().find_map(|line| line.strip_prefix("LLVM version: "));
+    version.and_then(|version| version.split('.').next()).unwrap_or_default().to_owned()
 }
 
 /// Returns the path of a program.

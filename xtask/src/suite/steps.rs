@@ -215,6 +215,12 @@ pub const STEPS: &[Step] = &[
         .long()
         .load(Load::Hosts)
         .needs(&[Root, CEPH, Programs("systemd-nspawn nsenter ip losetup dpkg-shlibdeps strip")]),
+    Step::cpu("pgo", "the package's second build uses the profile of its training", |job| {
+        unit::run_ignored(job, &["scenarios"])
+    })
+    .long()
+    .after(&["build-tests"])
+    .needs(&[Need::Profdata]),
     Step::cpu("store-long", "the store when it is old and when it is large", |job| {
         unit::run_ignored(job, &["store"])
     })
@@ -238,10 +244,24 @@ fn build(job: &Job<'_>) -> anyhow::Result<Outcome> {
 fn style(job: &Job<'_>) -> anyhow::Result<Outcome> {
     job.run("cargo", &["fmt", "--all", "--check"])?;
     job.run(own_program(), &["tidy"])?;
+    check_ignored_tests()?;
     // Each mutant names lines of the source, and goes stale when they change.
     mutants(job, &["--list"])?;
     job.run("cargo", &["clippy", "--workspace", "--all-targets", "--", "-D", "warnings"])?;
     Ok(Outcome::Passed(String::new()))
+}
+
+/// Checks that the reason of each `#[ignore]` ends with "the step NAME runs it", and that the step exists.
+fn check_ignored_tests() -> anyhow::Result<()> {
+    for file in crate::tidy::tracked("*.rs")? {
+        let text = std::fs::read_to_string(&file)?;
+        for line in text.lines().map(str::trim).filter(|line| line.starts_with("#[ignore")) {
+            let name = line.strip_suffix(" runs it\"]").and_then(|l| l.rsplit_once("the step "));
+            let is_run = name.is_some_and(|(_, name)| named(name).is_ok());
+            ensure!(is_run, "{}: {line} names no step that runs the test", file.display());
+        }
+    }
+    Ok(())
 }
 
 fn mutants(job: &Job<'_>, args: &[&str]) -> anyhow::Result<Outcome> {
