@@ -15,13 +15,28 @@ import threading
 import time
 import traceback
 from pathlib import Path
+from typing import NamedTuple
 
 import rados
 
 import rbd
 
-# Commit, monitors, and whether the release serves RBD. The first release has one monitor and no object classes.
-RELEASES = [("f04e123", 1, False), ("f925792", 3, True)]
+
+class Release(NamedTuple):
+    commit: str
+    mons: int
+    has_rbd: bool
+    has_erasure: bool
+    # Whether its monitor must refuse a store that this build has opened.
+    has_old_store: bool
+
+
+# The first release has one monitor and no object classes.
+RELEASES = [
+    Release("f04e123", mons=1, has_rbd=False, has_erasure=False, has_old_store=True),
+    Release("f925792", mons=3, has_rbd=True, has_erasure=False, has_old_store=True),
+    Release("d67eeb7", mons=3, has_rbd=True, has_erasure=True, has_old_store=False),
+]
 NEW = os.environ["KERMES"]
 PORT = int(os.environ["PORT"])
 OSDS = 3
@@ -51,12 +66,13 @@ def is_running(pid):
 
 
 class Cluster:
-    def __init__(self, binary, directory, mons):
+    def __init__(self, binary, directory, release):
         self.directory = directory
         self.conf = str(directory / "ceph.conf")
-        self.mons = [f"mon.{name}" for name in "abc"[:mons]]
-        run(binary, "dev", "up", "--dir", directory, "--port", PORT, "--mons", mons, "--osds", OSDS,
-            "--osd-size", "512MiB", "--pool", "rbd:3:8", "--cpu-latency", "off")
+        self.mons = [f"mon.{name}" for name in "abc"[:release.mons]]
+        erasure = ["--pool", "coded:2+1:4"] if release.has_erasure else []
+        run(binary, "dev", "up", "--dir", directory, "--port", PORT, "--mons", release.mons, "--osds", OSDS,
+            "--osd-size", "512MiB", "--pool", "rbd:3:8", *erasure, "--cpu-latency", "off")
         self.admin = self.connect()
 
     def connect(self):
@@ -113,10 +129,10 @@ class Cluster:
 class Workload(threading.Thread):
     """Calls `step` until it is stopped. One connection to the cluster serves for its whole life."""
 
-    def __init__(self, cluster):
+    def __init__(self, cluster, pool="rbd"):
         super().__init__(daemon=True)
         self.client = cluster.connect()
-        self.pool = self.client.open_ioctx("rbd")
+        self.pool = self.client.open_ioctx(pool)
         self.random = random.Random(1)
         self.steps = 0
         self.error = None
@@ -165,6 +181,24 @@ class Objects(Workload):
             self.verify(name)
 
 
+class CodedObjects(Objects):
+    """Overwrites of all sizes in an erasure-coded pool, so that daemons of both releases encode and store chunks."""
+
+    def __init__(self, cluster):
+        Workload.__init__(self, cluster, "coded")
+        self.expected = {f"object-{n}": bytearray(self.random.randbytes(512 << 10)) for n in range(8)}
+        for name, data in self.expected.items():
+            self.pool.write_full(name, bytes(data))
+
+    def step(self):
+        name = f"object-{self.steps % len(self.expected)}"
+        data = self.random.randbytes(BLOCK << self.random.randrange(7))
+        at = self.random.randrange(64) * BLOCK
+        self.pool.write(name, data, at)
+        self.expected[name][at:at + len(data)] = data
+        self.verify(name)
+
+
 class Image(Workload):
     """Holds the exclusive lock and a watch. A snapshot from before the upgrade must keep its content."""
 
@@ -207,9 +241,10 @@ def check_versions(cluster, old_version, daemons, last_upgraded):
     wait_for(f"`ceph versions` to count {done} of {daemons} as {new_version}", is_reported)
 
 
-def upgrade(cluster, old, has_rbd):
+def upgrade(cluster, old, release):
     (old_version,) = cluster.command("versions")["overall"]
-    workloads = [Objects(cluster)] + ([Image(cluster)] if has_rbd else [])
+    workloads = [Objects(cluster)] + ([Image(cluster)] if release.has_rbd else [])
+    workloads += [CodedObjects(cluster)] if release.has_erasure else []
     for workload in workloads:
         workload.start()
         workload.require_progress("before the upgrade")
@@ -225,8 +260,8 @@ def upgrade(cluster, old, has_rbd):
         assert client.open_ioctx("rbd").read(name) == Path(cluster.conf).read_bytes()
         client.shutdown()
         print(f"  {name} upgraded", flush=True)
-    cluster.upgrade(cluster.mons[0], refusing=old)
-    if not has_rbd:
+    cluster.upgrade(cluster.mons[0], refusing=old if release.has_old_store else None)
+    if not release.has_rbd:
         workloads.append(Image(cluster))
         workloads[-1].start()
     for workload in workloads:
@@ -238,15 +273,16 @@ def upgrade(cluster, old, has_rbd):
 
 def main():
     releases = Path(os.environ.get("KERMES_RELEASES", "/nonexistent"))
-    for commit, _, _ in RELEASES:
+    for commit, *_ in RELEASES:
         if not (releases / commit / "kermes").exists():
             print(f"KERMES_RELEASES does not hold {commit}/kermes")
             return 77
-    for commit, mons, has_rbd in RELEASES:
+    for release in RELEASES:
+        commit = release.commit
         print(f"from {commit}", flush=True)
         old, directory = releases / commit / "kermes", Path.cwd().resolve() / f"from-{commit}"
         try:
-            upgrade(Cluster(old, directory, mons), old, has_rbd)
+            upgrade(Cluster(old, directory, release), old, release)
         except (AssertionError, rados.Error, rbd.Error):
             for log in sorted(directory.glob("log/*.log")):
                 print(*log.read_text().splitlines()[-5:], sep="\n")
