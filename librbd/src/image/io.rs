@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
 
-/// A write of this size is sent from the caller's buffer. A smaller one is cheaper to copy.
+/// With zero-copy writes, a write of this size is sent from the caller's buffer. A smaller one is cheaper to copy.
 const LEND_BYTES_MIN: usize = 32 << 10;
 /// The longest wait in one call of `rbd_poll_io_events`.
 const REAP_WAIT_MAX: Duration = Duration::from_millis(100);
@@ -98,6 +98,7 @@ impl Io for Read {
 }
 
 impl Write {
+    /// Copies the data unless zero-copy writes are on, because librbd lets its caller free the buffer at once.
     fn new(image: &Image, offset: u64, from: Address, len: usize) -> Self {
         let buffer = from.with_len(len);
         if len < LEND_BYTES_MIN || !image.may_lend_buffers {

@@ -53,7 +53,7 @@ impl Image {
     fn open(io: &IoCtx, name: String, snapshot: Option<String>, access: Access) -> Result<Self> {
         let options = &io.connection.options;
         let may_signal_ahead = options.flag("kermes_rbd_wait_in_poll")?.unwrap_or(true);
-        let may_lend_buffers = !options.flag("rbd_disable_zero_copy_writes")?.unwrap_or(false);
+        let may_lend_buffers = !options.flag("rbd_disable_zero_copy_writes")?.unwrap_or(true);
         let key = io.call(async move |local, pool| {
             let image = ImageRef::Name(&name);
             let disk = match snapshot.as_deref().filter(|snapshot| !snapshot.is_empty()) {

@@ -75,6 +75,24 @@ def a_flush_completes_after_earlier_writes():
 
 
 @test
+def a_write_copies_its_data_before_it_returns():
+    data, size = DATA[: 4 * OBJECT], c_uint64(4 * OBJECT)
+    buffer = ctypes.create_string_buffer(data, len(data))
+    vector = (c_uint64 * 2)(ctypes.addressof(buffer), len(data))
+    handles = [completion() for _ in range(3)]
+    with client.create("copied", SIZE, order=20) as image:
+        # The writes to the image wait for its lock, so nothing of them is sent yet.
+        with stopped_osds():
+            ok(image.call("aio_write", 0, size, buffer, handles[0]))
+            ok(image.call("aio_writev", vector, 1, size, handles[1]))
+            ok(library.rados_aio_write_full(client.io, b"o", handles[2], buffer, size))
+            ctypes.memset(buffer, 0, len(data))
+        assert [result_of(handle) for handle in handles] == [0, 0, 0]
+        assert image.read(0, 2 * len(data)) == 2 * data
+        assert io.read("o", len(data)) == data
+
+
+@test
 def the_parts_of_a_large_read_arrive_in_their_places():
     data, start = DATA * 3, 12345
     expected = data[start:] + bytes(SIZE)

@@ -1,6 +1,6 @@
 """Large writes of libkermes_rbd.so arrive intact over a network that loses packets.
 
-The library splices them, so TCP retransmits from the caller's own pages, which fio refills as soon as a write completes.
+With zero copy the library splices them, so TCP retransmits from the caller's own pages, which fio refills as soon as a write completes.
 """
 
 import os
@@ -35,8 +35,10 @@ def tcp_counter(name):
 def write_and_verify():
     """Returns the number of connections that were opened meanwhile."""
     job = "--name=job --ioengine=rbd --pool=rbd --rbdname=image --rw=randwrite --bsrange=128k-4M --iodepth=4"
+    job += " --verify=crc32c --verify_state_save=0"
+    zero_copy = {**os.environ, "CEPH_ARGS": "--rbd-disable-zero-copy-writes=false"}
     before = tcp_counter("ActiveOpens")
-    run(f"{KERMES} run -- fio {job} --verify=crc32c --verify_state_save=0", timeout=300)
+    run(f"{KERMES} run -- fio {job}", env=zero_copy, timeout=300)
     return tcp_counter("ActiveOpens") - before
 
 

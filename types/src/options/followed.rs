@@ -288,7 +288,7 @@ pub const FOLLOWED: &[OptionInfo] = &[
     option("rbd_default_stripe_unit", Kind::Size, "", "0", CLIENTS, AnyTime,
         "stripe unit of new images; 0: the object size (bytes)"),
     option("rbd_disable_zero_copy_writes", Kind::Bool, "", "true", CLIENTS, AnyTime,
-        "copies the caller's buffer of every write; the default of libkermes_rbd.so is false"),
+        "copies the data of every write; if false, a program must leave its buffer alone until the write completes"),
     option("rbd_move_to_trash_on_remove", Kind::Bool, "", "false", CLIENTS, AnyTime,
         "removing an image moves it to the trash"),
     option("rbd_move_to_trash_on_remove_expire_seconds", Kind::Uint, "", "0", CLIENTS, AnyTime,

@@ -36,6 +36,9 @@ pub struct StartArgs {
     /// One more argument of `kermes dev up`, such as --up=--cores-per-osd=2
     #[arg(long, value_name = "ARGUMENT", allow_hyphen_values = true)]
     up: Vec<String>,
+    /// Turn on zero-copy writes in Kermes's own library. The results name the systems that have them
+    #[arg(long)]
+    zero_copy: bool,
     /// The directory of the OSDs' files. The disk below it is what is measured [default: $TMPDIR]
     #[arg(long, value_name = "DIR")]
     dir: Option<PathBuf>,
@@ -77,10 +80,14 @@ impl StartArgs {
         for (index, kind) in self.start.iter().enumerate() {
             let image = format!("compare{index}");
             let with_library = |name: &str, cluster: &Cluster| -> anyhow::Result<System> {
-                Ok(System {
-                    prefix: vec![kermes().display().to_string(), "run".into(), "--".into()],
-                    ..with_image(name, cluster, cluster.osd_pids()?, &image, mib)?
-                })
+                let mut system = with_image(name, cluster, cluster.osd_pids()?, &image, mib)?;
+                system.prefix = vec![kermes().display().to_string(), "run".into(), "--".into()];
+                if self.zero_copy {
+                    system.name.push_str(", zero copy");
+                    let arguments = system.env.entry("CEPH_ARGS".into()).or_default();
+                    arguments.push_str(" --rbd-disable-zero-copy-writes=false");
+                }
+                Ok(system)
             };
             systems.push(match (kind, &clusters) {
                 (Kind::Kermes, Clusters { kermes: Some(cluster), .. }) => {
