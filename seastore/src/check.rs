@@ -288,6 +288,7 @@ impl Store {
 
     /// Gives up metadata that are in memory beyond the budget, for callers without turns.
     pub fn trim_cache(&mut self) {
+        self.evict_values();
         self.meta.pager.evict();
     }
 

@@ -196,7 +196,8 @@ pub enum ReadError {
         device_offset: u64,
         error: Option<IoError>,
     },
-    /// Of a refused transaction only: what it copies of this object has no room.
+    /// Of a refused transaction only: the store has no space for what it copies of this object, or the object has too
+    /// many xattrs or large values.
     NoRoom {
         object: Option<ObjectName>,
     },
@@ -225,7 +226,7 @@ impl fmt::Display for ReadError {
                 if let Some(object) = object {
                     write!(f, "object {object}: ")?;
                 }
-                write!(f, "the store is full, and a copy takes more than was expected")
+                write!(f, "the store has no space for the omap or the xattrs")
             }
             Self::NotMounted => write!(f, "the store is not mounted"),
             Self::Failed(e) => write!(f, "{e}"),

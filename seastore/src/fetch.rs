@@ -2,7 +2,9 @@
 
 mod rebuild;
 
-use crate::event::{CheckpointPart, Corrupt, ReadError, StoreEffect, StoreError, StoreEvent};
+use crate::event::{
+    CheckpointPart, Corrupt, ReadData, ReadError, StoreEffect, StoreError, StoreEvent,
+};
 use crate::meta::touch::Needs;
 use crate::meta::{is_group, is_onode};
 use crate::store::{Io, Miss, MissKind, Phase, Store};
@@ -130,6 +132,12 @@ impl Fetching {
         users.extend(std::mem::take(&mut self.injected).into_keys());
         users
     }
+    /// Whether the fetch with this token has not ended.
+    pub fn is_waiting(&self, token: u64) -> bool {
+        self.after_queue.contains(&token)
+            || self.injected.contains_key(&token)
+            || self.waiters.values().any(|waiters| waiters.contains(&Waiter::User(token)))
+    }
     /// Reads that something waits for.
     pub fn under_way(&self) -> usize {
         self.waiters.len()
@@ -184,7 +192,14 @@ impl Store {
             self.events.push(StoreEvent::Fetched { token, result });
             return;
         }
+        self.values.pin_used(token);
         match miss.0 {
+            MissKind::Value(ref value) if self.values.get(value.id).is_none() => {
+                let object = value.object.clone().into();
+                if self.values.wait_for(value.id, object, value.len, token) {
+                    self.continue_load(value.id, Ok(ReadData { pieces: Vec::new(), crc: None }));
+                }
+            }
             MissKind::Injected(key) => {
                 self.fetching.injected.insert(token, key);
                 // There is something to read on any device: the superblock.

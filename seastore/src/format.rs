@@ -24,6 +24,17 @@ pub const FORMAT_VERSION_ZONED: u32 = 8;
 pub const FORMAT_VERSION_SHARED: u32 = 9;
 /// The format of a store whose number of shards has been changed; see [`Resharded`].
 pub const FORMAT_VERSION_RESHARDED: u32 = 10;
+/// Added to the version of a store that may hold large values; see [`Superblock::large_values`].
+const LARGE_VALUES_VERSION_STEP: u32 = 4;
+/// The newest version.
+const FORMAT_VERSION_MAX: u32 = FORMAT_VERSION_RESHARDED + LARGE_VALUES_VERSION_STEP;
+/// No object reaches past this many bytes (1 TiB).
+pub const OBJECT_SIZE_MAX: u64 = 1 << 40;
+/// The longest xattr value, omap value and omap header, in bytes.
+pub const LARGE_VALUE_BYTES_MAX: usize = 128 << 20;
+/// The longest value that is stored in a page, in bytes, and the longest that releases up to 0.2.0 store at all. With
+/// its key it fits in the smallest segment. A longer one is a *large value*, which is stored as data blocks.
+pub const VALUE_BYTES_MAX: usize = 512 << 10;
 /// Bytes of the superblock that mean something; the rest of its block is zero.
 const SUPERBLOCK_BYTES: usize = 128;
 const SEGMENT_BYTES_MIN: u64 = 1 << 20;
@@ -48,7 +59,8 @@ const ACTIVE_ZONES_MIN: u32 = 6;
 /// | offset | size | field                                          |
 /// |      0 |   16 | magic "kermes seastore\n"                      |
 /// |     16 |    4 | crc32c (seed !0) of bytes 20..128              |
-/// |     20 |    4 | format version: 7, 8 (zoned), 9 or 10          |
+/// |     20 |    4 | format version: 7, 8 (zoned), 9 or 10;         |
+/// |        |      | 4 more with large values                       |
 /// |     24 |   16 | cluster fsid                                   |
 /// |     40 |   16 | osd uuid                                       |
 /// |     56 |   16 | store uuid, new at every mkfs                  |
@@ -82,6 +94,9 @@ pub struct Superblock {
     pub zones: Option<ZoneTraits>,
     /// `None` while the store has the shards that `mkfs` made, one for each region.
     pub resharded: Option<Resharded>,
+    /// The store may hold values that are stored as data blocks, which earlier formats lack. A shard sets this when
+    /// it writes the first one. It cannot rewrite the superblock of a zoned device, so there this is set beforehand.
+    pub large_values: bool,
 }
 
 /// What a new store is made of.
@@ -267,18 +282,22 @@ impl Superblock {
 
     /// The version of the format on the device.
     pub fn version(&self) -> u32 {
-        match (self.zones, self.group_shards) {
+        let layout = match (self.zones, self.group_shards) {
             (Some(_), _) => FORMAT_VERSION_ZONED,
             _ if self.resharded.is_some() => FORMAT_VERSION_RESHARDED,
             (None, 1) => FORMAT_VERSION,
             (None, _) => FORMAT_VERSION_SHARED,
-        }
+        };
+        layout + LARGE_VALUES_VERSION_STEP * u32::from(self.large_values)
     }
 
     /// The superblock of the same store in the newest format. Both copies on the device must be
     /// durably replaced by it before a store is opened with it: an older program accepts a device
     /// if either copy has a version that it knows.
     pub fn upgraded(self) -> Self {
+        if self.zones.is_some() {
+            return Self { large_values: true, ..self };
+        }
         if self.shares_segments() {
             return self;
         }
@@ -382,15 +401,15 @@ impl Superblock {
         if expected != found {
             return Err(ProbeError::Corrupt { expected, found });
         }
-        let zoned = u32_at(20) == FORMAT_VERSION_ZONED;
-        let resharded = (u32_at(20) == FORMAT_VERSION_RESHARDED).then(|| Resharded::decode(block));
-        let shared = u32_at(20) == FORMAT_VERSION_SHARED || resharded.is_some();
-        if u32_at(20) != FORMAT_VERSION && !zoned && !shared {
-            return Err(ProbeError::WrongVersion {
-                found: u32_at(20),
-                known: FORMAT_VERSION_RESHARDED,
-            });
+        let version = u32_at(20);
+        if !(FORMAT_VERSION..=FORMAT_VERSION_MAX).contains(&version) {
+            return Err(ProbeError::WrongVersion { found: version, known: FORMAT_VERSION_MAX });
         }
+        let large_values = version > FORMAT_VERSION_RESHARDED;
+        let layout = version - LARGE_VALUES_VERSION_STEP * u32::from(large_values);
+        let zoned = layout == FORMAT_VERSION_ZONED;
+        let resharded = (layout == FORMAT_VERSION_RESHARDED).then(|| Resharded::decode(block));
+        let shared = layout == FORMAT_VERSION_SHARED || resharded.is_some();
         let sb = Self {
             cluster: uuid_at(24),
             osd_uuid: uuid_at(40),
@@ -408,6 +427,7 @@ impl Superblock {
                 capacity: u32_at(92) as u64,
                 active_max: u32_at(112),
             }),
+            large_values,
         };
         let segments_sane = match &sb.zones {
             None => {
@@ -511,6 +531,7 @@ pub fn superblock_for(params: &MkfsParams) -> Result<Superblock, MkfsError> {
         region_bytes,
         zones: params.zones,
         resharded: None,
+        large_values: false,
     };
     Ok(superblock.upgraded())
 }

@@ -31,6 +31,7 @@ mod driver;
 pub mod event;
 mod fetch;
 pub mod format;
+mod format_upgrade;
 mod in_place;
 mod joined_crc;
 mod journal;
@@ -49,9 +50,11 @@ mod shared;
 pub mod sharing;
 mod slots;
 mod space;
+mod spill;
 mod store;
 mod tree;
 pub mod txn;
+mod value_cache;
 mod zones;
 
 pub use check::{Check, CheckStep, Finding};
@@ -68,8 +71,9 @@ pub use lost_page::{DependentSearch, HashPosition, LostPage};
 pub use report::{SpaceReport, UTILISATION_STEPS, Usage};
 pub use scan::{ObjectScan, Scanned};
 pub use shared::Apart;
-pub use store::{Miss, Store, StoreConfig, StoreCounters};
+pub use spill::{ATTRIBUTE_COST_MAX, attribute_cost};
+pub use store::{LargeValue, Miss, Store, StoreConfig, StoreCounters};
 pub use txn::{
-    NAME_BYTES_MAX, OBJECT_SIZE_MAX, OMAP_KEY_BYTES_MAX, ObjectName, Transaction, TxnOp,
-    VALUE_BYTES_MAX,
+    LARGE_VALUE_BYTES_MAX, NAME_BYTES_MAX, OBJECT_SIZE_MAX, OMAP_KEY_BYTES_MAX, ObjectName,
+    Transaction, TxnOp, VALUE_BYTES_MAX,
 };

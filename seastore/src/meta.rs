@@ -5,6 +5,7 @@
 
 pub(crate) mod group;
 pub(crate) mod key;
+pub(crate) mod large;
 pub(crate) mod onode;
 pub(crate) mod touch;
 mod xattrs;
@@ -12,6 +13,7 @@ mod xattrs;
 use crate::format::BLOCK;
 use crate::journal::change::{Change, Moved, WrittenRun};
 use crate::meta::group::{Group, GroupRef, set_in_place};
+use crate::meta::large::{ValueExtent, ValueKey};
 use crate::meta::onode::{BLOCKS_MAX, Onode, OnodeRef, Run};
 use crate::root::Garbage;
 use crate::segments::Segments;
@@ -680,6 +682,18 @@ impl Meta {
         self.omap.remove_range(&mut self.pager, &first, &last, usize::MAX);
     }
 
+    /// Sets or removes an entry in the current object's table of large values. The blocks of the old value are removed
+    /// in the background, so this needs no page but the onode's.
+    fn set_large_value(&mut self, key: &ValueKey, extent: Option<ValueExtent>) {
+        self.steps += 1;
+        let onode = self.changing();
+        let Some(old) = onode.large_values.set(key, extent) else { return };
+        let runs: Vec<Run> = onode.overlaps(old.block, old.blocks().end).collect();
+        onode.remove_runs(old.block, old.aligned_end());
+        let garbage = |run: Run| Garbage::Laddrs { first: run.laddr, blocks: run.blocks.into() };
+        self.garbage.extend(runs.into_iter().map(garbage));
+    }
+
     /// Removes a part of what is left to the background.
     fn collect(&mut self, steps: u32, segments: &mut Segments) {
         let Some(front) = self.garbage.front().cloned() else { return };
@@ -767,6 +781,10 @@ impl Meta {
                 self.ensure(o);
                 self.omap_set_header(header);
             }
+            Change::SetLargeValue { o, key, extent } => {
+                self.ensure(o);
+                self.set_large_value(key, *extent);
+            }
             Change::Clone { from, to } => self.clone_object(from, to, segments),
             Change::CloneRange { from, to, from_block, to_block, blocks, end } => {
                 self.clone_range(from, to, *from_block, *to_block, *blocks, segments);
@@ -817,7 +835,7 @@ pub(crate) fn group_of(value: &[u8]) -> GroupRef<'_> {
 
 /// Blocks from `block` on that have no logical address.
 fn gap_after(onode: &Onode, block: u32) -> u32 {
-    onode.overlaps(block, BLOCKS_MAX).next().map_or(u32::MAX, |run| run.block - block)
+    onode.overlaps(block, u32::MAX).next().map_or(u32::MAX, |run| run.block - block)
 }
 fn has_runs(onode: &Onode, chunk: u32) -> bool {
     onode.overlaps(chunk, chunk + CHUNK).next().is_some()

@@ -10,6 +10,7 @@ use crate::segments::Segments;
 use crate::store::{Io, Miss, MissKind, Phase, Store, Waiting};
 use crate::tree::TreeError;
 use crate::txn::ObjectName;
+use crate::value_cache::ValueId;
 use bytes::Bytes;
 use std::collections::VecDeque;
 use types::HObject;
@@ -34,6 +35,15 @@ enum Afterwards {
     Keep,
     /// If they were scattered, they lie together the next time.
     Gather,
+    /// They are a piece of a large value. The read's token is the value's ID, and its offset counts from the value's start.
+    Value,
+}
+
+/// Who gets the result of a read.
+#[derive(Clone, Copy)]
+pub(crate) enum Receiver {
+    Caller { token: u64 },
+    Load(ValueId),
 }
 
 /// Plans whose memory is kept for later ones, and the most spans that such a plan has.
@@ -98,6 +108,12 @@ pub(crate) struct PendingRead {
 }
 
 impl PendingRead {
+    pub fn receiver(&self) -> Receiver {
+        match self.afterwards {
+            Afterwards::Value => Receiver::Load(self.token),
+            _ => Receiver::Caller { token: self.token },
+        }
+    }
     pub fn is_planned(&self) -> bool {
         self.plan.is_some()
     }
@@ -160,8 +176,56 @@ impl Store {
             Phase::Failed(e) => return Err(ReadError::Failed(*e)),
             _ => return Err(ReadError::NotMounted),
         }
+        let result = self.start_read(o.clone().into(), (offset, len), token, afterwards);
+        fx.append(&mut self.out);
+        match result {
+            Some(result) => result.map(ReadStart::Ready),
+            None => Ok(ReadStart::Pending),
+        }
+    }
+
+    /// Takes a piece of a large value, and reads the next one. Small pieces need few pages and little memory at once.
+    pub(crate) fn continue_load(&mut self, id: ValueId, mut piece: Result<ReadData, ReadError>) {
+        let result = loop {
+            let Some(load) = self.values.load(id) else { return };
+            match piece {
+                Ok(data) => data.pieces.into_iter().for_each(|piece| match piece {
+                    Piece::Data(data) => load.bytes.extend_from_slice(&data),
+                    Piece::Zeros(_) => unreachable!("the plan of a large value has no holes"),
+                }),
+                // The value was replaced or removed meanwhile, which the caller sees when it tries again.
+                Err(ReadError::NotFound) => break Ok(()),
+                Err(error) => break Err(error),
+            }
+            if load.bytes.len() >= load.len {
+                break Ok(());
+            }
+            let range = (load.bytes.len() as u64, READ_BLOCKS_MAX as u64 * BLOCK);
+            let object = load.object.clone();
+            let Some(next) = self.start_read(object, range, id, Afterwards::Value) else { return };
+            piece = next;
+        };
+        for token in self.values.end_load(id) {
+            self.events.push(StoreEvent::Fetched { token, result: result.clone() });
+        }
+    }
+
+    pub(crate) fn deliver_read(&mut self, to: Receiver, result: Result<ReadData, ReadError>) {
+        match to {
+            Receiver::Caller { token } => self.events.push(StoreEvent::ReadDone { token, result }),
+            Receiver::Load(id) => self.continue_load(id, result),
+        }
+    }
+
+    /// The answer, if nothing has to be waited for.
+    fn start_read(
+        &mut self,
+        object: ObjectName,
+        (offset, len): (u64, u64),
+        token: u64,
+        afterwards: Afterwards,
+    ) -> Option<Result<ReadData, ReadError>> {
         self.in_place.pace.on_operation(len.min(READ_BLOCKS_MAX as u64 * BLOCK) / BLOCK);
-        let object: ObjectName = o.clone().into();
         let mut read = PendingRead {
             token,
             object,
@@ -175,7 +239,8 @@ impl Store {
             afterwards,
         };
         // What was submitted before is seen, what comes later is not.
-        let result = if self.settled(&read.object).is_err() {
+        // A large value never changes, so its read need not wait.
+        if afterwards != Afterwards::Value && self.settled(&read.object).is_err() {
             read.queued = true;
             let id = self.reads.insert(read);
             self.queue.push_back(Waiting::Read(id));
@@ -183,11 +248,6 @@ impl Store {
             None
         } else {
             self.try_read(read)
-        };
-        fx.append(&mut self.out);
-        match result {
-            Some(result) => result.map(ReadStart::Ready),
-            None => Ok(ReadStart::Pending),
         }
     }
 
@@ -220,7 +280,7 @@ impl Store {
                 let error = FetchError::Misfit { page };
                 return Some(Err(self.read_error(Some(read.object), &error)));
             }
-            Err(MissKind::Queue | MissKind::Injected(_)) => {
+            Err(MissKind::Queue | MissKind::Injected(_) | MissKind::Value(_)) => {
                 unreachable!("a plan is made of the trees alone")
             }
         }
@@ -240,9 +300,9 @@ impl Store {
         let Some(mut read) = self.reads.remove(id) else { return };
         self.unplanned -= 1;
         read.queued = false;
-        let token = read.token;
+        let receiver = read.receiver();
         if let Some(result) = self.try_read(read) {
-            self.events.push(StoreEvent::ReadDone { token, result });
+            self.deliver_read(receiver, result);
         }
     }
 
@@ -251,11 +311,22 @@ impl Store {
         let Some(onode) = self.meta.onode_ref(&read.object).map_err(|e| Miss::from(e).0)? else {
             return Ok(false);
         };
-        read.end = read.offset.saturating_add(read.len).min(onode.size()).max(read.offset);
+        let (base, size) = match read.receiver() {
+            Receiver::Caller { .. } => (0, onode.size()),
+            Receiver::Load(id) => {
+                let mut extents = onode.large_values().iter().map(|(_, _, extent)| extent);
+                let Some(extent) = extents.find(|extent| onode.value_id(*extent) == id) else {
+                    return Ok(false);
+                };
+                (extent.block, extent.len.into())
+            }
+        };
+        read.end = read.offset.saturating_add(read.len).min(size).max(read.offset);
         if read.end == read.offset {
             return Ok(true);
         }
-        let (first, end) = ((read.offset / BLOCK) as u32, read.end.div_ceil(BLOCK) as u32);
+        let (first, end) =
+            (base + (read.offset / BLOCK) as u32, base + read.end.div_ceil(BLOCK) as u32);
         let mut at = first;
         for run in onode.overlaps(first, end) {
             plan.hole(run.block - at);
@@ -353,7 +424,7 @@ impl Store {
             self.gather(plan.blocks());
         }
         self.put_aside(plan);
-        self.events.push(StoreEvent::ReadDone { token: read.token, result });
+        self.deliver_read(read.receiver(), result);
     }
 
     fn finish_read(&mut self, read: &PendingRead, plan: &Plan) -> Result<ReadData, ReadError> {
@@ -361,6 +432,12 @@ impl Store {
             Cut { skip: read.offset % BLOCK, left: read.end - read.offset, pieces: vec![] };
         for span in &plan.spans {
             match span {
+                // A large value has no holes, so its blocks were lost with a page of the LBA tree.
+                Span::Hole { .. } if read.afterwards == Afterwards::Value => {
+                    let object = read.object.clone();
+                    let corrupt = Corrupt { object, device_offset: 0, expected: 0, found: !0 };
+                    return Err(ReadError::Corrupt(corrupt));
+                }
                 Span::Hole { blocks } => out.zeros(*blocks as u64 * BLOCK),
                 Span::Memory(data) => out.data(data.clone()),
                 Span::Lost { place, crc } => {

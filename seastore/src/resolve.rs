@@ -10,9 +10,10 @@ use crate::fetch::Staged;
 use crate::format::BLOCK;
 use crate::in_place::{Displaced, RewriteInPlace};
 use crate::journal::change::{self, Change, Moved, WrittenRun};
+use crate::meta::large::{ValueKey, ValueKind};
 use crate::meta::{EXTENT_BLOCKS, key};
 use crate::store::Store;
-use crate::txn::{ObjectName, TxnOp, copies_bytes};
+use crate::txn::{ObjectName, TxnOp, VALUE_BYTES_MAX, copies_bytes};
 use bytes::{Bytes, BytesMut};
 use types::node::BLOCK_SIZE;
 
@@ -30,6 +31,67 @@ const PIECE_BLOCKS: u32 = 512;
 const OMAP_BYTES: usize = 48 << 10;
 
 impl Store {
+    /// Writes the large values that `op` sets and leaves empty ones in their place, and gives up the large values that
+    /// it replaces or removes. `spills` says that the xattr which it sets becomes a large value.
+    pub(crate) fn apply_large_values(&mut self, op: &mut TxnOp, spills: bool) {
+        let key = |kind, name: &Bytes| ValueKey { kind, name: name.clone() };
+        let is_large = |value: &Bytes| value.len() > VALUE_BYTES_MAX;
+        match op {
+            TxnOp::SetXattr { o, name, value } => {
+                self.set_large_value(o, key(ValueKind::Xattr, name), spills.then_some(value));
+            }
+            TxnOp::RemoveXattr { o, name } => {
+                self.set_large_value(o, key(ValueKind::Xattr, name), None)
+            }
+            TxnOp::OmapSet { o, pairs } => {
+                for (name, value) in pairs {
+                    let large = is_large(value).then_some(value);
+                    self.set_large_value(o, key(ValueKind::OmapValue, name), large);
+                }
+            }
+            TxnOp::OmapSetHeader { o, header } => {
+                let large = is_large(header).then_some(header);
+                self.set_large_value(o, key(ValueKind::OmapHeader, &Bytes::new()), large);
+            }
+            TxnOp::OmapRemove { o, keys } => {
+                for name in keys {
+                    self.set_large_value(o, key(ValueKind::OmapValue, name), None);
+                }
+            }
+            TxnOp::OmapRemoveRange { o, first, last } => self.remove_large_values(o, |key| {
+                key.kind == ValueKind::OmapValue && *first <= key.name && key.name < *last
+            }),
+            TxnOp::OmapClear { o } => {
+                self.remove_large_values(o, |key| key.kind != ValueKind::Xattr)
+            }
+            _ => {}
+        }
+    }
+
+    fn remove_large_values(&mut self, o: &ObjectName, is_removed: impl Fn(&ValueKey) -> bool) {
+        let Some(onode) = self.meta.opened(o) else { return };
+        let keys: Vec<_> =
+            onode.large_values.keys().filter(|key| is_removed(key)).cloned().collect();
+        keys.into_iter().for_each(|key| self.set_large_value(o, key, None));
+    }
+
+    /// Takes `value` and writes it to free blocks of the object. `None` only gives up the old large value, if any.
+    fn set_large_value(&mut self, o: &ObjectName, key: ValueKey, value: Option<&mut Bytes>) {
+        let Some(mut value) = value.map(std::mem::take) else {
+            if self.meta.opened(o).is_some_and(|onode| onode.large_values.contains(&key)) {
+                self.change(Change::SetLargeValue { o: o.clone(), key, extent: None });
+            }
+            return;
+        };
+        self.counters.user_bytes += value.len() as u64;
+        let extent = self.meta.ensured(o).large_values.find_space(value.len());
+        let mut tail = BytesMut::from(&value.split_off(value.len() / BLOCK_SIZE * BLOCK_SIZE)[..]);
+        tail.resize(tail.len().next_multiple_of(BLOCK_SIZE), 0);
+        let parts = [value, tail.freeze()].into_iter().filter(|part| !part.is_empty());
+        self.write_blocks(o, extent.block, extent.blocks().len(), parts, 0, &[]);
+        self.change(Change::SetLargeValue { o: o.clone(), key, extent: Some(extent) });
+    }
+
     pub(crate) fn apply_op(&mut self, op: TxnOp) {
         match op {
             TxnOp::CreateCollection { pg, bits } => {

@@ -74,14 +74,7 @@ impl Store {
                             continue;
                         }
                         let Ok(o) = key::decode_name(name) else { continue };
-                        let onode = OnodeRef::stored(page.value(i));
-                        let info = ObjectInfo {
-                            size: onode.size(),
-                            xattr_count: onode.xattr_count() as usize,
-                            omap_count: onode.omap_count() as usize,
-                            omap_header_bytes: onode.omap_header_bytes() as usize,
-                        };
-                        found.push((o.into(), info));
+                        found.push((o.into(), OnodeRef::stored(page.value(i)).info()));
                     }
                     if !found.is_empty() {
                         return Scanned::Objects(found);

@@ -6,6 +6,7 @@ use crate::checkpointer::{COPIES_APART, Checkpointer};
 use crate::event::{StoreEvent, SubmitError};
 use crate::format::BLOCK;
 use crate::meta::touch::Takes;
+use crate::spill::{SPILL_BYTES_MIN, crowded_bytes};
 use crate::store::{Phase, Store, StoreConfig};
 use crate::tree::table::CHUNK_ENTRIES;
 use crate::txn::{Transaction, TxnOp};
@@ -31,14 +32,22 @@ const CUSHION_MAX: u64 = 3;
 pub(crate) struct Admitted {
     /// In the journal and of pages that are new, bytes, about.
     pub bytes: u64,
+    /// The available blocks that it needs besides those of its pages.
     data_blocks: u64,
     delta_bytes: u64,
     class: Class,
     /// What it copies is not told by its operations.
     copies: bool,
+    /// It sets a value that is too large for a page.
+    has_large_values: bool,
 }
 
 impl Admitted {
+    /// Whether it may write large values, if the largest onode that it changes has `onode_bytes`.
+    pub fn may_spill(&self, onode_bytes: usize, segment_bytes: usize) -> bool {
+        self.has_large_values
+            || onode_bytes + self.delta_bytes as usize > crowded_bytes(segment_bytes)
+    }
     /// Whether it may use [`RESERVE_FREEING`].
     fn is_urgent(&self) -> bool {
         self.class.is_exempt() && self.delta_bytes <= SMALL_BYTES_MAX
@@ -52,7 +61,7 @@ impl Store {
     /// Whether there is space for `txn` and whether it can be written right away.
     pub(crate) fn admit(&self, txn: &Transaction) -> Result<Admitted, SubmitError> {
         let (mut data, mut edges, mut deltas) = (0, 0, 0);
-        let mut copies = false;
+        let (mut copies, mut large) = (false, 0);
         for (index, op) in txn.ops.iter().enumerate() {
             op.check(index)?;
             // Blocks at both ends may be written in part.
@@ -65,16 +74,34 @@ impl Store {
                 TxnOp::CloneRange { len, .. } => len / BLOCK + 2,
                 _ => 0,
             };
+            large += op.large_value_blocks();
             edges += op.edge_blocks_max();
+            // An xattr that spills is padded to whole blocks.
+            edges += matches!(op, TxnOp::SetXattr { value, .. } if value.len() >= SPILL_BYTES_MIN)
+                as u64;
             deltas += op.delta_bytes_max();
             copies |= matches!(op, TxnOp::Clone { .. });
         }
+        data += large;
         // What the deltas tell of becomes pages, which a checkpoint has to write.
-        let bytes = (data + edges) * BLOCK + 2 * deltas + 2 * BLOCK;
+        let mut bytes = (data + edges) * BLOCK + 2 * deltas + 2 * BLOCK;
+        let (class, mut blocks) = (Class::of(txn, data, deltas), data);
+        if deltas > self.config.superblock.segment_bytes.into() {
+            // The reserves do not cover so many deltas, which are in the journal and in pages at the same time. A page
+            // of several blocks may also leave as many empty at the end of a segment.
+            let tails: u64 = txn.ops.iter().map(TxnOp::multi_block_value_bytes).sum();
+            bytes += tails;
+            blocks += (deltas + tails) / BLOCK;
+        }
         // An object's copy shares its data. Whether it has an omap, which is copied, is known later.
-        let class = Class::of(txn, data, deltas);
-        let mut admitted =
-            Admitted { bytes, data_blocks: data, delta_bytes: deltas, class, copies };
+        let mut admitted = Admitted {
+            bytes,
+            data_blocks: blocks,
+            delta_bytes: deltas,
+            class,
+            copies,
+            has_large_values: large > 0,
+        };
         if class == Class::Freeing && self.available_blocks(0) < 0 && self.creates_object(txn) {
             admitted.class = Class::Small;
         }
@@ -325,6 +352,7 @@ impl Store {
     fn has_room(&self, bytes: u64) -> bool {
         matches!(self.phase, Phase::Ready)
             && !self.must_wait()
+            && !self.format_upgrade.is_running()
             && !self.is_paced()
             && !self.is_ahead_of_checkpoint()
             && self.has_segments_for(bytes)

@@ -14,6 +14,7 @@ use crate::discard::Discarder;
 use crate::event::*;
 use crate::fetch::{Fetching, Staged};
 use crate::format::Superblock;
+use crate::format_upgrade::FormatUpgrade;
 use crate::in_place::{InPlaceWriter, RewriteInPlace};
 use crate::journal::Journal;
 use crate::journal::change::WrittenRun;
@@ -28,17 +29,19 @@ use crate::slots::Slots;
 use crate::tree::TreeError;
 use crate::tree::pager::Pager;
 use crate::tree::pages::{MissingPage, PageId};
+use crate::value_cache::{ValueCache, ValueId};
 use crate::zones::Zones;
 use bulk::BulkQueue;
 pub(crate) use device::Io;
 use device::Outstanding;
+pub use look::LargeValue;
 use queue::TRIES;
 pub(crate) use queue::Waiting;
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
-use types::Instant;
 use types::node::WriteMemory;
+use types::{HObject, Instant};
 
 /// Records on their way at once. Above it changes gather in the open one.
 const IN_FLIGHT_MAX: usize = 16;
@@ -53,6 +56,8 @@ const IN_FLIGHT_ZONED_MAX: usize = 2;
 const SPOTS_PART: usize = 64;
 /// The backlog of blocks to rewrite in place takes at most this fraction of it, also in addition.
 const BACKLOG_PART: usize = 64;
+/// Large values that no caller needs any more take at most this fraction of it, also in addition.
+const VALUES_PART: usize = 16;
 /// How to open one shard.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct StoreConfig {
@@ -167,6 +172,8 @@ pub struct Store {
     pub(crate) incomplete: BTreeSet<u32>,
     pub(crate) fetching: Fetching,
     pub(crate) data_cache: DataCache,
+    pub(crate) values: ValueCache,
+    pub(crate) format_upgrade: FormatUpgrade,
     pub(crate) reads: Slots<PendingRead>,
     pub(crate) spare_plans: Vec<Plan>,
     /// Reads that wait for metadata: what they see is settled when they have it.
@@ -219,8 +226,17 @@ impl Miss {
     }
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// A large value that is not in memory.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct MissingValue {
+    pub object: HObject,
+    pub id: ValueId,
+    pub len: usize,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum MissKind {
+    Value(Box<MissingValue>),
     Page(PageId),
     /// A transaction that concerns the object waits to be applied.
     Queue,
@@ -265,6 +281,8 @@ impl Store {
             incomplete: BTreeSet::new(),
             fetching: Fetching::default(),
             data_cache: DataCache::new(budget / 2),
+            values: ValueCache::default(),
+            format_upgrade: FormatUpgrade::default(),
             reads: Slots::default(),
             spare_plans: Vec::new(),
             unplanned: 0,
@@ -384,6 +402,7 @@ impl Store {
             self.step_discard();
             self.follow_segments();
             self.evict_pages();
+            self.evict_values();
             self.meta.fit_spots(self.config.cache_bytes / SPOTS_PART);
             debug_assert!(self.journal.writes.is_empty(), "a closed record was not submitted");
             if self.held && self.out.is_empty() && self.ios.is_empty() && !self.waits_for_space() {
@@ -412,6 +431,16 @@ impl Store {
         }
     }
 
+    pub(crate) fn evict_values(&mut self) {
+        self.values
+            .evict(self.config.cache_bytes / VALUES_PART, |token| self.fetching.is_waiting(token));
+    }
+
+    /// The memory that large values take, in bytes.
+    pub fn cached_value_bytes(&self) -> usize {
+        self.values.bytes()
+    }
+
     /// Events of calls that are given no place for them: after `fetch` and `end_of_turn`.
     pub fn take_events(&mut self, events: &mut Vec<StoreEvent>) {
         events.append(&mut self.events);
@@ -424,9 +453,8 @@ impl Store {
         self.phase = Phase::Failed(error);
         self.bulk.clear();
         self.events.push(StoreEvent::Failed(error));
-        for read in self.reads.drain() {
-            let result = Err(ReadError::Failed(error));
-            self.events.push(StoreEvent::ReadDone { token: read.token, result });
+        for read in self.reads.drain().collect::<Vec<_>>() {
+            self.deliver_read(read.receiver(), Err(ReadError::Failed(error)));
         }
         for token in self.fetching.take_users() {
             let result = Err(ReadError::Failed(error));

@@ -2,6 +2,7 @@
 
 use crate::event::SubmitError;
 use crate::format::BLOCK;
+pub use crate::format::{LARGE_VALUE_BYTES_MAX, OBJECT_SIZE_MAX, VALUE_BYTES_MAX};
 use bytes::Bytes;
 use std::rc::Rc;
 use types::{HObject, PgId};
@@ -10,18 +11,11 @@ use types::{HObject, PgId};
 /// strings per operation; `HObject` converts with `into()`.
 pub type ObjectName = Rc<HObject>;
 
-/// No object reaches past this many bytes (1 TiB).
-pub const OBJECT_SIZE_MAX: u64 = 1 << 40;
-
 /// Namespace, key and name of an object are at most this long each, bytes.
 pub const NAME_BYTES_MAX: usize = 4096;
 
 /// A key of an omap is at most this long, bytes.
 pub const OMAP_KEY_BYTES_MAX: usize = 65_000;
-
-/// A value of an omap or an xattr, and the header of an omap, is at most this long, bytes: with its
-/// key it lies in one page, and the page in one segment, of which the smallest have twice as much.
-pub const VALUE_BYTES_MAX: usize = 512 << 10;
 
 /// Changes that become durable together or not at all, applied in order.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -187,19 +181,44 @@ impl TxnOp {
             // Per block a checksum, and where every other block is shared, a run.
             Self::Write { data, .. } => 64 + (data.len() / 4096 + 2) * 24,
             Self::Lose { len, .. } => 64 + (*len as usize / 4096 + 2) * 24,
-            Self::SetXattr { name, value, .. } => name.len() + value.len() + 16,
+            Self::SetXattr { name, value, .. } => value_delta_bytes(name, value),
             Self::RemoveXattr { name, .. } => name.len() + 16,
             Self::OmapSet { pairs, .. } => {
-                pairs.iter().map(|(k, v)| k.len() + v.len() + 16).sum::<usize>() + 16
+                pairs.iter().map(|(k, v)| value_delta_bytes(k, v)).sum::<usize>() + 16
             }
             Self::OmapRemove { keys, .. } => keys.iter().map(|k| k.len() + 8).sum::<usize>() + 16,
             Self::OmapRemoveRange { first, last, .. } => first.len() + last.len() + 16,
-            Self::OmapSetHeader { header, .. } => header.len() + 16,
+            Self::OmapSetHeader { header, .. } => value_delta_bytes(&[], header),
             // Blocks at the edges are written, each with its own entry, and the name again.
             Self::Zero { .. } | Self::Truncate { .. } | Self::CloneRange { .. } => 192,
             _ => 32,
         };
         (name + body) as u64
+    }
+
+    /// Adds up `amount` of the length of each value that it sets.
+    fn sum_over_values(&self, amount: impl Fn(usize) -> u64) -> u64 {
+        match self {
+            Self::SetXattr { value, .. } | Self::OmapSetHeader { header: value, .. } => {
+                amount(value.len())
+            }
+            Self::OmapSet { pairs, .. } => pairs.iter().map(|(_, value)| amount(value.len())).sum(),
+            _ => 0,
+        }
+    }
+
+    /// The bytes of its values that take a page of more than one block.
+    pub(crate) fn multi_block_value_bytes(&self) -> u64 {
+        self.sum_over_values(
+            |len| if (4096..=VALUE_BYTES_MAX).contains(&len) { len as u64 } else { 0 },
+        )
+    }
+
+    /// The data blocks of its values that are too large for a page.
+    pub(crate) fn large_value_blocks(&self) -> u64 {
+        self.sum_over_values(
+            |len| if len > VALUE_BYTES_MAX { (len as u64).div_ceil(BLOCK) } else { 0 },
+        )
     }
 
     /// Blocks that are written again because a part of them goes: no more space is taken for good,
@@ -252,7 +271,7 @@ impl TxnOp {
             Self::OmapSetHeader { header, .. } => header.len(),
             _ => 0,
         };
-        if value > VALUE_BYTES_MAX {
+        if value > LARGE_VALUE_BYTES_MAX {
             return Err(SubmitError::Invalid { op: index, what: "length of a value" });
         }
         for o in self.objects() {
@@ -262,6 +281,14 @@ impl TxnOp {
             }
         }
         Ok(())
+    }
+}
+
+/// The most bytes of deltas that setting one value takes. A large value is described as a write is.
+fn value_delta_bytes(name: &[u8], value: &[u8]) -> usize {
+    match value.len() {
+        len @ ..=VALUE_BYTES_MAX => name.len() + len + 16,
+        len => 2 * name.len() + 128 + (len / 4096 + 2) * 24,
     }
 }
 

@@ -49,7 +49,7 @@ pub(super) fn probe(
 }
 
 /// The block at the start of a zone; where nothing is written, which not all devices can read, zeros.
-fn read_block(device: &Device, offset: u64) -> Result<bytes::Bytes, IoError> {
+pub(super) fn read_block(device: &Device, offset: u64) -> Result<bytes::Bytes, IoError> {
     if let Some(zones) = device.zones() {
         let report = device.report_zones(offset, zones.bytes)?;
         if report.first().is_some_and(|zone| zone.written < BLOCK_SIZE as u64) {
@@ -96,6 +96,9 @@ pub fn open_store(path: &Path, cluster: Option<Fsid>) -> anyhow::Result<(Device,
 /// The first copy counts while it is intact, so it is written last. A crash in between leaves the old state,
 /// and [`crate::upgrade_store`] makes the copies equal again before the store is next written.
 pub(super) fn write_superblock(device: &Device, sb: &Superblock) -> anyhow::Result<()> {
+    // A shard may have written its first large value since `sb` was read.
+    let large_values = sb.large_values || read_superblock(device)?.large_values;
+    let sb = Superblock { large_values, ..*sb };
     sb.offsets().into_iter().rev().try_for_each(|offset| {
         crate::shard::write(device, offset, &sb.encode(), true)
             .with_context(|| format!("cannot write the superblock at {offset}"))
@@ -162,15 +165,20 @@ pub fn repair_superblock(
         if matches!(why, ProbeError::WrongVersion { .. }) {
             return Err(why.into());
         }
-        let of_zone = |op| superblock.zones.map_or(Ok(()), |z| device.zone_op(offset, z.bytes, op));
-        of_zone(ZoneOp::Reset)
-            .and_then(|()| device.write(offset, &superblock.encode(), true))
-            .and_then(|()| of_zone(ZoneOp::Finish))
+        write_copy(device, offset, superblock)
             .with_context(|| format!("cannot repair the superblock at {offset}"))?;
         let text = format!("the superblock at {offset} was damaged and has been repaired: {why}");
         log(runtime::clock::Clock::new().now(), LogLevel::Warn, &text);
     }
     Ok(())
+}
+
+/// Durably replaces one copy of the superblock. On a zoned device a crash may leave that copy empty.
+pub(super) fn write_copy(device: &Device, offset: u64, sb: &Superblock) -> Result<(), IoError> {
+    let of_zone = |op| sb.zones.map_or(Ok(()), |zones| device.zone_op(offset, zones.bytes, op));
+    of_zone(ZoneOp::Reset)?;
+    device.write(offset, &sb.encode(), true)?;
+    of_zone(ZoneOp::Finish)
 }
 
 #[cfg(test)]

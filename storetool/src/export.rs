@@ -181,28 +181,32 @@ impl Export {
             return self.chunk(shard, o, info.size);
         }
         self.put(&Frame::Object { name: (**o).clone(), size: info.size })?;
-        let xattrs = shard.look(|store| {
-            let mut pairs = Vec::new();
-            store.xattrs(o, &mut |k, v| {
-                pairs.push((Bytes::copy_from_slice(k), Bytes::copy_from_slice(v)))
-            })?;
-            Ok(pairs)
-        });
-        match xattrs {
-            Ok(xattrs) => {
-                for (name, value) in xattrs {
-                    self.put(&Frame::Xattr { name, value })?;
-                }
-            }
-            Err(e) => {
-                let finding = Finding::new(format!("xattrs: {e}")).of(o.clone());
-                self.damage(&finding, Lost::Xattrs)?;
-            }
-        }
+        self.xattrs(shard, o)?;
         self.omap(shard, o, info)?;
         self.data(shard, o, info.size)?;
         self.objects += 1;
         self.put(&Frame::ObjectEnd)
+    }
+
+    /// The xattrs are read one by one, because a large one may be damaged by itself.
+    fn xattrs(&mut self, shard: &mut Shard<'_>, o: &ObjectName) -> Result<()> {
+        let damaged = |e| Finding::new(format!("xattrs: {e}")).of(o.clone());
+        let names = shard.look(|store| {
+            let mut names = Vec::new();
+            store.xattr_lengths(o, &mut |name, _| names.push(Bytes::copy_from_slice(name)))?;
+            Ok(names)
+        });
+        let names = match names {
+            Ok(names) => names,
+            Err(e) => return self.damage(&damaged(e), Lost::Xattrs),
+        };
+        for name in names {
+            match shard.look(|store| Ok(store.xattr(o, &name)?.unwrap_or_default().to_vec())) {
+                Ok(value) => self.put(&Frame::Xattr { name, value: value.into() })?,
+                Err(e) => self.damage(&damaged(e), Lost::Xattrs)?,
+            }
+        }
+        Ok(())
     }
 
     /// A damaged chunk is left out entirely: with a hole it would decode to wrong data, while an absent
@@ -240,6 +244,12 @@ impl Export {
                     self.put(&Frame::Omap(pairs))?;
                 }
                 Err(e) => {
+                    if let Some(key) = next_large_key(shard, o, after.as_deref()) {
+                        let what = format!("omap key {}: {e}", super::show::text_of(&key));
+                        self.damage(&Finding::new(what).of(o.clone()), Lost::Omap)?;
+                        after = Some(key);
+                        continue;
+                    }
                     let behind = match &after {
                         Some(key) => format!(" behind {}", super::show::text_of(key)),
                         None => String::new(),
@@ -332,4 +342,17 @@ impl Export {
         }
         Ok(())
     }
+}
+
+/// The omap key that follows `after`, if it has a large value. The keys after it are readable whether or not that is.
+fn next_large_key(shard: &mut Shard<'_>, o: &ObjectName, after: Option<&[u8]>) -> Option<Vec<u8>> {
+    let next = shard.look(|store| {
+        let mut found = None;
+        store.omap_scan_lengths(o, after, b"", &mut |key, len| {
+            found = (len > seastore::VALUE_BYTES_MAX).then(|| key.to_vec());
+            false
+        })?;
+        Ok(found)
+    });
+    next.ok()?
 }

@@ -12,7 +12,7 @@ const VERSION: u32 = 1;
 const HEAD_BYTES: usize = 24;
 const FRAME_BYTES: usize = 20;
 /// No frame's body is longer.
-const BODY_BYTES_MAX: usize = 80 << 20;
+const BODY_BYTES_MAX: usize = seastore::LARGE_VALUE_BYTES_MAX + (1 << 20);
 
 const BEGIN: u8 = 1;
 const OBJECT: u8 = 2;

@@ -129,6 +129,7 @@ impl Fsck {
                 Next::Done => break,
             };
             for (o, info) in found {
+                self.large_values(shard, &o)?;
                 for offset in (0..info.size).step_by(READ_BYTES as usize) {
                     shard.begin_read(&o, offset, READ_BYTES, token);
                     under_way.insert(token, (o.clone(), offset));
@@ -151,6 +152,28 @@ impl Fsck {
         }
         for (o, offset) in damaged {
             self.name_blocks(shard, &o, offset)?;
+        }
+        Ok(())
+    }
+
+    /// Reads the xattrs and omap values of `o` that are stored as data blocks.
+    fn large_values(&mut self, shard: &mut Shard<'_>, o: &ObjectName) -> Result<()> {
+        for value in shard.look(|store| store.large_values(o))? {
+            let Some((_, error)) = shard.fetch(&[value.miss])?.pop() else {
+                self.data_bytes += value.len as u64;
+                continue;
+            };
+            let (what, device_offset) = match error {
+                ReadError::Corrupt(c) => {
+                    ("does not match its checksum".into(), Some(c.device_offset))
+                }
+                ReadError::Io { device_offset, error, .. } => {
+                    (format!("cannot be read ({error})"), Some(device_offset))
+                }
+                other => (format!("cannot be read ({other})"), None),
+            };
+            let finding = Finding::new(format!("the value of {} {what}", value.name)).of(o.clone());
+            self.say(Some(shard.index), Finding { device_offset, ..finding })?;
         }
         Ok(())
     }

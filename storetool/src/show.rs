@@ -290,7 +290,7 @@ fn short(value: &[u8]) -> String {
     }
 }
 
-/// Pairs of an omap after a key, a bounded number of bytes of them; none at the end.
+/// Pairs of an omap after a key, a bounded number of bytes of them; none at the end. A large value is a part by itself.
 pub fn omap_part(
     shard: &mut Shard<'_>,
     o: &HObject,
@@ -298,11 +298,16 @@ pub fn omap_part(
 ) -> Result<Vec<(Vec<u8>, Vec<u8>)>> {
     const PART_BYTES: usize = 256 << 10;
     shard.look(|store| {
-        let (mut pairs, mut bytes) = (Vec::new(), 0);
-        store.omap_scan(o, after, b"", &mut |k, v| {
-            bytes += k.len() + v.len();
-            pairs.push((k.to_vec(), v.to_vec()));
+        let (mut count, mut bytes) = (0, 0);
+        store.omap_scan_lengths(o, after, b"", &mut |key, len| {
+            count += usize::from(len <= seastore::VALUE_BYTES_MAX);
+            bytes += key.len() + len;
             bytes < PART_BYTES
+        })?;
+        let mut pairs = Vec::new();
+        store.omap_scan(o, after, b"", &mut |k, v| {
+            pairs.push((k.to_vec(), v.to_vec()));
+            pairs.len() < count
         })?;
         Ok(pairs)
     })

@@ -1,9 +1,11 @@
 //! Migration of a store to the newest format, when its OSD starts.
 
+use crate::device::{read_block, write_copy};
 use anyhow::Context;
 use runtime::device::Device;
 use seastore::Superblock;
-use types::node::{BLOCK_SIZE, LogLevel};
+use types::node::LogLevel;
+use types::zone::ZoneState;
 
 /// Returns the superblock to mount the store with. The superblock is all that changes.
 ///
@@ -16,15 +18,21 @@ pub fn upgrade_store(
     log: &mut runtime::LogSink,
 ) -> anyhow::Result<Superblock> {
     let new = found.upgraded();
-    for offset in new.offsets().into_iter().rev().filter(|_| new.zones.is_none()) {
+    if new.zones.is_some() && new != found && !may_rewrite_zones(device, &found)? {
+        let text = "the zoned store keeps format 8, and refuses xattrs and omap values above 512 KiB, because a \
+                    superblock is damaged or the device has no active zone to spare";
+        log(runtime::clock::Clock::new().now(), LogLevel::Warn, text);
+        return Ok(found);
+    }
+    for offset in new.offsets().into_iter().rev() {
         let failed = || format!("cannot upgrade the superblock at {offset}");
-        let block = device.read(offset, BLOCK_SIZE).with_context(failed)?;
+        let block = read_block(device, offset).with_context(failed)?;
         // Anything but another superblock of this store is not ours to overwrite here. Besides an older
         // format, that may be what a crash left of a step of resharding.
         if Superblock::decode(&block)
             .is_ok_and(|old| old != new && old.store_uuid == new.store_uuid)
         {
-            device.write(offset, &new.encode(), true).with_context(failed)?;
+            write_copy(device, offset, &new).with_context(failed)?;
         }
     }
     if new != found {
@@ -36,4 +44,17 @@ pub fn upgrade_store(
         log(runtime::clock::Clock::new().now(), LogLevel::Info, &text);
     }
     Ok(new)
+}
+
+/// Whether the superblocks of a zoned device can be rewritten safely. Each is reset first, so the other one must be
+/// intact, and its write needs one more active zone.
+fn may_rewrite_zones(device: &Device, sb: &Superblock) -> anyhow::Result<bool> {
+    let Some(zones) = sb.zones else { return Ok(false) };
+    let whole = device.size() / zones.bytes * zones.bytes;
+    let report = device.report_zones(0, whole).context("cannot read the state of the zones")?;
+    let active = report.iter().filter(|zone| zone.state == ZoneState::Active).count();
+    let is_intact =
+        |offset| read_block(device, offset).is_ok_and(|b| Superblock::decode(&b).is_ok());
+    let has_spare_zone = zones.active_max == 0 || active < zones.active_max as usize;
+    Ok(has_spare_zone && sb.offsets().into_iter().all(is_intact))
 }

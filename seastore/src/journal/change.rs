@@ -8,6 +8,7 @@ pub(crate) mod reader;
 mod tests;
 
 use crate::blob::put_blob;
+use crate::meta::large::{self, ValueExtent, ValueKey};
 use crate::meta::onode::{BLOCKS_MAX, LADDR_END, Run};
 use crate::txn::{OBJECT_SIZE_MAX, ObjectName};
 use bytes::Bytes;
@@ -37,6 +38,7 @@ const MOVE: u8 = 17;
 const COLLECT: u8 = 18;
 const RELEASE: u8 = 19;
 const ACQUIRE: u8 = 20;
+const SET_LARGE_VALUE: u8 = 21;
 
 /// How an object is named: what most have in common is left out.
 const NAME_LONG_POOL: u8 = 1;
@@ -150,7 +152,14 @@ pub(crate) enum Change {
         o: ObjectName,
         header: Bytes,
     },
-    /// `to` gets the size, the runs and the xattrs of `from`, in place of its own. Omaps are
+    /// Points a value to blocks that earlier changes have written, or with `None` makes it an inline one again. The
+    /// blocks that it had are given up. The inline value is a change of its own.
+    SetLargeValue {
+        o: ObjectName,
+        key: ValueKey,
+        extent: Option<ValueExtent>,
+    },
+    /// `to` gets the size, the runs, the xattrs and the large values of `from`, in place of its own. Omaps are
     /// changes of their own.
     Clone {
         from: ObjectName,
@@ -202,6 +211,7 @@ impl Change {
             | Self::OmapRemoveRange { o, .. }
             | Self::OmapClear { o }
             | Self::OmapSetHeader { o, .. }
+            | Self::SetLargeValue { o, .. }
             | Self::Clone { to: o, .. }
             | Self::CloneRange { to: o, .. } => Some(o),
             Self::CreateCollection { .. }
@@ -525,6 +535,10 @@ pub(crate) fn put(out: &mut Vec<u8>, change: &Change, last: &mut Option<ObjectNa
         }
         Change::OmapClear { o } => put_omap_clear(out, o, last),
         Change::OmapSetHeader { o, header } => put_omap_header(out, o, last, header),
+        Change::SetLargeValue { o, key, extent } => {
+            put_tag(out, SET_LARGE_VALUE, o, last);
+            large::put_entry(out, key, *extent);
+        }
         Change::Clone { from, to } => put_clone(out, from, to, last),
         &Change::CloneRange { ref from, ref to, from_block, to_block, blocks, end } => {
             let range = ClonedBlocks { from_block, to_block, blocks, end };

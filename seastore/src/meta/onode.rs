@@ -4,7 +4,9 @@
 //! [`OnodeRef`] reads the stored bytes where they are; [`Onode`] is for changes that move parts.
 
 use crate::blob::BLOB_BYTES_MIN;
+use crate::event::ObjectInfo;
 use crate::format::BLOCK;
+use crate::meta::large::{self, Table, TableRef, ValueExtent, ValueKind};
 use crate::meta::xattrs::{Xattrs, check_xattrs, iter_xattrs};
 use crate::txn::OBJECT_SIZE_MAX;
 use types::enc::{DecodeError, Reader, Result};
@@ -12,11 +14,12 @@ use types::enc::{DecodeError, Reader, Result};
 const VERSION: u8 = 1;
 const SHARED: u8 = 1;
 const OMAP: u8 = 2;
+const LARGE_VALUES: u8 = 4;
 const HEAD_BYTES: usize = 18;
 const OMAP_BYTES: usize = 20;
 const RUN_BYTES: usize = 16;
 
-/// No object has a block of this number or higher.
+/// An object's data ends before this block. Its large values lie from here on.
 pub(crate) const BLOCKS_MAX: u32 = (OBJECT_SIZE_MAX / BLOCK) as u32;
 /// No block of data has this laddr or a higher one.
 pub(crate) const LADDR_END: u64 = 1 << 56;
@@ -52,7 +55,7 @@ impl Run {
     /// Within the bounds of objects and of laddrs.
     pub(crate) fn is_sane(&self) -> bool {
         self.blocks > 0
-            && self.block.checked_add(self.blocks).is_some_and(|end| end <= BLOCKS_MAX)
+            && self.block.checked_add(self.blocks).is_some_and(|end| end <= large::END_BLOCK)
             && self.laddr < LADDR_END
             && self.laddr + self.blocks as u64 <= LADDR_END
     }
@@ -74,6 +77,7 @@ pub(crate) struct OnodeRef<'a> {
     omap_count: u64,
     omap_header_bytes: u32,
     runs: &'a [u8],
+    large_values: TableRef<'a>,
     xattr_count: u32,
     xattrs: &'a [u8],
 }
@@ -87,7 +91,7 @@ impl<'a> OnodeRef<'a> {
             return Err(DecodeError::TooNew { what, compat: version, known: VERSION });
         }
         let flags = r.u8()?;
-        if flags & !(SHARED | OMAP) != 0 {
+        if flags & !(SHARED | OMAP | LARGE_VALUES) != 0 {
             return Err(DecodeError::Invalid { what: "onode flags", value: flags as u64 });
         }
         let size = r.u64()?;
@@ -95,11 +99,7 @@ impl<'a> OnodeRef<'a> {
             return Err(DecodeError::Invalid { what: "object size", value: size });
         }
         let (run_count, xattr_count) = (r.u32()?, r.u32()?);
-        let (omap_id, omap_count, omap_header_bytes) = match flags & OMAP {
-            0 => (0, 0, 0),
-            _ => (r.u64()?, r.u64()?, r.u32()?),
-        };
-        if flags & OMAP != 0 && omap_id == 0 {
+        if flags & OMAP != 0 && u64_at(r.take("omap", OMAP_BYTES)?, 0) == 0 {
             return Err(DecodeError::Invalid { what: "omap id", value: 0 });
         }
         if run_count as usize > r.remaining() / RUN_BYTES {
@@ -107,12 +107,15 @@ impl<'a> OnodeRef<'a> {
         }
         let runs = r.take("runs", run_count as usize * RUN_BYTES)?;
         check_runs(runs)?;
+        if flags & LARGE_VALUES != 0 {
+            let len = r.u32()? as usize;
+            TableRef(r.take("large values", len)?).check()?;
+        }
         if xattr_count as usize > r.remaining() / (2 * BLOB_BYTES_MIN) {
             return Err(DecodeError::Invalid { what: "xattr count", value: xattr_count as u64 });
         }
-        let xattrs = r.rest();
-        check_xattrs(xattrs, xattr_count)?;
-        Ok(Self { flags, size, omap_id, omap_count, omap_header_bytes, runs, xattr_count, xattrs })
+        check_xattrs(r.rest(), xattr_count)?;
+        Ok(Self::stored(bytes))
     }
 
     /// A value of a page that is in memory: it passed [`OnodeRef::new`] when the page was read, or
@@ -129,9 +132,53 @@ impl<'a> OnodeRef<'a> {
             true => (0, 0, 0),
             false => (u64_at(omap, 0), u64_at(omap, 8), u32_at(omap, 16)),
         };
-        let (runs, xattrs) = rest.split_at(run_count as usize * RUN_BYTES);
-        let size = u64_at(head, 2);
-        Self { flags, size, omap_id, omap_count, omap_header_bytes, runs, xattr_count, xattrs }
+        let (runs, rest) = rest.split_at(run_count as usize * RUN_BYTES);
+        let (table, xattrs) = match flags & LARGE_VALUES {
+            0 => (&[][..], rest),
+            _ => rest[4..].split_at(u32_at(rest, 0) as usize),
+        };
+        let (size, large_values) = (u64_at(head, 2), TableRef(table));
+        Self {
+            flags,
+            size,
+            omap_id,
+            omap_count,
+            omap_header_bytes,
+            runs,
+            large_values,
+            xattr_count,
+            xattrs,
+        }
+    }
+
+    /// No less than its stored size, and at most a few bytes more.
+    pub fn encoded_bytes(&self) -> usize {
+        HEAD_BYTES
+            + OMAP_BYTES
+            + self.runs.len()
+            + 4
+            + self.large_values.0.len()
+            + self.xattrs.len()
+    }
+
+    pub fn large_values(&self) -> TableRef<'a> {
+        self.large_values
+    }
+
+    /// The logical address of a large value's first block, which identifies the value.
+    pub fn value_id(&self, extent: ValueExtent) -> u64 {
+        self.laddr_of(extent.block).map_or(LADDR_END, |(laddr, _)| laddr)
+    }
+
+    /// What callers are told about the object.
+    pub fn info(&self) -> ObjectInfo {
+        let large_header = self.large_values.get(ValueKind::OmapHeader, &[]);
+        ObjectInfo {
+            size: self.size,
+            xattr_count: self.xattr_count as usize,
+            omap_count: self.omap_count as usize,
+            omap_header_bytes: large_header.map_or(self.omap_header_bytes, |h| h.len) as usize,
+        }
     }
 
     /// Bytes.
@@ -202,9 +249,6 @@ impl<'a> OnodeRef<'a> {
             .map_while(move |chunk| Run::from_chunk(chunk).cut(first, last))
     }
 
-    pub fn xattr_count(&self) -> u32 {
-        self.xattr_count
-    }
     pub fn xattr(&self, name: &[u8]) -> Option<&'a [u8]> {
         self.xattrs().find(|(n, _)| *n == name).map(|(_, value)| value)
     }
@@ -246,6 +290,7 @@ pub(crate) struct Onode {
     pub shared: bool,
     /// Ascending by block, without overlaps.
     runs: Vec<Run>,
+    pub large_values: Table,
     pub xattrs: Xattrs,
 }
 
@@ -266,19 +311,31 @@ impl Onode {
 
     /// Becomes what is stored, in the memory that it has.
     pub fn load(&mut self, stored: OnodeRef<'_>) {
-        let Self { size, omap_id, omap_count, omap_header_bytes, shared, runs, xattrs } = self;
+        let Self {
+            size,
+            omap_id,
+            omap_count,
+            omap_header_bytes,
+            shared,
+            runs,
+            large_values,
+            xattrs,
+        } = self;
         (*size, *shared) = (stored.size, stored.shared());
         (*omap_id, *omap_count) = (stored.omap_id, stored.omap_count);
         *omap_header_bytes = stored.omap_header_bytes;
         runs.clear();
         runs.extend(stored.runs());
+        large_values.load(stored.large_values);
         xattrs.load_checked(stored.xattrs, stored.xattr_count);
     }
 
     /// What [`Onode::encode_into`] appends.
     pub fn encoded_bytes(&self) -> usize {
         let omap = if self.omap_id == 0 { 0 } else { OMAP_BYTES };
-        HEAD_BYTES + omap + self.runs.len() * RUN_BYTES + self.xattrs.as_bytes().len()
+        let table =
+            if self.large_values.is_empty() { 0 } else { 4 + self.large_values.encoded_bytes() };
+        HEAD_BYTES + omap + self.runs.len() * RUN_BYTES + table + self.xattrs.as_bytes().len()
     }
 
     #[cfg(test)]
@@ -293,7 +350,8 @@ impl Onode {
         out.reserve(self.encoded_bytes());
         let omap = if self.omap_id == 0 { 0 } else { OMAP };
         let shared = if self.shared { SHARED } else { 0 };
-        out.extend_from_slice(&[VERSION, shared | omap]);
+        let large = if self.large_values.is_empty() { 0 } else { LARGE_VALUES };
+        out.extend_from_slice(&[VERSION, shared | omap | large]);
         out.extend_from_slice(&self.size.to_le_bytes());
         out.extend_from_slice(&(self.runs.len() as u32).to_le_bytes());
         out.extend_from_slice(&self.xattrs.count().to_le_bytes());
@@ -309,6 +367,10 @@ impl Onode {
             out.extend_from_slice(&run.block.to_le_bytes());
             out.extend_from_slice(&run.blocks.to_le_bytes());
             out.extend_from_slice(&run.laddr.to_le_bytes());
+        }
+        if large != 0 {
+            out.extend_from_slice(&(self.large_values.encoded_bytes() as u32).to_le_bytes());
+            self.large_values.encode_into(out);
         }
         out.extend_from_slice(self.xattrs.as_bytes());
     }

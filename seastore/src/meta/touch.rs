@@ -63,6 +63,12 @@ pub(crate) struct Toucher<'a> {
     addresses_change: bool,
     /// An earlier operation removes an omap: keys that follow go to a new one.
     omap_reset: bool,
+    /// An earlier operation may take runs away, so that a removal no longer leaves the rest to the background.
+    runs_shrink: bool,
+    /// The stored size of the largest onode that was looked at.
+    pub onode_bytes_max: usize,
+    /// One of those onodes has large values.
+    pub saw_large_values: bool,
     /// Whether the data of the block at a place are at hand.
     at_hand: &'a dyn Fn(u32) -> bool,
     /// What the changes take of memory and journal, if that is asked for.
@@ -99,6 +105,9 @@ impl<'a> Toucher<'a> {
             seen: None,
             addresses_change: false,
             omap_reset: false,
+            runs_shrink: false,
+            onode_bytes_max: 0,
+            saw_large_values: false,
             at_hand,
             takes: None,
         }
@@ -134,11 +143,15 @@ impl<'a> Toucher<'a> {
         }
         let onode = self.needs.note(self.meta.touch_onode(o))?;
         self.seen = Some((o.clone(), onode));
+        if let Some(onode) = &onode {
+            self.onode_bytes_max = self.onode_bytes_max.max(onode.encoded_bytes());
+            self.saw_large_values |= !onode.large_values().is_empty();
+        }
         onode
     }
 
     /// Whatever is added with addresses never used before goes to the last leaf.
-    fn new_blocks(&mut self) {
+    pub fn new_blocks(&mut self) {
         self.touched(self.meta.touch_group(u64::MAX >> 8));
     }
     fn new_omap(&mut self) {
@@ -206,7 +219,7 @@ impl<'a> Toucher<'a> {
 
     fn removal(&mut self, onode: OnodeRef<'a>) {
         let blocks: u64 = onode.runs().map(|r| r.blocks as u64).sum();
-        if blocks <= 64 * GROUP {
+        if blocks <= 64 * GROUP || self.runs_shrink {
             for run in onode.runs() {
                 self.laddrs(run.laddr, run.blocks as u64);
             }
@@ -284,6 +297,11 @@ impl<'a> Toucher<'a> {
 
     pub fn op(&mut self, op: &TxnOp) {
         self.touch_op(op);
+        self.runs_shrink |= match op {
+            TxnOp::Truncate { .. } | TxnOp::Zero { .. } | TxnOp::CloneRange { .. } => true,
+            TxnOp::Remove { .. } => false,
+            _ => self.saw_large_values,
+        };
         self.addresses_change |= !matches!(
             op,
             TxnOp::Write { .. }
@@ -348,7 +366,7 @@ impl<'a> Toucher<'a> {
                     self.removal(to);
                 }
                 if let Some(from) = self.object(o) {
-                    self.clone_blocks(from, 0, BLOCKS_MAX);
+                    self.clone_blocks(from, 0, u32::MAX);
                     self.whole_omap(from);
                 }
                 self.omap_reset = true;
@@ -391,7 +409,10 @@ impl<'a> Toucher<'a> {
     pub fn change(&mut self, change: &Change) {
         match change {
             Change::CreateCollection { .. } | Change::RemoveCollection { .. } => {}
-            Change::Touch { o } | Change::SetXattr { o, .. } | Change::RemoveXattr { o, .. } => {
+            Change::Touch { o }
+            | Change::SetXattr { o, .. }
+            | Change::RemoveXattr { o, .. }
+            | Change::SetLargeValue { o, .. } => {
                 self.object(o);
             }
             Change::Write { o, runs, .. } => {
@@ -442,7 +463,7 @@ impl<'a> Toucher<'a> {
                     self.removal(to);
                 }
                 if let Some(from) = self.object(from) {
-                    self.clone_blocks(from, 0, BLOCKS_MAX);
+                    self.clone_blocks(from, 0, u32::MAX);
                 }
             }
             Change::CloneRange { from, to, from_block, to_block, blocks, .. } => {
@@ -485,3 +506,4 @@ impl<'a> Toucher<'a> {
 }
 
 const _: () = assert!((CHUNK as u64).is_multiple_of(GROUP));
+const _: () = assert!(super::large::ALIGNMENT.is_multiple_of(CHUNK));

@@ -23,9 +23,9 @@ impl Store {
 
     /// Bytes of the keys, the values and the header of the omap of `o`. This scans the whole omap.
     pub fn omap_bytes(&self, o: &HObject) -> Result<u64, Miss> {
-        let mut bytes = self.onode(o)?.map_or(0, |onode| onode.omap_header_bytes() as u64);
-        self.omap_scan(o, None, b"", &mut |key, value| {
-            bytes += (key.len() + value.len()) as u64;
+        let mut bytes = self.onode(o)?.map_or(0, |onode| onode.info().omap_header_bytes as u64);
+        self.omap_scan_lengths(o, None, b"", &mut |key, len| {
+            bytes += (key.len() + len) as u64;
             true
         })?;
         Ok(bytes)

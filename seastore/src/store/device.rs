@@ -4,6 +4,7 @@ use super::{Phase, Store};
 use crate::cleaner::GATHER_BLOCKS_MAX;
 use crate::event::{IoCompletion, StoreEffect, StoreError, StoreEvent};
 use crate::fetch::FetchKey;
+use crate::format_upgrade::SuperblockWrite;
 use crate::in_place::{Destination, Request};
 use crate::reader::PendingRead;
 use crate::tree::pages::PageId;
@@ -31,6 +32,7 @@ pub(crate) enum Io {
     InPlaceFlush,
     Discard { segment: u32, device_offset: u64 },
     Zone { device_offset: u64 },
+    Superblock { device_offset: u64 },
 }
 
 impl Io {
@@ -127,6 +129,7 @@ impl Store {
                 self.on_discarded(segment, device_offset, write)
             }
             Io::Zone { .. } => {}
+            Io::Superblock { device_offset } => self.on_superblock_written(device_offset, write),
         }
         // This follows the request's handler, which drops the waiting requests if it fails the store.
         self.release_bulk(request.io);
@@ -139,6 +142,25 @@ impl Store {
         }
         events.append(&mut self.events);
         fx.append(&mut self.out);
+    }
+
+    pub(super) fn write_superblock(&mut self, write: Option<SuperblockWrite>) {
+        if let Some((offset, buf)) = write {
+            self.counters.device_bytes += buf.len() as u64;
+            let io = self.new_io(Io::Superblock { device_offset: offset });
+            self.out.push(StoreEffect::Write { io, offset, buf, durable: true });
+        }
+    }
+
+    fn on_superblock_written(&mut self, device_offset: u64, result: Result<(), IoError>) {
+        match result {
+            Err(error) => self.fail(StoreError::WriteFailed { device_offset, error }),
+            Ok(()) if matches!(self.phase, Phase::Ready) => {
+                let next = self.format_upgrade.on_written(&mut self.config.superblock);
+                self.write_superblock(next);
+            }
+            Ok(()) => {}
+        }
     }
 
     fn release_bulk(&mut self, done: Io) {

@@ -7,6 +7,7 @@ use crate::fetch::FetchError;
 use crate::format::BLOCK;
 use crate::meta::touch::{Needs, Takes, Toucher};
 use crate::space::Admitted;
+use crate::spill::{OnodeTooLarge, Spills};
 use crate::txn::{Transaction, TxnOp};
 use types::HObject;
 
@@ -28,6 +29,14 @@ pub(crate) struct Queued {
     pub token: u64,
     pub ops: Vec<TxnOp>,
     pub admitted: Admitted,
+}
+
+/// What is known about a transaction once its pages are in memory.
+struct Touched {
+    /// What it takes, if that was counted.
+    takes: Option<Takes>,
+    /// It may write, replace or remove large values.
+    has_large_values: bool,
 }
 
 impl Store {
@@ -52,10 +61,10 @@ impl Store {
         }
         let admitted = self.admit(txn)?;
         if self.queue.is_empty() && !self.overtakes_read(&txn.ops) {
-            let (needs, takes) = self.touch_ops(&txn.ops, self.is_scarce(&admitted));
+            let (needs, touched) = self.touch_ops(&txn.ops, &admitted, self.is_scarce(&admitted));
             if needs.is_empty() {
-                takes.map_or(Ok(()), |takes| self.fits(&admitted, takes))?;
-                self.apply_ops(std::mem::take(&mut txn.ops), token);
+                let spills = self.prepare(&txn.ops, &admitted, touched)?;
+                self.apply_ops(std::mem::take(&mut txn.ops), spills, token);
                 return Ok(());
             }
             self.fetch_for_queue(needs);
@@ -66,8 +75,8 @@ impl Store {
         Ok(())
     }
 
-    /// What the operations need, and with `counting` what they take if that is nothing.
-    fn touch_ops(&self, ops: &[TxnOp], counting: bool) -> (Needs, Option<Takes>) {
+    /// What the operations need, and what is known about them if that is nothing.
+    fn touch_ops(&self, ops: &[TxnOp], admitted: &Admitted, counting: bool) -> (Needs, Touched) {
         let at_hand = |place: u32| {
             self.staged.contains_key(&place) || self.journal.fresh_block(place).is_some()
         };
@@ -76,13 +85,54 @@ impl Store {
             toucher = toucher.counting();
         }
         ops.iter().for_each(|op| toucher.op(op));
-        toucher.finish()
+        let segment_bytes = self.config.superblock.segment_bytes as usize;
+        let has_large_values =
+            toucher.saw_large_values || admitted.may_spill(toucher.onode_bytes_max, segment_bytes);
+        if has_large_values {
+            toucher.new_blocks();
+        }
+        let (needs, takes) = toucher.finish();
+        (needs, Touched { takes, has_large_values })
     }
 
-    fn apply_ops(&mut self, ops: Vec<TxnOp>, token: u64) {
+    /// The last checks before a transaction is applied. Returns its spills if it may concern large values.
+    fn prepare(
+        &mut self,
+        ops: &[TxnOp],
+        admitted: &Admitted,
+        touched: Touched,
+    ) -> Result<Option<Spills>, SubmitError> {
+        touched.takes.map_or(Ok(()), |takes| self.fits(admitted, takes))?;
+        if !touched.has_large_values {
+            return Ok(None);
+        }
+        let superblock = &self.config.superblock;
+        let spills = Spills::plan(&self.meta, ops, superblock.segment_bytes as usize).map_err(
+            |OnodeTooLarge(op)| SubmitError::Invalid {
+                op,
+                what: "too many xattrs or large values",
+            },
+        )?;
+        if spills.is_empty() || superblock.large_values {
+            return Ok(Some(spills));
+        }
+        if superblock.zones.is_some() {
+            let what = "a large value on a zoned device that has not been upgraded to format 12";
+            return Err(SubmitError::Invalid { op: 0, what });
+        }
+        let write = self.format_upgrade.start(superblock);
+        self.write_superblock(write);
+        self.room_wanted.set(self.room_wanted.get().max(1));
+        Err(SubmitError::Busy)
+    }
+
+    fn apply_ops(&mut self, ops: Vec<TxnOp>, spills: Option<Spills>, token: u64) {
         self.in_place.pace.on_operation(ops.iter().map(TxnOp::data_bytes).sum::<u64>() / BLOCK);
-        for op in ops {
+        for (index, mut op) in ops.into_iter().enumerate() {
             self.counters.user_bytes += op.data_bytes();
+            if let Some(spills) = &spills {
+                self.apply_large_values(&mut op, spills.has_xattr_of(index));
+            }
             self.apply_op(op);
         }
         self.meta.close();
@@ -132,21 +182,24 @@ impl Store {
                 self.queue.push_front(Waiting::Txn(queued));
                 break;
             }
-            let (needs, takes) = self.touch_ops(&queued.ops, self.is_scarce(&queued.admitted));
+            let counting = self.is_scarce(&queued.admitted);
+            let (needs, touched) = self.touch_ops(&queued.ops, &queued.admitted, counting);
             if needs.is_empty() {
-                let fits = takes.map_or(Ok(()), |takes| self.fits(&queued.admitted, takes));
-                if fits == Err(SubmitError::Full) {
-                    self.refuse_front(queued, None);
-                    continue;
-                }
-                if fits.is_err() {
-                    self.held = true;
-                    self.queue.push_front(Waiting::Txn(queued));
-                    break;
-                }
+                let spills = match self.prepare(&queued.ops, &queued.admitted, touched) {
+                    Ok(spills) => spills,
+                    Err(SubmitError::Busy) => {
+                        self.held = true;
+                        self.queue.push_front(Waiting::Txn(queued));
+                        break;
+                    }
+                    Err(_) => {
+                        self.refuse_front(queued, None);
+                        continue;
+                    }
+                };
                 self.queued_bytes -= queued.admitted.bytes;
                 self.front_tries = 0;
-                self.apply_ops(queued.ops, queued.token);
+                self.apply_ops(queued.ops, spills, queued.token);
                 continue;
             }
             if let Some(error) = self.fetching.error_of(&needs) {
@@ -159,7 +212,7 @@ impl Store {
             let prefetch = if self.front_tries < TRIES { PREFETCH } else { 0 };
             for index in 1..self.queue.len().min(prefetch) {
                 let Waiting::Txn(queued) = &self.queue[index] else { continue };
-                let (needs, _) = self.touch_ops(&queued.ops, false);
+                let (needs, _) = self.touch_ops(&queued.ops, &queued.admitted, false);
                 self.fetch_for_queue(needs);
             }
             break;

@@ -26,15 +26,6 @@ fn keys_and_values_at_their_limits_are_kept_and_longer_keys_refused() {
         let refused = world.submit(ops, 0);
         assert!(matches!(refused, Err(SubmitError::Invalid { op: 1, .. })), "{refused:?}");
     }
-    let long = value.iter().chain([&0]).copied().collect::<Bytes>();
-    for op in [
-        TxnOp::OmapSet { o: odd.clone(), pairs: vec![("k".into(), long.clone())] },
-        TxnOp::OmapSetHeader { o: odd.clone(), header: long.clone() },
-        TxnOp::SetXattr { o: odd.clone(), name: "x".into(), value: long.clone() },
-    ] {
-        let refused = world.submit(vec![op], 0);
-        assert!(matches!(refused, Err(SubmitError::Invalid { op: 0, .. })), "{refused:?}");
-    }
     assert!(!world.look(|s| s.exists(&odd)).unwrap());
     let mut ops = vec![
         TxnOp::OmapSet {

@@ -16,6 +16,7 @@ mod group;
 mod in_place;
 mod inner_pages;
 mod large;
+mod large_values;
 mod limits;
 mod memory;
 mod model;

@@ -117,10 +117,8 @@ fn describe(shard: &mut Shard<'_>, o: &HObject, size: u64) -> String {
         }
     }
     let attributes = shard.look(|store| {
-        Ok(format!(
-            "{:?}",
-            (store.xattr(o, b"x")?, store.omap_header(o)?, store.omap_get(o, b"k")?)
-        ))
+        let values = [store.xattr(o, b"x")?, Some(store.omap_header(o)?), store.omap_get(o, b"k")?];
+        Ok(format!("{:?}", values.map(|value| value.map(|value| (value.len(), crc32c(0, value))))))
     });
     format!("{size} {blocks:?} {}", attributes.unwrap())
 }
@@ -144,6 +142,46 @@ fn objects_and_shared_blocks_survive_growing_and_shrinking() {
             assert_eq!(contents(&path, shards), before, "{first} to {shards} shards");
         }
     }
+}
+
+#[test]
+fn large_values_survive_resharding_and_export_and_are_checked() {
+    let scratch = Scratch::new("reshard-values");
+    let path = create(&scratch, 128, 1, 4, 16);
+    let value = |byte| Bytes::from(vec![byte; seastore::VALUE_BYTES_MAX + 1]);
+    let head = |n: u32| HObject { hash: n, ..HObject::head(POOL, "", "", &format!("o{n}")) };
+    {
+        let (device, sb) = open_store(&path, None).unwrap();
+        let ops = (0..2).map(|n| ObjectName::from(head(n))).flat_map(|o| {
+            let pairs = vec![("a".into(), value(1)), ("k".into(), value(2))];
+            [
+                TxnOp::OmapSet { o: o.clone(), pairs },
+                TxnOp::OmapSetHeader { o: o.clone(), header: value(3) },
+                TxnOp::SetXattr { o, name: "x".into(), value: value(4) },
+            ]
+        });
+        Writer::mount_all(&Readers::new(device), sb).unwrap().commit(0, ops.collect()).unwrap();
+    }
+    let before = contents(&path, 1);
+    assert_eq!(reshard_file(&path, 2).unwrap().version(), 14);
+    assert!(contents(&path, 2).objects == before.objects);
+
+    let args = DeviceArgs { device: path.clone(), format: Format::Json };
+    let what = crate::What { pg: None, object: Some(crate::shown(&head(1))) };
+    let export = |name| crate::export::export(&args, &what, &scratch.0.join(name), true).unwrap();
+    let import = |name| crate::import::import(&args, &scratch.0.join(name), true).unwrap();
+    assert_eq!((export("whole"), import("whole")), (0, 0));
+    assert!(contents(&path, 2).objects == before.objects);
+    assert_eq!(crate::fsck::fsck(&args, true).unwrap(), 0);
+
+    // The value of key `a` rots. The export loses that key and no other.
+    let image = std::fs::read(&path).unwrap();
+    for (index, _) in image.chunks(4096).enumerate().filter(|(_, block)| *block == [1; 4096]) {
+        scratch.overwrite("disk", index as u64 * 4096, b"rot");
+    }
+    assert_eq!([false, true].map(|deep| crate::fsck::fsck(&args, deep).unwrap()), [0, 1]);
+    assert_eq!((export("damaged"), import("damaged")), (1, 1));
+    assert!(contents(&path, 2).objects == before.objects);
 }
 
 #[test]

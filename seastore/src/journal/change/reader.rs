@@ -114,6 +114,11 @@ impl Fields<'_> {
             }
             OMAP_CLEAR => Change::OmapClear { o },
             OMAP_SET_HEADER => Change::OmapSetHeader { o, header: self.blob()? },
+            SET_LARGE_VALUE => {
+                let (kind, name, extent) = large::get_entry(&mut self.r)?;
+                let key = ValueKey { kind, name: Bytes::copy_from_slice(name) };
+                Change::SetLargeValue { o, key, extent }
+            }
             CLONE => {
                 let to = self.target(&o)?;
                 Change::Clone { from: o, to }
@@ -141,8 +146,9 @@ impl Fields<'_> {
         let (mut next, mut blocks) = (0u32, 0u64);
         for _ in 0..count {
             let (gap, len) = (self.number()?, self.number()?);
-            let small = |n: u64| n <= BLOCKS_MAX as u64;
-            check(small(gap) && small(len) && small(next as u64), "blocks of a run", gap.max(len))?;
+            let is_inside =
+                gap.saturating_add(len).saturating_add(next.into()) <= large::END_BLOCK.into();
+            check(is_inside, "blocks of a run", gap.max(len))?;
             let (block, len) = (next + gap as u32, len as u32);
             let (laddr, place) = (self.number()?, self.r.u32()?);
             let run = WrittenRun { block, blocks: len, laddr, place };

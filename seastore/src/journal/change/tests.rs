@@ -364,9 +364,9 @@ fn runs_without_blocks_or_past_the_end_are_refused() {
     for (second, blocks, good) in [
         (1, 1, true),
         (1, 0, false),
-        (BLOCKS_MAX - 1, 1, true),
-        (BLOCKS_MAX - 1, 2, false),
-        (BLOCKS_MAX - 1, 0, false),
+        (large::END_BLOCK - 1, 1, true),
+        (large::END_BLOCK - 1, 2, false),
+        (large::END_BLOCK - 1, 0, false),
     ] {
         let mut out = Vec::new();
         put_write(&mut out, &plain("a"), &mut None, 0, &[run(0), run(second)], &[0; 2]);

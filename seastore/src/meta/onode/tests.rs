@@ -134,7 +134,7 @@ proptest! {
             let of_model: Vec<_> = model.iter().map(|(n, v)| (&n[..], &v[..])).collect();
             prop_assert_eq!(stored.xattrs().collect::<Vec<_>>(), &of_model[..]);
             prop_assert_eq!(onode.xattrs.iter().collect::<Vec<_>>(), &of_model[..]);
-            prop_assert_eq!(stored.xattr_count() as usize, model.len());
+            prop_assert_eq!(stored.info().xattr_count, model.len());
             for name in [&b""[..], b"a", b"b", b"ab", b"bc"] {
                 let value = model.get(name).map(|v| &v[..]);
                 prop_assert_eq!(stored.xattr(name), value);
@@ -230,7 +230,7 @@ fn runs_reach_the_bounds_and_not_past_them() {
     };
     assert!(with([0, 1], 0));
     assert!(!with([0, 0], 0), "no blocks");
-    assert!(!with([BLOCKS_MAX, 1], 0), "past the largest object");
+    assert!(!with([large::END_BLOCK, 1], 0), "past the last large value");
     assert!(!with([1, u32::MAX], 0), "past the largest number");
     assert!(!with([0, 2], LADDR_END - 1), "past the last laddr");
     assert!(!with([0, 1], u64::MAX), "past the last laddr");
