@@ -20,6 +20,7 @@ import time
 
 import gateway_index
 import gateway_queues
+import gateway_zones
 
 LIBRADOS = C.CDLL("librados.so.2")
 LIBRADOS.rados_get_last_version.restype = C.c_uint64
@@ -233,7 +234,7 @@ class Recorder:
 
 def main():
     recorder = Recorder(sys.argv[1])
-    for table in gateway_index.TABLES + gateway_queues.TABLES:
+    for table in gateway_index.TABLES + gateway_queues.TABLES + gateway_zones.TABLES:
         table(recorder)
     recorder.print()
     LIBRADOS.rados_shutdown(recorder.cluster)

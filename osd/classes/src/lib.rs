@@ -13,6 +13,7 @@
 mod call;
 mod cas;
 mod cephfs;
+mod cmpomap;
 mod fifo;
 mod hello;
 mod journal;
@@ -39,6 +40,7 @@ pub const CLASSES: &[Class] = &[
     lock::CLASS,
     cas::CLASS,
     cephfs::CLASS,
+    cmpomap::CLASS,
     hello::CLASS,
     journal::CLASS,
     log::CLASS,
