@@ -4,7 +4,7 @@
 use super::engine::{Context, DONE, Fail, OpResult};
 use super::errno;
 use super::op::{Op, OpCode};
-use super::{Change, Need, Piece};
+use super::{Change, Need, Piece, watch};
 use bytes::{Bytes, BytesMut};
 use std::collections::BTreeMap;
 use types::enc::{Decode, DecodeError, Encode, Reader, Result, put_blob, versioned};
@@ -385,11 +385,16 @@ pub(super) fn copy_from(
         Some(Copied::Failed(errno)) => return Err(Fail::Refuse(*errno)),
         Some(Copied::Object(copied)) => copied,
     };
+    // Watchers belong to the object's name, and are not part of what is copied.
+    let watchers = watch::watchers(cx)?;
     if cx.exists {
         cx.change(Change::Remove);
     }
     cx.exists = true;
     cx.change(Change::Touch);
+    if !watchers.is_empty() {
+        watch::set_watchers(cx, watchers)?;
+    }
     let mut size = 0;
     for part in &copied.data {
         cx.change(Change::Write { offset: size, data: part.clone() });

@@ -244,7 +244,13 @@ pub(super) fn rollback(cx: &mut Context<'_>, snap: SnapId) -> OpResult {
     };
     match clones.at(snap.0) {
         At::Head => cx.touched |= cx.exists,
-        At::Nothing if cx.exists => drop(super::data::delete(cx)?),
+        At::Nothing if cx.exists => {
+            // As in Ceph, a rollback does not delete an object that is watched.
+            if !super::watch::watchers(cx)?.is_empty() {
+                return Err(errno::EBUSY.into());
+            }
+            super::data::delete(cx)?;
+        }
         At::Nothing => {}
         At::Clone(id) => {
             let info = cx.object.clone_info(SnapId(id))?.ok_or(errno::EIO)?;
