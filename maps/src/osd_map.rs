@@ -44,6 +44,8 @@ pub mod map_flags {
     pub const PURGED_SNAPDIRS: u32 = 1 << 20;
     pub const NOSNAPTRIM: u32 = 1 << 21;
     pub const PGLOG_HARDLIMIT: u32 = 1 << 22;
+    /// Not of Ceph: every OSD runs Kermes 0.3.0 or later, and none of an earlier release may boot. It is never cleared.
+    pub const REQUIRE_0_3: u32 = 1 << 31;
     pub const PAUSE: u32 = PAUSERD | PAUSEWR;
     /// Older ways to say [`super::OsdMap::require_osd_release`].
     pub const LEGACY_REQUIRE: u32 = REQUIRE_JEWEL | REQUIRE_KRAKEN | REQUIRE_LUMINOUS;

@@ -234,6 +234,8 @@ pub const FENCES_RANGES: u64 = 1 << 49;
 pub const ERASURE_CODING: u64 = 1 << 53;
 /// In [`OsdBoot::features`]: it also stores those whose first positions have the data chunks.
 pub const DATA_FIRST: u64 = 1 << 50;
+/// In [`OsdBoot::features`]: the OSD runs release 0.3.0 or later.
+pub const RELEASE_0_3: u64 = 1 << 38;
 
 /// OSD to monitor: I am up. Answered by the map in which it is.
 #[derive(Debug, Clone, PartialEq)]

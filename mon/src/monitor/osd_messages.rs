@@ -4,7 +4,7 @@ use super::callers::is_remote;
 use super::{Fx, Held, Monitor};
 use crate::commands::errno;
 use crate::log_service::priority;
-use crate::osd_service::{Boot, BootRefused, snaps};
+use crate::osd_service::{Boot, BootRefused, release, snaps};
 use crate::pg_stats::OsdStat;
 use crate::services::Order;
 use maps::OsdAddrs;
@@ -29,6 +29,7 @@ fn beyond_first_release(features: u64) -> String {
         (internal::FENCES_RANGES, snaps::RANGE_BLOCKLIST),
         (internal::ERASURE_CODING, snaps::ERASURE_CODING),
         (internal::DATA_FIRST, snaps::DATA_FIRST),
+        (internal::RELEASE_0_3, release::FEATURE),
     ];
     let said = all.into_iter().filter(|(bit, _)| features::has(features, *bit));
     said.map(|(_, name)| name).collect::<Vec<_>>().join(" ")
@@ -113,6 +114,11 @@ impl Monitor {
     }
 
     fn on_boot(&mut self, now: Now, conn: ConnId, boot: internal::OsdBoot, fx: &mut Fx) {
+        if !release::admits(self.services.osd.view(), boot.features) {
+            let text =
+                format!("boot of osd.{} refused: this cluster requires release 0.3.0", boot.osd);
+            return self.log_line(LogLevel::Warn, text, fx);
+        }
         let has_ranges = !self.services.osd.view().range_blocklist.is_empty();
         if has_ranges && !features::has(boot.features, internal::FENCES_RANGES) {
             let text =

@@ -11,6 +11,7 @@ mod lent;
 pub mod liveness;
 mod merges;
 mod pg_num;
+pub mod release;
 pub mod snaps;
 mod subtree;
 
@@ -217,6 +218,7 @@ impl OsdService {
 
     /// Changes for the next log entry: one incremental, or nothing if the edits cancel out.
     pub fn stage(&mut self, now: UTime, out: &mut Vec<KvChange>) -> Result<(), OsdStoreError> {
+        release::require_when_upgraded(self);
         for (osd, value) in std::mem::take(&mut self.staged_metadata) {
             out.push(match value {
                 Some(value) => kv::put("osdmeta", &osd.to_string(), value.to_string().into_bytes()),

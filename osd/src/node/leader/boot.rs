@@ -223,7 +223,8 @@ impl Leader {
                 | features::SNAPSHOTS
                 | features::SPLITS
                 | super::NEW_FEATURES & !core.withheld_features
-                | features::MERGES,
+                | features::MERGES
+                | messenger::messages::internal::RELEASE_0_3,
             store_shards: core.config.superblock.shards as u32,
             space,
             hostname: core.config.hostname.clone(),
