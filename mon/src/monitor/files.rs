@@ -65,10 +65,13 @@ impl Monitor {
             }
             _ => {
                 let request = RemoveSnaps::from_message(msg)?;
+                // The IDs mean nothing to another file system, which may have taken over one of the pools.
+                let (map, addrs) = (self.services.fs.view(), &self.sessions[&conn].peer.addrs);
+                let sender = map.daemons().find(|(_, daemon)| daemon.addrs == *addrs);
+                let Some((Some(fs), _)) = sender else { return Ok(()) };
                 for (pool, snaps) in &request.snaps {
                     let pool = PoolId((*pool).into());
-                    let mut file_systems = self.services.fs.view().file_systems.values();
-                    if file_systems.any(|fs| fs.uses_pool(pool)) {
+                    if map.file_systems[&fs].uses_pool(pool) {
                         self.services.osd.remove_file_snaps(pool, snaps);
                     }
                 }

@@ -196,11 +196,13 @@ impl OsdService {
     }
 
     /// Removes snapshots of a file system. Their IDs come from its metadata servers, not from the pool's counter.
+    ///
+    /// An ID that was purged before is queued again, because an earlier file system on this pool may have used it.
     pub fn remove_file_snaps(&mut self, id: PoolId, snaps: &[u64]) {
         // The highest IDs stand for an object's head and its list of snapshots.
         for snap in snaps.iter().copied().filter(|snap| (1..1 << 62).contains(snap)) {
             let queue = self.view().removed_snaps_queue.get(&id);
-            if queue.is_some_and(|queue| queue.contains(snap)) || self.purged.contains(id, snap) {
+            if queue.is_some_and(|queue| queue.contains(snap)) {
                 continue;
             }
             let epoch = self.next_epoch();
@@ -307,6 +309,18 @@ mod tests {
         assert_eq!(w.osd.remove_managed_snap(POOL, 4), Ok(()));
         w.commit(at(4));
         assert_eq!(state(&w), (vec![(4, 1)], 7));
+    }
+
+    #[test]
+    fn a_file_system_removes_an_id_that_an_earlier_one_has_purged() {
+        let mut w = world();
+        for _ in 0..2 {
+            w.osd.remove_file_snaps(POOL, &[2, 3]);
+            w.commit(at(1));
+            assert_eq!(state(&w), (vec![(2, 2)], 3));
+            w.osd.purge_snaps(POOL, &SnapSet::from_iter([(2, 2)]));
+            w.commit(at(2));
+        }
     }
 
     #[test]

@@ -362,6 +362,33 @@ fn only_the_pools_of_file_systems_lose_snapshots_to_a_daemon() {
     assert_eq!(map.pools[&PoolId(2)].snap_seq, 8);
 }
 
+#[test]
+fn a_pool_passes_to_another_file_system_without_its_snapshot_ids_and_files() {
+    let mut files = Files::new(&["x"]);
+    files.ok(json!({"prefix": "fs volume create", "name": "b"}));
+    let change = |files: &mut Files, verb: &str, fs: &str, pool: &str| {
+        let prefix = format!("fs {verb}_data_pool");
+        files.command(json!({"prefix": prefix, "fs_name": fs, "pool": pool})).0
+    };
+    for pool in ["trimming", "with-files"] {
+        files.ok(json!({"prefix": "osd pool create", "pool": pool}));
+        assert_eq!(change(&mut files, "add", "a", pool), 0);
+    }
+    // The daemon of `a` also names the data pool of `b`.
+    let snaps = [(4, vec![2]), (5, vec![2])].into();
+    files.world.send(files.models[0].peer, RemoveSnaps { snaps }.into_message(0));
+    files.world.run();
+    let queues = &files.world.monitor().services().osd.map().removed_snaps_queue;
+    assert_eq!(Vec::from_iter(queues.keys()), [&PoolId(5)]);
+
+    // A pool whose PGs have not reported counts as having objects.
+    for (pool, result) in [("trimming", EBUSY), ("with-files", EINVAL)] {
+        assert_eq!(change(&mut files, "rm", "a", pool), 0);
+        assert_eq!(change(&mut files, "add", "b", pool), result, "{pool}");
+    }
+    assert_eq!(change(&mut files, "add", "a", "with-files"), 0);
+}
+
 fn seeds(default: u64) -> std::ops::Range<u64> {
     0..std::env::var("FILES_SEEDS").map_or(default, |count| count.parse().unwrap())
 }

@@ -21,7 +21,8 @@ const REMOVED_RANGES_MAX: usize = 1024;
 pub struct Hints {
     /// Objects with a block that could not be read, and that no deep scrub has scanned since.
     suspects: BTreeSet<HObject>,
-    /// Removed snapshots. The map lists one only until it is trimmed, and a client may name it for longer.
+    /// Removed snapshots. The map lists one only until it is trimmed, and a client may name it for longer. Pools that may
+    /// see an ID again are left out ([`may_reuse_ids`]).
     removed_snaps: BTreeMap<PoolId, SnapSet>,
 }
 
@@ -31,6 +32,12 @@ fn object() -> HObject {
 
 fn removed_key(pool: PoolId) -> Bytes {
     [REMOVED_PREFIX, &pool.0.to_le_bytes()].concat().into()
+}
+
+/// Whether a removed snapshot's ID may name a live snapshot later. A pool's own counter never repeats an ID, but each file
+/// system that uses the pool counts from 2.
+fn may_reuse_ids(map: &OsdMap, pool: PoolId) -> bool {
+    map.pool(pool).is_some_and(|pool| pool.applications.contains_key("cephfs"))
 }
 
 fn save(store: &mut LocalStore, key: Bytes, value: Vec<u8>) {
@@ -86,9 +93,13 @@ impl Hints {
         self.removed_snaps.get(&pool).is_some_and(|removed| removed.contains(snap))
     }
 
-    /// Remembers the snapshots that the map has queued for trimming, and forgets those of deleted pools.
+    /// Remembers the snapshots that the map has queued for trimming, and forgets those of pools that are deleted or
+    /// may reuse IDs.
     pub fn on_map(&mut self, store: &mut LocalStore, map: &OsdMap) {
         for (pool, queued) in &map.removed_snaps_queue {
+            if may_reuse_ids(map, *pool) {
+                continue;
+            }
             let known = self.removed_snaps.entry(*pool).or_default();
             let mut all = known.clone();
             all.union(queued);
@@ -102,7 +113,8 @@ impl Hints {
         // After a start, older maps come first. They do not have the pools that were created later.
         let is_deleted =
             |pool: &PoolId| pool.0 <= i64::from(map.pool_max) && !map.pools.contains_key(pool);
-        for (pool, _) in self.removed_snaps.extract_if(.., |pool, _| is_deleted(pool)) {
+        let is_void = |pool: &PoolId| is_deleted(pool) || may_reuse_ids(map, *pool);
+        for (pool, _) in self.removed_snaps.extract_if(.., |pool, _| is_void(pool)) {
             let change = TxnOp::OmapRemove { o: object().into(), keys: vec![removed_key(pool)] };
             store.submit(vec![change].into(), OnDurable::Optional);
         }

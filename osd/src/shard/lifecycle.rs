@@ -16,6 +16,7 @@ impl Parts {
     pub fn on_map(&mut self, cx: &mut Context<'_>, gap: bool, new_pools: &[PoolId], mine: &[PgId]) {
         cx.store.ratios = FullRatios::of(&cx.view.map);
         cx.hints.on_map(cx.store, &cx.view.map);
+        self.trimmer.on_map(cx);
         if !cx.view.booted {
             // A primary abandons what it receives from an OSD that is down, even within an interval.
             self.pushes.cancel_where(|_| true);

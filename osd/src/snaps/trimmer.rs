@@ -76,6 +76,22 @@ impl Trimmer {
         }
     }
 
+    /// Forgets the snapshots that have left the map's queue. Another file system on the same pool may use their IDs again:
+    /// its clones must then be kept until it removes them, and trimmed when it does.
+    pub fn on_map(&mut self, cx: &mut Context<'_>) {
+        let none = SnapSet::default();
+        let queue_of = |pg: PgId| cx.view.map.removed_snaps_queue.get(&pg.pool).unwrap_or(&none);
+        if let Some(trimming) = &mut self.trimming {
+            trimming.removed.intersect(queue_of(trimming.pg));
+        }
+        for (pg, slot) in cx.pgs.iter_mut() {
+            if !queue_of(*pg).contains_all(&slot.purged) {
+                slot.purged.intersect(queue_of(*pg));
+                slot.changed = true;
+            }
+        }
+    }
+
     /// When this shard has to be woken to trim.
     pub fn next_deadline(&self) -> Instant {
         self.trimming.as_ref().map_or(Instant::NEVER, |trimming| trimming.rests_until)

@@ -5,6 +5,7 @@ use crate::commands::table::{Spec, cmd};
 use crate::commands::{Args, Cx, Failure, Outcome, Reply, errno, pool_options};
 use crate::log_service::priority;
 use crate::mon_service::level;
+use crate::osd_service::release;
 use maps::fs::{FsId, MdsMap, fs_flags};
 use maps::pool_flags;
 use messenger::auth::AuthName;
@@ -100,6 +101,34 @@ fn check_unused(cx: &Cx<'_>, id: PoolId) -> Result<(), Failure> {
     Err(Failure::invalid(text))
 }
 
+/// Each file system counts its snapshots from 2, and OSDs keep no data for a snapshot whose ID they know as removed.
+fn check_snapshot_ids_are_free(cx: &Cx<'_>, id: PoolId) -> Result<(), Failure> {
+    let (osd, name) = (&cx.services.osd, pool_name(cx, id));
+    if osd.view().removed_snaps_queue.contains_key(&id) {
+        let text = format!("pool '{name}' has removed snapshots that are not trimmed yet");
+        return Err(Failure::new(errno::EBUSY, text));
+    }
+    match release::first_old_osd(osd) {
+        Some(old) if osd.view().pools[&id].has_flag(pool_flags::SELFMANAGED_SNAPS) => {
+            let text = format!("pool '{name}' has had snapshots: upgrade osd.{old} first");
+            Err(Failure::new(errno::EOPNOTSUPP, text))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Objects are named by inode numbers, which file systems share, so new files would show another one's data.
+fn check_no_foreign_files(cx: &Cx<'_>, id: PoolId, fs_name: &str) -> Result<(), Failure> {
+    let tags = cx.services.osd.view().pools[&id].applications.get(APPLICATION);
+    match tags.and_then(|tags| tags.get("data")) {
+        Some(owner) if owner != fs_name && has_objects(cx, id) => Err(Failure::invalid(format!(
+            "pool '{}' contains objects of file system '{owner}'. Use an empty pool instead.",
+            pool_name(cx, id)
+        ))),
+        _ => Ok(()),
+    }
+}
+
 /// Tags a pool with its file system. Capabilities such as `allow rw tag cephfs data=NAME` depend on the tag.
 fn tag(cx: &mut Cx<'_>, id: PoolId, purpose: Use, fs_name: &str) {
     let osd = &mut cx.services.osd;
@@ -190,13 +219,8 @@ fn new(cx: &mut Cx<'_>, args: &Args) -> Outcome {
             check_unused(cx, pool)?;
         }
         check_pool(cx, pool, purpose, is_forced)?;
-        // A new file system counts its snapshots from the start, and OSDs have trimmed those IDs already.
-        if !is_forced && cx.services.osd.view().pools[&pool].has_flag(pool_flags::SELFMANAGED_SNAPS)
-        {
-            let name = pool_name(cx, pool);
-            return Err(Failure::invalid(format!(
-                "pool '{name}' has had snapshots. Use a new pool instead."
-            )));
+        if !args.flag("recover") {
+            check_snapshot_ids_are_free(cx, pool)?;
         }
         if !is_forced && has_objects(cx, pool) {
             let name = pool_name(cx, pool);
@@ -316,6 +340,8 @@ fn add_data_pool(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     }
     check_unused(cx, pool)?;
     check_pool(cx, pool, Use::ExtraData, false)?;
+    check_snapshot_ids_are_free(cx, pool)?;
+    check_no_foreign_files(cx, pool, &fs.name)?;
     tag(cx, pool, Use::ExtraData, &fs.name);
     fs.data_pools.push(pool);
     store(cx, id, fs);

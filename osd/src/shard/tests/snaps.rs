@@ -69,3 +69,40 @@ fn a_write_that_names_a_snapshot_long_after_its_removal_makes_no_clone() {
     let clone = HObject { snap: SnapId(SNAP), ..HObject::head(PG.pool, "", "", "o") };
     assert_eq!(w.shard.store().exists(&clone), Ok(false));
 }
+
+/// The second file system's snapshot has the ID of one that was removed from the pool before, as 0.2.0 stored it.
+#[test]
+fn a_file_system_keeps_a_snapshot_whose_id_its_pool_has_seen_removed() {
+    let mut w = World::new();
+    w.send(1, "o", Op::write_full(Bytes::from_static(b"old")));
+    Rc::make_mut(&mut w.view.map).removed_snaps_queue.entry(PG.pool).or_default().insert(SNAP, 1);
+    w.map();
+    let map = Rc::make_mut(&mut w.view.map);
+    map.removed_snaps_queue.clear();
+    map.pools.get_mut(&PG.pool).unwrap().applications.entry("cephfs".into()).or_default();
+    let mut w = w.restarted();
+    w.snap_context = SnapContext { seq: SNAP, snaps: vec![SNAP] };
+    w.send(2, "o", Op::write_full(Bytes::from_static(b"new")));
+    w.settle();
+    let clone = HObject { snap: SnapId(SNAP), ..HObject::head(PG.pool, "", "", "o") };
+    assert_eq!(w.shard.store().exists(&clone), Ok(true));
+}
+
+#[test]
+fn a_snapshot_id_that_is_used_and_removed_again_is_trimmed_again() {
+    let (mut w, head) = with_removed_snapshot();
+    let map = Rc::make_mut(&mut w.view.map);
+    map.pools.get_mut(&PG.pool).unwrap().applications.entry("cephfs".into()).or_default();
+    assert!(trim_in(&mut w, 0..4));
+    let queue = std::mem::take(&mut Rc::make_mut(&mut w.view.map).removed_snaps_queue);
+    w.map();
+    w.snap_context = SnapContext::default();
+    w.send(3, "o", Op::write_full(Bytes::from_static(b"of the next file system")));
+    w.snap_context = SnapContext { seq: SNAP, snaps: vec![SNAP] };
+    w.send(4, "o", Op::delete());
+    w.settle();
+    assert_eq!(w.shard.store().exists(&head), Ok(true));
+    Rc::make_mut(&mut w.view.map).removed_snaps_queue = queue;
+    assert!(trim_in(&mut w, 4..8));
+    assert_eq!(w.shard.store().exists(&head), Ok(false));
+}
