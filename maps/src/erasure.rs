@@ -52,6 +52,12 @@ impl PgPool {
     pub fn raw_used_rate(&self) -> f64 {
         f64::from(self.size.max(1)) / self.data_chunk_count() as f64
     }
+
+    /// The same for planning: an erasure-coded pool also keeps m+1 replicas of up to an eighth of its
+    /// data, which have been overwritten and are not worth encoding yet.
+    pub fn planned_used_rate(&self) -> f64 {
+        self.raw_used_rate() + self.erasure_shape().map_or(0.0, |(_, m)| (m + 1) as f64 / 8.0)
+    }
 }
 
 impl OsdMap {

@@ -175,7 +175,7 @@ fn reached_quota(pool: &PgPool, has: &ObjectStatSum) -> Option<String> {
 /// MAX AVAIL: bytes that clients can still store in a pool before one of its OSDs is full.
 ///
 /// An OSD's share of new data follows from its weight only if the pool has very many PGs. So the share of the PGs that
-/// it really has is taken into account too.
+/// it really has is taken into account too. An erasure-coded pool leaves space for the overlay of the new data.
 pub fn pool_available(s: &Services, pool: PoolId) -> u64 {
     let map = s.osd.map();
     let Some(settings) = map.pool(pool) else { return 0 };
@@ -187,10 +187,11 @@ pub fn pool_available(s: &Services, pool: PoolId) -> u64 {
     let data_chunks = f64::from(settings.pg_num) * settings.data_chunk_count() as f64;
     let share = |(osd, pgs)| (osd, f64::from(pgs) / data_chunks);
     let by_pgs = s.stats.shares.of(pool).map(share);
-    let full = FullRatios::of(map).full;
+    let (full, with_overlay) = (FullRatios::of(map).full, settings.planned_used_rate() / rate);
     let available = |(osd, share): (OsdId, f64)| {
         let stat = s.stats.space_of(osd).filter(|stat| stat.total > 0 && share > 0.0)?;
-        Some((stat.available.saturating_sub(free_at(full, stat.total)) as f64 / share) as u64)
+        let free = stat.available.saturating_sub(free_at(full, stat.total));
+        Some((free as f64 / (share * with_overlay)) as u64)
     };
     by_weight.chain(by_pgs).filter_map(available).min().unwrap_or(0)
 }

@@ -354,6 +354,8 @@ pub struct PoolSpace {
     pub objects: u64,
     pub used: u64,
     pub max_avail: u64,
+    /// The bytes on devices that `max_avail` stands for.
+    pub avail_raw: u64,
     pub quota_objects: u64,
     pub quota_bytes: u64,
     pub dirty: u64,
@@ -365,9 +367,9 @@ impl PoolSpace {
     fn used_omap(&self, size: f64) -> u64 {
         ((self.stored_omap as f64 * size) as u64).min(self.used)
     }
-    /// Share that is used of what the pool has and can have. `size`: copies.
-    pub fn ratio(&self, size: f64) -> f64 {
-        let all = self.used as f64 + self.max_avail as f64 * size;
+    /// Share that is used of what the pool has and can have.
+    pub fn ratio(&self) -> f64 {
+        let all = self.used as f64 + self.avail_raw as f64;
         if all > 0.0 { self.used as f64 / all } else { 0.0 }
     }
 }
@@ -379,6 +381,7 @@ pub fn pool_spaces(s: &Services) -> Vec<(PoolSpace, f64)> {
         .iter()
         .map(|(id, pool)| {
             let sum = s.stats.sum(map, Some(*id));
+            let max_avail = health::pool_available(s, *id);
             let space = PoolSpace {
                 name: map.pool_name(*id).unwrap_or_default().to_owned(),
                 id: id.0,
@@ -387,7 +390,8 @@ pub fn pool_spaces(s: &Services) -> Vec<(PoolSpace, f64)> {
                 stored_omap: sum.counts.num_omap_bytes.max(0) as u64,
                 objects: sum.counts.num_objects.max(0) as u64,
                 used: sum.raw(),
-                max_avail: health::pool_available(s, *id),
+                max_avail,
+                avail_raw: (max_avail as f64 * pool.planned_used_rate()) as u64,
                 quota_objects: pool.quota_max_objects,
                 quota_bytes: pool.quota_max_bytes,
                 dirty: sum.counts.num_objects_dirty.max(0) as u64,
@@ -434,7 +438,7 @@ fn df_json(s: &Services, detail: bool) -> Value {
     let pools: Vec<Value> = pool_spaces(s)
         .into_iter()
         .map(|(p, size)| {
-            let percent = text::number(p.ratio(size));
+            let percent = text::number(p.ratio());
             let stats = if detail {
                 json!({
                     "stored": p.stored, "stored_data": p.stored - p.stored_omap,
@@ -448,7 +452,7 @@ fn df_json(s: &Services, detail: bool) -> Value {
                     "wr": p.io.writes, "wr_bytes": p.io.write_kib << 10,
                     "compress_bytes_used": 0, "compress_under_bytes": 0,
                     "stored_raw": (p.stored as f64 * size) as u64,
-                    "avail_raw": (p.max_avail as f64 * size) as u64,
+                    "avail_raw": p.avail_raw,
                 })
             } else {
                 json!({
@@ -508,7 +512,7 @@ fn df_plain(s: &Services, detail: bool) -> String {
         table = table.column(heading, Right, Right);
     }
     for (p, size) in pool_spaces(s) {
-        let ratio = p.ratio(size);
+        let ratio = p.ratio();
         let percent = if ratio == 0.0 { "0".into() } else { format!("{:.2}", 100.0 * ratio) };
         let mut row =
             vec![p.name.clone(), p.id.to_string(), p.pgs.to_string(), text::bytes(p.stored)];

@@ -287,7 +287,7 @@ fn pools(s: &Services, out: &mut Exposition) {
         ("max_avail", "gauge", "Bytes that the pool can still store (MAX AVAIL).", |p, _| {
             p.max_avail as f64
         }),
-        ("avail_raw", "gauge", "MAX AVAIL with redundancy.", |p, size| p.max_avail as f64 * size),
+        ("avail_raw", "gauge", "MAX AVAIL with redundancy.", |p, _| p.avail_raw as f64),
         ("stored", "gauge", "Bytes of client data (STORED).", |p, _| p.stored as f64),
         ("stored_raw", "gauge", "STORED with redundancy.", |p, size| p.stored as f64 * size),
         ("objects", "gauge", "Objects.", |p, _| p.objects as f64),
@@ -301,8 +301,8 @@ fn pools(s: &Services, out: &mut Exposition) {
         ("compress_bytes_used", "gauge", "Space of compressed data.", |_, _| 0.0),
         ("compress_under_bytes", "gauge", "Data that are compressed.", |_, _| 0.0),
         ("bytes_used", "gauge", "Space on devices.", |p, _| p.used as f64),
-        ("percent_used", "gauge", "Used fraction of the pool's space, from 0 to 1.", |p, size| {
-            p.ratio(size)
+        ("percent_used", "gauge", "Used fraction of the pool's space, from 0 to 1.", |p, _| {
+            p.ratio()
         }),
     ];
     let spaces = pool_spaces(s);

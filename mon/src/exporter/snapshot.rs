@@ -184,14 +184,14 @@ fn pools(s: &Services) -> Value {
         let is_clean = stat.is_some_and(|stat| stat.state & pg_state::CLEAN != 0);
         *clean.entry(pg.pool.0).or_default() += u64::from(is_clean);
     }
-    let pool = |(space, rate): (crate::commands::PoolSpace, f64)| {
+    let pool = |(space, _): (crate::commands::PoolSpace, f64)| {
         let id = types::PoolId(space.id);
         let io = s.stats.client_io(Some(id));
         let applications =
             map.pools.get(&id).map(|pool| pool.applications.keys().collect::<Vec<_>>());
         json!({
             "id": space.id,
-            "used_ratio": number(space.ratio(rate)),
+            "used_ratio": number(space.ratio()),
             "name": space.name,
             "applications": applications,
             "copies": map.pool(id).map(|pool| pool.size),

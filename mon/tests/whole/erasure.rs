@@ -225,7 +225,10 @@ fn df_counts_one_and_a_half_bytes_for_each_byte() {
         serde_json::from_str(&c.run(json!({"prefix": "df", "format": "json"})).1).unwrap();
     let stats = &df["pools"][0]["stats"];
     assert_eq!((&stats["stored"], &stats["bytes_used"]), (&json!(4000), &json!(6000)));
-    // Each OSD has 1 TiB, is full at 95%, and gets a quarter of what clients write.
+    // Each OSD has 1 TiB, is full at 95%, and gets a sixth of 1.5 times the data and of three
+    // replicas of an eighth of them.
     let available_tib = stats["max_avail"].as_f64().unwrap() / (1u64 << 40) as f64;
-    assert!((available_tib - 3.8).abs() < 0.001, "{available_tib}");
+    assert!((available_tib - 3.04).abs() < 0.001, "{available_tib}");
+    let used_share = stats["percent_used"].as_f64().unwrap() * 5.7 * (1u64 << 40) as f64 / 6000.0;
+    assert!((used_share - 1.0).abs() < 0.001, "{stats}");
 }
