@@ -1,7 +1,7 @@
 //! The primary's part of a scrub: it asks every replica about a few objects at a time, and compares the replies.
 //!
-//! A shard scrubs one PG at a time, and only a clean one. No client waits for a scrub, and the scheduler paces it. A request
-//! whose replies are not all of the same version is repeated.
+//! A shard scrubs one PG at a time, and as a rule only a clean one. No client waits for a scrub, and the scheduler paces it.
+//! A request whose replies are not all of the same version is repeated.
 
 use super::scanner::{LOOK_BYTES, LOOK_PAIRS};
 use super::{Findings, LargeOmaps, compare, records};
@@ -174,16 +174,16 @@ impl Scrubber {
         if self.scrub.is_some() {
             return;
         }
-        let is_ready = |slot: &PgSlot| {
-            slot.pg.state() == PgState::ActiveClean
-                && slot.pg.mapping().holes() == 0
+        let is_ready = |slot: &PgSlot, request: Option<Wanted>| {
+            allows_scrub(slot, request)
                 && self.pauses.get(&slot.pg.id()).is_none_or(|(until, _)| cx.now.mono >= *until)
         };
-        let ordered = self.queue.0.iter().find(|(id, _)| cx.pgs.get(id).is_some_and(is_ready));
-        let ordered = ordered.map(|(id, wanted)| (*id, *wanted));
+        let mut queue = self.queue.0.iter().map(|(id, wanted)| (*id, *wanted));
+        let ordered = queue
+            .find(|(id, wanted)| cx.pgs.get(id).is_some_and(|slot| is_ready(slot, Some(*wanted))));
         let due = || {
             let map = &cx.view.map;
-            cx.pgs.iter().filter(|(_, slot)| is_ready(slot)).find_map(|(id, slot)| {
+            cx.pgs.iter().filter(|(_, slot)| is_ready(slot, None)).find_map(|(id, slot)| {
                 let policy = cx.settings.scrub.for_pool(map.pool(id.pool)?);
                 let kind = slot.record.due(*id, &policy, cx.now.wall)?;
                 let wanted = Wanted { kind, repair: false };
@@ -246,8 +246,7 @@ impl Scrubber {
         let Some(scrub) = &self.scrub else { return };
         let (id, since) = (scrub.pg, scrub.since);
         let Some(slot) = cx.pgs.get(&id) else { return self.give_up_scrub(cx) };
-        let is_ready = slot.pg.state() == PgState::ActiveClean && slot.pg.since() == since;
-        if !is_ready {
+        if !allows_scrub(slot, Some(scrub.wanted)) || slot.pg.since() != since {
             return self.give_up_scrub(cx);
         }
         if scrub.tries > TRIES_MAX {
@@ -437,6 +436,22 @@ impl Scrubber {
     pub fn forget(&mut self, pg: PgId) {
         self.pauses.remove(&pg);
     }
+}
+
+/// Whether a PG may be scrubbed, because a scrub is due or on a `request`.
+///
+/// An erasure-coded PG requests a light scrub to have its orphans removed, and an OSD may be down for days. So for that
+/// scrub a majority of the log positions is enough, unless the result would replace errors that all of them have shown.
+fn allows_scrub(slot: &PgSlot, request: Option<Wanted>) -> bool {
+    let mapping = slot.pg.mapping();
+    if mapping.holes() == 0 {
+        return slot.pg.state() == PgState::ActiveClean;
+    }
+    request == Some(Wanted { kind: Kind::Light, repair: false })
+        && slot.pg.is_active()
+        && slot.pg.is_settled()
+        && 2 * mapping.acting.len() > mapping.size as usize
+        && slot.record.light_errors == 0
 }
 
 /// What the scrub asks next. `large` gets the objects with too many omap keys, and their counts.
