@@ -99,7 +99,9 @@ impl Inspector {
         }
         // After a split or a merge, the old PG's copies name stripes that another log decides about.
         let spot_checks_left = if plan.splits { 0 } else { SPOT_CHECKS_MAX };
-        let chunks_min = coding.k as usize + usize::from(!plan.faults.contains(&Fault::DiskDies));
+        // Under space pressure a degraded PG folds even if the stripe gets no spare chunk.
+        let has_spare = !plan.habits.full && !plan.faults.contains(&Fault::DiskDies);
+        let chunks_min = coding.k as usize + usize::from(has_spare);
         Self { coding, edits, chance, spot_checks_left, chunks_min }
     }
 

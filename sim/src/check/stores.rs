@@ -365,8 +365,18 @@ pub(crate) fn spoil_chunk(disk: Disk) -> Disk {
     let (mut mounted, names) = mount_chunks(disk);
     let chunks = names.into_iter().map(|o| (mounted.read(&o, u32::MAX.into()).unwrap(), o));
     let (old, o) = chunks.max_by_key(|(data, _)| data.len()).unwrap();
-    let write = TxnOp::Write { o, offset: 0, data: vec![!old[0]].into() };
-    mounted.store.submit(vec![write].into(), 1).unwrap();
+    apply(mounted, TxnOp::Write { o, offset: 0, data: vec![!old[0]].into() })
+}
+
+/// Removes an object behind the back of its PG.
+#[cfg(test)]
+pub(crate) fn lose_object(disk: Disk, object: HObject) -> Disk {
+    apply(mount_chunks(disk).0, TxnOp::Remove { o: object.into() })
+}
+
+#[cfg(test)]
+fn apply(mut mounted: Mounted, op: TxnOp) -> Disk {
+    mounted.store.submit(vec![op].into(), 1).unwrap();
     let mut fx = Vec::new();
     mounted.store.end_of_turn(&mut fx);
     mounted.perform(fx);

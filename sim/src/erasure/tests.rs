@@ -1,6 +1,8 @@
 //! Worlds with an erasure-coded pool in which one chosen thing happens.
 
+mod degraded;
 mod losses;
+mod pressure;
 mod reads;
 mod scripted;
 mod space;

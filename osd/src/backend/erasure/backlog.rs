@@ -6,11 +6,9 @@
 //! owed. So a PG that is far over its budget, as after a failure, catches up without stopping its
 //! clients.
 
+use super::pressure::Pressure;
 use std::collections::{BTreeMap, BTreeSet};
 use types::{HObject, Instant};
-
-/// The budget is this fraction of a PG's data: 5%.
-const BUDGET_DIVISOR: u64 = 20;
 
 /// The bytes that are owed for each byte written beyond the budget.
 const OWED_PER_BYTE: u64 = 2;
@@ -41,11 +39,9 @@ pub struct Entry {
     pub paused_until: Instant,
     /// The overlay that has been added to stripes that are worth folding.
     pub bytes: u64,
-}
-
-/// The budget of a PG that has `data_bytes`.
-pub fn budget(data_bytes: u64, burst_bytes: u64) -> u64 {
-    (data_bytes / BUDGET_DIVISOR).max(burst_bytes)
+    /// The highest pressure under which it was queued. That still applies when the first folds have
+    /// ended the pressure, so an OSD does not hover around a ratio.
+    pub pressure: Pressure,
 }
 
 impl Backlog {
@@ -71,6 +67,7 @@ impl Backlog {
             entry.cold_at = new.cold_at.min(entry.latest);
             entry.paused_until = new.paused_until.max(entry.paused_until);
             entry.bytes += new.bytes;
+            entry.pressure = new.pressure.max(entry.pressure);
         } else if self.objects.len() < OBJECTS_MAX {
             self.objects.insert(object.clone(), new);
         } else {
@@ -93,11 +90,11 @@ impl Backlog {
     }
 
     /// Takes an object off the queue. Its bytes count until they are retired.
-    pub fn take(&mut self, object: &HObject) -> Option<u64> {
-        self.objects.remove(object).map(|entry| entry.bytes)
+    pub fn take(&mut self, object: &HObject) -> Option<Entry> {
+        self.objects.remove(object)
     }
 
-    pub fn take_if_cold(&mut self, object: &HObject, now: Instant) -> Option<u64> {
+    pub fn take_if_cold(&mut self, object: &HObject, now: Instant) -> Option<Entry> {
         self.objects.get(object).filter(|entry| entry.is_cold(now))?;
         self.take(object)
     }
@@ -108,13 +105,13 @@ impl Backlog {
         &mut self,
         now: Instant,
         busy: &BTreeSet<HObject>,
-    ) -> Option<(HObject, u64)> {
+    ) -> Option<(HObject, Entry)> {
         let is_ready = |(object, entry): &(&HObject, &Entry)| {
             entry.bytes > 0 && entry.paused_until <= now && !busy.contains(object)
         };
         while let Some(object) = self.fullest.pop() {
             if self.objects.get_key_value(&object).as_ref().is_some_and(is_ready) {
-                return self.take(&object).map(|bytes| (object, bytes));
+                return self.objects.remove_entry(&object);
             }
         }
         let mut ready: Vec<_> = self.objects.iter().filter(is_ready).collect();
@@ -122,7 +119,7 @@ impl Backlog {
         let first = ready.len() - ready.len().div_ceil(FULLEST_DIVISOR);
         self.fullest = ready[first..].iter().map(|(object, _)| (*object).clone()).collect();
         let object = self.fullest.pop()?;
-        self.take(&object).map(|bytes| (object, bytes))
+        self.objects.remove_entry(&object)
     }
 
     /// Bytes that were taken have been folded or removed, or the attempt has failed.
@@ -158,7 +155,13 @@ mod tests {
     }
 
     fn entry(bytes: u64) -> Entry {
-        Entry { cold_at: Instant(5), latest: Instant(9), paused_until: Instant::ZERO, bytes }
+        let (paused_until, pressure) = (Instant::ZERO, Pressure::None);
+        Entry { cold_at: Instant(5), latest: Instant(9), paused_until, bytes, pressure }
+    }
+
+    fn take_fullest(backlog: &mut Backlog, now: u64, busy: &[HObject]) -> Option<(HObject, u64)> {
+        let taken = backlog.take_fullest(Instant(now), &busy.iter().cloned().collect());
+        taken.map(|(object, entry)| (object, entry.bytes))
     }
 
     #[test]
@@ -169,7 +172,7 @@ mod tests {
             backlog.charge(bytes, 100);
             assert_eq!(backlog.owed_bytes(), owed);
         }
-        assert_eq!(backlog.take_fullest(Instant::ZERO, &[].into()), Some((object(1), 70)));
+        assert_eq!(take_fullest(&mut backlog, 0, &[]), Some((object(1), 70)));
         backlog.retire(70);
         backlog.add(&object(1), entry(20));
         backlog.charge(20, 100);
@@ -186,9 +189,9 @@ mod tests {
         }
         assert_eq!(backlog.cold(Instant(8)), []);
         assert_eq!(backlog.cold(Instant(9)), [object(2)]);
-        assert_eq!(backlog.take_fullest(Instant(19), &[].into()), None);
-        assert_eq!(backlog.take_fullest(Instant(20), &[object(1)].into()), None);
-        assert_eq!(backlog.take_fullest(Instant(20), &[].into()), Some((object(1), 70)));
+        assert_eq!(take_fullest(&mut backlog, 19, &[]), None);
+        assert_eq!(take_fullest(&mut backlog, 20, &[object(1)]), None);
+        assert_eq!(take_fullest(&mut backlog, 20, &[]), Some((object(1), 70)));
     }
 
     #[test]

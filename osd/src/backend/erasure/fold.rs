@@ -4,10 +4,12 @@
 //! names the tag and frees the overlay. Clients keep writing meanwhile. What they change stays in the
 //! overlay, and is not live in the new stripe.
 
+use super::garbage;
+use super::pressure::Pressure;
 use super::primary::{Pin, Primary, encoded, info_of};
 use super::read::{Failure, Read};
+use super::ripeness::ripe_stripes;
 use super::write::is_too_long;
-use super::{garbage, policy};
 use crate::backend::replicated;
 use crate::context::Context;
 use crate::ops::info::INFO_XATTR;
@@ -77,11 +79,11 @@ struct Folded {
     pin: Pin,
 }
 
-/// Folds one stripe if it is still ripe. `rank` is its place in the queue for a reservation.
+/// Folds one stripe if it is still ripe under `pressure`. `rank` is its place in the queue for a reservation.
 pub async fn fold_stripe(
     primary: &Rc<Primary>,
-    object: &HObject,
-    index: u32,
+    (object, index): (&HObject, u32),
+    pressure: Pressure,
     rank: u32,
 ) -> Outcome {
     let reservation = primary.fold_reservations.take(&primary.io, rank).await;
@@ -89,7 +91,7 @@ pub async fn fold_stripe(
     let begun = primary.wait_for(move |primary, cx| {
         let is_free = !primary.watches.borrow().0.contains_key(&name);
         if is_free && primary.is_settled(cx, name.hash) {
-            return begin(cx, primary, &name, index).map(Some);
+            return begin(cx, primary, (&name, index), pressure).map(Some);
         }
         Ok((cx.now.mono >= patience).then_some(Begun::Busy))
     });
@@ -122,10 +124,10 @@ enum Begun {
 fn begin(
     cx: &mut Context<'_>,
     primary: &Primary,
-    object: &HObject,
-    index: u32,
+    (object, index): (&HObject, u32),
+    pressure: Pressure,
 ) -> Result<Begun, Miss> {
-    if policy::ripe_stripes(cx, primary, object, index..index + 1)?.is_empty() {
+    if ripe_stripes(cx, primary, (object, index..index + 1), pressure)?.is_empty() {
         return Ok(Begun::Needless);
     }
     let (Some(info), Some(layout)) = (info_of(cx, object)?, primary.layout(cx, object)?) else {

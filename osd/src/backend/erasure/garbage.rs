@@ -55,6 +55,19 @@ pub fn suspect_at(
     }
 }
 
+/// Whether these copies of an orphan are the *remnant* of a stripe that was removed while their OSDs
+/// were down: they are at their positions and too few to be decoded, and k other positions have
+/// reported that they have none. If the stripe is alive after all, the other k chunks are on strays.
+pub fn is_remnant(primary: &Primary, copies: &[(OsdId, u8)], silent: &[OsdId]) -> bool {
+    let is_empty = |(position, osd): &(u8, OsdId)| {
+        !silent.contains(osd) && !copies.contains(&(*osd, *position))
+    };
+    let k = primary.code.data_count();
+    copies.iter().all(|(osd, position)| primary.osd_at(*position) == Some(*osd))
+        && copies.len() < k
+        && primary.present().filter(is_empty).count() >= k
+}
+
 async fn run(primary: Rc<Primary>) {
     while !primary.garbage.borrow().suspects.is_empty() {
         primary.io.sleep(PAUSE).await;

@@ -7,7 +7,8 @@
 //! durable, and chunks are removed only when no log can name them again.
 //!
 //! Reading order: `stripe` and `holder` (chunks), `primary` (what its tasks share), `read`,
-//! `shortcut` and `replica_read`, `write`, `fold`, `policy` and `backlog`, `garbage`, `survey` and `rebuild`, `census`. `task` runs them all.
+//! `shortcut` and `replica_read`, `write`, `fold`, `ripeness` and `pressure`, `policy` and `backlog`,
+//! `garbage`, `survey` and `rebuild`, `census`. `task` runs them all.
 
 mod backlog;
 mod census;
@@ -18,11 +19,13 @@ mod holder;
 mod lost;
 mod parked;
 mod policy;
+mod pressure;
 mod primary;
 mod read;
 mod rebuild;
 pub mod replica_read;
 mod reservations;
+mod ripeness;
 mod shortcut;
 mod stripe;
 mod survey;
@@ -153,7 +156,8 @@ impl Erasure {
         }
         let code = code_of(cx.view.map.pool(pg.pool)?)?;
         let reservations = (self.fold_reservations.clone(), self.rebuild_reservations.clone());
-        let primary = Primary::new(self.io.clone(), slot, (code, self.tuning), reservations);
+        let primary =
+            Primary::new(self.io.clone(), (slot, &cx.view.map), (code, self.tuning), reservations);
         Some(self.primaries.entry(pg).or_insert(Rc::new(primary)).clone())
     }
 
@@ -320,6 +324,7 @@ impl Erasure {
         if let Some(primary) = self.primary(cx, pg) {
             let is_empty = primary.slot(cx).is_some_and(|slot| slot.pg.log().head().version == 0);
             primary.began_empty.set(is_empty);
+            policy::on_map(cx, &primary);
             survey::request(&primary);
             run_soon(cx);
         }
@@ -367,6 +372,7 @@ impl Erasure {
                 survey::request(primary);
             }
             primary.strays.borrow_mut().retain(|osd| map.is_up(*osd));
+            policy::on_map(cx, primary);
         }
         self.census.request(&self.io);
         run_soon(cx);

@@ -1,30 +1,20 @@
-//! Decides which stripes are folded, and when. `fold.rs` folds one, and `backlog.rs` has the budget.
-//!
-//! A fold rewrites the whole stripe, so a stripe is folded only when it is *ripe*: when that frees a
-//! good part of it. This bounds the bytes that a small write costs.
+//! Decides when objects are folded. `ripeness.rs` chooses their stripes, `fold.rs` folds one, and
+//! `backlog.rs` has the budget.
 
-use super::backlog::{Backlog, Entry, budget};
+use super::backlog::{Backlog, Entry};
 use super::fold::{Outcome, fold_stripe};
-use super::primary::{Primary, info_of};
+use super::pressure::Pressure;
+use super::primary::Primary;
+use super::ripeness::ripe_stripes;
+use super::survey;
 use super::task::join;
 use crate::context::Context;
-use crate::ops::layout::{BLOCK, Layout};
 use crate::scheduler::Class;
 use seastore::Miss;
 use std::cell::Cell;
 use std::collections::BTreeSet;
-use std::ops::Range;
 use std::rc::Rc;
-use types::{HObject, Instant, SnapId};
-
-/// A stripe is ripe when its overlay, or its dead bytes, reach this fraction of it: one eighth.
-const RIPE_DIVISOR: u64 = 8;
-
-/// The same while an object has clones, which may keep the old chunks.
-const RIPE_DIVISOR_WITH_CLONES: u64 = 2;
-
-/// A stripe with more live ranges is ripe in any case, to keep its layout short.
-const RANGES_MAX: usize = 256;
+use types::{HObject, Instant};
 
 /// An object that is written all the time counts as cold after this many times the usual delay.
 const DELAYS_MAX: u32 = 30;
@@ -56,7 +46,8 @@ enum Urgency {
 
 /// Whether writes that add to the backlog have to wait for folds.
 pub fn is_behind(primary: &Primary) -> bool {
-    primary.policy.borrow().backlog.owed_bytes() > primary.tuning.burst_bytes
+    let burst_bytes = primary.pressure.get().burst_bytes(primary.tuning.burst_bytes);
+    primary.policy.borrow().backlog.owed_bytes() > burst_bytes
 }
 
 pub fn waiting_bytes(primary: &Primary) -> u64 {
@@ -65,27 +56,43 @@ pub fn waiting_bytes(primary: &Primary) -> u64 {
 
 /// A write is about to be logged that adds `bytes` to the overlay of a stripe that may be ripe.
 pub fn on_write(cx: &Context<'_>, primary: &Rc<Primary>, object: &HObject, bytes: u64) {
-    enqueue(primary, object, (cx.now.mono + primary.tuning.fold_delay, Instant::ZERO), bytes);
+    let (cold_at, pressure) = (cx.now.mono + primary.tuning.fold_delay, primary.pressure.get());
+    enqueue(primary, object, (cold_at, Instant::ZERO), bytes, pressure);
     let data_bytes = primary.slot(cx).map_or(0, |slot| slot.usage.latest().allocated_bytes);
     let mut policy = primary.policy.borrow_mut();
-    policy.backlog.charge(bytes, budget(data_bytes, primary.tuning.burst_bytes));
+    policy.backlog.charge(bytes, pressure.budget(data_bytes, primary.tuning.burst_bytes));
     if policy.backlog.owed_bytes() > policy.urgent_bytes && policy.urgent_tasks < IN_FLIGHT_MAX {
         policy.urgent_tasks += 1;
         primary.spawn(fold_owed(primary.clone()));
     }
 }
 
-/// A survey has found that `object` has `bytes` to fold.
-pub fn on_found(primary: &Rc<Primary>, object: &HObject, now: Instant, bytes: u64) {
-    let known = primary.policy.borrow().backlog.bytes_of(object);
-    if bytes > known {
-        enqueue(primary, object, (now, Instant::ZERO), bytes - known);
+/// A survey has reached `object`, which is queued if it has ripe stripes.
+pub fn on_surveyed(cx: &Context<'_>, primary: &Rc<Primary>, object: &HObject) -> Result<(), Miss> {
+    let pressure = primary.pressure.get();
+    let ripe = ripe_stripes(cx, primary, (object, 0..u32::MAX), pressure)?;
+    if !ripe.is_empty() {
+        let bytes: u64 = ripe.iter().map(|stripe| stripe.excess_bytes).sum();
+        let added = bytes.saturating_sub(primary.policy.borrow().backlog.bytes_of(object));
+        enqueue(primary, object, (cx.now.mono, Instant::ZERO), added, pressure);
+    }
+    Ok(())
+}
+
+/// Follows the fullness of the PG's OSDs. When the pressure rises, a survey finds the stripes that
+/// have become ripe.
+pub fn on_map(cx: &Context<'_>, primary: &Rc<Primary>) {
+    let log = cx.pgs.get(&primary.pg).into_iter().flat_map(|slot| &slot.pg.mapping().acting);
+    let osds = primary.present().map(|(_, osd)| osd).chain(log.map(|member| member.osd));
+    let pressure = Pressure::of(&cx.view.map, osds);
+    if primary.pressure.replace(pressure) < pressure && primary.slot(cx).is_some() {
+        survey::request(primary);
     }
 }
 
 pub fn on_removed(primary: &Primary, object: &HObject) {
     let backlog = &mut primary.policy.borrow_mut().backlog;
-    let bytes = backlog.take(object).unwrap_or(0);
+    let bytes = backlog.take(object).map_or(0, |entry| entry.bytes);
     backlog.retire(bytes);
 }
 
@@ -94,10 +101,11 @@ fn enqueue(
     object: &HObject,
     (cold_at, paused_until): (Instant, Instant),
     bytes: u64,
+    pressure: Pressure,
 ) {
     let latest = cold_at + primary.tuning.fold_delay * (DELAYS_MAX - 1);
     let mut policy = primary.policy.borrow_mut();
-    policy.backlog.add(object, Entry { cold_at, latest, paused_until, bytes });
+    policy.backlog.add(object, Entry { cold_at, latest, paused_until, bytes, pressure });
     if !std::mem::replace(&mut policy.is_running, true) {
         primary.spawn(fold_cold(primary.clone()));
     }
@@ -111,9 +119,9 @@ async fn fold_cold(primary: Rc<Primary>) {
         // A full OSD would refuse the other objects too, after their stripes were read and encoded.
         let is_full = Cell::new(false);
         let fold = async |object: &HObject| {
-            let bytes = primary.policy.borrow_mut().backlog.take_if_cold(object, primary.io.now());
-            if let Some(bytes) = bytes
-                && fold_object(&primary, object, bytes, Urgency::Background).await == Outcome::Full
+            let entry = primary.policy.borrow_mut().backlog.take_if_cold(object, primary.io.now());
+            if let Some(entry) = entry
+                && fold_object(&primary, object, entry, Urgency::Background).await == Outcome::Full
             {
                 is_full.set(true);
             }
@@ -123,7 +131,7 @@ async fn fold_cold(primary: Rc<Primary>) {
             primary.io.sleep(delay * DELAYS_AFTER_FAILURE).await;
         }
         if primary.policy.borrow_mut().backlog.take_overflow() {
-            super::survey::request(&primary);
+            survey::request(&primary);
         }
     }
     primary.policy.borrow_mut().is_running = false;
@@ -136,14 +144,14 @@ async fn fold_owed(primary: Rc<Primary>) {
         if policy.backlog.owed_bytes() <= policy.urgent_bytes {
             return None;
         }
-        let (object, bytes) =
+        let (object, entry) =
             policy.backlog.take_fullest(primary.io.now(), &policy.urgent_objects)?;
         policy.urgent_objects.insert(object.clone());
-        policy.urgent_bytes += bytes;
-        Some((object, bytes))
+        policy.urgent_bytes += entry.bytes;
+        Some((object, entry))
     };
-    while let Some((object, bytes)) = take() {
-        fold_object(&primary, &object, bytes, Urgency::Owed).await;
+    while let Some((object, entry)) = take() {
+        fold_object(&primary, &object, entry, Urgency::Owed).await;
         primary.policy.borrow_mut().urgent_objects.remove(&object);
     }
     let mut policy = primary.policy.borrow_mut();
@@ -153,13 +161,14 @@ async fn fold_owed(primary: Rc<Primary>) {
     }
 }
 
-/// Folds the ripe stripes of an object that was taken from the backlog with `bytes`.
+/// Folds the ripe stripes of an object that was taken from the backlog.
 async fn fold_object(
     primary: &Rc<Primary>,
     object: &HObject,
-    mut bytes: u64,
+    entry: Entry,
     urgency: Urgency,
 ) -> Outcome {
+    let (mut bytes, pressure) = (entry.bytes, entry.pressure.max(primary.pressure.get()));
     let retire = |bytes: u64| {
         let mut policy = primary.policy.borrow_mut();
         policy.backlog.retire(bytes);
@@ -168,18 +177,18 @@ async fn fold_object(
     let name = object.clone();
     let ripe = primary.wait_for(move |primary, cx| {
         let is_current = cx.store.is_current();
-        is_current.then(|| ripe_stripes(cx, primary, &name, 0..u32::MAX)).transpose()
+        is_current.then(|| ripe_stripes(cx, primary, (&name, 0..u32::MAX), pressure)).transpose()
     });
     let ripe = ripe.await.unwrap_or_default();
     let mut outcome = Outcome::Ended;
     for (done, stripe) in ripe.iter().enumerate() {
-        if urgency == Urgency::Background {
+        if urgency == Urgency::Background && primary.pressure.get() < Pressure::Full {
             primary.io.take_turn(Class::Backfill, primary.tuning.stripe_bytes.into()).await;
         }
-        outcome = fold_stripe(primary, object, stripe.index, urgency as u32).await;
+        outcome = fold_stripe(primary, (object, stripe.index), pressure, urgency as u32).await;
         if outcome != Outcome::Ended {
             let until = primary.io.now() + primary.tuning.fold_delay * DELAYS_AFTER_FAILURE;
-            enqueue(primary, object, (until, until), bytes);
+            enqueue(primary, object, (until, until), bytes, pressure);
             break;
         }
         let share = bytes / (ripe.len() - done) as u64;
@@ -188,83 +197,4 @@ async fn fold_object(
     }
     retire(bytes);
     outcome
-}
-
-pub struct Ripe {
-    pub index: u32,
-    /// How far it is past the point at which it became ripe; at least one block.
-    pub excess_bytes: u64,
-}
-
-/// What a layout alone says about one stripe.
-struct Fill {
-    /// The part of the stripe that lies within its object.
-    len: u64,
-    /// It is ripe with this many bytes of overlay, or of dead bytes.
-    ripe_bytes: u64,
-    dead_bytes: u64,
-    /// The blocks that are not live. Each is a hole or in the overlay.
-    overlay_bytes_max: u64,
-    is_fragmented: bool,
-}
-
-impl Fill {
-    fn of(primary: &Primary, (layout, size): (&Layout, u64), index: u32, has_clones: bool) -> Self {
-        let (span, stripe) = (layout.span(index), layout.stripe(index));
-        let len = span.end.min(size).saturating_sub(span.start);
-        let may_share = stripe.is_some() && has_clones;
-        let divisor = if may_share { RIPE_DIVISOR_WITH_CLONES } else { RIPE_DIVISOR };
-        let live_bytes = stripe.map_or(0, |stripe| stripe.live_block_bytes());
-        let dead = stripe.map_or(0, |s| s.live_bytes_at_first.saturating_sub(s.live.bytes()));
-        Self {
-            len,
-            ripe_bytes: primary.tuning.encoded_bytes_min().max(len / divisor),
-            dead_bytes: dead.into(),
-            overlay_bytes_max: len.next_multiple_of(BLOCK).saturating_sub(live_bytes),
-            is_fragmented: stripe.is_some_and(|stripe| stripe.live.count() > RANGES_MAX),
-        }
-    }
-}
-
-/// Whether a stripe that overlaps `range` may be ripe, in an object of `size` bytes whose whole
-/// overlay is `overlay_bytes`. This does not look into the store.
-pub fn may_be_ripe(
-    primary: &Primary,
-    (layout, size): (&Layout, u64),
-    range: Range<u64>,
-    overlay_bytes: u64,
-) -> bool {
-    let stripe_bytes = u64::from(layout.stripe_bytes());
-    let indices = range.start / stripe_bytes..range.end.min(size).div_ceil(stripe_bytes);
-    primary.can_fold()
-        && indices.map(|index| Fill::of(primary, (layout, size), index as u32, false)).any(|fill| {
-            let bytes = fill.overlay_bytes_max.min(overlay_bytes).max(fill.dead_bytes);
-            fill.is_fragmented || bytes >= fill.ripe_bytes
-        })
-}
-
-/// The ripe stripes of `object` among those with these indices.
-pub fn ripe_stripes(
-    cx: &Context<'_>,
-    primary: &Primary,
-    object: &HObject,
-    indices: Range<u32>,
-) -> Result<Vec<Ripe>, Miss> {
-    let mut ripe = Vec::new();
-    let info = info_of(cx, object)?.filter(|_| primary.can_fold());
-    let (Some(info), Some(layout)) = (info, primary.layout(cx, object)?) else { return Ok(ripe) };
-    let count = info.size.div_ceil(layout.stripe_bytes().into()) as u32;
-    let has_clones = info.has_clones || object.snap != SnapId::HEAD;
-    for index in indices.start..indices.end.min(count) {
-        let fill = Fill::of(primary, (&layout, info.size), index, has_clones);
-        let mut bytes = fill.dead_bytes;
-        // The block map may have to be read from the device, so it is the last resort.
-        if bytes < fill.ripe_bytes && fill.overlay_bytes_max >= fill.ripe_bytes {
-            bytes = cx.store.allocated_bytes(object, layout.span(index).start, fill.len)?;
-        }
-        if fill.is_fragmented || bytes >= fill.ripe_bytes {
-            ripe.push(Ripe { index, excess_bytes: bytes.saturating_sub(fill.ripe_bytes) + BLOCK });
-        }
-    }
-    Ok(ripe)
 }

@@ -7,6 +7,7 @@ use super::Tuning;
 use super::fold::Watches;
 use super::garbage::Garbage;
 use super::policy::FoldPolicy;
+use super::pressure::Pressure;
 use super::reservations::Reservations;
 use super::stripe::Encoded;
 use super::survey::Survey;
@@ -19,6 +20,7 @@ use crate::ops::layout::{Layout, LayoutError, Stripe};
 use crate::ops::usage::UsageChange;
 use bytes::Bytes;
 use kermes_erasure::Code;
+use maps::OsdMap;
 use messenger::messages::peer::chunks::{Purpose, Reply, Request, StripeId, Tag};
 use seastore::{Miss, ReadError};
 use std::cell::{Cell, RefCell};
@@ -39,6 +41,9 @@ pub struct Primary {
     pub tuning: Tuning,
     /// The OSD of each position, if it is up.
     positions: Vec<Option<OsdId>>,
+    /// From this epoch on, no write has reached the positions that have no OSD.
+    holes_since: Epoch,
+    pub pressure: Cell<Pressure>,
     /// OSDs without a position that have reported chunks of this PG.
     pub strays: RefCell<BTreeSet<OsdId>>,
     pub pins: Pins,
@@ -100,10 +105,23 @@ pub fn info_of(cx: &Context<'_>, object: &HObject) -> Result<Option<ObjectInfo>,
     Ok(cx.store.xattr(object, INFO_XATTR)?.and_then(|bytes| ObjectInfo::from_slice(bytes).ok()))
 }
 
+/// An epoch from which on no write has reached the PG's holes. It outlasts the interval, so that a
+/// restart of another OSD does not strand the overlay. The map does not record which OSD has left
+/// which hole, so this is the last epoch in which any OSD may have left.
+fn holes_since(slot: &PgSlot, map: &OsdMap) -> Epoch {
+    let since = slot.pg.since();
+    let left_at = |osd: OsdId| match map.info_of(osd) {
+        Some(info) if map.is_down(osd) => Some(info.down_at.min(since)),
+        _ => map.is_out(osd).then_some(since),
+    };
+    let has_holes = slot.pg.mapping().holes() > 0;
+    map.osds().take_while(|_| has_holes).filter_map(left_at).max().unwrap_or(since)
+}
+
 impl Primary {
     pub fn new(
         io: Io,
-        slot: &PgSlot,
+        (slot, map): (&PgSlot, &OsdMap),
         (code, tuning): (Code, Tuning),
         (fold_reservations, rebuild_reservations): (Reservations, Reservations),
     ) -> Self {
@@ -117,6 +135,8 @@ impl Primary {
             code,
             tuning,
             positions: (0..code.chunk_count()).map(osd_at).collect(),
+            holes_since: holes_since(slot, map),
+            pressure: Cell::default(),
             strays: RefCell::default(),
             pins: Pins::default(),
             staged: RefCell::default(),
@@ -159,10 +179,14 @@ impl Primary {
         self.positions.iter().filter(|osd| osd.is_none()).count()
     }
 
-    /// While a position has no OSD, a fold would replace a stripe by one with fewer chunks. The survey
-    /// of the next interval finds what is left to fold.
-    pub fn can_fold(&self) -> bool {
-        self.holes() == 0
+    /// Whether enough positions have an OSD to fold an object that was last written in `written`.
+    ///
+    /// A stripe that is folded gets no chunk at a hole. Ceph has no current shard there either, but only
+    /// for objects that were written since the OSD left, so the others are not folded. A stripe without
+    /// a spare chunk is less safe than the overlay, so it is made only when space is short.
+    pub fn may_fold(&self, written: Epoch, pressure: Pressure) -> bool {
+        let holes_max = self.code.parity_count() - usize::from(pressure == Pressure::None);
+        self.holes() == 0 || self.holes() <= holes_max && written >= self.holes_since
     }
 
     /// The first write hides that the log was empty, so it waits until a survey has marked the chunks

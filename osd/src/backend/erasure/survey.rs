@@ -7,12 +7,14 @@
 //!
 //! Chunks that no object names are *orphans*. The primary's word is not enough to remove them, because
 //! it may be the one replica that has lost their object. They go only with a scrub that has found all
-//! log positions to agree, and a survey that meets one asks for such a scrub.
+//! log positions to agree, and a survey that meets one asks for such a scrub. The exception are the
+//! remnants on an OSD that returns: it may need their space before its PGs can be clean and scrubbed.
 //!
 //! Orphans of a PG whose log is empty belong to a log that was lost with all its OSDs. They are *kept*:
 //! their holders store a mark beside them, and only `mark_unfound_lost` removes a marked stripe.
 
 use super::holder::{KEPT_MARK, bound_after};
+use super::pressure::Pressure;
 use super::primary::{Pin, Primary, encoded};
 use super::rebuild::{self, Copies, Outcome};
 use super::stripe::{Encoded, Positions};
@@ -166,7 +168,9 @@ async fn run(primary: Rc<Primary>) {
         };
         primary.io.with(report).await;
         // Unfound objects may be deleted, and then the PG is clean again.
-        if is_incomplete || has_pinned_orphans || unfound > 0 {
+        // On a full OSD, a fold or a trim may have made the stripes of other clones worth folding.
+        let is_full = primary.pressure.get() == Pressure::Full;
+        if is_incomplete || has_pinned_orphans || unfound > 0 || is_full {
             let until = primary.io.now() + pause;
             while !primary.survey.borrow().is_wanted && primary.io.now() < until {
                 primary.io.sleep(RETRY_MIN).await;
@@ -252,10 +256,9 @@ impl Page {
         let mut stripes = BTreeMap::new();
         let mut is_incomplete = slot.pg.is_being_copied() || !slot.replaced.is_empty();
         for (index, object) in objects.iter().enumerate() {
-            let ripe = || policy::ripe_stripes(cx, primary, object, 0..u32::MAX);
-            let look = || Ok((primary.layout(cx, object)?, ripe()?));
-            let (layout, ripe) = match look() {
-                Ok(found) => found,
+            let queued = policy::on_surveyed(cx, primary, object);
+            let layout = match queued.and_then(|()| primary.layout(cx, object)) {
+                Ok(layout) => layout,
                 // A small cache may never hold the metadata of a whole page.
                 Err(_) if object.hash != objects[0].hash => {
                     upto = object.hash_reversed() - 1;
@@ -268,8 +271,6 @@ impl Page {
                 let stripe = encoded(object, stripe);
                 stripes.insert(stripe.id, (primary.pins.pin(stripe), index));
             }
-            let bytes = ripe.iter().map(|stripe| stripe.excess_bytes).sum();
-            policy::on_found(primary, object, cx.now.mono, bytes);
         }
         objects.retain(|object| object.hash_reversed() <= upto);
         stripes.retain(|stripe, _| stripe.reversed_hash <= upto);
@@ -305,7 +306,7 @@ type Held = BTreeMap<StripeId, Vec<(OsdId, u8)>>;
 /// Has each orphan removed, or marks it as kept, or leaves it to a scrub.
 async fn handle_orphans(
     primary: &Rc<Primary>,
-    orphans: Held,
+    (orphans, silent): (Held, &[OsdId]),
     orders: Orders,
     findings: &mut Findings,
 ) {
@@ -322,7 +323,10 @@ async fn handle_orphans(
                 .extend(holders.map(|(osd, _)| (*osd, ChunkId { stripe, position: KEPT_MARK })));
         } else if is_old && primary.pins.contains(stripe) {
             findings.has_pinned_orphans = true;
-        } else if is_kept || orders.scrub.is_some_and(|scrub| scrub.removes_orphans) {
+        } else if is_kept
+            || orders.scrub.is_some_and(|scrub| scrub.removes_orphans)
+            || garbage::is_remnant(primary, &copies, silent)
+        {
             garbage::suspect_at(primary, stripe, copies);
         } else {
             findings.has_orphans |= is_old;
@@ -360,7 +364,7 @@ async fn compare(primary: &Rc<Primary>, page: &Page, orders: Orders, findings: &
         }
     }
     let orphans = held.extract_if(.., |stripe, _| !page.stripes.contains_key(stripe)).collect();
-    handle_orphans(primary, orphans, orders, findings).await;
+    handle_orphans(primary, (orphans, &silent), orders, findings).await;
     remove_marks(primary, &held).await;
     let copies = |stripe: Encoded| Copies {
         stripe,

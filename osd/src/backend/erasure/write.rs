@@ -8,7 +8,7 @@
 use super::parked::Parked;
 use super::primary::{Pin, Primary, encoded};
 use super::task::join;
-use super::{garbage, policy};
+use super::{garbage, policy, ripeness};
 use crate::client_op::{ClientOp, Origin};
 use crate::context::{Action, Context, Status};
 use crate::ops::layout::{Layout, LayoutError, Stripe, replaced_by};
@@ -87,7 +87,7 @@ impl Aftermath {
     ) -> Self {
         let usage = usage.with_layout(layout);
         let is_ripe =
-            |range| policy::may_be_ripe(primary, (layout, size), range, usage.overlay_bytes());
+            |range| ripeness::may_be_ripe(primary, (layout, size), range, usage.overlay_bytes());
         Self { usage, may_be_ripe: changes.iter().filter_map(replaced_by).any(is_ripe) }
     }
 

@@ -82,6 +82,13 @@ impl Scripted {
         serde_json::from_slice(&report.borrow().done[count].1).unwrap_or_default()
     }
 
+    /// Sets the nearfull, the backfillfull and the full ratio.
+    pub fn set_ratios(&mut self, ratios: [f64; 3]) {
+        for (name, ratio) in ["nearfull", "backfillfull", "full"].into_iter().zip(ratios) {
+            self.order(json!({ "prefix": format!("osd set-{name}-ratio"), "ratio": ratio }));
+        }
+    }
+
     pub fn wait_until(&mut self, what: &str, holds: impl Fn(&Self) -> bool) {
         for _ in 0..40 {
             self.cluster.world.run_for(Duration::from_secs(2));

@@ -7,11 +7,11 @@ use messenger::messages::osd_op::flag;
 use objecter::OpSpec;
 
 const OBJECTS: usize = 16;
-const OBJECT_BYTES: u64 = 256 * KIB;
+pub const OBJECT_BYTES: u64 = 256 * KIB;
 const DATA_BYTES: u64 = OBJECTS as u64 * OBJECT_BYTES;
 
 /// Overwrites random blocks, and the same blocks of `model`.
-fn scatter(pool: &mut Scripted, model: &mut [Vec<u8>], count: usize) {
+pub fn scatter(pool: &mut Scripted, model: &mut [Vec<u8>], count: usize) {
     let write = |_| {
         let number = pool.chance.within(0..model.len() as u64) as usize;
         let (offset, data) = (pool.chance.within(0..OBJECT_BYTES / 4096) * 4096, pool.data(4096));
@@ -22,7 +22,7 @@ fn scatter(pool: &mut Scripted, model: &mut [Vec<u8>], count: usize) {
     assert!(pool.run(writes).iter().all(|(result, _)| *result == 0));
 }
 
-fn assert_reads(pool: &mut Scripted, model: &[Vec<u8>]) {
+pub fn assert_reads(pool: &mut Scripted, model: &[Vec<u8>]) {
     for (number, data) in model.iter().enumerate() {
         assert!(pool.run_one(&number.to_string(), Op::read(0, 0)).1 == *data, "object {number}");
     }
@@ -61,24 +61,6 @@ fn writes_wait_for_folds_that_are_slow() {
     assert_reads(&mut pool, &model);
 }
 
-/// A fold without all positions would leave old data with fewer chunks than they had.
-#[test]
-fn a_degraded_pg_takes_writes_beyond_its_budget_and_folds_nothing() {
-    let mut pool = Scripted::new(Coding { k: 2, m: 1, tuning: patient() }, 3, 64 << 20);
-    let mut model = pool.write_objects(OBJECTS, OBJECT_BYTES);
-    pool.cluster.crash(pool.cluster.osds[2].host);
-    pool.wait_until("degraded", |pool| pool.has_state("undersized"));
-    scatter(&mut pool, &mut model, 400);
-    // More ranges than a stripe may keep.
-    let bytes = (0..300)
-        .map(|at| pool.spec("0", Op::write(at * 2, vec![model[0][at as usize * 2]].into())));
-    pool.run(bytes.collect());
-    pool.cluster.world.run_for(Duration::from_secs(2));
-    let findings = stores::check_redundancy(pool.cluster.disks_after_crash(1), 3);
-    assert!(findings.is_empty(), "{findings:#?}");
-    assert_reads(&mut pool, &model);
-}
-
 #[test]
 fn used_bytes_include_the_overlay_small_objects_and_overwritten_chunks() {
     let tuning = Tuning { burst_bytes: DATA_BYTES, ..patient() };
@@ -109,7 +91,7 @@ fn used_bytes_include_the_overlay_small_objects_and_overwritten_chunks() {
 fn folding_and_deletion_free_space_on_osds_that_are_filled_to_the_failsafe_ratio() {
     let tuning = Tuning {
         stripe_bytes: 256 << 10,
-        fold_delay: Duration::from_secs(4),
+        fold_delay: Duration::from_secs(8),
         burst_bytes: 1 << 30,
     };
     let mut pool = Scripted::new(Coding { k: 2, m: 1, tuning }, 3, 36 << 20);
