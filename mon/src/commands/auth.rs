@@ -177,6 +177,12 @@ fn check_cap(service: &str, text: &str) -> Result<(), Failure> {
     }
 }
 
+/// As in Ceph, a keyring may hold an empty capability, which grants nothing. A command's arguments may not.
+fn check_keyring_caps(entry: &KeyringEntry) -> Result<(), Failure> {
+    let mut given = entry.caps.iter().filter(|(_, text)| !text.is_empty());
+    given.try_for_each(|(service, text)| check_cap(service, text))
+}
+
 /// The key that the caller gives with `-i`, and the capabilities of that keyring or of the command.
 fn wanted(
     cx: &Cx<'_>,
@@ -199,7 +205,7 @@ fn wanted(
     if !caps.is_empty() {
         return Err(Failure::invalid("caps cannot be specified both in keyring and in command"));
     }
-    entry.caps.iter().try_for_each(|(service, text)| check_cap(service, text))?;
+    check_keyring_caps(entry)?;
     Ok((Some(entry.key), entry.caps.clone()))
 }
 
@@ -287,9 +293,7 @@ fn import(cx: &mut Cx<'_>, _: &Args) -> Outcome {
     if ring.entries.iter().any(would_revoke) {
         return Err(Failure::invalid("auth import: no caps supplied"));
     }
-    for (service, text) in ring.entries.values().flat_map(|e| &e.caps) {
-        check_cap(service, text)?;
-    }
+    ring.entries.values().try_for_each(check_keyring_caps)?;
     for (name, entry) in ring.entries {
         cx.services.auth.set(name, EntityAuth { key: entry.key, caps: entry.caps });
     }

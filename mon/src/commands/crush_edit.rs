@@ -410,11 +410,20 @@ fn rm(cx: &mut Cx<'_>, args: &Args) -> Outcome {
             Failure::not_found(format!("ancestor item '{text}' does not appear in the crush map"))
         })?),
     };
-    with_copy(cx, |map| match ancestor {
-        Some(ancestor) => map.remove_item_under(id, ancestor, unlink),
-        None => map.remove_item(id, unlink),
+    let status = with_copy(cx, |map| {
+        let removed = match ancestor {
+            Some(ancestor) => map.remove_item_under(id, ancestor, unlink),
+            None => map.remove_item(id, unlink),
+        };
+        match removed {
+            Ok(()) => Ok(format!("removed item id {id} name '{name}' from crush map")),
+            Err(EditError::NoSuchItem { .. }) => {
+                Ok(format!("item {id} does not appear in that position"))
+            }
+            Err(e) => Err(e),
+        }
     })?;
-    Ok(Reply::status(format!("removed item id {id} name '{name}' from crush map")))
+    Ok(Reply::status(status))
 }
 
 fn reweight(cx: &mut Cx<'_>, args: &Args) -> Outcome {

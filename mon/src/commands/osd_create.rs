@@ -86,13 +86,10 @@ fn choose(cx: &Cx<'_>, uuid: Option<Fsid>, wanted: Option<u32>) -> Result<(u32, 
             return Err(Failure::invalid(format!("osd id {id} is too large")));
         }
         return match map.exists(osd) && !map.is_destroyed(osd) {
-            true => Err(Failure::new(
-                errno::EEXIST,
-                format!(
-                    "id {id} already in use and does not match uuid {}",
-                    uuid.unwrap_or_default()
-                ),
-            )),
+            true => Err(Failure::invalid(format!(
+                "id {id} already in use and does not match uuid {}",
+                uuid.unwrap_or_default()
+            ))),
             false => Ok((id, false)),
         };
     }
@@ -215,8 +212,7 @@ fn remove_secrets(cx: &mut Cx<'_>, osd: OsdId) {
 
 fn create(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let uuid = uuid(args)?;
-    let chosen = choose(cx, uuid, args.osd("id")?);
-    let (id, exists) = chosen.map_err(|failure| Failure::invalid(failure.status))?;
+    let (id, exists) = choose(cx, uuid, args.osd("id")?)?;
     if !exists {
         make(cx, id, uuid.unwrap_or_default());
     }

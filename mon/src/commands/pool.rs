@@ -442,16 +442,17 @@ fn get_quota(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     answer(args, json, plain)
 }
 
-/// Carries out a POOLOP that makes or deletes a pool.
+/// Carries out a POOLOP that makes or deletes a pool. It succeeds if there is nothing to do, because librados sends it
+/// again when it changes monitors. The client reports EEXIST and ENOENT from its own map.
 pub fn pool_op(s: &mut Services, now: Now, op: &PoolOp) -> Result<(), Failure> {
     if op.op == code::DELETE {
         return match s.osd.view().pools.contains_key(&op.pool) {
-            false => Err(Failure::not_found("")),
+            false => Ok(()),
             true => remove(s, op.pool),
         };
     }
     if s.osd.view().pool_id(&op.name).is_some() {
-        return Err(Failure::new(errno::EEXIST, ""));
+        return Ok(());
     }
     if op.name.is_empty() {
         return Err(Failure::invalid(""));

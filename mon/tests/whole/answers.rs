@@ -3,7 +3,9 @@
 mod reference;
 
 use crate::world::World;
-use types::errno::EINVAL;
+use serde_json::json;
+use types::Fsid;
+use types::errno::{EEXIST, EINVAL};
 
 #[test]
 fn the_tree_shows_the_osds_in_the_states_asked_for() {
@@ -95,6 +97,36 @@ fn answers_have_the_words_and_codes_of_the_real_ones() {
         assert_eq!(found, code, "{command}: {said}");
         assert!(said.starts_with(&begins), "{command}: {said}");
     }
+}
+
+#[test]
+fn an_osd_id_or_uuid_that_is_in_use_has_the_real_codes() {
+    let mut w = World::new(2);
+    let peer = w.add_client();
+    let (of_osd_0, unused) = (Fsid([1; 16]), Fsid([7; 16]));
+    for prefix in ["osd create", "osd new"] {
+        for (uuid, id, code) in [(of_osd_0, 5, EEXIST), (unused, 1, EINVAL), (of_osd_0, 0, 0)] {
+            let command = json!({"prefix": prefix, "uuid": uuid.to_string(), "id": id});
+            assert_eq!(w.command(peer, &command.to_string()).0, code, "{command}");
+        }
+    }
+}
+
+#[test]
+fn only_a_keyring_may_hold_an_empty_capability() {
+    let mut w = World::new(0);
+    let peer = w.add_client();
+    for (number, prefix) in ["auth add", "auth get-or-create", "auth import"].iter().enumerate() {
+        let (entity, key) = (format!("client.{number}"), crate::world::key().to_base64());
+        let keyring = format!("[{entity}]\nkey = {key}\ncaps mon = \"\"\ncaps mds = \"\"\n");
+        let command = json!({"prefix": prefix, "entity": entity});
+        w.ask_with(peer, &command.to_string(), keyring.as_bytes());
+        let (code, shown) =
+            w.command(peer, &json!({"prefix": "auth get", "entity": entity}).to_string());
+        assert!(code == 0 && shown.contains("caps mon = \"\""), "{prefix}: {shown}");
+    }
+    let as_argument = r#"{"prefix":"auth add","entity":"client.x","caps":["mon",""]}"#;
+    assert_eq!(w.command(peer, as_argument).0, EINVAL);
 }
 
 #[test]

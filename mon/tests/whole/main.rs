@@ -14,6 +14,7 @@ mod health;
 mod manager;
 mod pg_num;
 mod rebuild;
+mod repeats;
 mod snaps;
 mod tickets;
 mod world;

@@ -268,7 +268,12 @@ impl World {
 
     /// Sends without waiting for anything.
     pub fn ask(&mut self, peer: usize, cmd: &str) -> MonRequestId {
-        let data = Data::default();
+        self.ask_with(peer, cmd, b"")
+    }
+
+    /// The same with input, as `ceph -i` gives it.
+    pub fn ask_with(&mut self, peer: usize, cmd: &str, input: &[u8]) -> MonRequestId {
+        let data = Data::from(Bytes::copy_from_slice(input));
         self.with(peer, |p, now, fx| p.mon.command(now, &mut p.messenger, cmd.into(), data, fx))
     }
 
