@@ -258,6 +258,11 @@ impl LegacyLink {
         }
     }
 
+    /// Whether a monitor's challenge is out and not answered.
+    pub fn awaits_proof(&self) -> bool {
+        matches!(&self.state, State::MonAuth(exchange) if exchange.awaits_proof())
+    }
+
     fn read_mon_auth(
         &mut self,
         cx: &mut LinkContext<'_>,

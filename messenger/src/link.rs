@@ -262,6 +262,13 @@ impl Link {
     pub fn is_ready(&self) -> bool {
         matches!(self.state, State::Ready | State::Legacy { ready: true })
     }
+    /// Whether a monitor's challenge is out and not answered.
+    pub fn awaits_proof(&self) -> bool {
+        match &self.legacy {
+            Some(legacy) => legacy.awaits_proof(),
+            None => matches!(self.exchange, Exchange::MonChallenged { .. }),
+        }
+    }
     /// From HELLO.
     pub fn peer_kind(&self) -> Option<EntityKind> {
         self.peer_kind

@@ -230,6 +230,11 @@ impl Messenger {
         self.transports.get(&transport)?.link.called()
     }
 
+    /// Whether the next bytes on an accepted connection prove a client's key to a monitor. The monitor may delay them.
+    pub fn awaits_proof(&self, conn: ConnId) -> bool {
+        self.transports.get(&conn).is_some_and(|t| t.link.awaits_proof())
+    }
+
     /// Ends the session; what was sent before still goes out. No event.
     pub fn close<H>(&mut self, conn: ConnId, fx: &mut Vec<Effect<H>>) {
         if self.sessions.contains_key(&conn) {

@@ -71,6 +71,8 @@ pub struct AuthService {
     ids_for: BTreeSet<String>,
     /// This monitor.
     mon: String,
+    /// See [`AuthServer::may_be_stale`].
+    pub may_be_stale: bool,
 }
 
 /// The stored form of an entity: key, then capabilities.
@@ -120,6 +122,7 @@ impl AuthService {
             own_ids_wanted: true,
             ids_for: BTreeSet::new(),
             mon: mon.to_owned(),
+            may_be_stale: false,
         };
         for (key, value) in store {
             service.apply(key, Some(value))?;
@@ -327,6 +330,9 @@ impl AuthServer for AuthService {
     /// Only what is committed: a key that is still being written opens nothing.
     fn entity(&mut self, name: &AuthName) -> Option<EntityAuth> {
         self.entities.get(name).cloned()
+    }
+    fn may_be_stale(&self) -> bool {
+        self.may_be_stale
     }
     fn service_secret(&mut self, service: EntityKind, id: u64) -> Option<CryptoKey> {
         if (service, id) == (EntityKind::Mon, MON_KEY_ID) {

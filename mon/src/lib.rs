@@ -9,6 +9,7 @@ pub mod auth_service;
 pub mod autoscaler;
 mod autoscaler_state;
 pub mod balancer;
+mod barrier;
 pub mod clocks;
 pub mod commands;
 pub mod config_log;

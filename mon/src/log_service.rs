@@ -61,13 +61,18 @@ impl LogService {
                 out.extend(surplus.map(|(number, _)| kv::delete_number("clog", *number)));
             }
         }
-        for entry in staged {
-            out.push(kv::put_number("clog", self.next, entry.to_vec()));
-            self.next += 1;
+        // `next` advances when the lines are committed, so that no subscriber moves past them before.
+        for (number, entry) in (self.next..).zip(staged) {
+            out.push(kv::put_number("clog", number, entry.to_vec()));
         }
     }
     pub fn has_staged(&self) -> bool {
         !self.staged.is_empty()
+    }
+
+    /// Whether further requests should wait for the next log entry, so that their lines are not dropped.
+    pub fn is_crowded(&self) -> bool {
+        self.staged.len() >= STAGED_MAX / 2
     }
 
     pub fn add(&mut self, entry: LogEntry) {

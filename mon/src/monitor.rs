@@ -1,7 +1,7 @@
 //! The monitor as a node: connections, messages, turns.
 //!
 //! One monitor leads and carries out requests; the others pass theirs on to it (`route`) and answer
-//! what the committed state answers. At the leader, what changes state waits in `queue` while a log
+//! what the committed state answers, once it is known to be current (`reads`). At the leader, what changes state waits in `queue` while a log
 //! entry is in flight; at the end of a turn everything that was edited becomes one entry. Replies to
 //! what edited are held until the entry is committed and its maps are on their way to those who follow
 //! them, so that a client never hears of an epoch before the map. `peers` has how monitors find each
@@ -11,6 +11,7 @@ use crate::audit;
 use crate::auth_service::{AuthConfig, AuthService};
 use crate::autoscaler::{self, Autoscaler};
 use crate::balancer::Balancer;
+use crate::barrier::Barriers;
 use crate::commands::{self, Args, Cx, Failure, Reply};
 use crate::config_service::ConfigService;
 use crate::crashes::Crashes;
@@ -19,7 +20,7 @@ use crate::health_log::HealthLog;
 use crate::health_mutes::Mutes;
 use crate::kv::KvMap;
 use crate::log::{Entry, Log, LogError, Proposal};
-use crate::log_service::{self, LogService, priority};
+use crate::log_service::{LogService, priority};
 use crate::manager;
 use crate::mon_service::MonService;
 use crate::osd_service::{OsdService, OsdStoreError};
@@ -46,10 +47,6 @@ type Fx = Vec<Effect<()>>;
 
 /// How often what time brings is looked at.
 const TICK: Duration = Duration::from_secs(1);
-/// A client that asks for one newer OSDMap gets those that follow for so long. It asks because an OSD does not
-/// answer, and the next map often says no more than that this one is down; librados would ask for the one
-/// after it when its timer rings, seconds later.
-const MAPS_FOLLOW: Duration = Duration::from_secs(30);
 /// Health is compared with the cluster log so long after the start, if all OSDs have reported; and in
 /// any case after the second one.
 const HEALTH_AFTER: Duration = Duration::from_secs(5);
@@ -117,6 +114,7 @@ pub struct Monitor {
     sessions: Sessions,
     peers: Peers,
     route: Route,
+    barriers: Barriers,
     probes: probes::Probes,
     relay: volumes::Relay,
     /// Sessions of OSDs that may lack a map.
@@ -227,6 +225,7 @@ impl Monitor {
             sessions: Sessions::default(),
             peers: Peers::default(),
             route: Route::default(),
+            barriers: Barriers::default(),
             probes: probes::Probes::default(),
             relay: volumes::Relay::default(),
             spread: turns::Turns::default(),
@@ -302,6 +301,9 @@ impl Monitor {
         self.dial_peers(now, fx);
         self.wish(now, fx);
         self.tell_leader(now, fx);
+        self.expire_reads(now, fx);
+        // It repeats a barrier that the leader has dropped, and measures how far this monitor lags.
+        self.barriers.begin();
         if self.log.leads(now.mono) {
             self.services.fs.on_leading(now.mono);
         }
@@ -381,11 +383,12 @@ impl Monitor {
                 if self.peers.name_of(conn).is_some() {
                     self.on_peer_message(now, conn, msg, fx);
                     self.messenger.release(conn, charge, fx);
+                } else if self.exceeds_unconfirmed(conn, &msg) {
+                    self.close_session(now, conn, fx);
                 } else if self.is_for_leader(conn, &msg) {
                     self.admit(now, conn, msg, charge, fx);
                 } else {
-                    self.on_message(now, conn, msg, fx);
-                    self.messenger.release(conn, charge, fx);
+                    self.on_local_request(now, conn, (msg, charge), fx);
                 }
             }
             Event::Closed { conn, .. } if self.peers.name_of(conn).is_some() => {
@@ -398,6 +401,12 @@ impl Monitor {
             }
             Event::Reset { .. } | Event::AuthFailed { .. } => {}
         }
+    }
+
+    fn close_session(&mut self, now: Now, conn: ConnId, fx: &mut Fx) {
+        self.messenger.close(conn, fx);
+        self.forget(conn);
+        self.say_gone(now, conn, fx);
     }
 
     fn forget(&mut self, conn: ConnId) {
@@ -429,9 +438,9 @@ impl Monitor {
         }
     }
 
-    /// Carries out what waits, if the log is free.
+    /// Carries out what waits, if the log is free and the next entry can take the requests' lines.
     fn run_queue(&mut self, now: Now, fx: &mut Fx) {
-        while self.log.is_idle() {
+        while self.log.is_idle() && !self.services.log.is_crowded() {
             let next = self.queue.iter().position(|request| !self.waits_for_osds(request));
             let next = next.and_then(|at| self.queue.remove(at));
             let Some(request) = next else { return };
@@ -453,9 +462,7 @@ impl Monitor {
         }
         if self.dispatch(now, conn, &msg, fx).is_err() {
             self.log_line(LogLevel::Warn, format!("bad message of kind {:#x}", msg.kind), fx);
-            self.messenger.close(conn, fx);
-            self.forget(conn);
-            self.say_gone(now, conn, fx);
+            self.close_session(now, conn, fx);
         }
     }
 
@@ -543,148 +550,6 @@ impl Monitor {
         } else {
             self.send(now, conn, msg, fx);
         }
-    }
-
-    fn send_monmap(&mut self, now: Now, conn: ConnId, fx: &mut Fx) {
-        let update = messages::MonMapUpdate { monmap: self.services.mon.encoded.clone() };
-        self.send(now, conn, update.into_message(0), fx);
-    }
-
-    fn versions(&self, what: &str) -> (u64, u64) {
-        match what {
-            "osdmap" => (self.services.osd.epoch().0 as u64, self.services.osd.oldest().0 as u64),
-            "monmap" => (self.services.mon.map.epoch.0 as u64, 1),
-            "mgrmap" => (manager::epoch(&self.services.mon).0 as u64, 1),
-            what if log_service::followed(what).is_some() => (self.services.log.newest(), 1),
-            what if files::is_fs_map(what) => (self.services.fs.map().epoch.0 as u64, 1),
-            _ => (1, 1),
-        }
-    }
-
-    fn on_subscribe(&mut self, now: Now, conn: ConnId, wanted: messages::Subscribe, fx: &mut Fx) {
-        let Some(session) = self.sessions.get_mut(conn) else { return };
-        session.hostname = wanted.hostname;
-        for (what, mut item) in wanted.what {
-            if !session.may_subscribe(&what) {
-                continue;
-            }
-            if log_service::followed(&what).is_some() {
-                // Who does not say from where on follows from now on.
-                if item.start == 0 {
-                    item.start = self.services.log.newest() + 1;
-                }
-                // A session follows the log at one level, the last that it asked for.
-                session.subscriptions.retain(|other, _| log_service::followed(other).is_none());
-                session.subscriptions.insert(what, item);
-            } else if files::is_fs_map(&what) {
-                // A session follows one file system, the last that it asked for.
-                let is_replaced =
-                    |old: &str| old.starts_with("mdsmap") && what.starts_with("mdsmap");
-                session.subscriptions.retain(|old, _| !is_replaced(old));
-                session.subscriptions.insert(what, item);
-            } else if matches!(what.as_str(), "osdmap" | "monmap" | "config" | "mgrmap") {
-                if what == "osdmap" {
-                    session.maps_until = now.mono + MAPS_FOLLOW;
-                }
-                session.subscriptions.insert(what, item);
-            }
-        }
-        self.publish_to(now, conn, fx);
-    }
-
-    /// Sends one peer what it follows and lacks.
-    fn publish_to(&mut self, now: Now, conn: ConnId, fx: &mut Fx) {
-        let Some(session) = self.sessions.get_mut(conn) else { return };
-        let subscriptions = std::mem::take(&mut session.subscriptions);
-        let maps_follow = now.mono < session.maps_until;
-        let is_osd = session.osd().is_some();
-        let mut keep = BTreeMap::new();
-        // Clients leave a monitor at the first MonMap without it, and miss the answers that are on their way.
-        let is_removed = self.services.mon.map.rank_of(&self.services.mon.name).is_none();
-        for (what, mut item) in subscriptions {
-            let newest = self.versions(&what).0;
-            let is_late = what == "monmap" && is_removed;
-            if what != "config" && item.start > newest || is_late {
-                keep.insert(what, item);
-                continue;
-            }
-            if files::is_fs_map(&what) {
-                let rest = self.publish_fs_map(now, conn, (&what, item), fx);
-                keep.extend(rest.map(|item| (what, item)));
-                continue;
-            }
-            if what == "osdmap" && is_osd && !item.once {
-                self.spread.add(conn);
-                keep.insert(what, item);
-                continue;
-            }
-            match what.as_str() {
-                "osdmap" => {
-                    for message in self.services.osd.messages_from(Epoch(item.start as u32)) {
-                        self.send(now, conn, message, fx);
-                    }
-                }
-                "monmap" => self.send_monmap(now, conn, fx),
-                "mgrmap" => {
-                    let map = manager::map(&self.services.mon);
-                    self.send(now, conn, messages::MgrMapUpdate { map }.into_message(0), fx);
-                }
-                what => match log_service::followed(what) {
-                    Some(level) => self.send_log(now, conn, (item.start, level), newest, fx),
-                    None => self.send_config(now, conn, fx),
-                },
-            }
-            if !item.once || what == "osdmap" && maps_follow {
-                item.start = newest + 1;
-                keep.insert(what, item);
-            }
-        }
-        if let Some(session) = self.sessions.get_mut(conn) {
-            session.subscriptions = keep;
-        }
-    }
-
-    /// Lines of the cluster log from a number on, of some importance.
-    fn send_log(
-        &mut self,
-        now: Now,
-        conn: ConnId,
-        (first, level): (u64, u16),
-        version: u64,
-        fx: &mut Fx,
-    ) {
-        let entries = self.services.log.since(first, level);
-        if !entries.is_empty() {
-            let fsid = self.services.mon.map.fsid;
-            self.send(now, conn, messages::Log { version, fsid, entries }.into_message(0), fx);
-        }
-    }
-
-    /// Sends the peer's options unless they are what was sent last.
-    fn send_config(&mut self, now: Now, conn: ConnId, fx: &mut Fx) {
-        let Some(session) = self.sessions.get_mut(conn) else { return };
-        let options: BTreeMap<String, String> = self
-            .services
-            .config
-            .resolve(self.services.osd.crush(), &session.peer.auth_name, &session.hostname)
-            .into_iter()
-            .map(|(name, (_, value))| (name.to_owned(), value.to_owned()))
-            .collect();
-        if session.config_sent.as_ref() == Some(&options) {
-            return;
-        }
-        session.config_sent = Some(options.clone());
-        self.send(now, conn, messages::ConfigUpdate { options }.into_message(0), fx);
-    }
-
-    /// Sends every follower what the last entry brought.
-    fn publish(&mut self, now: Now, fx: &mut Fx) {
-        self.config_version = self.services.config.version;
-        let conns: Vec<ConnId> = self.sessions.keys().copied().collect();
-        for conn in conns {
-            self.publish_to(now, conn, fx);
-        }
-        self.spread_maps(now, fx);
     }
 
     fn on_command(
@@ -898,10 +763,12 @@ mod osd_messages;
 mod peers;
 mod pool_ops;
 mod probes;
+mod reads;
 mod reports;
 mod route;
 mod spread;
 mod stale_store;
+mod subscriptions;
 mod turns;
 mod usage;
 mod volumes;
@@ -927,6 +794,7 @@ impl Node for Monitor {
                 self.early.push(accepted);
             }
             input => {
+                let Some(input) = self.hold_proof(now, input) else { return };
                 let is_tick = matches!(input, Input::Tick);
                 self.on_connection(now, input, fx);
                 if is_tick {
@@ -940,6 +808,8 @@ impl Node for Monitor {
     fn end_of_turn(&mut self, now: Now, fx: &mut Fx) {
         if self.started && !self.stopping {
             self.review_role(now, fx);
+            self.answer_reads(now, fx);
+            self.send_barrier(now, fx);
             self.send_reports(now, fx);
             self.probe_daemons(now, fx);
         }

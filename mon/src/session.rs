@@ -1,5 +1,6 @@
 //! One connected peer: who it is, what it may do, and which maps it follows.
 
+use crate::barrier::Serial;
 use crate::commands::errno::EACCES;
 use crate::commands::mon::STATE;
 use crate::commands::table::Spec;
@@ -27,6 +28,8 @@ pub struct Session {
     pub caps: MonCaps,
     /// What the peer follows: name of the map -> the first version that it lacks.
     pub subscriptions: BTreeMap<String, SubscribeItem>,
+    /// Its subscriptions are paused until this read barrier has passed.
+    pub barrier: Serial,
     /// It asked for one newer OSDMap, and gets those after it until then as well.
     pub maps_until: Instant,
     /// The options that were sent last.
@@ -245,6 +248,7 @@ mod tests {
             caps: parse_caps(&caps),
             peer: peer(caps),
             subscriptions: BTreeMap::new(),
+            barrier: Serial::default(),
             maps_until: Instant::ZERO,
             config_sent: None,
             hostname: String::new(),

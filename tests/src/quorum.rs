@@ -136,14 +136,13 @@ pub fn run() -> anyhow::Result<Outcome> {
     let said = changes.end().context("leaders were killed")?;
     println!("leaders killed three times: {said}");
 
-    // Without a majority maps and data can be read, and what changes a map waits.
+    // Without a majority a monitor reports its state, but gives new clients no map, which might be stale.
     c.ok("head -c 100000 /dev/urandom > o && rados -p p1 put o o")?;
     kill(&c, "a")?;
     kill(&c, "b")?;
-    c.ok("rados -p p1 get o back && cmp o back")?;
-    let asked = c.run("timeout 5 ceph osd pool create late 8")?;
-    // It may still be carried out later: what was not answered is not known.
-    ensure!(asked.status.code() == Some(124), "a minority says that it has changed a map");
+    c.prints("ceph ping mon.c", &["electing"])?;
+    let asked = c.run("timeout 5 rados lspools")?;
+    ensure!(asked.status.code() == Some(124), "a minority serves a map");
     c.start()?;
     wait_for(&c, "a,b,c")?;
 

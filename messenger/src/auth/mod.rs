@@ -167,6 +167,10 @@ pub trait AuthServer {
     fn modes(&mut self, peer: EntityKind) -> Vec<Mode>;
     /// Key and capabilities of an entity. Monitors only.
     fn entity(&mut self, name: &AuthName) -> Option<EntityAuth>;
+    /// Whether other monitors may have newer keys. A client that this one would refuse is then told to try again.
+    fn may_be_stale(&self) -> bool {
+        false
+    }
     /// The secret with this id of this service, if it still counts (previous, current or next).
     fn service_secret(&mut self, service: EntityKind, id: u64) -> Option<CryptoKey>;
     /// Whether this secret may have sealed tickets without a tag, as monitors of the release before

@@ -24,6 +24,10 @@ pub(super) struct MonAuth {
 type Accepted = (AuthReply, Option<Identity>);
 
 impl MonAuth {
+    pub fn awaits_proof(&self) -> bool {
+        self.challenged.is_some()
+    }
+
     /// Returns the reply, and the client once it is authenticated.
     pub fn answer(
         &mut self,

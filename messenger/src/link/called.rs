@@ -35,6 +35,9 @@ impl AuthServer for Called<'_> {
     fn entity(&mut self, name: &AuthName) -> Option<EntityAuth> {
         self.auth.entity(name)
     }
+    fn may_be_stale(&self) -> bool {
+        self.auth.may_be_stale()
+    }
     fn service_secret(&mut self, service: EntityKind, id: u64) -> Option<CryptoKey> {
         self.auth.service_secret(service, id)
     }

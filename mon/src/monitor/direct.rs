@@ -35,6 +35,7 @@ impl Monitor {
             peer,
             caps,
             subscriptions: BTreeMap::new(),
+            barrier: Default::default(),
             maps_until: types::Instant::ZERO,
             config_sent: None,
             hostname: String::new(),

@@ -227,7 +227,7 @@ impl Monitor {
                 self.queue.push_back(Waiting { conn, msg, number: 0 });
             }
             kind::MON_CALLER => self.on_caller(conn, Caller::from_message(&msg)?),
-            kind::MON_FORWARD => self.on_forward(conn, Forward::from_message(&msg)?),
+            kind::MON_FORWARD => self.on_forward(now, conn, Forward::from_message(&msg)?, fx),
             kind::MON_FORWARDED => self.on_forwarded(now, Forwarded::from_message(&msg)?, fx),
             _ => {}
         }

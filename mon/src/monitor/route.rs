@@ -8,12 +8,13 @@
 use super::callers::{Callers, is_remote};
 use super::reports::Reports;
 use super::{Fx, Held, Monitor, Waiting};
+use crate::barrier;
 use crate::commands::Args;
 use crate::session::{Session, parse_caps};
 use messenger::Message;
 use messenger::messages::internal::{OsdStats, kind as internal};
 use messenger::messages::quorum::{Caller, Forward, Forwarded};
-use messenger::messages::{TypedMessage, kind};
+use messenger::messages::{Ping, TypedMessage, kind};
 use messenger::table::{PeerInfo, Policy};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -25,7 +26,8 @@ use types::time::Now;
 /// monitor that has one.
 const PATIENCE: Duration = Duration::from_secs(3);
 
-/// The same for sessions that only follow the OSDMap: a majority elsewhere may have newer ones.
+/// The same for sessions that only follow the OSDMap: a majority elsewhere may have newer ones. A monitor that has a
+/// leader closes both kinds when its disk lags so far behind.
 const PATIENCE_OF_FOLLOWERS: Duration = Duration::from_secs(10);
 
 struct Open {
@@ -168,6 +170,23 @@ impl Monitor {
         self.pass_on(now, way, request, fx);
     }
 
+    /// Asks the leader for the index of its last committed entry, if a read needs it. The request has the form of a
+    /// forwarded one that the manager ignores, so that a leader of release 0.2.0 replies too.
+    pub(super) fn send_barrier(&mut self, now: Now, fx: &mut Fx) {
+        if self.barriers.is_due()
+            && let Some(Way::To(leader)) = self.way()
+        {
+            self.route.last += 1;
+            let (session, number) = (barrier::SESSION, self.route.last);
+            let caller = Caller { session, manager: true, ..Caller::default() };
+            let message = Ping { text: String::new() }.into_message(0);
+            let forward = Forward { session, number, term: 0, message };
+            self.messenger.send(now, leader, caller.into_message(0), fx);
+            self.messenger.send(now, leader, forward.into_message(0), fx);
+            self.barriers.on_sent(now.mono, number);
+        }
+    }
+
     pub(super) fn reports_deadline(&self) -> Instant {
         self.way().map_or(Instant::NEVER, |_| self.route.reports.next_deadline())
     }
@@ -280,6 +299,7 @@ impl Monitor {
     pub(super) fn send_again(&mut self, now: Now, name: &str, fx: &mut Fx) {
         if matches!(&self.route.role, Role::Follows(leader, _) if leader == name) {
             self.route.introduced.clear();
+            self.barriers.restart();
             if let Some(peer) = self.peers.conn_of(name) {
                 self.introduce_osds(now, peer, fx);
             }
@@ -294,13 +314,14 @@ impl Monitor {
         self.take_up();
     }
 
-    /// Clients of a monitor that is cut off find one that is not.
+    /// Clients of a monitor that is cut off, or whose disk hangs, find a better one.
     fn leave_the_lost(&mut self, now: Now, fx: &mut Fx) {
-        if self.route.role != Role::Looks {
+        let looks = self.route.role == Role::Looks;
+        if !looks && self.barriers.lag(now.mono) < PATIENCE_OF_FOLLOWERS {
             return;
         }
         let mut conns = BTreeSet::new();
-        if !self.route.open.is_empty() && now.mono >= self.route.looks_since + PATIENCE {
+        if looks && !self.route.open.is_empty() && now.mono >= self.route.looks_since + PATIENCE {
             self.route.looks_since = now.mono;
             conns.extend(self.route.open.values().map(|open| open.conn));
         }
@@ -308,17 +329,19 @@ impl Monitor {
             self.route.followed_since = now.mono;
             let followers = self.sessions.iter().filter(|(_, session)| session.follows_maps());
             conns.extend(followers.map(|(conn, _)| *conn));
+            conns.extend(self.route.early.iter().map(|(_, conn, _)| *conn));
         }
         for conn in conns {
-            self.messenger.close(conn, fx);
-            self.forget(conn);
-            self.say_gone(now, conn, fx);
+            self.close_session(now, conn, fx);
         }
     }
 
     // At the leader.
 
     pub(super) fn on_caller(&mut self, peer: ConnId, caller: Caller) {
+        if caller.session == barrier::SESSION {
+            return;
+        }
         if caller.gone {
             if let Some(conn) = self.route.callers.remove((peer, caller.session)) {
                 self.forget(conn);
@@ -348,6 +371,7 @@ impl Monitor {
             manager: caller.manager,
             peer,
             subscriptions: BTreeMap::new(),
+            barrier: Default::default(),
             maps_until: Instant::ZERO,
             config_sent: None,
             hostname: String::new(),
@@ -358,8 +382,17 @@ impl Monitor {
         self.sessions.insert(conn, session);
     }
 
-    pub(super) fn on_forward(&mut self, peer: ConnId, forward: Forward) {
-        self.route.callers.on_forward(peer, forward);
+    /// Takes another monitor's request. A barrier gets its reply at once, also while an entry is in flight, but only
+    /// under the lease: without it, another leader may have committed more.
+    pub(super) fn on_forward(&mut self, now: Now, peer: ConnId, forward: Forward, fx: &mut Fx) {
+        let Forward { session, number, .. } = forward;
+        if session != barrier::SESSION {
+            self.route.callers.on_forward(peer, forward);
+        } else if self.log.leads(now.mono) {
+            let committed = self.log.committed();
+            let reply = Forwarded { session, number, committed, message: None };
+            self.messenger.send(now, peer, reply.into_message(0), fx);
+        }
     }
 
     /// Queues the requests of monitors that have answered lately. Those of one that was cut off may be old: their clients
@@ -416,6 +449,9 @@ impl Monitor {
     // At the client's own monitor.
 
     pub(super) fn on_forwarded(&mut self, now: Now, forwarded: Forwarded, fx: &mut Fx) {
+        if forwarded.session == barrier::SESSION {
+            return self.barriers.on_reply(forwarded.number, forwarded.committed);
+        }
         let conn = ConnId(forwarded.session);
         if let Some(message) = forwarded.message {
             self.route.early.push_back((forwarded.committed, conn, message));

@@ -1,6 +1,8 @@
 //! Changes of state: their order against answers, crashes in the middle of them, and restarts.
 
 use crate::world::World;
+use messenger::messages::mds::FsMapUpdate;
+use messenger::messages::{Log, SubscribeItem, TypedMessage};
 use messenger::mon_client::MonEvent;
 use std::time::Duration;
 
@@ -175,4 +177,74 @@ fn a_restart_keeps_everything() {
         assert_eq!(seen(&mut w, author), before);
         assert_eq!(rotating(&w), secrets);
     }
+}
+
+const FROM_NOW: SubscribeItem = SubscribeItem { start: 0, once: false };
+
+/// The messages with lines of the cluster log that a peer has received.
+fn logs(w: &World, peer: usize) -> Vec<Log> {
+    let log = |(to, event): &(usize, MonEvent)| match event {
+        MonEvent::Other(msg) if *to == peer && msg.kind == Log::KIND => Log::from_message(msg).ok(),
+        _ => None,
+    };
+    w.heard.iter().filter_map(log).collect()
+}
+
+fn lines_written(w: &World, peer: usize) -> usize {
+    let entries = logs(w, peer).into_iter().flat_map(|log| log.entries);
+    entries.filter(|entry| entry.text == "it is written").count()
+}
+
+#[test]
+fn a_subscription_that_arrives_while_an_entry_is_in_flight_misses_nothing_of_it() {
+    let mut w = World::new(1);
+    let [author, early, late] = [(); 3].map(|()| w.add_client());
+    w.subscribe(early, "log-info", FROM_NOW);
+    w.slow_disk = true;
+    let for_clients = OPTION.replace(r#""osd""#, r#""client""#);
+    let fs_flag = r#"{"prefix":"fs flag set","flag_name":"enable_multiple","val":"false"}"#;
+    for command in [LINE, CREATE, &for_clients, fs_flag] {
+        w.ask(author, command);
+    }
+    w.run();
+    w.subscribe(late, "log-info", FROM_NOW);
+    for (peer, what) in
+        [early, late].into_iter().flat_map(|p| ["osdmap", "fsmap", "config"].map(|m| (p, m)))
+    {
+        w.subscribe(peer, what, FROM_NOW);
+    }
+    w.heard.clear();
+    w.write_all();
+    for peer in [early, late] {
+        let got = |is: fn(&MonEvent) -> bool| w.heard.iter().any(|(to, e)| *to == peer && is(e));
+        assert_eq!(lines_written(&w, peer), 1);
+        assert!(
+            got(|e| matches!(e, MonEvent::OsdMap(_))) && got(|e| matches!(e, MonEvent::Config(_)))
+        );
+        assert!(got(|e| matches!(e, MonEvent::Other(msg) if msg.kind == FsMapUpdate::KIND)));
+    }
+}
+
+#[test]
+fn a_new_log_subscriber_learns_where_to_continue_at_another_monitor() {
+    let mut w = World::new(1);
+    let [author, before, after] = [(); 3].map(|()| w.add_client());
+    w.command(author, LINE);
+    w.subscribe(before, "log-info", FROM_NOW);
+    let start = logs(&w, before).pop().expect("its position").version + 1;
+    w.command(author, LINE);
+    w.subscribe(after, "log-info", SubscribeItem { start, once: false });
+    assert_eq!([before, after].map(|peer| lines_written(&w, peer)), [1, 1]);
+}
+
+#[test]
+fn a_burst_of_commands_loses_no_line() {
+    let mut w = World::new(1);
+    let peer = w.add_client();
+    w.subscribe(peer, "log-info", FROM_NOW);
+    for _ in 0..1200 {
+        w.ask(peer, LINE);
+    }
+    w.run();
+    assert_eq!(lines_written(&w, peer), 1200);
 }

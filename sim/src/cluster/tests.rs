@@ -1,5 +1,7 @@
 //! Worlds in which one chosen thing goes wrong.
 
+mod reads;
+
 use super::*;
 use serde_json::json;
 
@@ -43,7 +45,7 @@ fn a_new_disk_is_not_turned_away_by_a_monitor_that_lags() {
         c.restart_some(1);
         c.world.run_for(Duration::from_secs(seconds));
     }
-    assert!(c.world.node::<osd::OsdNode>(new).expect("it runs").epoch().0 > 0);
+    assert!(c.world.is_running(new));
     c.world.cut.clear();
     c.world.run_for(Duration::from_secs(60));
     assert!(report.borrow().clean, "{}", report.borrow().last);

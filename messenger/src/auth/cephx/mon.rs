@@ -274,7 +274,7 @@ fn service_grants(
 ///
 /// Errors are [`CephxError::Refused`] with what Ceph answers: -13 for an unknown name, a wrong key, a
 /// global id that the old ticket does not prove and missing mon capabilities; -1 for bytes that make
-/// no sense; -11 while no global id is at hand.
+/// no sense; -11 while no global id is at hand, and in place of -13 while the keys may be stale.
 #[allow(clippy::too_many_arguments)]
 pub fn check(
     auth: &mut dyn AuthServer,
@@ -314,7 +314,7 @@ pub fn check_for(
         return Err(CephxError::Refused(EINVAL));
     }
     let answer = Authenticate::decode(&mut r).map_err(garbled)?;
-    let refused = CephxError::Refused(EACCES);
+    let refused = CephxError::Refused(if auth.may_be_stale() { EAGAIN } else { EACCES });
     let entity = auth.entity(name).ok_or(refused.clone())?;
     if proof(&entity.key, challenge, answer.client_challenge) != answer.proof {
         return Err(refused);
