@@ -45,7 +45,8 @@ pub mod map_flags {
     pub const NOSNAPTRIM: u32 = 1 << 21;
     pub const PGLOG_HARDLIMIT: u32 = 1 << 22;
     /// Not of Ceph: every OSD runs Kermes 0.3.0 or later, and none of an earlier release may boot. It is never cleared.
-    pub const REQUIRE_0_3: u32 = 1 << 31;
+    /// Bit 31 cannot be a flag, because negative flags in an incremental mean that they do not change.
+    pub const REQUIRE_0_3: u32 = 1 << 30;
     pub const PAUSE: u32 = PAUSERD | PAUSEWR;
     /// Older ways to say [`super::OsdMap::require_osd_release`].
     pub const LEGACY_REQUIRE: u32 = REQUIRE_JEWEL | REQUIRE_KRAKEN | REQUIRE_LUMINOUS;

@@ -58,6 +58,7 @@ mod tests {
 
         w.osd.edit().state[2] |= maps::osd_state::DESTROYED;
         w.commit(at(2));
+        w.osd = OsdService::load(&w.store).expect("a complete store");
         assert_eq!(first_old_osd(&w.osd), None);
         assert!(!admits(w.osd.map(), 0) && admits(w.osd.map(), RELEASE_0_3));
     }
