@@ -60,11 +60,15 @@ fn overwritten(osds: u32) -> (Scripted, Vec<Vec<u8>>) {
     (pool, model)
 }
 
+fn pg_stats(pool: &mut Scripted) -> Vec<Value> {
+    let all = pool.order(json!({ "prefix": "pg ls", "format": "json" }));
+    all["pg_stats"].as_array().unwrap().clone()
+}
+
 /// The states of these PGs, as the monitor shows them.
 fn states(pool: &mut Scripted, pgs: &[String]) -> Vec<String> {
-    let all = pool.order(json!({ "prefix": "pg ls", "format": "json" }));
-    let is_meant = |stat: &&Value| pgs.iter().any(|pg| stat["pgid"] == **pg);
-    let stats = all["pg_stats"].as_array().unwrap().iter().filter(is_meant);
+    let is_meant = |stat: &Value| pgs.iter().any(|pg| stat["pgid"] == **pg);
+    let stats = pg_stats(pool).into_iter().filter(is_meant);
     stats.map(|stat| stat["state"].as_str().unwrap().to_owned()).collect()
 }
 
@@ -109,18 +113,24 @@ fn the_osd_that_replaces_another_gets_the_chunks_that_were_folded_without_it() {
     assert_reads(&mut pool, &model);
 }
 
-/// No scrub can remove them: it needs a clean PG, and recovery needs their space.
+/// A scrub would remove them only after the new chunks are rebuilt, and the OSD may not have space for both.
 #[test]
-fn an_osd_that_returns_drops_the_chunks_that_were_replaced_before_it_recovers() {
+fn an_osd_that_returns_drops_the_chunks_of_replaced_stripes_without_a_scrub() {
     let mut pool = Scripted::new(Coding { k: 2, m: 2, tuning: patient() }, 4, 64 << 20);
     pool.write_objects(OBJECTS, 64 * KIB);
     stop(&mut pool);
     pool.write_objects(OBJECTS, 64 * KIB);
-    assert_eq!(pool.positions_on(ABSENT).len(), OBJECTS);
-    pool.order(json!({ "prefix": "osd set", "key": "norecover" }));
+    pool.cluster.world.run_for(Duration::from_secs(10));
+    let scrub_stamps = |pool: &mut Scripted| {
+        let stats = pg_stats(pool).into_iter();
+        Vec::from_iter(stats.map(|stat| stat["last_scrub_stamp"].as_str().unwrap().to_owned()))
+    };
+    let before = scrub_stamps(&mut pool);
     pool.cluster.away.clear();
     pool.cluster.restart_some(1);
-    pool.wait_until("the old chunks are removed", |pool| pool.positions_on(ABSENT).is_empty());
+    pool.cluster.world.run_for(Duration::from_secs(15));
+    pool.assert_stores_agree();
+    assert_eq!(scrub_stamps(&mut pool), before);
 }
 
 /// In Ceph the OSD that is down has a current shard of these objects.

@@ -62,6 +62,19 @@ fn osds_that_start_full_fold_overwrites_zeroes_truncations_and_small_objects() {
 }
 
 #[test]
+fn nearfull_osds_fold_a_stripe_once_a_32nd_of_it_is_overwritten() {
+    let mut pool = new_pool(3, 64 << 20);
+    pool.set_ratios([0.0001, 0.9, 0.95]);
+    pool.write_objects(1, OBJECT_BYTES);
+    for (offset, overlay_bytes) in [(0, 2 * 4096), (4096, 0)] {
+        let block = pool.data(4096);
+        pool.run_one("0", Op::write(offset, block));
+        pool.cluster.world.run_for(Duration::from_secs(10));
+        assert_eq!(pool.data_bytes(), OBJECT_BYTES * 3 / 2 + overlay_bytes);
+    }
+}
+
+#[test]
 fn a_position_without_the_log_puts_its_pg_under_pressure() {
     let mut pool = new_pool(6, 64 << 20);
     let names = Vec::from_iter((0..32).map(|number| number.to_string()));
