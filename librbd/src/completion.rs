@@ -127,18 +127,23 @@ impl Completion {
     }
 }
 
-#[unsafe(no_mangle)]
-extern "C" fn rbd_aio_create_completion(arg: Opaque, done: Callback, out: Out<Handle>) -> c_int {
+pub extern "C" fn rbd_aio_create_completion(
+    arg: Opaque,
+    done: Callback,
+    out: Out<Handle>,
+) -> c_int {
     Completion::create(arg, [done, None], out)
 }
 
-#[unsafe(no_mangle)]
-extern "C" fn rados_aio_create_completion2(arg: Opaque, done: Callback, out: Out<Handle>) -> c_int {
+pub extern "C" fn rados_aio_create_completion2(
+    arg: Opaque,
+    done: Callback,
+    out: Out<Handle>,
+) -> c_int {
     Completion::create(arg, [done, None], out)
 }
 
-#[unsafe(no_mangle)]
-extern "C" fn rados_aio_create_completion(
+pub extern "C" fn rados_aio_create_completion(
     arg: Opaque,
     done: Callback,
     safe: Callback,
@@ -147,47 +152,39 @@ extern "C" fn rados_aio_create_completion(
     Completion::create(arg, [done, safe], out)
 }
 
-#[unsafe(no_mangle)]
-extern "C" fn rbd_aio_release(handle: Handle) {
+pub extern "C" fn rbd_aio_release(handle: Handle) {
     // SAFETY: the pointer comes from `Arc::into_raw`, and the caller releases its reference once.
     drop(unsafe { Arc::from_raw(handle.0) });
 }
 
-#[unsafe(no_mangle)]
-extern "C" fn rados_aio_release(handle: Handle) {
+pub extern "C" fn rados_aio_release(handle: Handle) {
     rbd_aio_release(handle);
 }
 
-#[unsafe(no_mangle)]
-extern "C" fn rbd_aio_get_arg(completion: &Completion) -> Opaque {
+pub extern "C" fn rbd_aio_get_arg(completion: &Completion) -> Opaque {
     completion.argument
 }
 
-#[unsafe(no_mangle)]
-extern "C" fn rbd_aio_get_return_value(completion: &Completion) -> isize {
+pub extern "C" fn rbd_aio_get_return_value(completion: &Completion) -> isize {
     completion.result.load(Ordering::Relaxed)
 }
 
-#[unsafe(no_mangle)]
-extern "C" fn rados_aio_get_return_value(completion: &Completion) -> c_int {
+pub extern "C" fn rados_aio_get_return_value(completion: &Completion) -> c_int {
     completion.result.load(Ordering::Relaxed) as c_int
 }
 
-#[unsafe(no_mangle)]
-extern "C" fn rados_aio_get_version(completion: &Completion) -> u64 {
+pub extern "C" fn rados_aio_get_version(completion: &Completion) -> u64 {
     completion.version.load(Ordering::Relaxed)
 }
 
 /// Defines the functions that poll and wait for a stage. A write is safe as soon as it is complete.
 macro_rules! stages {
     ($($poll:ident: $polled:ident, $wait:ident: $awaited:ident;)*) => {$(
-        #[unsafe(no_mangle)]
-        extern "C" fn $poll(completion: &Completion) -> c_int {
+        pub extern "C" fn $poll(completion: &Completion) -> c_int {
             completion.poll(Stage::$polled)
         }
 
-        #[unsafe(no_mangle)]
-        extern "C" fn $wait(handle: Handle) -> c_int {
+        pub extern "C" fn $wait(handle: Handle) -> c_int {
             error::status(|| handle.share().wait(Stage::$awaited))
         }
     )*};

@@ -1,8 +1,8 @@
 //! `libkermes_rbd.so`: the crates `rbd` and `client` behind the C interfaces of librbd and librados (docs/librbd.md).
 //!
-//! Loaded with `LD_PRELOAD`, it defines every C function of both libraries, so none of Ceph's code ever sees one of our
-//! handles. Read [`engine`] first: it decides which thread does the work. [`rados`] and [`image`] have the functions that
-//! are implemented, and [`unsupported`] the rest.
+//! Loaded with `LD_PRELOAD`, it defines every C function of both libraries. [`exports`] leaves a program that needs more
+//! than we serve to Ceph's library altogether, so none of Ceph's code ever sees one of our handles. [`rados`] and [`image`]
+//! have the functions that we serve. Read [`engine`] first: it decides which thread does the work.
 //!
 //! # Safety
 //! Every exported function has the contract of its declaration in `librbd.h` or `librados.h`: handles are alive, strings
@@ -18,12 +18,12 @@ mod completion;
 mod engine;
 mod error;
 mod executor;
+mod exports;
 mod ffi;
 mod fork;
 mod image;
 mod notification;
 mod rados;
-mod unsupported;
 
 /// For this library's own memory; the program keeps its `malloc`.
 #[global_allocator]

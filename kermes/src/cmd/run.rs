@@ -20,7 +20,8 @@ const LIBRARY: &str = "libkermes_rbd.so";
 ///
 /// This puts libkermes_rbd.so into LD_PRELOAD, and replaces itself with the program. The library has the
 /// C interfaces of librbd and librados, reads the same ceph.conf and keyring, and also works with a Ceph
-/// cluster. Functions that it does not implement fail with EOPNOTSUPP.
+/// cluster. A program or child that imports functions which the library does not have, such as `ceph`,
+/// `rbd` or libvirtd, runs on Ceph's library, and one line on standard error says so.
 ///
 /// The exit code is the program's; 127 if it is not found, and 126 if it cannot be run.
 #[derive(Debug, Args)]
@@ -29,6 +30,9 @@ pub struct RunArgs {
     /// Print the library's path, for LD_PRELOAD in a service's unit
     #[arg(long, conflicts_with = "command")]
     pub print_library: bool,
+    /// Never run on Ceph's library; functions that Kermes's library does not have fail with EOPNOTSUPP
+    #[arg(long, conflicts_with = "print_library")]
+    pub no_fallback: bool,
     /// The program and its arguments
     #[arg(value_name = "PROGRAM", trailing_var_arg = true)]
     #[arg(required_unless_present = "print_library")]
@@ -51,7 +55,12 @@ pub fn run(args: &RunArgs) -> Result<i32> {
     if let Some(others) = std::env::var_os("LD_PRELOAD").filter(|others| !others.is_empty()) {
         preload.extend([":".into(), others]);
     }
-    let error = Command::new(program).args(arguments).env("LD_PRELOAD", preload).exec();
+    let mut command = Command::new(program);
+    command.args(arguments).env("LD_PRELOAD", preload);
+    if args.no_fallback {
+        command.env("KERMES_RBD_NO_FALLBACK", "1");
+    }
+    let error = command.exec();
     runtime::reportln!("kermes: {}: {error}", program.display());
     Ok(if error.kind() == ErrorKind::NotFound { 127 } else { 126 })
 }

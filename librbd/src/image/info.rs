@@ -12,7 +12,7 @@ use std::ffi::{CString, c_char, c_int};
 
 /// `rbd_image_info_t`.
 #[repr(C)]
-struct ImageInfo {
+pub struct ImageInfo {
     size: u64,
     object_size: u64,
     object_count: u64,
@@ -24,7 +24,7 @@ struct ImageInfo {
 
 /// `rbd_snap_info_t`. A null name ends a list.
 #[repr(C)]
-struct SnapshotInfo {
+pub struct SnapshotInfo {
     id: u64,
     size: u64,
     name: *mut c_char,
@@ -37,8 +37,7 @@ fn get<T: Send + 'static>(image: &Image, out: Out<T>, read: fn(&Header) -> T) ->
     })
 }
 
-#[unsafe(no_mangle)]
-extern "C" fn rbd_stat(image: &Image, out: Out<ImageInfo>, _size: usize) -> c_int {
+pub extern "C" fn rbd_stat(image: &Image, out: Out<ImageInfo>, _size: usize) -> c_int {
     get(image, out, |header| {
         let mut object_prefix = [0; 24];
         object_prefix[..23]
@@ -57,41 +56,34 @@ extern "C" fn rbd_stat(image: &Image, out: Out<ImageInfo>, _size: usize) -> c_in
     })
 }
 
-#[unsafe(no_mangle)]
-extern "C" fn rbd_get_size(image: &Image, out: Out<u64>) -> c_int {
+pub extern "C" fn rbd_get_size(image: &Image, out: Out<u64>) -> c_int {
     get(image, out, |header| header.size)
 }
 
-#[unsafe(no_mangle)]
-extern "C" fn rbd_get_features(image: &Image, out: Out<u64>) -> c_int {
+pub extern "C" fn rbd_get_features(image: &Image, out: Out<u64>) -> c_int {
     get(image, out, |header| header.features)
 }
 
-#[unsafe(no_mangle)]
-extern "C" fn rbd_get_flags(image: &Image, out: Out<u64>) -> c_int {
+pub extern "C" fn rbd_get_flags(image: &Image, out: Out<u64>) -> c_int {
     get(image, out, |header| header.flags)
 }
 
-#[unsafe(no_mangle)]
-extern "C" fn rbd_get_stripe_unit(image: &Image, out: Out<u64>) -> c_int {
+pub extern "C" fn rbd_get_stripe_unit(image: &Image, out: Out<u64>) -> c_int {
     get(image, out, |header| header.stripe.unit)
 }
 
-#[unsafe(no_mangle)]
-extern "C" fn rbd_get_stripe_count(image: &Image, out: Out<u64>) -> c_int {
+pub extern "C" fn rbd_get_stripe_count(image: &Image, out: Out<u64>) -> c_int {
     get(image, out, |header| header.stripe.count)
 }
 
-#[unsafe(no_mangle)]
-extern "C" fn rbd_is_exclusive_lock_owner(image: &Image, out: Out<c_int>) -> c_int {
+pub extern "C" fn rbd_is_exclusive_lock_owner(image: &Image, out: Out<c_int>) -> c_int {
     status(|| {
         out.write(image.call(async |image| Ok(image.disk.has_lock()))?.into());
         Ok(())
     })
 }
 
-#[unsafe(no_mangle)]
-extern "C" fn rbd_get_parent_info(
+pub extern "C" fn rbd_get_parent_info(
     image: &Image,
     pool: Address,
     pool_len: usize,
@@ -116,8 +108,11 @@ extern "C" fn rbd_get_parent_info(
 }
 
 /// Lists the snapshots of users, the oldest first.
-#[unsafe(no_mangle)]
-extern "C" fn rbd_snap_list(image: &Image, out: *mut SnapshotInfo, capacity: &mut c_int) -> c_int {
+pub extern "C" fn rbd_snap_list(
+    image: &Image,
+    out: *mut SnapshotInfo,
+    capacity: &mut c_int,
+) -> c_int {
     count(|| {
         let infos: Vec<snapshots::Info> = image.with_header(async |header| {
             let infos = header.snapshots.iter().rev().map(|snapshot| &snapshot.info);
@@ -142,8 +137,7 @@ extern "C" fn rbd_snap_list(image: &Image, out: *mut SnapshotInfo, capacity: &mu
     }) as c_int
 }
 
-#[unsafe(no_mangle)]
-extern "C" fn rbd_snap_list_end(mut entry: *mut SnapshotInfo) {
+pub extern "C" fn rbd_snap_list_end(mut entry: *mut SnapshotInfo) {
     // SAFETY: `rbd_snap_list` has filled the list: its names come from `CString::into_raw`, up to a null one.
     unsafe {
         while !(*entry).name.is_null() {
@@ -170,8 +164,7 @@ async fn changes(
 }
 
 /// All that a clone shows of its parent counts as allocated.
-#[unsafe(no_mangle)]
-extern "C" fn rbd_diff_iterate2(
+pub extern "C" fn rbd_diff_iterate2(
     image: &Image,
     from: Text,
     offset: u64,

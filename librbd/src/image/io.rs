@@ -187,53 +187,57 @@ impl Image {
     }
 }
 
-#[unsafe(no_mangle)]
-extern "C" fn rbd_set_image_notification(image: &Image, fd: c_int, event_type: c_int) -> c_int {
+pub extern "C" fn rbd_set_image_notification(image: &Image, fd: c_int, event_type: c_int) -> c_int {
     status(|| {
         let notification = Notification::new(fd, event_type, image.may_signal_ahead)?;
         image.notification.set(Arc::new(notification)).map_err(|_| Errno::INVALID)
     })
 }
 
-#[unsafe(no_mangle)]
-extern "C" fn rbd_poll_io_events(image: &Image, out: *mut Handle, capacity: c_int) -> c_int {
+pub extern "C" fn rbd_poll_io_events(image: &Image, out: *mut Handle, capacity: c_int) -> c_int {
     let Ok(capacity @ 1..) = usize::try_from(capacity) else { return 0 };
     // SAFETY: the caller has passed room for `capacity` handles.
     let out = unsafe { std::slice::from_raw_parts_mut(out.cast(), capacity) };
     count(|| image.reap(out)) as c_int
 }
 
-#[unsafe(no_mangle)]
-extern "C" fn rbd_read(image: &Image, offset: u64, len: usize, to: Address) -> isize {
+pub extern "C" fn rbd_read(image: &Image, offset: u64, len: usize, to: Address) -> isize {
     count(|| image.perform(Read::new(offset, to, len)))
 }
 
 /// The flags of this function and its siblings are hints for caches.
-#[unsafe(no_mangle)]
-extern "C" fn rbd_read2(image: &Image, offset: u64, len: usize, to: Address, _: c_int) -> isize {
+pub extern "C" fn rbd_read2(
+    image: &Image,
+    offset: u64,
+    len: usize,
+    to: Address,
+    _: c_int,
+) -> isize {
     rbd_read(image, offset, len, to)
 }
 
-#[unsafe(no_mangle)]
-extern "C" fn rbd_write(image: &Image, offset: u64, len: usize, from: Address) -> isize {
+pub extern "C" fn rbd_write(image: &Image, offset: u64, len: usize, from: Address) -> isize {
     count(|| image.perform(Write::new(image, offset, from, len)))
 }
 
-#[unsafe(no_mangle)]
-extern "C" fn rbd_write2(image: &Image, offset: u64, len: usize, from: Address, _: c_int) -> isize {
+pub extern "C" fn rbd_write2(
+    image: &Image,
+    offset: u64,
+    len: usize,
+    from: Address,
+    _: c_int,
+) -> isize {
     rbd_write(image, offset, len, from)
 }
 
-#[unsafe(no_mangle)]
-extern "C" fn rbd_discard(image: &Image, offset: u64, len: u64) -> c_int {
+pub extern "C" fn rbd_discard(image: &Image, offset: u64, len: u64) -> c_int {
     count(|| {
         c_int::try_from(len).map_err(|_| Errno::INVALID)?;
         image.perform(Zero { offset, len, takes_space: false })
     }) as c_int
 }
 
-#[unsafe(no_mangle)]
-extern "C" fn rbd_write_zeroes(
+pub extern "C" fn rbd_write_zeroes(
     image: &Image,
     offset: u64,
     len: usize,
@@ -243,19 +247,16 @@ extern "C" fn rbd_write_zeroes(
     count(|| image.perform(Zero::new(offset, len, flags)?))
 }
 
-#[unsafe(no_mangle)]
-extern "C" fn rbd_flush(image: &Image) -> c_int {
+pub extern "C" fn rbd_flush(image: &Image) -> c_int {
     status(|| image.perform(Flush).map(drop))
 }
 
 /// There is no cache to drop.
-#[unsafe(no_mangle)]
-extern "C" fn rbd_invalidate_cache(image: &Image) -> c_int {
+pub extern "C" fn rbd_invalidate_cache(image: &Image) -> c_int {
     rbd_flush(image)
 }
 
-#[unsafe(no_mangle)]
-extern "C" fn rbd_aio_read(
+pub extern "C" fn rbd_aio_read(
     image: &Image,
     offset: u64,
     len: usize,
@@ -265,8 +266,7 @@ extern "C" fn rbd_aio_read(
     status(|| image.submit(Read::new(offset, to, len), handle))
 }
 
-#[unsafe(no_mangle)]
-extern "C" fn rbd_aio_read2(
+pub extern "C" fn rbd_aio_read2(
     image: &Image,
     offset: u64,
     len: usize,
@@ -278,8 +278,7 @@ extern "C" fn rbd_aio_read2(
 }
 
 /// The data is copied. QEMU passes its guest's memory here, which may change between the receive and the checksum.
-#[unsafe(no_mangle)]
-extern "C" fn rbd_aio_readv(
+pub extern "C" fn rbd_aio_readv(
     image: &Image,
     vector: Vector,
     count: c_int,
@@ -289,8 +288,7 @@ extern "C" fn rbd_aio_readv(
     status(|| image.submit(Read { offset, to: vector.with_count(count)?, target: None }, handle))
 }
 
-#[unsafe(no_mangle)]
-extern "C" fn rbd_aio_write(
+pub extern "C" fn rbd_aio_write(
     image: &Image,
     offset: u64,
     len: usize,
@@ -300,8 +298,7 @@ extern "C" fn rbd_aio_write(
     status(|| image.submit(Write::new(image, offset, from, len), handle))
 }
 
-#[unsafe(no_mangle)]
-extern "C" fn rbd_aio_write2(
+pub extern "C" fn rbd_aio_write2(
     image: &Image,
     offset: u64,
     len: usize,
@@ -313,8 +310,7 @@ extern "C" fn rbd_aio_write2(
 }
 
 /// The data is copied. QEMU passes its guest's memory here, which may change between the checksum and the send.
-#[unsafe(no_mangle)]
-extern "C" fn rbd_aio_writev(
+pub extern "C" fn rbd_aio_writev(
     image: &Image,
     vector: Vector,
     count: c_int,
@@ -327,13 +323,11 @@ extern "C" fn rbd_aio_writev(
     })
 }
 
-#[unsafe(no_mangle)]
-extern "C" fn rbd_aio_discard(image: &Image, offset: u64, len: u64, handle: Handle) -> c_int {
+pub extern "C" fn rbd_aio_discard(image: &Image, offset: u64, len: u64, handle: Handle) -> c_int {
     status(|| image.submit(Zero { offset, len, takes_space: false }, handle))
 }
 
-#[unsafe(no_mangle)]
-extern "C" fn rbd_aio_write_zeroes(
+pub extern "C" fn rbd_aio_write_zeroes(
     image: &Image,
     offset: u64,
     len: usize,
@@ -344,7 +338,6 @@ extern "C" fn rbd_aio_write_zeroes(
     status(|| image.submit(Zero::new(offset, len, flags)?, handle))
 }
 
-#[unsafe(no_mangle)]
-extern "C" fn rbd_aio_flush(image: &Image, handle: Handle) -> c_int {
+pub extern "C" fn rbd_aio_flush(image: &Image, handle: Handle) -> c_int {
     status(|| image.submit(Flush, handle))
 }

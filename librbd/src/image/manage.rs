@@ -45,8 +45,7 @@ impl Image {
 }
 
 /// An order of 0 asks for the default, which is stored in its place.
-#[unsafe(no_mangle)]
-extern "C" fn rbd_create(io: &IoCtx, name: Text, size: u64, order: &mut c_int) -> c_int {
+pub extern "C" fn rbd_create(io: &IoCtx, name: Text, size: u64, order: &mut c_int) -> c_int {
     status(|| {
         let name = name.required()?;
         let wanted = u8::try_from(*order).map_err(|_| Errno(libc::EDOM))?;
@@ -68,8 +67,7 @@ extern "C" fn rbd_create(io: &IoCtx, name: Text, size: u64, order: &mut c_int) -
     })
 }
 
-#[unsafe(no_mangle)]
-extern "C" fn rbd_remove(io: &IoCtx, name: Text) -> c_int {
+pub extern "C" fn rbd_remove(io: &IoCtx, name: Text) -> c_int {
     status(|| {
         let name = name.required()?;
         with_settings(io, async move |pool, settings| match settings.keep_removed()? {
@@ -79,8 +77,7 @@ extern "C" fn rbd_remove(io: &IoCtx, name: Text) -> c_int {
     })
 }
 
-#[unsafe(no_mangle)]
-extern "C" fn rbd_namespace_exists(io: &IoCtx, name: Text, out: Out<bool>) -> c_int {
+pub extern "C" fn rbd_namespace_exists(io: &IoCtx, name: Text, out: Out<bool>) -> c_int {
     status(|| {
         let name = name.required()?;
         out.write(io.call(async move |_, pool| Ok(pools::has_namespace(&pool, &name).await?))?);
@@ -88,16 +85,14 @@ extern "C" fn rbd_namespace_exists(io: &IoCtx, name: Text, out: Out<bool>) -> c_
     })
 }
 
-#[unsafe(no_mangle)]
-extern "C" fn rbd_resize(image: &Image, size: u64) -> c_int {
+pub extern "C" fn rbd_resize(image: &Image, size: u64) -> c_int {
     status(|| {
         image.maintain(async move |header| resize::resize(header, size, true, &|_, _| ()).await)
     })
 }
 
 /// Progress is reported once, at the end.
-#[unsafe(no_mangle)]
-extern "C" fn rbd_resize2(
+pub extern "C" fn rbd_resize2(
     image: &Image,
     size: u64,
     may_shrink: bool,
@@ -113,24 +108,21 @@ extern "C" fn rbd_resize2(
     })
 }
 
-#[unsafe(no_mangle)]
-extern "C" fn rbd_snap_create(image: &Image, name: Text) -> c_int {
+pub extern "C" fn rbd_snap_create(image: &Image, name: Text) -> c_int {
     status(|| {
         let name = name.required()?;
         image.maintain(async move |header| snapshot::create(header, &name).await.map(drop))
     })
 }
 
-#[unsafe(no_mangle)]
-extern "C" fn rbd_snap_remove(image: &Image, name: Text) -> c_int {
+pub extern "C" fn rbd_snap_remove(image: &Image, name: Text) -> c_int {
     status(|| {
         let name = name.required()?;
         image.maintain(async move |header| snapshot::remove(header, &name).await)
     })
 }
 
-#[unsafe(no_mangle)]
-extern "C" fn rbd_snap_rollback(image: &Image, name: Text) -> c_int {
+pub extern "C" fn rbd_snap_rollback(image: &Image, name: Text) -> c_int {
     status(|| {
         let name = name.required()?;
         image.maintain(async move |header| snapshot::rollback(header, &name, &|_, _| ()).await)

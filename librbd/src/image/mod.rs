@@ -2,9 +2,9 @@
 //! functions that create, change and remove images.
 
 mod barrier;
-mod info;
-mod io;
-mod manage;
+pub mod info;
+pub mod io;
+pub mod manage;
 
 use crate::engine::{Engine, Local};
 use crate::error::{Errno, Result, status};
@@ -118,18 +118,15 @@ fn open(io: &IoCtx, name: Text, snapshot: Text, access: Access, out: Out<Box<Ima
 }
 
 /// The version of the interface that is implemented.
-#[unsafe(no_mangle)]
-extern "C" fn rbd_version(a: Option<Out<c_int>>, b: Option<Out<c_int>>, c: Option<Out<c_int>>) {
+pub extern "C" fn rbd_version(a: Option<Out<c_int>>, b: Option<Out<c_int>>, c: Option<Out<c_int>>) {
     rados::store_version([a, b, c], [1, 16, 0]);
 }
 
-#[unsafe(no_mangle)]
-extern "C" fn rbd_open(io: &IoCtx, name: Text, out: Out<Box<Image>>, snapshot: Text) -> c_int {
+pub extern "C" fn rbd_open(io: &IoCtx, name: Text, out: Out<Box<Image>>, snapshot: Text) -> c_int {
     open(io, name, snapshot, Access::ReadWrite, out)
 }
 
-#[unsafe(no_mangle)]
-extern "C" fn rbd_open_read_only(
+pub extern "C" fn rbd_open_read_only(
     io: &IoCtx,
     name: Text,
     out: Out<Box<Image>>,
@@ -139,8 +136,7 @@ extern "C" fn rbd_open_read_only(
 }
 
 /// Callbacks of the last requests may still use the handle, so it is owned only after them.
-#[unsafe(no_mangle)]
-extern "C" fn rbd_close(image: std::ptr::NonNull<Image>) -> c_int {
+pub extern "C" fn rbd_close(image: std::ptr::NonNull<Image>) -> c_int {
     // SAFETY: the handle is alive.
     let result = status(|| unsafe { image.as_ref() }.close());
     // SAFETY: it comes from a Box, and the caller does not use it after this call.

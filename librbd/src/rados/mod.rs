@@ -1,7 +1,8 @@
 //! `rados_t`: configuration, and the connection to a cluster.
 
-mod object;
-mod pool;
+pub mod object;
+pub mod pool;
+pub mod usage;
 
 pub use object::{WriteOp, refuse_async};
 pub use pool::{IoCtx, find_pool, pool_name};
@@ -134,18 +135,24 @@ pub fn store_version(places: [Option<Out<c_int>>; 3], version: [c_int; 3]) {
 }
 
 /// The version of the interface that is implemented.
-#[unsafe(no_mangle)]
-extern "C" fn rados_version(a: Option<Out<c_int>>, b: Option<Out<c_int>>, c: Option<Out<c_int>>) {
+pub extern "C" fn rados_version(
+    a: Option<Out<c_int>>,
+    b: Option<Out<c_int>>,
+    c: Option<Out<c_int>>,
+) {
     store_version([a, b, c], [3, 0, 0]);
 }
 
-#[unsafe(no_mangle)]
-extern "C" fn rados_create(out: Out<Box<Rados>>, id: Text) -> c_int {
+pub extern "C" fn rados_create(out: Out<Box<Rados>>, id: Text) -> c_int {
     status(|| id.optional().map(|id| Rados::create(None, id.map(|id| format!("client.{id}")), out)))
 }
 
-#[unsafe(no_mangle)]
-extern "C" fn rados_create2(out: Out<Box<Rados>>, cluster: Text, name: Text, _flags: u64) -> c_int {
+pub extern "C" fn rados_create2(
+    out: Out<Box<Rados>>,
+    cluster: Text,
+    name: Text,
+    _flags: u64,
+) -> c_int {
     status(|| {
         Rados::create(cluster.optional()?, name.optional()?, out);
         Ok(())
@@ -153,8 +160,7 @@ extern "C" fn rados_create2(out: Out<Box<Rados>>, cluster: Text, name: Text, _fl
 }
 
 /// Without a path, the usual places are searched when the client connects.
-#[unsafe(no_mangle)]
-extern "C" fn rados_conf_read_file(rados: &Rados, path: Text) -> c_int {
+pub extern "C" fn rados_conf_read_file(rados: &Rados, path: Text) -> c_int {
     status(|| {
         let Some(path) = path.optional()? else { return rados.local_options().map(drop) };
         std::fs::File::open(&path)?;
@@ -166,16 +172,14 @@ extern "C" fn rados_conf_read_file(rados: &Rados, path: Text) -> c_int {
 }
 
 /// `CEPH_ARGS` is always read, and no other variable can be.
-#[unsafe(no_mangle)]
-extern "C" fn rados_conf_parse_env(_rados: &Rados, variable: Text) -> c_int {
+pub extern "C" fn rados_conf_parse_env(_rados: &Rados, variable: Text) -> c_int {
     status(|| match variable.optional()?.as_deref() {
         None | Some("CEPH_ARGS") => Ok(()),
         Some(other) => Err(Errno::UNSUPPORTED.because(format!("options in ${other} are not read"))),
     })
 }
 
-#[unsafe(no_mangle)]
-extern "C" fn rados_conf_set(rados: &Rados, name: Text, value: Text) -> c_int {
+pub extern "C" fn rados_conf_set(rados: &Rados, name: Text, value: Text) -> c_int {
     status(|| {
         let (name, value) = (name.required()?, value.required()?);
         rados.configure(|builder| builder.option(&name, value))
@@ -183,8 +187,7 @@ extern "C" fn rados_conf_set(rados: &Rados, name: Text, value: Text) -> c_int {
 }
 
 /// Knows only the options that are set.
-#[unsafe(no_mangle)]
-extern "C" fn rados_conf_get(rados: &Rados, name: Text, buffer: Address, len: usize) -> c_int {
+pub extern "C" fn rados_conf_get(rados: &Rados, name: Text, buffer: Address, len: usize) -> c_int {
     status(|| {
         let (name, local) = (normal_name(&name.required()?), rados.local_options()?);
         let value = local.0.get(&name).or_else(|| rados.connection.get()?.options.0.get(&name));
@@ -193,25 +196,21 @@ extern "C" fn rados_conf_get(rados: &Rados, name: Text, buffer: Address, len: us
     })
 }
 
-#[unsafe(no_mangle)]
-extern "C" fn rados_connect(rados: &Rados) -> c_int {
+pub extern "C" fn rados_connect(rados: &Rados) -> c_int {
     status(|| rados.connect())
 }
 
-#[unsafe(no_mangle)]
-extern "C" fn rados_shutdown(rados: Option<Box<Rados>>) {
+pub extern "C" fn rados_shutdown(rados: Option<Box<Rados>>) {
     if let Some(connection) = rados.and_then(|rados| rados.connection.into_inner()) {
         connection.engine.shut_down();
     }
 }
 
-#[unsafe(no_mangle)]
-extern "C" fn rados_get_instance_id(rados: &Rados) -> u64 {
+pub extern "C" fn rados_get_instance_id(rados: &Rados) -> u64 {
     rados.connection().map_or(0, |connection| connection.global_id)
 }
 
-#[unsafe(no_mangle)]
-extern "C" fn rados_wait_for_latest_osdmap(rados: &Rados) -> c_int {
+pub extern "C" fn rados_wait_for_latest_osdmap(rados: &Rados) -> c_int {
     status(|| {
         let engine = &rados.connection()?.engine;
         engine.call(async |local| Ok(local.cluster.request(Request::NewestMap).await.map(drop)?))

@@ -97,14 +97,18 @@ fn read_spec(io: &IoCtx, name: Text, len: usize, offset: u64) -> Result<OpSpec> 
     io.spec(name.required()?, vec![Op::read(offset, len as u64)])
 }
 
-#[unsafe(no_mangle)]
-extern "C" fn rados_read(io: &IoCtx, name: Text, to: Address, len: usize, offset: u64) -> c_int {
+pub extern "C" fn rados_read(
+    io: &IoCtx,
+    name: Text,
+    to: Address,
+    len: usize,
+    offset: u64,
+) -> c_int {
     count(|| Ok(store(&call(io, read_spec(io, name, len, offset)?)?, Some(to.with_len(len)))))
         as c_int
 }
 
-#[unsafe(no_mangle)]
-extern "C" fn rados_aio_read(
+pub extern "C" fn rados_aio_read(
     io: &IoCtx,
     name: Text,
     handle: Handle,
@@ -115,13 +119,17 @@ extern "C" fn rados_aio_read(
     status(|| submit(io, read_spec(io, name, len, offset)?, Some(to.with_len(len)), handle))
 }
 
-#[unsafe(no_mangle)]
-extern "C" fn rados_write(io: &IoCtx, name: Text, from: Address, len: usize, offset: u64) -> c_int {
+pub extern "C" fn rados_write(
+    io: &IoCtx,
+    name: Text,
+    from: Address,
+    len: usize,
+    offset: u64,
+) -> c_int {
     write(io, name, data(from, len).map(|data| Op::write(offset, data)))
 }
 
-#[unsafe(no_mangle)]
-extern "C" fn rados_aio_write(
+pub extern "C" fn rados_aio_write(
     io: &IoCtx,
     name: Text,
     handle: Handle,
@@ -132,13 +140,11 @@ extern "C" fn rados_aio_write(
     write_async(io, name, data(from, len).map(|data| Op::write(offset, data)), handle)
 }
 
-#[unsafe(no_mangle)]
-extern "C" fn rados_write_full(io: &IoCtx, name: Text, from: Address, len: usize) -> c_int {
+pub extern "C" fn rados_write_full(io: &IoCtx, name: Text, from: Address, len: usize) -> c_int {
     write(io, name, data(from, len).map(Op::write_full))
 }
 
-#[unsafe(no_mangle)]
-extern "C" fn rados_aio_write_full(
+pub extern "C" fn rados_aio_write_full(
     io: &IoCtx,
     name: Text,
     handle: Handle,
@@ -148,18 +154,15 @@ extern "C" fn rados_aio_write_full(
     write_async(io, name, data(from, len).map(Op::write_full), handle)
 }
 
-#[unsafe(no_mangle)]
-extern "C" fn rados_trunc(io: &IoCtx, name: Text, size: u64) -> c_int {
+pub extern "C" fn rados_trunc(io: &IoCtx, name: Text, size: u64) -> c_int {
     write(io, name, Ok(Op::truncate(size)))
 }
 
-#[unsafe(no_mangle)]
-extern "C" fn rados_remove(io: &IoCtx, name: Text) -> c_int {
+pub extern "C" fn rados_remove(io: &IoCtx, name: Text) -> c_int {
     write(io, name, Ok(Op::delete()))
 }
 
-#[unsafe(no_mangle)]
-extern "C" fn rados_aio_remove(io: &IoCtx, name: Text, handle: Handle) -> c_int {
+pub extern "C" fn rados_aio_remove(io: &IoCtx, name: Text, handle: Handle) -> c_int {
     write_async(io, name, Ok(Op::delete()), handle)
 }
 
@@ -169,26 +172,21 @@ pub fn refuse_async(io: &IoCtx, handle: Handle) {
     let _ = io.connection.engine.submit(submission, async |_| Err(Errno::UNSUPPORTED));
 }
 
-#[unsafe(no_mangle)]
-extern "C" fn rados_create_write_op() -> Box<WriteOp> {
+pub extern "C" fn rados_create_write_op() -> Box<WriteOp> {
     Box::new(WriteOp(Ok(Vec::new())))
 }
 
-#[unsafe(no_mangle)]
-extern "C" fn rados_release_write_op(_op: Option<Box<WriteOp>>) {}
+pub extern "C" fn rados_release_write_op(_op: Option<Box<WriteOp>>) {}
 
-#[unsafe(no_mangle)]
-extern "C" fn rados_write_op_zero(op: &mut WriteOp, offset: u64, len: u64) {
+pub extern "C" fn rados_write_op_zero(op: &mut WriteOp, offset: u64, len: u64) {
     op.push(Ok(Op::zero(offset, len)));
 }
 
-#[unsafe(no_mangle)]
-extern "C" fn rados_write_op_write(op: &mut WriteOp, from: Address, len: usize, offset: u64) {
+pub extern "C" fn rados_write_op_write(op: &mut WriteOp, from: Address, len: usize, offset: u64) {
     op.push(data(from, len).map(|data| Op::write(offset, data)));
 }
 
-#[unsafe(no_mangle)]
-extern "C" fn rados_write_op_operate(
+pub extern "C" fn rados_write_op_operate(
     op: &WriteOp,
     io: &IoCtx,
     name: Text,
@@ -198,8 +196,7 @@ extern "C" fn rados_write_op_operate(
     status(|| call(io, op.spec(io, name, mtime, flags)?).map(drop))
 }
 
-#[unsafe(no_mangle)]
-extern "C" fn rados_aio_write_op_operate(
+pub extern "C" fn rados_aio_write_op_operate(
     op: &WriteOp,
     io: &IoCtx,
     handle: Handle,

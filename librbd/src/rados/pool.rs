@@ -95,18 +95,15 @@ fn lookup(rados: &Rados, name: Text) -> Result<PoolId> {
     rados.connection()?.engine.call(async move |local| find_pool(&local.cluster, name).await)
 }
 
-#[unsafe(no_mangle)]
-extern "C" fn rados_pool_lookup(rados: &Rados, name: Text) -> i64 {
+pub extern "C" fn rados_pool_lookup(rados: &Rados, name: Text) -> i64 {
     count(|| Ok(lookup(rados, name)?.0 as usize)) as i64
 }
 
-#[unsafe(no_mangle)]
-extern "C" fn rados_ioctx_create(rados: &Rados, name: Text, out: Out<Box<IoCtx>>) -> c_int {
+pub extern "C" fn rados_ioctx_create(rados: &Rados, name: Text, out: Out<Box<IoCtx>>) -> c_int {
     status(|| IoCtx::create(rados, lookup(rados, name)?, out))
 }
 
-#[unsafe(no_mangle)]
-extern "C" fn rados_ioctx_create2(rados: &Rados, id: i64, out: Out<Box<IoCtx>>) -> c_int {
+pub extern "C" fn rados_ioctx_create2(rados: &Rados, id: i64, out: Out<Box<IoCtx>>) -> c_int {
     status(|| {
         rados.connection()?.engine.call(async move |local| {
             local.cluster.request(Request::NewestMap).await?;
@@ -116,71 +113,58 @@ extern "C" fn rados_ioctx_create2(rados: &Rados, id: i64, out: Out<Box<IoCtx>>) 
     })
 }
 
-#[unsafe(no_mangle)]
-extern "C" fn rados_ioctx_destroy(_io: Option<Box<IoCtx>>) {}
+pub extern "C" fn rados_ioctx_destroy(_io: Option<Box<IoCtx>>) {}
 
-#[unsafe(no_mangle)]
-extern "C" fn rados_ioctx_get_id(io: &IoCtx) -> i64 {
+pub extern "C" fn rados_ioctx_get_id(io: &IoCtx) -> i64 {
     io.id.0
 }
 
-#[unsafe(no_mangle)]
-extern "C" fn rados_ioctx_get_cluster(io: &IoCtx) -> *const Rados {
+pub extern "C" fn rados_ioctx_get_cluster(io: &IoCtx) -> *const Rados {
     std::ptr::with_exposed_provenance(io.rados)
 }
 
-#[unsafe(no_mangle)]
-extern "C" fn rados_ioctx_get_pool_name(io: &IoCtx, buffer: Address, len: c_uint) -> c_int {
+pub extern "C" fn rados_ioctx_get_pool_name(io: &IoCtx, buffer: Address, len: c_uint) -> c_int {
     count(|| {
         let name = io.call(async |_, pool| pool_name(&pool.cluster, pool.id))?;
         buffer.with_len(len as usize).fill_text(&name).map(|()| name.len())
     }) as c_int
 }
 
-#[unsafe(no_mangle)]
-extern "C" fn rados_ioctx_get_namespace(io: &IoCtx, buffer: Address, len: c_uint) -> c_int {
+pub extern "C" fn rados_ioctx_get_namespace(io: &IoCtx, buffer: Address, len: c_uint) -> c_int {
     count(|| {
         let name = &io.template()?.locator.nspace;
         buffer.with_len(len as usize).fill_text(name).map(|()| name.len())
     }) as c_int
 }
 
-#[unsafe(no_mangle)]
-extern "C" fn rados_ioctx_set_namespace(io: &IoCtx, namespace: Text) {
+pub extern "C" fn rados_ioctx_set_namespace(io: &IoCtx, namespace: Text) {
     io.set_text(namespace, |template| &mut template.locator.nspace);
 }
 
-#[unsafe(no_mangle)]
-extern "C" fn rados_ioctx_locator_set_key(io: &IoCtx, key: Text) {
+pub extern "C" fn rados_ioctx_locator_set_key(io: &IoCtx, key: Text) {
     io.set_text(key, |template| &mut template.locator.key);
 }
 
-#[unsafe(no_mangle)]
-extern "C" fn rados_ioctx_snap_set_read(io: &IoCtx, snapshot: u64) {
+pub extern "C" fn rados_ioctx_snap_set_read(io: &IoCtx, snapshot: u64) {
     io.set(|template| template.snap = if snapshot == 0 { SnapId::HEAD } else { SnapId(snapshot) });
 }
 
-#[unsafe(no_mangle)]
-extern "C" fn rados_set_pool_full_try(io: &IoCtx) {
+pub extern "C" fn rados_set_pool_full_try(io: &IoCtx) {
     io.set(|template| template.flags |= flag::FULL_TRY);
 }
 
-#[unsafe(no_mangle)]
-extern "C" fn rados_unset_pool_full_try(io: &IoCtx) {
+pub extern "C" fn rados_unset_pool_full_try(io: &IoCtx) {
     io.set(|template| template.flags &= !flag::FULL_TRY);
 }
 
-#[unsafe(no_mangle)]
-extern "C" fn rados_set_osdmap_full_try(io: &IoCtx) {
+pub extern "C" fn rados_set_osdmap_full_try(io: &IoCtx) {
     rados_set_pool_full_try(io);
 }
 
-#[unsafe(no_mangle)]
-extern "C" fn rados_unset_osdmap_full_try(io: &IoCtx) {
+pub extern "C" fn rados_unset_osdmap_full_try(io: &IoCtx) {
     rados_unset_pool_full_try(io);
 }
 
-#[unsafe(no_mangle)]
-extern "C" fn rados_get_last_version(io: &IoCtx) -> u64 {
+pub extern "C" fn rados_get_last_version(io: &IoCtx) -> u64 {
     io.last_version.load(Ordering::Relaxed)
 }

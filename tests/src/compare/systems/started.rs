@@ -81,7 +81,8 @@ impl StartArgs {
             let image = format!("compare{index}");
             let with_library = |name: &str, cluster: &Cluster| -> anyhow::Result<System> {
                 let mut system = with_image(name, cluster, cluster.osd_pids()?, &image, mib)?;
-                system.prefix = vec![kermes().display().to_string(), "run".into(), "--".into()];
+                system.prefix = vec![kermes().display().to_string()];
+                system.prefix.extend(["run", "--no-fallback", "--"].map(str::to_owned));
                 if self.zero_copy {
                     system.name.push_str(", zero copy");
                     let arguments = system.env.entry("CEPH_ARGS".into()).or_default();
