@@ -232,9 +232,11 @@ impl Builder {
         let name = AuthName::parse(&name).ok_or(SetupError::Name(name))?;
         let entity = files::entity(name);
         let places = Places::new(self.conf.as_deref(), self.cluster.as_deref(), &environment);
+        let places = places.skipping_unreadable();
         let found = places.read(&environment)?;
         let is_found = found.is_some();
         let mut conf = found.unwrap_or_default();
+        conf.cluster.clone_from(&places.cluster);
         conf.given.clone_from(&environment.options);
         conf.given.extend(self.options.clone());
         Ok(Sources { entity, places, conf, is_found })

@@ -42,7 +42,8 @@ pub struct Places {
     pub paths: Vec<PathBuf>,
     /// They were named in an option or the environment, so that one must be there.
     chosen: bool,
-    cluster: String,
+    skips_unreadable: bool,
+    pub(crate) cluster: String,
 }
 
 impl Places {
@@ -61,14 +62,20 @@ impl Places {
                 paths.into_iter().map(PathBuf::from).collect()
             }
         };
-        Self { paths, chosen: path.is_some() || listed.is_some(), cluster }
+        Self { paths, chosen: path.is_some() || listed.is_some(), skips_unreadable: false, cluster }
+    }
+
+    /// Skips a file that cannot be read, as librados does. A client often runs as a user who may not read the default
+    /// places, and gets all that it needs in options. A daemon must not start without its configuration.
+    pub(crate) fn skipping_unreadable(self) -> Self {
+        Self { skips_unreadable: true, ..self }
     }
 
     /// The first file that is there, with what the environment adds.
     pub fn read(&self, environment: &Environment) -> Result<Option<Conf>, Error> {
         for path in &self.paths {
             let conf = match std::fs::read(path) {
-                Err(e) if e.kind() == ErrorKind::NotFound => continue,
+                Err(e) if e.kind() == ErrorKind::NotFound || self.skips_unreadable => continue,
                 bytes => Conf::read(&bytes.with_context(|| cannot_read(path))?),
             };
             let mut conf = conf.with_context(|| path.display().to_string())?;
@@ -82,10 +89,13 @@ impl Places {
         Ok(None)
     }
 
-    /// For messages.
+    /// For messages. It gives the reason for each file that cannot be read.
     pub fn list(&self) -> String {
-        let paths: Vec<String> = self.paths.iter().map(|path| path.display().to_string()).collect();
-        paths.join(", ")
+        let describe = |path: &PathBuf| match std::fs::read(path) {
+            Err(e) if e.kind() != ErrorKind::NotFound => format!("{}: {e}", path.display()),
+            _ => path.display().to_string(),
+        };
+        self.paths.iter().map(describe).collect::<Vec<_>>().join(", ")
     }
 }
 

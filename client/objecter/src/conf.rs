@@ -39,10 +39,6 @@ pub enum ConfError {
     Unresolved {
         name: String,
     },
-    /// No monitor has an address for msgr2.
-    OldProtocol {
-        addr: String,
-    },
 }
 impl fmt::Display for ConfError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -55,11 +51,6 @@ impl fmt::Display for ConfError {
             Self::NoMonitors => write!(f, "it has no 'mon host'"),
             Self::Address { text } => write!(f, "'{text}' in 'mon host' is not an address"),
             Self::Unresolved { name } => write!(f, "'{name}' in 'mon host' has no address"),
-            Self::OldProtocol { addr } => write!(
-                f,
-                "{addr} is for Ceph's first protocol; Kermes speaks the second, msgr2: give port 3300, \
-                 or none"
-            ),
         }
     }
 }

@@ -83,7 +83,19 @@ fn address(host: Host, kind: AddrKind, port: u16, nonce: u32) -> MonAddr {
     MonAddr { host, kind, port, nonce }
 }
 
-/// The addresses of all monitors that speak msgr2. `found`: addresses by name; each is a monitor.
+/// Where a monitor that is named only by its legacy address may speak msgr2, which is the only protocol that we dial.
+///
+/// A monitor of Ceph on the default ports has 3300 beside 6789. One of Kermes serves both protocols on any port. Either
+/// sends its real addresses in the MonMap.
+fn msgr2_candidates(legacy: EntityAddr) -> impl Iterator<Item = EntityAddrVec> {
+    let default = legacy.sock.filter(|sock| sock.port() == OLD_PORT);
+    let socks = default.map(|sock| SocketAddr::new(sock.ip(), PORT)).into_iter().chain(legacy.sock);
+    socks.map(move |sock| {
+        EntityAddrVec::one(EntityAddr { kind: AddrKind::Msgr2, sock: Some(sock), ..legacy })
+    })
+}
+
+/// The addresses of all monitors, each with one for msgr2. `found`: addresses by name; each is a monitor.
 pub fn addresses(
     hosts: &[MonHost],
     found: &BTreeMap<String, Vec<IpAddr>>,
@@ -106,12 +118,13 @@ pub fn addresses(
             }));
         }
         match addrs.len() {
+            _ if all.iter().all(|addr| addr.kind == AddrKind::Legacy) => {
+                monitors.extend(all.into_iter().flat_map(msgr2_candidates));
+            }
             1 => monitors.extend(all.into_iter().map(EntityAddrVec::one)),
             _ => monitors.push(EntityAddrVec(all)),
         }
     }
-    let old = monitors.first().map(|addrs| addrs.to_string());
-    monitors.retain(|addrs| addrs.msgr2().is_some());
     // In their order, which may be one of priorities.
     let mut seen = Vec::new();
     monitors.retain(|addrs| {
@@ -120,11 +133,7 @@ pub fn addresses(
             true
         }
     });
-    match old {
-        None => Err(ConfError::NoMonitors),
-        Some(addr) if monitors.is_empty() => Err(ConfError::OldProtocol { addr }),
-        Some(_) => Ok(monitors),
-    }
+    if monitors.is_empty() { Err(ConfError::NoMonitors) } else { Ok(monitors) }
 }
 
 fn is_gap(c: char) -> bool {
@@ -254,8 +263,22 @@ mod tests {
             ("mon1:27300", "v2:10.1.0.1:27300/0"),
             ("mon2.example.test", "v2:10.1.0.2:3300/0 v2:[fd00::2]:3300/0"),
             ("[v2:mon1:3300,v1:mon1:6789]", "[v2:10.1.0.1:3300/0,v1:10.1.0.1:6789/0]"),
-            // Others are there for whom msgr2 is known.
-            ("10.0.0.1:6789,10.0.0.2", "v2:10.0.0.2:3300/0"),
+        ] {
+            assert_eq!(read(text), expected, "{text}");
+        }
+    }
+
+    #[test]
+    fn a_legacy_address_leads_to_its_monitor() {
+        let usual = "v2:10.1.0.1:3300/0 v2:10.1.0.1:6789/0";
+        for (text, expected) in [
+            ("10.1.0.1:6789", usual),
+            ("mon1:6789", usual),
+            ("v1:10.1.0.1", usual),
+            ("[v1:10.1.0.1:6789/0]", usual),
+            ("[fd00::1]:6789", "v2:[fd00::1]:3300/0 v2:[fd00::1]:6789/0"),
+            ("v1:10.1.0.1:7000", "v2:10.1.0.1:7000/0"),
+            ("10.1.0.1:6789;10.0.0.2", &format!("{usual} v2:10.0.0.2:3300/0")),
         ] {
             assert_eq!(read(text), expected, "{text}");
         }
@@ -271,12 +294,6 @@ mod tests {
         }
         assert_eq!(read("[10.0.0.1,?]"), "'?' in 'mon host' is not an address");
         assert_eq!(read(" , "), "it has no 'mon host'");
-        for text in ["10.0.0.1:6789", "v1:10.0.0.1", "v1:10.0.0.1:6789/0"] {
-            assert!(
-                read(text).starts_with("v1:10.0.0.1:6789/0 is for Ceph's first protocol"),
-                "{text}"
-            );
-        }
     }
 
     #[test]
@@ -300,7 +317,7 @@ mod tests {
         let other = service("mon dns srv name = ceph_sub.example.org\n");
         assert_eq!(other, ("ceph".into(), Some("sub.example.org".into())));
         let hosts = [service_host("mon1.", 3300), service_host("mon2.example.test", 6789)];
-        assert_eq!(addresses(&hosts, &found()).unwrap().len(), 1);
+        assert_eq!(addresses(&hosts, &found()).unwrap().len(), 5);
         assert_eq!(hosts[1].names().collect::<Vec<_>>(), ["mon2.example.test"]);
     }
 }
