@@ -117,10 +117,12 @@ impl ConnectArgs {
     /// Connects, and waits for the first map.
     pub async fn connect(&self) -> Result<Cluster> {
         let connected = Cluster::start(client_config(self)?, None, self.log()).await;
-        connected.map_err(|e| match e {
-            client::Error::Connect(failure) => failure.into(),
+        let cluster = connected.map_err(|e| match e {
+            client::Error::Connect(failure) => anyhow::Error::from(failure),
             other => other.into(),
-        })
+        })?;
+        cluster.set_local_options(self.local_options()?);
+        Ok(cluster)
     }
 }
 

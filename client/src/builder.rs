@@ -36,6 +36,8 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(30);
 #[derive(Clone)]
 pub struct Builder {
     conf: Option<PathBuf>,
+    /// The files that were read already. If there is a value, no other file is read.
+    loaded: Option<Conf>,
     cluster: Option<String>,
     name: Option<String>,
     keyring: Option<PathBuf>,
@@ -51,6 +53,7 @@ impl Default for Builder {
     fn default() -> Self {
         Self {
             conf: None,
+            loaded: None,
             cluster: None,
             name: None,
             keyring: None,
@@ -120,6 +123,25 @@ impl Builder {
         self.conf = Some(path.as_ref().to_owned());
         self
     }
+    /// Reads no configuration file but those of [`Builder::load_conf`], as librados does.
+    pub fn without_conf(mut self) -> Self {
+        self.loaded.get_or_insert_default();
+        self
+    }
+    /// Reads a configuration file now, so that it may be removed or become unreadable before the connection is made. Without
+    /// a path, the usual places are searched. It overrides the files that were loaded before, and no other is read.
+    ///
+    /// # Errors
+    /// [`SetupError::NoConfiguration`] if there is no file that can be read; otherwise what is wrong with it.
+    pub fn load_conf(&mut self, path: Option<&Path>) -> Result<(), SetupError> {
+        let Sources { entity, .. } = self.clone().without_conf().sources()?;
+        let places = self.places(path, &self.read_environment()?);
+        let missing = || SetupError::NoConfiguration { places: places.list() };
+        let conf = places.read_first()?.ok_or_else(missing)?;
+        self.loaded.get_or_insert_default().overlay(conf, &entity);
+        self.cluster = Some(places.cluster);
+        Ok(())
+    }
     /// What `$cluster` stands for in the configuration; NAME where that is NAME.conf.
     pub fn cluster_name(mut self, name: impl Into<String>) -> Self {
         self.cluster = Some(name.into());
@@ -173,13 +195,16 @@ impl Builder {
     pub async fn connect(self) -> Result<Cluster, Error> {
         let (log, timeout) = (self.log.clone(), self.timeout);
         // Files are read, and names of monitors looked up.
-        let settled = tokio::task::spawn_blocking(move || self.settle()).await;
+        let settle = move || Ok((self.settle()?, self.local_options()?));
+        let settled = tokio::task::spawn_blocking(settle).await;
         let settled = settled.map_err(|e| Error::Thread(e.to_string()))?;
-        let Settled { config, remark } = settled.map_err(Error::Setup)?;
+        let (Settled { config, remark }, options) = settled.map_err(Error::Setup)?;
         if let Some(remark) = remark {
             log(LogLevel::Warn, &remark);
         }
-        Cluster::start(config, timeout, log).await
+        let cluster = Cluster::start(config, timeout, log).await?;
+        cluster.set_local_options(options);
+        Ok(cluster)
     }
 
     /// Reads files and environment, and asks for the addresses of monitors, which blocks the thread.
@@ -224,16 +249,25 @@ impl Builder {
         self.sources().map(|sources| sources.conf.options(&sources.entity))
     }
 
+    fn read_environment(&self) -> Result<Environment, files::Error> {
+        if self.heeds_environment { Environment::read() } else { Ok(Environment::default()) }
+    }
+
+    fn places(&self, path: Option<&Path>, environment: &Environment) -> Places {
+        Places::new(path, self.cluster.as_deref(), environment).skipping_unreadable()
+    }
+
     fn sources(&self) -> Result<Sources, SetupError> {
-        let environment =
-            if self.heeds_environment { Environment::read()? } else { Environment::default() };
+        let environment = self.read_environment()?;
         let name = self.name.clone().or(environment.name.clone());
         let name = name.unwrap_or_else(|| "client.admin".into());
         let name = AuthName::parse(&name).ok_or(SetupError::Name(name))?;
         let entity = files::entity(name);
-        let places = Places::new(self.conf.as_deref(), self.cluster.as_deref(), &environment);
-        let places = places.skipping_unreadable();
-        let found = places.read(&environment)?;
+        let places = self.places(self.conf.as_deref(), &environment);
+        let found = match &self.loaded {
+            None => places.read(&environment)?,
+            loaded => loaded.clone(),
+        };
         let is_found = found.is_some();
         let mut conf = found.unwrap_or_default();
         conf.cluster.clone_from(&places.cluster);

@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::path::Path;
 use std::pin::Pin;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::task::Context;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::sync::{Semaphore, SemaphorePermit, oneshot};
@@ -39,6 +39,7 @@ struct Shared {
     post: Arc<Post>,
     room: Semaphore,
     timeout: Option<Duration>,
+    local_options: Mutex<BTreeMap<String, String>>,
 }
 
 impl Drop for Shared {
@@ -142,7 +143,8 @@ impl Cluster {
         let started = engine::start(config, post.clone(), log);
         let (line, ears) = started.map_err(|e| Error::Thread(e.to_string()))?;
         let room = Semaphore::new(PLACES as usize);
-        let cluster = Self(Arc::new(Shared { line, ears, post, room, timeout }));
+        let local_options = Mutex::default();
+        let cluster = Self(Arc::new(Shared { line, ears, post, room, timeout, local_options }));
         match cluster.request(Request::Connect).await {
             Ok(_) => Ok(cluster),
             Err(failure) => Err(Error::Connect(failure)),
@@ -227,6 +229,11 @@ impl Cluster {
         self.look_at_client(|client| client.central_options().clone()).await
     }
 
+    /// Sets the options that override the monitors' for images. [`Builder::connect`] sets [`Builder::local_options`].
+    pub fn set_local_options(&self, options: BTreeMap<String, String>) {
+        *self.0.local_options.lock().unwrap_or_else(PoisonError::into_inner) = options;
+    }
+
     async fn look_at_client<T: Send + 'static>(
         &self,
         look: impl FnOnce(&ClientNode) -> T + Send + 'static,
@@ -306,6 +313,12 @@ impl cluster::Cluster for Cluster {
 
     async fn sleep(&self, time: Duration) {
         tokio::time::sleep(time).await;
+    }
+
+    async fn options(&self) -> Result<BTreeMap<String, String>, Failure> {
+        let mut options = self.central_options().await?;
+        options.extend(self.0.local_options.lock().unwrap_or_else(PoisonError::into_inner).clone());
+        Ok(options)
     }
 
     fn now(&self) -> UTime {

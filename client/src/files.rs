@@ -73,6 +73,17 @@ impl Places {
 
     /// The first file that is there, with what the environment adds.
     pub fn read(&self, environment: &Environment) -> Result<Option<Conf>, Error> {
+        match self.read_first()? {
+            Some(mut conf) => {
+                conf.given.clone_from(&environment.options);
+                Ok(Some(conf))
+            }
+            None if self.chosen => Err(Error::new(format!("no configuration at {}", self.list()))),
+            None => Ok(None),
+        }
+    }
+
+    pub(crate) fn read_first(&self) -> Result<Option<Conf>, Error> {
         for path in &self.paths {
             let conf = match std::fs::read(path) {
                 Err(e) if e.kind() == ErrorKind::NotFound || self.skips_unreadable => continue,
@@ -80,11 +91,7 @@ impl Places {
             };
             let mut conf = conf.with_context(|| path.display().to_string())?;
             conf.cluster.clone_from(&self.cluster);
-            conf.given.clone_from(&environment.options);
             return Ok(Some(conf));
-        }
-        if self.chosen {
-            return Err(Error::new(format!("no configuration at {}", self.list())));
         }
         Ok(None)
     }

@@ -53,6 +53,7 @@ struct State {
     timers: BTreeMap<(Instant, u64), Waker>,
     timer_count: u64,
     op_timeout: Option<Duration>,
+    local_options: BTreeMap<String, String>,
     /// The task of [`LocalCluster::drive`], while it waits for work.
     driver: Option<Waker>,
 }
@@ -103,6 +104,7 @@ impl LocalCluster {
             timers: BTreeMap::new(),
             timer_count: 0,
             op_timeout,
+            local_options: BTreeMap::new(),
             driver: None,
         };
         state.node.use_receive_memory(state.network.receive_memory());
@@ -122,6 +124,16 @@ impl LocalCluster {
     /// Reads the client's state: its map, or the options that the monitors have set.
     pub fn inspect<T>(&self, read: impl FnOnce(&ClientNode) -> T) -> T {
         read(&self.0.borrow().node)
+    }
+
+    /// Sets the options that override the monitors' in [`Cluster::options`], from [`crate::Builder::local_options`].
+    pub fn set_local_options(&self, options: BTreeMap<String, String>) {
+        self.0.borrow_mut().local_options = options;
+    }
+
+    /// Replaces the `op_timeout` of [`LocalCluster::new`] for later operations.
+    pub fn set_op_timeout(&self, op_timeout: Option<Duration>) {
+        self.0.borrow_mut().op_timeout = op_timeout;
     }
 
     /// See [`ClientNode::use_address`]. Call it before the client is driven.
@@ -438,6 +450,13 @@ impl Cluster for LocalCluster {
             Poll::Pending
         })
         .await;
+    }
+
+    async fn options(&self) -> Result<BTreeMap<String, String>, Failure> {
+        let state = self.0.borrow();
+        let mut options = state.node.central_options().clone();
+        options.extend(state.local_options.clone());
+        Ok(options)
     }
 
     fn now(&self) -> UTime {

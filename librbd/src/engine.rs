@@ -128,7 +128,6 @@ impl Engine {
     pub fn start(
         config: ClientConfig,
         rdma: Option<RdmaConfig>,
-        op_timeout: Option<Duration>,
         busy_poll: Duration,
     ) -> Result<Arc<Self>> {
         let log = |level, text: &str| {
@@ -136,7 +135,7 @@ impl Engine {
                 error::report(text);
             }
         };
-        let cluster = LocalCluster::new(config, rdma, op_timeout, Arc::new(log))?;
+        let cluster = LocalCluster::new(config, rdma, None, Arc::new(log))?;
         let poller = cluster.poller();
         let local = Local {
             cluster,

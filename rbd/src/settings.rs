@@ -1,15 +1,21 @@
 //! librbd's settings that decide what a command does: `rbd_default_features`, `rbd_move_to_trash_on_remove` and others.
 //!
-//! As in librbd, a pool's settings override ceph.conf, which overrides the monitors' configuration database.
+//! As in librbd, an image's settings override its pool's, those override ceph.conf, and that overrides the monitors'
+//! configuration database.
 
+use crate::calls::header;
 use crate::image::Stripe;
 use crate::parent::Format;
-use crate::{Cluster, Pool, features, pools};
+use crate::{At, Cluster, Image, ImageRef, OpenError, Pool, features, pools};
 use objecter::Failure;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use types::errno::{EACCES, EPERM};
-use types::options::Kind;
+use types::options::{Kind, boolean};
+
+/// The keys of settings in the metadata of a pool or an image begin with this.
+const PREFIX: &str = "conf_";
+const MOVE_TO_TRASH: &str = "rbd_move_to_trash_on_remove";
 
 #[derive(Debug, Clone)]
 pub struct Settings(BTreeMap<String, String>);
@@ -35,16 +41,48 @@ impl Settings {
         Self(options)
     }
 
+    /// The settings that apply to all pools of this client.
+    pub async fn of_client<C: Cluster>(cluster: &C) -> Result<Self, Failure> {
+        cluster.options().await.map(Self)
+    }
+
     /// These settings, overridden by those of `rbd config pool set`.
     pub async fn in_pool<C: Cluster>(&self, pool: &Pool<C>) -> Result<Self, Failure> {
-        let setting = |(key, value): (String, _)| Some((key.strip_prefix("conf_")?.into(), value));
-        let mut all = self.clone();
         match pools::metadata(pool).await {
             // librbd too goes on if the client's capabilities do not cover them.
-            Err(Failure::Errno(EPERM | EACCES)) => {}
-            metadata => all.0.extend(metadata?.into_iter().filter_map(setting)),
+            Err(Failure::Errno(EPERM | EACCES)) => Ok(self.clone()),
+            metadata => Ok(self.clone().overridden_by(metadata?)),
         }
-        Ok(all)
+    }
+
+    /// These settings, overridden by those of the image's pool and then by those of `rbd config image set`.
+    pub async fn in_image<C: Cluster>(&self, image: &Image<C>) -> Result<Self, Failure> {
+        Ok(self.in_pool(&image.pool).await?.overridden_by(image_metadata(image).await?))
+    }
+
+    /// The settings for [`Settings::keep_removed`]. An image can ask for the trash, but cannot exempt itself from it,
+    /// because librbd would keep that image too.
+    pub async fn for_removal<C: Cluster>(
+        &self,
+        pool: &Pool<C>,
+        name: &str,
+    ) -> Result<Self, Failure> {
+        let mut metadata = match crate::open(pool, ImageRef::Name(name), At::Head).await {
+            Ok(image) => image_metadata(&image).await?,
+            Err(OpenError::Cluster(failure @ Failure::TimedOut)) => return Err(failure),
+            // The removal reports a missing image itself, and completes that of a damaged one.
+            Err(_) => Vec::new(),
+        };
+        metadata.retain(|(key, value)| {
+            key.strip_prefix(PREFIX) != Some(MOVE_TO_TRASH) || boolean(value.trim()) == Some(true)
+        });
+        Ok(self.in_pool(pool).await?.overridden_by(metadata))
+    }
+
+    fn overridden_by(mut self, metadata: Vec<(String, String)>) -> Self {
+        let setting = |(key, value): (String, _)| Some((key.strip_prefix(PREFIX)?.into(), value));
+        self.0.extend(metadata.into_iter().filter_map(setting));
+        self
     }
 
     fn text(&self, name: &str) -> Option<&str> {
@@ -58,6 +96,15 @@ impl Settings {
             None => Err(InvalidSetting { name: name.to_owned(), value: text.to_owned() }),
             value => Ok(value),
         }
+    }
+
+    pub fn flag(&self, name: &str) -> Result<Option<bool>> {
+        self.get(name, boolean)
+    }
+
+    /// A number of things, in which `1K` is 1000.
+    pub fn count(&self, name: &str) -> Result<Option<u64>> {
+        self.get(name, |text| Kind::Uint.normal(text).ok()?.parse().ok())
     }
 
     pub fn pool(&self) -> Option<&str> {
@@ -96,7 +143,7 @@ impl Settings {
 
     /// How long `rm` keeps an image in the trash. `None` if it deletes the image at once.
     pub fn keep_removed(&self) -> Result<Option<Duration>> {
-        if self.get("rbd_move_to_trash_on_remove", parse_bool)? != Some(true) {
+        if self.flag(MOVE_TO_TRASH)? != Some(true) {
             return Ok(None);
         }
         let name = "rbd_move_to_trash_on_remove_expire_seconds";
@@ -105,20 +152,26 @@ impl Settings {
     }
 
     pub fn blocklists_on_break_lock(&self) -> Result<bool> {
-        Ok(self.get("rbd_blocklist_on_break_lock", parse_bool)?.unwrap_or(true))
+        Ok(self.flag("rbd_blocklist_on_break_lock")?.unwrap_or(true))
     }
+
+    /// Whether a program has promised to leave the buffer of a write alone until the write completes.
+    pub fn allows_zero_copy_writes(&self) -> Result<bool> {
+        Ok(self.flag("rbd_disable_zero_copy_writes")? == Some(false))
+    }
+}
+
+/// The metadata of an image from its first setting on.
+async fn image_metadata<C: Cluster>(image: &Image<C>) -> Result<Vec<(String, String)>, Failure> {
+    let object = image.header();
+    let page = async |after: &str, max| {
+        image.pool.ask(&object, header::list_metadata(after.max(PREFIX), max)).await
+    };
+    pools::all(page, |(key, _)| key).await
 }
 
 /// Parses a sum of feature bits, or feature names separated by commas.
 fn parse_features(text: &str) -> Option<u64> {
     let add = |all, name: &str| Some(all | features::from_name(name.trim())?);
     text.parse().ok().or_else(|| text.split(',').try_fold(0, add))
-}
-
-fn parse_bool(text: &str) -> Option<bool> {
-    match text.to_ascii_lowercase().as_str() {
-        "true" => Some(true),
-        "false" => Some(false),
-        number => number.parse::<i64>().ok().map(|number| number != 0),
-    }
 }

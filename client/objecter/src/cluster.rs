@@ -1,6 +1,7 @@
 //! What asynchronous code over a client needs, so that it runs on any: images are written over it.
 
 use crate::{Completion, Failure, Heard, OpReply, OpSpec, Request, WatchId};
+use std::collections::BTreeMap;
 use std::time::Duration;
 use types::UTime;
 
@@ -33,6 +34,11 @@ pub trait Cluster: Clone + 'static {
 
     /// A number that no other client draws: for ids and cookies.
     fn random(&self) -> u64;
+
+    /// The options of this client by name: those of the monitors' configuration database, overridden by its own.
+    async fn options(&self) -> Result<BTreeMap<String, String>, Failure> {
+        Ok(BTreeMap::new())
+    }
 
     /// Operations on one object, all or none.
     async fn op(&self, spec: OpSpec) -> Result<OpReply, Failure> {

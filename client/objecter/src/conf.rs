@@ -107,6 +107,16 @@ impl Conf {
         Ok(conf)
     }
 
+    /// Adds a file that was read later. What it sets for `entity` wins, from whichever section.
+    pub fn overlay(&mut self, later: Self, entity: &Entity) {
+        for options in self.sections.values_mut() {
+            options.retain(|name, _| later.of_file(entity, name).is_none());
+        }
+        for (name, options) in later.sections {
+            self.sections.entry(name).or_default().extend(options);
+        }
+    }
+
     /// What the file says for an entity, as it is written: in its own section, its kind's, or the
     /// global one.
     fn of_file(&self, entity: &Entity, name: &str) -> Option<&Value> {

@@ -24,7 +24,6 @@ use rbd::io::IoError;
 use rbd::settings::{InvalidSetting, Settings};
 use rbd::{At, Image, ImageRef, OpenError, Pool};
 use std::cell::RefCell;
-use std::collections::BTreeMap;
 use std::process::ExitCode;
 use types::PoolId;
 
@@ -195,7 +194,7 @@ async fn run_command(args: RbdArgs) -> Result<()> {
         return serve::serve(&args.connect, args.place, serve).await;
     }
     let cluster = args.connect.connect().await?;
-    let defaults = read_settings(&args.connect, cluster.central_options().await?)?;
+    let defaults = Settings::of_client(&cluster).await?;
     let pool = args.place.pool.or_else(|| defaults.pool().map(Into::into));
     let session = Session {
         cluster,
@@ -236,12 +235,6 @@ async fn run_command(args: RbdArgs) -> Result<()> {
         RbdCommand::Serve(_) => unreachable!("it has a client of its own"),
         RbdCommand::Pool(command) => pools::pool(s, command).await,
     }
-}
-
-/// librbd's settings, without those of any pool: ceph.conf overrides the monitors' configuration database.
-fn read_settings(connect: &ConnectArgs, mut central: BTreeMap<String, String>) -> Result<Settings> {
-    central.extend(connect.local_options()?);
-    Ok(Settings::new(central))
 }
 
 impl Session {

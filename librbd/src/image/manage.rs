@@ -4,10 +4,9 @@ use super::{Header, Image};
 use crate::error::{Errno, Result, status};
 use crate::ffi::{Opaque, Out, Text};
 use crate::rados::{IoCtx, find_pool};
-use client::LocalCluster;
 use rbd::create::Options;
 use rbd::settings::Settings;
-use rbd::{Pool, pools, resize, snapshot, trash};
+use rbd::{pools, resize, snapshot, trash};
 use std::ffi::c_int;
 
 type Progress = Option<extern "C" fn(u64, u64, Opaque) -> c_int>;
@@ -16,15 +15,6 @@ impl From<rbd::settings::InvalidSetting> for Errno {
     fn from(error: rbd::settings::InvalidSetting) -> Self {
         Self::INVALID.because(error)
     }
-}
-
-/// Runs `work` with librbd's settings for the pool.
-fn with_settings<T: Send + 'static>(
-    io: &IoCtx,
-    work: impl AsyncFnOnce(&Pool<LocalCluster>, Settings) -> Result<T> + Send + 'static,
-) -> Result<T> {
-    let settings = Settings::new(io.connection.options.0.clone());
-    io.call(async move |_, pool| work(&pool, settings.in_pool(&pool).await?).await)
 }
 
 impl Image {
@@ -49,7 +39,8 @@ pub extern "C" fn rbd_create(io: &IoCtx, name: Text, size: u64, order: &mut c_in
     status(|| {
         let name = name.required()?;
         let wanted = u8::try_from(*order).map_err(|_| Errno(libc::EDOM))?;
-        *order = with_settings(io, async move |pool, settings| {
+        *order = io.call(async move |_, pool| {
+            let settings = Settings::of_client(&pool.cluster).await?.in_pool(&pool).await?;
             let mut options = Options {
                 size,
                 order: if wanted == 0 { settings.order()? } else { wanted },
@@ -60,7 +51,7 @@ pub extern "C" fn rbd_create(io: &IoCtx, name: Text, size: u64, order: &mut c_in
             if let Some(name) = settings.data_pool() {
                 options.data_pool = Some(find_pool(&pool.cluster, name.to_owned()).await?);
             }
-            rbd::create::create(pool, &name, &options).await?;
+            rbd::create::create(&pool, &name, &options).await?;
             Ok(options.order.into())
         })?;
         Ok(())
@@ -70,9 +61,12 @@ pub extern "C" fn rbd_create(io: &IoCtx, name: Text, size: u64, order: &mut c_in
 pub extern "C" fn rbd_remove(io: &IoCtx, name: Text) -> c_int {
     status(|| {
         let name = name.required()?;
-        with_settings(io, async move |pool, settings| match settings.keep_removed()? {
-            Some(keep) => Ok(trash::move_image(pool, &name, keep).await?),
-            None => Ok(trash::remove_image(pool, &name, &|_, _| ()).await?),
+        io.call(async move |_, pool| {
+            let settings = Settings::of_client(&pool.cluster).await?;
+            match settings.for_removal(&pool, &name).await?.keep_removed()? {
+                Some(keep) => Ok(trash::move_image(&pool, &name, keep).await?),
+                None => Ok(trash::remove_image(&pool, &name, &|_, _| ()).await?),
+            }
         })
     })
 }

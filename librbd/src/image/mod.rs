@@ -7,13 +7,14 @@ pub mod io;
 pub mod manage;
 
 use crate::engine::{Engine, Local};
-use crate::error::{Errno, Result, status};
+use crate::error::{Errno, Result, report, status};
 use crate::ffi::{Out, Text};
 use crate::notification::Notification;
 use crate::rados::{self, IoCtx};
 use barrier::Barrier;
 use client::LocalCluster;
 use rbd::io::{Disk, IoError};
+use rbd::settings::{InvalidSetting, Settings};
 use rbd::{At, ImageRef, OpenError};
 use std::ffi::c_int;
 use std::rc::Rc;
@@ -49,12 +50,14 @@ fn find(local: &Local, key: usize) -> Result<Rc<OpenImage>> {
     local.images.borrow().get(key).cloned().ok_or(Errno(libc::EBADF))
 }
 
+/// An invalid setting does not keep an image from opening, and turns no shortcut on.
+fn or_off(flag: std::result::Result<bool, InvalidSetting>) -> bool {
+    flag.inspect_err(|error| report(error)).unwrap_or(false)
+}
+
 impl Image {
     fn open(io: &IoCtx, name: String, snapshot: Option<String>, access: Access) -> Result<Self> {
-        let options = &io.connection.options;
-        let may_signal_ahead = options.flag("kermes_rbd_wait_in_poll")?.unwrap_or(true);
-        let may_lend_buffers = !options.flag("rbd_disable_zero_copy_writes")?.unwrap_or(true);
-        let key = io.call(async move |local, pool| {
+        let (key, settings) = io.call(async move |local, pool| {
             let image = ImageRef::Name(&name);
             let disk = match snapshot.as_deref().filter(|snapshot| !snapshot.is_empty()) {
                 Some(snapshot) => Disk::open_read_only(&pool, image, At::Snapshot(snapshot)).await,
@@ -69,12 +72,15 @@ impl Image {
                 }
                 other => other.into(),
             })?;
-            let attended = disk.clone();
+            let (attended, settings) = (disk.clone(), Settings::clone(&disk.settings()));
             local.executor.spawn(async move { attended.attend().await });
             let image =
                 OpenImage { disk, cluster: local.cluster.clone(), barrier: Barrier::default() };
-            Ok(local.images.borrow_mut().insert(Rc::new(image)))
+            Ok((local.images.borrow_mut().insert(Rc::new(image)), settings))
         })?;
+        let may_lend_buffers = or_off(settings.allows_zero_copy_writes());
+        let wait_in_poll = settings.flag("kermes_rbd_wait_in_poll");
+        let may_signal_ahead = or_off(wait_in_poll.map(|flag| flag.unwrap_or(true)));
         let (engine, notification) = (io.connection.engine.clone(), OnceLock::new());
         Ok(Self { engine, key, notification, may_signal_ahead, may_lend_buffers })
     }

@@ -10,16 +10,14 @@ pub use pool::{IoCtx, find_pool, pool_name};
 use crate::engine::Engine;
 use crate::error::{Errno, Result, status};
 use crate::ffi::{Address, Out, Text};
-use client::files::{Environment, Places};
-use client::{Builder, Completion, Request, Settled};
+use client::{Builder, Completion, Request, Settled, SetupError};
 use rbd::Cluster;
 use std::collections::BTreeMap;
 use std::ffi::c_int;
 use std::path::Path;
-use std::str::FromStr;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
-use types::options::normal_name;
+use types::options::{self, Kind, normal_name};
 
 /// librados's default of `client_mount_timeout`.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(300);
@@ -31,41 +29,40 @@ pub struct Rados {
 
 pub struct Connection {
     pub engine: Arc<Engine>,
-    pub options: Options,
     global_id: u64,
 }
 
-/// Options by name, from the monitors, the configuration file, the environment and `rados_conf_set`.
-#[derive(Clone)]
-pub struct Options(pub BTreeMap<String, String>);
+type Options = BTreeMap<String, String>;
 
-impl Options {
-    pub fn get<T: FromStr>(&self, name: &str) -> Result<Option<T>> {
-        let parse = |text: &String| {
-            let reason = || format!("the option {name} has the invalid value '{text}'");
-            text.trim().parse().map_err(|_| Errno::INVALID.because(reason()))
-        };
-        self.0.get(name).map(parse).transpose()
-    }
+fn invalid(name: &str, text: &str) -> Errno {
+    Errno::INVALID.because(format!("the option {name} has the invalid value '{text}'"))
+}
 
-    pub fn flag(&self, name: &str) -> Result<Option<bool>> {
-        match self.0.get(name).map(|text| text.trim().to_ascii_lowercase()).as_deref() {
-            Some("true") => Ok(Some(true)),
-            Some("false") => Ok(Some(false)),
-            _ => Ok(self.get::<i64>(name)?.map(|number| number != 0)),
-        }
-    }
+fn local_options(builder: &Builder) -> Result<Options> {
+    builder.local_options().map_err(|e| Errno::INVALID.because(e))
+}
 
-    /// A number of seconds, of which 0 means none.
-    fn time(&self, name: &str) -> Result<Option<Duration>> {
-        let seconds = self.get::<f64>(name)?.filter(|seconds| *seconds > 0.0);
-        Ok(seconds.map(|seconds| Duration::from_secs_f64(seconds.min(u32::MAX.into()))))
-    }
+/// Reads an option that is a time, of which 0 means none.
+fn time(options: &Options, name: &str) -> Result<Option<Duration>> {
+    let Some(text) = options.get(name) else { return Ok(None) };
+    let seconds = Kind::Secs.normal(text).unwrap_or_else(|_| text.clone());
+    let seconds: f64 = seconds.trim().parse().map_err(|_| invalid(name, text))?;
+    Ok((seconds > 0.0).then(|| Duration::from_secs_f64(seconds.min(u32::MAX.into()))))
+}
+
+/// Gives a connected client the options of the configuration files, the environment and `rados_conf_set`.
+fn apply(engine: &Engine, options: Options) -> Result<()> {
+    engine.call(async |local| {
+        local.cluster.set_local_options(options);
+        let timeout = time(&local.cluster.options().await?, "rados_osd_op_timeout")?;
+        local.cluster.set_op_timeout(timeout);
+        Ok(())
+    })
 }
 
 impl Rados {
     fn create(cluster: Option<String>, name: Option<String>, out: Out<Box<Self>>) {
-        let mut builder = Builder::default();
+        let mut builder = Builder::default().without_conf();
         if let Some(cluster) = cluster.filter(|cluster| !cluster.is_empty()) {
             builder = builder.cluster_name(cluster);
         }
@@ -83,14 +80,11 @@ impl Rados {
         Ok(self.builder.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
-    fn configure(&self, change: impl FnOnce(Builder) -> Builder) -> Result<()> {
+    fn configure(&self, change: impl FnOnce(&mut Builder) -> Result<()>) -> Result<()> {
         let mut builder = self.builder()?;
-        *builder = change(std::mem::take(&mut builder));
-        Ok(())
-    }
-
-    fn local_options(&self) -> Result<Options> {
-        self.builder()?.local_options().map(Options).map_err(|e| Errno::INVALID.because(e))
+        change(&mut builder)?;
+        let Some(connection) = self.connection.get() else { return Ok(()) };
+        apply(&connection.engine, local_options(&builder)?)
     }
 
     pub fn connection(&self) -> Result<&Arc<Connection>> {
@@ -101,26 +95,25 @@ impl Rados {
         if self.connection.get().is_some() {
             return Err(Errno(libc::EISCONN));
         }
-        let local = self.local_options()?;
-        let timeout = local.time("client_mount_timeout")?.unwrap_or(CONNECT_TIMEOUT);
-        let settled = self.builder()?.clone().connect_timeout(timeout).settle();
+        let builder = self.builder()?.clone();
+        let options = local_options(&builder)?;
+        let timeout = time(&options, "client_mount_timeout")?.unwrap_or(CONNECT_TIMEOUT);
+        let settled = builder.connect_timeout(timeout).settle();
         let Settled { config, .. } = settled.map_err(|e| Errno::NOT_FOUND.because(e))?;
-        let busy_poll: u16 = local.get("kermes_busy_poll_us")?.unwrap_or(0);
-        let busy_poll = Duration::from_micros(busy_poll.into());
-        let rdma = client::rdma_config(&local.0, &config).map_err(|e| Errno::INVALID.because(e))?;
-        let engine = Engine::start(config, rdma, local.time("rados_osd_op_timeout")?, busy_poll)?;
-        let connected = engine.call(async |local| {
-            let Completion::Connected { global_id, .. } =
-                local.cluster.request(Request::Connect).await?
-            else {
-                return Err(Errno(libc::EIO));
-            };
-            Ok((global_id, local.cluster.inspect(|node| node.central_options().clone())))
-        });
-        let connection = connected.and_then(|(global_id, mut options)| {
-            options.extend(local.0);
-            let connection =
-                Connection { engine: engine.clone(), options: Options(options), global_id };
+        let busy_poll: u16 = match options.get_key_value("kermes_busy_poll_us") {
+            Some((name, text)) => text.trim().parse().map_err(|_| invalid(name, text))?,
+            None => 0,
+        };
+        let rdma = client::rdma_config(&options, &config).map_err(|e| Errno::INVALID.because(e))?;
+        let engine = Engine::start(config, rdma, Duration::from_micros(busy_poll.into()))?;
+        let connected =
+            engine.call(async |local| match local.cluster.request(Request::Connect).await? {
+                Completion::Connected { global_id, .. } => Ok(global_id),
+                _ => Err(Errno(libc::EIO)),
+            });
+        let connection = connected.and_then(|global_id| {
+            apply(&engine, options)?;
+            let connection = Connection { engine: engine.clone(), global_id };
             self.connection.set(Arc::new(connection)).map_err(|_| Errno(libc::EISCONN))
         });
         connection.inspect_err(|_| engine.shut_down())
@@ -159,15 +152,14 @@ pub extern "C" fn rados_create2(
     })
 }
 
-/// Without a path, the usual places are searched when the client connects.
+/// Without a path, the usual places are searched.
 pub extern "C" fn rados_conf_read_file(rados: &Rados, path: Text) -> c_int {
     status(|| {
-        let Some(path) = path.optional()? else { return rados.local_options().map(drop) };
-        std::fs::File::open(&path)?;
-        let none = Environment::default();
-        let places = Places::new(Some(Path::new(&path)), None, &none);
-        places.read(&none).map_err(|e| Errno::INVALID.because(e))?;
-        rados.configure(|builder| builder.conf(path))
+        let path = path.optional()?;
+        rados.configure(|builder| match builder.load_conf(path.as_deref().map(Path::new)) {
+            Err(SetupError::NoConfiguration { .. }) => Err(Errno::NOT_FOUND),
+            loaded => loaded.map_err(|e| Errno::INVALID.because(e)),
+        })
     })
 }
 
@@ -182,17 +174,28 @@ pub extern "C" fn rados_conf_parse_env(_rados: &Rados, variable: Text) -> c_int 
 pub extern "C" fn rados_conf_set(rados: &Rados, name: Text, value: Text) -> c_int {
     status(|| {
         let (name, value) = (name.required()?, value.required()?);
-        rados.configure(|builder| builder.option(&name, value))
+        rados.configure(|builder| {
+            *builder = std::mem::take(builder).option(&name, value);
+            Ok(())
+        })
     })
 }
 
-/// Knows only the options that are set.
 pub extern "C" fn rados_conf_get(rados: &Rados, name: Text, buffer: Address, len: usize) -> c_int {
     status(|| {
-        let (name, local) = (normal_name(&name.required()?), rados.local_options()?);
-        let value = local.0.get(&name).or_else(|| rados.connection.get()?.options.0.get(&name));
-        let stored = buffer.with_len(len).fill_text(value.ok_or(Errno::NOT_FOUND)?);
-        stored.map_err(|_| Errno(libc::ENAMETOOLONG))
+        let (name, builder) = (normal_name(&name.required()?), rados.builder()?.clone());
+        let mut set = match rados.connection.get() {
+            Some(to) => to.engine.call(async |local| Ok(local.cluster.options().await?))?,
+            None => local_options(&builder)?,
+        };
+        let known = options::find(&name);
+        if let Some(known) = known.filter(|_| !set.contains_key(&name)) {
+            // This expands the metavariables in the default.
+            set = local_options(&builder.option(&name, known.default))?;
+        }
+        let value = set.remove(&name).ok_or(Errno::NOT_FOUND)?;
+        let value = known.and_then(|known| known.normal(&value).ok()).unwrap_or(value);
+        buffer.with_len(len).fill_text(&value).map_err(|_| Errno(libc::ENAMETOOLONG))
     })
 }
 

@@ -1,6 +1,6 @@
-//! How fast an image may be read and written: token buckets, set by its metadata `conf_rbd_qos_*`.
+//! How fast an image may be read and written: token buckets, set by librbd's settings `rbd_qos_*`.
 
-use std::collections::BTreeMap;
+use crate::settings::Settings;
 use std::time::Duration;
 use types::UTime;
 
@@ -47,18 +47,15 @@ pub struct Limits {
     at: UTime,
 }
 
-/// Keys of the metadata begin so.
-pub const PREFIX: &str = "conf_rbd_qos_";
-
 impl Limits {
-    /// From the metadata of an image. Without a burst, what a second allows may come at once.
-    pub fn read(metadata: &BTreeMap<String, String>) -> Self {
+    /// Without a burst, what a second allows may come at once. As in librbd, an invalid value is ignored.
+    pub fn read(settings: &Settings) -> Self {
         let mut buckets = Vec::new();
         for (way, name) in [(None, ""), (Some(Way::Read), "read_"), (Some(Way::Write), "write_")] {
             for (unit, kind) in [(Unit::Operations, "iops"), (Unit::Bytes, "bps")] {
                 let get = |what: &str| {
-                    let value = metadata.get(&format!("{PREFIX}{name}{kind}_{what}"));
-                    value.and_then(|value| value.parse().ok()).unwrap_or(0u64)
+                    let value = settings.count(&format!("rbd_qos_{name}{kind}_{what}"));
+                    value.ok().flatten().unwrap_or(0)
                 };
                 if let rate @ 1.. = get("limit") {
                     let burst = get("burst").max(rate);
@@ -73,7 +70,7 @@ impl Limits {
         self.buckets.is_empty()
     }
 
-    /// Takes over what metadata say now. Where that is the same as before, what was taken stays taken.
+    /// Takes over what the settings say now. Where that is the same as before, what was taken stays taken.
     pub fn replace(&mut self, new: Self) {
         let rules = |limits: &Self| {
             let rule =
@@ -108,8 +105,8 @@ mod tests {
 
     fn limits(metadata: &[(&str, &str)]) -> Limits {
         let pairs =
-            metadata.iter().map(|(key, value)| (format!("{PREFIX}{key}"), value.to_string()));
-        Limits::read(&pairs.collect())
+            metadata.iter().map(|(key, value)| (format!("rbd_qos_{key}"), value.to_string()));
+        Limits::read(&Settings::new(pairs.collect()))
     }
     fn at(seconds: u64) -> UTime {
         UTime::from_duration(Duration::from_secs(seconds))

@@ -260,7 +260,9 @@ impl<C: Cluster> Inner<C> {
         }
         // A lock that this client had by a watch that it lost: what it sent before arrives before what it sends now.
         let is_own = id.client.num as u64 == self.client;
-        if !is_own {
+        // An invalid setting does not turn the fencing off.
+        let settings = self.state.look(|state| state.settings.clone());
+        if !is_own && settings.blocklists_on_break_lock() != Ok(false) {
             guard::blocklist(&self.cluster, addr).await?;
         }
         found(image.pool.write_when_full(&image.header(), vec![lock::break_lock(NAME, id)]).await)?;

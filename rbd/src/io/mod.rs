@@ -29,8 +29,8 @@ pub(crate) use object_map::invalidate as invalidate_map;
 pub use read::PART_BYTES;
 pub use whole::with_disk;
 
-use crate::calls::header;
 use crate::image::{self, At, Image, ImageRef, OpenError, Parent};
+use crate::settings::Settings;
 use crate::{Cluster, Pool, features, support};
 use futures_util::future::{Either, select};
 use limits::{Limits, Way};
@@ -45,7 +45,7 @@ use std::pin::pin;
 use std::rc::Rc;
 use std::time::Duration;
 use stripe::Layout;
-use types::{FixedMap, SnapId};
+use types::FixedMap;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum IoError {
@@ -133,6 +133,8 @@ struct State<C> {
     objects: FixedMap<u64, change::Use>,
     /// While the lock is held, and the map can be trusted.
     map: Option<ObjectMap>,
+    /// They are read again with the header.
+    settings: Rc<Settings>,
     limits: Limits,
     /// How often another client has given the lock up.
     released: u64,
@@ -190,7 +192,7 @@ impl<C: Cluster> Disk<C> {
     async fn new(image: Image<C>, watch: Option<WatchId>, client: u64) -> Result<Self, IoError> {
         let cluster = image.pool.cluster.clone();
         let lock = if image.has(features::EXCLUSIVE_LOCK) { Lock::Free } else { Lock::Needless };
-        let limits = read_limits(&image).await?;
+        let settings = read_settings(&image).await?;
         let state = State {
             layers: Rc::new(read_layers(image, &[]).await?),
             // The header may have changed before it was watched.
@@ -206,7 +208,8 @@ impl<C: Cluster> Disk<C> {
             requests: forward::Requests::default(),
             objects: FixedMap::default(),
             map: None,
-            limits,
+            limits: Limits::read(&settings),
+            settings,
             released: 0,
         };
         Ok(Self(Rc::new(Inner {
@@ -240,6 +243,11 @@ impl<C: Cluster> Disk<C> {
     /// The image as its header says now.
     pub async fn image(&self) -> Result<Rc<Image<C>>, IoError> {
         Ok(self.0.layers().await?[0].clone())
+    }
+
+    /// librbd's settings for this image, from all levels, as they were when the header was last read.
+    pub fn settings(&self) -> Rc<Settings> {
+        self.0.state.look(|state| state.settings.clone())
     }
 
     /// Whether this client holds the exclusive lock.
@@ -300,11 +308,12 @@ impl<C: Cluster> Inner<C> {
         });
         let mut image = Image::clone(&old[0]);
         image.refresh().await?;
-        let limits = read_limits(&image).await?;
+        let settings = read_settings(&image).await?;
         let layers = Rc::new(read_layers(image, &old).await?);
         self.state.change(|state| {
             state.layers = layers.clone();
-            state.limits.replace(limits);
+            state.limits.replace(Limits::read(&settings));
+            state.settings = settings;
             state.follow_features();
         });
         is_read.set(true);
@@ -372,12 +381,6 @@ async fn read_layers<C: Cluster>(
     Ok(layers)
 }
 
-async fn read_limits<C: Cluster>(image: &Image<C>) -> Result<Limits, IoError> {
-    const MAX: u64 = 64;
-    if image.at != SnapId::HEAD {
-        return Ok(Limits::default());
-    }
-    let metadata = header::list_metadata(limits::PREFIX, MAX);
-    let metadata = image.pool.ask(&image.header(), metadata).await?;
-    Ok(Limits::read(&metadata.into_iter().collect()))
+async fn read_settings<C: Cluster>(image: &Image<C>) -> Result<Rc<Settings>, Failure> {
+    Settings::of_client(&image.pool.cluster).await?.in_image(image).await.map(Rc::new)
 }

@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use types::enc::{put_blob, versioned};
 use types::{
     AddrKind, EVersion, Encode, EntityAddr, EntityKind, EntityName, Epoch, PoolId, SnapContext,
-    UTime,
+    SnapId, UTime,
 };
 
 const ME: u64 = 4100;
@@ -523,6 +523,18 @@ fn a_living_holder_is_asked_and_a_dead_one_is_shut_out_before_its_lock_is_broken
         assert_eq!(log[..expected.len()], *expected);
         assert!(world.result.is_some());
     }
+}
+
+#[test]
+fn a_setting_turns_blocklisting_off() {
+    let mut store = Store::new();
+    store.locks.insert(HEADER.into(), (OTHER, "auto 7".into()));
+    store.metadata = vec![("conf_rbd_blocklist_on_break_lock".into(), "false".into())];
+    let mut world = World::new(store, |disk| async move {
+        disk.write(0, Bytes::from_static(b"one")).await.unwrap();
+    });
+    world.run();
+    assert_eq!(world.log()[..2], ["break_lock rbd_header.id", "lock rbd_header.id"]);
 }
 
 #[test]

@@ -1,9 +1,11 @@
 """What the tests of libkermes_rbd.so share: the cluster, a restricted key, and the library through ctypes."""
 
 import atexit
+import contextlib
 import ctypes
 import json
 import os
+import signal
 import subprocess
 import time
 from ctypes import byref, c_size_t, c_ssize_t, c_uint64, c_void_p
@@ -68,6 +70,18 @@ def lockers(io, name):
 def osd_pid(osd):
     with open(f"{os.path.dirname(CONF)}/pids/osd.{osd}.pid") as file:
         return int(file.read())
+
+
+@contextlib.contextmanager
+def stopped_osds():
+    pids = [osd_pid(osd) for osd in range(3)]
+    for pid in pids:
+        os.kill(pid, signal.SIGSTOP)
+    try:
+        yield
+    finally:
+        for pid in pids:
+            os.kill(pid, signal.SIGCONT)
 
 
 def ok(result):

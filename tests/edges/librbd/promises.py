@@ -23,9 +23,9 @@ from _library import (
     library,
     lockers,
     ok,
-    osd_pid,
     restricted_key,
     result_of,
+    stopped_osds,
     until,
 )
 
@@ -41,18 +41,6 @@ KEY = restricted_key(cluster)
 client = Client(KEY)
 tests = []
 test = tests.append
-
-
-@contextlib.contextmanager
-def stopped_osds():
-    pids = [osd_pid(osd) for osd in range(3)]
-    for pid in pids:
-        os.kill(pid, signal.SIGSTOP)
-    try:
-        yield
-    finally:
-        for pid in pids:
-            os.kill(pid, signal.SIGCONT)
 
 
 @test

@@ -107,7 +107,7 @@ pub async fn remove(s: &Session, image: Option<&str>) -> Result<()> {
     let name = s.place.without_snapshot(image)?;
     let pool = s.pool_of(&name).await?;
     let remove = async || trash::remove_image(&pool, &name.image, &s.progress("removing")).await;
-    let removed = match s.defaults.in_pool(&pool).await?.keep_removed()? {
+    let removed = match s.defaults.for_removal(&pool, &name.image).await?.keep_removed()? {
         Some(keep) => match trash::move_image(&pool, &name.image, keep).await {
             // Only the rest of an interrupted removal can have this name.
             Err(rbd::Error::Open(rbd::OpenError::NoSuchImage)) => remove().await,

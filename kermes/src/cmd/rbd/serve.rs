@@ -1,13 +1,13 @@
 //! `kermes rbd serve`: an image as a block device of other programs.
 
 use super::names::Place;
-use super::read_settings;
 use crate::cmd::connect::{ConnectArgs, client_config, unexpected};
 use anyhow::{Context, Result};
 use clap::Args;
 use cli::rdma::TransportArgs;
 use client::{Completion, LocalCluster, Request};
 use rbd::io::Disk;
+use rbd::settings::Settings;
 use rbd::{At, Cluster, ImageRef, Pool};
 use rbd_serve::{Options, Protocol};
 use std::sync::Arc;
@@ -90,12 +90,16 @@ pub async fn serve(connect: &ConnectArgs, place: Place, args: ServeArgs) -> Resu
     let config = client_config(connect)?;
     let rdma = args.transport.config(connect, &config)?;
     let log = connect.log();
-    let new_client = move || LocalCluster::new(config.clone(), rdma.clone(), None, log.clone());
+    let options = connect.local_options()?;
+    let new_client = move || {
+        let cluster = LocalCluster::new(config.clone(), rdma.clone(), None, log.clone());
+        cluster.inspect(|cluster| cluster.set_local_options(options.clone()))
+    };
     let cluster = new_client()?;
     let busy_poll = Duration::from_micros(args.busy_poll_us.into());
     let driver = tokio::task::spawn_local(cluster.clone().drive(busy_poll));
     let served = async {
-        let disk = open(&cluster, connect, place, &args).await?;
+        let disk = open(&cluster, place, &args).await?;
         let protocol = match (args.at.nbd, args.at.vhost_user_blk, args.queues) {
             (_, Some(path), queues) => Protocol::VhostUserBlk { path, queues },
             (Some(address), None, _) => Protocol::Nbd { address },
@@ -118,12 +122,11 @@ fn default_threads() -> usize {
 
 async fn open(
     cluster: &LocalCluster,
-    connect: &ConnectArgs,
     place: Place,
     args: &ServeArgs,
 ) -> Result<Disk<LocalCluster>> {
     cluster.request(Request::Connect).await?;
-    let settings = read_settings(connect, cluster.inspect(|node| node.central_options().clone()))?;
+    let settings = Settings::of_client(cluster).await?;
     let pool = place.pool.or_else(|| settings.pool().map(Into::into));
     let name = Place { pool, ..place }.parse(&args.image)?;
     let found = cluster.request(Request::FindPool { name: name.pool.clone() }).await;

@@ -54,7 +54,7 @@ pub async fn lock(s: &Session, command: LockCommand) -> Result<()> {
             let holder = lock.holders.keys().find(is_it).ok_or(Failure::Errno(-2));
             let holder =
                 holder.with_context(|| format!("lock rm {name}: {locker} has no '{id}'"))?;
-            if s.defaults.in_pool(&image.pool).await?.blocklists_on_break_lock()? {
+            if s.defaults.in_image(&image).await?.blocklists_on_break_lock()? {
                 let fenced = guard::blocklist(&s.cluster, &lock.holders[holder].addr).await;
                 fenced.with_context(|| format!("lock rm {name}: blocklist {locker}"))?;
             }
