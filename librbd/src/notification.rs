@@ -1,9 +1,11 @@
 //! `rbd_set_image_notification`: a descriptor that becomes readable when `rbd_poll_io_events` has completions.
 //!
 //! Signalling it on completion takes a second thread, because the caller sleeps in its own `poll`. That costs two
-//! wake-ups per request. A blocking eventfd in semaphore mode, which fio uses, belongs to a thread that takes one count per
-//! completion and has nothing else to wait for. Such a descriptor is signalled *ahead*, at submission, so that the thread
-//! comes into `rbd_poll_io_events`, and waits for the replies and receives them there.
+//! wake-ups per request. fio's blocking eventfd in semaphore mode belongs to a thread that takes one count per completion,
+//! has nothing else to wait for, and calls `rbd_poll_io_events` until it gets one. Such a descriptor is signalled *ahead*, at
+//! submission, so that the thread comes into that function, and waits for the replies and receives them there.
+//!
+//! Another program may rightly take the signal to mean that its request is complete, so it has to ask for this.
 
 use crate::completion::Completion;
 use crate::error::{Errno, Result};
@@ -124,6 +126,11 @@ impl State {
             self.signalled = self.outstanding;
         }
     }
+}
+
+/// fio exports its symbols for its engines, which tells it from other programs whatever its file is called.
+pub fn is_fio() -> bool {
+    crate::exports::has_global_symbol(c"fio_version_string")
 }
 
 fn write(fd: Option<RawFd>, bytes: &[u8]) {

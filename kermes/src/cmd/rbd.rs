@@ -24,6 +24,7 @@ use rbd::io::IoError;
 use rbd::settings::{InvalidSetting, Settings};
 use rbd::{At, Image, ImageRef, OpenError, Pool};
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::process::ExitCode;
 use types::PoolId;
 

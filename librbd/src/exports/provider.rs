@@ -86,7 +86,7 @@ pub fn ceph_function(symbol: &str) -> Option<*const c_void> {
 }
 
 /// Whether the program, or a library that it was started with, defines `symbol`.
-fn has_global_symbol(symbol: &CStr) -> bool {
+pub fn has_global_symbol(symbol: &CStr) -> bool {
     open(None, 0).and_then(|program| find(program, symbol)).is_some()
 }
 

@@ -7,6 +7,7 @@ use crate::rados::pool_name;
 use futures_util::TryStreamExt;
 use rbd::calls::snapshots;
 use rbd::diff::{Change, Diff, Kind};
+use rbd::image::Parent;
 use rbd::{At, ImageRef, Pool};
 use std::ffi::{CString, c_char, c_int};
 
@@ -107,7 +108,7 @@ pub extern "C" fn rbd_get_parent_info(
     })
 }
 
-/// Lists the snapshots of users, the oldest first.
+/// Lists all snapshots, the oldest first. As in librbd, that includes those of groups and those in the trash.
 pub extern "C" fn rbd_snap_list(
     image: &Image,
     out: *mut SnapshotInfo,
@@ -115,8 +116,7 @@ pub extern "C" fn rbd_snap_list(
 ) -> c_int {
     count(|| {
         let infos: Vec<snapshots::Info> = image.with_header(async |header| {
-            let infos = header.snapshots.iter().rev().map(|snapshot| &snapshot.info);
-            Ok(infos.filter(|info| info.kind == snapshots::Kind::User).cloned().collect())
+            Ok(header.snapshots.iter().rev().map(|snapshot| snapshot.info.clone()).collect())
         })?;
         let count = infos.len();
         if usize::try_from(*capacity).unwrap_or(0) <= count {
@@ -147,6 +147,12 @@ pub extern "C" fn rbd_snap_list_end(mut entry: *mut SnapshotInfo) {
     }
 }
 
+/// The part of a change that lies within a range.
+fn cut(change: Change, start: u64, end: u64) -> Option<Change> {
+    let (offset, end) = (change.offset.max(start), (change.offset + change.len).min(end));
+    (offset < end).then(|| Change { offset, len: end - offset, ..change })
+}
+
 /// The changes within a range, in order and cut to the range.
 async fn changes(
     diff: Diff<'_, client::LocalCluster>,
@@ -154,16 +160,42 @@ async fn changes(
     end: u64,
 ) -> Result<Vec<Change>> {
     let all: Vec<Change> = diff.changes_within(start..end).await?.try_concat().await?;
-    let cut = |change: Change| {
-        let (offset, end) = (change.offset.max(start), (change.offset + change.len).min(end));
-        (offset < end).then(|| Change { offset, len: end - offset, ..change })
-    };
-    let mut changes: Vec<Change> = all.into_iter().filter_map(cut).collect();
+    let mut changes: Vec<Change> = all.into_iter().filter_map(|one| cut(one, start, end)).collect();
     changes.sort_unstable_by_key(|change| change.offset);
     Ok(changes)
 }
 
-/// All that a clone shows of its parent counts as allocated.
+/// Replaces each range that a clone shows of its parent with the parts of it that an ancestor has data for.
+async fn resolve_parents(
+    image: &Header,
+    mut found: Vec<Change>,
+    whole_objects: bool,
+) -> Result<Vec<Change>> {
+    let mut next = image.parent.clone();
+    while let Some(Parent { image: parent, .. }) = next {
+        let mut shown = found.iter().filter(|change| change.kind == Kind::Parent);
+        let Some(first) = shown.next() else { break };
+        let last = shown.next_back().unwrap_or(first);
+        let pool = Pool::new(image.pool.cluster.clone(), parent.pool, &parent.namespace);
+        let at = At::SnapshotId(parent.snapshot);
+        let parent = rbd::open(&pool, ImageRef::Id(&parent.id), at).await?;
+        let diff = Diff { image: &parent, from: None, whole_objects };
+        let mut below = changes(diff, first.offset, last.offset + last.len).await?;
+        below.retain(|change| change.kind != Kind::Discarded);
+        for change in std::mem::take(&mut found) {
+            if change.kind != Kind::Parent {
+                found.push(change);
+                continue;
+            }
+            let after = below.partition_point(|part| part.offset + part.len <= change.offset);
+            let end = change.offset + change.len;
+            found.extend(below[after..].iter().map_while(|part| cut(*part, change.offset, end)));
+        }
+        next = parent.parent;
+    }
+    Ok(found)
+}
+
 pub extern "C" fn rbd_diff_iterate2(
     image: &Image,
     from: Text,
@@ -185,14 +217,15 @@ pub extern "C" fn rbd_diff_iterate2(
                 return Err(Errno::INVALID);
             }
             let diff = Diff { image, from, whole_objects: whole_objects != 0 };
-            changes(diff, offset, offset.saturating_add(len).min(image.size)).await
+            let mut found =
+                changes(diff, offset, offset.saturating_add(len).min(image.size)).await?;
+            found.retain(|change| change.kind != Kind::Parent || include_parent != 0);
+            resolve_parents(image, found, whole_objects != 0).await
         })?;
         for Change { offset, len, kind } in changes {
-            if kind != Kind::Parent || include_parent != 0 {
-                let exists = kind != Kind::Discarded;
-                if let stop @ ..0 = callback(offset, len as usize, exists.into(), argument) {
-                    return Err(Errno(stop.saturating_neg()));
-                }
+            let exists = kind != Kind::Discarded;
+            if let stop @ ..0 = callback(offset, len as usize, exists.into(), argument) {
+                return Err(Errno(stop.saturating_neg()));
             }
         }
         Ok(())

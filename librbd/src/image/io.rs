@@ -57,7 +57,7 @@ struct Zero {
 
 struct Flush;
 
-/// As in librbd, a read or a discard ends at the end of the image.
+/// As in librbd, a request ends at the end of the image.
 async fn clip(image: &OpenImage, offset: u64, len: u64) -> Result<u64> {
     match image.disk.size().await?.checked_sub(offset) {
         _ if len == 0 => Ok(0),
@@ -82,7 +82,9 @@ impl Io for Read {
 
     async fn run(self, image: &OpenImage) -> Result<usize> {
         let _ticket = image.barrier.enter();
-        let len = clip(image, self.offset, self.to.len() as u64).await?;
+        let len = self.to.len() as u64;
+        let _claim = image.order.read(self.offset, len, image.disk.is_limited()).await;
+        let len = clip(image, self.offset, len).await?;
         let (to, target) = (self.to, self.target);
         let buffer_for =
             move |part: Range<u64>| target?.part(part.start as usize..part.end as usize).target();
@@ -114,8 +116,11 @@ impl Io for Write {
         self.data.len()
     }
 
-    async fn run(self, image: &OpenImage) -> Result<usize> {
-        let (_ticket, len) = (image.barrier.enter(), self.data.len());
+    async fn run(mut self, image: &OpenImage) -> Result<usize> {
+        let _ticket = image.barrier.enter();
+        let _claim = image.order.change(self.offset, self.data.len() as u64).await;
+        let len = clip(image, self.offset, self.data.len() as u64).await? as usize;
+        self.data.truncate(len);
         let is_lent = self.returned.is_some();
         let _in_place = is_lent.then(|| image.cluster.send_in_place(&self.data));
         let result = image.disk.write(self.offset, self.data).await;
@@ -138,6 +143,7 @@ impl Zero {
 impl Io for Zero {
     async fn run(self, image: &OpenImage) -> Result<usize> {
         let _ticket = image.barrier.enter();
+        let _claim = image.order.change(self.offset, self.len).await;
         let len = clip(image, self.offset, self.len).await?;
         match self.takes_space {
             true => image.disk.write_zeros(self.offset, len).await?,

@@ -5,14 +5,16 @@ mod barrier;
 pub mod info;
 pub mod io;
 pub mod manage;
+mod order;
 
 use crate::engine::{Engine, Local};
 use crate::error::{Errno, Result, report, status};
 use crate::ffi::{Out, Text};
-use crate::notification::Notification;
+use crate::notification::{Notification, is_fio};
 use crate::rados::{self, IoCtx};
 use barrier::Barrier;
 use client::LocalCluster;
+use order::Order;
 use rbd::io::{Disk, IoError};
 use rbd::settings::{InvalidSetting, Settings};
 use rbd::{At, ImageRef, OpenError};
@@ -35,6 +37,7 @@ pub struct OpenImage {
     disk: Disk<LocalCluster>,
     cluster: LocalCluster,
     barrier: Barrier,
+    order: Order,
 }
 
 /// The header of an image, as it is now.
@@ -60,10 +63,11 @@ impl Image {
         let (key, settings) = io.call(async move |local, pool| {
             let image = ImageRef::Name(&name);
             let disk = match snapshot.as_deref().filter(|snapshot| !snapshot.is_empty()) {
-                Some(snapshot) => Disk::open_read_only(&pool, image, At::Snapshot(snapshot)).await,
-                None if access == Access::ReadOnly => {
-                    Disk::open_read_only(&pool, image, At::Head).await
+                snapshot if access == Access::ReadOnly => {
+                    Disk::open_read_only(&pool, image, snapshot.map_or(At::Head, At::Snapshot))
+                        .await
                 }
+                Some(snapshot) => Disk::open_snapshot(&pool, image, snapshot).await,
                 None => Disk::open(&pool, image).await,
             };
             let disk = disk.map_err(|error| match error {
@@ -74,13 +78,17 @@ impl Image {
             })?;
             let (attended, settings) = (disk.clone(), Settings::clone(&disk.settings()));
             local.executor.spawn(async move { attended.attend().await });
-            let image =
-                OpenImage { disk, cluster: local.cluster.clone(), barrier: Barrier::default() };
+            let image = OpenImage {
+                disk,
+                cluster: local.cluster.clone(),
+                barrier: Barrier::default(),
+                order: Order::default(),
+            };
             Ok((local.images.borrow_mut().insert(Rc::new(image)), settings))
         })?;
         let may_lend_buffers = or_off(settings.allows_zero_copy_writes());
         let wait_in_poll = settings.flag("kermes_rbd_wait_in_poll");
-        let may_signal_ahead = or_off(wait_in_poll.map(|flag| flag.unwrap_or(true)));
+        let may_signal_ahead = or_off(wait_in_poll.map(|flag| flag.unwrap_or_else(is_fio)));
         let (engine, notification) = (io.connection.engine.clone(), OnceLock::new());
         Ok(Self { engine, key, notification, may_signal_ahead, may_lend_buffers })
     }

@@ -118,7 +118,12 @@ impl<C: Cluster> Disk<C> {
     /// Whether the image has limits on its rates, which each open disk enforces for itself.
     pub async fn has_limits(&self) -> Result<bool, IoError> {
         self.0.layers().await?;
-        Ok(self.0.state.look(|state| !state.limits.is_empty()))
+        Ok(self.is_limited())
+    }
+
+    /// As [`Disk::has_limits`], by the header that was last read.
+    pub fn is_limited(&self) -> bool {
+        self.0.state.look(|state| !state.limits.is_empty())
     }
 }
 

@@ -83,7 +83,7 @@ impl<C: Cluster> Inner<C> {
     }
 
     async fn begin_if(&self, manner: Manner) -> Result<Option<Rc<Layers<C>>>, IoError> {
-        let watch = || self.watch.get().ok_or(IoError::ReadOnly);
+        let watch = || self.watch.get().filter(|_| !self.is_read_only).ok_or(IoError::ReadOnly);
         watch()?;
         loop {
             // A feature that was enabled since the image was opened may rule writing out.

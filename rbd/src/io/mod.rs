@@ -45,7 +45,8 @@ use std::pin::pin;
 use std::rc::Rc;
 use std::time::Duration;
 use stripe::Layout;
-use types::FixedMap;
+use types::errno::{EACCES, EPERM};
+use types::{FixedMap, SnapId};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum IoError {
@@ -150,8 +151,9 @@ impl<C> Clone for Disk<C> {
 
 struct Inner<C> {
     cluster: C,
-    /// `None`: it is open for reading.
+    /// `None`: it is not notified of changes, and is open for reading.
     watch: Cell<Option<WatchId>>,
+    is_read_only: bool,
     /// The global id of this client.
     client: u64,
     state: Shared<State<C>>,
@@ -166,7 +168,27 @@ impl<C: Cluster> Disk<C> {
     pub async fn open(pool: &Pool<C>, image: ImageRef<'_>) -> Result<Self, IoError> {
         let image = image::open(pool, image, At::Head).await?;
         support::check_write(&image)?;
-        let cluster = pool.cluster.clone();
+        Self::watching(image).await
+    }
+
+    /// For reading a snapshot. While [`Disk::attend`] runs, reads fail once the snapshot is removed; without a watch they
+    /// would return other data. A client that may only read cannot watch, and gets [`Disk::open_read_only`].
+    pub async fn open_snapshot(
+        pool: &Pool<C>,
+        image: ImageRef<'_>,
+        snapshot: &str,
+    ) -> Result<Self, IoError> {
+        let image = image::open(pool, image, At::Snapshot(snapshot)).await?;
+        match Self::watching(image.clone()).await {
+            Err(IoError::Cluster(Failure::Errno(EPERM | EACCES))) => {
+                Self::new(image, None, 0).await
+            }
+            opened => opened,
+        }
+    }
+
+    async fn watching(image: Image<C>) -> Result<Self, IoError> {
+        let cluster = image.pool.cluster.clone();
         let client = match cluster.request(Request::Connect).await? {
             Completion::Connected { global_id, .. } => global_id,
             _ => return Err(Failure::BadReply.into()),
@@ -192,6 +214,7 @@ impl<C: Cluster> Disk<C> {
     async fn new(image: Image<C>, watch: Option<WatchId>, client: u64) -> Result<Self, IoError> {
         let cluster = image.pool.cluster.clone();
         let lock = if image.has(features::EXCLUSIVE_LOCK) { Lock::Free } else { Lock::Needless };
+        let is_read_only = watch.is_none() || image.at != SnapId::HEAD;
         let settings = read_settings(&image).await?;
         let state = State {
             layers: Rc::new(read_layers(image, &[]).await?),
@@ -215,6 +238,7 @@ impl<C: Cluster> Disk<C> {
         Ok(Self(Rc::new(Inner {
             cluster,
             watch: Cell::new(watch),
+            is_read_only,
             client,
             state: Shared::new(state),
             lost: Shared::new(None),
@@ -261,7 +285,7 @@ impl<C: Cluster> Disk<C> {
     }
 
     pub fn is_read_only(&self) -> bool {
-        self.0.watch.get().is_none()
+        self.0.is_read_only
     }
 
     /// What is written is on stable media already; an error says that the image was lost.

@@ -40,6 +40,9 @@ impl<C: Cluster> Disk<C> {
 
     /// As [`Disk::read_into`], with requests of at most [`PART_BYTES`] that are all in flight together. `buffer_for` is
     /// asked for the buffer of each range of the result, and `take` gets each part with its place in the result.
+    ///
+    /// The bytes of one object are all from one version of it, as with a single request: if its parts disagree, it is read
+    /// again as a whole, and `take` gets those bytes once more. A clone or a striped image is not read in parts.
     pub async fn read_in_parts(
         &self,
         (offset, len): (u64, u64),
@@ -49,13 +52,51 @@ impl<C: Cluster> Disk<C> {
         let layers = self.0.layers().await?;
         check_range(&layers, offset, len)?;
         self.0.take_turn(Way::Read, len).await;
-        let read = async |part: Range<u64>| {
-            let (start, buffer) = (part.start, buffer_for(part.clone()));
-            take(start, self.read_range(&layers, offset + start, part.end - start, buffer).await?);
+        let image = &layers[0];
+        if image.parent.is_some() || image.stripe.unit != image.object_bytes() {
+            take(0, self.read_range(&layers, offset, len, None).await?);
+            return Ok(());
+        }
+        let read = async |object: u64, run: Run| {
+            let buffer = buffer_for(run.offset..run.offset + run.len);
+            let (data, version) = self.read_run(image, object, run, buffer).await?;
+            take(run.offset, data);
+            Ok::<_, Failure>(version)
+        };
+        let read_object = async |object: u64, run: Run| {
+            let part = |skip: u64| {
+                let len = PART_BYTES.min(run.len - skip);
+                read(object, Run { offset: run.offset + skip, at: run.at + skip, len })
+            };
+            let versions =
+                try_join_all((0..run.len).step_by(PART_BYTES as usize).map(part)).await?;
+            if versions.iter().any(|version| *version != versions[0]) {
+                read(object, run).await?;
+            }
             Ok(())
         };
-        let parts = (0..len).step_by(PART_BYTES as usize).map(|at| at..len.min(at + PART_BYTES));
-        try_join_all(parts.map(read)).await.map(drop)
+        let objects = image.layout().objects(offset, len);
+        let runs = objects.iter().flat_map(|(object, runs)| runs.iter().map(|run| (*object, *run)));
+        try_join_all(runs.map(|(object, run)| read_object(object, run))).await.map(drop)
+    }
+
+    /// Reads from an object of an image that has no parent. Also returns the object's version, if it exists.
+    async fn read_run(
+        &self,
+        image: &Image<C>,
+        object: u64,
+        run: Run,
+        buffer: Option<Box<dyn ReadBuffer>>,
+    ) -> Result<(Bytes, Option<u64>), Failure> {
+        let reply = match self.0.is_absent(object) {
+            true => None,
+            false => {
+                found(image.data.cluster.op_into(read_spec(image, object, &[run]), buffer).await)?
+            }
+        };
+        let version = reply.as_ref().map(|reply| reply.user_version);
+        let outcome = reply.and_then(|reply| reply.outcomes.into_iter().next());
+        Ok((padded(outcome.unwrap_or_default().output.into_bytes(), run.len as usize), version))
     }
 
     async fn read_range(
@@ -68,14 +109,7 @@ impl<C: Cluster> Disk<C> {
         let image = &layers[0];
         if let (Some((object, run)), None) = (image.layout().single_run(offset, len), &image.parent)
         {
-            let reply = match self.0.is_absent(object) {
-                true => None,
-                false => found(
-                    image.data.cluster.op_into(read_spec(image, object, &[run]), buffer).await,
-                )?,
-            };
-            let outcome = reply.and_then(|reply| reply.outcomes.into_iter().next());
-            return Ok(padded(outcome.unwrap_or_default().output.into_bytes(), len as usize));
+            return Ok(self.read_run(image, object, run, buffer).await?.0);
         }
         let absent = self.0.absent_objects(layers, offset, len);
         Ok(read_layer(layers, &absent, offset, len).await?)

@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use types::enc::{put_blob, versioned};
 use types::{
     AddrKind, EVersion, Encode, EntityAddr, EntityKind, EntityName, Epoch, PoolId, SnapContext,
-    SnapId, UTime,
+    UTime,
 };
 
 const ME: u64 = 4100;

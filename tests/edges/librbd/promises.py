@@ -97,6 +97,27 @@ def the_parts_of_a_large_read_arrive_in_their_places():
 
 
 @test
+def a_large_read_sees_a_write_of_another_client_whole():
+    size, other = 4 * SIZE, Client(KEY)
+
+    def overwrite():
+        for value in range(1, 13):
+            theirs.write(0, bytes([value]) * size)
+
+    with (
+        client.create("whole", size, order=22) as ours,
+        Image(other, "whole") as theirs,
+        ThreadPoolExecutor(1) as thread,
+    ):
+        writer = thread.submit(overwrite)
+        while not writer.done():
+            data = ours.read(0, size)
+            assert data[0] == data[-1]
+        writer.result()
+    other.close()
+
+
+@test
 def a_large_read_that_has_failed_leaves_its_buffer_alone():
     data, zeros = DATA * 4, bytes(4 * SIZE)
     with client.create("in-place", 2 * len(data), order=22) as image:
@@ -161,12 +182,14 @@ def every_kind_of_descriptor_announces_every_completion():
     plain, semaphore = os.eventfd(0, os.EFD_NONBLOCK), os.eventfd(0, os.EFD_SEMAPHORE)
     with client.create("events", SIZE) as image:
         image.write(0, DATA)
-    for reader, writer, kind in (
-        (*pipe, PIPE),
-        (plain, plain, EVENTFD),
-        (semaphore, semaphore, EVENTFD),
+    like_fio = Client(KEY, kermes_rbd_wait_in_poll="true")
+    for user, reader, writer, kind in (
+        (client, *pipe, PIPE),
+        (client, plain, plain, EVENTFD),
+        (client, semaphore, semaphore, EVENTFD),
+        (like_fio, semaphore, semaphore, EVENTFD),
     ):
-        with Image(client, "events") as image:
+        with Image(user, "events") as image:
             ok(image.call("set_image_notification", writer, kind))
             pending = {}
             for offset in range(0, SIZE, OBJECT):
@@ -192,6 +215,67 @@ def every_kind_of_descriptor_announces_every_completion():
                     )
                     counted += 1
             assert not select.select([reader], [], [], 0)[0]
+    like_fio.close()
+
+
+@test
+def a_descriptor_announces_nothing_early():
+    semaphore, done = os.eventfd(0, os.EFD_SEMAPHORE), completion()
+    with client.create("early", SIZE) as image:
+        ok(image.call("set_image_notification", semaphore, EVENTFD))
+        with stopped_osds():
+            ok(image.call("aio_write", 0, 100, DATA, done))
+            assert not select.select([semaphore], [], [], 0)[0]
+        assert os.eventfd_read(semaphore) == 1
+        assert library.rbd_aio_is_complete(done)
+        assert result_of(done) == 0
+
+
+@test
+def overlapping_requests_take_effect_in_order():
+    seeded, model, pending = random.Random(2), bytearray(SIZE), []
+    with client.create("order", SIZE) as image:
+        for step in range(200):
+            # Whole objects are removed by a discard, which makes it wait for the object map.
+            offset = seeded.randrange(6) * OBJECT // 2
+            size, done = seeded.choice((100, OBJECT, 2 * OBJECT)), completion()
+            kind = seeded.choice(("write", "discard", "read"))
+            data = bytes([step + 1 if kind == "write" else 0]) * size
+            buffer = ctypes.create_string_buffer(data, size)
+            if kind != "read":
+                model[offset : offset + size] = data
+            buffers = () if kind == "discard" else (buffer,)
+            ok(image.call(f"aio_{kind}", offset, size, *buffers, done))
+            pending.append((done, buffer, bytes(model[offset : offset + size])))
+        results = [ok(result_of(done)) for done, _, _ in pending]
+        assert all(buffer.raw == data for _, buffer, data in pending), results
+        assert image.read(0, SIZE) == model
+
+
+@test
+def a_removed_snapshot_cannot_be_read():
+    with client.create("removed", SIZE) as head:
+        head.write(0, b"old")
+        ok(head.call("snap_create", b"snapshot"))
+        head.write(0, b"new")
+        with Image(client, "removed", "snapshot") as snapshot:
+            assert snapshot.read(0, 3) == b"old"
+            ok(head.call("snap_remove", b"snapshot"))
+            buffer = ctypes.create_string_buffer(3)
+            assert snapshot.call("read", 0, 3, buffer) == -errno.ENOENT
+
+
+@test
+def a_key_that_may_only_read_opens_a_snapshot():
+    with client.create("public", SIZE) as head:
+        head.write(0, b"data")
+        ok(head.call("snap_create", b"snapshot"))
+    caps = ["mon", "profile rbd", "osd", "profile rbd-read-only pool=rbd"]
+    (entry,) = command(cluster, "auth get-or-create", entity="client.reader", caps=caps)
+    reader = Client(entry["key"], "reader")
+    with Image(reader, "public", "snapshot") as snapshot:
+        assert snapshot.read(0, 4) == b"data"
+    reader.close()
 
 
 @test
@@ -284,6 +368,24 @@ def a_clone_names_and_shows_its_parent():
 
 
 @test
+def a_clone_has_the_holes_of_its_ancestors():
+    client.create("layer0", SIZE).__exit__()
+    for depth in range(3):
+        with rbd.Image(io, f"layer{depth}") as image:
+            image.write(b"data", (5 - 2 * depth) * OBJECT)
+            image.create_snap("base")
+            image.protect_snap("base")
+        rbd.RBD().clone(io, f"layer{depth}", "base", io, f"layer{depth + 1}")
+    with Image(client, "layer3") as image:
+        for whole, size in ((0, 4), (1, OBJECT)):
+            expected = [(index * OBJECT, size, True) for index in (1, 3, 5)]
+            assert image.extents(0, SIZE, whole=whole) == expected
+        assert image.extents(3 * OBJECT + 1, OBJECT, whole=0) == [
+            (3 * OBJECT + 1, 3, True)
+        ]
+
+
+@test
 def a_blocklisted_client_writes_nothing():
     victim = Client(KEY)
     with victim.create("fenced", SIZE) as ours, rbd.Image(io, "fenced") as theirs:
@@ -369,13 +471,17 @@ def mistakes_are_errors():
     assert library.rados_connect(client.rados) == -errno.EISCONN
     with client.create("edges", SIZE) as image:
         assert (image.read(SIZE - 3, 10), image.read(SIZE, 0)) == (bytes(3), b"")
+        assert (image.call("write", SIZE - 1, 2, b"xy"), image.read(SIZE - 1, 1)) == (
+            1,
+            b"x",
+        )
         for offset in (SIZE, 2**64 - 1):
             assert (
                 image.call("read", offset, 1, ctypes.create_string_buffer(1))
                 == -errno.EINVAL
             )
             assert (
-                image.call("write", offset - 1, 2, b"xx")
+                image.call("write", offset, 2, b"xx")
                 == image.call("discard", offset, 1)
                 == -errno.EINVAL
             )

@@ -136,7 +136,7 @@ async fn open(
     };
     let image = ImageRef::Name(&name.image);
     let disk = match &name.snapshot {
-        Some(snapshot) => Disk::open_read_only(&pool, image, At::Snapshot(snapshot)).await,
+        Some(snapshot) => Disk::open_snapshot(&pool, image, snapshot).await,
         None if args.read_only => Disk::open_read_only(&pool, image, At::Head).await,
         None => Disk::open(&pool, image).await,
     };
