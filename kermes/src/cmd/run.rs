@@ -21,7 +21,8 @@ const LIBRARY: &str = "libkermes_rbd.so";
 /// This puts libkermes_rbd.so into LD_PRELOAD, and replaces itself with the program. The library has the
 /// C interfaces of librbd and librados, reads the same ceph.conf and keyring, and also works with a Ceph
 /// cluster. A program or child that imports functions which the library does not have, such as `ceph`,
-/// `rbd` or libvirtd, runs on Ceph's library, and one line on standard error says so.
+/// `rbd` or libvirtd, runs on Ceph's library, and one line on standard error says so. `kermes run -- python3`
+/// runs Python's bindings on Kermes's library, where the other functions fail with EOPNOTSUPP.
 ///
 /// The exit code is the program's; 127 if it is not found, and 126 if it cannot be run.
 #[derive(Debug, Args)]
@@ -59,6 +60,10 @@ pub fn run(args: &RunArgs) -> Result<i32> {
     command.args(arguments).env("LD_PRELOAD", preload);
     if args.no_fallback {
         command.env("KERMES_RBD_NO_FALLBACK", "1");
+    }
+    if Path::new(program).file_name().is_some_and(|name| name.as_bytes().starts_with(b"python")) {
+        // Python's bindings import all functions, so the library would never serve them by itself.
+        command.env("KERMES_RBD_PYTHON_PID", std::process::id().to_string());
     }
     let error = command.exec();
     runtime::reportln!("kermes: {}: {error}", program.display());

@@ -12,6 +12,10 @@ use std::sync::atomic::{AtomicU8, Ordering};
 
 /// `kermes run --no-fallback` sets this variable.
 const NO_FALLBACK: &str = "KERMES_RBD_NO_FALLBACK";
+/// `kermes run` sets this variable to the process's ID if the user has named the Python interpreter as the program. Python's
+/// bindings import every function, which says nothing about a script, so the user's choice decides for that process.
+const PYTHON_PID: &str = "KERMES_RBD_PYTHON_PID";
+const PYTHON_FILES: [&str; 2] = ["rados.cpython", "rbd.cpython"];
 /// QEMU imports these, but calls them only for an encrypted image, which then fails to open.
 const OPTIONAL: [&str; 3] =
     ["rbd_encryption_format", "rbd_encryption_load", "rbd_encryption_load2"];
@@ -57,15 +61,21 @@ fn reason_for_ceph() -> Option<String> {
     {
         return None;
     }
+    let is_chosen_python = std::env::var(PYTHON_PID) == Ok(std::process::id().to_string());
     let (mut has_imports, mut missing) = (false, None);
     imports::for_each(&mut |path, symbol| {
-        let file = || path.rsplit('/').next().unwrap_or(path);
-        if is_of_ceph(symbol) && !CEPH_FILES.iter().any(|name| file().starts_with(name)) {
-            has_imports = true;
-            if missing.is_none() && !SERVED.contains(&symbol) && !OPTIONAL.contains(&symbol) {
-                let what = if symbol.starts_with("_Z") { "the C++ interface" } else { symbol };
-                missing = Some(format!("it uses {what}"));
-            }
+        let is_in = |files: &[&str]| {
+            let file = path.rsplit('/').next().unwrap_or(path);
+            files.iter().any(|start| file.starts_with(start))
+        };
+        if !is_of_ceph(symbol) || is_in(&CEPH_FILES) {
+            return;
+        }
+        has_imports = true;
+        let is_optional = OPTIONAL.contains(&symbol) || is_chosen_python && is_in(&PYTHON_FILES);
+        if missing.is_none() && !is_optional && !SERVED.contains(&symbol) {
+            let what = if symbol.starts_with("_Z") { "the C++ interface" } else { symbol };
+            missing = Some(format!("it imports {what}"));
         }
     });
     // Such a program calls Ceph's functions directly, and only the calls among those functions arrive here.

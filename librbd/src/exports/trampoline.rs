@@ -42,7 +42,8 @@ impl Entry {
         let target = match (provider::get(), self.own) {
             (Provider::Kermes, Own::Serves(function)) => function,
             (Provider::Kermes, Own::Refuses(function)) => {
-                report(format_args!("{} is not supported", self.symbol));
+                let advice = "run this program without the library";
+                report(format_args!("{} is not supported; {advice}", self.symbol));
                 function
             }
             // Our own refusal is no substitute, because it may use Ceph's handles as ours.

@@ -99,6 +99,29 @@ pub extern "C" fn rados_pool_lookup(rados: &Rados, name: Text) -> i64 {
     count(|| Ok(lookup(rados, name)?.0 as usize)) as i64
 }
 
+/// Stores the names that fit, each with a zero, and a last zero. Returns the length that all need.
+pub extern "C" fn rados_pool_list(rados: &Rados, buffer: Address, len: usize) -> c_int {
+    count(|| {
+        let pools = rados.connection()?.engine.call(async |local| {
+            local.cluster.request(Request::NewestMap).await?;
+            match local.cluster.request(Request::Pools).await? {
+                Completion::Pools(pools) => Ok(pools),
+                _ => Err(Errno(libc::EIO)),
+            }
+        })?;
+        let (buffer, mut needed) = (buffer.with_len(len), 0);
+        buffer.fill(&vec![0; len]);
+        for name in pools.values() {
+            let place = needed..needed + name.len();
+            needed = place.end + 1;
+            if needed <= len {
+                buffer.part(place).fill(name.as_bytes());
+            }
+        }
+        Ok(needed + 1)
+    }) as c_int
+}
+
 pub extern "C" fn rados_ioctx_create(rados: &Rados, name: Text, out: Out<Box<IoCtx>>) -> c_int {
     status(|| IoCtx::create(rados, lookup(rados, name)?, out))
 }

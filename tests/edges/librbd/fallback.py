@@ -106,7 +106,8 @@ def cephs_programs_and_bindings_work():
     fsid = command(cluster, "fsid")["fsid"]
     assert fsid in run("sh", "-c", "ceph -s && true").stdout
     assert (
-        run(sys.executable, "-c", BINDINGS).stdout == "value\nthe float has arrived\n"
+        run("env", sys.executable, "-c", BINDINGS).stdout
+        == "value\nthe float has arrived\n"
     )
     done = run("rbd", "ls")
     assert (done.stdout, done.stderr.count(NOTICE)) == ("python\n", 1), done
@@ -118,7 +119,7 @@ def the_imports_of_a_program_choose_its_library():
     for symbol, is_served in (
         ("rados_cluster_stat", True),
         ("rbd_encryption_load2", True),
-        ("rados_pool_list", False),
+        ("rados_pool_delete", False),
         ("rbd_function_of_a_future_release", False),
     ):
         said = run(program_that_imports(symbol)).stderr
@@ -127,11 +128,21 @@ def the_imports_of_a_program_choose_its_library():
 
 def without_the_fallback_they_fail_cleanly():
     flags, unsupported = ["--no-fallback"], errno.EOPNOTSUPP
-    assert "is not supported" in run("ceph", "-s", code=1, flags=flags).stderr
+    assert "is not supported" in run("ceph", "-s", code=unsupported, flags=flags).stderr
     assert "is not supported" in run("rbd", "ls", code=unsupported, flags=flags).stderr
     program = program_that_imports("_ZN8librados7v14_2_05Rados12from_rados_tEPvRS1_")
     said = run(program, "call", code=unsupported, flags=flags).stderr
     assert "from_rados_t" in said, said
+
+
+def an_interpreter_that_the_user_names_stays_on_our_library():
+    done = run(sys.executable, "-c", BINDINGS, code=1)
+    assert "rbd_create4 is not supported" in done.stderr, done
+    # The bindings repeat this call forever if it fails.
+    pools = "import rados; c = rados.Rados(conffile=''); c.connect(); print(c.list_pools())"
+    assert run(sys.executable, "-c", pools).stdout == f"{cluster.list_pools()}\n"
+    child = "import subprocess; subprocess.run(['ceph', 'fsid'], check=True)"
+    assert NOTICE in run(sys.executable, "-c", child).stderr
 
 
 def a_program_that_opens_our_library_gets_it():
@@ -159,6 +170,7 @@ for test in (
     cephs_programs_and_bindings_work,
     the_imports_of_a_program_choose_its_library,
     without_the_fallback_they_fail_cleanly,
+    an_interpreter_that_the_user_names_stays_on_our_library,
     a_program_that_opens_our_library_gets_it,
 ):
     test()
