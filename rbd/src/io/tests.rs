@@ -27,6 +27,9 @@ const MAP: &str = "rbd_object_map.id";
 
 /// An image of 8 objects without parent.
 struct Store {
+    order: u8,
+    /// The version that replies report for every object.
+    version: u64,
     objects: BTreeMap<String, Vec<u8>>,
     map: Vec<u8>,
     /// Holders of locks by object.
@@ -45,6 +48,8 @@ struct Store {
 impl Store {
     fn new() -> Self {
         Self {
+            order: ORDER,
+            version: 1,
             objects: BTreeMap::new(),
             map: vec![0; 8],
             locks: BTreeMap::new(),
@@ -79,7 +84,7 @@ impl Store {
                 break;
             }
         }
-        OpReply { result, user_version: 1, version: EVersion::default(), outcomes }
+        OpReply { result, user_version: self.version, version: EVersion::default(), outcomes }
     }
 
     fn change(&mut self, what: &str, name: &str) -> &mut Vec<u8> {
@@ -128,7 +133,7 @@ impl Store {
         let parent = (PoolId(1), String::new(), "parent".to_owned(), SnapId(3));
         let is_clone = self.parent && name == HEADER;
         Ok(match method {
-            "rbd.get_size" => (ORDER, SIZE).to_vec(),
+            "rbd.get_size" => (self.order, 8u64 << self.order).to_vec(),
             "rbd.get_features" if name == HEADER => {
                 (features::EXCLUSIVE_LOCK | features::OBJECT_MAP, 0u64).to_vec()
             }
@@ -586,6 +591,32 @@ fn a_clone_shows_its_parent_and_copies_up_what_it_changes() {
         assert!(log.contains(&"copy up data.0000000000000001".into()));
         assert_eq!(world.store.borrow().objects["parent.0000000000000001"], vec![7; OBJECT]);
     }
+}
+
+#[test]
+fn a_read_in_parts_returns_one_version_of_an_object() {
+    const NAME: &str = "data.0000000000000000";
+    const LEN: usize = 2 * PART_BYTES as usize;
+    let mut store = Store { order: LEN.ilog2() as u8, ..Store::new() };
+    store.objects.insert(NAME.into(), vec![1; LEN]);
+    let mut world = World::new(store, |disk| async move {
+        let all = RefCell::new(vec![0; LEN]);
+        let take = |at: u64, part: Bytes| {
+            all.borrow_mut()[at as usize..][..part.len()].copy_from_slice(&part);
+        };
+        disk.read_in_parts((0, LEN as u64), |_| None, take).await.unwrap();
+        all.into_inner()
+    });
+    world.holds = |question| {
+        matches!(question, Question::Request(Request::Op(spec))
+            if spec.name == NAME && spec.ops[0].extent().offset == PART_BYTES)
+    };
+    world.run();
+    // Another client overwrites the object between the parts.
+    world.store.borrow_mut().objects.insert(NAME.into(), vec![2; LEN]);
+    world.store.borrow_mut().version += 1;
+    world.holds = |_| false;
+    assert!(world.run().result == Some(vec![2; LEN]));
 }
 
 #[test]

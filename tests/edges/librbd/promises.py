@@ -97,27 +97,6 @@ def the_parts_of_a_large_read_arrive_in_their_places():
 
 
 @test
-def a_large_read_sees_a_write_of_another_client_whole():
-    size, other = 4 * SIZE, Client(KEY)
-
-    def overwrite():
-        for value in range(1, 13):
-            theirs.write(0, bytes([value]) * size)
-
-    with (
-        client.create("whole", size, order=22) as ours,
-        Image(other, "whole") as theirs,
-        ThreadPoolExecutor(1) as thread,
-    ):
-        writer = thread.submit(overwrite)
-        while not writer.done():
-            data = ours.read(0, size)
-            assert data[0] == data[-1]
-        writer.result()
-    other.close()
-
-
-@test
 def a_large_read_that_has_failed_leaves_its_buffer_alone():
     data, zeros = DATA * 4, bytes(4 * SIZE)
     with client.create("in-place", 2 * len(data), order=22) as image:
