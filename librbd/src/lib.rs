@@ -22,6 +22,7 @@ mod exports;
 mod ffi;
 mod fork;
 mod image;
+mod linker;
 mod notification;
 mod rados;
 

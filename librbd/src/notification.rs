@@ -130,7 +130,7 @@ impl State {
 
 /// fio exports its symbols for its engines, which tells it from other programs whatever its file is called.
 pub fn is_fio() -> bool {
-    crate::exports::has_global_symbol(c"fio_version_string")
+    crate::linker::has_global_symbol(c"fio_version_string")
 }
 
 fn write(fd: Option<RawFd>, bytes: &[u8]) {

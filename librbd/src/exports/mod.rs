@@ -8,8 +8,6 @@ mod provider;
 mod trampoline;
 mod unsupported;
 
-pub use provider::has_global_symbol;
-
 use crate::completion::*;
 use crate::image::{info::*, io::*, manage::*, *};
 use crate::rados::{object::*, pool::*, usage::*, *};

@@ -7,6 +7,7 @@
 
 use super::{SERVED, imports};
 use crate::error::report;
+use crate::linker::{Library, has_global_symbol};
 use std::ffi::{CStr, CString, c_void};
 use std::sync::atomic::{AtomicU8, Ordering};
 
@@ -57,7 +58,7 @@ pub fn get() -> Provider {
 fn reason_for_ceph() -> Option<String> {
     if std::env::var_os(NO_FALLBACK).is_some_and(|value| !value.is_empty())
         || !has_global_symbol(c"KERMES_RBD_IS_LOADED")
-        || open(Some(LIBRADOS), libc::RTLD_NOLOAD).is_none()
+        || !Library::is_loaded(LIBRADOS)
     {
         return None;
     }
@@ -92,28 +93,5 @@ fn is_of_ceph(symbol: &str) -> bool {
 /// Looks a function up in Ceph's libraries. `RTLD_NEXT` would miss those that a module has loaded, as Python's do.
 pub fn ceph_function(symbol: &str) -> Option<*const c_void> {
     let library = if symbol.starts_with("rbd_") { LIBRBD } else { LIBRADOS };
-    find(open(Some(library), 0)?, &CString::new(symbol).ok()?)
-}
-
-/// Whether the program, or a library that it was started with, defines `symbol`.
-pub fn has_global_symbol(symbol: &CStr) -> bool {
-    open(None, 0).and_then(|program| find(program, symbol)).is_some()
-}
-
-/// A library that stays loaded until the process ends.
-#[derive(Clone, Copy)]
-struct Library(*mut c_void);
-
-/// Opens a library, or without a name the program.
-fn open(name: Option<&CStr>, flags: i32) -> Option<Library> {
-    let name = name.map_or(std::ptr::null(), CStr::as_ptr);
-    // SAFETY: the name is null or ends with a zero.
-    let handle = unsafe { libc::dlopen(name, libc::RTLD_LAZY | flags) };
-    (!handle.is_null()).then_some(Library(handle))
-}
-
-fn find(library: Library, symbol: &CStr) -> Option<*const c_void> {
-    // SAFETY: the handle comes from `dlopen` and is never closed, and the name ends with a zero.
-    let address = unsafe { libc::dlsym(library.0, symbol.as_ptr()) };
-    (!address.is_null()).then_some(address.cast_const())
+    Library::load(library)?.find(&CString::new(symbol).ok()?)
 }
