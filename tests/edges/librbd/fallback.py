@@ -139,7 +139,9 @@ def an_interpreter_that_the_user_names_stays_on_our_library():
     done = run(sys.executable, "-c", BINDINGS, code=1)
     assert "rbd_create4 is not supported" in done.stderr, done
     # The bindings repeat this call forever if it fails.
-    pools = "import rados; c = rados.Rados(conffile=''); c.connect(); print(c.list_pools())"
+    pools = (
+        "import rados; c = rados.Rados(conffile=''); c.connect(); print(c.list_pools())"
+    )
     assert run(sys.executable, "-c", pools).stdout == f"{cluster.list_pools()}\n"
     child = "import subprocess; subprocess.run(['ceph', 'fsid'], check=True)"
     assert NOTICE in run(sys.executable, "-c", child).stderr
