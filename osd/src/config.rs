@@ -18,7 +18,7 @@ pub fn limits(settings: &Settings) -> Limits {
             .min(seastore::OBJECT_SIZE_MAX),
         watch_timeout: Duration::from_secs(settings.number("osd_client_watch_timeout")),
         notify_timeout: Duration::from_secs(settings.number("osd_default_notify_timeout")),
-        // More than one message can carry is never asked for.
+        xattr_name_bytes_max: settings.number("osd_max_attr_name_len").min(256) as usize,
         write_bytes_max: settings.number("osd_max_write_size").saturating_mul(1 << 20),
         omap_entries_per_get_max: settings.number("osd_max_omap_entries_per_request").max(1),
         omap_bytes_per_get_max: settings.number("osd_max_omap_bytes_per_request").max(1),

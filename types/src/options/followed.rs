@@ -210,6 +210,8 @@ pub const FOLLOWED: &[OptionInfo] = &[
     option("osd_enable_op_tracker", Kind::Bool, "", "true", OSD, AnyTime, "records the stages of operations"),
     option("osd_heartbeat_grace", Kind::Int, "", "6", BOTH, AnyTime,
         "time without a heartbeat after which an OSD counts as failed (seconds)"),
+    option("osd_max_attr_name_len", Kind::Uint, "", "100", OSD, AnyTime,
+        "longest xattr name; more than 256 counts as 256 (bytes)"),
     option("osd_max_backfills", Kind::Uint, "", "1", OSD, AnyTime,
         "scales how many objects a store shard sends and receives at once during recovery (factor)"),
     option("osd_max_markdown_count", Kind::Int, "0..1000", "5", MON, AnyTime,
