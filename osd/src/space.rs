@@ -113,6 +113,12 @@ impl Space {
 pub fn added_bytes(txn: &Transaction) -> u64 {
     let of = |op: &TxnOp| match op {
         TxnOp::Write { data, .. } => data.len(),
+        // Smaller ones, such as the object's info, are part of every write.
+        TxnOp::SetXattr { value, .. } | TxnOp::OmapSetHeader { header: value, .. }
+            if value.len() > types::node::BLOCK_SIZE =>
+        {
+            value.len()
+        }
         TxnOp::OmapSet { pairs, .. } => {
             pairs.iter().map(|(k, v)| k.len() + v.len()).sum::<usize>() * 2
         }

@@ -421,6 +421,8 @@ pub struct ObjectInfo {
     pub xattr_count: usize,
     pub omap_count: usize,
     pub omap_header_bytes: usize,
+    /// The total length of the xattrs and omap values that are stored as data blocks.
+    pub large_value_bytes: u64,
 }
 
 /// Space of one shard, bytes.

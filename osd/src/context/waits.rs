@@ -142,6 +142,17 @@ pub struct ScanRequest {
     pub look: Look,
     /// What had been seen before metadata had to be fetched.
     pub begun: Seen,
+    /// The object whose xattrs or omap the scan waits for.
+    pub awaited: Option<HObject>,
+    /// Objects with a large value that could not be read.
+    pub unreadable: Vec<HObject>,
+}
+
+impl ScanRequest {
+    pub fn new(pg: PgId, since: Epoch, from: OsdId, number: u32, look: Look) -> Self {
+        let begun = Seen::default();
+        Self { pg, since, from, number, look, begun, awaited: None, unreadable: Vec::new() }
+    }
 }
 
 /// What the primary has after an object.

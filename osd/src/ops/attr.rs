@@ -26,7 +26,7 @@ pub(super) fn get_xattr(cx: &Context<'_>, name: &[u8], out: &mut Vec<Piece>) -> 
 /// The xattrs that clients set, by their names.
 pub(super) fn client_xattrs(cx: &Context<'_>) -> Result<Vec<(Bytes, Bytes)>, Fail> {
     let all = cx.object.xattrs()?.into_iter();
-    let theirs = all.filter(|(name, _)| name.len() > 1 && name[0] == info::USER_PREFIX);
+    let theirs = all.filter(|(name, _)| info::is_client_xattr(name));
     Ok(theirs.map(|(name, value)| (name.slice(1..), value)).collect())
 }
 
@@ -83,9 +83,6 @@ pub(super) fn compare_xattr(
 }
 
 pub(super) fn set_xattr(cx: &mut Context<'_>, name: &[u8], value: Bytes) -> OpResult {
-    if value.len() as u64 > cx.limits.xattr_value_bytes_max {
-        return Err(errno::EFBIG.into());
-    }
     if name.len() > cx.limits.xattr_name_bytes_max {
         return Err(errno::ENAMETOOLONG.into());
     }

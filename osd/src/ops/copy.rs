@@ -4,7 +4,7 @@
 use super::engine::{Context, DONE, Fail, OpResult};
 use super::errno;
 use super::op::{Op, OpCode};
-use super::{Change, Need, Piece, watch};
+use super::{Change, Need, Piece, WRITE_METADATA_BYTES_MAX, watch};
 use bytes::{Bytes, BytesMut};
 use std::collections::BTreeMap;
 use types::enc::{Decode, DecodeError, Encode, Reader, Result, put_blob, versioned};
@@ -215,15 +215,23 @@ pub struct CopyFetch {
     bytes_max: u64,
     cursor: CopyCursor,
     object: CopiedObject,
-    fetched: u64,
+    data_bytes: u64,
+    metadata_bytes: u64,
 }
 
 impl CopyFetch {
-    /// `bytes_max`: data and omap of the largest source that is accepted; bounds the memory of a
-    /// copy. Ends with EFBIG beyond.
+    /// `bytes_max` is the size of the largest source. With [`WRITE_METADATA_BYTES_MAX`] it bounds the memory of a copy,
+    /// which fails with EFBIG beyond either.
     pub fn new(source: CopySource, bytes_max: u64) -> Self {
         let object = CopiedObject { user_version: source.version, ..CopiedObject::default() };
-        Self { source, bytes_max, cursor: CopyCursor::default(), object, fetched: 0 }
+        Self {
+            source,
+            bytes_max,
+            cursor: CopyCursor::default(),
+            object,
+            data_bytes: 0,
+            metadata_bytes: 0,
+        }
     }
 
     pub fn source(&self) -> &CopySource {
@@ -265,9 +273,13 @@ impl CopyFetch {
         if self.object.user_version == 0 {
             self.object.user_version = user_version;
         }
-        let omap_bytes: usize = chunk.omap.iter().map(|(k, v)| k.len() + v.len()).sum();
-        self.fetched += (chunk.data.len() + omap_bytes) as u64;
-        if chunk.size > self.bytes_max || self.fetched > self.bytes_max {
+        let pairs = chunk.omap.iter().map(|(key, value)| (key, value)).chain(&chunk.attrs);
+        let pair_bytes: usize = pairs.map(|(key, value)| 8 + key.len() + value.len()).sum();
+        self.metadata_bytes += (pair_bytes + chunk.omap_header.len()) as u64;
+        self.data_bytes += chunk.data.len() as u64;
+        if chunk.size.max(self.data_bytes) > self.bytes_max
+            || self.metadata_bytes > WRITE_METADATA_BYTES_MAX
+        {
             return Some(Copied::Failed(errno::EFBIG));
         }
         let object = &mut self.object;
@@ -387,6 +399,7 @@ pub(super) fn copy_from(
     };
     // Watchers belong to the object's name, and are not part of what is copied.
     let watchers = watch::watchers(cx)?;
+    let by_client = cx.written.by_client;
     if cx.exists {
         cx.change(Change::Remove);
     }
@@ -410,6 +423,7 @@ pub(super) fn copy_from(
     if !copied.omap.is_empty() {
         cx.change(Change::OmapSet { pairs: copied.omap.clone() });
     }
+    cx.written.by_client = by_client;
     (cx.info.truncate_seq, cx.info.truncate_size) =
         truncate.unwrap_or((copied.truncate_seq, copied.truncate_size));
     cx.info.size = size;

@@ -41,6 +41,34 @@ pub(crate) type OpResult = Result<Option<i32>, Fail>;
 pub(super) const DONE: OpResult = Ok(Some(0));
 pub(super) const UNCHANGED: OpResult = Ok(None);
 
+/// The size of a message's changes, in bytes. They travel to the replicas in one message.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Written {
+    data: u64,
+    /// Xattrs and omap, with the length fields of their encoding.
+    metadata: u64,
+    /// What counts against [`Limits::write_bytes_max`].
+    pub by_client: u64,
+}
+
+impl Written {
+    fn add(&mut self, change: &Change) {
+        let bytes = change_bytes(change);
+        self.by_client += bytes;
+        match change {
+            Change::Write { .. } => self.data += bytes,
+            Change::OmapSet { pairs } => self.metadata += bytes + 8 * pairs.len() as u64,
+            Change::OmapRemove { keys } => {
+                self.metadata += keys.iter().map(|key| 4 + key.len() as u64).sum::<u64>()
+            }
+            Change::OmapRemoveRange { first, last } => {
+                self.metadata += 8 + (first.len() + last.len()) as u64
+            }
+            _ => self.metadata += bytes + 8,
+        }
+    }
+}
+
 /// One message in execution: the object as it was, as it will be, and the changes between.
 pub(crate) struct Context<'a> {
     pub request: &'a OpRequest,
@@ -53,8 +81,7 @@ pub(crate) struct Context<'a> {
     pub exists: bool,
     pub info: ObjectInfo,
     pub changes: Vec<Change>,
-    /// Bytes in `changes`. They travel to the replicas in one message.
-    pub written: u64,
+    pub written: Written,
     /// An op counts as a change although it may have left nothing in `changes`.
     pub touched: bool,
     pub undirty: bool,
@@ -75,7 +102,7 @@ pub(crate) struct Context<'a> {
 
 impl Context<'_> {
     pub fn change(&mut self, change: Change) {
-        self.written += change_bytes(&change);
+        self.written.add(&change);
         self.changes.push(change);
         self.touched = true;
     }
@@ -116,7 +143,11 @@ impl Context<'_> {
 
     /// Whether `more` bytes can be written as well, of a message that may have brought none.
     pub fn check_written(&self, more: u64) -> Result<(), Fail> {
-        if self.written.saturating_add(more) > self.limits.write_bytes_max {
+        let Written { data, metadata, by_client } = self.written;
+        if by_client.saturating_add(more) > self.limits.write_bytes_max
+            || data.saturating_add(more) > WRITE_DATA_BYTES_MAX
+            || metadata > WRITE_METADATA_BYTES_MAX
+        {
             return Err(Fail::Refuse(errno::EMSGSIZE));
         }
         Ok(())
@@ -360,7 +391,7 @@ pub(super) fn run(
         info: before.clone().unwrap_or_default(),
         before,
         changes: Vec::new(),
-        written: 0,
+        written: Written::default(),
         touched: false,
         undirty: false,
         user_modify: false,

@@ -11,6 +11,11 @@ pub const INFO_XATTR: &[u8] = b"_";
 /// Clients' xattr `name` is stored as `_name`.
 pub const USER_PREFIX: u8 = b'_';
 
+/// Whether an xattr with this stored name is a client's, and not one of the OSD's own.
+pub fn is_client_xattr(stored_name: &[u8]) -> bool {
+    matches!(stored_name, [USER_PREFIX, _, ..])
+}
+
 const FORMAT: u8 = 1;
 /// Length of the encoding, bytes.
 const SIZE: usize = 120;

@@ -85,19 +85,25 @@ impl OpRequest {
     }
 }
 
+/// What one write may change of an object's data. It reaches the replicas in the data segment of one message.
+pub const WRITE_DATA_BYTES_MAX: u64 = 128 << 20;
+
+/// What one write may change of xattrs and omap, as encoded. They travel in the front of that message, which takes 112 MiB.
+pub const WRITE_METADATA_BYTES_MAX: u64 = 100 << 20;
+
+const _: () = assert!(WRITE_METADATA_BYTES_MAX <= seastore::LARGE_VALUE_BYTES_MAX as u64);
+
 /// Bounds that a client's request is held to; the defaults are Ceph's.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Limits {
     pub object_name_bytes_max: usize,
     pub nspace_bytes_max: usize,
     pub object_size_bytes_max: u64,
-    /// Data of one message, bytes, and what its ops make of them.
+    /// Data of one message, bytes, and what its ops make of them. What copy-from fetches does not count.
     pub write_bytes_max: u64,
     /// Outputs of all ops of one message, bytes.
     pub read_bytes_max: u64,
     pub xattr_name_bytes_max: usize,
-    /// Ceph's default is no limit of its own; this one is the store's.
-    pub xattr_value_bytes_max: u64,
     /// Output of one op of a write with RETURNVEC (Ceph's `osd_max_write_op_reply_len`).
     pub returned_bytes_max: u64,
     pub omap_entries_per_get_max: u64,
@@ -117,7 +123,6 @@ impl Default for Limits {
             write_bytes_max: 90 << 20,
             read_bytes_max: 128 << 20,
             xattr_name_bytes_max: 100,
-            xattr_value_bytes_max: seastore::VALUE_BYTES_MAX as u64,
             returned_bytes_max: 64,
             omap_entries_per_get_max: 1024,
             omap_bytes_per_get_max: 1 << 30,
@@ -179,6 +184,19 @@ pub trait ObjectReader {
         prefix: &[u8],
         visit: &mut dyn FnMut(&[u8], &[u8]) -> bool,
     ) -> Result<(), Miss>;
+    /// As [`Self::omap_scan`], with the length of each value. This reads no large value from the device.
+    fn omap_scan_lengths(
+        &self,
+        after: Option<&[u8]>,
+        prefix: &[u8],
+        visit: &mut dyn FnMut(&[u8], usize) -> bool,
+    ) -> Result<(), Miss> {
+        self.omap_scan(after, prefix, &mut |key, value| visit(key, value.len()))
+    }
+    /// The length of a key's value. This reads no large value from the device.
+    fn omap_value_len(&self, key: &[u8]) -> Result<Option<usize>, Miss> {
+        Ok(self.omap_get(key)?.map(|value| value.len()))
+    }
     /// The parts of `range` that hold stored data, in order, none overlapping or empty. One range
     /// for all of it is always a right answer; holes make sparse reads smaller.
     fn extents(&self, range: DataRange) -> Vec<DataRange> {
@@ -342,6 +360,9 @@ impl Mutation {
     /// Bytes of data, xattrs and omap that the message stores.
     pub fn written_bytes(&self) -> u64 {
         self.changes.iter().map(engine::change_bytes).sum()
+    }
+    pub fn changes(&self) -> &[Change] {
+        &self.changes
     }
     /// Completes the changes with the object info at `version`.
     ///

@@ -3,37 +3,48 @@
 use super::engine::{Context, DONE, Fail, OpResult, UNCHANGED};
 use super::*;
 use messenger::messages::op::cmp_op;
-use seastore::{OMAP_KEY_BYTES_MAX, VALUE_BYTES_MAX};
+use seastore::OMAP_KEY_BYTES_MAX;
 use std::collections::{BTreeMap, BTreeSet};
 use types::enc::put_blob;
 
-/// Walks pairs after `after` that start with `prefix`, at most `max` of them, and encodes what
-/// `put` writes: a count, the items, and whether more are left.
+/// Lists up to `max` keys after `after` that start with `prefix`, and with `has_values` their values. The output is a
+/// count, the items, and whether more are left.
 fn omap_walk(
     cx: &Context<'_>,
     after: &[u8],
     prefix: &[u8],
     max: u64,
+    has_values: bool,
     out: &mut Vec<Piece>,
-    put: impl Fn(&mut Vec<u8>, &[u8], &[u8]),
 ) -> OpResult {
     let max = max.min(cx.limits.omap_entries_per_get_max);
-    let bytes_max = cx.limits.omap_bytes_per_get_max.min(cx.limits.read_bytes_max / 2);
+    // The other half is left to the other ops of the message.
+    let reply_bytes_max = cx.limits.read_bytes_max / 2;
     let (mut count, mut items, mut more) = (0u32, Vec::new(), false);
+    let mut add = |key: &[u8], value: Option<&[u8]>| {
+        let bytes_with_it = items.len() + key.len() + value.map_or(0, <[u8]>::len);
+        more = count as u64 >= max
+            || items.len() as u64 >= cx.limits.omap_bytes_per_get_max
+            || count > 0 && bytes_with_it as u64 > reply_bytes_max;
+        if !more {
+            [key].into_iter().chain(value).for_each(|blob| put_blob(&mut items, blob));
+            count += 1;
+        }
+        !more
+    };
     if cx.info.has_omap {
         if cx.before.is_none() {
             return Err(errno::ENOENT.into());
         }
         // Without anything to start after, the empty key is not listed (as in Ceph).
-        cx.object.omap_scan(Some(after), prefix, &mut |key, value| {
-            if count as u64 >= max || items.len() as u64 >= bytes_max {
-                more = true;
-                return false;
+        match has_values {
+            true => {
+                cx.object.omap_scan(Some(after), prefix, &mut |key, value| add(key, Some(value)))?
             }
-            put(&mut items, key, value);
-            count += 1;
-            true
-        })?;
+            false => {
+                cx.object.omap_scan_lengths(Some(after), prefix, &mut |key, _| add(key, None))?
+            }
+        }
     }
     let mut reply = Vec::with_capacity(items.len() + 5);
     count.encode(&mut reply);
@@ -49,7 +60,7 @@ pub(super) fn omap_keys(
     max: u64,
     out: &mut Vec<Piece>,
 ) -> OpResult {
-    omap_walk(cx, after, b"", max, out, |out, key, _| put_blob(out, key))
+    omap_walk(cx, after, b"", max, false, out)
 }
 
 pub(super) fn omap_values(
@@ -59,10 +70,7 @@ pub(super) fn omap_values(
     prefix: &[u8],
     out: &mut Vec<Piece>,
 ) -> OpResult {
-    omap_walk(cx, after, prefix, max, out, |out, key, value| {
-        put_blob(out, key);
-        put_blob(out, value);
-    })
+    omap_walk(cx, after, prefix, max, true, out)
 }
 
 /// Empty where there is none.
@@ -95,6 +103,9 @@ pub(super) fn omap_values_by_keys(
             put_blob(&mut items, key);
             put_blob(&mut items, &value);
             count += 1;
+        }
+        if items.len() as u64 > cx.limits.read_bytes_max {
+            return Err(Fail::Refuse(errno::EMSGSIZE));
         }
     }
     let mut reply = count.to_vec();
@@ -133,9 +144,6 @@ pub(super) fn omap_set(cx: &mut Context<'_>, pairs: Vec<(Bytes, Bytes)>) -> OpRe
     if pairs.iter().any(|(key, _)| key.len() > OMAP_KEY_BYTES_MAX) {
         return Err(errno::ENAMETOOLONG.into());
     }
-    if pairs.iter().any(|(_, value)| value.len() > VALUE_BYTES_MAX) {
-        return Err(errno::EFBIG.into());
-    }
     cx.create_if_missing();
     cx.info.has_omap = true;
     cx.change(Change::OmapSet { pairs });
@@ -143,9 +151,6 @@ pub(super) fn omap_set(cx: &mut Context<'_>, pairs: Vec<(Bytes, Bytes)>) -> OpRe
 }
 
 pub(super) fn omap_set_header(cx: &mut Context<'_>, header: Bytes) -> OpResult {
-    if header.len() > VALUE_BYTES_MAX {
-        return Err(errno::EFBIG.into());
-    }
     cx.create_if_missing();
     cx.info.has_omap = true;
     cx.change(Change::OmapSetHeader { header });

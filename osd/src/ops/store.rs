@@ -62,6 +62,26 @@ impl ObjectReader for StoreReader<'_> {
     ) -> Result<(), Miss> {
         self.store.omap_scan(self.object, after, prefix, visit)
     }
+    fn omap_scan_lengths(
+        &self,
+        after: Option<&[u8]>,
+        prefix: &[u8],
+        visit: &mut dyn FnMut(&[u8], usize) -> bool,
+    ) -> Result<(), Miss> {
+        self.store.omap_scan_lengths(self.object, after, prefix, visit)
+    }
+    fn omap_value_len(&self, key: &[u8]) -> Result<Option<usize>, Miss> {
+        if let Ok(value) = self.store.omap_get(self.object, key) {
+            return Ok(value.map(<[u8]>::len));
+        }
+        // The miss may be of a large value. A key is the first of those that begin with it.
+        let mut found = None;
+        self.omap_scan_lengths(None, key, &mut |first, len| {
+            found = (first == key).then_some(len);
+            false
+        })?;
+        Ok(found)
+    }
     fn data(&self, range: DataRange) -> Result<Bytes, NeedData> {
         bytes_of(self.data, range).ok_or_else(|| NeedData { ranges: vec![range] })
     }

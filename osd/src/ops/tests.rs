@@ -257,9 +257,9 @@ impl ObjectReader for Missing<'_> {
 
 /// What the store would refuse later, on every copy, is refused before any copy has it.
 #[test]
-fn omaps_hold_no_longer_keys_and_values_than_the_store_takes() {
+fn omaps_hold_no_longer_keys_than_the_store_takes_and_values_as_long_as_a_write() {
     let mut object = Object::with("abc");
-    let (key, value) = (seastore::OMAP_KEY_BYTES_MAX, seastore::VALUE_BYTES_MAX);
+    let (key, value) = (seastore::OMAP_KEY_BYTES_MAX, 1 << 20);
     let of = |len: usize| Bytes::from(vec![b'x'; len]);
     let set = |key, value| vec![Op::omap_set_vals(&[(of(key), of(value))])];
     let header = |len| {
@@ -270,8 +270,31 @@ fn omaps_hold_no_longer_keys_and_values_than_the_store_takes() {
     assert_eq!(object.run(set(key, value)).result, 0);
     assert_eq!(object.run(header(value)).result, 0);
     assert_eq!(object.run(set(key + 1, 1)).result, errno::ENAMETOOLONG);
-    assert_eq!(object.run(set(1, value + 1)).result, errno::EFBIG);
-    assert_eq!(object.run(header(value + 1)).result, errno::EFBIG);
+    // No option lets one write bring more than a message to a replica carries.
+    let limits = Limits { write_bytes_max: u64::MAX, ..Limits::default() };
+    let mut op = Op::new(OpCode::OMAP_SET_HEADER);
+    op.input = vec![0; WRITE_METADATA_BYTES_MAX as usize].into();
+    let done = execute(&message(&target(), vec![op]), &object.memory, &limits).unwrap();
+    assert_eq!(done.result, errno::EMSGSIZE);
+}
+
+#[test]
+fn a_value_that_would_overfill_a_reply_begins_the_next_one() {
+    let mut object = Object::new();
+    let pairs =
+        [("a", 400), ("b", 900), ("c", 1)].map(|(key, len)| (key.into(), vec![0; len].into()));
+    object.run(vec![Op::omap_set_vals(&pairs)]);
+    let limits = Limits { read_bytes_max: 1000, ..Limits::default() };
+    for (after, more) in [("", 1), ("a", 1), ("b", 0)] {
+        let mut input = Vec::new();
+        put_blob(&mut input, after.as_bytes());
+        10u64.encode(&mut input);
+        put_blob(&mut input, b"");
+        let op = Op { input: input.into(), ..Op::new(OpCode::OMAP_GET_VALS) };
+        let done = execute(&message(&target(), vec![op]), &object.memory, &limits).unwrap();
+        let page = output(&done, 0);
+        assert_eq!((done.result, page.first(), page.last()), (0, Some(&1), Some(&more)), "{after}");
+    }
 }
 
 /// What one small message makes of others' memory, or of the store's, is bounded.
@@ -282,9 +305,6 @@ fn a_small_message_neither_reads_nor_writes_more_than_one_message_can_carry() {
     let beyond = limits.object_size_bytes_max + 1;
     let grown = truncated(Op::write(0, "x".into()), beyond, 5);
     assert_eq!(object.run(vec![grown]).result, errno::EFBIG);
-    let value = Bytes::from(vec![1; seastore::VALUE_BYTES_MAX + 1]);
-    assert_eq!(object.run(vec![Op::set_xattr(b"k", &value)]).result, errno::EFBIG);
-    assert_eq!(object.run(vec![Op::set_xattr(b"k", &value[1..])]).result, 0);
     let mut same = Op::new(OpCode::WRITE_SAME);
     let len = limits.write_bytes_max / 2;
     same.args[8..16].copy_from_slice(&len.to_le_bytes());

@@ -31,7 +31,7 @@ pub fn begin_in_place(
     }
     let o = || object.clone();
     let mut ops = vec![TxnOp::Truncate { o: o(), size: kept }, TxnOp::OmapClear { o: o() }];
-    store.xattrs(object, &mut |name, _| {
+    store.xattr_lengths(object, &mut |name, _| {
         ops.push(TxnOp::RemoveXattr { o: o(), name: Bytes::copy_from_slice(name) })
     })?;
     for (offset, len) in holes.iter().copied().filter(|(offset, _)| *offset < kept) {

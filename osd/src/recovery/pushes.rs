@@ -7,7 +7,7 @@
 use super::pushes_max;
 use super::transfer::{Base, Transfer, keep_parts};
 use super::unreadable::{BLOCK, Found, READS, READS_OF_MORE, TRANSFERS};
-use crate::context::{Action, ChunkId, Context, Out, ReadTarget, Step, TransferKey};
+use crate::context::{Action, ChunkId, Context, Out, PgSlot, ReadTarget, Step, TransferKey};
 use crate::pg::Input as PgInput;
 use crate::scheduler::Class;
 use crate::scrub::Repairs;
@@ -207,7 +207,20 @@ impl Pushes {
         }
         match result {
             Ok(()) => self.next_chunk(cx, key),
-            Err(e) => self.abort(cx, &key, e),
+            Err(e) => {
+                // A large value is damaged. The push is requested again, and succeeds once another replica has sent it.
+                let (pg, _, object) = &key;
+                let is_value = matches!(e, ReadError::Io { .. } | ReadError::Corrupt(_));
+                let can_pull =
+                    |slot: &PgSlot| slot.pg.is_active() && slot.pg.others().next().is_some();
+                if is_value && cx.pgs.get(pg).is_some_and(can_pull) {
+                    let found = self.unreadable.entry((*pg, object.clone())).or_default();
+                    if !std::mem::replace(&mut found.asked, true) {
+                        cx.defer(Action::RepairLocal(*pg, Box::new(object.clone())));
+                    }
+                }
+                self.abort(cx, &key, e)
+            }
         }
     }
 

@@ -18,7 +18,7 @@ use crate::scrub::RepairState;
 use crate::space::{Transfer, added_bytes};
 use bytes::Bytes;
 use messenger::messages::peer::{Body, Chunk};
-use seastore::{Miss, ObjectName, ReadData, ReadError, Transaction, TxnOp};
+use seastore::{Miss, ObjectName, ReadData, ReadError, Transaction, TxnOp, VALUE_BYTES_MAX};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use types::{Decode, Epoch, HObject, PgId};
@@ -190,8 +190,12 @@ impl Receiver {
             slot.replaced.insert(key.1.clone());
             ops = beginning;
         } else if is_patch {
-            // Only data are damaged, and what the other one cannot read may be whole here.
-            (chunk.xattrs, chunk.omap, chunk.omap_header) = Default::default();
+            // Only data blocks are damaged, and what the other one cannot read may be whole here. The store keeps large
+            // omap values in such blocks too, and any xattr that does not fit in the onode.
+            chunk.omap.retain(|(_, value)| value.len() > VALUE_BYTES_MAX);
+            if chunk.omap_header.len() <= VALUE_BYTES_MAX {
+                chunk.omap_header.clear();
+            }
             if !std::mem::take(&mut chunk.lost).is_empty() {
                 cx.defer(Action::PullIncomplete(id, Box::new(key.1.clone())));
             }
@@ -545,7 +549,7 @@ fn send_ack(cx: &mut Context<'_>, Held { chunk, begun, .. }: Held) {
 fn xattrs_gone(cx: &Context<'_>, object: &HObject, chunk: &Chunk) -> Result<Vec<Bytes>, Miss> {
     let mut names = Vec::new();
     if chunk.keys_follow {
-        cx.store.xattrs(object, &mut |name, _| names.push(Bytes::copy_from_slice(name)))?;
+        cx.store.xattr_lengths(object, &mut |name, _| names.push(Bytes::copy_from_slice(name)))?;
         names.retain(|name| chunk.xattrs.iter().all(|(kept, _)| kept != name));
     }
     Ok(names)
@@ -561,8 +565,8 @@ fn becomes(cx: &Context<'_>, pg: PgId, object: &HObject, chunk: &Chunk) -> Resul
         return Ok(Dirt::Added);
     }
     let mut omap = 0;
-    cx.store.omap_scan(object, None, b"", &mut |key, value| {
-        omap += (key.len() + value.len()) as u64;
+    cx.store.omap_scan_lengths(object, None, b"", &mut |key, len| {
+        omap += (key.len() + len) as u64;
         omap <= SPARE_OMAP_BYTES_MAX
     })?;
     let fits =

@@ -124,7 +124,7 @@ pub fn begin_with(
         }
         let has_omap = store.stat(&clone)?.is_some_and(|stat| has_omap(&stat));
         let mut names = Vec::new();
-        store.xattrs(&clone, &mut |name, _| names.push(Bytes::copy_from_slice(name)))?;
+        store.xattr_lengths(&clone, &mut |name, _| names.push(Bytes::copy_from_slice(name)))?;
         names.retain(|name| chunk.xattrs.iter().all(|(kept, _)| kept != name));
         ops.push(TxnOp::Clone { o: Rc::new(clone), to: o() });
         ops.extend(has_omap.then(|| TxnOp::OmapClear { o: o() }));

@@ -3,11 +3,13 @@
 //! If the other OSD has an older version of the object, only what has changed since is sent (`pg/changed.rs`).
 
 use super::sharing::{self, Offer};
+use crate::ops::info::is_client_xattr;
 use crate::pg::Pg;
 use crate::pg::changed::{Keys, Parts};
 use bytes::Bytes;
 use messenger::messages::peer::Chunk;
 use seastore::{Miss, Store};
+use std::collections::VecDeque;
 use std::ops::Range;
 use types::HObject;
 
@@ -18,6 +20,9 @@ const GAP_BYTES_MAX: u64 = 64 << 10;
 const CHUNK_PAIRS: usize = 1000;
 
 const CHUNK_OMAP_BYTES: usize = 1 << 20;
+
+/// The bytes of clients' xattrs in one chunk, unless it has only one. All xattrs of an object may not fit in a message.
+const CHUNK_XATTR_BYTES: usize = 1 << 20;
 
 /// The version of which the member has the object, if it does.
 pub type Base = Option<u64>;
@@ -36,6 +41,8 @@ pub struct Transfer {
     pub offer: Option<Offer>,
     pub size: u64,
     pub offset: u64,
+    /// The names of the xattrs that did not fit in the first chunk and are yet to be sent.
+    xattrs_left: VecDeque<Bytes>,
     /// Last omap key that was sent; `None` when all were.
     omap_after: Option<Bytes>,
     /// Changed omap keys that are yet to be sent, to a member that keeps the others.
@@ -70,6 +77,8 @@ impl Transfer {
         if !self.begun {
             self.parts = self.base.and_then(|base| pg?.local.parts_changed(object, base)).cloned();
             Some(first_chunk(store, object, self))
+        } else if !self.xattrs_left.is_empty() {
+            Some(xattrs_chunk(store, object, self))
         } else if self.keys.is_some() {
             Some(keys_chunk(store, object, self))
         } else {
@@ -81,9 +90,13 @@ impl Transfer {
         self.sent.is_none() && self.token.is_none()
     }
 
+    fn has_metadata_left(&self) -> bool {
+        !self.xattrs_left.is_empty() || self.keys.is_some() || self.omap_after.is_some()
+    }
+
     /// About how much the next chunk reads.
     pub fn next_bytes(&mut self) -> u64 {
-        if self.keys.is_some() || self.omap_after.is_some() {
+        if self.has_metadata_left() {
             return self.chunk_bytes;
         }
         self.look_for_parts();
@@ -151,7 +164,7 @@ fn first_chunk(store: &Store, object: &HObject, t: &mut Transfer) -> Result<Chun
         }
         Some(stat) => {
             chunk.size = stat.size;
-            store.xattrs(object, &mut |n, v| chunk.xattrs.push((copy(n), copy(v))))?;
+            t.xattrs_left = first_xattrs(store, object, &mut chunk)?;
             t.size = stat.size;
             t.keeps = t.parts.is_some();
             chunk.keep = t.keeps;
@@ -168,11 +181,56 @@ fn first_chunk(store: &Store, object: &HObject, t: &mut Transfer) -> Result<Chun
                 t.offer = sharing::find(store, object, stat.size, t.base.filter(|_| t.keeps))?;
                 chunk.beginning = t.offer.as_ref().map(|offer| Box::new(offer.beginning.clone()));
             }
-            chunk.last =
-                t.omap_after.is_none() && t.keys.is_none() && t.offer.is_none() && t.is_at_end();
+            chunk.last = !t.has_metadata_left() && t.offer.is_none() && t.is_at_end();
         }
     }
     t.begun = true;
+    Ok(chunk)
+}
+
+/// Puts the OSD's own xattrs into the first chunk, and those of clients that fit. Returns the names of the others.
+fn first_xattrs(
+    store: &Store,
+    object: &HObject,
+    chunk: &mut Chunk,
+) -> Result<VecDeque<Bytes>, Miss> {
+    let copy = Bytes::copy_from_slice;
+    let (mut names, mut left, mut bytes) = (Vec::new(), VecDeque::new(), 0);
+    store.xattr_lengths(object, &mut |name, len| {
+        let len = if is_client_xattr(name) { name.len() + len } else { 0 };
+        if bytes + len > CHUNK_XATTR_BYTES {
+            return left.push_back(copy(name));
+        }
+        bytes += len;
+        names.push(copy(name));
+    })?;
+    if left.is_empty() {
+        store.xattrs(object, &mut |name, value| chunk.xattrs.push((copy(name), copy(value))))?;
+        return Ok(left);
+    }
+    for name in names {
+        let value = store.xattr(object, &name)?;
+        chunk.xattrs.extend(value.map(|value| (name, copy(value))));
+    }
+    Ok(left)
+}
+
+/// The next xattrs that the first chunk has left out, as they are now.
+fn xattrs_chunk(store: &Store, object: &HObject, t: &mut Transfer) -> Result<Chunk, Miss> {
+    let (mut chunk, mut bytes) = (Chunk::default(), 0);
+    while let Some(name) = t.xattrs_left.front() {
+        match store.xattr(object, name) {
+            Err(miss) if chunk.xattrs.is_empty() => return Err(miss),
+            Ok(None) => {}
+            Ok(Some(value)) if bytes == 0 || bytes + value.len() <= CHUNK_XATTR_BYTES => {
+                bytes += name.len() + value.len();
+                chunk.xattrs.push((name.clone(), Bytes::copy_from_slice(value)));
+            }
+            _ => break,
+        }
+        t.xattrs_left.pop_front();
+    }
+    chunk.last = !t.has_metadata_left() && t.is_at_end();
     Ok(chunk)
 }
 

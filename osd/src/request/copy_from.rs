@@ -8,6 +8,7 @@
 
 use crate::client_op::{ClientOp, Origin};
 use crate::context::{Action, Context, Out, drop_all};
+use crate::ops::WRITE_DATA_BYTES_MAX;
 use crate::ops::copy::{Copied, CopyFetch, CopySource};
 use messenger::messages::OsdOpReply;
 use std::collections::{BTreeMap, VecDeque};
@@ -59,8 +60,7 @@ impl Copies {
         op_index: usize,
         source: CopySource,
     ) {
-        let bytes_max =
-            cx.settings.limits.object_size_bytes_max.min(cx.settings.limits.write_bytes_max);
+        let bytes_max = cx.settings.limits.object_size_bytes_max.min(WRITE_DATA_BYTES_MAX);
         let id = self.next_id;
         self.next_id += 1;
         let copying = Copying {

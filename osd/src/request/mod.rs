@@ -8,6 +8,7 @@ mod copy_from;
 mod full_waits;
 pub mod listing;
 mod read;
+mod value_limits;
 mod watchers;
 mod write;
 
@@ -148,6 +149,13 @@ impl Requests {
                 return self.copies.start(cx, op, op_index, source);
             }
         };
+        if let Disposition::Write(mutation) = &execution.disposition {
+            match value_limits::refusal(cx, &op.request.object, mutation.changes()) {
+                Ok(None) => {}
+                Ok(Some(result)) => return cx.reply(op, Status { result, ..Status::default() }),
+                Err(miss) => return self.await_metadata(cx, op, &miss),
+            }
+        }
         op.fetched.clear();
         match execution.disposition {
             Disposition::Refused => {

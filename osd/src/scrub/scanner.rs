@@ -22,6 +22,11 @@ pub const LOOK_PAIRS: usize = 4096;
 /// Objects of one answer. The primary asks for fewer; another member may have more.
 const LOOK_OBJECTS: usize = 1024;
 
+/// How many more omap pairs a request covers after a value of `len` bytes. A large value ends it, which bounds its memory.
+pub fn pairs_left_after(left: usize, len: usize) -> usize {
+    if len > seastore::VALUE_BYTES_MAX { 0 } else { left - 1 }
+}
+
 /// An answer whose data are being read.
 #[derive(Debug)]
 struct Looking {
@@ -66,7 +71,7 @@ impl Scanner {
         if let Some(next) = pg.mapping().successor(cx.me) {
             cx.send(id, next, Body::Look { number, look: look.clone() });
         }
-        self.scan(cx, ScanRequest { pg: id, since, from, number, look, begun: Seen::default() });
+        self.scan(cx, ScanRequest::new(id, since, from, number, look));
     }
 
     /// Looks, and answers.
@@ -82,7 +87,7 @@ impl Scanner {
         if seen.as_of != as_of {
             seen = Seen { as_of, ..Seen::default() };
         }
-        if let Err(miss) = look_at(cx, request.pg, &request.look, &mut seen.objects) {
+        if let Err(miss) = look_at(cx, &mut request, &mut seen.objects) {
             request.begun = seen;
             return cx.store.wait_task(&miss, Work::Look(Box::new(request)).into(), cx.out);
         }
@@ -160,14 +165,15 @@ impl Scanner {
     }
 }
 
-/// Everything but data of the objects that `look` names, behind those that are in `seen`.
+/// Everything but data of the objects that `request` names, behind those that are in `seen`.
 pub fn look_at(
     cx: &Context<'_>,
-    pg: PgId,
-    look: &Look,
+    request: &mut ScanRequest,
     seen: &mut Vec<SeenObject>,
 ) -> Result<(), Miss> {
-    let Some((_, end)) = pg_range(cx.view, pg) else { return Ok(()) };
+    let ScanRequest { pg, look, awaited, unreadable, .. } = request;
+    *awaited = None;
+    let Some((_, end)) = pg_range(cx.view, *pg) else { return Ok(()) };
     let alone = look.after == look.upto;
     let found = match alone {
         true => cx.store.list(&look.upto, &end, 1)?,
@@ -180,11 +186,18 @@ pub fn look_at(
     for object in found.iter().filter(|o| is_asked(o) && is_new(o)) {
         let Some(stat) = cx.store.stat(object)? else { continue };
         let (mut info, mut xattrs, mut omap) = (Bytes::new(), !0, !0);
-        cx.store.xattrs(object, &mut |name, value| match name {
-            INFO_XATTR => info = Bytes::copy_from_slice(value),
-            name => xattrs = pair(xattrs, name, value),
-        })?;
-        if look.deep && !(alone && look.from.no_omap) {
+        let is_unreadable = unreadable.contains(object);
+        if is_unreadable {
+            info =
+                cx.store.xattr(object, INFO_XATTR)?.map(Bytes::copy_from_slice).unwrap_or_default();
+        } else {
+            *awaited = Some((**object).clone());
+            cx.store.xattrs(object, &mut |name, value| match name {
+                INFO_XATTR => info = Bytes::copy_from_slice(value),
+                name => xattrs = pair(xattrs, name, value),
+            })?;
+        }
+        if look.deep && !is_unreadable && !(alone && look.from.no_omap) {
             let after = Some(&look.from.key[..]).filter(|key| alone && !key.is_empty());
             if after.is_none() {
                 omap = crc32c(omap, cx.store.omap_header(object)?);
@@ -192,10 +205,11 @@ pub fn look_at(
             let mut left = LOOK_PAIRS;
             cx.store.omap_scan(object, after, b"", &mut |key, value| {
                 omap = pair(omap, key, value);
-                left -= 1;
+                left = pairs_left_after(left, value.len());
                 left > 0
             })?;
         }
+        *awaited = None;
         seen.push(SeenObject {
             object: (**object).clone(),
             info,
@@ -203,7 +217,7 @@ pub fn look_at(
             xattrs,
             omap,
             data: !0,
-            unreadable: false,
+            unreadable: is_unreadable,
         });
     }
     Ok(())

@@ -3,7 +3,7 @@
 //! A shard scrubs one PG at a time, and as a rule only a clean one. No client waits for a scrub, and the scheduler paces it.
 //! A request whose replies are not all of the same version is repeated.
 
-use super::scanner::{LOOK_BYTES, LOOK_PAIRS};
+use super::scanner::{LOOK_BYTES, LOOK_PAIRS, pairs_left_after};
 use super::{Findings, LargeOmaps, compare, records};
 use crate::context::{
     Action, ChunkScrub, Context, OBJECT_BYTES, Out, PgSlot, Pgs, ScanRequest, Step, Work, pg_range,
@@ -17,7 +17,7 @@ use maps::{OsdMap, map_flags};
 use messenger::messages::internal::pg_state;
 use messenger::messages::peer::{Body, Look, Place, Seen, SeenObject};
 use messenger::messages::scrub::ScrubOrder;
-use seastore::{Miss, Store};
+use seastore::{Miss, ObjectInfo, Store};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use types::{Epoch, HObject, Instant, OsdId, PgId};
@@ -90,16 +90,17 @@ type Plan = Option<(Look, (HObject, Option<Place>))>;
 fn behind(
     store: &Store,
     object: &HObject,
-    (size, pairs): (u64, usize),
+    stat: ObjectInfo,
     from: &Place,
 ) -> Result<Option<Place>, Miss> {
+    let size = stat.size;
     let offset = from.offset.saturating_add(LOOK_BYTES).min(size.max(from.offset));
     let mut key = None;
-    if !from.no_omap && pairs > LOOK_PAIRS {
+    if !from.no_omap && (stat.omap_count > LOOK_PAIRS || stat.large_value_bytes > 0) {
         let mut left = LOOK_PAIRS;
         let after = Some(&from.key[..]).filter(|key| !key.is_empty());
-        store.omap_scan(object, after, b"", &mut |found, _| {
-            left -= 1;
+        store.omap_scan_lengths(object, after, b"", &mut |found, len| {
+            left = pairs_left_after(left, len);
             if left == 0 {
                 key = Some(Bytes::copy_from_slice(found));
             }
@@ -291,7 +292,7 @@ impl Scrubber {
             cx.send(id, osd, Body::Look { number, look: look.clone() });
         }
         let from = cx.me;
-        let request = ScanRequest { pg: id, since, from, number, look, begun: Seen::default() };
+        let request = ScanRequest::new(id, since, from, number, look);
         cx.defer(Action::Scan(Box::new(request)));
     }
 
@@ -460,9 +461,8 @@ fn plan(cx: &Context<'_>, scrub: &Scrub, large: &mut Vec<(HObject, usize)>) -> R
     let Some((_, end)) = pg_range(cx.view, scrub.pg) else { return Ok(None) };
     if let Some(from) = &scrub.from {
         let object = scrub.after.clone();
-        let stat = cx.store.stat(&object)?;
-        let extent = stat.map_or((0, 0), |stat| (stat.size, stat.omap_count));
-        let next = behind(cx.store, &object, extent, from)?;
+        let stat = cx.store.stat(&object)?.unwrap_or_default();
+        let next = behind(cx.store, &object, stat, from)?;
         let look = Look { after: object.clone(), upto: object.clone(), deep, from: from.clone() };
         return Ok(Some((look, (object, next))));
     }
@@ -478,25 +478,29 @@ fn plan(cx: &Context<'_>, scrub: &Scrub, large: &mut Vec<(HObject, usize)>) -> R
         if deep {
             let stat = match cx.store.stat(object) {
                 Err(_) if index >= OBJECTS_AT_HAND => break,
-                stat => stat?,
+                stat => stat?.unwrap_or_default(),
             };
-            let extent = stat.map_or((0, 0), |stat| (stat.size, stat.omap_count));
-            if extent.1 as u64 > cx.settings.scrub.large_omap_keys {
-                large.push(((**object).clone(), extent.1));
+            if stat.omap_count as u64 > cx.settings.scrub.large_omap_keys {
+                large.push(((**object).clone(), stat.omap_count));
             }
-            bytes += extent.0;
-            pairs += extent.1;
+            bytes += stat.size + stat.large_value_bytes;
+            pairs += stat.omap_count;
             let fits = bytes <= LOOK_BYTES && pairs <= LOOK_PAIRS;
             if !fits && upto.is_some() {
                 break;
             }
             upto = Some((**object).clone());
             if !fits {
-                rest = behind(cx.store, object, extent, &Place::default())?;
+                rest = behind(cx.store, object, stat, &Place::default())?;
                 break;
             }
         } else {
             upto = Some((**object).clone());
+            // Large xattrs are read from the device. Only the memory of the request depends on a miss here.
+            bytes += cx.store.stat(object).ok().flatten().map_or(0, |stat| stat.large_value_bytes);
+            if bytes > LOOK_BYTES {
+                break;
+            }
         }
     }
     // The last question goes to the end of the PG: another member may have more there.

@@ -403,7 +403,14 @@ impl Parts {
             Work::Chunk(waiting) => {
                 format!("pg {}: {} cannot be looked up", waiting.0.pg, waiting.0.object)
             }
-            Work::Look(request) => {
+            Work::Look(mut request) => {
+                // A large value lies in data blocks, so its damage concerns only its object.
+                if matches!(error, ReadError::Io { .. } | ReadError::Corrupt(_))
+                    && let Some(object) = request.awaited.take()
+                {
+                    request.unreadable.push(object);
+                    return self.scanner.scan(cx, *request);
+                }
                 let pg = request.pg;
                 Scanner::reply(cx, *request, Seen { failed: true, ..Seen::default() });
                 format!("pg {pg} cannot be scrubbed")

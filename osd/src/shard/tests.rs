@@ -14,6 +14,7 @@ mod sweep;
 mod unfound;
 mod unreadable;
 mod usage;
+mod values;
 
 use super::*;
 use crate::client_op::Origin;

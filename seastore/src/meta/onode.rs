@@ -178,6 +178,7 @@ impl<'a> OnodeRef<'a> {
             xattr_count: self.xattr_count as usize,
             omap_count: self.omap_count as usize,
             omap_header_bytes: large_header.map_or(self.omap_header_bytes, |h| h.len) as usize,
+            large_value_bytes: self.large_values.iter().map(|(.., at)| u64::from(at.len)).sum(),
         }
     }
 

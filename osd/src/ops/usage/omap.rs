@@ -58,8 +58,8 @@ impl<'a> Decided<'a> {
     }
 }
 
-fn pair_bytes(key: &[u8], value: &[u8]) -> u64 {
-    (key.len() + value.len()) as u64
+fn pair_bytes(key: &[u8], value_len: usize) -> u64 {
+    (key.len() + value_len) as u64
 }
 
 impl OmapUsage {
@@ -74,8 +74,8 @@ impl OmapUsage {
         let stat = store.stat(object)?.unwrap_or_default();
         let mut sample = Pairs::default();
         if stat.omap_count > 0 {
-            store.omap_scan(object, None, b"", &mut |key, value| {
-                sample.add(pair_bytes(key, value));
+            store.omap_scan_lengths(object, None, b"", &mut |key, len| {
+                sample.add(pair_bytes(key, len));
                 sample.count < SAMPLE_KEYS && sample.bytes < SAMPLE_BYTES
             })?;
         }
@@ -107,7 +107,7 @@ impl OmapUsage {
                 Change::OmapSet { pairs } => {
                     for (key, value) in pairs.iter().rev() {
                         if decided.insert(key) {
-                            added.add(pair_bytes(key, value));
+                            added.add(pair_bytes(key, value.len()));
                             old_pair(object, key, decided.keys.len(), None, &mut removed)?;
                         }
                     }
@@ -151,8 +151,8 @@ fn old_pair(
     removed: &mut Pairs,
 ) -> Result<(), Miss> {
     let Some(object) = object else { return Ok(()) };
-    let bytes = match object.omap_get(key) {
-        Ok(value) => value.map(|value| pair_bytes(key, &value)),
+    let bytes = match object.omap_value_len(key) {
+        Ok(len) => len.map(|len| pair_bytes(key, len)),
         Err(miss) if number <= AWAITED_KEYS => return Err(miss),
         Err(_) => guess,
     };
@@ -168,9 +168,9 @@ fn old_range(
     removed: &mut Pairs,
 ) -> Result<(), Miss> {
     let Some(object) = object else { return Ok(()) };
-    let scanned = object.omap_scan(Some(first), b"", &mut |key, value| {
+    let scanned = object.omap_scan_lengths(Some(first), b"", &mut |key, len| {
         if key < last && !decided.has(key) {
-            removed.add(pair_bytes(key, value));
+            removed.add(pair_bytes(key, len));
         }
         key < last
     });

@@ -1,6 +1,7 @@
 //! A primary with one other member, which says what the test wants it to.
 
 use super::{NOW, PG, PRIMARY as REPLICA, World};
+use crate::context::ScanRequest;
 use bytes::Bytes;
 use messenger::messages::internal::pg_state;
 use messenger::messages::op::Op;
@@ -25,13 +26,13 @@ impl World {
         w
     }
 
-    fn order(&mut self, repair: bool) {
+    pub(super) fn order(&mut self, repair: bool) {
         self.shard.order_scrubs(&ScrubOrder { pgs: vec![PG], deep: true, repair });
         self.go_on(0);
     }
 
     /// `ms` milliseconds after the start.
-    fn go_on(&mut self, ms: u64) {
+    pub(super) fn go_on(&mut self, ms: u64) {
         let (mut out, view) = (Vec::new(), self.view.clone());
         let now = Now { mono: NOW.mono + Duration::from_millis(ms), ..NOW };
         self.shard.on_scrub_time(now, &view, &mut out);
@@ -49,7 +50,9 @@ impl World {
         let mut objects = Vec::new();
         self.shard
             .with(NOW, &view, &mut Vec::new(), |_, cx| {
-                crate::scrub::look_at(cx, PG, &look, &mut objects)
+                let mut request =
+                    ScanRequest::new(PG, view.map.epoch, REPLICA, number, look.clone());
+                crate::scrub::look_at(cx, &mut request, &mut objects)
             })
             .unwrap();
         let data = vec![7; 1 << 20];

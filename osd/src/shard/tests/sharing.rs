@@ -76,7 +76,7 @@ impl World {
 }
 
 /// Sends `object` from one to the other. `knows`: the member knows of beginnings. Returns bytes of data that were sent.
-fn send(source: &mut World, member: &mut World, object: &HObject, knows: bool) -> u64 {
+pub(super) fn send(source: &mut World, member: &mut World, object: &HObject, knows: bool) -> u64 {
     let mut sent = 0;
     let mut said = source.told(Body::Pull { object: object.clone(), base: None });
     while let Some((_, Body::Push { object, seq, mut chunk })) = said.pop() {
@@ -92,7 +92,7 @@ fn send(source: &mut World, member: &mut World, object: &HObject, knows: bool) -
     sent
 }
 
-fn member(objects: &[HObject], miss_one_in: u32) -> World {
+pub(super) fn member(objects: &[HObject], miss_one_in: u32) -> World {
     let mut w = World::missing(&[1, 0], miss_one_in);
     w.told(Body::Prepare { wipe: false, objects: objects.to_vec(), keep: false });
     w

@@ -1,0 +1,169 @@
+//! Xattrs and omap values that are too large for a page of the store, and objects with very many xattrs.
+
+use super::sharing::{member, send};
+use super::{NOW, PG, PRIMARY, World};
+use crate::ops::errno;
+use bytes::Bytes;
+use maps::map_flags::REQUIRE_0_3;
+use messenger::messages::op::{Op, OpCode};
+use messenger::messages::peer::{Body, Look, Place};
+use seastore::VALUE_BYTES_MAX;
+use std::rc::Rc;
+use std::time::Duration;
+use types::HObject;
+
+const LARGE: usize = VALUE_BYTES_MAX + 1;
+
+fn head(name: &str) -> HObject {
+    HObject::head(PG.pool, "", "", name)
+}
+
+/// One operation for each kind of large value. The values consist of the bytes 1 to 4.
+fn large_writes() -> [Op; 4] {
+    [
+        Op::set_xattr(b"a", &[1; LARGE]),
+        Op::set_xattr(b"b", &vec![2; 3 * LARGE]),
+        Op::omap_set_vals(&[("k".into(), vec![3; LARGE].into()), ("l".into(), "small".into())]),
+        Op { input: vec![4; LARGE].into(), ..Op::new(OpCode::OMAP_SET_HEADER) },
+    ]
+}
+
+impl World {
+    fn upgraded() -> Self {
+        let mut w = Self::new();
+        Rc::make_mut(&mut w.view.map).flags |= REQUIRE_0_3;
+        w
+    }
+
+    fn result_of(&mut self, name: &str, ops: Vec<Op>) -> i32 {
+        let tid = self.replies.len() as u64 + 1;
+        self.send_ops(7, tid, name, ops);
+        self.settle();
+        self.results().pop().filter(|(of, _)| *of == tid).expect("a reply").1
+    }
+
+    /// The chunks in which the object is pushed, as their xattrs, omap header and pairs.
+    fn pushed(&mut self, object: &HObject) -> Vec<Vec<(Bytes, Bytes)>> {
+        let mut chunks = Vec::new();
+        let mut sent = self.told(Body::Pull { object: object.clone(), base: None });
+        while let Some((_, Body::Push { object, seq, chunk })) = sent.pop() {
+            let header = vec![(Bytes::new(), chunk.omap_header)];
+            chunks.push([chunk.xattrs, header, chunk.omap].concat());
+            sent = self.told(Body::PushAck { object, seq, begun: false });
+        }
+        chunks
+    }
+
+    /// Damages a block that consists of `byte`.
+    fn with_rotten(mut self, byte: u8) -> Self {
+        let mut blocks = self.disk.chunks_exact_mut(4096);
+        blocks.rfind(|block| block.iter().all(|b| *b == byte)).expect("it was written")[9] ^= 0x80;
+        self
+    }
+}
+
+#[test]
+fn large_values_are_refused_while_an_osd_of_an_earlier_release_may_get_them() {
+    let mut w = World::new();
+    for op in large_writes() {
+        assert_eq!(w.result_of("o", vec![op]), errno::EFBIG);
+    }
+    assert_eq!(w.shard.store().exists(&head("o")), Ok(false));
+    assert_eq!(w.result_of("o", vec![Op::set_xattr(b"a", &[1; VALUE_BYTES_MAX])]), 0);
+    Rc::make_mut(&mut w.view.map).flags |= REQUIRE_0_3;
+    assert_eq!(w.result_of("o", large_writes().into()), 0);
+}
+
+#[test]
+fn xattrs_that_no_onode_could_hold_are_refused_before_the_store_sees_them() {
+    let mut w = World::upgraded();
+    let set = |numbers: std::ops::Range<u32>| {
+        numbers.map(|n| Op::set_xattr(n.to_string().as_bytes(), &[0; 500])).collect::<Vec<_>>()
+    };
+    assert_eq!(w.result_of("o", set(0..700)), 0);
+    assert_eq!(w.result_of("o", set(700..800)), errno::E2BIG);
+    assert_eq!(w.result_of("o", set(0..700)), 0, "replacing adds nothing");
+    assert_eq!(w.result_of("o", [vec![Op::delete()], set(700..1400)].concat()), 0);
+    assert_eq!(w.result_of("new", set(0..3000)), errno::E2BIG);
+    assert_eq!(w.alarms, [""; 0]);
+}
+
+#[test]
+fn large_xattrs_are_pushed_in_chunks_of_their_own() {
+    let (mut source, object) = (World::upgraded(), head("o"));
+    assert_eq!(source.result_of("o", large_writes().into()), 0);
+    let mut target = member(std::slice::from_ref(&object), 0);
+    send(&mut source, &mut target, &object, true);
+    let chunks = target.pushed(&object);
+    assert!(chunks == source.pushed(&object));
+    let large_bytes = |chunk: &Vec<(Bytes, Bytes)>| -> Vec<u8> {
+        chunk.iter().filter(|(_, value)| value.len() >= LARGE).map(|(_, value)| value[0]).collect()
+    };
+    assert_eq!(Vec::from_iter(chunks.iter().map(large_bytes)), [vec![1, 4], vec![2], vec![3]]);
+}
+
+#[test]
+fn a_scrub_reports_the_object_whose_large_value_is_damaged() {
+    for byte in 1..=4 {
+        let mut source = World::upgraded();
+        assert_eq!(source.result_of("o", large_writes().into()), 0);
+        assert_eq!(source.result_of("p", vec![Op::set_xattr(b"a", b"small")]), 0);
+        let mut w = member(&[head("o"), head("p")], 0);
+        for name in ["o", "p"] {
+            send(&mut source, &mut w, &head(name), true);
+        }
+        w.told(super::activate(&[]));
+        let mut w = w.with_rotten(byte);
+        let (after, upto) = (HObject::lower_bound(PG.pool, 0), HObject::max());
+        let look = Look { after, upto, deep: true, from: Place::default() };
+        let [(PRIMARY, Body::Seen { seen, .. })] = &w.told(Body::Look { number: 1, look })[..]
+        else {
+            panic!("no reply to the scrub");
+        };
+        let unreadable = seen.objects.iter().filter(|object| object.unreadable);
+        assert_eq!(Vec::from_iter(unreadable.map(|seen| &*seen.object.name)), ["o"], "{byte}");
+        assert_eq!((seen.failed, seen.objects.len()), (false, 2));
+    }
+}
+
+#[test]
+fn a_read_repairs_a_damaged_large_value_from_a_replica() {
+    for (byte, code) in [(2, OpCode::GETXATTRS), (4, OpCode::OMAP_GET_HEADER)] {
+        let mut w = World::with_acting(&[0, 1]);
+        Rc::make_mut(&mut w.view.map).flags |= REQUIRE_0_3;
+        for body in [Body::Info { info: None }, Body::Prepared, Body::Activated] {
+            w.told(body);
+        }
+        w.shard.shared.lease.until.insert(PRIMARY, NOW.mono + Duration::from_secs(1000));
+        let mut replica = World::upgraded();
+        for w in [&mut w, &mut replica] {
+            w.send_ops(7, 1, "o", large_writes().into());
+            w.settle();
+        }
+        w.told(Body::RepAck(super::RepAck { version: 1, space: crate::space::AMPLE }));
+        let mut w = w.with_rotten(byte);
+        w.sent.clear();
+        w.send(2, "o", Op::new(code));
+        w.settle();
+        let mut to_replica = w.sent.pop();
+        while let Some((_, body)) = to_replica
+            && let Some((_, push)) = replica.told(body).pop()
+        {
+            to_replica = w.told(push).into_iter().find(|(_, b)| matches!(b, Body::PushAck { .. }));
+        }
+        assert_eq!(w.results(), [(1, 0), (2, 0)], "{:?}", w.alarms);
+        assert!(w.alarms.iter().any(|alarm| alarm.contains("is replaced by the copy")));
+    }
+}
+
+#[test]
+fn a_deep_scrub_reads_every_large_omap_value() {
+    let mut w = World::upgraded();
+    let pairs = [1, 2, 3].map(|byte| (vec![byte].into(), vec![byte; LARGE].into()));
+    assert_eq!(w.result_of("o", vec![Op::omap_set_vals(&pairs)]), 0);
+    let mut w = w.with_rotten(3);
+    w.order(false);
+    (1..20).for_each(|step| w.go_on(step * 400));
+    assert_eq!(w.shard.shared.pgs[&PG].record.deep.0.version, 1);
+    assert!(w.alarms.iter().any(|alarm| alarm.contains("osd.0 cannot read it")), "{:?}", w.alarms);
+}
