@@ -4,8 +4,8 @@
 //! on, which copy what they change. Nothing that an older checkpoint refers to is written over
 //! before the anchor that names the new one is durable, twice.
 
-use crate::anchor::{Anchor, JournalPosition, RootPlace};
 use crate::event::{StoreEffect, StoreError};
+use crate::format::anchor::{Anchor, JournalPosition, RootPlace};
 use crate::format::{ANCHOR_ZONES, BLOCK};
 use crate::root::{ChunkPlace, Root, SegmentState, blocks_of};
 use crate::segments::Use;

@@ -1,10 +1,13 @@
 //! Superblock, division of the device into regions, and what `mkfs` writes. docs/formats.md#seastore
 
+pub(crate) mod anchor;
+pub(crate) mod layout;
 mod reshard;
+pub(crate) mod upgrade;
 
 pub use reshard::{FIRST_SEGMENTS, RESHARD_MAX, ReshardError, Resharded};
 
-use crate::anchor::Anchor;
+use crate::format::anchor::Anchor;
 use bytes::Bytes;
 use std::fmt;
 use types::hash::crc32c;

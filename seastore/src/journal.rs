@@ -4,14 +4,13 @@
 //! their final address when they are applied. The room for header and deltas is guessed from the
 //! turns before; a guess that was too small costs another record in the same group.
 
-pub(crate) mod change;
 pub(crate) mod digest;
 pub(crate) mod record;
 
 use crate::format::BLOCK;
+use crate::format::layout::Layout;
 use crate::journal::digest::Digest;
 use crate::journal::record::{FIRST, HEADER_BYTES, Home, MORE, RAW, RESUMED, RecordHeader};
-use crate::layout::Layout;
 use crate::segments::{Segments, Use};
 use crate::txn::ObjectName;
 use bytes::Bytes;

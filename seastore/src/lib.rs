@@ -20,7 +20,6 @@
 //! `mount` the way back from both; `store` takes transactions and answers; `cleaner` makes room. `zones`
 //! keeps the order that a device with zones asks for; [`sharing`] moves free segments between shards.
 
-mod anchor;
 mod blob;
 mod check;
 mod checkpointer;
@@ -31,11 +30,9 @@ mod driver;
 pub mod event;
 mod fetch;
 pub mod format;
-mod format_upgrade;
 mod in_place;
 mod joined_crc;
 mod journal;
-mod layout;
 mod lost_page;
 mod meta;
 mod misses;

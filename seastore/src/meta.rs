@@ -3,6 +3,7 @@
 //! Nothing here can fail or miss: what a change needs was touched before it is applied (`touch`). The
 //! same functions serve transactions and replay, so that a replayed store is the store that was.
 
+pub(crate) mod change;
 pub(crate) mod group;
 pub(crate) mod key;
 pub(crate) mod large;
@@ -11,7 +12,7 @@ pub(crate) mod touch;
 mod xattrs;
 
 use crate::format::BLOCK;
-use crate::journal::change::{Change, Moved, WrittenRun};
+use crate::meta::change::{Change, Moved, WrittenRun};
 use crate::meta::group::{Group, GroupRef, set_in_place};
 use crate::meta::large::{ValueExtent, ValueKey};
 use crate::meta::onode::{BLOCKS_MAX, Onode, OnodeRef, Run};

@@ -12,10 +12,10 @@ mod left_out;
 mod replay;
 mod zoned;
 
-use crate::anchor::{self, Anchor};
 use crate::event::{MountReport, StoreEffect, StoreError, StoreEvent};
 use crate::fetch::FetchKey;
 use crate::format::BLOCK;
+use crate::format::anchor::{self, Anchor};
 use crate::journal::Head;
 use crate::journal::record::{FIRST, HEADER_BYTES, MORE, RAW, RecordHeader};
 use crate::root::Root;

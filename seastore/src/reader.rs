@@ -5,7 +5,7 @@ use crate::event::*;
 use crate::fetch::{FetchError, FetchKey, Waiter};
 use crate::format::BLOCK;
 use crate::joined_crc::joined_crc;
-use crate::journal::change::Moved;
+use crate::meta::change::Moved;
 use crate::segments::Segments;
 use crate::store::{Io, Miss, MissKind, Phase, Store, Waiting};
 use crate::tree::TreeError;

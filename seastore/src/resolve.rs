@@ -9,7 +9,7 @@ use crate::event::{ReadError, StoreEvent};
 use crate::fetch::Staged;
 use crate::format::BLOCK;
 use crate::in_place::{Displaced, RewriteInPlace};
-use crate::journal::change::{self, Change, Moved, WrittenRun};
+use crate::meta::change::{self, Change, Moved, WrittenRun};
 use crate::meta::large::{ValueKey, ValueKind};
 use crate::meta::{EXTENT_BLOCKS, key};
 use crate::store::Store;

@@ -63,7 +63,7 @@ impl Store {
         let (mut data, mut edges, mut deltas) = (0, 0, 0);
         let (mut copies, mut large) = (false, 0);
         for (index, op) in txn.ops.iter().enumerate() {
-            op.check(index)?;
+            op.check().map_err(|what| SubmitError::Invalid { op: index, what })?;
             // Blocks at both ends may be written in part.
             data += match op {
                 TxnOp::Write { data, .. } if data.is_empty() => 0,

@@ -1,6 +1,5 @@
 //! Transactions: what callers ask the store to change, atomically.
 
-use crate::event::SubmitError;
 use crate::format::BLOCK;
 pub use crate::format::{LARGE_VALUE_BYTES_MAX, OBJECT_SIZE_MAX, VALUE_BYTES_MAX};
 use bytes::Bytes;
@@ -245,7 +244,8 @@ impl TxnOp {
         )
     }
 
-    pub(crate) fn check(&self, index: usize) -> Result<(), SubmitError> {
+    /// Returns what is out of range, if anything is.
+    pub(crate) fn check(&self) -> Result<(), &'static str> {
         let end = match self {
             Self::Write { offset, data, .. } => offset.checked_add(data.len() as u64),
             Self::Zero { offset, len, .. } | Self::Lose { offset, len, .. } => {
@@ -258,12 +258,12 @@ impl TxnOp {
             _ => Some(0),
         };
         if end.is_none_or(|end| end > OBJECT_SIZE_MAX) {
-            return Err(SubmitError::Invalid { op: index, what: "range past OBJECT_SIZE_MAX" });
+            return Err("range past OBJECT_SIZE_MAX");
         }
         if let Self::OmapSet { pairs, .. } = self
             && pairs.iter().any(|(key, _)| key.len() > OMAP_KEY_BYTES_MAX)
         {
-            return Err(SubmitError::Invalid { op: index, what: "omap key" });
+            return Err("omap key");
         }
         let value = match self {
             Self::SetXattr { value, .. } => value.len(),
@@ -272,12 +272,12 @@ impl TxnOp {
             _ => 0,
         };
         if value > LARGE_VALUE_BYTES_MAX {
-            return Err(SubmitError::Invalid { op: index, what: "length of a value" });
+            return Err("length of a value");
         }
         for o in self.objects() {
             let bytes = o.nspace.len().max(o.key.len()).max(o.name.len());
             if bytes > NAME_BYTES_MAX || o.max {
-                return Err(SubmitError::Invalid { op: index, what: "object name" });
+                return Err("object name");
             }
         }
         Ok(())

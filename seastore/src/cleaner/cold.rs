@@ -3,10 +3,10 @@
 use super::{ColdRecord, Live, STEP_BLOCKS};
 use crate::event::StoreError;
 use crate::format::BLOCK;
-use crate::journal::change::{self, Moved};
 use crate::journal::digest::{self, NO_HASH};
 use crate::journal::record::{COLD, FIRST, HEADER_BYTES, RecordHeader};
 use crate::journal::{front, gather};
+use crate::meta::change::{self, Moved};
 use crate::segments::Use;
 use crate::store::{Io, Phase, Store};
 use bytes::Bytes;

@@ -1,7 +1,7 @@
 //! What is removed in the background: omaps and blocks of objects that are gone.
 
 use crate::fetch::{FetchKey, Waiter};
-use crate::journal::change::Change;
+use crate::meta::change::Change;
 use crate::meta::touch::Toucher;
 use crate::store::Store;
 

@@ -7,7 +7,7 @@
 use super::Live;
 use crate::format::BLOCK;
 use crate::in_place::Displaced;
-use crate::journal::change::Moved;
+use crate::meta::change::Moved;
 use crate::store::Store;
 use types::HObject;
 

@@ -6,8 +6,8 @@
 //! This module only describes such a store: moving the objects is the caller's job.
 
 use super::{BLOCK, SEGMENT_BYTES_MIN, SEGMENTS_MIN, Superblock};
-use crate::anchor::Anchor;
-use crate::layout::Layout;
+use crate::format::anchor::Anchor;
+use crate::format::layout::Layout;
 use bytes::Bytes;
 use std::fmt;
 

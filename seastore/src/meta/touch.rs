@@ -1,7 +1,7 @@
 //! Walks that look at what a change will need, before anything is changed.
 
 use crate::format::BLOCK;
-use crate::journal::change::Change;
+use crate::meta::change::Change;
 use crate::meta::key;
 use crate::meta::onode::{BLOCKS_MAX, OnodeRef};
 use crate::meta::{CHUNK, GROUP, Meta, REMOVE_KEYS_MAX};

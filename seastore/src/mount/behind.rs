@@ -6,9 +6,9 @@
 
 use super::Mount;
 use crate::event::{StoreError, StoreEvent};
-use crate::journal::change::Change;
-use crate::journal::change::reader::ChangeReader;
 use crate::journal::record::{COLD, FIRST, HEADER_BYTES, MORE, RAW, RecordHeader};
+use crate::meta::change::Change;
+use crate::meta::change::reader::ChangeReader;
 use crate::store::Store;
 use bytes::{Bytes, BytesMut};
 use types::hash::crc32c;

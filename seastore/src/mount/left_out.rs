@@ -3,8 +3,8 @@
 //! An outdated object refers to the previous place of such a block. If the block has returned there, the old
 //! contents are gone, and only the checksum of the later write can verify what is there now.
 
-use crate::journal::change::{Change, Moved, WrittenRun};
 use crate::meta::Meta;
+use crate::meta::change::{Change, Moved, WrittenRun};
 use crate::txn::ObjectName;
 use std::collections::BTreeMap;
 

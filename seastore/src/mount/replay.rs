@@ -11,8 +11,8 @@
 use super::left_out::LeftOutWrites;
 use super::*;
 use crate::fetch::Waiter;
-use crate::journal::change::Change;
-use crate::journal::change::reader::ChangeReader;
+use crate::meta::change::Change;
+use crate::meta::change::reader::ChangeReader;
 use crate::meta::touch::{Needs, Toucher};
 use crate::tree::page::PAGE_BYTES;
 use crate::tree::pages::PageId;

@@ -6,8 +6,8 @@
 //! if the last two are bad, that is rot, and an older anchor may be older than what was acknowledged.
 
 use super::{Mount, Stage};
-use crate::anchor::{Anchor, Region};
 use crate::event::StoreError;
+use crate::format::anchor::{Anchor, Region};
 use crate::format::{ANCHOR_ZONES, BLOCK};
 use crate::segments::Use;
 use crate::store::{Io, Phase, Store};

@@ -2,7 +2,7 @@
 
 use super::{BATCH_MAX, Balance, ToBroker, ToShard, differs, segment_gain, usage_differs};
 use crate::format::BLOCK;
-use crate::journal::change::Change;
+use crate::meta::change::Change;
 use crate::report::Usage;
 use crate::space::{RESERVE_CLEANER, RESERVE_FREEING};
 use crate::store::{Phase, Store};

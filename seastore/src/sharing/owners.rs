@@ -1,7 +1,7 @@
 //! The owner of every segment of a device, as its mounted shards claim them.
 
+use crate::format::layout::Layout;
 use crate::format::{BLOCK, Superblock};
-use crate::layout::Layout;
 use std::fmt;
 
 /// Two shards claim one segment, so either may have overwritten the other's data.

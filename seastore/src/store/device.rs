@@ -4,7 +4,7 @@ use super::{Phase, Store};
 use crate::cleaner::GATHER_BLOCKS_MAX;
 use crate::event::{IoCompletion, StoreEffect, StoreError, StoreEvent};
 use crate::fetch::FetchKey;
-use crate::format_upgrade::SuperblockWrite;
+use crate::format::upgrade::SuperblockWrite;
 use crate::in_place::{Destination, Request};
 use crate::reader::PendingRead;
 use crate::tree::pages::PageId;

@@ -1,6 +1,5 @@
 //! Pages in memory: within a budget, copied when a checkpoint holds them, found again by the table.
 
-use crate::format::BLOCK;
 use crate::tree::generations::Generations;
 use crate::tree::page::{BadPage, PAGE_BYTES, Page, PageKind};
 use crate::tree::pages::{MissingPage, PageId, Pages};
@@ -9,6 +8,8 @@ use crate::tree::table::{PageTable, Place};
 use std::fmt;
 use std::rc::Rc;
 use types::hash::crc32c;
+
+const BLOCK: u64 = PAGE_BYTES as u64;
 
 /// What was read is not the page.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
