@@ -1,26 +1,26 @@
-//! Everything against everything: trees, reference counts, segments, accounts.
+//! The consistency check: verifies the trees, the reference counts and the space accounts against each other.
 //!
-//! [`Check`] goes through the trees page by page and keeps of them what is compared later. Block
-//! addresses and their reference counts are looked at in windows: a window of the LBA tree and one of
-//! the omap tree, then all objects, of which each takes its shares away; what is left over is wrong.
+//! [`Check`] walks the trees page by page. It examines blocks and omaps in windows: it collects a window of the LBA tree
+//! and one of the omap tree, and then walks all objects, each of which takes its references away. Whatever is left over,
+//! or is taken too often, is a finding.
 //!
-//! Memory, on top of the page cache: 1 bit per page id and per block of the region, 4 bytes per
-//! segment, and a window of a quarter of the cache budget (at least 64 KiB). A half of that takes 24
-//! bytes for 64 blocks of data and 16 more for each block with several references, the other half 32
-//! for each object with an omap. All objects are read once for each window: with a budget of 256 MiB
-//! a window holds 89 million blocks.
+//! Its memory, in addition to the page cache, is 1 bit per page ID and per block of the region, 4 bytes per segment, and
+//! a window of a quarter of the cache's size (at least 64 KiB). Half of the window takes 24 bytes per 64 data blocks and
+//! 16 more per shared block, and the other half 32 bytes per omap. All objects are read once per window. With a cache of
+//! 256 MiB a window holds 89 million blocks.
 
 pub(crate) mod walk;
 
+use crate::core::{Core, no_object};
 use crate::event::ReadError;
 use crate::format::BLOCK;
 use crate::meta::group::BlockRef;
 use crate::meta::key;
 use crate::meta::onode::OnodeRef;
 use crate::meta::{GROUP, group_of};
+use crate::miss::{Miss, MissKind};
 use crate::root::Garbage;
 use crate::segments::Use;
-use crate::store::{Miss, MissKind, Phase, Store, StoreConfig};
 use crate::tree::page::PageKind;
 use crate::tree::pages::PageId;
 use crate::txn::ObjectName;
@@ -28,21 +28,21 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use walk::{Visit, Walk, Why};
 
-/// Pages asked for together.
+/// The most pages that are fetched together.
 const AHEAD: usize = 128;
-/// Pages looked at in one step.
+/// The pages that one step examines.
 const STEP_PAGES: usize = 256;
-/// A fault that concerns more objects than this is not said of each.
+/// The most objects that are named for one lost page.
 const NAMED_MAX: usize = 100;
 
-/// Something that is wrong.
+/// An inconsistency, or damage.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Finding {
     /// A sentence without its object and address.
     pub what: String,
-    /// The object that is hurt, if it is known.
+    /// The affected object, if it is known.
     pub object: Option<ObjectName>,
-    /// Bytes from the start of the device, of the block that is wrong, if it is one.
+    /// The device offset of the affected block, if there is one.
     pub device_offset: Option<u64>,
 }
 impl Finding {
@@ -79,7 +79,7 @@ impl Bits {
     fn new(end: u64) -> Self {
         Self(vec![0; end.div_ceil(64) as usize])
     }
-    /// Whether it is new.
+    /// Inserts `n`, and returns whether it is new.
     fn set(&mut self, n: u64) -> bool {
         let (word, bit) = ((n / 64) as usize, 1 << (n % 64));
         if word >= self.0.len() {
@@ -94,18 +94,18 @@ impl Bits {
     }
 }
 
-/// 64 blocks of the window.
+/// The 64 blocks of one group in the window, as bitmaps.
 struct Shares {
     group: u64,
     present: u64,
-    /// Whose first share has not been met yet.
+    /// The blocks whose first reference has not been found yet.
     left: u64,
 }
 
 /// A block with more than one reference.
-struct More {
+struct SharedBlock {
     laddr: u64,
-    /// Shares behind the first that have not been met yet.
+    /// The references after the first that have not been found yet.
     left: u16,
     /// Its count reached the limit and is not known any more.
     stuck: bool,
@@ -126,18 +126,18 @@ enum Stage {
     Done,
 }
 
-/// What [`Store::check_step`] asks for.
+/// What [`crate::Store::check_step`] asks for.
 #[derive(Debug)]
 pub enum CheckStep {
-    /// The next step, please.
+    /// Take the next step.
     Again,
-    /// Have all of these fetched, tell [`Check::failed`] of those that cannot be, and go on.
+    /// Fetch all of these, pass those that fail to [`Check::failed`], and take the next step.
     Fetch(Vec<Miss>),
     /// There is no more to check.
     Done,
 }
 
-/// A check under way. See [`Store::check_step`].
+/// A check in progress. See [`crate::Store::check_step`].
 pub struct Check {
     stage: Stage,
     lba: Walk,
@@ -148,7 +148,7 @@ pub struct Check {
     window_bytes: usize,
     visited: u64,
     pass: u32,
-    /// A page of the tree cannot be looked at: [onode, LBA, omap].
+    /// Whether the onode tree, the LBA tree and the omap tree have a page that cannot be examined.
     lost: [bool; 3],
     pages: Bits,
     places: Bits,
@@ -156,9 +156,9 @@ pub struct Check {
     blocks: u64,
     objects: u64,
     shares: Vec<Shares>,
-    more: Vec<More>,
+    more: Vec<SharedBlock>,
     omaps: Vec<OmapKeys>,
-    /// The window goes from here, and up to the place where the walk stands.
+    /// The bounds of the current window, in groups and in omap IDs.
     lba_from: u64,
     lba_to: u64,
     omap_from: u64,
@@ -166,7 +166,7 @@ pub struct Check {
     lost_laddrs: Vec<LostLaddrs>,
     lost_omaps: Vec<(u64, u64)>,
     garbage_omaps: BTreeSet<u64>,
-    /// The object before the place in the onode tree, and pages lost since.
+    /// The last object that was examined, and the lost pages of the onode tree that have followed it.
     last_object: Option<ObjectName>,
     lost_onodes: Vec<Finding>,
 }
@@ -179,10 +179,9 @@ struct LostLaddrs {
 }
 
 impl Check {
-    /// Of a store that is mounted and idle.
-    pub fn new(store: &Store) -> Self {
-        let meta = &store.meta;
-        let budget = store.config.cache_bytes.max(StoreConfig::CACHE_BYTES_MIN);
+    pub(crate) fn of(core: &Core) -> Self {
+        let meta = &core.meta;
+        let budget = core.config.cache_budget();
         let garbage = meta.garbage.iter().filter_map(|g| match g {
             Garbage::Omap { id } => Some(*id),
             Garbage::Laddrs { .. } => None,
@@ -199,8 +198,8 @@ impl Check {
             pass: 0,
             lost: [false; 3],
             pages: Bits::new(meta.pager.id_end() as u64),
-            places: Bits::new(store.segments.end() as u64),
-            live: vec![0; store.segments.all.len()],
+            places: Bits::new(core.segments.end() as u64),
+            live: vec![0; core.segments.all.len()],
             blocks: 0,
             objects: 0,
             shares: Vec::new(),
@@ -222,18 +221,18 @@ impl Check {
     pub fn take_findings(&mut self) -> Vec<Finding> {
         std::mem::take(&mut self.findings)
     }
-    /// Objects met so far, and pages looked at. In one window each page is looked at once.
+    /// The objects and the pages that have been examined. Each page is examined once if one window suffices.
     pub fn progress(&self) -> (u64, u64) {
         (self.objects, self.visited)
     }
-    /// What [`CheckStep::Fetch`] asked for cannot be read.
+    /// Records that a fetch for [`CheckStep::Fetch`] has failed.
     pub fn failed(&mut self, miss: &Miss, error: ReadError) {
-        if let MissKind::Page(id) | MissKind::Corrupt(id) = miss.0 {
+        if let Some(id) = miss.page() {
             self.bad.insert(id, error);
         }
     }
 
-    fn say(&mut self, finding: Finding) {
+    fn report(&mut self, finding: Finding) {
         self.findings.push(finding);
     }
     fn has_full_lba_window(&self) -> bool {
@@ -244,26 +243,25 @@ impl Check {
     }
 }
 
-impl Store {
-    /// Goes on with a check of all trees, reference counts and accounts. Between its first and its
-    /// last step the store takes no transaction and no turn. Nothing is changed.
-    pub fn check_step(&self, check: &mut Check) -> CheckStep {
-        if !matches!(self.phase, Phase::Ready) {
-            check.stage = Stage::Done;
+impl Check {
+    /// Examines the next pages.
+    pub(crate) fn step(&mut self, core: &Core) -> CheckStep {
+        if !core.is_ready() {
+            self.stage = Stage::Done;
         }
         for _ in 0..STEP_PAGES {
-            let stage = std::mem::replace(&mut check.stage, Stage::Done);
+            let stage = std::mem::replace(&mut self.stage, Stage::Done);
             let stepped = match stage {
-                Stage::Begin => Ok(self.check_begin(check)),
-                Stage::Lba => self.check_lba(check),
-                Stage::Omap => self.check_omap(check),
-                Stage::Objects(walk) => self.check_objects(check, walk),
+                Stage::Begin => Ok(self.check_begin(core)),
+                Stage::Lba => self.check_lba(core),
+                Stage::Omap => self.check_omap(core),
+                Stage::Objects(walk) => self.check_objects(core, walk),
                 Stage::Done => return CheckStep::Done,
             };
             match stepped {
-                Ok(stage) => check.stage = stage,
+                Ok(stage) => self.stage = stage,
                 Err((stage, pages)) => {
-                    check.stage = stage;
+                    self.stage = stage;
                     let misses = pages.into_iter().map(|id| Miss(MissKind::Page(id)));
                     return CheckStep::Fetch(misses.collect());
                 }
@@ -272,76 +270,28 @@ impl Store {
         CheckStep::Again
     }
 
-    /// All of a check in one go; one line per finding, empty is good. After a miss, fetch and start
-    /// over, without a turn between: for stores whose metadata fit into the cache.
-    pub fn check(&self) -> Result<Vec<String>, Miss> {
-        let mut check = Check::new(self);
-        loop {
-            match self.check_step(&mut check) {
-                CheckStep::Again => {}
-                CheckStep::Fetch(mut misses) => return Err(misses.swap_remove(0)),
-                CheckStep::Done => break,
-            }
+    fn check_begin(&mut self, core: &Core) -> Stage {
+        for offset in &core.checkpoint.bad_anchors {
+            self.report(Finding::new("a copy of a checkpoint anchor is damaged").at(*offset));
         }
-        Ok(check.take_findings().iter().map(Finding::to_string).collect())
-    }
-
-    /// Gives up metadata that are in memory beyond the budget, for callers without turns.
-    pub fn trim_cache(&mut self) {
-        self.evict_values();
-        self.meta.pager.evict();
-    }
-
-    fn check_begin(&self, check: &mut Check) -> Stage {
-        for offset in &self.bad_anchors {
-            check.say(Finding::new("a copy of a checkpoint anchor is damaged").at(*offset));
-        }
-        for bad in &self.bad_copies {
+        for bad in &core.checkpoint.bad_copies {
             let why = match bad.error {
                 Some(error) => format!("cannot be read ({error})"),
                 None => "is damaged".to_owned(),
             };
             let what = format!("a copy of the checkpoint's {} {why}", bad.part);
-            check.say(Finding::new(what).at(bad.device_offset));
+            self.report(Finding::new(what).at(bad.device_offset));
         }
-        if let Err(wrong) = self.meta.pager.check() {
-            check.say(Finding::new(wrong));
+        if let Err(wrong) = core.meta.pager.check() {
+            self.report(Finding::new(wrong));
         }
         Stage::Lba
     }
 
-    fn page_offset(&self, id: PageId) -> Option<u64> {
-        self.meta.pager.place_of(id).map(|p| self.journal.device_offset(p.addr))
-    }
-
-    /// The finding about a page that cannot be looked at.
-    pub(crate) fn lost_page(&self, kind: PageKind, id: PageId, why: &Why) -> Finding {
-        let tree = match kind {
-            PageKind::Onode => "onode",
-            PageKind::Lba => "LBA",
-            PageKind::Omap => "omap",
-        };
-        let what = match why {
-            Why::Unreadable(ReadError::Metadata { error: None, .. }) => {
-                "does not match its checksum".to_owned()
-            }
-            Why::Unreadable(ReadError::Metadata { error: Some(error), .. }) => {
-                format!("cannot be read ({error})")
-            }
-            Why::Unreadable(error) => format!("cannot be read ({error})"),
-            Why::Misfit(misfit) => misfit.to_string(),
-            Why::Unknown => "does not exist, though another names it".to_owned(),
-        };
-        let finding = Finding::new(format!("page {} of the {tree} tree {what}", id.0));
-        match self.page_offset(id) {
-            Some(offset) => finding.at(offset),
-            None => finding,
-        }
-    }
-    fn page_problems(&self, check: &mut Check, id: PageId, problems: Vec<String>) {
+    fn page_problems(&mut self, core: &Core, id: PageId, problems: Vec<String>) {
         for problem in problems {
             let finding = Finding::new(format!("page {} {problem}", id.0));
-            check.say(match self.page_offset(id) {
+            self.report(match page_offset(core, id) {
                 Some(offset) => finding.at(offset),
                 None => finding,
             });
@@ -350,37 +300,37 @@ impl Store {
 
     // -- blocks ---------------------------------------------------------------------------------
 
-    fn check_lba(&self, check: &mut Check) -> Result<Stage, (Stage, Vec<PageId>)> {
-        let Check { lba, bad, pages, ahead, .. } = check;
-        let visit = lba.next(&self.meta.pager, bad, Some(pages), *ahead);
+    fn check_lba(&mut self, core: &Core) -> Result<Stage, (Stage, Vec<PageId>)> {
+        let Check { lba, bad, pages, ahead, .. } = self;
+        let visit = lba.next(&core.meta.pager, bad, Some(pages), *ahead);
         match visit.map_err(|pages| (Stage::Lba, pages))? {
             None => {
-                check.lba_to = u64::MAX;
+                self.lba_to = u64::MAX;
                 return Ok(Stage::Omap);
             }
             Some(Visit::Lost { id, why, low, high }) => {
-                check.lost[1] = true;
-                check.say(self.lost_page(PageKind::Lba, id, &why));
+                self.lost[1] = true;
+                self.report(lost_page_finding(core, PageKind::Lba, id, &why));
                 let laddr = |key: &[u8]| padded(key).saturating_mul(GROUP);
                 let (first, last) =
                     (laddr(&low), high.map_or(u64::MAX, |high| laddr(&high).max(1) - 1));
-                check.lost_laddrs.push(LostLaddrs { first, last, named: 0 });
+                self.lost_laddrs.push(LostLaddrs { first, last, named: 0 });
             }
             Some(Visit::Page { id, page, problems }) => {
-                check.visited += 1;
-                self.page_problems(check, id, problems);
+                self.visited += 1;
+                self.page_problems(core, id, problems);
                 if page.level() == 0 {
                     for i in 0..page.len() {
                         match key::lba_group(page.key(i)) {
-                            Ok(group) => self.check_group(check, group, page.value(i)),
+                            Ok(group) => self.check_group(core, group, page.value(i)),
                             Err(e) => {
-                                check.say(Finding::new(format!("a key of the LBA tree: {e}")))
+                                self.report(Finding::new(format!("a key of the LBA tree: {e}")))
                             }
                         }
                     }
                 }
-                if check.has_full_lba_window() && !check.lba.is_done() {
-                    check.lba_to = check.shares.last().map_or(0, |s| s.group + 1);
+                if self.has_full_lba_window() && !self.lba.is_done() {
+                    self.lba_to = self.shares.last().map_or(0, |s| s.group + 1);
                     return Ok(Stage::Omap);
                 }
             }
@@ -388,57 +338,57 @@ impl Store {
         Ok(Stage::Lba)
     }
 
-    fn check_group(&self, check: &mut Check, group: u64, value: &[u8]) {
+    fn check_group(&mut self, core: &Core, group: u64, value: &[u8]) {
         let mut present = 0u64;
         for (index, BlockRef { place, refs, .. }) in group_of(value).iter() {
             let laddr = group * GROUP + index as u64;
             present |= 1 << index;
             if refs > 1 {
-                check.more.push(More { laddr, left: refs - 1, stuck: refs == u16::MAX });
+                self.more.push(SharedBlock { laddr, left: refs - 1, stuck: refs == u16::MAX });
             }
-            check.blocks += 1;
-            let Some(count) = check.live.get_mut(self.segments.of(place) as usize) else {
-                check.say(Finding::new(format!("block {laddr:#x} lies outside the segments")));
+            self.blocks += 1;
+            let Some(count) = self.live.get_mut(core.segments.of(place) as usize) else {
+                self.report(Finding::new(format!("block {laddr:#x} lies outside the segments")));
                 continue;
             };
             *count += 1;
-            if !check.places.set(place as u64) {
+            if !self.places.set(place as u64) {
                 let finding =
                     Finding::new(format!("block {laddr:#x} lies where another block lies too"));
-                check.say(finding.at(self.journal.device_offset(place)));
+                self.report(finding.at(core.device_offset(place)));
             }
         }
-        check.shares.push(Shares { group, present, left: present });
+        self.shares.push(Shares { group, present, left: present });
     }
 
     // -- omaps ----------------------------------------------------------------------------------
 
-    fn check_omap(&self, check: &mut Check) -> Result<Stage, (Stage, Vec<PageId>)> {
-        let Check { omap, bad, pages, ahead, .. } = check;
-        let visit = omap.next(&self.meta.pager, bad, Some(pages), *ahead);
+    fn check_omap(&mut self, core: &Core) -> Result<Stage, (Stage, Vec<PageId>)> {
+        let Check { omap, bad, pages, ahead, .. } = self;
+        let visit = omap.next(&core.meta.pager, bad, Some(pages), *ahead);
         match visit.map_err(|pages| (Stage::Omap, pages))? {
             None => {
-                check.omap_to = u64::MAX;
-                return Ok(self.begin_objects(check));
+                self.omap_to = u64::MAX;
+                return Ok(self.begin_objects(core));
             }
             Some(Visit::Lost { id, why, low, high }) => {
-                check.lost[2] = true;
-                check.say(self.lost_page(PageKind::Omap, id, &why));
+                self.lost[2] = true;
+                self.report(lost_page_finding(core, PageKind::Omap, id, &why));
                 let last = high.map_or(u64::MAX, |high| padded(&high));
-                check.lost_omaps.push((padded(&low), last));
+                self.lost_omaps.push((padded(&low), last));
             }
             Some(Visit::Page { id, page, problems }) => {
-                check.visited += 1;
-                self.page_problems(check, id, problems);
+                self.visited += 1;
+                self.page_problems(core, id, problems);
                 if page.level() == 0 {
                     for i in 0..page.len() {
-                        check.omap_key(page.key(i));
+                        self.omap_key(page.key(i));
                     }
                 }
-                if check.has_full_omap_window() && !check.omap.is_done() {
-                    // Keys of the last one may follow.
-                    check.omap_to = check.omaps.last().map_or(0, |o| o.id);
-                    return Ok(self.begin_objects(check));
+                if self.has_full_omap_window() && !self.omap.is_done() {
+                    // The last omap may continue on the next page, so it belongs to the next window.
+                    self.omap_to = self.omaps.last().map_or(0, |o| o.id);
+                    return Ok(self.begin_objects(core));
                 }
             }
         }
@@ -447,41 +397,41 @@ impl Store {
 
     // -- objects --------------------------------------------------------------------------------
 
-    fn begin_objects(&self, check: &mut Check) -> Stage {
-        check.pass += 1;
-        check.last_object = None;
-        for garbage in &self.meta.garbage {
+    fn begin_objects(&mut self, core: &Core) -> Stage {
+        self.pass += 1;
+        self.last_object = None;
+        for garbage in &core.meta.garbage {
             if let Garbage::Laddrs { first, blocks } = garbage {
-                check.take_shares(*first, *blocks, None);
+                self.take_shares(*first, *blocks, None);
             }
         }
-        Stage::Objects(Walk::new(self.meta.onodes))
+        Stage::Objects(Walk::new(core.meta.onodes))
     }
 
     fn check_objects(
-        &self,
-        check: &mut Check,
+        &mut self,
+        core: &Core,
         mut walk: Walk,
     ) -> Result<Stage, (Stage, Vec<PageId>)> {
-        let first = check.pass == 1;
-        let seen = first.then_some(&mut check.pages);
-        match walk.next(&self.meta.pager, &check.bad, seen, check.ahead) {
+        let first = self.pass == 1;
+        let seen = first.then_some(&mut self.pages);
+        match walk.next(&core.meta.pager, &self.bad, seen, self.ahead) {
             Err(pages) => return Err((Stage::Objects(walk), pages)),
-            Ok(None) => return Ok(self.end_objects(check)),
+            Ok(None) => return Ok(self.end_objects(core)),
             Ok(Some(Visit::Lost { id, why, .. })) => {
-                check.lost[0] = true;
+                self.lost[0] = true;
                 if first {
-                    check.lost_onodes.push(self.lost_page(PageKind::Onode, id, &why));
+                    self.lost_onodes.push(lost_page_finding(core, PageKind::Onode, id, &why));
                 }
             }
             Ok(Some(Visit::Page { id, page, problems })) => {
-                check.visited += 1;
+                self.visited += 1;
                 if first {
-                    self.page_problems(check, id, problems);
+                    self.page_problems(core, id, problems);
                 }
                 for i in 0..page.len() {
                     if page.level() == 0 {
-                        self.check_object(check, id, page.key(i), page.value(i), first);
+                        self.check_object(core, id, page.key(i), page.value(i), first);
                     }
                 }
             }
@@ -489,40 +439,35 @@ impl Store {
         Ok(Stage::Objects(walk))
     }
 
-    fn check_object(
-        &self,
-        check: &mut Check,
-        page: PageId,
-        name: &[u8],
-        value: &[u8],
-        first: bool,
-    ) {
-        check.objects += first as u64;
+    fn check_object(&mut self, core: &Core, page: PageId, name: &[u8], value: &[u8], first: bool) {
+        self.objects += first as u64;
         let object: ObjectName = match key::decode_name(name) {
             Ok(o) => o.into(),
             Err(e) => {
                 if first {
                     let finding = Finding::new(format!("an object's name: {e}"));
-                    check.say(self.page_offset(page).map_or(finding.clone(), |at| finding.at(at)));
+                    self.report(
+                        page_offset(core, page).map_or(finding.clone(), |at| finding.at(at)),
+                    );
                 }
-                crate::fetch::no_object()
+                no_object()
             }
         };
         if first {
-            check.end_of_loss(Some(&object));
+            self.end_of_loss(Some(&object));
         }
         let onode = OnodeRef::stored(value);
         let (mut lost, mut lost_page) = (0u64, None);
         for run in onode.runs() {
             let (laddr, end) = (run.laddr, run.laddr + run.blocks as u64);
-            check.take_shares(laddr, run.blocks as u64, Some(&object));
-            if first && end > self.meta.next_laddr {
+            self.take_shares(laddr, run.blocks as u64, Some(&object));
+            if first && end > core.meta.next_laddr {
                 let what = format!("block {laddr:#x} was never given out");
-                check.say(Finding::new(what).of(object.clone()));
+                self.report(Finding::new(what).of(object.clone()));
             }
-            for (i, gap) in check.lost_laddrs.iter().enumerate() {
+            for (i, gap) in self.lost_laddrs.iter().enumerate() {
                 let both = laddr.max(gap.first)..end.min(gap.last.saturating_add(1));
-                let new = gap.first >= check.lba_from.saturating_mul(GROUP);
+                let new = gap.first >= self.lba_from.saturating_mul(GROUP);
                 if !both.is_empty() && new {
                     lost += both.end - both.start;
                     lost_page = Some(i);
@@ -530,101 +475,101 @@ impl Store {
             }
         }
         if let Some(i) = lost_page {
-            check.lost_laddrs[i].named += 1;
-            if check.lost_laddrs[i].named <= NAMED_MAX {
+            self.lost_laddrs[i].named += 1;
+            if self.lost_laddrs[i].named <= NAMED_MAX {
                 let what = format!("the places of up to {lost} blocks are lost with that page");
-                check.say(Finding::new(what).of(object.clone()));
+                self.report(Finding::new(what).of(object.clone()));
             }
         }
         if onode.omap_id() != 0 {
-            check.take_omap(&onode, &object);
+            self.take_omap(&onode, &object);
         }
         if first {
-            check.last_object = Some(object);
+            self.last_object = Some(object);
         }
     }
 
-    fn end_objects(&self, check: &mut Check) -> Stage {
-        if check.pass == 1 {
-            check.end_of_loss(None);
+    fn end_objects(&mut self, core: &Core) -> Stage {
+        if self.pass == 1 {
+            self.end_of_loss(None);
         }
-        check.end_window();
-        let done = check.lba_to == u64::MAX && check.omap_to == u64::MAX;
-        (check.lba_from, check.omap_from) = (check.lba_to, check.omap_to);
+        self.end_window();
+        let done = self.lba_to == u64::MAX && self.omap_to == u64::MAX;
+        (self.lba_from, self.omap_from) = (self.lba_to, self.omap_to);
         if !done {
-            return if check.lba_to == u64::MAX { Stage::Omap } else { Stage::Lba };
+            return if self.lba_to == u64::MAX { Stage::Omap } else { Stage::Lba };
         }
-        self.check_accounts(check);
-        self.check_segments(check);
+        self.check_accounts(core);
+        self.check_segments(core);
         Stage::Done
     }
 
     // -- accounts -------------------------------------------------------------------------------
 
-    fn check_accounts(&self, check: &mut Check) {
-        let [onodes, lba, omap] = check.lost;
+    fn check_accounts(&mut self, core: &Core) {
+        let [onodes, lba, omap] = self.lost;
         if !(onodes || lba || omap) {
-            let stray: Vec<u32> = self
+            let stray: Vec<u32> = core
                 .meta
                 .pager
                 .places()
-                .filter(|(id, _)| !check.pages.has(id.0 as u64) && !self.meta.pager.is_unused(*id))
+                .filter(|(id, _)| !self.pages.has(id.0 as u64) && !core.meta.pager.is_unused(*id))
                 .map(|(id, _)| id.0)
                 .collect();
             for id in stray {
-                check.say(Finding::new(format!("page {id} is in no tree")));
+                self.report(Finding::new(format!("page {id} is in no tree")));
             }
         }
-        if !onodes && check.objects != self.meta.objects {
-            let what = format!("{} objects, not {}", check.objects, self.meta.objects);
-            check.say(Finding::new(what));
+        if !onodes && self.objects != core.meta.objects {
+            let what = format!("{} objects, not {}", self.objects, core.meta.objects);
+            self.report(Finding::new(what));
         }
         if lba {
-            check.say(Finding::new(
+            self.report(Finding::new(
                 "accounts of blocks and segments are not checked, because pages of the LBA tree \
                  are lost",
             ));
             return;
         }
-        if check.blocks != self.meta.data_blocks {
-            let what = format!("{} blocks of data, not {}", check.blocks, self.meta.data_blocks);
-            check.say(Finding::new(what));
+        if self.blocks != core.meta.data_blocks {
+            let what = format!("{} blocks of data, not {}", self.blocks, core.meta.data_blocks);
+            self.report(Finding::new(what));
         }
-        for (i, s) in self.segments.all.iter().enumerate() {
-            let counted = check.live[i];
-            let at = self.journal.device_offset(self.segments.start(i as u32));
+        for (i, s) in core.segments.all.iter().enumerate() {
+            let counted = self.live[i];
+            let at = core.device_offset(core.segments.start(i as u32));
             let meta = matches!(s.usage, Use::Meta | Use::MetaClosed);
             if !meta && s.live != counted {
                 let what = format!("segment {i}: {counted} blocks live, not {}", s.live);
-                check.say(Finding::new(what).at(at));
+                self.report(Finding::new(what).at(at));
             }
             let holds_data = matches!(s.usage, Use::Journal | Use::Cold | Use::Closed);
             if counted > 0 && !holds_data {
                 let what = format!("segment {i}: live data in a {:?} segment", s.usage);
-                check.say(Finding::new(what).at(at));
+                self.report(Finding::new(what).at(at));
             }
         }
     }
 
-    fn check_segments(&self, check: &mut Check) {
+    fn check_segments(&mut self, core: &Core) {
         let mut findings = Vec::new();
-        let mut meta = vec![0u32; self.segments.all.len()];
+        let mut meta = vec![0u32; core.segments.all.len()];
         let mut add = |addr: u32, blocks: u32| {
-            if let Some(count) = meta.get_mut(self.segments.of(addr) as usize) {
+            if let Some(count) = meta.get_mut(core.segments.of(addr) as usize) {
                 *count += blocks;
             }
         };
-        if self.checkpointer.is_none() {
-            self.meta.pager.places().for_each(|(_, p)| add(p.addr, p.blocks as u32));
-            for chunk in &self.root_places.chunks {
+        if !core.meta.pager.is_frozen() {
+            core.meta.pager.places().for_each(|(_, p)| add(p.addr, p.blocks as u32));
+            for chunk in &core.checkpoint.places.chunks {
                 if *chunk != crate::root::ChunkPlace::NONE {
                     chunk.addr.into_iter().for_each(|addr| add(addr, 1));
                 }
             }
-            if let Some(root) = &self.root_places.root {
+            if let Some(root) = &core.checkpoint.places.root {
                 root.addr.into_iter().for_each(|addr| add(addr, root.blocks));
             }
-            for (i, s) in self.segments.all.iter().enumerate() {
+            for (i, s) in core.segments.all.iter().enumerate() {
                 let holds = matches!(s.usage, Use::Meta | Use::MetaClosed);
                 if holds && s.live != meta[i] {
                     findings
@@ -635,33 +580,62 @@ impl Store {
                 }
             }
         }
-        let count = |usage| self.segments.all.iter().filter(|s| s.usage == usage).count();
+        let count = |usage| core.segments.all.iter().filter(|s| s.usage == usage).count();
         for (usage, wanted) in
-            [(Use::Journal, 1), (Use::Next, 1), (Use::Free, self.segments.free_count() as usize)]
+            [(Use::Journal, 1), (Use::Next, 1), (Use::Free, core.segments.free_count() as usize)]
         {
             let found = count(usage);
             if found != wanted {
                 findings.push(format!("{found} segments are {usage:?}, not {wanted}"));
             }
         }
-        for (i, _) in self.segments.usable().filter(|(_, s)| !s.owned) {
+        for (i, _) in core.segments.usable().filter(|(_, s)| !s.owned) {
             findings.push(format!("segment {i} is in use although the shard has released it"));
         }
-        if self.journal.durable + self.journal.in_flight.len() as u64 + 1
-            != self.journal.head.sequence
+        if core.journal.durable + core.journal.in_flight.len() as u64 + 1
+            != core.journal.head.sequence
         {
             findings.push("sequences of records in flight have a gap".into());
         }
-        let held: u32 = self.segments.all.iter().map(|s| s.held).sum();
-        if self.is_idle() && held > 0 && self.segments.no_kills() {
+        let held: u32 = core.segments.all.iter().map(|s| s.held).sum();
+        if core.is_idle() && held > 0 && core.segments.no_kills() {
             findings.push(format!("{held} blocks are held though all is durable"));
         }
-        check.findings.extend(findings.into_iter().map(Finding::new));
+        self.findings.extend(findings.into_iter().map(Finding::new));
     }
 }
 
+/// The device offset of a page.
+fn page_offset(core: &Core, id: PageId) -> Option<u64> {
+    core.meta.pager.place_of(id).map(|p| core.device_offset(p.addr))
+}
+
+/// The finding about a page that cannot be examined.
+pub(crate) fn lost_page_finding(core: &Core, kind: PageKind, id: PageId, why: &Why) -> Finding {
+    let tree = match kind {
+        PageKind::Onode => "onode",
+        PageKind::Lba => "LBA",
+        PageKind::Omap => "omap",
+    };
+    let what = match why {
+        Why::Unreadable(ReadError::Metadata { error: None, .. }) => {
+            "does not match its checksum".to_owned()
+        }
+        Why::Unreadable(ReadError::Metadata { error: Some(error), .. }) => {
+            format!("cannot be read ({error})")
+        }
+        Why::Unreadable(error) => format!("cannot be read ({error})"),
+        Why::Misfit(misfit) => misfit.to_string(),
+        Why::Unknown => "does not exist, though another names it".to_owned(),
+    };
+    let finding = Finding::new(format!("page {} of the {tree} tree {what}", id.0));
+    match page_offset(core, id) {
+        Some(offset) => finding.at(offset),
+        None => finding,
+    }
+}
 impl Check {
-    /// An object has a share of each of these blocks that is there.
+    /// Takes one reference from each of these blocks that exists in the window.
     fn take_shares(&mut self, laddr: u64, blocks: u64, object: Option<&ObjectName>) {
         let end = laddr + blocks;
         let first = self.shares.partition_point(|s| s.group < laddr / GROUP);
@@ -678,12 +652,12 @@ impl Check {
             while again != 0 {
                 let laddr = start + again.trailing_zeros() as u64;
                 again &= again - 1;
-                self.take_more(laddr, object);
+                self.take_shared(laddr, object);
             }
         }
     }
 
-    fn take_more(&mut self, laddr: u64, object: Option<&ObjectName>) {
+    fn take_shared(&mut self, laddr: u64, object: Option<&ObjectName>) {
         let at = self.more.binary_search_by_key(&laddr, |m| m.laddr);
         if let Ok(i) = at
             && (self.more[i].left > 0 || self.more[i].stuck)
@@ -693,7 +667,7 @@ impl Check {
         }
         let what = format!("block {laddr:#x} has more shares than its reference count says");
         let finding = Finding::new(what);
-        self.say(match object {
+        self.report(match object {
             Some(object) => finding.of(object.clone()),
             None => finding,
         });
@@ -701,7 +675,7 @@ impl Check {
 
     fn omap_key(&mut self, stored: &[u8]) {
         match key::split_omap_key(stored) {
-            Err(e) => self.say(Finding::new(format!("a key of the omap tree: {e}"))),
+            Err(e) => self.report(Finding::new(format!("a key of the omap tree: {e}"))),
             Ok((id, _)) if self.garbage_omaps.contains(&id) => {}
             Ok((id, key)) => {
                 if self.omaps.last().is_none_or(|last| last.id != id) {
@@ -724,7 +698,7 @@ impl Check {
             let found = &mut self.omaps[i];
             (keys, header) = (found.keys, found.header);
             if std::mem::replace(&mut found.owned, true) {
-                self.say(Finding::new(format!("omap {id} has two objects")).of(object.clone()));
+                self.report(Finding::new(format!("omap {id} has two objects")).of(object.clone()));
             }
         }
         let (counted, has_header) = (onode.omap_count(), onode.omap_header_bytes() > 0);
@@ -743,10 +717,10 @@ impl Check {
                  {has_header}"
             ),
         };
-        self.say(Finding::new(what).of(object.clone()));
+        self.report(Finding::new(what).of(object.clone()));
     }
 
-    /// Objects come again, or end, after pages that are lost.
+    /// Reports the lost pages of the onode tree that lie between the last object and `next`.
     fn end_of_loss(&mut self, next: Option<&ObjectName>) {
         for mut finding in std::mem::take(&mut self.lost_onodes) {
             let after = self.last_object.as_ref().map(|o| format!(" after {o}"));
@@ -760,7 +734,7 @@ impl Check {
         }
     }
 
-    /// What no object took is wrong.
+    /// Reports the references and omaps that no object has taken, and empties the window.
     fn end_window(&mut self) {
         let more: BTreeMap<u64, u16> = self
             .more
@@ -779,20 +753,20 @@ impl Check {
         let carried = self.omaps.pop_if(|o| o.id >= self.omap_to);
         if !self.lost[0] {
             for laddr in unshared {
-                self.say(Finding::new(format!("block {laddr:#x} belongs to no object")));
+                self.report(Finding::new(format!("block {laddr:#x} belongs to no object")));
             }
             for (laddr, left) in more {
                 let what = format!("block {laddr:#x} has {left} shares fewer than are counted");
-                self.say(Finding::new(what));
+                self.report(Finding::new(what));
             }
             let strays: Vec<u64> = self.omaps.iter().filter(|o| !o.owned).map(|o| o.id).collect();
             for id in strays {
-                self.say(Finding::new(format!("omap {id} has no object")));
+                self.report(Finding::new(format!("omap {id} has no object")));
             }
         } else if !unshared.is_empty() || !more.is_empty() {
             let blocks = unshared.len() + more.len();
             let what = format!("{blocks} blocks have shares that no object has which can be read");
-            self.say(Finding::new(what));
+            self.report(Finding::new(what));
         }
         self.shares.clear();
         self.more.clear();
@@ -807,7 +781,7 @@ fn mask(first: u64, end: u64) -> u64 {
     below(end) & !below(first)
 }
 
-/// The number at the front of a key, or of the shorter key that tells pages apart.
+/// The number at the front of a key, which may be a shortened separator of an inner page.
 fn padded(key: &[u8]) -> u64 {
     let mut bytes = [0; 8];
     let len = key.len().min(8);

@@ -1,17 +1,19 @@
-//! Checkpoint: dirty pages as they were after one record, to new places; then the anchor.
+//! Checkpoints: writes the dirty pages to new places, so that a mount can skip the journal up to that point.
 //!
-//! The state is frozen between two records. Pages are written a few at a time while transactions go
-//! on, which copy what they change. Nothing that an older checkpoint refers to is written over
-//! before the anchor that names the new one is durable, twice.
+//! A checkpoint freezes the state between two journal records. It writes the frozen pages a few at a time while
+//! transactions continue, which copy the pages that they change. The changed chunks of the page table and the root
+//! follow, twice each, then a flush, and then the two copies of the anchor. Nothing that the previous checkpoint refers
+//! to is overwritten before both copies are durable.
 
-use crate::event::{StoreEffect, StoreError};
+use crate::core::{COPIES_APART, Core, RootPlaces, Unplaced};
+use crate::device::{Completion, Io};
+use crate::event::StoreError;
+use crate::format::BLOCK;
 use crate::format::anchor::{Anchor, JournalPosition, RootPlace};
-use crate::format::{ANCHOR_ZONES, BLOCK};
-use crate::root::{ChunkPlace, Root, SegmentState, blocks_of};
-use crate::segments::Use;
-use crate::store::{Io, Phase, Store};
+use crate::root::{ChunkPlace, Root, SegmentState};
+use crate::segments::{Segment, Use};
 use crate::tree::page::Page;
-use crate::tree::pages::{PageId, Pages};
+use crate::tree::pages::PageId;
 use crate::tree::table::Place;
 use bytes::Bytes;
 use std::collections::{BTreeMap, VecDeque};
@@ -20,449 +22,436 @@ use std::rc::Rc;
 use types::hash::crc32c;
 use types::node::BLOCK_SIZE;
 
-/// Most blocks of pages that are written together.
+/// The most blocks of one write, unless a page is larger.
 const WRITE_BLOCKS: u32 = 64;
-/// Such writes under way.
+/// The most writes in flight.
 const WRITES_MAX: u32 = 2;
-/// Fewest blocks between the starts of the two copies of a chunk or root: what makes
-/// one unreadable rarely reaches so far.
-pub(crate) const COPIES_APART: u32 = 16;
 
-/// Where the newest checkpoint's table chunks and root lie.
-#[derive(Debug, Clone, Default)]
-pub(crate) struct RootPlaces {
-    pub chunks: Vec<ChunkPlace>,
-    pub root: Option<RootPlace>,
+/// Runs one checkpoint at a time.
+#[derive(Default)]
+pub(crate) struct Checkpointer {
+    running: Option<Checkpoint>,
 }
 
+impl Checkpointer {
+    /// Starts a checkpoint if one is due, and submits what the running one can. Returns whether one has ended.
+    pub fn step(&mut self, core: &mut Core) -> bool {
+        if !core.is_ready() {
+            return false;
+        }
+        if self.running.is_none() && core.is_checkpoint_due() {
+            self.running = Checkpoint::start(core);
+        }
+        let Some(checkpoint) = &mut self.running else { return false };
+        checkpoint.advance(core);
+        let done = self.running.take_if(|checkpoint| checkpoint.is_durable());
+        done.map(|checkpoint| checkpoint.finish(core)).is_some()
+    }
+
+    /// Takes the result of a write or of the flush.
+    pub fn on_io(&mut self, core: &mut Core, done: &Completion) {
+        let (true, Some(checkpoint)) = (core.has_succeeded(done), &mut self.running) else {
+            return;
+        };
+        checkpoint.in_flight -= 1;
+        for (id, place) in checkpoint.pages_in_flight.remove(&done.offset).unwrap_or_default() {
+            if let Some(old) = core.meta.pager.placed(id, place) {
+                checkpoint.superseded.push((old.addr, old.blocks as u32));
+            }
+        }
+    }
+}
+
+/// What a checkpoint submits next.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Stage {
     Pages,
-    /// Chunks of the page table and the root, and all of them again.
-    Twice,
+    /// Both copies of the changed chunks of the page table and of the root.
+    Table,
     Flush,
-    /// Waits for the journal, then writes this copy of the anchor.
+    /// This copy of the anchor, once the journal is durable. 2 means that both have been submitted.
     Anchor(usize),
 }
 
-/// One write behind the pages. They are in the order of their places: first copies of changed chunks
-/// and the root, then the second ones.
+/// One write of [`Stage::Table`].
 #[derive(Debug, Clone)]
 struct TableWrite {
     place: u32,
-    /// Blocks of nothing, between the copies.
+    /// Blocks of zeros at its start, which separate the two copies on a zoned device.
     gap: u32,
-    /// Which of the changed chunks.
+    /// Indexes into the list of changed chunks.
     chunks: Range<usize>,
-    /// Blocks of the root behind them, or none.
+    /// The blocks of the root that follows the chunks; 0 if it does not.
     root: u32,
 }
+
 impl TableWrite {
     fn blocks(&self) -> u32 {
         self.gap + self.chunks.len() as u32 + self.root
     }
 }
 
-/// A checkpoint under way.
-pub(crate) struct Checkpointer {
+/// A checkpoint in progress.
+struct Checkpoint {
     stage: Stage,
-    number: u64,
-    /// Where the journal goes on after the last record that the checkpoint holds.
-    journal: JournalPosition,
-    pages: VecDeque<(PageId, Rc<Page>)>,
-    pages_blocks: u64,
-    /// What `pages_blocks` was at the start.
-    frozen_blocks: u64,
-    /// Those that have changed.
-    chunks: Vec<u32>,
-    parts: VecDeque<TableWrite>,
     root: Root,
-    /// Places that the new checkpoint does not refer to any more: (block, blocks).
-    superseded: Vec<(u32, u32)>,
+    /// Where the journal continues after the last record that the checkpoint includes.
+    journal: JournalPosition,
+    /// The frozen pages that have not been submitted.
+    pages: VecDeque<(PageId, Rc<Page>)>,
+    /// The pages of each write in flight, by its device offset. A page may be evicted and read again only once it is
+    /// where the page table says, so the table changes when the write has ended.
+    pages_in_flight: BTreeMap<u64, Vec<(PageId, Place)>>,
+    changed_chunks: Vec<u32>,
+    /// In the order of their places: the first copies, then the second ones.
+    table_writes: VecDeque<TableWrite>,
     places: RootPlaces,
-    waiting: u32,
-    /// Pages in writes under way, by device offset: they may leave the memory, and be read again,
-    /// only when they are where the table will say.
-    under_way: BTreeMap<u64, Vec<(PageId, Place)>>,
+    /// The extents that only the previous checkpoint refers to: place and blocks.
+    superseded: Vec<(u32, u32)>,
+    in_flight: u32,
+    /// The journal blocks and the replay steps that a mount saves once the checkpoint is durable.
     journal_blocks: u64,
-    steps: u64,
+    replay_steps: u64,
 }
 
-impl Checkpointer {
-    /// Blocks for which it still has to find a place; those of table and root are `parts`, about.
-    pub fn blocks_left(&self, parts: u64) -> u64 {
-        if self.stage == Stage::Pages { self.pages_blocks + parts } else { 0 }
-    }
-
-    /// The share of its pages that it has submitted, or `None` once that is all of them.
-    pub fn percent_written(&self) -> Option<u64> {
-        (self.pages_blocks > 0).then(|| 100 - 100 * self.pages_blocks / self.frozen_blocks)
-    }
-
-    /// In one write with the one before, where it lies behind that in the same copy.
-    fn add_part(&mut self, part: TableWrite) {
-        match self.parts.back_mut() {
-            Some(last)
-                if last.root == 0
-                    && last.place + last.blocks() == part.place
-                    && last.blocks() + part.blocks() <= WRITE_BLOCKS =>
-            {
-                let from =
-                    if last.chunks.is_empty() { part.chunks.start } else { last.chunks.start };
-                last.chunks = from..part.chunks.end;
-                last.root = part.root;
-            }
-            _ => self.parts.push_back(part),
+impl Checkpoint {
+    /// Freezes the state between two records. Returns `None` if the shard fails meanwhile.
+    fn start(core: &mut Core) -> Option<Self> {
+        core.commit();
+        if !core.is_ready() {
+            return None;
         }
-    }
-}
-
-impl Store {
-    /// Blocks of a root with `chunks` chunks, about.
-    pub(crate) fn root_blocks(&self, chunks: usize) -> u32 {
-        let (pgs, garbage) = (self.meta.collections.len(), self.meta.garbage.len());
-        // At worst there is a gap before each segment that the shard owns.
-        let owned = self.segments.sound_count() + self.exchange.arriving();
-        let entries = self.segments.all.len().min(2 * owned as usize);
-        blocks_of(chunks, entries, pgs, garbage)
-    }
-
-    /// `true`: one has ended.
-    pub(crate) fn step_checkpoint(&mut self) -> bool {
-        if !matches!(self.phase, Phase::Ready) {
-            return false;
+        core.checkpoint.is_requested = false;
+        if core.needs_cleaning() {
+            // A segment that this checkpoint leaves nearly empty is freed for the cost of its few other pages.
+            let segment = core.segments.blocks();
+            let most = (core.dirty_bytes_limit() as u64 / BLOCK / 4) as u32;
+            let left = core.meta.pager.places_to_leave();
+            let sparse = core.segments.sparse_meta_without(left, most.clamp(segment / 4, segment));
+            core.evacuate_meta_segments(&sparse);
         }
-        if self.checkpointer.is_none() && self.checkpoint_due() {
-            self.start_checkpoint();
-        }
-        let Some(mut checkpointer) = self.checkpointer.take() else { return false };
-        self.advance_checkpoint(&mut checkpointer);
-        let done = self.is_checkpoint_done(&checkpointer);
-        if !done {
-            self.checkpointer = Some(checkpointer);
-        }
-        done
-    }
-
-    /// Freezes the state between two records.
-    fn start_checkpoint(&mut self) {
-        self.journal.close(false, &mut self.segments);
-        self.perform_writes();
-        if !matches!(self.phase, Phase::Ready) {
-            return;
-        }
-        self.checkpoint_wanted = false;
-        if self.is_short() {
-            // Each costs no more than its pages once, and is free from then on.
-            let segment = self.segments.blocks();
-            let most = (self.dirty_bytes_wanted() as u64 / BLOCK / 4) as u32;
-            let left = self.meta.pager.places_to_leave();
-            let sparse = self.segments.sparse_meta_without(left, most.clamp(segment / 4, segment));
-            self.empty_meta_segments(&sparse);
-        }
-        let head = self.journal.head;
-        let frozen = self.meta.pager.freeze();
-        let state = |s: &crate::segments::Segment| SegmentState {
-            meta: matches!(s.usage, Use::Meta | Use::MetaClosed),
-            cold: s.cold,
-            live: s.live,
-            last_sequence: s.last_sequence,
-        };
-        let meta = &self.meta;
-        let root = Root {
-            checkpoint: self.checkpoint + 1,
-            store: self.config.superblock.store_uuid,
-            shard: self.config.shard,
-            onodes: meta.onodes.root,
-            lba: meta.lba.root,
-            omap: meta.omap.root,
-            next_laddr: meta.next_laddr,
-            next_omap: meta.next_omap,
-            objects: meta.objects,
-            data_blocks: meta.data_blocks,
-            collections: meta.collections.iter().map(|(pg, bits)| (*pg, *bits)).collect(),
-            garbage: meta.garbage.iter().cloned().collect(),
-            segments: self.segments.owned().map(|(i, s)| (i, state(s))).collect(),
-            pages: 0,
-            chunks: Vec::new(),
-        };
-        let pages_blocks = frozen.pages.iter().map(|(_, p)| p.encoded_len() as u64 / BLOCK).sum();
-        let superseded = frozen.freed_places.iter().map(|p| (p.addr, p.blocks as u32)).collect();
-        self.checkpointer = Some(Checkpointer {
+        let head = core.journal.head;
+        let frozen = core.meta.pager.freeze();
+        let blocks = frozen.pages.iter().map(|(_, page)| page.encoded_len() as u64 / BLOCK).sum();
+        core.checkpoint.unplaced = Some(Unplaced { blocks, total_blocks: blocks });
+        Some(Self {
             stage: Stage::Pages,
-            number: self.checkpoint + 1,
+            root: root_of(core),
             journal: JournalPosition {
                 sequence: head.sequence,
                 previous: head.previous,
-                place: self.segments.start(head.segment) + head.block,
+                place: core.segments.start(head.segment) + head.block,
                 segment: head.segment,
                 next: head.next,
             },
             pages: frozen.pages.into(),
-            pages_blocks,
-            frozen_blocks: pages_blocks,
-            chunks: Vec::new(),
-            parts: VecDeque::new(),
-            root,
-            superseded,
-            places: self.root_places.clone(),
-            waiting: 0,
-            under_way: BTreeMap::new(),
-            journal_blocks: self.journal.blocks,
-            steps: self.meta.steps,
-        });
+            pages_in_flight: BTreeMap::new(),
+            changed_chunks: Vec::new(),
+            table_writes: VecDeque::new(),
+            places: core.checkpoint.places.clone(),
+            superseded: frozen.freed_places.iter().map(|p| (p.addr, p.blocks as u32)).collect(),
+            in_flight: 0,
+            journal_blocks: core.journal.blocks,
+            replay_steps: core.meta.steps,
+        })
     }
 
-    /// Does what can be done without waiting.
-    fn advance_checkpoint(&mut self, c: &mut Checkpointer) {
-        while c.waiting < WRITES_MAX && matches!(self.phase, Phase::Ready) {
-            match c.stage {
-                Stage::Pages if c.pages.is_empty() && c.waiting > 0 => return,
-                Stage::Pages if c.pages.is_empty() => {
-                    c.chunks = self.meta.pager.table().take_dirty();
-                    c.stage = Stage::Twice;
-                    if self.place_parts(c).is_none() {
+    /// Submits requests until it has to wait for one.
+    fn advance(&mut self, core: &mut Core) {
+        while self.in_flight < WRITES_MAX && core.is_ready() {
+            match self.stage {
+                Stage::Pages if self.pages.is_empty() && self.in_flight > 0 => return,
+                Stage::Pages if self.pages.is_empty() => {
+                    self.changed_chunks = core.meta.pager.table().take_dirty();
+                    self.stage = Stage::Table;
+                    core.checkpoint.unplaced = None;
+                    if self.plan_table_writes(core).is_none() {
                         return;
                     }
                 }
-                Stage::Pages => self.write_pages(c),
-                Stage::Twice => match c.parts.pop_front() {
-                    None => c.stage = Stage::Flush,
-                    Some(part) => self.write_part(c, part),
+                Stage::Pages => self.write_pages(core),
+                Stage::Table => match self.table_writes.pop_front() {
+                    None => self.stage = Stage::Flush,
+                    Some(write) => self.write_table(core, write),
                 },
-                Stage::Flush if c.waiting > 0 => return,
+                Stage::Flush if self.in_flight > 0 => return,
                 Stage::Flush => {
-                    let io = self.new_io(Io::CheckpointFlush);
-                    self.out.push(StoreEffect::Flush { io });
-                    c.waiting += 1;
-                    c.stage = Stage::Anchor(0);
+                    core.device.flush(Io::Checkpoint);
+                    self.in_flight += 1;
+                    self.stage = Stage::Anchor(0);
                     return;
                 }
                 Stage::Anchor(copy) => {
-                    // What the checkpoint holds must not be newer than the journal on the device.
-                    let durable = self.journal.durable + 1 >= c.journal.sequence;
-                    if c.waiting > 0 || !durable || copy == 2 {
+                    // The checkpoint must not be newer than the journal on the device.
+                    let durable = core.journal.durable + 1 >= self.journal.sequence;
+                    if self.in_flight > 0 || !durable || copy == 2 {
                         return;
                     }
-                    self.write_anchor(c, copy);
-                    c.stage = Stage::Anchor(copy + 1);
+                    let (checkpoint, journal, root) =
+                        (self.root.checkpoint, self.journal, self.places.root);
+                    core.write_anchor(
+                        &Anchor { checkpoint, journal, root, first_segments: None },
+                        copy,
+                    );
+                    self.in_flight += 1;
+                    self.stage = Stage::Anchor(copy + 1);
                     return;
                 }
             }
         }
     }
 
-    /// Room for at most `wanted` blocks in one piece, at least `least`.
-    fn meta_place(&mut self, least: u32, wanted: u32) -> Option<(u32, u32)> {
-        let blocks = self.segments.blocks();
-        if let Some((segment, at)) = self.meta_head {
-            if blocks - at >= least {
-                let count = wanted.min(blocks - at);
-                self.meta_head = Some((segment, at + count));
-                return Some((self.segments.start(segment) + at, count));
-            }
-            self.segments.seal(segment, Use::MetaClosed, at);
-            self.meta_head = None;
-        }
-        let Some(segment) = self.segments.allocate(Use::Meta) else {
-            self.fail(StoreError::ReserveExhausted);
-            return None;
-        };
-        let count = wanted.min(blocks);
-        self.meta_head = Some((segment, count));
-        Some((self.segments.start(segment), count))
-    }
-
-    fn write_meta(&mut self, c: &mut Checkpointer, place: u32, parts: &[Bytes]) {
+    fn write(&mut self, core: &mut Core, place: u32, parts: &[Bytes]) {
         let parts: Vec<&[u8]> = parts.iter().map(AsRef::as_ref).collect();
-        let buf = self.journal.memory.join(&parts);
-        self.counters.device_bytes += buf.len() as u64;
-        self.counters.checkpoint_bytes += buf.len() as u64;
-        let offset = self.journal.device_offset(place);
-        // The flush before the anchor makes all of them durable at once.
-        self.write_device(Io::Checkpoint { device_offset: offset }, offset, buf, false);
-        c.waiting += 1;
+        let buf = core.journal.memory.join(&parts);
+        core.counters.checkpoint_bytes += buf.len() as u64;
+        // The flush before the anchor makes all of these writes durable at once.
+        core.write(Io::Checkpoint, core.device_offset(place), buf, false);
+        self.in_flight += 1;
     }
 
-    fn write_pages(&mut self, c: &mut Checkpointer) {
-        let first = c.pages[0].1.encoded_len() as u32 / BLOCK as u32;
-        let Some((start, count)) = self.meta_place(first, WRITE_BLOCKS.max(first)) else { return };
-        let mut parts = Vec::new();
-        let mut used = 0;
-        let mut written = Vec::new();
-        while let Some((id, page)) = c.pages.front() {
+    /// Submits as many of the next pages as fit in one write.
+    fn write_pages(&mut self, core: &mut Core) {
+        let first = self.pages[0].1.encoded_len() as u32 / BLOCK as u32;
+        let Some((start, count)) = allocate(core, first, WRITE_BLOCKS.max(first)) else { return };
+        let (mut parts, mut placed, mut used) = (Vec::new(), Vec::new(), 0);
+        while let Some((id, page)) = self.pages.front() {
             let blocks = page.encoded_len() as u32 / BLOCK as u32;
             if used + blocks > count {
                 break;
             }
             let bytes = page.encode(*id);
-            let place = Place::of(start + used, &bytes, page.kind());
+            placed.push((*id, Place::of(start + used, &bytes, page.kind())));
             parts.push(bytes);
-            written.push((*id, place));
             used += blocks;
-            c.pages_blocks -= blocks as u64;
-            c.pages.pop_front();
+            self.pages.pop_front();
         }
-        // What was not used goes back.
-        if let Some((_, at)) = &mut self.meta_head {
+        if let (Some((_, at)), Some(unplaced)) =
+            (&mut core.checkpoint.head, &mut core.checkpoint.unplaced)
+        {
+            // The blocks that no page has taken are allocated again by the next write.
             *at -= count - used;
+            unplaced.blocks -= used as u64;
         }
-        c.under_way.insert(self.journal.device_offset(start), written);
-        self.segments.meta_birth(start, used);
-        self.write_meta(c, start, &parts);
+        self.pages_in_flight.insert(core.device_offset(start), placed);
+        core.segments.meta_birth(start, used);
+        self.write(core, start, &parts);
     }
 
-    /// Says where chunks and root come to lie: a root names both copies of the chunks. `None`: there
-    /// is no room, and the store has failed.
-    fn place_parts(&mut self, c: &mut Checkpointer) -> Option<()> {
-        let chunks = c.chunks.len();
-        let end = c.chunks.last().map_or(0, |index| *index as usize + 1);
-        let places = &mut c.places.chunks;
+    /// Allocates space for both copies of the chunks and the root before any is written, because a root names both
+    /// copies of each chunk. Returns `None` if the shard has failed for lack of segments.
+    fn plan_table_writes(&mut self, core: &mut Core) -> Option<()> {
+        let chunks = self.changed_chunks.len();
+        let end = self.changed_chunks.last().map_or(0, |index| *index as usize + 1);
+        let places = &mut self.places.chunks;
         places.resize(places.len().max(end), ChunkPlace::NONE);
-        for index in &c.chunks {
+        for index in &self.changed_chunks {
             let old = std::mem::replace(&mut places[*index as usize], ChunkPlace::NONE);
             if old != ChunkPlace::NONE {
-                c.superseded.extend(old.addr.map(|addr| (addr, 1)));
+                self.superseded.extend(old.addr.map(|addr| (addr, 1)));
             }
         }
-        if let Some(old) = c.places.root {
-            c.superseded.extend(old.addr.map(|addr| (addr, old.blocks)));
+        if let Some(old) = self.places.root {
+            self.superseded.extend(old.addr.map(|addr| (addr, old.blocks)));
         }
-        let blocks = c.root.blocks(places.len());
+        let blocks = self.root.blocks(places.len());
         let mut root = RootPlace { addr: [0; 2], blocks, crc: 0 };
         for copy in 0..2 {
             let gap = COPIES_APART.saturating_sub(chunks as u32 + blocks);
             if copy == 1 && gap > 0 {
-                let (place, _) = self.meta_place(gap, gap)?;
-                // A zone is written without gaps.
-                if self.zones.is_some() {
-                    c.add_part(TableWrite { place, gap, chunks: 0..0, root: 0 });
+                let (place, _) = allocate(core, gap, gap)?;
+                // A zone must be written without holes.
+                if core.device.is_zoned() {
+                    self.add_table_write(TableWrite { place, gap, chunks: 0..0, root: 0 });
                 }
             }
             let mut from = 0;
             while from < chunks {
-                let wanted = WRITE_BLOCKS.min((chunks - from) as u32);
-                let (place, count) = self.meta_place(1, wanted)?;
-                self.segments.meta_birth(place, count);
+                let (place, count) = allocate(core, 1, WRITE_BLOCKS.min((chunks - from) as u32))?;
+                core.segments.meta_birth(place, count);
                 let run = from..from + count as usize;
-                c.add_part(TableWrite { place, gap: 0, chunks: run, root: 0 });
-                for (i, index) in c.chunks[from..].iter().take(count as usize).enumerate() {
-                    c.places.chunks[*index as usize].addr[copy] = place + i as u32;
+                for (place, index) in (place..).zip(&self.changed_chunks[run.clone()]) {
+                    self.places.chunks[*index as usize].addr[copy] = place;
                 }
-                from += count as usize;
+                from = run.end;
+                self.add_table_write(TableWrite { place, gap: 0, chunks: run, root: 0 });
             }
-            let (place, _) = self.meta_place(blocks, blocks)?;
-            self.segments.meta_birth(place, blocks);
-            c.add_part(TableWrite { place, gap: 0, chunks: chunks..chunks, root: blocks });
+            let (place, _) = allocate(core, blocks, blocks)?;
+            core.segments.meta_birth(place, blocks);
+            self.add_table_write(TableWrite {
+                place,
+                gap: 0,
+                chunks: chunks..chunks,
+                root: blocks,
+            });
             root.addr[copy] = place;
         }
-        c.places.root = Some(root);
+        self.places.root = Some(root);
         Some(())
     }
 
-    fn write_part(&mut self, c: &mut Checkpointer, part: TableWrite) {
-        let mut parts = vec![Bytes::from(vec![0; part.gap as usize * BLOCK_SIZE])];
-        for index in &c.chunks[part.chunks] {
-            let bytes = self.meta.pager.table().encode_chunk(*index);
-            c.places.chunks[*index as usize].crc = crc32c(!0, &bytes);
+    /// Appends a write, or merges it into the previous one if it continues that within the same copy.
+    fn add_table_write(&mut self, write: TableWrite) {
+        match self.table_writes.back_mut() {
+            Some(last)
+                if last.root == 0
+                    && last.place + last.blocks() == write.place
+                    && last.blocks() + write.blocks() <= WRITE_BLOCKS =>
+            {
+                let from =
+                    if last.chunks.is_empty() { write.chunks.start } else { last.chunks.start };
+                last.chunks = from..write.chunks.end;
+                last.root = write.root;
+            }
+            _ => self.table_writes.push_back(write),
+        }
+    }
+
+    fn write_table(&mut self, core: &mut Core, write: TableWrite) {
+        let mut parts = vec![Bytes::from(vec![0; write.gap as usize * BLOCK_SIZE])];
+        for index in &self.changed_chunks[write.chunks] {
+            let bytes = core.meta.pager.table().encode_chunk(*index);
+            self.places.chunks[*index as usize].crc = crc32c(!0, &bytes);
             parts.push(bytes);
         }
-        if part.root > 0 {
-            c.root.pages = self.meta.pager.table().len() as u32;
-            c.root.chunks = c.places.chunks.clone();
-            let bytes = c.root.encode();
-            if let Some(root) = &mut c.places.root {
+        if write.root > 0 {
+            self.root.pages = core.meta.pager.table().len() as u32;
+            self.root.chunks = self.places.chunks.clone();
+            let bytes = self.root.encode();
+            if let Some(root) = &mut self.places.root {
                 root.crc = crc32c(!0, &bytes);
             }
             parts.push(bytes.into());
         }
-        self.write_meta(c, part.place, &parts);
+        self.write(core, write.place, &parts);
     }
 
-    fn write_anchor(&mut self, c: &mut Checkpointer, copy: usize) {
-        let (checkpoint, journal, root) = (c.number, c.journal, c.places.root);
-        let anchor = Anchor { checkpoint, journal, root, first_segments: None };
-        self.append_anchor(&anchor, copy);
-        c.waiting += 1;
+    fn is_durable(&self) -> bool {
+        self.stage == Stage::Anchor(2) && self.in_flight == 0
     }
 
-    /// Writes one of the two copies of an anchor: over an older one, or behind the newest in a zone.
-    pub(crate) fn append_anchor(&mut self, anchor: &Anchor, copy: usize) {
-        let (sb, shard) = (&self.config.superblock, self.config.shard);
-        let buf = anchor.encode(&sb.store_uuid, shard);
-        let offset = match &mut self.zones {
-            None => sb.anchor_offsets(shard)[(anchor.checkpoint % 2) as usize + 2 * copy],
-            Some(zones) => zones.take_anchor(2 - copy as u32),
-        };
-        self.counters.device_bytes += buf.len() as u64;
-        self.counters.checkpoint_bytes += buf.len() as u64;
-        self.write_device(Io::Checkpoint { device_offset: offset }, offset, buf, true);
-        // The zone before may be full, and waits for nothing else.
-        (0..ANCHOR_ZONES as u32).for_each(|zone| self.run_zone(zone));
-    }
-
-    pub(crate) fn on_checkpoint_io(&mut self, device_offset: u64, result: Result<(), StoreError>) {
-        if !matches!(self.phase, Phase::Ready) {
-            return;
+    /// Makes the durable checkpoint the current one, and frees what only the previous one needed.
+    fn finish(self, core: &mut Core) {
+        core.checkpoint.number = self.root.checkpoint;
+        core.checkpoint.places = self.places;
+        // The mount marked the chunks with bad copies as changed, so they have been rewritten.
+        core.checkpoint.bad_copies.clear();
+        core.counters.checkpoints += 1;
+        core.journal.start = self.journal.sequence;
+        core.journal.blocks -= self.journal_blocks;
+        core.meta.steps -= self.replay_steps;
+        for (place, blocks) in self.superseded {
+            core.segments.meta_kill(place, blocks);
         }
-        if let Err(error) = result {
-            self.fail(error);
-            return;
-        }
-        let Some(c) = &mut self.checkpointer else { return };
-        c.waiting -= 1;
-        for (id, place) in c.under_way.remove(&device_offset).unwrap_or_default() {
-            if let Some(old) = self.meta.pager.placed(id, place) {
-                c.superseded.push((old.addr, old.blocks as u32));
-            }
+        core.meta.pager.thawed();
+        core.segments.changed();
+        core.reap_segments();
+        core.wake_space_waiter();
+        if core.needs_cleaning() {
+            let sparsest = core.segments.sparse_meta(0);
+            core.evacuate_meta_segments(&sparsest);
         }
     }
+}
 
-    fn is_checkpoint_done(&mut self, c: &Checkpointer) -> bool {
-        if c.stage != Stage::Anchor(2) || c.waiting > 0 {
-            return false;
+/// The root of the next checkpoint, without the page table.
+fn root_of(core: &Core) -> Root {
+    let state = |s: &Segment| SegmentState {
+        meta: matches!(s.usage, Use::Meta | Use::MetaClosed),
+        cold: s.cold,
+        live: s.live,
+        last_sequence: s.last_sequence,
+    };
+    let meta = &core.meta;
+    Root {
+        checkpoint: core.checkpoint.number + 1,
+        store: core.config.superblock.store_uuid,
+        shard: core.config.shard,
+        onodes: meta.onodes.root,
+        lba: meta.lba.root,
+        omap: meta.omap.root,
+        next_laddr: meta.next_laddr,
+        next_omap: meta.next_omap,
+        objects: meta.objects,
+        data_blocks: meta.data_blocks,
+        collections: meta.collections.iter().map(|(pg, bits)| (*pg, *bits)).collect(),
+        garbage: meta.garbage.iter().cloned().collect(),
+        segments: core.segments.owned().map(|(i, s)| (i, state(s))).collect(),
+        pages: 0,
+        chunks: Vec::new(),
+    }
+}
+
+/// Allocates from `least` to `wanted` contiguous blocks in a metadata segment, and returns their place and number.
+/// Returns `None` if the shard has failed for lack of segments.
+fn allocate(core: &mut Core, least: u32, wanted: u32) -> Option<(u32, u32)> {
+    let blocks = core.segments.blocks();
+    if let Some((segment, at)) = core.checkpoint.head.take_if(|(_, at)| blocks - *at < least) {
+        core.segments.seal(segment, Use::MetaClosed, at);
+    }
+    let next = || core.segments.allocate(Use::Meta).map(|segment| (segment, 0));
+    let Some((segment, at)) = core.checkpoint.head.or_else(next) else {
+        core.fail(StoreError::ReserveExhausted);
+        return None;
+    };
+    let count = wanted.min(blocks - at);
+    core.checkpoint.head = Some((segment, at + count));
+    Some((core.segments.start(segment) + at, count))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::event::StoreEffect;
+    use crate::testing::{Rig, write};
+
+    #[test]
+    fn the_anchors_follow_the_flush_one_at_a_time() {
+        let (mut rig, mut checkpointer) = (Rig::new(), Checkpointer::default());
+        rig.commit(vec![write(1, 0, 1, 1)]);
+        assert!(!checkpointer.step(&mut rig.core) && rig.run_device().is_empty(), "none is due");
+        rig.core.checkpoint.is_requested = true;
+        let mut rounds: Vec<Vec<u64>> = Vec::new();
+        while !checkpointer.step(&mut rig.core) {
+            let completions = rig.run_device();
+            completions.iter().for_each(|done| checkpointer.on_io(&mut rig.core, done));
+            rounds.push(completions.iter().map(|done| done.offset).collect());
         }
-        self.checkpoint = c.number;
-        self.counters.checkpoints += 1;
-        self.journal.start = c.journal.sequence;
-        self.journal.blocks -= c.journal_blocks;
-        self.meta.steps -= c.steps;
-        self.root_places = c.places.clone();
-        // The chunks among them counted as changed.
-        self.bad_copies.clear();
-        for (place, blocks) in &c.superseded {
-            self.segments.meta_kill(*place, *blocks);
-        }
-        self.meta.pager.thawed();
-        self.segments.changed();
-        self.reap_segments();
-        self.say_room();
-        if self.is_short() {
-            let sparsest = self.segments.sparse_meta(0);
-            self.empty_meta_segments(&sparsest);
-        }
-        true
+        let [_, odd, _, odd_again] = rig.core.config.superblock.anchor_offsets(0);
+        assert_eq!(rounds[rounds.len() - 3..], [[0], [odd], [odd_again]]);
+        assert_eq!((rig.core.checkpoint.number, rig.core.journal.blocks), (1, 0));
     }
 
-    /// Makes the pages of segments dirty, so that the next checkpoint writes them elsewhere: those
-    /// that are in memory now, the others once they are.
-    pub(crate) fn empty_meta_segments(&mut self, segments: &[u32]) {
-        if segments.is_empty() {
-            return;
+    #[test]
+    fn a_checkpoint_holds_the_state_at_its_start() {
+        let (mut rig, mut checkpointer) = (Rig::new(), Checkpointer::default());
+        rig.commit(vec![write(1, 0, 1, 1)]);
+        rig.core.checkpoint.is_requested = true;
+        checkpointer.step(&mut rig.core);
+        // This transaction never reaches the device, because its record stays open.
+        rig.apply(vec![write(2, 0, 1, 2)]);
+        while !checkpointer.step(&mut rig.core) {
+            rig.run_device().iter().for_each(|done| checkpointer.on_io(&mut rig.core, done));
         }
-        let all = &self.segments;
-        let in_them = |place: u32| segments.contains(&all.of(place));
-        for (index, chunk) in self.root_places.chunks.iter().enumerate() {
-            if *chunk != ChunkPlace::NONE && chunk.addr.into_iter().any(in_them) {
-                self.meta.pager.table().make_dirty(index as u32);
-            }
+        let after = rig.remounted().core;
+        assert_eq!(
+            (after.checkpoint.number, after.meta.objects, after.meta.data_blocks),
+            (1, 1, 1)
+        );
+    }
+
+    #[test]
+    fn the_anchor_waits_for_the_journal() {
+        let (mut rig, mut checkpointer) = (Rig::new(), Checkpointer::default());
+        rig.apply(vec![write(1, 0, 1, 1)]);
+        rig.core.commit();
+        let mut record: Vec<StoreEffect> = Vec::new();
+        rig.core.device.take_effects(&mut record);
+        rig.core.checkpoint.is_requested = true;
+        for _ in 0..10 {
+            assert!(!checkpointer.step(&mut rig.core));
+            rig.run_device().iter().for_each(|done| checkpointer.on_io(&mut rig.core, done));
         }
-        for id in self.meta.pager.pages_where(in_them) {
-            if self.meta.pager.is_resident(id) {
-                self.meta.pager.rewrite(id);
-            } else {
-                self.want_rewrite(id);
-            }
-        }
+        assert_eq!(checkpointer.running.unwrap().stage, Stage::Anchor(0));
     }
 }

@@ -1,551 +1,438 @@
-//! Cleaner: moves live blocks out of segments of records when free ones get few.
+//! The cleaner frees segments by moving their live blocks elsewhere.
 //!
-//! It reads a victim from its start. The records say which logical addresses were written there,
-//! the LBA tree says which of them still are. Those are verified and appended to a segment of the
-//! cleaner's own, in records of the same form; when they are durable, a `Move` in the journal gives
-//! up the old places. A crash at any moment finds each block in one of the two places.
+//! Blocks come from two sources: the segments that are being cleaned (`victim`), and scattered ranges that are written
+//! contiguously (`gather`). Only one source is active at a time. The blocks are appended to cold segments (`cold`), and
+//! once that is durable, a `Move` in the journal gives up their old places. A crash at any moment therefore finds each
+//! block in one of the two places. docs/design/0003-seastore.md#cleaner
 
 mod cold;
-mod garbage;
 mod gather;
 mod scattered;
-mod victims;
+mod victim;
 
-use crate::event::{Corrupt, StoreEvent};
-use crate::fetch::{FetchKey, Waiter, no_object};
+pub(crate) use cold::LiveBlock;
+pub(crate) use gather::BLOCKS_MAX as GATHER_BLOCKS_MAX;
+
+use crate::core::{Core, RESERVE_CLEANER, RESERVE_FREEING, Waiter};
+use crate::device::Completion;
 use crate::format::BLOCK;
-use crate::journal::record::{COLD, HEADER_BYTES, RAW, RecordHeader};
-use crate::meta::change::reader::ChangeReader;
 use crate::meta::change::{Change, Moved};
 use crate::meta::touch::{Needs, Toucher};
-use crate::segments::{Segments, VISITS_MAX};
-use crate::space::{RESERVE_CLEANER, RESERVE_FREEING};
-use crate::store::{Io, Phase, Store};
-use crate::tree::TreeError;
-use crate::tree::pages::{MissingPage, PageId, Pages};
+use crate::tree::pages::PageId;
 use bytes::Bytes;
-use cold::Head;
-pub(crate) use gather::BLOCKS_MAX as GATHER_BLOCKS_MAX;
-use scattered::ScatteredReads;
-use std::collections::{BTreeSet, VecDeque};
-use types::hash::crc32c;
-use types::node::{BLOCK_SIZE, IoError};
+use cold::{ColdRecord, ColdWriter, Order, RECORD_BLOCKS};
+use gather::Gatherer;
+use types::HObject;
+use types::node::IoError;
+use victim::Victim;
 
-/// Most blocks that one step reads, unless a record is larger. A record of moved blocks has
-/// no more.
-const STEP_BLOCKS: u32 = 256;
-/// Blocks that were read, or are being read, and are not at their new place, at most.
-const UNDER_WAY_MAX: u32 = 4 * STEP_BLOCKS;
-/// A block that was written to the victim.
-#[derive(Debug, Clone, Copy)]
-struct Candidate {
-    laddr: u64,
-    place: u32,
-}
+/// The most victims at once.
+const VICTIMS_MAX: usize = 4;
+/// The most blocks that are being read, or have been read and are not at their new places yet.
+const IN_TRANSIT_MAX: u32 = 4 * RECORD_BLOCKS;
 
-/// A live block on its way.
-pub(crate) struct Live {
-    pub moved: Moved,
-    pub crc: u32,
-    pub block: Bytes,
-}
-
-/// What went into one record: the place of the first block, and where they were.
-struct ColdRecord {
-    to: u32,
-    moves: Vec<Moved>,
-    /// Device writes that have not ended.
-    waiting: u32,
-}
-
-enum State {
-    /// What follows is to be read, if there is more.
-    Next,
-    Reading {
-        blocks: u32,
-    },
-    /// Waits for pages of the LBA tree.
-    Looking {
-        start: u32,
-        buf: Bytes,
-        candidates: Vec<Candidate>,
-    },
-}
-
-/// A segment being cleaned.
-struct Victim {
-    segment: u32,
-    /// Next block to read, within the segment.
-    at: u32,
-    /// Of the last record seen: older ones behind it are of an earlier use of the segment.
-    sequence: u64,
-    state: State,
-    /// Something in it could not be moved.
-    bad: bool,
-    /// Fewest blocks of the next read.
-    least: u32,
-    /// Blocks that the last steps gain once the segment is free.
-    gain: u32,
-    /// Blocks of it that are on their way.
-    left: u32,
-    /// What cleaning it gains, as it was when that began.
-    dead: u32,
-}
-
-/// Who waits for pages.
+/// A step that may wait for pages.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Wait {
-    Look { segment: u32 },
+enum Step {
+    Lookup { segment: u32 },
     Moves,
+}
+
+/// Lets one step at a time fetch pages. A step needs its pages together, which may be more than the cache holds, so
+/// nothing is evicted while one waits.
+#[derive(Default)]
+struct PageWait {
+    waiting: Option<Step>,
+    /// A step has got its pages, and the cache has not been trimmed since.
+    is_eviction_due: bool,
+}
+
+impl PageWait {
+    /// Fetches pages for `step`, unless another step has the turn.
+    fn fetch(&mut self, core: &mut Core, step: Step, pages: Vec<PageId>) {
+        if self.waiting.is_none() && !self.is_eviction_due {
+            self.waiting = Some(step);
+        }
+        if self.waiting == Some(step) {
+            core.fetch_pages(pages, Waiter::Cleaner);
+        }
+    }
+
+    fn end(&mut self, step: Step) {
+        if self.waiting.take_if(|waiting| *waiting == step).is_some() {
+            self.is_eviction_due = true;
+        }
+    }
 }
 
 #[derive(Default)]
 pub(crate) struct Cleaner {
     victims: Vec<Victim>,
-    /// For blocks that move for the first time, and for those that moved before. What is left of a
-    /// journal segment is cold data and hot data that are about to die; without a place of their
-    /// own the latter make every cold segment sparse soon.
-    heads: [Head; 2],
-    /// Written; the journal is to be told.
-    moves: VecDeque<ColdRecord>,
-    sequence: u64,
-    /// One at a time: it needs the pages of one step together, which may be more than the cache
-    /// holds.
-    waits: Option<Wait>,
-    /// A step has waited for pages, and none has been evicted since.
-    fed: bool,
-    /// Pages to be made dirty once they are in memory.
-    rewrites: Vec<PageId>,
-    /// While segments are cleaned, operations begin until the journal has appended this many blocks.
-    allowance: u64,
-    /// While blocks of reads are moved, the segments that they come from. There is no victim then.
-    gathered_from: BTreeSet<u32>,
-    /// Blocks that were gathered since the mount.
-    gathered: u64,
-    scattered: ScatteredReads,
-}
-impl Cleaner {
-    pub fn is_cleaning(&self) -> bool {
-        !self.victims.is_empty()
-    }
-    pub fn is_gathering(&self) -> bool {
-        !self.gathered_from.is_empty()
-    }
-    pub fn gathers_from(&self, segment: u32) -> bool {
-        self.gathered_from.contains(&segment)
-    }
-    pub fn waits_for_pages(&self) -> bool {
-        self.waits.is_some()
-    }
-    /// Whether `who` may ask for pages.
-    fn may_wait(&mut self, who: Wait) -> bool {
-        if self.waits.is_none() && !self.fed {
-            self.waits = Some(who);
-        }
-        self.waits == Some(who)
-    }
-    fn waited(&mut self, who: Wait) {
-        if self.waits == Some(who) {
-            self.waits = None;
-            self.fed = true;
-        }
-    }
-    /// Blocks that are read or wait to be written.
-    fn under_way(&self) -> u32 {
-        let of_victim = |v: &Victim| match &v.state {
-            State::Next => 0,
-            State::Reading { blocks } => *blocks,
-            State::Looking { buf, .. } => (buf.len() / BLOCK_SIZE) as u32,
-        };
-        let of_head =
-            |h: &Head| h.pool.len() + h.writing.iter().map(|p| p.moves.len()).sum::<usize>();
-        let heads: usize = self.heads.iter().map(of_head).sum();
-        self.victims.iter().map(of_victim).sum::<u32>() + heads as u32
-    }
-    /// Nothing happens unless something new is begun.
-    fn is_still(&self) -> bool {
-        self.moves.is_empty()
-            && self.heads.iter().all(|h| h.writing.is_empty())
-            && self.victims.iter().all(|v| matches!(v.state, State::Next))
-    }
-    fn victim_of(&mut self, segment: u32) -> Option<&mut Victim> {
-        self.victims.iter_mut().find(|v| v.segment == segment)
-    }
-    /// The moves of one change each. Their addresses ascend, and they are of one victim if there are any.
-    fn changes_of<'a>(
-        &self,
-        segments: &'a Segments,
-        moves: &'a [Moved],
-    ) -> impl Iterator<Item = &'a [Moved]> + use<'a> {
-        let is_gathering = self.is_gathering();
-        moves.chunk_by(move |a, b| {
-            a.laddr < b.laddr && (is_gathering || segments.of(a.from) == segments.of(b.from))
-        })
-    }
+    gatherer: Gatherer,
+    cold: ColdWriter,
+    pages: PageWait,
 }
 
-impl Store {
-    /// Does what can be done without waiting. Only at the end of a turn.
-    pub(crate) fn step_cleaner(&mut self) {
-        self.finish_rewrites();
-        if self.cleaner.victims.is_empty() || !self.is_below_wanted() {
-            self.cleaner.allowance = self.journal.appended + self.segments.blocks() as u64;
+impl Cleaner {
+    /// Does all that can be done without waiting. Call it only between transactions.
+    pub fn step(&mut self, core: &mut Core) {
+        core.rewrite_fetched_pages();
+        if self.victims.is_empty() || !core.is_below_free_target() {
+            core.claims.cleaner.allowance = core.journal.appended + core.segments.blocks() as u64;
         }
         loop {
-            if std::mem::take(&mut self.cleaner.fed) {
-                self.evict_pages();
+            if std::mem::take(&mut self.pages.is_eviction_due) {
+                self.evict_pages(core);
             }
-            while matches!(self.phase, Phase::Ready) && self.one_round() {}
-            if !self.cleaner.fed {
+            while core.is_ready() && self.run_round(core) {}
+            if !self.pages.is_eviction_due {
                 break;
             }
         }
-        if matches!(self.phase, Phase::Ready) {
-            self.say_room();
+        if core.is_ready() {
+            core.wake_space_waiter();
         }
     }
 
-    /// Whether there is more to do without waiting.
-    fn one_round(&mut self) -> bool {
-        let mut goes_on = self.apply_moves();
-        if self.cleaner.is_gathering() {
-            return self.step_gathering() || goes_on;
+    /// Trims the page cache, unless a step of the cleaner or of the write queue is collecting its pages.
+    pub fn evict_pages(&self, core: &mut Core) {
+        if !core.claims.queue.pins_pages && self.pages.waiting.is_none() {
+            core.meta.pager.evict();
         }
-        goes_on |= self.step_victims();
-        goes_on |= self.write_record(0, false) | self.write_record(1, false);
-        goes_on || self.is_short() && self.choose_victim() || self.write_rest()
     }
 
-    /// Pages that the cleaner waited for came in, or did not.
-    pub(crate) fn continue_cleaner(&mut self) {
-        self.finish_rewrites();
-        match self.cleaner.waits {
-            Some(Wait::Moves) => drop(self.apply_moves()),
-            Some(Wait::Look { .. }) => drop(self.step_victims()),
+    /// Resumes the step that waits, after a fetch for [`Waiter::Cleaner`] has ended.
+    pub fn on_fetched(&mut self, core: &mut Core) {
+        core.rewrite_fetched_pages();
+        match self.pages.waiting {
+            Some(Step::Moves) => drop(self.apply_moves(core)),
+            Some(Step::Lookup { .. }) => drop(self.step_victims(core)),
             None => {}
         }
     }
 
-    /// Whether something changed.
-    fn step_victims(&mut self) -> bool {
-        let mut changed = false;
-        let mut i = 0;
-        while i < self.cleaner.victims.len() && matches!(self.phase, Phase::Ready) {
-            let mut victim = self.cleaner.victims.swap_remove(i);
-            changed |= match std::mem::replace(&mut victim.state, State::Next) {
-                State::Next if victim.at < self.segments.blocks() => self.read_step(&mut victim),
-                State::Next => false,
-                State::Looking { start, buf, candidates } => {
-                    self.sort_out(&mut victim, start, buf, candidates)
-                }
-                reading => {
-                    victim.state = reading;
+    pub fn on_victim_read(
+        &mut self,
+        core: &mut Core,
+        segment: u32,
+        result: Result<Bytes, IoError>,
+    ) {
+        let index = self.victims.iter().position(|victim| victim.segment() == segment);
+        let Some(index) = index.filter(|_| core.is_ready()) else { return };
+        let mut victim = self.victims.swap_remove(index);
+        victim.on_read(core, result);
+        self.victims.push(victim);
+    }
+
+    pub fn on_cold_written(&mut self, core: &mut Core, stream: usize, to: u32, done: &Completion) {
+        if core.has_succeeded(done) {
+            self.cold.on_written(stream, to);
+        }
+    }
+
+    /// Returns whether there is more to do without waiting.
+    fn run_round(&mut self, core: &mut Core) -> bool {
+        let mut has_progressed = self.apply_moves(core);
+        if self.is_gathering() {
+            return self.gatherer.step(core, &mut self.cold) || has_progressed;
+        }
+        has_progressed |= self.step_victims(core);
+        for stream in 0..2 {
+            has_progressed |= self.cold.write_record(core, stream, Order::ByVictim, false);
+        }
+        has_progressed || core.needs_cleaning() && self.choose_victim(core) || self.write_rest(core)
+    }
+
+    /// Whether nothing will happen unless something new is begun.
+    fn is_stalled(&self) -> bool {
+        !self.cold.has_records()
+            && self.victims.iter().all(|victim| victim.blocks_in_hand().is_none())
+    }
+
+    /// Writes blocks that do not fill a record, if there is nothing else to do.
+    fn write_rest(&mut self, core: &mut Core) -> bool {
+        // Where victims gain little, the blocks of both streams live long, and a header costs more than mixing them.
+        let may_mix =
+            self.victims.iter().all(|victim| victim.dead_blocks() < core.segments.blocks() / 4);
+        self.is_stalled() && self.cold.write_rest(core, may_mix)
+    }
+
+    /// Advances each victim by one step, and ends those that are done. Returns whether anything has changed.
+    fn step_victims(&mut self, core: &mut Core) -> bool {
+        let (mut has_progressed, mut index) = (false, 0);
+        while index < self.victims.len() && core.is_ready() {
+            let mut victim = self.victims.swap_remove(index);
+            has_progressed |= self.step_victim(core, &mut victim);
+            if victim.is_done(core) {
+                earn(core, victim.take_gain());
+                victim.end(core);
+                has_progressed = true;
+                continue;
+            }
+            self.victims.push(victim);
+            let last = self.victims.len() - 1;
+            self.victims.swap(index, last);
+            index += 1;
+        }
+        core.claims.cleaner.is_cleaning = !self.victims.is_empty();
+        has_progressed
+    }
+
+    /// `victim` is not in `self.victims` meanwhile.
+    fn step_victim(&mut self, core: &mut Core, victim: &mut Victim) -> bool {
+        if victim.needs_lookup() {
+            let step = Step::Lookup { segment: victim.segment() };
+            return match victim.take_live_blocks(core) {
+                Err(pages) => {
+                    self.pages.fetch(core, step, pages);
                     false
                 }
+                Ok(blocks) => {
+                    self.pages.end(step);
+                    self.cold.push_read(victim.stream(core), blocks);
+                    true
+                }
             };
-            let read = matches!(victim.state, State::Next) && victim.at >= self.segments.blocks();
-            if read && victim.left == 0 {
-                self.earn(victim.gain);
-                self.end_visit(&victim);
-                changed = true;
-                continue;
-            }
-            self.cleaner.victims.push(victim);
-            let last = self.cleaner.victims.len() - 1;
-            self.cleaner.victims.swap(i, last);
-            i += 1;
         }
-        changed
+        victim.read_next(core, |core, blocks| {
+            let in_hand: u32 = self.victims.iter().filter_map(Victim::blocks_in_hand).sum();
+            let is_saturated =
+                in_hand + self.cold.blocks() + blocks > IN_TRANSIT_MAX && !self.is_stalled();
+            !is_saturated && !core.is_ahead_of_checkpoint()
+        })
     }
 
-    /// Lets operations write as much as a step of the cleaner gains: more while there is more room
-    /// than half a segment, less when there is less. So they go on in small steps all the time, and
-    /// do not use up what is left to wait then for whole segments.
-    fn earn(&mut self, gain: u32) {
-        let segment = self.segments.blocks() as u64;
-        let room = self.writable_bytes(RESERVE_CLEANER + RESERVE_FREEING) / BLOCK;
-        let room = room.saturating_sub(self.cleaner_lead());
-        // Operations must leave free segments for the broker, or it would never get any.
-        let room = room.saturating_sub(if self.exchange.owes() { 2 * segment } else { 0 });
-        // From a quarter of the gain to four times as much.
-        let share = (room * 8 / segment).clamp(1, 16);
-        let most = self.journal.appended + segment;
-        self.cleaner.allowance = most.min(self.cleaner.allowance + gain as u64 * share / 4);
-    }
-    /// Whether operations have written what the cleaner allows.
-    pub(crate) fn is_paced(&self) -> bool {
-        !self.cleaner.victims.is_empty()
-            && self.is_below_wanted()
-            && self.journal.appended >= self.cleaner.allowance
-    }
-
-    fn end_visit(&mut self, victim: &Victim) {
-        self.counters.segments_cleaned += 1;
-        let s = self.segments.get(victim.segment);
-        s.cleaning = false;
-        if victim.bad || s.live > 0 {
-            s.visits += 1;
-        }
-        self.segments.changed();
-        self.reap_segments();
-    }
-
-    /// Asks for the next part, unless too much is under way. `true`: there is no need, nothing in it
-    /// is live any more.
-    fn read_step(&mut self, victim: &mut Victim) -> bool {
-        if self.segments.all[victim.segment as usize].live == 0 {
-            victim.gain += self.segments.blocks() - victim.at;
-            victim.at = self.segments.blocks();
-            return true;
-        }
-        let left = self.readable_blocks(victim.segment).saturating_sub(victim.at);
-        if left == 0 {
-            victim.gain += self.segments.blocks() - victim.at;
-            victim.at = self.segments.blocks();
-            return true;
-        }
-        let blocks = STEP_BLOCKS.max(victim.least).min(left);
-        let under_way = self.cleaner.under_way();
-        let is_saturated = under_way + blocks > UNDER_WAY_MAX && !self.cleaner.is_still();
-        if is_saturated || self.is_ahead_of_checkpoint() {
+    /// Begins to clean another segment, if that is needed and safe. Returns whether it has.
+    fn choose_victim(&mut self, core: &mut Core) -> bool {
+        // Another victim is better than a record for the last few blocks.
+        let has_few_blocks = (1..RECORD_BLOCKS as usize / 2).contains(&self.cold.pooled_blocks());
+        // Where each victim gains little, several together fill records. Otherwise more only make operations wait.
+        let dead: u32 = self.victims.iter().map(Victim::dead_blocks).sum();
+        let gains_much = dead >= core.segments.blocks() / 8 * 3;
+        if self.victims.len() >= VICTIMS_MAX
+            || gains_much
+            || self.will_reach_target(core) && !has_few_blocks
+        {
             return false;
         }
-        let place = self.segments.start(victim.segment) + victim.at;
-        let offset = self.journal.device_offset(place);
-        let segment = victim.segment;
-        self.read_device(Io::Clean { segment }, offset, blocks as usize * BLOCK_SIZE);
-        victim.state = State::Reading { blocks };
-        false
-    }
-
-    pub(crate) fn on_clean_read(&mut self, segment: u32, result: Result<Bytes, IoError>) {
-        if !matches!(self.phase, Phase::Ready) {
-            return;
+        if core.segments.free_count() <= core.checkpoint_segments() && !core.journal.is_idle() {
+            // Earlier victims are free once the journal is durable. Until then another one would take the segments
+            // that a checkpoint needs.
+            return false;
         }
-        let Some(i) = self.cleaner.victims.iter().position(|v| v.segment == segment) else {
-            return;
+        let Some(segment) = core.segments.victim(core.journal.start, core.journal.newest()) else {
+            if self.victims.is_empty() {
+                self.request_checkpoint(core);
+            }
+            return false;
         };
-        let mut victim = self.cleaner.victims.swap_remove(i);
-        let start = self.segments.start(segment) + victim.at;
-        match result {
-            Ok(buf) => self.take_step(&mut victim, start, buf),
-            Err(error) => {
-                let device_offset = self.journal.device_offset(start);
-                let object = no_object();
-                self.events.push(StoreEvent::Unreadable { object, device_offset, error });
-                victim.bad = true;
-                victim.at = self.segments.blocks();
-                victim.state = State::Next;
-            }
-        }
-        self.cleaner.victims.push(victim);
-    }
-
-    /// Collects what the whole records in `buf` say was written to the victim.
-    fn take_step(&mut self, victim: &mut Victim, start: u32, buf: Bytes) {
-        let read = (buf.len() / BLOCK_SIZE) as u32;
-        let mut candidates = Vec::new();
-        let mut at = 0;
-        let mut ended = false;
-        while at < read {
-            let bytes = buf.slice(at as usize * BLOCK_SIZE..);
-            let header = RecordHeader::decode(&bytes, &self.journal.home(start + at));
-            let Some(header) = header.filter(|h| h.sequence > victim.sequence) else {
-                ended = true;
-                break;
-            };
-            let total = header.total_blocks() as u32;
-            if at + total > read {
-                // One that a crash has torn ends before its length: behind a zone's write pointer
-                // nothing can be read.
-                if victim.at + at + total > self.readable_blocks(victim.segment) {
-                    ended = true;
-                } else {
-                    victim.least = total;
-                }
-                break;
-            }
-            victim.sequence = header.sequence;
-            at += total;
-            let deltas = bytes.slice(HEADER_BYTES..HEADER_BYTES + header.delta_bytes as usize);
-            if crc32c(!0, &deltas) != header.delta_crc || header.flags & RAW != 0 {
-                victim.bad |= header.flags & RAW == 0;
-                continue;
-            }
-            self.candidates(victim, deltas, header.flags & COLD != 0, &mut candidates);
-        }
-        let next = if ended { self.segments.blocks() } else { victim.at + at };
-        victim.gain += next - victim.at;
-        victim.at = next;
-        if at > 0 {
-            victim.least = 1;
-        }
-        victim.state = State::Looking { start, buf, candidates };
-    }
-
-    /// Appends the data blocks of one record. A move describes them only in a cold record: in the journal it
-    /// refers to a block of another record, which may be in the same segment.
-    fn candidates(&self, victim: &Victim, deltas: Bytes, is_cold: bool, out: &mut Vec<Candidate>) {
-        let mut reader = ChangeReader::new(deltas, self.segments.end(), None);
-        let own = |place: u32| self.segments.of(place) == victim.segment;
-        while let Some(Ok(change)) = reader.next() {
-            match change {
-                Change::Write { runs, .. } => {
-                    for run in runs {
-                        for i in 0..run.blocks {
-                            if own(run.place + i) {
-                                let (laddr, place) = (run.laddr + i as u64, run.place + i);
-                                out.push(Candidate { laddr, place });
-                            }
-                        }
-                    }
-                }
-                Change::Move { to, moves } if is_cold && own(to) => {
-                    let places = to..;
-                    let found = places.zip(moves);
-                    out.extend(found.map(|(place, m)| Candidate { laddr: m.laddr, place }));
-                }
-                _ => {}
-            }
-        }
-    }
-
-    /// Which of the candidates are live, for the pool. `false`: pages are missing.
-    fn sort_out(
-        &mut self,
-        victim: &mut Victim,
-        start: u32,
-        buf: Bytes,
-        candidates: Vec<Candidate>,
-    ) -> bool {
-        let wait = Wait::Look { segment: victim.segment };
-        let mut live = Vec::new();
-        let mut missing = Vec::new();
-        for c in &candidates {
-            match self.meta.block(c.laddr) {
-                Ok(Some((place, crc, _))) if place == c.place => live.push((*c, crc)),
-                Ok(_) => {}
-                Err(TreeError::Missing(MissingPage(id))) => missing.push(id),
-                Err(TreeError::Corrupt { .. }) => victim.bad = true,
-            }
-        }
-        let unreadable = |id: &PageId| self.fetching.page_error(*id).is_some();
-        if missing.iter().any(unreadable) {
-            // Whatever hangs on that page stays where it is.
-            victim.bad = true;
-        } else if !missing.is_empty() {
-            if self.cleaner.may_wait(wait) {
-                for id in missing {
-                    self.want(FetchKey::Page(id), Waiter::Cleaner);
-                }
-            }
-            victim.state = State::Looking { start, buf, candidates };
+        if !self.victims.is_empty() && !self.has_output_for(core, segment) {
             return false;
         }
-        self.cleaner.waited(wait);
-        let generation = self.segments.all[victim.segment as usize].cold as usize;
-        let before = self.cleaner.heads[generation].pool.len();
-        live.sort_unstable_by_key(|(c, _): &(Candidate, u32)| c.laddr);
-        live.dedup_by_key(|(c, _)| c.laddr);
-        for (c, crc) in live {
-            let from = (c.place - start) as usize * BLOCK_SIZE;
-            let block = buf.slice(from..from + BLOCK_SIZE);
-            let found = crc32c(!0, &block);
-            if found != crc {
-                let device_offset = self.journal.device_offset(c.place);
-                let object = no_object();
-                let corrupt = Corrupt { object, device_offset, expected: crc, found };
-                self.events.push(StoreEvent::CorruptFound(corrupt));
-                // The next read may be good. In the end the block is moved as it is, or it would
-                // hold its whole segment. The tree keeps the checksum that tells readers of it.
-                if self.segments.all[victim.segment as usize].visits + 1 < VISITS_MAX {
-                    victim.bad = true;
-                    continue;
-                }
-            }
-            let moved = Moved { laddr: c.laddr, from: c.place };
-            self.cleaner.heads[generation].pool.push(Live { moved, crc: found, block });
-        }
-        let head = &mut self.cleaner.heads[generation];
-        let found = (head.pool.len() - before) as u32;
-        head.reads_kept += (found > 0) as u32;
-        victim.left += found;
-        victim.gain = victim.gain.saturating_sub(found);
+        self.victims.push(Victim::begin(core, segment));
+        core.claims.cleaner.is_cleaning = true;
         true
     }
 
-    /// Tells the journal of what was written. `false`: there is nothing, or pages are missing.
-    fn apply_moves(&mut self) -> bool {
-        let mut applied = false;
-        while let Some(part) = self.cleaner.moves.pop_front() {
-            let needs = self.needs_of(&part.moves);
-            let there = needs.is_empty();
-            if !there && self.fetching.error_of(&needs).is_none() {
-                if self.cleaner.may_wait(Wait::Moves) {
-                    for id in needs.pages {
-                        self.want(FetchKey::Page(id), Waiter::Cleaner);
-                    }
-                }
-                self.cleaner.moves.push_front(part);
+    /// Whether the victims, and the segments that are free once the journal is durable, gain all that is needed.
+    fn will_reach_target(&self, core: &Core) -> bool {
+        let blocks = core.segments.blocks() as u64;
+        let segments =
+            self.victims.iter().map(Victim::segment).chain(core.segments.dying(core.journal.start));
+        let gain: u64 = segments.map(|s| blocks - core.segments.all[s as usize].live as u64).sum();
+        gain > 0 && core.free_or_discarding() * blocks + gain >= core.free_target() * blocks
+    }
+
+    /// Whether the live blocks of the victims and of `segment` can be written, even if operations take all that they
+    /// may, and the journal needs a new segment for the moves.
+    fn has_output_for(&self, core: &Core, segment: u32) -> bool {
+        let mut live = [0, 0];
+        for segment in self.victims.iter().map(Victim::segment).chain([segment]) {
+            let s = &core.segments.all[segment as usize];
+            live[s.cold as usize] += s.live;
+        }
+        let wanted = self.cold.segments_for(live, core.segments.blocks());
+        let reserve = RESERVE_CLEANER + RESERVE_FREEING;
+        wanted < reserve && core.checkpoint_segments() + wanted < core.segments.free_count()
+    }
+
+    /// Called when no segment is worth cleaning. A checkpoint makes the journal's segments eligible, and empties sparse
+    /// metadata segments. If nothing has been written since the last one, no other work would start it.
+    fn request_checkpoint(&self, core: &mut Core) {
+        if core.meta.pager.is_frozen() || self.pages.waiting.is_some() {
+            return;
+        }
+        let has_changes =
+            |core: &Core| core.journal.blocks > 0 || core.meta.pager.dirty_bytes() > 0;
+        if !has_changes(core) && !core.fetcher.has_pages_to_rewrite() {
+            let sparse =
+                core.segments.sparse_meta((core.dirty_bytes_limit() as u64 / BLOCK) as u32);
+            core.evacuate_meta_segments(&sparse);
+        }
+        core.checkpoint.is_requested |= has_changes(core);
+    }
+
+    /// Journals the moves of the cold records that are durable. Returns whether there were any that had their pages.
+    fn apply_moves(&mut self, core: &mut Core) -> bool {
+        let mut has_applied = false;
+        while let Some(record) = self.cold.first_durable() {
+            let needs = needs_of(core, &record.moves);
+            let has_pages = needs.is_empty();
+            if !has_pages && core.fetcher.error_of(&needs).is_none() {
+                self.pages.fetch(core, Step::Moves, needs.pages);
                 break;
             }
-            self.cleaner.waited(Wait::Moves);
-            self.apply_part(&part, there);
-            applied = true;
+            self.pages.end(Step::Moves);
+            if let Some(record) = self.cold.pop_durable() {
+                self.apply_record(core, &record, has_pages);
+            }
+            has_applied = true;
         }
-        applied
+        has_applied
     }
 
-    /// `there`: all pages are; otherwise some cannot be read.
-    fn apply_part(&mut self, part: &ColdRecord, there: bool) {
-        let mut to = part.to;
-        let counts: Vec<usize> =
-            self.cleaner.changes_of(&self.segments, &part.moves).map(<[_]>::len).collect();
-        let mut rest = &part.moves[..];
-        for count in counts {
-            let (moves, others) = rest.split_at(count);
-            rest = others;
-            if there {
-                self.change(Change::Move { to, moves: moves.to_vec() });
+    /// Without `has_pages` some page is unreadable, and the blocks that depend on it stay where they are.
+    fn apply_record(&mut self, core: &mut Core, record: &ColdRecord, has_pages: bool) {
+        let order = if self.is_gathering() { Order::AsGiven } else { Order::ByVictim };
+        let changes: Vec<&[Moved]> = order.changes(&core.segments, &record.moves).collect();
+        let mut to = record.to;
+        for moves in changes {
+            if has_pages {
+                core.change(Change::Move { to, moves: moves.to_vec() });
             } else {
-                // Each block for itself: whatever hangs on such a page stays where it is.
                 for (to, moved) in (to..).zip(moves) {
-                    if self.needs_of(&[*moved]).is_empty() {
-                        self.change(Change::Move { to, moves: vec![*moved] });
+                    if needs_of(core, &[*moved]).is_empty() {
+                        core.change(Change::Move { to, moves: vec![*moved] });
                     }
                 }
             }
-            to += count as u32;
-            let segment = self.segments.of(moves[0].from);
-            let Some(victim) = self.cleaner.victim_of(segment) else { continue };
-            victim.bad |= !there;
-            victim.left -= count as u32;
-            let gain = std::mem::take(&mut victim.gain);
-            self.earn(gain);
-        }
-        let segment = self.segments.of(part.to);
-        self.segments.reader_left(segment);
-    }
-
-    fn needs_of(&self, moves: &[Moved]) -> Needs {
-        let never = |_| true;
-        let mut toucher = Toucher::new(&self.meta, &never);
-        moves.iter().for_each(|m| toucher.laddrs(m.laddr, 1));
-        toucher.needs
-    }
-
-    /// Reads a page so that the next checkpoint writes it elsewhere.
-    pub(crate) fn want_rewrite(&mut self, id: PageId) {
-        self.cleaner.rewrites.push(id);
-        self.want(FetchKey::Page(id), Waiter::Cleaner);
-    }
-    fn finish_rewrites(&mut self) {
-        for id in std::mem::take(&mut self.cleaner.rewrites) {
-            if self.meta.pager.is_resident(id) {
-                self.meta.pager.rewrite(id);
-            } else if self.meta.pager.place_of(id).is_some() {
-                self.cleaner.rewrites.push(id);
+            to += moves.len() as u32;
+            let segment = core.segments.of(moves[0].from);
+            if let Some(victim) = self.victims.iter_mut().find(|victim| victim.segment() == segment)
+            {
+                victim.on_moved(moves.len() as u32, has_pages);
+                earn(core, victim.take_gain());
             }
         }
+        core.segments.reader_left(core.segments.of(record.to));
+    }
+
+    pub fn is_gathering(&self) -> bool {
+        self.gatherer.is_active()
+    }
+
+    /// Whether blocks of this segment are being gathered.
+    pub fn gathers_from(&self, segment: u32) -> bool {
+        self.gatherer.has_pinned(segment)
+    }
+
+    /// Whether [`Cleaner::gather`] may be called with this many blocks.
+    pub fn may_gather(&self, core: &Core, blocks: usize) -> bool {
+        self.victims.is_empty() && self.gatherer.may_gather(core, &self.cold, blocks)
+    }
+
+    /// Records a read of `blocks` blocks that took `requests` device requests. Returns whether to gather its blocks.
+    pub fn wants_to_gather(
+        &mut self,
+        core: &Core,
+        range: (&HObject, u64),
+        blocks: usize,
+        requests: usize,
+    ) -> bool {
+        let wants = self.gatherer.is_scattered_again(range, blocks, requests)
+            && self.may_gather(core, blocks);
+        if wants {
+            self.gatherer.forget(range);
+        }
+        wants
+    }
+
+    /// Writes verified blocks contiguously, in the order given.
+    pub fn gather(&mut self, core: &mut Core, blocks: Vec<LiveBlock>) {
+        self.gatherer.gather(core, &mut self.cold, blocks);
+    }
+}
+
+/// Lets operations write about as much as a step of the cleaner has gained: more while over half a segment is writable,
+/// and less below that. They thus advance in small steps, instead of using up what is left and then waiting for whole
+/// segments.
+fn earn(core: &mut Core, gain: u32) {
+    let segment = core.segments.blocks() as u64;
+    let writable = core.writable_bytes(RESERVE_CLEANER + RESERVE_FREEING) / BLOCK;
+    // Operations must leave free segments for the broker, or it would never get any.
+    let for_broker = if core.claims.handovers.is_owing { 2 * segment } else { 0 };
+    let spare = writable.saturating_sub(core.cleaner_lead() + for_broker);
+    // From a quarter of the gain to four times as much.
+    let quarters = (spare * 8 / segment).clamp(1, 16);
+    let allowance = &mut core.claims.cleaner.allowance;
+    *allowance = (core.journal.appended + segment).min(*allowance + gain as u64 * quarters / 4);
+}
+
+/// The pages that these moves change and that are not in memory.
+fn needs_of(core: &Core, moves: &[Moved]) -> Needs {
+    Toucher::pages(&core.meta, |toucher| {
+        moves.iter().for_each(|moved| toucher.laddrs(moved.laddr, 1))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::device::{Io, RelocationIo};
+    use crate::segments::Use;
+    use crate::testing::{Rig, write};
+    use crate::txn::TxnOp;
+
+    /// A shard whose first segment has only the four blocks of object 1 left, and that wants all its space free.
+    fn sparse_shard() -> Rig {
+        let mut rig = Rig::new();
+        rig.commit(vec![write(1, 0, 4, 1), write(2, 0, 300, 2)]);
+        rig.commit(vec![TxnOp::Remove { o: crate::testing::name(2) }]);
+        rig.checkpoint();
+        rig.core.claims.want_free_bytes(32 << 20);
+        rig
+    }
+
+    /// One step of the cleaner, and the completion of its requests.
+    fn step(cleaner: &mut Cleaner, rig: &mut Rig) {
+        cleaner.step(&mut rig.core);
+        for done in rig.run_device() {
+            match done.io {
+                Io::Relocation(RelocationIo::VictimRead { segment }) => {
+                    cleaner.on_victim_read(&mut rig.core, segment, done.result)
+                }
+                Io::Relocation(RelocationIo::ColdWrite { stream, to }) => {
+                    cleaner.on_cold_written(&mut rig.core, stream, to, &done)
+                }
+                other => panic!("{other:?}"),
+            }
+        }
+    }
+
+    #[test]
+    fn a_victim_is_free_once_its_moves_are_durable() {
+        let (mut rig, mut cleaner) = (sparse_shard(), Cleaner::default());
+        (0..10).for_each(|_| step(&mut cleaner, &mut rig));
+        let segment = rig.core.segments.of(rig.locate(1, 0).1);
+        assert_eq!(rig.core.segments.get(segment).usage, Use::Cold);
+        assert_eq!(rig.core.counters.cleaner_bytes, 5 * BLOCK);
+        assert_eq!(rig.core.segments.get(0).usage, Use::Closed);
+        rig.commit(vec![]);
+        rig.core.reap_segments();
+        assert_eq!(rig.core.segments.get(0).usage, Use::Free);
+        assert!(!rig.core.claims.cleaner.is_cleaning);
+    }
+
+    #[test]
+    fn a_block_that_is_overwritten_in_transit_keeps_its_new_place() {
+        let (mut rig, mut cleaner) = (sparse_shard(), Cleaner::default());
+        while !cleaner.cold.has_records() {
+            step(&mut cleaner, &mut rig);
+        }
+        rig.commit(vec![write(1, 2, 1, 3)]);
+        let before = [rig.locate(1, 1), rig.locate(1, 2)];
+        step(&mut cleaner, &mut rig);
+        assert_ne!(rig.locate(1, 1), before[0]);
+        assert_eq!(rig.locate(1, 2), before[1]);
     }
 }

@@ -1,70 +1,40 @@
-//! Discarder: tells the device about free segments whose contents are of no more use.
+//! Discards free segments, so that the device knows that their contents are no longer needed.
 //!
-//! A segment is free only when a mount has no use for it either (`segments`, [`reap`]). From then
-//! on it may be discarded, and is kept from being written to until the device has answered: a
-//! device may let a discard overtake a write. One is under way at a time, so that a pool's removal
-//! does not flood the device, and only while there is room enough without that segment. A segment
-//! that is used again before its turn came is not discarded: writing over it does the same.
-//!
-//! [`reap`]: crate::segments::Segments::reap
+//! A segment is free only when no mount can need it either ([`crate::segments::Segments::reap`]). It leaves the free
+//! list until the device has answered, because a device may reorder a discard and a write. One discard is in flight at
+//! a time, so that the removal of a pool does not flood the device, and only while the shard can spare that segment. A
+//! segment that is reused first is not discarded, since overwriting it tells the device the same.
 
-use crate::event::{StoreEffect, StoreEvent};
-use crate::store::{Io, Phase, Store};
-use types::node::IoError;
+use crate::core::Core;
+use crate::device::{Completion, Io};
+use crate::event::StoreEvent;
 
-/// What to do, and what is under way.
-pub(crate) struct Discarder {
-    enabled: bool,
-    busy: bool,
+/// Discards the next segment, if that is allowed now.
+pub(crate) fn step(core: &mut Core) {
+    let (claim, segment_bytes) = (&core.claims.discard, core.segment_bytes());
+    let is_allowed = claim.is_enabled
+        && !claim.is_in_flight
+        && core.segments.free_count() >= core.free_target()
+        && core.can_spare(segment_bytes);
+    if !is_allowed {
+        return;
+    }
+    let Some(segment) = core.segments.take_stale() else { return };
+    core.claims.discard.is_in_flight = true;
+    let offset = core.device_offset(core.segments.start(segment));
+    core.device.discard(Io::Discard { segment }, offset, segment_bytes);
 }
 
-impl Discarder {
-    pub fn new(enabled: bool) -> Self {
-        Self { enabled, busy: false }
-    }
-    /// Free segments to have on top, so that one can be spared.
-    pub fn free_wanted(&self) -> u64 {
-        self.enabled as u64
-    }
-    /// Segments that will be free when the device has answered.
-    pub fn under_way(&self) -> u64 {
-        self.busy as u64
-    }
-}
-
-impl Store {
-    pub(crate) fn step_discard(&mut self) {
-        let segment_bytes = self.config.superblock.segment_bytes as u64;
-        let may = self.discarder.enabled
-            && !self.discarder.busy
-            && self.segments.free_count() >= self.free_wanted()
-            && self.can_spare(segment_bytes);
-        if !may {
-            return;
-        }
-        let Some(segment) = self.segments.take_stale() else { return };
-        self.discarder.busy = true;
-        let offset = self.journal.device_offset(self.segments.start(segment));
-        let io = self.new_io(Io::Discard { segment, device_offset: offset });
-        self.out.push(StoreEffect::Discard { io, offset, len: segment_bytes });
-    }
-
-    pub(crate) fn on_discarded(
-        &mut self,
-        segment: u32,
-        device_offset: u64,
-        result: Result<(), IoError>,
-    ) {
-        self.discarder.busy = false;
-        self.segments.discarded(segment);
-        match result {
-            Ok(()) => self.counters.discarded_bytes += self.config.superblock.segment_bytes as u64,
-            // It forgets nothing, which harms nothing; asking again would not help either.
-            Err(error) => {
-                self.discarder.enabled = false;
-                if matches!(self.phase, Phase::Ready) {
-                    self.events.push(StoreEvent::DiscardRefused { device_offset, error });
-                }
+pub(crate) fn on_done(core: &mut Core, segment: u32, done: &Completion) {
+    core.claims.discard.is_in_flight = false;
+    core.segments.discarded(segment);
+    match done.result {
+        Ok(_) => core.counters.discarded_bytes += core.segment_bytes(),
+        // Nothing is lost, and a device that refuses one discard refuses them all.
+        Err(error) => {
+            core.claims.discard.is_enabled = false;
+            if core.is_ready() {
+                core.events.push(StoreEvent::DiscardRefused { device_offset: done.offset, error });
             }
         }
     }

@@ -1,60 +1,64 @@
-//! Object store of one shard: transactions on a raw device.
+//! The object store of one shard: transactions on a raw device. docs/design/0003-seastore.md
 //!
-//! A [`Store`] is one shard of a device. [`Store::submit`] takes a [`Transaction`];
-//! [`Store::end_of_turn`] writes everything submitted since as one journal record, and
-//! [`StoreEvent::Durable`] follows once it is on stable media. Data stays where the journal wrote
-//! it; metadata is in pages, of which a bounded part is in memory. docs/design/0003-seastore.md
-//! The store performs no I/O: it appends [`StoreEffect`]s and takes [`IoCompletion`]s.
-//! An access to metadata that is not in memory answers [`Miss`]: the caller has it fetched and tries
-//! again.
+//! [`Store::submit`] takes a [`Transaction`]. [`Store::end_of_turn`] writes everything that was submitted since the last
+//! call as one journal record, and [`StoreEvent::Durable`] follows once that is on stable media. Data stays where the
+//! journal wrote it. Metadata is in pages, of which a bounded part is in memory; an access to any other returns a
+//! [`Miss`], and the caller has it fetched and tries again. The store performs no I/O: it appends [`StoreEffect`]s and
+//! takes [`IoCompletion`]s.
 //!
-//! Life of a device: [`mkfs_plan`] says what to write, [`probe`] says what is there,
-//! [`Store::open`] and [`Store::mount`] rebuild a shard from its checkpoint and journal.
+//! [`mkfs_plan`] says what to write to a new device, [`probe`] says what a device holds, and [`Store::open`] and
+//! [`Store::mount`] rebuild a shard from its checkpoint and journal.
 //!
-//! Invariants: what is acknowledged survives any crash whole, nothing else survives in part; every
-//! block is checked when it is read; a write that the space accounting let in can be written
-//! without waiting for the cleaner.
+//! Invariants: an acknowledged transaction survives any crash, and none survives in part; every block is verified when
+//! it is read; a transaction that has been admitted can be written without waiting for the cleaner.
 //!
-//! `tree` has B+trees of byte strings over pages that may be absent, and keeps pages in memory within a
-//! budget; `meta` is what the trees hold; `journal` what is appended, `checkpointer` what replaces it,
-//! `mount` the way back from both; `store` takes transactions and answers; `cleaner` makes room. `zones`
-//! keeps the order that a device with zones asks for; [`sharing`] moves free segments between shards.
+//! The modules form four layers, and none imports from a later one:
+//!
+//! 1. Data structures: `format`, `tree`, `meta`, `journal`, `segments`, `device`.
+//! 2. `core`, which holds one of each for a shard, with the space accounting and the fetching of pages.
+//! 3. The parts, each with state of its own and a step that takes the core: `mount`, `write_queue`, `reads`,
+//!    `checkpointer`, `relocator` (over `cleaner` and `in_place`), [`sharing`], `garbage`, `discard` and `check`.
+//! 4. `store`, which owns the core and the parts, and calls them in order.
 
 mod blob;
 mod check;
 mod checkpointer;
 mod cleaner;
+mod config;
+mod core;
 mod data_cache;
+mod device;
 mod discard;
 mod driver;
 pub mod event;
-mod fetch;
 pub mod format;
+mod garbage;
 mod in_place;
+mod injected_misses;
 mod joined_crc;
 mod journal;
 mod lost_page;
 mod meta;
-mod misses;
+mod miss;
 mod mount;
-mod reader;
+mod reads;
+mod relocator;
 mod report;
-mod resolve;
 mod root;
 mod scan;
 mod segments;
-mod shared;
 pub mod sharing;
 mod slots;
-mod space;
 mod spill;
 mod store;
+#[cfg(test)]
+mod testing;
 mod tree;
 pub mod txn;
-mod value_cache;
-mod zones;
+mod write_queue;
 
 pub use check::{Check, CheckStep, Finding};
+pub use config::{StoreConfig, StoreCounters};
 pub use event::{
     BadCopy, CheckpointPart, Corrupt, IoCompletion, MountReport, ObjectInfo, Piece, ReadData,
     ReadError, ReadStart, StatFs, StoreEffect, StoreError, StoreEvent, SubmitError,
@@ -65,11 +69,11 @@ pub use format::{
 };
 pub use in_place::RewriteInPlace;
 pub use lost_page::{DependentSearch, HashPosition, LostPage};
+pub use miss::Miss;
 pub use report::{SpaceReport, UTILISATION_STEPS, Usage};
 pub use scan::{ObjectScan, Scanned};
-pub use shared::Apart;
 pub use spill::{ATTRIBUTE_COST_MAX, attribute_cost};
-pub use store::{LargeValue, Miss, Store, StoreConfig, StoreCounters};
+pub use store::{Apart, LargeValue, Store};
 pub use txn::{
     LARGE_VALUE_BYTES_MAX, NAME_BYTES_MAX, OBJECT_SIZE_MAX, OMAP_KEY_BYTES_MAX, ObjectName,
     Transaction, TxnOp, VALUE_BYTES_MAX,

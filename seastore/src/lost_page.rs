@@ -1,13 +1,14 @@
 //! A page of metadata that cannot be read: which objects it concerns, and how the store goes on without it.
 //!
 //! A lost leaf can be replaced by an empty one. That silently removes onodes, omap keys or blocks, so the caller must
-//! first have given up every object that [`LostPage::onodes`] and [`Store::find_dependents`] name. Blocks and omap keys to
+//! first have given up every object that [`LostPage::onodes`] and [`crate::Store::find_dependents`] name. Blocks and omap keys to
 //! which only the lost page led stay allocated. docs/design/0009-scrub.md
 
+use crate::core::Core;
 use crate::event::ReadError;
 use crate::meta::onode::OnodeRef;
-use crate::meta::{GROUP, key};
-use crate::store::{Miss, MissKind, Phase, Store};
+use crate::meta::{GROUP, Meta, key};
+use crate::miss::{Miss, MissKind};
 use crate::tree::page::{Page, PageKind};
 use crate::tree::pages::{PageId, Pages};
 use crate::tree::table::Place;
@@ -29,7 +30,7 @@ pub struct LostPage {
     high: Option<Vec<u8>>,
 }
 
-/// How far [`Store::find_dependents`] has come.
+/// How far [`crate::Store::find_dependents`] has come.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct DependentSearch(Vec<u8>);
 
@@ -38,7 +39,7 @@ impl LostPage {
         self.id.0
     }
 
-    /// Whether [`Store::drop_lost_pages`] accepts it. An inner page is lost only if it could not be rebuilt.
+    /// Whether [`crate::Store::drop_lost_pages`] accepts it. An inner page is lost only if it could not be rebuilt.
     pub fn can_be_dropped(&self) -> bool {
         self.is_leaf
     }
@@ -55,7 +56,7 @@ impl LostPage {
         (self.place.kind == PageKind::Onode).then(|| position(&self.low)..=last)
     }
 
-    /// Give this to [`Store::fetch`] to read the page again.
+    /// Give this to [`crate::Store::fetch`] to read the page again.
     pub fn miss(&self) -> Miss {
         Miss(MissKind::Page(self.id))
     }
@@ -78,16 +79,13 @@ impl LostPage {
     fn overlaps(&self, first: &[u8], end: &[u8]) -> bool {
         end > &self.low[..] && self.high.as_ref().is_none_or(|high| first < &high[..])
     }
-}
 
-impl Store {
-    /// The page that `error` is about. `None` for other errors, and if the pages above it have left the cache since it
-    /// was asked for; the next access then finds it again.
-    pub fn locate_lost_page(&self, error: &ReadError) -> Option<LostPage> {
+    /// Finds the page that `error` is about, by a walk over the inner pages in memory.
+    pub(crate) fn locate(meta: &Meta, error: &ReadError) -> Option<LostPage> {
         let ReadError::Metadata { page, .. } = error else { return None };
-        let (id, pager) = (PageId(*page), &self.meta.pager);
+        let (id, pager) = (PageId(*page), &meta.pager);
         let place = pager.place_of(id).filter(|_| !pager.is_resident(id))?;
-        let mut todo = vec![(self.meta.tree(place.kind).root, None, &[][..], None)];
+        let mut todo = vec![(meta.tree(place.kind).root, None, &[][..], None)];
         while let Some((at, above, low, high)) = todo.pop() {
             if at == id {
                 let (low, high) = (low.to_vec(), Option::map(high, <[u8]>::to_vec));
@@ -106,18 +104,17 @@ impl Store {
         None
     }
 
-    /// Whether the page is still where it could not be read, and has not been read since.
-    pub fn is_still_lost(&self, lost: &LostPage) -> bool {
-        let pager = &self.meta.pager;
-        !pager.is_resident(lost.id) && pager.place_of(lost.id) == Some(lost.place)
+    pub(crate) fn is_still_lost(&self, meta: &Meta) -> bool {
+        !meta.pager.is_resident(self.id) && meta.pager.place_of(self.id) == Some(self.place)
     }
+}
 
-    /// Visits the objects that may have omap keys or blocks below one of `pages`, from `search` on. After a miss it
-    /// goes on where it was. Objects on a lost page of onodes are skipped.
-    pub fn find_dependents(
-        &self,
+impl DependentSearch {
+    /// Visits the objects from here on that need one of `pages`.
+    pub(crate) fn run(
+        &mut self,
+        meta: &Meta,
         pages: &[&LostPage],
-        search: &mut DependentSearch,
         visit: &mut dyn FnMut(HObject),
     ) -> Result<(), Miss> {
         let gaps = pages.iter().filter(|lost| lost.place.kind == PageKind::Onode);
@@ -125,45 +122,40 @@ impl Store {
         gaps.sort_unstable();
         let end = key::encode_name(&HObject::max());
         for (low, high) in gaps.into_iter().chain([(&end[..], None)]) {
-            let from = search.0.clone();
+            let from = self.0.clone();
             if &from[..] < low {
-                self.meta.onodes.scan_range(&self.meta.pager, &from, low, &mut |name, value| {
+                meta.onodes.scan_range(&meta.pager, &from, low, &mut |name, value| {
                     let onode = OnodeRef::stored(value);
                     if pages.iter().any(|lost| lost.is_needed_by(&onode)) {
                         key::decode_name(name).into_iter().for_each(&mut *visit);
                     }
-                    name.clone_into(&mut search.0);
+                    name.clone_into(&mut self.0);
                     true
                 })?;
             }
             let Some(high) = high else { break };
-            search.0 = high.max(&search.0).to_vec();
+            self.0 = high.max(&self.0).to_vec();
         }
         Ok(())
     }
+}
 
-    /// Replaces the pages by empty ones, after every transaction that was submitted. Returns false, and does nothing, if
-    /// the store is busy: call it again.
-    ///
-    /// The journal cannot describe this, and its replay would need the lost pages. So the change is made durable by a
-    /// checkpoint, and no transaction is accepted before that has ended.
-    pub fn drop_lost_pages<'a>(&mut self, pages: impl Iterator<Item = &'a LostPage>) -> bool {
-        let is_busy =
-            !self.queue.is_empty() || self.checkpointer.is_some() || self.fetching.under_way() > 0;
-        if is_busy || !matches!(self.phase, Phase::Ready) || self.config.salvage {
-            return false;
-        }
-        for lost in pages {
-            if lost.is_leaf && self.is_still_lost(lost) {
-                self.meta.pager.replace(lost.id, Page::new(lost.place.kind, 0));
-            }
-        }
-        self.checkpoint_wanted = true;
-        true
+/// Replaces lost leaves by empty ones, and requests the checkpoint that makes this durable. Returns false, and does
+/// nothing, while other work may depend on those pages.
+pub(crate) fn replace_by_empty<'a>(
+    core: &mut Core,
+    pages: impl Iterator<Item = &'a LostPage>,
+) -> bool {
+    let is_busy =
+        core.claims.queue.len > 0 || core.meta.pager.is_frozen() || core.fetcher.in_flight() > 0;
+    if is_busy || !core.is_ready() || core.config.salvage {
+        return false;
     }
-
-    /// Whether the checkpoint of [`Store::drop_lost_pages`] has yet to become durable.
-    pub fn is_dropping_pages(&self) -> bool {
-        self.meta.pager.has_replaced()
+    for lost in pages {
+        if lost.is_leaf && lost.is_still_lost(&core.meta) {
+            core.meta.pager.replace(lost.id, Page::new(lost.place.kind, 0));
+        }
     }
+    core.checkpoint.is_requested = true;
+    true
 }

@@ -1,288 +1,267 @@
-//! Mount: anchors, root, page table, then the journal from where the checkpoint ends.
+//! A mount rebuilds the [`Core`] of a shard from the device.
 //!
-//! The journal is a chain: each record names its predecessor's checksum and the segment that
-//! follows its own. The chain's end is where no whole record continues it. Every record says up to
-//! where the journal was durable when it was written; if one behind the end says that the missing
-//! record was durable, the journal is damaged, else its end was cut by a crash.
+//! It finds the newest anchor (`anchors`) and loads the checkpoint that this names (`checkpoint`). It then follows the
+//! journal's records from there (`chain`), and applies their changes as it goes (`replay`). A salvaging mount also looks
+//! at what follows a damaged record (`behind`), and a zoned device needs some steps of its own (`zoned`).
 
+mod anchors;
 mod behind;
 mod chain;
 mod checkpoint;
 mod left_out;
 mod replay;
+mod window;
 mod zoned;
 
-use crate::event::{MountReport, StoreEffect, StoreError, StoreEvent};
-use crate::fetch::FetchKey;
-use crate::format::BLOCK;
-use crate::format::anchor::{self, Anchor};
+use crate::core::{Arrival, Core, Status};
+use crate::device::{Completion, FetchKey, Io};
+use crate::event::{IoCompletion, MountReport, StoreError, StoreEvent};
+use crate::format::anchor::Anchor;
 use crate::journal::Head;
-use crate::journal::record::{FIRST, HEADER_BYTES, MORE, RAW, RecordHeader};
-use crate::root::Root;
 use crate::segments::Use;
-use crate::store::{Io, Phase, Store};
-use crate::tree::page::PageKind;
-use crate::tree::pages::Pages;
-use crate::tree::table::PageTable;
+use anchors::AnchorReads;
 use behind::Behind;
-use bytes::{Bytes, BytesMut};
 use chain::{Chain, Followed};
+use checkpoint::CheckpointLoader;
 use replay::{Replay, Replayed};
-use std::collections::VecDeque;
-use types::hash::crc32c;
-use types::node::{BLOCK_SIZE, IoError};
 
-/// Index of the flush at the end; reads have others.
+/// The index of the final flush among the mount's requests.
 const FLUSH: usize = usize::MAX;
 
+/// What the mount waits for.
 enum Stage {
+    NotStarted,
     /// The report of a zoned device.
     Zones,
-    Anchors,
-    /// Of the root, and then of chunks of the page table: copies that are being read.
-    Root {
-        waiting: usize,
-    },
-    Chunks {
-        next: usize,
-        waiting: usize,
-    },
-    /// Its records are followed and replayed.
+    Anchors(AnchorReads),
+    Checkpoint(Box<CheckpointLoader>),
+    /// Journal records, or the pages that their changes need.
     Journal,
     Flush,
-    /// Zones that nothing goes on with are put away.
-    Settle,
+    /// The resets and finishes of zones that the last run left active.
+    SettlingZones,
 }
 
-/// A mount under way.
 pub(crate) struct Mount {
+    core: Core,
     stage: Stage,
-    anchors: [Option<Bytes>; 4],
-    anchors_waiting: usize,
-    anchor: Option<Anchor>,
-    /// It goes to the other zone before the next one is written.
-    copy_anchor: bool,
-    root: Option<Root>,
-    table: PageTable,
+    /// On a zoned device, an anchor that has to be copied to the other zone before the next one is written.
+    anchor_to_copy: Option<Anchor>,
     chain: Chain,
     replay: Replay,
-    /// What is still to be looked at behind a damaged record.
+    /// The search behind a damaged record, until it has ended.
     behind: Option<Behind>,
     report: MountReport,
 }
 
-impl Store {
-    pub(crate) fn start_mount(&mut self) {
-        let stage = if self.ask_for_zones() {
-            Stage::Zones
-        } else {
-            let offsets = self.config.superblock.anchor_offsets(self.config.shard);
-            for (index, offset) in offsets.into_iter().enumerate() {
-                self.read_device(Io::Mount { index }, offset, BLOCK_SIZE);
-            }
-            Stage::Anchors
-        };
-        self.phase = Phase::Mounting(Box::new(Mount {
-            stage,
-            anchors: [const { None }; 4],
-            anchors_waiting: 4,
-            anchor: None,
-            copy_anchor: false,
-            root: None,
-            table: PageTable::default(),
-            chain: Chain::new(self.journal.head),
+impl Mount {
+    /// `core` must be new.
+    pub fn new(core: Core) -> Self {
+        Self {
+            stage: Stage::NotStarted,
+            anchor_to_copy: None,
+            chain: Chain::new(core.journal.head),
             replay: Replay::default(),
             behind: None,
             report: MountReport::default(),
-        }));
-    }
-
-    pub(crate) fn on_mount_io(
-        &mut self,
-        index: usize,
-        read: Result<Bytes, IoError>,
-        flushed: Result<(), IoError>,
-    ) {
-        self.with_mount(|store, mount| store.mount_io(mount, index, read, flushed));
-    }
-    /// A page that the replay asked for came in, or did not.
-    pub(crate) fn continue_mount(&mut self, key: FetchKey) {
-        self.with_mount(|store, mount| match (&mount.stage, key) {
-            (Stage::Journal, FetchKey::Page(id)) => {
-                // Below an inner page lie others, and an object names its blocks and its omap.
-                let leads_on = store
-                    .meta
-                    .pager
-                    .get(id)
-                    .is_ok_and(|page| page.level() > 0 || page.kind() == PageKind::Onode);
-                mount.replay.arrived(id, leads_on);
-                store.advance(mount)
-            }
-            _ => Ok(()),
-        });
-    }
-    fn with_mount(&mut self, step: impl FnOnce(&mut Self, &mut Mount) -> Result<(), StoreError>) {
-        let phase = std::mem::replace(&mut self.phase, Phase::Closed);
-        let Phase::Mounting(mut mount) = phase else {
-            self.phase = phase;
-            return;
-        };
-        match step(self, &mut mount) {
-            Ok(()) if matches!(self.phase, Phase::Closed) => self.phase = Phase::Mounting(mount),
-            Ok(()) => {}
-            Err(error) => self.fail(error),
+            core,
         }
     }
 
-    fn mount_io(
-        &mut self,
-        mount: &mut Mount,
-        index: usize,
-        read: Result<Bytes, IoError>,
-        flushed: Result<(), IoError>,
-    ) -> Result<(), StoreError> {
-        match &mut mount.stage {
-            Stage::Anchors => {
-                // A copy that cannot be read is as good as one that is damaged.
-                mount.anchors[index] = read.ok();
-                mount.anchors_waiting -= 1;
-                if mount.anchors_waiting == 0 { self.choose_anchor(mount) } else { Ok(()) }
+    /// The core as far as it has been rebuilt. Its requests and events are the mount's.
+    pub fn core(&self) -> &Core {
+        &self.core
+    }
+
+    pub fn core_mut(&mut self) -> &mut Core {
+        &mut self.core
+    }
+
+    /// Submits the first requests. Later calls do nothing.
+    pub fn start(&mut self) {
+        self.stage = match self.stage {
+            Stage::NotStarted if self.core.device.is_zoned() => {
+                self.core.device.report_zones(Io::Mount { index: 0 });
+                Stage::Zones
             }
-            Stage::Root { .. } => self.take_root(mount, index, read),
-            Stage::Chunks { .. } => self.take_chunk(mount, index, read),
-            Stage::Journal => {
-                mount.chain.install(index, read);
-                self.advance(mount)
+            Stage::NotStarted => Stage::Anchors(AnchorReads::start(&mut self.core)),
+            _ => return,
+        };
+    }
+
+    /// Returns the core, ready or failed, once the mount has ended. The mount is then of no further use.
+    pub fn take_finished(&mut self) -> Option<Core> {
+        let config = self.core.config;
+        (self.core.status() != Status::Unmounted)
+            .then(|| std::mem::replace(&mut self.core, Core::new(config)))
+    }
+
+    /// Takes a completion. Returns false if it belongs to no request, or to a read that is tried again.
+    pub fn on_io(&mut self, done: IoCompletion) -> bool {
+        let result = match done {
+            IoCompletion::Zones { io, .. } if !self.core.device.complete_report(io) => {
+                return false;
             }
-            Stage::Flush if index != FLUSH => Ok(()),
-            Stage::Flush => {
-                flushed.map_err(|error| StoreError::FlushFailed { error })?;
-                if !self.settle_zones(mount) {
-                    self.end_mount(mount);
+            IoCompletion::Zones { result, .. } => zoned::take_report(&mut self.core, result)
+                .and_then(|()| {
+                    self.stage = Stage::Anchors(AnchorReads::start(&mut self.core));
+                    self.use_anchors()
+                }),
+            done => match self.core.complete(done) {
+                Some(done) => self.on_completion(done),
+                None => return false,
+            },
+        };
+        if let Err(error) = result {
+            self.core.fail(error);
+        }
+        if matches!(self.stage, Stage::SettlingZones)
+            && zoned::is_settled(&self.core)
+            && !self.core.has_failed()
+        {
+            self.finish();
+        }
+        true
+    }
+
+    fn on_completion(&mut self, done: Completion) -> Result<(), StoreError> {
+        let core = &mut self.core;
+        match (done.io, &mut self.stage) {
+            (Io::Fetch { key }, _) => {
+                core.on_fetched(key, done.result).map_or(Ok(()), |page| self.on_page(page))
+            }
+            (Io::Rebuild { lost, page }, _) => core
+                .on_rebuild_read(lost, page, done.result)
+                .map_or(Ok(()), |page| self.on_page(page)),
+            (Io::Mount { index }, Stage::Anchors(reads)) => {
+                reads.on_read(index, done.result.ok());
+                self.use_anchors()
+            }
+            (Io::Mount { index }, Stage::Checkpoint(loader)) => {
+                if loader.on_read(core, index, done.result)? { self.start_replay() } else { Ok(()) }
+            }
+            (Io::Mount { index }, Stage::Journal) => {
+                self.chain.on_read(index, done.result);
+                self.advance()
+            }
+            (Io::Mount { index: FLUSH }, Stage::Flush) => {
+                done.as_write()?;
+                if core.device.is_zoned() {
+                    zoned::settle(core, self.anchor_to_copy);
+                    self.stage = Stage::SettlingZones;
+                } else {
+                    self.finish();
                 }
                 Ok(())
             }
-            Stage::Zones | Stage::Settle => Ok(()),
+            _ => Ok(()),
         }
     }
 
-    fn end_mount(&mut self, mount: &Mount) {
-        self.phase = Phase::Ready;
-        self.journal.mark(&mut self.segments);
-        self.perform_writes();
-        self.events.push(StoreEvent::Mounted(mount.report));
-    }
-
-    fn read_for_mount(&mut self, place: u32, blocks: u32, index: usize) {
-        let offset = self.journal.device_offset(place);
-        self.read_device(Io::Mount { index }, offset, blocks as usize * BLOCK_SIZE);
-    }
-
-    fn choose_anchor(&mut self, mount: &mut Mount) -> Result<(), StoreError> {
-        let sb = &self.config.superblock;
-        let region = anchor::Region {
-            store: sb.store_uuid,
-            shard: self.config.shard,
-            segments: self.segments.all.len() as u32,
-            segment_blocks: self.segments.blocks(),
-            segment_stride: self.segments.start(1),
-        };
-        let anchor = if self.zones.is_some() {
-            let (anchor, bad) = self.newest_anchor(mount, &region)?;
-            self.bad_anchors = bad;
-            anchor
-        } else {
-            let offsets = sb.anchor_offsets(self.config.shard);
-            let blocks = mount.anchors.each_ref().map(|a| a.as_deref());
-            let chosen = anchor::choose(blocks, &region).map_err(|damaged| {
-                let [a, b] = damaged.pair();
-                StoreError::NoAnchor { device_offsets: [offsets[a], offsets[b]] }
-            })?;
-            let damaged = offsets.iter().zip(chosen.damaged).filter(|(_, damaged)| *damaged);
-            self.bad_anchors = damaged.map(|(offset, _)| *offset).collect();
-            chosen.anchor
-        };
-        mount.chain = Chain::new(Head {
+    /// Goes on with the newest anchor, once all have been read.
+    fn use_anchors(&mut self) -> Result<(), StoreError> {
+        let (Stage::Anchors(reads), core) = (&self.stage, &mut self.core) else { return Ok(()) };
+        if !reads.is_complete() {
+            return Ok(());
+        }
+        let (anchor, must_copy) = reads.choose(core)?;
+        self.anchor_to_copy = must_copy.then_some(anchor);
+        self.chain = Chain::new(Head {
             segment: anchor.journal.segment,
-            block: anchor.journal.place - self.segments.start(anchor.journal.segment),
+            block: anchor.journal.place - core.segments.start(anchor.journal.segment),
             next: anchor.journal.next,
             sequence: anchor.journal.sequence,
             previous: anchor.journal.previous,
         });
-        self.checkpoint = anchor.checkpoint;
-        self.journal.start = anchor.journal.sequence;
+        core.checkpoint.number = anchor.checkpoint;
+        core.journal.start = anchor.journal.sequence;
         if let Some(owned) = anchor.first_segments {
-            (0..).zip(&mut self.segments.all).for_each(|(i, s)| s.owned = owned.contains(&i));
+            (0..).zip(&mut core.segments.all).for_each(|(i, s)| s.owned = owned.contains(&i));
         }
-        let root = anchor.root;
-        mount.anchor = Some(anchor);
-        if root.is_some() { self.read_root(mount) } else { self.start_scan(mount) }
+        let Some(root) = anchor.root else { return self.start_replay() };
+        self.stage = Stage::Checkpoint(Box::new(CheckpointLoader::start(core, root)));
+        Ok(())
     }
 
-    // -- the chain of records -------------------------------------------------------------------
-
-    fn start_scan(&mut self, mount: &mut Mount) -> Result<(), StoreError> {
-        mount.stage = Stage::Journal;
-        self.segments.replaying = true;
-        self.advance(mount)
+    fn start_replay(&mut self) -> Result<(), StoreError> {
+        self.stage = Stage::Journal;
+        self.core.segments.replaying = true;
+        self.advance()
     }
 
-    /// Follows the journal and replays it, as far as can be without waiting. While pages are under
-    /// way the journal is read on.
-    fn advance(&mut self, mount: &mut Mount) -> Result<(), StoreError> {
+    /// Continues after the fetch of a page that the replay asked for.
+    fn on_page(&mut self, arrival: Arrival) -> Result<(), StoreError> {
+        let result = match (&self.stage, arrival.key) {
+            (Stage::Journal, FetchKey::Page(id)) => {
+                self.replay.on_page(&self.core, id);
+                self.advance()
+            }
+            _ => Ok(()),
+        };
+        self.core.fetcher.end_arrival();
+        result
+    }
+
+    /// Follows and replays the journal until it has to wait. The journal is read on while pages are in flight.
+    fn advance(&mut self) -> Result<(), StoreError> {
+        let Self { core, chain, replay, behind, .. } = self;
         loop {
-            let followed = self.follow_chain(mount)?;
-            let replayed = self.replay(mount)?;
-            if replayed == Replayed::Waits || followed == Followed::Waits {
+            let followed = chain.follow(core)?;
+            if let Some(device_offset) = chain.take_damage() {
+                *behind = Some(Behind::new(core, chain.head(), device_offset));
+            }
+            if replay.run(core, chain)? == Replayed::Waits || followed == Followed::Waits {
                 return Ok(());
             }
             if followed == Followed::ToTheEnd {
-                if mount.behind.is_none() {
-                    return self.finish_mount(mount);
-                }
-                if !self.look_behind(mount)? {
+                let Some(search) = behind else { return self.end_replay() };
+                if !search.run(core, chain, replay)? {
                     return Ok(());
                 }
+                *behind = None;
             }
         }
     }
 
-    fn finish_mount(&mut self, mount: &mut Mount) -> Result<(), StoreError> {
-        self.segments.replaying = false;
-        let head = mount.chain.head;
-        self.journal.head = head;
-        self.journal.durable = head.sequence - 1;
-        self.journal.blocks = mount.chain.blocks;
-        for i in 0..self.segments.all.len() {
-            let s = &self.segments.all[i];
-            // The cleaner filled it after the checkpoint.
+    /// Sets up the journal and the free segments, now that all records have been applied.
+    fn end_replay(&mut self) -> Result<(), StoreError> {
+        let (core, head) = (&mut self.core, self.chain.head());
+        self.report = MountReport { objects: core.meta.objects, ..self.chain.report() };
+        core.segments.replaying = false;
+        core.journal.head = head;
+        core.journal.durable = head.sequence - 1;
+        core.journal.blocks = self.report.journal_bytes / crate::format::BLOCK;
+        for s in &mut core.segments.all {
+            // The cleaner filled this segment after the checkpoint.
             if matches!(s.usage, Use::Free | Use::Broken) && s.live > 0 {
-                self.segments.claim(i as u32, Use::Closed);
-                let s = self.segments.get(i as u32);
-                (s.cold, s.last_sequence) = (true, head.sequence - 1);
+                (s.usage, s.cold, s.last_sequence) = (Use::Closed, true, head.sequence - 1);
             }
         }
-        self.segments.claim(head.segment, Use::Journal);
-        self.segments.claim(head.next, Use::Next);
-        self.segments.claimed(self.journal.start);
-        self.segments.changed();
-        if !self.config.salvage {
-            // What was emptied since the checkpoint is as free as what was free then.
-            self.reap_segments();
-            self.resume_journal()?;
-        }
-        self.checkpoint_wanted |= !self.bad_copies.is_empty();
-        mount.report.objects = self.meta.objects;
-        mount.stage = Stage::Flush;
-        if self.config.salvage {
-            self.phase = Phase::Ready;
-            self.events.push(StoreEvent::Mounted(mount.report));
+        core.segments.claim(head.segment, Use::Journal);
+        core.segments.claim(head.next, Use::Next);
+        core.segments.claimed(core.journal.start);
+        core.segments.changed();
+        core.checkpoint.is_requested |= !core.checkpoint.bad_copies.is_empty();
+        self.stage = Stage::Flush;
+        if core.config.salvage {
+            core.set_ready();
+            core.events.push(StoreEvent::Mounted(self.report));
             return Ok(());
         }
-        // What was read may still be in the device's volatile cache; later records build on it, so
+        // Segments that have been emptied since the checkpoint are as free as those that were free then.
+        core.reap_segments();
+        zoned::resume_journal(core)?;
+        // What was read may still be in the device's volatile cache. Later records build on it, so
         // it has to be durable before any of them is.
-        let io = self.new_io(Io::Mount { index: FLUSH });
-        self.out.push(StoreEffect::Flush { io });
+        core.device.flush(Io::Mount { index: FLUSH });
         Ok(())
+    }
+
+    fn finish(&mut self) {
+        let core = &mut self.core;
+        core.set_ready();
+        core.journal.mark(&mut core.segments);
+        core.submit_records();
+        core.events.push(StoreEvent::Mounted(self.report));
     }
 }

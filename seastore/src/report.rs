@@ -1,42 +1,66 @@
-//! What a store says of its room and of the cleaner's work.
+//! The figures that a shard reports about its space and the cleaner's work.
 
+use crate::core::Core;
 use crate::event::StatFs;
 use crate::format::BLOCK;
 use crate::segments::Use;
-use crate::store::Store;
 
-/// Steps of [`SpaceReport::utilisation`].
+/// The number of buckets of [`SpaceReport::utilisation`].
 pub const UTILISATION_STEPS: usize = 10;
 
-/// How the room of a shard is used, and what keeping it costs.
+/// How the segments of a shard are used, and what cleaning them costs.
 #[derive(Debug, Clone, Copy, PartialEq, Default)]
 pub struct SpaceReport {
     pub segments: u32,
     /// Neither used nor broken.
     pub segments_free: u32,
-    /// With fewer free ones the cleaner works.
+    /// The cleaner works while fewer are free.
     pub segments_free_wanted: u32,
-    /// Segments of records that are written to their end, by the share of their blocks that live: those
-    /// below a tenth first, those of nine tenths and more last. What can be cleaned is on the left.
+    /// A histogram of the full segments of records by their share of live blocks, from below 10% to 90% and more.
     pub utilisation: [u32; UTILISATION_STEPS],
-    /// As `utilisation`, of segments of pages.
+    /// The same for the segments of pages.
     pub utilisation_of_pages: [u32; UTILISATION_STEPS],
-    /// Bytes written to the device over bytes of data that transactions wrote, since the store was
-    /// opened; `None` before there were any.
+    /// The bytes written to the device per byte that transactions wrote, since the store was opened; `None` before
+    /// they wrote any.
     pub write_amplification: Option<f64>,
     /// Since the store was opened.
     pub segments_cleaned: u64,
 }
 
-/// What people take for size, used and free, bytes. What is not used and not available either are the
-/// reserves of checkpoints and cleaner, which grow with the metadata.
+impl SpaceReport {
+    pub(crate) fn of(core: &Core) -> Self {
+        let (blocks, counters) = (core.segments.blocks() as usize, &core.counters);
+        let mut report = Self {
+            segments: core.segments.usable().count() as u32,
+            segments_free: core.segments.free_count() as u32,
+            segments_free_wanted: core.free_target() as u32,
+            write_amplification: (counters.user_bytes > 0)
+                .then(|| counters.device_bytes as f64 / counters.user_bytes as f64),
+            segments_cleaned: counters.segments_cleaned,
+            ..Self::default()
+        };
+        for s in &core.segments.all {
+            let histogram = match s.usage {
+                Use::Closed => &mut report.utilisation,
+                Use::MetaClosed => &mut report.utilisation_of_pages,
+                _ => continue,
+            };
+            let step = s.live as usize * UTILISATION_STEPS / blocks;
+            histogram[step.min(UTILISATION_STEPS - 1)] += 1;
+        }
+        report
+    }
+}
+
+/// Size, used and available space as an operator sees them, in bytes. What is neither used nor available is the
+/// reserves of checkpoints and the cleaner, which grow with the metadata.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Usage {
-    /// What an empty store can be filled with: whatever is stored does not change it.
+    /// The data that an empty store can take. It does not depend on what is stored.
     pub capacity: u64,
-    /// Data of objects and all metadata, also those that no checkpoint holds yet.
+    /// The data of objects and all metadata, including what no checkpoint holds yet.
     pub used: u64,
-    /// Bytes of data that can still be written.
+    /// The data that can still be written.
     pub available: u64,
 }
 
@@ -49,109 +73,77 @@ impl Usage {
             available: self.available + other.available,
         }
     }
+
+    /// The usage of a shard, with the capacity of its equal part of the device.
+    pub(crate) fn of_region(core: &Core) -> Self {
+        let (sb, owned) = (&core.config.superblock, Self::of_owned_segments(core));
+        if sb.shares_segments() {
+            Self { capacity: capacity_of(core, sb.shard_segments()), ..owned }
+        } else {
+            owned
+        }
+    }
+
+    /// The usage of the segments that a shard owns, or is handing over.
+    pub(crate) fn of_owned_segments(core: &Core) -> Self {
+        let capacity =
+            capacity_of(core, core.segments.sound_count() + core.claims.handovers.in_transit());
+        let mut available = (core.headroom() - unreported_blocks(core)).max(0) as u64 * BLOCK;
+        if core.config.superblock.shares_segments() {
+            // The space for queued transactions is not given to other shards.
+            available = available.saturating_sub(core.claims.queue.bytes);
+        }
+        let used = (core.meta.data_blocks + core.meta.pager.projected_blocks()) * BLOCK;
+        Self { capacity, used: used.min(capacity.saturating_sub(available)), available }
+    }
 }
 
-impl Store {
-    /// This shard's part of the usage of the device: the parts of all shards add up to it. The capacity
-    /// is that of the shard's region, so a shard that has acquired segments may use more.
-    pub fn usage(&self) -> Usage {
-        let sb = &self.config.superblock;
-        if !sb.shares_segments() {
-            return self.own_usage();
-        }
-        Usage { capacity: self.capacity_of(sb.shard_segments()), ..self.own_usage() }
-    }
+fn capacity_of(core: &Core, segments: u64) -> u64 {
+    core.data_blocks_of_empty(segments).saturating_sub(unreported_blocks(core) as u64) * BLOCK
+}
 
-    /// The usage of the whole device, as far as it limits what this shard can store: that of the
-    /// shard's group, with the other shards as the broker last reported them.
-    pub fn device_usage(&self) -> Usage {
-        match self.exchange.others() {
-            Some(others) => self.usage().plus(others),
-            None => self.own_usage(),
-        }
-    }
+/// Only whole segments change their owner, so up to one segment of a shard's available space is of no use to other
+/// shards. That is not reported, so any shard can use all that is.
+fn unreported_blocks(core: &Core) -> i64 {
+    if core.config.superblock.shares_segments() { core.segment_gain() } else { 0 }
+}
 
-    /// The usage of the segments that the shard owns, or is handing over.
-    fn own_usage(&self) -> Usage {
-        let capacity = self.capacity_of(self.segments.sound_count() + self.exchange.in_transit());
-        let mut available = (self.headroom() - self.unreported_blocks()).max(0) as u64 * BLOCK;
-        if self.config.superblock.shares_segments() {
-            // The space for transactions that wait for metadata is not given to other shards.
-            available = available.saturating_sub(self.queued_bytes);
-        }
-        let used = (self.meta.data_blocks + self.meta.pager.projected_blocks()) * BLOCK;
-        Usage { capacity, used: used.min(capacity.saturating_sub(available)), available }
+pub(crate) fn statfs(core: &Core) -> StatFs {
+    let total = core.data_blocks_max() * BLOCK;
+    let data = core.meta.data_blocks * BLOCK;
+    let used = data.min(total);
+    StatFs {
+        total,
+        used,
+        available: total - used,
+        data,
+        metadata: core.meta.pager.placed_blocks() * BLOCK,
+        objects: core.meta.objects,
     }
-    fn capacity_of(&self, segments: u64) -> u64 {
-        self.data_blocks_of_empty(segments).saturating_sub(self.unreported_blocks() as u64) * BLOCK
-    }
-    /// Only whole segments change their owner, so up to one segment of a shard's available space is of
-    /// no use to other shards. It is not reported: any shard can then use all that is.
-    fn unreported_blocks(&self) -> i64 {
-        if self.config.superblock.shares_segments() { self.segment_gain() } else { 0 }
-    }
+}
 
-    pub fn space_report(&self) -> SpaceReport {
-        let blocks = self.segments.blocks() as usize;
-        let mut report = SpaceReport {
-            segments: self.segments.usable().count() as u32,
-            segments_free: self.segments.free_count() as u32,
-            segments_free_wanted: self.free_wanted() as u32,
-            segments_cleaned: self.counters.segments_cleaned,
-            ..SpaceReport::default()
-        };
-        for s in &self.segments.all {
-            let histogram = match s.usage {
-                Use::Closed => &mut report.utilisation,
-                Use::MetaClosed => &mut report.utilisation_of_pages,
-                _ => continue,
-            };
-            let step = s.live as usize * UTILISATION_STEPS / blocks;
-            histogram[step.min(UTILISATION_STEPS - 1)] += 1;
-        }
-        let counters = &self.counters;
-        report.write_amplification = (counters.user_bytes > 0)
-            .then(|| counters.device_bytes as f64 / counters.user_bytes as f64);
-        report
-    }
-
-    /// One line about space and what goes on, for people.
-    pub fn space_line(&self) -> String {
-        let count = |usage| self.segments.all.iter().filter(|s| s.usage == usage).count();
-        format!(
-            "segments: {} free, {} journal and data, {} pages, of {}; {} blocks of data of {}; \
-             journal {} of {} bytes; {} dirty bytes of {}; {} wanted free, {} for a checkpoint; \
-             queue {}; in flight {}; wanted room {}; checkpoint {}; cleaning {}",
-            self.segments.free_count(),
-            count(Use::Closed),
-            count(Use::Meta) + count(Use::MetaClosed),
-            self.segments.usable().count(),
-            self.meta.data_blocks,
-            self.data_blocks_max(),
-            self.journal.blocks * BLOCK,
-            self.journal_bytes(),
-            self.meta.pager.dirty_bytes(),
-            self.dirty_bytes_wanted(),
-            self.free_wanted(),
-            self.checkpoint_segments(),
-            self.queue.len(),
-            self.journal.in_flight.len(),
-            self.room_wanted.get(),
-            self.checkpointer.is_some(),
-            self.cleaner.is_cleaning(),
-        )
-    }
-    pub fn statfs(&self) -> StatFs {
-        let total = self.data_blocks_max() * BLOCK;
-        let data = self.meta.data_blocks * BLOCK;
-        let used = data.min(total);
-        StatFs {
-            total,
-            used,
-            available: total - used,
-            data,
-            metadata: self.meta.pager.placed_blocks() * BLOCK,
-            objects: self.meta.objects,
-        }
-    }
+pub(crate) fn space_line(core: &Core) -> String {
+    let count = |usage| core.segments.all.iter().filter(|s| s.usage == usage).count();
+    format!(
+        "segments: {} free, {} journal and data, {} pages, of {}; {} blocks of data of {}; \
+         journal {} of {} bytes; {} dirty bytes of {}; {} wanted free, {} for a checkpoint; \
+         queue {}; in flight {}; wanted room {}; checkpoint {}; cleaning {}",
+        core.segments.free_count(),
+        count(Use::Closed),
+        count(Use::Meta) + count(Use::MetaClosed),
+        core.segments.usable().count(),
+        core.meta.data_blocks,
+        core.data_blocks_max(),
+        core.journal.blocks * BLOCK,
+        core.journal_bytes_limit(),
+        core.meta.pager.dirty_bytes(),
+        core.dirty_bytes_limit(),
+        core.free_target(),
+        core.checkpoint_segments(),
+        core.claims.queue.len,
+        core.journal.in_flight.len(),
+        core.claims.free_bytes_wanted.get(),
+        core.meta.pager.is_frozen(),
+        core.claims.cleaner.is_cleaning,
+    )
 }

@@ -1,33 +1,35 @@
-//! All objects in order, page by page, past damage: for tools, on a store that takes no transactions.
+//! Lists all objects in order, a page at a time, and continues past damaged pages. It is for the offline tools, on a
+//! store that takes no transactions.
 
-use crate::check::Finding;
 use crate::check::walk::{Visit, Walk};
+use crate::check::{Finding, lost_page_finding};
+use crate::core::Core;
 use crate::event::{ObjectInfo, ReadError};
 use crate::meta::key;
 use crate::meta::onode::OnodeRef;
-use crate::store::{Miss, MissKind, Store};
+use crate::miss::{Miss, MissKind};
 use crate::tree::page::PageKind;
 use crate::tree::pages::PageId;
 use crate::txn::ObjectName;
 use std::collections::BTreeMap;
 use types::HObject;
 
-/// Pages asked for together.
+/// The most pages that are fetched together.
 const AHEAD: usize = 32;
 
-/// What [`Store::scan_step`] came to.
+/// The result of [`crate::Store::scan_step`].
 #[derive(Debug)]
 pub enum Scanned {
     /// The next objects, in order.
     Objects(Vec<(ObjectName, ObjectInfo)>),
-    /// Have all of these fetched, tell [`ObjectScan::failed`] of those that cannot be, and go on.
+    /// Fetch all of these, pass those that fail to [`ObjectScan::failed`], and take the next step.
     Fetch(Vec<Miss>),
     /// The objects that would come here cannot be read.
     Lost(Finding),
     Done,
 }
 
-/// A scan under way.
+/// A scan in progress.
 pub struct ObjectScan {
     walk: Walk,
     bad: BTreeMap<PageId, ReadError>,
@@ -36,25 +38,21 @@ pub struct ObjectScan {
 }
 
 impl ObjectScan {
-    /// Of the objects with `start <= name < end`.
-    pub fn new(store: &Store, start: &HObject, end: &HObject) -> Self {
+    pub(crate) fn of(core: &Core, start: &HObject, end: &HObject) -> Self {
         let (start, end) = (key::encode_name(start), key::encode_name(end));
-        let walk = Walk::within(store.meta.onodes, start.clone(), end.clone());
+        let walk = Walk::within(core.meta.onodes, start.clone(), end.clone());
         Self { walk, bad: BTreeMap::new(), start, end }
     }
-    /// What [`Scanned::Fetch`] asked for cannot be read.
+    /// Records that a fetch for [`Scanned::Fetch`] has failed.
     pub fn failed(&mut self, miss: &Miss, error: ReadError) {
-        if let MissKind::Page(id) | MissKind::Corrupt(id) = miss.0 {
+        if let Some(id) = miss.page() {
             self.bad.insert(id, error);
         }
     }
-}
 
-impl Store {
-    /// Goes on with a scan. Reads may come between its steps, transactions and turns may not.
-    pub fn scan_step(&self, scan: &mut ObjectScan) -> Scanned {
+    pub(crate) fn step(&mut self, core: &Core) -> Scanned {
         loop {
-            let visit = match scan.walk.next(&self.meta.pager, &scan.bad, None, AHEAD) {
+            let visit = match self.walk.next(&core.meta.pager, &self.bad, None, AHEAD) {
                 Ok(visit) => visit,
                 Err(pages) => {
                     let misses = pages.into_iter().map(|id| Miss(MissKind::Page(id)));
@@ -64,13 +62,13 @@ impl Store {
             match visit {
                 None => return Scanned::Done,
                 Some(Visit::Lost { id, why, .. }) => {
-                    return Scanned::Lost(self.lost_page(PageKind::Onode, id, &why));
+                    return Scanned::Lost(lost_page_finding(core, PageKind::Onode, id, &why));
                 }
                 Some(Visit::Page { page, .. }) if page.level() == 0 => {
                     let mut found = Vec::new();
                     for i in 0..page.len() {
                         let name = page.key(i);
-                        if name < &scan.start[..] || name >= &scan.end[..] {
+                        if name < &self.start[..] || name >= &self.end[..] {
                             continue;
                         }
                         let Ok(o) = key::decode_name(name) else { continue };

@@ -79,6 +79,11 @@ impl Segment {
     }
 }
 
+/// The blocks of data that one more segment of this size lets a shard store.
+pub(crate) fn segment_gain(segment_blocks: u32) -> i64 {
+    segment_blocks as i64 / 32 * 31
+}
+
 /// Tries to clean a segment with rotten data, or that the device refuses to read.
 pub(crate) const VISITS_MAX: u8 = 8;
 

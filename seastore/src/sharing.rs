@@ -20,10 +20,10 @@ mod exchange;
 mod owners;
 
 pub use broker::Broker;
-pub(crate) use exchange::Exchange;
+pub(crate) use exchange::{Exchange, owned_segments};
 pub use owners::{Owners, TwoOwners};
 
-use crate::Usage;
+use crate::report::Usage;
 
 /// Segments that one message and one journal change name, at most.
 const BATCH_MAX: u32 = 512;
@@ -76,9 +76,4 @@ fn usage_differs(old: Usage, new: Usage) -> bool {
     old.capacity != new.capacity
         || differs(old.available, new.available, BYTES_MIN)
         || old.used.abs_diff(new.used) > (new.available / 64).max(BYTES_MIN)
-}
-
-/// Blocks of data that one more segment lets a shard store.
-fn segment_gain(segment_blocks: u32) -> i64 {
-    segment_blocks as i64 / 32 * 31
 }

@@ -1,481 +1,472 @@
-//! [`Store`]: one shard. What callers see; the parts are in `resolve`, `fetch`, `reader`,
-//! `checkpointer`, `cleaner` and `mount`.
+//! [`Store`]: one shard as its caller sees it.
+//!
+//! It owns the [`Core`] and the parts that work on it, and has no logic of its own besides their order: it passes each
+//! call and each completion to the part concerned, and gives every part a step at the end of a loop iteration.
 
-mod allocated;
-mod bulk;
-mod device;
-mod look;
-mod queue;
+mod inspect;
+mod objects;
+
+pub use objects::{Apart, LargeValue};
 
 use crate::checkpointer::Checkpointer;
-use crate::cleaner::Cleaner;
-use crate::data_cache::DataCache;
-use crate::discard::Discarder;
-use crate::event::*;
-use crate::fetch::{Fetching, Staged};
-use crate::format::Superblock;
-use crate::format::layout::Layout;
-use crate::format::upgrade::FormatUpgrade;
-use crate::in_place::{InPlaceWriter, RewriteInPlace};
-use crate::journal::Journal;
-use crate::meta::Meta;
-use crate::meta::change::WrittenRun;
-use crate::misses::Misses;
+use crate::config::{StoreConfig, StoreCounters};
+use crate::core::{Arrival, Core, FetchError, Status, Waiter};
+use crate::device::{Completion, FetchKey, Io};
+use crate::event::{
+    IoCompletion, ReadError, ReadStart, StoreEffect, StoreError, StoreEvent, SubmitError,
+};
+use crate::format::BLOCK;
+use crate::in_place::RewriteInPlace;
+use crate::injected_misses::InjectedMisses;
+use crate::miss::{Miss, MissKind};
 use crate::mount::Mount;
-use crate::reader::{PendingRead, Plan};
-use crate::segments::Segments;
-use crate::sharing::Exchange;
-use crate::slots::Slots;
-use crate::tree::TreeError;
-use crate::tree::pager::Pager;
-use crate::tree::pages::{MissingPage, PageId};
-use crate::value_cache::{ValueCache, ValueId};
-use crate::zones::Zones;
-use bulk::BulkQueue;
-pub(crate) use device::Io;
-use device::Outstanding;
-pub use look::LargeValue;
-use queue::TRIES;
-pub(crate) use queue::Waiting;
-use std::cell::{Cell, RefCell};
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use crate::reads::{Purpose, ReadRequest, Reads};
+use crate::relocator::Relocator;
+use crate::sharing::{Exchange, ToBroker, ToShard};
+use crate::tree::pages::Pages;
+use crate::txn::Transaction;
+use crate::write_queue::WriteQueue;
+use crate::{discard, garbage};
 use std::rc::Rc;
 use types::node::WriteMemory;
 use types::{HObject, Instant};
 
-/// Records on their way at once. Above it changes gather in the open one.
+/// The most journal records in flight. Beyond that, changes accumulate in the open record.
 const IN_FLIGHT_MAX: usize = 16;
-/// Soft limit on records on their way, shared by a core's shards. Above it a record waits until it has
-/// [`GATHERED`] transactions. Each shard by itself would find the device idle and write a record for
-/// each transaction, with a block of its own for the header.
+/// A soft limit on the records in flight, which the shards of a core share. Above it a record waits until it has
+/// [`GATHERED`] transactions. Each shard by itself would find the device idle, and write a record with its own header
+/// block for each transaction.
 const IN_FLIGHT_EAGER: usize = 8;
 const GATHERED: usize = 4;
-/// The same where one device write of them is under way: one more, to follow at once.
+/// The limit on a zoned device, which takes one write at a time: that one, and one to follow it at once.
 const IN_FLIGHT_ZONED_MAX: usize = 2;
-/// Each table of leaf hints takes at most this fraction of the cache's budget, in addition to it.
+/// Each table of leaf hints takes at most this fraction of the cache's size, in addition to the cache.
 const SPOTS_PART: usize = 64;
-/// The backlog of blocks to rewrite in place takes at most this fraction of it, also in addition.
-const BACKLOG_PART: usize = 64;
-/// Large values that no caller needs any more take at most this fraction of it, also in addition.
-const VALUES_PART: usize = 16;
-/// How to open one shard.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct StoreConfig {
-    pub superblock: Superblock,
-    /// Below `superblock.shards`.
-    pub shard: u16,
-    /// Another number at every start: tells this run's records from those that an earlier run left
-    /// unfinished.
-    pub nonce: u64,
-    /// Metadata kept in memory, bytes; at least [`StoreConfig::CACHE_BYTES_MIN`].
-    pub cache_bytes: usize,
-    /// Length of the journal at which a checkpoint is taken, bytes; 0 for the default.
-    pub journal_bytes: u64,
-    /// For tests and the simulator: one in this many accesses to metadata misses, by chance drawn from
-    /// `nonce`, and a fetch of what it missed takes a device read. 0: none does.
-    pub miss_one_in: u32,
-    /// Tell the device about segments that become free.
-    pub discard: bool,
-    /// Shards of this store on the same core, this one counted.
-    pub shards_on_core: u16,
-    /// To look at what is left of a damaged store: changes of the journal that need damaged metadata
-    /// are passed over by the mount, which says so by [`StoreEvent::Outdated`], a damaged record of
-    /// the journal is its end ([`StoreEvent::JournalDamaged`]), and nothing is
-    /// written. It reads both copies of what the checkpoint holds twice, for [`Store::check_step`].
-    pub salvage: bool,
-    /// The caller connects the store to a [`crate::sharing::Broker`]. Otherwise the shard keeps the
-    /// segments that it has.
-    pub brokered: bool,
-}
-impl StoreConfig {
-    /// Enough for what one transaction touches.
-    pub const CACHE_BYTES_MIN: usize = 128 << 10;
-    /// 1 GiB.
-    pub const CACHE_BYTES_DEFAULT: usize = 1 << 30;
 
-    /// With the defaults; nothing is discarded, the core has no other shard.
-    pub fn new(superblock: Superblock, shard: u16, nonce: u64) -> Self {
-        let cache_bytes = Self::CACHE_BYTES_DEFAULT;
-        Self {
-            superblock,
-            shard,
-            nonce,
-            cache_bytes,
-            journal_bytes: 0,
-            miss_one_in: 0,
-            discard: false,
-            shards_on_core: 1,
-            salvage: false,
-            brokered: false,
+/// Who has the core.
+enum Phase {
+    Mounting(Box<Mount>),
+    /// The mount has ended, and the core is ready or has failed.
+    Running(Box<Core>),
+}
+
+impl Phase {
+    #[inline]
+    fn core(&self) -> &Core {
+        match self {
+            Self::Mounting(mount) => mount.core(),
+            Self::Running(core) => core,
         }
     }
 
-    /// A 32nd of the region, from 2 segments to 512 MiB.
-    pub(crate) fn journal_bytes(&self) -> u64 {
-        let segment = self.superblock.segment_bytes as u64;
-        let bytes = if self.journal_bytes > 0 {
-            self.journal_bytes
-        } else {
-            (self.superblock.shard_bytes() / 32).min(512 << 20)
-        };
-        bytes.max(2 * segment).min(self.superblock.shard_bytes() / 6)
+    #[inline]
+    fn core_mut(&mut self) -> &mut Core {
+        match self {
+            Self::Mounting(mount) => mount.core_mut(),
+            Self::Running(core) => core,
+        }
     }
-}
-
-pub(crate) enum Phase {
-    Closed,
-    Mounting(Box<Mount>),
-    Ready,
-    Failed(StoreError),
-}
-
-/// Since the store was opened.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct StoreCounters {
-    /// Bytes that transactions wrote to objects.
-    pub user_bytes: u64,
-    /// Bytes written to the device, all of it.
-    pub device_bytes: u64,
-    /// Of those: pages, tables and roots.
-    pub checkpoint_bytes: u64,
-    /// Of those: data that the cleaner moved.
-    pub cleaner_bytes: u64,
-    /// Of those: small overwrites that were rewritten in place.
-    pub in_place_bytes: u64,
-    pub checkpoints: u64,
-    pub segments_cleaned: u64,
-    /// Bytes that the device was told to forget.
-    pub discarded_bytes: u64,
-    /// Pages read because they were not in memory.
-    pub page_reads: u64,
-    /// Reads that the device refused and that were asked for again.
-    pub reads_tried_again: u64,
 }
 
 /// One shard of a device.
 pub struct Store {
-    pub(crate) config: StoreConfig,
-    pub(crate) phase: Phase,
-    pub(crate) meta: Meta,
-    pub(crate) segments: Segments,
-    pub(crate) journal: Journal,
-    pub(crate) queue: VecDeque<Waiting>,
-    pub(crate) queued_bytes: u64,
-    /// How often the first of the queue was tried in vain.
-    front_tries: u32,
-    /// The first of the queue has its pages and waits for room.
-    held: bool,
-    /// Old contents of blocks that queued transactions write in part.
-    pub(crate) staged: BTreeMap<u32, Staged>,
-    /// Places of blocks that were made of one that could not be read, while they may be in memory. They have a
-    /// checksum that no content has.
-    pub(crate) incomplete: BTreeSet<u32>,
-    pub(crate) fetching: Fetching,
-    pub(crate) data_cache: DataCache,
-    pub(crate) values: ValueCache,
-    pub(crate) format_upgrade: FormatUpgrade,
-    pub(crate) reads: Slots<PendingRead>,
-    pub(crate) spare_plans: Vec<Plan>,
-    /// Reads that wait for metadata: what they see is settled when they have it.
-    pub(crate) unplanned: usize,
-    pub(crate) checkpoint: u64,
-    pub(crate) checkpointer: Option<Checkpointer>,
-    /// Places of the newest checkpoint's table chunks and root.
-    pub(crate) root_places: crate::checkpointer::RootPlaces,
-    /// Copies of anchors that the mount found damaged, bytes from the start of the device.
-    pub(crate) bad_anchors: Vec<u64>,
-    /// Copies of parts of the newest checkpoint that the mount could not use.
-    pub(crate) bad_copies: Vec<BadCopy>,
-    /// Something cannot go on before the next checkpoint.
-    pub(crate) checkpoint_wanted: bool,
-    /// Where checkpoints append: segment and block.
-    pub(crate) meta_head: Option<(u32, u32)>,
-    pub(crate) cleaner: Cleaner,
-    pub(crate) in_place: InPlaceWriter,
-    pub(crate) discarder: Discarder,
-    pub(crate) exchange: Exchange,
-    /// Of a zoned device.
-    pub(crate) zones: Option<Zones>,
-    pub(crate) misses: Option<Box<RefCell<Misses>>>,
-    /// Memory for the checksums and runs of a write.
-    pub(crate) written: (Vec<u32>, Vec<WrittenRun>),
-    ios: Slots<Outstanding>,
-    bulk: BulkQueue,
-    pub(crate) events: Vec<StoreEvent>,
-    /// Effects of calls that are given no place for them.
-    pub(crate) out: Vec<StoreEffect>,
-    /// Bytes of free segments that a caller waits for.
-    pub(crate) room_wanted: Cell<u64>,
-    /// The number of available blocks that a caller waits for.
-    pub(crate) space_wanted: Cell<Option<i64>>,
-    pub(crate) counters: StoreCounters,
-}
-
-/// Metadata that is not in memory. Give it to [`Store::fetch`]; the access is tried again after
-/// [`StoreEvent::Fetched`].
-///
-/// A caller that looks at several things starts over with all of them. That ends: what was fetched stays
-/// in memory at least until its event has been handled, and longer where there is room.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Miss(pub(crate) MissKind);
-
-impl Miss {
-    /// A miss of no store, for tests of code that hands one on.
-    pub fn for_tests(n: u64) -> Self {
-        Self(MissKind::Page(PageId(n as u32)))
-    }
-}
-
-/// A large value that is not in memory.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct MissingValue {
-    pub object: HObject,
-    pub id: ValueId,
-    pub len: usize,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum MissKind {
-    Value(Box<MissingValue>),
-    Page(PageId),
-    /// A transaction that concerns the object waits to be applied.
-    Queue,
-    /// The page does not fit into its tree.
-    Corrupt(PageId),
-    /// See [`StoreConfig::miss_one_in`].
-    Injected(u64),
-}
-impl From<TreeError> for Miss {
-    fn from(error: TreeError) -> Self {
-        Self(match error {
-            TreeError::Missing(MissingPage(id)) => MissKind::Page(id),
-            TreeError::Corrupt { page, .. } => MissKind::Corrupt(page),
-        })
-    }
+    phase: Phase,
+    queue: WriteQueue,
+    reads: Reads,
+    relocator: Relocator,
+    checkpointer: Checkpointer,
+    exchange: Exchange,
+    injected_misses: InjectedMisses,
 }
 
 impl Store {
-    /// A store that is not mounted: only `mount` and `on_io` are of use.
+    /// Creates a store that is not mounted yet.
     ///
     /// # Panics
     /// If the shard is not below the superblock's shard count.
     pub fn open(config: StoreConfig) -> Self {
-        let sb = &config.superblock;
-        assert!(config.shard < sb.shards, "shard {} of {}", config.shard, sb.shards);
-        let segment_bytes = sb.segment_bytes as u64;
-        let layout = Layout::new(sb, config.shard);
-        let (own, count) = (sb.segment_count() as u32, layout.group_segments());
-        let budget = config.cache_bytes.max(StoreConfig::CACHE_BYTES_MIN);
+        let shards = config.superblock.shards;
+        assert!(config.shard < shards, "shard {} of {shards}", config.shard);
+        let core = Core::new(config);
         Self {
-            config,
-            phase: Phase::Closed,
-            meta: Meta::new(Pager::new(budget)),
-            segments: Segments::new(own, count, segment_bytes, sb.segment_stride())
-                .with_zones(sb.zones.is_some()),
-            journal: Journal::new(sb.store_uuid, config.shard, config.nonce, layout, segment_bytes),
-            queue: VecDeque::new(),
-            queued_bytes: 0,
-            front_tries: 0,
-            held: false,
-            staged: BTreeMap::new(),
-            incomplete: BTreeSet::new(),
-            fetching: Fetching::default(),
-            data_cache: DataCache::new(budget / 2),
-            values: ValueCache::default(),
-            format_upgrade: FormatUpgrade::default(),
-            reads: Slots::default(),
-            spare_plans: Vec::new(),
-            unplanned: 0,
-            checkpoint: 0,
-            checkpointer: None,
-            root_places: Default::default(),
-            bad_anchors: Vec::new(),
-            bad_copies: Vec::new(),
-            checkpoint_wanted: false,
-            meta_head: None,
-            cleaner: Cleaner::default(),
-            in_place: InPlaceWriter::new(sb.zones.is_some(), budget / BACKLOG_PART),
-            // A zone is reset instead.
-            discarder: Discarder::new(config.discard && sb.zones.is_none()),
-            exchange: Exchange::new(config.brokered && sb.shares_segments() && !config.salvage),
-            zones: Zones::new(sb, config.shard),
-            misses: (config.miss_one_in > 0).then(|| {
-                let seed = config.nonce ^ config.shard as u64;
-                Box::new(RefCell::new(Misses::new(seed)))
-            }),
-            written: Default::default(),
-            ios: Slots::default(),
-            bulk: BulkQueue::default(),
-            events: Vec::new(),
-            out: Vec::new(),
-            room_wanted: Cell::new(0),
-            space_wanted: Cell::new(None),
-            counters: StoreCounters::default(),
+            queue: WriteQueue::default(),
+            reads: Reads::default(),
+            relocator: Relocator::new(&config),
+            checkpointer: Checkpointer::default(),
+            exchange: Exchange::new(&core),
+            injected_misses: InjectedMisses::new(
+                config.miss_one_in,
+                config.nonce ^ config.shard as u64,
+            ),
+            phase: Phase::Mounting(Box::new(Mount::new(core))),
         }
     }
 
-    /// Changes [`StoreConfig::cache_bytes`]. Pages beyond the new size are given up once they are clean.
+    #[inline]
+    fn core(&self) -> &Core {
+        self.phase.core()
+    }
+
+    /// Begins to read the checkpoint and the journal. It ends with [`StoreEvent::Mounted`] or
+    /// [`StoreEvent::Failed`]. Later calls do nothing.
+    pub fn mount(&mut self, fx: &mut Vec<StoreEffect>) {
+        if let Phase::Mounting(mount) = &mut self.phase {
+            mount.start();
+            mount.core_mut().device.take_effects(fx);
+        }
+    }
+
+    /// Changes [`StoreConfig::cache_bytes`]. Pages beyond the new size are evicted once they are clean.
     pub fn set_cache_bytes(&mut self, bytes: usize) {
-        if std::mem::replace(&mut self.config.cache_bytes, bytes) != bytes {
-            let budget = bytes.max(StoreConfig::CACHE_BYTES_MIN);
-            self.data_cache = DataCache::new(budget / 2);
-            self.meta.pager.set_budget(budget);
-            self.in_place.backlog.set_budget(budget / BACKLOG_PART);
+        let core = self.phase.core_mut();
+        if core.config.cache_bytes != bytes {
+            core.set_cache_bytes(bytes);
+            self.relocator.set_cache_budget(core.config.cache_budget());
         }
     }
 
     /// Changes when small overwrites are rewritten in place. On a zoned device they never are.
     pub fn set_rewrite_in_place(&mut self, policy: RewriteInPlace) {
-        if self.zones.is_none() {
-            self.in_place.pace.policy = policy;
-        }
+        self.relocator.set_policy(policy);
+    }
+
+    /// Makes the store assemble its writes in `memory`.
+    pub fn use_memory(&mut self, memory: Rc<dyn WriteMemory>) {
+        self.phase.core_mut().journal.memory = memory;
     }
 
     /// Passes the time, before [`Store::end_of_turn`]. Without it the store never considers itself idle.
     pub fn on_time(&mut self, now: Instant) {
-        self.in_place.pace.on_time(now);
+        self.relocator.on_time(self.phase.core(), now);
     }
 
-    /// When the store wants a turn even if nothing else happens.
+    /// When [`Store::end_of_turn`] is due even if nothing else happens.
     pub fn wake_at(&self) -> Instant {
-        self.in_place.wake_at(&self.journal)
+        self.relocator.wake_at(self.core())
     }
 
-    /// Bytes of small overwrites that wait to be rewritten in place.
-    pub fn displaced_bytes(&self) -> u64 {
-        self.in_place.blocks() * crate::format::BLOCK
-    }
-
-    /// Has what it writes put together in `memory`.
-    pub fn use_memory(&mut self, memory: Rc<dyn WriteMemory>) {
-        self.journal.memory = memory;
-    }
-
-    /// Begins to read checkpoint and journal. Ends with [`StoreEvent::Mounted`] or
-    /// [`StoreEvent::Failed`]. Later calls do nothing.
-    pub fn mount(&mut self, fx: &mut Vec<StoreEffect>) {
-        if matches!(self.phase, Phase::Closed) {
-            self.start_mount();
-            fx.append(&mut self.out);
+    /// Whether now is a good time to start an operation that writes. While it is not, hold new operations back until
+    /// [`StoreEvent::Room`]. Operations that have begun may still submit.
+    pub fn accepting(&self) -> bool {
+        let accepting = self.core().accepts(1);
+        if !accepting {
+            self.core().claims.want_free_bytes(1);
         }
+        accepting
     }
 
-    /// Segments that hold nothing any more become free.
-    pub(crate) fn reap_segments(&mut self) {
-        let data_cache = &mut self.data_cache;
-        self.segments.reap(self.journal.start, |places| data_cache.forget(places));
+    /// Takes `txn`, whole or not at all. [`StoreEvent::Durable`] with `token` follows, in the order of submission.
+    /// Accesses see the transaction at once, or return a [`Miss`] until it has been applied.
+    pub fn submit(&mut self, mut txn: Transaction, token: u64) -> Result<(), SubmitError> {
+        self.try_submit(&mut txn, token)
     }
 
-    /// Takes a block that was read and found good into the cache of data, which shares the budget
-    /// with the pages.
-    pub(crate) fn keep_block(&mut self, place: u32, crc: u32, block: &[u8]) {
-        self.data_cache.insert(place, crc, block);
-        let budget = self.config.cache_bytes.max(StoreConfig::CACHE_BYTES_MIN);
-        self.meta.pager.set_budget(budget - self.data_cache.bytes());
+    /// As [`Store::submit`]. It takes the operations out of `txn`, and leaves them there on an error.
+    pub fn try_submit(&mut self, txn: &mut Transaction, token: u64) -> Result<(), SubmitError> {
+        self.queue.submit(self.phase.core_mut(), &self.reads, &mut self.relocator, txn, token)
     }
 
-    /// Writes everything submitted since the last call as one journal record, and takes one step of
-    /// checkpoint and cleaner. Call it after every batch of inputs, completions included.
+    /// Reads up to `len` bytes at `offset`. The read sees every transaction that was submitted before it, durable or
+    /// not, and none that is submitted later.
+    pub fn read(
+        &mut self,
+        o: &HObject,
+        offset: u64,
+        len: u64,
+        token: u64,
+        fx: &mut Vec<StoreEffect>,
+    ) -> Result<ReadStart, ReadError> {
+        self.start_read(
+            ReadRequest { object: o.clone().into(), offset, len, token, purpose: Purpose::Plain },
+            fx,
+        )
+    }
+
+    /// As [`Store::read`], and the blocks stay in the data cache, which takes up to half of the cache. It is for data
+    /// that will be read again, and that no client caches.
+    pub fn read_and_keep(
+        &mut self,
+        o: &HObject,
+        offset: u64,
+        len: u64,
+        token: u64,
+        fx: &mut Vec<StoreEffect>,
+    ) -> Result<ReadStart, ReadError> {
+        self.start_read(
+            ReadRequest { object: o.clone().into(), offset, len, token, purpose: Purpose::Keep },
+            fx,
+        )
+    }
+
+    /// As [`Store::read`]. A range that takes many requests for the second time is then written contiguously, if
+    /// the store has the free space and is not cleaning.
+    pub fn read_and_gather(
+        &mut self,
+        o: &HObject,
+        offset: u64,
+        len: u64,
+        token: u64,
+        fx: &mut Vec<StoreEffect>,
+    ) -> Result<ReadStart, ReadError> {
+        self.start_read(
+            ReadRequest { object: o.clone().into(), offset, len, token, purpose: Purpose::Gather },
+            fx,
+        )
+    }
+
+    fn start_read(
+        &mut self,
+        request: ReadRequest,
+        fx: &mut Vec<StoreEffect>,
+    ) -> Result<ReadStart, ReadError> {
+        let core = self.phase.core_mut();
+        match core.status() {
+            Status::Ready => {}
+            Status::Failed(error) => return Err(ReadError::Failed(error)),
+            Status::Unmounted => return Err(ReadError::NotMounted),
+        }
+        let result = if self.queue.has_changes_to(&request.object) {
+            let read = self.reads.defer(core, request);
+            self.queue.push_read(core, read);
+            None
+        } else {
+            self.reads.start(core, request)
+        };
+        core.device.take_effects(fx);
+        result.map_or(Ok(ReadStart::Pending), |result| result.map(ReadStart::Ready))
+    }
+
+    /// Reads what an access has missed. [`StoreEvent::Fetched`] with `token` follows.
+    pub fn fetch(&mut self, miss: &Miss, token: u64, fx: &mut Vec<StoreEffect>) {
+        let core = self.phase.core_mut();
+        if let Status::Failed(error) = core.status() {
+            core.events.push(StoreEvent::Fetched { token, result: Err(ReadError::Failed(error)) });
+            return;
+        }
+        self.reads.pin_values(token);
+        match miss.0 {
+            MissKind::Page(id) if !core.meta.pager.is_resident(id) => {
+                core.fetch(FetchKey::Page(id), Waiter::Caller(token))
+            }
+            MissKind::Value(ref value) if self.reads.value(value.id).is_none() => {
+                self.reads.fetch_value(core, value, token)
+            }
+            MissKind::Queue if !self.queue.is_empty() => self.queue.wake_when_empty(token),
+            MissKind::Injected(key) => self.injected_misses.fetch(core, key, token),
+            MissKind::Corrupt(page) => {
+                let error = core.read_error(None, &FetchError::Misfit { page });
+                core.events.push(StoreEvent::Fetched { token, result: Err(error) });
+            }
+            _ => core.events.push(StoreEvent::Fetched { token, result: Ok(()) }),
+        }
+        core.device.take_effects(fx);
+    }
+
+    /// Writes everything submitted since the last call as one journal record, and gives all background work one step.
+    /// Call it after every batch of inputs, completions included.
     pub fn end_of_turn(&mut self, fx: &mut Vec<StoreEffect>) {
-        if matches!(self.phase, Phase::Ready) && !self.config.salvage {
-            self.finish_handovers();
-            if std::mem::take(&mut self.held) {
-                self.drain_queue();
-            }
-            self.finish_batch();
-            self.step_cleaner();
-            self.collect_garbage();
-            if self.may_write_record() {
-                self.journal.close(false, &mut self.segments);
-            }
-            // Moves may have filled records too. Those count as in flight, so the open record waits for them.
-            self.perform_writes();
-            // These requests follow the record, so that clients do not wait for them.
-            self.rewrite_in_place();
-            if self.step_checkpoint() {
-                // There may be nothing under way that would call for another turn.
-                self.step_cleaner();
-                self.perform_writes();
-                self.step_checkpoint();
-            }
-            self.begin_handovers();
-            self.step_discard();
-            self.follow_segments();
-            self.evict_pages();
-            self.evict_values();
-            self.meta.fit_spots(self.config.cache_bytes / SPOTS_PART);
-            debug_assert!(self.journal.writes.is_empty(), "a closed record was not submitted");
-            if self.held && self.out.is_empty() && self.ios.is_empty() && !self.waits_for_space() {
-                // It was admitted, and nothing will make the room that it turned out to take.
-                self.fail(StoreError::ReserveExhausted);
-            }
+        if self.core().is_ready() && !self.core().config.salvage {
+            self.step_parts();
         }
-        fx.append(&mut self.out);
+        self.phase.core_mut().device.take_effects(fx);
     }
 
-    /// Whether the open record is to be written now, or to gather more.
-    fn may_write_record(&self) -> bool {
-        let under_way = self.journal.in_flight.len();
-        if self.zones.is_some() {
-            return under_way < IN_FLIGHT_ZONED_MAX;
+    fn step_parts(&mut self) {
+        let core = self.phase.core_mut();
+        self.exchange.finish_handovers(core);
+        self.queue.step(core, &mut self.reads, &mut self.relocator);
+        self.relocator.step_before_commit(core);
+        garbage::step(core);
+        if may_close_record(core) {
+            core.journal.close(false, &mut core.segments);
         }
-        let eager = (IN_FLIGHT_EAGER / self.config.shards_on_core.max(1) as usize).max(1);
-        let gathered = self.journal.transactions() >= GATHERED;
-        under_way < eager || gathered && under_way < IN_FLIGHT_MAX
+        // Moves may have filled records too. Those count as in flight, so the open record waits for them.
+        core.submit_records();
+        self.relocator.step_after_commit(core, &self.reads);
+        if self.checkpointer.step(core) {
+            // There may be no request in flight whose completion would bring another loop iteration.
+            self.relocator.on_checkpoint(core);
+            core.submit_records();
+            self.checkpointer.step(core);
+        }
+        self.exchange.begin_handovers(core);
+        discard::step(core);
+        core.update_zones();
+        self.relocator.evict_pages(core);
+        core.meta.fit_spots(core.config.cache_bytes / SPOTS_PART);
+        debug_assert!(core.journal.writes.is_empty(), "a closed record was not submitted");
+        if core.claims.queue.is_held && !core.device.has_requests() && !core.waits_for_space() {
+            // A transaction was admitted, and nothing will free the space that it has turned out to need.
+            core.fail(StoreError::ReserveExhausted);
+        }
+        self.evict_values();
     }
 
-    /// Gives up pages beyond the budget, unless a step needs several together that may be more than the cache holds.
-    pub(crate) fn evict_pages(&mut self) {
-        if self.front_tries < TRIES && !self.cleaner.waits_for_pages() {
-            self.meta.pager.evict();
+    fn evict_values(&mut self) {
+        let core = self.phase.core();
+        let is_fetching = |token| {
+            core.fetcher.has_caller(token)
+                || self.queue.has_caller(token)
+                || self.injected_misses.has_caller(token)
+        };
+        self.reads.evict_values(core, is_fetching);
+    }
+
+    /// Takes the completion of an effect. Unknown IDs are ignored.
+    pub fn on_io(
+        &mut self,
+        done: IoCompletion,
+        events: &mut Vec<StoreEvent>,
+        fx: &mut Vec<StoreEffect>,
+    ) {
+        let has_ended = match &mut self.phase {
+            Phase::Mounting(mount) => {
+                let has_ended = mount.on_io(done);
+                if let Some(core) = mount.take_finished() {
+                    self.phase = Phase::Running(Box::new(core));
+                }
+                has_ended
+            }
+            Phase::Running(core) => core.complete(done).map(|done| self.dispatch(done)).is_some(),
+        };
+        let core = self.phase.core_mut();
+        if has_ended && core.is_ready() {
+            core.reap_segments();
+            core.wake_space_waiter();
+        }
+        core.device.take_effects(fx);
+        if has_ended {
+            self.take_events(events);
         }
     }
 
-    pub(crate) fn evict_values(&mut self) {
-        self.values
-            .evict(self.config.cache_bytes / VALUES_PART, |token| self.fetching.is_waiting(token));
+    /// Passes a completion to the part that made the request.
+    fn dispatch(&mut self, done: Completion) {
+        let (core, request) = (self.phase.core_mut(), done.io);
+        match request {
+            Io::Record { sequence } => core.on_record_written(sequence, &done),
+            Io::Superblock => core.on_superblock_written(&done),
+            Io::Checkpoint => self.checkpointer.on_io(core, &done),
+            Io::Read { read, index, .. } => {
+                self.reads.on_io(core, (read, index), done.result, |core, read| {
+                    self.relocator.on_read(core, read)
+                });
+            }
+            Io::Fetch { key } => core
+                .on_fetched(key, done.result)
+                .into_iter()
+                .for_each(|arrival| self.resume(arrival)),
+            Io::Rebuild { lost, page } => {
+                core.on_rebuild_read(lost, page, done.result)
+                    .into_iter()
+                    .for_each(|arrival| self.resume(arrival));
+            }
+            Io::Injected { token } => self.injected_misses.on_read(core, token, done.result),
+            Io::Relocation(io) => self.relocator.on_io(core, io, done),
+            Io::Discard { segment } => discard::on_done(core, segment, &done),
+            // The mount has read ahead of what it needed.
+            Io::Mount { .. } | Io::Zone => {}
+        }
+        self.phase.core_mut().device.release(request);
+    }
+
+    /// Resumes all that waited for a fetch.
+    fn resume(&mut self, arrival: Arrival) {
+        let core = self.phase.core_mut();
+        for waiter in arrival.waiters {
+            match waiter {
+                Waiter::Queue => self.queue.drain(core, &mut self.reads, &mut self.relocator),
+                Waiter::Read(id) => {
+                    self.reads.resume(core, id);
+                    // Transactions on its object may have waited for it.
+                    self.queue.drain(core, &mut self.reads, &mut self.relocator);
+                }
+                Waiter::Caller(token) => {
+                    let result =
+                        arrival.error.map_or(Ok(()), |error| Err(core.read_error(None, &error)));
+                    core.events.push(StoreEvent::Fetched { token, result });
+                }
+                Waiter::Cleaner => self.relocator.on_fetched(core),
+                Waiter::Mount => {}
+            }
+        }
+        core.fetcher.end_arrival();
+    }
+
+    /// Takes the events of calls that have no parameter for them, such as `fetch` and `end_of_turn`.
+    pub fn take_events(&mut self, events: &mut Vec<StoreEvent>) {
+        if let Some(error) = self.failure() {
+            self.abort_waiters(ReadError::Failed(error));
+        }
+        events.append(&mut self.phase.core_mut().events);
+    }
+
+    /// Ends all reads and fetches of a shard that has failed.
+    #[cold]
+    fn abort_waiters(&mut self, error: ReadError) {
+        let core = self.phase.core_mut();
+        self.reads.abort(core, &error);
+        let callers = self.queue.take_callers().into_iter();
+        for token in callers.chain(core.fetcher.abort()).chain(self.injected_misses.abort()) {
+            core.events.push(StoreEvent::Fetched { token, result: Err(error.clone()) });
+        }
+    }
+
+    /// Takes a message of the broker. [`Store::end_of_turn`] must follow.
+    pub fn on_broker_message(&mut self, message: ToShard) {
+        self.exchange.on_message(self.phase.core_mut(), message);
+    }
+
+    /// The next message for the broker. Call it last in a loop iteration, after the transactions that waited for
+    /// [`StoreEvent::Room`] have been submitted again.
+    pub fn take_broker_message(&mut self) -> Option<ToBroker> {
+        self.exchange.take_message(self.phase.core_mut())
+    }
+
+    /// Whether the broker has answered, which it does once the shards of the group agree on their
+    /// segments. Also true for a store that needs no broker.
+    pub fn has_joined_broker(&self) -> bool {
+        self.exchange.has_joined()
+    }
+
+    /// Whether everything that was submitted is durable.
+    pub fn is_idle(&self) -> bool {
+        self.core().is_idle()
+    }
+
+    /// The error that [`StoreEvent::Failed`] reported.
+    pub fn failure(&self) -> Option<StoreError> {
+        if let Status::Failed(error) = self.core().status() { Some(error) } else { None }
+    }
+
+    pub fn counters(&self) -> StoreCounters {
+        self.core().counters
+    }
+
+    /// The token of the last transaction whose records have all been submitted to the device, as have those of all
+    /// earlier ones; 0 if there is none.
+    pub fn submitted(&self) -> u64 {
+        self.core().journal.submitted
+    }
+
+    /// The bytes of small overwrites that wait to be rewritten in place.
+    pub fn displaced_bytes(&self) -> u64 {
+        self.relocator.backlog_blocks() * BLOCK
     }
 
     /// The memory that large values take, in bytes.
     pub fn cached_value_bytes(&self) -> usize {
-        self.values.bytes()
+        self.reads.value_bytes()
     }
+}
 
-    /// Events of calls that are given no place for them: after `fetch` and `end_of_turn`.
-    pub fn take_events(&mut self, events: &mut Vec<StoreEvent>) {
-        events.append(&mut self.events);
+/// Whether the open journal record is written now, or collects more transactions first.
+fn may_close_record(core: &Core) -> bool {
+    let in_flight = core.journal.in_flight.len();
+    if core.device.is_zoned() {
+        return in_flight < IN_FLIGHT_ZONED_MAX;
     }
-
-    pub(crate) fn fail(&mut self, error: StoreError) {
-        if matches!(self.phase, Phase::Failed(_)) {
-            return;
-        }
-        self.phase = Phase::Failed(error);
-        self.bulk.clear();
-        self.events.push(StoreEvent::Failed(error));
-        for read in self.reads.drain().collect::<Vec<_>>() {
-            self.deliver_read(read.receiver(), Err(ReadError::Failed(error)));
-        }
-        for token in self.fetching.take_users() {
-            let result = Err(ReadError::Failed(error));
-            self.events.push(StoreEvent::Fetched { token, result });
-        }
-    }
-
-    /// Nothing submitted waits for the device.
-    pub fn is_idle(&self) -> bool {
-        self.queue.is_empty() && self.journal.is_idle()
-    }
-    /// The error that [`StoreEvent::Failed`] reported.
-    pub fn failure(&self) -> Option<StoreError> {
-        if let Phase::Failed(e) = &self.phase { Some(*e) } else { None }
-    }
-    pub fn counters(&self) -> StoreCounters {
-        self.counters
-    }
-    /// The token of the last transaction whose record is whole and was given to the device; those
-    /// before it were too. 0: none was.
-    pub fn submitted(&self) -> u64 {
-        self.journal.submitted
-    }
+    let eager = (IN_FLIGHT_EAGER / core.config.shards_on_core.max(1) as usize).max(1);
+    let gathered = core.journal.transactions() >= GATHERED;
+    in_flight < eager || gathered && in_flight < IN_FLIGHT_MAX
 }

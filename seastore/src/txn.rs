@@ -244,8 +244,8 @@ impl TxnOp {
         )
     }
 
-    /// Returns what is out of range, if anything is.
-    pub(crate) fn check(&self) -> Result<(), &'static str> {
+    /// Returns the length of the longest value that it sets, or else what is out of range.
+    pub(crate) fn check(&self) -> Result<usize, &'static str> {
         let end = match self {
             Self::Write { offset, data, .. } => offset.checked_add(data.len() as u64),
             Self::Zero { offset, len, .. } | Self::Lose { offset, len, .. } => {
@@ -280,7 +280,7 @@ impl TxnOp {
                 return Err("object name");
             }
         }
-        Ok(())
+        Ok(value)
     }
 }
 

@@ -1,102 +1,108 @@
-//! Blocks of an object that small writes have scattered are put side by side again.
+//! Gathering writes the blocks of an object contiguously again after small writes have scattered them.
 //!
-//! A large read that took many requests has them all in memory, verified. They go the way of any live block that the
-//! cleaner moves, so what clones share stays shared, and nothing is read for it. An idle store also
-//! gathers the blocks that it cannot rewrite in place.
+//! A large read that took many requests has all its blocks in memory, verified. They are moved as the cleaner moves any
+//! live block, so nothing is read for it, and blocks that clones share stay shared. An idle shard also gathers blocks
+//! that it cannot rewrite in place. docs/design/0003-seastore.md#scattered-objects
 
-use super::Live;
+use super::cold::{ColdWriter, LiveBlock, Order};
+use super::scattered::ScatteredReads;
+use crate::core::Core;
 use crate::format::BLOCK;
-use crate::in_place::Displaced;
-use crate::meta::change::Moved;
-use crate::store::Store;
+use std::collections::BTreeSet;
 use types::HObject;
 
 /// A read is scattered if it took at least this number of requests, and one for every [`RUN_BLOCKS`] blocks.
 const REQUESTS_MIN: usize = 8;
 const RUN_BLOCKS: usize = 16;
-/// Blocks that wait to be moved, at most.
+/// The most blocks that wait to be written.
 pub(crate) const BLOCKS_MAX: usize = 1024;
-/// They go where blocks go that move for the first time.
-const GENERATION: usize = 0;
+/// They go to the stream of the blocks that move for the first time.
+const STREAM: usize = 0;
 
-impl Store {
-    /// Records a read of `blocks` blocks that took `requests` requests, and returns whether to gather its blocks.
-    pub(crate) fn wants_to_gather(
+#[derive(Default)]
+pub(super) struct Gatherer {
+    /// The segments that the blocks in transit come from. A move is recognised as outdated by its block's old place,
+    /// so those places must not be reused before the move is in the journal.
+    pinned: BTreeSet<u32>,
+    /// The blocks that have been gathered since the mount.
+    total: u64,
+    scattered: ScatteredReads,
+}
+
+impl Gatherer {
+    pub fn is_active(&self) -> bool {
+        !self.pinned.is_empty()
+    }
+
+    pub fn has_pinned(&self, segment: u32) -> bool {
+        self.pinned.contains(&segment)
+    }
+
+    /// Records a read of the range at this object and offset. Returns whether it was scattered, and not for the first time.
+    pub fn is_scattered_again(
         &mut self,
-        (object, offset): (&HObject, u64),
+        range: (&HObject, u64),
         blocks: usize,
         requests: usize,
     ) -> bool {
-        if requests < REQUESTS_MIN || requests * RUN_BLOCKS < blocks {
-            // A range that has become contiguous is forgotten, so that a single later pass does not gather it.
-            if blocks >= REQUESTS_MIN {
-                self.cleaner.scattered.forget(object, offset);
-            }
-            return false;
+        if requests >= REQUESTS_MIN && requests * RUN_BLOCKS >= blocks {
+            return self.scattered.repeats(range.0, range.1);
         }
-        let wants = self.cleaner.scattered.repeats(object, offset) && self.may_gather(blocks);
-        if wants {
-            self.cleaner.scattered.forget(object, offset);
+        // A range that has become contiguous is forgotten, so that a single later pass does not gather it.
+        if blocks >= REQUESTS_MIN {
+            self.forget(range);
         }
-        wants
+        false
     }
 
-    pub(crate) fn may_gather(&self, blocks: usize) -> bool {
-        self.cleaner.heads[GENERATION].pool.len() + blocks.min(BLOCKS_MAX) <= BLOCKS_MAX
-            && !(self.cleaner.is_cleaning() || self.config.salvage)
+    pub fn forget(&mut self, (object, offset): (&HObject, u64)) {
+        self.scattered.forget(object, offset);
+    }
+
+    pub fn may_gather(&self, core: &Core, cold: &ColdWriter, blocks: usize) -> bool {
+        cold.pool_len(STREAM) + blocks.min(BLOCKS_MAX) <= BLOCKS_MAX
+            && !core.config.salvage
             // Every block once, and one more for each that is written: write amplification grows by one at most.
-            && self.cleaner.gathered < self.meta.data_blocks + self.counters.user_bytes / BLOCK
+            && self.total < core.meta.data_blocks + core.counters.user_bytes / BLOCK
             // In a fuller store each block that is written costs the cleaner several.
-            && self.meta.data_blocks < self.data_blocks_max() / 5 * 4
-            && self.has_room_to_gather()
+            && core.meta.data_blocks < core.data_blocks_max() / 5 * 4
+            && has_spare_space(core)
     }
 
-    /// Gathers those of `blocks` that have been read and verified.
-    pub(crate) fn gather_displaced(&mut self, mut blocks: Vec<Displaced>) {
-        if self.may_gather(blocks.len()) {
-            blocks.sort_unstable_by_key(|block| block.laddr);
-            let live = |Displaced { laddr, place, crc, data, .. }| {
-                Some(Live { moved: Moved { laddr, from: place }, crc, block: data? })
-            };
-            self.gather(blocks.into_iter().filter_map(live).collect());
-        }
-    }
-
-    fn has_room_to_gather(&self) -> bool {
-        !self.is_short() && self.can_spare(BLOCK)
-    }
-
-    pub(crate) fn gather(&mut self, mut blocks: Vec<Live>) {
+    /// Takes those of `blocks` that have not changed since they were read.
+    pub fn gather(&mut self, core: &mut Core, cold: &mut ColdWriter, mut blocks: Vec<LiveBlock>) {
         blocks.truncate(BLOCKS_MAX);
-        blocks.retain(|live| {
-            let now = self.meta.block(live.moved.laddr).ok().flatten();
-            now.is_some_and(|(place, crc, _)| (place, crc) == (live.moved.from, live.crc))
+        blocks.retain(|block| {
+            let now = core.meta.block(block.moved.laddr).ok().flatten();
+            now.is_some_and(|(place, crc, _)| (place, crc) == (block.moved.from, block.crc))
         });
-        // A move is known to be outdated by its block's place, so no place may be used again before it is applied.
-        for segment in
-            blocks.iter().map(|live| self.segments.of(live.moved.from)).collect::<Vec<_>>()
-        {
-            if self.cleaner.gathered_from.insert(segment) {
-                self.segments.get(segment).readers += 1;
+        for block in &blocks {
+            let segment = core.segments.of(block.moved.from);
+            if self.pinned.insert(segment) {
+                core.segments.get(segment).readers += 1;
             }
         }
-        self.cleaner.gathered += blocks.len() as u64;
-        self.cleaner.heads[GENERATION].pool.append(&mut blocks);
+        self.total += blocks.len() as u64;
+        cold.pool(STREAM).append(&mut blocks);
     }
 
-    /// Whether there is more to do without waiting.
-    pub(super) fn step_gathering(&mut self) -> bool {
-        if !self.has_room_to_gather() {
-            // Cleaning comes first. The rest stays where it is.
-            self.cleaner.heads[GENERATION].pool.clear();
+    /// Writes the next record, or ends the gathering. Returns whether there is more to do without waiting.
+    pub fn step(&mut self, core: &mut Core, cold: &mut ColdWriter) -> bool {
+        if !has_spare_space(core) {
+            // Cleaning comes first, so the remaining blocks stay where they are.
+            cold.pool(STREAM).clear();
         }
-        if !self.cleaner.heads[GENERATION].pool.is_empty() || !self.cleaner.is_still() {
-            return self.write_record(GENERATION, true);
+        if cold.pool_len(STREAM) > 0 || cold.has_records() {
+            return cold.write_record(core, STREAM, Order::AsGiven, true);
         }
-        for segment in std::mem::take(&mut self.cleaner.gathered_from) {
-            self.segments.reader_left(segment);
+        for segment in std::mem::take(&mut self.pinned) {
+            core.segments.reader_left(segment);
         }
-        self.reap_segments();
+        core.reap_segments();
         true
     }
+}
+
+fn has_spare_space(core: &Core) -> bool {
+    !core.needs_cleaning() && core.can_spare(BLOCK)
 }

@@ -31,21 +31,18 @@ pub enum RewriteInPlace {
 pub(crate) struct Pace {
     pub policy: RewriteInPlace,
     period_end: Instant,
-    /// Blocks that callers have read or written in this period.
-    blocks: u64,
-    /// The same for the previous period; `None` once a batch has used its allowance.
+    /// The total of the blocks that callers had read or written when this period began.
+    total_at_start: u64,
+    /// The blocks of the previous period; `None` once a batch has used its allowance.
     previous_blocks: Option<u64>,
 }
 
 impl Pace {
-    pub fn on_operation(&mut self, blocks: u64) {
-        self.blocks += blocks.max(1);
-    }
-
-    pub fn on_time(&mut self, now: Instant) {
+    /// `total` is the number of blocks that callers have read or written so far.
+    pub fn on_time(&mut self, now: Instant, total: u64) {
         if now >= self.period_end {
             self.period_end = now + PERIOD;
-            self.previous_blocks = Some(std::mem::take(&mut self.blocks));
+            self.previous_blocks = Some(total - std::mem::replace(&mut self.total_at_start, total));
         }
     }
 
@@ -54,11 +51,11 @@ impl Pace {
     }
 
     /// Returns the size of the batch that may start now, with `backlog` blocks waiting.
-    pub fn take_batch(&mut self, backlog: u64) -> Option<usize> {
+    pub fn take_batch(&mut self, backlog: u64, total: u64) -> Option<usize> {
         match self.policy {
             RewriteInPlace::Never => None,
             RewriteInPlace::Always if backlog >= ALWAYS_BATCH_MIN => Some(ALWAYS_BATCH_MAX),
-            _ => match self.previous_blocks?.max(self.blocks) {
+            _ => match self.previous_blocks?.max(total - self.total_at_start) {
                 0 => Some(IDLE_BATCH),
                 1..=LIGHT_LOAD_BLOCKS => self.previous_blocks.take().map(|_| LIGHT_BATCH),
                 _ => None,

@@ -139,7 +139,11 @@ impl<'a> TableRef<'a> {
         })
     }
 
+    #[inline]
     pub fn get(self, kind: ValueKind, name: &[u8]) -> Option<ValueExtent> {
+        if self.is_empty() {
+            return None;
+        }
         self.iter().find(|entry| (entry.0, entry.1) == (kind, name)).map(|entry| entry.2)
     }
 }

@@ -123,6 +123,7 @@ impl<'a> OnodeRef<'a> {
     ///
     /// # Panics
     /// If the bytes end before what the counts say.
+    #[inline]
     pub fn stored(bytes: &'a [u8]) -> Self {
         let (head, rest) = bytes.split_at(HEAD_BYTES);
         let flags = head[1];
@@ -171,6 +172,7 @@ impl<'a> OnodeRef<'a> {
     }
 
     /// What callers are told about the object.
+    #[inline]
     pub fn info(&self) -> ObjectInfo {
         let large_header = self.large_values.get(ValueKind::OmapHeader, &[]);
         ObjectInfo {

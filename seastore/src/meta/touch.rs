@@ -54,7 +54,7 @@ struct Copied {
 /// Touches the changes of one transaction in turn.
 pub(crate) struct Toucher<'a> {
     meta: &'a Meta,
-    pub needs: Needs,
+    needs: Needs,
     /// Blocks that an earlier operation of the transaction makes copies of others.
     copies: Vec<Copied>,
     /// The object that was looked at last.
@@ -111,6 +111,12 @@ impl<'a> Toucher<'a> {
             at_hand,
             takes: None,
         }
+    }
+    /// The pages that `walk` needs and that are not in memory. It is for changes that read no old data.
+    pub fn pages(meta: &Meta, walk: impl FnOnce(&mut Toucher<'_>)) -> Needs {
+        let mut toucher = Toucher::new(meta, &|_| true);
+        walk(&mut toucher);
+        toucher.needs
     }
     /// Counts what the changes take.
     pub fn counting(mut self) -> Self {

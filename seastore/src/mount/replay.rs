@@ -1,260 +1,257 @@
-//! The journal's changes, applied in their order while pages that later ones need are on their way.
+//! Replays the journal's changes in order, and prefetches the pages that later ones will need.
 //!
-//! Pages are asked for as changes are read, so that many reads are under way all the time and what
-//! is applied waits for none that could have come earlier. It is only a guess: what comes in
-//! between may alter what a change needs, or push a page out of the memory. So each change sees for
-//! itself when it is its turn.
+//! Pages are requested as changes are decoded, so many reads are in flight all the time. That is only a guess, because
+//! the changes in between may alter what a change needs, or evict a page. So each change checks its pages again when it
+//! is applied.
 //!
-//! Memory: `AHEAD_BYTES` of deltas, and one group of records, as at most about `AHEAD_CHANGES` changes;
-//! pages asked for and not used yet fill a part of the cache.
+//! Memory is bounded by [`AHEAD_BYTES`] of deltas and about [`AHEAD_CHANGES`] changes, plus one group of records.
+//! Prefetched pages take a part of the cache.
 
+use super::chain::Chain;
 use super::left_out::LeftOutWrites;
-use super::*;
-use crate::fetch::Waiter;
+use crate::core::{Core, Waiter};
+use crate::event::{StoreError, StoreEvent};
 use crate::meta::change::Change;
 use crate::meta::change::reader::ChangeReader;
 use crate::meta::touch::{Needs, Toucher};
-use crate::tree::page::PAGE_BYTES;
-use crate::tree::pages::PageId;
+use crate::tree::page::{PAGE_BYTES, PageKind};
+use crate::tree::pages::{PageId, Pages};
 use crate::txn::ObjectName;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 
-/// Deltas of changes that wait to be applied, bytes: with fewer, more are decoded.
+/// More deltas are decoded while fewer than this many bytes, and fewer than this many changes, wait to be applied.
 const AHEAD_BYTES: usize = 1 << 20;
-/// Changes that wait to be applied: with fewer, more are decoded.
 const AHEAD_CHANGES: usize = 8192;
-/// Page reads under way.
+/// The most page reads in flight.
 const READS_MAX: usize = 128;
-/// Pages asked for ahead take at most this part of the cache.
+/// Prefetched pages take at most this fraction of the cache, but [`PAGES_MIN`] are allowed however small that is.
 const CACHE_PART: usize = 32;
-/// Pages that are asked for ahead however small the cache is.
 const PAGES_MIN: usize = 8;
-/// Changes in a row that have all they need, after which the replay does not look ahead: that takes a good part
-/// of the time that applying them takes, until one has to wait.
-const HITS: usize = 1024;
-/// Changes applied before the device hears of what has been asked for.
+/// After this many changes in a row that had all their pages, prefetching pauses until one has to wait. Examining a
+/// change takes a good part of the time that applying it takes.
+const HITS_MAX: usize = 1024;
+/// The changes that are applied before new reads are submitted.
 const BATCH: usize = 16;
 
-struct Next {
+/// A change that waits to be applied.
+struct Pending {
     change: Change,
-    /// Pages asked for on its behalf.
+    /// The pages that were requested for it.
     pages: u32,
-    /// Of the deltas that are held for it and those before it.
+    /// The bytes of deltas that are released when it has been applied.
     bytes: u32,
     /// It is a write that was left out, of which only the checksum is taken; see [`LeftOutWrites`].
     is_checksum_only: bool,
 }
 
-/// How far [`Store::replay`] came.
+/// How far [`Replay::run`] came.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Replayed {
-    /// Pages are under way.
+    /// Page reads are in flight.
     Waits,
-    /// All that was read of the journal is applied.
+    /// All that has been read of the journal is applied.
     All,
 }
 
 #[derive(Default)]
 pub(super) struct Replay {
-    changes: VecDeque<Next>,
-    /// Number of the first of them.
+    changes: VecDeque<Pending>,
+    /// The number of the first of them, counted from the start of the replay.
     first: u64,
-    /// How many of them had their pages asked for.
-    asked: usize,
-    /// Sums over `changes`.
+    /// How many of them have been examined for prefetching.
+    examined: usize,
+    /// The sums of `pages` and of `bytes` over `changes`.
     pages: usize,
     bytes: usize,
-    /// Pages under way, and numbers of the changes that asked for them.
-    askers: BTreeMap<PageId, Vec<u64>>,
-    /// Changes that may now see which pages they need besides one that has come.
-    again: Vec<u64>,
-    /// How many more that have all they need are looked at ahead.
+    /// The pages in flight, with the numbers of the changes that requested them.
+    requesters: BTreeMap<PageId, Vec<u64>>,
+    /// The changes to examine again, because a page has arrived that refers to others.
+    to_examine_again: Vec<u64>,
+    /// How many more changes that have all their pages are examined; see [`HITS_MAX`].
     hits_left: usize,
-    /// What the first change cannot do without.
+    /// The pages for which the first change waits.
     blocked_by: Vec<PageId>,
-    /// Something has been applied since pages were last given up.
-    applied: bool,
-    /// Objects of which changes were passed over, and for what place of the device.
-    pub outdated: BTreeMap<ObjectName, u64>,
-    pub left_out: LeftOutWrites,
+    /// A change has been applied since the cache was last trimmed.
+    is_eviction_due: bool,
+    /// The objects with changes that were left out, and the device offset of the damage that caused it.
+    outdated: BTreeMap<ObjectName, u64>,
+    left_out: LeftOutWrites,
 }
 
 impl Replay {
-    /// A page has been read, or could not be. `leads_on`: it says which further pages are needed.
-    pub fn arrived(&mut self, id: PageId, leads_on: bool) {
-        let askers = self.askers.remove(&id).unwrap_or_default();
-        if leads_on {
-            self.again.extend(askers);
+    /// Appends a change.
+    pub fn push(&mut self, change: Change) {
+        self.changes.push_back(Pending { change, pages: 0, bytes: 0, is_checksum_only: false });
+    }
+
+    /// Records that the fetch of a page has ended, successfully or not.
+    pub fn on_page(&mut self, core: &Core, id: PageId) {
+        let requesters = self.requesters.remove(&id).unwrap_or_default();
+        // An inner page refers to its children, and an onode to its blocks and its omap.
+        if core
+            .meta
+            .pager
+            .get(id)
+            .is_ok_and(|page| page.level() > 0 || page.kind() == PageKind::Onode)
+        {
+            self.to_examine_again.extend(requesters);
         }
         if self.blocked_by.contains(&id) {
             self.blocked_by.clear();
         }
     }
 
-    /// The change comes after those that are there.
-    pub fn push(&mut self, change: Change) {
-        self.changes.push_back(Next { change, pages: 0, bytes: 0, is_checksum_only: false });
+    /// Records that a change is not applied because of the damage at `device_offset`, and reports its object.
+    pub fn leave_out(&mut self, core: &mut Core, change: &Change, device_offset: u64) {
+        let Some(object) = change.object() else { return };
+        self.left_out.record(change);
+        if self.outdated.insert(object.clone(), device_offset).is_none() {
+            core.events.push(StoreEvent::Outdated { object: object.clone(), device_offset });
+        }
     }
 
-    fn take_first(&mut self) -> Option<Change> {
-        let next = self.changes.pop_front()?;
-        self.first += 1;
-        self.asked = self.asked.saturating_sub(1);
-        self.pages -= next.pages as usize;
-        self.bytes -= next.bytes as usize;
-        Some(next.change)
-    }
-}
-
-impl Store {
-    /// Applies what the records say, as far as can be without waiting.
-    pub(super) fn replay(&mut self, mount: &mut Mount) -> Result<Replayed, StoreError> {
-        let mut asked = 0;
+    /// Applies the chain's deltas until it has to wait.
+    pub fn run(&mut self, core: &mut Core, chain: &mut Chain) -> Result<Replayed, StoreError> {
         loop {
-            self.decode_ahead(mount)?;
-            asked += self.ask_ahead(&mut mount.replay);
+            self.decode_ahead(core, chain)?;
+            let requested = self.prefetch(core);
             for _ in 0..BATCH {
-                if !mount.replay.blocked_by.is_empty() || !self.replay_first(mount)? {
+                if !self.blocked_by.is_empty() || !self.apply_first(core)? {
                     return Ok(Replayed::Waits);
                 }
-                if mount.replay.changes.is_empty() {
+                if self.changes.is_empty() {
                     break;
                 }
             }
-            if std::mem::take(&mut mount.replay.applied) {
-                self.meta.pager.evict();
-            }
-            if mount.replay.changes.is_empty() && !mount.chain.has_pieces() {
+            self.evict(core);
+            if self.changes.is_empty() && !chain.has_pieces() {
                 return Ok(Replayed::All);
             }
-            // Their reads begin when this returns, and go on with what is left when they end.
-            if asked > 0 {
+            // Their reads begin only when this returns, and their completions continue the replay.
+            if requested > 0 {
                 return Ok(Replayed::Waits);
             }
         }
     }
 
-    fn decode_ahead(&mut self, mount: &mut Mount) -> Result<(), StoreError> {
-        let replay = &mut mount.replay;
-        while replay.bytes < AHEAD_BYTES
-            && replay.changes.len() < AHEAD_CHANGES
-            && let Some(piece) = mount.chain.take_piece()
+    fn evict(&mut self, core: &mut Core) {
+        if std::mem::take(&mut self.is_eviction_due) {
+            core.meta.pager.evict();
+        }
+    }
+
+    fn decode_ahead(&mut self, core: &Core, chain: &mut Chain) -> Result<(), StoreError> {
+        while self.bytes < AHEAD_BYTES
+            && self.changes.len() < AHEAD_CHANGES
+            && let Some(piece) = chain.take_piece()
         {
             let bytes = piece.len();
-            for change in ChangeReader::new(piece, self.segments.end(), None) {
-                let device_offset = self.journal.device_offset(0);
-                let change = change.map_err(|_| StoreError::Undecodable { device_offset })?;
-                replay.push(change);
+            for change in ChangeReader::new(piece, core.segments.end(), None) {
+                self.push(change.map_err(|_| StoreError::Undecodable {
+                    device_offset: core.device_offset(0),
+                })?);
             }
-            if let Some(last) = replay.changes.back_mut() {
+            if let Some(last) = self.changes.back_mut() {
                 last.bytes += bytes as u32;
-                replay.bytes += bytes;
+                self.bytes += bytes;
             }
         }
         Ok(())
     }
 
-    /// Asks for the pages of changes whose turn has not come yet; says for how many.
-    fn ask_ahead(&mut self, replay: &mut Replay) -> usize {
-        let room = self.config.cache_bytes / CACHE_PART / PAGE_BYTES;
-        let before = self.fetching.under_way();
-        loop {
-            let under_way = self.fetching.under_way();
-            if under_way >= READS_MAX {
-                return under_way - before;
-            }
-            let index = match replay.again.pop() {
-                Some(number) if number < replay.first => continue,
-                Some(number) => (number - replay.first) as usize,
-                None if replay.asked < replay.changes.len()
-                    && replay.pages < room.max(PAGES_MIN)
-                    && replay.hits_left > 0 =>
+    /// Requests the pages of changes whose turn has not come. Returns the number of new reads.
+    fn prefetch(&mut self, core: &mut Core) -> usize {
+        let pages_max = (core.config.cache_bytes / CACHE_PART / PAGE_BYTES).max(PAGES_MIN);
+        let before = core.fetcher.in_flight();
+        while core.fetcher.in_flight() < READS_MAX {
+            let index = match self.to_examine_again.pop() {
+                Some(number) if number < self.first => continue,
+                Some(number) => (number - self.first) as usize,
+                None if self.examined < self.changes.len()
+                    && self.pages < pages_max
+                    && self.hits_left > 0 =>
                 {
-                    replay.asked += 1;
-                    replay.asked - 1
+                    self.examined += 1;
+                    self.examined - 1
                 }
-                None => return under_way - before,
+                None => break,
             };
-            let needs = self.needs_of_change(&replay.changes[index].change);
-            replay.hits_left =
-                if needs.pages.is_empty() { replay.hits_left.saturating_sub(1) } else { HITS };
-            self.want_for_replay(replay, index, &needs.pages);
+            let needs = needs_of(core, &self.changes[index].change);
+            self.hits_left =
+                if needs.pages.is_empty() { self.hits_left.saturating_sub(1) } else { HITS_MAX };
+            self.request(core, index, &needs.pages);
         }
+        core.fetcher.in_flight() - before
     }
 
-    fn want_for_replay(&mut self, replay: &mut Replay, index: usize, pages: &[PageId]) {
+    fn request(&mut self, core: &mut Core, index: usize, pages: &[PageId]) {
+        core.fetch_pages(pages.iter().copied(), Waiter::Mount);
         for id in pages {
-            self.want(FetchKey::Page(*id), Waiter::Mount);
-            replay.askers.entry(*id).or_default().push(replay.first + index as u64);
+            self.requesters.entry(*id).or_default().push(self.first + index as u64);
         }
-        replay.changes[index].pages += pages.len() as u32;
-        replay.pages += pages.len();
+        self.changes[index].pages += pages.len() as u32;
+        self.pages += pages.len();
     }
 
-    /// Applies the first change. `false`: it waits for pages.
-    fn replay_first(&mut self, mount: &mut Mount) -> Result<bool, StoreError> {
-        let replay = &mut mount.replay;
-        let Some(&Next { ref change, is_checksum_only, .. }) = replay.changes.front() else {
+    /// Applies the first change, or leaves it out. Returns false if it waits for pages.
+    fn apply_first(&mut self, core: &mut Core) -> Result<bool, StoreError> {
+        let Some(&Pending { ref change, is_checksum_only, .. }) = self.changes.front() else {
             return Ok(true);
         };
-        let passed = |o: Option<&ObjectName>| o.and_then(|o| replay.outdated.get(o).copied());
-        if let Some(place) = passed(change.object()).or_else(|| passed(change.source()))
+        let damage_of = |o: Option<&ObjectName>| o.and_then(|o| self.outdated.get(o).copied());
+        if let Some(device_offset) =
+            damage_of(change.object()).or_else(|| damage_of(change.source()))
             && !is_checksum_only
         {
-            // It builds on what was passed over.
-            self.pass_over(mount, place);
+            // It builds on a change that was left out.
+            let change = self.take_first();
+            self.leave_out(core, &change, device_offset);
             return Ok(true);
         }
-        let needs = self.needs_of_change(change);
+        let needs = needs_of(core, change);
         if needs.is_empty() {
-            if let Some(change) = replay.take_first() {
-                match &change {
-                    Change::Write { o, runs, crcs, .. } if is_checksum_only => {
-                        self.meta.replace_checksum(o, &runs[0], crcs[0]);
-                    }
-                    _ => self.meta.apply(&change, &mut self.segments),
+            let change = self.take_first();
+            match &change {
+                Change::Write { o, runs, crcs, .. } if is_checksum_only => {
+                    core.meta.replace_checksum(o, &runs[0], crcs[0])
                 }
-                self.meta.close();
-                for change in replay.left_out.follow(&change, &self.meta) {
-                    replay.changes.push_back(Next {
-                        change,
-                        pages: 0,
-                        bytes: 0,
-                        is_checksum_only: true,
-                    });
-                }
-                replay.applied = true;
+                _ => core.meta.apply(&change, &mut core.segments),
             }
+            core.meta.close();
+            let checksum_only =
+                |change| Pending { change, pages: 0, bytes: 0, is_checksum_only: true };
+            self.changes
+                .extend(self.left_out.follow(&change, &core.meta).into_iter().map(checksum_only));
+            self.is_eviction_due = true;
             return Ok(true);
         }
-        if let Some(error) = self.fetching.error_of(&needs) {
-            if !self.config.salvage {
+        if let Some(error) = core.fetcher.error_of(&needs) {
+            if !core.config.salvage {
                 return Err(error.as_store_error());
             }
-            self.pass_over(mount, error.device_offset());
+            let change = self.take_first();
+            self.leave_out(core, &change, error.device_offset());
             return Ok(true);
         }
-        // The change may need more pages than the cache holds: none goes until it is applied.
-        if std::mem::take(&mut replay.applied) {
-            self.meta.pager.evict();
-        }
-        replay.asked = replay.asked.max(1);
-        replay.hits_left = HITS;
-        self.want_for_replay(replay, 0, &needs.pages);
-        replay.blocked_by = needs.pages;
+        // The change may need more pages than the cache holds, so this is the last eviction until it is applied.
+        self.evict(core);
+        self.examined = self.examined.max(1);
+        self.hits_left = HITS_MAX;
+        self.request(core, 0, &needs.pages);
+        self.blocked_by = needs.pages;
         Ok(false)
     }
 
-    /// Leaves the next change out: its object stays as it was, whatever else is to become of it.
-    fn pass_over(&mut self, mount: &mut Mount, device_offset: u64) {
-        let Some(change) = mount.replay.take_first() else { return };
-        self.name_outdated(mount, &change, device_offset);
+    fn take_first(&mut self) -> Change {
+        let first = self.changes.pop_front().expect("the first change has just been examined");
+        self.first += 1;
+        self.examined = self.examined.saturating_sub(1);
+        self.pages -= first.pages as usize;
+        self.bytes -= first.bytes as usize;
+        first.change
     }
+}
 
-    fn needs_of_change(&self, change: &Change) -> Needs {
-        let never = |_| true;
-        let mut toucher = Toucher::new(&self.meta, &never);
-        toucher.change(change);
-        toucher.needs
-    }
+fn needs_of(core: &Core, change: &Change) -> Needs {
+    Toucher::pages(&core.meta, |toucher| toucher.change(change))
 }

@@ -4,11 +4,10 @@
 //! that is mostly proportional to what each shard stores. It acts when a shard has fallen a quarter
 //! below that share, which is long before a write has to wait. An evenly used device moves nothing.
 
-use super::{
-    BATCH_MAX, Balance, Owners, ToBroker, ToShard, TwoOwners, differs, segment_gain, usage_differs,
-};
+use super::{BATCH_MAX, Balance, Owners, ToBroker, ToShard, TwoOwners, differs, usage_differs};
 use crate::format::{BLOCK, Superblock};
 use crate::report::Usage;
+use crate::segments::segment_gain;
 
 /// One for each device. It keeps nothing across a restart.
 pub struct Broker {

@@ -273,6 +273,10 @@ impl Pager {
         let pages = pages.filter_map(|(id, slot)| Some((id, slot.page.as_deref()?)));
         pages.filter(move |(_, page)| page.kind() == kind)
     }
+    /// Whether a checkpoint is in progress.
+    pub fn is_frozen(&self) -> bool {
+        self.checkpointing
+    }
     pub fn has_replaced(&self) -> bool {
         self.has_replaced
     }

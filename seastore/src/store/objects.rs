@@ -1,17 +1,30 @@
-//! What callers look at: objects, their attributes and omaps, in the state that all transactions before
-//! have made.
+//! Accesses to the metadata of objects: their size, xattrs and omaps, and listings.
+//!
+//! An access sees every transaction that was submitted before it. It returns a [`Miss`] if a page or a large value is
+//! not in memory, or if a transaction on its object is still in the write queue.
 
-use super::{Miss, MissKind, MissingValue, Store};
+use super::Store;
 use crate::event::ObjectInfo;
+use crate::format::BLOCK;
+use crate::injected_misses::Access;
 use crate::meta::key;
 use crate::meta::large::{ValueExtent, ValueKey, ValueKind};
 use crate::meta::onode::OnodeRef;
-use crate::misses::Access;
+use crate::miss::{Miss, MissKind, MissingValue, ValueId};
 use crate::spill::attribute_cost;
 use crate::txn::ObjectName;
-use crate::value_cache::ValueId;
 use bytes::Bytes;
 use types::{HObject, PgId};
+
+/// A part of an object that another one does not share.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Apart {
+    /// The offset and the length are in bytes, and are whole blocks.
+    pub offset: u64,
+    pub len: u64,
+    /// The object has a hole there, and the other one has data.
+    pub is_hole: bool,
+}
 
 /// An xattr value, an omap value or an omap header that is stored as data blocks.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -32,8 +45,12 @@ enum Value<'a> {
 
 impl<'a> Value<'a> {
     /// `inline` is what the tree holds. An empty one may stand for a large value.
+    #[inline]
     fn of(onode: &OnodeRef<'_>, kind: ValueKind, name: &[u8], inline: &'a [u8]) -> Self {
-        match inline.is_empty().then(|| onode.large_values().get(kind, name)).flatten() {
+        if !inline.is_empty() {
+            return Self::Inline(inline);
+        }
+        match onode.large_values().get(kind, name) {
             Some(extent) => Self::Large { id: onode.value_id(extent), len: extent.len as usize },
             None => Self::Inline(inline),
         }
@@ -52,23 +69,24 @@ fn missing_value(o: &HObject, id: ValueId, len: usize) -> Miss {
 }
 
 impl Store {
-    pub(crate) fn settled(&self, o: &HObject) -> Result<(), Miss> {
-        if !self.queue.is_empty() && self.is_queued(o) {
+    fn check_not_queued(&self, o: &HObject) -> Result<(), Miss> {
+        if self.queue.has_changes_to(o) {
             return Err(Miss(MissKind::Queue));
         }
         Ok(())
     }
 
-    pub(crate) fn onode(&self, o: &HObject) -> Result<Option<OnodeRef<'_>>, Miss> {
-        self.settled(o)?;
-        self.need(o, Access::Onode)?;
-        Ok(self.meta.onode_ref(o)?)
+    #[inline]
+    fn onode(&self, o: &HObject) -> Result<Option<OnodeRef<'_>>, Miss> {
+        self.check_not_queued(o)?;
+        self.injected_misses.check(self.core(), o, Access::Onode)?;
+        Ok(self.core().meta.onode_ref(o)?)
     }
 
     /// The object, if it has an omap.
     fn omap_of(&self, o: &HObject) -> Result<Option<OnodeRef<'_>>, Miss> {
-        self.settled(o)?;
-        Ok(self.meta.onode_ref(o)?.filter(|onode| onode.omap_id() != 0))
+        self.check_not_queued(o)?;
+        Ok(self.core().meta.onode_ref(o)?.filter(|onode| onode.omap_id() != 0))
     }
 
     pub fn exists(&self, o: &HObject) -> Result<bool, Miss> {
@@ -80,11 +98,12 @@ impl Store {
     }
 
     /// The contents of a value, of which a large one may have to be fetched.
+    #[inline]
     fn contents<'a>(&'a self, o: &HObject, value: Value<'a>) -> Result<&'a [u8], Miss> {
         match value {
             Value::Inline(bytes) => Ok(bytes),
             Value::Large { id, len } => {
-                self.values.get(id).ok_or_else(|| missing_value(o, id, len))
+                self.reads.value(id).ok_or_else(|| missing_value(o, id, len))
             }
         }
     }
@@ -96,7 +115,7 @@ impl Store {
         value.map(|value| self.contents(o, value)).transpose()
     }
 
-    /// Visits names and values in order of name; none of a missing object.
+    /// Visits the names and values of the xattrs, in the order of their names. A missing object has none.
     pub fn xattrs(&self, o: &HObject, visit: &mut dyn FnMut(&[u8], &[u8])) -> Result<(), Miss> {
         self.visit_xattrs(o, |name, value| self.contents(o, value).map(|value| visit(name, value)))
     }
@@ -118,10 +137,10 @@ impl Store {
         o: &HObject,
         mut visit: impl FnMut(&[u8], Value<'a>) -> Result<(), Miss>,
     ) -> Result<(), Miss> {
-        self.settled(o)?;
-        let missing = self.need_after(o, Access::Onode);
+        self.check_not_queued(o)?;
+        let missing = self.injected_misses.check_scan(self.core(), o, Access::Onode);
         let limit = missing.as_ref().map_or(usize::MAX, |(items, _)| *items);
-        if let Some(onode) = self.meta.onode_ref(o)? {
+        if let Some(onode) = self.core().meta.onode_ref(o)? {
             for (name, inline) in onode.xattrs().take(limit) {
                 visit(name, Value::of(&onode, ValueKind::Xattr, name, inline))?;
             }
@@ -151,26 +170,26 @@ impl Store {
     }
 
     pub fn omap_get(&self, o: &HObject, key: &[u8]) -> Result<Option<&[u8]>, Miss> {
-        self.need(o, Access::Omap)?;
+        self.injected_misses.check(self.core(), o, Access::Omap)?;
         let Some(onode) = self.omap_of(o)? else { return Ok(None) };
-        let inline = self.meta.omap_value(onode.omap_id(), Some(key))?;
+        let inline = self.core().meta.omap_value(onode.omap_id(), Some(key))?;
         let value = inline.map(|inline| Value::of(&onode, ValueKind::OmapValue, key, inline));
         value.map(|value| self.contents(o, value)).transpose()
     }
 
-    /// Empty if there is none.
+    /// The omap header, which is empty if there is none.
     pub fn omap_header(&self, o: &HObject) -> Result<&[u8], Miss> {
-        self.need(o, Access::Omap)?;
-        self.settled(o)?;
-        let Some(onode) = self.meta.onode_ref(o)? else { return Ok(&[]) };
+        self.injected_misses.check(self.core(), o, Access::Omap)?;
+        self.check_not_queued(o)?;
+        let Some(onode) = self.core().meta.onode_ref(o)? else { return Ok(&[]) };
         let inline = match onode.omap_header_bytes() {
             0 => &[],
-            _ => self.meta.omap_value(onode.omap_id(), None)?.unwrap_or(&[]),
+            _ => self.core().meta.omap_value(onode.omap_id(), None)?.unwrap_or(&[]),
         };
         self.contents(o, Value::of(&onode, ValueKind::OmapHeader, &[], inline))
     }
 
-    /// Visits pairs in order of key until `visit` answers `false`: those after `start_after` (all of
+    /// Visits pairs in order of key until `visit` returns `false`: those after `start_after` (all of
     /// them for `None`) whose keys begin with `prefix`. After a miss, start over.
     pub fn omap_scan(
         &self,
@@ -206,7 +225,7 @@ impl Store {
         prefix: &[u8],
         mut visit: impl FnMut(&[u8], Value<'_>) -> bool,
     ) -> Result<(), Miss> {
-        let missing = self.need_after(o, Access::Omap);
+        let missing = self.injected_misses.check_scan(self.core(), o, Access::Omap);
         let mut left = missing.as_ref().map_or(usize::MAX, |(items, _)| *items);
         let answer = missing.map_or(Ok(()), |(_, miss)| Err(miss));
         let Some(onode) = self.omap_of(o)? else { return answer };
@@ -216,7 +235,7 @@ impl Store {
             _ => prefix,
         };
         let first = key::omap_key(onode.omap_id(), from);
-        self.meta.omap.scan(&self.meta.pager, &first, &mut |stored, value| {
+        self.core().meta.omap.scan(&self.core().meta.pager, &first, &mut |stored, value| {
             let Ok((id, Some(key))) = key::split_omap_key(stored) else { return false };
             if id != onode.omap_id() || !key.starts_with(prefix) {
                 return false;
@@ -245,13 +264,13 @@ impl Store {
         if !self.queue.is_empty() {
             return Err(Miss(MissKind::Queue));
         }
-        self.need(start, Access::List)?;
+        self.injected_misses.check(self.core(), start, Access::List)?;
         let mut found = Vec::new();
         if max == 0 {
             return Ok(found);
         }
         let (start, end) = (key::encode_name(start), key::encode_name(end));
-        self.meta.onodes.scan(&self.meta.pager, &start, &mut |name, _| {
+        self.core().meta.onodes.scan(&self.core().meta.pager, &start, &mut |name, _| {
             if name >= &end[..] {
                 return false;
             }
@@ -263,8 +282,59 @@ impl Store {
         Ok(found)
     }
 
-    /// PGs and their bits, in order.
+    /// The registered PGs in order, each with the number of hash bits that it fixes.
     pub fn collections(&self) -> impl Iterator<Item = (PgId, u8)> + '_ {
-        self.meta.collections.iter().map(|(pg, bits)| (*pg, *bits))
+        self.core().meta.collections.iter().map(|(pg, bits)| (*pg, *bits))
+    }
+
+    /// Bytes of the data blocks that `o` has in a range; holes do not count. A block that is shared
+    /// with a clone counts for both objects.
+    pub fn allocated_bytes(&self, o: &HObject, offset: u64, len: u64) -> Result<u64, Miss> {
+        let Some(onode) = self.onode(o)? else { return Ok(0) };
+        let end = offset.saturating_add(len).min(onode.size());
+        if offset >= end {
+            return Ok(0);
+        }
+        let mut blocks = 0;
+        for run in onode.overlaps((offset / BLOCK) as u32, end.div_ceil(BLOCK) as u32) {
+            let mut count = |block: Option<_>| blocks += block.is_some() as u64;
+            self.core().meta.blocks(run.laddr, run.blocks as u64, &mut count)?;
+        }
+        Ok(blocks * BLOCK)
+    }
+
+    /// Bytes of the keys, the values and the header of the omap of `o`. This scans the whole omap.
+    pub fn omap_bytes(&self, o: &HObject) -> Result<u64, Miss> {
+        let mut bytes = self.onode(o)?.map_or(0, |onode| onode.info().omap_header_bytes as u64);
+        self.omap_scan_lengths(o, None, b"", &mut |key, len| {
+            bytes += (key.len() + len) as u64;
+            true
+        })?;
+        Ok(bytes)
+    }
+
+    /// Visits what has to be changed in a clone of `other` to make it `o`, in order, up to the size of `o`. Without
+    /// `other` that is all that `o` has.
+    pub fn apart(
+        &self,
+        o: &HObject,
+        other: Option<&HObject>,
+        visit: &mut dyn FnMut(Apart),
+    ) -> Result<(), Miss> {
+        let Some(onode) = self.onode(o)? else { return Ok(()) };
+        let other = other.map(|other| self.onode(other)).transpose()?.flatten();
+        let end = onode.size().div_ceil(BLOCK) as u32;
+        let mut at = 0;
+        while at < end {
+            let (laddr, blocks) = onode.piece_at(at);
+            let (others, others_blocks) = other.map_or((None, u32::MAX), |o| o.piece_at(at));
+            let blocks = blocks.min(others_blocks).min(end - at);
+            if laddr != others {
+                let (offset, len) = (at as u64 * BLOCK, blocks as u64 * BLOCK);
+                visit(Apart { offset, len, is_hole: laddr.is_none() });
+            }
+            at += blocks;
+        }
+        Ok(())
     }
 }

@@ -1,39 +1,63 @@
-//! From operations to changes: where data go, what partial blocks become, what the journal is told.
+//! Applies a transaction: turns its operations into changes of the metadata, and appends those and the data to the journal.
 //!
-//! Every function here comes after a touch of the same operation, so nothing is missing.
-//!
-//! A block that is written in part may be one that cannot be read any more. The write goes on, and the new block gets
-//! a checksum that its content does not have: the rest of it is lost, and who reads it is told so, as before.
+//! The transaction has been touched before, so every page and old block that it needs is in memory, and nothing here can
+//! fail. If a block that is written in part cannot be read, the write still succeeds. The new block then gets a checksum
+//! that its contents do not have, so readers keep getting an error for it.
 
+use crate::core::{Core, Staged};
 use crate::event::{ReadError, StoreEvent};
-use crate::fetch::Staged;
 use crate::format::BLOCK;
-use crate::in_place::{Displaced, RewriteInPlace};
-use crate::meta::change::{self, Change, Moved, WrittenRun};
+use crate::meta::change::{self, Change, WrittenRun};
+use crate::meta::key;
 use crate::meta::large::{ValueKey, ValueKind};
-use crate::meta::{EXTENT_BLOCKS, key};
-use crate::store::Store;
+use crate::relocator::Relocator;
+use crate::spill::Spills;
 use crate::txn::{ObjectName, TxnOp, VALUE_BYTES_MAX, copies_bytes};
 use bytes::{Bytes, BytesMut};
 use types::node::BLOCK_SIZE;
 
-/// What the change that tells of a write takes at most, bytes: a run for each block where shares
-/// may end anywhere, else one per chunk.
+/// The most bytes of the change that describes a write. It has one run per chunk, or up to one per block if the object
+/// shares blocks with others.
 fn write_bytes_max(o: &ObjectName, blocks: u32, shared: bool) -> usize {
     let name = 64 + o.nspace.len() + o.key.len() + o.name.len();
     let runs = if shared { blocks } else { blocks / 1024 + 2 };
     name + 20 * runs as usize + 4 * blocks as usize
 }
 
-/// Most blocks of a piece in which a write goes to the journal.
+/// A write goes to the journal in pieces of at most this many blocks.
 const PIECE_BLOCKS: u32 = 512;
-/// Pairs of an omap are journaled in changes of about this size, bytes.
+/// Omap pairs are journaled in changes of about this many bytes.
 const OMAP_BYTES: usize = 48 << 10;
 
-impl Store {
+/// Memory for the checksums and the runs of a write, which is reused from one to the next.
+pub(super) type Scratch = (Vec<u32>, Vec<WrittenRun>);
+
+pub(super) struct Applier<'a> {
+    pub core: &'a mut Core,
+    pub relocator: &'a mut Relocator,
+    pub scratch: &'a mut Scratch,
+}
+
+impl Applier<'_> {
+    /// Applies the operations of one transaction. `spills` is `Some` if they may concern large values.
+    pub fn apply(&mut self, ops: Vec<TxnOp>, spills: Option<Spills>, token: u64) {
+        let data_bytes: u64 = ops.iter().map(TxnOp::data_bytes).sum();
+        self.core.count_operation(data_bytes / BLOCK);
+        self.core.counters.user_bytes += data_bytes;
+        for (index, mut op) in ops.into_iter().enumerate() {
+            if let Some(spills) = &spills {
+                self.apply_large_values(&mut op, spills.has_xattr_of(index));
+            }
+            self.apply_op(op);
+        }
+        self.core.meta.close();
+        self.core.journal.put_token(token, &mut self.core.segments);
+        self.core.submit_records();
+    }
+
     /// Writes the large values that `op` sets and leaves empty ones in their place, and gives up the large values that
     /// it replaces or removes. `spills` says that the xattr which it sets becomes a large value.
-    pub(crate) fn apply_large_values(&mut self, op: &mut TxnOp, spills: bool) {
+    fn apply_large_values(&mut self, op: &mut TxnOp, spills: bool) {
         let key = |kind, name: &Bytes| ValueKey { kind, name: name.clone() };
         let is_large = |value: &Bytes| value.len() > VALUE_BYTES_MAX;
         match op {
@@ -69,7 +93,7 @@ impl Store {
     }
 
     fn remove_large_values(&mut self, o: &ObjectName, is_removed: impl Fn(&ValueKey) -> bool) {
-        let Some(onode) = self.meta.opened(o) else { return };
+        let Some(onode) = self.core.meta.opened(o) else { return };
         let keys: Vec<_> =
             onode.large_values.keys().filter(|key| is_removed(key)).cloned().collect();
         keys.into_iter().for_each(|key| self.set_large_value(o, key, None));
@@ -78,27 +102,27 @@ impl Store {
     /// Takes `value` and writes it to free blocks of the object. `None` only gives up the old large value, if any.
     fn set_large_value(&mut self, o: &ObjectName, key: ValueKey, value: Option<&mut Bytes>) {
         let Some(mut value) = value.map(std::mem::take) else {
-            if self.meta.opened(o).is_some_and(|onode| onode.large_values.contains(&key)) {
-                self.change(Change::SetLargeValue { o: o.clone(), key, extent: None });
+            if self.core.meta.opened(o).is_some_and(|onode| onode.large_values.contains(&key)) {
+                self.core.change(Change::SetLargeValue { o: o.clone(), key, extent: None });
             }
             return;
         };
-        self.counters.user_bytes += value.len() as u64;
-        let extent = self.meta.ensured(o).large_values.find_space(value.len());
+        self.core.counters.user_bytes += value.len() as u64;
+        let extent = self.core.meta.ensured(o).large_values.find_space(value.len());
         let mut tail = BytesMut::from(&value.split_off(value.len() / BLOCK_SIZE * BLOCK_SIZE)[..]);
         tail.resize(tail.len().next_multiple_of(BLOCK_SIZE), 0);
         let parts = [value, tail.freeze()].into_iter().filter(|part| !part.is_empty());
         self.write_blocks(o, extent.block, extent.blocks().len(), parts, 0, &[]);
-        self.change(Change::SetLargeValue { o: o.clone(), key, extent: Some(extent) });
+        self.core.change(Change::SetLargeValue { o: o.clone(), key, extent: Some(extent) });
     }
 
-    pub(crate) fn apply_op(&mut self, op: TxnOp) {
+    fn apply_op(&mut self, op: TxnOp) {
         match op {
             TxnOp::CreateCollection { pg, bits } => {
-                self.change(Change::CreateCollection { pg, bits })
+                self.core.change(Change::CreateCollection { pg, bits })
             }
-            TxnOp::RemoveCollection { pg } => self.change(Change::RemoveCollection { pg }),
-            TxnOp::Touch { o } => self.change(Change::Touch { o }),
+            TxnOp::RemoveCollection { pg } => self.core.change(Change::RemoveCollection { pg }),
+            TxnOp::Touch { o } => self.core.change(Change::Touch { o }),
             TxnOp::Write { o, offset, data } => self.write(&o, offset, data, true),
             TxnOp::Lose { o, offset, len } => {
                 let zeros = BytesMut::zeroed(len as usize).freeze();
@@ -106,22 +130,24 @@ impl Store {
             }
             TxnOp::Zero { o, offset, len } => self.zero(&o, offset, len),
             TxnOp::Truncate { o, size } => self.truncate(&o, size),
-            TxnOp::Remove { o } => self.change(Change::Remove { o }),
+            TxnOp::Remove { o } => self.core.change(Change::Remove { o }),
             TxnOp::SetXattr { o, name, value } => {
-                self.meta.ensured(&o);
-                self.meta.set_xattr(&name, &value);
-                self.journal.put_change(&mut self.segments, |out, last| {
+                self.core.meta.ensured(&o);
+                self.core.meta.set_xattr(&name, &value);
+                self.core.journal.put_change(&mut self.core.segments, |out, last| {
                     change::put_xattr(out, &o, last, &name, &value)
                 });
             }
-            TxnOp::RemoveXattr { o, name } => self.change(Change::RemoveXattr { o, name }),
+            TxnOp::RemoveXattr { o, name } => self.core.change(Change::RemoveXattr { o, name }),
             TxnOp::OmapSet { o, pairs } => self.omap_set(&o, pairs),
-            TxnOp::OmapRemove { o, keys } => self.change(Change::OmapRemove { o, keys }),
+            TxnOp::OmapRemove { o, keys } => self.core.change(Change::OmapRemove { o, keys }),
             TxnOp::OmapRemoveRange { o, first, last } => {
-                self.change(Change::OmapRemoveRange { o, first, last })
+                self.core.change(Change::OmapRemoveRange { o, first, last })
             }
-            TxnOp::OmapClear { o } => self.change(Change::OmapClear { o }),
-            TxnOp::OmapSetHeader { o, header } => self.change(Change::OmapSetHeader { o, header }),
+            TxnOp::OmapClear { o } => self.core.change(Change::OmapClear { o }),
+            TxnOp::OmapSetHeader { o, header } => {
+                self.core.change(Change::OmapSetHeader { o, header })
+            }
             TxnOp::Clone { o, to } => self.clone_object(o, to),
             TxnOp::CloneRange { o, to, from_offset, to_offset, len } => {
                 self.clone_range(&o, &to, from_offset, to_offset, len)
@@ -129,46 +155,17 @@ impl Store {
         }
     }
 
-    /// Applies a change and tells the journal.
-    pub(crate) fn change(&mut self, change: Change) {
-        self.meta.apply(&change, &mut self.segments);
-        self.journal.put_change(&mut self.segments, |out, last| change::put(out, &change, last));
-    }
-
-    /// Points blocks to their homes, where their copies are durable, unless they have changed meanwhile.
-    pub(crate) fn move_home(&mut self, blocks: &[Displaced]) {
-        let has_room = self.has_segments_for_moves(blocks.len() as u64);
-        for &Displaced { laddr, home, place, .. } in blocks {
-            let Some(current) = self.meta.touch_block(laddr) else { continue };
-            if !self.segments.may_revive(home) || self.cleaner.gathers_from(self.segments.of(home))
-            {
-                continue;
-            }
-            // A read of the home's old contents for a partial write would be staged under that place.
-            if current != place || !has_room || self.fetching.is_reading_block(home) {
-                self.in_place.backlog.insert(&self.segments, laddr, home, self.journal.newest());
-                continue;
-            }
-            self.data_cache.forget(home..home + 1);
-            self.staged.remove(&home);
-            let moves = [Moved { laddr, from: place }];
-            self.meta.move_blocks(home, &moves, &mut self.segments);
-            self.journal
-                .put_change(&mut self.segments, |out, _| change::put_move(out, home, &moves));
-        }
-    }
-
-    /// What a block of the object holds, and whether that is what was written there; `None` for a hole.
+    /// The contents of a block of the object, and whether they are intact; `None` for a hole.
     fn block_of(&mut self, o: &ObjectName, block: u32) -> Option<(Bytes, bool)> {
-        let (laddr, _) = self.meta.opened(o)?.laddr_of(block)?;
-        let found = self.meta.block(laddr).expect("touched");
+        let (laddr, _) = self.core.meta.opened(o)?.laddr_of(block)?;
+        let found = self.core.meta.block(laddr).expect("touched");
         let (place, _, _) = found?;
-        if let Some(fresh) = self.journal.fresh_block(place) {
-            return Some((fresh, !self.incomplete.contains(&place)));
+        if let Some(fresh) = self.core.journal.fresh_block(place) {
+            return Some((fresh, !self.core.incomplete.contains(&place)));
         }
-        let Staged { block, error } = self.staged[&place].clone();
+        let Staged { block, error } = self.core.fetcher.staged[&place].clone();
         if let Some(error) = &error {
-            self.events.push(match self.read_error(Some(o.clone()), error) {
+            self.core.events.push(match self.core.read_error(Some(o.clone()), error) {
                 ReadError::Corrupt(corrupt) => StoreEvent::CorruptFound(corrupt),
                 ReadError::Io { object, device_offset, error } => {
                     StoreEvent::Unreadable { object, device_offset, error }
@@ -179,21 +176,21 @@ impl Store {
         Some((block, error.is_none()))
     }
 
-    /// `whole`: the data are what they should be.
-    fn write(&mut self, o: &ObjectName, offset: u64, data: Bytes, whole: bool) {
+    /// Writes bytes at any offset. Without `is_intact` their blocks are marked as lost.
+    fn write(&mut self, o: &ObjectName, offset: u64, data: Bytes, is_intact: bool) {
         let end = offset + data.len() as u64;
         let first = (offset / BLOCK) as u32;
         let mut parts = Vec::new();
         let mut at = offset;
         let mut lost = Vec::new();
-        if !whole {
+        if !is_intact {
             lost.extend(first..end.div_ceil(BLOCK) as u32);
         }
         if offset.is_multiple_of(BLOCK) && end.is_multiple_of(BLOCK) {
             let blocks = data.len() / BLOCK_SIZE;
             return self.write_blocks(o, first, blocks, std::iter::once(data), end, &lost);
         }
-        let size = self.meta.opened(o).map_or(0, |onode| onode.size);
+        let size = self.core.meta.opened(o).map_or(0, |onode| onode.size);
         while at < end {
             let inside = (at % BLOCK) as usize;
             let from = (at - offset) as usize;
@@ -207,11 +204,11 @@ impl Store {
             let len = (BLOCK_SIZE - inside).min((end - at) as usize);
             let mut block = BytesMut::zeroed(BLOCK_SIZE);
             let index = (at / BLOCK) as u32;
-            // Behind the object's end a block is empty.
+            // The rest of a block beyond the object's end is zeros, so its old contents do not matter.
             let is_all = inside == 0 && end >= size;
-            if !is_all && let Some((old, is_whole)) = self.block_of(o, index) {
+            if !is_all && let Some((old, is_intact)) = self.block_of(o, index) {
                 block.copy_from_slice(&old);
-                if !is_whole {
+                if !is_intact {
                     lost.push(index);
                 }
             }
@@ -223,8 +220,7 @@ impl Store {
         self.write_blocks(o, first, blocks, parts.into_iter(), end, &lost);
     }
 
-    /// Writes `blocks` whole blocks, of which `lost` are not what they should be; the object's size becomes at
-    /// least `end`.
+    /// Writes `blocks` whole blocks from `first` on, and marks those in `lost`. The object grows to at least `end` bytes.
     fn write_blocks(
         &mut self,
         o: &ObjectName,
@@ -234,23 +230,23 @@ impl Store {
         end: u64,
         lost: &[u32],
     ) {
-        let shared = self.meta.ensured(o).shared;
+        let shared = self.core.meta.ensured(o).shared;
         let mut left = blocks as u32;
-        let keeps_homes =
-            left < EXTENT_BLOCKS && self.in_place.pace.policy != RewriteInPlace::Never;
+        let write_blocks = left;
         if left == 0 {
-            self.meta.grow(end);
-            self.journal.put_change(&mut self.segments, |out, last| {
+            self.core.meta.grow(end);
+            self.core.journal.put_change(&mut self.core.segments, |out, last| {
                 change::put_write(out, o, last, end, &[], &[]);
             });
         }
         let mut part = Bytes::new();
         let mut block = first;
-        let (mut crcs, mut runs) = std::mem::take(&mut self.written);
+        let (mut crcs, mut runs) = std::mem::take(self.scratch);
         while left > 0 {
             let wanted = left.min(PIECE_BLOCKS);
-            let room = write_bytes_max(o, wanted, shared);
-            let (place, count) = self.journal.reserve(wanted, room, &mut self.segments);
+            let delta_bytes = write_bytes_max(o, wanted, shared);
+            let (place, count) =
+                self.core.journal.reserve(wanted, delta_bytes, &mut self.core.segments);
             crcs.clear();
             runs.clear();
             let mut taken = 0;
@@ -260,67 +256,57 @@ impl Store {
                 }
                 let len = part.len().min((count - taken) as usize * BLOCK_SIZE);
                 taken += (len / BLOCK_SIZE) as u32;
-                self.journal.put_data(part.split_to(len), &mut crcs);
+                self.core.journal.put_data(part.split_to(len), &mut crcs);
             }
-            if !lost.is_empty() || !self.incomplete.is_empty() {
+            if !lost.is_empty() || !self.core.incomplete.is_empty() {
                 self.mark_lost((block, place), &mut crcs, lost);
             }
             let mut at = 0;
             while at < count {
-                let (laddr, blocks) = self.meta.laddr_for(block + at, count - at);
+                let (laddr, blocks) = self.core.meta.laddr_for(block + at, count - at);
                 let run = WrittenRun { block: block + at, blocks, laddr, place: place + at };
                 let own = &crcs[at as usize..(at + blocks) as usize];
-                if keeps_homes {
-                    for laddr in laddr..laddr + blocks as u64 {
-                        self.in_place.backlog.displace(
-                            &self.meta,
-                            &self.segments,
-                            laddr,
-                            self.journal.newest(),
-                        );
-                    }
-                }
-                self.meta.put_run(&run, own, &mut self.segments);
+                self.relocator.on_overwrite(self.core, &run, write_blocks);
+                self.core.meta.put_run(&run, own, &mut self.core.segments);
                 runs.push(run);
                 at += blocks;
             }
             block += count;
             left -= count;
             let end = end.min(block as u64 * BLOCK);
-            self.meta.grow(end);
-            self.journal.put_change(&mut self.segments, |out, last| {
+            self.core.meta.grow(end);
+            self.core.journal.put_change(&mut self.core.segments, |out, last| {
                 change::put_write(out, o, last, end, &runs, &crcs);
             });
         }
-        self.written = (crcs, runs);
+        *self.scratch = (crcs, runs);
     }
 
-    /// Of the blocks from `block` on, which are written from `place` on, those that are lost get checksums that they
-    /// do not have.
+    /// Inverts the checksums of the lost ones among the blocks from `block` on, which are written from `place` on.
     fn mark_lost(&mut self, (block, place): (u32, u32), crcs: &mut [u32], lost: &[u32]) {
         for (at, crc) in (0..).zip(crcs) {
             if lost.contains(&(block + at)) {
                 *crc = !*crc;
-                self.incomplete.insert(place + at);
+                self.core.incomplete.insert(place + at);
             } else {
-                self.incomplete.remove(&(place + at));
+                self.core.incomplete.remove(&(place + at));
             }
         }
     }
 
-    /// A block that is not a hole, with a part of it zeroed.
+    /// Zeroes a range within one block, unless that block is a hole.
     fn zero_part(&mut self, o: &ObjectName, start: u64, end: u64) {
         let block = (start / BLOCK) as u32;
-        let Some((old, is_whole)) = self.block_of(o, block) else { return };
+        let Some((old, is_intact)) = self.block_of(o, block) else { return };
         let mut new = BytesMut::from(&old[..]);
         let from = (start % BLOCK) as usize;
         new[from..from + (end - start) as usize].fill(0);
-        let lost = if is_whole { &[][..] } else { &[block] };
+        let lost = if is_intact { &[][..] } else { &[block] };
         self.write_blocks(o, block, 1, std::iter::once(new.freeze()), 0, lost);
     }
 
     fn zero(&mut self, o: &ObjectName, offset: u64, len: u64) {
-        self.meta.ensured(o);
+        self.core.meta.ensured(o);
         let end = offset + len;
         let (first, last) = (offset.next_multiple_of(BLOCK), end / BLOCK * BLOCK);
         if first > last {
@@ -339,21 +325,21 @@ impl Store {
         } else {
             (0, 0)
         };
-        self.change(Change::Punch { o: o.clone(), block, blocks, end });
+        self.core.change(Change::Punch { o: o.clone(), block, blocks, end });
     }
 
     fn truncate(&mut self, o: &ObjectName, size: u64) {
-        let old = self.meta.ensured(o).size;
+        let old = self.core.meta.ensured(o).size;
         if size < old && !size.is_multiple_of(BLOCK) {
             self.zero_part(o, size, size.next_multiple_of(BLOCK));
         }
-        self.change(Change::SetSize { o: o.clone(), size });
+        self.core.change(Change::SetSize { o: o.clone(), size });
     }
 
     fn omap_set(&mut self, o: &ObjectName, pairs: Vec<(Bytes, Bytes)>) {
-        self.meta.ensured(o);
+        self.core.meta.ensured(o);
         for (key, value) in &pairs {
-            self.meta.omap_set(key, value);
+            self.core.meta.omap_set(key, value);
         }
         let mut rest = &pairs[..];
         loop {
@@ -367,7 +353,7 @@ impl Store {
                 })
                 .count();
             let (now, later) = rest.split_at(count);
-            self.journal.put_change(&mut self.segments, |out, last| {
+            self.core.journal.put_change(&mut self.core.segments, |out, last| {
                 change::put_omap_set(out, o, last, now)
             });
             rest = later;
@@ -378,17 +364,17 @@ impl Store {
     }
 
     fn clone_object(&mut self, from: ObjectName, to: ObjectName) {
-        let Some(source) = self.meta.opened(&from) else { return };
+        let Some(source) = self.core.meta.opened(&from) else { return };
         let (id, header_bytes) = (source.omap_id, source.omap_header_bytes);
         if from == to {
             return;
         }
-        self.meta.close();
+        self.core.meta.close();
         let mut pairs = Vec::new();
         let mut header = Bytes::new();
         if id != 0 {
             let (first, last) = key::omap_range(id);
-            let meta = &self.meta;
+            let meta = &self.core.meta;
             meta.omap
                 .scan_range(&meta.pager, &first, &last, &mut |stored, value| {
                     if let Ok((_, Some(key))) = key::split_omap_key(stored) {
@@ -399,16 +385,16 @@ impl Store {
                 })
                 .expect("touched");
             if header_bytes > 0 {
-                let found = self.meta.omap_value(id, None).expect("touched");
+                let found = self.core.meta.omap_value(id, None).expect("touched");
                 header = Bytes::copy_from_slice(found.unwrap_or(&[]));
             }
         }
-        self.change(Change::Clone { from, to: to.clone() });
+        self.core.change(Change::Clone { from, to: to.clone() });
         if !pairs.is_empty() {
             self.omap_set(&to, pairs);
         }
         if !header.is_empty() {
-            self.change(Change::OmapSetHeader { o: to, header });
+            self.core.change(Change::OmapSetHeader { o: to, header });
         }
     }
 
@@ -420,7 +406,7 @@ impl Store {
         to_offset: u64,
         len: u64,
     ) {
-        if self.meta.opened(from).is_none() || len == 0 {
+        if self.core.meta.opened(from).is_none() || len == 0 {
             return;
         }
         let (end, to_end) = (from_offset + len, to_offset + len);
@@ -431,7 +417,7 @@ impl Store {
         self.copy_range(from, to, from_offset, to_offset, first - from_offset);
         let last_to = to_offset + (last - from_offset);
         self.copy_range(from, to, last, last_to, end - last);
-        self.change(Change::CloneRange {
+        self.core.change(Change::CloneRange {
             from: from.clone(),
             to: to.clone(),
             from_block: (first / BLOCK) as u32,
@@ -441,7 +427,7 @@ impl Store {
         });
     }
 
-    /// Copies bytes: what cannot be shared.
+    /// Copies a range whose blocks cannot be shared.
     fn copy_range(
         &mut self,
         from: &ObjectName,
@@ -454,13 +440,13 @@ impl Store {
             return;
         }
         let mut bytes = BytesMut::zeroed(len as usize);
-        let (mut holes, mut whole) = (true, true);
+        let (mut holes, mut all_intact) = (true, true);
         let (mut at, end) = (from_offset, from_offset + len);
         while at < end {
             let inside = (at % BLOCK) as usize;
             let count = (BLOCK_SIZE - inside).min((end - at) as usize);
-            if let Some((data, is_whole)) = self.block_of(from, (at / BLOCK) as u32) {
-                whole &= is_whole;
+            if let Some((data, is_intact)) = self.block_of(from, (at / BLOCK) as u32) {
+                all_intact &= is_intact;
                 let to = (at - from_offset) as usize;
                 bytes[to..to + count].copy_from_slice(&data[inside..inside + count]);
                 holes = false;
@@ -470,7 +456,7 @@ impl Store {
         if holes {
             self.zero(to, to_offset, len);
         } else {
-            self.write(to, to_offset, bytes.freeze(), whole);
+            self.write(to, to_offset, bytes.freeze(), all_intact);
         }
     }
 }

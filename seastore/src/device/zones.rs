@@ -1,38 +1,35 @@
-//! Zones: the device writes of a region as zones take them. Only on zoned devices.
+//! Orders the requests to a zoned device.
 //!
-//! A zone has a queue. One request of it is under way: writes go to its write pointer in the order
-//! in which they were asked for, a reset comes before the first of them, and when the last one has
-//! ended in a zone that is not written to its end, the device is told to finish it. So no more zones
-//! are active than are written to, and a zone is begun only when the device has one to spare.
+//! Each zone has a queue with one request in flight. Writes go to the write pointer in the order of their submission, a
+//! reset precedes the first of them, and a zone that is sealed before it is full is finished after its last write. So
+//! only zones that are being written are active, and a zone is begun only while the device allows another one.
 
-use crate::event::{StoreEffect, StoreError};
+use super::Io;
 use crate::format::{ANCHOR_ZONES, BLOCK, Superblock};
-use crate::segments::{Segments, ZoneEvent};
-use crate::store::{Io, Phase, Store};
 use bytes::Bytes;
 use std::collections::VecDeque;
-use types::node::{BLOCK_SIZE, IoError};
+use types::node::BLOCK_SIZE;
 use types::zone::{Zone, ZoneOp, ZoneState};
 
 /// A write that waits for those before it.
-struct Waiting {
-    io: Io,
-    offset: u64,
-    buf: Bytes,
-    durable: bool,
+pub(super) struct QueuedWrite {
+    pub io: Io,
+    pub offset: u64,
+    pub buf: Bytes,
+    pub durable: bool,
 }
 
 #[derive(Debug, Clone, Copy)]
-enum UnderWay {
+enum InFlight {
     Write { blocks: u32 },
     Op(ZoneOp),
 }
 
 struct Queue {
-    /// Whole blocks written and answered for.
+    /// The whole blocks before the write pointer, without a write in flight.
     written: u32,
-    waiting: VecDeque<Waiting>,
-    under_way: Option<UnderWay>,
+    waiting: VecDeque<QueuedWrite>,
+    in_flight: Option<InFlight>,
     /// It is reset before anything else.
     reset: bool,
     /// It is finished when this many blocks are written.
@@ -40,31 +37,31 @@ struct Queue {
     active: bool,
     /// Nothing has been written since it was reset.
     blank: bool,
-    /// It waits for others to be no longer active.
+    /// It waits until the device allows another active zone.
     held: bool,
-    /// The device takes writes there.
+    /// The zone has not failed, and accepts writes.
     usable: bool,
-    /// The write pointer is not where a block ends.
+    /// The write pointer is within a block.
     torn: bool,
 }
 
-/// What to ask the device for.
-enum Step {
-    Write(Waiting),
+/// The next request of a zone.
+pub(super) enum Step {
+    Write(QueuedWrite),
     Op(ZoneOp),
 }
 
 /// The zones of a region: those of anchors, then the segments.
 pub(crate) struct Zones {
-    /// Of the region, bytes.
+    /// The device offset of the first zone.
     origin: u64,
-    /// From one zone to the next.
+    /// The zone size in bytes.
     bytes: u64,
-    /// Blocks of a zone.
+    /// The zone capacity in blocks.
     blocks: u32,
     all: Vec<Queue>,
     active: u32,
-    /// Of this shard; 0 without a bound.
+    /// This shard's part of the device's limit on active zones; 0 if there is none.
     active_max: u32,
     held: VecDeque<u32>,
     /// Zone and block of the next anchor.
@@ -77,7 +74,7 @@ impl Zones {
         let blank = || Queue {
             written: 0,
             waiting: VecDeque::new(),
-            under_way: None,
+            in_flight: None,
             reset: false,
             sealed: None,
             active: false,
@@ -99,21 +96,33 @@ impl Zones {
         })
     }
 
-    /// Offset and length of what a report is asked for.
+    /// The device offset and the length of all its zones.
     pub fn range(&self) -> (u64, u64) {
         (self.origin, self.all.len() as u64 * self.bytes)
     }
     pub fn of_segment(segment: u32) -> u32 {
         segment + ANCHOR_ZONES as u32
     }
-    fn zone_of(&self, device_offset: u64) -> u32 {
+    pub(super) fn zone_of(&self, device_offset: u64) -> u32 {
         ((device_offset - self.origin) / self.bytes) as u32
     }
     pub fn offset(&self, zone: u32) -> u64 {
         self.origin + zone as u64 * self.bytes
     }
 
-    /// Takes what the device says. Zones that it says nothing of are as good as failed.
+    /// The distance between the starts of two zones, in bytes.
+    pub(super) fn stride(&self) -> u64 {
+        self.bytes
+    }
+
+    /// Appends a write to the queue of its zone, and returns that zone.
+    pub(super) fn push(&mut self, write: QueuedWrite) -> u32 {
+        let zone = self.zone_of(write.offset);
+        self.all[zone as usize].waiting.push_back(write);
+        zone
+    }
+
+    /// Takes the device's report. A zone that is missing from it counts as failed.
     pub fn take_report(&mut self, report: &[Zone]) {
         for zone in report {
             let Some(at) = zone.offset.checked_sub(self.origin) else { continue };
@@ -127,7 +136,7 @@ impl Zones {
                 ZoneState::ReadOnly | ZoneState::Offline | ZoneState::Conventional
             );
             queue.usable = enough && !failing;
-            // What has failed is asked for, so that the device says so.
+            // A failed zone counts as full, so that its reads go to the device, which may still serve them.
             let written = if failing { u64::MAX } else { zone.written };
             queue.written = (written / BLOCK).min(blocks as u64) as u32;
             queue.torn = zone.state == ZoneState::Active && !written.is_multiple_of(BLOCK);
@@ -137,7 +146,7 @@ impl Zones {
         }
     }
 
-    /// Segments that take no writes.
+    /// The segments whose zones have failed.
     pub fn broken(&self) -> impl Iterator<Item = u32> + '_ {
         let segments = self.all.iter().skip(ANCHOR_ZONES as usize).enumerate();
         segments.filter(|(_, queue)| !queue.usable).map(|(segment, _)| segment as u32)
@@ -154,18 +163,18 @@ impl Zones {
     pub fn is_usable(&self, zone: u32) -> bool {
         self.all[zone as usize].usable
     }
-    /// It is reset before it is written to.
+    /// Has the zone reset before its next write.
     pub fn renew(&mut self, zone: u32) {
         let queue = &mut self.all[zone as usize];
         queue.sealed = None;
         queue.reset = !queue.blank;
     }
-    /// No more is written behind its first `blocks` blocks.
-    fn seal(&mut self, zone: u32, blocks: u32) {
+    /// Has the zone finished once its first `blocks` blocks are written.
+    pub(super) fn seal(&mut self, zone: u32, blocks: u32) {
         self.all[zone as usize].sealed = Some(blocks);
     }
-    /// Of a zone that is found begun and that nothing goes on with.
-    pub fn put_away(&mut self, zone: u32, is_free: bool) {
+    /// Resets an active zone if it is free, and otherwise finishes it.
+    pub fn deactivate(&mut self, zone: u32, is_free: bool) {
         let queue = &mut self.all[zone as usize];
         if queue.active && is_free {
             queue.reset = true;
@@ -174,39 +183,39 @@ impl Zones {
         }
     }
     pub fn is_idle(&self) -> bool {
-        self.all.iter().all(|queue| queue.under_way.is_none() && queue.waiting.is_empty())
+        self.all.iter().all(|queue| queue.in_flight.is_none() && queue.waiting.is_empty())
     }
 
-    /// Anchors go on in this zone at this block.
+    /// Makes the log of anchors continue in this zone at this block.
     pub fn set_anchor(&mut self, zone: u32, block: u32) {
         self.anchor = (zone, block);
     }
-    pub fn anchor(&self) -> (u32, u32) {
-        self.anchor
+    pub fn anchor_zone(&self) -> u32 {
+        self.anchor.0
     }
-    /// Where the next of `copies` anchors, which lie in one zone, comes to lie: bytes.
+    /// Allocates the next anchor, and returns its device offset. `copies` anchors, this one included, must fit in its zone.
     pub fn take_anchor(&mut self, copies: u32) -> u64 {
         let (mut zone, mut block) = self.anchor;
         if self.blocks - block < copies {
             (zone, block) = (1 - zone, 0);
             self.renew(zone);
         } else if block > copies {
-            // Not to be finished: where its anchors end would be lost. Now it is of no more use.
-            self.put_away(1 - zone, true);
+            // The previous zone is no longer needed. It was not finished, because its write pointer marked its last anchor.
+            self.deactivate(1 - zone, true);
         }
         self.anchor = (zone, block + 1);
         self.offset(zone) + block as u64 * BLOCK
     }
 
-    /// What is to be done next in a zone, if it can be now.
-    fn next(&mut self, zone: u32) -> Option<Step> {
+    /// The next request of a zone, if it may be submitted now.
+    pub(super) fn next(&mut self, zone: u32) -> Option<Step> {
         let full = self.active_max > 0 && self.active >= self.active_max;
         let queue = &mut self.all[zone as usize];
-        if queue.under_way.is_some() {
+        if queue.in_flight.is_some() {
             return None;
         }
         if std::mem::take(&mut queue.reset) {
-            queue.under_way = Some(UnderWay::Op(ZoneOp::Reset));
+            queue.in_flight = Some(InFlight::Op(ZoneOp::Reset));
             return Some(Step::Op(ZoneOp::Reset));
         }
         if !queue.waiting.is_empty() && !queue.active {
@@ -221,7 +230,7 @@ impl Zones {
         }
         if let Some(write) = queue.waiting.pop_front() {
             let blocks = (write.buf.len() / BLOCK_SIZE) as u32;
-            queue.under_way = Some(UnderWay::Write { blocks });
+            queue.in_flight = Some(InFlight::Write { blocks });
             queue.blank = false;
             return Some(Step::Write(write));
         }
@@ -231,25 +240,25 @@ impl Zones {
         }
         queue.sealed = None;
         queue.active.then(|| {
-            queue.under_way = Some(UnderWay::Op(ZoneOp::Finish));
+            queue.in_flight = Some(InFlight::Op(ZoneOp::Finish));
             Step::Op(ZoneOp::Finish)
         })
     }
 
-    /// The request under way has ended well.
-    fn ended(&mut self, zone: u32) {
+    /// Records that the zone's request has succeeded.
+    pub(super) fn on_done(&mut self, zone: u32) {
         let queue = &mut self.all[zone as usize];
-        let active = match queue.under_way.take() {
+        let active = match queue.in_flight.take() {
             None => return,
-            Some(UnderWay::Write { blocks }) => {
+            Some(InFlight::Write { blocks }) => {
                 queue.written += blocks;
                 queue.written < self.blocks
             }
-            Some(UnderWay::Op(ZoneOp::Reset)) => {
+            Some(InFlight::Op(ZoneOp::Reset)) => {
                 (queue.written, queue.torn, queue.blank) = (0, false, true);
                 false
             }
-            Some(UnderWay::Op(ZoneOp::Finish)) => false,
+            Some(InFlight::Op(ZoneOp::Finish)) => false,
         };
         if queue.active && !active {
             queue.active = false;
@@ -257,110 +266,13 @@ impl Zones {
         }
     }
 
-    /// A zone that waited and may begin now.
-    fn next_held(&mut self) -> Option<u32> {
+    /// A zone that has waited to become active, and now may.
+    pub(super) fn next_held(&mut self) -> Option<u32> {
         if self.active_max > 0 && self.active >= self.active_max {
             return None;
         }
         let zone = self.held.pop_front()?;
         self.all[zone as usize].held = false;
         Some(zone)
-    }
-}
-
-impl Store {
-    /// Writes at `offset`; on a zoned device, behind what was asked for before in that zone.
-    pub(crate) fn write_device(&mut self, io: Io, offset: u64, buf: Bytes, durable: bool) {
-        self.follow_segments();
-        match &mut self.zones {
-            None => {
-                let io = self.new_io(io);
-                self.out.push(StoreEffect::Write { io, offset, buf, durable });
-            }
-            Some(zones) => {
-                let zone = zones.zone_of(offset);
-                let write = Waiting { io, offset, buf, durable };
-                zones.all[zone as usize].waiting.push_back(write);
-                self.run_zone(zone);
-            }
-        }
-    }
-
-    /// Resets segments that are to be written, finishes those that are written no more.
-    pub(crate) fn follow_segments(&mut self) {
-        for event in std::mem::take(&mut self.segments.zone_events) {
-            let Some(zones) = &mut self.zones else { return };
-            let zone = match event {
-                ZoneEvent::Begun { segment } => {
-                    let zone = Zones::of_segment(segment);
-                    zones.renew(zone);
-                    zone
-                }
-                ZoneEvent::Ended { segment, blocks } => {
-                    let zone = Zones::of_segment(segment);
-                    zones.seal(zone, blocks);
-                    zone
-                }
-            };
-            self.run_zone(zone);
-        }
-    }
-
-    /// Asks for the next thing in a zone.
-    pub(crate) fn run_zone(&mut self, zone: u32) {
-        let Some(zones) = &mut self.zones else { return };
-        if matches!(self.phase, Phase::Failed(_)) {
-            return;
-        }
-        let (offset, len) = (zones.offset(zone), zones.bytes);
-        match zones.next(zone) {
-            None => {}
-            Some(Step::Write(Waiting { io, offset, buf, durable })) => {
-                let io = self.new_io(io);
-                self.out.push(StoreEffect::Write { io, offset, buf, durable });
-            }
-            Some(Step::Op(op)) => {
-                let io = self.new_io(Io::Zone { device_offset: offset });
-                self.out.push(StoreEffect::Zone { io, offset, len, op });
-            }
-        }
-    }
-
-    /// A write to a zone, a reset or a finish has ended.
-    pub(crate) fn on_zone_io(&mut self, io: &Io, result: &Result<(), IoError>) {
-        let (Io::Record { device_offset, .. }
-        | Io::Checkpoint { device_offset }
-        | Io::Cold { device_offset, .. }
-        | Io::Zone { device_offset }) = *io
-        else {
-            return;
-        };
-        let Some(zones) = &mut self.zones else { return };
-        if let Err(error) = result {
-            self.fail(StoreError::WriteFailed { device_offset, error: *error });
-            return;
-        }
-        let zone = zones.zone_of(device_offset);
-        zones.ended(zone);
-        self.run_zone(zone);
-        while let Some(zone) = self.zones.as_mut().and_then(Zones::next_held) {
-            self.run_zone(zone);
-        }
-    }
-
-    /// Blocks of a segment that can be read.
-    pub(crate) fn readable_blocks(&self, segment: u32) -> u32 {
-        match &self.zones {
-            None => self.segments.blocks(),
-            Some(zones) => zones.written(Zones::of_segment(segment)),
-        }
-    }
-}
-
-impl Segments {
-    /// Says from now on what becomes of segments.
-    pub fn with_zones(mut self, zoned: bool) -> Self {
-        self.zoned = zoned;
-        self
     }
 }

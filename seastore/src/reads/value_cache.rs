@@ -4,12 +4,10 @@
 //! they exceed the cache. A fetch therefore pins the values that were used in the same loop iteration until it has
 //! ended. Memory is bounded by the budget plus what waiting callers have asked for.
 
+use crate::miss::ValueId;
 use crate::txn::ObjectName;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-
-/// The logical address of a value's first block. It is never reused, and clones have it in common.
-pub(crate) type ValueId = u64;
 
 /// A value that is read piece by piece.
 pub(crate) struct Load {

@@ -1,0 +1,283 @@
+//! A victim is a segment that is being cleaned. This finds its live blocks.
+//!
+//! The segment is read from its start, a step at a time. Its records say which logical addresses were written there,
+//! and the LBA tree says which of them are still there. Those blocks are verified and passed on.
+
+use super::cold::{LiveBlock, RECORD_BLOCKS};
+use crate::core::{Core, no_object};
+use crate::device::{Io, RelocationIo};
+use crate::event::{Corrupt, StoreEvent};
+use crate::journal::record::{COLD, HEADER_BYTES, RAW, RecordHeader};
+use crate::meta::change::reader::ChangeReader;
+use crate::meta::change::{Change, Moved};
+use crate::segments::VISITS_MAX;
+use crate::tree::TreeError;
+use crate::tree::pages::{MissingPage, PageId};
+use bytes::Bytes;
+use types::hash::crc32c;
+use types::node::{BLOCK_SIZE, IoError};
+
+/// A block that was written to the victim, and may still be live.
+#[derive(Debug, Clone, Copy)]
+struct Candidate {
+    laddr: u64,
+    place: u32,
+}
+
+enum State {
+    /// The next part is to be read, if there is one.
+    Idle,
+    Reading {
+        blocks: u32,
+    },
+    /// The blocks from the place `start` on have been read, and their candidates are to be looked up.
+    Lookup {
+        start: u32,
+        buf: Bytes,
+        candidates: Vec<Candidate>,
+    },
+}
+
+pub(super) struct Victim {
+    segment: u32,
+    state: State,
+    /// The next block to read, from the start of the segment.
+    next: u32,
+    /// The next read takes at least this many blocks, so that it contains a whole record.
+    next_read_min: u32,
+    /// The sequence of the last record. A following record with a lower one is from an earlier use of the segment.
+    sequence: u64,
+    /// Its dead blocks when cleaning began.
+    dead: u32,
+    /// Dead blocks that have been passed, and that operations have not been credited with yet.
+    gain: u32,
+    /// Live blocks that have been passed on, and whose moves are not in the journal yet.
+    in_transit: u32,
+    /// Something in it could not be read or moved.
+    has_failures: bool,
+}
+
+impl Victim {
+    pub fn begin(core: &mut Core, segment: u32) -> Self {
+        let blocks = core.segments.blocks();
+        let s = core.segments.get(segment);
+        s.cleaning = true;
+        Self {
+            segment,
+            state: State::Idle,
+            next: 0,
+            next_read_min: 1,
+            sequence: 0,
+            dead: blocks - s.live,
+            gain: 0,
+            in_transit: 0,
+            has_failures: false,
+        }
+    }
+
+    pub fn segment(&self) -> u32 {
+        self.segment
+    }
+
+    /// The cold stream for its blocks: the second one if they have been moved before.
+    pub fn stream(&self, core: &Core) -> usize {
+        core.segments.all[self.segment as usize].cold.into()
+    }
+
+    pub fn dead_blocks(&self) -> u32 {
+        self.dead
+    }
+
+    pub fn take_gain(&mut self) -> u32 {
+        std::mem::take(&mut self.gain)
+    }
+
+    /// The blocks that are being read or looked up; `None` between two steps.
+    pub fn blocks_in_hand(&self) -> Option<u32> {
+        match &self.state {
+            State::Idle => None,
+            State::Reading { blocks } => Some(*blocks),
+            State::Lookup { buf, .. } => Some((buf.len() / BLOCK_SIZE) as u32),
+        }
+    }
+
+    pub fn needs_lookup(&self) -> bool {
+        matches!(self.state, State::Lookup { .. })
+    }
+
+    /// Whether all of it has been read, and all its moves are in the journal.
+    pub fn is_done(&self, core: &Core) -> bool {
+        matches!(self.state, State::Idle)
+            && self.next >= core.segments.blocks()
+            && self.in_transit == 0
+    }
+
+    /// Records that the moves of `blocks` blocks are in the journal, or without `all` that some were dropped.
+    pub fn on_moved(&mut self, blocks: u32, all: bool) {
+        self.in_transit -= blocks;
+        self.has_failures |= !all;
+    }
+
+    /// Ends the cleaning. A segment that still has live blocks may be tried again, up to [`VISITS_MAX`] times.
+    pub fn end(self, core: &mut Core) {
+        core.counters.segments_cleaned += 1;
+        let s = core.segments.get(self.segment);
+        s.cleaning = false;
+        if self.has_failures || s.live > 0 {
+            s.visits += 1;
+        }
+        core.segments.changed();
+        core.reap_segments();
+    }
+
+    /// Reads the next part if `may_read` allows that many blocks. Returns true if it skipped the rest of the segment
+    /// instead, because nothing there is live.
+    pub fn read_next(
+        &mut self,
+        core: &mut Core,
+        may_read: impl FnOnce(&Core, u32) -> bool,
+    ) -> bool {
+        let end = core.segments.blocks();
+        if !matches!(self.state, State::Idle) || self.next >= end {
+            return false;
+        }
+        let left = core.readable_blocks(self.segment).saturating_sub(self.next);
+        if left == 0 || core.segments.all[self.segment as usize].live == 0 {
+            self.gain += end - self.next;
+            self.next = end;
+            return true;
+        }
+        let blocks = RECORD_BLOCKS.max(self.next_read_min).min(left);
+        if may_read(core, blocks) {
+            let io = Io::Relocation(RelocationIo::VictimRead { segment: self.segment });
+            core.read_blocks(io, core.segments.start(self.segment) + self.next, blocks);
+            self.state = State::Reading { blocks };
+        }
+        false
+    }
+
+    pub fn on_read(&mut self, core: &mut Core, result: Result<Bytes, IoError>) {
+        let start = core.segments.start(self.segment) + self.next;
+        match result {
+            Ok(buf) => self.parse_records(core, start, buf),
+            Err(error) => {
+                let (object, device_offset) = (no_object(), core.device_offset(start));
+                core.events.push(StoreEvent::Unreadable { object, device_offset, error });
+                self.has_failures = true;
+                self.next = core.segments.blocks();
+                self.state = State::Idle;
+            }
+        }
+    }
+
+    /// Collects the candidates of the complete records in `buf`, which was read from the place `start`.
+    fn parse_records(&mut self, core: &Core, start: u32, buf: Bytes) {
+        let read = (buf.len() / BLOCK_SIZE) as u32;
+        let (mut candidates, mut at, mut is_at_end) = (Vec::new(), 0, false);
+        while at < read {
+            let bytes = buf.slice(at as usize * BLOCK_SIZE..);
+            let header = RecordHeader::decode(&bytes, &core.journal.home(start + at));
+            let Some(header) = header.filter(|header| header.sequence > self.sequence) else {
+                is_at_end = true;
+                break;
+            };
+            let total = header.total_blocks() as u32;
+            if at + total > read {
+                // A record that a crash has torn may reach beyond its zone's write pointer, where nothing can be read.
+                if self.next + at + total > core.readable_blocks(self.segment) {
+                    is_at_end = true;
+                } else {
+                    self.next_read_min = total;
+                }
+                break;
+            }
+            self.sequence = header.sequence;
+            at += total;
+            let deltas = bytes.slice(HEADER_BYTES..HEADER_BYTES + header.delta_bytes as usize);
+            if crc32c(!0, &deltas) != header.delta_crc || header.flags & RAW != 0 {
+                self.has_failures |= header.flags & RAW == 0;
+                continue;
+            }
+            self.add_candidates(core, deltas, header.flags & COLD != 0, &mut candidates);
+        }
+        let next = if is_at_end { core.segments.blocks() } else { self.next + at };
+        self.gain += next - self.next;
+        self.next = next;
+        if at > 0 {
+            self.next_read_min = 1;
+        }
+        self.state = State::Lookup { start, buf, candidates };
+    }
+
+    /// Appends the data blocks of one record. A move describes them only in a cold record: in the journal it
+    /// refers to a block of another record, which may be in the same segment.
+    fn add_candidates(&self, core: &Core, deltas: Bytes, is_cold: bool, out: &mut Vec<Candidate>) {
+        let own = |place: u32| core.segments.of(place) == self.segment;
+        for change in ChangeReader::new(deltas, core.segments.end(), None).map_while(Result::ok) {
+            match change {
+                Change::Write { runs, .. } => {
+                    let blocks = runs
+                        .iter()
+                        .flat_map(|run| (run.laddr..).zip(run.place..run.place + run.blocks));
+                    out.extend(
+                        blocks
+                            .filter(|(_, place)| own(*place))
+                            .map(|(laddr, place)| Candidate { laddr, place }),
+                    );
+                }
+                Change::Move { to, moves } if is_cold && own(to) => {
+                    out.extend(
+                        (to..).zip(moves).map(|(place, m)| Candidate { laddr: m.laddr, place }),
+                    );
+                }
+                _ => {}
+            }
+        }
+    }
+
+    /// Returns the verified live blocks of the part that has been read, or else the pages that are needed first.
+    pub fn take_live_blocks(&mut self, core: &mut Core) -> Result<Vec<LiveBlock>, Vec<PageId>> {
+        let State::Lookup { start, buf, candidates } = &self.state else { return Ok(Vec::new()) };
+        let (mut live, mut missing) = (Vec::new(), Vec::new());
+        for candidate in candidates {
+            match core.meta.block(candidate.laddr) {
+                Ok(Some((place, crc, _))) if place == candidate.place => {
+                    live.push((*candidate, crc))
+                }
+                Ok(_) => {}
+                Err(TreeError::Missing(MissingPage(id))) => missing.push(id),
+                Err(TreeError::Corrupt { .. }) => self.has_failures = true,
+            }
+        }
+        if missing.iter().any(|id| core.fetcher.page_error(*id).is_some()) {
+            // The blocks that depend on an unreadable page stay where they are.
+            self.has_failures = true;
+        } else if !missing.is_empty() {
+            return Err(missing);
+        }
+        live.sort_unstable_by_key(|(candidate, _)| candidate.laddr);
+        live.dedup_by_key(|(candidate, _)| candidate.laddr);
+        let mut blocks = Vec::with_capacity(live.len());
+        for (Candidate { laddr, place }, crc) in live {
+            let from = (place - start) as usize * BLOCK_SIZE;
+            let data = buf.slice(from..from + BLOCK_SIZE);
+            let found = crc32c(!0, &data);
+            if found != crc {
+                let (object, device_offset) = (no_object(), core.device_offset(place));
+                let corrupt = Corrupt { object, device_offset, expected: crc, found };
+                core.events.push(StoreEvent::CorruptFound(corrupt));
+                // A later read may succeed. At the last visit the block is moved as it is, or it would pin its whole
+                // segment. The tree keeps the original checksum, so readers still get an error.
+                if core.segments.all[self.segment as usize].visits + 1 < VISITS_MAX {
+                    self.has_failures = true;
+                    continue;
+                }
+            }
+            blocks.push(LiveBlock { moved: Moved { laddr, from: place }, crc: found, data });
+        }
+        self.state = State::Idle;
+        self.in_transit += blocks.len() as u32;
+        self.gain = self.gain.saturating_sub(blocks.len() as u32);
+        Ok(blocks)
+    }
+}

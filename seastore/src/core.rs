@@ -1,0 +1,268 @@
+//! [`Core`]: the state of a shard that all parts of the store work on.
+//!
+//! It has the metadata, the segment table, the journal and the device, and the operations that must keep those
+//! consistent with each other. It decides nothing by itself, and calls no part. The write queue, reads, the
+//! checkpointer and the others each own their state, and get `&mut Core` for one step at a time.
+
+mod checkpoint;
+mod claims;
+mod fetch;
+mod space;
+
+pub(crate) use checkpoint::{COPIES_APART, CheckpointState, RootPlaces, Unplaced};
+pub(crate) use claims::Claims;
+pub(crate) use fetch::{Arrival, FetchError, Staged, Waiter, no_object};
+pub(crate) use space::{RESERVE_CLEANER, RESERVE_FREEING};
+
+use crate::config::{StoreConfig, StoreCounters};
+use crate::data_cache::DataCache;
+use crate::device::{Completion, Device, Io};
+use crate::event::{IoCompletion, StoreError, StoreEvent};
+use crate::format::anchor::Anchor;
+use crate::format::layout::Layout;
+use crate::format::upgrade::{FormatUpgrade, SuperblockWrite};
+use crate::journal::Journal;
+use crate::meta::Meta;
+use crate::meta::change::{self, Change};
+use crate::segments::Segments;
+use crate::tree::pager::Pager;
+use bytes::Bytes;
+use fetch::Fetcher;
+use std::collections::BTreeSet;
+use types::node::BLOCK_SIZE;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Status {
+    Unmounted,
+    Ready,
+    /// The shard writes and acknowledges nothing more.
+    Failed(StoreError),
+}
+
+pub(crate) struct Core {
+    pub config: StoreConfig,
+    pub meta: Meta,
+    pub segments: Segments,
+    pub journal: Journal,
+    pub device: Device,
+    pub fetcher: Fetcher,
+    pub data_cache: DataCache,
+    pub checkpoint: CheckpointState,
+    pub claims: Claims,
+    /// The places of blocks that a partial write made from an unreadable block, while they may be in memory. Their
+    /// checksum matches no contents.
+    pub incomplete: BTreeSet<u32>,
+    /// Events that the caller has not taken yet.
+    pub events: Vec<StoreEvent>,
+    pub counters: StoreCounters,
+    /// The blocks that callers have read or written, at least one per operation. Background work measures the load by it.
+    pub client_blocks: u64,
+    status: Status,
+    format_upgrade: FormatUpgrade,
+}
+
+impl Core {
+    /// An empty shard, which a [`crate::mount::Mount`] fills.
+    pub fn new(config: StoreConfig) -> Self {
+        let sb = &config.superblock;
+        let segment_bytes = sb.segment_bytes as u64;
+        let layout = Layout::new(sb, config.shard);
+        let (own, count) = (sb.segment_count() as u32, layout.group_segments());
+        let mut segments = Segments::new(own, count, segment_bytes, sb.segment_stride());
+        segments.zoned = sb.zones.is_some();
+        Self {
+            config,
+            meta: Meta::new(Pager::new(config.cache_budget())),
+            segments,
+            journal: Journal::new(sb.store_uuid, config.shard, config.nonce, layout, segment_bytes),
+            device: Device::new(sb, config.shard),
+            fetcher: Fetcher::default(),
+            data_cache: DataCache::new(config.cache_budget() / 2),
+            checkpoint: CheckpointState::default(),
+            claims: Claims::new(&config),
+            incomplete: BTreeSet::new(),
+            events: Vec::new(),
+            counters: StoreCounters::default(),
+            client_blocks: 0,
+            status: Status::Unmounted,
+            format_upgrade: FormatUpgrade::default(),
+        }
+    }
+
+    pub fn status(&self) -> Status {
+        self.status
+    }
+
+    pub fn is_ready(&self) -> bool {
+        matches!(self.status, Status::Ready)
+    }
+
+    pub fn has_failed(&self) -> bool {
+        matches!(self.status, Status::Failed(_))
+    }
+
+    /// Ends the mount.
+    pub fn set_ready(&mut self) {
+        self.status = Status::Ready;
+    }
+
+    /// Stops the shard permanently. Only the first error is reported.
+    pub fn fail(&mut self, error: StoreError) {
+        if !self.has_failed() {
+            self.status = Status::Failed(error);
+            self.device.stop();
+            self.events.push(StoreEvent::Failed(error));
+        }
+    }
+
+    /// Whether every submitted transaction is durable.
+    pub fn is_idle(&self) -> bool {
+        self.claims.queue.len == 0 && self.journal.is_idle()
+    }
+
+    pub fn segment_bytes(&self) -> u64 {
+        self.config.superblock.segment_bytes.into()
+    }
+
+    /// Records an operation of a caller on this many blocks.
+    pub fn count_operation(&mut self, blocks: u64) {
+        self.client_blocks += blocks.max(1);
+    }
+
+    /// Applies a change and appends it to the journal. The pages that it needs must be in memory.
+    pub fn change(&mut self, change: Change) {
+        self.meta.apply(&change, &mut self.segments);
+        self.journal.put_change(&mut self.segments, |out, last| change::put(out, &change, last));
+    }
+
+    /// Closes the open journal record, and submits it.
+    pub fn commit(&mut self) {
+        self.journal.close(false, &mut self.segments);
+        self.submit_records();
+    }
+
+    /// Submits the journal records that have been closed.
+    pub fn submit_records(&mut self) {
+        if self.journal.exhausted {
+            self.fail(StoreError::ReserveExhausted);
+        }
+        let writes = std::mem::take(&mut self.journal.writes);
+        if !self.is_ready() {
+            return;
+        }
+        for (sequence, (offset, buf)) in writes {
+            self.write(Io::Record { sequence }, offset, buf, true);
+        }
+    }
+
+    /// Takes the result of a write of a journal record, and acknowledges the transactions that are now durable.
+    pub fn on_record_written(&mut self, sequence: u64, done: &Completion) {
+        if !self.has_succeeded(done) {
+            return;
+        }
+        let mut tokens = Vec::new();
+        self.journal.written(sequence, &mut self.segments, &mut tokens);
+        self.events.extend(tokens.into_iter().map(|token| StoreEvent::Durable { token }));
+    }
+
+    /// Whether a write or a flush has succeeded on a shard that is ready. An error fails the shard, because the state
+    /// of the device is then unknown.
+    pub fn has_succeeded(&mut self, done: &Completion) -> bool {
+        if let (true, Err(error)) = (self.is_ready(), done.as_write()) {
+            self.fail(error);
+        }
+        self.is_ready()
+    }
+
+    /// Frees the segments that nothing needs any more.
+    pub fn reap_segments(&mut self) {
+        let data_cache = &mut self.data_cache;
+        self.segments.reap(self.journal.start, |places| data_cache.forget(places));
+    }
+
+    /// Caches a verified data block. The data cache shares its budget with the pages.
+    pub fn cache_block(&mut self, place: u32, crc: u32, block: &[u8]) {
+        self.data_cache.insert(place, crc, block);
+        self.meta.pager.set_budget(self.config.cache_budget() - self.data_cache.bytes());
+    }
+
+    /// Changes the size of the cache, and empties the data cache.
+    pub fn set_cache_bytes(&mut self, bytes: usize) {
+        self.config.cache_bytes = bytes;
+        self.data_cache = DataCache::new(self.config.cache_budget() / 2);
+        self.meta.pager.set_budget(self.config.cache_budget());
+    }
+
+    /// The offset of a place from the start of the device, in bytes.
+    pub fn device_offset(&self, place: u32) -> u64 {
+        self.journal.device_offset(place)
+    }
+
+    /// Reads `blocks` blocks from `place` on.
+    pub fn read_blocks(&mut self, io: Io, place: u32, blocks: u32) {
+        self.device.read(io, self.device_offset(place), blocks as usize * BLOCK_SIZE);
+    }
+
+    /// The blocks of a segment that may be read: on a zoned device, those before the write pointer.
+    pub fn readable_blocks(&self, segment: u32) -> u32 {
+        self.device.written_blocks(segment).unwrap_or(self.segments.blocks())
+    }
+
+    /// Writes at a device offset. On a zoned device this follows the zone's reset and its earlier writes.
+    pub fn write(&mut self, io: Io, offset: u64, buf: Bytes, durable: bool) {
+        self.counters.device_bytes += buf.len() as u64;
+        self.update_zones();
+        self.device.write(io, offset, buf, durable);
+    }
+
+    /// Resets the zones of segments that have been allocated, and finishes those of segments that have been sealed.
+    pub fn update_zones(&mut self) {
+        for event in std::mem::take(&mut self.segments.zone_events) {
+            self.device.on_zone_event(event);
+        }
+    }
+
+    /// Finds the request that `done` answers. Returns `None` if it is unknown, or is a read that is tried again.
+    /// [`Device::release`] must follow once the completion has been handled.
+    #[inline]
+    pub fn complete(&mut self, done: IoCompletion) -> Option<Completion> {
+        let done = self.device.complete(done, &mut self.counters.reads_tried_again)?;
+        if let (true, Err(error)) = (done.is_zoned(), done.as_write()) {
+            self.fail(error);
+        }
+        Some(done)
+    }
+
+    /// Writes one of the two copies of an anchor: over an older anchor, or after the newest in a zone.
+    pub fn write_anchor(&mut self, anchor: &Anchor, copy: usize) {
+        let (sb, shard) = (&self.config.superblock, self.config.shard);
+        let buf = anchor.encode(&sb.store_uuid, shard);
+        let offset = match &mut self.device.zones {
+            None => sb.anchor_offsets(shard)[(anchor.checkpoint % 2) as usize + 2 * copy],
+            Some(zones) => zones.take_anchor(2 - copy as u32),
+        };
+        self.counters.checkpoint_bytes += buf.len() as u64;
+        self.write(Io::Checkpoint, offset, buf, true);
+        // The previous zone of anchors may now be due for its reset.
+        self.device.run_anchor_zones();
+    }
+
+    /// Begins to mark the store as one with large values, unless that is in progress. Not on a zoned device.
+    pub fn upgrade_format(&mut self) {
+        let write = self.format_upgrade.start(&self.config.superblock);
+        self.write_superblock(write);
+    }
+
+    pub fn on_superblock_written(&mut self, done: &Completion) {
+        if self.has_succeeded(done) {
+            let next = self.format_upgrade.on_written(&mut self.config.superblock);
+            self.write_superblock(next);
+        }
+    }
+
+    fn write_superblock(&mut self, write: Option<SuperblockWrite>) {
+        if let Some((offset, buf)) = write {
+            self.write(Io::Superblock, offset, buf, true);
+        }
+    }
+}

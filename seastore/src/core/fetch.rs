@@ -1,0 +1,393 @@
+//! Fetches: reads of metadata pages, and of data blocks that a transaction is going to overwrite in part.
+//!
+//! A part that lacks something asks for it with [`Core::fetch`] and names itself as a [`Waiter`]. Each thing is read
+//! once, however many wait for it. When it has been verified and installed, or has turned out to be unreadable, the
+//! completion returns an [`Arrival`], and the store resumes the waiters.
+
+mod rebuild;
+
+use super::{Core, Status};
+use crate::device::{FetchKey, Io};
+use crate::event::{CheckpointPart, Corrupt, ReadError, StoreError, StoreEvent};
+use crate::meta::touch::Needs;
+use crate::meta::{is_group, is_onode};
+use crate::root::ChunkPlace;
+use crate::tree::page::PageKind;
+use crate::tree::pager::PageError;
+use crate::tree::pages::{PageId, Pages};
+use crate::txn::ObjectName;
+use bytes::Bytes;
+use rebuild::PageRebuild;
+use std::collections::{BTreeMap, BTreeSet};
+use types::hash::crc32c;
+use types::node::{BLOCK_SIZE, IoError};
+use types::{HObject, PoolId};
+
+/// A block that is overwritten in part is fetched this often before its rest counts as lost, because that loss is
+/// permanent. In each round the device layer retries as it does for any read.
+const BLOCK_ROUNDS: u8 = 4;
+
+/// The name that stands in an error whose object is not known.
+pub(crate) fn no_object() -> ObjectName {
+    HObject::head(PoolId(-1), "", "", "").into()
+}
+
+/// The old contents of a block that a queued transaction overwrites in part.
+#[derive(Debug, Clone)]
+pub(crate) struct Staged {
+    pub block: Bytes,
+    /// Why `block` is not what was written there.
+    pub error: Option<FetchError>,
+}
+
+/// Who is resumed when a fetch has ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Waiter {
+    Queue,
+    /// The read with this ID.
+    Read(u64),
+    /// The caller of [`crate::Store::fetch`] with this token.
+    Caller(u64),
+    /// The cleaner, or other background work that its next step takes up.
+    Cleaner,
+    Mount,
+}
+
+/// A fetch that has ended. [`Fetcher::end_arrival`] must follow once its waiters have been resumed.
+pub(crate) struct Arrival {
+    pub key: FetchKey,
+    pub waiters: Vec<Waiter>,
+    pub error: Option<FetchError>,
+}
+
+/// Why a page or a block could not be fetched.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum FetchError {
+    Io {
+        key: FetchKey,
+        device_offset: u64,
+        error: IoError,
+    },
+    Corrupt {
+        key: FetchKey,
+        device_offset: u64,
+        expected: u32,
+        found: u32,
+    },
+    /// The page is intact, but does not fit into its tree.
+    Misfit {
+        page: PageId,
+    },
+}
+
+impl FetchError {
+    /// The device offset of what cannot be read; 0 if that is not known.
+    pub fn device_offset(&self) -> u64 {
+        match self {
+            Self::Io { device_offset, .. } | Self::Corrupt { device_offset, .. } => *device_offset,
+            Self::Misfit { .. } => 0,
+        }
+    }
+
+    /// The error of a mount that needed the page.
+    pub fn as_store_error(&self) -> StoreError {
+        match *self {
+            Self::Io { device_offset, error, .. } => {
+                StoreError::ReadFailed { device_offset, error }
+            }
+            Self::Corrupt { .. } | Self::Misfit { .. } => StoreError::CheckpointCorrupt {
+                part: CheckpointPart::Page,
+                device_offset: self.device_offset(),
+                copy_offset: None,
+            },
+        }
+    }
+}
+
+/// The fetches in flight.
+#[derive(Default)]
+pub(crate) struct Fetcher {
+    /// Fetched data blocks by their places. The write queue drops them when it runs empty.
+    pub staged: BTreeMap<u32, Staged>,
+    waiters: BTreeMap<FetchKey, Vec<Waiter>>,
+    /// The fetch that has failed, while its waiters are resumed. A later access reads the device again.
+    failed: Option<(FetchKey, FetchError)>,
+    /// How many rounds have failed for each data block, by its place.
+    failed_rounds: BTreeMap<u32, u8>,
+    /// Unreadable pages that may be inner ones, and are being rebuilt from their children.
+    rebuilds: BTreeMap<PageId, PageRebuild>,
+    /// The device offsets of corrupt pages that could not be rebuilt. Each attempt reads a whole tree.
+    beyond_rebuild: BTreeSet<u64>,
+    /// Pages that are fetched only to be made dirty, so that the next checkpoint moves them.
+    to_rewrite: Vec<PageId>,
+}
+
+impl Fetcher {
+    /// The error that keeps `needs` from ever being met, if one is known.
+    pub fn error_of(&self, needs: &Needs) -> Option<FetchError> {
+        let failed = self.failed.filter(|(key, _)| match *key {
+            FetchKey::Page(id) => needs.pages.contains(&id),
+            FetchKey::Block(place, crc) => needs.blocks.contains(&(place, crc)),
+        });
+        failed.map(|(_, error)| error).or(needs.corrupt.map(|page| FetchError::Misfit { page }))
+    }
+
+    pub fn page_error(&self, id: PageId) -> Option<FetchError> {
+        self.failed.filter(|(key, _)| *key == FetchKey::Page(id)).map(|(_, error)| error)
+    }
+
+    pub fn end_arrival(&mut self) {
+        self.failed = None;
+    }
+
+    pub fn in_flight(&self) -> usize {
+        self.waiters.len()
+    }
+
+    pub fn is_reading_block(&self, place: u32) -> bool {
+        let keys = FetchKey::Block(place, 0)..=FetchKey::Block(place, u32::MAX);
+        self.waiters.range(keys).next().is_some()
+    }
+
+    pub fn has_caller(&self, token: u64) -> bool {
+        self.waiters.values().any(|waiters| waiters.contains(&Waiter::Caller(token)))
+    }
+
+    pub fn has_pages_to_rewrite(&self) -> bool {
+        !self.to_rewrite.is_empty()
+    }
+
+    /// Forgets all waiters, and returns the tokens of the callers among them.
+    pub fn abort(&mut self) -> impl Iterator<Item = u64> + use<> {
+        std::mem::take(&mut self.waiters).into_values().flatten().filter_map(
+            |waiter| match waiter {
+                Waiter::Caller(token) => Some(token),
+                _ => None,
+            },
+        )
+    }
+
+    fn arrive(&mut self, key: FetchKey, error: Option<FetchError>) -> Option<Arrival> {
+        self.failed = error.map(|error| (key, error));
+        Some(Arrival { key, waiters: self.waiters.remove(&key).unwrap_or_default(), error })
+    }
+}
+
+impl Core {
+    /// Reads a page or a block for `waiter`, unless that read is in flight already.
+    pub fn fetch(&mut self, key: FetchKey, waiter: Waiter) {
+        let (place, blocks) = match key {
+            FetchKey::Page(id) => match self.meta.pager.place_of(id) {
+                Some(place) => (place.addr, place.blocks.into()),
+                // A page without a place is in memory, where the next access finds it.
+                None => return,
+            },
+            FetchKey::Block(place, _) => (place, 1),
+        };
+        if let Some(waiters) = self.fetcher.waiters.get_mut(&key) {
+            if !waiters.contains(&waiter) {
+                waiters.push(waiter);
+            }
+            return;
+        }
+        self.fetcher.waiters.insert(key, vec![waiter]);
+        self.counters.page_reads += 1;
+        self.segments.get(self.segments.of(place)).readers += 1;
+        self.read_blocks(Io::Fetch { key }, place, blocks);
+    }
+
+    pub fn fetch_pages(&mut self, pages: impl IntoIterator<Item = PageId>, waiter: Waiter) {
+        pages.into_iter().for_each(|id| self.fetch(FetchKey::Page(id), waiter));
+    }
+
+    /// Takes the result of an [`Io::Fetch`]. Returns `None` if the fetch goes on, or nobody waits any more.
+    pub fn on_fetched(&mut self, key: FetchKey, result: Result<Bytes, IoError>) -> Option<Arrival> {
+        let place = match key {
+            FetchKey::Page(id) => self.meta.pager.place_of(id).map(|place| place.addr),
+            FetchKey::Block(place, _) => Some(place),
+        };
+        if let (FetchKey::Block(place, _), Err(_), Status::Ready) = (key, &result, self.status) {
+            let rounds = self.fetcher.failed_rounds.entry(place).or_default();
+            *rounds += 1;
+            if *rounds < BLOCK_ROUNDS {
+                self.read_blocks(Io::Fetch { key }, place, 1);
+                return None;
+            }
+        }
+        if let Some(place) = place {
+            self.fetcher.failed_rounds.remove(&place);
+            self.segments.reader_left(self.segments.of(place));
+        }
+        if self.has_failed() {
+            return None;
+        }
+        let Some(place) = place else {
+            self.fetcher.waiters.remove(&key);
+            return None;
+        };
+        let error = match key {
+            FetchKey::Page(id) => self.install_page(id, place, result).err(),
+            FetchKey::Block(_, crc) => {
+                self.stage_block(place, crc, result);
+                None
+            }
+        };
+        // The tools that salvage report a store as it is.
+        if let (FetchKey::Page(id), Some(error), false) = (key, error, self.config.salvage)
+            && !self.meta.pager.is_resident(id)
+            && !self.fetcher.beyond_rebuild.contains(&error.device_offset())
+            && let Some(rebuild) = PageRebuild::start(&self.meta, &mut self.segments, id, error)
+        {
+            return self.continue_rebuild(id, rebuild);
+        }
+        self.fetcher.arrive(key, error)
+    }
+
+    /// Verifies a page and every value in it, and puts it into the cache.
+    fn install_page(
+        &mut self,
+        id: PageId,
+        place: u32,
+        result: Result<Bytes, IoError>,
+    ) -> Result<(), FetchError> {
+        let (key, device_offset) = (FetchKey::Page(id), self.device_offset(place));
+        let corrupt = |expected, found| FetchError::Corrupt { key, device_offset, expected, found };
+        let buf = result.map_err(|error| FetchError::Io { key, device_offset, error })?;
+        let crc = self.meta.pager.place_of(id).map_or(0, |place| place.crc);
+        self.meta.pager.install(id, &buf).map_err(|error| match error {
+            PageError::Checksum { expected, found, .. } => corrupt(expected, found),
+            PageError::Malformed { .. } => corrupt(crc, crc),
+        })?;
+        let page = self.meta.pager.get(id).map_err(|_| corrupt(crc, crc))?;
+        let is_valid = |i| match page.kind() {
+            PageKind::Onode => is_onode(page.value(i)),
+            PageKind::Lba => is_group(page.value(i)),
+            PageKind::Omap => true,
+        };
+        if page.level() > 0 || (0..page.len()).all(is_valid) {
+            return Ok(());
+        }
+        self.meta.pager.reject(id);
+        Err(corrupt(crc, crc))
+    }
+
+    /// Stages a data block. A bad one is staged too, with its error, because the partial write to it must succeed.
+    fn stage_block(&mut self, place: u32, expected: u32, result: Result<Bytes, IoError>) {
+        let (key, device_offset) = (FetchKey::Block(place, expected), self.device_offset(place));
+        let staged = match result {
+            Ok(block) => {
+                let found = crc32c(!0, &block);
+                let corrupt = FetchError::Corrupt { key, device_offset, expected, found };
+                Staged { block, error: (found != expected).then_some(corrupt) }
+            }
+            Err(error) => {
+                let error = Some(FetchError::Io { key, device_offset, error });
+                Staged { block: vec![0; BLOCK_SIZE].into(), error }
+            }
+        };
+        self.fetcher.staged.insert(place, staged);
+    }
+
+    /// Takes a page that was read for the rebuild of `lost`.
+    pub fn on_rebuild_read(
+        &mut self,
+        lost: PageId,
+        page: PageId,
+        result: Result<Bytes, IoError>,
+    ) -> Option<Arrival> {
+        let mut rebuild = self.fetcher.rebuilds.remove(&lost).filter(|_| !self.has_failed())?;
+        rebuild.on_read(page, result.as_deref().ok());
+        self.continue_rebuild(lost, rebuild)
+    }
+
+    fn continue_rebuild(&mut self, lost: PageId, mut rebuild: PageRebuild) -> Option<Arrival> {
+        while let Some((page, place)) = rebuild.next_read() {
+            self.counters.page_reads += 1;
+            self.read_blocks(Io::Rebuild { lost, page }, place.addr, place.blocks.into());
+        }
+        if !rebuild.has_read_all() {
+            self.fetcher.rebuilds.insert(lost, rebuild);
+            return None;
+        }
+        let (key, error) = (FetchKey::Page(lost), rebuild.error);
+        let device_offset = error.device_offset();
+        let Some(rebuilt) = rebuild.finish(&mut self.segments, lost) else {
+            if matches!(error, FetchError::Corrupt { .. }) {
+                self.fetcher.beyond_rebuild.insert(device_offset);
+            }
+            return self.fetcher.arrive(key, Some(error));
+        };
+        // The journal holds no pages, so a replay after a crash rebuilds it again and comes to the same contents.
+        self.meta.pager.restore(lost, rebuilt.page);
+        for id in rebuilt.empty {
+            self.meta.pager.free_unread(id);
+        }
+        self.checkpoint.is_requested = true;
+        self.events.push(StoreEvent::PageRebuilt { page: lost.0, device_offset });
+        self.fetcher.arrive(key, None)
+    }
+
+    /// Makes all pages in these metadata segments dirty, so that the next checkpoint writes them elsewhere. Pages that
+    /// are not in memory are fetched, and left to [`Core::rewrite_fetched_pages`].
+    pub fn evacuate_meta_segments(&mut self, segments: &[u32]) {
+        if segments.is_empty() {
+            return;
+        }
+        let all = &self.segments;
+        let is_inside = |place: u32| segments.contains(&all.of(place));
+        for (index, chunk) in self.checkpoint.places.chunks.iter().enumerate() {
+            if *chunk != ChunkPlace::NONE && chunk.addr.into_iter().any(is_inside) {
+                self.meta.pager.table().make_dirty(index as u32);
+            }
+        }
+        for id in self.meta.pager.pages_where(is_inside) {
+            if self.meta.pager.is_resident(id) {
+                self.meta.pager.rewrite(id);
+            } else {
+                self.fetcher.to_rewrite.push(id);
+                self.fetch(FetchKey::Page(id), Waiter::Cleaner);
+            }
+        }
+    }
+
+    /// Makes the pages dirty that have arrived for [`Core::evacuate_meta_segments`].
+    pub fn rewrite_fetched_pages(&mut self) {
+        for id in std::mem::take(&mut self.fetcher.to_rewrite) {
+            if self.meta.pager.is_resident(id) {
+                self.meta.pager.rewrite(id);
+            } else if self.meta.pager.place_of(id).is_some() {
+                self.fetcher.to_rewrite.push(id);
+            }
+        }
+    }
+
+    /// The error that a caller gets for a failed fetch on behalf of `object`.
+    pub fn read_error(&self, object: Option<ObjectName>, error: &FetchError) -> ReadError {
+        let metadata = |page: PageId, device_offset, error| ReadError::Metadata {
+            object: object.clone(),
+            page: page.0,
+            device_offset,
+            error,
+        };
+        match *error {
+            FetchError::Misfit { page } => {
+                let place = self.meta.pager.place_of(page).map_or(0, |place| place.addr);
+                metadata(page, self.device_offset(place), None)
+            }
+            FetchError::Io { key: FetchKey::Page(page), device_offset, error } => {
+                metadata(page, device_offset, Some(error))
+            }
+            FetchError::Corrupt { key: FetchKey::Page(page), device_offset, .. } => {
+                metadata(page, device_offset, None)
+            }
+            FetchError::Io { device_offset, error, .. } => {
+                let object = object.unwrap_or_else(no_object);
+                ReadError::Io { object, device_offset, error }
+            }
+            FetchError::Corrupt { device_offset, expected, found, .. } => {
+                let object = object.unwrap_or_else(no_object);
+                ReadError::Corrupt(Corrupt { object, device_offset, expected, found })
+            }
+        }
+    }
+}

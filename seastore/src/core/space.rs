@@ -1,0 +1,302 @@
+//! Space accounting: how much a shard can still store, how much it can write right now, and when it must clean or
+//! take a checkpoint.
+//!
+//! *Available* blocks are those that objects may still take, once the cleaner has done its work. *Writable* bytes are
+//! in segments that are free now, less the reserves of checkpoints and the cleaner. A transaction needs both: without
+//! the first it is refused, and without the second it waits. docs/design/0003-seastore.md#space
+
+use super::{COPIES_APART, Core};
+use crate::event::StoreEvent;
+use crate::format::BLOCK;
+use crate::meta::touch::Toucher;
+use crate::root;
+use crate::tree::table::CHUNK_ENTRIES;
+
+/// Free segments that only the cleaner and checkpoints may use, in addition to a checkpoint's own.
+pub(crate) const RESERVE_CLEANER: u64 = 2;
+/// Further free segments, which transactions that free space may use too.
+pub(crate) const RESERVE_FREEING: u64 = 1;
+/// A checkpoint starts at this many [`crate::meta::Meta::replay_steps`], which take about a third of a second. Small
+/// changes of metadata reach that long before the journal is full, and so do random writes to a large LBA tree.
+const REPLAY_STEPS: u64 = 250_000;
+/// The cleaner keeps one more segment free for every this many that the shard has, up to [`CUSHION_MAX`].
+const SEGMENTS_PER_CUSHION: u64 = 128;
+const CUSHION_MAX: u64 = 3;
+/// Transactions wait while the write queue is longer than this.
+const QUEUE_LEN_MAX: usize = 4096;
+
+/// When checkpoints start, and what they need.
+impl Core {
+    pub fn is_checkpoint_due(&self) -> bool {
+        self.checkpoint.is_requested
+            || self.journal.blocks * BLOCK >= self.journal_bytes_limit()
+            || self.meta.replay_steps() >= REPLAY_STEPS
+            || self.meta.pager.dirty_bytes() >= self.dirty_bytes_limit()
+    }
+
+    /// The length of the journal that starts a checkpoint. It is less in a shard that has given segments away.
+    pub fn journal_bytes_limit(&self) -> u64 {
+        let (sb, count) = (&self.config.superblock, self.segments.sound_count());
+        let configured = self.config.journal_bytes();
+        if !sb.shares_segments() || count >= sb.shard_segments() {
+            return configured;
+        }
+        configured.min((count / 6).max(2) * sb.segment_bytes as u64)
+    }
+
+    /// The bytes of dirty pages that start a checkpoint.
+    pub fn dirty_bytes_limit(&self) -> usize {
+        let region = self.config.superblock.shard_bytes() as usize;
+        // The upper bound keeps the reserves for checkpoints from growing with a large cache.
+        (self.config.cache_budget() / 4).min(region / 48).clamp(64 << 10, 256 << 20)
+    }
+
+    /// Whether transactions must wait because checkpoints or the write queue have fallen far behind.
+    pub fn is_overloaded(&self) -> bool {
+        self.exceeds_percent_of_checkpoint(200) || self.claims.queue.len > QUEUE_LEN_MAX
+    }
+
+    /// Whether clients and the cleaner have got ahead of the running checkpoint. Their limit rises with its progress,
+    /// so that they wait for single writes of it, and not for all that is left at [`Core::is_overloaded`].
+    pub fn is_ahead_of_checkpoint(&self) -> bool {
+        self.checkpoint.unplaced.is_some_and(|left| {
+            left.blocks > 0 && {
+                let percent_written = 100 - 100 * left.blocks / left.total_blocks;
+                self.exceeds_percent_of_checkpoint(125 + percent_written * 5 / 8)
+            }
+        })
+    }
+
+    /// Whether the journal, its replay steps or the dirty pages exceed this share of what starts a checkpoint.
+    fn exceeds_percent_of_checkpoint(&self, percent: u64) -> bool {
+        100 * self.journal.blocks * BLOCK > percent * self.journal_bytes_limit()
+            || 100 * self.meta.replay_steps() > percent * REPLAY_STEPS
+            || 100 * self.meta.pager.dirty_bytes() as u64
+                > percent * self.dirty_bytes_limit() as u64
+    }
+
+    /// The most bytes of dirty pages that a checkpoint may find, once `more` bytes are dirty. Transactions can dirty
+    /// the pages that exist, and add pages worth `growth` segments.
+    fn dirty_bytes_max(&self, more: u64, growth: u64) -> u64 {
+        let dirty = self.meta.pager.dirty_bytes() as u64 + more;
+        let pages = self.meta.pager.placed_blocks() * BLOCK;
+        let fresh = self.meta.pager.fresh_bytes() as u64;
+        let growth = more + growth * self.segment_bytes();
+        dirty.max((2 * self.dirty_bytes_limit() as u64).min(pages + fresh + growth))
+    }
+
+    /// An upper bound on the blocks of a root whose page table has `chunks` chunks.
+    fn root_blocks(&self, chunks: usize) -> u32 {
+        let (pgs, garbage) = (self.meta.collections.len(), self.meta.garbage.len());
+        // At worst there is a gap before each segment that the shard owns.
+        let owned = self.segments.sound_count() + self.claims.handovers.arriving;
+        let entries = self.segments.all.len().min(2 * owned as usize);
+        root::blocks_of(chunks, entries, pgs, garbage)
+    }
+
+    /// The blocks that the running checkpoint and the next one may still write, once `more` bytes are dirty.
+    fn checkpoint_blocks_max(&self, more: u64) -> u64 {
+        let dirty = self.dirty_bytes_max(more, 0);
+        let table = self.meta.pager.id_end() / CHUNK_ENTRIES + 2;
+        let one_copy = table as u64 + self.root_blocks(table) as u64;
+        let table_and_root = 2 * one_copy + COPIES_APART as u64;
+        let running = self.checkpoint.unplaced.map_or(0, |left| left.blocks + table_and_root);
+        dirty / BLOCK + table_and_root + running
+    }
+
+    /// The free segments that are reserved for checkpoints.
+    pub fn checkpoint_segments(&self) -> u64 {
+        self.checkpoint_segments_after(0)
+    }
+
+    fn checkpoint_segments_after(&self, more: u64) -> u64 {
+        let blocks = self.segments.blocks() as u64;
+        let left = self.checkpoint.head.map_or(0, |(_, at)| blocks - at as u64);
+        self.checkpoint_blocks_max(more).saturating_sub(left).div_ceil(blocks) + 1
+    }
+}
+
+/// Available space.
+impl Core {
+    /// The blocks that objects may hold. The rest is for metadata, two checkpoints, the reserves, and the slack that
+    /// keeps cleaning possible.
+    pub fn data_blocks_max(&self) -> u64 {
+        self.data_capacity(0).max(0) as u64
+    }
+
+    /// The blocks of data that can be added once the metadata has grown by `more_meta` bytes. It is negative while
+    /// transactions use the space beyond the limit.
+    pub fn available_blocks(&self, more_meta: u64) -> i64 {
+        self.data_capacity(more_meta) - self.meta.data_blocks as i64
+    }
+
+    /// The available blocks, with the segments in transit counted as the shard's own.
+    pub fn headroom(&self) -> i64 {
+        self.available_blocks(0) + self.claims.handovers.in_transit() as i64 * self.segment_gain()
+    }
+
+    /// The blocks of data that one more segment lets the shard store.
+    pub fn segment_gain(&self) -> i64 {
+        crate::segments::segment_gain(self.segments.blocks())
+    }
+
+    /// [`Core::data_blocks_max`] of a shard that has this many segments and holds nothing.
+    pub fn data_blocks_of_empty(&self, segments: u64) -> u64 {
+        let dirty = (2 * self.segment_bytes()).min(2 * self.dirty_bytes_limit() as u64);
+        self.data_capacity_beside(segments, 0, dirty).max(0) as u64
+    }
+
+    fn data_capacity(&self, more_meta: u64) -> i64 {
+        let (meta, dirty) = (self.meta_footprint(more_meta), self.dirty_bytes_max(0, 2));
+        self.data_capacity_beside(self.segments.sound_count(), meta, dirty)
+    }
+
+    /// The blocks that are left for data beside `meta` blocks of metadata and checkpoints of `dirty_bytes`.
+    fn data_capacity_beside(&self, segments: u64, meta: u64, dirty_bytes: u64) -> i64 {
+        let blocks = self.segments.blocks() as u64;
+        let own = RESERVE_CLEANER + RESERVE_FREEING + 5;
+        let checkpoint = 2 * dirty_bytes / BLOCK + 2 * blocks;
+        let all = segments * blocks;
+        (all as i64 - (own * blocks + meta + checkpoint) as i64) / 32 * 31
+    }
+
+    /// The blocks of segments that all pages occupy, including those that no checkpoint has written yet.
+    fn meta_footprint(&self, more_bytes: u64) -> u64 {
+        let pager = &self.meta.pager;
+        // A page of b blocks meets the end of a segment of s with probability b / s, and the rest of
+        // that segment stays empty.
+        let tails = 2 * pager.placed_blocks_squared() / self.segments.blocks() as u64;
+        // The cleaner leaves a segment of pages alone while three quarters of it are live.
+        (pager.projected_blocks() + more_bytes / BLOCK) * 4 / 3 + tails
+    }
+
+    /// Whether `level` blocks may become available without another transaction: from the broker, or from garbage.
+    pub fn may_reach(&self, level: i64) -> bool {
+        let handovers = &self.claims.handovers;
+        let suffices =
+            |segments: u32| level <= self.headroom() + segments as i64 * self.segment_gain();
+        handovers.has_broker && handovers.obtainable.is_none_or(suffices)
+            || self.can_collect_garbage()
+    }
+
+    fn can_collect_garbage(&self) -> bool {
+        let needs = Toucher::pages(&self.meta, |toucher| toucher.collect(1));
+        !self.meta.garbage.is_empty() && self.fetcher.error_of(&needs).is_none()
+    }
+
+    /// Whether a caller waits for available space that may still come.
+    pub fn waits_for_space(&self) -> bool {
+        let waits = |level| self.available_blocks(0) < level && self.may_reach(level);
+        self.claims.available_wanted.get().is_some_and(waits)
+    }
+}
+
+/// Free segments.
+impl Core {
+    /// The bytes that can be written before only `reserve` free segments and those of checkpoints are left.
+    pub fn writable_bytes(&self, reserve: u64) -> u64 {
+        self.writable_bytes_after(0, reserve)
+    }
+
+    /// The same, once `more` bytes of pages are dirty.
+    pub fn writable_bytes_after(&self, more: u64, reserve: u64) -> u64 {
+        let lost = self.journal.left_unused_max() as u64;
+        let blocks = self.segments.blocks() as u64;
+        let checkpoint = self.checkpoint_segments_after(more);
+        if self.segments.free_count() + RESERVE_CLEANER < checkpoint + reserve {
+            // More than the cleaner's reserve is in use. The journal may have begun a segment for the cleaner's moves,
+            // and the rest of that segment is not for transactions.
+            return 0;
+        }
+        let free = self.segments.free_count().saturating_sub(checkpoint + reserve);
+        let head = (blocks - self.journal.head.block as u64).saturating_sub(lost);
+        (head + free * (blocks - lost)) * BLOCK
+    }
+
+    /// The blocks that the cleaner frees ahead of need, so that operations do not all wait for it at once.
+    ///
+    /// When a checkpoint begins, the reserve grows by the dirty pages, because it then covers that checkpoint and the
+    /// next one. Segments are also taken and freed whole, which a cushion evens out in a shard that can spare it.
+    pub fn cleaner_lead(&self) -> u64 {
+        let cushion = (self.segments.sound_count() / SEGMENTS_PER_CUSHION).min(CUSHION_MAX);
+        self.meta.pager.dirty_bytes() as u64 / BLOCK + cushion * self.segments.blocks() as u64
+    }
+
+    /// The number of free segments that the cleaner maintains.
+    pub fn free_target(&self) -> u64 {
+        let least = self.checkpoint_segments() + RESERVE_CLEANER + RESERVE_FREEING + 2;
+        let lead = self.cleaner_lead() / self.segments.blocks() as u64;
+        least + lead + self.claims.discard.is_enabled as u64 + self.claims.handovers.is_owing as u64
+    }
+
+    /// The free segments, including one that is being discarded.
+    pub fn free_or_discarding(&self) -> u64 {
+        self.segments.free_count() + self.claims.discard.is_in_flight as u64
+    }
+
+    pub fn is_below_free_target(&self) -> bool {
+        self.free_or_discarding() < self.free_target()
+    }
+
+    /// Whether the cleaner has to free segments, for its target or for a waiting caller.
+    pub fn needs_cleaning(&self) -> bool {
+        let wanted = self.claims.free_bytes_wanted.get();
+        self.is_below_free_target() || (wanted > 0 && !self.has_segments_for(wanted))
+    }
+
+    /// Whether a new operation of `bytes` bytes may start now.
+    pub fn accepts(&self, bytes: u64) -> bool {
+        self.is_ready()
+            && !self.is_overloaded()
+            && !self.format_upgrade.is_running()
+            && !self.has_used_allowance()
+            && !self.is_ahead_of_checkpoint()
+            && self.has_segments_for(bytes)
+    }
+
+    /// Whether operations have written all that the cleaner's progress allows.
+    fn has_used_allowance(&self) -> bool {
+        let cleaner = &self.claims.cleaner;
+        cleaner.is_cleaning
+            && self.is_below_free_target()
+            && self.journal.appended >= cleaner.allowance
+    }
+
+    fn has_segments_for(&self, bytes: u64) -> bool {
+        self.claims.queue.bytes + bytes <= self.writable_bytes(RESERVE_CLEANER + RESERVE_FREEING)
+    }
+
+    /// Whether the journal and the next checkpoint can take moves of `blocks` blocks, each of which may dirty a page.
+    pub fn has_segments_for_moves(&self, blocks: u64) -> bool {
+        let writable = self.writable_bytes_after(blocks * BLOCK, RESERVE_CLEANER + RESERVE_FREEING);
+        // A move takes less than 64 bytes, and the record may need another block for its header.
+        !self.is_overloaded() && self.claims.queue.bytes + 64 * blocks + BLOCK <= writable
+    }
+
+    /// Whether optional work may take `bytes` bytes, because no caller needs them.
+    pub fn can_spare(&self, bytes: u64) -> bool {
+        self.accepts(self.claims.free_bytes_wanted.get().max(bytes))
+    }
+
+    /// Reports [`StoreEvent::Room`] if a caller waits and another try will get a different answer.
+    pub fn wake_space_waiter(&mut self) {
+        let (free_bytes, available) =
+            (&self.claims.free_bytes_wanted, &self.claims.available_wanted);
+        let waits_for_space = self.waits_for_space();
+        let is_gone = |level| self.available_blocks(0) < level;
+        let is_due = match free_bytes.get() {
+            0 => available.get().is_some() && !waits_for_space,
+            wanted => {
+                self.accepts(wanted) || !waits_for_space && available.get().is_some_and(is_gone)
+            }
+        };
+        if !is_due {
+            return;
+        }
+        free_bytes.set(0);
+        if !waits_for_space {
+            available.set(None);
+        }
+        self.events.push(StoreEvent::Room);
+    }
+}

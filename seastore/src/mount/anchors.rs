@@ -1,0 +1,134 @@
+//! Finds a shard's newest anchor, which names its checkpoint and the start of its journal.
+//!
+//! A region has four anchors at fixed places. On a zoned device they are a log in two zones instead: each is appended
+//! twice, the newest last. A crash damages at most the last block of such a zone, because a mount that finds it damaged
+//! continues in the other zone. Two bad blocks at the end are therefore corruption, and an older anchor might precede
+//! acknowledged writes.
+
+use crate::core::Core;
+use crate::device::{Io, Zones};
+use crate::event::StoreError;
+use crate::format::anchor::{self, Anchor, Region};
+use crate::format::{ANCHOR_ZONES, BLOCK};
+use bytes::Bytes;
+use types::node::BLOCK_SIZE;
+
+/// The blocks before the write pointer that are read from a zone of anchors.
+const TAIL_BLOCKS: u32 = 8;
+
+pub(super) struct AnchorReads {
+    /// The four anchors, or the tails of the two zones. One that cannot be read counts as damaged.
+    bufs: [Option<Bytes>; 4],
+    in_flight: usize,
+}
+
+impl AnchorReads {
+    /// Submits the reads. On a zoned device the report of zones must have been taken.
+    pub fn start(core: &mut Core) -> Self {
+        let ranges: Vec<(u64, u32)> = match &core.device.zones {
+            None => {
+                core.config.superblock.anchor_offsets(core.config.shard).map(|at| (at, 1)).into()
+            }
+            Some(zones) => (0..ANCHOR_ZONES as u32).map(|zone| tail(zones, zone)).collect(),
+        };
+        let mut in_flight = 0;
+        for (index, (offset, blocks)) in
+            ranges.into_iter().enumerate().filter(|(_, range)| range.1 > 0)
+        {
+            core.device.read(Io::Mount { index }, offset, blocks as usize * BLOCK_SIZE);
+            in_flight += 1;
+        }
+        Self { bufs: Default::default(), in_flight }
+    }
+
+    pub fn on_read(&mut self, index: usize, buf: Option<Bytes>) {
+        self.bufs[index] = buf;
+        self.in_flight -= 1;
+    }
+
+    pub fn is_complete(&self) -> bool {
+        self.in_flight == 0
+    }
+
+    /// Returns the newest anchor, and whether it has to be copied to the other zone. Records the damaged ones in `core`.
+    pub fn choose(&self, core: &mut Core) -> Result<(Anchor, bool), StoreError> {
+        let sb = &core.config.superblock;
+        let region = Region {
+            store: sb.store_uuid,
+            shard: core.config.shard,
+            segments: core.segments.all.len() as u32,
+            segment_blocks: core.segments.blocks(),
+            segment_stride: core.segments.start(1),
+        };
+        let bad = &mut core.checkpoint.bad_anchors;
+        if let Some(zones) = &mut core.device.zones {
+            return self.choose_in_zones(zones, &region, bad);
+        }
+        let offsets = sb.anchor_offsets(core.config.shard);
+        let chosen = anchor::choose(self.bufs.each_ref().map(|buf| buf.as_deref()), &region)
+            .map_err(|damaged| StoreError::NoAnchor {
+                device_offsets: damaged.pair().map(|i| offsets[i]),
+            })?;
+        bad.extend(
+            offsets
+                .iter()
+                .zip(chosen.damaged)
+                .filter_map(|(at, is_damaged)| is_damaged.then_some(at)),
+        );
+        Ok((chosen.anchor, false))
+    }
+
+    fn choose_in_zones(
+        &self,
+        zones: &mut Zones,
+        region: &Region,
+        bad: &mut Vec<u64>,
+    ) -> Result<(Anchor, bool), StoreError> {
+        let mut newest: Option<(u32, Anchor)> = None;
+        let mut ends_well = [true; ANCHOR_ZONES as usize];
+        for zone in 0..ANCHOR_ZONES as u32 {
+            let (offset, blocks) = tail(zones, zone);
+            let decode = |i: u32| {
+                let bytes =
+                    self.bufs[zone as usize].as_deref()?.chunks(BLOCK_SIZE).nth(i as usize)?;
+                Anchor::decode_any(bytes, region)
+            };
+            let mut bad_at_end = 0;
+            for i in 0..blocks {
+                let Some(anchor) = decode(i) else {
+                    bad_at_end += 1;
+                    bad.push(offset + i as u64 * BLOCK);
+                    continue;
+                };
+                bad_at_end = 0;
+                if newest.is_none_or(|(_, newest)| newest.checkpoint <= anchor.checkpoint) {
+                    newest = Some((zone, anchor));
+                }
+            }
+            if bad_at_end > 1 {
+                let end = offset + blocks as u64 * BLOCK;
+                return Err(StoreError::NoAnchor {
+                    device_offsets: [end - 2 * BLOCK, end - BLOCK],
+                });
+            }
+            ends_well[zone as usize] = bad_at_end == 0;
+        }
+        let starts = [0, 1].map(|zone| zones.offset(zone));
+        let (zone, anchor) = newest.ok_or(StoreError::NoAnchor { device_offsets: starts })?;
+        let at = zones.written(zone);
+        let goes_on = ends_well[zone as usize] && zones.can_append(zone, at);
+        // A zone in which the log cannot continue counts as full.
+        zones.set_anchor(zone, if goes_on { at } else { region.segment_blocks });
+        // A last block that a crash has torn is no finding, and neither is anything in the other zone.
+        let (start, last) = (zones.offset(zone), at as u64 * BLOCK - BLOCK);
+        bad.retain(|offset| (start..start + last).contains(offset));
+        Ok((anchor, !goes_on))
+    }
+}
+
+/// The device offset and the blocks of what is read from a zone of anchors.
+fn tail(zones: &Zones, zone: u32) -> (u64, u32) {
+    let written = zones.written(zone);
+    let blocks = written.min(TAIL_BLOCKS);
+    (zones.offset(zone) + (written - blocks) as u64 * BLOCK, blocks)
+}

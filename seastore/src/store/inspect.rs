@@ -1,0 +1,127 @@
+//! The calls that report on a store as a whole: its space, the check, the scan of all objects, and lost pages.
+
+use super::Store;
+use crate::check::{Check, CheckStep, Finding};
+use crate::event::{ReadError, StatFs};
+use crate::lost_page::{self, DependentSearch, LostPage};
+use crate::miss::Miss;
+use crate::report::{self, SpaceReport, Usage};
+use crate::scan::{ObjectScan, Scanned};
+use crate::sharing;
+use types::HObject;
+
+impl Check {
+    /// Begins the check of a store that is mounted and idle.
+    pub fn new(store: &Store) -> Self {
+        Self::of(store.core())
+    }
+}
+
+impl ObjectScan {
+    /// Begins a scan of the objects with `start <= name < end`.
+    pub fn new(store: &Store, start: &HObject, end: &HObject) -> Self {
+        Self::of(store.core(), start, end)
+    }
+}
+
+impl Store {
+    /// This shard's part of the usage of the device: the parts of all shards add up to it. The capacity
+    /// is that of the shard's region, so a shard that has acquired segments may use more.
+    pub fn usage(&self) -> Usage {
+        Usage::of_region(self.core())
+    }
+
+    /// The usage of the whole device, as far as it limits what this shard can store: that of the
+    /// shard's group, with the other shards as the broker last reported them.
+    pub fn device_usage(&self) -> Usage {
+        match self.exchange.others() {
+            Some(others) => self.usage().plus(others),
+            None => Usage::of_owned_segments(self.core()),
+        }
+    }
+
+    pub fn statfs(&self) -> StatFs {
+        report::statfs(self.core())
+    }
+
+    pub fn space_report(&self) -> SpaceReport {
+        SpaceReport::of(self.core())
+    }
+
+    /// One line about the space and the background work, for logs and failed tests.
+    pub fn space_line(&self) -> String {
+        report::space_line(self.core())
+    }
+
+    /// The segments that the shard owns, by the numbers that its whole group uses.
+    pub fn owned_segments(&self) -> Vec<u32> {
+        sharing::owned_segments(self.core())
+    }
+
+    /// Continues a check of all trees, reference counts and accounts, which changes nothing. Between its first and its
+    /// last step there must be no transaction and no [`Store::end_of_turn`].
+    pub fn check_step(&self, check: &mut Check) -> CheckStep {
+        check.step(self.core())
+    }
+
+    /// Runs a whole check, and returns one line for each finding. After a miss, fetch it and call this again without
+    /// [`Store::end_of_turn`] in between. It is for stores whose metadata fits in the cache.
+    pub fn check(&self) -> Result<Vec<String>, Miss> {
+        let mut check = Check::new(self);
+        loop {
+            match self.check_step(&mut check) {
+                CheckStep::Again => {}
+                CheckStep::Fetch(mut misses) => return Err(misses.swap_remove(0)),
+                CheckStep::Done => break,
+            }
+        }
+        Ok(check.take_findings().iter().map(Finding::to_string).collect())
+    }
+
+    /// Continues a scan. Reads may come between its steps, but no transaction and no [`Store::end_of_turn`].
+    pub fn scan_step(&self, scan: &mut ObjectScan) -> Scanned {
+        scan.step(self.core())
+    }
+
+    /// Evicts what exceeds the cache, for callers that do not call [`Store::end_of_turn`].
+    pub fn trim_cache(&mut self) {
+        self.evict_values();
+        self.phase.core_mut().meta.pager.evict();
+    }
+
+    /// The page that `error` is about. `None` for other errors, and if the pages above it have left the cache since it
+    /// was asked for; the next access then finds it again.
+    pub fn locate_lost_page(&self, error: &ReadError) -> Option<LostPage> {
+        LostPage::locate(&self.core().meta, error)
+    }
+
+    /// Whether the page is still where it could not be read, and has not been read since.
+    pub fn is_still_lost(&self, lost: &LostPage) -> bool {
+        lost.is_still_lost(&self.core().meta)
+    }
+
+    /// Visits the objects that may have omap keys or blocks below one of `pages`, from `search` on. After a miss it
+    /// continues where it was. Objects on a lost page of onodes are skipped.
+    pub fn find_dependents(
+        &self,
+        pages: &[&LostPage],
+        search: &mut DependentSearch,
+        visit: &mut dyn FnMut(HObject),
+    ) -> Result<(), Miss> {
+        search.run(&self.core().meta, pages, visit)
+    }
+
+    /// Replaces the pages by empty ones, after every transaction that was submitted. Returns false, and does nothing, if
+    /// the store is busy: call it again.
+    ///
+    /// The journal cannot describe this, and its replay would need the lost pages. So the change is made durable by a
+    /// checkpoint, and no transaction is accepted before that has ended.
+    pub fn drop_lost_pages<'a>(&mut self, pages: impl Iterator<Item = &'a LostPage>) -> bool {
+        lost_page::replace_by_empty(self.phase.core_mut(), pages)
+    }
+
+    /// Whether the checkpoint of [`Store::drop_lost_pages`] has yet to become durable.
+    pub fn is_dropping_pages(&self) -> bool {
+        self.core().meta.pager.has_replaced()
+    }
+}

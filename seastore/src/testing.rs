@@ -1,0 +1,149 @@
+//! A mounted [`Core`] on a device in memory, for the unit tests of the parts.
+//!
+//! A test calls the steps of the part that it is about, and decides when requests complete. The tests of the whole store
+//! are in `tests/store/`.
+
+use crate::config::StoreConfig;
+use crate::core::Core;
+use crate::device::{Completion, Io};
+use crate::event::{IoCompletion, StoreEffect};
+use crate::format::{MkfsParams, mkfs_plan, superblock_for};
+use crate::mount::Mount;
+use crate::reads::Reads;
+use crate::relocator::Relocator;
+use crate::txn::{ObjectName, TxnOp};
+use crate::write_queue::WriteQueue;
+use bytes::Bytes;
+use std::collections::BTreeMap;
+use types::node::BLOCK_SIZE;
+use types::{Fsid, HObject, OsdId, PoolId};
+
+pub fn name(n: u32) -> ObjectName {
+    HObject::head(PoolId(1), "", "", &format!("o{n}")).into()
+}
+
+/// A write of `blocks` blocks of `byte` to object `n`, from `block` on.
+pub fn write(n: u32, block: u64, blocks: usize, byte: u8) -> TxnOp {
+    let data = vec![byte; blocks * BLOCK_SIZE].into();
+    TxnOp::Write { o: name(n), offset: block * BLOCK_SIZE as u64, data }
+}
+
+/// The blocks that have been written, by their device offsets.
+#[derive(Clone)]
+pub struct Disk(BTreeMap<u64, Bytes>);
+
+impl Disk {
+    fn perform(&mut self, effect: StoreEffect) -> IoCompletion {
+        match effect {
+            StoreEffect::Read { io, offset, len } => {
+                let block =
+                    |at| self.0.get(&at).map_or(vec![0; BLOCK_SIZE], |block| block.to_vec());
+                let blocks: Vec<_> =
+                    (offset..offset + len as u64).step_by(BLOCK_SIZE).map(block).collect();
+                IoCompletion::Read { io, result: Ok(blocks.concat().into()) }
+            }
+            StoreEffect::Write { io, offset, buf, .. } => {
+                for at in (0..buf.len()).step_by(BLOCK_SIZE) {
+                    self.0.insert(offset + at as u64, buf.slice(at..at + BLOCK_SIZE));
+                }
+                IoCompletion::Write { io, result: Ok(()) }
+            }
+            StoreEffect::Flush { io } => IoCompletion::Flush { io, result: Ok(()) },
+            other => panic!("this device has no zones and no discard: {other:?}"),
+        }
+    }
+}
+
+pub struct Rig {
+    pub core: Core,
+    pub disk: Disk,
+    pub relocator: Relocator,
+}
+
+impl Rig {
+    /// An empty shard of 32 MiB.
+    pub fn new() -> Self {
+        let params = MkfsParams {
+            cluster: Fsid([1; 16]),
+            osd: OsdId(0),
+            osd_uuid: Fsid([2; 16]),
+            store_uuid: Fsid([3; 16]),
+            device_bytes: 32 << 20,
+            shards: 1,
+            zones: None,
+        };
+        let disk = Disk(mkfs_plan(&params).unwrap().into_iter().collect());
+        Self::mount(disk, StoreConfig::new(superblock_for(&params).unwrap(), 0, 1))
+    }
+
+    /// What a mount would find after a crash at this moment.
+    pub fn remounted(&self) -> Self {
+        let config = StoreConfig { nonce: self.core.config.nonce + 1, ..self.core.config };
+        Self::mount(self.disk.clone(), config)
+    }
+
+    fn mount(mut disk: Disk, config: StoreConfig) -> Self {
+        let (mut mount, mut effects) = (Mount::new(Core::new(config)), Vec::new());
+        mount.start();
+        let mut core = loop {
+            mount.core_mut().device.take_effects(&mut effects);
+            mount.on_io(disk.perform(effects.remove(0)));
+            if let Some(core) = mount.take_finished() {
+                break core;
+            }
+        };
+        assert!(core.is_ready(), "{:?}", core.events);
+        core.events.clear();
+        let mut rig = Self { core, disk, relocator: Relocator::new(&config) };
+        rig.run_device();
+        rig
+    }
+
+    /// Performs all requests that have been submitted. Returns their completions, except those of journal records.
+    pub fn run_device(&mut self) -> Vec<Completion> {
+        let (mut effects, mut others) = (Vec::new(), Vec::new());
+        self.core.device.take_effects(&mut effects);
+        for effect in effects {
+            let done = self.core.complete(self.disk.perform(effect)).unwrap();
+            self.core.device.release(done.io);
+            match done.io {
+                Io::Record { sequence } => self.core.on_record_written(sequence, &done),
+                _ => others.push(done),
+            }
+        }
+        others
+    }
+
+    /// Applies a transaction that needs no fetch. Its record stays open.
+    pub fn apply(&mut self, ops: Vec<TxnOp>) {
+        let mut queue = WriteQueue::default();
+        queue
+            .submit(&mut self.core, &Reads::default(), &mut self.relocator, &mut ops.into(), 0)
+            .unwrap();
+        assert!(queue.is_empty());
+    }
+
+    /// Applies such a transaction, and makes it durable.
+    pub fn commit(&mut self, ops: Vec<TxnOp>) {
+        self.apply(ops);
+        self.core.commit();
+        assert!(self.run_device().is_empty());
+        self.core.events.clear();
+    }
+
+    /// Takes a checkpoint, from its start to its end.
+    pub fn checkpoint(&mut self) {
+        let mut checkpointer = crate::checkpointer::Checkpointer::default();
+        self.core.checkpoint.is_requested = true;
+        while !checkpointer.step(&mut self.core) {
+            self.run_device().iter().for_each(|done| checkpointer.on_io(&mut self.core, done));
+        }
+    }
+
+    /// The logical address and the place of a block of object `n`.
+    pub fn locate(&self, n: u32, block: u32) -> (u64, u32) {
+        let (laddr, _) =
+            self.core.meta.onode_ref(&name(n)).unwrap().unwrap().laddr_of(block).unwrap();
+        (laddr, self.core.meta.block(laddr).unwrap().unwrap().0)
+    }
+}

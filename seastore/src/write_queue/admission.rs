@@ -1,0 +1,176 @@
+//! Admission decides whether a transaction has the space that it needs, has to wait for it, or is refused.
+//!
+//! A transaction's operations determine its size, except for the pages that it dirties and the omap that a clone
+//! copies. So there are two checks: an estimate at submission, and near the reserves an exact count once its pages are
+//! in memory. An admitted transaction can be written without waiting for the cleaner.
+
+use super::class::{Class, SMALL_BYTES_MAX, created_if_missing};
+use crate::core::{Core, RESERVE_CLEANER, RESERVE_FREEING};
+use crate::event::SubmitError;
+use crate::format::BLOCK;
+use crate::meta::touch::Takes;
+use crate::spill::{SPILL_BYTES_MIN, crowded_bytes};
+use crate::txn::{Transaction, TxnOp};
+
+/// The segments beyond the available space that [`Class::Small`] may take. An OSD has to record its state also when
+/// the store is full, or has lost a segment to a failed zone.
+const SMALL_SEGMENTS: u64 = 2;
+
+/// The estimated size of a transaction that has been admitted.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Admitted {
+    /// What it writes to the journal and to new pages.
+    bytes: u64,
+    /// The available blocks that it needs besides those of its pages.
+    data_blocks: u64,
+    delta_bytes: u64,
+    class: Class,
+    /// It clones an object, whose omap it has to copy.
+    has_clone: bool,
+    /// It sets a value that is too large for a page.
+    has_large_values: bool,
+}
+
+impl Admitted {
+    /// Validates `txn`, and admits it if the space is available and can be written now.
+    pub fn new(core: &Core, txn: &Transaction) -> Result<Self, SubmitError> {
+        let mut this = Self::estimate(core, txn)?;
+        let creates_object =
+            || created_if_missing(txn).any(|o| matches!(core.meta.onode_ref(o), Ok(None)));
+        if this.class == Class::Freeing && core.available_blocks(0) < 0 && creates_object() {
+            this.class = Class::Small;
+        }
+        this.check_available(core, 0)?;
+        let frees = this.class == Class::Freeing && this.is_urgent();
+        let is_blocked = !frees && core.is_overloaded();
+        if core.claims.queue.bytes + this.bytes > core.writable_bytes(this.reserve()) || is_blocked
+        {
+            return Err(this.wait_until_free(core, this.bytes));
+        }
+        Ok(this)
+    }
+
+    fn estimate(core: &Core, txn: &Transaction) -> Result<Self, SubmitError> {
+        let (mut data, mut large, mut edges, mut deltas, mut has_clone) = (0, 0, 0, 0, false);
+        for (index, op) in txn.ops.iter().enumerate() {
+            let longest_value =
+                op.check().map_err(|what| SubmitError::Invalid { op: index, what })?;
+            // Blocks at both ends may be written in part.
+            data += match op {
+                TxnOp::Write { data, .. } if data.is_empty() => 0,
+                TxnOp::Write { data, offset, .. } => {
+                    (offset + data.len() as u64).div_ceil(BLOCK) - offset / BLOCK
+                }
+                TxnOp::Lose { offset, len, .. } => (offset + len).div_ceil(BLOCK) - offset / BLOCK,
+                TxnOp::CloneRange { len, .. } => len / BLOCK + 2,
+                _ => 0,
+            };
+            edges += op.edge_blocks_max();
+            if longest_value >= SPILL_BYTES_MIN {
+                large += op.large_value_blocks();
+                // An xattr that spills is padded to whole blocks.
+                edges += matches!(op, TxnOp::SetXattr { .. }) as u64;
+            }
+            deltas += op.delta_bytes_max();
+            has_clone |= matches!(op, TxnOp::Clone { .. });
+        }
+        let mut data_blocks = data + large;
+        let class = Class::of(txn, data_blocks, deltas);
+        // The deltas count twice, because what they describe also becomes pages that a checkpoint has to write.
+        let mut bytes = (data_blocks + edges) * BLOCK + 2 * deltas + 2 * BLOCK;
+        if deltas > core.segment_bytes() {
+            // The reserves do not cover so many deltas, which are in the journal and in pages at the same time. A page
+            // of several blocks may also leave as many empty at the end of a segment.
+            let tails: u64 = txn.ops.iter().map(TxnOp::multi_block_value_bytes).sum();
+            bytes += tails;
+            data_blocks += (deltas + tails) / BLOCK;
+        }
+        Ok(Self {
+            bytes,
+            data_blocks,
+            delta_bytes: deltas,
+            class,
+            has_clone,
+            has_large_values: large > 0,
+        })
+    }
+
+    pub fn bytes(&self) -> u64 {
+        self.bytes
+    }
+
+    /// Whether it may write large values, if the largest onode that it changes has `onode_bytes`.
+    pub fn may_spill(&self, core: &Core, onode_bytes: usize) -> bool {
+        self.has_large_values
+            || onode_bytes + self.delta_bytes as usize
+                > crowded_bytes(core.segment_bytes() as usize)
+    }
+
+    /// Whether [`Admitted::check_exact`] is needed, because of a clone or because the reserves are near.
+    pub fn needs_exact_count(&self, core: &Core) -> bool {
+        self.has_clone
+            || core.writable_bytes(self.reserve()) < self.bytes + 4 * core.segment_bytes()
+    }
+
+    /// Checks that the transaction, whose pages are in memory now, leaves the reserves alone. The pages that it dirties
+    /// add to the next checkpoint, and an omap that it copies goes through the journal.
+    pub fn check_exact(&self, core: &Core, mut takes: Takes) -> Result<(), SubmitError> {
+        let class = if takes.copied > SMALL_BYTES_MAX { Class::Bulk } else { self.class };
+        let this = Self { class, ..*self };
+        let dirtied = takes.dirtied(&core.meta) + takes.copied;
+        let bytes = this.bytes + takes.copied;
+        if takes.copied > 0 {
+            this.check_available(core, takes.copied)?;
+        }
+        if bytes <= core.writable_bytes_after(dirtied, this.reserve()) {
+            return Ok(());
+        }
+        let beyond_reserve = dirtied.saturating_sub(core.dirty_bytes_limit() as u64);
+        this.check_available(core, takes.copied + beyond_reserve)?;
+        // The reserve for checkpoints is counted in whole segments.
+        Err(this.wait_until_free(core, bytes + dirtied + core.segment_bytes()))
+    }
+
+    /// Whether it may use [`RESERVE_FREEING`].
+    fn is_urgent(&self) -> bool {
+        self.class.is_exempt() && self.delta_bytes <= SMALL_BYTES_MAX
+    }
+
+    /// The free segments that it must leave.
+    fn reserve(&self) -> u64 {
+        if self.is_urgent() { RESERVE_CLEANER } else { RESERVE_CLEANER + RESERVE_FREEING }
+    }
+
+    /// Checks that it stays within what its class may use, with `more` further bytes of pages. If it does not, the error
+    /// is `Busy` while more space may come, and otherwise `Full`.
+    fn check_available(&self, core: &Core, more: u64) -> Result<(), SubmitError> {
+        let beyond = match self.class {
+            Class::Upkeep | Class::Freeing => return Ok(()),
+            Class::Small => SMALL_SEGMENTS * core.segments.blocks() as u64,
+            Class::Bulk => 0,
+        };
+        let missing = self.data_blocks as i64
+            - beyond as i64
+            - core.available_blocks(self.delta_bytes + more);
+        if missing <= 0 {
+            return Ok(());
+        }
+        let level = core.available_blocks(0) + missing;
+        if !core.may_reach(level) {
+            return Err(SubmitError::Full);
+        }
+        // The free segments that an earlier try waited for may never come now.
+        core.claims.free_bytes_wanted.set(0);
+        core.claims.available_wanted.set(Some(level));
+        Err(SubmitError::Busy)
+    }
+
+    /// The answer to a transaction whose space is available, but that waits for `bytes` of free segments.
+    fn wait_until_free(&self, core: &Core, bytes: u64) -> SubmitError {
+        core.claims.want_free_bytes(bytes);
+        // The broker must not take that space away, and the caller has to be woken if something else does.
+        let level = core.available_blocks(0).min((self.bytes / BLOCK) as i64);
+        core.claims.available_wanted.set(Some(level).filter(|level| *level > 0));
+        SubmitError::Busy
+    }
+}
