@@ -246,7 +246,7 @@ pub fn up(args: &UpArgs, started: Option<&Started>) -> anyhow::Result<()> {
     }
     daemons.append(&mut fresh);
     let marker = dir.join(WITHOUT_POOLS);
-    let pools = if marker.exists() { args.pool.as_slice() } else { &[] };
+    let pools = marker.exists().then_some(args.pool.as_slice());
     block_on(wait_until_clean(&dir, &daemons, &osds, pools))?;
     if marker.exists() {
         std::fs::remove_file(marker)?;

@@ -67,12 +67,12 @@ fn is_active(conf: &Conf, osd: u32) -> bool {
 }
 
 /// Waits for the monitor and the OSDs, those just `started` in particular, makes pools, and waits
-/// until all PGs are active+clean. `daemons`: all of them.
+/// until all PGs are active+clean. `daemons`: all of them. `pools` is `None` unless the cluster is new.
 pub async fn wait_until_clean(
     dir: &Path,
     daemons: &[Daemon],
     started: &[u32],
-    pools: &[PoolSpec],
+    mut pools: Option<&[PoolSpec]>,
 ) -> anyhow::Result<()> {
     let conf_path = dir.join("ceph.conf");
     let conf = files::conf_at(&conf_path)?;
@@ -94,7 +94,6 @@ pub async fn wait_until_clean(
         }
     };
     let mut progress = crate::progress::Progress::new("waiting for the cluster");
-    let mut made = pools.is_empty();
     loop {
         let status = command(&cluster, r#"{"prefix":"status","format":"json"}"#).await?;
         let status: serde_json::Value = serde_json::from_slice(&status)?;
@@ -102,11 +101,11 @@ pub async fn wait_until_clean(
         let up = count("/osdmap/num_up_osds");
         let (pgs, clean) = (count("/pgmap/num_pgs"), clean_pgs(&status));
         progress.show(&format!("{up} of {osds} OSDs up, {clean} of {pgs} PGs active+clean"));
-        if up == osds && !made {
+        if let Some(pools) = pools.take_if(|_| up == osds) {
+            fit_default_profile(&cluster, osds).await?;
             for pool in pools {
                 make_pool(&cluster, pool).await?;
             }
-            made = true;
             continue;
         }
         watch.look()?;
@@ -141,9 +140,18 @@ fn clean_pgs(status: &serde_json::Value) -> u64 {
     states
         .into_iter()
         .flatten()
-        .filter(|s| s["state_name"] == "active+clean")
+        .filter(|s| s["state_name"] == "active+clean" || s["state_name"] == "active+clean+remapped")
         .filter_map(|s| s["count"].as_u64())
         .sum()
+}
+
+/// Makes the default erasure code profile fit this cluster. Ceph's default needs four hosts.
+async fn fit_default_profile(cluster: &Cluster, osds: u64) -> anyhow::Result<()> {
+    let pairs = ["k=2", if osds < 4 { "m=1" } else { "m=2" }, "crush-failure-domain=osd"];
+    let request = json!({
+        "prefix": "osd erasure-code-profile set", "name": "default", "profile": pairs, "force": true,
+    });
+    command(cluster, &request.to_string()).await.map(drop)
 }
 
 async fn make_pool(cluster: &Cluster, pool: &PoolSpec) -> anyhow::Result<()> {
