@@ -10,6 +10,7 @@ pub mod hash;
 pub mod ln;
 pub mod map;
 pub mod mapper;
+pub mod places;
 pub mod text;
 
 pub use map::{

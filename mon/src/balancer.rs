@@ -2,7 +2,6 @@
 //! decided in [`upmap`]; here is when, and what people are told of it. Soft state, but for the exceptions in the
 //! OSDMap and the options `mgr/balancer/*`.
 
-pub(crate) mod places;
 pub mod score;
 pub mod upmap;
 

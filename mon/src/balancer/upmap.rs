@@ -5,7 +5,7 @@
 //! more than one PG apart; then among OSDs that have a pool's PGs evenly, so that their sums over all pools are even
 //! too. The rule holds: members stay in different failure domains (`super::places`).
 
-use super::places::{Place, places};
+use crush::places::{Place, places};
 use maps::osd_map::UpmapItems;
 use maps::{OsdMap, Scratch};
 use std::collections::{BTreeMap, BTreeSet};

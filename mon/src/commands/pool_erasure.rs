@@ -6,10 +6,10 @@
 use super::crush_edit::{failure, replace};
 use super::table::{Spec, cmd};
 use super::{Args, Cx, Failure, Outcome, Reply, answer, errno};
-use crate::balancer::places::places;
 use crate::mon_service::level;
 use crate::services::Services;
 use crush::CrushMap;
+use crush::places::places;
 use kermes_erasure::Code;
 use maps::PgPool;
 use serde_json::{Value, json};

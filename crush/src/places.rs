@@ -1,6 +1,6 @@
 //! What a CRUSH rule asks of the members of a PG, seen from the OSDs: which of them may stand in for another.
 
-use crush::{CrushMap, Op, Rule};
+use crate::{CrushMap, Op, Rule};
 use std::collections::BTreeMap;
 
 /// Where an OSD stands for one rule.
@@ -89,7 +89,7 @@ impl Walk<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crush::Step;
+    use crate::Step;
 
     /// Two racks of two hosts with two OSDs each.
     fn map() -> CrushMap {
@@ -108,7 +108,7 @@ mod tests {
         let kind = |name: &str| map.type_id(name).unwrap_or(0) as i32;
         let chosen = steps.iter().map(|(op, count, name)| Step::new(*op, *count, kind(name)));
         let steps = [Step::new(Op::Take, root, 0)].into_iter().chain(chosen);
-        let mask = crush::RuleMask { ruleset: 0, kind: 1, size_min: 1, size_max: 10 };
+        let mask = crate::RuleMask { ruleset: 0, kind: 1, size_min: 1, size_max: 10 };
         let rule = Rule { mask, steps: steps.chain([Step::new(Op::Emit, 0, 0)]).collect() };
         let places = places(map, &rule);
         assert_eq!(places.len(), 8);
