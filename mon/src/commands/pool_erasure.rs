@@ -58,6 +58,10 @@ const DEFAULT_RULE: &str = "erasure-code";
 const STRIPE_UNIT_DEFAULT: u32 = 4096;
 const CRUSH_DEFAULTS: [(&str, &str); 3] =
     [("crush-device-class", ""), ("crush-failure-domain", "host"), ("crush-root", "default")];
+/// The keys with which Ceph 19 asks for a rule of multiple steps. It reports them as 0 in other profiles.
+const MSR_KEYS: [&str; 2] = ["crush-num-failure-domains", "crush-osds-per-failure-domain"];
+/// The known keys that have no default.
+const OTHER_KEYS: [&str; 3] = ["plugin", "stripe_unit", "packetsize"];
 
 /// One of Ceph's plugins whose codes survive the loss of any m chunks, as ours does.
 struct Plugin {
@@ -144,7 +148,39 @@ impl Profile {
         Self::parse(pairs.clone())
     }
 
+    /// Refuses the keys that ask for a placement which the rule would not have. A profile that an earlier release
+    /// has stored may contain them, so [`Profile::parse`] accepts them.
+    fn check_placement(&self) -> Result<(), Failure> {
+        for (key, value) in &self.pairs {
+            if let Some(name) = key.strip_prefix("ruleset-") {
+                return Err(Failure::invalid(format!(
+                    "property '{key}' is no longer supported; try 'crush-{name}' instead"
+                )));
+            }
+            let is_off = MSR_KEYS.contains(&key.as_str()) && value == "0";
+            let is_known = CRUSH_DEFAULTS.iter().any(|(known, _)| known == key);
+            if key.starts_with("crush") && !is_known && !is_off {
+                return Err(Failure::invalid(format!(
+                    "property '{key}' is not supported: use crush-failure-domain, crush-root and crush-device-class, or give the pool a rule of your own"
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    /// A warning about the keys that neither Kermes nor Ceph's plugins use. Ceph stores them too, so they are accepted.
+    fn warning(&self) -> Option<String> {
+        let defaults = PLUGINS.iter().flat_map(|plugin| plugin.defaults).chain(&CRUSH_DEFAULTS);
+        let known: Vec<&str> =
+            defaults.map(|(key, _)| *key).chain(OTHER_KEYS).chain(MSR_KEYS).collect();
+        let unknown: Vec<&str> =
+            self.pairs.keys().map(String::as_str).filter(|key| !known.contains(key)).collect();
+        (!unknown.is_empty())
+            .then(|| format!("warning: these keys have no effect: {}", unknown.join(", ")))
+    }
+
     fn add_rule(&self, crush: &mut CrushMap, name: &str) -> Result<u8, Failure> {
+        self.check_placement()?;
         let (root, domain) = (&self.pairs["crush-root"], &self.pairs["crush-failure-domain"]);
         let class = Some(self.pairs["crush-device-class"].as_str()).filter(|c| !c.is_empty());
         let id = crush.create_erasure_rule(name, root, domain, class).map_err(failure)?;
@@ -198,9 +234,11 @@ fn set(cx: &mut Cx<'_>, args: &Args) -> Outcome {
         (key.to_owned(), value.to_owned())
     };
     let new = Profile::parse(args.list("profile").iter().map(|word| pair(word)).collect())?;
+    new.check_placement()?;
+    let reply = Reply::status(new.warning().unwrap_or_default());
     if let Ok(old) = Profile::named(cx.services, &name) {
         if old.pairs == new.pairs {
-            return Ok(Reply::default());
+            return Ok(reply);
         }
         if !args.flag("force") {
             let [old, new] = [&old, &new].map(|profile| {
@@ -221,7 +259,7 @@ fn set(cx: &mut Cx<'_>, args: &Args) -> Outcome {
         }
     }
     cx.services.osd.edit().erasure_code_profiles.insert(name, new.pairs);
-    Ok(Reply::default())
+    Ok(reply)
 }
 
 fn remove(cx: &mut Cx<'_>, args: &Args) -> Outcome {
