@@ -214,7 +214,8 @@ impl OsdMap {
         };
         let upmap = self.pg_upmap.iter();
         let items = self.pg_upmap_items.iter();
-        let temp = self.pg_temp.iter();
+        let temp =
+            self.pg_temp.keys().map(|pg| (pg, self.pg_temp_of(*pg).shown(self.pool(pg.pool))));
         // Ceph writes these without objects around the pairs.
         let primary = self.primary_temp.iter();
         let primary = primary.flat_map(|(pg, osd)| [json!(pg.to_string()), json!(osd)]);
@@ -369,7 +370,8 @@ impl OsdMap {
             let items = text::list(items.iter().map(|(from, to)| format!("{from},{to}")));
             let _ = writeln!(out, "pg_upmap_items {pg} {items}");
         }
-        for (pg, osds) in &self.pg_temp {
+        for pg in self.pg_temp.keys() {
+            let osds = self.pg_temp_of(*pg).shown(self.pool(pg.pool));
             let _ = writeln!(out, "pg_temp {pg} {}", text::list(osds));
         }
         for (pg, osd) in &self.primary_temp {

@@ -17,6 +17,7 @@ pub mod json;
 pub mod mon_map;
 pub mod osd_map;
 mod osd_map_codec;
+mod pg_temp;
 pub mod placement;
 pub mod pool;
 mod pool_codec;
@@ -37,6 +38,7 @@ pub use osd_map::{
     AFFINITY_DEFAULT, OSD_NONE, OsdAddrs, OsdExtraInfo, OsdInfo, OsdMap, StretchMode, WEIGHT_IN,
     WEIGHT_OUT, map_flags, osd_state,
 };
+pub use pg_temp::PgTemp;
 pub use placement::{Mapping, PlacementError};
 pub use pool::{PgPool, PoolKind, pool_flags};
 pub use release::Release;

@@ -24,17 +24,35 @@ pub struct Mapping {
     /// Those that serve it now.
     pub acting: Vec<i32>,
     pub acting_primary: i32,
+    /// Those that take the place of `up` while the PG is held ([`crate::PgTemp`]), and otherwise none.
+    pub held: Vec<i32>,
 }
 
 impl Default for Mapping {
     fn default() -> Self {
-        Self { up: Vec::new(), up_primary: -1, acting: Vec::new(), acting_primary: -1 }
+        Self {
+            up: Vec::new(),
+            up_primary: -1,
+            acting: Vec::new(),
+            acting_primary: -1,
+            held: Vec::new(),
+        }
     }
 }
 
 impl Mapping {
     pub fn primary(&self) -> Option<OsdId> {
         u32::try_from(self.acting_primary).ok().map(OsdId)
+    }
+
+    /// The OSDs that keep the PG, and serve it once they are up to date: the held set, or else the up set.
+    pub fn home(&self) -> &[i32] {
+        if self.held.is_empty() { &self.up } else { &self.held }
+    }
+    /// Every OSD that the map names for the PG. One may come several times.
+    pub fn named_osds(&self) -> impl Iterator<Item = OsdId> + '_ {
+        let all = self.acting.iter().chain(&self.up).chain(&self.held);
+        all.filter(|osd| is_osd(**osd)).map(|osd| OsdId(*osd as u32))
     }
 
     /// The acting OSDs without holes.
@@ -130,15 +148,21 @@ impl OsdMap {
             return Mapping::default();
         }
         let (up, up_primary) = self.up_set(pool, pg, scratch);
-        let (mut acting, temp_primary) = self.temporary(pool, pg);
-        let mut acting_primary = temp_primary;
+        let (mut acting, mut held) = self.temporary(pool, pg);
+        let temp_primary = self.primary_temp.get(&pg).copied();
+        let mut acting_primary = temp_primary.unwrap_or_else(|| first_osd(&acting));
         if acting.is_empty() {
             acting.clone_from(&up);
             if acting_primary == -1 {
                 acting_primary = up_primary;
             }
         }
-        Mapping { up, up_primary, acting, acting_primary }
+        if pool.can_shift_osds() && !held.is_empty() {
+            // A leader of an earlier release does not keep the held set up to date.
+            let spares = held.iter().filter(|osd| !up.contains(osd));
+            held = up.iter().chain(spares).copied().take(pool.size.into()).collect();
+        }
+        Mapping { up, up_primary, acting, acting_primary, held }
     }
 
     /// What CRUSH alone says, without OSDs that do not exist.
@@ -238,16 +262,18 @@ impl OsdMap {
         primary
     }
 
-    /// What pg_temp and primary_temp say: no OSDs and -1 when they say nothing.
-    fn temporary(&self, pool: &PgPool, pg: PgId) -> (Vec<i32>, i32) {
-        let mut osds = self.pg_temp.get(&pg).cloned().unwrap_or_default();
-        self.drop_osds(pool, &mut osds, |osd| self.is_down(osd));
-        match self.primary_temp.get(&pg) {
-            Some(primary) => (osds, *primary),
-            None => {
-                let primary = first_osd(&osds);
-                (osds, primary)
-            }
-        }
+    /// The acting set and the held set that `pg_temp` gives. Each is empty if it gives none.
+    fn temporary(&self, pool: &PgPool, pg: PgId) -> (Vec<i32>, Vec<i32>) {
+        let temp = self.pg_temp_of(pg);
+        let [serving, held] = [temp.serving, temp.held].map(|set| {
+            let mut osds = set.to_vec();
+            self.drop_osds(pool, &mut osds, |osd| self.is_down(osd));
+            osds
+        });
+        let is_held_set = !held.is_empty() && {
+            let osds = serving.iter().copied().filter(|osd| is_osd(*osd));
+            first_osd(&serving) == -1 || osds.eq(pool.log_osds(&held))
+        };
+        (if is_held_set { held.clone() } else { serving }, held)
     }
 }

@@ -193,7 +193,7 @@ impl MapView for View {
             Some(Member { osd, up_from })
         };
         let mut mapping = Mapping {
-            up: found.up.iter().filter_map(member).collect(),
+            up: found.home().iter().filter_map(member).collect(),
             acting: found.acting.iter().filter_map(member).collect(),
             primary: found.primary(),
             size: pool.size as u32,
@@ -204,12 +204,14 @@ impl MapView for View {
             min_size: 0,
             is_chain: false,
             positions: Vec::new(),
+            crush_up: (!found.held.is_empty()).then(|| found.up.iter().map(member).collect()),
         };
         // The log of an erasure-coded PG is a replicated PG on its first m+1 positions.
         if let Some((k, m)) = pool.erasure_shape() {
             let log = |set: &[i32]| set.iter().take(m + 1).filter_map(member).collect();
-            mapping.positions = (0..k + m).map(|at| found.up.get(at).and_then(member)).collect();
-            (mapping.up, mapping.acting) = (log(&found.up), log(&found.acting));
+            mapping.positions =
+                (0..k + m).map(|at| found.home().get(at).and_then(member)).collect();
+            (mapping.up, mapping.acting) = (log(found.home()), log(&found.acting));
             mapping.primary = mapping.primary.filter(|primary| mapping.contains(*primary));
             mapping.size = m as u32 + 1;
             // With `min_size` positions, at least this many are log positions. With fewer, no number suffices.

@@ -195,10 +195,9 @@ impl Needs {
             && stats.all(map).all(|(_, stat)| stat.is_some_and(|stat| is_clean(&stat)));
         let mut needs = Self::default();
         for osd in osds {
-            let holds = |set: &Vec<i32>| set.contains(&(osd.0 as i32));
             let pgs = map.pools.keys().flat_map(|pool| map.pgs_of_pool(*pool));
             let sets = pgs.map(|pg| map.pg_to_up_acting(pg));
-            let mapped = sets.filter(|sets| holds(&sets.up) || holds(&sets.acting)).count();
+            let mapped = sets.filter(|sets| sets.named_osds().any(|named| named == *osd)).count();
             needs.mapped += mapped;
             let group = match map.exists(*osd) {
                 true if mapped > 0 => &mut needs.active,

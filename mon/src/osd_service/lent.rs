@@ -4,7 +4,8 @@
 //! made at once. Where members are to join others who serve, it can wait: the members of all PGs join
 //! together, and clients are stopped once and not once for each PG.
 
-use super::OsdService;
+use super::{OsdService, holds};
+use maps::{OsdMap, PgTemp};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use types::time::Now;
@@ -24,13 +25,17 @@ pub struct Joins {
 
 impl OsdService {
     /// An OSD asks for other acting sets while members are filled; an empty one, or the one that the map
-    /// names anyway, gives the PG back.
+    /// names anyway, gives the PG back. A list with all positions of an erasure-coded PG hands those over.
     pub fn on_pg_temp(&mut self, now: Now, from: OsdId, wanted: &BTreeMap<PgId, Vec<i32>>) {
         if !self.view().is_up(from) {
             return;
         }
         let mut urgent = BTreeMap::new();
         for (pg, osds) in wanted {
+            if self.view().erasure_shape(pg.pool).is_some_and(|(_, m)| osds.len() > m + 1) {
+                self.hand_over(*pg, from, osds);
+                continue;
+            }
             if !self.is_served_by_part_of(*pg, osds) {
                 self.joins.wanted.remove(pg);
                 urgent.insert(*pg, osds.clone());
@@ -45,6 +50,14 @@ impl OsdService {
         self.let_join(now);
     }
 
+    /// Gives positions of a held PG to the OSDs that have got their chunks. The log stays until those have it too.
+    fn hand_over(&mut self, pg: PgId, from: OsdId, destinations: &[i32]) {
+        let Some(held) = holds::hand_over(self.view(), pg, from, destinations) else { return };
+        let serving = self.view().pg_temp_of(pg).serving.to_vec();
+        self.joins.wanted.remove(&pg);
+        self.set_pg_temp(pg, PgTemp { serving: &serving, held: &held });
+    }
+
     /// Whether the PG serves with some of these, and all who serve it stay.
     fn is_served_by_part_of(&self, pg: PgId, osds: &[i32]) -> bool {
         let map = self.view();
@@ -52,21 +65,19 @@ impl OsdService {
             return false;
         };
         let now = map.pg_to_up_acting(pg);
-        if let Some((k, m)) = pool.erasure_shape() {
-            // The pg_temp of an erasure-coded PG names only the OSDs that serve its log.
-            let then = if osds.is_empty() { &now.up[..now.up.len().min(m + 1)] } else { osds };
-            return map.pg_temp.contains_key(&pg)
-                && now.acting_osds().count() + k > usize::from(pool.min_size)
-                && now.acting_osds().all(|osd| then.contains(&(osd.0 as i32)));
-        }
-        let then = if osds.is_empty() { &now.up[..] } else { osds };
-        now.acting.len() >= pool.min_size as usize && now.acting.iter().all(|o| then.contains(o))
+        let home: Vec<i32> = pool.log_osds(now.home()).collect();
+        let then = if osds.is_empty() { &home } else { osds };
+        // The serving set of an erasure-coded PG has only the OSDs of its log.
+        (pool.is_replicated() || is_lent(map, pg))
+            && now.acting_osds().count() + pool.data_chunk_count() > usize::from(pool.min_size)
+            && now.acting_osds().all(|osd| then.contains(&(osd.0 as i32)))
     }
 
     /// Lets members join when all PGs that others serve are ready for it, or have had time to be.
     pub(super) fn let_join(&mut self, now: Now) {
         let Joins { wanted, since } = &self.joins;
-        let all = self.view().pg_temp.keys().all(|pg| wanted.contains_key(pg));
+        let map = self.view();
+        let all = map.pg_temp.keys().all(|pg| wanted.contains_key(pg) || !is_lent(map, *pg));
         if !wanted.is_empty() && (all || now.mono >= *since + WAIT) {
             let wanted = std::mem::take(&mut self.joins.wanted);
             self.lend(wanted);
@@ -88,37 +99,45 @@ impl OsdService {
                 pool.is_some_and(|pool| pg.seed < pool.pg_num && osds.len() <= pool.size as usize)
                     && osds.iter().all(is_up)
             })
-            .map(|(pg, osds)| match map.pg_to_up_acting(pg).up == osds {
+            .map(|(pg, osds)| match map.pg_to_up_acting(pg).home() == osds {
                 true => (pg, Vec::new()),
                 false => (pg, osds),
             })
-            .filter(|(pg, osds)| map.pg_temp.get(pg).map_or(&[][..], |v| v) != osds.as_slice())
+            .filter(|(pg, osds)| {
+                let temp = map.pg_temp_of(*pg);
+                temp.serving != osds && temp.chosen(&map.pools[&pg.pool]) != osds
+            })
             .collect();
+        for (pg, serving) in change {
+            let held = self.view().pg_temp_of(pg).held.to_vec();
+            self.set_pg_temp(pg, PgTemp { serving: &serving, held: &held });
+        }
+    }
+
+    fn set_pg_temp(&mut self, pg: PgId, temp: PgTemp<'_>) {
         let epoch = self.next_epoch();
-        for (pg, osds) in change {
-            let map = self.edit();
-            if osds.is_empty() {
-                map.pg_temp.remove(&pg)
-            } else {
-                map.pg_temp.insert(pg, osds)
-            };
-            // The new primary would ask for this first, and its clients would wait meanwhile. If it never
-            // serves, a later primary may wait for one of these OSDs without need, and forgets none that counts.
-            let primary = map.pg_to_up_acting(pg).acting_primary;
-            if let Some(info) = usize::try_from(primary).ok().and_then(|o| map.info.get_mut(o)) {
-                info.up_thru = info.up_thru.max(epoch);
-            }
+        let map = self.edit();
+        map.set_pg_temp(pg, temp);
+        // The new primary would ask for this first, and its clients would wait meanwhile. If it never
+        // serves, a later primary may wait for one of these OSDs without need, and forgets none that counts.
+        let primary = map.pg_to_up_acting(pg).acting_primary;
+        if let Some(info) = usize::try_from(primary).ok().and_then(|o| map.info.get_mut(o)) {
+            info.up_thru = info.up_thru.max(epoch);
         }
     }
 
     /// Removes pg_temp entries of pools that are gone, of OSDs that are all down, and those that equal the
-    /// up set.
+    /// up set. Those of held PGs are kept up to date with each epoch, and a backlog of them gets one now.
     pub(super) fn forget_useless_temps(&mut self) {
+        if self.holds.has_backlog() {
+            self.edit();
+        }
         let map = self.view();
         let alive = |o: &i32| u32::try_from(*o).is_ok_and(|o| map.is_up(OsdId(o)));
         let useless: BTreeSet<PgId> = map
             .pg_temp
             .iter()
+            .filter(|(_, entry)| PgTemp::decode(entry).held.is_empty())
             .filter(|(pg, osds)| {
                 !map.pools.contains_key(&pg.pool)
                     || !osds.iter().any(alive)
@@ -130,4 +149,9 @@ impl OsdService {
             self.edit().pg_temp.remove(&pg);
         }
     }
+}
+
+/// Whether the primary of a PG has chosen its serving set.
+fn is_lent(map: &OsdMap, pg: PgId) -> bool {
+    map.pool(pg.pool).is_some_and(|pool| !map.pg_temp_of(pg).chosen(pool).is_empty())
 }

@@ -2,11 +2,12 @@
 //!
 //! Handlers edit a copy ([`OsdService::edit`]); [`OsdService::stage`] turns what differs into one
 //! Incremental for the next log entry; [`OsdService::apply`] takes it when it is committed. How OSDs
-//! come and go is in [`liveness`], who serves a PG meanwhile in `lent`, how pools get more PGs in `pg_num`, snapshots are in [`snaps`].
+//! come and go is in [`liveness`], who serves a PG meanwhile in `lent` and `holds`, how pools get more PGs in `pg_num`, snapshots are in [`snaps`].
 
 mod diff;
 mod erasure;
 mod group_flags;
+mod holds;
 mod lent;
 pub mod liveness;
 mod merges;
@@ -57,6 +58,7 @@ pub struct OsdService {
     pub epochs_kept: u32,
     pub liveness: Liveness,
     joins: lent::Joins,
+    holds: holds::Holds,
     merges: merges::Merges,
     purged: snaps::Purged,
 }
@@ -136,6 +138,7 @@ impl OsdService {
             epochs_kept: EPOCHS_KEPT,
             liveness: Liveness::default(),
             joins: lent::Joins::default(),
+            holds: holds::Holds::default(),
             merges: merges::Merges::default(),
             purged: snaps::Purged::load(store),
         })
@@ -230,7 +233,9 @@ impl OsdService {
             edited.map.crush_raw = edited.crush.to_vec().into();
             // Ids are reused, so a later bucket must not inherit the flags of one that was removed.
             edited.map.crush_node_flags.retain(|id, _| edited.crush.bucket(*id).is_some());
+            edited.map.crush = edited.crush;
         }
+        self.holds.update(&self.map, &mut edited.map);
         let mut inc = diff::diff(&self.map, &edited.map, now);
         if edited.renews_crush {
             let empty = || Incremental::new(self.map.fsid, self.next_epoch(), now);

@@ -126,16 +126,14 @@ impl OsdNode {
         let mut scratch = maps::Scratch::new();
         let mut mine = Vec::new();
         let mut neighbours = BTreeSet::new();
-        let me = self.core.me.0 as i32;
 
         for pg in self
             .placed
             .candidates(&view.map, self.core.me, |pg| self.core.is_core(self.core.place_of(pg).0))
         {
             let mapping = view.map.pg_to_up_acting_with(pg, &mut scratch);
-            if mapping.acting.contains(&me) || mapping.up.contains(&me) {
-                let all = mapping.acting_osds().chain(mapping.up_osds());
-                neighbours.extend(all.filter(|o| *o != self.core.me));
+            if mapping.named_osds().any(|osd| osd == self.core.me) {
+                neighbours.extend(mapping.named_osds().filter(|osd| *osd != self.core.me));
                 mine.push(pg);
             }
         }

@@ -278,7 +278,8 @@ impl Survey<'_> {
             return None;
         }
         let own = self.local.copy_info();
-        let served = self.knowledge().past.intervals.iter().map(|i| i.first).max();
+        let Knowledge { started, past } = self.knowledge();
+        let served = past.intervals.iter().map(|i| i.first).max();
         let near = |osd: &OsdId| {
             let copy = if *osd == self.local.me {
                 Some(&own)
@@ -289,7 +290,8 @@ impl Survey<'_> {
             // Who got writes of the last interval lacks what was under way at its end, however much that
             // is: it would never be let in if it were asked to catch up once more.
             let followed = served.is_some_and(|first| copy.head.epoch >= first.0);
-            let near = head.abs_diff(newest) <= BEHIND_MAX || followed;
+            let was_member = started > Epoch(0) && is_whole_since(copy, started);
+            let near = head.abs_diff(newest) <= BEHIND_MAX || followed || was_member;
             let meets = head >= authority.tail.version;
             (copy.state == CopyState::Complete && meets && near).then_some(*osd)
         };

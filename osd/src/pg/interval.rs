@@ -28,6 +28,7 @@ impl Decode for Member {
 /// How a PG is mapped at one epoch.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Mapping {
+    /// The OSDs that keep the PG: its up set, or its held set while it has one ([`maps::PgTemp`]).
     pub up: Vec<Member>,
     pub acting: Vec<Member>,
     /// Serves clients; `None` when no OSD does.
@@ -49,6 +50,8 @@ pub struct Mapping {
     pub min_size: u32,
     /// Each replica passes writes on to the next one. This is not stored.
     pub is_chain: bool,
+    /// While the PG is held, the up set of the map, with the holes of an erasure-coded pool. This is not stored.
+    pub crush_up: Option<Vec<Option<Member>>>,
 }
 
 impl Mapping {
@@ -86,7 +89,20 @@ impl Mapping {
     }
     /// Whether writes travel and are acknowledged in the same way. A change of that starts an interval.
     pub fn writes_like(&self, other: &Self) -> bool {
-        (self.is_chain, self.shortfall()) == (other.is_chain, other.shortfall())
+        (self.is_chain, self.shortfall(), &self.crush_up)
+            == (other.is_chain, other.shortfall(), &other.crush_up)
+    }
+    /// The indices of the positions, or of the acting replicas, whose OSD is there only because the PG is held.
+    pub fn held_back(&self) -> Vec<usize> {
+        let Some(up) = &self.crush_up else { return Vec::new() };
+        if self.is_erasure_coded() {
+            let differs = |at: &usize| {
+                self.positions[*at].is_some() && up.get(*at) != self.positions.get(*at)
+            };
+            return (0..self.positions.len()).filter(differs).collect();
+        }
+        let is_spare = |member: &Member| self.up.contains(member) && !up.contains(&Some(*member));
+        (0..self.acting.len()).filter(|at| is_spare(&self.acting[*at])).collect()
     }
     /// Whether every OSD respects the marks of unfound objects. Those that count targets do, in replicated pools.
     pub fn keeps_marks(&self) -> bool {
@@ -133,6 +149,7 @@ pub fn same_interval(a: &Mapping, b: &Mapping) -> bool {
         positions,
         min_size: _,
         is_chain: _,
+        crush_up: _,
     } = a;
     let served =
         *up == b.up && *acting == b.acting && *primary == b.primary && *positions == b.positions;
@@ -242,6 +259,7 @@ impl Decode for Mapping {
             positions: Vec::new(),
             min_size: 0,
             is_chain: false,
+            crush_up: None,
         })
     }
 }
@@ -267,6 +285,7 @@ pub(crate) mod tests {
             positions: Vec::new(),
             min_size: 0,
             is_chain: false,
+            crush_up: None,
         }
     }
 

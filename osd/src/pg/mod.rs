@@ -602,6 +602,7 @@ impl Pg {
             let own = &mut self.local.info.mapping;
             (own.pg_num, own.min_size, own.is_chain) =
                 (mapping.pg_num, mapping.min_size, mapping.is_chain);
+            own.crush_up.clone_from(&mapping.crush_up);
         }
         if goes_on && !first_map && self.forget_down(view) {
             self.note_alive(view);

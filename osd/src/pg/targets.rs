@@ -171,14 +171,14 @@ impl Targets {
         self.targets.iter().enumerate()
     }
 
-    /// Copies that targets lack, where the PG has this number of objects.
-    pub fn lacking(&self, objects: u64) -> u64 {
+    /// How many copies each target is missing, where the PG has this number of objects.
+    pub fn lacking(&self, objects: u64) -> Vec<u64> {
         let of = |target: &Target| match &target.step {
             Step::Log => objects,
             Step::Preparing { copy, .. } | Step::Following { copy, .. } => copy.lacking(objects),
             Step::Last | Step::Whole => 0,
         };
-        self.targets.iter().map(of).sum()
+        self.targets.iter().map(of).collect()
     }
 
     /// Returns whether every incomplete target needs a full backfill, and none only recovery by the log.

@@ -276,11 +276,21 @@ fn pg_stat(slot: &PgSlot, usage: Usage, scrubbing: u64, now: Now, view: &View) -
     };
     let inconsistent = if slot.record.errors() > 0 { pg_state::INCONSISTENT } else { 0 };
     let state = state | if pg.is_active() { scrubbing | inconsistent } else { 0 };
-    // Where all members are there, others are to take the place of some.
+    // The targets that are missing least make up for absent replicas. The others are to take the place of some.
     let short = (mapping.size as usize).saturating_sub(mapping.acting.len());
-    let absent = short.saturating_sub(pg.targets.osds().count()) as u64 * objects;
-    let lacking = pg.targets.lacking(objects);
-    let (degraded, misplaced) = if short > 0 { (absent + lacking, 0) } else { (0, lacking) };
+    let mut lacking = pg.targets.lacking(objects);
+    lacking.sort_unstable();
+    let degraded: u64 = (0..short).map(|at| lacking.get(at).copied().unwrap_or(objects)).sum();
+    let mut misplaced: u64 = lacking.iter().skip(short).sum();
+    let held_back = mapping.held_back().len() as u64;
+    let state = state | if held_back > 0 { pg_state::REMAPPED } else { 0 };
+    if !mapping.is_erasure_coded() {
+        misplaced += held_back * objects;
+    }
+    let up: Vec<OsdId> = match &mapping.crush_up {
+        Some(up) => up.iter().flatten().map(|member| member.osd).collect(),
+        None => osds(&mapping.up),
+    };
     PgStat {
         pgid: pg.id(),
         state,
@@ -291,9 +301,9 @@ fn pg_stat(slot: &PgSlot, usage: Usage, scrubbing: u64, now: Now, view: &View) -
         last_clean_epoch: if pg.is_active() { epoch } else { pg.last_started() },
         interval_first: pg.since(),
         log_entries: pg.log().len() as u64,
-        up: osds(&mapping.up),
+        up_primary: up.first().copied(),
+        up,
         acting: osds(&mapping.acting),
-        up_primary: mapping.up.first().map(|m| m.osd),
         acting_primary: mapping.primary,
         sum: ObjectStatSum {
             num_objects: objects as i64,

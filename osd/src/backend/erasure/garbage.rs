@@ -149,7 +149,8 @@ fn verdict(
 async fn remove(primary: &Rc<Primary>, dead: Suspects) {
     let mut by_osd: BTreeMap<OsdId, BTreeSet<ChunkId>> = BTreeMap::new();
     for (stripe, copies) in dead {
-        for (osd, position) in primary.present().map(|(at, osd)| (osd, at)).chain(copies) {
+        let places = primary.present().chain(primary.moves.destinations());
+        for (osd, position) in places.map(|(at, osd)| (osd, at)).chain(copies) {
             by_osd.entry(osd).or_default().insert(ChunkId { stripe, position });
         }
     }

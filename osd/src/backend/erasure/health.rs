@@ -1,5 +1,6 @@
 //! What the statistics of an erasure-coded PG say about its chunks.
 
+use super::stripe::{Positions, bit};
 use super::survey::Findings;
 use crate::map::View;
 use crate::ops::usage::Usage;
@@ -14,6 +15,8 @@ pub struct Health {
     pub(super) last: Option<Findings>,
     /// Of the survey in progress, so far.
     pub(super) current: Option<Findings>,
+    /// The positions that have a destination.
+    pub(super) moving: Positions,
 }
 
 /// The monitor multiplies a PG's stored bytes by (k+m)/k. So what has m+1 replicas is reported as the
@@ -67,19 +70,23 @@ impl Health {
         let (lost, misplaced) = self.lacking(objects);
         let sum = &mut stat.sum;
         sum.num_objects_degraded = sum.num_objects_degraded.max((holes * objects + lost) as i64);
-        sum.num_objects_misplaced = sum.num_objects_misplaced.max(misplaced as i64);
+        let staying =
+            pg.mapping().held_back().into_iter().filter(|at| self.moving & bit(*at as u8) == 0);
+        sum.num_objects_misplaced = sum.num_objects_misplaced.max(misplaced as i64)
+            + staying.count() as i64 * objects as i64;
         let last = self.last.as_ref();
         sum.num_objects_unfound += last.map_or(0, |last| last.unfound as i64);
 
         let mut state = if holes > 0 { pg_state::UNDERSIZED | pg_state::DEGRADED } else { 0 };
         if pg.is_active() {
             state |= if lost > 0 { pg_state::DEGRADED } else { 0 };
-            state |= if misplaced > 0 { pg_state::REMAPPED } else { 0 };
+            let is_moving = misplaced > 0 || self.moving != 0;
+            state |= if is_moving { pg_state::REMAPPED } else { 0 };
             state |= match last {
                 Some(last) if last.unfound > 0 => pg_state::RECOVERY_UNFOUND,
                 Some(last) if last.is_too_full && lost > 0 => pg_state::RECOVERY_TOOFULL,
                 Some(last) if last.is_too_full => pg_state::BACKFILL_TOOFULL,
-                _ if lost == 0 && misplaced > 0 => pg_state::BACKFILLING,
+                _ if lost == 0 && is_moving => pg_state::BACKFILLING,
                 Some(last) if lost == 0 && !last.is_incomplete => 0,
                 _ => pg_state::RECOVERING,
             };

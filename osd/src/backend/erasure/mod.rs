@@ -8,7 +8,7 @@
 //!
 //! Reading order: `stripe` and `holder` (chunks), `primary` (what its tasks share), `read`,
 //! `shortcut` and `replica_read`, `write`, `fold`, `ripeness` and `pressure`, `policy` and `backlog`,
-//! `garbage`, `survey` and `rebuild`, `census`. `task` runs them all.
+//! `garbage`, `survey`, `rebuild` and `moves`, `census`. `task` runs them all.
 
 mod backlog;
 mod census;
@@ -17,6 +17,7 @@ mod garbage;
 mod health;
 mod holder;
 mod lost;
+mod moves;
 mod parked;
 mod policy;
 mod pressure;
@@ -310,9 +311,10 @@ impl Erasure {
             }
             ChunkMessage::Notice => {
                 let Some(primary) = self.primary(cx, pg) else { return };
-                let has_position = primary.present().any(|(_, osd)| osd == from);
-                if has_position
-                    || cx.view.map.is_up(from) && primary.strays.borrow_mut().insert(from)
+                let is_stray = cx.view.map.is_up(from)
+                    && primary.moves.destinations().all(|(_, osd)| osd != from);
+                if primary.has_position(from)
+                    || is_stray && primary.strays.borrow_mut().insert(from)
                 {
                     survey::request(&primary);
                 }
@@ -421,6 +423,10 @@ impl Erasure {
     pub fn health(&self, pg: PgId) -> Health {
         let Some(primary) = self.primaries.get(&pg) else { return Health::default() };
         let survey = primary.survey.borrow();
-        Health { last: survey.last.clone(), current: survey.current.clone() }
+        Health {
+            last: survey.last.clone(),
+            current: survey.current.clone(),
+            moving: primary.moves.positions(),
+        }
     }
 }

@@ -6,6 +6,7 @@
 use super::Tuning;
 use super::fold::Watches;
 use super::garbage::Garbage;
+use super::moves::Moves;
 use super::policy::FoldPolicy;
 use super::pressure::Pressure;
 use super::reservations::Reservations;
@@ -41,6 +42,7 @@ pub struct Primary {
     pub tuning: Tuning,
     /// The OSD of each position, if it is up.
     positions: Vec<Option<OsdId>>,
+    pub moves: Moves,
     /// From this epoch on, no write has reached the positions that have no OSD.
     holes_since: Epoch,
     pub pressure: Cell<Pressure>,
@@ -135,6 +137,7 @@ impl Primary {
             code,
             tuning,
             positions: (0..code.chunk_count()).map(osd_at).collect(),
+            moves: Moves::new(slot.pg.mapping(), map, slot.pg.id().pool),
             holes_since: holes_since(slot, map),
             pressure: Cell::default(),
             strays: RefCell::default(),
@@ -174,6 +177,10 @@ impl Primary {
         (0..).zip(&self.positions).filter_map(|(position, osd)| Some((position, (*osd)?)))
     }
 
+    pub fn has_position(&self, osd: OsdId) -> bool {
+        self.positions.contains(&Some(osd))
+    }
+
     /// The number of positions without an OSD.
     pub fn holes(&self) -> usize {
         self.positions.iter().filter(|osd| osd.is_none()).count()
@@ -197,7 +204,9 @@ impl Primary {
 
     /// Every OSD that may have chunks of this PG.
     pub fn holders(&self) -> Vec<OsdId> {
-        self.present().map(|(_, osd)| osd).chain(self.strays.borrow().iter().copied()).collect()
+        let destinations = self.moves.destinations().filter(|(_, osd)| !self.has_position(*osd));
+        let placed = self.present().chain(destinations).map(|(_, osd)| osd);
+        placed.chain(self.strays.borrow().iter().copied()).collect()
     }
 
     /// The PG, while it is active in this interval.
@@ -265,11 +274,16 @@ impl Primary {
     /// position that has an OSD. Only then may a log entry name the stripe.
     pub async fn store(&self, stripe: Encoded, data: &Bytes, purpose: Purpose) -> Reply {
         let chunks = stripe.encode(self.code, data);
-        let put = |(position, osd): (u8, OsdId)| {
+        let put = |((position, osd), purpose): ((u8, OsdId), Purpose)| {
             let data = chunks[usize::from(position)].clone();
             self.request(osd, Request::Put { chunk: stripe.chunk(position), purpose, data })
         };
-        let replies = join(self.present().map(put), usize::MAX).await;
+        // A destination that is short of space for the move gets no new chunks either.
+        let is_moving = self.survey.borrow().last.as_ref().is_none_or(|last| !last.is_too_full);
+        let copies = self.moves.destinations().filter(|_| is_moving).map(|to| (to, Purpose::Write));
+        let places = self.present().map(|place| (place, purpose)).chain(copies);
+        let mut replies = join(places.map(put), usize::MAX).await;
+        self.moves.on_stored(&replies.split_off(self.present().count()));
         replies.into_iter().find(|reply| *reply != Reply::Done).unwrap_or(Reply::Done)
     }
 }

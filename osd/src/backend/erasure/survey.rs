@@ -19,7 +19,7 @@ use super::primary::{Pin, Primary, encoded};
 use super::rebuild::{self, Copies, Outcome};
 use super::stripe::{Encoded, Positions};
 use super::task::join;
-use super::{garbage, lost, policy};
+use super::{garbage, lost, moves, policy};
 use crate::context::{Action, ChunkScrub, Context, OBJECT_BYTES};
 use crate::scheduler::Class;
 use bytes::Bytes;
@@ -76,6 +76,8 @@ pub struct Findings {
     pub kept: u64,
     /// An OSD had no space for a chunk.
     pub is_too_full: bool,
+    /// A destination may be missing a chunk.
+    pub is_unmoved: bool,
     /// Something could not be done or looked at, and may work later.
     pub is_incomplete: bool,
 }
@@ -155,6 +157,7 @@ async fn run(primary: Rc<Primary>) {
             );
             primary.alarm(text).await;
         }
+        let is_moved = primary.moves.positions() != 0 && !findings.is_unmoved;
         let needs_scrub = primary.survey.borrow_mut().finish(findings);
         let report = move |cx: &mut Context<'_>| {
             cx.report_soon(pg);
@@ -167,6 +170,10 @@ async fn run(primary: Rc<Primary>) {
             }
         };
         primary.io.with(report).await;
+        if is_moved {
+            moves::hand_over(&primary, || primary.survey.borrow().is_wanted).await;
+            primary.survey.borrow_mut().is_wanted = true;
+        }
         // Unfound objects may be deleted, and then the PG is clean again.
         // On a full OSD, a fold or a trim may have made the stripes of other clones worth folding.
         let is_full = primary.pressure.get() == Pressure::Full;
@@ -193,11 +200,12 @@ impl Survey {
 
 async fn pass(primary: &Rc<Primary>, orders: Orders) -> Findings {
     let mut findings = Findings::default();
+    primary.moves.take_gap();
     let (strays, mut from) = (primary.strays.borrow().clone(), None);
     loop {
         let Ok(page) = primary.wait_for(move |primary, cx| Page::read(cx, primary, from)).await
         else {
-            return Findings { is_incomplete: true, ..findings };
+            return Findings { is_incomplete: true, is_unmoved: true, ..findings };
         };
         compare(primary, &page, orders, &mut findings).await;
         primary.survey.borrow_mut().current = Some(findings.clone());
@@ -208,6 +216,8 @@ async fn pass(primary: &Rc<Primary>, orders: Orders) -> Findings {
         let class = if orders.scrub.is_some() { Class::Scrub } else { Class::Recovery };
         primary.io.take_turn(class, page.objects.len() as u64 * OBJECT_BYTES / 8).await;
     }
+    findings.is_unmoved |= primary.moves.take_gap();
+    findings.is_incomplete |= findings.is_unmoved;
     if orders.gives_up && !findings.is_incomplete {
         primary.began_empty.set(false);
     }
@@ -371,7 +381,9 @@ async fn compare(primary: &Rc<Primary>, page: &Page, orders: Orders, findings: &
         held: held.get(&stripe.id).map_or(&[], Vec::as_slice),
         silent: &silent,
     };
-    findings.is_incomplete |= page.is_incomplete || !silent.is_empty();
+    let is_uncertain = page.is_incomplete || !silent.is_empty();
+    findings.is_incomplete |= is_uncertain;
+    findings.is_unmoved |= is_uncertain;
     findings.objects += page.objects.len() as u64;
     let mut needs = vec![Outcome::default(); page.objects.len()];
     for (pin, index) in page.stripes.values() {
@@ -419,6 +431,7 @@ impl Findings {
         self.repaired += u64::from(outcome.is_repaired);
         self.damaged += u64::from(outcome.is_damaged);
         self.is_too_full |= outcome.is_too_full;
+        self.is_unmoved |= outcome.is_unmoved;
         self.is_incomplete |= outcome.has_failed;
         if outcome.is_unfound {
             self.unfound += 1;
