@@ -68,7 +68,7 @@ pub(crate) fn withheld_features(seed: u64) -> u64 {
     if seed % 5 == 4 { messenger::messages::internal::DATA_FIRST } else { 0 }
 }
 
-fn map_of(cluster: &Cluster) -> &maps::OsdMap {
+pub(crate) fn map_of(cluster: &Cluster) -> &maps::OsdMap {
     let mut monitors =
         cluster.mons.iter().filter_map(|mon| cluster.world.node::<mon::Monitor>(mon.host));
     monitors.next().expect("a monitor runs").services().osd.map()

@@ -4,13 +4,14 @@
 //! monitor, OSDs and clients ([`workload`]) into it, [`faults`] lets things go wrong; [`check`] says
 //! what must hold all the same. In [`hostile`] worlds a [`stranger`] sends mutated requests. [`scale`] has
 //! clusters of thousands of OSDs, for their maps. The pool of an [`erasure`] world is erasure-coded. An
-//! [`unfound`] world loses more than its pool tolerates.
+//! [`unfound`] world loses more than its pool tolerates. In a [`drain`] world only the map changes.
 
 pub mod chance;
 pub mod check;
 pub mod cluster;
 pub mod cores;
 pub mod disk;
+pub mod drain;
 pub mod erasure;
 pub mod faults;
 pub mod hostile;

@@ -43,6 +43,9 @@ struct Args {
     /// Run worlds in which a disk misdirects writes.
     #[arg(long, conflicts_with_all = ["erasure", "unfound", "sole_replica"])]
     misdirect: bool,
+    /// Run worlds in which nothing fails and the operator moves PGs.
+    #[arg(long, conflicts_with_all = ["erasure", "full", "unfound", "sole_replica", "misdirect"])]
+    drain: bool,
     /// Print how many worlds have reached each rare state.
     #[arg(long)]
     coverage: bool,
@@ -98,6 +101,7 @@ fn main() -> ExitCode {
         Args { unfound: true, .. } => sim::unfound::run,
         Args { sole_replica: true, .. } => sim::unfound::run_sole_replica,
         Args { misdirect: true, .. } => sim::cluster::run_misdirected,
+        Args { drain: true, .. } => sim::drain::run,
         _ => run,
     };
     let begin = Instant::now();

@@ -32,6 +32,8 @@ pub struct Report {
     pub pg_num: u32,
     /// Another number was ordered at some time.
     pub pg_num_changes: bool,
+    /// OSDs may stay out, so a PG that is also `remapped` counts as clean.
+    pub is_drained: bool,
     /// The states of PGs that the monitor has shown.
     pub coverage: Coverage,
 }
@@ -46,6 +48,7 @@ impl Default for Report {
             done: Vec::new(),
             pg_num: PGS,
             pg_num_changes: false,
+            is_drained: false,
             coverage: Coverage::default(),
         }
     }
@@ -158,7 +161,9 @@ impl Operator {
             let states = states.as_array().into_iter().flatten();
             states.filter(|s| s["state_name"] == name).filter_map(|s| s["count"].as_u64()).sum()
         };
-        let clean = in_state("active+clean");
+        let is_drained = self.report.borrow().is_drained;
+        let clean =
+            in_state("active+clean") + u64::from(is_drained) * in_state("active+clean+remapped");
         let whole = clean + in_state("active+clean+inconsistent");
         if up == self.osds as u64 && !self.created && self.create.is_none() {
             let mut cmd = serde_json::json!({

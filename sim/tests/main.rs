@@ -1,6 +1,7 @@
 //! The integration tests of the simulator. They are one program, because each program is compiled and linked separately.
 
 mod cores;
+mod drain;
 mod erasure;
 mod fills;
 mod full;

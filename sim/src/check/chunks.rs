@@ -80,7 +80,7 @@ fn check_in_order(copies: &Copies, mut chunks: Chunks, order: Order) -> Vec<Stri
 }
 
 /// Any complete copy that has started last may become the authoritative one, so every stripe that
-/// it names must have enough chunks, wherever they are.
+/// it names must have enough chunks on enough OSDs, wherever they are.
 pub(super) fn check_redundancy(copies: &Copies, chunks: &Chunks, least: usize) -> Vec<String> {
     let mut findings = Vec::new();
     for (pg, members) in copies {
@@ -91,10 +91,10 @@ pub(super) fn check_redundancy(copies: &Copies, chunks: &Chunks, least: usize) -
         for (osd, copy) in members.iter().filter(may_win) {
             for (name, stripe) in stripes_of(copy) {
                 let held = chunks.get(&(pg.pool, stripe.id)).into_iter().flat_map(BTreeMap::keys);
-                let positions: BTreeSet<u8> = held.map(|(_, position)| *position).collect();
-                if positions.len() < least {
+                let (osds, positions): (BTreeSet<OsdId>, BTreeSet<u8>) = held.copied().unzip();
+                if positions.len().min(osds.len()) < least {
                     let at = format!("pg {pg} on osd.{}: {name}: {}", osd.0, stripe.id);
-                    findings.push(format!("{at} has only the chunks {positions:?}"));
+                    findings.push(format!("{at} has only the chunks {positions:?} on {osds:?}"));
                 }
             }
         }

@@ -3,4 +3,5 @@
 mod chunks;
 pub mod linear;
 pub(crate) mod monitors;
+mod placement;
 pub mod stores;

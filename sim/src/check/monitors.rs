@@ -1,5 +1,6 @@
 //! What the monitors' stores hold: no epoch is ever two things, and no acknowledged change is lost.
 
+use super::placement::Placements;
 use crate::cluster::Cluster;
 use crate::operator::Report;
 use std::collections::BTreeMap;
@@ -7,9 +8,9 @@ use types::Epoch;
 
 const INCREMENTALS: &[u8] = b"osdmap/inc";
 
-/// Every incremental that any monitor was seen to have committed, by its key.
+/// Every incremental that any monitor was seen to have committed, by its key, and the maps that they make.
 #[derive(Debug, Default)]
-pub struct Epochs(BTreeMap<Vec<u8>, Vec<u8>>);
+pub struct Epochs(BTreeMap<Vec<u8>, Vec<u8>>, Placements);
 
 impl Epochs {
     pub fn compare(&mut self, cluster: &Cluster, failures: &mut Vec<String>) {
@@ -22,6 +23,7 @@ impl Epochs {
                 }
             }
         }
+        self.1.follow(cluster, failures);
         assert!(!self.0.is_empty(), "OSDs have booted, so there are incrementals");
     }
 }

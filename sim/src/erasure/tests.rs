@@ -2,6 +2,7 @@
 
 mod degraded;
 mod losses;
+mod moves;
 mod pressure;
 mod reads;
 mod scripted;
