@@ -323,7 +323,7 @@ fn pgs(s: &Services, map: &OsdMap, out: &mut Vec<Check>) {
     // PGs of a pool that was made a moment ago are worth a warning only if they cannot go on by themselves.
     let young = |pool: PoolId| {
         map.pools.get(&pool).is_some_and(|p| {
-            s.stats.stamp.to_duration().saturating_sub(p.create_time.to_duration()).as_secs() < 5
+            s.stats.stamp.to_duration().abs_diff(p.create_time.to_duration()).as_secs() < 5
         })
     };
     let old_inactive =

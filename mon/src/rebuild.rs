@@ -157,7 +157,7 @@ pub fn rebuild(from: Rebuild) -> Result<Rebuilt, RebuildError> {
     changes.retain(|change| !matches!(change, KvChange::Put { key, .. } if *key == first));
     changes.extend(new_map);
     // OSDs remember requests by the id of their client, so that no id may come twice.
-    let global_id = (now.sec as u64) << 8;
+    let global_id = (now.max(map.modified).sec as u64) << 8;
     changes.push(kv::put("auth", "global_id", global_id.to_vec()));
     Ok(Rebuilt { changes, cluster, found: newest, epoch, without_key, unseen })
 }

@@ -8,7 +8,7 @@ use crate::pg_stats::{PgStat, PgStats, pg_state};
 use maps::OsdMap;
 use messenger::messages::scrub::ScrubOrder;
 use std::collections::BTreeMap;
-use types::{Epoch, OsdId, PgId, UTime};
+use types::{EVersion, Epoch, OsdId, PgId, UTime};
 
 /// What a scrub does. Each kind includes the ones before it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -23,9 +23,9 @@ impl Kind {
         ScrubOrder { pgs, deep: self >= Self::Deep, repair: self == Self::Repair }
     }
 
-    /// The time of the PG's last scrub of this kind.
-    fn last_in(self, stat: &PgStat) -> UTime {
-        if self == Self::Light { stat.scrubbed.light.1 } else { stat.scrubbed.deep.1 }
+    /// The version and time of the PG's last scrub of this kind.
+    fn last_in(self, stat: &PgStat) -> (EVersion, UTime) {
+        if self == Self::Light { stat.scrubbed.light } else { stat.scrubbed.deep }
     }
 }
 
@@ -33,7 +33,7 @@ impl Kind {
 struct Pending {
     kind: Kind,
     /// The last scrub before the order, once the PG has reported.
-    before: Option<UTime>,
+    before: Option<(EVersion, UTime)>,
     /// The first epoch of the interval whose primary has the order.
     sent_in: Option<Epoch>,
 }
@@ -74,7 +74,10 @@ impl ScrubOrders {
                 return true;
             }
             let last = pending.kind.last_in(stat);
-            if last > *pending.before.get_or_insert(last) {
+            let before = *pending.before.get_or_insert(last);
+            // A later scrub has an earlier time if a clock was set back. Without a version, that is a replica's creation.
+            let has_run = last != before && last.0 >= before.0 && last.0 != EVersion::default();
+            if has_run || last > before {
                 return false;
             }
             if let Some(primary) = stat.acting_primary.filter(|osd| map.is_up(*osd))
@@ -122,6 +125,23 @@ mod tests {
         orders.on_unsent(&again[0].1);
         assert_eq!(orders.on_tick(&map, &stats), again);
         report(&mut stats, 3, (10, 10));
+        assert_eq!(orders.on_tick(&map, &stats), []);
+        assert!(orders.0.is_empty());
+    }
+
+    #[test]
+    fn an_order_ends_with_a_scrub_by_a_clock_that_was_set_back() {
+        let (map, pg) = (map(), active(0).pgid);
+        let (mut stats, mut orders) = (PgStats::default(), ScrubOrders::default());
+        let scrub_at = |stats: &mut PgStats, sec| {
+            let last = (EVersion { epoch: 1, version: 1 }, UTime { sec, nsec: 0 });
+            let scrubbed = ScrubTimes { light: last, deep: last };
+            let stat = PgStat { reported_sequence: stats.version, scrubbed, ..active(0) };
+            stats.on_report(at(1), OsdId(0), OsdStat::default(), vec![stat]);
+        };
+        scrub_at(&mut stats, 9000);
+        orders.add(pg, Kind::Repair, Some(OsdId(0)), &stats);
+        scrub_at(&mut stats, 5);
         assert_eq!(orders.on_tick(&map, &stats), []);
         assert!(orders.0.is_empty());
     }

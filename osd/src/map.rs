@@ -257,6 +257,9 @@ impl MapView for View {
     fn died_before_pool(&self, osd: OsdId, pool: PoolId) -> bool {
         let Some(pool) = self.map.pools.get(&pool) else { return false };
         let Some(extra) = self.map.xinfo.get(osd.0 as usize) else { return false };
-        self.map.is_down(osd) && extra.down_stamp < pool.create_time
+        // The epochs are a second check, because monitors of release 0.2.0 take both times from a clock that may be set back.
+        self.map.is_down(osd)
+            && extra.down_stamp < pool.create_time
+            && self.down_at(osd) <= pool.last_change
     }
 }

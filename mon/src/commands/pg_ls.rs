@@ -108,7 +108,8 @@ fn dump_stuck(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     };
     let mut pgs = all(cx.services);
     let now = i64::from(cx.now.wall.sec);
-    pgs.retain(|pg| is_bad(pg) && now - i64::from(pg.state_since_sec) >= after);
+    // A time in the future is from a clock that was ahead, and must not hide the PG.
+    pgs.retain(|pg| is_bad(pg) && (now - i64::from(pg.state_since_sec)).abs() >= after);
     let json =
         || json!({"pg_ready": true, "stuck_pg_stats": pgs.iter().map(pg_json).collect::<Value>()});
     let plain = || if pgs.is_empty() { String::new() } else { brief_table(&pgs) };

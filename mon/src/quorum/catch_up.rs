@@ -36,10 +36,12 @@ pub fn mark_unconfirmed() -> KvChange {
 pub fn skip_ahead(mut map: OsdMap, seen: Epoch, now: UTime) -> (Epoch, [KvChange; 2]) {
     let epoch = Epoch(seen.0.saturating_add(EPOCHS_SKIPPED));
     (map.epoch, map.modified) = (epoch, now);
+    // Peering must not conclude that the OSDs went down before a pool was created, even if this clock is behind.
+    let down_stamp = map.pools.values().map(|pool| pool.create_time).fold(now, UTime::max);
     for osd in map.osds().filter(|osd| map.is_up(*osd)).collect::<Vec<_>>() {
         map.state[osd.0 as usize] &= !osd_state::UP;
         map.info[osd.0 as usize].down_at = epoch;
-        map.xinfo[osd.0 as usize].down_stamp = now;
+        map.xinfo[osd.0 as usize].down_stamp = down_stamp;
     }
     for pool in map.pools.values_mut() {
         if pool.flags & pool_flags::SELFMANAGED_SNAPS != 0 {

@@ -150,11 +150,12 @@ impl Record {
     }
 
     /// Whether this record is to replace `other`, which is of another replica. A record without a
-    /// version dates from the creation of a replica, so the oldest of those is the PG's.
+    /// version dates from the creation of a replica, so the oldest of those is the PG's. Scrubs are ordered
+    /// by the PG's version first, because their times are from clocks that may have been wrong.
     pub fn supersedes(&self, other: &Self) -> bool {
         let is_of_scrub = |record: &Self| record.light.0 != EVersion::default();
         match (is_of_scrub(self), is_of_scrub(other)) {
-            (true, true) => self.light.1 > other.light.1,
+            (true, true) => self.light > other.light,
             (false, false) => self.light.1 < other.light.1,
             (is_of_scrub, _) => is_of_scrub,
         }
@@ -169,7 +170,8 @@ impl Record {
     pub fn due(&self, pg: PgId, policy: &Policy, now: UTime) -> Option<Kind> {
         let spread = (pg.seed.wrapping_mul(0x9e37_79b9) >> 16) as f64 / 65536.0 / 2.0;
         let is_due = |(_, at): (EVersion, UTime), every: Duration| {
-            let age = now.to_duration().saturating_sub(at.to_duration());
+            // A time far in the future is from a clock that was ahead, and must not put off scrubs until then.
+            let age = now.to_duration().abs_diff(at.to_duration());
             !every.is_zero() && age >= every.mul_f64(1.0 + spread)
         };
         if !policy.is_open(now) {
@@ -215,6 +217,18 @@ mod tests {
                 assert_eq!(one.supersedes(other), i > j, "{i} and {j}");
             }
         }
+    }
+
+    #[test]
+    fn a_scrub_by_a_clock_that_was_ahead_neither_delays_nor_hides_later_ones() {
+        let scrubbed = |version, hours| {
+            let last = (EVersion { epoch: 2, version }, at(hours));
+            Record { light: last, deep: last, ..Record::default() }
+        };
+        let (ahead, later) = (scrubbed(3, 10_000), scrubbed(4, 1));
+        assert_eq!(ahead.due(pg(0), &Policy::default(), at(0)), Some(Kind::Deep));
+        assert_eq!(later.due(pg(0), &Policy::default(), at(0)), None);
+        assert!(later.supersedes(&ahead) && !ahead.supersedes(&later));
     }
 
     #[test]
