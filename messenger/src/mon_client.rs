@@ -153,7 +153,8 @@ pub struct MonClient {
     /// The session is open and the MonMap has arrived on one: requests may go out.
     announced: bool,
     global_id: u64,
-    tickets: BTreeMap<u32, Ticket>,
+    /// By service, each with the time of its renewal. That time is monotonic, because the wall clock may be set back.
+    tickets: BTreeMap<u32, (Ticket, Instant)>,
     /// The open session's challenge, which renewals of the AUTH ticket answer.
     challenge: u64,
     renewal: Option<Renewal>,
@@ -357,7 +358,7 @@ impl MonClient {
                 // Of a session before, when the cluster still wanted them.
                 self.tickets.clear();
             }
-            self.tickets.extend(auth.tickets);
+            self.keep_tickets(now, auth.tickets);
             out.push(MonEvent::Tickets);
         }
         if self.config.name.kind == EntityKind::Client {

@@ -1,6 +1,8 @@
 //! Who may connect: entities with their keys and capabilities, the rotating secrets that seal tickets,
 //! and global ids. Answers the messenger's questions as its [`AuthServer`].
 
+use crate::clock_jumps::Jump;
+use crate::issued_tickets::IssuedTickets;
 use crate::kv::{self, KvMap};
 use messenger::auth::cephx::{self, AuthTicket, RotatingSecrets, TicketInfo};
 use messenger::auth::crypto::CryptoKey;
@@ -14,6 +16,7 @@ use std::ops::Range;
 use std::time::Duration;
 use types::enc::{Decode, Encode, Reader, Result as DecodeResult};
 use types::node::KvChange;
+use types::time::Now;
 use types::{EntityKind, UTime};
 
 /// Services that tickets are made for.
@@ -69,6 +72,7 @@ pub struct AuthService {
     own_ids_wanted: bool,
     /// Monitors that get some with the next log entry.
     ids_for: BTreeSet<String>,
+    issued: IssuedTickets,
     /// This monitor.
     mon: String,
     /// See [`AuthServer::may_be_stale`].
@@ -121,6 +125,7 @@ impl AuthService {
             own_ids: 0..0,
             own_ids_wanted: true,
             ids_for: BTreeSet::new(),
+            issued: IssuedTickets::default(),
             mon: mon.to_owned(),
             may_be_stale: false,
         };
@@ -139,9 +144,22 @@ impl AuthService {
         Ok(service)
     }
 
-    /// Keeps the ids of the service that this one replaces in the same process.
+    /// Keeps the ids and the issued tickets of the service that this one replaces in the same process.
     pub fn keep_ids(&mut self, before: &Self) {
         (self.own_ids, self.own_ids_wanted) = (before.own_ids.clone(), before.own_ids_wanted);
+        self.issued = before.issued.clone();
+    }
+
+    /// Sets the time at which the following tickets are issued and checked.
+    pub fn set_time(&mut self, now: Now) {
+        self.issued.set_time(now);
+    }
+
+    /// Whether this monitor's clients hold service tickets whose secrets are gone. Call it once per tick.
+    pub fn take_void_tickets(&mut self) -> bool {
+        self.issued.take_void(|service, id| {
+            self.rotating.get(&(service as u32)).is_some_and(|secrets| secrets.get(id).is_some())
+        })
     }
 
     /// This monitor needs ids for its clients, and does not lead: the leader sets them aside.
@@ -223,15 +241,26 @@ impl AuthService {
 
     /// Makes new secrets for services that lack them or whose current one has ended.
     pub fn rotate(&mut self, now: UTime) {
-        let mut next = self.rotating.clone();
-        let mut changed = false;
         for service in SERVICES {
             let validity = self.validity(service);
-            let secrets = next.entry(service as u32).or_default();
-            changed |= secrets.rotate(now, validity, &mut self.rng);
+            let all = self.staged_rotating.as_ref().unwrap_or(&self.rotating);
+            if all.get(&(service as u32)).is_none_or(|secrets| secrets.is_due(now, validity)) {
+                let next = self.staged_rotating.get_or_insert_with(|| self.rotating.clone());
+                next.entry(service as u32).or_default().rotate(now, validity, &mut self.rng);
+            }
         }
-        if changed {
-            self.staged_rotating = Some(next);
+    }
+
+    /// Keeps the remaining time of secrets over a jump of the clock.
+    ///
+    /// A jump that was not measured may be time that has really passed, so service tickets expire by it. AUTH tickets do
+    /// not: they give no access without the key, and librados cannot reconnect once its AUTH ticket is void.
+    pub fn on_clock_jump(&mut self, jump: Jump) {
+        let next = self.staged_rotating.get_or_insert_with(|| self.rotating.clone());
+        for (service, secrets) in next {
+            if jump.is_measured || *service == EntityKind::Auth as u32 {
+                secrets.secrets.values_mut().for_each(|s| s.expires = jump.moved(s.expires));
+            }
         }
     }
 
@@ -344,7 +373,14 @@ impl AuthServer for AuthService {
         self.tagged_from.get(&(service as u32)).is_some_and(|first| id < *first)
     }
     fn current_secret(&mut self, service: EntityKind) -> Option<(u64, CryptoKey)> {
-        self.rotating.get(&(service as u32))?.current()
+        let (id, secret) = self.rotating.get(&(service as u32))?.current()?;
+        if service != EntityKind::Auth {
+            self.issued.on_issued(service, id, self.validity(service));
+        }
+        Some((id, secret))
+    }
+    fn steady_time(&self, wall: UTime) -> UTime {
+        self.issued.steady_time().unwrap_or(wall)
     }
     fn ticket_validity(&self, service: EntityKind) -> Duration {
         self.validity(service)

@@ -1,5 +1,6 @@
 //! Health checks that are muted: they are shown, and the cluster counts as healthy all the same.
 
+use crate::clock_jumps::Jump;
 use crate::health_check::Check;
 use crate::kv::{self, KvMap};
 use serde_json::{Value, json};
@@ -79,6 +80,19 @@ impl Mutes {
 
     pub fn has(&self, code: &str) -> bool {
         self.all.contains_key(code)
+    }
+
+    pub fn has_deadlines(&self) -> bool {
+        self.all.values().any(|mute| mute.until.is_some())
+    }
+
+    /// Keeps the remaining time of mutes over a jump of the clock. Edits that are staged already take precedence.
+    pub fn on_clock_jump(&mut self, jump: Jump) {
+        let moved = self.all.iter().filter_map(|(code, mute)| {
+            let until = Some(jump.moved(mute.until?));
+            Some(kv::put(SECTION, code, Mute { until, ..mute.clone() }.bytes()))
+        });
+        self.staged.splice(..0, moved);
     }
 
     /// The time of one is over.

@@ -16,6 +16,7 @@
 //! | `auth/rotating`        | rotating secrets of all services                    |
 //! | `auth/global_id`       | u64, ids below it may be in use                     |
 //! | `auth/ids_of/MON`      | ids for the clients of one monitor                  |
+//! | `clock/stamp`          | the leader's name and time in the last log entry    |
 //! | `config/WHO/OPTION`    | text                                                |
 //! | `config-key/KEY`       | bytes                                               |
 //! | `clog/SEQUENCE`        | one line of the cluster log                         |

@@ -12,6 +12,7 @@ use crate::auth_service::{AuthConfig, AuthService};
 use crate::autoscaler::{self, Autoscaler};
 use crate::balancer::Balancer;
 use crate::barrier::Barriers;
+use crate::clock_jumps::ClockJumps;
 use crate::commands::{self, Args, Cx, Failure, Reply};
 use crate::config_service::ConfigService;
 use crate::crashes::Crashes;
@@ -178,6 +179,7 @@ fn load_services(
         osd: OsdService::load(store).map_err(StartError::OsdMap)?,
         fs: FsService::load(store).map_err(StartError::Decode)?,
         catch_up: CatchUp::load(store),
+        clock: ClockJumps::load(store, &mon.term.leader).map_err(StartError::Decode)?,
         mon,
         auth: auth.map_err(StartError::Decode)?,
         config: ConfigService::load(store, &config.name, &config.options),
@@ -304,6 +306,7 @@ impl Monitor {
         self.expire_reads(now, fx);
         // It repeats a barrier that the leader has dropped, and measures how far this monitor lags.
         self.barriers.begin();
+        self.replace_void_tickets(now, fx);
         if self.log.leads(now.mono) {
             self.services.fs.on_leading(now.mono);
         }
@@ -312,7 +315,10 @@ impl Monitor {
         }
         let present = self.log.present(now.mono);
         self.services.mon.review_term(now.wall, &present);
-        self.services.auth.rotate(now.wall);
+        // Deadlines that have moved are checked when that is committed.
+        if self.follow_clock(now) {
+            return;
+        }
         if self.services.catch_up.is_waiting() {
             return self.try_to_catch_up(now, fx);
         }
@@ -700,16 +706,14 @@ impl Monitor {
     }
 
     fn on_entry(&mut self, now: Now, entry: Entry, fx: &mut Fx) {
-        let secrets_before = self.services.auth.rotating(EntityKind::Osd).cloned();
+        let secrets_before = self.service_secrets();
         if let Err(e) = self.services.apply(&entry.changes) {
             return self.fail(e.to_string(), fx);
         }
         if catch_up::skips_ahead(&entry.changes) {
             self.reload_services(now, fx);
         }
-        if self.services.auth.rotating(EntityKind::Osd) != secrets_before.as_ref() {
-            self.push_rotating_keys(now, fx);
-        }
+        self.push_secrets(now, secrets_before, fx);
         if self.log.leads(now.mono) {
             self.services.osd.finish_boots(now);
             self.note_remarks(now);
@@ -745,6 +749,7 @@ impl Monitor {
         self.probes.on_input(now.mono, &input, fx);
         let mut events = Vec::new();
         let auth = &mut self.services.auth;
+        auth.set_time(now);
         if let Some(Input::Tick) = self.messenger.handle(now, input, auth, &mut events, fx)
             && now.mono >= self.next_tick
         {
@@ -758,6 +763,7 @@ impl Monitor {
 
 mod callers;
 mod direct;
+mod expiry;
 mod files;
 mod osd_messages;
 mod peers;
@@ -821,6 +827,9 @@ impl Node for Monitor {
             return;
         }
         let leads = self.started && self.log.leads(now.mono) && !may_leave;
+        if leads && self.log.is_idle() {
+            self.follow_clock(now);
+        }
         // A new leader begins when its term is committed, which shows that it has everything.
         if leads && !self.leaving && self.services.mon.leads() {
             self.queue_forwarded(now);

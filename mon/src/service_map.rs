@@ -4,6 +4,7 @@
 
 pub mod messages;
 
+use crate::clock_jumps::Jump;
 use crate::text;
 use messages::{Open, Properties, Report};
 use messenger::table::PeerInfo;
@@ -73,6 +74,11 @@ impl ServiceMap {
         if let Some(tasks) = report.tasks {
             daemon.tasks = tasks;
         }
+    }
+
+    /// A jump of the clock is no silence of the daemons.
+    pub fn on_clock_jump(&mut self, jump: Jump) {
+        self.daemons.values_mut().for_each(|d| d.last_report = jump.moved(d.last_report));
     }
 
     /// The session has ended, so a daemon that stops or crashes disappears at once.

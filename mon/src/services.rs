@@ -3,6 +3,7 @@
 use crate::auth_service::AuthService;
 use crate::autoscaler_state::Autoscaler;
 use crate::balancer::Balancer;
+use crate::clock_jumps::{ClockJumps, Jump};
 use crate::config_service::ConfigService;
 use crate::crashes::Crashes;
 use crate::fs_service::{FsConfig, FsService};
@@ -20,6 +21,7 @@ use messenger::messages::force::ForceOrder;
 use messenger::messages::scrub::ScrubOrder;
 use std::time::Duration;
 use types::node::KvChange;
+use types::time::Now;
 use types::{OsdId, UTime};
 
 pub struct Services {
@@ -33,6 +35,7 @@ pub struct Services {
     pub health_log: HealthLog,
     pub mutes: Mutes,
     pub crashes: Crashes,
+    pub clock: ClockJumps,
     /// Soft state.
     pub stats: PgStats,
     pub service_map: ServiceMap,
@@ -66,12 +69,14 @@ impl Services {
             || self.crashes.has_staged()
             || self.stats.has_staged()
             || self.autoscaler.has_staged()
+            || self.clock.has_staged()
     }
 
     /// Everything that was edited since the last entry, as one entry; empty if it cancels out.
     pub fn stage(&mut self, now: UTime) -> Result<Vec<KvChange>, OsdStoreError> {
         let mut changes = Vec::new();
         self.fs.stage(now, &mut self.osd, &mut changes);
+        self.osd.order_stamps(now);
         self.osd.stage(now, &mut changes)?;
         self.catch_up.stage(&mut changes);
         self.mon.stage(&mut changes);
@@ -83,7 +88,30 @@ impl Services {
         self.crashes.stage(&mut changes);
         self.stats.stage(&mut changes);
         self.autoscaler.stage(&mut changes);
+        self.clock.stage(&self.mon.name, &mut changes);
         Ok(changes)
+    }
+
+    /// Moves all deadlines if the wall clock has jumped, and rotates secrets. The leader calls this before it sets or checks
+    /// a deadline, while no entry is in flight.
+    pub fn follow_clock(&mut self, now: Now) -> Option<Jump> {
+        let map = self.osd.view();
+        // A monitor that is catching up must make no epoch.
+        let has_fences =
+            map.blocklist.len() + map.range_blocklist.len() > 0 && !self.catch_up.is_waiting();
+        let jump = self.clock.review(now, has_fences || self.mutes.has_deadlines());
+        if let Some(jump) = jump {
+            if has_fences {
+                let map = self.osd.edit();
+                let ends = map.blocklist.values_mut().chain(map.range_blocklist.values_mut());
+                ends.for_each(|end| *end = jump.moved(*end));
+            }
+            self.auth.on_clock_jump(jump);
+            self.mutes.on_clock_jump(jump);
+            self.service_map.on_clock_jump(jump);
+        }
+        self.auth.rotate(now.wall);
+        jump
     }
 
     /// What the services take from the configuration.
@@ -119,6 +147,7 @@ impl Services {
             self.mutes.apply(key, value);
             self.crashes.apply(key, value);
             self.autoscaler.apply(key, value);
+            self.clock.apply(key, value)?;
         }
         self.stats.on_map(self.osd.map());
         self.obey_configuration();

@@ -5,16 +5,14 @@ use messenger::auth::required::{Required, is_daemon};
 use messenger::auth::{AuthMethod, AuthName, AuthServer, EntityAuth, Mode};
 use messenger::messages::internal::RotatingKeysReply;
 use std::collections::BTreeMap;
+use types::EntityKind;
 use types::enc::Decode;
-use types::{EntityKind, UTime};
 
 /// Secrets of the OSD service, as the monitor last told them.
 #[derive(Debug)]
 pub struct OsdAuth {
     required: Required,
     secrets: BTreeMap<u64, Secret>,
-    /// When the first of them ends.
-    pub expires: UTime,
 }
 
 #[derive(Debug)]
@@ -26,7 +24,7 @@ struct Secret {
 
 impl OsdAuth {
     pub fn new(required: Required) -> Self {
-        Self { required, secrets: BTreeMap::new(), expires: UTime::default() }
+        Self { required, secrets: BTreeMap::new() }
     }
     /// True if every key could be read.
     pub fn take(&mut self, reply: &RotatingKeysReply) -> bool {
@@ -35,7 +33,6 @@ impl OsdAuth {
             let Ok(secret) = CryptoKey::from_slice(&key.key) else { return false };
             secrets.insert(key.id, Secret { key: secret, tagged: key.tagged });
         }
-        self.expires = reply.keys.iter().map(|k| k.expires).min().unwrap_or_default();
         self.secrets = secrets;
         true
     }

@@ -54,8 +54,10 @@ impl UTime {
 }
 impl Add<Duration> for UTime {
     type Output = Self;
+    /// Saturates in 2106, because a deadline that wrapped around would have passed already.
     fn add(self, d: Duration) -> Self {
-        Self::from_duration(self.to_duration() + d)
+        let last = Duration::from_secs(u32::MAX.into());
+        Self::from_duration(self.to_duration().saturating_add(d).min(last))
     }
 }
 impl Encode for UTime {

@@ -213,6 +213,7 @@ pub fn grant(
     let (secret_id, secret) = auth.current_secret(service)?;
     let validity = auth.ticket_validity(service);
     let session_key = new_key(now, rng);
+    let now = if service == EntityKind::Auth { auth.steady_time(now) } else { now };
     let ticket = AuthTicket {
         name: holder.0.clone(),
         global_id: holder.1,
@@ -262,6 +263,8 @@ pub struct RotatingSecrets {
 
 impl RotatingSecrets {
     const KEPT: usize = 3;
+    /// By this much a secret may end too late, because the clocks of monitors differ.
+    const SLACK: Duration = Duration::from_secs(2);
 
     /// The one that seals new tickets: the second of three.
     pub fn current(&self) -> Option<(u64, CryptoKey)> {
@@ -282,11 +285,21 @@ impl RotatingSecrets {
         }
     }
 
+    /// Whether the current secret has ended, or lasts longer than `validity` because it was made by a clock that was ahead.
+    pub fn is_due(&self, now: UTime, validity: Duration) -> bool {
+        self.rotates_at() <= now || self.rotates_at() > now + validity + Self::SLACK
+    }
+
     /// Adds secrets, each good for `validity` after the one before, until there are three and the
-    /// current one has not expired. Returns whether anything changed.
+    /// current one has not expired. Secrets that last too long are shortened. Returns whether anything changed.
     pub fn rotate(&mut self, now: UTime, validity: Duration, rng: &mut ChaCha12Rng) -> bool {
-        let mut changed = false;
-        while self.rotates_at() <= now {
+        if !self.is_due(now, validity) {
+            return false;
+        }
+        for _ in 0..Self::KEPT {
+            if now < self.rotates_at() {
+                break;
+            }
             let last = self.secrets.values().next_back().map_or(UTime::default(), |s| s.expires);
             let start = match self.secrets.len() {
                 // The previous secret exists only to make three; nothing was sealed with it.
@@ -299,9 +312,11 @@ impl RotatingSecrets {
             while self.secrets.len() > Self::KEPT {
                 self.secrets.pop_first();
             }
-            changed = true;
         }
-        changed
+        for (secret, periods) in self.secrets.values_mut().zip(0..) {
+            secret.expires = secret.expires.min(now + validity * periods);
+        }
+        true
     }
 }
 impl Encode for RotatingSecrets {

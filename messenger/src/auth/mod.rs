@@ -187,6 +187,11 @@ pub trait AuthServer {
             _ => Duration::from_secs(3600),
         }
     }
+    /// The time by which AUTH tickets expire, when the wall clock reads `wall`. A client shows such a ticket on the session
+    /// on which it got it, so a monitor can use a clock of its own that never jumps.
+    fn steady_time(&self, wall: UTime) -> UTime {
+        wall
+    }
     /// A global id that was never used. `None`: none at hand, the client tries again.
     fn new_global_id(&mut self) -> Option<u64>;
     /// Kind of this service: which secrets open the authorizers that peers show.

@@ -50,6 +50,9 @@ impl AuthServer for Called<'_> {
     fn ticket_validity(&self, service: EntityKind) -> Duration {
         self.auth.ticket_validity(service)
     }
+    fn steady_time(&self, wall: types::UTime) -> types::UTime {
+        self.auth.steady_time(wall)
+    }
     fn new_global_id(&mut self) -> Option<u64> {
         self.auth.new_global_id()
     }

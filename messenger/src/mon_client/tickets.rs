@@ -48,7 +48,7 @@ impl MonClient {
         if self.key().is_none() {
             return Some(ClientAuth::None { name, global_id });
         }
-        let ticket = self.tickets.get(&(service as u32))?.clone();
+        let ticket = self.ticket(service)?.clone();
         Some(ClientAuth::Ticket { name, global_id, ticket })
     }
 
@@ -60,25 +60,37 @@ impl MonClient {
                 name,
                 key,
                 global_id,
-                old_ticket: self.tickets.get(&(EntityKind::Auth as u32)).cloned(),
+                old_ticket: self.ticket(EntityKind::Auth).cloned(),
                 services: self.config.services,
             },
         }
     }
 
+    fn ticket(&self, service: EntityKind) -> Option<&Ticket> {
+        self.tickets.get(&(service as u32)).map(|(ticket, _)| ticket)
+    }
+
+    /// Stores tickets that have just been granted. Those that were not asked for are dropped, because they are not renewed.
+    pub(super) fn keep_tickets(&mut self, now: Now, mut tickets: BTreeMap<u32, Ticket>) {
+        tickets
+            .retain(|service, _| service & (self.config.services | EntityKind::Auth as u32) != 0);
+        for (service, ticket) in tickets {
+            let half_life =
+                ticket.expires.to_duration().saturating_sub(ticket.renew_after.to_duration());
+            self.tickets.insert(service, (ticket, now.mono + half_life));
+        }
+    }
+
     /// Services whose tickets should be renewed now.
     fn due(&self, now: Now) -> u32 {
-        let due = self.tickets.iter().filter(|(_, t)| t.renew_after <= now.wall);
+        let due = self.tickets.iter().filter(|(_, (_, renew_at))| *renew_at <= now.mono);
         due.fold(0, |mask, (service, _)| mask | service)
     }
 
     /// `soonest`: not to be asked again before that much time, even if a ticket is due.
     pub(super) fn plan_renewal(&mut self, now: Now, soonest: Duration) {
-        let next = self.tickets.values().map(|t| t.renew_after).min();
-        self.renewal_check = next.map_or(Instant::NEVER, |at| {
-            let wait = at.to_duration().saturating_sub(now.wall.to_duration());
-            now.mono + wait.max(soonest)
-        });
+        let next = self.tickets.values().map(|(_, renew_at)| *renew_at).min();
+        self.renewal_check = next.map_or(Instant::NEVER, |at| at.max(now.mono + soonest));
     }
 
     /// Asks for new tickets on the open session, which goes on meanwhile.
@@ -89,7 +101,7 @@ impl MonClient {
             return self.plan_renewal(now, RENEW_SOONEST);
         }
         let auth = EntityKind::Auth as u32;
-        let (Some(ticket), Some(key)) = (self.tickets.get(&auth), self.key()) else { return };
+        let (Some((ticket, _)), Some(key)) = (self.tickets.get(&auth), self.key()) else { return };
         let payload = if due & auth != 0 {
             let exchange = MonExchange {
                 name: self.config.name.clone(),
@@ -120,20 +132,20 @@ impl MonClient {
         fx: &mut Vec<Effect<H>>,
     ) {
         let Some(renewal) = self.renewal.take() else { return };
-        let Some(ticket) = self.tickets.get(&(EntityKind::Auth as u32)).cloned() else { return };
+        let Some(ticket) = self.ticket(EntityKind::Auth).cloned() else { return };
+        let mut tickets = BTreeMap::new();
         let renewed = match (reply.result, renewal) {
-            (0, Renewal::Services) => {
-                on_renewal(&reply.payload, &ticket, now.wall, &mut self.tickets)
-                    .map_err(|e| e.to_string())
-            }
+            (0, Renewal::Services) => on_renewal(&reply.payload, &ticket, now.wall, &mut tickets)
+                .map_err(|e| e.to_string()),
             (0, Renewal::Auth(exchange)) => exchange
                 .on_done(self.global_id, &reply.payload, now.wall)
-                .map(|granted| self.tickets.extend(granted.reply.tickets))
+                .map(|granted| tickets = granted.reply.tickets)
                 .map_err(|e| e.to_string()),
             (errno, _) => Err(format!("errno {errno}")),
         };
         match renewed {
             Ok(()) => {
+                self.keep_tickets(now, tickets);
                 // A monitor that gives no ticket for a service would be asked again at once.
                 self.plan_renewal(now, RENEW_RETRY);
                 out.push(MonEvent::Tickets);

@@ -329,7 +329,9 @@ impl Monitor {
     /// The state is another monitor's now.
     pub(super) fn on_state_replaced(&mut self, now: Now, fx: &mut Fx) {
         self.take_back();
+        let secrets_before = self.service_secrets();
         self.reload_services(now, fx);
+        self.push_secrets(now, secrets_before, fx);
         self.review_members(now, fx);
         self.publish(now, fx);
         self.release_answers(now, fx);

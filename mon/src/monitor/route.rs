@@ -261,7 +261,6 @@ impl Monitor {
                     let present = self.log.present(now.mono);
                     self.services.mon.review_term(now.wall, &present);
                 }
-                self.services.auth.rotate(now.wall);
                 self.services.osd.forget_beacons();
                 self.take_up();
             }

@@ -9,7 +9,7 @@ use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use types::time::Now;
-use types::{EntityAddrVec, Epoch, Fsid, Instant, OsdId};
+use types::{EntityAddrVec, Epoch, Fsid, Instant, OsdId, UTime};
 
 /// How patient the monitor is. Ceph's option names are given in `config_service`.
 #[derive(Debug, Clone, PartialEq)]
@@ -277,6 +277,33 @@ impl OsdService {
         let extra = &mut self.edit().xinfo[id.0 as usize];
         // What is said of an OSD is said as a whole: PGs go by this time too.
         (extra.dead_epoch, extra.down_stamp) = (epoch, now.wall);
+    }
+
+    /// Keeps the times at which OSDs go down and pools are created in their true order, whatever the clock reads `now`.
+    ///
+    /// Peering does not wait for an OSD that went down before its pool was created, and compares these times to find out.
+    pub fn order_stamps(&mut self, now: UTime) {
+        let (old, Some(edited)) = (&self.map, &mut self.edited) else { return };
+        let new = &mut edited.map;
+        for (_, pool) in new.pools.iter_mut().filter(|(id, _)| !old.pools.contains_key(id)) {
+            let down = old.osds().filter(|osd| old.is_down(*osd));
+            let last = down.map(|osd| old.xinfo[osd.0 as usize].down_stamp).max();
+            pool.create_time =
+                pool.create_time.max(last.unwrap_or_default() + Duration::from_micros(1));
+        }
+        let newest_pool = new.pools.values().map(|pool| pool.create_time).max().unwrap_or_default();
+        for osd in old.osds().filter(|osd| old.is_up(*osd)) {
+            let i = osd.0 as usize;
+            // Unless the incremental has the OSD's extended information, its own time becomes the stamp.
+            let goes_down = new.exists(osd) && new.is_down(osd);
+            if goes_down && (now < newest_pool || new.xinfo[i] != old.xinfo[i]) {
+                new.xinfo[i].down_stamp = now.max(newest_pool);
+                // An unchanged stamp would not be in the incremental.
+                if new.xinfo[i] == old.xinfo[i] {
+                    new.xinfo[i].down_stamp = newest_pool + Duration::from_micros(1);
+                }
+            }
+        }
     }
 
     fn may_go_down(&self, id: OsdId) -> bool {

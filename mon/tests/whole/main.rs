@@ -4,6 +4,7 @@ mod answers;
 mod autoscaler;
 mod catch_up;
 mod changes;
+mod clock_jumps;
 mod disks;
 mod erasure;
 mod exporter;

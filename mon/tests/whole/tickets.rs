@@ -15,14 +15,14 @@ use types::enc::Encode;
 
 const HOUR: Duration = Duration::from_secs(3600);
 
-fn osd_ticket(w: &World, peer: usize) -> (u64, Ticket) {
+pub fn osd_ticket(w: &World, peer: usize) -> (u64, Ticket) {
     match w.peers[peer].mon.service_auth(OSD) {
         Some(ClientAuth::Ticket { global_id, ticket, .. }) => (global_id, ticket),
         other => panic!("{other:?}"),
     }
 }
 
-fn lost(w: &World, peer: usize) -> usize {
+pub fn lost(w: &World, peer: usize) -> usize {
     let is = |e: &MonEvent| matches!(e, MonEvent::Lost);
     w.heard.iter().filter(|(p, e)| *p == peer && is(e)).count()
 }
@@ -74,6 +74,8 @@ fn the_configuration_says_how_long_tickets_are_good() {
         r#"{"prefix":"config set","who":"mon","name":"auth_service_ticket_ttl","value":"60"}"#;
     let admin = w.add_client();
     assert_eq!(w.command(admin, set).0, 0);
+    // The administrator's tickets of an hour become void, which closes all sessions once.
+    w.after(Duration::from_secs(180));
     let peer = w.add_client();
     let expires = osd_ticket(&w, peer).1.expires;
     assert_eq!(expires, w.now.wall + Duration::from_secs(60));
@@ -99,14 +101,14 @@ fn a_renewal_that_is_refused_ends_in_a_new_session() {
 // Secrets on the side of OSDs.
 
 /// What an OSD has: a session of its own, and what the monitor told it.
-struct Service {
+pub struct Service {
     peer: usize,
     auth: OsdAuth,
     rng: ChaCha12Rng,
 }
 
 impl Service {
-    fn new(w: &mut World) -> Self {
+    pub fn new(w: &mut World) -> Self {
         let peer = w.add_as("osd.0", vec![Mode::Secure]);
         let mut service = Self {
             peer,
@@ -136,7 +138,7 @@ impl Service {
         }
     }
     /// Whether a client with this ticket gets in.
-    fn lets_in(&mut self, (global_id, ticket): &(u64, Ticket)) -> bool {
+    pub fn lets_in(&mut self, (global_id, ticket): &(u64, Ticket)) -> bool {
         let mut shown = Authorizer::new(*global_id, ticket, &mut self.rng);
         let mut check = |a: &Authorizer, sent| {
             authorizer::check(&mut self.auth, &a.to_vec(), sent, 77, 0, &mut self.rng)

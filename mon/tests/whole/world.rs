@@ -83,6 +83,8 @@ pub struct Peer {
 
 pub struct World {
     pub now: Now,
+    /// Seconds by which the monitor's wall clock is ahead of `now`.
+    pub clock_error: i32,
     pub monitor: Option<Monitor>,
     pub store: KvMap,
     pub auth: AuthConfig,
@@ -133,6 +135,7 @@ impl World {
         let wall = UTime { sec: 1_000_000, nsec: 0 };
         let mut world = Self {
             now: Now { mono: Instant(1_000_000_000), wall },
+            clock_error: 0,
             monitor: None,
             store,
             auth,
@@ -434,17 +437,24 @@ impl World {
         }
     }
 
+    fn monitor_now(&self) -> Now {
+        let sec = self.now.wall.sec.saturating_add_signed(self.clock_error);
+        Now { wall: UTime { sec, ..self.now.wall }, ..self.now }
+    }
+
     fn give_monitor(&mut self, input: Input<()>) {
+        let now = self.monitor_now();
         let Some(monitor) = &mut self.monitor else { return };
         let mut fx = Vec::new();
-        monitor.handle(self.now, input, &mut fx);
+        monitor.handle(now, input, &mut fx);
         self.perform(None, fx);
     }
 
     fn end_monitor_turn(&mut self) {
+        let now = self.monitor_now();
         let Some(monitor) = &mut self.monitor else { return };
         let mut fx = Vec::new();
-        monitor.end_of_turn(self.now, &mut fx);
+        monitor.end_of_turn(now, &mut fx);
         self.perform(None, fx);
     }
 

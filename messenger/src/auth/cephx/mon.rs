@@ -349,7 +349,10 @@ pub fn check_for(
         let mut sealed = Vec::new();
         session_key.seal_into(&mut sealed, |out| put_blob(out, &connection_secret));
         put_blob(&mut out, &sealed);
-        let grants = service_grants(auth, now, rng, holder, answer.services);
+        // librados asks only for the tickets that are due by its clock, but the secrets of the others may be gone.
+        let replaces_all = old.is_some() && answer.services & EntityKind::Auth as u32 != 0;
+        let services = if replaces_all { u32::MAX } else { answer.services };
+        let grants = service_grants(auth, now, rng, holder, services);
         let mut extra = Vec::new();
         if !grants.is_empty() {
             put_grants(&mut extra, &grants, &session_key, None);
@@ -379,7 +382,7 @@ pub fn answer_renewal(
     (r.u16() == Ok(GET_PRINCIPAL_SESSION_KEY)).then(|| {
         let shown = authorizer::open(&mut r, EntityKind::Auth, auth)?;
         let holder = &shown.info.ticket;
-        if (&holder.name, holder.global_id) != who || holder.expires < now {
+        if (&holder.name, holder.global_id) != who || holder.expires < auth.steady_time(now) {
             return Err(CephxError::Refused(EACCES));
         }
         r.skip("request version", 1)?;
@@ -400,11 +403,13 @@ pub fn answer_rotating(
     key: &CryptoKey,
     secrets: &RotatingSecrets,
 ) -> Option<Vec<u8>> {
-    let kind = GET_ROTATING_KEY.to_le_bytes();
-    payload.starts_with(&kind).then(|| {
-        let mut out = kind.to_vec();
-        0i32.encode(&mut out);
-        key.seal_into(&mut out, |out| secrets.encode(out));
-        out
-    })
+    payload.starts_with(&GET_ROTATING_KEY.to_le_bytes()).then(|| rotating_reply(key, secrets))
+}
+
+/// The payload of an MAuthReply with a service's secrets. Ceph's daemons also take one that they have not asked for.
+pub fn rotating_reply(key: &CryptoKey, secrets: &RotatingSecrets) -> Vec<u8> {
+    let mut out = GET_ROTATING_KEY.to_vec();
+    0i32.encode(&mut out);
+    key.seal_into(&mut out, |out| secrets.encode(out));
+    out
 }

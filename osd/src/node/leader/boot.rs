@@ -28,6 +28,8 @@ const EXIT_NOT_OURS: i32 = 1;
 /// For the monitor's answer before the process ends. The driver may take 0.8 s more to send what
 /// is queued, and a daemon that is told to stop has two.
 const STOP_WAIT: Duration = Duration::from_millis(700);
+/// Monitors push new secrets. The OSD also asks at this interval, and ignores their expiry, which is by a monitor's clock.
+const KEYS_INTERVAL: Duration = Duration::from_secs(5);
 const KEYS_RETRY: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Default)]
@@ -112,9 +114,7 @@ impl Leader {
             log(fx, LogLevel::Error, "a rotating key cannot be read".into());
             return;
         }
-        let left = core.auth.expires.to_duration().saturating_sub(now.wall.to_duration());
-        let wait = (left / 2).clamp(Duration::from_secs(5), Duration::from_secs(600));
-        self.boot.keys_at = now.mono + wait;
+        self.boot.keys_at = now.mono + KEYS_INTERVAL;
         core.to_others(fx, || OsdHop::Secrets(Box::new(reply.clone())));
         self.try_boot(core, now, fx);
     }
