@@ -194,6 +194,9 @@ impl Cluster {
         if plan.trims {
             config.push(option("mon_min_osdmap_epochs", "2".into()));
         }
+        if let Some(seconds) = plan.short_ticket_ttl() {
+            config.push(option("auth_service_ticket_ttl", seconds.to_string()));
+        }
         if plan.scrubs {
             config.push(option("osd_scrub_min_interval", "1".into()));
             config.push(option("osd_deep_scrub_interval", "3".into()));
@@ -564,6 +567,9 @@ pub fn run_plan(
     if !report.borrow().clean {
         failures.push(format!("a new cluster is not clean: {}", report.borrow().last));
     }
+    if plan.faults.contains(&Fault::ClockJumps) {
+        report.borrow_mut().orders.push_back(monitors::fence());
+    }
     let end = cluster.world.now() + chaos;
     let history = cluster.add_clients(plan.habits, end);
     let mut inspector = plan.erasure.map(|coding| Inspector::new(&mut cluster, &plan, coding, end));
@@ -594,6 +600,9 @@ pub fn run_plan(
     check(&history, &mut failures);
     epochs.compare(&cluster, &mut failures);
     monitors::has_all_changes(&cluster, &report.borrow(), &mut failures);
+    if let Some(ttl) = plan.short_ticket_ttl() {
+        monitors::keeps_deadlines(&cluster, ttl, &report.borrow(), &mut failures);
+    }
     failures.append(&mut cluster.world.different);
     check_stores(&cluster, seed, clean.then_some(&history.borrow()), &mut failures);
     if let Some(inspector) = inspector.filter(|_| failures.is_empty()) {

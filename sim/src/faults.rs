@@ -17,6 +17,9 @@ use types::zone::ZoneTraits;
 /// PGs of a pool in which they are split and merged.
 const PGS: std::ops::RangeInclusive<u32> = 2..=32;
 
+/// The largest errors of a wall clock, in seconds: seconds, minutes, a time zone, a month, and nearly back to 1970.
+const CLOCK_ERRORS: [u64; 5] = [5, 300, 12 * 3600, 30 * 86_400, 55 * 365 * 86_400];
+
 /// A kind of misfortune.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fault {
@@ -38,7 +41,7 @@ pub enum Fault {
     LinksBreak,
     LinksHalfOpen,
     SlowDisk,
-    /// A monitor's wall clock is set, by up to some seconds.
+    /// Wall clocks of daemons and clients jump ahead or back, by seconds or decades, or are corrected.
     ClockJumps,
     /// The operator takes OSDs out and in, or changes the pool.
     Change,
@@ -142,6 +145,8 @@ impl Plan {
         }
         let rots = faults.contains(&Fault::Rot);
         let read_errors = refuses_reads || rots;
+        // A clock jump starts scrubs, and only another scrub clears the read errors that they have met.
+        let needs_scrubs = rots || refuses_reads && faults.contains(&Fault::ClockJumps);
         let habits = if full {
             Habits {
                 objects: 200,
@@ -185,7 +190,7 @@ impl Plan {
             },
             calm_ms_max: *chance.pick(&[300, 1_500, 3_000, 6_000, 12_000]),
             faults,
-            scrubs: chance.once_in(4) || rots,
+            scrubs: chance.once_in(4) || needs_scrubs,
             trims: chance.once_in(3),
             splits: false,
             miss_one_in: if chance.once_in(3) { *chance.pick(&[1, 4, 40]) } else { 0 },
@@ -198,6 +203,11 @@ impl Plan {
             mixes_releases: false,
             keeps_faults: false,
         }
+    }
+
+    /// The lifetime of service tickets in seconds, if it is so short that secrets rotate several times in a world.
+    pub(crate) fn short_ticket_ttl(&self) -> Option<u64> {
+        self.faults.contains(&Fault::ClockJumps).then_some(30)
     }
 
     /// Something bad happens.
@@ -252,9 +262,7 @@ impl Plan {
             Fault::LinksBreak => c.world.break_all_links(),
             Fault::LinksHalfOpen => c.world.half_open_links(),
             Fault::SlowDisk => c.world.host(daemon).slowness = *c.world.chance.pick(&[1, 10, 50]),
-            Fault::ClockJumps => {
-                c.world.host(mon).skew = Duration::from_millis(c.world.chance.within(0..5_000));
-            }
+            Fault::ClockJumps => jump_clocks(c),
             Fault::Change => self.change(c, report),
             Fault::DiskDies => c.lose_disk(),
             Fault::MonStoreDies => c.lose_mon_store(mon),
@@ -361,6 +369,20 @@ fn cut_off(c: &mut Cluster, group: &[ProcessId]) {
         c.world.note(*inside, LogLevel::Info, "is in a group that is cut off");
         for outside in all.clone().filter(|host| !group.contains(host)) {
             c.world.cut.extend([(*inside, outside), (outside, *inside)]);
+        }
+    }
+}
+
+/// Sets the wall clocks of about half of all hosts. Healing does not correct them, because nothing may depend on that.
+fn jump_clocks(c: &mut Cluster) {
+    let mut chance = Chance::new(c.world.chance.word());
+    for host in (0..c.world.hosts.len() as u32).map(ProcessId) {
+        let most = *chance.pick(&CLOCK_ERRORS) * 1000;
+        let error = chance.within(0..2 * most) as i64 - most as i64;
+        if chance.once_in(2) {
+            let skew_ms = if chance.once_in(3) { 0 } else { error };
+            c.world.note(host, LogLevel::Info, &format!("its clock is wrong by {skew_ms:+} ms"));
+            c.world.host(host).skew_ms = skew_ms;
         }
     }
 }

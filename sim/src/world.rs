@@ -42,8 +42,8 @@ pub struct Host {
     turn_scheduled: bool,
     paused_until: Instant,
     fx: Vec<Effect<()>>,
-    /// Wall clock error of this host.
-    pub skew: Duration,
+    /// Milliseconds by which this host's wall clock is ahead; negative if it is behind.
+    pub skew_ms: i64,
     /// Its disk takes this many times as long as the weather says.
     pub slowness: u32,
     pub exit: Option<i32>,
@@ -229,7 +229,7 @@ impl World {
         if let Some(addr) = listen {
             self.listeners.insert(addr, id);
         }
-        let skew = Duration::from_millis(self.chance.within(0..50));
+        let skew_ms = self.chance.within(0..50) as i64;
         self.hosts.push(Host {
             name: name.to_owned(),
             disk,
@@ -243,7 +243,7 @@ impl World {
             turn_scheduled: false,
             paused_until: Instant::ZERO,
             fx: Vec::new(),
-            skew,
+            skew_ms,
             slowness: 1,
             exit: None,
         });
@@ -334,9 +334,12 @@ impl World {
         self.queue.push(Scheduled { at, sequence: self.sequence, process, life, what });
     }
 
-    fn now_of(&self, id: ProcessId) -> Now {
+    pub fn now_of(&self, id: ProcessId) -> Now {
         let wall = Duration::from_secs(WALL_START_SEC) + Duration::from_nanos(self.now.0);
-        Now { mono: self.now, wall: UTime::from_duration(wall + self.hosts[id.0 as usize].skew) }
+        let skew_ms = self.hosts[id.0 as usize].skew_ms;
+        let skew = Duration::from_millis(skew_ms.unsigned_abs());
+        let wall = if skew_ms < 0 { wall.saturating_sub(skew) } else { wall + skew };
+        Now { mono: self.now, wall: UTime::from_duration(wall) }
     }
 
     /// Runs until `until`, or until nothing is left to happen. Returns false in the latter case.

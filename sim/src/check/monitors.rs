@@ -3,8 +3,9 @@
 use super::placement::Placements;
 use crate::cluster::Cluster;
 use crate::operator::Report;
+use serde_json::{Value, json};
 use std::collections::BTreeMap;
-use types::Epoch;
+use types::{EntityKind, Epoch};
 
 const INCREMENTALS: &[u8] = b"osdmap/inc";
 
@@ -36,6 +37,35 @@ pub fn has_all_changes(cluster: &Cluster, report: &Report, failures: &mut Vec<St
             if !host.kv.keys().any(|stored| stored.ends_with(key.as_bytes())) {
                 failures.push(format!("{} lacks the acknowledged key {key}", host.name));
             }
+        }
+    }
+}
+
+/// Seconds for which [`fence`] lasts: longer than any world.
+const FENCE_SECONDS: u32 = 3600;
+
+/// The command that blocklists an address which no process has.
+pub fn fence() -> Value {
+    json!({"prefix": "osd blocklist", "blocklistop": "add", "addr": "10.9.9.9:0/1", "expire": FENCE_SECONDS})
+}
+
+/// However clocks have jumped, the [`fence`] is in force and will end in time, and so will the OSDs' current secret.
+/// `ttl` is the lifetime of service tickets in seconds.
+pub fn keeps_deadlines(cluster: &Cluster, ttl: u64, report: &Report, failures: &mut Vec<String>) {
+    for mon in &cluster.mons {
+        let node = cluster.world.node::<mon::Monitor>(mon.host);
+        let Some(s) = node.map(mon::Monitor::services).filter(|s| s.mon.leads()) else { continue };
+        let now = i64::from(cluster.world.now_of(mon.host).wall.sec);
+        let left = s.osd.map().blocklist.values().next().map(|end| i64::from(end.sec) - now);
+        // A new leader may add the time since the last log entry.
+        let is_right = left.is_some_and(|left| (1..2 * i64::from(FENCE_SECONDS)).contains(&left));
+        if !is_right && report.done.iter().any(|(order, _)| *order == fence()) {
+            failures.push(format!("a blocklist entry of an hour has {left:?} s left"));
+        }
+        let left =
+            s.auth.rotating(EntityKind::Osd).map(|all| i64::from(all.rotates_at().sec) - now);
+        if left.is_none_or(|left| left.unsigned_abs() > ttl + 5) {
+            failures.push(format!("a secret of {ttl} s has {left:?} s left"));
         }
     }
 }
