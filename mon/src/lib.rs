@@ -4,6 +4,7 @@
 //! committed), [`services`] and one file per service, [`commands`] (the text interface), [`mod@mkfs`].
 //! Everything is a pure state machine behind [`types::node::Node`]; drivers own sockets and the store.
 
+pub mod addresses;
 mod audit;
 pub mod auth_service;
 pub mod autoscaler;

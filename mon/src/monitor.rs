@@ -64,7 +64,7 @@ const REQUEST_BYTES_MAX: usize = 16 << 20;
 #[derive(Debug, Clone)]
 pub struct Config {
     pub name: String,
-    /// Where it listens, as in the MonMap.
+    /// Where it listens. If the MonMap has another msgr2 address, the monitor moves ([`crate::addresses`]).
     pub addrs: EntityAddrVec,
     pub auth: AuthConfig,
     /// Name of the machine, for `node ls`; empty if unknown.
@@ -217,6 +217,9 @@ impl Monitor {
             messenger_config.also_at = addrs;
             messenger_config.also_as = Some(EntityKind::Mgr);
         }
+        let mut peers = Peers::default();
+        peers.addresses.is_moving =
+            services.mon.own_addrs().is_some_and(|known| known.msgr2() != config.addrs.msgr2());
         Ok(Self {
             messenger: Messenger::new(messenger_config, seed),
             rng,
@@ -225,7 +228,7 @@ impl Monitor {
             log: Log::load(store, &config.name).map_err(StartError::Decode)?,
             config,
             sessions: Sessions::default(),
-            peers: Peers::default(),
+            peers,
             route: Route::default(),
             barriers: Barriers::default(),
             probes: probes::Probes::default(),
@@ -381,12 +384,16 @@ impl Monitor {
                 if self.is_monitor(&peer) {
                     return self.on_peer_ready(now, conn, &peer, fx);
                 }
+                // The MonMap would send the client to the old addresses, and it would never come back.
+                if self.peers.addresses.is_moving {
+                    return self.messenger.close(conn, fx);
+                }
                 let session = self.session_of(conn, *peer);
                 self.sessions.insert(conn, session);
                 self.introduce_osd(now, conn, fx);
             }
             Event::Message { conn, msg, charge, .. } => {
-                if self.peers.name_of(conn).is_some() {
+                if self.peers.addresses.socket(conn).is_some() {
                     self.on_peer_message(now, conn, msg, fx);
                     self.messenger.release(conn, charge, fx);
                 } else if self.exceeds_unconfirmed(conn, &msg) {
@@ -397,7 +404,7 @@ impl Monitor {
                     self.on_local_request(now, conn, (msg, charge), fx);
                 }
             }
-            Event::Closed { conn, .. } if self.peers.name_of(conn).is_some() => {
+            Event::Closed { conn, .. } if self.peers.addresses.socket(conn).is_some() => {
                 self.on_peer_closed(conn);
             }
             Event::Closed { conn, .. } => {
@@ -829,6 +836,7 @@ impl Node for Monitor {
         let leads = self.started && self.log.leads(now.mono) && !may_leave;
         if leads && self.log.is_idle() {
             self.follow_clock(now);
+            self.record_moves(now);
         }
         // A new leader begins when its term is committed, which shows that it has everything.
         if leads && !self.leaving && self.services.mon.leads() {

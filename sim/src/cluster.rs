@@ -4,6 +4,8 @@
 //! must become active+clean and every operation must be answered (progress).
 
 mod losses;
+#[cfg(test)]
+mod moves;
 mod permanent;
 #[cfg(test)]
 mod tests;
@@ -79,6 +81,8 @@ pub(crate) struct Mon {
     name: String,
     pub host: ProcessId,
     addr: EntityAddrVec,
+    /// Where it also looks for the others, as with `kermes mon --listen`.
+    mon_host: Vec<SocketAddr>,
 }
 
 pub(crate) struct Cluster {
@@ -162,7 +166,8 @@ impl Cluster {
         let mut new_mon = |name: &str, number: u8| {
             let sock = SocketAddr::from(([10, 0, 0, number], 3300));
             let host = world.add_host(&format!("mon.{name}"), Disk::new(0), Some(sock));
-            Mon { name: name.into(), host, addr: EntityAddrVec::one(EntityAddr::msgr2(sock, 0)) }
+            let addr = EntityAddrVec::one(EntityAddr::msgr2(sock, 0));
+            Mon { name: name.into(), host, addr, mon_host: Vec::new() }
         };
         let names = ["a", "b", "c", "d", "e"].into_iter().take(plan.mons);
         let mons: Vec<Mon> = names.zip(1..).map(|(name, number)| new_mon(name, number)).collect();
@@ -247,8 +252,8 @@ impl Cluster {
     }
 
     fn start_mon(&mut self, index: usize) {
-        let Mon { name, host, addr } = &self.mons[index];
-        let host = *host;
+        let Mon { name, host, addr, mon_host } = &self.mons[index];
+        let (host, mon_host) = (*host, mon_host.clone());
         let config = mon::Config {
             name: name.clone(),
             addrs: addr.clone(),
@@ -258,7 +263,8 @@ impl Cluster {
         };
         let seed = self.world.chance.seed();
         let store = self.world.host(host).kv.clone();
-        let node = mon::Monitor::new(config, store, seed).expect("its store is whole");
+        let mut node = mon::Monitor::new(config, store, seed).expect("its store is whole");
+        node.seek_peers_at(mon_host);
         self.world.start(host, node);
     }
 

@@ -1,5 +1,6 @@
 //! `kermes mon mkfs` and `kermes mon`.
 
+mod address;
 mod legacy_port;
 mod rebuild;
 mod schedules;
@@ -128,6 +129,13 @@ pub struct RunArgs {
     /// Name of the monitor.
     #[arg(long, value_name = "NAME", default_value = "a")]
     pub name: String,
+    /// Move the monitor to this address, which must be in `mon host`.
+    ///
+    /// When several monitors move, start all of them with this option, also those that keep their address: they then look
+    /// for each other at the addresses in `mon host`. The quorum stores the new addresses in the MonMap, and the option is
+    /// not needed after that.
+    #[arg(long, value_name = "ADDR:PORT")]
+    pub listen: Option<SocketAddr>,
     /// Configuration file; its options override the central configuration.
     #[arg(short, long, value_name = "FILE")]
     pub conf: Option<PathBuf>,
@@ -306,6 +314,14 @@ fn serve(args: &RunArgs) -> anyhow::Result<i32> {
         .map(|m| &m.addrs)
         .with_context(|| format!("{} does not name mon.{}", path.display(), args.name))?
         .clone();
+    let mon_host = || {
+        files::monitors(conf.as_ref().context("there is no ceph.conf")?, &entity)
+            .map_err(Into::into)
+    };
+    let (addrs, candidates) = match args.listen {
+        Some(listen) => address::choose(&addrs, listen, mon_host())?,
+        None => (addrs, Vec::new()),
+    };
     let config = mon::Config {
         name: args.name.clone(),
         addrs: addrs.clone(),
@@ -314,6 +330,7 @@ fn serve(args: &RunArgs) -> anyhow::Result<i32> {
         options,
     };
     let mut node = mon::Monitor::new(config, store, runtime::clock::seed()?)?;
+    node.seek_peers_at(candidates);
     let sock = addrs.msgr2().and_then(|a| a.sock).context("the MonMap has no msgr2 address")?;
     if let Some(conf) = &conf {
         daemon::remark(conf, &entity, &mut log);
@@ -323,12 +340,9 @@ fn serve(args: &RunArgs) -> anyhow::Result<i32> {
     let served = Served { socket, web };
     // Removed when this returns.
     let _file = served.file();
-    let resources = tokio_driver::Resources {
-        listeners: vec![daemon::listen(sock, daemon::OSD_PORTS)?],
-        device: None,
-        kv: Some(kv),
-        log,
-    };
+    let listener = daemon::listen(sock, daemon::OSD_PORTS).map_err(address::explain)?;
+    let resources =
+        tokio_driver::Resources { listeners: vec![listener], device: None, kv: Some(kv), log };
     let (handle, calls) = tokio_driver::handle::<mon::Monitor>();
     let (name, level) = (format!("mon.{}", args.name), args.log.into());
     for task in [Task::TrashPurge, Task::MirrorSnapshot] {

@@ -5,7 +5,9 @@
 //! takes the state once more, which now names it.
 
 use super::{Fx, Monitor, Waiting};
+use crate::addresses::{self, Addresses};
 use crate::disk_room;
+use crate::log_service::priority;
 use bytes::Bytes;
 use messenger::Message;
 use messenger::auth::{AuthMethod, AuthName, ClientAuth};
@@ -16,10 +18,11 @@ use messenger::messages::quorum::{
 };
 use messenger::table::{PeerInfo, Policy};
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::time::Duration;
 use types::node::{ConnId, LogLevel};
 use types::time::Now;
-use types::{DecodeError, EntityKind, EntityName, Instant};
+use types::{DecodeError, EntityAddr, EntityAddrVec, EntityKind, EntityName, Instant};
 
 /// A monitor that does not answer is dialled this often.
 pub(super) const REDIAL: Duration = Duration::from_secs(1);
@@ -47,9 +50,10 @@ struct Snapshot {
 
 #[derive(Default)]
 pub(super) struct Peers {
-    /// Sessions that this monitor has opened.
-    dialled: BTreeMap<String, ConnId>,
-    /// Those that are ready.
+    pub addresses: Addresses,
+    /// Sessions by the address of the other monitor, also those that are not ready.
+    dialled: BTreeMap<SocketAddr, ConnId>,
+    /// Those whose monitor has said who it is, and was admitted.
     names: BTreeMap<ConnId, String>,
     fetch: Option<Fetch>,
     snapshots: BTreeMap<ConnId, Snapshot>,
@@ -69,17 +73,33 @@ impl Monitor {
         peer.name.kind == EntityKind::Mon as u8 && peer.policy == Policy::LosslessPeer
     }
 
-    /// Opens sessions with monitors of the MonMap that have none.
+    /// Also looks for the other monitors at these addresses, and admits them from there.
+    pub fn seek_peers_at(&mut self, candidates: impl IntoIterator<Item = SocketAddr>) {
+        self.peers.addresses.candidates.extend(candidates);
+    }
+
+    fn own_socket(&self) -> Option<SocketAddr> {
+        self.config.addrs.msgr2()?.sock
+    }
+
+    /// Opens sessions with the addresses of monitors that have none, and gives up on addresses that have become obsolete.
     pub(super) fn dial_peers(&mut self, now: Now, fx: &mut Fx) {
-        let own = &self.services.mon.name;
-        let all = self.services.mon.map.mons.values();
-        let missing = all.filter(|m| m.name != *own && !self.peers.dialled.contains_key(&m.name));
-        let missing: Vec<_> = missing.map(|m| (m.name.clone(), m.addrs.clone())).collect();
-        for (name, addrs) in missing {
-            let Some(auth) = self.auth_for_peers(now) else { return };
-            let policy = Policy::LosslessPeer;
-            let conn = self.messenger.connect(now, &addrs, EntityKind::Mon, policy, auth, fx);
-            self.peers.dialled.insert(name, conn);
+        let (mon, Some(listen)) = (&self.services.mon, self.own_socket()) else { return };
+        let targets = self.peers.addresses.targets(&mon.map, &mon.name, listen);
+        for (sock, conn) in self.peers.dialled.clone() {
+            // A monitor that was removed learns of it over its session.
+            if !targets.contains(&sock) && self.peers.name_of(conn).is_none() {
+                self.close_peer(conn, fx);
+            }
+        }
+        for sock in targets {
+            if !self.peers.dialled.contains_key(&sock) {
+                let Some(auth) = self.auth_for_peers(now) else { return };
+                let (addrs, policy) =
+                    (EntityAddrVec::one(EntityAddr::msgr2(sock, 0)), Policy::LosslessPeer);
+                let conn = self.messenger.connect(now, &addrs, EntityKind::Mon, policy, auth, fx);
+                self.peers.dialled.insert(sock, conn);
+            }
         }
         let late = |fetch: &Fetch| now.mono > fetch.heard + FETCH_PATIENCE;
         if self.peers.fetch.as_ref().is_some_and(late) {
@@ -99,28 +119,78 @@ impl Monitor {
 
     /// A session with another monitor is open, or begins anew: its process may be another one.
     pub(super) fn on_peer_ready(&mut self, now: Now, conn: ConnId, peer: &PeerInfo, fx: &mut Fx) {
-        let mut all = self.services.mon.map.mons.values();
-        let Some(name) =
-            all.find(|m| m.addrs.msgr2() == peer.addrs.msgr2()).map(|m| m.name.clone())
-        else {
-            let text = format!("the monitor at {} is not in the MonMap", peer.addrs);
-            self.log_line(LogLevel::Warn, text, fx);
-            return self.messenger.close(conn, fx);
+        let Some(sock) = peer.addrs.msgr2().and_then(|addr| addr.sock) else {
+            return self.close_peer(conn, fx);
         };
+        self.peers.addresses.on_ready(now.mono, conn, sock);
+        self.peers.dialled.insert(sock, conn);
+        // The other monitor sends its standing first too, and is admitted by the name and the cluster in it.
         self.forget_callers_of(conn);
-        self.peers.names.retain(|_, n| *n != name);
-        self.peers.names.insert(conn, name.clone());
-        self.peers.dialled.insert(name.clone(), conn);
-        // Before anything else, so that monitors of two clusters find out.
+        self.peers.names.remove(&conn);
         self.send_standing(now, conn, fx);
-        let reconnected = self.log.reconnected(now.mono, &name, fx);
+    }
+
+    /// Gives a session the name in its first standing, or closes it. Returns whether it is still open.
+    fn admit_peer(&mut self, now: Now, conn: ConnId, theirs: &Standing, fx: &mut Fx) -> bool {
+        let (mon, name) = (&self.services.mon, &theirs.name);
+        let Some(sock) = self.peers.addresses.socket(conn) else { return false };
+        let previous = self.peers.conn_of(name);
+        let refusal = if theirs.fsid != mon.map.fsid {
+            Some(format!("it is of another cluster, {}", theirs.fsid))
+        } else if *name == mon.name {
+            Some("that is this monitor's name".to_owned())
+        } else {
+            let admitted = self.peers.addresses.admit(now.mono, &mon.map, (name, sock), previous);
+            admitted.err().map(|refusal| refusal.to_string())
+        };
+        if let Some(why) = refusal {
+            self.log_line(LogLevel::Warn, format!("mon.{name} at {sock} is refused: {why}"), fx);
+            self.close_peer(conn, fx);
+            return false;
+        }
+        previous.into_iter().for_each(|previous| self.close_peer(previous, fx));
+        self.peers.names.insert(conn, name.clone());
+        let reconnected = self.log.reconnected(now.mono, name, fx);
         self.after_log(now, reconnected, fx);
-        self.send_again(now, &name, fx);
+        self.send_again(now, name, fx);
+        true
+    }
+
+    /// At the leader, with a free log: puts the addresses at which the members of the quorum listen into the MonMap.
+    pub(super) fn record_moves(&mut self, now: Now) {
+        if !self.peers.addresses.is_moving && self.peers.addresses.candidates.is_empty() {
+            return;
+        }
+        for name in self.log.present(now.mono) {
+            let sock = match name == self.services.mon.name {
+                true => self.own_socket(),
+                false => {
+                    self.peers.conn_of(&name).and_then(|conn| self.peers.addresses.socket(conn))
+                }
+            };
+            let known = addresses::socket_of(&self.services.mon.map, &name);
+            if let Some((sock, known)) = sock.zip(known).filter(|(sock, known)| sock != known)
+                && let Some(info) = self.services.mon.edit(now.wall).mons.get_mut(&name)
+            {
+                info.addrs = addresses::moved(&info.addrs, sock);
+                self.note(
+                    now,
+                    priority::INFO,
+                    format!("mon.{name} has moved from {known} to {sock}"),
+                );
+            }
+        }
+    }
+
+    fn close_peer(&mut self, conn: ConnId, fx: &mut Fx) {
+        self.messenger.close(conn, fx);
+        self.on_peer_closed(conn);
     }
 
     pub(super) fn on_peer_closed(&mut self, conn: ConnId) {
         self.forget_callers_of(conn);
         self.peers.names.remove(&conn);
+        self.peers.addresses.on_closed(conn);
         self.peers.dialled.retain(|_, dialled| *dialled != conn);
         self.peers.snapshots.remove(&conn);
         if self.peers.fetch.as_ref().is_some_and(|fetch| fetch.from == conn) {
@@ -186,6 +256,13 @@ impl Monitor {
         msg: Message,
         fx: &mut Fx,
     ) -> Result<(), DecodeError> {
+        self.peers.addresses.on_message(now.mono, conn);
+        let is_admitted = self.peers.name_of(conn).is_some()
+            || msg.kind == kind::MON_STANDING
+                && self.admit_peer(now, conn, &Standing::from_message(&msg)?, fx);
+        if !is_admitted {
+            return Ok(());
+        }
         match msg.kind {
             kind::MON_LOG => {
                 let message = LogMessage::from_message(&msg)?;
@@ -200,14 +277,6 @@ impl Monitor {
             }
             kind::MON_STANDING => {
                 let theirs = Standing::from_message(&msg)?;
-                if theirs.fsid != self.services.mon.map.fsid {
-                    let text =
-                        format!("mon.{} is of another cluster, {}", theirs.name, theirs.fsid);
-                    self.log_line(LogLevel::Error, text, fx);
-                    self.messenger.close(conn, fx);
-                    self.on_peer_closed(conn);
-                    return Ok(());
-                }
                 self.services.mon.clocks.on_time(&theirs.name, theirs.now, now.wall);
                 self.services.mon.rooms.insert(theirs.name.clone(), theirs.room);
                 self.services.mon.levels.insert(theirs.name.clone(), msg.version);
@@ -343,11 +412,14 @@ impl Monitor {
         match mon.map.rank_of(&mon.name) {
             Some(rank) => {
                 self.messenger.set_name(EntityName::new(EntityKind::Mon, rank as i64));
-                // `mon set-addrs` changes the legacy address. The one of msgr2 never changes.
-                if let Some(addrs) =
-                    mon.own_addrs().filter(|a| a.msgr2() == self.config.addrs.msgr2())
-                {
+                let Some(addrs) = mon.own_addrs() else { return };
+                if addrs.msgr2() == self.config.addrs.msgr2() {
+                    self.peers.addresses.is_moving = false;
+                    // `mon set-addrs` changes the legacy address.
                     self.messenger.set_addrs(addrs.clone());
+                } else if !self.peers.addresses.is_moving && self.removed_until == Instant::NEVER {
+                    // The name and its vote are another process's now.
+                    self.fail(format!("the MonMap has mon.{} at {addrs} now", mon.name), fx);
                 }
             }
             None => self.on_removed(now, fx),

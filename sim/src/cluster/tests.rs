@@ -6,7 +6,7 @@ use super::*;
 use serde_json::json;
 
 /// A clean cluster of three OSDs.
-fn clean(seed: u64, cores_max: u16, mons: usize) -> (Cluster, SharedReport) {
+pub(super) fn clean(seed: u64, cores_max: u16, mons: usize) -> (Cluster, SharedReport) {
     let plan = Plan { osds: 3, size: 3, mons, shards: 2, cores_max, trims: false, ..plan_of(1) };
     let mut cluster = Cluster::new(seed, LogLevel::Error, &plan, &[]);
     let report = cluster.add_operator(&plan);
