@@ -8,6 +8,7 @@ mod admin;
 mod cmd;
 mod crush_hook;
 mod daemon;
+mod host;
 mod http;
 #[cfg(test)]
 mod manual_tests;

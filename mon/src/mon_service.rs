@@ -22,6 +22,10 @@ pub mod level {
     pub const DATA_FIRST: u16 = 3;
 }
 
+/// What a daemon reports about its host. It travels as the middle segment of `OsdBoot` and `Standing`, which is empty
+/// from daemons before 0.3.0.
+pub type HostMetadata = BTreeMap<String, String>;
+
 /// Names of the bits of the MonMap's features.
 const FEATURES: [&str; 8] = [
     "kraken",
@@ -81,6 +85,8 @@ pub struct MonService {
     pub versions: BTreeMap<String, String>,
     /// Soft state: the [`level`] that each other monitor reported last.
     pub levels: BTreeMap<String, u16>,
+    /// Soft state: what each monitor, including this one, has reported about its host.
+    pub hosts: BTreeMap<String, HostMetadata>,
     staged_map: Option<MonMap>,
     staged_term: Option<Term>,
     staged_members: Option<Members>,
@@ -117,6 +123,7 @@ impl MonService {
             rooms: Rooms::new(),
             versions: BTreeMap::new(),
             levels: BTreeMap::new(),
+            hosts: BTreeMap::new(),
             staged_map: None,
             staged_term: None,
             staged_members: None,
@@ -128,6 +135,12 @@ impl MonService {
     /// This monitor's addresses; `None` once it is removed from the MonMap.
     pub fn own_addrs(&self) -> Option<&EntityAddrVec> {
         self.map.mons.get(&self.name).map(|info| &info.addrs)
+    }
+
+    /// What a monitor has reported about its host, as fields of its metadata.
+    pub fn host_of(&self, name: &str) -> impl Iterator<Item = (String, serde_json::Value)> {
+        let fields = self.hosts.get(name).into_iter().flatten();
+        fields.map(|(key, value)| (key.clone(), value.as_str().into()))
     }
 
     /// The version of a monitor; `unknown` if it has not reported to this one.

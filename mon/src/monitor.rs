@@ -23,7 +23,7 @@ use crate::kv::KvMap;
 use crate::log::{Entry, Log, LogError, Proposal};
 use crate::log_service::{LogService, priority};
 use crate::manager;
-use crate::mon_service::MonService;
+use crate::mon_service::{HostMetadata, MonService};
 use crate::osd_service::{OsdService, OsdStoreError};
 use crate::pg_stats::PgStats;
 use crate::quorum::catch_up::{self, CatchUp};
@@ -258,6 +258,7 @@ impl Monitor {
                 services.mon.sessions = std::mem::take(&mut self.services.mon.sessions);
                 services.mon.rooms = std::mem::take(&mut self.services.mon.rooms);
                 services.mon.levels = std::mem::take(&mut self.services.mon.levels);
+                services.mon.hosts = std::mem::take(&mut self.services.mon.hosts);
                 services.mon.metrics_addr = self.services.mon.metrics_addr;
                 services.config.keep_overrides(&self.services.config);
                 services.obey_configuration();
@@ -277,6 +278,14 @@ impl Monitor {
     /// Has `ceph status` and `ceph mgr services` announce where this monitor serves metrics.
     pub fn announce_metrics(&mut self, addr: std::net::SocketAddr) {
         self.services.mon.metrics_addr = Some(addr);
+    }
+
+    /// Sets what `ceph mon metadata` shows about this monitor's host, beside its name.
+    pub fn describe_host(&mut self, mut metadata: HostMetadata) {
+        if !self.config.hostname.is_empty() {
+            metadata.insert("hostname".into(), self.config.hostname.clone());
+        }
+        self.services.mon.hosts.insert(self.config.name.clone(), metadata);
     }
 
     /// The state, for tests and tools that look inside.

@@ -311,6 +311,7 @@ impl OsdNode {
                 settings: Settings::new(By::OSD, &config.options),
                 device_failed: false,
                 withheld_features: 0,
+                host: BTreeMap::new(),
                 tick_at: Instant::NEVER,
                 config,
             },
@@ -319,6 +320,10 @@ impl OsdNode {
         node
     }
 
+    /// Sets what `ceph osd metadata` shows about the host.
+    pub fn describe_host(&mut self, metadata: BTreeMap<String, String>) {
+        self.core.host = metadata;
+    }
     /// For the simulator, whose objects are small.
     pub fn set_erasure_tuning(&mut self, tuning: crate::backend::erasure::Tuning) {
         self.shards.iter_mut().for_each(|shard| shard.set_erasure_tuning(tuning));

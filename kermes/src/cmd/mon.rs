@@ -331,6 +331,7 @@ fn serve(args: &RunArgs) -> anyhow::Result<i32> {
     };
     let mut node = mon::Monitor::new(config, store, runtime::clock::seed()?)?;
     node.seek_peers_at(candidates);
+    node.describe_host(crate::host::metadata());
     let sock = addrs.msgr2().and_then(|a| a.sock).context("the MonMap has no msgr2 address")?;
     if let Some(conf) = &conf {
         daemon::remark(conf, &entity, &mut log);

@@ -124,9 +124,7 @@ fn said(s: &Services) -> Value {
         "addr": host.unwrap_or_default(), "addrs": maps::text::addrs(&map.active_addrs),
         "ceph_release": "pacific", "ceph_version": VERSION, "ceph_version_short": "16.2.15",
     });
-    if !s.mon.hostname.is_empty() {
-        said["hostname"] = s.mon.hostname.clone().into();
-    }
+    said.as_object_mut().expect("made as an object").extend(s.mon.host_of(&s.mon.name));
     said
 }
 

@@ -177,10 +177,7 @@ fn metadata_of(cx: &Cx<'_>, id: Option<String>) -> Result<Value, Failure> {
             "name": name, "addrs": maps::text::addrs(&info.addrs), "ceph_release": "pacific",
             "ceph_version": cx.services.mon.version_of(name), "ceph_version_short": "16.2.15",
         });
-        let own = &cx.services.mon.hostname;
-        if *name == cx.services.mon.name && !own.is_empty() {
-            said["hostname"] = own.clone().into();
-        }
+        said.as_object_mut()?.extend(cx.services.mon.host_of(name));
         Some(said)
     };
     Ok(match id {

@@ -4,6 +4,7 @@ use super::callers::is_remote;
 use super::{Fx, Held, Monitor};
 use crate::commands::errno;
 use crate::log_service::priority;
+use crate::mon_service::HostMetadata;
 use crate::osd_service::{Boot, BootRefused, release, snaps};
 use crate::pg_stats::OsdStat;
 use crate::services::Order;
@@ -15,7 +16,7 @@ use messenger::messages::{self, TypedMessage};
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::time::Duration;
-use types::enc::Encode;
+use types::enc::{Decode, Encode};
 use types::node::{ConnId, LogLevel};
 use types::time::Now;
 use types::{DecodeError, EntityKind, features};
@@ -53,7 +54,8 @@ impl Monitor {
             kind::OSD_BOOT => {
                 let boot = internal::OsdBoot::from_message(msg)?;
                 if boot.osd == sender {
-                    self.on_boot(now, conn, boot, fx);
+                    let host = HostMetadata::from_slice(&msg.middle).unwrap_or_default();
+                    self.on_boot(now, conn, boot, host, fx);
                 }
             }
             kind::OSD_FAILURE => {
@@ -113,7 +115,14 @@ impl Monitor {
         }
     }
 
-    fn on_boot(&mut self, now: Now, conn: ConnId, boot: internal::OsdBoot, fx: &mut Fx) {
+    fn on_boot(
+        &mut self,
+        now: Now,
+        conn: ConnId,
+        boot: internal::OsdBoot,
+        host: HostMetadata,
+        fx: &mut Fx,
+    ) {
         if !release::admits(self.services.osd.view(), boot.features) {
             let text =
                 format!("boot of osd.{} refused: this cluster requires release 0.3.0", boot.osd);
@@ -161,6 +170,11 @@ impl Monitor {
             "kermes_shard_addrs": core_addrs.join(" "),
             (snaps::FEATURES): beyond_first_release(boot.features),
         });
+        for (key, value) in host {
+            if metadata.get(&key).is_none() {
+                metadata[key] = value.into();
+            }
+        }
         if let Some(disk) = boot.device_node.rsplit('/').next().filter(|disk| !disk.is_empty()) {
             metadata["bluestore_bdev_dev_node"] = boot.device_node.as_str().into();
             metadata["devices"] = disk.into();

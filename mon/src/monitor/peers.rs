@@ -20,6 +20,7 @@ use messenger::table::{PeerInfo, Policy};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
+use types::enc::{Decode, Encode};
 use types::node::{ConnId, LogLevel};
 use types::time::Now;
 use types::{DecodeError, EntityAddr, EntityAddrVec, EntityKind, EntityName, Instant};
@@ -239,7 +240,9 @@ impl Monitor {
             room: self.services.mon.room(),
             version: crate::VERSION.to_owned(),
         };
-        self.messenger.send(now, conn, standing.into_message(0), fx);
+        let host = self.services.mon.hosts.get(&self.services.mon.name);
+        let middle = host.map(Encode::to_vec).unwrap_or_default().into();
+        self.messenger.send(now, conn, Message { middle, ..standing.into_message(0) }, fx);
     }
 
     pub(super) fn on_peer_message(&mut self, now: Now, conn: ConnId, msg: Message, fx: &mut Fx) {
@@ -280,6 +283,8 @@ impl Monitor {
                 self.services.mon.clocks.on_time(&theirs.name, theirs.now, now.wall);
                 self.services.mon.rooms.insert(theirs.name.clone(), theirs.room);
                 self.services.mon.levels.insert(theirs.name.clone(), msg.version);
+                let host = Decode::from_slice(&msg.middle).unwrap_or_default();
+                self.services.mon.hosts.insert(theirs.name.clone(), host);
                 self.services.mon.versions.insert(theirs.name, theirs.version);
                 if theirs.config > self.log.members().config {
                     self.fetch_state(now, conn, fx);

@@ -22,6 +22,8 @@ pub(crate) struct Core {
     pub device_failed: bool,
     /// Features that this OSD does not announce when it boots.
     pub withheld_features: u64,
+    /// Metadata of the host, reported with each boot.
+    pub host: std::collections::BTreeMap<String, String>,
     pub tick_at: Instant,
 }
 

@@ -3,6 +3,7 @@
 
 import errno
 import json
+import platform
 import socket
 import time
 
@@ -82,6 +83,20 @@ def flush_pg_stats_names_a_report_that_arrives(cluster):
     wait_until(lambda: query(cluster, "osd last-stat-seq", id=1)["seq"] >= sequence, "the report has arrived")
 
 
+def daemons_describe_their_host(cluster):
+    uname = platform.uname()
+    expected = {
+        "arch": uname.machine,
+        "distro": platform.freedesktop_os_release()["ID"],
+        "kernel_version": uname.release,
+        "os": uname.system,
+    }
+    for kind in "osd", "mon", "mgr":
+        metadata = query(cluster, f"{kind} metadata")[0]
+        assert expected.items() <= metadata.items(), metadata
+        assert int(metadata["mem_total_kb"]) > 0 and metadata["hostname"], metadata
+
+
 def a_key_for_one_pool_schedules_purges_of_that_pool_only(cluster):
     caps = ["mon", "profile rbd", "mgr", "profile rbd pool=rbd"]
     key = query(cluster, "auth get-or-create", entity="client.tenant", caps=caps)[0]["key"]
@@ -97,4 +112,5 @@ with rados.Rados(conffile="") as admin:
     a_session_follows_the_log_at_its_last_level(admin)
     setcrushmap_always_makes_the_version_that_it_reports(admin)
     flush_pg_stats_names_a_report_that_arrives(admin)
+    daemons_describe_their_host(admin)
     an_osd_that_is_marked_down_keeps_its_place_and_class(admin)

@@ -145,7 +145,8 @@ pub fn run_cores(
                 cpu_latency,
                 log: daemon::logger(name.clone(), log),
             };
-            let node = OsdNode::new(config);
+            let mut node = OsdNode::new(config);
+            node.describe_host(crate::host::metadata());
             let result = match (ring, reactor) {
                 (Some(ring), _) => ring.run(node, resources),
                 #[cfg(feature = "glommio")]

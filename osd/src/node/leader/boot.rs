@@ -235,7 +235,8 @@ impl Leader {
             crush_weight: place.weight,
             device_node: core.config.device_node.clone(),
         };
-        self.send_mon(core, now, message.into_message(0), fx);
+        let middle = types::enc::Encode::to_vec(&core.host).into();
+        self.send_mon(core, now, Message { middle, ..message.into_message(0) }, fx);
     }
 
     /// Stores the newest map, so that a restart asks only for what came since.
