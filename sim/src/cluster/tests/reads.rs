@@ -275,21 +275,20 @@ fn subscribers_leave_a_follower_whose_disk_hangs() {
 }
 
 #[test]
-fn a_log_subscriber_of_a_slow_follower_gets_the_lines_written_while_it_waits() {
+fn a_log_subscriber_gets_the_lines_that_are_written_while_it_waits_for_a_barrier() {
     let mut c = quorum(0);
-    let (lags, healthy) = Lag::SlowFollower.ranks(&c);
+    let (lags, healthy) = Lag::CutOffFollower.ranks(&c);
     let [writer, reader] = [healthy, lags].map(|rank| Handle::start(&mut c, "admin", rank));
     c.world.run_for(Duration::from_secs(1));
-    c.world.host(c.mons[lags].host).slowness = 10_000;
-    let line = |text: &str| vec![json!({"prefix": "log", "logtext": [text]})];
-    writer.commands(&mut c, line("before"));
+    Lag::CutOffFollower.set(&mut c, lags, true);
     reader.run(|mon, now, m, fx| {
-        ["osdmap", "log-info"]
-            .into_iter()
-            .for_each(|what| mon.subscribe(now, m, what, FROM_NOW, fx))
+        for what in ["osdmap", "log-info"] {
+            mon.subscribe(now, m, what, FROM_NOW, fx);
+        }
     });
     c.world.run_for(Duration::from_millis(50));
-    writer.commands(&mut c, line("after"));
-    c.world.run_for(Duration::from_secs(15));
-    assert!(reader.log_lines(&c).contains(&"after".to_owned()));
+    writer.commands(&mut c, vec![json!({"prefix": "log", "logtext": ["line"]})]);
+    Lag::CutOffFollower.set(&mut c, lags, false);
+    c.world.run_for(Duration::from_secs(5));
+    assert!(reader.log_lines(&c).contains(&"line".to_owned()));
 }
