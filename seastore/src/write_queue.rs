@@ -292,6 +292,7 @@ mod tests {
     use super::*;
     use crate::device::Io;
     use crate::testing::{Rig, name, write};
+    use crate::tree::page::{Page, PageKind};
 
     fn submit(
         queue: &mut WriteQueue,
@@ -341,6 +342,21 @@ mod tests {
         assert_eq!(submit(&mut queue, &mut rig, write(1, 0, 1, 1), 1), Err(SubmitError::Busy));
         rig.core.claims.queue.bytes = 0;
         rig.core.wake_space_waiter();
+        assert_eq!(rig.core.events, [StoreEvent::Room]);
+    }
+
+    /// A caller tries again at every `Room`. An early one would keep it from ever getting back to its device.
+    #[test]
+    fn a_write_that_waits_for_a_lost_page_to_be_dropped_is_woken_by_the_checkpoint() {
+        let (mut rig, mut queue) = (Rig::new(), WriteQueue::default());
+        rig.commit(vec![TxnOp::OmapSetHeader { o: name(1), header: "h".into() }]);
+        rig.checkpoint();
+        let mut rig = rig.remounted();
+        rig.core.meta.pager.replace(rig.core.meta.omap.root, Page::new(PageKind::Omap, 0));
+        assert_eq!(submit(&mut queue, &mut rig, write(2, 0, 1, 1), 1), Err(SubmitError::Busy));
+        rig.core.wake_space_waiter();
+        assert_eq!(rig.core.events, []);
+        rig.checkpoint();
         assert_eq!(rig.core.events, [StoreEvent::Room]);
     }
 }

@@ -249,6 +249,7 @@ impl Core {
         self.is_ready()
             && !self.is_overloaded()
             && !self.format_upgrade.is_running()
+            && !self.meta.pager.has_replaced()
             && !self.has_used_allowance()
             && !self.is_ahead_of_checkpoint()
             && self.has_segments_for(bytes)
