@@ -25,6 +25,8 @@ fn world() -> World {
         r#"{"prefix":"config set","who":"mon","name":"auth_service_ticket_ttl","value":"600"}"#;
     run(&mut w, admin, set);
     w.kill_peer(admin);
+    // The monitor forgets the administrator's tickets of an hour, which would close all sessions when they become void.
+    restart(&mut w, 0);
     w.after(MINUTE);
     w
 }

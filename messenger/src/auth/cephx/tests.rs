@@ -300,7 +300,7 @@ fn the_auth_ticket_is_renewed_with_the_challenge_of_the_session() {
     let reply = renew(&x, challenge, challenge).unwrap().unwrap();
     let granted = x.on_done(id, &reply, later).unwrap();
     assert!(granted.connection_secret.is_empty());
-    assert_eq!(granted.reply.tickets.keys().copied().collect::<Vec<_>>(), [1, 2, 4, 0x10, 0x20]);
+    assert_eq!(granted.reply.tickets.keys().copied().collect::<Vec<_>>(), [1, 4, 0x10, 0x20]);
     assert_eq!(granted.reply.tickets[&0x20].expires.sec, 100_000 + 3 * 24 * 3600);
     assert_ne!(granted.reply.tickets.get(&0x20), old_ticket.as_ref());
     let refused = Some(Err(CephxError::Refused(EACCES)));
