@@ -39,6 +39,10 @@ pub enum ConfError {
     Unresolved {
         name: String,
     },
+    /// Never returned, because a monitor's legacy address is accepted. It remains for programs that match on it.
+    OldProtocol {
+        addr: String,
+    },
 }
 impl fmt::Display for ConfError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -51,6 +55,7 @@ impl fmt::Display for ConfError {
             Self::NoMonitors => write!(f, "it has no 'mon host'"),
             Self::Address { text } => write!(f, "'{text}' in 'mon host' is not an address"),
             Self::Unresolved { name } => write!(f, "'{name}' in 'mon host' has no address"),
+            Self::OldProtocol { addr } => write!(f, "{addr} is an address of the legacy protocol"),
         }
     }
 }
