@@ -16,10 +16,9 @@ mod zoned;
 use crate::core::{Arrival, Core, Status};
 use crate::device::{Completion, FetchKey, Io};
 use crate::event::{IoCompletion, MountReport, StoreError, StoreEvent};
-use crate::format::anchor::Anchor;
 use crate::journal::Head;
 use crate::segments::Use;
-use anchors::AnchorReads;
+use anchors::{AnchorReads, AnchorRepairs};
 use behind::Behind;
 use chain::{Chain, Followed};
 use checkpoint::CheckpointLoader;
@@ -27,6 +26,8 @@ use replay::{Replay, Replayed};
 
 /// The index of the final flush among the mount's requests.
 const FLUSH: usize = usize::MAX;
+/// The index of the write of an anchor.
+const REPAIR: usize = usize::MAX - 1;
 
 /// What the mount waits for.
 enum Stage {
@@ -37,6 +38,7 @@ enum Stage {
     Checkpoint(Box<CheckpointLoader>),
     /// Journal records, or the pages that their changes need.
     Journal,
+    /// The flush, and then the writes that repair anchors.
     Flush,
     /// The resets and finishes of zones that the last run left active.
     SettlingZones,
@@ -45,8 +47,7 @@ enum Stage {
 pub(crate) struct Mount {
     core: Core,
     stage: Stage,
-    /// On a zoned device, an anchor that has to be copied to the other zone before the next one is written.
-    anchor_to_copy: Option<Anchor>,
+    repairs: AnchorRepairs,
     chain: Chain,
     replay: Replay,
     /// The search behind a damaged record, until it has ended.
@@ -59,7 +60,7 @@ impl Mount {
     pub fn new(core: Core) -> Self {
         Self {
             stage: Stage::NotStarted,
-            anchor_to_copy: None,
+            repairs: AnchorRepairs::default(),
             chain: Chain::new(core.journal.head),
             replay: Replay::default(),
             behind: None,
@@ -144,10 +145,12 @@ impl Mount {
                 self.chain.on_read(index, done.result);
                 self.advance()
             }
-            (Io::Mount { index: FLUSH }, Stage::Flush) => {
+            (Io::Mount { index: FLUSH | REPAIR }, Stage::Flush) => {
                 done.as_write()?;
-                if core.device.is_zoned() {
-                    zoned::settle(core, self.anchor_to_copy);
+                if let Some((offset, anchor)) = self.repairs.blocks.pop() {
+                    core.write(Io::Mount { index: REPAIR }, offset, anchor, true);
+                } else if core.device.is_zoned() {
+                    zoned::settle(core, self.repairs.append);
                     self.stage = Stage::SettlingZones;
                 } else {
                     self.finish();
@@ -164,8 +167,8 @@ impl Mount {
         if !reads.is_complete() {
             return Ok(());
         }
-        let (anchor, must_copy) = reads.choose(core)?;
-        self.anchor_to_copy = must_copy.then_some(anchor);
+        let (anchor, repairs) = reads.choose(core)?;
+        self.repairs = repairs;
         self.chain = Chain::new(Head {
             segment: anchor.journal.segment,
             block: anchor.journal.place - core.segments.start(anchor.journal.segment),

@@ -92,6 +92,8 @@ pub(crate) struct Chosen {
     pub anchor: Anchor,
     /// Copies that are damaged.
     pub damaged: [bool; 4],
+    /// For each copy that is damaged or older than the other one of its parity, that other one.
+    pub replacements: [Option<Anchor>; 4],
 }
 
 impl Anchor {
@@ -210,7 +212,10 @@ pub(crate) fn choose(blocks: [Option<&[u8]>; 4], region: &Region) -> Result<Chos
     let newest = found.iter().flatten().max_by_key(|a| a.checkpoint);
     let anchor = *newest.expect("one of each number is whole");
     let damaged = [0, 1, 2, 3].map(|i: usize| found[i].is_none());
-    Ok(Chosen { anchor, damaged })
+    let number = |i: usize| found[i].map(|anchor| anchor.checkpoint);
+    let replacements =
+        [0, 1, 2, 3].map(|i: usize| found[i ^ 2].filter(|_| number(i) < number(i ^ 2)));
+    Ok(Chosen { anchor, damaged, replacements })
 }
 
 const _: () = assert!(BLOCK as usize == BLOCK_SIZE);

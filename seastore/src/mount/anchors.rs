@@ -4,6 +4,10 @@
 //! twice, the newest last. A crash damages at most the last block of such a zone, because a mount that finds it damaged
 //! continues in the other zone. Two bad blocks at the end are therefore corruption, and an older anchor might precede
 //! acknowledged writes.
+//!
+//! The store reuses every segment that the chosen checkpoint does not need, so no later mount may choose another one.
+//! After a crash between the two copies of an anchor, one bad block would change the choice in either direction. The
+//! mount therefore restores both copies before it ends ([`AnchorRepairs`]).
 
 use crate::core::Core;
 use crate::device::{Io, Zones};
@@ -20,6 +24,15 @@ pub(super) struct AnchorReads {
     /// The four anchors, or the tails of the two zones. One that cannot be read counts as damaged.
     bufs: [Option<Bytes>; 4],
     in_flight: usize,
+}
+
+/// The anchors that a mount writes, after its flush has made the intact ones durable.
+#[derive(Default)]
+pub(super) struct AnchorRepairs {
+    /// The device offsets and the contents of blocks to overwrite.
+    pub blocks: Vec<(u64, Bytes)>,
+    /// On a zoned device, the anchor to append twice.
+    pub append: Option<Anchor>,
 }
 
 impl AnchorReads {
@@ -50,8 +63,8 @@ impl AnchorReads {
         self.in_flight == 0
     }
 
-    /// Returns the newest anchor, and whether it has to be copied to the other zone. Records the damaged ones in `core`.
-    pub fn choose(&self, core: &mut Core) -> Result<(Anchor, bool), StoreError> {
+    /// Returns the newest anchor, and what has to be written so that it remains the newest. Records the damaged ones in `core`.
+    pub fn choose(&self, core: &mut Core) -> Result<(Anchor, AnchorRepairs), StoreError> {
         let sb = &core.config.superblock;
         let region = Region {
             store: sb.store_uuid,
@@ -75,7 +88,14 @@ impl AnchorReads {
                 .zip(chosen.damaged)
                 .filter_map(|(at, is_damaged)| is_damaged.then_some(at)),
         );
-        Ok((chosen.anchor, false))
+        let replace = |i: usize| {
+            let anchor = chosen.replacements[i]?;
+            Some((offsets[i], anchor.encode_as(&region.store, region.shard, i as u16 % 2)))
+        };
+        Ok((
+            chosen.anchor,
+            AnchorRepairs { blocks: (0..4).filter_map(replace).collect(), append: None },
+        ))
     }
 
     fn choose_in_zones(
@@ -83,8 +103,9 @@ impl AnchorReads {
         zones: &mut Zones,
         region: &Region,
         bad: &mut Vec<u64>,
-    ) -> Result<(Anchor, bool), StoreError> {
+    ) -> Result<(Anchor, AnchorRepairs), StoreError> {
         let mut newest: Option<(u32, Anchor)> = None;
+        let mut has_two_copies = false;
         let mut ends_well = [true; ANCHOR_ZONES as usize];
         for zone in 0..ANCHOR_ZONES as u32 {
             let (offset, blocks) = tail(zones, zone);
@@ -102,6 +123,7 @@ impl AnchorReads {
                 };
                 bad_at_end = 0;
                 if newest.is_none_or(|(_, newest)| newest.checkpoint <= anchor.checkpoint) {
+                    has_two_copies = newest == Some((zone, anchor));
                     newest = Some((zone, anchor));
                 }
             }
@@ -122,7 +144,8 @@ impl AnchorReads {
         // A last block that a crash has torn is no finding, and neither is anything in the other zone.
         let (start, last) = (zones.offset(zone), at as u64 * BLOCK - BLOCK);
         bad.retain(|offset| (start..start + last).contains(offset));
-        Ok((anchor, !goes_on))
+        let append = (!goes_on || !has_two_copies).then_some(anchor);
+        Ok((anchor, AnchorRepairs { blocks: Vec::new(), append }))
     }
 }
 

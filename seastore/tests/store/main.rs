@@ -1,6 +1,7 @@
 //! The store on a virtual disk: against a model, across crashes, with faults, full, old.
 
 mod age;
+mod anchors;
 mod behind;
 mod bulk;
 mod common;
