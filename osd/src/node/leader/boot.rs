@@ -32,6 +32,12 @@ const STOP_WAIT: Duration = Duration::from_millis(700);
 const KEYS_INTERVAL: Duration = Duration::from_secs(5);
 const KEYS_RETRY: Duration = Duration::from_secs(2);
 
+/// A zoned store whose format could not be raised refuses large values, so its OSD must count as one of an earlier release.
+fn release_feature(superblock: &seastore::Superblock) -> u64 {
+    let is_old = superblock.zones.is_some() && !superblock.large_values;
+    if is_old { 0 } else { messenger::messages::internal::RELEASE_0_3 }
+}
+
 #[derive(Debug, Default)]
 pub struct Boot {
     started: bool,
@@ -224,7 +230,7 @@ impl Leader {
                 | features::SPLITS
                 | super::NEW_FEATURES & !core.withheld_features
                 | features::MERGES
-                | messenger::messages::internal::RELEASE_0_3,
+                | release_feature(&core.config.superblock),
             store_shards: core.config.superblock.shards as u32,
             space,
             hostname: core.config.hostname.clone(),
