@@ -359,6 +359,31 @@ impl Check {
             }
         }
         self.shares.push(Shares { group, present, left: present });
+        self.check_homes(core, group, value);
+    }
+
+    /// The sweep overwrites a vacant home, so it must belong to nothing else.
+    fn check_homes(&mut self, core: &Core, number: u64, value: &[u8]) {
+        let (group, first) = (group_of(value), number * GROUP);
+        let homes = group.homes();
+        if !homes.is_sound(&|index| group.place(index), |place| core.segments.of(place)) {
+            return self.report(Finding::new(format!(
+                "the homes of the blocks from {first:#x} on are invalid"
+            )));
+        }
+        for index in 0..GROUP as u8 {
+            let home = homes.home(index).filter(|home| group.place(index) != Some(*home));
+            if let Some(home) = home
+                && home < core.segments.end()
+                && !self.places.set(home.into())
+            {
+                let text = format!(
+                    "the home of block {:#x} is where another block lies",
+                    first + u64::from(index)
+                );
+                self.report(Finding::new(text).at(core.device_offset(home)));
+            }
+        }
     }
 
     // -- omaps ----------------------------------------------------------------------------------

@@ -1,18 +1,14 @@
 //! The cleaner frees segments by moving their live blocks elsewhere.
 //!
-//! Blocks come from two sources: the segments that are being cleaned (`victim`), and scattered ranges that are written
-//! contiguously (`gather`). Only one source is active at a time. The blocks are appended to cold segments (`cold`), and
-//! once that is durable, a `Move` in the journal gives up their old places. A crash at any moment therefore finds each
-//! block in one of the two places. docs/design/0003-seastore.md#cleaner
+//! It reads the segments that it has chosen (`victim`), and appends their live blocks to cold segments (`cold`). Once that
+//! is durable, a `Move` in the journal gives up their old places. A crash at any moment therefore finds each block in one
+//! of the two places. docs/design/0003-seastore.md#cleaner
 
 mod cold;
-mod gather;
-mod scattered;
+
 mod victim;
 
-pub(crate) use cold::LiveBlock;
-pub(crate) use gather::BLOCKS_MAX as GATHER_BLOCKS_MAX;
-
+use crate::cold_stream::{ColdStream, RECORD_BLOCKS};
 use crate::core::{Core, RESERVE_CLEANER, RESERVE_FREEING, Waiter};
 use crate::device::Completion;
 use crate::format::BLOCK;
@@ -20,9 +16,8 @@ use crate::meta::change::{Change, Moved};
 use crate::meta::touch::{Needs, Toucher};
 use crate::tree::pages::PageId;
 use bytes::Bytes;
-use cold::{ColdRecord, ColdWriter, Order, RECORD_BLOCKS};
-use gather::Gatherer;
-use types::HObject;
+use cold::{ColdRecord, ColdWriter};
+
 use types::node::IoError;
 use victim::Victim;
 
@@ -68,7 +63,7 @@ impl PageWait {
 #[derive(Default)]
 pub(crate) struct Cleaner {
     victims: Vec<Victim>,
-    gatherer: Gatherer,
+
     cold: ColdWriter,
     pages: PageWait,
 }
@@ -133,12 +128,10 @@ impl Cleaner {
     /// Returns whether there is more to do without waiting.
     fn run_round(&mut self, core: &mut Core) -> bool {
         let mut has_progressed = self.apply_moves(core);
-        if self.is_gathering() {
-            return self.gatherer.step(core, &mut self.cold) || has_progressed;
-        }
+
         has_progressed |= self.step_victims(core);
         for stream in 0..2 {
-            has_progressed |= self.cold.write_record(core, stream, Order::ByVictim, false);
+            has_progressed |= self.cold.write_record(core, stream, false);
         }
         has_progressed || core.needs_cleaning() && self.choose_victim(core) || self.write_rest(core)
     }
@@ -251,7 +244,7 @@ impl Cleaner {
             let s = &core.segments.all[segment as usize];
             live[s.cold as usize] += s.live;
         }
-        let wanted = self.cold.segments_for(live, core.segments.blocks());
+        let wanted = self.cold.segments_for(live, &core.segments);
         let reserve = RESERVE_CLEANER + RESERVE_FREEING;
         wanted < reserve && core.checkpoint_segments() + wanted < core.segments.free_count()
     }
@@ -293,8 +286,11 @@ impl Cleaner {
 
     /// Without `has_pages` some page is unreadable, and the blocks that depend on it stay where they are.
     fn apply_record(&mut self, core: &mut Core, record: &ColdRecord, has_pages: bool) {
-        let order = if self.is_gathering() { Order::AsGiven } else { Order::ByVictim };
-        let changes: Vec<&[Moved]> = order.changes(&core.segments, &record.moves).collect();
+        // The addresses of a change ascend, and its blocks are from one victim.
+        let follows = |a: &Moved, b: &Moved| {
+            a.laddr < b.laddr && core.segments.of(a.from) == core.segments.of(b.from)
+        };
+        let changes: Vec<&[Moved]> = record.moves.chunk_by(follows).collect();
         let mut to = record.to;
         for moves in changes {
             if has_pages {
@@ -317,39 +313,9 @@ impl Cleaner {
         core.segments.reader_left(core.segments.of(record.to));
     }
 
-    pub fn is_gathering(&self) -> bool {
-        self.gatherer.is_active()
-    }
-
-    /// Whether blocks of this segment are being gathered.
-    pub fn gathers_from(&self, segment: u32) -> bool {
-        self.gatherer.has_pinned(segment)
-    }
-
-    /// Whether [`Cleaner::gather`] may be called with this many blocks.
-    pub fn may_gather(&self, core: &Core, blocks: usize) -> bool {
-        self.victims.is_empty() && self.gatherer.may_gather(core, &self.cold, blocks)
-    }
-
-    /// Records a read of `blocks` blocks that took `requests` device requests. Returns whether to gather its blocks.
-    pub fn wants_to_gather(
-        &mut self,
-        core: &Core,
-        range: (&HObject, u64),
-        blocks: usize,
-        requests: usize,
-    ) -> bool {
-        let wants = self.gatherer.is_scattered_again(range, blocks, requests)
-            && self.may_gather(core, blocks);
-        if wants {
-            self.gatherer.forget(range);
-        }
-        wants
-    }
-
-    /// Writes verified blocks contiguously, in the order given.
-    pub fn gather(&mut self, core: &mut Core, blocks: Vec<LiveBlock>) {
-        self.gatherer.gather(core, &mut self.cold, blocks);
+    /// A stream that others may append to while no segment is being cleaned.
+    pub fn first_stream(&mut self) -> &mut ColdStream {
+        self.cold.first_stream()
     }
 }
 

@@ -70,9 +70,11 @@ impl Core {
         let (own, count) = (sb.segment_count() as u32, layout.group_segments());
         let mut segments = Segments::new(own, count, segment_bytes, sb.segment_stride());
         segments.zoned = sb.zones.is_some();
+        let mut meta = Meta::new(Pager::new(config.cache_budget()));
+        meta.keeps_homes = sb.is_extended && sb.zones.is_none();
         Self {
             config,
-            meta: Meta::new(Pager::new(config.cache_budget())),
+            meta,
             segments,
             journal: Journal::new(sb.store_uuid, config.shard, config.nonce, layout, segment_bytes),
             device: Device::new(sb, config.shard),

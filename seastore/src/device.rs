@@ -78,11 +78,13 @@ pub(crate) enum RelocationIo {
         to: u32,
     },
     /// A read of the batch's blocks from this index on.
-    InPlaceRead {
+    SweepRead {
         first: usize,
     },
-    InPlaceWrite,
-    InPlaceFlush,
+    HomeWrite,
+    /// A write of a record of gathered blocks.
+    SweepAppend,
+    SweepFlush,
 }
 
 impl Io {
@@ -91,7 +93,7 @@ impl Io {
         matches!(
             self,
             Self::Read { is_bulk: true, .. }
-                | Self::Relocation(RelocationIo::InPlaceRead { .. } | RelocationIo::InPlaceWrite)
+                | Self::Relocation(RelocationIo::SweepRead { .. } | RelocationIo::HomeWrite)
         )
     }
 }

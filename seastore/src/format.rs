@@ -27,10 +27,10 @@ pub const FORMAT_VERSION_ZONED: u32 = 8;
 pub const FORMAT_VERSION_SHARED: u32 = 9;
 /// The format of a store whose number of shards has been changed; see [`Resharded`].
 pub const FORMAT_VERSION_RESHARDED: u32 = 10;
-/// Added to the version of a store that may hold large values; see [`Superblock::large_values`].
-const LARGE_VALUES_VERSION_STEP: u32 = 4;
+/// Added to the version of a store that may hold homes and large values; see [`Superblock::is_extended`].
+const EXTENDED_VERSION_STEP: u32 = 4;
 /// The newest version.
-const FORMAT_VERSION_MAX: u32 = FORMAT_VERSION_RESHARDED + LARGE_VALUES_VERSION_STEP;
+const FORMAT_VERSION_MAX: u32 = FORMAT_VERSION_RESHARDED + EXTENDED_VERSION_STEP;
 /// No object reaches past this many bytes (1 TiB).
 pub const OBJECT_SIZE_MAX: u64 = 1 << 40;
 /// The longest xattr value, omap value and omap header, in bytes.
@@ -63,7 +63,7 @@ const ACTIVE_ZONES_MIN: u32 = 6;
 /// |      0 |   16 | magic "kermes seastore\n"                      |
 /// |     16 |    4 | crc32c (seed !0) of bytes 20..128              |
 /// |     20 |    4 | format version: 7, 8 (zoned), 9 or 10;         |
-/// |        |      | 4 more with large values                       |
+/// |        |      | 4 more with homes and large values             |
 /// |     24 |   16 | cluster fsid                                   |
 /// |     40 |   16 | osd uuid                                       |
 /// |     56 |   16 | store uuid, new at every mkfs                  |
@@ -97,9 +97,9 @@ pub struct Superblock {
     pub zones: Option<ZoneTraits>,
     /// `None` while the store has the shards that `mkfs` made, one for each region.
     pub resharded: Option<Resharded>,
-    /// The store may hold values that are stored as data blocks, which earlier formats lack. A shard sets this when
-    /// it writes the first one. It cannot rewrite the superblock of a zoned device, so there this is set beforehand.
-    pub large_values: bool,
+    /// The store may hold homes, and values that are stored as data blocks, which earlier formats lack.
+    /// [`Superblock::upgraded`] sets this. Without it a shard records no homes, and sets it for its first large value.
+    pub is_extended: bool,
 }
 
 /// What a new store is made of.
@@ -291,22 +291,19 @@ impl Superblock {
             (None, 1) => FORMAT_VERSION,
             (None, _) => FORMAT_VERSION_SHARED,
         };
-        layout + LARGE_VALUES_VERSION_STEP * u32::from(self.large_values)
+        layout + EXTENDED_VERSION_STEP * u32::from(self.is_extended)
     }
 
     /// The superblock of the same store in the newest format. Both copies on the device must be
     /// durably replaced by it before a store is opened with it: an older program accepts a device
     /// if either copy has a version that it knows.
     pub fn upgraded(self) -> Self {
-        if self.zones.is_some() {
-            return Self { large_values: true, ..self };
-        }
-        if self.shares_segments() {
-            return self;
+        if self.zones.is_some() || self.shares_segments() {
+            return Self { is_extended: true, ..self };
         }
         let sizes = std::iter::successors(Some(self.shards), |n| (*n > 1).then_some(n / 2));
         let mut possible = sizes.filter(|group_shards| self.can_group(*group_shards));
-        Self { group_shards: possible.next().unwrap_or(1), ..self }
+        Self { group_shards: possible.next().unwrap_or(1), is_extended: true, ..self }
     }
 
     /// Returns the number of regions.
@@ -408,8 +405,8 @@ impl Superblock {
         if !(FORMAT_VERSION..=FORMAT_VERSION_MAX).contains(&version) {
             return Err(ProbeError::WrongVersion { found: version, known: FORMAT_VERSION_MAX });
         }
-        let large_values = version > FORMAT_VERSION_RESHARDED;
-        let layout = version - LARGE_VALUES_VERSION_STEP * u32::from(large_values);
+        let is_extended = version > FORMAT_VERSION_RESHARDED;
+        let layout = version - EXTENDED_VERSION_STEP * u32::from(is_extended);
         let zoned = layout == FORMAT_VERSION_ZONED;
         let resharded = (layout == FORMAT_VERSION_RESHARDED).then(|| Resharded::decode(block));
         let shared = layout == FORMAT_VERSION_SHARED || resharded.is_some();
@@ -430,7 +427,7 @@ impl Superblock {
                 capacity: u32_at(92) as u64,
                 active_max: u32_at(112),
             }),
-            large_values,
+            is_extended,
         };
         let segments_sane = match &sb.zones {
             None => {
@@ -534,7 +531,7 @@ pub fn superblock_for(params: &MkfsParams) -> Result<Superblock, MkfsError> {
         region_bytes,
         zones: params.zones,
         resharded: None,
-        large_values: false,
+        is_extended: false,
     };
     Ok(superblock.upgraded())
 }

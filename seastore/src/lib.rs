@@ -24,6 +24,7 @@ mod blob;
 mod check;
 mod checkpointer;
 mod cleaner;
+mod cold_stream;
 mod config;
 mod core;
 mod data_cache;
@@ -33,7 +34,7 @@ mod driver;
 pub mod event;
 pub mod format;
 mod garbage;
-mod in_place;
+
 mod injected_misses;
 mod joined_crc;
 mod journal;
@@ -51,6 +52,7 @@ pub mod sharing;
 mod slots;
 mod spill;
 mod store;
+mod sweep;
 #[cfg(test)]
 mod testing;
 mod tree;
@@ -67,13 +69,13 @@ pub use format::{
     MkfsError, MkfsParams, ProbeError, Superblock, mkfs_plan, probe, superblock_offsets,
     zoned_superblock_offsets,
 };
-pub use in_place::RewriteInPlace;
 pub use lost_page::{DependentSearch, HashPosition, LostPage};
 pub use miss::Miss;
 pub use report::{SpaceReport, UTILISATION_STEPS, Usage};
 pub use scan::{ObjectScan, Scanned};
 pub use spill::{ATTRIBUTE_COST_MAX, attribute_cost};
 pub use store::{Apart, LargeValue, Store};
+pub use sweep::RewriteInPlace;
 pub use txn::{
     LARGE_VALUE_BYTES_MAX, NAME_BYTES_MAX, OBJECT_SIZE_MAX, OMAP_KEY_BYTES_MAX, ObjectName,
     Transaction, TxnOp, VALUE_BYTES_MAX,

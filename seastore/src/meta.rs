@@ -30,8 +30,6 @@ use types::{HObject, PgId};
 
 /// Blocks of a group.
 pub(crate) const GROUP: u64 = 64;
-/// Blocks form an extent if this many are contiguous on the device, because such a request reads efficiently.
-pub(crate) const EXTENT_BLOCKS: u32 = 16;
 /// Blocks for which an object gets logical addresses at a time (4 MiB).
 pub(crate) const CHUNK: u32 = 1024;
 /// Removing more blocks of one object than this is left to the background.
@@ -65,6 +63,8 @@ pub(crate) struct Meta {
     /// Objects looked up and items set, moved or given up one by one, since the newest durable
     /// checkpoint; see [`Meta::replay_steps`].
     pub steps: u64,
+    /// Whether overwritten blocks keep their homes, which the store's format must allow.
+    pub keeps_homes: bool,
     current: Option<Current>,
     /// Memory of the object that was current last.
     spare: (Vec<u8>, Onode),
@@ -99,6 +99,7 @@ impl Meta {
             collections: BTreeMap::new(),
             garbage: VecDeque::new(),
             steps: 0,
+            keeps_homes: false,
             current: None,
             spare: Default::default(),
             scratch: Vec::new(),
@@ -271,17 +272,6 @@ impl Meta {
         self.block(laddr).ok()?.map(|(place, _, _)| place)
     }
 
-    /// Whether the block at `place` is in line with another one, an extent's length or two away.
-    pub fn is_in_extent(&self, laddr: u64, place: u32) -> bool {
-        let is_in_line = |distance: i32| {
-            let (other, _, _) = self.block(laddr.checked_add_signed(distance.into())?).ok()??;
-            Some(place.checked_add_signed(distance)? == other)
-        };
-        [1, -1, 2, -2]
-            .into_iter()
-            .any(|steps| is_in_line(steps * EXTENT_BLOCKS as i32) == Some(true))
-    }
-
     /// Shows place and checksum of `blocks` blocks from `laddr` on; `None` for those that are not
     /// there.
     pub fn blocks(
@@ -322,10 +312,15 @@ impl Meta {
         // Nearly all writes replace blocks that are there: eight bytes each, in place.
         let mut done = 0;
         let mut born = 0;
+        let leaving = u64::MAX >> (GROUP as usize - crcs.len()) << first;
+        let keeps_homes = self.keeps_homes && leaving != u64::MAX;
         let (spot, key) = (self.lba_spots.of(number), key::lba_key(number));
         self.lba.update(&mut self.pager, spot, &key, |bytes| {
+            if group_of(bytes).changes_homes(leaving, keeps_homes) {
+                return;
+            }
             for (i, crc) in crcs.iter().enumerate() {
-                let old = group_of(bytes).get((first + i) as u8).map(|b| b.place);
+                let old = group_of(bytes).place((first + i) as u8);
                 let Some(old) = old else { return };
                 set_in_place(bytes, (first + i) as u8, place + i as u32, *crc);
                 segments.kill(old);
@@ -337,6 +332,11 @@ impl Meta {
             return;
         }
         let mut group = self.group(number);
+        for index in (first + done..first + crcs.len()).filter(|_| keeps_homes) {
+            if let Some(old) = group.get(index as u8) {
+                group.keep_home(index as u8, old.place, |place| segments.of(place));
+            }
+        }
         for (i, crc) in crcs.iter().enumerate().skip(done) {
             match group.get((first + i) as u8) {
                 Some(old) => segments.kill(old.place),
@@ -577,16 +577,32 @@ impl Meta {
         }
     }
 
-    pub fn move_blocks(&mut self, to: u32, moves: &[Moved], segments: &mut Segments) {
+    /// Moves blocks to consecutive places from `to` on, where their contents have been written.
+    ///
+    /// A block that has left its old place meanwhile stays where it is, and the new place may become its home.
+    fn move_blocks(&mut self, to: u32, moves: &[Moved], segments: &mut Segments) {
         self.steps += moves.len() as u64;
+        let mut outdated = Vec::new();
         for (to, moved) in (to..).zip(moves) {
             let (number, index) = (moved.laddr / GROUP, (moved.laddr % GROUP) as u8);
-            let now = self.group_ref(number).expect(RESIDENT).and_then(|group| group.get(index));
-            if let Some(block) = now.filter(|b| b.place == moved.from) {
-                self.update_block(moved.laddr, to, block.crc);
-                segments.kill(moved.from);
-                segments.birth(to);
+            let Some(group) = self.group_ref(number).expect(RESIDENT) else { continue };
+            let Some(block) = group.get(index) else { continue };
+            if block.place != moved.from {
+                outdated.extend(self.keeps_homes.then_some((number, index, to)));
+                continue;
             }
+            let is_last_anchor = group.changes_homes(1 << index, false);
+            self.update_block(moved.laddr, to, block.crc);
+            segments.kill(moved.from);
+            segments.birth(to);
+            if is_last_anchor {
+                self.store_group(number, &self.group(number));
+            }
+        }
+        for (number, index, place) in outdated {
+            let mut group = self.group(number);
+            group.keep_home(index, place, |place| segments.of(place));
+            self.store_group(number, &group);
         }
     }
 
@@ -816,7 +832,7 @@ impl Meta {
 }
 
 /// What an object is found by, together with others.
-fn number_of(o: &HObject) -> u64 {
+pub(crate) fn number_of(o: &HObject) -> u64 {
     let other = (o.pool.0 as u64) << 32 ^ o.snap.0.rotate_right(16);
     // The chunks of an erasure-coded object share its hash, and differ at the ends of their names.
     let name_end = o.name.as_bytes().last_chunk().map_or(0, |end| u64::from_le_bytes(*end));

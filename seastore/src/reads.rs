@@ -7,6 +7,8 @@
 mod plan;
 mod value_cache;
 
+pub(crate) use plan::GAP_BLOCKS_MAX;
+
 use crate::core::{Core, FetchError, Waiter};
 use crate::device::{FetchKey, Io};
 use crate::event::{Piece, ReadData, ReadError, StoreEvent};
@@ -49,26 +51,12 @@ pub(crate) struct ReadRequest {
     pub purpose: Purpose,
 }
 
-/// The blocks that a successful read got from the device.
+/// What a successful read has cost the device.
 pub(crate) struct DeviceRead<'a> {
     pub object: &'a HObject,
     pub offset: u64,
-    plan: &'a Plan,
-}
-
-impl DeviceRead<'_> {
-    pub fn block_count(&self) -> usize {
-        self.plan.device_block_count()
-    }
-
-    pub fn requests(&self) -> usize {
-        self.plan.request_count()
-    }
-
-    /// The logical address, place, checksum and contents of each block, in the object's order.
-    pub fn blocks(&self) -> impl Iterator<Item = (u64, u32, u32, Bytes)> {
-        self.plan.device_blocks()
-    }
+    pub blocks: usize,
+    pub requests: usize,
 }
 
 enum State {
@@ -192,14 +180,14 @@ impl Reads {
         None
     }
 
-    /// Takes the result of request number `index` of a read. If that completes a read of [`Purpose::Gather`], its blocks
-    /// are shown to `offer`.
+    /// Takes the result of request number `index` of a read. If that completes a read of [`Purpose::Gather`], its cost
+    /// is reported to `offer`.
     pub fn on_io(
         &mut self,
         core: &mut Core,
         (id, index): (u64, usize),
         result: Result<Bytes, IoError>,
-        offer: impl FnOnce(&mut Core, &DeviceRead<'_>),
+        offer: impl FnOnce(&DeviceRead<'_>),
     ) {
         // A failure of the shard has ended all reads.
         let Some(PendingRead { request, state: State::Reading { plan, in_flight, error } }) =
@@ -233,10 +221,13 @@ impl Reads {
         };
         let result = error.map_or_else(|| plan.assemble(core, &request), Err);
         if result.is_ok() && request.purpose == Purpose::Gather {
-            offer(
-                core,
-                &DeviceRead { object: &request.object, offset: request.offset, plan: &plan },
-            );
+            let (blocks, requests) = (plan.device_block_count(), plan.request_count());
+            offer(&DeviceRead {
+                object: &request.object,
+                offset: request.offset,
+                blocks,
+                requests,
+            });
         }
         self.recycle(plan);
         self.deliver(core, request.token, request.purpose, result);
@@ -362,8 +353,8 @@ mod tests {
             panic!("not a read");
         };
         let mut offered = None;
-        reads.on_io(&mut rig.core, (read, index), result, |_, read| {
-            offered = Some((read.requests(), read.blocks().count()))
+        reads.on_io(&mut rig.core, (read, index), result, |read| {
+            offered = Some((read.requests, read.blocks))
         });
         assert_eq!((offered, rig.core.segments.get(0).readers), (Some((1, 4)), 0));
         let Some(StoreEvent::ReadDone { token: 9, result: Ok(data) }) = rig.core.events.pop()

@@ -1,120 +1,114 @@
 //! All background movement of data blocks, behind one interface.
 //!
-//! Three mechanisms move blocks: the [`Cleaner`] frees segments and gathers scattered ranges, and [`InPlace`] returns
-//! small overwrites to their previous places. They do not know each other, and the rest of the store knows only the
-//! [`Relocator`]. It reports overwrites and scattered reads here, and calls two steps in each loop iteration.
+//! The [`Sweeper`] moves the blocks of objects, to keep those contiguous. The [`Cleaner`] moves the blocks of segments, to
+//! free those. They do not know each other, and the rest of the store knows only the [`Relocator`]. It reports writes
+//! and large reads here, and calls two steps in each loop iteration.
+//!
+//! A zoned device has no homes, and no active zone to spare. There the sweep only gathers what is read repeatedly, into a
+//! stream of the cleaner, which pauses meanwhile.
 
-use crate::cleaner::{Cleaner, GATHER_BLOCKS_MAX, LiveBlock};
+use crate::cleaner::Cleaner;
+use crate::cold_stream::ColdStream;
 use crate::config::StoreConfig;
 use crate::core::Core;
-use crate::device::{Completion, RelocationIo};
-use crate::in_place::{Destination, Displaced, InPlace, RewriteInPlace};
-use crate::meta::change::{Moved, WrittenRun};
+use crate::device::{Completion, FetchKey, RelocationIo};
 use crate::reads::{DeviceRead, Reads};
-use bytes::Bytes;
-use types::Instant;
-
-/// The backlog of blocks to rewrite in place takes at most this fraction of the cache's size, in addition to the cache.
-const BACKLOG_PART: usize = 64;
+use crate::sweep::{self, RewriteInPlace, Sweeper};
+use std::ops::Range;
+use types::{HObject, Instant};
 
 pub(crate) struct Relocator {
     cleaner: Cleaner,
-    in_place: InPlace,
+    sweeper: Sweeper,
+    /// For gathered blocks, which outlive those that the cleaner moves. `None` on a zoned device.
+    stream: Option<ColdStream>,
 }
 
 impl Relocator {
     pub fn new(config: &StoreConfig) -> Self {
-        let in_place =
-            InPlace::new(config.superblock.zones.is_some(), config.cache_budget() / BACKLOG_PART);
-        Self { cleaner: Cleaner::default(), in_place }
-    }
-
-    pub fn set_cache_budget(&mut self, bytes: usize) {
-        self.in_place.set_budget(bytes / BACKLOG_PART);
+        let stream = config.superblock.zones.is_none().then(ColdStream::default);
+        let sweeps = stream.is_some() && !config.salvage;
+        let sweeper =
+            Sweeper::new(if sweeps { RewriteInPlace::default() } else { RewriteInPlace::Never });
+        Self { cleaner: Cleaner::default(), sweeper, stream }
     }
 
     pub fn set_policy(&mut self, policy: RewriteInPlace) {
-        self.in_place.set_policy(policy);
+        if self.stream.is_some() {
+            self.sweeper.set_option(policy);
+        }
     }
 
     pub fn on_time(&mut self, core: &Core, now: Instant) {
-        self.in_place.on_time(core, now);
+        self.sweeper.on_time(core, now);
     }
 
     /// When a step is due even if nothing else happens.
-    pub fn wake_at(&self, core: &Core) -> Instant {
-        self.in_place.wake_at(core)
+    pub fn wake_at(&self) -> Instant {
+        self.sweeper.wake_at()
     }
 
     /// The blocks that wait to be rewritten in place.
     pub fn backlog_blocks(&self) -> u64 {
-        self.in_place.blocks()
+        self.sweeper.blocks()
     }
 
-    /// Called before `run`, which is a part of a write of `write_blocks` blocks, replaces the blocks at its addresses.
-    pub fn on_overwrite(&mut self, core: &Core, run: &WrittenRun, write_blocks: u32) {
-        self.in_place.on_overwrite(core, run, write_blocks);
+    /// Called before `blocks` of an object of `size` bytes are written.
+    pub fn on_write(&mut self, core: &mut Core, object: &HObject, blocks: Range<u32>, size: u64) {
+        self.sweeper.on_write(core, object, blocks, size);
     }
 
     /// Called when a read that allows gathering has succeeded.
-    pub fn on_read(&mut self, core: &mut Core, read: &DeviceRead<'_>) {
-        if self.cleaner.wants_to_gather(
-            core,
-            (read.object, read.offset),
-            read.block_count(),
-            read.requests(),
-        ) {
-            let blocks =
-                read.blocks().map(|(laddr, place, crc, data)| live_block(laddr, place, crc, data));
-            self.cleaner.gather(core, blocks.collect());
-        }
+    pub fn on_read(&mut self, read: &DeviceRead<'_>) {
+        self.sweeper.on_large_read(read.object, read.offset, read.blocks, read.requests);
     }
 
     /// The step before the journal record of a loop iteration is written, so that its moves share that record.
-    pub fn step_before_commit(&mut self, core: &mut Core) {
-        if let Some((blocks, destination)) = self.in_place.take_finished_batch(core) {
-            match destination {
-                Destination::Homes { .. } => {
-                    self.in_place
-                        .move_home(core, &blocks, |segment| self.cleaner.gathers_from(segment));
-                }
-                Destination::Cleaner => self.gather_displaced(core, blocks),
-            }
-            core.reap_segments();
+    pub fn step_before_commit(&mut self, core: &mut Core, reads: &Reads) {
+        if let Some(stream) = &mut self.stream
+            && stream.segment().is_some()
+            && !sweep::has_slack(core)
+        {
+            stream.close(&mut core.segments);
         }
-        self.cleaner.step(core);
+        self.sweeper.commit(core);
+        self.step_cleaner(core);
+        let stream = self.stream.as_mut().unwrap_or(self.cleaner.first_stream());
+        self.sweeper.start_batch(core, stream, || reads.in_flight());
     }
 
     /// The step after that record, for requests that clients must not wait for.
     pub fn step_after_commit(&mut self, core: &mut Core, reads: &Reads) {
-        if !core.is_ready() {
-            return;
+        if core.is_ready() {
+            let stream = self.stream.as_mut().unwrap_or(self.cleaner.first_stream());
+            self.sweeper.submit(core, stream, |read| reads.is_pending(read));
         }
-        if let Some(count) = self.in_place.take_allowance(core) {
-            let may_gather = self.cleaner.may_gather(core, 0);
-            self.in_place.start_rewriting(core, count, || reads.in_flight());
-            if !may_gather {
-                self.in_place.forget_homeless();
-            } else if !self.cleaner.is_gathering() {
-                self.in_place.start_gathering(core, count.min(GATHER_BLOCKS_MAX));
-            }
-        }
-        self.in_place.submit_requests(core, |read| reads.is_pending(read));
     }
 
-    /// Called when a checkpoint has ended, which makes more segments eligible for cleaning.
-    pub fn on_checkpoint(&mut self, core: &mut Core) {
-        self.cleaner.step(core);
+    /// Also called when a checkpoint has ended, which makes more segments eligible for cleaning.
+    pub fn step_cleaner(&mut self, core: &mut Core) {
+        if self.stream.is_some() || !self.sweeper.has_batch() {
+            self.cleaner.step(core);
+        }
     }
 
     /// Trims the page cache, unless some step is collecting its pages.
     pub fn evict_pages(&self, core: &mut Core) {
-        self.cleaner.evict_pages(core);
+        if !self.sweeper.holds_pages() {
+            self.cleaner.evict_pages(core);
+        }
     }
 
     /// Called when a fetch for [`crate::core::Waiter::Cleaner`] has ended.
     pub fn on_fetched(&mut self, core: &mut Core) {
         self.cleaner.on_fetched(core);
+    }
+
+    /// Called when a fetch for [`crate::core::Waiter::Sweep`] has ended.
+    pub fn on_sweep_page(&mut self, key: FetchKey, is_readable: bool) {
+        if let (FetchKey::Page(id), false) = (key, is_readable) {
+            self.sweeper.on_unreadable_page(id);
+        }
     }
 
     pub fn on_io(&mut self, core: &mut Core, io: RelocationIo, done: Completion) {
@@ -125,25 +119,10 @@ impl Relocator {
             RelocationIo::ColdWrite { stream, to } => {
                 self.cleaner.on_cold_written(core, stream, to, &done)
             }
-            RelocationIo::InPlaceRead { first } => self.in_place.on_read(first, done.result.ok()),
-            RelocationIo::InPlaceWrite | RelocationIo::InPlaceFlush => {
-                self.in_place.on_written(core, &done)
+            RelocationIo::SweepRead { first } => self.sweeper.on_read(first, done.result.ok()),
+            RelocationIo::HomeWrite | RelocationIo::SweepAppend | RelocationIo::SweepFlush => {
+                self.sweeper.on_written(core, &done)
             }
         }
     }
-
-    /// Gathers those of `blocks` that have been read and verified.
-    fn gather_displaced(&mut self, core: &mut Core, mut blocks: Vec<Displaced>) {
-        if self.cleaner.may_gather(core, blocks.len()) {
-            blocks.sort_unstable_by_key(|block| block.laddr);
-            let live = |Displaced { laddr, place, crc, data, .. }| {
-                Some(live_block(laddr, place, crc, data?))
-            };
-            self.cleaner.gather(core, blocks.into_iter().filter_map(live).collect());
-        }
-    }
-}
-
-fn live_block(laddr: u64, place: u32, crc: u32, data: Bytes) -> LiveBlock {
-    LiveBlock { moved: Moved { laddr, from: place }, crc, data }
 }

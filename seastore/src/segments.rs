@@ -59,8 +59,8 @@ pub(crate) struct Segment {
     pub broken: bool,
     /// The shard owns it according to its journal, including records that are not durable yet.
     pub owned: bool,
-    /// How often it has been freed since the mount.
-    pub generation: u32,
+    /// The journal's sequence when a block last returned to its home here.
+    pub returned_at: u64,
 }
 
 impl Segment {
@@ -126,7 +126,7 @@ impl Segments {
             cleaning: false,
             broken: false,
             owned: false,
-            generation: 0,
+            returned_at: 0,
         };
         Self {
             all: (0..count).map(|i| Segment { owned: i < own, ..blank }).collect(),
@@ -330,7 +330,7 @@ impl Segments {
             let s = &mut self.all[i as usize];
             if s.is_reapable(journal_start) {
                 s.visits = 0;
-                s.generation = s.generation.wrapping_add(1);
+
                 s.usage = if s.broken { Use::Broken } else { Use::Free };
                 if !s.broken {
                     self.stale.push_back(i);
@@ -379,7 +379,8 @@ impl Segments {
             if u > 0.97 {
                 continue;
             }
-            let age = (sequence - s.last_sequence.min(sequence)) as f64 + 1.0;
+            // Holes that the sweep keeps filling are young, however old their segment is.
+            let age = sequence.saturating_sub(s.last_sequence.max(s.returned_at)) as f64 + 1.0;
             // What died since it was filled tells how fast the rest dies.
             let gone = 1.0 - u;
             let score = gone * gone * age / (u * -u.ln());

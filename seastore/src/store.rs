@@ -16,13 +16,13 @@ use crate::event::{
     IoCompletion, ReadError, ReadStart, StoreEffect, StoreError, StoreEvent, SubmitError,
 };
 use crate::format::BLOCK;
-use crate::in_place::RewriteInPlace;
 use crate::injected_misses::InjectedMisses;
 use crate::miss::{Miss, MissKind};
 use crate::mount::Mount;
 use crate::reads::{Purpose, ReadRequest, Reads};
 use crate::relocator::Relocator;
 use crate::sharing::{Exchange, ToBroker, ToShard};
+use crate::sweep::RewriteInPlace;
 use crate::tree::pages::Pages;
 use crate::txn::Transaction;
 use crate::write_queue::WriteQueue;
@@ -121,7 +121,6 @@ impl Store {
         let core = self.phase.core_mut();
         if core.config.cache_bytes != bytes {
             core.set_cache_bytes(bytes);
-            self.relocator.set_cache_budget(core.config.cache_budget());
         }
     }
 
@@ -142,7 +141,7 @@ impl Store {
 
     /// When [`Store::end_of_turn`] is due even if nothing else happens.
     pub fn wake_at(&self) -> Instant {
-        self.relocator.wake_at(self.core())
+        self.relocator.wake_at()
     }
 
     /// Whether now is a good time to start an operation that writes. While it is not, hold new operations back until
@@ -198,8 +197,8 @@ impl Store {
         )
     }
 
-    /// As [`Store::read`]. A range that takes many requests for the second time is then written contiguously, if
-    /// the store has the free space and is not cleaning.
+    /// As [`Store::read`]. A range that takes many requests for the second time is then made contiguous, once
+    /// the store is not cleaning.
     pub fn read_and_gather(
         &mut self,
         o: &HObject,
@@ -275,7 +274,7 @@ impl Store {
         let core = self.phase.core_mut();
         self.exchange.finish_handovers(core);
         self.queue.step(core, &mut self.reads, &mut self.relocator);
-        self.relocator.step_before_commit(core);
+        self.relocator.step_before_commit(core, &self.reads);
         garbage::step(core);
         if may_close_record(core) {
             core.journal.close(false, &mut core.segments);
@@ -285,7 +284,7 @@ impl Store {
         self.relocator.step_after_commit(core, &self.reads);
         if self.checkpointer.step(core) {
             // There may be no request in flight whose completion would bring another loop iteration.
-            self.relocator.on_checkpoint(core);
+            self.relocator.step_cleaner(core);
             core.submit_records();
             self.checkpointer.step(core);
         }
@@ -348,9 +347,8 @@ impl Store {
             Io::Superblock => core.on_superblock_written(&done),
             Io::Checkpoint => self.checkpointer.on_io(core, &done),
             Io::Read { read, index, .. } => {
-                self.reads.on_io(core, (read, index), done.result, |core, read| {
-                    self.relocator.on_read(core, read)
-                });
+                self.reads
+                    .on_io(core, (read, index), done.result, |read| self.relocator.on_read(read));
             }
             Io::Fetch { key } => core
                 .on_fetched(key, done.result)
@@ -387,6 +385,7 @@ impl Store {
                     core.events.push(StoreEvent::Fetched { token, result });
                 }
                 Waiter::Cleaner => self.relocator.on_fetched(core),
+                Waiter::Sweep => self.relocator.on_sweep_page(arrival.key, arrival.error.is_none()),
                 Waiter::Mount => {}
             }
         }

@@ -443,7 +443,6 @@ impl Tree {
     }
 
     /// The first item from `from` on.
-    #[cfg(test)]
     #[expect(clippy::type_complexity, reason = "key and value")]
     pub fn next<'a>(
         &self,

@@ -264,7 +264,7 @@ fn prepare(
         |OnodeTooLarge(op)| SubmitError::Invalid { op, what: "too many xattrs or large values" };
     let spills =
         Spills::plan(&core.meta, ops, superblock.segment_bytes as usize).map_err(too_large)?;
-    if spills.is_empty() || superblock.large_values {
+    if spills.is_empty() || superblock.is_extended {
         return Ok(Some(spills));
     }
     if superblock.zones.is_some() {

@@ -3,7 +3,7 @@
 //! The segment is read from its start, a step at a time. Its records say which logical addresses were written there,
 //! and the LBA tree says which of them are still there. Those blocks are verified and passed on.
 
-use super::cold::{LiveBlock, RECORD_BLOCKS};
+use crate::cold_stream::{LiveBlock, RECORD_BLOCKS};
 use crate::core::{Core, no_object};
 use crate::device::{Io, RelocationIo};
 use crate::event::{Corrupt, StoreEvent};

@@ -12,6 +12,8 @@ pub(crate) struct Claims {
     pub cleaner: CleanerClaim,
     pub discard: DiscardClaim,
     pub handovers: Handovers,
+    /// Clients overwrite faster than the sweep moves, so new operations wait for its batch. Set by the sweep.
+    pub is_sweep_behind: bool,
     /// A caller waits until this many bytes of free segments can be written; 0 if none does. Set by admission.
     pub free_bytes_wanted: Cell<u64>,
     /// A caller waits until this many blocks are available. Set by admission.

@@ -50,6 +50,7 @@ pub(crate) enum Waiter {
     Caller(u64),
     /// The cleaner, or other background work that its next step takes up.
     Cleaner,
+    Sweep,
     Mount,
 }
 
@@ -142,6 +143,10 @@ impl Fetcher {
 
     pub fn in_flight(&self) -> usize {
         self.waiters.len()
+    }
+
+    pub fn is_reading_page(&self, id: PageId) -> bool {
+        self.waiters.contains_key(&FetchKey::Page(id))
     }
 
     pub fn is_reading_block(&self, place: u32) -> bool {

@@ -251,6 +251,7 @@ impl Core {
             && !self.format_upgrade.is_running()
             && !self.meta.pager.has_replaced()
             && !self.has_used_allowance()
+            && !self.claims.is_sweep_behind
             && !self.is_ahead_of_checkpoint()
             && self.has_segments_for(bytes)
     }
@@ -267,11 +268,20 @@ impl Core {
         self.claims.queue.bytes + bytes <= self.writable_bytes(RESERVE_CLEANER + RESERVE_FREEING)
     }
 
-    /// Whether the journal and the next checkpoint can take moves of `blocks` blocks, each of which may dirty a page.
-    pub fn has_segments_for_moves(&self, blocks: u64) -> bool {
-        let writable = self.writable_bytes_after(blocks * BLOCK, RESERVE_CLEANER + RESERVE_FREEING);
-        // A move takes less than 64 bytes, and the record may need another block for its header.
-        !self.is_overloaded() && self.claims.queue.bytes + 64 * blocks + BLOCK <= writable
+    /// Whether the journal and the next checkpoint can take the sweep's moves within one group. They free space, so
+    /// they may use [`RESERVE_FREEING`].
+    pub fn has_segments_for_moves(&self) -> bool {
+        // The group's leaf may split, and the record may need another block for its header.
+        !self.is_overloaded()
+            && self.claims.queue.bytes + 2 * BLOCK
+                <= self.writable_bytes_after(2 * BLOCK, RESERVE_CLEANER)
+    }
+
+    /// The free segments that optional work may take, because no reserve and no caller needs them.
+    pub fn spare_segments(&self) -> u64 {
+        let needed = self.claims.queue.bytes + self.claims.free_bytes_wanted.get();
+        self.writable_bytes(RESERVE_CLEANER + RESERVE_FREEING).saturating_sub(needed)
+            / self.segment_bytes()
     }
 
     /// Whether optional work may take `bytes` bytes, because no caller needs them.

@@ -31,12 +31,12 @@ impl FormatUpgrade {
         if self.writing.take() == Some(1) {
             return Some(self.write(superblock, 0));
         }
-        superblock.large_values = true;
+        superblock.is_extended = true;
         None
     }
 
     fn write(&mut self, superblock: &Superblock, copy: usize) -> SuperblockWrite {
         self.writing = Some(copy);
-        (superblock.offsets()[copy], Superblock { large_values: true, ..*superblock }.encode())
+        (superblock.offsets()[copy], Superblock { is_extended: true, ..*superblock }.encode())
     }
 }

@@ -498,12 +498,6 @@ pub(crate) fn put_move(out: &mut Vec<u8>, to: u32, moves: &[Moved]) {
         next = moved.laddr + 1;
     }
 }
-/// What [`put_move`] appends, wherever the blocks go.
-pub(crate) fn move_bytes(moves: &[Moved]) -> usize {
-    let mut out = Vec::new();
-    put_move(&mut out, 0, moves);
-    out.len()
-}
 pub(crate) fn put_collect(out: &mut Vec<u8>, steps: u32) {
     out.push(COLLECT);
     put_u32(out, steps);

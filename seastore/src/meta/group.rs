@@ -1,6 +1,9 @@
-//! Group: places, checksums and reference counts of 64 blocks, the value of the LBA tree.
+//! Group: places, checksums, reference counts and homes of 64 blocks, the value of the LBA tree.
 //! docs/formats.md#group
 
+pub(crate) mod homes;
+
+use homes::{EXTENT_BYTES, EXTENTS_MAX, Homes};
 use types::enc::{DecodeError, Reader, Result};
 
 /// Blocks per group: block `i` of group `g` has laddr `64 * g + i`.
@@ -26,6 +29,7 @@ pub(crate) struct GroupRef<'a> {
     shared: u64,
     blocks: &'a [u8],
     refs: &'a [u8],
+    homes: &'a [u8],
 }
 
 /// How many bits are set below `index`.
@@ -60,13 +64,31 @@ impl<'a> GroupRef<'a> {
         }
         let blocks = r.take("blocks", present.count_ones() as usize * BLOCK_BYTES)?;
         let refs = r.take("reference counts", shared.count_ones() as usize * REFS_BYTES)?;
+        let extents = (r.rest().len() / EXTENT_BYTES).min(EXTENTS_MAX);
+        let homes = r.take("homes", extents * EXTENT_BYTES)?;
         r.finish("group")?;
         for count in refs.chunks_exact(REFS_BYTES).map(|c| u16_at(c, 0)) {
             if count < 2 {
                 return Err(DecodeError::Invalid { what: "reference count", value: count as u64 });
             }
         }
-        Ok(Self { present, shared, blocks, refs })
+        Ok(Self { present, shared, blocks, refs, homes })
+    }
+
+    pub fn homes(&self) -> Homes {
+        Homes::decode(self.homes)
+    }
+
+    /// Whether the homes change when the consecutive blocks in `leaving` get other places. With `keeps` the places that
+    /// they leave may become homes.
+    pub fn changes_homes(&self, leaving: u64, keeps: bool) -> bool {
+        let (homes, places) = (self.homes(), |index| self.place(index));
+        homes.loses_extent(leaving, &places) || keeps && homes.gains_extent(leaving, &places)
+    }
+
+    pub fn place(&self, index: u8) -> Option<u32> {
+        has(self.present, index)
+            .then(|| u32_at(self.blocks, rank(self.present, index) * BLOCK_BYTES))
     }
 
     /// Block `index`, below 64; `None` if it has no place.
@@ -129,17 +151,19 @@ pub(crate) struct Group {
     blocks: [(u32, u32); GROUP_BLOCKS as usize],
     /// Of those shared.
     refs: [u16; GROUP_BLOCKS as usize],
+    homes: Homes,
 }
 
 impl Default for Group {
     fn default() -> Self {
-        Self { present: 0, shared: 0, blocks: [(0, 0); 64], refs: [0; 64] }
+        Self { present: 0, shared: 0, blocks: [(0, 0); 64], refs: [0; 64], homes: Homes::default() }
     }
 }
 
 impl From<GroupRef<'_>> for Group {
     fn from(stored: GroupRef<'_>) -> Self {
-        let mut group = Self { present: stored.present, shared: stored.shared, ..Self::default() };
+        let (present, shared, homes) = (stored.present, stored.shared, stored.homes());
+        let mut group = Self { present, shared, homes, ..Self::default() };
         for (index, block) in stored.iter() {
             group.blocks[index as usize] = (block.place, block.crc);
             group.refs[index as usize] = block.refs;
@@ -196,6 +220,24 @@ impl Group {
         }
     }
 
+    /// See [`Homes::keep`].
+    pub fn keep_home(&mut self, index: u8, place: u32, segment_of: impl Fn(u32) -> u32) {
+        let mut homes = self.anchored_homes();
+        homes.keep(index, place, &|index| self.place(index), segment_of);
+        self.homes = homes;
+    }
+
+    fn place(&self, index: u8) -> Option<u32> {
+        has(self.present, index).then(|| self.blocks[index as usize].0)
+    }
+
+    /// The homes that are still valid. Only those are stored.
+    fn anchored_homes(&self) -> Homes {
+        let mut homes = self.homes;
+        homes.prune(&|index| self.place(index));
+        homes
+    }
+
     /// A group without blocks needs no entry in the tree.
     pub fn is_empty(&self) -> bool {
         self.present == 0
@@ -206,6 +248,7 @@ impl Group {
         BITMAP_BYTES
             + self.present.count_ones() as usize * BLOCK_BYTES
             + self.shared.count_ones() as usize * REFS_BYTES
+            + self.anchored_homes().encoded_bytes()
     }
 
     pub fn encode_into(&self, out: &mut Vec<u8>) {
@@ -220,6 +263,7 @@ impl Group {
         for index in ones(self.shared) {
             out.extend_from_slice(&self.refs[index as usize].to_le_bytes());
         }
+        self.anchored_homes().encode_into(out);
     }
 }
 
@@ -331,7 +375,10 @@ mod tests {
             }
             let mut bytes = [&present.to_le_bytes()[..], &shared.to_le_bytes(), &rest].concat();
             if let Ok(group) = Group::decode(&bytes) {
-                prop_assert_eq!(encode(&group), &bytes[..]);
+                // Homes without an anchor are not stored again.
+                let encoded = encode(&group);
+                prop_assert_eq!(&encoded[..], &bytes[..encoded.len()]);
+                prop_assert!(!right_length || encoded.len() == bytes.len());
             }
             set_in_place(&mut bytes, index, 1, 2);
         }

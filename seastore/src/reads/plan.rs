@@ -18,7 +18,7 @@ use types::node::BLOCK_SIZE;
 /// The most blocks of one request.
 pub(super) const REQUEST_BLOCKS_MAX: u32 = 1024;
 /// The most unwanted blocks between two that share a request. A request costs about as much as they do.
-const GAP_BLOCKS_MAX: u32 = 4;
+pub(crate) const GAP_BLOCKS_MAX: u32 = 4;
 /// A block may join one of this many requests that were extended last.
 const REQUESTS_OPEN: usize = 8;
 /// The memory of a plan is worth keeping up to this many spans or blocks.
@@ -60,9 +60,8 @@ pub(super) struct Plan {
     requests: Vec<Request>,
     /// The indexes of the requests that were extended last.
     open: VecDeque<usize>,
-    /// The checksum and the logical address of each block that comes from the device.
+    /// The checksum of each block that comes from the device.
     crcs: Vec<u32>,
-    laddrs: Vec<u64>,
 }
 
 impl Plan {
@@ -95,7 +94,6 @@ impl Plan {
     }
 
     fn add_run(&mut self, core: &Core, first: u64, blocks: u32) -> Result<(), TreeError> {
-        let mut laddr = first;
         core.meta.blocks(first, blocks.into(), &mut |found| {
             match found {
                 None => self.add_hole(1),
@@ -106,11 +104,10 @@ impl Plan {
                     }
                     fresh => match fresh.or_else(|| core.data_cache.get(place, crc)) {
                         Some(data) => self.spans.push(Span::Memory(data)),
-                        None => self.add_device_block(laddr, place, crc, &core.segments),
+                        None => self.add_device_block(place, crc, &core.segments),
                     },
                 },
             }
-            laddr += 1;
         })
     }
 
@@ -123,10 +120,10 @@ impl Plan {
     }
 
     /// Adds a block to a recent request that ends shortly before it, or else to a new request.
-    fn add_device_block(&mut self, laddr: u64, place: u32, crc: u32, segments: &Segments) {
+    fn add_device_block(&mut self, place: u32, crc: u32, segments: &Segments) {
         let crcs = self.crcs.len();
         self.crcs.push(crc);
-        self.laddrs.push(laddr);
+
         let can_take = |request: &Request| {
             place
                 .checked_sub(request.place + request.blocks)
@@ -250,21 +247,6 @@ impl Plan {
         self.crcs.len()
     }
 
-    /// The logical address, place, checksum and contents of each block from the device, in the object's order.
-    pub fn device_blocks(&self) -> impl Iterator<Item = (u64, u32, u32, Bytes)> {
-        let spans = self.spans.iter().filter_map(move |span| {
-            let Span::Device { request, at, blocks, crcs } = *span else { return None };
-            let Request { place, buf: Some(buf), .. } = &self.requests[request] else {
-                return None;
-            };
-            Some((at..at + blocks).zip(crcs..).map(move |(at, index)| {
-                let data = buf.slice(at as usize * BLOCK_SIZE..(at as usize + 1) * BLOCK_SIZE);
-                (self.laddrs[index], place + at, self.crcs[index], data)
-            }))
-        });
-        spans.flatten()
-    }
-
     pub fn is_small(&self) -> bool {
         self.spans.capacity().max(self.crcs.capacity()) <= SMALL_PLAN
     }
@@ -274,7 +256,6 @@ impl Plan {
         self.requests.clear();
         self.open.clear();
         self.crcs.clear();
-        self.laddrs.clear();
     }
 }
 

@@ -230,9 +230,10 @@ impl Applier<'_> {
         end: u64,
         lost: &[u32],
     ) {
-        let shared = self.core.meta.ensured(o).shared;
+        let onode = self.core.meta.ensured(o);
+        let (shared, size) = (onode.shared, onode.size);
         let mut left = blocks as u32;
-        let write_blocks = left;
+        self.relocator.on_write(self.core, o, first..first + left, size);
         if left == 0 {
             self.core.meta.grow(end);
             self.core.journal.put_change(&mut self.core.segments, |out, last| {
@@ -266,7 +267,7 @@ impl Applier<'_> {
                 let (laddr, blocks) = self.core.meta.laddr_for(block + at, count - at);
                 let run = WrittenRun { block: block + at, blocks, laddr, place: place + at };
                 let own = &crcs[at as usize..(at + blocks) as usize];
-                self.relocator.on_overwrite(self.core, &run, write_blocks);
+
                 self.core.meta.put_run(&run, own, &mut self.core.segments);
                 runs.push(run);
                 at += blocks;

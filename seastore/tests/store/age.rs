@@ -1,5 +1,7 @@
 //! A store that ages: what the cleaner and the checkpoints write on top of what users write.
 
+mod steady;
+
 use crate::common::{BLOCK, Rng, name, params};
 use bytes::Bytes;
 use seastore::*;
@@ -14,7 +16,7 @@ const DEPTH: u64 = 32;
 pub struct Bench {
     disk: Vec<u8>,
     pub store: Store,
-    superblock: Superblock,
+    config: StoreConfig,
     waiting: Vec<StoreEffect>,
     events: Vec<StoreEvent>,
     /// Random bytes, blocks of which are what users write.
@@ -27,6 +29,10 @@ pub struct Bench {
     longest_wait: u32,
     /// Transactions that turned out to have no room.
     pub refused: u32,
+    /// The number of device reads, and their bytes.
+    reads: (u64, u64),
+    /// The result of the last read of an object.
+    read_data: Option<ReadData>,
 }
 
 impl Bench {
@@ -48,7 +54,7 @@ impl Bench {
         let mut bench = Self {
             disk,
             store: Store::open(config),
-            superblock,
+            config,
             waiting: Vec::new(),
             events: Vec::new(),
             source: rng.bytes(1 << 20),
@@ -57,18 +63,32 @@ impl Bench {
             xattr_bytes: 0,
             longest_wait: 0,
             refused: 0,
+            reads: (0, 0),
+            read_data: None,
         };
-        bench.store.mount(&mut bench.waiting);
-        while !bench.waiting.is_empty() {
-            bench.perform();
-        }
+        bench.mount();
         bench
+    }
+
+    fn mount(&mut self) {
+        self.store.mount(&mut self.waiting);
+        while !self.waiting.is_empty() {
+            self.perform();
+        }
+    }
+
+    fn restart(&mut self) {
+        self.run();
+        self.config.nonce += 1;
+        self.store = Store::open(self.config);
+        self.mount();
     }
 
     fn perform(&mut self) {
         for effect in std::mem::take(&mut self.waiting) {
             let done = match effect {
                 StoreEffect::Read { io, offset, len } => {
+                    self.reads = (self.reads.0 + 1, self.reads.1 + len as u64);
                     let mut buf = aligned_buf(len);
                     buf.extend_from_slice(&self.disk[offset as usize..][..len]);
                     IoCompletion::Read { io, result: Ok(buf.freeze()) }
@@ -89,6 +109,7 @@ impl Bench {
             match event {
                 StoreEvent::Durable { .. } | StoreEvent::Room | StoreEvent::Mounted(_) => {}
                 StoreEvent::Refused { error: ReadError::NoRoom { .. }, .. } => self.refused += 1,
+                StoreEvent::ReadDone { result: Ok(data), .. } => self.read_data = Some(data),
                 other => panic!("{other:?}"),
             }
         }
@@ -183,6 +204,7 @@ impl Bench {
             device_bytes: after.device_bytes - before.device_bytes,
             checkpoint_bytes: after.checkpoint_bytes - before.checkpoint_bytes,
             cleaner_bytes: after.cleaner_bytes - before.cleaner_bytes,
+            in_place_bytes: after.in_place_bytes - before.in_place_bytes,
             checkpoints: after.checkpoints - before.checkpoints,
             segments_cleaned: after.segments_cleaned - before.segments_cleaned,
             page_reads: after.page_reads - before.page_reads,
@@ -215,12 +237,13 @@ impl Bench {
 
 fn line(what: &str, c: &StoreCounters) -> f64 {
     let share = |bytes: u64| bytes as f64 / c.user_bytes as f64;
-    let journal = c.device_bytes - c.checkpoint_bytes - c.cleaner_bytes;
+    let journal = c.device_bytes - c.checkpoint_bytes - c.cleaner_bytes - c.in_place_bytes;
     println!(
-        "| {what} | {:.2} | {:.2} | {:.2} | {:.2} |",
+        "| {what} | {:.2} | {:.2} | {:.2} | {:.2} | {:.2} |",
         share(c.device_bytes),
         share(journal),
         share(c.cleaner_bytes),
+        share(c.in_place_bytes),
         share(c.checkpoint_bytes),
     );
     share(c.device_bytes)
@@ -387,7 +410,7 @@ fn full_is_where_the_store_says_again_and_again() {
     b.run();
     let end = b.store.statfs();
     assert_eq!((end.data, end.objects), (0, 0));
-    let segments = b.superblock.segment_bytes as u64;
+    let segments = b.config.superblock.segment_bytes as u64;
     assert!(end.available + 3 * segments >= empty.available, "{end:?}, {empty:?}");
     b.assert_consistent();
 }
@@ -412,7 +435,8 @@ fn write_amplification() {
             continue;
         }
         let mut b = Bench::new(mib << 20, cache << 20);
-        let sb = b.superblock;
+        b.store.set_rewrite_in_place(RewriteInPlace::Never);
+        let sb = b.config.superblock;
         let base = if of == "raw" { sb.region_bytes } else { b.store.statfs().total };
         b.fill(base * percent / 100);
         let data = b.objects * OBJECT;

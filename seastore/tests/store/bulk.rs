@@ -69,7 +69,8 @@ fn rewriting_in_place_keeps_the_limit() {
 fn a_failed_store_submits_no_waiting_write() {
     let (mut world, _) = scattered();
     world.store.set_rewrite_in_place(RewriteInPlace::Always);
-    world.fault = Some(Box::new(|_, effect| matches!(effect, StoreEffect::Write { .. })));
+    world.fault =
+        Some(Box::new(|_, effect| matches!(effect, StoreEffect::Write { durable: false, .. })));
     while world.store.failure().is_none() {
         world.turn();
         world.perform(0);

@@ -179,6 +179,7 @@ struct Tally {
     in_mounts: u64,
     checkpoints: u64,
     cleaned_bytes: u64,
+    in_place_bytes: u64,
     flushes: u64,
 }
 
@@ -202,6 +203,7 @@ impl Run {
         };
         // From the first crash on, in those that began without.
         world.config.discard |= seed.is_multiple_of(2);
+        world.sweeps = seed % 7 < 3;
         let tally = Tally::default();
         Self { seed, rng, world, durable: 0, models: vec![first], points: 0, slow: None, tally }
     }
@@ -395,6 +397,7 @@ impl Run {
         let after = self.world.store.counters();
         self.tally.checkpoints += after.checkpoints - before.checkpoints;
         self.tally.cleaned_bytes += after.cleaner_bytes - before.cleaner_bytes;
+        self.tally.in_place_bytes += after.in_place_bytes - before.in_place_bytes;
     }
 
     /// Goes on with what a crash left.
@@ -405,7 +408,9 @@ impl Run {
         let allowed = Allowed { durable: self.durable, models: &self.models };
         let what = format!("seed {} crash, {fate:?}", self.seed);
         let (after, count) = look(disk, config, &allowed, &what);
+        let sweeps = self.world.sweeps;
         self.world = after;
+        self.world.sweeps = sweeps;
         self.slow = None;
         self.models.truncate(count + 1);
         self.durable = count;
@@ -436,13 +441,15 @@ fn run_seeds(odd: u64) {
         all.checkpoints += tally.checkpoints;
         all.cleaned_bytes += tally.cleaned_bytes;
         all.flushes += tally.flushes;
+        all.in_place_bytes += tally.in_place_bytes;
         if long_run() && seed % 100 == odd {
             println!("seed {seed}: {all:?}");
         }
     }
     println!("{all:?}");
     if range.end - range.start >= 50 {
-        let met = all.points > 300 && all.in_mounts > 10 && all.flushes > 10;
+        let met =
+            all.points > 300 && all.in_mounts > 10 && all.flushes > 10 && all.in_place_bytes > 0;
         assert!(met && all.checkpoints > 2 && all.cleaned_bytes > 100_000, "too little: {all:?}");
     }
 }

@@ -74,6 +74,7 @@ fn mixed_ops(rng: &mut Rng) -> Vec<TxnOp> {
 fn workload(world: &mut World, first: Model, seed: u64) -> Outcome {
     let mut rng = Rng(seed);
     let mut accepted = Vec::new();
+    world.sweeps = true;
     let steps = match (is_cleaning(seed), is_zoned(seed)) {
         (false, _) => 80,
         (true, false) => 160,

@@ -40,7 +40,11 @@ fn gather(world: &mut World, model: &[u8]) -> usize {
 
 #[test]
 fn the_second_large_read_gathers_and_clones_stay_shared() {
-    for mut world in [World::new(64 << 20, 8 << 20), World::zoned(8 << 20)] {
+    for mut world in [
+        World::new(64 << 20, 8 << 20),
+        World::of_older_format(64 << 20, 8 << 20),
+        World::zoned(8 << 20),
+    ] {
         let model = scattered(&mut world, &mut Rng(1));
         world.submit(vec![TxnOp::Clone { o: name(1), to: name(2) }], 0).unwrap();
         world.run();
@@ -61,7 +65,7 @@ fn the_second_large_read_gathers_and_clones_stay_shared() {
 /// No mount verifies these records, so nothing else would notice a wrong value in the stored format.
 #[test]
 fn a_record_of_the_cleaner_has_the_checksum_of_its_blocks() {
-    let mut world = World::new(64 << 20, 8 << 20);
+    let mut world = World::of_older_format(64 << 20, 8 << 20);
     let model = scattered(&mut world, &mut Rng(5));
     gather(&mut world, &model);
     gather(&mut world, &model);
@@ -89,7 +93,8 @@ fn a_contiguous_read_between_two_scattered_ones_prevents_gathering() {
         let mut model = scattered(&mut world, &mut rng);
         assert!(gather(&mut world, &model) > 100);
         world.run();
-        assert_eq!(world.store.counters().cleaner_bytes, 0);
+        let counters = world.store.counters();
+        assert_eq!(counters.cleaner_bytes + counters.in_place_bytes, 0);
         write(&mut world, &mut model, &mut rng, 0, BLOCKS);
         world.run();
         assert!(gather(&mut world, &model) < 8);
@@ -99,7 +104,12 @@ fn a_contiguous_read_between_two_scattered_ones_prevents_gathering() {
 /// The device is written over several times, so the cleaner works too.
 #[test]
 fn writes_and_crashes_in_the_middle_of_gathering_lose_nothing() {
-    let (mut world, mut rng) = (World::new(64 << 20, 8 << 20), Rng(2));
+    gather_amid_writes_and_crashes(World::new(64 << 20, 8 << 20));
+    gather_amid_writes_and_crashes(World::zoned(8 << 20));
+}
+
+fn gather_amid_writes_and_crashes(mut world: World) {
+    let mut rng = Rng(2);
     let mut model = scattered(&mut world, &mut rng);
     for round in 0..120 {
         gather(&mut world, &model);
@@ -117,6 +127,33 @@ fn writes_and_crashes_in_the_middle_of_gathering_lose_nothing() {
         world.run();
         world.assert_consistent(&format!("round {round}"));
     }
+}
+
+/// The cleaner's records would follow the gathered ones in the same zone, before those are durable.
+#[test]
+fn the_cleaner_of_a_zoned_device_waits_for_gathering() {
+    let (mut world, mut rng) = (World::zoned(8 << 20), Rng(6));
+    let model = scattered(&mut world, &mut rng);
+    gather(&mut world, &model);
+    gather(&mut world, &model);
+    world.step_or_wait();
+    world.turn();
+    let slow = world.waiting.pop().unwrap();
+    assert!(matches!(slow, StoreEffect::Read { .. }));
+    // Each write replaces a part of the previous one, which leaves the cleaner something to gain.
+    for round in 0..100 {
+        let write = TxnOp::Write { o: name(2), offset: round << 18, data: rng.bytes(1 << 20) };
+        if world.store.submit(vec![write].into(), 0).is_err() {
+            break;
+        }
+        world.run();
+    }
+    assert_eq!(world.store.counters().cleaner_bytes, 0);
+    world.waiting.push(slow);
+    world.run();
+    assert!(world.store.counters().segments_cleaned > 0);
+    gather(&mut world, &model);
+    world.remounted().assert_consistent("gathered and cleaned");
 }
 
 #[test]

@@ -6,7 +6,7 @@ use crate::world::{World, apply_to_model};
 use bytes::Bytes;
 use seastore::*;
 use std::collections::BTreeMap;
-use std::time::Duration;
+
 use types::Instant;
 use types::hash::crc32c;
 
@@ -19,7 +19,7 @@ const CHURNED: u64 = 1000;
 struct Rig {
     world: World,
     rng: Rng,
-    now: Instant,
+
     /// The state after each transaction, from the last acknowledged one on.
     models: Vec<Model>,
     /// The expected result of each read in flight, by token.
@@ -34,7 +34,7 @@ impl Rig {
         Self {
             world,
             rng: Rng(seed),
-            now: Instant::default(),
+
             models: vec![Model::new()],
             reads: BTreeMap::new(),
             next_read: 100,
@@ -96,10 +96,8 @@ impl Rig {
         self.take_events();
     }
 
-    /// Ends a period in which the store measures its load.
     fn tick(&mut self) {
-        self.now = self.now + Duration::from_millis(100);
-        self.world.store.on_time(self.now);
+        self.world.tick();
     }
 
     /// Runs the store for as long as it asks to be woken, as a driver does.
@@ -120,6 +118,8 @@ impl Rig {
         self.tick();
         self.tick();
         self.world.turn();
+        // The record that confirms the batch's overwrites.
+        self.perform_all(|effect| matches!(effect, StoreEffect::Write { durable: true, .. }));
     }
 
     /// Overwrites one block of object 1, and confirms that with a later record.
@@ -242,12 +242,14 @@ fn an_idle_store_makes_an_object_contiguous_again() {
     let contiguous = rig.requests_of_read();
     rig.scatter(150);
     let displaced = rig.world.store.displaced_bytes() / BLOCK as u64;
-    assert!(displaced > 90 && rig.requests_of_read() > 60);
+    assert!(displaced == 150 && rig.requests_of_read() > 60);
     rig.rest();
     assert_eq!(rig.world.store.displaced_bytes(), 0);
-    // In so small an object, two blocks in the journal may be in line by chance and pass for an extent.
-    assert!((displaced - 2..=displaced).contains(&rig.rewritten_blocks()));
-    assert!(rig.requests_of_read() < contiguous + 10);
+    assert!(
+        (90..150).contains(&rig.rewritten_blocks()),
+        "a block is copied once, however often it was overwritten"
+    );
+    assert_eq!(rig.requests_of_read(), contiguous);
     assert_eq!(rig.world.store.statfs().data, BYTES);
     rig.verify();
 }
@@ -381,19 +383,17 @@ fn a_light_load_allows_one_small_batch_per_period() {
 }
 
 #[test]
-fn small_objects_large_writes_and_zoned_devices_are_left_alone() {
+fn whole_objects_whole_groups_and_zoned_devices_are_left_alone() {
     let zoned = World::zoned(8 << 20);
     let plain = || World::new(64 << 20, 8 << 20);
-    for (world, size, blocks) in [(plain(), 8, 1), (plain(), BLOCKS, 16), (zoned, BLOCKS, 1)] {
+    for (world, size, blocks) in [(plain(), 8, 8), (plain(), BLOCKS, 64), (zoned, BLOCKS, 1)] {
         let mut rig = Rig::new(world, 4);
         rig.world.store.set_rewrite_in_place(RewriteInPlace::Always);
         rig.write(1, 0, size);
-        rig.write(1, 3, blocks);
-        rig.run();
-        rig.confirm();
-        assert_eq!(rig.world.store.displaced_bytes(), 0);
+        rig.write(1, 0, blocks);
         rig.rest();
-        assert_eq!(rig.rewritten_blocks(), 0);
+        let counters = rig.world.store.counters();
+        assert_eq!((counters.in_place_bytes, counters.cleaner_bytes), (0, 0));
     }
 }
 
@@ -403,12 +403,96 @@ fn the_data_of_an_unconfirmed_record_is_not_overwritten() {
     let mut rig = Rig::new(World::new(64 << 20, 8 << 20), 5);
     rig.write(1, 0, 40);
     rig.write(1, 3, 1);
-    rig.rest();
-    assert_eq!((rig.rewritten_blocks(), rig.world.store.displaced_bytes()), (0, BLOCK as u64));
+    rig.run();
+    rig.tick();
+    rig.tick();
+    let confirmation =
+        rig.hold_back(|effect| matches!(effect, StoreEffect::Write { durable: true, .. }));
+    assert_eq!(rig.rewritten_blocks(), 0);
     rig.look_at_crashes();
-    rig.confirm();
+    rig.world.waiting = confirmation;
     rig.rest();
     assert_eq!(rig.rewritten_blocks(), 1);
+    rig.verify();
+}
+
+/// The homes come from the replay of the journal, and then from a checkpoint.
+#[test]
+fn homes_survive_a_restart() {
+    for has_checkpoint in [false, true] {
+        let mut rig = Rig::new(World::new(64 << 20, 8 << 20), 23);
+        rig.write(1, 0, 200);
+        (0..50).for_each(|block| rig.overwrite(3 * block));
+        while has_checkpoint && rig.world.store.counters().checkpoints < 2 {
+            rig.write(2, 0, BLOCKS);
+            rig.run();
+        }
+        rig.world = rig.world.remounted();
+        rig.rest();
+        assert_eq!((rig.rewritten_blocks(), rig.world.store.counters().cleaner_bytes), (50, 0));
+        assert_eq!(rig.requests_of_read(), 1);
+        rig.verify();
+    }
+}
+
+/// Release 0.2.0 would take a group with homes for a corrupt one.
+#[test]
+fn a_store_of_the_older_format_has_no_homes_and_is_gathered_after_its_upgrade() {
+    let mut rig = Rig::new(World::of_older_format(64 << 20, 8 << 20), 24);
+    rig.write(1, 0, BLOCKS);
+    rig.overwrite(3);
+    rig.rest();
+    assert_eq!(rig.rewritten_blocks(), 0);
+    rig.scatter(600);
+    rig.world.config.superblock = rig.world.config.superblock.upgraded();
+    rig.world = rig.world.remounted();
+    rig.rest();
+    assert!(rig.requests_of_read() < 8);
+    let before = rig.rewritten_blocks();
+    rig.overwrite(100);
+    rig.rest();
+    assert_eq!(rig.rewritten_blocks(), before + 1);
+    rig.verify();
+}
+
+/// The last block at its home is overwritten, discarded, or moved by the cleaner. Other objects then get its segment.
+#[test]
+fn homes_end_with_their_last_anchor() {
+    for way in 0..3 {
+        let mut rig = Rig::new(World::new(32 << 20, 8 << 20), 25);
+        rig.write(1, 0, 4);
+        rig.churn(0);
+        (1..4).rev().for_each(|block| rig.overwrite(block));
+        match way {
+            0 => rig.overwrite(0),
+            1 => rig.submit(TxnOp::Zero { o: name(1), offset: 0, len: BLOCK as u64 }),
+            _ => {}
+        }
+        for round in 0..45 {
+            rig.churn(if round < 8 { 0 } else { round });
+            rig.run();
+        }
+        rig.world.assert_consistent("before the sweep");
+        rig.rest();
+        rig.verify();
+    }
+}
+
+#[test]
+fn a_snapshot_keeps_its_blocks_through_torn_writes_to_homes() {
+    let mut rig = Rig::with_object(26);
+    rig.scatter(5);
+    rig.submit(TxnOp::Clone { o: name(1), to: name(2) });
+    rig.scatter(100);
+    rig.start_batch();
+    while !rig.world.waiting.is_empty() {
+        if rig.world.waiting.iter().any(is_write_in_place) {
+            rig.look_at_crashes();
+        }
+        rig.world.perform(0);
+        rig.world.turn();
+    }
+    assert!(rig.world.store.counters().cleaner_bytes > 0);
     rig.verify();
 }
 
@@ -515,24 +599,48 @@ fn a_block_does_not_return_while_the_cleaner_moves_its_old_contents() {
     };
     let slow = (0..60).find_map(copy_after).expect("the cleaner moves the object");
     rig.overwrite(3);
-    rig.rest();
+    rig.world.sweeps = true;
+    rig.run();
     rig.world.waiting.extend(slow);
     rig.verify();
 }
 
+/// The cleaner has read the home's old contents, and would take them for the block if it found the block there.
 #[test]
-fn a_block_does_not_return_while_its_old_contents_are_gathered() {
-    let mut rig = Rig::with_object(17);
-    (0..100).rev().for_each(|block| rig.overwrite(50 + 2 * block));
-    let is_copy = rig.carries_block(3);
-    rig.start_read(1, 0, BLOCKS, 2);
-    rig.run();
-    rig.start_read(1, 0, BLOCKS, 2);
-    let slow = rig.hold_back(is_copy);
-    assert_eq!(slow.len(), 1);
+fn a_block_does_not_return_to_a_segment_that_becomes_a_victim_during_its_batch() {
+    let mut rig = Rig::new(World::new(32 << 20, 8 << 20), 27);
+    rig.has_equal_checksums = true;
+    rig.write(1, 0, 40);
     rig.overwrite(3);
+    rig.start_batch();
+    let write = rig.hold_back(is_write_in_place);
+    let [StoreEffect::Write { offset: home, .. }] = write[..] else { panic!("{write:?}") };
+    let reads_home = |effect: &StoreEffect| matches!(*effect, StoreEffect::Read { offset, len, .. } if (offset..offset + len as u64).contains(&home));
+    let read_after = |round| {
+        rig.churn(round);
+        rig.hold_back(reads_home).pop()
+    };
+    let Some(StoreEffect::Read { io, offset, len }) = (0..60).find_map(read_after) else {
+        panic!()
+    };
+    let result = Ok(rig.world.disk.read(offset, len));
+    rig.world.waiting = write;
+    rig.run();
+    let World { store, events, waiting, .. } = &mut rig.world;
+    store.on_io(IoCompletion::Read { io, result }, events, waiting);
+    rig.verify();
+}
+
+/// The place that was appended for the block is the only one in line with its neighbours.
+#[test]
+fn a_block_that_is_overwritten_while_it_is_gathered_gets_a_home() {
+    let mut rig = with_replaced_object(17, false);
+    rig.start_batch();
+    let slow = rig.hold_back(is_write_in_place);
+    rig.overwrite(7);
+    rig.world.waiting = slow;
     rig.rest();
-    rig.world.waiting.extend(slow);
+    assert_eq!(rig.rewritten_blocks(), 1);
     rig.verify();
 }
 
@@ -709,8 +817,8 @@ fn random_step(rig: &mut Rig) {
         27..30 => {
             rig.write(object, if kind == 0 { block } else { 0 }, SIZE);
             // Long-lived blocks keep segments from becoming empty without the cleaner.
-            let block = rig.rng.below(200);
-            rig.write(OBJECTS, block, 1);
+            let object = OBJECTS + rig.rng.below(200);
+            rig.write(object, 0, 1);
         }
         30 => rig.submit(TxnOp::Zero { o, offset, len: few * 3000 }),
         31 => rig.submit(match kind {

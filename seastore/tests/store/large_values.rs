@@ -122,7 +122,7 @@ fn a_crash_keeps_a_large_value_whole_or_not_at_all() {
 
 #[test]
 fn the_format_changes_just_before_the_first_large_value() {
-    let mut world = World::new(32 << 20, 8 << 20);
+    let mut world = World::of_older_format(32 << 20, 8 << 20);
     let value = Rng(1).bytes(VALUE_BYTES_MAX + 1);
     for _ in 0..2 {
         let inline = value.slice(1..);
@@ -145,7 +145,7 @@ fn the_format_changes_just_before_the_first_large_value() {
 
 #[test]
 fn a_queued_transaction_waits_for_the_format_too() {
-    let mut world = World::new(32 << 20, 0);
+    let mut world = World::of_older_format(32 << 20, 0);
     world
         .submit(vec![TxnOp::Write { o: name(0), offset: 0, data: vec![1; BLOCK].into() }], 0)
         .unwrap();
@@ -165,7 +165,7 @@ fn a_queued_transaction_waits_for_the_format_too() {
 fn a_zoned_store_of_the_older_format_refuses_large_values() {
     let new = World::zoned(1 << 20);
     assert_eq!(versions(&new), [12, 12]);
-    let superblock = Superblock { large_values: false, ..new.config.superblock };
+    let superblock = Superblock { is_extended: false, ..new.config.superblock };
     let mut old = World::formatted(new.disk, StoreConfig { superblock, nonce: 9, ..new.config });
     let refused = old.submit(vec![xattr(0, "x", Rng(1).bytes(MIB))], 0);
     assert!(matches!(refused, Err(SubmitError::Invalid { .. })), "{refused:?}");

@@ -33,8 +33,10 @@ impl Run {
             miss_one_in: [0, 3, 40][rng.below(3) as usize],
             ..StoreConfig::new(superblock, 0, seed + 1)
         };
+        let mut world = World::opened(disk, config).mounted();
+        world.sweeps = seed % 5 < 3;
         Self {
-            world: World::opened(disk, config).mounted(),
+            world,
             model: Model::new(),
             objects: [8, 40][rng.below(2) as usize],
             len_max: [2_000, 9_000, 60_000][rng.below(3) as usize],

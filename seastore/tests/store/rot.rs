@@ -272,6 +272,8 @@ fn look_at_spoilt(
         return None;
     }
     let errors = look_at_all(&mut world, &model, spoilt, what);
+    world.sweeps = true;
+    world.run();
     change_all(&mut world, &mut model, spoilt, what);
     look_at_all(&mut world, &model, spoilt, what);
     assert!(world.store.failure().is_none(), "{what}");

@@ -9,8 +9,9 @@ use bytes::Bytes;
 use seastore::*;
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 use types::node::IoError;
-use types::{HObject, PgId, PoolId};
+use types::{HObject, Instant, PgId, PoolId};
 
 /// Says whether device request number `n` fails.
 pub type Fault = Box<dyn FnMut(u64, &StoreEffect) -> bool>;
@@ -40,11 +41,24 @@ pub struct World {
     pub fault: Option<Fault>,
     /// How many writes had ended when each flush began: what ended later it need not reach.
     flushes: BTreeMap<u64, u64>,
+    /// The store is told in each turn that it has been idle, so that its sweep meets everything else.
+    pub sweeps: bool,
+    now: Instant,
 }
 
 impl World {
     pub fn new(device_bytes: u64, cache_bytes: usize) -> Self {
         let (disk, superblock) = format(device_bytes, 1);
+        Self::formatted(disk, StoreConfig { cache_bytes, ..StoreConfig::new(superblock, 0, 1) })
+    }
+    /// As `new`, in the format of release 0.2.0.
+    pub fn of_older_format(device_bytes: u64, cache_bytes: usize) -> Self {
+        let (mut disk, new) = format(device_bytes, 1);
+        let superblock = Superblock { is_extended: false, ..new };
+        superblock
+            .offsets()
+            .into_iter()
+            .for_each(|offset| disk.write(offset, &superblock.encode()));
         Self::formatted(disk, StoreConfig { cache_bytes, ..StoreConfig::new(superblock, 0, 1) })
     }
     /// As `new`, on a device that discards.
@@ -75,6 +89,8 @@ impl World {
             read_ios: Vec::new(),
             fault: None,
             flushes: BTreeMap::new(),
+            sweeps: false,
+            now: Instant::default(),
         }
     }
     pub fn mount(&mut self) -> Result<MountReport, StoreError> {
@@ -168,7 +184,16 @@ impl World {
             }
         }
     }
+    /// Ends a period in which the store measures its load.
+    pub fn tick(&mut self) {
+        self.now = self.now + Duration::from_millis(100);
+        self.store.on_time(self.now);
+    }
     pub fn turn(&mut self) {
+        if self.sweeps {
+            self.tick();
+            self.tick();
+        }
         self.store.end_of_turn(&mut self.waiting);
         self.note_flushes();
         self.store.take_events(&mut self.events);
@@ -391,7 +416,7 @@ impl World {
     /// The same disk, mounted anew.
     pub fn remounted(self) -> Self {
         let config = StoreConfig { nonce: self.io_count + 1000, ..self.config };
-        let mut world = Self::opened(self.disk, config);
+        let mut world = Self { sweeps: self.sweeps, ..Self::opened(self.disk, config) };
         world.mount().unwrap();
         world
     }

@@ -61,7 +61,7 @@ try:
     for offset in superblocks():
         downgrade(offset)
     up()
-    assert set(superblocks().values()) == {9}, superblocks()
+    assert set(superblocks().values()) == {13}, superblocks()
     with rados.Rados(conffile=str(DIR / "ceph.conf")) as client, client.open_ioctx("p") as pool:
         while not (capacity := client.get_cluster_stats()["kb"] << 10):
             time.sleep(0.1)

@@ -1,0 +1,200 @@
+//! Homes: the places that overwritten blocks had in a contiguous extent, and to which they may return.
+//!
+//! A group records up to three extents. Each names the blocks that were once written in line, in one segment. A member
+//! that is still at its place is an *anchor*. It keeps the segment from being reused, and until then nothing else is
+//! written to the places of the other members. An extent is dropped in the same change as its last anchor, so a
+//! recorded home is always safe to write. docs/formats.md#group
+
+use super::ones;
+
+/// With this many in each, seven full groups still fit in a page.
+pub(crate) const EXTENTS_MAX: usize = 3;
+pub(crate) const EXTENT_BYTES: usize = 12;
+
+/// The current place of each block of a group, by its index.
+pub(crate) trait Places: Fn(u8) -> Option<u32> {}
+impl<F: Fn(u8) -> Option<u32>> Places for F {}
+
+/// Blocks of one group whose homes are in line.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+struct Extent {
+    /// The place that block 0 has or would have. It may wrap around.
+    base: u32,
+    /// One bit for each block that has its home here.
+    members: u64,
+}
+
+impl Extent {
+    fn home(&self, index: u8) -> u32 {
+        self.base.wrapping_add(index.into())
+    }
+
+    /// Whether one of the members in `among` is at its home.
+    fn has_anchor(&self, among: u64, places: &impl Places) -> bool {
+        ones(self.members & among).any(|index| places(index) == Some(self.home(index)))
+    }
+}
+
+/// The extents of one group. No block is a member of two.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(crate) struct Homes {
+    /// An entry without members is unused.
+    extents: [Extent; EXTENTS_MAX],
+}
+
+impl Homes {
+    /// Takes the whole extents at the front of `bytes`.
+    pub fn decode(bytes: &[u8]) -> Self {
+        let mut homes = Self::default();
+        for (extent, bytes) in homes.extents.iter_mut().zip(bytes.chunks_exact(EXTENT_BYTES)) {
+            extent.base = u32::from_le_bytes(bytes[..4].try_into().expect("4 bytes"));
+            extent.members = u64::from_le_bytes(bytes[4..].try_into().expect("8 bytes"));
+        }
+        homes
+    }
+
+    pub fn encode_into(&self, out: &mut Vec<u8>) {
+        for extent in self.used() {
+            out.extend_from_slice(&extent.base.to_le_bytes());
+            out.extend_from_slice(&extent.members.to_le_bytes());
+        }
+    }
+
+    pub fn encoded_bytes(&self) -> usize {
+        self.used().count() * EXTENT_BYTES
+    }
+
+    fn used(&self) -> impl Iterator<Item = &Extent> {
+        self.extents.iter().filter(|extent| extent.members != 0)
+    }
+
+    fn members(&self) -> u64 {
+        self.extents.iter().fold(0, |all, extent| all | extent.members)
+    }
+
+    /// The home of a block, whether or not the block is there.
+    pub fn home(&self, index: u8) -> Option<u32> {
+        self.used().find(|extent| extent.members >> index & 1 == 1).map(|extent| extent.home(index))
+    }
+
+    /// Whether an extent loses its last anchor when the blocks in `leaving` change their places.
+    pub fn loses_extent(&self, leaving: u64, places: &impl Places) -> bool {
+        self.used()
+            .any(|extent| extent.members & leaving != 0 && !extent.has_anchor(!leaving, places))
+    }
+
+    /// Whether [`Homes::keep`] is worth calling for the consecutive blocks in `leaving`: one at an end of them has no
+    /// home, and is in line with its neighbour outside. This is cheap enough for every write.
+    pub fn gains_extent(&self, leaving: u64, places: &impl Places) -> bool {
+        let (first, last) = (leaving.trailing_zeros() as u8, 63 - leaving.leading_zeros() as u8);
+        let is_in_line = |index: u8, neighbour: u8| {
+            let base = |index: u8| Some(places(index)?.wrapping_sub(index.into()));
+            self.members() >> index & 1 == 0
+                && base(index).is_some_and(|b| base(neighbour) == Some(b))
+        };
+        self.used().count() < EXTENTS_MAX
+            && (first > 0 && is_in_line(first, first - 1)
+                || last < 63 && is_in_line(last, last + 1))
+    }
+
+    /// Makes `place` the home of a block that has none, if an anchor can be found for it.
+    ///
+    /// `place` must have been written for this block, and its segment must not have been freed since.
+    pub fn keep(
+        &mut self,
+        index: u8,
+        place: u32,
+        places: &impl Places,
+        segment_of: impl Fn(u32) -> u32,
+    ) {
+        let taken = self.members();
+        if taken >> index & 1 == 1 {
+            return;
+        }
+        let new = Extent { base: place.wrapping_sub(index.into()), members: 1 << index };
+        let is_near = |other: &u8| segment_of(new.home(*other)) == segment_of(place);
+        let is_same = |extent: &&mut Extent| {
+            extent.base == new.base && ones(extent.members).next().is_some_and(|i| is_near(&i))
+        };
+        if let Some(extent) = self.extents.iter_mut().find(is_same) {
+            extent.members |= new.members;
+            return;
+        }
+        let in_line =
+            ones(!taken & !new.members).filter(|other| places(*other) == Some(new.home(*other)));
+        let anchors = in_line.filter(is_near).fold(0, |all, other| all | 1 << other);
+        let unused = self.extents.iter_mut().find(|extent| extent.members == 0);
+        if let Some(unused) = unused.filter(|_| anchors != 0) {
+            *unused = Extent { members: new.members | anchors, ..new };
+        }
+    }
+
+    /// Drops the extents that have no anchor.
+    pub fn prune(&mut self, places: &impl Places) {
+        for extent in self.extents.iter_mut().filter(|extent| !extent.has_anchor(!0, places)) {
+            *extent = Extent::default();
+        }
+    }
+
+    /// Whether every extent has an anchor and lies in one segment, and no block has two homes.
+    pub fn is_sound(&self, places: &impl Places, segment_of: impl Fn(u32) -> u32) -> bool {
+        let is_sound = |extent: &Extent| {
+            let segments = || ones(extent.members).map(|index| segment_of(extent.home(index)));
+            extent.has_anchor(!0, places) && segments().min() == segments().max()
+        };
+        let memberships: u32 = self.used().map(|extent| extent.members.count_ones()).sum();
+        self.used().all(is_sound) && memberships == self.members().count_ones()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn segment_of(place: u32) -> u32 {
+        place / 256
+    }
+
+    /// A group whose blocks lie in line from `base` on, except that those in `away` are far apart.
+    fn places(base: u32, away: u64) -> impl Places {
+        move |index| {
+            Some(if away >> index & 1 == 1 { 9000 + 7 * index as u32 } else { base + index as u32 })
+        }
+    }
+
+    #[test]
+    fn homes_last_as_long_as_an_anchor() {
+        let mut homes = Homes::default();
+        assert!(homes.gains_extent(1 << 5, &places(10, 0)));
+        homes.keep(5, 15, &places(10, 0), segment_of);
+        assert_eq!((homes.home(5), homes.home(63)), (Some(15), Some(73)));
+        assert!(!homes.gains_extent(1 << 20, &places(10, 1 << 5)));
+        let one_left = places(10, !(1 << 40));
+        homes.prune(&one_left);
+        assert!(homes.home(5).is_some() && homes.is_sound(&one_left, segment_of));
+        assert!(homes.loses_extent(1 << 40, &one_left) && !homes.loses_extent(1 << 5, &one_left));
+        assert!(!homes.is_sound(&places(10, !0), segment_of));
+        homes.prune(&places(10, !0));
+        assert_eq!(homes, Homes::default());
+    }
+
+    #[test]
+    fn a_block_in_another_segment_is_no_anchor() {
+        let mut homes = Homes::default();
+        homes.keep(5, 255, &places(250, 0b11111), segment_of);
+        assert_eq!(homes.home(5), None);
+        homes.keep(6, 256, &places(250, 0), segment_of);
+        homes.keep(4, 254, &places(250, 0), segment_of);
+        assert_eq!(homes.encoded_bytes(), 2 * EXTENT_BYTES);
+        homes.prune(&places(250, 0b111111));
+        assert_eq!((homes.home(4), homes.home(6)), (None, Some(256)));
+    }
+
+    /// The place of such a block in the extent may never have been written for it.
+    #[test]
+    fn a_block_that_was_not_in_line_gets_no_home() {
+        let mut homes = Homes::default();
+        homes.keep(5, 15, &places(10, 1 << 9), segment_of);
+        assert_eq!(homes.home(9), None);
+    }
+}

@@ -1,0 +1,331 @@
+//! The sweep keeps objects contiguous, and frees the journal's segments in a full store.
+//!
+//! A small overwrite is acknowledged from the journal, like any other write. The place that the block had before is its
+//! *home*, which the LBA tree records. The sweep visits the overwritten objects in cycles, copies their blocks home, and
+//! gathers those that have no homes in a new place. After one cycle nothing is left in a journal segment, so it is
+//! freed without the cleaner. docs/design/0018-homes.md
+//!
+//! `agenda` knows what to visit and `policy` when. `walk` finds the blocks, `plan` decides where they go, and `batch`
+//! moves them. All of it is only an optimisation: what is left undone is the cleaner's, as on a zoned device.
+
+mod agenda;
+mod backlog;
+mod batch;
+mod plan;
+mod policy;
+mod scattered;
+mod walk;
+
+use crate::cold_stream::ColdStream;
+use crate::core::{Core, Waiter};
+use crate::device::{Completion, FetchKey};
+use crate::format::BLOCK;
+use crate::meta::{GROUP, number_of};
+use crate::tree::TreeError;
+use crate::tree::pages::{MissingPage, PageId};
+use agenda::{Agenda, Reason};
+use batch::{Batch, Move};
+use bytes::Bytes;
+use plan::Plan;
+pub use policy::RewriteInPlace;
+use policy::{BACKLOG_MIN, Fill, LOAD_BATCH, Policy};
+use scattered::ScatteredReads;
+use std::collections::BTreeSet;
+use std::ops::Range;
+use types::{HObject, Instant};
+use walk::{Found, Walk, position_of};
+
+/// Writes of this many blocks leave an object contiguous enough.
+const LARGE_WRITE_BLOCKS: usize = 256;
+/// One turn looks at about this many blocks, in under a millisecond. An object counts as a group.
+const EFFORT_MAX: usize = 32 << 10;
+/// When a page is missing, those of this many following ranges are fetched with it.
+const PREFETCH: usize = 16;
+/// After this many fetches without progress, pages stay in memory until the sweep has used them.
+const FETCHES_MAX: u8 = 3;
+const REQUESTED_MAX: usize = 64;
+/// Overwrites that clients may make during one batch while the backlog is too long.
+const WRITES_PER_BATCH: u64 = LOAD_BATCH as u64 * 3 / 4;
+
+const SLACK_SEGMENTS_MIN: u64 = 3;
+
+/// The pages that the sweep has asked for.
+#[derive(Default)]
+struct Pages {
+    missing: BTreeSet<PageId>,
+    /// What depends on these is passed over.
+    unreadable: BTreeSet<PageId>,
+    /// Since the last progress.
+    fetches: u8,
+}
+
+impl Pages {
+    /// Fetches the pages that `errors` name. Returns `false` if one cannot be had.
+    fn fetch(&mut self, errors: &[TreeError], core: &mut Core) -> bool {
+        errors.iter().all(|error| match *error {
+            TreeError::Missing(MissingPage(id))
+                if !self.unreadable.contains(&id) && core.meta.pager.place_of(id).is_some() =>
+            {
+                core.fetch(FetchKey::Page(id), Waiter::Sweep);
+                self.missing.insert(id);
+                true
+            }
+            _ => false,
+        })
+    }
+}
+
+/// The sweep of one shard. One batch is in flight at a time, which orders the writes to each home.
+#[derive(Default)]
+pub(crate) struct Sweeper {
+    policy: Policy,
+    agenda: Agenda,
+    scattered_reads: ScatteredReads,
+    pages: Pages,
+    batch: Option<Batch>,
+    /// Blocks that were gathered since the mount.
+    gathered: u64,
+    /// While the batch is in flight, clients wait if the backlog reaches this.
+    backlog_limit: Option<u64>,
+}
+
+impl Sweeper {
+    pub fn new(option: RewriteInPlace) -> Self {
+        let mut sweeper = Self::default();
+        sweeper.policy.option = option;
+        sweeper.agenda.request_survey();
+        sweeper
+    }
+
+    pub fn set_option(&mut self, option: RewriteInPlace) {
+        if std::mem::replace(&mut self.policy.option, option) == RewriteInPlace::Never
+            && option != RewriteInPlace::Never
+        {
+            self.agenda.request_survey();
+        }
+    }
+
+    /// The number of overwritten blocks that the sweep has yet to deal with.
+    pub fn blocks(&self) -> u64 {
+        self.agenda.blocks() + self.batch.as_ref().map_or(0, Batch::blocks)
+    }
+
+    pub fn has_batch(&self) -> bool {
+        self.batch.is_some()
+    }
+
+    /// Whether no page may leave the cache, because the sweep needs more at once than it holds.
+    pub fn holds_pages(&self) -> bool {
+        self.pages.fetches >= FETCHES_MAX && !self.pages.missing.is_empty()
+    }
+
+    pub fn on_time(&mut self, core: &Core, now: Instant) {
+        self.policy.on_time(now, core.client_blocks);
+    }
+
+    /// When the load has to be measured again.
+    pub fn wake_at(&self) -> Instant {
+        let has_work =
+            self.policy.option != RewriteInPlace::Never && self.agenda.has_work_at_rest();
+        if has_work { self.policy.period_end() } else { Instant::NEVER }
+    }
+
+    /// Records a write of `blocks` to an object that had `size` bytes.
+    pub fn on_write(&mut self, core: &mut Core, object: &HObject, blocks: Range<u32>, size: u64) {
+        let old_end = size.div_ceil(BLOCK) as u32;
+        let is_whole = blocks.start == 0 && blocks.end >= old_end;
+        if is_whole
+            || blocks.len() >= LARGE_WRITE_BLOCKS
+            || self.policy.option == RewriteInPlace::Never
+        {
+            return;
+        }
+        let overwritten = blocks.start..blocks.end.min(old_end);
+        self.agenda.backlog.add(position_of(object), overwritten.len() as u32);
+        for block in overwritten {
+            self.policy.skew.on_overwrite(number_of(object), block, core.meta.data_blocks);
+        }
+        core.claims.is_sweep_behind =
+            self.backlog_limit.is_some_and(|limit| self.agenda.blocks() >= limit);
+    }
+
+    /// Records that a read of `blocks` blocks took `requests` requests. A range that is scattered twice is swept.
+    pub fn on_large_read(&mut self, object: &HObject, offset: u64, blocks: usize, requests: usize) {
+        if self.scattered_reads.repeats(object, offset, blocks, requests)
+            && self.agenda.requested.len() < REQUESTED_MAX
+        {
+            let position = position_of(object);
+            self.agenda.requested.push_back(Walk::new(position..=position));
+        }
+    }
+
+    pub fn on_unreadable_page(&mut self, id: PageId) {
+        self.pages.unreadable.insert(id);
+    }
+
+    pub fn on_read(&mut self, first: usize, buf: Option<Bytes>) {
+        self.batch.as_mut().expect("a batch outlives its requests").on_read(first, buf);
+    }
+
+    pub fn on_written(&mut self, core: &mut Core, done: &Completion) {
+        if core.has_succeeded(done) {
+            self.batch.as_mut().expect("a batch outlives its requests").on_written();
+        }
+    }
+
+    /// Plans a batch if one is due. It follows the cleaner's step, so that it sees whether space is on its way.
+    ///
+    /// `planned_reads` returns the callers' reads that are in flight.
+    pub fn start_batch(
+        &mut self,
+        core: &mut Core,
+        stream: &ColdStream,
+        planned_reads: impl FnOnce() -> Vec<u64>,
+    ) {
+        if self.batch.is_none() && self.pages.missing.is_empty() {
+            let moves = self.plan(core, stream);
+            self.batch = (!moves.is_empty()).then(|| Batch::new(moves, planned_reads(), core));
+        }
+        if self.batch.as_ref().is_some_and(|batch| batch.is_unconfirmed(core))
+            && core.journal.is_idle()
+        {
+            // An empty record confirms the others.
+            core.journal.make_room(0, &mut core.segments);
+        }
+    }
+
+    /// Submits the requests that the batch is ready for. They follow the journal's, so that clients do not wait for them.
+    pub fn submit(
+        &mut self,
+        core: &mut Core,
+        stream: &mut ColdStream,
+        is_reading: impl Fn(u64) -> bool,
+    ) {
+        let Some(batch) = &mut self.batch else { return };
+        for position in batch.advance(core, stream, is_reading) {
+            self.agenda.backlog.add(position, 0);
+        }
+    }
+
+    /// Journals the moves of a batch whose blocks are durable, and ends it.
+    pub fn commit(&mut self, core: &mut Core) {
+        self.pages.missing.retain(|id| core.fetcher.is_reading_page(*id));
+        let Some(batch) = self.batch.as_mut().filter(|batch| batch.is_durable()) else { return };
+        if !self.pages.missing.is_empty() {
+            return;
+        }
+        let (errors, again) = batch.commit(core);
+        again.into_iter().for_each(|position| self.agenda.backlog.add(position, 0));
+        if !errors.is_empty() && self.pages.fetch(&errors, core) {
+            self.pages.fetches = self.pages.fetches.saturating_add(1);
+            return;
+        }
+        self.batch.take().expect("it was there").finish(core);
+        (self.pages.fetches, self.backlog_limit, core.claims.is_sweep_behind) = (0, None, false);
+    }
+
+    /// Returns why a batch may start now, its size, and the backlog that is tolerated under load.
+    fn reason(&mut self, core: &Core) -> Option<(Reason, usize, u64)> {
+        if !self.agenda.requested.is_empty()
+            && !core.claims.cleaner.is_cleaning
+            && !core.needs_cleaning()
+        {
+            return Some((Reason::Reads, LOAD_BATCH, 0));
+        }
+        if self.agenda.has_work_at_rest()
+            && let Some(size) = self.policy.take_rest(core.client_blocks)
+        {
+            return Some((Reason::Rest, size, 0));
+        }
+        let backlog = Some(self.agenda.blocks()).filter(|blocks| *blocks >= BACKLOG_MIN)?;
+        let max = self.policy.backlog_max(fill(core)).filter(|max| backlog >= *max)?;
+        Some((Reason::Load, LOAD_BATCH, max))
+    }
+
+    fn plan(&mut self, core: &mut Core, stream: &ColdStream) -> Vec<Move> {
+        let Some((reason, size, backlog_max)) = self.reason(core) else { return Vec::new() };
+        if !core.has_segments_for_moves() || core.is_ahead_of_checkpoint() {
+            return Vec::new();
+        }
+        let is_busy = core.device.has_requests()
+            || !core.journal.is_idle()
+            || core.checkpoint.is_requested
+            || core.meta.pager.is_frozen();
+        let space = u64::from(stream.blocks_left(&core.segments))
+            + core.spare_segments() * u64::from(core.segments.blocks());
+        // Gathering is limited to all data twice and one block for each that is written, which bounds its wear.
+        let allowed = 2 * core.meta.data_blocks + core.counters.user_bytes / BLOCK;
+        let may_gather = has_slack(core) && self.gathered < allowed;
+        let mut plan = Plan {
+            size,
+            is_under_load: reason == Reason::Load,
+            // The records' headers take the rest.
+            space: if may_gather { (space - space.div_ceil(32)) as usize } else { 0 },
+            expects_space: may_gather && is_busy && core.needs_cleaning(),
+            ..Plan::default()
+        };
+        self.visit(&mut plan, reason, core);
+        self.gathered += plan.gathered as u64;
+        // The cleaner, which makes the space for gathered blocks, may split objects that the sweep has visited.
+        if plan.has_skipped || plan.gathered > 0 && plan.expects_space {
+            self.agenda.request_survey();
+        }
+        if plan.is_under_load && !plan.moves.is_empty() {
+            self.backlog_limit = Some(backlog_max.max(self.agenda.blocks() + WRITES_PER_BATCH));
+        }
+        plan.moves
+    }
+
+    /// Adds chunks to the plan until it is complete, a page is missing, or the turn has taken long enough.
+    fn visit(&mut self, plan: &mut Plan, reason: Reason, core: &mut Core) {
+        let mut effort = 0;
+        while effort < EFFORT_MAX {
+            effort += GROUP as usize;
+            let may_gather = reason != Reason::Load || self.agenda.credit > 0;
+            let Some(walk) = self.agenda.walk(reason) else { return self.pages.unreadable.clear() };
+            match walk.find(&core.meta) {
+                Found::Chunk(chunk) => {
+                    let (blocks, before) =
+                        (chunk.blocks(&core.meta, &core.segments), plan.gathered);
+                    let takes_more = plan.add_chunk(walk, &blocks, may_gather, &core.segments);
+                    effort += blocks.len();
+                    self.agenda.credit -=
+                        (plan.gathered - before) as i64 * i64::from(plan.is_under_load);
+                    self.pages.fetches = 0;
+                    if !takes_more {
+                        return;
+                    }
+                }
+                Found::Nothing => self.pages.fetches = 0,
+                Found::NoObject(errors) | Found::NoBlocks(errors)
+                    if self.pages.fetch(&errors, core) =>
+                {
+                    return self.prefetch(core);
+                }
+                Found::NoBlocks(_) => walk.leave_chunk(),
+                Found::NoObject(_) | Found::End => self.agenda.end_walk(reason),
+            }
+        }
+    }
+
+    fn prefetch(&mut self, core: &mut Core) {
+        self.pages.fetches = self.pages.fetches.saturating_add(1);
+        let count = if self.pages.fetches == 1 { PREFETCH } else { 0 };
+        for mut walk in self.agenda.backlog.upcoming().take(count) {
+            if let Found::NoObject(errors) | Found::NoBlocks(errors) = walk.find(&core.meta) {
+                self.pages.fetch(&errors, core);
+            }
+        }
+    }
+}
+
+fn fill(core: &Core) -> Fill {
+    let spare = core.segments.free_count().saturating_sub(core.free_target());
+    let spare = spare * u64::from(core.segments.blocks());
+    Fill { data: core.meta.data_blocks, capacity: core.data_blocks_max(), spare }
+}
+
+/// Whether the shard can spare an open segment for gathering.
+pub(crate) fn has_slack(core: &Core) -> bool {
+    fill(core).slack() >= SLACK_SEGMENTS_MIN * u64::from(core.segments.blocks())
+}

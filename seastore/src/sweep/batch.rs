@@ -1,0 +1,269 @@
+//! A batch copies a set of blocks to their new places: it reads and verifies them, writes them, flushes, and then
+//! journals the moves. Nothing refers to a new place before that, so a crash may tear any of the writes, and a block
+//! that is dropped at any step stays valid where it is.
+
+use super::walk::{Block, Position};
+use crate::cold_stream::{ColdStream, LiveBlock};
+use crate::core::Core;
+use crate::device::{Io, RelocationIo};
+use crate::format::BLOCK;
+use crate::meta::GROUP;
+use crate::meta::change::{Change, Moved};
+use crate::tree::TreeError;
+use bytes::Bytes;
+use types::hash::crc32c;
+use types::node::BLOCK_SIZE;
+
+/// The most blocks of one request.
+const REQUEST_BLOCKS_MAX: usize = 256;
+
+/// One block of a batch.
+pub(super) struct Move {
+    laddr: u64,
+    from: u32,
+    crc: u32,
+    /// `None` until a block that is appended to a cold segment has its place there.
+    to: Option<u32>,
+    is_to_home: bool,
+    /// Of its object, which is visited again if the move comes to nothing.
+    position: Position,
+    /// Its contents, once they have been read and verified.
+    data: Option<Bytes>,
+}
+
+impl Move {
+    /// Without a home, the block is appended to a cold segment.
+    pub fn new(block: &Block, home: Option<u32>, position: Position) -> Self {
+        let Block { laddr, place: from, crc, .. } = *block;
+        Self { laddr, from, crc, to: home, is_to_home: home.is_some(), position, data: None }
+    }
+
+    fn moved(&self) -> Moved {
+        Moved { laddr: self.laddr, from: self.from }
+    }
+
+    fn place(&self) -> u32 {
+        self.to.expect("a block that is written has a place")
+    }
+}
+
+/// What the batch waits for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Stage {
+    Confirmation,
+    Reads,
+    Writes,
+    Flush,
+}
+
+pub(super) struct Batch {
+    moves: Vec<Move>,
+    /// Indexes of `moves`, in the order in which they are read.
+    by_source: Vec<usize>,
+    /// The segments of all old and new places, which must not be reused meanwhile.
+    pinned: Vec<u32>,
+    /// The journal's newest record when the batch was planned.
+    sequence: u64,
+    /// Callers' reads that began before the batch, and so may still want the old contents of a home.
+    older_reads: Vec<u64>,
+    stage: Stage,
+    in_flight: usize,
+}
+
+impl Batch {
+    pub fn new(moves: Vec<Move>, older_reads: Vec<u64>, core: &mut Core) -> Self {
+        let places = moves.iter().flat_map(|m| [m.from, m.to.unwrap_or(m.from)]);
+        let mut pinned: Vec<u32> = places.map(|place| core.segments.of(place)).collect();
+        pinned.sort_unstable();
+        pinned.dedup();
+        pinned.iter().for_each(|segment| core.segments.get(*segment).readers += 1);
+        let mut by_source: Vec<usize> = (0..moves.len()).collect();
+        by_source.sort_unstable_by_key(|index| moves[*index].from);
+        let (sequence, stage) = (core.journal.newest(), Stage::Confirmation);
+        Self { moves, by_source, pinned, sequence, older_reads, stage, in_flight: 0 }
+    }
+
+    pub fn blocks(&self) -> u64 {
+        self.moves.len() as u64
+    }
+
+    /// Whether a later record has yet to say that the batch's overwrites are durable. Durable is not enough, because a
+    /// mount verifies the data of unconfirmed records, and a home may be part of that.
+    pub fn is_unconfirmed(&self, core: &Core) -> bool {
+        core.journal.confirmed < self.sequence
+    }
+
+    /// Submits the requests of the next stage if the previous one has ended. Returns the objects to visit again.
+    pub fn advance(
+        &mut self,
+        core: &mut Core,
+        stream: &mut ColdStream,
+        is_reading: impl Fn(u64) -> bool,
+    ) -> Vec<Position> {
+        self.older_reads.retain(|read| is_reading(*read));
+        let mut dropped = Vec::new();
+        if self.in_flight == 0 && self.stage == Stage::Confirmation && !self.is_unconfirmed(core) {
+            self.stage = Stage::Reads;
+            self.read(core);
+        }
+        if self.in_flight == 0 && self.stage == Stage::Reads && self.older_reads.is_empty() {
+            self.stage = Stage::Writes;
+            // A block that could not be read stays where it is, for a reader or a scrub to report.
+            self.moves.retain(|m| m.data.is_some());
+            self.append(core, stream);
+            dropped.extend(self.moves.extract_if(.., |m| m.to.is_none()).map(|m| m.position));
+            self.write_homes(core);
+        }
+        // Even without writes the flush is needed, so that another turn follows and ends the batch.
+        if self.in_flight == 0 && self.stage == Stage::Writes {
+            (self.stage, self.in_flight) = (Stage::Flush, 1);
+            core.device.flush(Io::Relocation(RelocationIo::SweepFlush));
+        }
+        dropped
+    }
+
+    fn read(&mut self, core: &mut Core) {
+        let places: Vec<u32> = self.by_source.iter().map(|index| self.moves[*index].from).collect();
+        for (first, blocks) in requests(&places, core) {
+            core.read_blocks(
+                Io::Relocation(RelocationIo::SweepRead { first }),
+                places[first],
+                blocks as u32,
+            );
+            self.in_flight += 1;
+        }
+    }
+
+    /// Takes the answer to a read; `None` if it failed.
+    pub fn on_read(&mut self, first: usize, buf: Option<Bytes>) {
+        self.in_flight -= 1;
+        let Some(buf) = buf else { return };
+        for (index, at) in self.by_source[first..].iter().zip((0..buf.len()).step_by(BLOCK_SIZE)) {
+            let (block, data) = (&mut self.moves[*index], buf.slice(at..at + BLOCK_SIZE));
+            block.data = (crc32c(!0, &data) == block.crc).then_some(data);
+        }
+    }
+
+    /// Appends the blocks without homes to `stream`, as far as there are segments to spare.
+    fn append(&mut self, core: &mut Core, stream: &mut ColdStream) {
+        let live =
+            |m: &mut Move| Some(LiveBlock { moved: m.moved(), crc: m.crc, data: m.data.take()? });
+        let blocks: Vec<LiveBlock> =
+            self.moves.iter_mut().filter(|m| !m.is_to_home).filter_map(live).collect();
+        let (mut rest, mut moves) = (&blocks[..], self.moves.iter_mut().filter(|m| !m.is_to_home));
+        while !rest.is_empty()
+            && (stream.blocks_left(&core.segments) > 0 || core.spare_segments() > 0)
+        {
+            let io = |_| Io::Relocation(RelocationIo::SweepAppend);
+            let Some(record) = stream.append(core, rest, io, false) else { return };
+            self.pinned.push(core.segments.of(record.to));
+            self.in_flight += record.writes as usize;
+            moves.by_ref().take(record.blocks).zip(record.to..).for_each(|(m, to)| m.to = Some(to));
+            rest = &rest[record.blocks..];
+        }
+    }
+
+    fn write_homes(&mut self, core: &mut Core) {
+        self.moves.sort_unstable_by_key(|m| (m.is_to_home, m.to));
+        let first = self.moves.partition_point(|m| !m.is_to_home);
+        let homes = &mut self.moves[first..];
+        let places: Vec<u32> = homes.iter().map(Move::place).collect();
+        for (first, blocks) in requests(&places, core) {
+            let data: Vec<Bytes> =
+                homes[first..][..blocks].iter_mut().filter_map(|m| m.data.take()).collect();
+            let buf = match &data[..] {
+                [block] if (block.as_ptr() as usize).is_multiple_of(BLOCK_SIZE) => block.clone(),
+                _ => core
+                    .journal
+                    .memory
+                    .join(&data.iter().map(|block| &block[..]).collect::<Vec<_>>()),
+            };
+
+            core.counters.in_place_bytes += blocks as u64 * BLOCK;
+            core.write(
+                Io::Relocation(RelocationIo::HomeWrite),
+                core.device_offset(places[first]),
+                buf,
+                false,
+            );
+            self.in_flight += 1;
+        }
+    }
+
+    /// Records that a write or the flush has succeeded.
+    pub fn on_written(&mut self) {
+        self.in_flight -= 1;
+    }
+
+    /// Whether the blocks are durable at their new places.
+    pub fn is_durable(&self) -> bool {
+        self.stage == Stage::Flush && self.in_flight == 0
+    }
+
+    /// Journals the moves whose pages are in memory. Returns the pages that the others need, and the objects to visit
+    /// again.
+    pub fn commit(&mut self, core: &mut Core) -> (Vec<TreeError>, Vec<Position>) {
+        let (mut missing, mut again) = (Vec::new(), Vec::new());
+        let mut moves = std::mem::take(&mut self.moves).into_iter().peekable();
+        while let Some(first) = moves.next() {
+            let number = first.laddr / GROUP;
+            let mut group = vec![first];
+            group.extend(std::iter::from_fn(|| moves.next_if(|m| m.laddr / GROUP == number)));
+            match core.meta.touch_group(number) {
+                Ok(_) if core.has_segments_for_moves() => commit_group(group, core, &mut again),
+                Ok(_) => again.extend(group.iter().map(|m| m.position)),
+                Err(error @ TreeError::Missing(_)) => {
+                    missing.push(error);
+                    self.moves.append(&mut group);
+                }
+                Err(TreeError::Corrupt { .. }) => {}
+            }
+        }
+        (missing, again)
+    }
+
+    /// Unpins the segments.
+    pub fn finish(self, core: &mut Core) {
+        self.pinned.iter().for_each(|segment| core.segments.reader_left(*segment));
+        core.reap_segments();
+    }
+}
+
+/// Journals moves of blocks of one group. A move applies only if its block has not changed its place meanwhile.
+fn commit_group(mut moves: Vec<Move>, core: &mut Core, again: &mut Vec<Position>) {
+    moves.retain(|m| {
+        let now = core.meta.block(m.laddr).ok().flatten();
+        let is_unchanged = now.is_some_and(|(place, _, _)| place == m.from);
+        let is_possible = is_unchanged && (!m.is_to_home || core.segments.may_revive(m.place()));
+        if !is_possible && now.is_some() {
+            again.push(m.position);
+        }
+        // A read of a home's old contents for a partial write would be staged under that place.
+        let applies = is_possible && !core.fetcher.is_reading_block(m.place());
+        // The place that was appended for a block becomes its home even if the move does not apply.
+        applies || !m.is_to_home
+    });
+    let segments = &core.segments;
+    let follows = |a: &Move, b: &Move| {
+        a.is_to_home == b.is_to_home
+            && a.laddr < b.laddr
+            && a.place() + 1 == b.place()
+            && segments.of(a.place()) == segments.of(b.place())
+    };
+    for run in moves.chunk_by(follows).collect::<Vec<_>>() {
+        let to = run[0].place();
+        if run[0].is_to_home {
+            core.data_cache.forget(to..to + run.len() as u32);
+            run.iter().for_each(|m| drop(core.fetcher.staged.remove(&m.place())));
+            core.segments.get(core.segments.of(to)).returned_at = core.journal.newest();
+        }
+        core.change(Change::Move { to, moves: run.iter().map(Move::moved).collect() });
+    }
+}
+
+/// Cuts ascending places into device requests: the index of the first place of each, and its number of blocks.
+fn requests(places: &[u32], core: &Core) -> Vec<(usize, usize)> {
+    let follows = |a: &u32, b: &u32| a + 1 == *b && core.segments.of(*a) == core.segments.of(*b);
+    let runs = places.chunk_by(follows).flat_map(|run| run.chunks(REQUEST_BLOCKS_MAX));
+    runs.scan(0, |end, run| Some((std::mem::replace(end, *end + run.len()), run.len()))).collect()
+}

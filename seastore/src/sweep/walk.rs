@@ -1,0 +1,144 @@
+//! A walk over a range of objects, one chunk of 4 MiB at a time, which finds where their blocks are.
+
+use crate::format::BLOCK;
+use crate::meta::onode::{BLOCKS_MAX, OnodeRef, Run};
+use crate::meta::{CHUNK, GROUP, Meta};
+use crate::segments::Segments;
+use crate::tree::TreeError;
+use std::ops::RangeInclusive;
+use types::{HObject, SnapId};
+
+/// The first bytes of an object's key, as a number: its pool and its reversed hash.
+pub(super) type Position = u128;
+const POSITION_BYTES: usize = 12;
+
+pub(super) fn position_of(object: &HObject) -> Position {
+    Position::from(object.pool.0 as u64 ^ 1 << 63) << 32 | Position::from(object.hash_reversed())
+}
+
+fn position_in(key: &[u8]) -> Position {
+    key.iter().take(POSITION_BYTES).fold(0, |position, byte| position << 8 | Position::from(*byte))
+}
+
+/// One block of a chunk.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Block {
+    /// Its number within the object.
+    pub number: u32,
+    pub laddr: u64,
+    pub place: u32,
+    pub crc: u32,
+    /// Its home, if it is elsewhere and may return.
+    pub home: Option<u32>,
+}
+
+/// The logical addresses of one chunk of an object.
+pub(super) struct Chunk {
+    runs: Vec<Run>,
+}
+
+impl Chunk {
+    /// Returns the errors of the groups that cannot be changed now.
+    fn touch(&self, meta: &Meta) -> impl Iterator<Item = TreeError> {
+        let groups =
+            |run: &Run| run.laddr / GROUP..(run.laddr + u64::from(run.blocks)).div_ceil(GROUP);
+        self.runs.iter().flat_map(groups).filter_map(|group| meta.touch_group(group).err())
+    }
+
+    /// Returns the blocks that exist, in the object's order.
+    pub fn blocks(&self, meta: &Meta, segments: &Segments) -> Vec<Block> {
+        let mut blocks = Vec::new();
+        for run in &self.runs {
+            let laddrs = run.laddr..run.laddr + u64::from(run.blocks);
+            for number in laddrs.start / GROUP..laddrs.end.div_ceil(GROUP) {
+                let Ok(Some(group)) = meta.group_ref(number) else { continue };
+                let homes = group.homes();
+                for (index, block) in group.iter() {
+                    let laddr = number * GROUP + u64::from(index);
+                    if laddrs.contains(&laddr) {
+                        let (place, crc) = (block.place, block.crc);
+                        let home =
+                            homes.home(index).filter(|h| *h != place && segments.may_revive(*h));
+                        let number = run.block + (laddr - run.laddr) as u32;
+                        blocks.push(Block { number, laddr, place, crc, home });
+                    }
+                }
+            }
+        }
+        blocks
+    }
+}
+
+/// What a walk has come to.
+pub(super) enum Found {
+    Chunk(Chunk),
+    /// An object that has nothing more to visit. The walk is now behind it.
+    Nothing,
+    /// A page of the onode tree is not in memory, or is damaged.
+    NoObject(Vec<TreeError>),
+    /// The same for pages of the LBA tree that the current chunk needs.
+    NoBlocks(Vec<TreeError>),
+    End,
+}
+
+pub(super) struct Walk {
+    /// The key of the current object, or a bound before the next one.
+    key: Vec<u8>,
+    /// The first block of the current object that has not been visited.
+    pub block: u32,
+    pub last: Position,
+    /// Objects of up to this many blocks are passed over.
+    small_blocks: u64,
+}
+
+impl Walk {
+    pub fn new(range: RangeInclusive<Position>) -> Self {
+        let key = range.start().to_be_bytes()[size_of::<Position>() - POSITION_BYTES..].to_vec();
+        Self { key, block: 0, last: *range.end(), small_blocks: 1 }
+    }
+
+    /// A walk over all objects above 64 KiB. Each smaller one would cost a read of the LBA tree, and gain little.
+    pub fn of_large_objects() -> Self {
+        Self { small_blocks: 16, ..Self::new(0..=Position::MAX) }
+    }
+
+    pub fn position(&self) -> Position {
+        position_in(&self.key)
+    }
+
+    /// Finds the current chunk. Clones are passed over, because blocks can be in the order of only one object.
+    pub fn find(&mut self, meta: &Meta) -> Found {
+        let next = match meta.onodes.next(&meta.pager, &self.key) {
+            Ok(next) => next,
+            Err(error) => return Found::NoObject(vec![error]),
+        };
+        let Some((key, value)) = next.filter(|(key, _)| position_in(key) <= self.last) else {
+            return Found::End;
+        };
+        if key != self.key {
+            (self.key, self.block) = (key.to_vec(), 0);
+        }
+        let onode = OnodeRef::stored(value);
+        let is_clone =
+            key.last_chunk().is_some_and(|snap| u64::from_be_bytes(*snap) < SnapId::HEAD.0);
+        let is_wanted = !is_clone && onode.size() > self.small_blocks * BLOCK;
+        let Some(run) = onode.overlaps(self.block, BLOCKS_MAX).next().filter(|_| is_wanted) else {
+            self.key.push(0);
+            return Found::Nothing;
+        };
+        self.block = run.block;
+        let first = run.block / CHUNK * CHUNK;
+        let chunk = Chunk { runs: onode.overlaps(first, self.chunk_end()).collect() };
+        let errors: Vec<TreeError> = chunk.touch(meta).collect();
+        if errors.is_empty() { Found::Chunk(chunk) } else { Found::NoBlocks(errors) }
+    }
+
+    fn chunk_end(&self) -> u32 {
+        (self.block / CHUNK * CHUNK).saturating_add(CHUNK).min(BLOCKS_MAX)
+    }
+
+    /// Goes on behind the current chunk.
+    pub fn leave_chunk(&mut self) {
+        self.block = self.chunk_end();
+    }
+}
