@@ -140,7 +140,8 @@ pub fn run() -> anyhow::Result<Outcome> {
     c.ok("head -c 100000 /dev/urandom > o && rados -p p1 put o o")?;
     kill(&c, "a")?;
     kill(&c, "b")?;
-    c.prints("ceph ping mon.c", &["electing"])?;
+    // If mon.c leads, it does so until its lease ends.
+    c.ok("timeout 120 sh -c 'until ceph ping mon.c | grep electing; do sleep 0.2; done'")?;
     let asked = c.run("timeout 5 rados lspools")?;
     ensure!(asked.status.code() == Some(124), "a minority serves a map");
     c.start()?;
