@@ -34,7 +34,7 @@ const KEYS_RETRY: Duration = Duration::from_secs(2);
 
 /// A zoned store whose format could not be raised refuses large values, so its OSD must count as one of an earlier release.
 fn release_feature(superblock: &seastore::Superblock) -> u64 {
-    let is_old = superblock.zones.is_some() && !superblock.large_values;
+    let is_old = superblock.zones.is_some() && !superblock.is_extended;
     if is_old { 0 } else { messenger::messages::internal::RELEASE_0_3 }
 }
 
