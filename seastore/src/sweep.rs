@@ -173,7 +173,7 @@ impl Sweeper {
         }
     }
 
-    /// Plans a batch if one is due. It follows the cleaner's step, so that it sees whether space is on its way.
+    /// Plans a batch if one is due. It follows the cleaner's step, so that it sees whether space is about to be freed.
     ///
     /// `planned_reads` returns the callers' reads that are in flight.
     pub fn start_batch(

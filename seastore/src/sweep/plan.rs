@@ -28,7 +28,7 @@ pub(super) struct Plan {
     pub gathered: usize,
     /// The number of blocks for which cold segments have space.
     pub space: usize,
-    /// More space is on its way, so at rest a piece that lacks it waits.
+    /// More space is about to be freed, so at rest a piece that lacks it waits.
     pub expects_space: bool,
     /// Something is left scattered that a later visit at rest could gather.
     pub has_skipped: bool,
