@@ -278,7 +278,7 @@ fn a_full_and_scattered_store_becomes_contiguous_at_rest() {
 
 /// `SEASTORE_ONLY` selects the cases whose description contains it.
 #[test]
-#[ignore = "minutes; prints a table of docs/performance/seastore.md"]
+#[ignore = "prints a table of docs/performance/seastore.md; the step store-long runs it"]
 fn long_steady_state() {
     let base = Case {
         mib: setting("SEASTORE_AGE", 1024),
