@@ -143,3 +143,15 @@ fn run_one(script: &Path) -> anyhow::Result<Outcome> {
 pub fn run_on_device(script: &Path, device: &Path) -> anyhow::Result<Outcome> {
     Workspace::new()?.run(script, ("DEVICE", &device.canonicalize()?))
 }
+
+/// Runs a program that starts its own clusters, limits its own time, and prints its summary last.
+pub fn run_alone(program: &str, args: &[&str]) -> anyhow::Result<Outcome> {
+    let status = Command::new(program)
+        .args(args)
+        .env("KERMES", kermes())
+        .env("PORT", ports::at(ports::SECOND).to_string())
+        .env("PYTHONDONTWRITEBYTECODE", "1")
+        .status()?;
+    ensure!(status.success(), "{program}: {status}");
+    Ok(Outcome::Passed(String::new()))
+}

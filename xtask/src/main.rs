@@ -86,5 +86,6 @@ fn forward() -> anyhow::Result<()> {
         cargo::hide_own_package(Command::new("cargo").args(cargo::BUILD_PROGRAMS)).status()?;
     anyhow::ensure!(status.success(), "the build failed: {status}");
     let mut scenarios = Command::new(cargo::program("scenarios"));
+    suite::export_releases(&mut scenarios);
     Err(cargo::hide_own_package(&mut scenarios).args(std::env::args_os().skip(1)).exec().into())
 }

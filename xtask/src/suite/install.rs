@@ -1,6 +1,7 @@
 //! `--install-deps`: the programs that the steps use.
 
 use super::Outcome;
+use super::ceph::RELEASES;
 use super::job::Job;
 use super::needs::{Need, find, kernel, llvm_version, tools};
 use super::steps::Suite;
@@ -13,7 +14,7 @@ const PACKAGES: &str = "ceph-common ceph-base ceph-mon ceph-mgr ceph-osd \
     util-linux bsdutils procps jq bc netcat-openbsd xz-utils iproute2 nftables \
     btrfs-progs xfsprogs lvm2 cryptsetup-bin fdisk bcache-tools e2fsprogs \
     radosgw python3-boto3 s3cmd rclone \
-    shellcheck";
+    debian-archive-keyring shellcheck";
 /// The further packages of `--long`.
 const LONG_PACKAGES: &str = "systemd-container dpkg-dev binutils rbd-mirror zfs-fuse \
     ibverbs-providers libacl1-dev acl chromium chromium-driver ceph-grafana-dashboards \
@@ -40,6 +41,7 @@ pub fn install(job: &Job<'_>) -> anyhow::Result<Outcome> {
         job.succeed(job.command("tests/vm/install")?.arg(kernel()))?;
     }
     qemu(job, is_long)?;
+    ceph_releases(job)?;
     linters(job)?;
     deny(job)?;
     Ok(Outcome::Passed(String::new()))
@@ -64,6 +66,22 @@ fn qemu(job: &Job<'_>, with_emulator: bool) -> anyhow::Result<()> {
         words += &format!(" qemu-system-x86={version}");
     }
     apt_install(job, &words)
+}
+
+/// Unpacks as much of each other release of Ceph as the selected steps need.
+fn ceph_releases(job: &Job<'_>) -> anyhow::Result<()> {
+    let steps = job.args.selection()?;
+    for release in RELEASES.into_iter().filter(|release| release.given().is_none()) {
+        let needed = steps.iter().flat_map(|step| step.needs).filter_map(|need| match *need {
+            Need::Unpacked(other, parts) if other == release => Some(parts),
+            _ => None,
+        });
+        if let Some(parts) = needed.max().filter(|parts| !release.has(*parts)) {
+            let mut unpack = job.command("tests/ceph/unpack")?;
+            job.succeed(unpack.arg(release.suite).arg(release.directory()).arg(parts.name()))?;
+        }
+    }
+    Ok(())
 }
 
 /// Unpacks Debian's Prometheus. Installing the package would start a server.

@@ -97,6 +97,7 @@ impl<'a> Job<'a> {
         let mut command = Command::new(program);
         command.env(MARK, &self.directory).env("TMPDIR", &self.directory);
         command.stdin(Stdio::null()).stdout(self.log.try_clone()?).stderr(self.log.try_clone()?);
+        super::ceph::export_releases(&mut command);
         crate::cargo::hide_own_package(&mut command);
         Ok(command)
     }

@@ -1,5 +1,6 @@
 //! `cargo xtask test`: which steps run, side by side, and the report of how they ended.
 
+mod ceph;
 mod install;
 mod job;
 mod ledger;
@@ -10,6 +11,7 @@ mod steps;
 mod unit;
 
 use anyhow::ensure;
+pub use ceph::export_releases;
 use clap::Args;
 use job::{Job, Scratch, Stop};
 use ledger::{Ledger, Pass};

@@ -1,5 +1,6 @@
 //! What a step needs of the machine. A step whose needs are not met does not run, and never counts as passed.
 
+use super::ceph::{Parts, Release};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
@@ -11,6 +12,8 @@ pub enum Need {
     Python(&'static str),
     /// A file of a Debian package.
     Installed(&'static str),
+    /// Another release of Ceph than the installed one. Its programs also need [`Self::Root`].
+    Unpacked(Release, Parts),
     /// The kernel that `tests/vm/run` boots, unless `KERMES_VM` names another program.
     VirtualMachine,
     /// An `llvm-profdata` of rustc's LLVM version.
@@ -25,6 +28,7 @@ impl Need {
             Self::Programs(names) => names.split(' ').all(|name| find(name).is_some()),
             Self::Python(module) => succeeds("/usr/bin/python3", &format!("import {module}")),
             Self::Installed(path) => Path::new(path).exists(),
+            Self::Unpacked(release, parts) => release.has(parts),
             Self::VirtualMachine => {
                 let is_other = |program: String| !program.ends_with("tests/vm/run");
                 std::env::var("KERMES_VM").is_ok_and(is_other)
@@ -57,6 +61,15 @@ impl std::fmt::Display for Need {
             }
             Self::Python(module) => write!(f, "/usr/bin/python3 has no module {module}"),
             Self::Installed(path) => write!(f, "{path} does not exist"),
+            Self::Unpacked(release, parts) => {
+                let (number, directory) = (release.number, release.directory());
+                write!(
+                    f,
+                    "the {} of Ceph {number} are not in {}",
+                    parts.name(),
+                    directory.display()
+                )
+            }
             Self::VirtualMachine => write!(f, "no guest kernel; --install-deps unpacks one"),
             Self::Profdata => {
                 write!(f, "no llvm-profdata; `rustup component add llvm-tools` has one")

@@ -1,7 +1,8 @@
 //! The table of test steps. Steps with clusters are implemented in tests/, under the same names.
 
+use super::ceph::{CEPH_18, CEPH_20, Parts};
 use super::job::Job;
-use super::needs::Need::{self, Installed, Programs, Python, Root, VirtualMachine};
+use super::needs::Need::{self, Installed, Programs, Python, Root, Unpacked, VirtualMachine};
 use super::{Outcome, install, lint, needs, unit};
 use crate::cargo;
 use anyhow::{Context, ensure};
@@ -96,7 +97,10 @@ impl Step {
 const CEPH: Need = Programs("ceph rados rbd jq bc ss pgrep");
 const RADOS: Need = Python("rados");
 const IMAGES: &[Need] = &[CEPH, Python("rbd"), Programs("fio qemu-img nbdcopy")];
-const S3: &[Need] = &[CEPH, RADOS, Python("boto3"), Programs("radosgw radosgw-admin s3cmd rclone")];
+const S3: Need = Programs("radosgw radosgw-admin s3cmd rclone");
+const CLIENTS_18: Need = Unpacked(CEPH_18, Parts::Clients);
+const DAEMONS_18: Need = Unpacked(CEPH_18, Parts::Daemons);
+const DAEMONS_20: Need = Unpacked(CEPH_20, Parts::Daemons);
 const FILES: &[Need] = &[Root, CEPH, RADOS, Python("cephfs"), Programs("ceph-mds ceph-fuse")];
 const HOSTS: Need = Programs("ip nft");
 
@@ -132,9 +136,18 @@ pub const STEPS: &[Step] = &[
         .needs(&[CEPH, RADOS, HOSTS]),
     Step::cluster("edges", "tests/edges: full clusters, damage, images, access, commands")
         .needs(IMAGES),
-    Step::cluster("s3", "radosgw with boto3, s3cmd and rclone, while an OSD is killed").needs(S3),
+    Step::cluster("s3", "radosgw with boto3, s3cmd and rclone, while an OSD is killed").needs(&[
+        CEPH,
+        RADOS,
+        Python("boto3"),
+        S3,
+    ]),
     Step::cluster("files", "CephFS: failover, ranks, snapshots, subvolumes and a full cluster")
         .needs(FILES),
+    Step::cluster("ceph-suites", "some of Ceph 18's own test programs")
+        .needs(&[Root, RADOS, CLIENTS_18]),
+    Step::cluster("ceph-model", "ceph_test_rados on each kind of pool, while OSDs are killed")
+        .needs(&[Root, CLIENTS_18]),
     Step::cluster("real-ceph", "our client on real Ceph, and our JSON beside real Ceph's")
         .needs(&[CEPH, Programs("ceph-mon ceph-mgr ceph-osd monmaptool ceph-authtool setpriv")]),
     Step::cluster("acceptance", "Debian's ceph and rados on a cluster, io_uring reactor"),
@@ -188,7 +201,21 @@ pub const STEPS: &[Step] = &[
     Step::cluster("edges-long", "tests/edges/long, with upgrades from released versions")
         .long()
         .after(&["build", "releases"])
-        .needs(&[CEPH, Python("rbd"), Programs("fio qemu-img nbdcopy"), HOSTS]),
+        .needs(&[
+            Root,
+            CEPH,
+            Python("rbd"),
+            Programs("fio qemu-img nbdcopy"),
+            HOSTS,
+            DAEMONS_18,
+            DAEMONS_20,
+        ]),
+    Step::cluster("ceph-suites-long", "Ceph 18's and 20's tests of RADOS, classes, RBD and CephFS")
+        .long()
+        .needs(&[Root, RADOS, DAEMONS_18, DAEMONS_20]),
+    Step::cluster("ceph-model-long", "ceph_test_rados of both releases, with more kills")
+        .long()
+        .needs(&[Root, DAEMONS_18, DAEMONS_20]),
     Step::cluster("chaos-erasure", "the faults of the step chaos on a 4+2 pool")
         .long()
         .load(Load::Hosts)
@@ -201,7 +228,7 @@ pub const STEPS: &[Step] = &[
         "S3: 100,000 objects, erasure coding, a full cluster, MFA, notifications",
     )
     .long()
-    .needs(S3),
+    .needs(&[Root, CEPH, RADOS, Python("boto3"), S3, DAEMONS_18, DAEMONS_20]),
     Step::cluster("files-fsx", "fsx on ceph-fuse").long().needs(FILES),
     Step::cluster("disks-zfs", "mkfs refuses a disk of a ZFS pool")
         .long()

@@ -1,0 +1,282 @@
+#!/usr/bin/python3
+"""Runs Ceph's own gtest programs against Kermes, each on a new cluster, and judges them by expected.toml.
+
+A run fails if a case fails that is not in that list, if a case passes that is, or if a daemon stops.
+"""
+
+import argparse
+import collections
+import concurrent.futures
+import dataclasses
+import fnmatch
+import json
+import os
+import queue
+import re
+import select
+import shutil
+import subprocess
+import sys
+import time
+import tomllib
+from pathlib import Path
+
+import rados
+
+from _cluster import PORT, RELEASES, TARGET, cluster, release_directory
+
+PREFIX = "ceph_test_"
+# A case that takes longer than this hangs.
+HANG_SECONDS = 1800
+PORTS_PER_CLUSTER = 25
+NOBODY = 65534
+# These are Ceph's default, which `dev up` raises, and a limit that lets programs make many pools.
+CONFIG = {"osd_max_object_size": str(128 << 20), "mon_max_pg_per_osd": "10000"}
+
+
+@dataclasses.dataclass(frozen=True)
+class Family:
+    """Programs that need the same cluster, and that share a row of the report."""
+
+    patterns: tuple
+    up_options: tuple = ()
+    environment: dict = dataclasses.field(default_factory=dict)
+    unprivileged: bool = False
+
+
+FAMILIES = {
+    # Without RBD_FEATURES the images have format 1. This value is the default of `rbd create`.
+    "librbd": Family(("librbd",), environment={"RBD_FEATURES": "61"}),
+    # Root is exempt from the permission checks that some cases expect to fail.
+    "libcephfs": Family(("libcephfs*",), up_options=("--fs",), unprivileged=True),
+    "rados": Family(("rados_api_*", "neorados_*")),
+    "cls": Family(("cls_*",)),
+}
+# What `--short` runs: the programs that check the most for their CPU time.
+SHORT = [
+    "rados_api_c_*_operations",
+    "rados_api_io_pp",
+    "rados_api_lock",
+    "rados_api_snapshots_pp",
+]
+
+
+def matches(name, patterns):
+    return any(fnmatch.fnmatchcase(name, pattern) for pattern in patterns)
+
+
+class Expectations:
+    """The entries of expected.toml that hold for one release."""
+
+    def __init__(self, release):
+        entries = tomllib.loads(Path(__file__).with_name("expected.toml").read_text()).get("failure", [])
+        for entry in entries:
+            if not entry.get("reason") or entry.keys() - {"reason", "cases", "releases", "run"}:
+                sys.exit(f"expected.toml: this entry has no reason, or an unknown key: {entry}")
+        self.entries = [entry for entry in entries if release in entry.get("releases", RELEASES)]
+
+    def fails(self, program, case):
+        return any(matches(f"{program}:{case}", entry["cases"]) for entry in self.entries)
+
+    def is_run(self, program, case):
+        return not any(matches(f"{program}:{case}", e["cases"]) for e in self.entries if not e.get("run", True))
+
+
+def lines_of(process):
+    """Yields the lines that a process prints, and kills it if no case begins for HANG_SECONDS."""
+    pending, deadline = b"", time.monotonic() + HANG_SECONDS
+    while select.select([process.stdout], [], [], max(0, deadline - time.monotonic()))[0]:
+        data = os.read(process.stdout.fileno(), 1 << 16)
+        if not data:
+            yield pending.decode(errors="replace")
+            return
+        *lines, pending = (pending + data).split(b"\n")
+        yield from (line.decode(errors="replace") for line in lines)
+        if any(b"[ RUN      ]" in line for line in lines):
+            deadline = time.monotonic() + HANG_SECONDS
+        elif time.monotonic() > deadline:
+            break
+    process.kill()
+    yield f"killed after {HANG_SECONDS} s"
+
+
+class Program:
+    """One gtest program of one release, and the results of its cases."""
+
+    def __init__(self, release, name, gtest_filter, logs):
+        self.release, self.name, self.filter = release, name, gtest_filter
+        self.row = next(row for row, family in FAMILIES.items() if matches(name, family.patterns))
+        self.family = FAMILIES[self.row]
+        self.expectations = Expectations(release)
+        self.log = logs / f"ceph-{release}-{name}.log"
+        self.counts = collections.Counter()
+        self.findings = []
+
+    def run(self, port):
+        """Runs every case. After a case that ends the program, the remaining ones get a new cluster."""
+        self.log.write_text("")
+        left = None
+        while left is None or left:
+            with cluster(self.release, port, self.family.up_options) as running:
+                configure(running)
+                if left is None:
+                    cases = self.list_cases(running)
+                    left = [case for case in cases if self.expectations.is_run(self.name, case)]
+                    self.counts["not run"] = len(cases) - len(left)
+                if left:
+                    left = self.run_cases(running, left)
+                self.fail_each(running.stopped_daemons())
+
+    def start(self, running, *arguments):
+        command = [PREFIX + self.name, *arguments]
+        work = running.directory.with_name("work")
+        work.mkdir(exist_ok=True)
+        environment = running.environment | self.family.environment | {"TMPDIR": str(work)}
+        if self.family.unprivileged:
+            shutil.copyfile(running.directory / "ceph.client.admin.keyring", work / "keyring")
+            (work / "ceph.conf").write_text(f"{running.conf.read_text()}keyring = {work}/keyring\n")
+            for path in (work, work / "keyring", work / "ceph.conf"):
+                os.chown(path, NOBODY, NOBODY)
+            environment["CEPH_CONF"] = str(work / "ceph.conf")
+            command = ["chroot", f"--userspec={NOBODY}:{NOBODY}", "--skip-chdir", "/", *command]
+        command = [release_directory(self.release) / "run", *command]
+        pipes = {"stdin": subprocess.DEVNULL, "stdout": subprocess.PIPE, "stderr": subprocess.STDOUT}
+        return subprocess.Popen(command, cwd=work, env=environment, **pipes)
+
+    def list_cases(self, running):
+        """Returns the cases that the filter selects. Some programs connect before they list them."""
+        with self.start(running, "--gtest_list_tests", f"--gtest_filter={self.filter}") as process:
+            lines = list(lines_of(process))
+        cases, suite = [], None
+        for line in lines:
+            if found := re.fullmatch(r"([\w/]+\.)(  # .*)?", line):
+                suite = found[1]
+            elif suite and (found := re.fullmatch(r"  ([\w/]+)(  # .*)?", line)):
+                cases.append(suite + found[1])
+        if process.returncode != 0:
+            self.fail_each([f"listing the cases ended with {process.returncode}:\n" + "\n".join(lines[-20:])])
+        return [case for case in cases if "DISABLED_" not in case]
+
+    def run_cases(self, running, cases):
+        """Runs the program once, and returns the cases that are left to run."""
+        left, current, has_failed = list(cases), None, False
+        output = collections.deque(maxlen=30)
+        with self.start(running, f"--gtest_filter={':'.join(cases)}") as process, self.log.open("a") as log:
+            for line in lines_of(process):
+                print(line, file=log, flush=True)
+                output.append(line[:300])
+                found = re.search(r"\[ +(RUN|OK|FAILED|SKIPPED) +\] ([\w/]+\.[\w/]+)", line)
+                if found and found[1] == "RUN":
+                    current = found[2]
+                    output.clear()
+                elif found and found[2] == current:
+                    # Some cases skip themselves with a message, which gtest counts as a pass.
+                    is_skipped = found[1] == "OK" and any("SKIPPING" in line for line in output)
+                    self.judge(current, "SKIPPED" if is_skipped else found[1], output)
+                    left.remove(current)
+                    current, has_failed = None, has_failed or found[1] == "FAILED"
+        if current:
+            self.judge(current, "FAILED", [*output, f"the program ended with {process.returncode}"])
+            left.remove(current)
+            return left
+        if left or process.returncode != int(has_failed):
+            self.fail_each([f"it ended with {process.returncode}, {len(left)} cases early:\n" + "\n".join(output)])
+        return []
+
+    def judge(self, case, result, output):
+        is_expected = self.expectations.fails(self.name, case)
+        if result == "SKIPPED":
+            self.counts["skipped"] += 1
+        elif result == "OK" and is_expected:
+            self.fail_each([f"{case} passes, but expected.toml lists it"])
+        elif result == "OK":
+            self.counts["passed"] += 1
+        elif is_expected:
+            self.counts["failed as expected"] += 1
+        else:
+            self.fail_each([f"{case} fails:\n" + "\n".join(output)])
+
+    def fail_each(self, findings):
+        self.counts["FAILED"] += len(findings)
+        self.findings += findings
+
+
+def configure(running):
+    with rados.Rados(conffile=str(running.conf)) as client:
+        for name, value in CONFIG.items():
+            command = {"prefix": "config set", "who": "global", "name": name, "value": value}
+            code, _, error = client.mon_command(json.dumps(command), b"")
+            assert code == 0, f"{name}: {error}"
+
+
+def select_programs(release, selectors, logs):
+    """Returns the programs that selectors of the form PROGRAM[:FILTER] name, in the order of the selectors."""
+    names = sorted(path.name.removeprefix(PREFIX) for path in release_directory(release).glob(f"bin/{PREFIX}*"))
+    names = [name for name in names if any(matches(name, family.patterns) for family in FAMILIES.values())]
+    programs = {}
+    for selector in selectors:
+        pattern, _, gtest_filter = selector.removeprefix(PREFIX).partition(":")
+        for name in fnmatch.filter(names, pattern):
+            programs.setdefault(name, Program(release, name, gtest_filter or "*", logs))
+    return list(programs.values())
+
+
+def describe(counts):
+    kinds = ("passed", "FAILED", "failed as expected", "skipped", "not run")
+    return ", ".join(f"{counts[kind]} {kind}" for kind in kinds if counts[kind]) or "no cases"
+
+
+def run_all(programs, jobs):
+    ports = queue.SimpleQueue()
+    for job in range(jobs):
+        ports.put(PORT + job * PORTS_PER_CLUSTER)
+
+    def run_one(program):
+        port, begin = ports.get(), time.monotonic()
+        try:
+            program.run(port)
+        finally:
+            ports.put(port)
+        title = f"{program.release} {program.name}"
+        lines = [f"{title}: {finding}" for finding in program.findings]
+        lines.append(f"{title:<36} {time.monotonic() - begin:>5.0f} s  {describe(program.counts)}")
+        print("\n".join(lines), flush=True)
+
+    with concurrent.futures.ThreadPoolExecutor(jobs) as pool:
+        list(pool.map(run_one, programs))
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument(
+        "selectors",
+        nargs="*",
+        metavar="PROGRAM[:FILTER]",
+        help="a program such as cls_rbd or 'rados_api_*', and a filter of gtest; by default all",
+    )
+    parser.add_argument("--release", type=int, choices=RELEASES, help="by default both")
+    parser.add_argument("--short", action="store_true", help="run the selection of the default suite")
+    parser.add_argument("--jobs", type=int, choices=range(1, 5), default=2, help="clusters at once")
+    parser.add_argument("--logs", type=Path, default=TARGET / "test-logs", help="directory of the programs' output")
+    args = parser.parse_args()
+    everything = [pattern for family in FAMILIES.values() for pattern in family.patterns]
+    selectors = args.selectors or (SHORT if args.short else everything)
+    releases = [args.release] if args.release else RELEASES
+    args.logs.mkdir(parents=True, exist_ok=True)
+    programs = [program for release in releases for program in select_programs(release, selectors, args.logs)]
+    run_all(programs, args.jobs)
+
+    rows = collections.defaultdict(collections.Counter)
+    for program in programs:
+        rows[f"Ceph {program.release}, {program.row}"] += program.counts
+        for finding in program.findings:
+            print(f"{program.log}: {finding.splitlines()[0].rstrip(':')}")
+    for row, counts in rows.items():
+        print(f"{row}: {describe(counts)}")
+    total = sum(rows.values(), collections.Counter())
+    print(describe(total))
+    return 1 if total["FAILED"] or not total else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
