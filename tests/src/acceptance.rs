@@ -3,7 +3,7 @@
 use crate::cluster::{Cluster, Shell};
 use crate::steps::{Outcome, ms};
 use anyhow::{Context, bail, ensure};
-use std::path::PathBuf;
+use harness::directory;
 
 /// Commands that print something and change nothing.
 pub const QUERIES: &[&str] = &[
@@ -29,10 +29,6 @@ pub const QUERIES: &[&str] = &[
     "osd crush class ls",
     "health detail",
 ];
-
-pub fn directory(name: &str) -> PathBuf {
-    std::env::temp_dir().join(format!("{name}-{}", std::process::id()))
-}
 
 pub fn run(reactor: &str) -> anyhow::Result<Outcome> {
     let args = ["--reactor", reactor, "--osd-size", "10GiB"];

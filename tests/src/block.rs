@@ -1,11 +1,11 @@
 //! The store on real block devices: loop devices here, emulated NVMe in a virtual machine.
 
-use crate::acceptance::directory;
 use crate::cluster::{Cluster, PATIENCE, Shell, describe, has, kermes, target};
 use crate::scripts;
 use crate::steps::Outcome;
 use anyhow::{Context, bail, ensure};
 use clap::Args;
+use harness::directory;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};

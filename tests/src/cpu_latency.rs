@@ -2,10 +2,10 @@
 //!
 //! The limit on wake-up latency holds for the whole machine, so no other cluster may run beside this step.
 
-use crate::acceptance::directory;
 use crate::cluster::{Cluster, Shell, wait_until};
 use crate::steps::Outcome;
 use anyhow::Context;
+use harness::directory;
 use std::io::Read;
 
 /// Returns the lowest wake-up latency that any process asks of the CPUs, in microseconds.

@@ -1,10 +1,10 @@
 //! kill -9 of daemons while `rados bench` writes; what was acknowledged must read back.
 
-use crate::acceptance::directory;
 use crate::acked::{Writer, read_back};
 use crate::cluster::{Cluster, PATIENCE, describe, kermes};
 use crate::steps::{Outcome, ms};
 use anyhow::{Context, ensure};
+use harness::directory;
 use std::time::Duration;
 
 pub fn run(rounds: u32) -> anyhow::Result<Outcome> {

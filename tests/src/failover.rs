@@ -1,11 +1,11 @@
 //! One of three OSDs is gone: the others serve on, and fill it when it is back. So they do for one block.
 
-use crate::acceptance::directory;
 use crate::acked::{Writer, read_back};
 use crate::cluster::{Cluster, PATIENCE, Shell, kermes};
 use crate::rot;
 use crate::steps::{Outcome, ms};
 use anyhow::{Context, ensure};
+use harness::directory;
 use std::time::Duration;
 
 /// How long it stays away.

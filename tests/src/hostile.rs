@@ -1,10 +1,10 @@
 //! Peers and devices that are not what they should be.
 
-use crate::acceptance::directory;
 use crate::cluster::{Cluster, PATIENCE, Shell, kermes, wait_ended};
 use crate::steps::Outcome;
 use crate::{crowd, ports};
 use anyhow::{Context, ensure};
+use harness::directory;
 use std::io::{Read, Write};
 use std::net::TcpStream;
 

@@ -2,10 +2,10 @@
 
 pub mod vm;
 
-use crate::acceptance::directory;
 use crate::cluster::{Cluster, Shell, describe};
 use crate::steps::Outcome;
 use anyhow::{Context, ensure};
+use harness::directory;
 use std::time::Duration;
 
 /// What `commands.sh` says on Ceph 16.2.15.

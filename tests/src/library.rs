@@ -1,9 +1,9 @@
 //! The libraries for programs: their promises and their examples, on a cluster.
 
-use crate::acceptance::directory;
 use crate::cluster::{Cluster, Shell, describe, target};
 use crate::steps::Outcome;
 use anyhow::{Context, ensure};
+use harness::directory;
 use std::process::Command;
 
 /// Each example, and what it has to print.

@@ -1,10 +1,10 @@
 //! More is lost than a pool can bear. A PG waits for the OSD that may have its newest writes and says so; when that
 //! is given up, the PG names what it lacks and goes on as it is told (docs/operating.md).
 
-use crate::acceptance::directory;
-use crate::chaos::faults::{Daemons, Fault};
 use crate::cluster::{Cluster, Shell, retry};
 use crate::steps::Outcome;
+use harness::directory;
+use harness::faults::{Daemons, Fault};
 
 const STATES: &str = "ceph pg stat";
 const DETAIL: &str = "ceph health detail";

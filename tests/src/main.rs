@@ -5,7 +5,6 @@ mod acked;
 mod bench_rados;
 mod block;
 mod chaos;
-mod cluster;
 mod compare;
 mod cpu_latency;
 mod crash;
@@ -20,10 +19,7 @@ mod mirroring;
 mod observe;
 mod package;
 mod page;
-mod peer;
 mod pg_num;
-mod ports;
-mod program;
 mod quorum;
 mod rdma;
 mod rdma_two;
@@ -36,6 +32,7 @@ mod steps;
 mod strangers;
 
 use clap::Parser;
+use harness::{cluster, peer, ports, program};
 use std::process::ExitCode;
 
 /// The developer commands that run clusters.

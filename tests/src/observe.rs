@@ -1,13 +1,13 @@
 //! What can be seen of running daemons: their admin sockets by Debian's `ceph` and by ours, `ceph tell`,
 //! and metrics; and that answers have the shape that a real OSD gives them.
 
-use crate::acceptance::directory;
 use crate::cluster::{Cluster, Shell, wait_until};
 use crate::peer::Peer;
 use crate::ports;
 use crate::shapes::{Shape, compare, describe};
 use crate::steps::Outcome;
 use anyhow::{Context, ensure};
+use harness::directory;
 
 /// Compared with real Ceph, with the differences that are meant to be there: events are our stages,
 /// and an OSD of ours keeps no old maps.

@@ -1,10 +1,10 @@
 //! A pool gets more placement groups, and fewer, while clients write to it and OSDs come and go.
 
-use crate::acceptance::directory;
 use crate::acked::{Writer, read_back};
 use crate::cluster::{Cluster, PATIENCE, Shell};
 use crate::steps::{Outcome, ms};
 use anyhow::{Context, bail, ensure};
+use harness::directory;
 use std::time::{Duration, Instant};
 
 /// Writes at a time: few, as all of them are read back one by one.

@@ -2,11 +2,11 @@
 
 pub mod cut;
 
-use crate::acceptance::directory;
 use crate::cluster::{Cluster, PATIENCE, Shell, kermes, retry};
 use crate::ports;
 use crate::steps::Outcome;
 use anyhow::{Context, bail, ensure};
+use harness::directory;
 use std::io::Read;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};

@@ -1,12 +1,12 @@
 //! Everything that needs a cluster of real Ceph, which is started once: our answers beside Ceph's, and
 //! `kermes rados` and `kermes status` as its clients.
 
-use crate::acceptance::directory;
 use crate::cluster::{Cluster, Shell, retry};
 use crate::peer::{Peer, PeerOptions};
 use crate::steps::Outcome;
 use crate::{observe, ports, shapes};
 use anyhow::ensure;
+use harness::directory;
 
 pub fn run() -> anyhow::Result<Outcome> {
     let options = PeerOptions {

@@ -1,9 +1,9 @@
 //! Checks that this build opens the clusters that released versions stored, and accepts their commands and flags.
 
-use crate::acceptance::directory;
 use crate::cluster::{describe, kermes};
 use crate::steps::Outcome;
 use anyhow::ensure;
+use harness::directory;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 

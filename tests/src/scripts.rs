@@ -1,12 +1,12 @@
 //! Test scripts in Python and bash, each of which gets a new cluster. docs/testing.md has their contract.
 
-use crate::acceptance::directory;
 use crate::cluster::{Cluster, Shell};
 use crate::ports;
 use crate::program::{kermes, target};
 use crate::steps::{Outcome, SKIPPED};
 use anyhow::{Context, ensure};
 use clap::Args;
+use harness::directory;
 use std::fs::File;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};

@@ -1,11 +1,11 @@
 //! Clients with genuine keys that send mutated requests of real clients, to the processes of a real
 //! cluster: the same client, and the same mutations, as in the simulation.
 
-use crate::acceptance::directory;
 use crate::cluster::{Cluster, Shell};
 use crate::crowd::{Running, admin, config, mib, resident};
 use crate::steps::Outcome;
 use anyhow::ensure;
+use harness::directory;
 use objecter::ClientConfig;
 use sim::stranger::{Prey, SharedTally, Stranger};
 use std::convert::Infallible;

@@ -1,19 +1,17 @@
 //! Real daemons under chaos: OSDs that die, hang, lose their disk or hear only some of the others, while clients go
 //! on. What was acknowledged is there, what clients saw has one order, and the cluster heals by itself.
 
-pub mod faults;
 mod history;
-pub mod hosts;
 
-use crate::acceptance::directory;
 use crate::acked::{Writer, read_back};
 use crate::cluster::{Cluster, PATIENCE, Shell, kermes};
 use crate::steps::{Outcome, ms};
 use anyhow::{Context, ensure};
 use clap::Args;
-use faults::{Daemons, Fault};
+use harness::directory;
+use harness::faults::{Daemons, Fault};
+use harness::hosts::{CLUSTER, Hosts, PUBLIC};
 use history::Registers;
-use hosts::{CLUSTER, Hosts, PUBLIC};
 use sim::chance::Chance;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant, SystemTime};

@@ -2,11 +2,11 @@
 
 use super::echo::Echo;
 use super::{Range, Sample, document, fio, json_of, short, svg};
-use crate::acceptance::directory;
 use crate::cluster::{Cluster, Shell, has, kermes};
 use crate::peer::{Peer, PeerOptions};
 use anyhow::{Context, bail, ensure};
 use clap::Args;
+use harness::directory;
 use runtime::cpu_latency::{CpuLatency, Wanted};
 use std::fmt::Write;
 use std::path::{Path, PathBuf};

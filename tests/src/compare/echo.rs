@@ -3,8 +3,8 @@
 //! of a cluster, an echo takes a third of the time, as no thread has to be woken on a CPU that sleeps.
 
 use super::{Sample, json_of};
-use crate::rdma::bench::Server;
 use anyhow::Context;
+use harness::msgr::Server;
 
 /// The server, for as long as this lives.
 pub struct Echo(Server);

@@ -2,11 +2,11 @@
 //! docs/performance/failover.md.
 
 use super::fio;
-use crate::chaos::faults::{Daemons, Fault};
 use crate::cluster::{Cluster, Shell};
 use crate::peer::{self, Peer, PeerOptions};
 use anyhow::{Context, ensure};
 use clap::Args;
+use harness::faults::{Daemons, Fault};
 use serde_json::Value;
 use std::ops::Range;
 use std::path::{Path, PathBuf};

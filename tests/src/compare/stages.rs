@@ -3,10 +3,10 @@
 //! the cost, are slower than that and fall on both.
 
 use super::short;
-use crate::acceptance::directory;
 use crate::cluster::{Cluster, Shell, kermes};
 use anyhow::{Context, ensure};
 use clap::Args;
+use harness::directory;
 use serde_json::{Value, json};
 use std::io::{Read, Write};
 use std::os::unix::net::UnixStream;

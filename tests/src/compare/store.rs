@@ -2,11 +2,11 @@
 //! durable writes cost, in turns in one run.
 
 use super::{Range, Sample, cpu_us, fio, json_of};
-use crate::acceptance::directory;
 use crate::cluster::{Shell, describe, has, kermes};
 use crate::peer::{Peer, PeerOptions};
 use anyhow::{Context, bail, ensure};
 use clap::Args;
+use harness::directory;
 use serde_json::Value;
 use std::path::{Path, PathBuf};
 use std::process::Command;

@@ -1,10 +1,10 @@
 //! Images in virtual machines: the kernel's driver, and a disk of QEMU whose machine is killed.
 
-use crate::acceptance::directory;
 use crate::block::{no_vm, vm};
 use crate::cluster::{Cluster, Shell, describe, has, kermes};
 use crate::steps::Outcome;
 use anyhow::{Context, ensure};
+use harness::directory;
 use std::io::{BufRead, BufReader};
 use std::net::{IpAddr, UdpSocket};
 use std::process::Stdio;

@@ -1,10 +1,10 @@
 //! Disks that hold something, as the programs that people use leave them: `mkfs` names what is there
 //! and writes nothing.
 
-use crate::acceptance::directory;
 use crate::cluster::Shell;
 use crate::steps::Outcome;
 use anyhow::{Context, ensure};
+use harness::directory;
 use std::path::{Path, PathBuf};
 
 const MKFS: &str = "$KERMES osd mkfs --id 0 --fsid 11111111-2222-3333-4444-555555555555";

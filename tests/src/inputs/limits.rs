@@ -1,9 +1,9 @@
 //! Places that allow little: few descriptors, no io_uring, hardly any locked memory, another user.
 
-use crate::acceptance::directory;
 use crate::cluster::{Cluster, Shell};
 use crate::ports;
 use anyhow::ensure;
+use harness::directory;
 
 /// Runs a command with io_uring_setup(2) answered by an error: `refuse.py ERRNO COMMAND..`
 const REFUSE: &str = r#"

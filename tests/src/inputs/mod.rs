@@ -8,10 +8,10 @@ pub mod disks;
 mod limits;
 mod placement;
 
-use crate::acceptance::directory;
 use crate::cluster::Cluster;
 use crate::steps::Outcome;
 use anyhow::Context;
+use harness::directory;
 
 type Check = (&'static str, fn(&Cluster) -> anyhow::Result<()>);
 const CHECKS: &[Check] = &[

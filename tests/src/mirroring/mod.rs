@@ -1,11 +1,11 @@
 //! Debian's `rbd-mirror` between two clusters of ours, and between real Ceph and one of ours.
 
-use crate::acceptance::directory;
 use crate::cluster::{Cluster, Shell, describe};
 use crate::peer::{Peer, PeerOptions};
 use crate::ports;
 use crate::steps::Outcome;
 use anyhow::ensure;
+use harness::directory;
 
 /// The script waits several times for a schedule of one minute.
 const HANG_SECONDS: u32 = 1800;

@@ -110,7 +110,7 @@ pub fn train(directory: &Path) -> anyhow::Result<()> {
     crate::program::choose(&directory.join("kermes"))?;
     // The files are small enough for the cleaner to run as well.
     let up = ["--osd-size", "512MiB", "--pool", "rbd:3:32", "--cpu-latency", "off"];
-    let (mut cluster, _) = Cluster::up(&crate::acceptance::directory("pgo"), &up)?;
+    let (mut cluster, _) = Cluster::up(&harness::directory("pgo"), &up)?;
     for load in [
         "randwrite --sweep depth=1,32,64",
         "randread --sweep depth=1,32",
@@ -145,7 +145,7 @@ mod tests {
     #[test]
     #[ignore = "needs llvm-profdata; the step pgo runs it"]
     fn the_second_build_uses_the_counters_of_the_training() {
-        let project = crate::acceptance::directory("pgo-test");
+        let project = harness::directory("pgo-test");
         std::fs::create_dir_all(project.join("src")).unwrap();
         let manifest = "[package]\nname = \"tiny\"\nedition = \"2024\"\n[workspace]\n";
         std::fs::write(project.join("Cargo.toml"), manifest).unwrap();

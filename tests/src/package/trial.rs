@@ -2,9 +2,9 @@
 //! load, a power cut, and its removal.
 
 use super::hosts::{self, Host, Hosts};
-use crate::acceptance::directory;
 use crate::steps::Outcome;
 use anyhow::{Context, bail, ensure};
+use harness::directory;
 use std::io::Read;
 use std::process::Child;
 use std::time::{Duration, Instant};

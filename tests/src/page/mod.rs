@@ -5,13 +5,13 @@ mod browser;
 mod dashboards;
 mod http;
 
-use crate::acceptance::directory;
 use crate::cluster::{Cluster, PATIENCE, Shell, wait_until};
 use crate::ports;
 use crate::steps::Outcome;
 use anyhow::{Context, ensure};
 use browser::Browser;
 use dashboards::{Prometheus, program};
+use harness::directory;
 use serde_json::Value;
 use std::process::Command;
 use std::time::Duration;

@@ -1,11 +1,11 @@
 //! Monitors on hosts of their own, of which the leader stops hearing the others.
 
 use super::{leader, wait_for};
-use crate::acceptance::directory;
-use crate::chaos::hosts::{Hosts, PUBLIC};
 use crate::cluster::{Cluster, Shell, kermes};
 use crate::steps::{Outcome, ms};
 use anyhow::{Context, ensure};
+use harness::directory;
+use harness::hosts::{Hosts, PUBLIC};
 use std::time::Instant;
 
 const NAMES: [&str; 3] = ["b", "c", "d"];

@@ -1,10 +1,11 @@
 //! Peers that do wrong: a queue pair whose retries are exhausted ends its connection soon, with a
 //! reason, and nothing else.
 
-use super::bench::{Server, ends_within, result_of, settled, verified};
+use super::bench::{ends_within, result_of, settled, verified};
 use super::{PORT, RdmaArgs};
 use crate::cluster::describe;
 use anyhow::{Context, bail, ensure};
+use harness::msgr::Server;
 use std::process::Output;
 use std::time::{Duration, Instant};
 

@@ -3,13 +3,14 @@
 pub mod bench;
 mod faults;
 
-use crate::acceptance::directory;
 use crate::block::{in_vm, no_vm};
 use crate::cluster::{Cluster, Shell, describe, kermes};
 use crate::steps::Outcome;
 use anyhow::{Context, bail, ensure};
-use bench::{Held, Server, ends_within, held, result_of, settled, straight, verified};
+use bench::{Held, ends_within, held, result_of, settled, straight, verified};
 use clap::{Args, ValueEnum};
+use harness::directory;
+use harness::msgr::Server;
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::path::Path;

@@ -4,13 +4,13 @@
 mod machine;
 mod relay;
 
-use crate::acceptance::directory;
 use crate::block::no_vm;
 use crate::cluster::kermes;
 use crate::rdma::UNUSED;
 use crate::steps::Outcome;
 use anyhow::{Context, bail, ensure};
 use clap::Args;
+use harness::directory;
 use machine::{Booting, Machine};
 use relay::Relay;
 use serde_json::Value;

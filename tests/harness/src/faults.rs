@@ -1,7 +1,7 @@
 //! What goes wrong with a cluster, and how it ends.
 
-use super::hosts::{CLUSTER, Hosts, PUBLIC};
 use crate::cluster::{Cluster, Shell, kermes};
+use crate::hosts::{CLUSTER, Hosts, PUBLIC};
 use anyhow::Context;
 use std::collections::BTreeMap;
 use std::fmt;
