@@ -1,11 +1,10 @@
-//! Tests and comparisons that run real clusters. `cargo xtask` builds this program and starts it.
+//! Tests that run real clusters. `cargo xtask` builds this program and starts it.
 
 mod acceptance;
 mod acked;
 mod bench_rados;
 mod block;
 mod chaos;
-mod compare;
 mod cpu_latency;
 mod crash;
 mod crowd;
@@ -44,10 +43,6 @@ enum Command {
     Step(steps::StepArgs),
     /// Run test scripts, each against a new cluster. docs/testing.md says what a script may expect.
     Scripts(scripts::ScriptsArgs),
-    /// Measure Kermes beside others: the whole path beside Ceph, the store beside fio.
-    ///
-    /// It builds and measures the profile `dist`.
-    Compare(compare::CompareArgs),
     /// Kill, stop and cut off daemons for hours under load, and verify every reply.
     ///
     /// `cargo xtask test --only chaos` does it for two minutes. Network faults need `ip netns`.
@@ -78,15 +73,11 @@ fn main() -> ExitCode {
     let result = match Command::parse() {
         Command::Step(args) => steps::run(&args).map(steps::Outcome::report),
         Command::Scripts(args) => scripts::run(&args.paths).map(steps::Outcome::report),
-        Command::Compare(args) => compare::compare(&args).map(passed),
         Command::Chaos(args) => chaos::chaos(&args).map(steps::Outcome::report),
         Command::Block(args) => block::block(&args).map(passed),
         Command::Rdma(args) => rdma::rdma(&args).map(passed),
         Command::RdmaTwoVms(args) => rdma_two::run(&args).map(passed),
         Command::Package(args) => package::package(&args).map(passed),
     };
-    result.unwrap_or_else(|e| {
-        eprintln!("cargo xtask: {e:#}");
-        ExitCode::FAILURE
-    })
+    harness::exit_code(result)
 }

@@ -1,7 +1,7 @@
 //! Developer commands: `cargo xtask test`, `cargo xtask tidy` and others.
 //!
 //! This program links no crate of the product, so it starts within seconds of a fresh clone. Commands that run
-//! clusters are in the program `scenarios` (tests/), which this one builds and starts.
+//! clusters are in programs of their own (tests/, bench/compare/, deploy/package/), which this one builds and starts.
 
 mod cargo;
 mod codegen;
@@ -49,7 +49,7 @@ enum Xtask {
     Codegen,
 }
 
-/// The arguments of a command that `scenarios` parses and explains.
+/// The arguments of a command that another program parses and explains.
 #[derive(Debug, Args)]
 #[command(disable_help_flag = true)]
 struct Forwarded {
@@ -63,8 +63,8 @@ fn main() -> ExitCode {
         Xtask::Mutants(args) => mutants::mutants(&args),
         Xtask::Tidy => tidy::tidy(),
         Xtask::Codegen => codegen::codegen(),
+        Xtask::Compare(args) => run("kermes-compare", &args),
         Xtask::Scripts(_)
-        | Xtask::Compare(_)
         | Xtask::Chaos(_)
         | Xtask::Block(_)
         | Xtask::Rdma(_)
@@ -78,6 +78,13 @@ fn main() -> ExitCode {
             ExitCode::FAILURE
         }
     }
+}
+
+/// Replaces this process with the program of a crate. It returns only with an error.
+fn run(package: &str, args: &Forwarded) -> anyhow::Result<()> {
+    let mut cargo = Command::new("cargo");
+    cargo.args(["run", "--package", package, "--"]).args(&args.arguments);
+    Err(cargo::hide_own_package(&mut cargo).exec().into())
 }
 
 /// Builds `scenarios` and replaces this process with it. It returns only with an error.

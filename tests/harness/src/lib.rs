@@ -14,6 +14,15 @@ pub mod ports;
 pub mod program;
 
 use std::path::PathBuf;
+use std::process::ExitCode;
+
+/// Returns the exit code of a developer command, and prints its error if it failed.
+pub fn exit_code(result: anyhow::Result<ExitCode>) -> ExitCode {
+    result.unwrap_or_else(|e| {
+        eprintln!("cargo xtask: {e:#}");
+        ExitCode::FAILURE
+    })
+}
 
 /// Returns a path in the temporary directory that no other process uses. It does not create it.
 pub fn directory(name: &str) -> PathBuf {

@@ -2,10 +2,10 @@
 
 use super::fio::{Job, on_image};
 use super::{Range, Sample};
-use crate::cluster::{Cluster, Shell};
-use crate::peer::{self, Peer, PeerOptions};
 use anyhow::{Context, bail};
 use clap::Args;
+use harness::cluster::{Cluster, Shell};
+use harness::peer::{self, Peer, PeerOptions};
 use std::path::PathBuf;
 
 const MIB: u64 = 512;

@@ -1,8 +1,7 @@
-//! Ours beside others, in turns in one run: the whole path beside real Ceph, the store beside fio and
-//! BlueStore, an OSD beside itself.
+//! `cargo xtask compare` measures Kermes beside others, interleaved in one run: the whole path beside Ceph and any
+//! system that fio reaches, and the store beside fio and BlueStore.
 //!
-//! CPU per operation is steadier than operations a second on a shared machine; both are said, with
-//! medians and ranges.
+//! On a shared machine, CPU time per operation is steadier than IOPS. Both are reported, as medians and ranges.
 
 mod ceph;
 mod document;
@@ -16,13 +15,17 @@ mod svg;
 mod systems;
 
 use anyhow::ensure;
-use clap::{Args, Subcommand};
+use clap::{Parser, Subcommand};
 use serde_json::Value;
 use std::path::PathBuf;
-use std::process::{Command, Stdio};
+use std::process::{Command, ExitCode, Stdio};
 
-#[derive(Debug, Args)]
-pub struct CompareArgs {
+/// Measure Kermes beside others: the whole path beside Ceph, the store beside fio.
+///
+/// It builds and measures the profile `dist`.
+#[derive(Debug, Parser)]
+#[command(name = "cargo xtask compare", bin_name = "cargo xtask compare")]
+struct CompareArgs {
     #[command(subcommand)]
     with: With,
     /// Measure this build of `kermes`, instead of building the profile `dist`
@@ -54,11 +57,15 @@ enum With {
     Stages(stages::StagesArgs),
 }
 
-pub fn compare(args: &CompareArgs) -> anyhow::Result<()> {
+fn main() -> ExitCode {
+    harness::exit_code(compare(&CompareArgs::parse()).map(|()| ExitCode::SUCCESS))
+}
+
+fn compare(args: &CompareArgs) -> anyhow::Result<()> {
     match (&args.program, &args.with) {
-        (Some(program), _) => crate::program::choose(program)?,
+        (Some(program), _) => harness::program::choose(program)?,
         (None, With::Systems(args)) if !args.starts_kermes() => {}
-        (None, _) => crate::program::build_dist()?,
+        (None, _) => harness::program::build_dist()?,
     }
     match &args.with {
         With::Systems(args) => systems::compare(args),
@@ -129,7 +136,7 @@ fn json_of(command: Command) -> anyhow::Result<Value> {
 /// Runs a command, and returns what it prints before its JSON, and that JSON.
 fn preamble_and_json_of(mut command: Command) -> anyhow::Result<(String, Value)> {
     let output = command.stdin(Stdio::null()).output()?;
-    ensure!(output.status.success(), "{command:?}: {}", crate::cluster::describe(&output));
+    ensure!(output.status.success(), "{command:?}: {}", harness::cluster::describe(&output));
     let text = String::from_utf8_lossy(&output.stdout);
     let (preamble, json) = text.split_at(text.find('{').unwrap_or(0));
     let json =

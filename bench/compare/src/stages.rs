@@ -3,9 +3,9 @@
 //! the cost, are slower than that and fall on both.
 
 use super::short;
-use crate::cluster::{Cluster, Shell, kermes};
 use anyhow::{Context, ensure};
 use clap::Args;
+use harness::cluster::{Cluster, Shell, kermes};
 use harness::directory;
 use serde_json::{Value, json};
 use std::io::{Read, Write};

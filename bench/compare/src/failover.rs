@@ -2,11 +2,11 @@
 //! docs/performance/failover.md.
 
 use super::fio;
-use crate::cluster::{Cluster, Shell};
-use crate::peer::{self, Peer, PeerOptions};
 use anyhow::{Context, ensure};
 use clap::Args;
+use harness::cluster::{Cluster, Shell};
 use harness::faults::{Daemons, Fault};
+use harness::peer::{self, Peer, PeerOptions};
 use serde_json::Value;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -111,7 +111,7 @@ impl Load {
 
     fn end(self) -> anyhow::Result<Value> {
         let output = self.0.join().expect("it only runs a command")?;
-        ensure!(output.status.success(), "{}", crate::cluster::describe(&output));
+        ensure!(output.status.success(), "{}", harness::cluster::describe(&output));
         Ok(serde_json::from_slice(&output.stdout)?)
     }
 }

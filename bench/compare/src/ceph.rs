@@ -2,11 +2,11 @@
 
 use super::echo::Echo;
 use super::{Range, Sample, document, fio, json_of, short, svg};
-use crate::cluster::{Cluster, Shell, has, kermes};
-use crate::peer::{Peer, PeerOptions};
 use anyhow::{Context, bail, ensure};
 use clap::Args;
+use harness::cluster::{Cluster, Shell, has, kermes};
 use harness::directory;
+use harness::peer::{Peer, PeerOptions};
 use runtime::cpu_latency::{CpuLatency, Wanted};
 use std::fmt::Write;
 use std::path::{Path, PathBuf};
@@ -225,7 +225,7 @@ fn measure(args: &CephArgs, dir: &Path) -> anyhow::Result<Vec<Side>> {
 }
 
 fn start_peer(args: &CephArgs, dir: &Path) -> anyhow::Result<Peer> {
-    if let Some(why) = crate::peer::missing() {
+    if let Some(why) = harness::peer::missing() {
         bail!("{why}; --alone does without");
     }
     let options = PeerOptions {

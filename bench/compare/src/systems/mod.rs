@@ -68,7 +68,7 @@ impl SystemsArgs {
 }
 
 pub fn compare(args: &SystemsArgs) -> anyhow::Result<()> {
-    ensure!(crate::cluster::has("fio"), "fio is not installed");
+    ensure!(harness::cluster::has("fio"), "fio is not installed");
     let mut described = Vec::new();
     for file in &args.files {
         described.extend(system::read(file)?);

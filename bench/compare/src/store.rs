@@ -2,11 +2,11 @@
 //! durable writes cost, in turns in one run.
 
 use super::{Range, Sample, cpu_us, fio, json_of};
-use crate::cluster::{Shell, describe, has, kermes};
-use crate::peer::{Peer, PeerOptions};
 use anyhow::{Context, bail, ensure};
 use clap::Args;
+use harness::cluster::{Shell, describe, has, kermes};
 use harness::directory;
+use harness::peer::{Peer, PeerOptions};
 use serde_json::Value;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -156,7 +156,7 @@ fn bench(args: &StoreArgs, store: &Path, load: &str, mkfs: bool) -> anyhow::Resu
 }
 
 fn start_peer(args: &StoreArgs) -> anyhow::Result<Peer> {
-    if let Some(why) = crate::peer::missing() {
+    if let Some(why) = harness::peer::missing() {
         bail!("{why}");
     }
     let options = PeerOptions {

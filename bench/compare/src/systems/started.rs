@@ -1,10 +1,10 @@
 //! The Kermes and Ceph clusters that a comparison starts for itself, on loopback and on preallocated files.
 
 use super::system::System;
-use crate::cluster::{Cluster, Shell, kermes};
-use crate::peer::{self, Peer, PeerOptions};
 use anyhow::bail;
 use clap::{Args, ValueEnum};
+use harness::cluster::{Cluster, Shell, kermes};
+use harness::peer::{self, Peer, PeerOptions};
 use std::path::{Path, PathBuf};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
