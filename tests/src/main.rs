@@ -62,10 +62,6 @@ enum Command {
     ///
     /// docs/testing.md describes the machines. The long form: --loss 0,0.1,1 --seconds 60
     RdmaTwoVms(rdma_two::TwoVmsArgs),
-    /// Build a Debian package with the profile `dist`, and print its path.
-    ///
-    /// It needs Debian's dpkg-dev and binutils. docs/install.md is the manual of the package.
-    Package(package::PackageArgs),
 }
 
 fn main() -> ExitCode {
@@ -77,7 +73,6 @@ fn main() -> ExitCode {
         Command::Block(args) => block::block(&args).map(passed),
         Command::Rdma(args) => rdma::rdma(&args).map(passed),
         Command::RdmaTwoVms(args) => rdma_two::run(&args).map(passed),
-        Command::Package(args) => package::package(&args).map(passed),
     };
     harness::exit_code(result)
 }

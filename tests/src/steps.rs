@@ -80,7 +80,7 @@ const SCENARIOS: &[(&str, Scenario)] = &[
     ("losses", |_| losses::run()),
     ("mirroring", |_| mirroring::run()),
     ("observe", |_| observe::run()),
-    ("package", |_| package::trial::run()),
+    ("package", |_| package::run()),
     ("page", |_| page::run()),
     ("pg-num", |_| pg_num::run()),
     ("quorum", |_| quorum::run()),

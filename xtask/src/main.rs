@@ -64,12 +64,12 @@ fn main() -> ExitCode {
         Xtask::Tidy => tidy::tidy(),
         Xtask::Codegen => codegen::codegen(),
         Xtask::Compare(args) => run("kermes-compare", &args),
+        Xtask::Package(args) => run("kermes-package", &args),
         Xtask::Scripts(_)
         | Xtask::Chaos(_)
         | Xtask::Block(_)
         | Xtask::Rdma(_)
-        | Xtask::RdmaTwoVms(_)
-        | Xtask::Package(_) => forward(),
+        | Xtask::RdmaTwoVms(_) => forward(),
     };
     match result {
         Ok(()) => ExitCode::SUCCESS,

@@ -1,179 +1,196 @@
-//! `cargo xtask package`: a Debian package of the optimised binary, made of what lies in `deploy/`.
+//! The package as people use it: three hosts, the manual's commands as they stand there, an upgrade under
+//! load, a power cut, and its removal.
 
-pub mod hosts;
-mod pgo;
-pub mod trial;
+mod hosts;
 
-use crate::program::{PRODUCTS, build_dist, choose, choose_dist, kermes, target};
-use anyhow::{Context, ensure};
-use clap::Args;
-use std::fmt::Write;
-use std::os::unix::fs::PermissionsExt;
-use std::path::{Path, PathBuf};
-use std::process::Command;
+use crate::steps::Outcome;
+use anyhow::{Context, bail, ensure};
+use harness::directory;
+use hosts::{Host, Hosts};
+use std::io::Read;
+use std::process::Child;
+use std::time::{Duration, Instant};
 
-#[derive(Debug, Args)]
-pub struct PackageArgs {
-    /// Version of the package: that of the workspace unless given.
-    #[arg(long, value_name = "VERSION")]
-    version: Option<String>,
-    /// Take the program and the library that are in target/dist already.
-    #[arg(long)]
-    no_build: bool,
-    /// Build once, without profile-guided optimisation, which builds twice and runs a cluster in between.
-    #[arg(long, conflicts_with = "no_build")]
-    no_pgo: bool,
+const MANUAL: &str = "docs/install.md";
+const PATIENCE: Duration = Duration::from_secs(90);
+const ORCHESTRATORS: &str = include_str!("orchestrators.py");
+/// Writes objects until it is told to end, then reads all of them. Each command has to succeed.
+const WRITER: &str = "
+    rm -f end; n=0
+    while [ ! -e end ]; do
+      n=$((n + 1)); echo object $n | rados -p rbd put o$n -
+    done
+    for i in $(seq $n); do [ \"$(rados -p rbd get o$i -)\" = \"object $i\" ]; done
+    echo $n";
+
+/// Commands of the manual, and the hosts on which they are typed.
+struct Block {
+    hosts: Vec<String>,
+    script: String,
 }
 
-/// Files of `deploy/`, where they belong, and their modes.
-const FILES: &[(&str, &str, u32)] = &[
-    ("systemd/kermes.target", "usr/lib/systemd/system/kermes.target", 0o644),
-    ("systemd/kermes-mon@.service", "usr/lib/systemd/system/kermes-mon@.service", 0o644),
-    ("systemd/kermes-osd@.service", "usr/lib/systemd/system/kermes-osd@.service", 0o644),
-    ("systemd/kermes-volumes.service", "usr/lib/systemd/system/kermes-volumes.service", 0o644),
-    ("systemd/after-kermes.conf", "usr/lib/systemd/system/ceph-mds@.service.d/kermes.conf", 0o644),
-    (
-        "systemd/after-kermes.conf",
-        "usr/lib/systemd/system/ceph-radosgw@.service.d/kermes.conf",
-        0o644,
-    ),
-    ("volumes/__main__.py", "usr/lib/kermes/volumes/__main__.py", 0o644),
-    ("volumes/access.py", "usr/lib/kermes/volumes/access.py", 0o644),
-    ("volumes/background.py", "usr/lib/kermes/volumes/background.py", 0o644),
-    ("volumes/commands.py", "usr/lib/kermes/volumes/commands.py", 0o644),
-    ("volumes/layout.py", "usr/lib/kermes/volumes/layout.py", 0o644),
-    ("debian/60-kermes.rules", "usr/lib/udev/rules.d/60-kermes.rules", 0o644),
-    ("debian/kermes.default", "etc/default/kermes", 0o644),
-    ("ceph.conf", "usr/share/doc/kermes/examples/ceph.conf", 0o644),
-    ("container/seccomp.json", "usr/share/doc/kermes/examples/seccomp.json", 0o644),
-    ("debian/copyright", "usr/share/doc/kermes/copyright", 0o644),
-    ("debian/postinst", "DEBIAN/postinst", 0o755),
-    ("debian/prerm", "DEBIAN/prerm", 0o755),
-    ("debian/postrm", "DEBIAN/postrm", 0o755),
-];
-const LIBRARY: &str = "libkermes_rbd.so";
-const SETTINGS: &str = "/etc/default/kermes\n";
-
-pub fn package(args: &PackageArgs) -> anyhow::Result<()> {
-    match (args.no_build, args.no_pgo) {
-        (true, _) => choose_dist()?,
-        (false, true) => build_dist()?,
-        (false, false) => build_with_profile()?,
+/// Blocks that begin with "```sh" and names of hosts.
+fn blocks(text: &str) -> Vec<Block> {
+    let mut blocks = Vec::new();
+    let mut lines = text.lines();
+    while let Some(line) = lines.next() {
+        let Some(names) = line.strip_prefix("```sh ") else { continue };
+        let hosts = names.split(' ').map(str::to_owned).collect();
+        let script: Vec<_> = lines.by_ref().take_while(|line| *line != "```").collect();
+        blocks.push(Block { hosts, script: script.join("\n") });
     }
-    let version = args.version.as_deref().unwrap_or(env!("CARGO_PKG_VERSION"));
-    println!("{}", make(version)?.display());
+    blocks
+}
+
+pub fn run() -> anyhow::Result<Outcome> {
+    if let Some(why) = hosts::missing() {
+        return Ok(Outcome::Skipped(why));
+    }
+    if !crate::cluster::has("rbd") {
+        return Ok(Outcome::Skipped("rbd (Debian's ceph-common) is not there".into()));
+    }
+    crate::program::build_dist()?;
+    let old = packaging::make(env!("CARGO_PKG_VERSION"))?;
+    let mut hosts = Hosts::up(&directory("package"), 3)?;
+    for host in &hosts.all {
+        std::fs::copy(&old, host.root.join("root").join(old.file_name().context("a name")?))?;
+    }
+    let begin = Instant::now();
+    follow_manual(&hosts)?;
+    wait_healthy(&hosts.all[0])?;
+    let took = begin.elapsed().as_secs();
+    check_units(&hosts)?;
+    let first = &hosts.all[0];
+    std::fs::write(first.root.join("root/orchestrators.py"), ORCHESTRATORS)?;
+    first.ok("/usr/bin/python3 orchestrators.py 2>&1").context("Proxmox and ceph-csi")?;
+    let objects = upgrade(&hosts).context("upgrade under load")?;
+    hosts.all.iter_mut().for_each(Host::cut_power);
+    for host in &mut hosts.all {
+        host.boot().context("after a power cut")?;
+    }
+    let first = &hosts.all[0];
+    wait_healthy(first).context("after a power cut")?;
+    first.ok("[ \"$(rados -p rbd get o1 -)\" = 'object 1' ]").context("after a power cut")?;
+    remove(&hosts).context("removal")?;
+    Ok(Outcome::Passed(format!("up in {took} s; upgraded while {objects} objects were written")))
+}
+
+fn follow_manual(hosts: &Hosts) -> anyhow::Result<()> {
+    let blocks = blocks(&std::fs::read_to_string(MANUAL).context(MANUAL)?);
+    ensure!(!blocks.is_empty(), "{MANUAL} has no commands");
+    for block in blocks {
+        for host in hosts.all.iter().filter(|host| block.hosts.contains(&host.name)) {
+            copy_configuration(&hosts.all[0], host)?;
+            host.ok(&block.script)?;
+        }
+    }
     Ok(())
 }
 
-/// Builds with profile-guided optimisation if the tools for it are installed, and chooses that program.
-fn build_with_profile() -> anyhow::Result<()> {
-    match pgo::Pgo::find(&target().join("pgo")) {
-        Ok(pgo) => {
-            choose(&pgo.build(Path::new("."), ("dist", PRODUCTS), pgo::train)?.join("kermes"))
+/// What the manual says in words.
+fn copy_configuration(from: &Host, to: &Host) -> anyhow::Result<()> {
+    for name in ["ceph.conf", "ceph.client.admin.keyring"] {
+        let path = |host: &Host| host.root.join("etc/ceph").join(name);
+        if path(from).exists() && !path(to).exists() {
+            std::fs::copy(path(from), path(to))?;
         }
-        Err(why) => {
-            eprintln!("building without profile-guided optimisation: {why:#}");
-            build_dist()
+    }
+    Ok(())
+}
+
+fn wait_healthy(host: &Host) -> anyhow::Result<()> {
+    let begin = Instant::now();
+    loop {
+        let text = host.ok("timeout 10 ceph -s || true")?;
+        if text.contains("HEALTH_OK") {
+            return Ok(());
         }
+        if begin.elapsed() > PATIENCE {
+            let logs = host.ok("journalctl -n 40 --no-pager -u 'kermes-*'")?;
+            bail!("not healthy after {} s:\n{text}\n{logs}", PATIENCE.as_secs());
+        }
+        std::thread::sleep(Duration::from_millis(300));
     }
 }
 
-/// Packages the binary that is built, and says where the package is.
-pub fn make(version: &str) -> anyhow::Result<PathBuf> {
-    let folder = target().join("package");
-    let root = folder.join("root");
-    let _ = std::fs::remove_dir_all(&root);
-    let program = root.join("usr/bin/kermes");
-    put(&program, &std::fs::read(kermes()).context("the optimised binary")?, 0o755)?;
-    // `kermes run` looks for the library there.
-    let (built, library) =
-        (kermes().with_file_name(LIBRARY), root.join("usr/lib/kermes").join(LIBRARY));
-    put(&library, &std::fs::read(&built).with_context(|| built.display().to_string())?, 0o644)?;
-    run(Command::new("strip").arg("--strip-unneeded").args([&program, &library]))?;
-    for (from, to, mode) in FILES {
-        let path = Path::new("deploy").join(from);
-        let bytes = std::fs::read(&path).with_context(|| path.display().to_string())?;
-        put(&root.join(to), &bytes, *mode)?;
+/// What the units promise, seen on a running daemon.
+fn check_units(hosts: &Hosts) -> anyhow::Result<()> {
+    for (id, host) in hosts.all.iter().enumerate() {
+        let unit = format!("kermes-osd@{id}");
+        host.ok("systemd-analyze verify kermes-osd@0.service kermes-mon@a.service kermes.target")?;
+        let text = host.ok(&format!(
+            "systemctl show -p StatusText,LimitMEMLOCK {unit}
+             pid=$(systemctl show -p MainPID --value {unit})
+             ps -o user= -p $pid
+             stat -c %a%U /var/lib/kermes /var/lib/kermes/osd.{id} /var/lib/kermes/mon.{}
+             kermes daemon osd.{id} status
+             journalctl --no-pager -u {unit}",
+            host.name
+        ))?;
+        let modes = "750kermes\n700kermes\n700kermes\n";
+        for wanted in ["StatusText=Serves", "LimitMEMLOCK=infinity", "\nkermes\n", modes] {
+            ensure!(text.contains(wanted), "{unit} should show {wanted:?}:\n{text}");
+        }
+        // The filter of the unit, or of the host, might forbid it.
+        ensure!(!text.contains("without io_uring"), "{unit} has no io_uring:\n{text}");
     }
-    // Shared with Ceph's packages: a folder may belong to several.
-    std::fs::create_dir_all(root.join("etc/ceph"))?;
-    run(Command::new(&program).arg("help-files").arg(root.join("usr/share")))?;
-    run(Command::new("sh").args(["-c", "gzip -9n usr/share/man/man1/*"]).current_dir(&root))?;
-
-    let architecture = output(Command::new("dpkg").arg("--print-architecture"))?;
-    let control =
-        control(version, &architecture, &libraries(&folder, &program)?, size_kib(&root)?)?;
-    put(&root.join("DEBIAN/control"), control.as_bytes(), 0o644)?;
-    put(&root.join("DEBIAN/conffiles"), SETTINGS.as_bytes(), 0o644)?;
-    let package = folder.join(format!("kermes_{version}_{architecture}.deb"));
-    // Debian 12 reads zstd only in part; xz is what its own packages have.
-    run(Command::new("dpkg-deb")
-        .args(["--root-owner-group", "-Zxz", "-z1", "--build"])
-        .args([&root, &package]))?;
-    std::fs::remove_dir_all(&root)?;
-    Ok(package)
+    Ok(())
 }
 
-fn control(
-    version: &str,
-    architecture: &str,
-    libraries: &str,
-    size_kib: u64,
-) -> anyhow::Result<String> {
+/// Each host gets a package with a higher version, and its daemons start again. Returns how many objects a
+/// client wrote meanwhile.
+fn upgrade(hosts: &Hosts) -> anyhow::Result<String> {
+    let new = packaging::make(concat!(env!("CARGO_PKG_VERSION"), "+1"))?;
+    let first = &hosts.all[0];
+    let writer = first.start(WRITER)?;
+    for (id, host) in hosts.all.iter().enumerate() {
+        std::fs::copy(&new, host.root.join("root/new.deb"))?;
+        let pids = "systemctl show -p MainPID --value 'kermes-*@*'";
+        let before = host.ok(pids)?;
+        let said = host.ok("apt-get install -y ./new.deb 2>&1")?;
+        ensure!(
+            said.contains("Restart them one after"),
+            "the package should tell what to do: {said}"
+        );
+        ensure!(host.ok(pids)? == before, "installing the package has restarted daemons");
+        host.ok(&format!("systemctl restart kermes-mon@{}", host.name))?;
+        host.ok(&format!("systemctl restart kermes-osd@{id}"))?;
+        wait_healthy(first)?;
+    }
+    first.ok("touch end")?;
+    ended(writer)
+}
+
+fn ended(mut child: Child) -> anyhow::Result<String> {
     let mut text = String::new();
-    for (name, value) in [
-        ("Package", "kermes"),
-        ("Version", version),
-        ("Architecture", architecture),
-        ("Maintainer", "The developers of Kermes <kermes@localhost>"),
-        ("Installed-Size", &size_kib.to_string()),
-        ("Depends", &format!("{libraries}, adduser, libblkid1")),
-        ("Recommends", "ceph-common"),
-        ("Suggests", "ceph-mds, python3-cephfs, ibverbs-providers, librdmacm1"),
-        ("Section", "admin"),
-        ("Priority", "optional"),
-        ("Description", "RADOS cluster that unmodified Ceph clients use"),
-    ] {
-        writeln!(text, "{name}: {value}")?;
+    child.stdout.take().context("a pipe")?.read_to_string(&mut text)?;
+    ensure!(child.wait()?.success(), "the client has failed: {text}");
+    Ok(text.trim().to_owned())
+}
+
+/// Data outlive the package, and serve again when it is back.
+fn remove(hosts: &Hosts) -> anyhow::Result<()> {
+    let (first, last) = (&hosts.all[0], &hosts.all[2]);
+    last.ok("systemctl stop kermes.target; ! pidof kermes; systemctl start kermes.target")?;
+    let said = last.ok("dpkg --remove kermes 2>&1; ! pidof kermes")?;
+    ensure!(said.contains("data stay"), "the package should say where data are: {said}");
+    last.ok("test -s /var/lib/kermes/mon.c/store.redb; test -s /var/lib/kermes/osd.2/keyring")?;
+    last.ok("dpkg --install new.deb; systemctl start kermes.target")?;
+    wait_healthy(first)?;
+    last.ok("[ \"$(rados -p rbd get o1 -)\" = 'object 1' ]")?;
+    last.ok("dpkg --purge kermes; test -s /var/lib/kermes/mon.c/store.redb")?;
+    last.ok("test -s /var/lib/kermes/osd.2/keyring; ! ls /etc/systemd/system/*/kermes-*")?;
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::blocks;
+
+    #[test]
+    fn blocks_say_where_they_are_typed() {
+        let found = blocks("x\n```sh a b\none\ntwo\n```\n```\nno\n```\n```sh c\nthree\n```\n");
+        let found: Vec<_> = found.iter().map(|b| (b.hosts.join(","), &b.script[..])).collect();
+        assert_eq!(found, [("a,b".into(), "one\ntwo"), ("c".into(), "three")]);
     }
-    text += " Monitors and OSDs with io_uring on raw block devices, and commands for them.\n \
-             rados, rbd, ceph and everything else on librados and librbd work with it.\n";
-    Ok(text)
-}
-
-/// The packages whose libraries the program is linked with, in the versions that it needs.
-fn libraries(folder: &Path, program: &Path) -> anyhow::Result<String> {
-    // The tool reads what source packages have.
-    put(
-        &folder.join("debian/control"),
-        b"Source: kermes\n\nPackage: kermes\nArchitecture: any\n",
-        0o644,
-    )?;
-    let program = format!("-e{}", program.display());
-    let text = output(Command::new("dpkg-shlibdeps").args(["-O", &program]).current_dir(folder))?;
-    std::fs::remove_dir_all(folder.join("debian"))?;
-    let depends = text.strip_prefix("shlibs:Depends=").context("what dpkg-shlibdeps says")?;
-    Ok(depends.to_owned())
-}
-
-fn size_kib(root: &Path) -> anyhow::Result<u64> {
-    let text = output(Command::new("du").args(["-sk", "--apparent-size"]).arg(root))?;
-    Ok(text.split_whitespace().next().unwrap_or_default().parse()?)
-}
-
-fn put(path: &Path, bytes: &[u8], mode: u32) -> anyhow::Result<()> {
-    std::fs::create_dir_all(path.parent().context("a folder")?)?;
-    std::fs::write(path, bytes).with_context(|| path.display().to_string())?;
-    Ok(std::fs::set_permissions(path, std::fs::Permissions::from_mode(mode))?)
-}
-
-fn run(command: &mut Command) -> anyhow::Result<()> {
-    output(command).map(drop)
-}
-
-/// What a command prints, which must succeed.
-fn output(command: &mut Command) -> anyhow::Result<String> {
-    let output = command.output().with_context(|| format!("{command:?}"))?;
-    ensure!(output.status.success(), "{command:?}: {}", crate::cluster::describe(&output));
-    Ok(String::from_utf8(output.stdout)?.trim().to_owned())
 }

@@ -243,7 +243,7 @@ pub const STEPS: &[Step] = &[
         .load(Load::Hosts)
         .needs(&[Root, CEPH, Programs("systemd-nspawn nsenter ip losetup dpkg-shlibdeps strip")]),
     Step::cpu("pgo", "the package's second build uses the profile of its training", |job| {
-        unit::run_ignored(job, &["scenarios"])
+        unit::run_ignored(job, &["packaging"])
     })
     .long()
     .after(&["build-tests"])

@@ -4,8 +4,8 @@
 //! such a program the package is built without a profile.
 
 use super::{output, run};
-use crate::cluster::{Cluster, Shell, has};
 use anyhow::{Context, ensure};
+use harness::cluster::{Cluster, Shell, has};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -107,7 +107,7 @@ impl Pgo {
 /// Runs the loads that matter most on a cluster of the programs in `directory`: small and large reads and writes
 /// with replication, through our client and through the library with librbd's interface.
 pub fn train(directory: &Path) -> anyhow::Result<()> {
-    crate::program::choose(&directory.join("kermes"))?;
+    harness::program::choose(&directory.join("kermes"))?;
     // The files are small enough for the cleaner to run as well.
     let up = ["--osd-size", "512MiB", "--pool", "rbd:3:32", "--cpu-latency", "off"];
     let (mut cluster, _) = Cluster::up(&harness::directory("pgo"), &up)?;
