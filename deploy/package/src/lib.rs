@@ -27,7 +27,7 @@ pub struct PackageArgs {
     no_pgo: bool,
 }
 
-/// Files of `deploy/`, where they belong, and their modes.
+/// Files by their paths from `deploy/`, where they belong, and their modes.
 const FILES: &[(&str, &str, u32)] = &[
     ("systemd/kermes.target", "usr/lib/systemd/system/kermes.target", 0o644),
     ("systemd/kermes-mon@.service", "usr/lib/systemd/system/kermes-mon@.service", 0o644),
@@ -39,11 +39,11 @@ const FILES: &[(&str, &str, u32)] = &[
         "usr/lib/systemd/system/ceph-radosgw@.service.d/kermes.conf",
         0o644,
     ),
-    ("volumes/__main__.py", "usr/lib/kermes/volumes/__main__.py", 0o644),
-    ("volumes/access.py", "usr/lib/kermes/volumes/access.py", 0o644),
-    ("volumes/background.py", "usr/lib/kermes/volumes/background.py", 0o644),
-    ("volumes/commands.py", "usr/lib/kermes/volumes/commands.py", 0o644),
-    ("volumes/layout.py", "usr/lib/kermes/volumes/layout.py", 0o644),
+    ("../volumes/__main__.py", "usr/lib/kermes/volumes/__main__.py", 0o644),
+    ("../volumes/access.py", "usr/lib/kermes/volumes/access.py", 0o644),
+    ("../volumes/background.py", "usr/lib/kermes/volumes/background.py", 0o644),
+    ("../volumes/commands.py", "usr/lib/kermes/volumes/commands.py", 0o644),
+    ("../volumes/layout.py", "usr/lib/kermes/volumes/layout.py", 0o644),
     ("debian/60-kermes.rules", "usr/lib/udev/rules.d/60-kermes.rules", 0o644),
     ("debian/kermes.default", "etc/default/kermes", 0o644),
     ("ceph.conf", "usr/share/doc/kermes/examples/ceph.conf", 0o644),
