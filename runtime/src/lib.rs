@@ -6,7 +6,6 @@
 //! * `glommio_driver` does the same on a glommio executor (feature `glommio`);
 //! * [`outside`] lets a tokio task talk to those cores;
 //! * [`network`] and [`sockets`] have the connections of a client that runs on its caller's thread;
-//! * [`epoll_driver`] runs nodes with nothing but connections, for comparison;
 //! * [`device`] opens block devices and files for direct I/O; [`kv`] is the monitors' store.
 
 #![deny(clippy::print_stderr, reason = "it panics on a full disk; use `runtime::reportln!`")]
@@ -17,7 +16,6 @@ pub mod cpu_latency;
 pub mod device;
 pub mod device_class;
 pub mod device_traits;
-pub mod epoll_driver;
 #[cfg(feature = "glommio")]
 pub mod glommio_driver;
 mod holders;

@@ -91,8 +91,13 @@ impl Poller {
         Ok(poller)
     }
 
+    /// Reports a descriptor as `token` while it is readable.
+    pub fn watch_readable(&self, fd: RawFd, token: u64) -> io::Result<()> {
+        self.watch(fd, libc::EPOLLIN, token)
+    }
+
     /// Reports `events` of a descriptor as `token`, which must not be the ID of a connection.
-    pub(crate) fn watch(&self, fd: RawFd, events: libc::c_int, token: u64) -> io::Result<()> {
+    fn watch(&self, fd: RawFd, events: libc::c_int, token: u64) -> io::Result<()> {
         self.control(libc::EPOLL_CTL_ADD, fd, events, token)
     }
 

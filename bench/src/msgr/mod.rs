@@ -1,6 +1,7 @@
 //! `kermes bench msgr`: what a message costs, without an OSD behind it.
 
 mod client;
+mod epoll;
 mod server;
 mod wire;
 
@@ -210,7 +211,7 @@ fn run_on<N: Node<Hop = ()> + 'static>(
         Reactor::Uring => runtime::uring::run(node, resources),
         #[cfg(feature = "glommio")]
         Reactor::Glommio => runtime::glommio_driver::run(node, resources),
-        Reactor::Epoll => runtime::epoll_driver::run(node, resources),
+        Reactor::Epoll => epoll::run(node, resources),
     }
 }
 

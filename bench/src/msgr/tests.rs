@@ -121,7 +121,7 @@ fn every_reactor_answers() {
     for reactor in Reactor::value_variants() {
         let name = reactor.to_possible_value().unwrap();
         let server = Running::start(&format!("crc --reactor {}", name.get_name()), 1);
-        let (_, outcome) = server.run("--depth 8 --connections 3 --bs 64k").unwrap();
+        let (_, outcome) = server.run("--depth 2 --connections 20 --bs 40k --verify").unwrap();
         assert!(outcome.measured.ops() > 0, "{reactor:?}: {}", outcome.measured.ops());
     }
 }

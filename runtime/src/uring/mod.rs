@@ -145,7 +145,7 @@ fn run_on<N: Node>(ring: Ring, mut node: N, resources: Resources<N::Hop>) -> io:
 }
 
 /// Binds the calling thread to one CPU.
-pub(crate) fn pin(cpu: usize) -> io::Result<()> {
+pub fn pin(cpu: usize) -> io::Result<()> {
     // SAFETY: cpu_set_t is a plain bit array, for which zero is the empty set; CPU_SET bounds-checks
     // its index; the kernel reads size_of::<cpu_set_t>() bytes of it.
     let set = unsafe {

@@ -445,11 +445,6 @@ fn connections_without_a_buffer_share_the_drivers() {
     echo_on(run);
 }
 
-#[test]
-fn so_do_they_on_epoll() {
-    echo_on(crate::epoll_driver::run);
-}
-
 #[cfg(feature = "glommio")]
 #[test]
 fn so_do_they_on_glommio() {

@@ -1,30 +1,30 @@
-//! Runs a [`Node`] that has only connections, on epoll: what readiness costs where the other drivers
-//! wait for completions. For comparison (docs/performance/messenger.md); OSDs do not run on it.
+//! A driver on epoll for a [`Node`] that has only connections. It shows what waiting for readiness costs, where the
+//! OSD's drivers wait for completions (docs/performance/messenger.md).
 
-use crate::clock::Clock;
-use crate::sockets::{Events, Sockets};
-use crate::uring::Resources;
+use runtime::clock::Clock;
+use runtime::sockets::{Events, Sockets};
+use runtime::uring::Resources;
 use std::io;
 use std::net::TcpListener;
 use std::os::fd::AsRawFd;
 use std::time::Duration;
 use types::node::{ConnId, Effect, Input, Node};
 
-/// Tokens of what is no connection.
+/// The tokens of descriptors that are not connections.
 const WAKER: u64 = (1 << 62) - 1;
 const LISTENERS: u64 = 1 << 62;
 
 /// Runs `node` on the calling thread until it asks to exit, and returns its exit code. It must not use a device.
 pub fn run<N: Node>(mut node: N, mut resources: Resources<N::Hop>) -> io::Result<i32> {
     if let Some(cpu) = resources.cpu {
-        crate::uring::pin(cpu)?;
+        runtime::uring::pin(cpu)?;
     }
     let (clock, mut sockets, mut events) = (Clock::new(), Sockets::new()?, Events::default());
     let poller = sockets.poller().clone();
-    poller.watch(resources.port.waker().fd(), libc::EPOLLIN, WAKER)?;
+    poller.watch_readable(resources.port.waker().fd(), WAKER)?;
     for (token, listener) in (LISTENERS..).zip(&resources.listeners) {
         listener.set_nonblocking(true)?;
-        poller.watch(listener.as_raw_fd(), libc::EPOLLIN, token)?;
+        poller.watch_readable(listener.as_raw_fd(), token)?;
     }
     let mut next_conn = ConnId::ACCEPTED | (resources.port.core().0 as u64) << 40;
     let (mut effects, mut exit) = (Vec::new(), None);
