@@ -7,6 +7,7 @@ mod access;
 mod chart;
 mod compare;
 mod content;
+mod files;
 mod fio;
 mod hosts;
 mod html;

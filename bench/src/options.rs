@@ -1,16 +1,11 @@
 //! Options that all benches share: the same names, defaults and help.
 
-use super::plot::Image;
-use super::report::write_distribution;
 use super::sweep::Axis;
 use anyhow::{Context, ensure};
 use clap::Args;
 use cli::connect::parse_bytes;
-use hdrhistogram::Histogram;
 use runtime::cpu_latency::{CpuLatency, Wanted};
-use std::fs::File;
-use std::io::Write;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 use types::Instant;
 
@@ -134,47 +129,6 @@ pub struct OutputArgs {
     /// Draw an SVG image: latency by percentile, and latencies and rate over time
     #[arg(long, value_name = "FILE.svg")]
     pub plot: Option<PathBuf>,
-}
-
-/// Files for results, made before the run, so that a mistake in a name does not cost one.
-pub struct Files {
-    hdr: Option<File>,
-    plot: Option<File>,
-    html: Option<File>,
-}
-
-impl OutputArgs {
-    pub fn create(&self) -> anyhow::Result<Files> {
-        let create = |path: &Option<PathBuf>| {
-            let made = path
-                .as_deref()
-                .map(|path: &Path| File::create(path).with_context(|| path.display().to_string()));
-            made.transpose()
-        };
-        Ok(Files { hdr: create(&self.hdr)?, plot: create(&self.plot)?, html: create(&self.html)? })
-    }
-}
-
-impl Files {
-    pub fn write(
-        self,
-        latency_ns: &Histogram<u64>,
-        image: &Image<'_>,
-        page: impl FnOnce() -> anyhow::Result<String>,
-    ) -> anyhow::Result<()> {
-        if let Some(file) = self.hdr {
-            let mut out = std::io::BufWriter::new(file);
-            write_distribution(&mut out, latency_ns)?;
-            out.flush()?;
-        }
-        if let Some(mut file) = self.plot {
-            file.write_all(image.draw()?.as_bytes())?;
-        }
-        if let Some(mut file) = self.html {
-            file.write_all(page()?.as_bytes())?;
-        }
-        Ok(())
-    }
 }
 
 /// When the next operation is due: at a fixed rate, or as soon as there is room for it.

@@ -1,8 +1,7 @@
 //! The result of one run as an SVG image: latency by percentile, and below it the figures over time.
 
 use crate::chart::{self, Chart, Line};
-use crate::report::Unit;
-use crate::tally::Interval;
+use crate::tally::{Interval, Unit};
 use hdrhistogram::Histogram;
 
 /// The percentile axis ends at this many nines, 99.999%.

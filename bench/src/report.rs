@@ -3,7 +3,7 @@
 
 use super::options::{LoadArgs, OutputArgs};
 use super::plot::Image;
-use super::tally::{Interval, Measured};
+use super::tally::{Interval, Measured, Unit};
 use hdrhistogram::Histogram;
 use serde_json::{Map, Value, json};
 use std::io::{self, Write};
@@ -19,42 +19,6 @@ const QUANTILES: [(&str, &str, f64); 5] = [
     ("p99.9", "p999_us", 0.999),
     ("p99.99", "p9999_us", 0.9999),
 ];
-
-/// What is counted.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Unit {
-    Operations,
-    Messages,
-}
-
-impl Unit {
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Operations => "operations",
-            Self::Messages => "messages",
-        }
-    }
-    /// JSON key of how many each second.
-    pub fn rate_key(self) -> &'static str {
-        match self {
-            Self::Operations => "iops",
-            Self::Messages => "messages_per_s",
-        }
-    }
-    /// Name of the rate in print.
-    pub fn rate_name(self) -> &'static str {
-        match self {
-            Self::Operations => "IOPS",
-            Self::Messages => "messages/s",
-        }
-    }
-    fn count_key(self) -> &'static str {
-        match self {
-            Self::Operations => "ops",
-            Self::Messages => "messages",
-        }
-    }
-}
 
 /// CPU of one side for each operation.
 pub struct Cpu {

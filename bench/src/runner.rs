@@ -1,5 +1,6 @@
 //! Runs a benchmark: once or as a sweep, on one host or on several, and writes the results.
 
+use crate::files::Files;
 use crate::hosts::{Hosts, HostsArgs};
 use crate::options::{LoadArgs, OutputArgs};
 use crate::report::Report;
@@ -45,7 +46,7 @@ pub fn run<B: Benchmark>(benchmark: &B) -> anyhow::Result<()> {
     let Common { load, output, hosts } = benchmark.common();
     let points = sweep::points(&load.sweep)?;
     let variants = variants(benchmark, &points)?;
-    let files = output.create()?;
+    let files = Files::create(output)?;
     let signature: Vec<String> = variants.iter().map(B::signature).collect();
     let mut hosts = Hosts::connect(hosts, &signature)?;
     let is_sweep = !load.sweep.is_empty();

@@ -213,6 +213,42 @@ impl Tally {
     }
 }
 
+/// What is counted.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Unit {
+    Operations,
+    Messages,
+}
+
+impl Unit {
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Operations => "operations",
+            Self::Messages => "messages",
+        }
+    }
+    /// JSON key of how many each second.
+    pub fn rate_key(self) -> &'static str {
+        match self {
+            Self::Operations => "iops",
+            Self::Messages => "messages_per_s",
+        }
+    }
+    /// Name of the rate in print.
+    pub fn rate_name(self) -> &'static str {
+        match self {
+            Self::Operations => "IOPS",
+            Self::Messages => "messages/s",
+        }
+    }
+    pub fn count_key(self) -> &'static str {
+        match self {
+            Self::Operations => "ops",
+            Self::Messages => "messages",
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -7,9 +7,9 @@ mod wire;
 
 use super::hosts::{Hosts, HostsArgs};
 use super::options::{CoresArgs, CpuLatencyArgs, LoadArgs, OutputArgs};
-use super::report::{Cpu, Report, Unit, object};
+use super::report::{Cpu, Report, object};
 use super::runner::{Benchmark, Common};
-use super::tally::Measured;
+use super::tally::{Measured, Unit};
 use anyhow::{Context, anyhow, bail, ensure};
 use clap::{Args, Subcommand, ValueEnum};
 use cli::connect::human_bytes;

@@ -8,8 +8,8 @@ use super::engine::{Engine, Missed, News, Refused, Request, Traffic, object_name
 use crate::access::{Chooser, Random};
 use crate::content::{Content, OBJECT_BYTES, UNIT};
 use crate::options::{LoadArgs, Pace};
-use crate::report::{Unit, progress};
-use crate::tally::{Measured, Tally};
+use crate::report::progress;
+use crate::tally::{Measured, Tally, Unit};
 use bytes::Bytes;
 use runtime::process::cpu_time;
 use seastore::{ObjectName, ReadData, SpaceReport};
