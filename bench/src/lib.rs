@@ -4,6 +4,7 @@
 #![deny(clippy::print_stderr, reason = "it panics on a full disk; use `runtime::reportln!`")]
 
 mod access;
+mod age;
 mod chart;
 mod compare;
 mod content;
@@ -49,7 +50,7 @@ enum BenchCommand {
 
 pub fn run(args: &BenchArgs) -> anyhow::Result<i32> {
     match &args.command {
-        BenchCommand::Rados(args) => runner::run(&**args).map(|()| 0),
+        BenchCommand::Rados(args) => runner::run(&args.sized()?).map(|()| 0),
         BenchCommand::Store(args) => runner::run(&**args).map(|()| 0),
         BenchCommand::Msgr(args) => msgr::run(args),
         BenchCommand::Compare(args) => compare::run(args),

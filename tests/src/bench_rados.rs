@@ -52,6 +52,11 @@ pub fn check(c: &impl Shell, pool: &str) -> anyhow::Result<()> {
         bench("--workload randread --rate 200 --hdr rados.hdr --plot rados.svg"),
         "(.iops > 0 and .iops < 400) and (.series | type) == \"array\"",
     )?;
+    // Preconditioning leaves blocks of 4 KiB from different writes within each block that is verified.
+    holds(
+        bench("--workload mixed --verify --bs 64k --precondition 0.1"),
+        &format!("{again} and .precondition == 0.1 and .reads > 0"),
+    )?;
     c.ok("grep -q 'Total count' rados.hdr && grep -q '</svg>' rados.svg")?;
     // One byte in the middle of an object.
     c.ok(&format!(

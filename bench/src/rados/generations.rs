@@ -16,6 +16,12 @@ impl Generations {
         Self { first, next: first, acknowledged: vec![0; blocks] }
     }
 
+    /// Treats all writes so far as those of an earlier run, which may have had another block size.
+    pub fn begin_run(&mut self) {
+        self.first = self.next;
+        self.acknowledged.fill(0);
+    }
+
     /// For a write that begins now.
     pub fn begin(&mut self) -> u64 {
         let generation = self.next;

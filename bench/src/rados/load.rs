@@ -1,12 +1,14 @@
 //! The asking end of a bench of a cluster, one core of it.
 //!
-//! Phases: connect, prepare (look for the objects and write those that are not there), warm up, measure,
-//! drain, check what was written, remove. A [`Load`] is a node with a client inside, so what is measured
+//! Phases: connect, prepare (look for the objects and write those that are not there), precondition,
+//! warm up, measure, drain, check what was written, remove. A [`Load`] is a node with a client inside, so what is measured
 //! is the client that every command uses, without a task or a channel for each operation.
 
+use super::capacity::PREFIX;
 use super::generations::Generations;
 use super::osds::Osds;
 use crate::access::{Access, Chooser};
+use crate::age::{self, AgeArgs, Preconditioning};
 use crate::content::{Content, OBJECT_BYTES, UNIT};
 use crate::options::{LoadArgs, Pace};
 use crate::report::progress;
@@ -78,6 +80,7 @@ pub struct Plan {
     pub shows_progress: bool,
     /// Rewrite the objects that exist, too.
     pub prefill: bool,
+    pub age: AgeArgs,
     pub verify: bool,
     pub cleanup: bool,
     pub seed: u64,
@@ -118,6 +121,7 @@ pub type Verdict = Rc<RefCell<Option<Result<Outcome, String>>>>;
 enum Phase {
     Connect,
     Prepare,
+    Precondition,
     /// For the other cores.
     Wait,
     WarmUp,
@@ -138,6 +142,11 @@ enum Task {
     /// Write it whole.
     Fill {
         object: u64,
+    },
+    /// Overwrite one block to precondition the store.
+    Age {
+        object: u64,
+        offset: u64,
     },
     /// `floor`: see [`Generations::floor`].
     Read {
@@ -181,6 +190,7 @@ pub struct Load {
     under_way: BTreeMap<RequestId, UnderWay>,
     depth: usize,
     chooser: Chooser,
+    preconditioning: Preconditioning,
     pace: Pace,
     generations: Generations,
     tally: Tally,
@@ -203,9 +213,10 @@ impl Load {
         let number = |at: u64| plan.object_first + at * plan.object_step;
         let blocks = if plan.verify { plan.objects * (OBJECT_BYTES / plan.load.bs) } else { 0 };
         Self {
-            names: (0..plan.objects).map(|at| format!("kermes_bench.{}", number(at))).collect(),
+            names: (0..plan.objects).map(|at| format!("{PREFIX}{}", number(at))).collect(),
             generations: Generations::new(plan.generation, blocks as usize),
             chooser: Chooser::new(plan.access, plan.seed),
+            preconditioning: Preconditioning::new(&plan.age, plan.objects, plan.seed),
             pace: Pace::new(plan.load.rate),
             tally: Tally::new(plan.load.interval()),
             plan,
@@ -263,6 +274,10 @@ impl Load {
                 }
                 None => None,
             },
+            Phase::Precondition => self
+                .preconditioning
+                .next_write()
+                .map(|(object, offset)| Task::Age { object, offset }),
             Phase::WarmUp | Phase::Measure => {
                 let due = self.pace.take(now.mono)?;
                 return Some((self.next_access(), due));
@@ -335,6 +350,11 @@ impl Load {
                 }
                 (object, vec![Op::write_full(data)])
             }
+            Task::Age { object, offset } => {
+                let (number, generation) = (self.number(object), self.generations.begin());
+                let data = self.content.make(number, offset, generation, age::BLOCK_BYTES as usize);
+                (object, vec![Op::write(offset, data)])
+            }
             Task::Read { object, block, .. } => (object, vec![Op::read(block * bs, bs)]),
             Task::Write { object, block, generation } => {
                 let number = self.number(object);
@@ -402,7 +422,7 @@ impl Load {
                 let data = self.data(object, offset, len, reply)?;
                 self.check_written(object, offset, &data)?;
             }
-            Task::Remove { .. } => {}
+            Task::Age { .. } | Task::Remove { .. } => {}
         }
         Ok(())
     }
@@ -480,7 +500,13 @@ impl Load {
     /// Nothing is under way, and the phase has nothing more to begin now.
     fn on_quiet(&mut self, now: Now, fx: &mut Fx) {
         match self.phase {
-            Phase::Prepare => {
+            Phase::Prepare if !self.preconditioning.is_done() => {
+                self.begin_phase(now, Phase::Precondition, age::DEPTH);
+            }
+            Phase::Prepare | Phase::Precondition => {
+                if self.phase == Phase::Precondition {
+                    self.generations.begin_run();
+                }
                 self.begin_phase(now, Phase::Wait, 0);
                 self.plan.gate.arrive();
                 self.on_wait(now);
@@ -607,6 +633,7 @@ impl Load {
                 let mb = rate * OBJECT_BYTES as f64 / 1e6;
                 format!("preparing: object {object} of {objects}, up to {mb:.0} MB/s")
             }
+            Phase::Precondition => self.preconditioning.progress(rate),
             Phase::Wait => "waiting for the other cores and hosts".to_owned(),
             Phase::WarmUp => format!("warming up: {rate:.0} IOPS"),
             Phase::Measure => {

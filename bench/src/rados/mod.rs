@@ -1,10 +1,12 @@
 //! `kermes bench rados`: the whole path, from a client through OSDs to stable media and back.
 
+mod capacity;
 mod generations;
 mod load;
 mod osds;
 
 use super::access::Access;
+use super::age::AgeArgs;
 use super::content::{self, OBJECT_BYTES};
 use super::hosts::{Hosts, HostsArgs};
 use super::options::{CoresArgs, LoadArgs, OutputArgs};
@@ -36,6 +38,7 @@ use types::node::LogLevel;
 ///
 ///   kermes dev up --dir d --osds 1 --pool p1:1:32
 ///   kermes bench rados --conf d/ceph.conf --pool p1 --workload randwrite --verify
+///   kermes bench rados --conf d/ceph.conf --pool p1 --workload randread --fill 80 --precondition
 #[derive(Debug, Clone, Args)]
 #[command(verbatim_doc_comment)]
 pub struct RadosArgs {
@@ -51,11 +54,13 @@ pub struct RadosArgs {
     #[command(flatten)]
     load: LoadArgs,
     /// Number of 4 MiB objects
-    #[arg(long, value_name = "N", conflicts_with = "size", default_value_t = 256)]
+    #[arg(long, value_name = "N", conflicts_with_all = ["size", "fill"], default_value_t = 256)]
     objects: u64,
     /// Total size of the objects (1G, ...), instead of their number
     #[arg(long, value_name = "SIZE", value_parser = parse_bytes)]
     size: Option<u64>,
+    #[command(flatten)]
+    age: AgeArgs,
     #[command(flatten)]
     cores: CoresArgs,
     /// Number of independent clients, as fio's numjobs. Each has --depth operations in flight on --cores
@@ -85,6 +90,19 @@ pub struct RadosArgs {
 }
 
 impl RadosArgs {
+    /// Returns these options with the size that `--fill` stands for.
+    pub fn sized(&self) -> anyhow::Result<Self> {
+        let Some(percent) = self.age.fill else { return Ok(self.clone()) };
+        ensure!(self.hosts.is_alone(), "--fill is for one host; give each of several its --size");
+        let (capacity, existing) = capacity::of(&self.connect, &self.pool)?;
+        // The capacity varies a little with the metadata, so a repeated run may find a few objects too many.
+        ensure!(
+            existing * OBJECT_BYTES <= capacity / 100 * (u64::from(percent) + 2),
+            "--fill {percent}: an earlier run left {existing} objects, which is more; remove them first"
+        );
+        Ok(Self { size: self.age.size(capacity), ..self.clone() })
+    }
+
     fn objects(&self) -> u64 {
         self.size.map_or(self.objects, |size| size / OBJECT_BYTES)
     }
@@ -118,12 +136,14 @@ impl Benchmark for RadosArgs {
 
     fn place_in_sweep(&mut self, is_first: bool, is_last: bool) {
         self.prefill &= is_first;
+        self.age.precondition = self.age.precondition.filter(|_| is_first);
         self.cleanup &= is_last;
     }
 
     fn check(&self) -> anyhow::Result<()> {
         self.load.check()?;
         self.cores.check()?;
+        self.age.check()?;
         content::check_block(self.load.bs)?;
         let (cores, most) = (self.cores.count(), 1 << 24);
         ensure!((1..=most).contains(&self.objects()), "--objects, --size: 1 to {most} of 4 MiB");
@@ -181,13 +201,14 @@ fn report<'a>(args: &'a RadosArgs, outcome: &'a Outcome) -> Report<'a> {
         bench: "rados",
         unit: Unit::Operations,
         headline: format!(
-            "{workload}, {} each, queue depth {}{}, {} objects of 4 MiB, {} OSDs, pool of size {}",
+            "{workload}, {} each, queue depth {}{}, {} objects of 4 MiB, {} OSDs, pool of size {}{}",
             human_bytes(args.load.bs),
             args.load.depth,
             args.load.at_rate() + &in_jobs,
             args.objects(),
             outcome.osds.up,
-            outcome.pool_size
+            outcome.pool_size,
+            args.age.words()
         ),
         load: &args.load,
         measured,
@@ -206,7 +227,7 @@ fn report<'a>(args: &'a RadosArgs, outcome: &'a Outcome) -> Report<'a> {
                 of: "per operation".into(),
             },
         ],
-        settings: object(json!({
+        settings: args.age.add_to(object(json!({
             "workload": workload,
             "pool": args.pool,
             "pool_size": outcome.pool_size,
@@ -216,7 +237,7 @@ fn report<'a>(args: &'a RadosArgs, outcome: &'a Outcome) -> Report<'a> {
             "jobs": args.jobs,
             "map_addresses": args.map_addresses,
             "verify": args.verify,
-        })),
+        }))),
         before: Vec::new(),
         after,
         more: object(json!({
@@ -257,6 +278,7 @@ fn measure(args: &RadosArgs, hosts: &mut Hosts) -> anyhow::Result<Outcome> {
             object_step: clients as u64,
             shows_progress: core == 0,
             prefill: args.prefill,
+            age: args.age,
             verify: args.verify,
             cleanup: args.cleanup,
             seed: u64::from_le_bytes(seed[..8].try_into().expect("8 bytes")),

@@ -64,6 +64,13 @@ pub struct Traffic {
     pub read: u64,
 }
 
+/// The size of the metadata cache beside that of the metadata, in bytes, of all shards.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Cache {
+    pub limit: u64,
+    pub metadata: u64,
+}
+
 pub struct Engine {
     stores: Vec<Store>,
     mounted: usize,
@@ -222,6 +229,20 @@ impl Engine {
     /// Bytes of objects that all shards together can hold.
     pub fn capacity_bytes(&self) -> u64 {
         self.stores.iter().map(|s| s.statfs().total).sum()
+    }
+
+    /// Limits each shard's cache to a share of the metadata that it has now.
+    pub fn limit_cache(&mut self, percent: u8) -> Cache {
+        let mut all = Cache::default();
+        for store in &mut self.stores {
+            let metadata = store.usage().used.saturating_sub(store.statfs().data);
+            let limit =
+                (metadata as usize * usize::from(percent) / 100).max(StoreConfig::CACHE_BYTES_MIN);
+            store.set_cache_bytes(limit);
+            all.limit += limit as u64;
+            all.metadata += metadata;
+        }
+        all
     }
 
     /// How segments are used, of all shards.

@@ -1,11 +1,12 @@
 //! A closed loop of operations on the store: a fixed number under way, each followed by the next.
 //!
-//! Phases: mount, prepare (write the objects whole), warm up, measure, drain. A [`Load`] is a node
+//! Phases: mount, prepare (write the objects whole), precondition, warm up, measure, drain. A [`Load`] is a node
 //! like a core of an OSD, so what is measured is the path that an OSD's I/O takes.
 
 use super::Workload;
-use super::engine::{Engine, Missed, News, Refused, Request, Traffic, object_name};
+use super::engine::{Cache, Engine, Missed, News, Refused, Request, Traffic, object_name};
 use crate::access::{Chooser, Random};
+use crate::age::{self, AgeArgs, Preconditioning};
 use crate::content::{Content, OBJECT_BYTES, UNIT};
 use crate::options::{LoadArgs, Pace};
 use crate::report::progress;
@@ -36,6 +37,9 @@ pub struct Plan {
     pub load: LoadArgs,
     /// Bytes of all objects; by default [`Plan::FILL_DEFAULT`] of what the store can hold.
     pub size: Option<u64>,
+    pub age: AgeArgs,
+    /// The size of the metadata cache, as a share of the metadata.
+    pub cache_percent: Option<u8>,
     pub verify: bool,
     /// Go on where data lie.
     pub force: bool,
@@ -46,6 +50,12 @@ impl Plan {
     /// Keys and values are metadata, of which a store holds less, and keeps some in memory.
     const OMAP_FILL_DEFAULT: f64 = 0.2;
     const OMAP_BYTES_DEFAULT: u64 = 64 << 20;
+
+    /// Returns whether the objects are written before the measurement.
+    fn needs_objects(&self) -> bool {
+        let is_aged = self.age.precondition.is_some() || self.cache_percent.is_some();
+        self.workload.needs_objects() || is_aged
+    }
 }
 
 /// What a run found out.
@@ -54,6 +64,10 @@ pub struct Outcome {
     pub measured: Measured,
     /// Of the measured phase.
     pub traffic: Traffic,
+    /// The traffic of the phases before it.
+    pub traffic_before: Traffic,
+    /// `None` if the cache has its default size.
+    pub cache: Option<Cache>,
     pub objects: u64,
     /// Objects' bytes over what the store can hold.
     pub utilisation: f64,
@@ -82,6 +96,7 @@ pub type Verdict = Rc<RefCell<Option<Result<Outcome, String>>>>;
 enum Phase {
     Mount,
     Prepare,
+    Precondition,
     WarmUp,
     Measure,
     Drain,
@@ -118,6 +133,8 @@ pub struct Load {
     phase: Phase,
     objects: Vec<ObjectName>,
     prepare: Prepare,
+    preconditioning: Preconditioning,
+    cache: Option<Cache>,
     slots: Vec<Slot>,
     /// Slots whose operation waits for room in the store.
     held: VecDeque<usize>,
@@ -154,6 +171,8 @@ impl Load {
             chooser: plan.workload.access().map(|access| Chooser::new(access, plan.seed)),
             random: Random::new(plan.seed),
             pace: Pace::new(plan.load.rate),
+            preconditioning: Preconditioning::new(&plan.age, 0, plan.seed),
+            cache: None,
             tally: Tally::new(plan.load.interval()),
             plan,
             engine,
@@ -200,9 +219,11 @@ impl Load {
         }
         let capacity = self.engine.capacity_bytes();
         let part = |fill: f64| (capacity as f64 * fill) as u64;
-        let size = self.plan.size.unwrap_or_else(|| match self.plan.workload {
-            Workload::Omap => part(Plan::OMAP_FILL_DEFAULT).min(Plan::OMAP_BYTES_DEFAULT),
-            _ => part(Plan::FILL_DEFAULT),
+        let size = self.plan.size.or(self.plan.age.size(capacity)).unwrap_or_else(|| {
+            match self.plan.workload {
+                Workload::Omap => part(Plan::OMAP_FILL_DEFAULT).min(Plan::OMAP_BYTES_DEFAULT),
+                _ => part(Plan::FILL_DEFAULT),
+            }
         });
         if size > capacity || size == 0 {
             let why = format!("--size of {size} bytes: the store holds up to {capacity}");
@@ -215,6 +236,7 @@ impl Load {
         let count = (size / per_object).max(self.engine.shards() as u64);
         self.objects = (0..count).map(object_name).collect();
         self.objects_used = count;
+        self.preconditioning = Preconditioning::new(&self.plan.age, count, self.plan.seed);
         self.phase = Phase::Prepare;
         self.start(now, PREPARE_DEPTH, fx);
     }
@@ -246,6 +268,10 @@ impl Load {
                     return self.engine.fetch(&missed, slot as u64, fx);
                 }
             },
+            Phase::Precondition => {
+                let write = |(object, offset)| Op::Write { object, offset, len: age::BLOCK_BYTES };
+                self.preconditioning.next_write().map(write)
+            }
             Phase::WarmUp | Phase::Measure => match self.pace.take(now.mono) {
                 Some(due) => {
                     begun = due;
@@ -322,7 +348,7 @@ impl Load {
         let count = self.objects.len() as u64;
         loop {
             let object = self.prepare.object;
-            if object < count && !self.plan.workload.needs_objects() {
+            if object < count && !self.plan.needs_objects() {
                 self.prepare.object = count;
                 continue;
             }
@@ -419,6 +445,12 @@ impl Load {
     fn on_quiet(&mut self, now: Now, fx: &mut Vec<Effect<()>>) {
         match self.phase {
             Phase::Prepare => {
+                self.cache =
+                    self.plan.cache_percent.map(|percent| self.engine.limit_cache(percent));
+                self.phase = Phase::Precondition;
+                self.start(now, age::DEPTH, fx);
+            }
+            Phase::Precondition => {
                 self.phase = Phase::WarmUp;
                 self.until = now.mono + self.plan.load.warm_up();
                 self.pace.begin(now.mono);
@@ -431,6 +463,8 @@ impl Load {
                 let outcome = Outcome {
                     measured: self.tally.measured().clone(),
                     traffic: self.traffic,
+                    traffic_before: self.traffic_begun,
+                    cache: self.cache,
                     objects: self.objects_used,
                     utilisation: self.engine.utilisation(),
                     room: self.engine.room(),
@@ -513,7 +547,7 @@ impl Load {
             match self.phase {
                 Phase::WarmUp => self.on_warm(now),
                 Phase::Measure => self.on_measured(now),
-                Phase::Mount | Phase::Prepare | Phase::Drain => {}
+                Phase::Mount | Phase::Prepare | Phase::Precondition | Phase::Drain => {}
             }
         }
         if now.mono >= self.progress_at {
@@ -535,6 +569,7 @@ impl Load {
                 self.objects.len(),
                 rate * PREPARE_BYTES as f64 / 1e6
             ),
+            Phase::Precondition => self.preconditioning.progress(rate),
             Phase::WarmUp => format!("warming up: {rate:.0} IOPS"),
             Phase::Measure => {
                 let since = now.mono - self.tally.begun();

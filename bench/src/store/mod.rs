@@ -4,6 +4,7 @@ mod engine;
 mod load;
 
 use super::access::Access;
+use super::age::AgeArgs;
 use super::content;
 use super::hosts::Hosts;
 use super::options::{LoadArgs, OutputArgs};
@@ -29,12 +30,13 @@ use storetool::MkfsArgs;
 /// The objects (4 MiB each) are written first, unless an earlier run left them. Then --depth operations
 /// are kept in flight for --seconds. Write amplification is the bytes written to the device divided by
 /// the bytes of the workload. It is at least 1; checkpoints and cleaning add to it. It settles only after
-/// the device has been overwritten a few times: see --warm-up.
+/// the device has been overwritten a few times: see --precondition.
 ///
 /// Example with a file as the device:
 ///
 ///   fallocate -l 4G /tmp/device
 ///   kermes bench store --device /tmp/device --mkfs --workload randwrite
+///   kermes bench store --device /tmp/device --workload randwrite --fill 87 --precondition
 ///
 /// To compare with fio, use a second file that is written once (fio --rw=write --bs=1M), then
 /// fio --ioengine=io_uring --direct=1 --sync=dsync --bs=4k --iodepth=32 --rw=write --filename=...
@@ -52,6 +54,12 @@ pub struct StoreArgs {
     /// and at most 64M
     #[arg(long, value_name = "SIZE", value_parser = parse_bytes)]
     size: Option<u64>,
+    #[command(flatten)]
+    age: AgeArgs,
+    /// Limit the metadata cache to this share of the objects' metadata. 10 is about what an OSD with the default memory
+    /// has of a full 10 TB device
+    #[arg(long, value_name = "PERCENT", value_parser = clap::value_parser!(u8).range(1..=100))]
+    cache: Option<u8>,
     /// Verify the data that is read
     #[arg(long)]
     verify: bool,
@@ -129,10 +137,17 @@ impl Benchmark for StoreArgs {
 
     fn place_in_sweep(&mut self, is_first: bool, _is_last: bool) {
         self.mkfs &= is_first;
+        self.age.precondition = self.age.precondition.filter(|_| is_first);
     }
 
     fn check(&self) -> anyhow::Result<()> {
         self.load.check()?;
+        self.age.check()?;
+        ensure!(
+            self.workload.access().is_some()
+                || (self.age.precondition.is_none() && self.cache.is_none()),
+            "--precondition and --cache need a workload that reads or writes blocks"
+        );
         content::check_block(self.load.bs)
     }
 
@@ -165,8 +180,14 @@ fn report<'a>(args: &'a StoreArgs, outcome: &'a Outcome) -> Report<'a> {
     let ms = |duration: std::time::Duration| duration.as_secs_f64() * 1e3;
     let mut after = Vec::new();
     if let Some(factor) = amplification {
-        let written = human_bytes(outcome.traffic.written);
-        after.push(format!("write ampl.  {factor:>12.2}   {written} to the device"));
+        let (written, read) =
+            (human_bytes(outcome.traffic.written), human_bytes(outcome.traffic.read));
+        after
+            .push(format!("write ampl.  {factor:>12.2}   {written} to the device, {read} from it"));
+    }
+    if let Some(cache) = outcome.cache {
+        let (limit, metadata) = (human_bytes(cache.limit), human_bytes(cache.metadata));
+        after.push(format!("cache        {limit:>12}   for {metadata} of metadata"));
     }
     let steps: Vec<String> = outcome.room.utilisation.iter().map(u32::to_string).collect();
     after.push(format!(
@@ -179,23 +200,25 @@ fn report<'a>(args: &'a StoreArgs, outcome: &'a Outcome) -> Report<'a> {
         bench: "store",
         unit: Unit::Operations,
         headline: format!(
-            "{workload}, {} each, queue depth {}{}, {} objects, store {:.0}% full",
+            "{workload}, {} each, queue depth {}{}, {} objects, store {:.0}% full{}",
             human_bytes(args.load.bs),
             args.load.depth,
             args.load.at_rate(),
             outcome.objects,
-            outcome.utilisation * 100.0
+            outcome.utilisation * 100.0,
+            args.age.words()
         ),
         load: &args.load,
         measured,
         has_latencies: true,
         cpu: vec![Cpu { name: "CPU per op", key: "cpu_us_per_op", us_per_op, of }],
-        settings: object(json!({
+        settings: args.age.add_to(object(json!({
             "workload": workload,
             "device": args.device,
             "shards": args.shards,
             "verify": args.verify,
-        })),
+            "cache_percent": args.cache,
+        }))),
         before: vec![format!(
             "mount        {:>12.1} ms, CPU {:.1} ms, {} read, {} records in {} of journal",
             ms(mount.elapsed),
@@ -209,6 +232,7 @@ fn report<'a>(args: &'a StoreArgs, outcome: &'a Outcome) -> Report<'a> {
             "write_amplification": amplification,
             "device_writes_bytes": outcome.traffic.written,
             "device_reads_bytes": outcome.traffic.read,
+            "device_writes_bytes_before": outcome.traffic_before.written,
             "objects": outcome.objects,
             "utilisation": outcome.utilisation,
             "segments": outcome.room.segments,
@@ -261,6 +285,8 @@ fn measure(args: &StoreArgs) -> anyhow::Result<Outcome> {
         workload: args.workload,
         load: args.load.clone(),
         size: args.size,
+        age: args.age,
+        cache_percent: args.cache,
         verify: args.verify,
         force: args.force,
         seed: word(8),
@@ -359,6 +385,20 @@ mod tests {
     }
 
     #[test]
+    fn a_store_is_filled_and_preconditioned_before_the_measurement() {
+        let file = Scratch::new("aged");
+        let load = "--workload randread --depth 4 --verify";
+        let new = file.run(&format!("--mkfs --fill 80 {load}")).unwrap();
+        assert!((0.7..=0.8).contains(&new.utilisation), "{}", new.utilisation);
+        assert!(new.traffic_before.written < 2 * new.objects * OBJECT_BYTES, "{new:?}");
+        let aged = file.run(&format!("--fill 80 --precondition 0.5 --cache 10 {load}")).unwrap();
+        assert_eq!(aged.objects, new.objects);
+        assert!(aged.traffic_before.written > aged.objects * OBJECT_BYTES / 2, "{aged:?}");
+        let cache = aged.cache.unwrap();
+        assert!(cache.metadata > 0 && cache.limit < 1 << 20, "{cache:?}");
+    }
+
+    #[test]
     fn intervals_add_up_to_the_run_and_are_drawn() {
         let file = Scratch::new("intervals");
         let outcome =
@@ -412,6 +452,8 @@ mod tests {
         refused("--workload randread", "--mkfs creates a store: ");
         refused("--workload randread --bs 5000", "power of two");
         refused("--workload randread --depth 0", "--depth 0");
+        refused("--workload randread --precondition 0", "--precondition 0");
+        refused("--workload omap --precondition", "reads or writes blocks");
         file.run("--mkfs --workload seqwrite --size 4M").unwrap();
         refused("--workload seqwrite --shards 2", "the store has 1");
         refused("--workload seqwrite --size 1G", "the store holds up to");
