@@ -104,6 +104,7 @@ impl Workspace {
             .env(variable, value)
             .env("PORT", ports::at(ports::SECOND).to_string())
             .env("TMPDIR", dir)
+            .env("PYTHONPATH", Path::new("tests/harness").canonicalize()?)
             .env("PYTHONDONTWRITEBYTECODE", "1")
             .stdin(Stdio::null())
             .stdout(out.try_clone()?)
