@@ -20,9 +20,15 @@ pub struct StoreArgs {
     /// Directory of the files. The disk below it is what is measured.
     #[arg(long, value_name = "DIR")]
     dir: Option<PathBuf>,
-    /// Bytes of the store's file, GiB. fio gets one of 70% of that.
+    /// Bytes of the store's file, GiB. fio gets one of --fill percent of that.
     #[arg(long, value_name = "GIB", default_value_t = 2)]
     size: u64,
+    /// How full the store is.
+    #[arg(long, value_name = "PERCENT", default_value_t = 70, value_parser = clap::value_parser!(u64).range(1..=95))]
+    fill: u64,
+    /// How often the store's data is overwritten with random writes before the first round.
+    #[arg(long, value_name = "N", default_value_t = 2.0)]
+    precondition: f64,
     #[arg(long, default_value_t = 3)]
     rounds: usize,
     /// Of each measurement.
@@ -34,12 +40,14 @@ pub struct StoreArgs {
 }
 
 /// In the order of a round.
-const SIDES: [&str; 5] = [
+const SIDES: [&str; 7] = [
     "fio, sequential durable writes",
     "Kermes, random durable writes",
     "fio, random reads",
     "Kermes, random reads",
     "BlueStore, random writes",
+    "Kermes, writes, metadata ten times the cache",
+    "Kermes, reads, metadata ten times the cache",
 ];
 
 pub fn compare(args: &StoreArgs) -> anyhow::Result<()> {
@@ -55,33 +63,35 @@ pub fn compare(args: &StoreArgs) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn measure(args: &StoreArgs, dir: &Path) -> anyhow::Result<[Vec<Sample>; 5]> {
+fn measure(args: &StoreArgs, dir: &Path) -> anyhow::Result<[Vec<Sample>; SIDES.len()]> {
     let peer = if args.ceph { Some(start_peer(args)?) } else { None };
     let (store, file) = (dir.join("store"), dir.join("fio"));
-    let mib = (args.size << 10) * 7 / 10;
+    let mib = (args.size << 10) * args.fill / 100;
     // Both files are written once, or the file system's own journal would be measured: a durable
     // write to a block that has none yet waits for it.
     for (path, mib) in [(&store, args.size << 10), (&file, mib)] {
         on_file(args, path, mib, "write", None)?;
     }
-    // The first run of each writes the store's objects.
-    bench(args, &store, "randwrite", true)?;
-    let mut samples: [Vec<Sample>; 5] = Default::default();
+    let precondition = format!("--precondition={}", args.precondition);
+    bench(args, &store, "randwrite", &["--mkfs", "--force", &precondition])?;
+    let mut samples: [Vec<Sample>; SIDES.len()] = Default::default();
     for round in 0..args.rounds {
         for (side, samples) in samples.iter_mut().enumerate() {
             let seconds = Some(args.seconds);
             let sample = match side {
                 0 => on_file(args, &file, mib, "write", seconds)?,
-                1 => bench(args, &store, "randwrite", false)?,
+                1 => bench(args, &store, "randwrite", &[])?,
                 2 => on_file(args, &file, mib, "randread", seconds)?,
-                3 => bench(args, &store, "randread", false)?,
-                _ => match &peer {
+                3 => bench(args, &store, "randread", &[])?,
+                4 => match &peer {
                     Some(peer) => bluestore(args, peer)?,
                     None => continue,
                 },
+                5 => bench(args, &store, "randwrite", &["--cache=10"])?,
+                _ => bench(args, &store, "randread", &["--cache=10"])?,
             };
             println!(
-                "round {round} {:<32} {:>8.0} op/s {:>7.2} us CPU/op {:>6.0} us p50",
+                "round {round} {:<44} {:>8.0} op/s {:>7.2} us CPU/op {:>6.0} us p50",
                 SIDES[side], sample.iops, sample.cpu_us_per_op, sample.p50_us
             );
             samples.push(sample);
@@ -90,7 +100,7 @@ fn measure(args: &StoreArgs, dir: &Path) -> anyhow::Result<[Vec<Sample>; 5]> {
     Ok(samples)
 }
 
-fn report(args: &StoreArgs, samples: &[Vec<Sample>; 5]) {
+fn report(args: &StoreArgs, samples: &[Vec<Sample>; SIDES.len()]) {
     println!(
         "\n| 4 KiB, {} in flight | op/s, median (range) | CPU us/op, median (range) | p50 us |",
         args.depth
@@ -112,10 +122,10 @@ fn report(args: &StoreArgs, samples: &[Vec<Sample>; 5]) {
     };
     let iops = |side: usize| median(side, |s| s.iops);
     let cpu = |side: usize| median(side, |s| s.cpu_us_per_op);
-    println!("\nwrites: {:.2} of fio's; wanted: 0.80", iops(1) / iops(0));
-    println!("reads:  {:.2} of fio's; wanted: 0.90", iops(3) / iops(2));
+    println!("\nwrites: {:.2} of fio's", iops(1) / iops(0));
+    println!("reads:  {:.2} of fio's", iops(3) / iops(2));
     if !samples[4].is_empty() {
-        println!("CPU of a write: 1/{:.1} of BlueStore's; wanted: 1/6", cpu(4) / cpu(1));
+        println!("CPU of a write: 1/{:.1} of BlueStore's", cpu(4) / cpu(1));
     }
 }
 
@@ -136,15 +146,12 @@ fn on_file(
     fio::on_files(&[file.to_owned()], &job, seconds.is_some())
 }
 
-fn bench(args: &StoreArgs, store: &Path, load: &str, mkfs: bool) -> anyhow::Result<Sample> {
+fn bench(args: &StoreArgs, store: &Path, load: &str, more: &[&str]) -> anyhow::Result<Sample> {
     let mut command = Command::new(kermes());
     command.args(["bench", "store", "--json", "--workload", load, "--device"]).arg(store);
     command.args(["--depth".to_owned(), args.depth.to_string()]);
     command.args(["--seconds".to_owned(), args.seconds.to_string()]);
-    command.args(["--warm-up", "1"]);
-    if mkfs {
-        command.args(["--mkfs", "--force"]);
-    }
+    command.args(["--warm-up", "1", &format!("--fill={}", args.fill)]).args(more);
     let all = json_of(command)?;
     Ok(Sample {
         iops: number(&all, "/iops")?,

@@ -3,7 +3,7 @@
 use super::super::preamble_and_json_of;
 use super::client_cpu;
 use super::load::{Extent, Load};
-use super::system::System;
+use super::system::{System, Usage};
 use anyhow::{Context, ensure};
 use harness::directory;
 use serde::Serialize;
@@ -26,6 +26,10 @@ pub struct Figures {
     pub max_us: f64,
     /// Per operation, summed over all daemons. `None` if the system names no daemon.
     pub daemon_cpu_us: Option<f64>,
+    /// The bytes that the daemons wrote to their devices, per byte of the load.
+    pub device_written: Option<f64>,
+    /// The same for the bytes that they read.
+    pub device_read: Option<f64>,
     /// Per operation, of all of fio's threads, without the cost of starting and connecting.
     pub client_cpu_us: f64,
     /// The IOPS in the last tenth of a sustained run, divided by those in its first tenth.
@@ -36,21 +40,39 @@ pub struct Figures {
 pub struct Subject {
     system: System,
     extent: Extent,
-    /// Whether random writes have reached the disk since it was last written sequentially.
-    is_scattered: bool,
+    state: State,
+}
+
+/// How the data on a disk was last written.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum State {
+    Sequential,
+    Scattered,
+    Preconditioned,
+}
+
+impl State {
+    fn after(self, load: Load, is_aged: bool) -> Self {
+        let scatters = load.follows_scatter() || load.writes_small();
+        match is_aged {
+            true if load.writes() && !scatters => Self::Sequential,
+            false if scatters => Self::Scattered,
+            _ => self,
+        }
+    }
 }
 
 /// What fio reported of a job, and the CPU time that was used meanwhile.
 struct Run {
     report: Value,
     client_cpu_us: f64,
-    daemon_cpu_us: Option<f64>,
+    daemons: Option<Usage>,
 }
 
 impl Subject {
     /// Writes the disk once if `prefill` is set.
     pub fn prepare(system: System, extent: Extent, prefill: bool) -> anyhow::Result<Self> {
-        let subject = Self { system, extent, is_scattered: false };
+        let subject = Self { system, extent, state: State::Sequential };
         if prefill {
             subject.run(&extent.fill_job())?;
         }
@@ -65,18 +87,26 @@ impl Subject {
     pub fn measure(&mut self, load: Load, round: u32) -> anyhow::Result<Figures> {
         let seed = format!("--randseed={}", 1 + 100 * round + load as u32);
         let seeded = |job: Vec<String>| [job, vec!["--randrepeat=0".into(), seed.clone()]].concat();
-        if (load == Load::Seqread || load.follows_scatter()) && self.is_scattered {
-            self.run(&self.extent.fill_job())?;
-            self.is_scattered = false;
+        let is_aged = self.extent.precondition.is_some();
+        if let Some(job) =
+            self.extent.precondition_job().filter(|_| self.state != State::Preconditioned)
+        {
+            eprintln!("preconditioning {}", self.name());
+            self.run(&[job, vec![format!("--randseed={}", 99 + 100 * round)]].concat())?;
+            self.state = State::Preconditioned;
         }
-        if load.follows_scatter() {
+        if (load == Load::Seqread || load.follows_scatter()) && self.state == State::Scattered {
+            self.run(&self.extent.fill_job())?;
+            self.state = State::Sequential;
+        }
+        // A system that has rested absorbs the first writes more cheaply than those of its steady state.
+        if load.follows_scatter() || (is_aged && load.writes_small()) {
             self.run(&seeded(self.extent.scatter_job()))?;
         }
         if load == Load::RestedPass {
             self.wait_until_quiet()?;
         }
-        self.is_scattered |=
-            load.follows_scatter() || matches!(load, Load::Write | Load::Write1 | Load::Sustained);
+        self.state = self.state.after(load, is_aged);
         let job = seeded(load.job(self.extent));
         match load {
             Load::Sustained => self.measure_with_log(job),
@@ -87,9 +117,9 @@ impl Subject {
     /// Waits until the daemons have finished their background work, which would slow down the next run.
     pub fn wait_until_quiet(&self) -> anyhow::Result<()> {
         let start = Instant::now();
-        while let Some(before) = self.system.daemon_cpu_us()? {
+        while let Some(before) = self.system.usage()? {
             std::thread::sleep(QUIET_PERIOD);
-            let used_us = self.system.daemon_cpu_us()?.unwrap_or(before) - before;
+            let used_us = self.system.usage()?.unwrap_or(before).since(before).cpu_us;
             let is_quiet = used_us < QUIET_CPU_SHARE * QUIET_PERIOD.as_micros() as f64;
             let waited = start.elapsed();
             if is_quiet || waited >= QUIET_WAIT_MAX {
@@ -117,16 +147,16 @@ impl Subject {
     }
 
     fn run(&self, job: &[String]) -> anyhow::Result<Run> {
-        let daemons_before = self.system.daemon_cpu_us()?;
+        let daemons_before = self.system.usage()?;
         let name = || self.system.name.clone();
         let (preamble, all) = preamble_and_json_of(self.system.fio(job)).with_context(name)?;
-        let daemons = self.system.daemon_cpu_us()?.zip(daemons_before);
+        let daemons = self.system.usage()?.zip(daemons_before);
         let report = all["jobs"][0].clone();
         ensure!(report["error"] == 0, "{}: fio reports error {}", self.name(), report["error"]);
         Ok(Run {
             report,
             client_cpu_us: client_cpu::used_us(&preamble).with_context(name)?,
-            daemon_cpu_us: daemons.map(|(after, before)| after - before),
+            daemons: daemons.map(|(after, before)| after.since(before)),
         })
     }
 
@@ -138,13 +168,16 @@ impl Subject {
         };
         let operations = number("/total_ios")?;
         ensure!(operations > 0.0, "{}: fio completed no operation", self.name());
+        let bytes = number("/io_bytes")?;
         Ok(Figures {
             iops: number("/iops")?,
             mib_per_s: number("/bw_bytes")? / f64::from(1 << 20),
             mean_us: number("/lat_ns/mean")? / 1e3,
             p99_us: number("/lat_ns/percentile/99.000000")? / 1e3,
             max_us: number("/lat_ns/max")? / 1e3,
-            daemon_cpu_us: run.daemon_cpu_us.map(|used| used / operations),
+            daemon_cpu_us: run.daemons.map(|used| used.cpu_us / operations),
+            device_written: run.daemons.and_then(|used| Some(used.written? / bytes)),
+            device_read: run.daemons.and_then(|used| Some(used.read? / bytes)),
             client_cpu_us: run.client_cpu_us / operations,
             retained: None,
         })
@@ -170,6 +203,14 @@ fn retained(log: &str, duration_ms: f64) -> Option<f64> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_large_writes_undo_preconditioning() {
+        let after = |load| State::Preconditioned.after(load, true) == State::Preconditioned;
+        assert_eq!([Load::Write, Load::FirstPass, Load::Seqread].map(after), [true; 3]);
+        assert_eq!([Load::Seqwrite, Load::Write4m].map(after), [false; 2]);
+        assert_eq!(State::Sequential.after(Load::Write, false), State::Scattered);
+    }
 
     #[test]
     fn a_stall_lowers_the_retained_rate() {

@@ -14,7 +14,7 @@ use super::short;
 use anyhow::{Context, ensure};
 use clap::{Args, ValueEnum};
 use job::{Figures, Subject};
-use load::Load;
+use load::{Extent, Load};
 use report::Results;
 use runtime::cpu_latency::{CpuLatency, Wanted};
 use std::path::PathBuf;
@@ -35,7 +35,7 @@ pub struct SystemsArgs {
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..))]
     rounds: u32,
     #[command(flatten)]
-    extent: load::Extent,
+    extent: Extent,
     /// Do not write the disks once before the first load: they have been written already
     #[arg(long)]
     no_prefill: bool,
@@ -78,17 +78,20 @@ pub fn compare(args: &SystemsArgs) -> anyhow::Result<()> {
     }
     let latency = CpuLatency::open(args.cpu_latency).context("--cpu-latency")?;
     let _held = latency.as_ref().map(CpuLatency::hold);
-    let (_clusters, mut systems) = args.start.start(args.extent.mib)?;
+    let clusters = args.start.start()?;
+    let extent =
+        Extent { mib: args.start.fill_mib(&clusters)?.unwrap_or(args.extent.mib), ..args.extent };
+    let mut systems = args.start.systems(&clusters, extent.mib)?;
     systems.extend(described);
     ensure!(!systems.is_empty(), "there is no system to measure: name a file, or use --start");
 
     let mut subjects = Vec::new();
     for system in systems {
         eprintln!("preparing {}", system.name);
-        subjects.push(Subject::prepare(system, args.extent, !args.no_prefill)?);
+        subjects.push(Subject::prepare(system, extent, !args.no_prefill)?);
     }
     let names = subjects.iter().map(|subject| subject.name().to_owned()).collect();
-    let mut results = Results::new(names, args.extent, latency.is_some());
+    let mut results = Results::new(names, extent, latency.is_some());
     for round in 0..args.rounds {
         for load in args.loads().into_iter().filter(|load| round == 0 || *load != Load::Sustained) {
             // Each round begins with another system, so that none always follows the same one.

@@ -27,10 +27,16 @@ const DAEMON_CPU: Metric =
     Metric { key: "daemon_cpu_us", heading: "daemon CPU, us", of: |f| f.daemon_cpu_us };
 const CLIENT_CPU: Metric =
     Metric { key: "client_cpu_us", heading: "client CPU, us", of: |f| Some(f.client_cpu_us) };
+const WRITTEN: Metric =
+    Metric { key: "device_written", heading: "bytes written per byte", of: |f| f.device_written };
+const READ: Metric =
+    Metric { key: "device_read", heading: "bytes read per byte", of: |f| f.device_read };
 const COLUMNS: [Metric; 5] = [IOPS, MEAN, P99, DAEMON_CPU, CLIENT_CPU];
+/// On an aged disk, what matters is the work that a load causes in the background.
+const AGED_COLUMNS: [Metric; 5] = [IOPS, P99, DAEMON_CPU, WRITTEN, READ];
 
 /// The panels of the chart. Those whose load was not run are left out.
-const HEADLINES: [(Load, Metric); 8] = [
+const HEADLINES: [(Load, Metric); 12] = [
     (Load::Read, IOPS),
     (Load::Write, IOPS),
     (Load::Read, DAEMON_CPU),
@@ -39,6 +45,10 @@ const HEADLINES: [(Load, Metric); 8] = [
     (Load::Write1, MEAN),
     (Load::Seqread, BANDWIDTH),
     (Load::Seqwrite, BANDWIDTH),
+    (Load::First64k, BANDWIDTH),
+    (Load::Read64k, BANDWIDTH),
+    (Load::FirstPass, BANDWIDTH),
+    (Load::Write4m, BANDWIDTH),
 ];
 
 /// The runs of one load, by system and then by round.
@@ -93,11 +103,14 @@ impl Results {
     pub fn markdown(&self) -> String {
         let rounds = self.loads.iter().map(|runs| runs.by_system[0].len()).max().unwrap_or(0);
         let mut text = format!(
-            "{}.\nMedians and ranges of {rounds} interleaved rounds of {} s on {} MiB. \
+            "{}.\nMedians and ranges of {rounds} interleaved rounds of {} s on {} MiB{}. \
              CPU time is per operation.{}\n\n",
             self.machine,
             self.extent.seconds,
             self.extent.mib,
+            self.extent
+                .precondition
+                .map_or(String::new(), |passes| format!(", overwritten at random {passes} times")),
             if self.are_cpus_awake { " Deep idle states were off for all systems." } else { "" },
         );
         text += &self.table("system", 0, Runs::range);
@@ -126,13 +139,14 @@ impl Results {
         first: usize,
         cell: fn(&Runs, usize, &Metric) -> Option<Range>,
     ) -> String {
-        let headings = COLUMNS.map(|metric| metric.heading).join(" | ");
-        let rule = " --- |".repeat(COLUMNS.len() + 2);
+        let columns = if self.extent.precondition.is_some() { &AGED_COLUMNS } else { &COLUMNS };
+        let headings = columns.each_ref().map(|metric| metric.heading).join(" | ");
+        let rule = " --- |".repeat(columns.len() + 2);
         let mut text = format!("| load | {heading} | {headings} |\n|{rule}\n");
         for runs in &self.loads {
             for (system, name) in self.systems.iter().enumerate().skip(first) {
                 let title = if system == first { runs.load.title() } else { "" };
-                let cells = COLUMNS.map(|metric| match cell(runs, system, &metric) {
+                let cells = columns.each_ref().map(|metric| match cell(runs, system, metric) {
                     Some(range) if runs.by_system[system].len() > 1 => range.text(),
                     Some(range) => short(range.median),
                     None => String::new(),
@@ -149,7 +163,7 @@ impl Results {
                 let Range { median, least, most } = cell(metric)?;
                 Some((metric.key.into(), json!({ "median": median, "min": least, "max": most })))
             };
-            COLUMNS.iter().chain([&BANDWIDTH]).filter_map(entry).collect()
+            COLUMNS.iter().chain([&BANDWIDTH, &WRITTEN, &READ]).filter_map(entry).collect()
         };
         let load = |runs: &Runs| {
             let systems = self.systems.iter().enumerate().map(|(system, name)| {
@@ -188,7 +202,8 @@ mod tests {
 
     #[test]
     fn ratios_pair_the_runs_of_one_round() {
-        let extent = Extent { mib: 4, seconds: 1, scatter: 1, sustained_seconds: 1 };
+        let extent =
+            Extent { mib: 4, precondition: None, seconds: 1, scatter: 1, sustained_seconds: 1 };
         let mut results = Results::new(vec!["a".into(), "b".into()], extent, false);
         // The machine drifts by a factor of ten, and `a` stays two to three times as fast.
         for (a, b) in [(200.0, 100.0), (3000.0, 1000.0), (500.0, 200.0)] {

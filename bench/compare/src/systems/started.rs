@@ -1,10 +1,11 @@
 //! The Kermes and Ceph clusters that a comparison starts for itself, on loopback and on preallocated files.
 
 use super::system::System;
-use anyhow::bail;
+use anyhow::{Context, bail, ensure};
 use clap::{Args, ValueEnum};
-use harness::cluster::{Cluster, Shell, kermes};
+use harness::cluster::{Cluster, Shell, kermes, retry};
 use harness::peer::{self, Peer, PeerOptions};
+use serde_json::Value;
 use std::path::{Path, PathBuf};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -33,6 +34,9 @@ pub struct StartArgs {
     /// The size of each OSD's file
     #[arg(long, value_name = "GIB", default_value_t = 3)]
     osd_size: u64,
+    /// Instead of --mib: use as much of each disk as fills the first started cluster to this level
+    #[arg(long, value_name = "PERCENT", requires = "start", conflicts_with = "mib", value_parser = clap::value_parser!(u64).range(1..=94))]
+    fill: Option<u64>,
     /// One more argument of `kermes dev up`, such as --up=--cores-per-osd=2
     #[arg(long, value_name = "ARGUMENT", allow_hyphen_values = true)]
     up: Vec<String>,
@@ -60,8 +64,13 @@ impl StartArgs {
         self.start.iter().any(|kind| *kind != Kind::Ceph)
     }
 
-    /// Starts the clusters, and creates an image of `mib` MiB for each system.
-    pub fn start(&self, mib: u64) -> anyhow::Result<(Clusters, Vec<System>)> {
+    pub fn start(&self) -> anyhow::Result<Clusters> {
+        let shares_a_cluster =
+            self.start.contains(&Kind::Kermes) && self.start.contains(&Kind::KermesLibrbd);
+        ensure!(
+            self.fill.is_none() || !shares_a_cluster,
+            "--fill: kermes and kermes-librbd share one cluster; start one of them"
+        );
         let parent = self.dir.clone().unwrap_or_else(std::env::temp_dir);
         let directory = |name: &str| parent.join(format!("compare-{name}-{}", std::process::id()));
         let mut clusters = Clusters::default();
@@ -76,6 +85,34 @@ impl StartArgs {
         if self.start.contains(&Kind::Ceph) {
             clusters.ceph = Some(self.start_ceph(&directory("ceph"))?);
         }
+        Ok(clusters)
+    }
+
+    /// Returns the size of an image that fills the first cluster to the level of `--fill`.
+    pub fn fill_mib(&self, clusters: &Clusters) -> anyhow::Result<Option<u64>> {
+        let Some(percent) = self.fill else { return Ok(None) };
+        let first: &dyn Shell = match (self.start.first(), clusters) {
+            (Some(Kind::Ceph), Clusters { ceph: Some(peer), .. }) => peer,
+            (Some(Kind::KermesAlways), Clusters { kermes_always: Some(cluster), .. }) => cluster,
+            (_, Clusters { kermes, .. }) => kermes.as_ref().context("--fill needs --start")?,
+        };
+        let mut raw = 0;
+        retry(|| {
+            let df: Value = serde_json::from_str(&first.ok("ceph osd df -f json")?)?;
+            let nodes = df["nodes"].as_array().context("`ceph osd df` lists no OSD")?;
+            let reported = nodes.iter().filter_map(|osd| osd["kb"].as_u64().filter(|kib| *kib > 0));
+            ensure!(
+                reported.clone().count() == self.osds as usize,
+                "an OSD has not reported its size"
+            );
+            raw = reported.sum::<u64>() >> 10;
+            Ok(())
+        })?;
+        Ok(Some((raw * percent / 100 / u64::from(self.size) / 4 * 4).max(4)))
+    }
+
+    /// Creates an image of `mib` MiB for each system.
+    pub fn systems(&self, clusters: &Clusters, mib: u64) -> anyhow::Result<Vec<System>> {
         let mut systems = Vec::new();
         for (index, kind) in self.start.iter().enumerate() {
             let image = format!("compare{index}");
@@ -90,7 +127,7 @@ impl StartArgs {
                 }
                 Ok(system)
             };
-            systems.push(match (kind, &clusters) {
+            systems.push(match (kind, clusters) {
                 (Kind::Kermes, Clusters { kermes: Some(cluster), .. }) => {
                     with_library("Kermes", cluster)?
                 }
@@ -106,7 +143,7 @@ impl StartArgs {
                 _ => unreachable!("the cluster of each system has been started"),
             });
         }
-        Ok((clusters, systems))
+        Ok(systems)
     }
 
     fn start_kermes(&self, directory: &Path, port: u16) -> anyhow::Result<Cluster> {

@@ -28,13 +28,43 @@ pub struct System {
     pub pid_files: Vec<PathBuf>,
 }
 
+/// What the daemons of a system have used.
+#[derive(Debug, Clone, Copy)]
+pub struct Usage {
+    pub cpu_us: f64,
+    /// The bytes written to block devices. `None` if /proc/PID/io cannot be read, as for another user's process.
+    pub written: Option<f64>,
+    /// The same for the bytes read.
+    pub read: Option<f64>,
+}
+
+impl Usage {
+    pub fn since(self, before: Self) -> Self {
+        let less = |after: Option<f64>, before: Option<f64>| Some(after? - before?);
+        Self {
+            cpu_us: self.cpu_us - before.cpu_us,
+            written: less(self.written, before.written),
+            read: less(self.read, before.read),
+        }
+    }
+}
+
+/// Returns the sum of one field of /proc/PID/io.
+fn device_bytes(pids: &[u32], field: &str) -> Option<f64> {
+    let of = |pid: &u32| {
+        let text = std::fs::read_to_string(format!("/proc/{pid}/io")).ok()?;
+        text.lines().find_map(|line| line.strip_prefix(field))?.trim().parse::<f64>().ok()
+    };
+    pids.iter().map(of).sum()
+}
+
 /// Reads a file with a JSON array of systems.
 pub fn read(file: &Path) -> anyhow::Result<Vec<System>> {
     let read = || -> anyhow::Result<Vec<System>> {
         let systems: Vec<System> = serde_json::from_str(&std::fs::read_to_string(file)?)?;
         for system in &systems {
             ensure!(!system.fio.is_empty(), "{} has no options for fio", system.name);
-            system.daemon_cpu_us()?;
+            system.usage()?;
         }
         Ok(systems)
     };
@@ -52,8 +82,8 @@ impl System {
         command
     }
 
-    /// Returns the CPU time that the daemons have used so far, or `None` if no daemon is named.
-    pub fn daemon_cpu_us(&self) -> anyhow::Result<Option<f64>> {
+    /// Returns what the daemons have used so far, or `None` if no daemon is named.
+    pub fn usage(&self) -> anyhow::Result<Option<Usage>> {
         let mut pids = self.pids.clone();
         for file in &self.pid_files {
             let name = || file.display().to_string();
@@ -61,8 +91,10 @@ impl System {
                 pids.push(word.parse().with_context(name)?);
             }
         }
-        let used = super::super::cpu_us(&pids)
+        let cpu_us = crate::cpu_us(&pids)
             .with_context(|| format!("a daemon of {} is not running: {pids:?}", self.name))?;
-        Ok((!pids.is_empty()).then_some(used))
+        let (written, read) =
+            (device_bytes(&pids, "write_bytes:"), device_bytes(&pids, "read_bytes:"));
+        Ok((!pids.is_empty()).then_some(Usage { cpu_us, written, read }))
     }
 }
