@@ -1,7 +1,7 @@
 //! Debian's `ceph` and `rados`, unmodified, on a cluster of ours, typed as a user would.
 
 use crate::cluster::{Cluster, Shell};
-use crate::steps::{Outcome, ms};
+use crate::outcome::{Outcome, ms};
 use anyhow::{Context, bail, ensure};
 use harness::directory;
 

@@ -1,8 +1,8 @@
 //! The store on real block devices: loop devices here, emulated NVMe in a virtual machine.
 
 use crate::cluster::{Cluster, PATIENCE, Shell, describe, has, kermes, target};
+use crate::outcome::Outcome;
 use crate::scripts;
-use crate::steps::Outcome;
 use anyhow::{Context, bail, ensure};
 use clap::Args;
 use harness::directory;

@@ -3,7 +3,7 @@
 //! The limit on wake-up latency holds for the whole machine, so no other cluster may run beside this step.
 
 use crate::cluster::{Cluster, Shell, wait_until};
-use crate::steps::Outcome;
+use crate::outcome::Outcome;
 use anyhow::Context;
 use harness::directory;
 use std::io::Read;

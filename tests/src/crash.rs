@@ -2,7 +2,7 @@
 
 use crate::acked::{Writer, read_back};
 use crate::cluster::{Cluster, PATIENCE, describe, kermes};
-use crate::steps::{Outcome, ms};
+use crate::outcome::{Outcome, ms};
 use anyhow::{Context, ensure};
 use harness::directory;
 use std::time::Duration;

@@ -2,8 +2,8 @@
 
 use crate::acked::{Writer, read_back};
 use crate::cluster::{Cluster, PATIENCE, Shell, kermes};
+use crate::outcome::{Outcome, ms};
 use crate::rot;
-use crate::steps::{Outcome, ms};
 use anyhow::{Context, ensure};
 use harness::directory;
 use std::time::Duration;

@@ -1,7 +1,7 @@
 //! Peers and devices that are not what they should be.
 
 use crate::cluster::{Cluster, PATIENCE, Shell, kermes, wait_ended};
-use crate::steps::Outcome;
+use crate::outcome::Outcome;
 use crate::{crowd, ports};
 use anyhow::{Context, ensure};
 use harness::directory;

@@ -3,7 +3,7 @@
 pub mod vm;
 
 use crate::cluster::{Cluster, Shell, describe};
-use crate::steps::Outcome;
+use crate::outcome::Outcome;
 use anyhow::{Context, ensure};
 use harness::directory;
 use std::time::Duration;

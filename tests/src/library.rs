@@ -1,7 +1,7 @@
 //! The libraries for programs: their promises and their examples, on a cluster.
 
 use crate::cluster::{Cluster, Shell, describe, target};
-use crate::steps::Outcome;
+use crate::outcome::Outcome;
 use anyhow::{Context, ensure};
 use harness::directory;
 use std::process::Command;

@@ -2,7 +2,7 @@
 //! is given up, the PG names what it lacks and goes on as it is told (docs/operating.md).
 
 use crate::cluster::{Cluster, Shell, retry};
-use crate::steps::Outcome;
+use crate::outcome::Outcome;
 use harness::directory;
 use harness::faults::{Daemons, Fault};
 

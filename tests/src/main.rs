@@ -16,6 +16,7 @@ mod library;
 mod losses;
 mod mirroring;
 mod observe;
+mod outcome;
 mod package;
 mod page;
 mod pg_num;
@@ -67,9 +68,9 @@ enum Command {
 fn main() -> ExitCode {
     let passed = |()| ExitCode::SUCCESS;
     let result = match Command::parse() {
-        Command::Step(args) => steps::run(&args).map(steps::Outcome::report),
-        Command::Scripts(args) => scripts::run(&args.paths).map(steps::Outcome::report),
-        Command::Chaos(args) => chaos::chaos(&args).map(steps::Outcome::report),
+        Command::Step(args) => steps::run(&args).map(outcome::Outcome::report),
+        Command::Scripts(args) => scripts::run(&args.paths).map(outcome::Outcome::report),
+        Command::Chaos(args) => chaos::chaos(&args).map(outcome::Outcome::report),
         Command::Block(args) => block::block(&args).map(passed),
         Command::Rdma(args) => rdma::rdma(&args).map(passed),
         Command::RdmaTwoVms(args) => rdma_two::run(&args).map(passed),

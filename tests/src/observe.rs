@@ -2,10 +2,10 @@
 //! and metrics; and that answers have the shape that a real OSD gives them.
 
 use crate::cluster::{Cluster, Shell, wait_until};
+use crate::outcome::Outcome;
 use crate::peer::Peer;
 use crate::ports;
 use crate::shapes::{Shape, compare, describe};
-use crate::steps::Outcome;
 use anyhow::{Context, ensure};
 use harness::directory;
 

@@ -2,7 +2,7 @@
 
 use crate::acked::{Writer, read_back};
 use crate::cluster::{Cluster, PATIENCE, Shell};
-use crate::steps::{Outcome, ms};
+use crate::outcome::{Outcome, ms};
 use anyhow::{Context, bail, ensure};
 use harness::directory;
 use std::time::{Duration, Instant};

@@ -3,8 +3,8 @@
 pub mod cut;
 
 use crate::cluster::{Cluster, PATIENCE, Shell, kermes, retry};
+use crate::outcome::Outcome;
 use crate::ports;
-use crate::steps::Outcome;
 use anyhow::{Context, bail, ensure};
 use harness::directory;
 use std::io::Read;

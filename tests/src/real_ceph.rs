@@ -2,8 +2,8 @@
 //! `kermes rados` and `kermes status` as its clients.
 
 use crate::cluster::{Cluster, Shell, retry};
+use crate::outcome::Outcome;
 use crate::peer::{Peer, PeerOptions};
-use crate::steps::Outcome;
 use crate::{observe, ports, shapes};
 use anyhow::ensure;
 use harness::directory;

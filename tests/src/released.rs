@@ -1,7 +1,7 @@
 //! Checks that this build opens the clusters that released versions stored, and accepts their commands and flags.
 
 use crate::cluster::{describe, kermes};
-use crate::steps::Outcome;
+use crate::outcome::Outcome;
 use anyhow::ensure;
 use harness::directory;
 use std::path::{Path, PathBuf};

@@ -1,9 +1,9 @@
 //! Test scripts in Python and bash, each of which gets a new cluster. docs/testing.md has their contract.
 
 use crate::cluster::{Cluster, Shell};
+use crate::outcome::{Outcome, SKIPPED};
 use crate::ports;
 use crate::program::{kermes, target};
-use crate::steps::{Outcome, SKIPPED};
 use anyhow::{Context, ensure};
 use clap::Args;
 use harness::directory;

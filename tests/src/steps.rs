@@ -2,6 +2,7 @@
 //!
 //! xtask/src/suite/steps.rs has what each needs of the machine, and checks that before it starts one.
 
+use crate::outcome::Outcome;
 use crate::{
     acceptance, block, chaos, cpu_latency, crash, failover, hostile, images, inputs, library,
     losses, mirroring, observe, package, page, pg_num, ports, quorum, rdma, rdma_two, real_ceph,
@@ -9,11 +10,7 @@ use crate::{
 };
 use anyhow::Context;
 use clap::Args;
-use std::process::ExitCode;
 use std::time::Duration;
-
-/// The exit code of a test that cannot run here, as Automake defines it.
-pub const SKIPPED: u8 = 77;
 
 #[derive(Debug, Args)]
 pub struct StepArgs {
@@ -22,24 +19,6 @@ pub struct StepArgs {
     crash_rounds: u32,
     #[arg(long, default_value_t = 20)]
     stranger_seconds: u64,
-}
-
-/// How a step ended when it did not fail.
-pub enum Outcome {
-    Passed(String),
-    Skipped(String),
-}
-
-impl Outcome {
-    /// Prints the summary as one last line, and returns the exit code.
-    pub fn report(self) -> ExitCode {
-        let (text, code) = match self {
-            Self::Passed(text) => (text, 0),
-            Self::Skipped(why) => (why, SKIPPED),
-        };
-        println!("{}", text.trim().replace('\n', "; "));
-        code.into()
-    }
 }
 
 type Scenario = fn(&StepArgs) -> anyhow::Result<Outcome>;
@@ -101,9 +80,4 @@ pub fn run(args: &StepArgs) -> anyhow::Result<Outcome> {
         found.with_context(|| format!("no step is named {}", args.name))?;
     ports::select(range);
     scenario(args)
-}
-
-/// Formats a duration in milliseconds.
-pub fn ms(duration: Duration) -> String {
-    format!("{:.0} ms", duration.as_secs_f64() * 1e3)
 }

@@ -3,7 +3,7 @@
 
 use crate::cluster::{Cluster, Shell};
 use crate::crowd::{Running, admin, config, mib, resident};
-use crate::steps::Outcome;
+use crate::outcome::Outcome;
 use anyhow::ensure;
 use harness::directory;
 use objecter::ClientConfig;

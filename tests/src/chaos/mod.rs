@@ -5,7 +5,7 @@ mod history;
 
 use crate::acked::{Writer, read_back};
 use crate::cluster::{Cluster, PATIENCE, Shell, kermes};
-use crate::steps::{Outcome, ms};
+use crate::outcome::{Outcome, ms};
 use anyhow::{Context, ensure};
 use clap::Args;
 use harness::directory;

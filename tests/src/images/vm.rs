@@ -2,7 +2,7 @@
 
 use crate::block::{no_vm, vm};
 use crate::cluster::{Cluster, Shell, describe, has, kermes};
-use crate::steps::Outcome;
+use crate::outcome::Outcome;
 use anyhow::{Context, ensure};
 use harness::directory;
 use std::io::{BufRead, BufReader};

@@ -2,7 +2,7 @@
 //! and writes nothing.
 
 use crate::cluster::Shell;
-use crate::steps::Outcome;
+use crate::outcome::Outcome;
 use anyhow::{Context, ensure};
 use harness::directory;
 use std::path::{Path, PathBuf};

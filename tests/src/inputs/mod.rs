@@ -9,7 +9,7 @@ mod limits;
 mod placement;
 
 use crate::cluster::Cluster;
-use crate::steps::Outcome;
+use crate::outcome::Outcome;
 use anyhow::Context;
 use harness::directory;
 

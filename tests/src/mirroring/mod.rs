@@ -1,9 +1,9 @@
 //! Debian's `rbd-mirror` between two clusters of ours, and between real Ceph and one of ours.
 
 use crate::cluster::{Cluster, Shell, describe};
+use crate::outcome::Outcome;
 use crate::peer::{Peer, PeerOptions};
 use crate::ports;
-use crate::steps::Outcome;
 use anyhow::ensure;
 use harness::directory;
 

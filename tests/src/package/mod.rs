@@ -3,7 +3,7 @@
 
 mod hosts;
 
-use crate::steps::Outcome;
+use crate::outcome::Outcome;
 use anyhow::{Context, bail, ensure};
 use harness::directory;
 use hosts::{Host, Hosts};

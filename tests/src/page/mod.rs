@@ -6,8 +6,8 @@ mod dashboards;
 mod http;
 
 use crate::cluster::{Cluster, PATIENCE, Shell, wait_until};
+use crate::outcome::Outcome;
 use crate::ports;
-use crate::steps::Outcome;
 use anyhow::{Context, ensure};
 use browser::Browser;
 use dashboards::{Prometheus, program};

@@ -2,7 +2,7 @@
 
 use super::{leader, wait_for};
 use crate::cluster::{Cluster, Shell, kermes};
-use crate::steps::{Outcome, ms};
+use crate::outcome::{Outcome, ms};
 use anyhow::{Context, ensure};
 use harness::directory;
 use harness::hosts::{Hosts, PUBLIC};

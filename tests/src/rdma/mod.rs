@@ -5,7 +5,7 @@ mod faults;
 
 use crate::block::{in_vm, no_vm};
 use crate::cluster::{Cluster, Shell, describe, kermes};
-use crate::steps::Outcome;
+use crate::outcome::Outcome;
 use anyhow::{Context, bail, ensure};
 use bench::{Held, ends_within, held, result_of, settled, straight, verified};
 use clap::{Args, ValueEnum};

@@ -6,8 +6,8 @@ mod relay;
 
 use crate::block::no_vm;
 use crate::cluster::kermes;
+use crate::outcome::Outcome;
 use crate::rdma::UNUSED;
-use crate::steps::Outcome;
 use anyhow::{Context, bail, ensure};
 use clap::Args;
 use harness::directory;
