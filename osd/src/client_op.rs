@@ -279,7 +279,7 @@ impl ClientOp {
         self.trims.is_some() || self.request.is_write()
     }
     /// A read that its client may have sent to any OSD that has a copy.
-    pub fn is_for_any_member(&self) -> bool {
+    pub fn is_for_any_replica(&self) -> bool {
         self.request.flags & (flag::BALANCE_READS | flag::LOCALIZE_READS) != 0 && !self.is_write()
     }
     /// Bytes that came with the ops, and those that were copied for them.

@@ -12,6 +12,7 @@ mod control;
 mod core;
 mod fetch;
 pub mod leader;
+mod map_requests;
 mod peers;
 mod placed;
 mod route;
@@ -19,7 +20,6 @@ mod stats;
 #[cfg(test)]
 mod tests;
 mod transports;
-mod wishes;
 
 use self::core::Core;
 use crate::auth::OsdAuth;
@@ -30,9 +30,10 @@ use crate::map::{Answered, MapHistory, View};
 use crate::observe::{HopCounts, Part, Question};
 use crate::scheduler::Scheduler;
 use crate::shard::Shard;
-use crate::watch::Told;
+use crate::watch::WatchMessage;
 use clients::{Came, Clients};
 use leader::Leader;
+use map_requests::MapRequests;
 use messenger::auth::ClientAuth;
 use messenger::auth::crypto::CryptoKey;
 use messenger::auth::required::Required;
@@ -58,7 +59,6 @@ use types::options::{By, Settings};
 use types::shard::core_of;
 use types::time::Now;
 use types::{EntityAddrVec, EntityName, Epoch, Instant, OsdId};
-use wishes::Wishes;
 
 /// Between two looks at what is due, while something is under way and while nothing is.
 const TICK_BUSY: Duration = Duration::from_millis(250);
@@ -168,8 +168,8 @@ pub enum OsdHop {
     },
     /// To core 0: OSDs with which the sender shares PGs.
     Neighbours(Vec<OsdId>),
-    /// To core 0: what the sender's PGs want the next map to say.
-    Wishes(Wishes),
+    /// To core 0: the changes to the map that the sender's PGs need.
+    MapRequests(MapRequests),
     /// The process stops: no reads any more. Answered with the next one.
     EndReads,
     ReadsEnded,
@@ -238,7 +238,7 @@ pub struct OsdNode {
     transports: Option<Rc<dyn Transports>>,
 
     /// Of this turn.
-    wishes: Wishes,
+    map_requests: MapRequests,
     outs: Vec<Out>,
     events: Vec<Event>,
     stats: stats::Reporter,
@@ -298,7 +298,7 @@ impl OsdNode {
             hops: HopCounts::default(),
             peers: Peers::default(),
             transports: None,
-            wishes: Wishes::default(),
+            map_requests: MapRequests::default(),
             outs: Vec::new(),
             events: Vec::new(),
             stats: stats::Reporter::new(),
@@ -398,8 +398,10 @@ impl OsdNode {
                 }
                 Out::Answered { received } => self.scheduler.on_answered(now, received),
                 Out::StateChanged => self.stats.request_soon(),
-                Out::Alive(epoch) => self.wishes.alive = self.wishes.alive.max(epoch),
-                Out::Lend { pg, acting } => drop(self.wishes.lend.insert(pg, acting)),
+                Out::Alive(epoch) => {
+                    self.map_requests.up_thru = self.map_requests.up_thru.max(Some(epoch))
+                }
+                Out::PgTemp { pg, acting } => drop(self.map_requests.pg_temp.insert(pg, acting)),
                 Out::Mounted(report) => self.on_mounted(now, slot, report, fx),
                 Out::Failed(e) => {
                     let (me, shard) = (self.core.me, self.shards[slot].index());
@@ -408,10 +410,10 @@ impl OsdNode {
                     self.on_device_failed(now, fx);
                 }
                 Out::Alarm(text) => log(fx, LogLevel::Error, text),
-                Out::Watch(Told { to, message }) if self.core.is_core(to.core) => {
+                Out::Watch(WatchMessage { to, message }) if self.core.is_core(to.core) => {
                     self.clients.tell_watcher(&mut self.core, now, to.conn, message, fx)
                 }
-                Out::Watch(Told { to, message }) => {
+                Out::Watch(WatchMessage { to, message }) => {
                     let msg = OsdHop::Watch { conn: to.conn, message: Box::new(message) };
                     fx.push(Effect::Hop { to: to.core, msg })
                 }
@@ -538,7 +540,7 @@ impl OsdNode {
             }
             OsdHop::Options(options) => self.on_options(&options),
             OsdHop::Scrub(order) => self.order_scrubs(now, &order, fx),
-            OsdHop::Force(order) => self.order_first(now, &order, fx),
+            OsdHop::Force(order) => self.force_recovery(now, &order, fx),
             OsdHop::Lease(until) => self.on_lease(now, until, fx),
             OsdHop::Asked { conn, osd, beat } => {
                 if let Some(leader) = &mut self.leader {
@@ -554,9 +556,9 @@ impl OsdNode {
                     leader.heartbeats.set_neighbours(from, osds);
                 }
             }
-            OsdHop::Wishes(wishes) => {
+            OsdHop::MapRequests(requests) => {
                 if let Some(leader) = &mut self.leader {
-                    leader.on_wishes(&mut self.core, now, wishes, fx);
+                    leader.on_map_requests(&mut self.core, now, requests, fx);
                 }
             }
             OsdHop::Stats { pgs, core, images } => {
@@ -739,7 +741,7 @@ impl Node for OsdNode {
             return;
         }
         self.run_stalled(now, fx);
-        self.say_watchers_closed(now, fx);
+        self.send_watchers_closed(now, fx);
         self.run_background(now, fx);
         let view = self.core.view.clone();
         loop {
@@ -753,7 +755,7 @@ impl Node for OsdNode {
                 break;
             }
         }
-        self.say_wishes(now, fx);
+        self.send_map_requests(now, fx);
         self.check_bench(now, fx);
         if self.stats.end_of_turn(now.mono) {
             self.core.tick_at = self.core.tick_at.min(now.mono + TICK_BUSY);

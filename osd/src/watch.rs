@@ -30,7 +30,7 @@ pub struct Link {
 
 /// A message for the client at the other end of `to`.
 #[derive(Debug)]
-pub struct Told {
+pub struct WatchMessage {
     pub to: Link,
     pub message: WatchNotify,
 }
@@ -103,7 +103,7 @@ impl Notification {
     }
 
     /// Who answered what, and who did not.
-    fn result(&self, id: u64) -> Told {
+    fn result(&self, id: u64) -> WatchMessage {
         let put_id = |out: &mut Vec<u8>, (client, cookie): &WatcherId| {
             (client.num as u64).encode(out);
             cookie.encode(out);
@@ -125,7 +125,7 @@ impl Notification {
             notifier_gid: self.sender.client.num as u64,
             data: Bytes::from(data).into(),
         };
-        Told { to: self.sender.link, message }
+        WatchMessage { to: self.sender.link, message }
     }
 
     fn bytes(&self) -> usize {
@@ -134,7 +134,7 @@ impl Notification {
 }
 
 impl Listener {
-    fn goodbye(&self) -> Option<Told> {
+    fn goodbye(&self) -> Option<WatchMessage> {
         let message = WatchNotify {
             opcode: WatchNotify::DISCONNECT,
             cookie: self.watcher.cookie,
@@ -145,7 +145,7 @@ impl Listener {
             notifier_gid: 0,
             data: Data::default(),
         };
-        self.link.map(|to| Told { to, message })
+        self.link.map(|to| WatchMessage { to, message })
     }
 }
 
@@ -159,7 +159,7 @@ impl Watched {
 
     /// Notifications that all have answered, or whose time is over, are told to their clients. Returns
     /// the bytes that they held.
-    fn finish(&mut self, now: Instant, out: &mut Vec<Told>) -> usize {
+    fn finish(&mut self, now: Instant, out: &mut Vec<WatchMessage>) -> usize {
         let mut freed = 0;
         self.notifications.retain(|id, notification| {
             let ended = notification.silent.is_empty() || notification.ends_at <= now;
@@ -199,7 +199,7 @@ impl Watches {
         object: ObjectId,
         sender: Sender,
         events: Vec<WatchEvent>,
-        out: &mut Vec<Told>,
+        out: &mut Vec<WatchMessage>,
     ) {
         let mut watched = self.objects.remove(&object).unwrap_or_default();
         for event in events {
@@ -224,7 +224,7 @@ impl Watches {
                         // What was said to it on another connection may not have arrived.
                         let missed = watched.notifications.iter();
                         let missed = missed.filter(|(_, n)| n.silent.contains(&id));
-                        out.extend(missed.map(|(notification, n)| Told {
+                        out.extend(missed.map(|(notification, n)| WatchMessage {
                             to: sender.link,
                             message: n.message(*notification, &watcher),
                         }));
@@ -249,7 +249,7 @@ impl Watches {
                     };
                     for listener in watched.listeners.values() {
                         let message = notification.message(id, &listener.watcher);
-                        out.extend(listener.link.map(|to| Told { to, message }));
+                        out.extend(listener.link.map(|to| WatchMessage { to, message }));
                     }
                     self.notified_bytes += notification.bytes();
                     self.due = self.due.min(notification.ends_at);
@@ -289,7 +289,7 @@ impl Watches {
         &mut self,
         now: Instant,
         banned: impl Fn(&EntityAddr) -> bool,
-        out: &mut Vec<Told>,
+        out: &mut Vec<WatchMessage>,
     ) -> Vec<(ObjectId, Watcher)> {
         let mut gone = Vec::new();
         self.due = Instant::NEVER;

@@ -6,7 +6,7 @@ use crate::ops::copy::CopySource;
 use crate::ops::{Execution, Op};
 use crate::pg;
 use crate::scheduler::Class;
-use crate::watch::Told;
+use crate::watch::WatchMessage;
 use messenger::message::Message;
 use messenger::messages::OsdOpReply;
 use messenger::messages::peer::Seen;
@@ -65,7 +65,7 @@ pub enum Out {
     /// The monitor is to note that this OSD is alive in this epoch.
     Alive(Epoch),
     /// The PG is to be served by these OSDs; by those whom the map names if there are none.
-    Lend {
+    PgTemp {
         pg: PgId,
         acting: Vec<OsdId>,
     },
@@ -73,7 +73,7 @@ pub enum Out {
     Failed(StoreError),
     Alarm(String),
     /// To a client that watches an object or has notified others of it.
-    Watch(Told),
+    Watch(WatchMessage),
 }
 
 /// A step of background work, which runs when the scheduler allows it. The work may have ended by then.

@@ -264,7 +264,7 @@ impl Context<'_> {
     /// Rejects a request that only another OSD can serve. A client that takes this OSD for the primary has an old map,
     /// and resends when it gets the next one. A client that chose a replica on purpose needs EAGAIN to do so.
     pub fn redirect(&mut self, op: Box<ClientOp>) {
-        if op.is_for_any_member() {
+        if op.is_for_any_replica() {
             self.reply(op, Status { result: errno::EAGAIN, ..Status::default() });
         } else {
             self.out.push(Out::Dropped { origin: op.origin });
@@ -354,7 +354,7 @@ impl Context<'_> {
                 self.out.push(Out::TailReply { reqid: write.reqid, reply })
             }
             PgEffect::Alive { epoch } => self.out.push(Out::Alive(epoch)),
-            PgEffect::Lend { acting } => self.out.push(Out::Lend { pg: id, acting }),
+            PgEffect::PgTemp { acting } => self.out.push(Out::PgTemp { pg: id, acting }),
             effect => return Some(effect),
         }
         None

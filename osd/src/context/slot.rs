@@ -15,7 +15,7 @@ use std::rc::Rc;
 use types::{Encode, HObject, OsdId, UTime};
 
 /// A backfill or recovery target gets a write's data only if this many bytes stay free above its reserve.
-const JOINER_ROOM_MIN: u64 = 4 << 20;
+const TARGET_FREE_BYTES_MIN: u64 = 4 << 20;
 
 #[derive(Debug)]
 pub struct PgSlot {
@@ -119,7 +119,7 @@ impl PgSlot {
     pub fn needed_space(&self) -> impl Iterator<Item = &SpaceReport> {
         self.rooms
             .iter()
-            .filter(|(osd, _)| self.pg.targets.needs_room_of(**osd))
+            .filter(|(osd, _)| self.pg.targets.needs_space_on(**osd))
             .map(|(_, report)| report)
     }
 
@@ -131,24 +131,24 @@ impl PgSlot {
     /// Whether it waits on any OSD that is missing objects, this one included.
     pub fn has_too_full_target(&self) -> bool {
         let is_target =
-            |osd: &&OsdId| !self.pg.is_active() || !self.pg.targets.needs_room_of(**osd);
+            |osd: &&OsdId| !self.pg.is_active() || !self.pg.targets.needs_space_on(**osd);
         self.refuses_transfers && !self.pg.is_active()
             || self.rooms.keys().filter(is_target).any(|osd| self.is_too_full(*osd))
     }
 
     /// An OSD that has no space for what it has to receive before this primary can serve.
-    pub fn too_full_member(&self, me: OsdId) -> Option<OsdId> {
+    pub fn too_full_replica(&self, me: OsdId) -> Option<OsdId> {
         let replica = || self.rooms.keys().copied().find(|osd| self.is_too_full(*osd));
         let osd = self.refuses_transfers.then_some(me).or_else(replica);
         osd.filter(|_| self.pg.state() == PgState::Recovering)
     }
 
     /// Before a write of `bytes`: a target without space for it gets the log entry alone.
-    pub fn note_joiners_room(&mut self, bytes: u64) {
-        let least = bytes.saturating_mul(2).saturating_add(JOINER_ROOM_MIN).min(ROOM_CAP - 1);
+    pub fn check_target_space(&mut self, bytes: u64) {
+        let least = bytes.saturating_mul(2).saturating_add(TARGET_FREE_BYTES_MIN).min(ROOM_CAP - 1);
         let takes = |r: &SpaceReport| r.room > least && !r.is_full && !r.refuses_transfers;
         let rooms = &self.rooms;
-        self.pg.targets.note_room(|osd| rooms.get(&osd).is_some_and(takes));
+        self.pg.targets.check_space(|osd| rooms.get(&osd).is_some_and(takes));
     }
 
     pub(super) fn report(&self, device: SpaceReport) -> SpaceReport {

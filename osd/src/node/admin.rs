@@ -136,9 +136,9 @@ impl OsdNode {
         let parked = self.clients.parked_ops(&self.core);
         let shards = self.shards.iter_mut().enumerate();
         let shards = shards.map(|(slot, shard)| {
-            let mut part = shard.tell(now, question.level);
+            let mut part = shard.observe(now, question.level);
             if question.level == Level::Operations && slot == 0 {
-                part.under_way += parked.len() as u64;
+                part.in_flight += parked.len() as u64;
                 part.ops.extend(parked.iter().cloned());
             }
             part
@@ -202,7 +202,7 @@ impl OsdNode {
     pub(super) fn start_bench(&mut self, now: Now, from: CoreId, id: u64, load: Load, fx: &mut Fx) {
         let all = self.core.config.superblock.shards;
         let (block_bytes, span_bytes) = (load.block_bytes as usize, load.span_bytes(all));
-        let room = self.shards.iter().all(|shard| shard.has_room_for_bench(span_bytes));
+        let room = self.shards.iter().all(|shard| shard.has_space_for_bench(span_bytes));
         let is_allowed = load.check(&self.core.settings).is_ok();
         if !is_allowed
             || self.bench.is_some()

@@ -3,7 +3,7 @@
 use super::{Core, Fx, OsdHop, log};
 use crate::client_op::{Arrival, ClientOp, INTERNAL, Origin, is_paused_when_full};
 use crate::config;
-use crate::observe::{Kept, OPS_TOLD_MAX};
+use crate::observe::{Kept, OPS_LISTED_MAX};
 use crate::ops::kinds::op_writes;
 use crate::ops::perm;
 use messenger::caps::{ObjectAccess, OsdCaps};
@@ -442,7 +442,7 @@ impl Clients {
                 self.waiting_op(core, *conn, message, *came, "waiting for the client to read")
             })
         });
-        parked.chain(stalled).take(OPS_TOLD_MAX).collect()
+        parked.chain(stalled).take(OPS_LISTED_MAX).collect()
     }
 
     /// A request that has not become an operation yet, if it can be read.

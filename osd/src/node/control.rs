@@ -229,7 +229,7 @@ impl OsdNode {
             kind::FORCE_ORDER => {
                 let Ok(order) = ForceOrder::from_message(&message) else { return };
                 self.core.to_others(fx, || OsdHop::Force(order.clone()));
-                self.order_first(now, &order, fx);
+                self.force_recovery(now, &order, fx);
             }
             kind::MARK_DOWN_ACK => leader.on_down_acked(&mut self.core, now, &self.shards, fx),
             _ => {}
@@ -410,19 +410,21 @@ impl OsdNode {
         });
     }
 
-    /// The monitor wants members of some PGs to get first what they lack.
-    pub(super) fn order_first(&mut self, now: Now, order: &ForceOrder, fx: &mut Fx) {
-        self.each_shard(now, fx, |shard, now, view, out| shard.order_first(now, view, order, out));
+    /// Applies `ceph pg force-recovery` or `force-backfill`.
+    pub(super) fn force_recovery(&mut self, now: Now, order: &ForceOrder, fx: &mut Fx) {
+        self.each_shard(now, fx, |shard, now, view, out| {
+            shard.force_recovery(now, view, order, out)
+        });
     }
 
-    pub(super) fn say_wishes(&mut self, now: Now, fx: &mut Fx) {
-        if self.wishes.is_empty() {
+    pub(super) fn send_map_requests(&mut self, now: Now, fx: &mut Fx) {
+        if self.map_requests.is_empty() {
             return;
         }
-        let wishes = std::mem::take(&mut self.wishes);
+        let requests = std::mem::take(&mut self.map_requests);
         match &mut self.leader {
-            Some(leader) => leader.on_wishes(&mut self.core, now, wishes, fx),
-            None => fx.push(Effect::Hop { to: CoreId(0), msg: OsdHop::Wishes(wishes) }),
+            Some(leader) => leader.on_map_requests(&mut self.core, now, requests, fx),
+            None => fx.push(Effect::Hop { to: CoreId(0), msg: OsdHop::MapRequests(requests) }),
         }
     }
 }

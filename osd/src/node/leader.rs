@@ -6,7 +6,7 @@ pub mod heartbeat;
 pub mod relay;
 mod stats;
 
-use super::{Core, Fx, OsdConfig, Peers, Wishes};
+use super::{Core, Fx, MapRequests, OsdConfig, Peers};
 use crate::core_stats::CoreStats;
 use crate::pg::MapView;
 use boot::Boot;
@@ -68,16 +68,22 @@ impl Leader {
         (&mut self.heartbeats, Links { peers, mon: &mut self.mon })
     }
 
-    /// Sends the monitor what the PGs of one core want the next map to say.
-    pub fn on_wishes(&mut self, core: &mut Core, now: Now, wishes: Wishes, fx: &mut Fx) {
+    /// Sends the monitor the map requests of one core.
+    pub fn on_map_requests(
+        &mut self,
+        core: &mut Core,
+        now: Now,
+        requests: MapRequests,
+        fx: &mut Fx,
+    ) {
         let (osd, epoch) = (core.me, core.history.epoch());
         let Some(view) = core.view.as_ref().filter(|view| view.booted) else { return };
-        if wishes.alive > view.up_thru(osd) {
-            let request = AliveRequest { osd, epoch, up_thru: wishes.alive };
+        if let Some(up_thru) = requests.up_thru.filter(|epoch| *epoch > view.up_thru(osd)) {
+            let request = AliveRequest { osd, epoch, up_thru };
             self.send_mon(core, now, request.into_message(0), fx);
         }
-        if !wishes.lend.is_empty() {
-            let pgs = wishes.lend.into_iter().collect();
+        if !requests.pg_temp.is_empty() {
+            let pgs = requests.pg_temp.into_iter().collect();
             self.send_mon(core, now, PgTemp { osd, epoch, pgs }.into_message(0), fx);
         }
     }

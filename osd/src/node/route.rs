@@ -209,7 +209,7 @@ impl OsdNode {
         self.perform(now, slot, fx);
     }
 
-    pub(super) fn say_watchers_closed(&mut self, now: Now, fx: &mut Fx) {
+    pub(super) fn send_watchers_closed(&mut self, now: Now, fx: &mut Fx) {
         let closed = self.clients.take_watchers_closed();
         if closed.is_empty() {
             return;

@@ -1,6 +1,6 @@
 //! Commands as text: what there is, reading one, and answering it from what the cores said.
 
-use super::PgTold;
+use super::PgReport;
 use super::dump;
 use super::part::{Change, Level, Part, Question};
 use super::settings;
@@ -408,7 +408,7 @@ impl Request {
     }
 
     /// `mark_unfound_lost` for an erasure-coded PG that has chunks to give up.
-    fn answer_verdict_on_chunks(&self, pg: &PgTold) -> Reply {
+    fn answer_verdict_on_chunks(&self, pg: &PgReport) -> Reply {
         if !matches!(self.change, Some(Change::Verdict(_, Verdict::Delete))) {
             return Reply::refused(EINVAL, "mode must be 'delete' for an erasure-coded pool");
         }
@@ -502,7 +502,7 @@ impl Request {
         })
     }
 
-    fn find_pg<'a>(&self, parts: &'a [Part]) -> Result<&'a PgTold, Reply> {
+    fn find_pg<'a>(&self, parts: &'a [Part]) -> Result<&'a PgReport, Reply> {
         let id = self.word("pgid").unwrap_or_default();
         let none =
             || Reply::refused(ENXIO, format!("osd.{} is not primary of pg {id}", parts[0].osd));

@@ -79,7 +79,7 @@ fn list(kept: &[(&Kept, Now)]) -> Vec<Value> {
 pub fn ops(parts: &[Part], filters: &[String]) -> Value {
     let kept = collect(parts, filters, |shard| &shard.ops);
     let told: usize = parts.iter().flat_map(|p| &p.shards).map(|s| s.ops.len()).sum();
-    let all: u64 = parts.iter().flat_map(|p| &p.shards).map(|s| s.under_way).sum();
+    let all: u64 = parts.iter().flat_map(|p| &p.shards).map(|s| s.in_flight).sum();
     json!({"ops": list(&kept), "num_ops": kept.len() as u64 + all - told as u64})
 }
 

@@ -1,7 +1,7 @@
 //! What a core is asked, and what it answers.
 
 use super::Load;
-use super::PgTold;
+use super::PgReport;
 use super::recorder::{Kept, Stats, Tracking};
 use crate::pg::Verdict;
 use std::collections::BTreeMap;
@@ -12,7 +12,7 @@ use types::time::Now;
 use types::{Epoch, Fsid, OsdId, PgId};
 
 /// Operations under way that one shard describes; more are only counted.
-pub const OPS_TOLD_MAX: usize = 1000;
+pub const OPS_LISTED_MAX: usize = 1000;
 
 /// How much an answer holds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -99,7 +99,7 @@ pub struct Part {
     pub tracking: Tracking,
     pub shards: Vec<ShardPart>,
     /// To [`Level::Pg`], at its primary.
-    pub pg: Option<Box<PgTold>>,
+    pub pg: Option<Box<PgReport>>,
     /// To [`Level::Bench`]; `None` if there was no room, or another benchmark was under way.
     pub bench: Option<BenchReport>,
 }
@@ -120,7 +120,7 @@ pub struct ShardPart {
     pub displaced_bytes: u64,
     pub stats: Option<Box<Stats>>,
     /// All that are under way, and those of them that are described.
-    pub under_way: u64,
+    pub in_flight: u64,
     pub ops: Vec<Kept>,
     pub history: Vec<Kept>,
     pub slow: Vec<Kept>,

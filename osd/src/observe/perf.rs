@@ -124,7 +124,7 @@ fn osd(parts: &[Part]) -> Vec<Counter> {
         sum
     };
     let mut out = vec![
-        counter("op_wip", Reading::Gauge(total(|s| s.under_way)), "ops in flight"),
+        counter("op_wip", Reading::Gauge(total(|s| s.in_flight)), "ops in flight"),
         counter("op", Reading::Count(all(|k| k.count)), "ops of clients").nick("ops", 10),
         counter(
             "op_hop",

@@ -52,7 +52,7 @@ fn append(mut head: Value, tail: Value) -> Value {
     head
 }
 
-fn stats(pg: &PgTold) -> Value {
+fn stats(pg: &PgReport) -> Value {
     let stat = &pg.stat;
     let at = time_text(pg.state_since);
     let head = json!({
@@ -85,7 +85,7 @@ fn stats(pg: &PgTold) -> Value {
     append(append(head, scrubs), tail)
 }
 
-fn info(pg: &PgTold, copy: &Copy) -> Value {
+fn info(pg: &PgReport, copy: &Copy) -> Value {
     let since = pg.stat.interval_first.0;
     let never = time_text(UTime::default());
     let started = copy.last_started.0;
@@ -116,7 +116,7 @@ fn info(pg: &PgTold, copy: &Copy) -> Value {
 }
 
 /// Of the other members: what they said while the PG peered, and then what they have in common.
-fn peers(pg: &PgTold, own: &Copy) -> Vec<Value> {
+fn peers(pg: &PgReport, own: &Copy) -> Vec<Value> {
     let peer = |osd: &OsdId, copy: &Copy| append(json!({"peer": osd.to_string()}), info(pg, copy));
     if pg.is_active {
         let others = pg.stat.acting.iter().filter(|osd| Some(**osd) != pg.stat.acting_primary);
@@ -135,7 +135,7 @@ fn peers(pg: &PgTold, own: &Copy) -> Vec<Value> {
     pg.progress.copies.iter().map(|(osd, said)| peer(osd, &copy(said))).collect()
 }
 
-fn recovery_state(pg: &PgTold) -> Value {
+fn recovery_state(pg: &PgReport) -> Value {
     let at = time_text(pg.state_since);
     let progress = &pg.progress;
     let step = if pg.is_active { "Active" } else { progress.step };
@@ -182,7 +182,7 @@ fn recovery_state(pg: &PgTold) -> Value {
 }
 
 /// Objects whose newest contents are on no OSD that is left.
-pub fn unfound(pg: &PgTold) -> Value {
+pub fn unfound(pg: &PgReport) -> Value {
     let named = pg.unfound.iter().flatten().chain(&pg.unfound_stripes).map(|o| {
         let oid = json!({
             "oid": o.name, "key": o.key, "snapid": o.snap.0 as i64, "hash": o.hash, "max": 0,
@@ -199,7 +199,7 @@ pub fn unfound(pg: &PgTold) -> Value {
     })
 }
 
-pub fn query(pg: &PgTold) -> Value {
+pub fn query(pg: &PgReport) -> Value {
     let own = Copy {
         head: pg.stat.version,
         tail: pg.log_tail,
@@ -231,7 +231,7 @@ pub fn query(pg: &PgTold) -> Value {
 
 /// One PG, as its primary knows it.
 #[derive(Debug, Clone)]
-pub struct PgTold {
+pub struct PgReport {
     pub stat: PgStat,
     /// Of the map that it has seen.
     pub epoch: Epoch,

@@ -180,10 +180,10 @@ impl LocalCopy {
         &mut self,
         object: &HObject,
         becomes: Dirt,
-        is_joining: bool,
+        is_recovery_target: bool,
         fx: &mut Vec<Effect>,
     ) {
-        let joins = is_joining && self.info.state == CopyState::Recovering;
+        let joins = is_recovery_target && self.info.state == CopyState::Recovering;
         if joins {
             self.arriving.insert(object.clone());
         }

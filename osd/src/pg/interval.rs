@@ -122,7 +122,7 @@ impl Mapping {
     }
     /// The map names other members than those that serve: `pg_temp` is set. An empty up set does not
     /// count: the PG could be given back to no OSD.
-    pub fn is_lent(&self) -> bool {
+    pub fn has_pg_temp(&self) -> bool {
         !self.up.is_empty() && self.up != self.acting
     }
     pub fn contains(&self, osd: OsdId) -> bool {
@@ -301,12 +301,12 @@ pub(crate) mod tests {
     #[test]
     fn a_pool_serves_with_as_many_as_it_needs() {
         let two_of_three = Mapping { needed: 2, ..mapping(&[(0, 1), (1, 1)], 3) };
-        assert!(two_of_three.may_serve() && !two_of_three.is_lent());
+        assert!(two_of_three.may_serve() && !two_of_three.has_pg_temp());
         assert!(!Mapping { needed: 2, ..mapping(&[(0, 1)], 3) }.may_serve());
         assert!(!Mapping { needed: 0, ..mapping(&[], 3) }.may_serve());
         let up = mapping(&[(2, 1)], 3).up;
-        assert!(Mapping { up, ..two_of_three.clone() }.is_lent());
-        assert!(!Mapping { up: Vec::new(), ..two_of_three }.is_lent());
+        assert!(Mapping { up, ..two_of_three.clone() }.has_pg_temp());
+        assert!(!Mapping { up: Vec::new(), ..two_of_three }.has_pg_temp());
     }
 
     #[test]

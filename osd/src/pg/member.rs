@@ -122,7 +122,7 @@ impl Pg {
         let since = self.local.info.since;
         if self.is_replica() {
             self.local.complete = self.local.complete.max(complete);
-            self.told = self.local.complete;
+            self.published = self.local.complete;
             return;
         }
         if !matches!(self.role, Role::Member { active: true, .. })

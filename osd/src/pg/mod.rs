@@ -231,7 +231,7 @@ pub enum Effect {
     },
     /// The PG is to be served by these OSDs, whom the map does not name; by those whom it names if there
     /// are none.
-    Lend {
+    PgTemp {
         acting: Vec<OsdId>,
     },
     /// Copy this object, as it is in our store, to that member.
@@ -315,7 +315,7 @@ pub struct Pg {
     search: Search,
 
     /// Replica: the primary has said so in this interval. Primary: the version of which it has said that.
-    told: u64,
+    published: u64,
     /// Head of the log at the last tick.
     head_before: u64,
     ack_due: bool,
@@ -391,7 +391,7 @@ impl Pg {
             announced: false,
             damaged: None,
             search: Search::default(),
-            told: 0,
+            published: 0,
             head_before: 0,
             ack_due: false,
             sweep: None,
@@ -467,7 +467,7 @@ impl Pg {
         member && !self.local.dropping && !self.local.info.mapping.names(self.local.me)
     }
     /// It gets writes, and does not serve yet.
-    pub fn is_joining(&self) -> bool {
+    pub fn is_recovery_target(&self) -> bool {
         let follows = matches!(self.role, Role::Member { active: true, .. });
         follows && self.local.info.last_started != self.local.info.since
     }
@@ -498,7 +498,7 @@ impl Pg {
     pub fn is_whole(&self) -> bool {
         let mapping = &self.local.info.mapping;
         let full = mapping.acting.len() >= mapping.size as usize;
-        full && self.targets.is_empty() && !mapping.is_lent()
+        full && self.targets.is_empty() && !mapping.has_pg_temp()
     }
 
     /// The same, and no object is unfound: no other copy is of any use.
@@ -513,7 +513,7 @@ impl Pg {
 
     /// Time brings nothing new: it serves, no member joins, and no mark has to be repeated.
     pub fn is_settled(&self) -> bool {
-        let joins = !self.targets.is_empty() || self.local.info.mapping.is_lent();
+        let joins = !self.targets.is_empty() || self.local.info.mapping.has_pg_temp();
         let has_work = joins || self.writes.has_chained() || !self.local.log.marks().is_empty();
         !self.is_primary() || self.is_active() && !has_work
     }
@@ -636,7 +636,7 @@ impl Pg {
         self.targets = Targets::default();
         self.search = Search::default();
         self.sweep = None;
-        self.told = 0;
+        self.published = 0;
         self.ack_due = false;
         if !self.local.wiping {
             self.local.dropping = false;
@@ -666,8 +666,8 @@ impl Pg {
                 fx.push(Effect::Alive { epoch: self.local.info.since });
             }
             // Others than those who served are there.
-            Role::Primary(Primary::Undersized) if self.local.info.mapping.is_lent() => {
-                fx.push(Effect::Lend { acting: Vec::new() });
+            Role::Primary(Primary::Undersized) if self.local.info.mapping.has_pg_temp() => {
+                fx.push(Effect::PgTemp { acting: Vec::new() });
             }
             _ => {}
         }

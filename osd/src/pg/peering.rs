@@ -251,7 +251,7 @@ impl Pg {
         }
         if let Some(acting) = p.survey(&self.local).better_acting(view, &authority) {
             self.peering().expect("still peering").step = Step::Lending;
-            fx.push(Effect::Lend { acting });
+            fx.push(Effect::PgTemp { acting });
             return;
         }
         self.search = Search::among(view, me, &self.local.log);
@@ -303,7 +303,7 @@ impl Pg {
             // Any other acting set starts an interval, and with it a search.
             let mapping = &self.local.info.mapping;
             let stay = mapping.acting.iter().map(|m| m.osd).take(mapping.size as usize - 1);
-            fx.push(Effect::Lend { acting: stay.chain([from]).collect() });
+            fx.push(Effect::PgTemp { acting: stay.chain([from]).collect() });
         }
     }
 
@@ -663,7 +663,7 @@ impl Pg {
         let mapping = &self.local.info.mapping;
         let others = mapping.acting.iter().map(|m| m.osd).filter(|other| *other != osd);
         let acting = std::iter::once(osd).chain(others).take(mapping.size as usize).collect();
-        fx.push(Effect::Lend { acting });
+        fx.push(Effect::PgTemp { acting });
         self.peering().expect("called while peering").step = Step::Lending;
     }
 
@@ -728,7 +728,7 @@ impl Pg {
         acting.retain(|osd| *osd != other);
         acting.insert(0, other);
         acting.truncate(mapping.size as usize);
-        fx.push(Effect::Lend { acting });
+        fx.push(Effect::PgTemp { acting });
         self.damaged = Some(mark);
         true
     }
@@ -750,7 +750,7 @@ impl Pg {
         };
         acting.truncate(mapping.size as usize);
         if mapping.announced && mapping.may_serve_with(&acting) {
-            fx.push(Effect::Lend { acting });
+            fx.push(Effect::PgTemp { acting });
         }
     }
 
@@ -783,7 +783,7 @@ impl Pg {
             self.local.send_primary(Body::Info { info }, fx);
         }
         self.ask_monitor(fx);
-        self.tell_news(fx);
+        self.publish_complete(fx);
         if self.is_active() {
             self.targets.on_tick(&self.local, fx);
             for write in unfound::renewals(&self.local.log, self.next_version()) {

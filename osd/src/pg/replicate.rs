@@ -166,7 +166,7 @@ impl Pg {
             return false;
         }
         self.local.complete = self.local.complete.max(complete);
-        self.told = self.local.complete;
+        self.published = self.local.complete;
         if let Some(to) = self.local.info.mapping.successor(self.local.me) {
             let pg = PgHead { pg: self.local.id, epoch: self.local.epoch };
             let head = RepOpHead { pg, complete, tail_replies };
@@ -221,7 +221,7 @@ impl Pg {
     fn advance_tail_replies(&mut self, fx: &mut Vec<Effect>) {
         if let Some(version) = self.tail_replies.advance(&self.local, fx) {
             self.local.complete = self.local.complete.max(version);
-            self.told = self.local.complete;
+            self.published = self.local.complete;
         }
     }
 
@@ -259,16 +259,16 @@ impl Pg {
     }
 
     /// The members do not know yet that all writes are durable everywhere, and no other write tells them.
-    pub fn has_news(&self) -> bool {
-        let all = self.writes.len() == 0 && self.told < self.local.log.head().version;
+    pub fn has_unpublished_writes(&self) -> bool {
+        let all = self.writes.len() == 0 && self.published < self.local.log.head().version;
         self.is_active() && self.local.info.mapping.announced && all
     }
 
     /// Tells them, so that they may answer reads, when no write has come for a tick.
-    pub(super) fn tell_news(&mut self, fx: &mut Vec<Effect>) {
+    pub(super) fn publish_complete(&mut self, fx: &mut Vec<Effect>) {
         let head = self.local.log.head().version;
-        if std::mem::replace(&mut self.head_before, head) == head && self.has_news() {
-            self.told = head;
+        if std::mem::replace(&mut self.head_before, head) == head && self.has_unpublished_writes() {
+            self.published = head;
             let body = Body::Whole { complete: head };
             fx.extend(self.others().map(|to| Effect::Send { to, body: body.clone() }));
         }
@@ -276,8 +276,10 @@ impl Pg {
 
     /// Whether this is a replica, and all changes of `object` are known to be durable on every member.
     pub fn is_everywhere(&self, object: &HObject) -> bool {
-        let is_told = self.local.info.mapping.announced && self.told > 0;
-        is_told && self.is_replica() && self.local.changed.is_as_of(object, self.local.complete)
+        let is_published = self.local.info.mapping.announced && self.published > 0;
+        is_published
+            && self.is_replica()
+            && self.local.changed.is_as_of(object, self.local.complete)
     }
 
     /// Writes that are not yet durable everywhere.

@@ -182,7 +182,7 @@ impl Targets {
     }
 
     /// Returns whether every incomplete target needs a full backfill, and none only recovery by the log.
-    pub fn is_filling(&self) -> bool {
+    pub fn is_backfilling(&self) -> bool {
         let copies = self.targets.iter().filter_map(|target| match &target.step {
             Step::Preparing { copy, .. } | Step::Following { copy, .. } => Some(copy.wipe),
             _ => None,
@@ -210,13 +210,13 @@ impl Targets {
     }
 
     /// Whether clients are refused when this OSD has no room.
-    pub fn needs_room_of(&self, osd: OsdId) -> bool {
+    pub fn needs_space_on(&self, osd: OsdId) -> bool {
         let lacks = |target: &Target| target.osd == osd && !target.lacks_nothing();
         !self.targets.iter().any(lacks)
     }
 
     /// Before a write: which targets have room for it.
-    pub fn note_room(&mut self, has_room: impl Fn(OsdId) -> bool) {
+    pub fn check_space(&mut self, has_room: impl Fn(OsdId) -> bool) {
         for target in &mut self.targets {
             target.short = !has_room(target.osd);
         }
@@ -388,7 +388,7 @@ impl Targets {
     /// Has the monitor let those serve who are whole.
     fn admit(&self, local: &LocalCopy, fx: &mut Vec<Effect>) {
         let mapping = &local.info.mapping;
-        if !mapping.is_lent() {
+        if !mapping.has_pg_temp() {
             return;
         }
         let joined = self.targets.iter().filter(|t| matches!(t.step, Step::Whole)).map(|t| t.osd);
@@ -397,10 +397,10 @@ impl Targets {
         let all =
             mapping.up.len() >= mapping.copies_min() && mapping.up.iter().all(|m| whole(m.osd));
         if all || !mapping.announced {
-            fx.push(Effect::Lend { acting: Vec::new() });
+            fx.push(Effect::PgTemp { acting: Vec::new() });
         } else if !joined.is_empty() && mapping.acting.len() < mapping.size as usize {
             let acting = mapping.acting.iter().map(|m| m.osd).chain(joined);
-            fx.push(Effect::Lend { acting: acting.take(mapping.size as usize).collect() });
+            fx.push(Effect::PgTemp { acting: acting.take(mapping.size as usize).collect() });
         }
     }
 

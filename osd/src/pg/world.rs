@@ -125,7 +125,7 @@ struct World {
     counts_targets: bool,
     is_chain: bool,
     /// What PGs have asked of the monitor.
-    wishes: VecDeque<(u32, Effect)>,
+    map_requests: VecDeque<(u32, Effect)>,
     /// Who serves instead of those who are up.
     lent: Vec<OsdId>,
     /// The last acknowledged write of each block.
@@ -243,8 +243,8 @@ impl World {
                     }
                     self.input(osd, Input::Swept { after, upto });
                 }
-                wish @ (Effect::Alive { .. } | Effect::Lend { .. }) => {
-                    self.wishes.push_back((osd as u32, wish));
+                request @ (Effect::Alive { .. } | Effect::PgTemp { .. }) => {
+                    self.map_requests.push_back((osd as u32, request));
                 }
                 Effect::Gone => self.pgs[osd] = None,
                 Effect::Active | Effect::Interval => {}
@@ -281,7 +281,7 @@ impl World {
         let wires: Vec<_> =
             self.wire.iter().filter(|(_, q)| !q.is_empty()).map(|(k, _)| *k).collect();
         let disks: Vec<usize> = (0..3).filter(|o| !self.pending[*o].is_empty()).collect();
-        let n = wires.len() + disks.len() + !self.wishes.is_empty() as usize;
+        let n = wires.len() + disks.len() + !self.map_requests.is_empty() as usize;
         if n == 0 {
             return false;
         }
@@ -330,7 +330,7 @@ impl World {
                     Some(Dirt::Untouched) => Dirt::Added,
                     _ => Dirt::Lacking,
                 };
-                pg.local.on_first_chunk(&object, becomes, pg.is_joining(), &mut fx);
+                pg.local.on_first_chunk(&object, becomes, pg.is_recovery_target(), &mut fx);
                 self.perform(to, fx);
                 let mut changes = if chunk.keep { vec![] } else { vec![Change::Remove] };
                 changes.extend(chunk.omap.into_iter().map(|(at, data)| {
@@ -348,12 +348,12 @@ impl World {
     }
     /// The monitor does as it was asked.
     fn grant(&mut self) {
-        match self.wishes.pop_front() {
+        match self.map_requests.pop_front() {
             Some((osd, Effect::Alive { epoch })) if self.pgs[osd as usize].is_some() => {
                 let thru = &mut self.map.2[osd as usize];
                 *thru = epoch.0.max(*thru);
             }
-            Some((_, Effect::Lend { acting })) if acting != self.lent => self.lent = acting,
+            Some((_, Effect::PgTemp { acting })) if acting != self.lent => self.lent = acting,
             _ => return,
         }
         self.remap();
@@ -491,7 +491,7 @@ impl World {
             needed,
             counts_targets: false,
             is_chain: false,
-            wishes: VecDeque::new(),
+            map_requests: VecDeque::new(),
             lent: Vec::new(),
             acked: BTreeMap::new(),
             acked_count: 0,

@@ -447,8 +447,8 @@ impl Pushes {
     /// Objects of this PG are queued, and none is in flight.
     pub fn is_waiting(&self, pg: PgId) -> bool {
         let first = (pg, OsdId(0), HObject::min());
-        let under_way = self.transfers.range(first..).next().is_some_and(|((of, ..), _)| *of == pg);
-        !under_way && self.queued.iter().any(|((of, ..), _)| *of == pg)
+        let in_flight = self.transfers.range(first..).next().is_some_and(|((of, ..), _)| *of == pg);
+        !in_flight && self.queued.iter().any(|((of, ..), _)| *of == pg)
     }
 
     /// Objects of PGs with a lower rank go to the front of the line. Otherwise it keeps its order.

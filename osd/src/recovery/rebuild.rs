@@ -194,12 +194,12 @@ fn step_aside(cx: &mut Context<'_>, id: PgId) {
         None => {}
     }
     if mapping.contains(cx.me) {
-        cx.out.extend(acting_without(&mapping, cx.me).map(|acting| Out::Lend { pg: id, acting }));
-    } else if cx.pgs.get(&id).is_some_and(|slot| slot.pg.is_joining())
+        cx.out.extend(acting_without(&mapping, cx.me).map(|acting| Out::PgTemp { pg: id, acting }));
+    } else if cx.pgs.get(&id).is_some_and(|slot| slot.pg.is_recovery_target())
         && mapping.up.len() >= mapping.copies_min()
     {
         // Its primary counts on it for writes already, and starts again only with a new interval.
-        cx.out.push(Out::Lend { pg: id, acting: Vec::new() });
+        cx.out.push(Out::PgTemp { pg: id, acting: Vec::new() });
     }
 }
 

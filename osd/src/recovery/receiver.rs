@@ -80,7 +80,7 @@ impl Receiver {
             || repair.source == Some(from);
         let is_patch = is_repair && !slot.replaced.contains(&key.1);
         // What was written since has overtaken it: the primary has yet to hear that a session was lost.
-        let late = slot.pg.is_joining() && chunk.as_of < slot.pg.log().head().version;
+        let late = slot.pg.is_recovery_target() && chunk.as_of < slot.pg.log().head().version;
         if !expected || !is_patch && !slot.pg.is_being_copied() || late {
             return;
         }
@@ -99,7 +99,10 @@ impl Receiver {
                 return self.acknowledge_chunk(cx, chunk_id, begun, chunk.last);
             }
             // The object is whole and forgotten, and the answer was lost.
-            None if chunk.last && slot.pg.is_joining() && slot.pg.local.may_have(&key.1) => {
+            None if chunk.last
+                && slot.pg.is_recovery_target()
+                && slot.pg.local.may_have(&key.1) =>
+            {
                 return self.acknowledge_chunk(
                     cx,
                     ChunkId { pg: id, from, object: key.1, seq },
@@ -260,7 +263,7 @@ impl Receiver {
         }
         let Some(slot) = cx.pgs.get_mut(&id) else { return };
         if chunk.first {
-            slot.pg.local.on_first_chunk(&key.1, becomes, slot.pg.is_joining(), &mut fx);
+            slot.pg.local.on_first_chunk(&key.1, becomes, slot.pg.is_recovery_target(), &mut fx);
         }
         let is_in_step = chunk.as_of == slot.pg.log().head().version;
         if !is_in_step {
@@ -348,8 +351,10 @@ impl Receiver {
     /// A PG that is filled may have millions of objects, so those that are whole and trusted are forgotten. A first
     /// chunk that comes late is then either older than the log, or finds the object as it says.
     fn forget_received(&mut self, cx: &mut Context<'_>, key: (PgId, HObject)) {
-        let compares =
-            cx.pgs.get(&key.0).is_some_and(|s| s.pg.is_joining() && s.pg.local.may_have(&key.1));
+        let compares = cx
+            .pgs
+            .get(&key.0)
+            .is_some_and(|s| s.pg.is_recovery_target() && s.pg.local.may_have(&key.1));
         if compares
             && self.receiving.get(&key).is_some_and(|r| r.is_whole && r.is_in_step && r.is_trusted)
         {
@@ -537,7 +542,7 @@ impl Receiver {
 
 /// Whether the PG serves all requests without what this copy receives.
 fn is_background(pg: &Pg) -> bool {
-    pg.is_joining() && pg.mapping().shortfall() == 0
+    pg.is_recovery_target() && pg.mapping().shortfall() == 0
 }
 
 fn send_ack(cx: &mut Context<'_>, Held { chunk, begun, .. }: Held) {

@@ -5,7 +5,7 @@ use crate::client_op::ClientOp;
 use crate::context::{Context, Out, Status, pg_range};
 use crate::ops::info::{INFO_XATTR, ObjectInfo};
 use crate::ops::pgls;
-use crate::scrub::{Findings, tell};
+use crate::scrub::{Findings, inconsistent};
 use bytes::Bytes;
 use messenger::message::Data;
 use messenger::messages::op::OpCode;
@@ -34,7 +34,7 @@ pub fn run(
         if o.code == OpCode::SCRUBLS {
             let Some(slot) = cx.pgs.get(&op.pg) else { return Ok(()) };
 
-            let told = tell::execute(o, findings, slot.pg.since(), cx.me);
+            let told = inconsistent::execute(o, findings, slot.pg.since(), cx.me);
             if result >= 0 {
                 result = told.rval;
             }

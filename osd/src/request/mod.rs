@@ -51,7 +51,7 @@ impl Requests {
         let Some(slot) = cx.pgs.get_mut(&op.pg) else {
             return cx.defer(Action::AwaitLoad(op));
         };
-        if !slot.pg.is_primary() && op.is_for_any_member() {
+        if !slot.pg.is_primary() && op.is_for_any_replica() {
             return self.read_at_replica(cx, op);
         }
         if !slot.pg.is_primary() || op.epoch < slot.pg.since() && !cx.view.booted {
@@ -401,7 +401,7 @@ fn is_readable_beside_unfound(view: &View, slot: &PgSlot, op: &ClientOp) -> bool
 fn may_read_at_replica(cx: &Context<'_>, op: &ClientOp) -> bool {
     let Some(slot) = cx.pgs.get(&op.pg) else { return false };
     let object = &op.request.object;
-    op.is_for_any_member()
+    op.is_for_any_replica()
             && op.request.snap == SnapId::HEAD
             && !op.is_pg_op()
             && slot.pg.is_everywhere(object)

@@ -203,7 +203,7 @@ impl Writes {
         };
 
         slot.usage.note(&op.request.object, execution.usage);
-        slot.note_joiners_room(writes_bytes);
+        slot.check_target_space(writes_bytes);
 
         // The request's data is in the transaction now.
         for o in &mut op.request.ops {

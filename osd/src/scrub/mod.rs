@@ -7,13 +7,13 @@
 //! member behind the writes that came before it, so all of them look at the same version ([`compare`]).
 
 mod compare;
+pub mod inconsistent;
 mod large_omap;
 mod pulls;
 pub mod records;
 mod repairs;
 mod scanner;
 mod scrubber;
-pub mod tell;
 
 pub use compare::{Finding, Shown, compare};
 pub use large_omap::LargeOmaps;

@@ -128,7 +128,7 @@ impl Scrubber {
     /// Sends the next request of the running scrub, if that is due.
     pub fn poll(&mut self, cx: &mut Context<'_>) {
         if cx.now.mono >= self.next_deadline() {
-            self.ask_members(cx);
+            self.ask_replicas(cx);
         }
     }
 
@@ -214,7 +214,7 @@ impl Scrubber {
             large_omaps: LargeOmaps::default(),
             is_at_chunks: false,
         });
-        self.ask_members(cx);
+        self.ask_replicas(cx);
     }
 
     pub fn is_scrubbing(&self, pg: PgId, number: u32) -> bool {
@@ -243,7 +243,7 @@ impl Scrubber {
     }
 
     /// Asks every member, this one too, for what comes next.
-    pub fn ask_members(&mut self, cx: &mut Context<'_>) {
+    pub fn ask_replicas(&mut self, cx: &mut Context<'_>) {
         let Some(scrub) = &self.scrub else { return };
         let (id, since) = (scrub.pg, scrub.since);
         let Some(slot) = cx.pgs.get(&id) else { return self.give_up_scrub(cx) };

@@ -26,7 +26,7 @@ pub struct Bench {
     offset: u64,
     /// The object grows to this size, and is then overwritten from its start.
     span_bytes: u64,
-    under_way: usize,
+    in_flight: usize,
     since: Instant,
 }
 
@@ -35,19 +35,19 @@ impl Bench {
     pub fn new(now: Instant, blocks: u64, block_bytes: usize, span_bytes: u64) -> Self {
         // The block is not zeros, which a device might not write.
         let (object, block) = (Rc::new(bench_object()), vec![0xa5; block_bytes].into());
-        Self { object, block, left: blocks, offset: 0, span_bytes, under_way: 0, since: now }
+        Self { object, block, left: blocks, offset: 0, span_bytes, in_flight: 0, since: now }
     }
 
     fn has_turn(&self) -> bool {
-        let bytes = (self.under_way + 1) * self.block.len();
-        self.under_way == 0 || self.under_way < DEPTH && bytes <= UNDER_WAY_BYTES_MAX
+        let bytes = (self.in_flight + 1) * self.block.len();
+        self.in_flight == 0 || self.in_flight < DEPTH && bytes <= UNDER_WAY_BYTES_MAX
     }
 
     /// Submits the next blocks, if the store accepts them. Clients' writes come first.
     pub fn poll(&mut self, store: &mut LocalStore) {
         while store.is_current() && self.left > 0 && self.has_turn() && store.accepting() {
             self.left -= 1;
-            self.under_way += 1;
+            self.in_flight += 1;
             let (o, offset, data) = (self.object.clone(), self.offset, self.block.clone());
             self.offset = (offset + data.len() as u64) % self.span_bytes;
             store.submit(vec![TxnOp::Write { o, offset, data }].into(), OnDurable::Benched);
@@ -55,11 +55,11 @@ impl Bench {
     }
 
     pub fn on_durable(&mut self) {
-        self.under_way -= 1;
+        self.in_flight -= 1;
     }
 
     pub fn is_done(&self) -> bool {
-        self.left == 0 && self.under_way == 0
+        self.left == 0 && self.in_flight == 0
     }
 
     /// Removes what was written, and returns how long the run took.
@@ -78,7 +78,7 @@ mod tests {
     fn blocks_are_written_and_leave_nothing() {
         let mut w = World::new();
         let before = w.shard.store().counters().user_bytes;
-        assert!(w.shard.has_room_for_bench(4096) && !w.shard.has_room_for_bench(64 << 20));
+        assert!(w.shard.has_space_for_bench(4096) && !w.shard.has_space_for_bench(64 << 20));
         w.shard.start_bench(NOW.mono, 100, 4096, 64 << 10);
         assert_eq!(w.shard.take_benched(NOW.mono), None);
         w.settle();

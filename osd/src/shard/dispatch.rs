@@ -348,7 +348,7 @@ impl Parts {
             }
             Work::Look(request) => self.scanner.scan(cx, *request),
             Work::Scrub { pg, number } if self.scrubber.is_scrubbing(pg, number) => {
-                self.scrubber.ask_members(cx)
+                self.scrubber.ask_replicas(cx)
             }
             Work::Trim { pg, since } => self.trimmer.on_metadata(cx.now.mono, pg, since, true),
             Work::Wipe(pg) => scan::wipe_step(cx, pg, is_logged),

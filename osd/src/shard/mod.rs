@@ -215,7 +215,13 @@ impl Shard {
     }
 
     /// Moves the recovery of some PGs to the front of the queue until they are clean, or cancels that.
-    pub fn order_first(&mut self, now: Now, view: &View, order: &ForceOrder, out: &mut Vec<Out>) {
+    pub fn force_recovery(
+        &mut self,
+        now: Now,
+        view: &View,
+        order: &ForceOrder,
+        out: &mut Vec<Out>,
+    ) {
         let bit =
             if order.backfill { pg_state::FORCED_BACKFILL } else { pg_state::FORCED_RECOVERY };
         for pg in &order.pgs {
@@ -230,7 +236,7 @@ impl Shard {
         self.with(now, view, out, |parts, cx| parts.pushes.start_queued(cx));
     }
 
-    pub fn has_room_for_bench(&self, span_bytes: u64) -> bool {
+    pub fn has_space_for_bench(&self, span_bytes: u64) -> bool {
         self.shared.store.space().fits(span_bytes)
     }
 
@@ -258,7 +264,10 @@ impl Shard {
             parts.pushes.start_queued(cx);
             parts.receiver.grant_reservations(cx);
             let is_busy = |pg: &Pg| {
-                !pg.is_settled() || pg.is_sweeping() || pg.has_news() || strays && pg.is_stray()
+                !pg.is_settled()
+                    || pg.is_sweeping()
+                    || pg.has_unpublished_writes()
+                    || strays && pg.is_stray()
             };
             for id in pgs_where(cx, is_busy) {
                 if let Some(slot) = cx.pgs.get_mut(&id) {
@@ -266,7 +275,7 @@ impl Shard {
                     slot.changed |= std::mem::replace(&mut slot.is_queued, is_queued) != is_queued;
                 }
                 parts.input(cx, id, PgInput::Tick);
-                if let Some(osd) = cx.pgs.get(&id).and_then(|slot| slot.too_full_member(cx.me)) {
+                if let Some(osd) = cx.pgs.get(&id).and_then(|slot| slot.too_full_replica(cx.me)) {
                     parts.input(cx, id, PgInput::TooFull(osd));
                 }
                 if cx.pgs.get(&id).is_some_and(|slot| slot.pg.awaits_verdict()) {

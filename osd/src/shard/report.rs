@@ -7,7 +7,7 @@ use crate::backend::erasure;
 use crate::client_op::ClientOp;
 use crate::context::{Out, PgSlot, Shared, pg_range};
 use crate::map::View;
-use crate::observe::{Average, Kept, Kind, Level, OPS_TOLD_MAX, PgTold, ShardPart, Stage};
+use crate::observe::{Average, Kept, Kind, Level, OPS_LISTED_MAX, PgReport, ShardPart, Stage};
 use crate::ops::usage::Usage;
 use crate::pg::interval::Member;
 use crate::pg::{Pg, PgState};
@@ -19,7 +19,7 @@ use types::time::Now;
 use types::{Instant, OsdId, PgId};
 
 /// Unfound objects that one answer names.
-const UNFOUND_TOLD_MAX: usize = 1000;
+const UNFOUND_LISTED_MAX: usize = 1000;
 
 impl Shard {
     /// Adds the statistics of the PGs that this shard leads to `stats`: of `all`, or of those that have changed.
@@ -66,7 +66,7 @@ impl Shard {
     }
 
     /// Every request in flight on this shard, with what it waits for where its stage does not say that.
-    fn under_way(&self) -> impl Iterator<Item = (&ClientOp, Option<&'static str>)> {
+    fn in_flight(&self) -> impl Iterator<Item = (&ClientOp, Option<&'static str>)> {
         let parts = &self.parts;
         let waiting = (parts.loader.ops().map(|op| (op, "waiting for active")))
             .chain(parts.requests.waiting(&self.shared.pgs))
@@ -79,11 +79,11 @@ impl Shard {
     }
 
     /// `None` where this OSD is not its primary.
-    pub fn query(&self, now: Now, view: &View, id: PgId) -> Option<PgTold> {
+    pub fn query(&self, now: Now, view: &View, id: PgId) -> Option<PgReport> {
         let slot = self.shared.pgs.get(&id).filter(|slot| slot.pg.is_primary())?;
         let (pg, chunks) = (&slot.pg, self.parts.requests.backends.erasure.health(id));
 
-        Some(PgTold {
+        Some(PgReport {
             stat: self.parts.pg_stat(slot, slot.usage.latest(), now, view),
             epoch: pg.epoch(),
             state_since: slot.state_since,
@@ -94,7 +94,7 @@ impl Shard {
             progress: pg.progress(view),
             unfound: pg
                 .unfound()
-                .map(|objects| objects.into_iter().take(UNFOUND_TOLD_MAX).cloned().collect()),
+                .map(|objects| objects.into_iter().take(UNFOUND_LISTED_MAX).cloned().collect()),
             unfound_stripes: chunks.unfound(),
             kept_stripes: chunks.kept_stripes(),
             possible_holders: erasure::possible_holders(view),
@@ -107,7 +107,9 @@ impl Shard {
         let clean = |pg: &Pg| match pg.is_primary() {
             true => pg.state() == PgState::ActiveClean && pg.waits_for().0 == 0,
             false => {
-                pg.mapping().names(self.shared.me) && !pg.is_being_copied() && !pg.is_joining()
+                pg.mapping().names(self.shared.me)
+                    && !pg.is_being_copied()
+                    && !pg.is_recovery_target()
             }
         };
         let unclean = self.shared.pgs.iter().filter(|(_, slot)| !clean(&slot.pg));
@@ -131,7 +133,7 @@ impl Shard {
                 self.shared.store.statfs(),
             ));
         }
-        let waiting = self.under_way().take(3).map(|(op, why)| {
+        let waiting = self.in_flight().take(3).map(|(op, why)| {
             let kept = op.kept(why);
             format!("{} waits: {:?}, {why:?}", kept.text, kept.stamps.last())
         });
@@ -141,7 +143,7 @@ impl Shard {
 
     /// Operations that have been in flight for longer than `osd_op_complaint_time`.
     pub fn slow_ops(&self, now: Instant) -> SlowOps {
-        let ages = self.under_way().map(|(op, _)| now.since(op.track.stamps.received()));
+        let ages = self.in_flight().map(|(op, _)| now.since(op.track.stamps.received()));
         SlowOps::among(ages, self.shared.recorder.tracking.complaint)
     }
 
@@ -174,7 +176,7 @@ impl Shard {
     }
 
     /// How things are, as much of it as `level` asks for.
-    pub fn tell(&mut self, now: Now, level: Level) -> ShardPart {
+    pub fn observe(&mut self, now: Now, level: Level) -> ShardPart {
         let mounted = self.is_mounted();
         let mut part = ShardPart {
             shard: self.index(),
@@ -185,7 +187,7 @@ impl Shard {
             unfolded_bytes: self.parts.requests.backends.erasure.unfolded_bytes(),
             store: self.shared.store.counters(),
             displaced_bytes: self.shared.store.displaced_bytes(),
-            under_way: self.under_way().count() as u64,
+            in_flight: self.in_flight().count() as u64,
             ..ShardPart::default()
         };
         if mounted {
@@ -199,7 +201,7 @@ impl Shard {
             Level::Counters => part.stats = Some(Box::new(self.shared.recorder.stats().clone())),
             Level::Operations => {
                 let kept = |(op, waits_for): (&ClientOp, _)| -> Kept { op.kept(waits_for) };
-                part.ops = self.under_way().take(OPS_TOLD_MAX).map(kept).collect();
+                part.ops = self.in_flight().take(OPS_LISTED_MAX).map(kept).collect();
             }
             Level::History => part.history = self.shared.recorder.history(now.mono),
             Level::Slow => part.slow = self.shared.recorder.slow(),
@@ -235,17 +237,17 @@ fn active_state(slot: &PgSlot) -> u64 {
     if !pg.log().marks().is_empty() {
         state |= pg_state::RECOVERY_UNFOUND | pg_state::DEGRADED;
     }
-    if mapping.is_lent() {
+    if mapping.has_pg_temp() {
         state |= pg_state::REMAPPED;
     }
     if slot.has_too_full_target() {
-        state |= if pg.targets.is_filling() {
+        state |= if pg.targets.is_backfilling() {
             pg_state::BACKFILL_TOOFULL
         } else {
             pg_state::RECOVERY_TOOFULL
         };
     } else if pg.targets.osds().next().is_some() {
-        state |= match (pg.targets.is_filling(), slot.is_queued) {
+        state |= match (pg.targets.is_backfilling(), slot.is_queued) {
             (false, false) => pg_state::RECOVERING,
             (false, true) => pg_state::RECOVERY_WAIT,
             (true, false) => pg_state::BACKFILLING,
@@ -349,8 +351,8 @@ mod tests {
         let commits = w.shard.commits().count;
         w.send(1, "x", Op::append(Bytes::from_static(b"abc")));
         w.send(2, "x", Op::read(0, 0));
-        let part = w.shard.tell(NOW, Level::Operations);
-        assert_eq!(part.under_way, 2);
+        let part = w.shard.observe(NOW, Level::Operations);
+        assert_eq!(part.in_flight, 2);
         let texts: Vec<_> = part.ops.iter().map(|op| (op.text.clone(), op.waits_for)).collect();
         let object = HObject::head(PG.pool, "", "", "x");
         let write = format!("osd_op(client.7.0:1 {PG} {object} [append 0~3] snapc 0=[]  e3)");
@@ -362,8 +364,8 @@ mod tests {
         w.settle();
         assert_eq!(w.shard.slow_ops(NOW.mono + oldest), SlowOps::default());
         assert_eq!(w.shard.commits().count, commits + 1);
-        assert_eq!(w.shard.tell(NOW, Level::Operations).under_way, 0);
-        let history = w.shard.tell(NOW, Level::History).history;
+        assert_eq!(w.shard.observe(NOW, Level::Operations).in_flight, 0);
+        let history = w.shard.observe(NOW, Level::History).history;
         let stages = |tid: u64| -> Vec<&str> {
             let op = history.iter().find(|op| op.tid == tid).unwrap();
             op.stamps.passed().map(|(stage, _)| stage.name()).collect()
@@ -372,7 +374,7 @@ mod tests {
             ["received", "queued", "started", "submitted", "durable", "replicated", "replied"];
         assert_eq!(stages(1), all);
         assert_eq!(stages(2), ["received", "queued", "started", "replied"]);
-        let stats = w.shard.tell(NOW, Level::Counters).stats.unwrap();
+        let stats = w.shard.observe(NOW, Level::Counters).stats.unwrap();
         let write = &stats.kinds[Kind::Write as usize];
         // The test's requests are all marked as writes.
         assert_eq!((write.in_bytes, write.out_bytes, write.whole.count()), (3, 3, 2));

@@ -183,7 +183,7 @@ impl World {
                 Out::Peer { to, message, .. } => {
                     self.sent.push((to, PeerMessage::decode(&message).unwrap().body))
                 }
-                Out::Lend { acting, .. } => self.lent.push(acting),
+                Out::PgTemp { acting, .. } => self.lent.push(acting),
                 Out::Alarm(text) => self.alarms.push(text),
                 Out::Failed(error) => self.failure = Some(error),
                 _ => {}

@@ -12,7 +12,7 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 struct World {
     watches: Watches,
     now: Instant,
-    told: Vec<Told>,
+    told: Vec<WatchMessage>,
 }
 
 fn client(number: i64) -> EntityName {

@@ -83,7 +83,7 @@ pub async fn hand_over(primary: &Primary, needs_survey: impl Fn() -> bool) {
         acting[usize::from(position)] = osd;
     }
     while !primary.moves.has_gap.get() {
-        let request = Out::Lend { pg: primary.pg, acting: acting.clone() };
+        let request = Out::PgTemp { pg: primary.pg, acting: acting.clone() };
         primary.io.with(move |cx| cx.out.push(request)).await;
         primary.io.sleep(REPEAT).await;
         if needs_survey() {

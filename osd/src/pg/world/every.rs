@@ -9,7 +9,7 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 fn fingerprint(w: &World) -> u64 {
     let wire: Vec<_> = w.wire.iter().filter(|(_, queue)| !queue.is_empty()).collect();
     let mut hasher = DefaultHasher::new();
-    format!("{:?}", (&w.pgs, &w.disks, &w.pending, wire, &w.map, &w.wishes, &w.acked))
+    format!("{:?}", (&w.pgs, &w.disks, &w.pending, wire, &w.map, &w.map_requests, &w.acked))
         .hash(&mut hasher);
     hasher.finish()
 }

@@ -1,4 +1,5 @@
-//! What scrubs found, for `rados list-inconsistent-obj`: the op scrubls, answered as librados reads it.
+//! The list of inconsistent objects that a scrub has found, as `rados list-inconsistent-obj` requests it with the
+//! operation scrubls. The encodings are those of librados.
 
 use super::{Finding, Findings, Shown};
 use crate::ops::info::{INFO_XATTR, ObjectInfo};
@@ -9,23 +10,23 @@ use std::collections::BTreeMap;
 use types::enc::{Decode, Encode, Reader, Result, versioned};
 use types::{Epoch, HObject, ObjectLocator, OsdId, ReqId, SnapId};
 
-/// Objects of one answer.
+/// The most objects in one reply.
 const OBJECTS_MAX: u64 = 1024;
 
 /// librados' bit for a copy without its object's info.
 const INFO_MISSING: u64 = 1 << 14;
 
-/// What a client asks (`scrub_ls_arg_t`).
-struct Asked {
-    /// The interval of the first answer; 0 in the first request.
+/// The arguments of the request (`scrub_ls_arg_t`).
+struct Arguments {
+    /// The interval of the first reply, or 0 in the first request.
     interval: u32,
     snapshots: bool,
-    /// Name, namespace and snapshot of the last object of the answer before.
+    /// Name, namespace and snapshot of the last object in the previous reply.
     after: (String, String, SnapId),
     most: u64,
 }
 
-impl Decode for Asked {
+impl Decode for Arguments {
     fn decode(r: &mut Reader<'_>) -> Result<Self> {
         let (_, mut r) = r.versioned("scrub_ls_arg_t", 1)?;
         Ok(Self {
@@ -37,23 +38,23 @@ impl Decode for Asked {
     }
 }
 
-/// Answers scrubls. `findings`: `None` if this PG has not been scrubbed since the interval began.
+/// Executes scrubls. `findings` is `None` if this PG has not been scrubbed since the interval began.
 pub fn execute(op: &Op, findings: Option<&Findings>, since: Epoch, primary: OsdId) -> OpOutcome {
-    let Ok(asked) = Asked::from_slice(&op.input) else {
+    let Ok(arguments) = Arguments::from_slice(&op.input) else {
         return OpOutcome { rval: errno::EINVAL, output: Vec::new() };
     };
-    let is_other = asked.interval != 0 && asked.interval != since.0;
+    let is_other = arguments.interval != 0 && arguments.interval != since.0;
     let rval = match findings {
         _ if is_other => errno::EAGAIN,
         None => errno::ENOENT,
         Some(_) => 0,
     };
     let mut found = Vec::new();
-    if let Some(findings) = findings.filter(|_| rval == 0 && !asked.snapshots) {
-        let (name, nspace, _) = &asked.after;
+    if let Some(findings) = findings.filter(|_| rval == 0 && !arguments.snapshots) {
+        let (name, nspace, _) = &arguments.after;
         let mut behind = name.is_empty();
         for (object, finding) in findings.iter() {
-            if found.len() as u64 == asked.most.min(OBJECTS_MAX) {
+            if found.len() as u64 == arguments.most.min(OBJECTS_MAX) {
                 break;
             }
             if behind {
@@ -116,7 +117,7 @@ fn copy(object: &HObject, shown: &Shown, selected: bool, primary: bool, out: &mu
         }
         xattrs.encode(out);
         seen.size.encode(out);
-        // Of the first part in which copies differ: there is no checksum of a whole object.
+        // These are of the first part in which replicas differ, because an object has no overall checksum.
         for sum in [seen.omap, seen.data] {
             (!seen.unreadable).encode(out);
             sum.encode(out);
