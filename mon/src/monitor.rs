@@ -41,8 +41,8 @@ use types::node::{ConnId, Effect, Input, LogLevel, Node};
 use types::time::Now;
 use types::{DecodeError, EntityAddrVec, EntityKind, EntityName, Epoch, Instant};
 
+use forwarder::Route;
 use peers::Peers;
-use route::Route;
 
 type Fx = Vec<Effect<()>>;
 
@@ -119,7 +119,7 @@ pub struct Monitor {
     probes: probes::Probes,
     relay: volumes::Relay,
     /// Sessions of OSDs that may lack a map.
-    spread: turns::Turns,
+    spread: pacer::Pacer,
     queue: VecDeque<Waiting>,
     /// Answers that wait for the entry that is being made, and for the one in flight.
     held: Vec<(ConnId, Held)>,
@@ -233,7 +233,7 @@ impl Monitor {
             barriers: Barriers::default(),
             probes: probes::Probes::default(),
             relay: volumes::Relay::default(),
-            spread: turns::Turns::default(),
+            spread: pacer::Pacer::default(),
             queue: VecDeque::new(),
             held: Vec::new(),
             in_flight: Vec::new(),
@@ -778,20 +778,20 @@ impl Monitor {
 }
 
 mod callers;
-mod direct;
-mod expiry;
+mod command;
 mod files;
+mod forwarder;
 mod osd_messages;
+mod pacer;
 mod peers;
 mod pool_ops;
 mod probes;
+mod publisher;
 mod reads;
 mod reports;
-mod route;
 mod spread;
 mod stale_store;
-mod subscriptions;
-mod turns;
+mod tickets;
 mod usage;
 mod volumes;
 

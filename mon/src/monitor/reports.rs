@@ -3,7 +3,7 @@
 //! OSDs repeat only what changes, so all of it is kept for the next leader. It is passed on at a bounded rate: a million
 //! PGs at once take a leader longer than its lease lasts, and then the next one. What waits is replaced by what is newer.
 
-use super::turns::Turns;
+use super::pacer::Pacer;
 use messenger::messages::image_stats::ImageStats;
 use messenger::messages::internal::{OsdStats, PgStat};
 use std::collections::{BTreeMap, BTreeSet};
@@ -32,7 +32,7 @@ struct Report {
 #[derive(Default)]
 pub(super) struct Reports {
     by_session: BTreeMap<ConnId, Report>,
-    due: Turns,
+    due: Pacer,
 }
 
 impl Reports {

@@ -53,7 +53,7 @@ pub(super) fn is_for_relay(args: &Args) -> bool {
 /// The reply to a command, in the form that fits the message that brought it.
 fn reply_to(request: &Message, outcome: Outcome) -> Message {
     let Ok(command) = messages::MonCommand::from_message(request) else {
-        return super::direct::command_reply(outcome, request.tid);
+        return super::command::command_reply(outcome, request.tid);
     };
     let Reply { code, status, data } =
         outcome.unwrap_or_else(|Failure { code, status }| Reply { code, status, data: Vec::new() });

@@ -9,7 +9,7 @@ use types::node::ConnId;
 const BURST: Duration = Duration::from_millis(10);
 
 #[derive(Debug, Default)]
-pub(super) struct Turns {
+pub(super) struct Pacer {
     /// Sessions that wait for their turn.
     behind: BTreeSet<ConnId>,
     turn: u64,
@@ -17,7 +17,7 @@ pub(super) struct Turns {
     paid_at: Instant,
 }
 
-impl Turns {
+impl Pacer {
     pub fn add(&mut self, conn: ConnId) {
         self.behind.insert(conn);
     }
@@ -46,7 +46,7 @@ mod tests {
 
     #[test]
     fn costly_turns_go_to_few_at_a_time_and_none_is_passed_over() {
-        let mut turns = Turns::default();
+        let mut turns = Pacer::default();
         let mut round = |micros| {
             (0..7).for_each(|conn| turns.add(ConnId(conn)));
             let (now, mut served) = (turns.next_deadline(), Vec::new());
