@@ -1,6 +1,5 @@
-//! One connected peer: who it is, what it may do, and which maps it follows.
+//! A session of a client or a daemon: its identity, and what its capabilities allow.
 
-use crate::barrier::Serial;
 use crate::commands::errno::EACCES;
 use crate::commands::mon::STATE;
 use crate::commands::table::Spec;
@@ -8,11 +7,11 @@ use crate::commands::{Args, Failure, fs, of_manager};
 use messenger::auth::PeerCaps;
 use messenger::caps::{MgrAccess, MgrCaps, MonAccess, MonCaps};
 use messenger::messages::internal::kind as internal;
-use messenger::messages::{SubscribeItem, kind};
+use messenger::messages::kind;
 use messenger::table::PeerInfo;
 use std::collections::{BTreeMap, BTreeSet};
 use types::node::ConnId;
-use types::{EntityKind, Instant, OsdId};
+use types::{EntityKind, OsdId};
 
 /// What the capabilities of a ticket or of the key database grant. Text that cannot be read grants
 /// nothing.
@@ -26,17 +25,7 @@ pub fn parse_caps(caps: &PeerCaps) -> MonCaps {
 pub struct Session {
     pub peer: PeerInfo,
     pub caps: MonCaps,
-    /// What the peer follows: name of the map -> the first version that it lacks.
-    pub subscriptions: BTreeMap<String, SubscribeItem>,
-    /// Its subscriptions are paused until this read barrier has passed.
-    pub barrier: Serial,
-    /// It asked for one newer OSDMap, and gets those after it until then as well.
-    pub maps_until: Instant,
-    /// The options that were sent last.
-    pub config_sent: Option<BTreeMap<String, String>>,
-    /// The host that it reported when it subscribed, for masks of the central configuration.
-    pub hostname: String,
-    /// It came to the manager.
+    /// Whether it connected to the manager's address.
     pub manager: bool,
 }
 
@@ -168,11 +157,6 @@ impl Session {
         self.osd().is_some() || self.kind() == EntityKind::Mds && !self.manager
     }
 
-    /// Whether the peer waits for maps without which it cannot reach its daemons.
-    pub fn follows_maps(&self) -> bool {
-        self.subscriptions.keys().any(|what| what == "osdmap" || what.starts_with("mdsmap"))
-    }
-
     pub fn kind(&self) -> EntityKind {
         EntityKind::from_u32(self.peer.name.kind as u32).unwrap_or(EntityKind::Client)
     }
@@ -213,10 +197,6 @@ impl Sessions {
         Some(session)
     }
 
-    pub fn get_mut(&mut self, conn: ConnId) -> Option<&mut Session> {
-        self.all.get_mut(&conn)
-    }
-
     /// The oldest session of an OSD.
     pub fn of_osd(&self, osd: OsdId) -> Option<ConnId> {
         self.by_osd.get(&osd)?.first().copied()
@@ -231,7 +211,7 @@ impl std::ops::Deref for Sessions {
 }
 
 #[cfg(test)]
-mod tests {
+pub mod tests {
     use super::*;
     use crate::commands::table;
     use messenger::auth::AuthName;
@@ -244,16 +224,7 @@ mod tests {
     }
     fn session(text: &str) -> Session {
         let caps = PeerCaps { allow_all: false, text: text.to_owned() };
-        Session {
-            caps: parse_caps(&caps),
-            peer: peer(caps),
-            subscriptions: BTreeMap::new(),
-            barrier: Serial::default(),
-            maps_until: Instant::ZERO,
-            config_sent: None,
-            hostname: String::new(),
-            manager: false,
-        }
+        Session { caps: parse_caps(&caps), peer: peer(caps), manager: false }
     }
 
     #[test]
@@ -396,7 +367,7 @@ mod tests {
         assert!(parse_caps(&all).is_allow_all());
     }
 
-    fn peer(caps: PeerCaps) -> PeerInfo {
+    pub fn peer(caps: PeerCaps) -> PeerInfo {
         PeerInfo {
             name: types::EntityName::new(EntityKind::Client, 4100),
             auth_name: AuthName::new(EntityKind::Client, "a"),

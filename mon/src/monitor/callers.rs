@@ -1,19 +1,31 @@
-//! Sessions at other monitors, as the leader knows them.
+//! The leader's end of forwarding. A session at another monitor, a *caller*, is registered like a local one, under an ID
+//! that no connection has.
 
-use super::Waiting;
-use messenger::messages::quorum::Forward;
+use crate::session::Session;
+use messenger::Message;
+use messenger::messages::quorum::{Caller, Forward};
+use messenger::table::{PeerInfo, Policy};
 use std::collections::{BTreeMap, BTreeSet};
 use types::node::ConnId;
 
-/// In ids of sessions at other monitors. Neither the driver nor the messenger makes such ids.
+/// Set in the IDs of callers. Neither the driver nor the messenger makes such IDs.
 const REMOTE: u64 = 1 << 62;
 
 /// Whether a session is one of another monitor.
-pub(super) fn is_remote(conn: ConnId) -> bool {
+pub fn is_remote(conn: ConnId) -> bool {
     !conn.is_accepted() && conn.0 & REMOTE != 0
 }
 
-/// Requests that are remembered of each monitor.
+/// A request for the leader.
+#[derive(Clone)]
+pub struct Request {
+    pub conn: ConnId,
+    pub msg: Message,
+    /// Its number at the monitor that has the session.
+    pub number: u64,
+}
+
+/// The number of requests that are remembered for each monitor.
 const SEEN_MAX: usize = 1 << 14;
 
 /// Numbers of requests that came from one monitor. It sends those again whose fate it does not know, with their
@@ -36,7 +48,7 @@ impl Seen {
 type Origin = (ConnId, u64);
 
 #[derive(Default)]
-pub(super) struct Callers {
+pub struct Callers {
     origins: BTreeMap<ConnId, Origin>,
     ids: BTreeMap<Origin, ConnId>,
     last: u64,
@@ -47,7 +59,7 @@ pub(super) struct Callers {
 }
 
 impl Callers {
-    /// The id that a session has here.
+    /// Returns the ID that a session has here.
     pub fn add(&mut self, origin: Origin) -> ConnId {
         let id = *self.ids.entry(origin).or_insert_with(|| {
             self.last += 1;
@@ -85,18 +97,55 @@ impl Callers {
 
     /// The requests of a monitor that are to be carried out. Those of an earlier term or an unknown session do not count as
     /// seen: with each term a monitor sends its sessions and open requests again.
-    pub fn take(&mut self, peer: ConnId, term: u32) -> Vec<Waiting> {
+    pub fn take(&mut self, peer: ConnId, term: u32) -> Vec<Request> {
         let arrived = self.arrived.remove(&peer).unwrap_or_default().into_iter();
         let current = arrived.filter(|forward| forward.term == 0 || forward.term >= term);
         let new = current.filter_map(|Forward { session, number, message, .. }| {
             let conn = *self.ids.get(&(peer, session))?;
-            self.seen.entry(peer).or_default().note(number).then_some(Waiting {
+            self.seen.entry(peer).or_default().note(number).then_some(Request {
                 conn,
                 msg: message,
                 number,
             })
         });
         new.collect()
+    }
+}
+
+/// How a monitor describes one of its sessions to the leader.
+pub fn describe(conn: ConnId, session: &Session) -> Caller {
+    let peer = &session.peer;
+    Caller {
+        session: conn.0,
+        gone: false,
+        name: peer.name,
+        auth_name: peer.auth_name.clone(),
+        global_id: peer.global_id,
+        caps: peer.caps.clone(),
+        addrs: peer.addrs.clone(),
+        socket: peer.socket,
+        features: peer.features,
+        method: peer.method,
+        mode: peer.mode,
+        manager: session.manager,
+    }
+}
+
+/// The inverse of [`describe`].
+pub fn peer_info(caller: Caller) -> PeerInfo {
+    PeerInfo {
+        name: caller.name,
+        auth_name: caller.auth_name,
+        global_id: caller.global_id,
+        caps: caller.caps,
+        addrs: caller.addrs,
+        socket: caller.socket,
+        features: caller.features,
+        method: caller.method,
+        mode: caller.mode,
+        challenge: 0,
+        policy: Policy::Lossy,
+        accepted: true,
     }
 }
 
@@ -115,7 +164,7 @@ mod tests {
     }
 
     fn taken(callers: &mut Callers) -> Vec<u64> {
-        callers.take(ORIGIN.0, TERM).iter().map(|waiting| waiting.number).collect()
+        callers.take(ORIGIN.0, TERM).iter().map(|request| request.number).collect()
     }
 
     #[test]

@@ -1,24 +1,26 @@
-//! Messages of CephFS: what metadata servers send, and the maps that they and their clients follow.
+//! The messages of CephFS: what metadata servers send, and the maps to which they and their clients subscribe.
 
-use super::{Fx, Monitor};
+use super::context::Context;
+use super::probes::Probes;
+use super::proposer::Held;
 use crate::fs_service::{Response, counters};
 use crate::log_service::priority;
+use crate::services::Services;
 use crate::session::Session;
 use maps::fs::{Daemon, FsMap, MdsMap};
 use messenger::Message;
 use messenger::messages::mds::{
     Beacon, ExportTargets, FsMapUpdate, FsNamesUpdate, MdsMapUpdate, RemoveSnaps,
 };
-use messenger::messages::{SubscribeItem, TypedMessage, kind};
+use messenger::messages::{TypedMessage, kind};
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use types::enc::Encode;
 use types::node::{ConnId, LogLevel};
-use types::time::Now;
 use types::{DecodeError, EntityKind, Epoch, Fsid, PoolId};
 
 /// Whether a subscription is to one of the maps of CephFS, all of which count in the FSMap's epochs.
-pub(super) fn is_fs_map(what: &str) -> bool {
+pub fn is_fs_map(what: &str) -> bool {
     matches!(what, "fsmap" | "fsmap.user" | "mdsmap") || what.starts_with("mdsmap.")
 }
 
@@ -45,152 +47,129 @@ fn mds_map_message(fsid: Fsid, map: &MdsMap, session: &Session) -> Message {
     MdsMapUpdate { fsid, epoch: map.epoch, map: encoded, fs_name: map.name.clone() }.into_message(0)
 }
 
-impl Monitor {
-    pub(super) fn on_mds_message(
-        &mut self,
-        now: Now,
-        conn: ConnId,
-        msg: &Message,
-        fx: &mut Fx,
-    ) -> Result<(), DecodeError> {
-        // Daemons repeat these messages, and the maps of a store that may be stale must not change.
-        if self.services.catch_up.is_waiting() {
-            return Ok(());
+pub fn on_message(
+    cx: &mut Context,
+    conn: ConnId,
+    msg: &Message,
+) -> Result<Option<Held>, DecodeError> {
+    // Daemons repeat these messages, and the maps of a store that may be stale must not change.
+    if cx.services.catch_up.is_waiting() {
+        return Ok(None);
+    }
+    match msg.kind {
+        kind::MDS_BEACON => {
+            return Ok(on_beacon(cx, conn, Beacon::from_message(msg)?).map(Held::Message));
         }
-        match msg.kind {
-            kind::MDS_BEACON => self.on_mds_beacon(now, conn, Beacon::from_message(msg)?, fx),
-            kind::MDS_OFFLOAD_TARGETS => {
-                let addrs = &self.sessions[&conn].peer.addrs;
-                self.services.fs.on_export_targets(ExportTargets::from_message(msg)?, addrs);
-            }
-            _ => {
-                let request = RemoveSnaps::from_message(msg)?;
-                // The IDs mean nothing to another file system, which may have taken over one of the pools.
-                let (map, addrs) = (self.services.fs.view(), &self.sessions[&conn].peer.addrs);
-                let sender = map.daemons().find(|(_, daemon)| daemon.addrs == *addrs);
-                let Some((Some(fs), _)) = sender else { return Ok(()) };
-                for (pool, snaps) in &request.snaps {
-                    let pool = PoolId((*pool).into());
-                    if map.file_systems[&fs].uses_pool(pool) {
-                        self.services.osd.remove_file_snaps(pool, snaps);
-                    }
+        kind::MDS_OFFLOAD_TARGETS => {
+            let addrs = &cx.sessions[&conn].peer.addrs;
+            cx.services.fs.on_export_targets(ExportTargets::from_message(msg)?, addrs);
+        }
+        _ => {
+            let request = RemoveSnaps::from_message(msg)?;
+            // The IDs mean nothing to another file system, which may have taken over one of the pools.
+            let (map, addrs) = (cx.services.fs.view(), &cx.sessions[&conn].peer.addrs);
+            let sender = map.daemons().find(|(_, daemon)| daemon.addrs == *addrs);
+            let Some((Some(fs), _)) = sender else { return Ok(None) };
+            for (pool, snaps) in &request.snaps {
+                let pool = PoolId((*pool).into());
+                if map.file_systems[&fs].uses_pool(pool) {
+                    cx.services.osd.remove_file_snaps(pool, snaps);
                 }
-                self.answer(now, conn, request.into_message(0), fx);
             }
+            return Ok(Some(Held::Message(request.into_message(0))));
         }
-        Ok(())
     }
+    Ok(None)
+}
 
-    fn on_mds_beacon(&mut self, now: Now, conn: ConnId, beacon: Beacon, fx: &mut Fx) {
-        let (session, services) = (&self.sessions[&conn], &mut self.services);
-        let fsid = services.mon.map.fsid;
-        if beacon.fsid != fsid {
-            return;
-        }
-        let reply =
-            match services.fs.on_beacon(now, &beacon, &session.peer.addrs, &mut services.osd) {
-                Response::Reply => beacon.reply(services.fs.view().epoch).into_message(0),
-                // A daemon ignores a map that is not newer than its own.
-                Response::Restart => mds_map_message(
-                    fsid,
-                    &MdsMap { epoch: Epoch(u32::MAX), ..MdsMap::default() },
-                    session,
-                ),
-                Response::Nothing => return,
-            };
-        self.answer(now, conn, reply, fx);
+fn on_beacon(cx: &mut Context, conn: ConnId, beacon: Beacon) -> Option<Message> {
+    let (session, services) = (&cx.sessions[&conn], &mut cx.services);
+    let fsid = services.mon.map.fsid;
+    if beacon.fsid != fsid {
+        return None;
     }
-
-    /// Takes the performance counters of a metadata server, which come to the manager's address. Returns whether the
-    /// message was one about them.
-    pub(super) fn on_mds_counters(
-        &mut self,
-        now: Now,
-        conn: ConnId,
-        msg: &Message,
-        fx: &mut Fx,
-    ) -> bool {
-        let name = &self.sessions[&conn].peer.auth_name;
-        if name.kind != EntityKind::Mds || !matches!(msg.kind, counters::OPEN | counters::REPORT) {
-            return false;
+    match services.fs.on_beacon(cx.now, &beacon, &session.peer.addrs, &mut services.osd) {
+        Response::Reply => Some(beacon.reply(services.fs.view().epoch).into_message(0)),
+        Response::Restart => {
+            // A daemon ignores a map that is not newer than its own.
+            let map = MdsMap { epoch: Epoch(u32::MAX), ..MdsMap::default() };
+            Some(mds_map_message(fsid, &map, session))
         }
-        let service = &mut self.services.fs;
-        if msg.kind == counters::REPORT {
-            let taken =
-                service.counters.get_mut(&name.id).map(|all| all.on_report(now.mono, &msg.front));
-            if let Some(Err(e)) = taken {
-                self.log_line(LogLevel::Debug, format!("report of {name}: {e}"), fx);
-            }
-        } else if service.map().daemons().any(|(_, daemon)| daemon.name == name.id) {
-            service.counters.insert(name.id.clone(), Default::default());
-            self.send(now, conn, counters::configure(), fx);
-        }
-        true
+        Response::Nothing => None,
     }
+}
 
-    /// Sends a map of CephFS if the session does not have it yet. Returns what remains of the subscription.
-    pub(super) fn publish_fs_map(
-        &mut self,
-        now: Now,
-        conn: ConnId,
-        (what, item): (&str, SubscribeItem),
-        fx: &mut Fx,
-    ) -> Option<SubscribeItem> {
-        let (session, map) = (self.sessions.get(&conn)?, self.services.fs.map());
-        let (epoch, message) = if what.starts_with("fsmap") {
-            let mut visible = map.clone();
-            visible.file_systems.retain(|_, fs| session.caps.sees_file_system(&fs.name));
-            let epoch = map.epoch;
-            match what {
-                "fsmap" => {
-                    (epoch, FsMapUpdate { epoch, map: visible.to_vec().into() }.into_message(0))
-                }
-                _ => (
-                    epoch,
-                    FsNamesUpdate { epoch, map: visible.encode_names().into() }.into_message(0),
-                ),
-            }
-        } else {
-            let is_new = |fs: &Cow<'_, MdsMap>| u64::from(fs.epoch.0) >= item.start;
-            let Some(fs) = followed_map(map, session, what).filter(is_new) else {
-                return Some(item);
-            };
-            (fs.epoch, mds_map_message(self.services.mon.map.fsid, &fs, session))
-        };
-        self.send(now, conn, message, fx);
-        (!item.once).then_some(SubscribeItem { start: u64::from(epoch.0) + 1, ..item })
+/// Takes the performance counters of a metadata server, which come to the manager's address. Returns whether the
+/// message was one about them.
+pub fn on_counters(cx: &mut Context, conn: ConnId, msg: &Message) -> bool {
+    let name = &cx.sessions[&conn].peer.auth_name;
+    if name.kind != EntityKind::Mds || !matches!(msg.kind, counters::OPEN | counters::REPORT) {
+        return false;
     }
-
-    /// Probes the daemons that have no session. Only the leader knows the sessions of all monitors.
-    pub(super) fn probe_daemons(&mut self, now: Now, fx: &mut Fx) {
-        if self.probes.is_stale {
-            let mut absent = BTreeMap::new();
-            let mut daemons = self.services.fs.map().daemons().map(|(_, daemon)| daemon).peekable();
-            if daemons.peek().is_some() && self.log.leads(now.mono) {
-                let sessions =
-                    self.sessions.values().filter(|s| s.kind() == EntityKind::Mds && !s.manager);
-                let present: BTreeSet<_> = sessions.map(|session| &session.peer.addrs).collect();
-                let socket = |daemon: &Daemon| Some((daemon.gid, daemon.addrs.0.first()?.sock?));
-                absent.extend(
-                    daemons.filter(|d| !d.frozen && !present.contains(&d.addrs)).filter_map(socket),
-                );
-            }
-            self.probes.set_suspects(now.mono, absent, fx);
+    let service = &mut cx.services.fs;
+    if msg.kind == counters::REPORT {
+        let taken =
+            service.counters.get_mut(&name.id).map(|all| all.on_report(cx.now.mono, &msg.front));
+        if let Some(Err(e)) = taken {
+            cx.log_line(LogLevel::Debug, format!("report of {name}: {e}"));
         }
-        self.probes.connect(now.mono, fx);
+    } else if service.map().daemons().any(|(_, daemon)| daemon.name == name.id) {
+        service.counters.insert(name.id.clone(), Default::default());
+        cx.send(conn, counters::configure());
     }
+    true
+}
 
-    /// At the leader, with a free log: removes the daemons that have ended, and gives out ranks.
-    pub(super) fn review_file_systems(&mut self, now: Now) {
-        if self.services.catch_up.is_waiting() {
-            return;
+/// The map of CephFS that a session subscribes to as `what`, and its epoch. An MDSMap older than `start` is not sent.
+pub fn map_update(
+    services: &Services,
+    session: &Session,
+    what: &str,
+    start: u64,
+) -> Option<(Epoch, Message)> {
+    let map = services.fs.map();
+    if !what.starts_with("fsmap") {
+        let fs = followed_map(map, session, what).filter(|fs| u64::from(fs.epoch.0) >= start)?;
+        return Some((fs.epoch, mds_map_message(services.mon.map.fsid, &fs, session)));
+    }
+    let (epoch, mut visible) = (map.epoch, map.clone());
+    visible.file_systems.retain(|_, fs| session.caps.sees_file_system(&fs.name));
+    let message = match what {
+        "fsmap" => FsMapUpdate { epoch, map: visible.to_vec().into() }.into_message(0),
+        _ => FsNamesUpdate { epoch, map: visible.encode_names().into() }.into_message(0),
+    };
+    Some((epoch, message))
+}
+
+/// Probes the daemons that have no session. Only the leader knows the sessions of all monitors.
+pub fn probe_daemons(cx: &mut Context, probes: &mut Probes) {
+    if std::mem::take(&mut cx.is_mds_check_due) {
+        let mut absent = BTreeMap::new();
+        let mut daemons = cx.services.fs.map().daemons().map(|(_, daemon)| daemon).peekable();
+        if daemons.peek().is_some() && cx.leads() {
+            let sessions =
+                cx.sessions.values().filter(|s| s.kind() == EntityKind::Mds && !s.manager);
+            let present: BTreeSet<_> = sessions.map(|session| &session.peer.addrs).collect();
+            let socket = |daemon: &Daemon| Some((daemon.gid, daemon.addrs.0.first()?.sock?));
+            absent.extend(
+                daemons.filter(|d| !d.frozen && !present.contains(&d.addrs)).filter_map(socket),
+            );
         }
-        for gid in self.probes.take_refused() {
-            self.services.fs.remove_daemon(gid, priority::WARN, "its process has ended");
-        }
-        self.services.fs.assign_ranks();
-        for (level, text) in self.services.fs.take_remarks() {
-            self.note(now, level, text);
-        }
+        probes.set_suspects(cx.now.mono, absent, &mut cx.fx);
+    }
+    probes.connect(cx.now.mono, &mut cx.fx);
+}
+
+/// Removes the daemons that have exited, and assigns ranks. Runs at the leader while the log is idle.
+pub fn review_daemons(cx: &mut Context, probes: &mut Probes) {
+    if cx.services.catch_up.is_waiting() {
+        return;
+    }
+    for gid in probes.take_refused() {
+        cx.services.fs.remove_daemon(gid, priority::WARN, "its process has ended");
+    }
+    cx.services.fs.assign_ranks();
+    for (level, text) in cx.services.fs.take_remarks() {
+        cx.note(level, text);
     }
 }

@@ -1,39 +1,40 @@
-//! Sessions that take turns in a circle, at a bounded rate: work for thousands of OSDs at once would cost a monitor its lease.
+//! A pacer serves sessions round robin at a bounded rate. Work for thousands of OSDs at once would cost a monitor its lease.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 use types::Instant;
 use types::node::ConnId;
 
-/// The cost of what is done without a pause.
+/// The most work that is done without a pause.
 const BURST: Duration = Duration::from_millis(10);
 
 #[derive(Debug, Default)]
 pub(super) struct Pacer {
-    /// Sessions that wait for their turn.
-    behind: BTreeSet<ConnId>,
-    turn: u64,
-    /// When all that was done is paid for.
+    /// The sessions that wait.
+    waiting: BTreeSet<ConnId>,
+    /// The ID from which the next session is sought.
+    cursor: u64,
+    /// When the work done so far is within the rate.
     paid_at: Instant,
 }
 
 impl Pacer {
     pub fn add(&mut self, conn: ConnId) {
-        self.behind.insert(conn);
+        self.waiting.insert(conn);
     }
     pub fn waits(&self, conn: ConnId) -> bool {
-        self.behind.contains(&conn)
+        self.waiting.contains(&conn)
     }
     pub fn next_deadline(&self) -> Instant {
-        if self.behind.is_empty() { Instant::NEVER } else { self.paid_at }
+        if self.waiting.is_empty() { Instant::NEVER } else { self.paid_at }
     }
     pub fn next(&mut self, now: Instant) -> Option<ConnId> {
         if self.paid_at > now + BURST {
             return None;
         }
-        let conn = *self.behind.range(ConnId(self.turn)..).next().or(self.behind.first())?;
-        self.turn = conn.0.wrapping_add(1);
-        self.behind.take(&conn)
+        let conn = *self.waiting.range(ConnId(self.cursor)..).next().or(self.waiting.first())?;
+        self.cursor = conn.0.wrapping_add(1);
+        self.waiting.take(&conn)
     }
     pub fn pay(&mut self, now: Instant, takes: Duration) {
         self.paid_at = self.paid_at.max(now) + takes;
@@ -45,13 +46,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn costly_turns_go_to_few_at_a_time_and_none_is_passed_over() {
-        let mut turns = Pacer::default();
+    fn costly_work_is_done_in_small_bursts_and_no_session_is_skipped() {
+        let mut pacer = Pacer::default();
         let mut round = |micros| {
-            (0..7).for_each(|conn| turns.add(ConnId(conn)));
-            let (now, mut served) = (turns.next_deadline(), Vec::new());
-            while let Some(conn) = turns.next(now) {
-                turns.pay(now, Duration::from_micros(micros));
+            (0..7).for_each(|conn| pacer.add(ConnId(conn)));
+            let (now, mut served) = (pacer.next_deadline(), Vec::new());
+            while let Some(conn) = pacer.next(now) {
+                pacer.pay(now, Duration::from_micros(micros));
                 served.push(conn.0);
             }
             served

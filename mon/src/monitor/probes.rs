@@ -3,7 +3,7 @@
 //! The leader opens a TCP connection to each daemon that has no session with a monitor. If the daemon's host refuses
 //! it, nothing listens there any more. Any other outcome proves nothing, and is left to the beacons' grace period.
 
-use super::Fx;
+use super::context::Effects;
 use maps::fs::Gid;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -35,14 +35,16 @@ struct Suspect {
 pub(super) struct Probes {
     suspects: BTreeMap<Gid, Suspect>,
     last_conn: u64,
-    /// The sessions must be compared with the FSMap again.
-    pub is_stale: bool,
 }
 
 impl Probes {
     /// Sets the daemons that have no session, with the addresses at which they listen.
-    pub fn set_suspects(&mut self, now: Instant, absent: BTreeMap<Gid, SocketAddr>, fx: &mut Fx) {
-        self.is_stale = false;
+    pub fn set_suspects(
+        &mut self,
+        now: Instant,
+        absent: BTreeMap<Gid, SocketAddr>,
+        fx: &mut Effects,
+    ) {
         for (_, cleared) in self.suspects.extract_if(.., |gid, _| !absent.contains_key(gid)) {
             if let Phase::Connecting(conn) = cleared.phase {
                 fx.push(Effect::Close { conn });
@@ -55,7 +57,7 @@ impl Probes {
     }
 
     /// Starts the probes that are due.
-    pub fn connect(&mut self, now: Instant, fx: &mut Fx) {
+    pub fn connect(&mut self, now: Instant, fx: &mut Effects) {
         for suspect in self.suspects.values_mut() {
             if matches!(suspect.phase, Phase::Due(at) if at <= now) {
                 self.last_conn += 1;
@@ -67,7 +69,7 @@ impl Probes {
     }
 
     /// Takes the outcome of a probe. Other inputs are ignored.
-    pub fn on_input(&mut self, now: Instant, input: &Input<()>, fx: &mut Fx) {
+    pub fn on_input(&mut self, now: Instant, input: &Input<()>, fx: &mut Effects) {
         let (Input::Connected { conn, .. } | Input::Closed { conn, .. }) = *input else { return };
         let is_probed =
             |suspect: &&mut Suspect| matches!(suspect.phase, Phase::Connecting(id) if id == conn);

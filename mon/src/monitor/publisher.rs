@@ -1,172 +1,285 @@
-//! Subscriptions: sessions follow maps, their configuration and the cluster log, and get each committed change.
+//! Publishing: sessions subscribe to maps, to their configuration and to the cluster log, and get each committed change.
+//!
+//! OSDs get new OSDMaps one after the other, at a bounded rate. When 10,000 OSDs boot, each has to learn of all others:
+//! 10 GB, encrypted for each session. Sent at once, that would exhaust the monitor's memory and block commits for many
+//! seconds. An OSD that is served late gets several epochs in one message, or already has them from a peer.
 
-use super::{Fx, Monitor, files, reads};
+use super::context::Context;
+use super::files::{self, is_fs_map};
+use super::pacer::Pacer;
+use crate::barrier::{Barriers, Read, Serial};
+use crate::services::Services;
+use crate::session::Session;
 use crate::{log_service, manager};
-use messenger::messages::{self, TypedMessage};
+use messenger::Message;
+use messenger::messages::{self, Subscribe, SubscribeItem, TypedMessage};
 use std::collections::BTreeMap;
 use std::time::Duration;
-use types::Epoch;
 use types::node::ConnId;
-use types::time::Now;
+use types::{Epoch, Instant};
 
-/// A client that asks for one newer OSDMap gets those that follow for so long. It asks because an OSD does not
-/// answer, and the next map often says no more than that this one is down; librados would ask for the one
-/// after it when its timer rings, seconds later.
-const MAPS_FOLLOW: Duration = Duration::from_secs(30);
+/// A client that asks for one newer OSDMap also gets those of this period. It asks because an OSD does not reply, and the
+/// next map often only marks that OSD down; librados would ask for the following one seconds later.
+const OSD_MAPS_PERIOD: Duration = Duration::from_secs(30);
+const BYTES_PER_SECOND: f64 = 200e6;
+/// The cost of a message beside its maps, in bytes.
+const MESSAGE_BYTES: usize = 2000;
 
-impl Monitor {
-    pub(super) fn send_monmap(&mut self, now: Now, conn: ConnId, fx: &mut Fx) {
-        let update = messages::MonMapUpdate { monmap: self.services.mon.encoded.clone() };
-        self.send(now, conn, update.into_message(0), fx);
-    }
+#[derive(Default)]
+struct Subscriber {
+    /// Each subscription by name, with the first version that the session is missing.
+    items: BTreeMap<String, SubscribeItem>,
+    /// The subscriptions are paused until this read barrier has passed.
+    barrier: Serial,
+    /// The end of [`OSD_MAPS_PERIOD`].
+    osd_maps_until: Instant,
+    config_sent: Option<BTreeMap<String, String>>,
+    /// The host that the session reported, for masks of the central configuration.
+    hostname: String,
+}
 
-    pub(super) fn versions(&self, what: &str) -> (u64, u64) {
-        match what {
-            "osdmap" => (self.services.osd.epoch().0 as u64, self.services.osd.oldest().0 as u64),
-            "monmap" => (self.services.mon.map.epoch.0 as u64, 1),
-            "mgrmap" => (manager::epoch(&self.services.mon).0 as u64, 1),
-            what if log_service::followed(what).is_some() => (self.services.log.newest(), 1),
-            what if files::is_fs_map(what) => (self.services.fs.map().epoch.0 as u64, 1),
-            _ => (1, 1),
-        }
-    }
+#[derive(Default)]
+pub struct Publisher {
+    subscribers: BTreeMap<ConnId, Subscriber>,
+    /// The sessions of OSDs that may be missing a map.
+    pacer: Pacer,
+}
 
-    pub(super) fn on_subscribe(
+impl Publisher {
+    pub fn subscribe(
         &mut self,
-        now: Now,
+        cx: &mut Context,
+        barriers: &mut Barriers,
         conn: ConnId,
-        wanted: messages::Subscribe,
-        fx: &mut Fx,
+        request: Subscribe,
     ) {
-        if wanted.what.iter().any(|(what, item)| reads::asks_for_newest(what, *item)) {
-            self.hold_subscriptions(now, conn);
+        let Some(session) = cx.sessions.get(&conn) else { return };
+        let subscriber = self.subscribers.entry(conn).or_default();
+        if !cx.leads() && request.what.iter().any(|(what, item)| asks_for_newest(what, *item)) {
+            subscriber.barrier = barriers.begin();
+            barriers.hold(cx.now.mono, subscriber.barrier, conn, Read::Subscriptions);
         }
-        let Some(session) = self.sessions.get_mut(conn) else { return };
-        session.hostname = wanted.hostname;
+        subscriber.hostname = request.hostname;
         let mut begins_log = false;
-        for (what, mut item) in wanted.what {
-            if !session.may_subscribe(&what) {
-                continue;
-            }
-            if log_service::followed(&what).is_some() {
-                // Who does not say from where on follows from now on.
-                if item.start == 0 {
-                    item.start = self.services.log.newest() + 1;
-                    begins_log = true;
+        for (what, mut item) in request.what {
+            // A session follows the log at one level, and one file system: the last that it asked for.
+            match what.as_str() {
+                what if !session.may_subscribe(what) => continue,
+                what if log_service::followed(what).is_some() => {
+                    if item.start == 0 {
+                        item.start = cx.services.log.newest() + 1;
+                        begins_log = true;
+                    }
+                    subscriber.items.retain(|old, _| log_service::followed(old).is_none());
                 }
-                // A session follows the log at one level, the last that it asked for.
-                session.subscriptions.retain(|other, _| log_service::followed(other).is_none());
-                session.subscriptions.insert(what, item);
-            } else if files::is_fs_map(&what) {
-                // A session follows one file system, the last that it asked for.
-                let is_replaced =
-                    |old: &str| old.starts_with("mdsmap") && what.starts_with("mdsmap");
-                session.subscriptions.retain(|old, _| !is_replaced(old));
-                session.subscriptions.insert(what, item);
-            } else if matches!(what.as_str(), "osdmap" | "monmap" | "config" | "mgrmap") {
-                if what == "osdmap" {
-                    session.maps_until = now.mono + MAPS_FOLLOW;
+                what if is_fs_map(what) && what.starts_with("mdsmap") => {
+                    subscriber.items.retain(|old, _| !old.starts_with("mdsmap"));
                 }
-                session.subscriptions.insert(what, item);
+                "osdmap" => subscriber.osd_maps_until = cx.now.mono + OSD_MAPS_PERIOD,
+                "monmap" | "config" | "mgrmap" => {}
+                what if is_fs_map(what) => {}
+                _ => continue,
             }
+            subscriber.items.insert(what, item);
         }
         if begins_log {
             // The client learns its position, and continues from there if it changes monitors before the first line.
-            self.send_log(now, conn, Vec::new(), fx);
+            cx.send(conn, log_message(&cx.services, Vec::new()));
         }
-        self.publish_to(now, conn, fx);
+        self.publish_to(cx, barriers, conn);
     }
 
-    /// Sends one peer what it follows and lacks.
-    pub(super) fn publish_to(&mut self, now: Now, conn: ConnId, fx: &mut Fx) {
-        let Some(session) = self.sessions.get_mut(conn) else { return };
-        if !self.barriers.has_passed(session.barrier) {
-            return;
+    pub fn on_session_closed(&mut self, conn: ConnId) {
+        self.subscribers.remove(&conn);
+    }
+
+    /// Sends every subscriber what has been committed.
+    pub fn publish(&mut self, cx: &mut Context, barriers: &Barriers) {
+        for conn in self.subscribers.keys().copied().collect::<Vec<_>>() {
+            self.publish_to(cx, barriers, conn);
         }
-        let subscriptions = std::mem::take(&mut session.subscriptions);
-        let maps_follow = now.mono < session.maps_until;
-        let is_osd = session.osd().is_some();
-        let mut keep = BTreeMap::new();
-        // Clients leave a monitor at the first MonMap without it, and miss the answers that are on their way.
-        let is_removed = self.services.mon.map.rank_of(&self.services.mon.name).is_none();
-        for (what, mut item) in subscriptions {
-            let newest = self.versions(&what).0;
-            let is_late = what == "monmap" && is_removed;
-            if what != "config" && item.start > newest || is_late {
-                keep.insert(what, item);
-                continue;
+        self.send_osd_maps(cx);
+    }
+
+    pub fn publish_to(&mut self, cx: &mut Context, barriers: &Barriers, conn: ConnId) {
+        for message in self.updates(cx, barriers, conn) {
+            cx.send(conn, message);
+        }
+    }
+
+    /// Sends OSDMaps to as many OSDs as the rate allows.
+    pub fn send_osd_maps(&mut self, cx: &mut Context) {
+        while let Some(conn) = self.pacer.next(cx.now.mono) {
+            let subscriber = self.subscribers.get_mut(&conn);
+            let Some(item) = subscriber.and_then(|s| s.items.get_mut("osdmap")) else { continue };
+            let start = Epoch(item.start as u32);
+            item.start = item.start.max(cx.services.osd.next_epoch().0.into());
+            for message in cx.services.osd.messages_from(start) {
+                let bytes = (message.front.len() + MESSAGE_BYTES) as f64;
+                self.pacer.pay(cx.now.mono, Duration::from_secs_f64(bytes / BYTES_PER_SECOND));
+                cx.send(conn, message);
             }
-            if files::is_fs_map(&what) {
-                let rest = self.publish_fs_map(now, conn, (&what, item), fx);
-                keep.extend(rest.map(|item| (what, item)));
-                continue;
-            }
-            if what == "osdmap" && is_osd && !item.once {
-                self.spread.add(conn);
-                keep.insert(what, item);
-                continue;
-            }
-            match what.as_str() {
-                "osdmap" => {
-                    for message in self.services.osd.messages_from(Epoch(item.start as u32)) {
-                        self.send(now, conn, message, fx);
-                    }
+        }
+    }
+
+    pub fn next_deadline(&self) -> Instant {
+        self.pacer.next_deadline()
+    }
+
+    /// The newest OSDMap that a session has, if it subscribes to them.
+    pub fn osd_map_epoch(&self, conn: ConnId) -> Option<Epoch> {
+        let item = self.subscribers.get(&conn)?.items.get("osdmap")?;
+        Some(Epoch(item.start.saturating_sub(1) as u32))
+    }
+
+    /// The sessions that wait for maps without which they cannot reach their daemons.
+    pub fn map_subscribers(&self) -> impl Iterator<Item = ConnId> {
+        let is_map = |what: &String| what == "osdmap" || what.starts_with("mdsmap");
+        self.subscribers
+            .iter()
+            .filter(move |(_, s)| s.items.keys().any(is_map))
+            .map(|(conn, _)| *conn)
+    }
+
+    /// Returns what a session is missing, and advances its subscriptions.
+    fn updates(&mut self, cx: &mut Context, barriers: &Barriers, conn: ConnId) -> Vec<Message> {
+        let (services, mut messages) = (&mut cx.services, Vec::new());
+        let subscriber = self.subscribers.get_mut(&conn).filter(|s| barriers.has_passed(s.barrier));
+        let Some((subscriber, session)) = subscriber.zip(cx.sessions.get(&conn)) else {
+            return messages;
+        };
+        // Clients leave a monitor at the first MonMap without it, and would miss the replies in flight.
+        let is_removed = services.mon.map.rank_of(&services.mon.name).is_none();
+        for (what, mut item) in std::mem::take(&mut subscriber.items) {
+            let newest = versions(services, &what).0;
+            let is_due = what == "config" || item.start <= newest;
+            let sent = match what.as_str() {
+                what if !is_due || what == "monmap" && is_removed => None,
+                what if is_fs_map(what) => files::map_update(services, session, what, item.start)
+                    .map(|(epoch, message)| {
+                        messages.push(message);
+                        epoch.0.into()
+                    }),
+                "osdmap" if session.osd().is_some() && !item.once => {
+                    self.pacer.add(conn);
+                    None
                 }
-                "monmap" => self.send_monmap(now, conn, fx),
-                "mgrmap" => {
-                    let map = manager::map(&self.services.mon);
-                    self.send(now, conn, messages::MgrMapUpdate { map }.into_message(0), fx);
+                what => {
+                    messages.extend(subscriber.update(services, session, what, item.start));
+                    Some(newest)
                 }
-                what => match log_service::followed(what) {
-                    Some(level) => {
-                        let lines = self.services.log.since(item.start, level);
-                        if !lines.is_empty() {
-                            self.send_log(now, conn, lines, fx);
-                        }
-                    }
-                    None => self.send_config(now, conn, fx),
-                },
-            }
-            if !item.once || what == "osdmap" && maps_follow {
-                item.start = newest + 1;
-                keep.insert(what, item);
+            };
+            item.start = sent.map_or(item.start, |version| version + 1);
+            let continues = what == "osdmap" && cx.now.mono < subscriber.osd_maps_until;
+            if sent.is_none() || !item.once || continues {
+                subscriber.items.insert(what, item);
             }
         }
-        if let Some(session) = self.sessions.get_mut(conn) {
-            session.subscriptions = keep;
-        }
+        messages
+    }
+}
+
+impl Subscriber {
+    /// The messages with the versions of `what` from `start` on.
+    fn update(
+        &mut self,
+        services: &mut Services,
+        session: &Session,
+        what: &str,
+        start: u64,
+    ) -> Vec<Message> {
+        let message = match (what, log_service::followed(what)) {
+            ("osdmap", _) => return services.osd.messages_from(Epoch(start as u32)),
+            ("monmap", _) => Some(mon_map_message(services)),
+            ("mgrmap", _) => {
+                Some(messages::MgrMapUpdate { map: manager::map(&services.mon) }.into_message(0))
+            }
+            (_, Some(level)) => {
+                let lines = services.log.since(start, level);
+                (!lines.is_empty()).then(|| log_message(services, lines))
+            }
+            (_, None) => {
+                let (crush, name) = (services.osd.crush(), &session.peer.auth_name);
+                let resolved = services.config.resolve(crush, name, &self.hostname).into_iter();
+                let options: BTreeMap<_, _> = resolved
+                    .map(|(name, (_, value))| (name.to_owned(), value.to_owned()))
+                    .collect();
+                let is_new = self.config_sent.replace(options.clone()).as_ref() != Some(&options);
+                is_new.then(|| messages::ConfigUpdate { options }.into_message(0))
+            }
+        };
+        message.into_iter().collect()
+    }
+}
+
+/// The newest and the oldest version of a map or of the cluster log.
+pub fn versions(services: &Services, what: &str) -> (u64, u64) {
+    match what {
+        "osdmap" => (services.osd.epoch().0.into(), services.osd.oldest().0.into()),
+        "monmap" => (services.mon.map.epoch.0.into(), 1),
+        "mgrmap" => (manager::epoch(&services.mon).0.into(), 1),
+        what if log_service::followed(what).is_some() => (services.log.newest(), 1),
+        what if is_fs_map(what) => (services.fs.map().epoch.0.into(), 1),
+        _ => (1, 1),
+    }
+}
+
+pub fn mon_map_message(services: &Services) -> Message {
+    messages::MonMapUpdate { monmap: services.mon.encoded.clone() }.into_message(0)
+}
+
+fn log_message(services: &Services, entries: Vec<messages::LogEntry>) -> Message {
+    let (version, fsid) = (services.log.newest(), services.mon.map.fsid);
+    messages::Log { version, fsid, entries }.into_message(0)
+}
+
+/// Whether a subscriber takes the first reply for the current state. One that names a version, or follows the cluster
+/// log, gets a stream that can only be late.
+fn asks_for_newest(what: &str, item: SubscribeItem) -> bool {
+    what == "config" || item.start == 0 && log_service::followed(what).is_none()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::context::tests::{context, session, toggle_flag};
+    use super::*;
+    use maps::map_flags::NOOUT;
+    use types::EntityKind;
+
+    fn subscribed(kind: EntityKind, what: &str, once: bool) -> (Context, Publisher, ConnId) {
+        let (mut cx, mut publisher) = (context(), Publisher::default());
+        let conn = session(&mut cx, 1, kind);
+        let what = [(what.to_owned(), SubscribeItem { start: 0, once })].into();
+        let request = Subscribe { what, hostname: String::new() };
+        publisher.subscribe(&mut cx, &mut Barriers::default(), conn, request);
+        (cx, publisher, conn)
     }
 
-    /// Sends lines of the cluster log, with the number of the newest one.
-    fn send_log(&mut self, now: Now, conn: ConnId, entries: Vec<messages::LogEntry>, fx: &mut Fx) {
-        let (version, fsid) = (self.services.log.newest(), self.services.mon.map.fsid);
-        self.send(now, conn, messages::Log { version, fsid, entries }.into_message(0), fx);
+    #[test]
+    fn a_client_that_asks_for_one_map_gets_those_of_a_period() {
+        let (mut cx, mut publisher, conn) = subscribed(EntityKind::Client, "osdmap", true);
+        let counts = [1, 31, 32].map(|seconds| {
+            cx.now.mono = Instant::ZERO + Duration::from_secs(seconds);
+            assert!(publisher.updates(&mut cx, &Barriers::default(), conn).is_empty());
+            toggle_flag(&mut cx, NOOUT);
+            publisher.updates(&mut cx, &Barriers::default(), conn).len()
+        });
+        assert_eq!(counts, [1, 1, 0]);
     }
 
-    /// Sends the peer's options unless they are what was sent last.
-    fn send_config(&mut self, now: Now, conn: ConnId, fx: &mut Fx) {
-        let Some(session) = self.sessions.get_mut(conn) else { return };
-        let options: BTreeMap<String, String> = self
-            .services
-            .config
-            .resolve(self.services.osd.crush(), &session.peer.auth_name, &session.hostname)
-            .into_iter()
-            .map(|(name, (_, value))| (name.to_owned(), value.to_owned()))
-            .collect();
-        if session.config_sent.as_ref() == Some(&options) {
-            return;
-        }
-        session.config_sent = Some(options.clone());
-        self.send(now, conn, messages::ConfigUpdate { options }.into_message(0), fx);
+    #[test]
+    fn an_osd_gets_its_maps_through_the_pacer() {
+        let (mut cx, mut publisher, conn) = subscribed(EntityKind::Osd, "osdmap", false);
+        assert_eq!(publisher.osd_map_epoch(conn), Some(Epoch(0)));
+        publisher.send_osd_maps(&mut cx);
+        assert_eq!(publisher.osd_map_epoch(conn), Some(cx.services.osd.epoch()));
+        publisher.on_session_closed(conn);
+        assert_eq!(publisher.map_subscribers().count(), 0);
     }
 
-    /// Sends every follower what the last entry brought.
-    pub(super) fn publish(&mut self, now: Now, fx: &mut Fx) {
-        self.config_version = self.services.config.version;
-        let conns: Vec<ConnId> = self.sessions.keys().copied().collect();
-        for conn in conns {
-            self.publish_to(now, conn, fx);
-        }
-        self.spread_maps(now, fx);
+    #[test]
+    fn an_unchanged_configuration_is_not_sent_again() {
+        let (mut cx, mut publisher, conn) = subscribed(EntityKind::Client, "config", false);
+        assert!(publisher.updates(&mut cx, &Barriers::default(), conn).is_empty());
     }
 }

@@ -1,7 +1,7 @@
-//! Statistics of this monitor's OSDs, on their way to the leader of a quorum.
+//! The statistics of this monitor's OSDs, which it forwards to the leader of a quorum.
 //!
-//! OSDs repeat only what changes, so all of it is kept for the next leader. It is passed on at a bounded rate: a million
-//! PGs at once take a leader longer than its lease lasts, and then the next one. What waits is replaced by what is newer.
+//! OSDs report only changes, so everything is kept for the next leader. It is forwarded at a bounded rate, because a million
+//! PGs at once would take a leader longer than its lease lasts. A newer report replaces one that waits.
 
 use super::pacer::Pacer;
 use messenger::messages::image_stats::ImageStats;

@@ -1,66 +1,52 @@
 //! Replies to clients that ask how much space the cluster or its pools use.
 
-use super::{Fx, Monitor};
+use crate::services::Services;
+use messenger::Message;
 use messenger::messages::{self, TypedMessage};
-use types::node::ConnId;
-use types::time::Now;
+use types::DecodeError;
 
-impl Monitor {
-    pub(super) fn on_statfs(
-        &mut self,
-        now: Now,
-        conn: ConnId,
-        q: messages::Statfs,
-        tid: u64,
-        fx: &mut Fx,
-    ) {
-        let space = self.services.stats.space();
-        let sum = self.services.stats.sum(self.services.osd.map(), q.pool);
-        let mut reply = messages::StatfsReply {
-            fsid: self.services.mon.map.fsid,
-            version: self.services.stats.version,
-            kb: space.total >> 10,
-            kb_used: space.used >> 10,
-            kb_avail: space.available >> 10,
-            num_objects: sum.counts.num_objects.max(0) as u64,
-        };
-        if let Some(pool) = q.pool {
-            let rate = self.services.osd.map().pool(pool).map_or(1.0, |p| p.raw_used_rate());
-            reply.kb_used = (sum.raw() as f64 / rate) as u64 >> 10;
-            reply.kb_avail = crate::health::pool_available(&self.services, pool) >> 10;
-            reply.kb = reply.kb_used + reply.kb_avail;
-        }
-        self.send(now, conn, reply.into_message(tid), fx);
+pub fn statfs(services: &Services, msg: &Message) -> Result<Message, DecodeError> {
+    let q = messages::Statfs::from_message(msg)?;
+    let space = services.stats.space();
+    let sum = services.stats.sum(services.osd.map(), q.pool);
+    let mut reply = messages::StatfsReply {
+        fsid: services.mon.map.fsid,
+        version: services.stats.version,
+        kb: space.total >> 10,
+        kb_used: space.used >> 10,
+        kb_avail: space.available >> 10,
+        num_objects: sum.counts.num_objects.max(0) as u64,
+    };
+    if let Some(pool) = q.pool {
+        let rate = services.osd.map().pool(pool).map_or(1.0, |p| p.raw_used_rate());
+        reply.kb_used = (sum.raw() as f64 / rate) as u64 >> 10;
+        reply.kb_avail = crate::health::pool_available(services, pool) >> 10;
+        reply.kb = reply.kb_used + reply.kb_avail;
     }
+    Ok(reply.into_message(msg.tid))
+}
 
-    pub(super) fn on_pool_stats(
-        &mut self,
-        now: Now,
-        conn: ConnId,
-        query: messages::GetPoolStats,
-        tid: u64,
-        fx: &mut Fx,
-    ) {
-        let map = self.services.osd.map().clone();
-        let stats = query
-            .pools
-            .into_iter()
-            .filter_map(|name| {
-                let pool = map.pool_id(&name)?;
-                let sum = self.services.stats.sum(&map, Some(pool));
-                let mut stat = messages::PoolStat { sum: sum.counts, ..Default::default() };
-                stat.sum.num_object_copies = sum.counts.num_objects * map.pools[&pool].size as i64;
-                stat.log_size = sum.log_entries as i64;
-                stat.ondisk_log_size = sum.log_entries as i64;
-                stat.up = sum.up as i32;
-                stat.acting = sum.acting as i32;
-                stat.store.allocated = sum.raw() as i64;
-                stat.store.data_stored = sum.bytes_raw as i64;
-                stat.num_store_stats = map.up_osd_count() as i32;
-                Some((name, stat))
-            })
-            .collect();
-        let reply = messages::PoolStatsReply { fsid: map.fsid, stats, per_pool: true };
-        self.send(now, conn, reply.into_message(tid), fx);
-    }
+pub fn pool_stats(services: &Services, msg: &Message) -> Result<Message, DecodeError> {
+    let query = messages::GetPoolStats::from_message(msg)?;
+    let map = services.osd.map();
+    let stats = query
+        .pools
+        .into_iter()
+        .filter_map(|name| {
+            let pool = map.pool_id(&name)?;
+            let sum = services.stats.sum(map, Some(pool));
+            let mut stat = messages::PoolStat { sum: sum.counts, ..Default::default() };
+            stat.sum.num_object_copies = sum.counts.num_objects * map.pools[&pool].size as i64;
+            stat.log_size = sum.log_entries as i64;
+            stat.ondisk_log_size = sum.log_entries as i64;
+            stat.up = sum.up as i32;
+            stat.acting = sum.acting as i32;
+            stat.store.allocated = sum.raw() as i64;
+            stat.store.data_stored = sum.bytes_raw as i64;
+            stat.num_store_stats = map.up_osd_count() as i32;
+            Some((name, stat))
+        })
+        .collect();
+    let reply = messages::PoolStatsReply { fsid: map.fsid, stats, per_pool: true };
+    Ok(reply.into_message(msg.tid))
 }

@@ -1,0 +1,99 @@
+//! What a monitor starts from: its configuration, and the services as its store has them.
+
+use crate::auth_service::{AuthConfig, AuthService};
+use crate::autoscaler::Autoscaler;
+use crate::balancer::Balancer;
+use crate::clock_jumps::ClockJumps;
+use crate::config_service::ConfigService;
+use crate::crashes::Crashes;
+use crate::fs_service::FsService;
+use crate::health_log::HealthLog;
+use crate::health_mutes::Mutes;
+use crate::kv::KvMap;
+use crate::log_service::LogService;
+use crate::mon_service::MonService;
+use crate::osd_service::{OsdService, OsdStoreError};
+use crate::pg_stats::PgStats;
+use crate::quorum::catch_up::CatchUp;
+use crate::services::Services;
+use crate::snap_purge::SnapPurge;
+use rand_chacha::ChaCha12Rng;
+use rand_chacha::rand_core::RngCore;
+use std::collections::BTreeMap;
+use types::{DecodeError, EntityAddrVec};
+
+/// What a monitor is started with.
+#[derive(Debug, Clone)]
+pub struct Config {
+    pub name: String,
+    /// Where it listens. If the MonMap has another msgr2 address, the monitor moves ([`crate::addresses`]).
+    pub addrs: EntityAddrVec,
+    pub auth: AuthConfig,
+    /// Name of the machine, for `node ls`; empty if unknown.
+    pub hostname: String,
+    /// Options from the configuration file, by name. Central ones override them.
+    pub options: BTreeMap<String, String>,
+}
+
+/// Why a monitor cannot start.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum StartError {
+    /// The store was not made by `mkfs`.
+    NoMonMap,
+    OsdMap(OsdStoreError),
+    Decode(DecodeError),
+    /// The MonMap does not name this monitor.
+    NotInMonMap {
+        name: String,
+    },
+}
+impl std::fmt::Display for StartError {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::NoMonMap => write!(f, "the store holds no MonMap; has mkfs run?"),
+            Self::OsdMap(e) => e.fmt(f),
+            Self::Decode(e) => write!(f, "monitor store: {e}"),
+            Self::NotInMonMap { name } => write!(f, "the MonMap does not name mon.{name}"),
+        }
+    }
+}
+impl std::error::Error for StartError {}
+
+pub fn load_services(
+    config: &Config,
+    store: &KvMap,
+    rng: &mut ChaCha12Rng,
+) -> Result<Services, StartError> {
+    let mut mon = MonService::load(store, &config.name, types::UTime::default())
+        .map_err(StartError::Decode)?
+        .ok_or(StartError::NoMonMap)?;
+    mon.hostname = config.hostname.clone();
+    if mon.map.rank_of(&config.name).is_none() {
+        return Err(StartError::NotInMonMap { name: config.name.clone() });
+    }
+    let mut auth_seed = [0; 32];
+    rng.fill_bytes(&mut auth_seed);
+    let auth = AuthService::load(config.auth.clone(), store, &config.name, auth_seed);
+    let mut services = Services {
+        osd: OsdService::load(store).map_err(StartError::OsdMap)?,
+        fs: FsService::load(store).map_err(StartError::Decode)?,
+        catch_up: CatchUp::load(store),
+        clock: ClockJumps::load(store, &mon.term.leader).map_err(StartError::Decode)?,
+        mon,
+        auth: auth.map_err(StartError::Decode)?,
+        config: ConfigService::load(store, &config.name, &config.options),
+        log: LogService::load(store),
+        health_log: HealthLog::load(store),
+        mutes: Mutes::load(store),
+        crashes: Crashes::load(store),
+        stats: PgStats::load(store),
+        service_map: Default::default(),
+        snap_purge: SnapPurge::default(),
+        balancer: Balancer::default(),
+        autoscaler: Autoscaler::load(store),
+        scrub_orders: Default::default(),
+        orders: Vec::new(),
+    };
+    services.obey_configuration();
+    Ok(services)
+}
