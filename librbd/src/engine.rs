@@ -13,11 +13,11 @@
 
 use crate::completion::Completion;
 use crate::error::{self, Errno, Result};
-use crate::executor::Executor;
 use crate::fork::Process;
 use crate::image::OpenImage;
 use crate::notification::Notification;
 use client::{ClientConfig, LocalCluster};
+use executor::Executor;
 use runtime::allocator::reuse_blocks;
 use runtime::clock::Clock;
 use runtime::rdma::RdmaConfig;
@@ -196,7 +196,7 @@ impl Engine {
         let core = self.lock()?;
         let (local, result) = (core.local()?, Arc::new(Mutex::new(None)));
         let (own, slot) = (local.clone(), result.clone());
-        local.executor.spawn(async move {
+        local.executor.start((), async move {
             let result = work(&own).await;
             *slot.lock().unwrap_or_else(PoisonError::into_inner) = Some(result);
             own.has_news.set(true);
@@ -222,7 +222,7 @@ impl Engine {
         let queue_depth = notification.and_then(|notification| notification.on_submit());
         local.in_flight.update(|count| count + 1);
         local.in_background.update(|count| count + usize::from(in_background));
-        local.executor.spawn(async move {
+        local.executor.start((), async move {
             completion.finish(work(&own).await);
             own.on_finished(Delivery { completion, notification: own_notification }, in_background);
         });
@@ -434,7 +434,7 @@ impl Engine {
     pub fn shut_down(&self) {
         let Ok(mut core) = self.lock() else { return };
         if let Some(local) = core.local.take() {
-            local.executor.clear();
+            local.executor.cancel(|()| true);
         }
         let thread = core.thread.take();
         drop(core);

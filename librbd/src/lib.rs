@@ -17,7 +17,6 @@
 mod completion;
 mod engine;
 mod error;
-mod executor;
 mod exports;
 mod ffi;
 mod fork;

@@ -1,25 +1,23 @@
-//! Runs what is written for a [`Cluster`] without one: questions come out, answers go in.
+//! Runs an `async fn` over a [`Cluster`] as a state machine: requests come out and replies go in, with no I/O.
 
-use crate::Cluster;
+use executor::{Calls, Executor, Pending};
+use objecter::cluster::Cluster;
 use objecter::{Completion, Failure, Heard, Request, WatchId};
-use std::cell::RefCell;
-use std::collections::BTreeMap;
-use std::pin::Pin;
+use std::cell::{Cell, RefCell};
 use std::rc::Rc;
-use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 use types::UTime;
 
-/// Which answer belongs to which question.
+/// Matches an [`Answer`] with its [`Question`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Asked(u64);
 
 #[derive(Debug, Clone)]
 pub enum Question {
     Request(Request),
-    /// To be answered when the watch hears something.
+    /// Answered with the next event of the watch.
     Heard(WatchId),
-    /// To be answered with [`Answer::Woken`] after this time.
+    /// Answered with [`Answer::Woken`] after this time.
     Sleep(Duration),
 }
 
@@ -30,105 +28,61 @@ pub enum Answer {
     Woken,
 }
 
-/// An `async fn` as a state machine: its states are the places where it waits.
+/// An `async fn` as a state machine, whose states are its await points.
 pub struct Procedure<T> {
-    future: Pin<Box<dyn Future<Output = T>>>,
-    desk: Desk,
+    executor: Executor,
+    output: Rc<Cell<Option<T>>>,
+    cluster: Port,
 }
 
 impl<T> Procedure<T> {
-    /// `seed` is where its random numbers come from. Nothing runs before [`Procedure::step`].
-    pub fn new<F: Future<Output = T> + 'static>(seed: u64, make: impl FnOnce(Desk) -> F) -> Self {
-        let desk = Desk(Rc::new(RefCell::new(Papers { random: seed, ..Papers::default() })));
-        Self { future: Box::pin(make(desk.clone())), desk }
+    /// `seed` determines its random numbers. Nothing runs before [`Procedure::step`].
+    pub fn new<F: Future<Output = T> + 'static>(seed: u64, make: impl FnOnce(Port) -> F) -> Self {
+        let cluster = Port(Rc::new(RefCell::new(State { random: seed, ..State::default() })));
+        let executor = Executor::default();
+        Self { output: executor.spawn_with_output((), make(cluster.clone())), executor, cluster }
     }
 
-    /// Goes on with `answers` until there is nothing to do without others. Its result is returned once; after
-    /// that there are no more steps.
+    /// Delivers `answers`, and runs until the function has to wait. Its result is returned once.
     pub fn step(
         &mut self,
         now: UTime,
         answers: impl IntoIterator<Item = (Asked, Answer)>,
         questions: &mut Vec<(Asked, Question)>,
     ) -> Option<T> {
-        let mut wakers = Vec::new();
-        {
-            let mut papers = self.desk.0.borrow_mut();
-            papers.now = now;
-            for (asked, answer) in answers {
-                // A future that was dropped has left no place for its answer.
-                if let Some(place) = papers.places.get_mut(&asked) {
-                    place.answer = Some(answer);
-                    wakers.extend(place.waker.take());
-                }
-            }
+        let state = &self.cluster.0;
+        state.borrow_mut().now = now;
+        for (Asked(token), answer) in answers {
+            state.borrow().calls.reply(token, answer);
         }
-        wakers.into_iter().for_each(Waker::wake);
-        let polled = self.future.as_mut().poll(&mut Context::from_waker(Waker::noop()));
-        questions.append(&mut self.desk.0.borrow_mut().questions);
-        match polled {
-            Poll::Ready(result) => Some(result),
-            Poll::Pending => None,
-        }
+        self.executor.run();
+        questions.append(&mut state.borrow_mut().questions);
+        self.output.take()
     }
 }
 
 /// The [`Cluster`] of a [`Procedure`].
 #[derive(Clone)]
-pub struct Desk(Rc<RefCell<Papers>>);
+pub struct Port(Rc<RefCell<State>>);
 
 #[derive(Default)]
-struct Papers {
-    next: u64,
+struct State {
     now: UTime,
     random: u64,
     questions: Vec<(Asked, Question)>,
-    places: BTreeMap<Asked, Place>,
+    calls: Calls<Answer>,
 }
 
-#[derive(Default)]
-struct Place {
-    answer: Option<Answer>,
-    waker: Option<Waker>,
-}
-
-/// Waits for one answer; dropped before, it leaves nothing behind.
-struct Waiting {
-    desk: Desk,
-    asked: Asked,
-}
-impl Future for Waiting {
-    type Output = Answer;
-    fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Answer> {
-        let mut papers = self.desk.0.borrow_mut();
-        let place = papers.places.entry(self.asked).or_default();
-        match place.answer.take() {
-            Some(answer) => Poll::Ready(answer),
-            None => {
-                place.waker = Some(context.waker().clone());
-                Poll::Pending
-            }
-        }
-    }
-}
-impl Drop for Waiting {
-    fn drop(&mut self) {
-        self.desk.0.borrow_mut().places.remove(&self.asked);
+impl Port {
+    fn ask(&self, question: Question) -> Pending<Answer> {
+        let mut state = self.0.borrow_mut();
+        let pending = state.calls.begin();
+        state.questions.push((Asked(pending.token()), question));
+        pending
     }
 }
 
-impl Desk {
-    fn ask(&self, question: Question) -> Waiting {
-        let mut papers = self.0.borrow_mut();
-        let asked = Asked(papers.next);
-        papers.next += 1;
-        papers.questions.push((asked, question));
-        papers.places.insert(asked, Place::default());
-        Waiting { desk: self.clone(), asked }
-    }
-}
-
-impl Cluster for Desk {
+impl Cluster for Port {
     async fn request(&self, request: Request) -> Result<Completion, Failure> {
         match self.ask(Question::Request(request)).await {
             Answer::Request(answer) => answer,
@@ -153,9 +107,9 @@ impl Cluster for Desk {
 
     /// SplitMix64.
     fn random(&self) -> u64 {
-        let mut papers = self.0.borrow_mut();
-        papers.random = papers.random.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut z = papers.random;
+        let mut state = self.0.borrow_mut();
+        state.random = state.random.wrapping_add(0x9e37_79b9_7f4a_7c15);
+        let mut z = state.random;
         z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
         z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
         z ^ (z >> 31)
@@ -168,9 +122,9 @@ mod tests {
     use types::Epoch;
 
     #[test]
-    fn answers_go_to_those_who_asked() {
-        let both = |desk: Desk| async move {
-            let (first, second) = (desk.clone(), desk);
+    fn each_reply_reaches_its_request() {
+        let both = |port: Port| async move {
+            let (first, second) = (port.clone(), port);
             let pools = first.request(Request::Pools);
             second.sleep(Duration::from_secs(1)).await;
             (pools.await.is_err(), second.request(Request::Connect).await.is_ok())

@@ -1,7 +1,7 @@
 //! Refusals and ways back: a small store of names answers, and fails where a test says.
 
 use crate::create::{Options, create};
-use crate::procedure::Desk;
+use crate::procedure::Port;
 use crate::{Answer, At, Error, ImageRef, Pool, Procedure, Question, features, open};
 use crate::{resize, snapshot, trash};
 use messenger::messages::Outcome;
@@ -196,9 +196,9 @@ impl Store {
 
     fn run<T, F: Future<Output = T> + 'static>(
         &mut self,
-        work: impl FnOnce(Pool<Desk>) -> F + 'static,
+        work: impl FnOnce(Pool<Port>) -> F + 'static,
     ) -> T {
-        let mut procedure = Procedure::new(1, |desk| work(Pool::new(desk, PoolId(1), "")));
+        let mut procedure = Procedure::new(1, |port| work(Pool::new(port, PoolId(1), "")));
         let mut answers = Vec::new();
         loop {
             let mut questions = Vec::new();
@@ -220,7 +220,7 @@ impl Store {
 
 #[test]
 fn what_was_made_before_a_failure_is_removed() {
-    let make = |pool: Pool<Desk>| async move { create(&pool, "new", &Options::new(SIZE)).await };
+    let make = |pool: Pool<Port>| async move { create(&pool, "new", &Options::new(SIZE)).await };
     let mut store = Store::new();
     store.run(make).unwrap();
     let made = store.there.len() - Store::new().there.len();
@@ -265,7 +265,7 @@ fn options_that_do_not_fit_are_refused() {
 #[test]
 fn images_in_use_are_not_removed() {
     let remove =
-        |pool: Pool<Desk>| async move { trash::remove_image(&pool, "there", &|_, _| ()).await };
+        |pool: Pool<Port>| async move { trash::remove_image(&pool, "there", &|_, _| ()).await };
     let mut store = Store { watchers: 2, ..Store::new() };
     assert_eq!(store.run(remove), Err(Error::HasWatchers(2)));
     let mut other = Store { snapshots: vec![5, 4], ..Store::new() };
@@ -276,7 +276,7 @@ fn images_in_use_are_not_removed() {
 #[test]
 fn a_shrink_has_to_be_wanted() {
     let shrink = |may| {
-        move |pool: Pool<Desk>| async move {
+        move |pool: Pool<Port>| async move {
             let image = open(&pool, ImageRef::Name("there"), At::Head).await.unwrap();
             resize::resize(&image, 1 << 20, may, &|_, _| ()).await
         }
@@ -292,7 +292,7 @@ fn a_shrink_has_to_be_wanted() {
 
 #[test]
 fn an_id_that_is_not_used_is_given_back() {
-    let take = |pool: Pool<Desk>| async move {
+    let take = |pool: Pool<Port>| async move {
         let image = open(&pool, ImageRef::Name("there"), At::Head).await.unwrap();
         snapshot::create(&image, "new").await
     };

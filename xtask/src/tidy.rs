@@ -12,6 +12,7 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("runtime/gf256", &[]),
     ("erasure", &["gf256"]),
     ("types", &["crc32c"]),
+    ("executor", &["types"]),
     ("crush", &["types"]),
     ("maps", &["types", "crush"]),
     ("messenger/schema", &[]),
@@ -19,10 +20,10 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("seastore", &["types"]),
     ("rbd/format", &["types"]),
     ("osd/classes", &["types", "rbd-format"]),
-    ("osd", &["types", "erasure", "maps", "messenger", "seastore", "classes"]),
+    ("osd", &["types", "executor", "erasure", "maps", "messenger", "seastore", "classes"]),
     ("mon", &["types", "erasure", "crush", "maps", "messenger"]),
     ("client/objecter", &["types", "maps", "messenger"]),
-    ("rbd", &["types", "rbd-format", "messenger", "objecter"]),
+    ("rbd", &["types", "executor", "rbd-format", "messenger", "objecter"]),
     (
         "sim",
         &[
@@ -40,7 +41,7 @@ const LAYERS: &[(&str, &[&str])] = &[
     ),
     ("runtime", &["types"]),
     ("serve", &["client", "rbd", "runtime", "types"]),
-    ("librbd", &["types", "messenger", "objecter", "client", "rbd", "runtime"]),
+    ("librbd", &["types", "executor", "messenger", "objecter", "client", "rbd", "runtime"]),
     ("client", &["types", "maps", "messenger", "objecter", "runtime"]),
 ];
 /// Libraries that core crates must not have.
@@ -48,6 +49,7 @@ const DRIVERS: &[&str] = &["tokio", "glommio", "io-uring", "libc", "redb", "rtrb
 const CORE: &[&str] = &[
     "erasure",
     "types",
+    "executor",
     "crush",
     "maps",
     "messenger",

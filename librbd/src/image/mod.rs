@@ -77,7 +77,7 @@ impl Image {
                 other => other.into(),
             })?;
             let (attended, settings) = (disk.clone(), Settings::clone(&disk.settings()));
-            local.executor.spawn(async move { attended.attend().await });
+            local.executor.start((), async move { attended.attend().await });
             let image = OpenImage {
                 disk,
                 cluster: local.cluster.clone(),

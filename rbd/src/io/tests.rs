@@ -2,7 +2,7 @@
 //! test lets it.
 
 use super::*;
-use crate::procedure::Desk;
+use crate::procedure::Port;
 use crate::{Answer, Asked, Procedure, Question};
 use bytes::Bytes;
 use futures_util::future::{Either, select};
@@ -289,11 +289,11 @@ impl<T: 'static> World<T> {
     /// `work` runs beside [`Disk::attend`].
     fn new<F: Future<Output = T> + 'static>(
         store: Store,
-        work: impl FnOnce(Disk<Desk>) -> F + 'static,
+        work: impl FnOnce(Disk<Port>) -> F + 'static,
     ) -> Self {
-        let begin = |desk: Desk| async move {
+        let begin = |port: Port| async move {
             let disk =
-                Disk::open(&Pool::new(desk, PoolId(1), ""), ImageRef::Id("id")).await.unwrap();
+                Disk::open(&Pool::new(port, PoolId(1), ""), ImageRef::Id("id")).await.unwrap();
             let attended = disk.clone();
             let attend = pin!(async move {
                 attended.attend().await;

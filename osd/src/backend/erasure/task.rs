@@ -7,6 +7,8 @@
 
 use crate::context::{Context, OnDurable, ReadTarget, Step};
 use crate::scheduler::Class;
+pub use executor::Token;
+use executor::{Calls, Executor};
 use messenger::messages::peer::chunks::{ChunkMessage, Reply, Request, RequestId};
 use seastore::{Miss, ReadData, ReadError, Transaction};
 use std::cell::{Cell, RefCell};
@@ -15,14 +17,9 @@ use std::future::poll_fn;
 use std::ops::Range;
 use std::pin::{Pin, pin};
 use std::rc::Rc;
-use std::task::{self, Poll, Waker};
+use std::task::{self, Poll};
 use std::time::Duration;
-use types::{Epoch, FixedMap, HObject, Instant, OsdId, PgId};
-
-/// Names one call. No call has the token 0.
-pub type Token = u64;
-
-type TaskId = u64;
+use types::{Epoch, HObject, Instant, OsdId, PgId};
 
 type Job = Box<dyn FnOnce(&mut Context<'_>)>;
 
@@ -50,18 +47,6 @@ pub enum Call {
     Run(Token, Job),
 }
 
-enum Slot {
-    /// With the task that has polled it.
-    Waiting(Option<TaskId>),
-    Answered(Answer),
-}
-
-struct Task {
-    /// The PG with whose interval the task ends.
-    pg: Option<PgId>,
-    future: Pin<Box<dyn Future<Output = ()>>>,
-}
-
 /// A request that has no reply yet.
 struct Sent {
     to: OsdId,
@@ -70,54 +55,49 @@ struct Sent {
 }
 
 #[derive(Default)]
-struct Executor {
+struct State {
     now: Instant,
     epoch: Epoch,
-    last_number: u64,
-    tasks: BTreeMap<TaskId, Task>,
-    ready: VecDeque<TaskId>,
-    running: Option<TaskId>,
     calls: VecDeque<Call>,
-    slots: FixedMap<Token, Slot>,
     requests: BTreeMap<Token, Sent>,
     timers: BTreeSet<(Instant, Token)>,
 }
 
 /// The handle by which tasks act, and by which the back end answers them.
 #[derive(Clone, Default)]
-pub struct Io(Rc<RefCell<Executor>>);
+pub struct Io(Rc<Shared>);
+
+#[derive(Default)]
+struct Shared {
+    /// A task's key is the PG with whose interval it ends, and its position in the order of spawning.
+    tasks: Executor<(Option<PgId>, u64)>,
+    answers: Calls<Answer>,
+    state: RefCell<State>,
+}
 
 /// A call that has been made. It completes with the call's answer.
 pub struct Pending {
     io: Io,
-    token: Token,
+    answer: executor::Pending<Answer>,
 }
 
 impl Future for Pending {
     type Output = Answer;
 
-    fn poll(self: Pin<&mut Self>, _: &mut task::Context<'_>) -> Poll<Answer> {
-        let mut executor = self.io.0.borrow_mut();
-        if let Some(Slot::Answered(answer)) = executor.slots.remove(&self.token) {
-            return Poll::Ready(answer);
-        }
-        let waiting = Slot::Waiting(executor.running);
-        executor.slots.insert(self.token, waiting);
-        Poll::Pending
+    fn poll(mut self: Pin<&mut Self>, context: &mut task::Context<'_>) -> Poll<Answer> {
+        Pin::new(&mut self.answer).poll(context)
     }
 }
 
 impl Drop for Pending {
     fn drop(&mut self) {
-        let mut executor = self.io.0.borrow_mut();
-        executor.slots.remove(&self.token);
-        executor.requests.remove(&self.token);
+        self.io.0.state.borrow_mut().requests.remove(&self.token());
     }
 }
 
 impl Pending {
     pub fn token(&self) -> Token {
-        self.token
+        self.answer.token()
     }
 
     pub async fn data(self) -> Result<ReadData, ReadError> {
@@ -132,28 +112,21 @@ impl Pending {
 impl Io {
     /// Starts a task, which ends at the latest with the current interval of `pg`.
     pub fn spawn(&self, pg: Option<PgId>, future: impl Future<Output = ()> + 'static) {
-        let id = self.next_number();
-        let mut executor = self.0.borrow_mut();
-        executor.tasks.insert(id, Task { pg, future: Box::pin(future) });
-        executor.ready.push_back(id);
+        self.0.tasks.spawn((pg, self.next_number()), future);
     }
 
     /// A number that this shard has not used since it started.
     pub fn next_number(&self) -> u64 {
-        let mut executor = self.0.borrow_mut();
-        executor.last_number += 1;
-        executor.last_number
+        self.0.answers.next_token()
     }
 
     pub fn now(&self) -> Instant {
-        self.0.borrow().now
+        self.0.state.borrow().now
     }
 
     /// A call that the caller has answered by other means, under its token.
     pub fn pending(&self) -> Pending {
-        let token = self.next_number();
-        self.0.borrow_mut().slots.insert(token, Slot::Waiting(None));
-        Pending { io: self.clone(), token }
+        Pending { io: self.clone(), answer: self.0.answers.begin() }
     }
 
     /// Runs `job` with the shard's state. Nothing else happens while it runs.
@@ -161,7 +134,7 @@ impl Io {
         let (pending, result) = (self.pending(), Rc::new(Cell::new(None)));
         let out = result.clone();
         let job: Job = Box::new(move |cx| out.set(Some(job(cx))));
-        self.0.borrow_mut().calls.push_back(Call::Run(pending.token, job));
+        self.0.state.borrow_mut().calls.push_back(Call::Run(pending.token(), job));
         pending.await;
         result.take().expect("the job has run")
     }
@@ -183,52 +156,52 @@ impl Io {
 
     fn fetch(&self, cx: &mut Context<'_>, miss: &Miss) -> Pending {
         let pending = self.pending();
-        cx.store.fetch(miss, ReadTarget::Erasure(pending.token), cx.out);
+        cx.store.fetch(miss, ReadTarget::Erasure(pending.token()), cx.out);
         pending
     }
 
     /// Reads a range of a local object as it is now.
     pub fn read(&self, cx: &mut Context<'_>, object: &HObject, range: Range<u64>) -> Pending {
         let pending = self.pending();
-        let (len, target) = (range.end - range.start, ReadTarget::Erasure(pending.token));
+        let (len, target) = (range.end - range.start, ReadTarget::Erasure(pending.token()));
         if let Some(result) = cx.store.read(object, range.start, len, target, cx.out) {
-            self.answer(pending.token, Answer::Read(result));
+            self.answer(pending.token(), Answer::Read(result));
         }
         pending
     }
 
     pub fn submit(&self, cx: &mut Context<'_>, txn: Transaction) -> Pending {
         let pending = self.pending();
-        cx.store.submit(txn, OnDurable::Erasure(pending.token));
+        cx.store.submit(txn, OnDurable::Erasure(pending.token()));
         pending
     }
 
     /// Waits until the scheduler allows a step of background work that moves about `bytes`.
     pub async fn take_turn(&self, class: Class, bytes: u64) {
         let pending = self.pending();
-        let step = Step::Erasure(pending.token);
+        let step = Step::Erasure(pending.token());
         self.with(move |cx| cx.schedule(class, bytes, step)).await;
         pending.await;
     }
 
     pub async fn sleep(&self, duration: Duration) {
         let (pending, until) = (self.pending(), self.now() + duration);
-        self.0.borrow_mut().timers.insert((until, pending.token));
+        self.0.state.borrow_mut().timers.insert((until, pending.token()));
         pending.await;
     }
 
     /// Sends a message to an OSD, which may be this one.
     pub fn send(&self, pg: PgId, to: OsdId, message: ChunkMessage) {
-        self.0.borrow_mut().calls.push_back(Call::Send { pg, to, message });
+        self.0.state.borrow_mut().calls.push_back(Call::Send { pg, to, message });
     }
 
     /// Returns [`Reply::Failed`] if no reply comes in time or the session is lost.
     pub async fn request(&self, pg: PgId, to: OsdId, request: Request) -> Reply {
         let pending = self.pending();
         let timeout = if matches!(request, Request::Get { .. }) { READ_TIMEOUT } else { TIMEOUT };
-        let sent = Sent { to, epoch: self.0.borrow().epoch, deadline: self.now() + timeout };
-        let id = RequestId { epoch: sent.epoch, number: pending.token };
-        self.0.borrow_mut().requests.insert(pending.token, sent);
+        let sent = Sent { to, epoch: self.0.state.borrow().epoch, deadline: self.now() + timeout };
+        let id = RequestId { epoch: sent.epoch, number: pending.token() };
+        self.0.state.borrow_mut().requests.insert(pending.token(), sent);
         self.send(pg, to, ChunkMessage::Request(id, request));
         match pending.await {
             Answer::Reply(reply) => reply,
@@ -241,18 +214,12 @@ impl Io {
 impl Io {
     /// Completes a call, unless its task has ended.
     pub fn answer(&self, token: Token, answer: Answer) {
-        let executor = &mut *self.0.borrow_mut();
-        if let Some(slot) = executor.slots.get_mut(&token)
-            && let Slot::Waiting(task) = *slot
-        {
-            executor.ready.extend(task);
-            *slot = Slot::Answered(answer);
-        }
+        self.0.answers.reply(token, answer);
     }
 
     pub fn on_reply(&self, from: OsdId, id: RequestId, reply: Reply) {
         let is_meant = |sent: &Sent| (sent.to, sent.epoch) == (from, id.epoch);
-        if self.0.borrow().requests.get(&id.number).is_some_and(is_meant) {
+        if self.0.state.borrow().requests.get(&id.number).is_some_and(is_meant) {
             self.answer(id.number, Answer::Reply(reply));
         }
     }
@@ -260,66 +227,54 @@ impl Io {
     /// Fails the requests whose time is up, and those to `lost`, whose session has ended.
     pub fn fail_requests(&self, now: Instant, lost: Option<OsdId>) {
         let has_failed = |sent: &Sent| sent.deadline <= now || Some(sent.to) == lost;
-        let executor = self.0.borrow();
-        let failed = executor.requests.iter().filter(|(_, sent)| has_failed(sent));
+        let state = self.0.state.borrow();
+        let failed = state.requests.iter().filter(|(_, sent)| has_failed(sent));
         let tokens: Vec<Token> = failed.map(|(token, _)| *token).collect();
-        drop(executor);
+        drop(state);
         tokens.into_iter().for_each(|token| self.answer(token, Answer::Reply(Reply::Failed)));
     }
 
     /// Sets the time and the map's epoch for what runs next, and ends the sleeps that are over.
     pub fn advance(&self, now: Instant, epoch: Epoch) {
-        let mut executor = self.0.borrow_mut();
-        (executor.now, executor.epoch) = (now, epoch);
-        drop(executor);
+        let mut state = self.0.state.borrow_mut();
+        (state.now, state.epoch) = (now, epoch);
+        drop(state);
         while self.wake_at() <= now {
-            let Some((_, token)) = self.0.borrow_mut().timers.pop_first() else { break };
+            let Some((_, token)) = self.0.state.borrow_mut().timers.pop_first() else { break };
             self.answer(token, Answer::Done);
         }
     }
 
     pub fn has_ready_tasks(&self) -> bool {
-        !self.0.borrow().ready.is_empty()
+        self.0.tasks.has_ready_tasks()
     }
 
     pub fn wake_at(&self) -> Instant {
-        self.0.borrow().timers.first().map_or(Instant::NEVER, |(at, _)| *at)
+        self.0.state.borrow().timers.first().map_or(Instant::NEVER, |(at, _)| *at)
     }
 
     /// Runs tasks until one makes a call. Returns `None` when all of them wait.
     pub fn next_call(&self) -> Option<Call> {
         loop {
-            let call = self.0.borrow_mut().calls.pop_front();
+            let call = self.0.state.borrow_mut().calls.pop_front();
             match call {
                 // The job of a task that was cancelled must not run.
-                Some(Call::Run(token, _)) if !self.0.borrow().slots.contains_key(&token) => {}
+                Some(Call::Run(token, _)) if !self.0.answers.is_open(token) => {}
                 Some(call) => return Some(call),
-                None => {
-                    let id = self.0.borrow_mut().ready.pop_front()?;
-                    self.poll(id);
-                }
+                None => self.0.tasks.run_one().then_some(())?,
             }
-        }
-    }
-
-    fn poll(&self, id: TaskId) {
-        let Some(mut task) = self.0.borrow_mut().tasks.remove(&id) else { return };
-        self.0.borrow_mut().running = Some(id);
-        if task.future.as_mut().poll(&mut task::Context::from_waker(Waker::noop())).is_pending() {
-            self.0.borrow_mut().tasks.insert(id, task);
         }
     }
 
     /// Cancels the tasks of a PG.
     pub fn cancel(&self, pg: PgId) {
-        let is_of_pg = |_: &TaskId, task: &mut Task| task.pg == Some(pg);
-        let cancelled: Vec<_> = self.0.borrow_mut().tasks.extract_if(.., is_of_pg).collect();
-        drop(cancelled);
+        self.0.tasks.cancel(|(of, _)| *of == Some(pg));
     }
 
     /// Drops all tasks and calls. They hold handles of their own, and would never be freed.
     pub fn shut_down(&self) {
-        drop(self.0.take());
+        self.0.tasks.cancel(|_| true);
+        drop(self.0.state.take());
     }
 }
 
