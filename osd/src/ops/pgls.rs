@@ -33,8 +33,8 @@ pub const ALL_NSPACES: &str = "\u{1}";
 /// Which objects a listing includes.
 #[derive(Debug, PartialEq, Eq)]
 enum Filter {
-    /// Ceph's filter `plain`: the xattr has this value. Its name is as it is stored, a client's name behind an
-    /// underscore. An empty name stands for none, which has no bytes.
+    /// Ceph's filters `plain` and `hello.hello`: the xattr has this value. Its name is as it is stored, a client's
+    /// name behind an underscore. An empty name stands for none, which has no bytes.
     Plain { xattr: Bytes, value: Bytes },
     /// `cephfs.inode_tag`, for `cephfs-data-scan`: the first object of each file, unless a scrub has given it this tag.
     UntaggedInodes { tag: Bytes },
@@ -47,7 +47,7 @@ impl Filter {
         r.blob()?;
         r.blob()?;
         Ok(match r.blob()? {
-            b"plain" => Some(Self::Plain { xattr: r.get()?, value: r.get()? }),
+            b"plain" | b"hello.hello" => Some(Self::Plain { xattr: r.get()?, value: r.get()? }),
             b"cephfs.inode_tag" => {
                 Some(Self::UntaggedInodes { tag: r.versioned("InodeTagFilterArgs", 1)?.1.get()? })
             }
