@@ -1,5 +1,8 @@
 """Calls of object classes for differential.py: each method with what it takes, what it refuses and what
-it makes of an object that another call has left. `--table classes` runs them."""
+it makes of an object that another call has left. `--table classes` runs them.
+
+The transcript is of Ceph 20.2, except for four messages that list the omap of an object which they have created
+themselves. Those fail with ENOENT, as in Ceph 16, and not with EIO."""
 import classes_cephfs
 import classes_journal
 import classes_rbd

@@ -378,7 +378,7 @@ def mirror_peers(rbd, each):
     def ping(site, mirror, direction=TO): return "mirror_peer_ping", blob(site), blob(mirror), u8(direction)
 
     yield from each("mirror", ("mirror_mode_set", u32(1)), ("mirror_uuid_set", blob("")), ("mirror_uuid_set", blob("uuid")), ("mirror_uuid_get",),
-                    ("mirror_peer_add", peer()), ping("site", "m"), ("mirror_mode_set", u32(3)), ("mirror_mode_set", u32(1)), ("mirror_mode_get",),
+                    ("mirror_peer_add", peer()), ping("site", "m"), ("mirror_mode_set", u32(4)), ("mirror_mode_set", u32(1)), ("mirror_mode_get",),
                     ("mirror_uuid_set", blob("other")), ("mirror_mode_set", u32(2)))
     for one in (peer(""), peer(site=""), peer(client=""), peer(direction=TO), peer(direction=3), peer("uuid"), peer(), peer(), peer("q"),
                 peer("q", "r", FROM, mirror="m"), peer("r", "s", mirror="m"), struct_of(1, blob("t"), blob("u"), blob("c"), u64(2))):

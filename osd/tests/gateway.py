@@ -3,7 +3,7 @@
 
     CEPH_CONF=real/ceph.conf gateway.py POOL > ../testdata/gateway.expected
 
-POOL must be empty and have one PG. Each line is one call: its input, result and output, and what it changed in the
+The OSD is one of Ceph 20.2. POOL must be empty and have one PG. Each line is one call: its input, result and output, and what it changed in the
 object's omap, attributes and data. `osd/src/ops/gateway_tests.rs` replays the lines.
 
 Bytes are hexadecimal, and `??` stands for a random byte. A reading of the OSD's clock is replaced by EPOCH seconds,
@@ -19,6 +19,7 @@ import sys
 import time
 
 import gateway_index
+import gateway_newer
 import gateway_queues
 import gateway_zones
 
@@ -93,6 +94,12 @@ class Recorder:
         output = C.string_at(out, size.value) if out else b""
         self.finish(line | {"result": result, "output": output})
         return result, output
+
+    def readable_by_ceph_16(self, offset):
+        """Kermes marks the struct at `offset` of the last output as compatible with version 1, and Ceph does not."""
+        if output := bytearray(self.lines[-1]["output"]):
+            output[offset + 1] = 1
+            self.lines[-1]["output"] = bytes(output)
 
     def write(self, name, xattrs):
         """Creates an object with data, these attributes and a known modification time."""
@@ -234,8 +241,9 @@ class Recorder:
 
 def main():
     recorder = Recorder(sys.argv[1])
-    for table in gateway_index.TABLES + gateway_queues.TABLES + gateway_zones.TABLES:
-        table(recorder)
+    for module in (gateway_index, gateway_queues, gateway_zones, gateway_newer):
+        for table in module.TABLES:
+            table(recorder)
     recorder.print()
     LIBRADOS.rados_shutdown(recorder.cluster)
 

@@ -42,6 +42,10 @@ def meta(size, category=1):
     )
 
 
+def stats(entries):
+    return struct_of(3, u64(1), u64(2), u64(entries), u64(4), compat=2)
+
+
 def entry(name, size, index_version, instance=""):
     """An entry as a gateway suggests it."""
     fields = (
@@ -61,9 +65,9 @@ def entry(name, size, index_version, instance=""):
 class Index:
     """One shard, used as a gateway uses it."""
 
-    def __init__(self, recorder, name, log=False):
+    def __init__(self, recorder, name, log=False, init=""):
         self.recorder, self.name, self.log, self.epoch = recorder, name, u8(log), 0
-        self.call("bucket_init_index")
+        self.call("bucket_init_index" + init)
 
     def call(self, method, data=b""):
         return self.recorder.call(self.name, "rgw." + method, data)
@@ -198,15 +202,14 @@ def writes(recorder):
     index.call("bucket_check_index")
 
     for absolute in (0, 1):
-        stats = struct_of(3, u64(1), u64(2), u64(2**64 - 1), u64(4), compat=2)
+        minus_one = stats(2**64 - 1)
         index.call(
             "bucket_update_stats",
-            struct_of(1, u8(absolute), many([u8(1) + stats, u8(2) + stats])),
+            struct_of(1, u8(absolute), many([u8(1) + minus_one, u8(2) + minus_one])),
         )
         index.call("bucket_check_index")
     index.call("bucket_set_tag_timeout", struct_of(1, u64(5000)))
     index.prepare("pending", "t")
-    index.call("bucket_rebuild_index")
     index.header()
 
     index.put("put")
@@ -259,6 +262,10 @@ def listings(recorder):
     index.list(prefix="d/", after=("d/",), delimiter="/")
     index.list(2, delimiter="/")
     index.list(delimiter="--")
+    index.prepare("pending", "t")
+    index.call("bucket_update_stats", struct_of(1, u8(1), many([u8(2) + stats(1)])))
+    index.call("bucket_rebuild_index")
+    index.header()
 
 
 def versions(recorder):
@@ -297,7 +304,7 @@ def versions(recorder):
         index.olh_log(method, "a", 0, tag="other")
         index.olh_log(method, "a", 0, instance="v1")
         index.olh_log(method, "a", 2)
-    index.unlink("put", "null")
+    index.unlink("put", "")
     index.unlink("é", "v1")
     for name, instance, tag in (
         ("é", "v1", "olh"),
@@ -306,7 +313,7 @@ def versions(recorder):
         ("none", "", ""),
     ):
         index.call("bucket_clear_olh", struct_of(1, key(name, instance), blob(tag)))
-    for epoch in (15, 16, 255, 256, 4096, 65536, 2**32 - 1, 2**32):
+    for epoch in (15, 16, 255, 256, 4096, 65537, 2**32 - 1, 2**32):
         index.link("epochs", f"v{epoch}", marker=True, epoch=epoch)
         index.olh_log("trim", "epochs", epoch)
 
@@ -325,7 +332,7 @@ def random_versions(recorder):
             )
             action = chance.choice(["put", "put", "marker", "unlink", "unlink"])
             if action == "unlink":
-                index.unlink("k", instance or "null", epoch)
+                index.unlink("k", instance, epoch)
                 if chance.random() < 0.7:
                     index.complete("k", "", DELETE, instance, epoch=0)
             else:
@@ -374,9 +381,10 @@ def usage(recorder):
     def record(owner, bucket, hour, category="get", payer=""):
         counters = u64(1) + u64(20) + u64(300) + u64(hour)
         categories = many([blob(category) + struct_of(1, counters)])
-        return struct_of(
-            3, blob(owner), blob(bucket), u64(hour), counters, categories, blob(payer)
-        )
+        fields = blob(owner), blob(bucket), u64(hour), counters, categories, blob(payer)
+        if category == "put":
+            return struct_of(3, *fields)
+        return struct_of(4, *fields, struct_of(1, u64(5), u64(6)))
 
     def add(*records):
         call(
@@ -470,11 +478,18 @@ def lifecycle(recorder):
     call("rgw.lc_rm_entry", bucket("a"))
     for name, status in (("a", 0), ("b", 1), ("c", 2), ("a", 3)):
         call("rgw.lc_set_entry", bucket(name, status))
-    call("rgw.lc_get_head")
-    call("rgw.lc_put_head", struct_of(1, struct_of(1, u64(1234), blob("b"))))
-    call("rgw.lc_get_head")
+    for head in (
+        None,
+        struct_of(1, u64(1234), blob("b")),
+        struct_of(2, u64(1234), blob("b"), u64(5678), compat=2),
+    ):
+        if head:
+            call("rgw.lc_put_head", struct_of(1, head))
+        call("rgw.lc_get_head")
+        recorder.readable_by_ceph_16(6)
     for marker in ("", "a", "c"):
         call("rgw.lc_get_entry", struct_of(1, blob(marker)))
+        recorder.readable_by_ceph_16(0)
         call("rgw.lc_get_next_entry", struct_of(1, blob(marker)))
         for count in (0, 2, 100):
             call("rgw.lc_list_entries", struct_of(3, blob(marker), u32(count)))
@@ -486,24 +501,15 @@ def resharding(recorder):
     call = partial(recorder.call, "reshard")
 
     def job(tenant, bucket):
-        return struct_of(
-            1,
-            struct_of(
-                1,
-                time(9),
-                blob(tenant),
-                blob(bucket),
-                blob("id"),
-                blob(""),
-                u32(11),
-                u32(23),
-            ),
-        )
+        names = blob(tenant), blob(bucket), blob("id")
+        return struct_of(3, time(9), *names, u32(11), u32(23), u8(2))
 
     for tenant, bucket in (("", "a"), ("", "b"), ("t", "a")):
-        call("rgw.reshard_add", job(tenant, bucket))
-        call("rgw.reshard_get", job("t", bucket))
-    for count, marker in ((2, ""), (3, ""), (5000, ":a")):
+        call("rgw.reshard_add", struct_of(1, job(tenant, bucket)))
+        call("rgw.reshard_get", struct_of(1, job("t", bucket)))
+    for bucket, exclusive in (("a", 0), ("a", 1), ("c", 1)):
+        call("rgw.reshard_add", struct_of(2, job("u", bucket), u8(exclusive)))
+    for count, marker in ((2, ""), (5, ""), (5000, ":a")):
         call("rgw.reshard_list", struct_of(1, u32(count), blob(marker)))
     for bucket, bucket_id in (("a", "other"), ("a", "id"), ("a", ""), ("b", "")):
         call(
@@ -511,13 +517,13 @@ def resharding(recorder):
         )
 
     index = Index(recorder, "resharded")
-    for status in (1, 2, None, 0):
+    for status in (1, None, 3, 0):
         if status is None:
             index.call("clear_bucket_resharding", struct_of(1))
         else:
             index.call(
                 "set_bucket_resharding",
-                struct_of(1, struct_of(1, u8(status), blob("new"), u32(23))),
+                struct_of(1, struct_of(2, u8(status))),
             )
         index.call("guard_bucket_resharding", struct_of(1, u32(2**32 - 2300)))
         index.call("get_bucket_resharding", struct_of(1))

@@ -85,14 +85,15 @@ def gc_queue(recorder):
 
 
 def two_phase_queue(recorder):
-    def call(method, *fields):
+    def call(method, *fields, version=1):
         # Reservations are stamped by a coarse clock.
         return recorder.call(
-            "2pc", "2pc_queue.2pc_queue_" + method, struct_of(1, *fields), pause=0.02
+            "2pc",
+            "2pc_queue.2pc_queue_" + method,
+            struct_of(version, *fields),
+            pause=0.02,
         )[1]
 
-    # The total of reserved bytes, in which Ceph leaks the frames of all entries.
-    recorder.ignored["2pc"] = [(94, 102)]
     call("reserve", u64(1), u32(1))
     for method in (
         "init",
@@ -121,6 +122,13 @@ def two_phase_queue(recorder):
         call("list_reservations")
     call("remove_entries", blob(next_marker(call("list_entries", u64(1), blob("")))))
     call("list_entries", u64(10), blob(""))
+    call("get_topic_stats")
+    call("reserve", u64(9), u32(3))
+    call("commit", u32(4), blobs("c", "d", "e"))
+    end = next_marker(call("list_entries", u64(2), blob("")))
+    call("list_entries", u64(10), blob(""), blob(end), version=2)
+    call("remove_entries", blob(end), u32(2), version=2)
+    call("get_topic_stats")
 
 
 def fifo_meta(recorder):

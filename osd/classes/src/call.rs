@@ -185,6 +185,11 @@ impl<'a> Call<'a> {
         self.may_read()?;
         self.object.omap_header()
     }
+    /// The omap's header as a `T`, or the default if there is none.
+    pub fn header_or_default<T: Decode + Default>(&self) -> Result<T, Fail> {
+        let bytes = self.header()?;
+        if bytes.is_empty() { Ok(T::default()) } else { stored(&bytes) }
+    }
 
     /// Makes the object, if there is none yet.
     pub fn create(&mut self) -> Result<(), Fail> {

@@ -6,11 +6,11 @@
 //! image form a *tag class*.
 
 use crate::call::{DONE, answer, found, stored};
+use crate::record::record;
 use crate::{Answer, Call, Class, Fail, changes, errno, reads};
 use bytes::Bytes;
 use std::collections::BTreeMap;
-use types::enc::{self, versioned};
-use types::{Decode, Encode, Reader};
+use types::{Decode, Reader};
 
 pub const CLASS: Class = Class {
     name: "journal",
@@ -56,29 +56,31 @@ const NEW_TAG_CLASS: u64 = u64::MAX;
 /// The state of a client that has fallen behind too far, and no longer holds anything back.
 const DISCONNECTED: u8 = 1;
 
-/// The last committed entry of one data object.
-#[derive(Clone, PartialEq)]
-struct EntryPosition {
-    object_number: u64,
-    tag: u64,
-    entry: u64,
-}
+record! {
+    /// The last committed entry of one data object.
+    struct EntryPosition(1, 1) + newer {
+        object_number: u64,
+        tag: u64,
+        entry: u64,
+    }
 
-/// How far a client has come, the newest entry first. It is empty before the first commit.
-#[derive(Clone, Default, PartialEq)]
-struct CommitPosition(Vec<EntryPosition>);
+    /// How far a client has come, the newest entry first. It is empty before the first commit.
+    struct CommitPosition(1, 1) + newer {
+        entries: Vec<EntryPosition>,
+    }
 
-struct Client {
-    id: Bytes,
-    data: Bytes,
-    committed: CommitPosition,
-    state: u8,
-}
+    struct Client(1, 1) {
+        id: Bytes,
+        data: Bytes,
+        committed: CommitPosition,
+        state: u8,
+    }
 
-struct Tag {
-    id: u64,
-    class: u64,
-    data: Bytes,
+    struct Tag(1, 1) {
+        id: u64,
+        class: u64,
+        data: Bytes,
+    }
 }
 
 fn create(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
@@ -134,7 +136,8 @@ fn client_register(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
         return Err(errno::EEXIST.into());
     }
     let positions = connected_clients(object)?.map(|client| client.committed);
-    let slowest = positions.min_by_key(|position| position.0.first().map(|at| (at.tag, at.entry)));
+    let slowest =
+        positions.min_by_key(|position| position.entries.first().map(|at| (at.tag, at.entry)));
     object.set(key, &Client { id, data, committed: slowest.unwrap_or_default(), state: 0 })?;
     DONE
 }
@@ -164,7 +167,7 @@ fn client_unregister(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
 
 fn client_commit(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
     let (key, committed): (_, CommitPosition) = (client_key(input.blob()?), input.get()?);
-    if committed.0.len() > usize::from(load::<u8>(object, SPLAY_WIDTH)?) {
+    if committed.entries.len() > usize::from(load::<u8>(object, SPLAY_WIDTH)?) {
         return Err(errno::EINVAL.into());
     }
     let client: Client = load(object, &key)?;
@@ -287,66 +290,6 @@ fn connected_clients(object: &Call<'_>) -> Result<impl Iterator<Item = Client> +
 
 impl CommitPosition {
     fn oldest_tag(&self) -> Option<u64> {
-        self.0.iter().map(|position| position.tag).min()
-    }
-}
-
-impl Encode for EntryPosition {
-    fn encode(&self, out: &mut Vec<u8>) {
-        versioned(out, 1, 1, |out| {
-            self.object_number.encode(out);
-            self.tag.encode(out);
-            self.entry.encode(out);
-        });
-    }
-}
-impl Decode for EntryPosition {
-    fn decode(r: &mut Reader<'_>) -> enc::Result<Self> {
-        let (_, mut r) = r.versioned("journal::ObjectPosition", 1)?;
-        Ok(Self { object_number: r.get()?, tag: r.get()?, entry: r.get()? })
-    }
-}
-
-impl Encode for CommitPosition {
-    fn encode(&self, out: &mut Vec<u8>) {
-        versioned(out, 1, 1, |out| self.0.encode(out));
-    }
-}
-impl Decode for CommitPosition {
-    fn decode(r: &mut Reader<'_>) -> enc::Result<Self> {
-        r.versioned("journal::ObjectSetPosition", 1)?.1.get().map(Self)
-    }
-}
-
-impl Encode for Client {
-    fn encode(&self, out: &mut Vec<u8>) {
-        versioned(out, 1, 1, |out| {
-            self.id.encode(out);
-            self.data.encode(out);
-            self.committed.encode(out);
-            self.state.encode(out);
-        });
-    }
-}
-impl Decode for Client {
-    fn decode(r: &mut Reader<'_>) -> enc::Result<Self> {
-        let (_, mut r) = r.versioned("journal::Client", 1)?;
-        Ok(Self { id: r.get()?, data: r.get()?, committed: r.get()?, state: r.get()? })
-    }
-}
-
-impl Encode for Tag {
-    fn encode(&self, out: &mut Vec<u8>) {
-        versioned(out, 1, 1, |out| {
-            self.id.encode(out);
-            self.class.encode(out);
-            self.data.encode(out);
-        });
-    }
-}
-impl Decode for Tag {
-    fn decode(r: &mut Reader<'_>) -> enc::Result<Self> {
-        let (_, mut r) = r.versioned("journal::Tag", 1)?;
-        Ok(Self { id: r.get()?, class: r.get()?, data: r.get()? })
+        self.entries.iter().map(|position| position.tag).min()
     }
 }

@@ -10,6 +10,7 @@
 //! Names, arguments, answers and what is stored are those of Ceph's classes (docs/ceph-protocol.md 7.8):
 //! `osd/tests/classes.py` and `osd/tests/gateway.py` compare them with the real ones.
 
+mod account;
 mod call;
 mod cas;
 mod cephfs;
@@ -28,6 +29,7 @@ mod readahead;
 mod record;
 mod refcount;
 mod rgw;
+mod sem_set;
 mod timeindex;
 mod user;
 mod version;
@@ -56,6 +58,7 @@ pub const CLASSES: &[Class] = &[
     queue::two_phase::CLASS,
     fifo::CLASS,
     otp::CLASS,
+    sem_set::CLASS,
 ];
 
 pub struct Class {

@@ -2,10 +2,10 @@
 
 use super::timeindex::{PREFIX, Range, remove_range, time_key};
 use crate::call::{DONE, page, stored};
-use crate::{Answer, Call, Class, Fail, changes, reads};
+use crate::record::{record, reply};
+use crate::{Answer, Call, Class, changes, reads};
 use bytes::Bytes;
-use types::enc::{self, versioned};
-use types::{Decode, Encode, Reader, UTime};
+use types::{Encode, Reader, UTime};
 
 pub const CLASS: Class = Class {
     name: "log",
@@ -20,76 +20,36 @@ pub const CLASS: Class = Class {
 /// More are not listed at once.
 const LISTED_MAX: u64 = 1000;
 
-/// `cls_log_entry`.
-struct Entry {
-    section: Bytes,
-    name: Bytes,
-    time: UTime,
-    data: Bytes,
-    /// Its key; where the client gives none, time and a text of its own.
-    id: Bytes,
-}
-impl Encode for Entry {
-    fn encode(&self, out: &mut Vec<u8>) {
-        versioned(out, 2, 1, |out| {
-            self.section.encode(out);
-            self.name.encode(out);
-            self.time.encode(out);
-            self.data.encode(out);
-            self.id.encode(out);
-        });
+record! {
+    /// `cls_log_entry`.
+    struct Entry(2, 1) + newer {
+        section: Bytes,
+        name: Bytes,
+        time: UTime,
+        data: Bytes,
+        /// The omap key. If the client gives none, the class makes one that begins with the time.
+        id: Bytes = since 2,
     }
-}
-impl Decode for Entry {
-    fn decode(r: &mut Reader<'_>) -> enc::Result<Self> {
-        let (version, mut r) = r.versioned("cls_log_entry", 2)?;
-        Ok(Self {
-            section: r.get()?,
-            name: r.get()?,
-            time: r.get()?,
-            data: r.get()?,
-            id: if version >= 2 { r.get()? } else { Bytes::new() },
-        })
-    }
-}
 
-/// `cls_log_header`: the newest of what was ever added.
-#[derive(Default)]
-struct Header {
-    key: Bytes,
-    time: UTime,
-}
-impl Encode for Header {
-    fn encode(&self, out: &mut Vec<u8>) {
-        versioned(out, 1, 1, |out| {
-            self.key.encode(out);
-            self.time.encode(out);
-        });
+    /// `cls_log_header`: the greatest key and time that were ever added.
+    struct Header(1, 1) + newer {
+        key: Bytes,
+        time: UTime,
     }
-}
-impl Decode for Header {
-    fn decode(r: &mut Reader<'_>) -> enc::Result<Self> {
-        let (_, mut r) = r.versioned("cls_log_header", 1)?;
-        Ok(Self { key: r.get()?, time: r.get()? })
-    }
-}
-
-fn header(object: &Call<'_>) -> Result<Header, Fail> {
-    let bytes = object.header()?;
-    if bytes.is_empty() { Ok(Header::default()) } else { stored(&bytes) }
 }
 
 fn add(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
     let (version, mut r) = input.versioned("cls_log_add_op", 2)?;
     let entries: Vec<Entry> = r.get()?;
     let never_back = if version >= 2 { r.bool()? } else { true };
-    let mut header = header(object)?;
+    let mut header: Header = object.header_or_default()?;
     let mut pairs = Vec::new();
     for mut entry in entries {
         let time = if never_back { entry.time.max(header.time) } else { entry.time };
         header.time = header.time.max(time);
         if entry.id.is_empty() {
-            let own = object.unique_tag();
+            // A reader continues after the last key that it has seen, so keys of one time must grow with each write.
+            let own = format!("{:016x}.{}", object.request().pg_version, object.unique_tag());
             entry.id = [&time_key(time)[..], own.as_bytes()].concat().into();
         }
         if entry.id > header.key {
@@ -135,8 +95,5 @@ fn trim(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
 
 fn info(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
     input.versioned("cls_log_info_op", 1)?;
-    let header = header(object)?;
-    let mut out = Vec::new();
-    versioned(&mut out, 1, 1, |out| header.encode(out));
-    Ok(out)
+    reply(&[&object.header_or_default::<Header>()?])
 }

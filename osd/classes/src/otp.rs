@@ -39,7 +39,7 @@ mod verdict {
 
 record! {
     /// `otp_info_t`.
-    struct Token(1, 1) {
+    struct Token(1, 1) + newer {
         kind: u8,
         id: Bytes,
         seed_text: Bytes,

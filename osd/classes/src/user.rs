@@ -1,7 +1,8 @@
 //! `user`: which buckets a user of a gateway has, how full each is, and all of them together.
 
 use crate::call::{DONE, found, page, stored};
-use crate::{Answer, Call, Class, Fail, changes, errno, reads};
+use crate::record::{Body, Newer, record, reply};
+use crate::{Answer, Call, Class, Fail, account, changes, errno, reads};
 use bytes::Bytes;
 use types::enc::{self, versioned};
 use types::{Decode, Encode, Reader, UTime};
@@ -16,6 +17,10 @@ pub const CLASS: Class = Class {
         reads("get_header", get_header),
         changes("reset_user_stats", reset_stats),
         changes("reset_user_stats2", reset_stats_by_parts),
+        changes("account_resource_add", account::add),
+        reads("account_resource_get", account::get),
+        changes("account_resource_rm", account::remove),
+        reads("account_resource_list", account::list),
     ],
 };
 
@@ -31,22 +36,24 @@ struct Bucket {
     placement: Bytes,
     /// Data, index and extra data; where there is no placement.
     pools: [Bytes; 3],
+    newer: Newer,
 }
 impl Encode for Bucket {
     fn encode(&self, out: &mut Vec<u8>) {
         let [data, index, extra] = &self.pools;
-        if self.placement.is_empty() {
+        if self.placement.is_empty() && self.newer.is_empty() {
             let fields = [&self.name, data, &self.marker, &self.id, index, extra];
             versioned(out, 7, 3, |out| fields.iter().for_each(|field| field.encode(out)));
         } else {
             let fields = [&self.name, &self.marker, &self.id, &self.placement];
-            versioned(out, 9, 8, |out| fields.iter().for_each(|field| field.encode(out)));
+            self.newer.encode(out, 9, 8, |out| fields.iter().for_each(|field| field.encode(out)));
         }
     }
 }
 impl Decode for Bucket {
     fn decode(r: &mut Reader<'_>) -> enc::Result<Self> {
-        let (version, mut r) = r.versioned("cls_user_bucket", 9)?;
+        let mut r = Body::open(r, "cls_user_bucket", 9)?;
+        let version = r.version;
         let mut bucket = Self { name: r.get()?, ..Self::default() };
         if version < 8 {
             bucket.pools[0] = r.get()?;
@@ -64,7 +71,7 @@ impl Decode for Bucket {
                 bucket.pools = [r.get()?, r.get()?, r.get()?];
             }
         }
-        Ok(bucket)
+        Ok(Self { newer: r.into_newer(), ..bucket })
     }
 }
 
@@ -76,10 +83,11 @@ struct Entry {
     created: UTime,
     /// Whether the header counts it.
     is_counted: bool,
+    newer: Newer,
 }
 impl Encode for Entry {
     fn encode(&self, out: &mut Vec<u8>) {
-        versioned(out, 9, 5, |out| {
+        self.newer.encode(out, 9, 5, |out| {
             // Once the bucket's name.
             "".encode(out);
             self.usage.bytes.encode(out);
@@ -94,7 +102,8 @@ impl Encode for Entry {
 }
 impl Decode for Entry {
     fn decode(r: &mut Reader<'_>) -> enc::Result<Self> {
-        let (version, mut r) = r.versioned("cls_user_bucket_entry", 9)?;
+        let mut r = Body::open(r, "cls_user_bucket_entry", 9)?;
+        let version = r.version;
         let _: Bytes = r.get()?;
         let bytes = r.u64()?;
         let seconds = r.u32()?;
@@ -106,17 +115,28 @@ impl Decode for Entry {
             usage: Usage { objects, bytes, bytes_rounded },
             is_counted: version >= 6 && r.bool()?,
             created: if version >= 7 { r.get()? } else { UTime { sec: seconds, nsec: 0 } },
+            newer: r.into_newer(),
         })
     }
 }
 
-/// `cls_user_stats`.
-#[derive(Debug, Clone, Copy, Default)]
-struct Usage {
-    objects: u64,
-    bytes: u64,
-    bytes_rounded: u64,
+record! {
+    /// `cls_user_stats`.
+    #[derive(Copy)]
+    struct Usage(1, 1) {
+        objects: u64,
+        bytes: u64,
+        bytes_rounded: u64,
+    }
+
+    /// `cls_user_header`.
+    struct Header(1, 1) + newer {
+        usage: Usage,
+        synced: UTime,
+        updated: UTime,
+    }
 }
+
 impl Usage {
     fn add(&mut self, other: Usage) {
         self.objects = self.objects.wrapping_add(other.objects);
@@ -128,49 +148,6 @@ impl Usage {
         self.bytes = self.bytes.wrapping_sub(other.bytes);
         self.bytes_rounded = self.bytes_rounded.wrapping_sub(other.bytes_rounded);
     }
-}
-impl Encode for Usage {
-    fn encode(&self, out: &mut Vec<u8>) {
-        versioned(out, 1, 1, |out| {
-            self.objects.encode(out);
-            self.bytes.encode(out);
-            self.bytes_rounded.encode(out);
-        });
-    }
-}
-impl Decode for Usage {
-    fn decode(r: &mut Reader<'_>) -> enc::Result<Self> {
-        let (_, mut r) = r.versioned("cls_user_stats", 1)?;
-        Ok(Self { objects: r.u64()?, bytes: r.u64()?, bytes_rounded: r.u64()? })
-    }
-}
-
-/// `cls_user_header`.
-#[derive(Debug, Default)]
-struct Header {
-    usage: Usage,
-    synced: UTime,
-    updated: UTime,
-}
-impl Encode for Header {
-    fn encode(&self, out: &mut Vec<u8>) {
-        versioned(out, 1, 1, |out| {
-            self.usage.encode(out);
-            self.synced.encode(out);
-            self.updated.encode(out);
-        });
-    }
-}
-impl Decode for Header {
-    fn decode(r: &mut Reader<'_>) -> enc::Result<Self> {
-        let (_, mut r) = r.versioned("cls_user_header", 1)?;
-        Ok(Self { usage: r.get()?, synced: r.get()?, updated: r.get()? })
-    }
-}
-
-fn header(object: &Call<'_>) -> Result<Header, Fail> {
-    let bytes = object.header()?;
-    if bytes.is_empty() { Ok(Header::default()) } else { stored(&bytes) }
 }
 
 /// A bucket's entry is kept under its name.
@@ -184,7 +161,7 @@ fn entry(object: &Call<'_>, name: &[u8]) -> Result<Option<Entry>, Fail> {
 fn set_buckets(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
     let (_, mut r) = input.versioned("cls_user_set_buckets_op", 1)?;
     let (updates, adds, time): (Vec<Entry>, bool, UTime) = (r.get()?, r.bool()?, r.get()?);
-    let mut header = header(object)?;
+    let mut header: Header = object.header_or_default()?;
     for update in updates {
         let mut entry = match entry(object, &update.bucket.name)? {
             Some(entry) => entry,
@@ -202,6 +179,7 @@ fn set_buckets(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
             entry.usage = update.usage;
         }
         entry.is_counted = true;
+        entry.newer.merge(&update.newer);
         object.set(&update.bucket.name, &entry)?;
         header.usage.add(entry.usage);
     }
@@ -213,7 +191,7 @@ fn set_buckets(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
 fn complete_sync(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
     let (_, mut r) = input.versioned("cls_user_complete_stats_sync_op", 1)?;
     let time = r.get()?;
-    let mut header = header(object)?;
+    let mut header: Header = object.header_or_default()?;
     header.synced = header.synced.max(time);
     object.set_header(header.to_vec())?;
     DONE
@@ -222,7 +200,7 @@ fn complete_sync(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
 fn remove_bucket(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
     let (_, mut r) = input.versioned("cls_user_remove_bucket_op", 1)?;
     let bucket: Bucket = r.get()?;
-    let mut header = header(object)?;
+    let mut header: Header = object.header_or_default()?;
     let Some(entry) = entry(object, &bucket.name)? else { return DONE };
     object.remove_value(&bucket.name)?;
     if entry.is_counted {
@@ -252,10 +230,7 @@ fn list_buckets(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
 
 fn get_header(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
     input.versioned("cls_user_get_header_op", 1)?;
-    let header = header(object)?;
-    let mut out = Vec::new();
-    versioned(&mut out, 1, 1, |out| header.encode(out));
-    Ok(out)
+    reply(&[&object.header_or_default::<Header>()?])
 }
 
 /// Counts again, all buckets in one call.

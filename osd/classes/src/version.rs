@@ -1,6 +1,7 @@
 //! `version`: a number and a tag by which clients see whether an object is the one that they know.
 
 use crate::call::{found, stored};
+use crate::record::record;
 use crate::{Answer, Call, Class, Fail, changes, errno, reads};
 use types::enc::{self, versioned};
 use types::{Decode, Encode, Reader};
@@ -18,25 +19,11 @@ pub const CLASS: Class = Class {
 
 const ATTRIBUTE: &str = "ceph.objclass.version";
 
-/// `obj_version`.
-#[derive(Debug, Default, PartialEq)]
-struct Version {
-    number: u64,
-    tag: String,
-}
-
-impl Encode for Version {
-    fn encode(&self, out: &mut Vec<u8>) {
-        versioned(out, 1, 1, |out| {
-            self.number.encode(out);
-            self.tag.encode(out);
-        });
-    }
-}
-impl Decode for Version {
-    fn decode(r: &mut Reader<'_>) -> enc::Result<Self> {
-        let (_, mut r) = r.versioned("obj_version", 1)?;
-        Ok(Self { number: r.u64()?, tag: r.get()? })
+record! {
+    /// `obj_version`.
+    struct Version(1, 1) + newer {
+        number: u64,
+        tag: String,
     }
 }
 
@@ -88,7 +75,11 @@ fn set(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
 /// An object without a version gets one first, with a tag that no other has.
 fn increment(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
     let known = current(object)?;
-    let mut version = known.unwrap_or_else(|| Version { number: 1, tag: object.unique_tag() });
+    let mut version = known.unwrap_or_else(|| Version {
+        number: 1,
+        tag: object.unique_tag(),
+        ..Version::default()
+    });
     check_conditions(input, &version)?;
     version.number += 1;
     object.set_xattr(ATTRIBUTE, version.to_vec())?;

@@ -17,7 +17,7 @@ record! {
 
     /// `journal_entry`: a change to a part that a client has announced, and that any client may carry out.
     #[derive(PartialOrd, Ord)]
-    struct Intent(1, 1) {
+    struct Intent(1, 1) + newer {
         action: i32,
         part: i64,
         /// Tags are unused. Here and in [`Info`] they are stored empty.

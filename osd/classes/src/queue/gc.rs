@@ -31,7 +31,7 @@ record! {
     }
 
     /// `cls_rgw_gc_urgent_data`.
-    struct State(1, 1) {
+    struct State(1, 1) + newer {
         /// Tags whose garbage is still being read, and until when.
         deferred: BTreeMap<Bytes, UTime>,
         deferrals_max: u32,

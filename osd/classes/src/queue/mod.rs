@@ -35,10 +35,12 @@ record! {
         state: Bytes,
     }
 
-    struct List(1, 1) {
+    struct List(2, 1) {
         count: u64,
         /// The first entry to list; empty for the front.
         marker: Bytes,
+        /// The first entry not to list; empty for no limit.
+        end: Bytes = since 2,
     }
 
     /// `cls_queue_entry`.
@@ -72,12 +74,15 @@ fn enqueue(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
 }
 
 fn list(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
-    let List { count, marker } = input.get()?;
+    let List { count, marker, end } = input.get()?;
     let ring = Ring::open(object)?;
     let mut cursor = ring.cursor(&marker)?;
     let mut entries = Vec::new();
     while (entries.len() as u64) < count && cursor.bytes_read() < PAGE_BYTES_MAX as u64 {
         let marker = cursor.marker();
+        if marker == end {
+            break;
+        }
         let Some(data) = cursor.next(object)? else { break };
         entries.push(Listed { data, marker });
     }

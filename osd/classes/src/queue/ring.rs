@@ -114,8 +114,26 @@ impl Ring {
         self.end - self.start
     }
 
+    pub fn used_bytes(&self) -> u64 {
+        self.tail - self.front
+    }
+
     pub fn free_bytes(&self) -> u64 {
-        self.capacity() - (self.tail - self.front)
+        self.capacity() - self.used_bytes()
+    }
+
+    /// The marker after the last entry.
+    pub fn end_marker(&self) -> Bytes {
+        self.marker_text(self.tail)
+    }
+
+    /// How many entries lie before `marker`. They are all read.
+    pub fn count_until(&self, object: &Call<'_>, marker: &[u8]) -> Result<u32, Fail> {
+        let (end, mut cursor, mut count) = (self.parse(marker)?, self.cursor(b"")?, 0u32);
+        while cursor.position < end && cursor.next(object)?.is_some() {
+            count = count.saturating_add(1);
+        }
+        Ok(count)
     }
 
     /// Appends all entries with one write, or two if they wrap. ENOSPC if they do not fit.
@@ -175,6 +193,11 @@ impl Ring {
         Marker { lap: position / self.capacity(), offset: self.start + position % self.capacity() }
     }
 
+    fn marker_text(&self, position: u64) -> Bytes {
+        let Marker { lap, offset } = self.marker(position);
+        format!("{lap}/{offset}").into()
+    }
+
     /// The offsets and lengths in the object of `len` bytes at `position`.
     fn extents(&self, position: u64, len: u64) -> impl Iterator<Item = (u64, u64)> + use<> {
         let offset = self.marker(position).offset;
@@ -203,8 +226,7 @@ impl Cursor<'_> {
 
     /// The marker of the next entry.
     pub fn marker(&self) -> Bytes {
-        let Marker { lap, offset } = self.ring.marker(self.position);
-        format!("{lap}/{offset}").into()
+        self.ring.marker_text(self.position)
     }
 
     pub fn next(&mut self, object: &Call<'_>) -> Result<Option<Bytes>, Fail> {

@@ -15,33 +15,37 @@ pub const CLASS: Class = Class {
     methods: &[
         changes("2pc_queue_init", init),
         reads("2pc_queue_get_capacity", super::capacity),
+        reads("2pc_queue_get_topic_stats", stats),
         changes("2pc_queue_reserve", reserve),
         changes("2pc_queue_commit", commit),
         changes("2pc_queue_abort", abort),
         reads("2pc_queue_list_reservations", list_reservations),
         reads("2pc_queue_list_entries", super::list),
-        changes("2pc_queue_remove_entries", super::remove),
+        changes("2pc_queue_remove_entries", remove),
         changes("2pc_queue_expire_reservations", expire),
     ],
 };
 
-/// Makes the head 24 KiB, which holds about 900 reservations.
+/// Makes the head 24 KiB, which holds about 780 reservations.
 const STATE_BYTES_MAX: u64 = 23 << 10;
 
 record! {
     /// `cls_2pc_reservation`.
-    struct Reservation(1, 1) {
+    struct Reservation(2, 1) + newer {
         bytes: u64,
         time: UTime,
+        entries: u32 = since 2,
     }
 
     /// `cls_2pc_urgent_data`.
-    struct State(1, 1) {
+    struct State(3, 1) + newer {
         /// The bytes of all reservations, with the frames of their entries.
         reserved_bytes: u64,
         last_id: u32,
         reservations: BTreeMap<u32, Reservation>,
         has_overflow: bool,
+        /// The entries in the queue. Those that version 1 has queued are not counted.
+        entries: u32 = since 2,
     }
 
     struct Reserve(1, 1) {
@@ -52,6 +56,18 @@ record! {
     struct Commit(1, 1) {
         id: u32,
         entries: Vec<Bytes>,
+    }
+
+    struct Remove(2, 1) {
+        end: Bytes,
+        /// How many entries lie before `end`, or zero if the caller has not counted them.
+        entries: u32 = since 2,
+    }
+}
+
+impl Reservation {
+    fn framed_bytes(&self) -> u64 {
+        self.bytes.saturating_add(u64::from(self.entries) * FRAME_BYTES)
     }
 }
 
@@ -78,16 +94,24 @@ impl Queue {
 
     fn release(&mut self, id: u32) -> Option<Reservation> {
         self.overflow_changed |= self.overflow.contains_key(&id);
-        let released = self.state.reservations.remove(&id).or_else(|| self.overflow.remove(&id))?;
-        // A reservation does not record how many frames it includes. They are released when the last one ends, or
-        // they would fill the queue permanently.
-        let was_last = self.state.reservations.is_empty() && self.overflow.is_empty();
-        self.state.reserved_bytes =
-            if was_last { 0 } else { self.state.reserved_bytes.saturating_sub(released.bytes) };
-        Some(released)
+        self.state.reservations.remove(&id).or_else(|| self.overflow.remove(&id))
+    }
+
+    /// The stored total is not used, because Ceph 16 has let it drift upwards.
+    fn reserved_bytes(&self) -> u64 {
+        let all = self.state.reservations.values().chain(self.overflow.values());
+        all.map(Reservation::framed_bytes).fold(0, u64::saturating_add)
     }
 
     fn save(mut self, object: &mut Call<'_>) -> Answer {
+        self.state.reserved_bytes = self.reserved_bytes();
+        // A full head of version 1 grows by more than one reservation when it is encoded again.
+        while self.state.to_vec().len() as u64 > self.ring.state_bytes_max
+            && let Some((id, reservation)) = self.state.reservations.pop_last()
+        {
+            self.overflow.insert(id, reservation);
+            self.overflow_changed = true;
+        }
         if self.overflow_changed {
             self.state.has_overflow = true;
             object.set_xattr(OVERFLOW_XATTR, self.overflow.to_vec())?;
@@ -108,22 +132,17 @@ fn reserve(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
         return Err(errno::EINVAL.into());
     }
     let mut queue = Queue::open(object)?;
-    let state = &mut queue.state;
-    let needed = bytes.saturating_add(u64::from(entries) * FRAME_BYTES);
-    state.reserved_bytes = state.reserved_bytes.saturating_add(needed);
-    if state.reserved_bytes > queue.ring.free_bytes() {
+    let reservation = Reservation { bytes, time: object.now(), entries, ..Reservation::default() };
+    if queue.reserved_bytes().saturating_add(reservation.framed_bytes()) > queue.ring.free_bytes() {
         return Err(errno::ENOSPC.into());
     }
+    let state = &mut queue.state;
     let mut id = state.last_id.wrapping_add(1);
     while state.reservations.contains_key(&id) || queue.overflow.contains_key(&id) {
         id = id.wrapping_add(1);
     }
     state.last_id = id;
-    state.reservations.insert(id, Reservation { bytes, time: object.now() });
-    if state.to_vec().len() as u64 > queue.ring.state_bytes_max {
-        queue.overflow.extend(state.reservations.remove_entry(&id));
-        queue.overflow_changed = true;
-    }
+    state.reservations.insert(id, reservation);
     queue.save(object)?;
     reply(&[&id])
 }
@@ -136,7 +155,27 @@ fn commit(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
         return Err(errno::EINVAL.into());
     }
     queue.ring.push(object, &entries)?;
+    queue.state.entries = queue.state.entries.saturating_add(entries.len() as u32);
     queue.save(object)
+}
+
+fn remove(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
+    let Remove { end, entries } = input.get()?;
+    let mut queue = Queue::open(object)?;
+    let removed = match entries {
+        _ if queue.ring.used_bytes() == 0 || end == queue.ring.end_marker() => u32::MAX,
+        0 => queue.ring.count_until(object, &end)?,
+        entries => entries,
+    };
+    queue.state.entries = queue.state.entries.saturating_sub(removed);
+    queue.ring.remove_until(object, &end)?;
+    queue.save(object)
+}
+
+/// The bytes and the number of the queued entries.
+fn stats(object: &mut Call<'_>, _: &mut Reader<'_>) -> Answer {
+    let queue = Queue::open(object)?;
+    reply(&[&queue.ring.used_bytes(), &queue.state.entries])
 }
 
 fn abort(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {

@@ -4,12 +4,13 @@
 use super::features::{self, operation};
 use super::snapshots::{Snapshot, Space};
 use crate::call::{DONE, answer, found};
+use crate::record::Extended;
 use crate::{Answer, Call, errno};
 use bytes::Bytes;
 use std::collections::BTreeSet;
 use types::{Reader, SnapId};
 
-type Child = rbd_format::clones::Child<Bytes>;
+type Child = Extended<rbd_format::clones::Child<Bytes>>;
 type Children = BTreeSet<Child>;
 
 fn key(snapshot: SnapId) -> String {
@@ -25,7 +26,7 @@ pub fn list(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
 pub fn attach(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
     let (id, child): (SnapId, Child) = input.get()?;
     let mut snapshot = Snapshot::read(object, id)?;
-    if matches!(snapshot.space, Space::Trash { .. }) {
+    if matches!(snapshot.space.known, Space::Trash { .. }) {
         return Err(errno::ENOENT.into());
     }
     let mut children: Children = found(object.get(key(id)))?.unwrap_or_default();

@@ -4,34 +4,54 @@
 
 use super::features::{self, operation};
 use crate::call::{DONE, answer, found, stored};
+use crate::record::record;
 use crate::{Answer, Call, Fail, errno};
 use bytes::Bytes;
-use types::enc::{self, versioned};
-use types::{Decode, Encode, Reader, SnapId};
+use types::Reader;
 
 const IMAGE: &str = "image_";
 const SNAPSHOT: &[u8] = b"snapshot_";
 const GROUP: &str = "rbd_group_ref";
+/// Snapshot IDs are random. These keys number the snapshots in the order of their creation.
+const ORDER: &[u8] = b"snap_order_";
+const LAST_ORDER: &str = "snap_max_order";
 const NO_POOL: i64 = -1;
+const UNFINISHED: u8 = 0;
 
-/// `GroupImageSpec`.
-struct Image {
-    id: Bytes,
-    pool: i64,
-}
-
-impl Encode for Image {
-    fn encode(&self, out: &mut Vec<u8>) {
-        versioned(out, 1, 1, |out| {
-            self.id.encode(out);
-            self.pool.encode(out);
-        });
+record! {
+    /// `GroupImageSpec`.
+    struct Image(1, 1) {
+        id: Bytes,
+        pool: i64,
     }
-}
-impl Decode for Image {
-    fn decode(r: &mut Reader<'_>) -> enc::Result<Self> {
-        let (_, mut r) = r.versioned("GroupImageSpec", 1)?;
-        Ok(Self { id: r.get()?, pool: r.i64()? })
+
+    /// `GroupImageStatus`.
+    struct Member(1, 1) {
+        image: Image,
+        /// Zero once the image's header names the group too.
+        state: u8,
+    }
+
+    /// `GroupSpec`, as an image's header holds it.
+    struct Group(1, 1) + newer {
+        pool: i64,
+        id: Bytes,
+    }
+
+    /// `GroupSnapshot`.
+    struct Snapshot(1, 1) + newer {
+        id: Bytes,
+        name: Bytes,
+        /// [`UNFINISHED`] until all images have theirs.
+        state: u8,
+        images: Vec<ImageSnapshot>,
+    }
+
+    /// `ImageSnapshotSpec`.
+    struct ImageSnapshot(1, 1) + newer {
+        pool: i64,
+        image: Bytes,
+        id: u64,
     }
 }
 
@@ -52,26 +72,8 @@ impl Image {
     }
 }
 
-/// `GroupImageStatus`: an image, and 0 when it knows of the group too.
-struct Member(Image, u8);
-
-impl Encode for Member {
-    fn encode(&self, out: &mut Vec<u8>) {
-        versioned(out, 1, 1, |out| {
-            self.0.encode(out);
-            self.1.encode(out);
-        });
-    }
-}
-impl Decode for Member {
-    fn decode(r: &mut Reader<'_>) -> enc::Result<Self> {
-        let (_, mut r) = r.versioned("GroupImageStatus", 1)?;
-        Ok(Self(r.get()?, r.u8()?))
-    }
-}
-
 pub fn set_image(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
-    let Member(image, state) = input.get()?;
+    let Member { image, state } = input.get()?;
     object.set(image.key(), &state)?;
     DONE
 }
@@ -83,36 +85,16 @@ pub fn remove_image(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
 
 pub fn list_images(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
     let (after, max): (Image, u64) = input.get()?;
-    let member = |(key, state): &(Bytes, Bytes)| Ok(Member(Image::from_key(key)?, stored(state)?));
+    let member = |(key, state): &(Bytes, Bytes)| {
+        Ok(Member { image: Image::from_key(key)?, state: stored(state)? })
+    };
     let images = object.pairs(&after.key(), IMAGE.as_bytes(), max)?;
     answer(&images.iter().map(member).collect::<Result<Vec<_>, Fail>>()?)
 }
 
-/// `GroupSpec`, as an image's header holds it.
-#[derive(PartialEq)]
-struct Group {
-    pool: i64,
-    id: Bytes,
-}
-
-impl Encode for Group {
-    fn encode(&self, out: &mut Vec<u8>) {
-        versioned(out, 1, 1, |out| {
-            self.pool.encode(out);
-            self.id.encode(out);
-        });
-    }
-}
-impl Decode for Group {
-    fn decode(r: &mut Reader<'_>) -> enc::Result<Self> {
-        let (_, mut r) = r.versioned("GroupSpec", 1)?;
-        Ok(Self { pool: r.i64()?, id: r.get()? })
-    }
-}
-
 /// Output: the image's group; an image without one has that of pool -1.
 pub fn get(object: &mut Call<'_>, _: &mut Reader<'_>) -> Answer {
-    answer(&found(object.get(GROUP))?.unwrap_or(Group { pool: NO_POOL, id: Bytes::new() }))
+    answer(&found(object.get(GROUP))?.unwrap_or(Group { pool: NO_POOL, ..Group::default() }))
 }
 
 pub fn join(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
@@ -137,56 +119,6 @@ pub fn leave(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
     DONE
 }
 
-/// `GroupSnapshot`.
-struct Snapshot {
-    id: Bytes,
-    name: Bytes,
-    /// [`UNFINISHED`] until all images have theirs.
-    state: u8,
-    images: Vec<ImageSnapshot>,
-}
-
-const UNFINISHED: u8 = 0;
-
-/// `ImageSnapshotSpec`.
-struct ImageSnapshot {
-    pool: i64,
-    image: Bytes,
-    id: SnapId,
-}
-
-impl Encode for Snapshot {
-    fn encode(&self, out: &mut Vec<u8>) {
-        versioned(out, 1, 1, |out| {
-            self.id.encode(out);
-            self.name.encode(out);
-            self.state.encode(out);
-            self.images.encode(out);
-        });
-    }
-}
-impl Decode for Snapshot {
-    fn decode(r: &mut Reader<'_>) -> enc::Result<Self> {
-        let (_, mut r) = r.versioned("GroupSnapshot", 1)?;
-        Ok(Self { id: r.get()?, name: r.get()?, state: r.u8()?, images: r.get()? })
-    }
-}
-impl Encode for ImageSnapshot {
-    fn encode(&self, out: &mut Vec<u8>) {
-        versioned(out, 1, 1, |out| {
-            self.pool.encode(out);
-            self.image.encode(out);
-            self.id.encode(out);
-        });
-    }
-}
-impl Decode for ImageSnapshot {
-    fn decode(r: &mut Reader<'_>) -> enc::Result<Self> {
-        let (_, mut r) = r.versioned("ImageSnapshotSpec", 1)?;
-        Ok(Self { pool: r.i64()?, image: r.get()?, id: r.get()? })
-    }
-}
-
 fn snapshot_key(id: &[u8]) -> Vec<u8> {
     [SNAPSHOT, id].concat()
 }
@@ -208,12 +140,19 @@ pub fn set_snapshot(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
     {
         return Err(errno::EEXIST.into());
     }
+    if is_new {
+        let order = found(object.get::<u64>(LAST_ORDER))?.unwrap_or(0).saturating_add(1);
+        object.set(LAST_ORDER, &order)?;
+        object.set([ORDER, &snapshot.id].concat(), &order)?;
+    }
     object.set(snapshot_key(&snapshot.id), &snapshot)?;
     DONE
 }
 
 pub fn remove_snapshot(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
-    object.remove_value(snapshot_key(input.blob()?))?;
+    let id = input.blob()?;
+    object.remove_value(snapshot_key(id))?;
+    object.remove_value([ORDER, id].concat())?;
     DONE
 }
 
@@ -224,4 +163,11 @@ pub fn get_snapshot(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
 pub fn list_snapshots(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
     let (after, max): (Snapshot, u64) = input.get()?;
     answer(&snapshots(object, &after.id, max)?)
+}
+
+/// Output: snapshot IDs with their numbers. A snapshot that an older release created has none.
+pub fn list_snapshot_order(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
+    let pairs = object.pairs(&[ORDER, input.blob()?].concat(), ORDER, input.u64()?)?;
+    let by_id = |(key, value): &(Bytes, Bytes)| Ok((key.slice(ORDER.len()..), stored(value)?));
+    answer(&pairs.iter().map(by_id).collect::<Result<Vec<(Bytes, u64)>, Fail>>()?)
 }

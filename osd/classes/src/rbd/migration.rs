@@ -3,11 +3,11 @@
 
 use super::features::{self, FEATURES};
 use crate::call::{DONE, answer, found};
+use crate::record::{Body, Newer};
 use crate::{Answer, Call, Fail, errno};
 use bytes::Bytes;
 use std::collections::BTreeMap;
-use types::enc::{self, versioned};
-use types::{Decode, Encode, Reader};
+use types::{Decode, Encode, Reader, enc};
 
 const MIGRATION: &str = "migration";
 
@@ -37,12 +37,13 @@ struct Migration {
     mirror_mode: u8,
     /// Where the data come from if not from an image of this cluster.
     source: Bytes,
+    newer: Newer,
 }
 
 impl Encode for Migration {
     fn encode(&self, out: &mut Vec<u8>) {
         let compat = if self.source.is_empty() { 1 } else { 3 };
-        versioned(out, 3, compat, |out| {
+        self.newer.encode(out, 3, compat, |out| {
             self.end.encode(out);
             self.pool.encode(out);
             self.namespace.encode(out);
@@ -61,7 +62,7 @@ impl Encode for Migration {
 }
 impl Decode for Migration {
     fn decode(r: &mut Reader<'_>) -> enc::Result<Self> {
-        let (version, mut r) = r.versioned("MigrationSpec", 3)?;
+        let mut r = Body::open(r, "MigrationSpec", 3)?;
         Ok(Self {
             end: r.u8()?,
             pool: r.i64()?,
@@ -74,8 +75,9 @@ impl Decode for Migration {
             mirroring: r.bool()?,
             state: r.u8()?,
             description: r.get()?,
-            mirror_mode: if version < 2 { 0 } else { r.u8()? },
-            source: if version < 3 { Bytes::new() } else { r.get()? },
+            mirror_mode: if r.version < 2 { 0 } else { r.u8()? },
+            source: if r.version < 3 { Bytes::new() } else { r.get()? },
+            newer: r.into_newer(),
         })
     }
 }

@@ -4,45 +4,38 @@
 use super::mirror_status;
 use super::snapshots::{Mirrored, Snapshot, Space};
 use crate::call::{DONE, answer, found, stored};
+use crate::record::record;
 use crate::{Answer, Call, Fail, errno};
 use bytes::Bytes;
-use types::enc::{self, versioned};
-use types::{Decode, Encode, Reader, SnapId, UTime};
+use types::{Reader, SnapId, UTime};
 
 pub const IMAGE: &[u8] = b"image_";
 const GLOBAL: &[u8] = b"global_";
 const INSTANCE: &[u8] = b"instance_";
 const MAPPED: &[u8] = b"image_map_";
 
-/// `MirrorImage`.
-#[derive(Debug)]
-pub struct Image {
-    pub global_id: Bytes,
-    pub state: u8,
-    /// By its journal, or by snapshots.
-    mode: u8,
+record! {
+    /// `MirrorImage`.
+    pub struct Image(2, 1) + newer {
+        global_id: Bytes,
+        state: u8,
+        /// By its journal, or by snapshots.
+        mode: u8 = since 2,
+    }
+
+    /// `MirrorImageMap`: the instance that has an image.
+    struct Mapped(1, 1) + newer {
+        instance: Bytes,
+        since: UTime,
+        /// Notes of the daemon.
+        data: Bytes,
+    }
 }
 
 pub mod state {
     pub const ENDING: u8 = 0;
     pub const ON: u8 = 1;
-}
-
-impl Encode for Image {
-    fn encode(&self, out: &mut Vec<u8>) {
-        versioned(out, 2, 1, |out| {
-            self.global_id.encode(out);
-            self.state.encode(out);
-            self.mode.encode(out);
-        });
-    }
-}
-impl Decode for Image {
-    fn decode(r: &mut Reader<'_>) -> enc::Result<Self> {
-        let (version, mut r) = r.versioned("MirrorImage", 2)?;
-        let (global_id, state) = (r.get()?, r.u8()?);
-        Ok(Self { global_id, state, mode: if version < 2 { 0 } else { r.u8()? } })
-    }
+    pub const CREATING: u8 = 3;
 }
 
 fn key(prefix: &[u8], id: &[u8]) -> Vec<u8> {
@@ -114,30 +107,6 @@ pub fn remove_instance(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer 
     DONE
 }
 
-/// `MirrorImageMap`: the instance that has an image.
-struct Mapped {
-    instance: Bytes,
-    since: UTime,
-    /// Notes of the daemon.
-    data: Bytes,
-}
-
-impl Encode for Mapped {
-    fn encode(&self, out: &mut Vec<u8>) {
-        versioned(out, 1, 1, |out| {
-            self.instance.encode(out);
-            self.since.encode(out);
-            self.data.encode(out);
-        });
-    }
-}
-impl Decode for Mapped {
-    fn decode(r: &mut Reader<'_>) -> enc::Result<Self> {
-        let (_, mut r) = r.versioned("MirrorImageMap", 1)?;
-        Ok(Self { instance: r.get()?, since: r.get()?, data: r.get()? })
-    }
-}
-
 pub fn list_mapped(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
     let (after, max) = (key(MAPPED, input.blob()?), input.u64()?);
     let by_id = |(key, value): &(Bytes, Bytes)| Ok((key.slice(MAPPED.len()..), stored(value)?));
@@ -156,7 +125,7 @@ pub fn remove_mapped(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
 
 /// EINVAL for a snapshot that was not made by mirroring.
 fn mirrored(snapshot: &mut Snapshot) -> Result<&mut Mirrored, Fail> {
-    match &mut snapshot.space {
+    match &mut snapshot.space.known {
         Space::Mirror(mirrored) => Ok(mirrored),
         _ => Err(errno::EINVAL.into()),
     }

@@ -2,13 +2,14 @@
 //! it, and what `mirror_images.rs` and `mirror_status.rs` add.
 
 use crate::call::{DONE, answer, found, stored};
+use crate::record::{Body, Newer};
 use crate::{Answer, Call, Fail, errno};
 use bytes::Bytes;
-use types::enc::{self, versioned};
-use types::{Decode, Encode, Reader, UTime};
+use types::{Decode, Encode, Reader, UTime, enc};
 
 const UUID: &str = "mirror_uuid";
 const MODE: &str = "mirror_mode";
+const REMOTE_NAMESPACE: &str = "remote_namespace";
 const PEER: &str = "mirror_peer_";
 
 mod mode {
@@ -17,6 +18,8 @@ mod mode {
     pub const IMAGE: u32 = 1;
     /// All that have a journal.
     pub const POOL: u32 = 2;
+    /// None of the default namespace, whose object holds the peers for the other namespaces.
+    pub const INIT_ONLY: u32 = 3;
 }
 
 /// From where to where images go.
@@ -38,11 +41,12 @@ pub struct Peer {
     /// How the peer's pool calls itself.
     pub mirror_uuid: Bytes,
     pub last_seen: UTime,
+    newer: Newer,
 }
 
 impl Encode for Peer {
     fn encode(&self, out: &mut Vec<u8>) {
-        versioned(out, 2, 1, |out| {
+        self.newer.encode(out, 2, 1, |out| {
             self.uuid.encode(out);
             self.site.encode(out);
             self.client.encode(out);
@@ -55,13 +59,19 @@ impl Encode for Peer {
 }
 impl Decode for Peer {
     fn decode(r: &mut Reader<'_>) -> enc::Result<Self> {
-        let (version, mut r) = r.versioned("MirrorPeer", 2)?;
+        let mut r = Body::open(r, "MirrorPeer", 2)?;
         let (uuid, site, client, _pool) = (r.get()?, r.get()?, r.get()?, r.i64()?);
         let peer = Self { uuid, site, client, direction: direction::BOTH, ..Self::default() };
-        if version < 2 {
+        if r.version < 2 {
             return Ok(peer);
         }
-        Ok(Self { direction: r.u8()?, mirror_uuid: r.get()?, last_seen: r.get()?, ..peer })
+        Ok(Self {
+            direction: r.u8()?,
+            mirror_uuid: r.get()?,
+            last_seen: r.get()?,
+            newer: r.into_newer(),
+            ..peer
+        })
     }
 }
 
@@ -119,10 +129,27 @@ pub fn set_mode(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
             }
             found(object.remove_value(MODE))?;
             found(object.remove_value(UUID))?;
+            found(object.remove_value(REMOTE_NAMESPACE))?;
         }
-        mode @ (mode::IMAGE | mode::POOL) if object.has(UUID)? => object.set(MODE, &mode)?,
+        mode @ (mode::IMAGE | mode::POOL | mode::INIT_ONLY) if object.has(UUID)? => {
+            object.set(MODE, &mode)?
+        }
         _ => return Err(errno::EINVAL.into()),
     }
+    DONE
+}
+
+pub fn get_remote_namespace(object: &mut Call<'_>, _: &mut Reader<'_>) -> Answer {
+    answer(&object.get::<Bytes>(REMOTE_NAMESPACE)?)
+}
+
+/// Names the namespace of the peers that corresponds to this one. It cannot change while images are mirrored.
+pub fn set_remote_namespace(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
+    let namespace: Bytes = input.get()?;
+    if !matches!(found(object.get(MODE))?, None | Some(mode::NONE | mode::INIT_ONLY)) {
+        return Err(errno::EINVAL.into());
+    }
+    object.set(REMOTE_NAMESPACE, &namespace)?;
     DONE
 }
 

@@ -1,7 +1,7 @@
 //! What daemons say of the images that they mirror. A status counts as long as its daemon watches
 //! the object.
 
-use super::mirror_images::{self, Image, images};
+use super::mirror_images::{self, Image, images, state};
 use super::mirror_peers::{Peer, direction};
 use crate::call::{DONE, answer, found, stored};
 use crate::{Answer, Call, Caller, Fail, errno};
@@ -90,7 +90,7 @@ pub fn set(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
     let (global_id, status): (Bytes, Status) = input.get()?;
     let image = mirror_images::by_global_id(object, &global_id)?;
     // An image whose mirroring has just ended is no error of the daemon.
-    if image.is_none_or(|image| image.state != mirror_images::state::ON) {
+    if image.is_none_or(|image| ![state::ON, state::CREATING].contains(&image.state)) {
         return DONE;
     }
     let key = match &status.mirror_uuid[..] {

@@ -131,6 +131,7 @@ pub const CLASS: Class = Class {
         changes("group_snap_remove", groups::remove_snapshot),
         reads("group_snap_get_by_id", groups::get_snapshot),
         reads("group_snap_list", groups::list_snapshots),
+        reads("group_snap_list_order", groups::list_snapshot_order),
         // Images on their way to another pool.
         changes("migration_set", migration::set),
         changes("migration_set_state", migration::set_state),
@@ -141,6 +142,8 @@ pub const CLASS: Class = Class {
         changes("mirror_uuid_set", mirror_peers::set_uuid),
         reads("mirror_mode_get", mirror_peers::get_mode),
         changes("mirror_mode_set", mirror_peers::set_mode),
+        reads("mirror_remote_namespace_get", mirror_peers::get_remote_namespace),
+        changes("mirror_remote_namespace_set", mirror_peers::set_remote_namespace),
         reads("mirror_peer_list", mirror_peers::list),
         changes("mirror_peer_add", mirror_peers::add),
         changes("mirror_peer_remove", mirror_peers::remove),

@@ -6,6 +6,7 @@ use super::header::{FLAGS, SIZE, SNAP_SEQ};
 use super::old_format;
 use super::parent::{PARENT, Parent};
 use crate::call::{DONE, answer, found, stored};
+use crate::record::{Extended, reply};
 use crate::{Answer, Call, Fail, errno};
 use bytes::Bytes;
 use types::enc::{self, versioned};
@@ -33,7 +34,7 @@ pub struct Snapshot {
     pub size: u64,
     pub protection: u8,
     pub flags: u64,
-    pub space: Space,
+    pub space: Extended<Space>,
     pub taken: UTime,
     /// Clones that are attached to it ([`super::children`]).
     pub child_count: u32,
@@ -119,7 +120,7 @@ pub fn get_protection(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
 /// Output: `SnapshotInfo`.
 pub fn get(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
     let Snapshot { id, space, name, size, taken, child_count, .. } = named(object, input)?;
-    answer(&rbd_format::snapshots::Info { id, space, name, size, taken, child_count })
+    reply(&[&id, &space, &name, &size, &taken, &child_count])
 }
 
 pub fn set_protection(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
@@ -136,8 +137,8 @@ pub fn set_protection(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
 
 pub fn add(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
     let (name, id): (Bytes, SnapId) = input.get()?;
-    let space = if input.is_empty() { Space::User } else { input.get()? };
-    if matches!(space, Space::Other(_)) {
+    let space: Extended<Space> = if input.is_empty() { Space::User.into() } else { input.get()? };
+    if matches!(space.known, Space::Other(_)) {
         return Err(errno::EINVAL.into());
     }
     if id.0 > ID_MAX {
@@ -154,12 +155,12 @@ pub fn add(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
         if count >= count_max {
             return Err(errno::EDQUOT.into());
         }
-        if other.id == id || other.name == name && other.space.is_same(&space) {
+        if other.id == id || other.name == name && other.space.known.is_same(&space.known) {
             return Err(errno::EEXIST.into());
         }
     }
     let parent: Option<Parent> = found(object.get(PARENT))?;
-    if space.is_trash() {
+    if space.known.is_trash() {
         features::set_operations(object, operation::SNAP_TRASH, operation::SNAP_TRASH)?;
     }
     object.set(SNAP_SEQ, &id)?;
@@ -181,12 +182,12 @@ pub fn add(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
 /// Only those of users have names that can be changed.
 pub fn rename(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
     let (id, name): (SnapId, Bytes) = input.get()?;
-    let is_taken = |other: &Snapshot| other.space == Space::User && other.name == name;
+    let is_taken = |other: &Snapshot| other.space.known == Space::User && other.name == name;
     if Snapshot::all(object)?.iter().any(is_taken) {
         return Err(errno::EEXIST.into());
     }
     let snapshot = Snapshot::read(object, id)?;
-    if snapshot.space != Space::User {
+    if snapshot.space.known != Space::User {
         return Err(errno::EINVAL.into());
     }
     Snapshot { name, ..snapshot }.write(object)?;
@@ -215,7 +216,7 @@ pub fn remove(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
         }
         ended |= operation::CLONE_CHILD;
     }
-    if !others.iter().any(|other| other.space.is_trash()) {
+    if !others.iter().any(|other| other.space.known.is_trash()) {
         ended |= operation::SNAP_TRASH;
     }
     if ended != 0 {
@@ -230,11 +231,11 @@ pub fn move_to_trash(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
     if snapshot.protection != protection::NONE {
         return Err(errno::EBUSY.into());
     }
-    if snapshot.space.is_trash() {
+    if snapshot.space.known.is_trash() {
         return Err(errno::EEXIST.into());
     }
     features::set_operations(object, operation::SNAP_TRASH, operation::SNAP_TRASH)?;
-    let space = Space::Trash { name: snapshot.name, kind: snapshot.space.kind() };
+    let space = Space::Trash { name: snapshot.name, kind: snapshot.space.known.kind() }.into();
     let name = object.unique_uuid().into();
     Snapshot { name, space, ..snapshot }.write(object)?;
     DONE

@@ -2,13 +2,14 @@
 
 use super::directory::is_id;
 use crate::call::{DONE, answer, stored};
+use crate::record::Extended;
 use crate::{Answer, Call, Fail, errno};
 use bytes::Bytes;
 use types::Reader;
 
 const PREFIX: &[u8] = b"id_";
 
-type Removed = rbd_format::trash::Removed<Bytes>;
+type Removed = Extended<rbd_format::trash::Removed<Bytes>>;
 
 fn key(id: &[u8]) -> Vec<u8> {
     [PREFIX, id].concat()
@@ -46,10 +47,11 @@ pub fn list(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
 /// Input: id, the new state, and the one that it must have. ESTALE: another client was faster.
 pub fn set_state(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
     let (id, state, expected): (Bytes, u8, u8) = (input.get()?, input.u8()?, input.u8()?);
-    let removed: Removed = object.get(key(&id))?;
-    if removed.state == expected {
-        object.set(key(&id), &Removed { state, ..removed })?;
-    } else if removed.state != state {
+    let mut removed: Removed = object.get(key(&id))?;
+    if removed.known.state == expected {
+        removed.known.state = state;
+        object.set(key(&id), &removed)?;
+    } else if removed.known.state != state {
         return Err(errno::ESTALE.into());
     }
     DONE

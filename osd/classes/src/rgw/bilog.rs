@@ -16,7 +16,7 @@ const STATE_COMPLETE: u8 = 1;
 
 record! {
     /// `rgw_bi_log_entry`.
-    pub struct Record(4, 1) {
+    pub struct Record(4, 1) + newer {
         id: Bytes,
         name: Bytes,
         time: UTime,
@@ -48,7 +48,7 @@ record! {
 
 impl Record {
     pub fn new(op: u8, key: &Key, time: UTime) -> Self {
-        let Key { name, instance } = key.clone();
+        let Key { name, instance, .. } = key.clone();
         Self { op, name, instance, time, state: STATE_COMPLETE, ..Self::default() }
     }
 

@@ -2,7 +2,7 @@
 
 use super::keys;
 use crate::call::found;
-use crate::record::record;
+use crate::record::{Body, Newer, record};
 use crate::{Call, Fail};
 use bytes::Bytes;
 use types::enc::{self, versioned};
@@ -31,15 +31,33 @@ pub mod op {
     pub const RESUME_SYNC: u8 = 8;
 }
 
+/// Values of [`RawEntry::kind`].
+pub mod kind {
+    /// Only in the stored reshard log: the kind follows from the key.
+    pub const BY_KEY: u8 = 0;
+    pub const PLAIN: u8 = 1;
+    pub const INSTANCE: u8 = 2;
+    pub const OLH: u8 = 3;
+    /// The key was removed during a reshard. The value names its object.
+    pub const REMOVED: u8 = 4;
+}
+
 record! {
+    /// `rgw_cls_bi_entry`: an omap key of an index shard with its value.
+    pub struct RawEntry(1, 1) {
+        kind: u8,
+        key: Bytes,
+        value: Bytes,
+    }
+
     /// `cls_rgw_obj_key`. The instance is the version ID; it is empty for the null version.
-    pub struct Key(1, 1) {
+    pub struct Key(1, 1) + newer {
         name: Bytes,
         instance: Bytes,
     }
 
     /// `rgw_bucket_dir_entry_meta`: what a listing shows.
-    pub struct Meta(7, 3) {
+    pub struct Meta(7, 3) + newer {
         category: u8,
         size: u64,
         mtime: UTime,
@@ -55,7 +73,7 @@ record! {
     }
 
     /// `rgw_bucket_pending_info`: a write that is prepared and not yet complete.
-    pub struct Pending(2, 2) {
+    pub struct Pending(2, 2) + newer {
         state: u8,
         time: UTime,
         op: u8,
@@ -64,7 +82,7 @@ record! {
 
 impl Key {
     pub fn unversioned(name: Bytes) -> Self {
-        Self { name, instance: Bytes::new() }
+        Self { name, ..Self::default() }
     }
 
     /// The key as the index stores it: S3 calls the empty instance `null`.
@@ -150,6 +168,7 @@ pub struct Entry {
     pub flags: u16,
     /// Orders the versions of a name.
     pub olh_epoch: u64,
+    pub newer: Newer,
 }
 
 const ENTRY_VERSION: u8 = 8;
@@ -159,7 +178,7 @@ impl Encode for Entry {
     fn encode(&self, out: &mut Vec<u8>) {
         // Enough for most entries, so that the buffer grows once.
         out.reserve(320 + self.key.name.len());
-        versioned(out, ENTRY_VERSION, 3, |out| {
+        self.newer.encode(out, ENTRY_VERSION, 3, |out| {
             self.key.name.encode(out);
             self.version.epoch.encode(out);
             self.exists.encode(out);
@@ -178,7 +197,7 @@ impl Encode for Entry {
 
 impl Decode for Entry {
     fn decode(r: &mut Reader<'_>) -> enc::Result<Self> {
-        let (_, mut r) = r.versioned(ENTRY_NAME, ENTRY_VERSION)?;
+        let mut r = Body::open(r, ENTRY_NAME, ENTRY_VERSION)?;
         let name = r.get()?;
         r.skip("epoch, which the version repeats", 8)?;
         Ok(Self {
@@ -189,9 +208,10 @@ impl Decode for Entry {
             version: r.get()?,
             index_version: r.get::<Packed>()?.0,
             tag: r.get()?,
-            key: Key { name, instance: r.get()? },
+            key: Key { instance: r.get()?, ..Key::unversioned(name) },
             flags: r.get()?,
             olh_epoch: r.get()?,
+            newer: r.into_newer(),
         })
     }
 }

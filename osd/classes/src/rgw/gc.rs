@@ -17,7 +17,7 @@ pub const DEFAULT_COUNT: u32 = 128;
 
 record! {
     /// `cls_rgw_obj`: a RADOS object.
-    pub struct Tail(2, 1) {
+    pub struct Tail(2, 1) + newer {
         pool: Bytes,
         /// Repeated in `key`.
         name: Bytes,
@@ -26,12 +26,12 @@ record! {
     }
 
     /// `cls_rgw_obj_chain`.
-    pub struct Chain(1, 1) {
+    pub struct Chain(1, 1) + newer {
         objects: Vec<Tail>,
     }
 
     /// `cls_rgw_gc_obj_info`.
-    pub struct Garbage(1, 1) {
+    pub struct Garbage(1, 1) + newer {
         tag: Bytes,
         chain: Chain,
         due: UTime,

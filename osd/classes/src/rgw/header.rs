@@ -2,20 +2,23 @@
 
 use super::entry::{Entry, Meta};
 use super::keys;
-use super::reshard::ReshardState;
 use crate::call::{DONE, stored};
-use crate::record::{argument, record, reply};
+use crate::record::{Body, Newer, argument, record, reply};
 use crate::{Answer, Call, Fail, errno};
 use bytes::Bytes;
 use std::collections::BTreeMap;
-use types::{Encode, Reader};
+use types::{Decode, Encode, Reader, enc};
 
+/// `ERR_BUSY_RESHARDING`: the gateway waits for the reshard, and repeats the write on the new shard.
+pub const BUSY_RESHARDING: i32 = -2300;
 /// Quotas count objects in whole blocks.
 const BLOCK_BYTES: u64 = 4096;
+/// Ceph's `rgw_reshardlog_threshold`. A longer reshard log blocks writes, which bounds the time to apply it.
+const RESHARD_LOG_ENTRIES_MAX: u32 = 30_000;
 
 record! {
     /// `rgw_bucket_category_stats`.
-    pub struct Stats(3, 2) {
+    pub struct Stats(3, 2) + newer {
         accounted_bytes: u64,
         rounded_bytes: u64,
         entries: u64,
@@ -23,7 +26,7 @@ record! {
     }
 
     /// `rgw_bucket_dir_header`.
-    pub struct Header(7, 2) {
+    pub struct Header(8, 2) + newer {
         /// By [`Meta::category`].
         stats: BTreeMap<u8, Stats>,
         /// After this time a prepared write counts as abandoned. Zero selects the default.
@@ -35,11 +38,66 @@ record! {
         max_marker: Bytes,
         reshard: ReshardState,
         sync_stopped: bool = since 7,
+        /// Counts the writes to the reshard log, except those that leave the header as it is.
+        reshard_log_entries: u32 = since 8,
     }
 
-    struct UpdateStats(1, 1) {
+    struct UpdateStats(2, 1) {
         absolute: bool,
         stats: BTreeMap<u8, Stats>,
+        subtracted: BTreeMap<u8, Stats> = since 2,
+    }
+}
+
+/// Values of [`ReshardState::status`]. The others block writes: 1 during a reshard, and 2 after one by Ceph 16.
+const NOT_RESHARDING: u8 = 0;
+const LOGGING: u8 = 3;
+
+/// `cls_rgw_bucket_instance_entry`. Only Ceph 16 uses the fields after the status, which version 2 lacks.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ReshardState {
+    status: u8,
+    new_bucket_id: Bytes,
+    new_shards: i32,
+    newer: Newer,
+}
+
+impl ReshardState {
+    pub fn has_started(&self) -> bool {
+        self.status != NOT_RESHARDING
+    }
+
+    /// Whether writes continue and go to the reshard log too.
+    pub fn is_logging(&self) -> bool {
+        self.status == LOGGING
+    }
+}
+
+impl Default for ReshardState {
+    fn default() -> Self {
+        let (new_bucket_id, newer) = Default::default();
+        Self { status: NOT_RESHARDING, new_bucket_id, new_shards: -1, newer }
+    }
+}
+
+impl Encode for ReshardState {
+    fn encode(&self, out: &mut Vec<u8>) {
+        self.newer.encode(out, 3, 1, |out| {
+            self.status.encode(out);
+            self.new_bucket_id.encode(out);
+            self.new_shards.encode(out);
+        });
+    }
+}
+
+impl Decode for ReshardState {
+    fn decode(r: &mut Reader<'_>) -> enc::Result<Self> {
+        let mut r = Body::open(r, "cls_rgw_bucket_instance_entry", 3)?;
+        let status = r.get()?;
+        if r.version == 2 {
+            return Ok(Self { status, ..Self::default() });
+        }
+        Ok(Self { status, new_bucket_id: r.get()?, new_shards: r.get()?, newer: r.into_newer() })
     }
 }
 
@@ -50,6 +108,7 @@ impl Stats {
             rounded_bytes: meta.accounted_size.wrapping_add(BLOCK_BYTES - 1) & !(BLOCK_BYTES - 1),
             entries: 1,
             actual_bytes: meta.size,
+            ..Self::default()
         }
     }
 
@@ -65,17 +124,20 @@ impl Stats {
 impl Header {
     /// A shard without a header reads as empty.
     pub fn read(index: &Call<'_>) -> Result<Self, Fail> {
-        let bytes = index.header()?;
-        if bytes.is_empty() { Ok(Self::default()) } else { stored(&bytes) }
+        index.header_or_default()
     }
 
-    pub fn advance(&mut self) {
-        self.version = self.version.wrapping_add(1);
+    pub fn blocks_writes(&self) -> bool {
+        if self.reshard.is_logging() {
+            self.reshard_log_entries >= RESHARD_LOG_ENTRIES_MAX
+        } else {
+            self.reshard.has_started()
+        }
     }
 
     /// Stores the header with its next version.
     pub fn write(mut self, index: &mut Call<'_>) -> Answer {
-        self.advance();
+        self.version = self.version.wrapping_add(1);
         let mut bytes = Vec::with_capacity(192);
         self.encode(&mut bytes);
         index.set_header(bytes)?;
@@ -103,18 +165,23 @@ impl Header {
             ..Self::default()
         };
         index.scan(b"", b"", |key, value| {
-            let is_instance = key.starts_with(keys::INSTANCES);
-            if is_instance || keys::is_plain(key) {
-                let entry: Entry = stored(value)?;
-                // A version is counted by its instance key, and not again by its listing key.
-                if entry.exists && (is_instance || entry.flags == 0) {
-                    counted.count(&entry.meta);
-                }
+            if let Some(entry) = counted_entry(key, value)? {
+                counted.count(&entry.meta);
             }
             Ok(true)
         })?;
         Ok(counted)
     }
+}
+
+/// The entry in an omap value, if the statistics include it.
+pub fn counted_entry(key: &[u8], value: &[u8]) -> Result<Option<Entry>, Fail> {
+    let is_instance = key.starts_with(keys::INSTANCES);
+    if !is_instance && !keys::is_plain(key) {
+        return Ok(None);
+    }
+    // A version is counted by its instance key, and not again by its listing key.
+    Ok(Some(stored::<Entry>(value)?).filter(|e| e.exists && (is_instance || e.flags == 0)))
 }
 
 pub fn init(index: &mut Call<'_>, _: &mut Reader<'_>) -> Answer {
@@ -133,13 +200,24 @@ pub fn check(index: &mut Call<'_>, _: &mut Reader<'_>) -> Answer {
     reply(&[&header, &header.recount(index)?])
 }
 
+/// Replaces the statistics. Ceph resets the other fields too, which ends the reshard log in the middle of a reshard.
 pub fn rebuild(index: &mut Call<'_>, _: &mut Reader<'_>) -> Answer {
-    Header::read(index)?.recount(index)?.write(index)
+    let header = Header::read(index)?;
+    if header.blocks_writes() {
+        return Err(BUSY_RESHARDING.into());
+    }
+    Header { stats: header.recount(index)?.stats, ..header }.write(index)
 }
 
 pub fn update_stats(index: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
     let request: UpdateStats = input.get()?;
+    if request.absolute && !request.subtracted.is_empty() {
+        return Err(errno::EINVAL.into());
+    }
     let mut header = Header::read(index)?;
+    for (category, given) in request.subtracted {
+        header.stats.entry(category).or_default().combine(&given, u64::wrapping_sub);
+    }
     for (category, given) in request.stats {
         let stats = header.stats.entry(category).or_default();
         if request.absolute {

@@ -7,6 +7,7 @@
 //! | `\x80 0_ ID` | a record of the index log |
 //! | `\x80 1000_ NAME \0i INSTANCE` | the entry of a version again, for lookup |
 //! | `\x80 1001_ NAME` | the object logical head (OLH), which names the current version |
+//! | `\x80 2001_ KEY` | a record of the reshard log: the last change of another key |
 //!
 //! The first two kinds are the *plain* keys. No UTF-8 text begins with `\x80`, but names sort on both sides of it.
 
@@ -16,6 +17,8 @@ pub const RESERVED: u8 = 0x80;
 pub const LOG: &[u8] = b"\x800_";
 pub const INSTANCES: &[u8] = b"\x801000_";
 pub const OLHS: &[u8] = b"\x801001_";
+pub const RESHARD_LOG: &[u8] = b"\x802001_";
+pub const RESHARD_LOG_END: &[u8] = b"\x802002_";
 /// Sorts after all reserved keys and before all names that are not ASCII.
 pub const RESERVED_END: &[u8] = b"\x80\xff";
 
@@ -44,6 +47,10 @@ pub fn null_delete_marker(name: &[u8]) -> Vec<u8> {
 
 pub fn olh(name: &[u8]) -> Vec<u8> {
     [OLHS, name].concat()
+}
+
+pub fn reshard_log(key: &[u8]) -> Vec<u8> {
+    [RESHARD_LOG, key].concat()
 }
 
 pub fn listing(key: &Key, epoch: u64) -> Vec<u8> {

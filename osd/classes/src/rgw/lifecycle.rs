@@ -1,7 +1,7 @@
 //! The buckets that have lifecycle rules, and how far the gateways have come with them today.
 
 use super::Page;
-use crate::call::{DONE, stored};
+use crate::call::DONE;
 use crate::record::{argument, record, reply, versioned_reply};
 use crate::{Answer, Call};
 use bytes::Bytes;
@@ -9,16 +9,18 @@ use types::{Encode, Reader};
 
 record! {
     /// `cls_rgw_lc_entry`, stored under the name of its bucket.
-    struct Bucket(1, 1) {
+    struct Bucket(1, 1) + newer {
         name: Bytes,
         start_time: u64,
         status: u32,
     }
 
-    /// `cls_rgw_lc_obj_head`, stored as the omap header.
-    struct Progress(1, 1) {
+    /// `cls_rgw_lc_obj_head`, stored as the omap header. Ceph marks version 2 as unreadable for Ceph 16, although it
+    /// only appends a field.
+    struct Progress(2, 1) + newer {
         start_date: u64,
         marker: Bytes,
+        rollover_date: u64 = since 2,
     }
 
     struct Change(2, 2) {
@@ -33,7 +35,7 @@ record! {
 
 pub fn get(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
     let name: Bytes = argument(input)?;
-    reply(&[&object.get::<Bucket>(name)?])
+    versioned_reply(2, 1, &[&object.get::<Bucket>(name)?])
 }
 
 pub fn set(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
@@ -67,6 +69,5 @@ pub fn put_head(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
 }
 
 pub fn get_head(object: &mut Call<'_>, _: &mut Reader<'_>) -> Answer {
-    let header = object.header()?;
-    reply(&[&if header.is_empty() { Progress::default() } else { stored(&header)? }])
+    reply(&[&object.header_or_default::<Progress>()?])
 }

@@ -108,7 +108,7 @@ impl<'a> Listing<'a> {
                 Next::SeekPast(key) => after = key,
                 Next::Truncate => {
                     let (name, instance) = (listing.last_name.into(), listing.last_instance.into());
-                    break Some(Key { name, instance });
+                    break Some(Key { instance, ..Key::unversioned(name) });
                 }
             }
         };

@@ -2,7 +2,8 @@
 //!
 //! Each shard of a bucket's index is the omap of one object. [`keys`] describes its key space and [`entry`] its values.
 //! The gateway brackets every write of an S3 object with two calls of [`update`], and lists a bucket by merging
-//! what [`list`] returns for each shard. [`olh`] keeps the versions of a name.
+//! what [`list`] returns for each shard. [`olh`] keeps the versions of a name. All of them change entries through
+//! [`writer`].
 //!
 //! [`usage`], [`gc`], [`lifecycle`] and the queue of [`reshard`] work on objects of their own in the log pool.
 
@@ -14,11 +15,13 @@ mod header;
 mod keys;
 mod lifecycle;
 mod list;
+mod multipart;
 mod olh;
 mod raw;
 mod reshard;
 mod update;
 mod usage;
+mod writer;
 
 use crate::call::stored;
 use crate::{Call, Class, Fail, changes, reads, writes};
@@ -39,6 +42,8 @@ pub const CLASS: Class = Class {
         reads("bucket_list", list::list),
         changes("dir_suggest_changes", update::apply_suggestions),
         changes("bucket_init_index", header::init),
+        // The gateway concludes from this name that the class keeps a reshard log.
+        changes("bucket_init_index2", header::init),
         changes("bucket_set_tag_timeout", header::set_tag_timeout),
         reads("bucket_check_index", header::check),
         changes("bucket_rebuild_index", header::rebuild),
@@ -50,7 +55,9 @@ pub const CLASS: Class = Class {
         changes("bucket_clear_olh", olh::clear),
         reads("bi_get", raw::get),
         changes("bi_put", raw::put),
+        changes("bi_put_entries", raw::put_counted),
         reads("bi_list", raw::list),
+        changes("reshard_log_trim", reshard::trim_log),
         reads("bi_log_list", bilog::list),
         changes("bi_log_trim", bilog::trim),
         changes("bi_log_resync", bilog::resume),
@@ -70,6 +77,7 @@ pub const CLASS: Class = Class {
         changes("lc_put_head", lifecycle::put_head),
         reads("lc_get_head", lifecycle::get_head),
         reads("lc_list_entries", lifecycle::list),
+        changes("mp_upload_part_info_update", multipart::update_part),
         changes("reshard_add", reshard::add),
         reads("reshard_list", reshard::list),
         reads("reshard_get", reshard::get),

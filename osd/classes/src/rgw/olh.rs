@@ -5,8 +5,8 @@
 
 use super::bilog::{self, Record};
 use super::entry::{Entry, HeadVersion, Key, Meta, flag, op};
-use super::header::Header;
 use super::keys;
+use super::writer::Writer;
 use crate::call::{DONE, found, stored};
 use crate::record::{record, reply};
 use crate::{Answer, Call, Fail, errno};
@@ -31,7 +31,7 @@ mod step {
 
 record! {
     /// `rgw_bucket_olh_log_entry`.
-    struct Step(1, 1) {
+    struct Step(1, 1) + newer {
         epoch: u64,
         action: u8,
         op_tag: Bytes,
@@ -40,7 +40,7 @@ record! {
     }
 
     /// `rgw_bucket_olh_entry`.
-    struct Olh(1, 1) {
+    struct Olh(1, 1) + newer {
         current: Key,
         delete_marker: bool,
         epoch: u64,
@@ -121,13 +121,13 @@ impl Olh {
     fn push_step(&mut self, action: u8, op_tag: &Bytes, key: &Key) -> &mut Step {
         let (epoch, op_tag, key) = (self.epoch, op_tag.clone(), key.clone());
         let steps = self.log.entry(epoch).or_default();
-        steps.push(Step { epoch, action, op_tag, key, delete_marker: false });
+        steps.push(Step { epoch, action, op_tag, key, ..Step::default() });
         steps.last_mut().expect("a step has just been pushed")
     }
 }
 
 /// Writes a version under its instance key and its listing key.
-fn store_version(index: &mut Call<'_>, version: &Entry) -> Result<(), Fail> {
+fn store_version(index: &mut Writer<'_, '_>, version: &Entry) -> Result<(), Fail> {
     let key = &version.key;
     if key.instance.is_empty() && version.has(flag::DELETE_MARKER) {
         index.set(keys::null_delete_marker(&key.name), version)?;
@@ -137,12 +137,17 @@ fn store_version(index: &mut Call<'_>, version: &Entry) -> Result<(), Fail> {
     index.set(keys::listing(key, version.olh_epoch), version)
 }
 
-fn unlist(index: &mut Call<'_>, version: &Entry) -> Result<(), Fail> {
-    index.remove_value(keys::listing(&version.key, version.olh_epoch))
+fn unlist(index: &mut Writer<'_, '_>, version: &Entry) -> Result<(), Fail> {
+    index.remove(keys::listing(&version.key, version.olh_epoch), &version.key)
 }
 
 /// Gives a version its place among the others.
-fn place(index: &mut Call<'_>, version: &mut Entry, epoch: u64, current: bool) -> Result<(), Fail> {
+fn place(
+    index: &mut Writer<'_, '_>,
+    version: &mut Entry,
+    epoch: u64,
+    current: bool,
+) -> Result<(), Fail> {
     if version.olh_epoch > 0 {
         unlist(index, version)?;
     }
@@ -157,7 +162,12 @@ fn existing_version(index: &Call<'_>, key: &Key) -> Result<Entry, Fail> {
 }
 
 /// Turns the unversioned object of this name, if there is one, into its null version, and leaves a placeholder.
-fn convert(index: &mut Call<'_>, name: &Bytes, demote: bool, listed: bool) -> Result<(), Fail> {
+fn convert(
+    index: &mut Writer<'_, '_>,
+    name: &Bytes,
+    demote: bool,
+    listed: bool,
+) -> Result<(), Fail> {
     let key = Key::unversioned(name.clone());
     if let (_, Some(mut entry)) = Entry::find(index, &key)? {
         entry.olh_epoch = CONVERTED_EPOCH;
@@ -175,7 +185,7 @@ fn convert(index: &mut Call<'_>, name: &Bytes, demote: bool, listed: bool) -> Re
 
 /// Makes room for a new null version, which replaces the old one whether that is an object or a delete marker.
 /// Returns whether a delete marker replaces an object, whose data the gateway must then remove.
-fn replace_null_version(index: &mut Call<'_>, request: &Link) -> Result<bool, Fail> {
+fn replace_null_version(index: &mut Writer<'_, '_>, request: &Link) -> Result<bool, Fail> {
     let (at, other) = Entry::find_preferring(index, &request.key, !request.delete_marker)?;
     let other_kind = other.filter(|other| other.has(flag::DELETE_MARKER) != request.delete_marker);
     if let Some(other) = &other_kind {
@@ -183,21 +193,20 @@ fn replace_null_version(index: &mut Call<'_>, request: &Link) -> Result<bool, Fa
     }
     let removes_object = request.delete_marker && other_kind.is_some();
     if !removes_object {
-        index.remove_value(at)?;
+        index.remove(at, &request.key)?;
     }
     Ok(removes_object)
 }
 
 /// Records a change of the versions in the index log, unless that is stopped.
-fn log(index: &mut Call<'_>, epoch: u64, mut record: Record) -> Answer {
-    let mut header = Header::read(index)?;
-    if header.sync_stopped {
-        return DONE;
+fn log(mut index: Writer<'_, '_>, epoch: u64, mut record: Record) -> Answer {
+    if index.header.sync_stopped {
+        return index.finish();
     }
     record.version = HeadVersion { epoch, ..HeadVersion::default() };
     record.flags |= bilog::FLAG_VERSIONED;
-    record.append(index, &mut header)?;
-    header.write(index)
+    index.log(record)?;
+    index.write_header()
 }
 
 impl Link {
@@ -226,18 +235,17 @@ impl Link {
 /// Adds a version: an object whose write has completed, or a new delete marker.
 pub fn link(index: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
     let request: Link = input.get()?;
+    let mut index = Writer::open(index)?;
     let key = &request.key;
-    let (_, stored) = Entry::find_preferring(index, key, request.delete_marker)?;
-    let olh = Olh::read(index, &key.name)?;
-    let is_deleted = olh.as_ref().is_some_and(|olh| olh.delete_marker);
+    let (_, stored) = Entry::find_preferring(&index, key, request.delete_marker)?;
+    let olh = Olh::read(&index, &key.name)?;
     match &stored {
-        // A name that is deleted already gets no second delete marker.
-        None if !request.delete_marker || is_deleted => return Err(errno::ENOENT.into()),
+        None if !request.delete_marker => return Err(errno::ENOENT.into()),
         Some(version) if request.is_too_late_for(version) => return DONE,
         _ => {}
     }
     let removes_object = if key.instance.is_empty() {
-        replace_null_version(index, &request)?
+        replace_null_version(&mut index, &request)?
     } else {
         request.delete_marker && stored.as_ref().is_some_and(|old| !old.has(flag::DELETE_MARKER))
     };
@@ -252,23 +260,23 @@ pub fn link(index: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
     let mut olh = olh.unwrap_or_default();
     let previous_epoch = olh.epoch;
     if !olh.advance(request.epoch) {
-        place(index, &mut version, request.epoch, false)?;
-        return DONE;
+        place(&mut index, &mut version, request.epoch, false)?;
+        return index.finish();
     }
     // Zones that wrote in the same epoch agree on the smaller instance.
     let promote = olh.epoch > previous_epoch || key.instance <= olh.current.instance;
     if is_first {
         let is_null = key.instance.is_empty();
-        convert(index, &key.name, promote, !(is_null && request.delete_marker))?;
+        convert(&mut index, &key.name, promote, !(is_null && request.delete_marker))?;
         if is_null {
             version.olh_epoch = CONVERTED_EPOCH;
         }
     } else if olh.tag != request.olh_tag && !olh.pending_removal {
         return Err(errno::ECANCELED.into());
     } else if promote && olh.exists && olh.current != *key {
-        let mut previous = existing_version(index, &olh.current)?;
+        let mut previous = existing_version(&index, &olh.current)?;
         previous.flags &= !flag::CURRENT;
-        store_version(index, &previous)?;
+        store_version(&mut index, &previous)?;
     }
 
     (olh.tag, olh.exists, olh.pending_removal) = (request.olh_tag.clone(), true, false);
@@ -280,24 +288,30 @@ pub fn link(index: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
         (olh.current, olh.delete_marker) = (key.clone(), request.delete_marker);
     }
     index.set(keys::olh(&key.name), &olh)?;
-    place(index, &mut version, olh.epoch, promote)?;
-    if request.log { log(index, olh.epoch, request.into_record(version.meta)) } else { DONE }
+    place(&mut index, &mut version, olh.epoch, promote)?;
+    if request.log {
+        log(index, olh.epoch, request.into_record(version.meta))
+    } else {
+        index.finish()
+    }
 }
 
 /// Removes a version. The instance key of an object stays until the gateway has removed its data.
 pub fn unlink(index: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
     let request: Unlink = input.get()?;
+    let mut index = Writer::open(index)?;
     let key = request.key.stored();
-    let (at, Some(mut version)) = Entry::find_preferring(index, &key, true)? else { return DONE };
-    let mut olh = match Olh::read(index, &key.name)? {
+    let (at, version) = Entry::find_preferring(&index, &key, true)?;
+    let mut version = version.ok_or(errno::ENOENT)?;
+    let mut olh = match Olh::read(&index, &key.name)? {
         Some(olh) => olh,
         None => {
-            convert(index, &key.name, true, true)?;
+            convert(&mut index, &key.name, true, true)?;
             version.olh_epoch = CONVERTED_EPOCH;
             Olh { current: key.clone(), tag: request.olh_tag.clone(), ..Olh::default() }
         }
     };
-    unlist(index, &version)?;
+    unlist(&mut index, &version)?;
     if !olh.advance(request.epoch) {
         if !version.has(flag::DELETE_MARKER) {
             olh.push_step(step::REMOVE_INSTANCE, &request.op_tag, &request.key).epoch =
@@ -307,16 +321,16 @@ pub fn unlink(index: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
         return DONE;
     }
     if olh.current == key {
-        promote_successor(index, &mut olh, &version, &request.op_tag)?;
+        promote_successor(&mut index, &mut olh, &version, &request.op_tag)?;
     }
     if version.has(flag::DELETE_MARKER) {
-        index.remove_value(at)?;
+        index.remove(at, &key)?;
     } else {
         olh.push_step(step::REMOVE_INSTANCE, &request.op_tag, &request.key);
     }
     index.set(keys::olh(&key.name), &olh)?;
     if !request.log {
-        return DONE;
+        return index.finish();
     }
     let record = Record {
         tag: request.op_tag,
@@ -329,7 +343,7 @@ pub fn unlink(index: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
 
 /// Makes the version after `removed` current, or marks the name for removal if there is none.
 fn promote_successor(
-    index: &mut Call<'_>,
+    index: &mut Writer<'_, '_>,
     olh: &mut Olh,
     removed: &Entry,
     op_tag: &Bytes,
@@ -375,17 +389,18 @@ pub fn trim_log(index: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
     let request: LogPosition = input.get()?;
     let mut olh = Olh::read_tagged(index, &request.key, &request.olh_tag)?;
     olh.log.retain(|epoch, _| *epoch > request.epoch);
-    index.set(keys::olh(&request.key.name), &olh)?;
+    Writer::open(index)?.set(keys::olh(&request.key.name), &olh)?;
     DONE
 }
 
 /// Removes what is left of a name whose last version is gone.
 pub fn clear(index: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
     let Clear { key, olh_tag } = input.get()?;
-    Olh::read_tagged(index, &key, &olh_tag)?;
-    index.remove_value(keys::olh(&key.name))?;
+    let mut index = Writer::open(index)?;
+    Olh::read_tagged(&index, &key, &olh_tag)?;
+    index.remove(keys::olh(&key.name), &key)?;
     if found(index.get::<Entry>(&key.name))?.is_some_and(|entry| entry.has(flag::PLACEHOLDER)) {
-        index.remove_value(&key.name)?;
+        index.remove(&key.name, &key)?;
     }
     DONE
 }

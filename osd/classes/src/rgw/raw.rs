@@ -1,39 +1,36 @@
 //! The keys and values of an index shard as they are stored. Resharding copies an index with these methods.
 
-use super::entry::Key;
-use super::{PAGE_BYTES_MAX, keys};
-use crate::call::DONE;
+use super::entry::{Key, RawEntry, kind};
+use super::header::counted_entry;
+use super::writer::Writer;
+use super::{PAGE_BYTES_MAX, PAGE_ENTRIES_MAX, Page, keys};
+use crate::call::{DONE, found};
 use crate::record::{argument, record, reply};
 use crate::{Answer, Call, errno};
 use bytes::Bytes;
+use std::collections::BTreeMap;
 use types::Reader;
 
 const LISTED_MAX: u32 = 1000;
 
-mod kind {
-    pub const PLAIN: u8 = 1;
-    pub const INSTANCE: u8 = 2;
-    pub const OLH: u8 = 3;
-}
-
 record! {
-    /// `rgw_cls_bi_entry`.
-    struct RawEntry(1, 1) {
-        kind: u8,
-        key: Bytes,
-        value: Bytes,
-    }
-
     struct Get(1, 1) {
         key: Key,
         kind: u8,
     }
 
-    struct List(1, 1) {
+    struct List(2, 1) {
         count: u32,
         /// If not empty, only the keys of this object are listed.
         name: Bytes,
         marker: Bytes,
+        reshard_log: bool = since 2,
+    }
+
+    struct PutCounted(1, 1) {
+        entries: Vec<RawEntry>,
+        /// Whether the keys can exist already.
+        replaces: bool,
     }
 }
 
@@ -49,14 +46,62 @@ pub fn get(index: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
 }
 
 pub fn put(index: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
-    let RawEntry { key, value, .. } = argument(input)?;
-    index.set_values(vec![(key, value)])?;
+    let RawEntry { kind, key, value } = argument(input)?;
+    if kind == kind::REMOVED {
+        found(index.remove_value(key))?;
+    } else {
+        index.set_values(vec![(key, value)])?;
+    }
     DONE
 }
 
-/// Lists everything but the index log, in order of key.
+/// Stores or removes entries, and updates the statistics.
+pub fn put_counted(index: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
+    let PutCounted { entries, replaces } = input.get()?;
+    if entries.len() > PAGE_ENTRIES_MAX {
+        return Err(errno::E2BIG.into());
+    }
+    let mut index = Writer::open(index)?;
+    // A method does not see its own writes, so each key is handled once, with its last value.
+    let entries: BTreeMap<_, _> = entries.iter().map(|entry| (&entry.key, entry)).collect();
+    for RawEntry { kind, key, value } in entries.into_values() {
+        if replaces
+            && let Some(old) = found(index.value(key))?
+            && let Some(old) = counted_entry(key, &old)?
+        {
+            index.header.discount(&old);
+        }
+        if *kind == kind::REMOVED {
+            found(index.remove(key, &argument(&mut Reader::new(value))?))?;
+            continue;
+        }
+        if let Some(new) = counted_entry(key, value)? {
+            index.header.count(&new.meta);
+        }
+        index.set_encoded(key, value[..].into())?;
+    }
+    index.write_header()
+}
+
+fn list_reshard_log(index: &Call<'_>, marker: &[u8], count: u32) -> Answer {
+    let in_log = |key: &[u8]| key.starts_with(keys::RESHARD_LOG);
+    let mut page = Page::<RawEntry>::read(index, &keys::reshard_log(marker), count, in_log)?;
+    for entry in page.values.iter_mut().filter(|entry| entry.kind == kind::BY_KEY) {
+        entry.kind = match &entry.key {
+            key if key.starts_with(keys::INSTANCES) => kind::INSTANCE,
+            key if key.starts_with(keys::OLHS) => kind::OLH,
+            _ => kind::PLAIN,
+        };
+    }
+    reply(&[&page.values, &page.truncated])
+}
+
+/// Lists the reshard log, or everything but the two logs, in order of key.
 pub fn list(index: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
-    let List { count, name, marker } = input.get()?;
+    let List { count, name, marker, reshard_log } = input.get()?;
+    if reshard_log {
+        return list_reshard_log(index, &marker, count);
+    }
     let count = count.min(LISTED_MAX) as usize;
     let (instances, olhs) = match name.is_empty() {
         true => (keys::INSTANCES.to_vec(), keys::OLHS.to_vec()),

@@ -1,59 +1,27 @@
-//! Resharding: the queue of buckets that need more shards, and the state that blocks writes to an old shard.
+//! Resharding: the queue of buckets that need more shards, and the state of a shard that is being replaced.
 
-use super::Page;
-use super::header::Header;
+use super::header::{Header, ReshardState};
+use super::{Page, keys};
 use crate::call::DONE;
 use crate::record::{argument, record, reply};
-use crate::{Answer, Call};
+use crate::{Answer, Call, Edit, errno};
 use bytes::Bytes;
-use types::enc::{self, versioned};
-use types::{Decode, Encode, Reader, UTime};
+use types::{Reader, UTime};
 
 const LISTED_MAX: u32 = 1000;
-const NOT_RESHARDING: u8 = 0;
-
-/// `cls_rgw_bucket_instance_entry`, in the header of an index shard.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ReshardState {
-    /// Not resharding, in progress or done.
-    status: u8,
-    new_bucket_id: Bytes,
-    new_shards: i32,
-}
-
-impl Default for ReshardState {
-    fn default() -> Self {
-        Self { status: NOT_RESHARDING, new_bucket_id: Bytes::new(), new_shards: -1 }
-    }
-}
-
-impl Encode for ReshardState {
-    fn encode(&self, out: &mut Vec<u8>) {
-        versioned(out, 1, 1, |out| {
-            self.status.encode(out);
-            self.new_bucket_id.encode(out);
-            self.new_shards.encode(out);
-        });
-    }
-}
-
-impl Decode for ReshardState {
-    fn decode(r: &mut Reader<'_>) -> enc::Result<Self> {
-        let (_, mut r) = r.versioned("cls_rgw_bucket_instance_entry", 1)?;
-        Ok(Self { status: r.get()?, new_bucket_id: r.get()?, new_shards: r.get()? })
-    }
-}
 
 record! {
-    /// `cls_rgw_reshard_entry`.
-    struct Job(1, 1) {
+    /// The beginning of `cls_rgw_reshard_entry`. The rest differs between versions, and stays as it was written.
+    struct Job(1, 1) + newer {
         time: UTime,
         tenant: Bytes,
         bucket: Bytes,
         bucket_id: Bytes,
-        new_bucket_id: Bytes,
-        old_shards: u32,
-        new_shards: u32,
+    }
+
+    struct Add(2, 1) {
+        job: Job,
+        exclusive: bool = since 2,
     }
 
     struct List(1, 1) {
@@ -69,10 +37,10 @@ record! {
     }
 }
 
-/// Fails with the given result from the start of a reshard on, which cancels the write that follows in its message.
+/// Fails with the given result if a reshard blocks writes, which cancels the write that follows in its message.
 pub fn guard(index: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
     let result: i32 = argument(input)?;
-    if Header::read(index)?.reshard.status != NOT_RESHARDING {
+    if Header::read(index)?.blocks_writes() {
         if result < 0 {
             return Err(result.into());
         }
@@ -92,10 +60,14 @@ pub fn set_state(index: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
 
 pub fn clear_state(index: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
     input.versioned("cls_rgw_clear_bucket_resharding_op", 1)?;
-    let mut header = Header::read(index)?;
-    header.reshard.status = NOT_RESHARDING;
-    header.reshard.new_bucket_id.clear();
-    header.write(index)
+    Header { reshard: ReshardState::default(), ..Header::read(index)? }.write(index)
+}
+
+/// Empties the reshard log. ENODATA if it is empty, which tells the gateway that it is done.
+pub fn trim_log(index: &mut Call<'_>, _: &mut Reader<'_>) -> Answer {
+    let (first, _) = index.pairs(b"", keys::RESHARD_LOG, 1)?.pop().ok_or(errno::ENODATA)?;
+    index.edit(Edit::OmapRemoveRange { first, end: keys::RESHARD_LOG_END.into() })?;
+    Header { reshard_log_entries: 0, ..Header::read(index)? }.write(index)
 }
 
 fn job_key(tenant: &[u8], bucket: &[u8]) -> Vec<u8> {
@@ -103,8 +75,12 @@ fn job_key(tenant: &[u8], bucket: &[u8]) -> Vec<u8> {
 }
 
 pub fn add(queue: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
-    let job: Job = argument(input)?;
-    queue.set(job_key(&job.tenant, &job.bucket), &job)?;
+    let Add { job, exclusive } = input.get()?;
+    let key = job_key(&job.tenant, &job.bucket);
+    if exclusive && queue.has(&key)? {
+        return Err(errno::EEXIST.into());
+    }
+    queue.set(key, &job)?;
     DONE
 }
 

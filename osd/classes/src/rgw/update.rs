@@ -5,8 +5,8 @@
 
 use super::bilog::Record;
 use super::entry::{Entry, HeadVersion, Key, Meta, Pending, flag, op};
-use super::header::Header;
 use super::keys;
+use super::writer::Writer;
 use crate::call::{DONE, found};
 use crate::record::record;
 use crate::{Answer, Call, Fail, errno};
@@ -55,19 +55,19 @@ pub fn prepare(index: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
     if tag.is_empty() {
         return Err(errno::EINVAL.into());
     }
-    let (at, entry) = Entry::find(index, &key)?;
+    let mut index = Writer::open(index)?;
+    let (at, entry) = Entry::find(&index, &key)?;
     let mut entry = entry.unwrap_or_else(|| Entry { key, locator, ..Entry::default() });
     let position = entry.pending.partition_point(|(other, _)| *other <= tag);
-    entry.pending.insert(position, (tag, Pending { state: 0, time: index.now(), op }));
+    entry.pending.insert(position, (tag, Pending { time: index.now(), op, ..Pending::default() }));
     index.set(at, &entry)?;
     DONE
 }
 
 pub fn complete(index: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
     let request: Complete = input.get()?;
-    let mut header = Header::read(index)?;
-    let log = request.log && !header.sync_stopped;
-    if complete_entry(index, &mut header, &request)? && log {
+    let mut index = Writer::open(index)?;
+    if complete_entry(&mut index, &request)? && request.log {
         let record = Record {
             version: request.version,
             tag: request.tag,
@@ -75,28 +75,18 @@ pub fn complete(index: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
             zones: request.zones,
             ..Record::new(request.op, &request.key, request.meta.mtime)
         };
-        record.append(index, &mut header)?;
+        index.log(record)?;
     }
     for part in &request.parts {
-        let (at, Some(entry)) = Entry::find(index, part)? else { continue };
-        header.discount(&entry);
-        if log {
-            // Other zones read the log in order of ID, which begins with this version.
-            header.advance();
-            let record = Record { tag: Bytes::new(), ..Record::of_entry(op::DELETE, &entry) };
-            record.append(index, &mut header)?;
-        }
-        index.remove_value(at)?;
+        let (at, Some(entry)) = Entry::find(&index, part)? else { continue };
+        index.header.discount(&entry);
+        index.remove(at, part)?;
     }
-    header.write(index)
+    index.write_header()
 }
 
 /// Applies a completion to its entry. Returns whether the object has changed.
-fn complete_entry(
-    index: &mut Call<'_>,
-    header: &mut Header,
-    request: &Complete,
-) -> Result<bool, Fail> {
+fn complete_entry(index: &mut Writer<'_, '_>, request: &Complete) -> Result<bool, Fail> {
     let (at, stored) = Entry::find(index, &request.key)?;
     let was_stored = stored.is_some();
     let mut entry = stored.unwrap_or_else(|| Entry {
@@ -104,7 +94,7 @@ fn complete_entry(
         locator: request.locator.clone(),
         ..Entry::default()
     });
-    entry.index_version = header.version;
+    entry.index_version = index.header.version;
     entry.flags &= flag::VERSIONED;
     let has_tag = !request.tag.is_empty();
     if has_tag {
@@ -118,7 +108,7 @@ fn complete_entry(
     let op = if is_stale { op::CANCEL } else { request.op };
     match op {
         op::ADD | op::DELETE => {
-            header.discount(&entry);
+            index.header.discount(&entry);
             entry.version = request.version;
             entry.meta = request.meta.clone();
             entry.exists = op == op::ADD;
@@ -129,7 +119,7 @@ fn complete_entry(
         _ => return Err(errno::EINVAL.into()),
     }
     if op == op::ADD {
-        header.count(&entry.meta);
+        index.header.count(&entry.meta);
         entry.key = request.key.clone();
         entry.tag = request.tag.clone();
     }
@@ -137,7 +127,7 @@ fn complete_entry(
     if entry.exists || !entry.pending.is_empty() {
         index.set(at, &entry)?;
     } else if was_stored {
-        index.remove_value(at)?;
+        index.remove(at, &request.key)?;
     } else {
         return Ok(false);
     }
@@ -146,8 +136,8 @@ fn complete_entry(
 
 /// The input is a series of suggestions without a header: a byte that says what to do, and an entry.
 pub fn apply_suggestions(index: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
-    let mut header = Header::read(index)?;
-    let timeout = Duration::from_secs(match header.tag_timeout_sec {
+    let mut index = Writer::open(index)?;
+    let timeout = Duration::from_secs(match index.header.tag_timeout_sec {
         0 => DEFAULT_TAG_TIMEOUT_SEC,
         seconds => seconds,
     });
@@ -164,16 +154,16 @@ pub fn apply_suggestions(index: &mut Call<'_>, input: &mut Reader<'_>) -> Answer
         {
             continue;
         }
-        header.discount(&stored);
-        header.stats.entry(suggested.meta.category).or_default();
+        index.header.discount(&stored);
+        index.header.stats.entry(suggested.meta.category).or_default();
         let changed = match action & !SUGGEST_LOG {
             SUGGEST_REMOVE => {
-                index.remove_value(at)?;
+                index.remove(at, &suggested.key)?;
                 stored.exists.then(|| Record::of_entry(op::DELETE, &stored))
             }
             SUGGEST_UPDATE => {
-                header.count(&suggested.meta);
-                suggested.index_version = header.version;
+                index.header.count(&suggested.meta);
+                suggested.index_version = index.header.version;
                 index.set(at, &suggested)?;
                 Some(Record::of_entry(op::ADD, &suggested))
             }
@@ -181,9 +171,9 @@ pub fn apply_suggestions(index: &mut Call<'_>, input: &mut Reader<'_>) -> Answer
         };
         let Some(record) = changed else { continue };
         header_changed = true;
-        if action & SUGGEST_LOG != 0 && !header.sync_stopped {
-            record.append(index, &mut header)?;
+        if action & SUGGEST_LOG != 0 {
+            index.log(record)?;
         }
     }
-    if header_changed { header.write(index) } else { DONE }
+    if header_changed { index.write_header() } else { DONE }
 }

@@ -14,7 +14,7 @@ const RECORDS_PER_CALL: u32 = 1000;
 
 record! {
     /// `rgw_usage_data`.
-    struct Counters(1, 1) {
+    struct Counters(1, 1) + newer {
         bytes_sent: u64,
         bytes_received: u64,
         ops: u64,
@@ -22,7 +22,7 @@ record! {
     }
 
     /// `rgw_usage_log_entry`. The four counters are the totals of all categories.
-    struct Usage(3, 1) {
+    struct Usage(4, 1) + newer {
         owner: Bytes,
         bucket: Bytes,
         /// The start of the hour, in seconds since 1970.
@@ -34,6 +34,13 @@ record! {
         categories: BTreeMap<Bytes, Counters>,
         /// The requester, if the bucket makes requesters pay.
         payer: Bytes = since 3,
+        select: Select = since 4,
+    }
+
+    /// `rgw_s3select_usage_data`.
+    struct Select(1, 1) + newer {
+        bytes_processed: u64,
+        bytes_returned: u64,
     }
 
     /// `rgw_user_bucket`.
@@ -76,8 +83,14 @@ impl Usage {
     }
 
     fn add(&mut self, other: &Self) {
+        let (sum, added) = (&mut self.select, &other.select);
+        sum.bytes_processed = sum.bytes_processed.wrapping_add(added.bytes_processed);
+        sum.bytes_returned = sum.bytes_returned.wrapping_add(added.bytes_returned);
+        sum.newer.merge(&added.newer);
+        self.newer.merge(&other.newer);
         for (category, added) in &other.categories {
             let sum = self.categories.entry(category.clone()).or_default();
+            sum.newer.merge(&added.newer);
             for (of_category, total, added) in [
                 (&mut sum.bytes_sent, &mut self.bytes_sent, added.bytes_sent),
                 (&mut sum.bytes_received, &mut self.bytes_received, added.bytes_received),
