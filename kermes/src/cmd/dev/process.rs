@@ -10,6 +10,8 @@ use std::time::{Duration, Instant};
 
 /// How long a daemon may take to end when it is told to, and when it is killed.
 const END_PATIENCE: Duration = Duration::from_secs(10);
+/// radosgw 20 exits only when a timer of 30 s in its notification thread has expired.
+const GATEWAY_END_PATIENCE: Duration = Duration::from_secs(60);
 const TERM: i32 = 15;
 const KILL: i32 = 9;
 
@@ -177,9 +179,11 @@ pub fn stop(daemons: &[Daemon]) -> anyhow::Result<()> {
     for group in [clients, osds, mons] {
         let told: Vec<_> =
             group.iter().map(|d| (d, runtime::process::signal(d.pid, TERM))).collect();
-        let deadline = Instant::now() + END_PATIENCE;
+        let signalled = Instant::now();
         for (daemon, told) in told {
-            if let Err(e) = end(daemon, told, deadline) {
+            let is_gateway = daemon.name.starts_with(foreign::RGW.kind);
+            let patience = if is_gateway { GATEWAY_END_PATIENCE } else { END_PATIENCE };
+            if let Err(e) = end(daemon, told, signalled + patience) {
                 left.push(format!("{}, process {}: {e}", daemon.name, daemon.pid));
             }
         }
