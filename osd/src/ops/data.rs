@@ -4,17 +4,18 @@ use super::engine::{Context, DONE, OpResult, UNCHANGED};
 use super::*;
 use bytes::BytesMut;
 
-/// The range that a read answers: cut at the object's end, and at the truncation that the client
-/// knows of and the object does not.
-fn read_range(cx: &Context<'_>, extent: Extent) -> Result<DataRange, engine::Fail> {
+/// Returns the size at which a read ends because its client knows of a newer truncation than the object.
+fn pending_truncation(cx: &Context<'_>, extent: Extent) -> Option<u64> {
     let extent = without_no_truncation(extent);
-    let mut size = cx.info.size;
-    if cx.info.truncate_seq < extent.truncate_seq
+    let applies = cx.info.truncate_seq < extent.truncate_seq
         && extent.offset.saturating_add(extent.length) > extent.truncate_size
-        && size > extent.truncate_size
-    {
-        size = extent.truncate_size;
-    }
+        && cx.info.size > extent.truncate_size;
+    applies.then_some(extent.truncate_size)
+}
+
+/// Returns the range that a read answers: it is cut at the object's end, and at a pending truncation.
+fn read_range(cx: &Context<'_>, extent: Extent) -> Result<DataRange, engine::Fail> {
+    let size = pending_truncation(cx, extent).unwrap_or(cx.info.size);
     let len = if extent.length == 0 { size } else { extent.length };
     if extent.offset >= size {
         return Ok(DataRange { offset: extent.offset, len: 0 });
@@ -37,11 +38,9 @@ fn stored_extents(cx: &Context<'_>, extent: Extent) -> Result<Vec<DataRange>, en
 
 /// Output: map of offset to length, then the bytes of these extents as one blob.
 pub(super) fn sparse_read(cx: &Context<'_>, extent: Extent, out: &mut Vec<Piece>) -> OpResult {
-    let extent = without_no_truncation(extent);
-    if extent.truncate_seq != 0 {
-        return Err(errno::EINVAL.into());
-    }
-    let extents = stored_extents(cx, extent)?;
+    let length = pending_truncation(cx, extent)
+        .map_or(extent.length, |size| size.saturating_sub(extent.offset));
+    let extents = stored_extents(cx, Extent { length, ..extent })?;
     let mut head = encoded_extents(&extents);
     let len: u64 = extents.iter().map(|e| e.len).sum();
     (len as u32).encode(&mut head);
@@ -206,12 +205,12 @@ pub(super) fn truncate(cx: &mut Context<'_>, extent: Extent) -> OpResult {
 }
 
 /// Zeroing up to or beyond the object's end cuts it there; all of it beyond the end does
-/// nothing. Ceph's OSD aborts on length 0.
+/// nothing, and so does a length of 0.
 pub(super) fn zero(cx: &mut Context<'_>, extent: Extent) -> OpResult {
     let extent = without_no_truncation(extent);
     let max = cx.limits.object_size_bytes_max;
     if extent.length == 0 {
-        return Err(errno::EINVAL.into());
+        return cx.check_range(extent.offset, 0).map(|()| Some(0));
     }
     if cx.exists
         && extent.offset < max

@@ -9,7 +9,7 @@
 use super::*;
 use maps::snaps::SnapSet;
 use messenger::messages::op::{OpCode, OpRequest as Args, op_flag};
-use messenger::messages::osd_op::flag::ORDERSNAP;
+use messenger::messages::osd_op::flag::{ORDERSNAP, PARALLELEXEC};
 
 /// Why an op did not succeed.
 #[derive(Debug)]
@@ -294,6 +294,10 @@ impl Context<'_> {
 
 /// What is wrong with the message as a whole, whatever the object; checked before any op runs.
 fn check_request(request: &OpRequest, limits: &Limits) -> Result<(), i32> {
+    // Ceph defines this flag, and has never implemented it.
+    if request.flags & PARALLELEXEC != 0 {
+        return Err(errno::EINVAL);
+    }
     let ops = &request.ops;
     for op in ops.iter().filter(|op| op.code == OpCode::CALL) {
         find_method(op)?;

@@ -91,9 +91,29 @@ fn a_truncation_that_is_not_newer_does_nothing_and_a_read_may_know_of_a_newer_on
 }
 
 #[test]
-fn zeroing_nothing_is_refused() {
+fn a_sparse_read_ends_at_a_newer_truncation_only() {
+    let mut object = Object::with("0123456789");
+    object.run(vec![truncated(Op::truncate(8), 8, 2)]);
+    let mut data = |size, seq| {
+        let mut op = truncated(Op::read(2, 100), size, seq);
+        op.code = OpCode::SPARSE_READ;
+        let done = object.run(vec![op]);
+        assert_eq!(done.result, 0);
+        done.ops[0].output[1..].to_vec()
+    };
+    let piece = |len| [Piece::Object(DataRange { offset: 2, len })];
+    assert_eq!(data(4, 3), piece(2));
+    assert_eq!(data(4, 2), piece(6));
+    assert_eq!(data(1, 3), []);
+}
+
+#[test]
+fn zeroing_nothing_changes_nothing() {
     let mut object = Object::with("abc");
-    assert_eq!(object.run(vec![Op::zero(0, 0)]).result, errno::EINVAL);
+    for offset in [0, 1, 3, 9] {
+        let done = object.run(vec![Op::zero(offset, 0)]);
+        assert!(done.result == 0 && matches!(done.disposition, Disposition::LogOnly));
+    }
     assert_eq!(object.data(), "abc");
 }
 
