@@ -100,6 +100,10 @@ impl OsdNode {
             _ if !allowed => refused(EPERM, "the capabilities for this OSD must be allow *"),
             Err(_) => refused(EINVAL, "the command cannot be read"),
             _ if self.commands.waiting.len() >= COMMANDS_MAX => refused(EBUSY, "too many commands"),
+            // Only the admin socket takes bare words.
+            Ok(command) if !command.cmd.concat().trim_start().starts_with('{') => {
+                refused(EINVAL, "the command is not a JSON object")
+            }
             Ok(command) => Request::parse(&command.cmd.concat()),
         };
         let request = match request {
