@@ -15,7 +15,7 @@ use types::PoolId;
 pub const COMMANDS: &[Spec] = &[
     cmd(
         "osd pool get",
-        "pool:Poolname var:Choices,strings=size|min_size|pg_num|pgp_num|crush_rule|hashpspool|nodelete|nopgchange|nosizechange|write_fadvise_dontneed|noscrub|nodeep-scrub|hit_set_type|hit_set_period|hit_set_count|hit_set_fpp|use_gmt_hitset|target_max_objects|target_max_bytes|cache_target_dirty_ratio|cache_target_dirty_high_ratio|cache_target_full_ratio|cache_min_flush_age|cache_min_evict_age|erasure_code_profile|min_read_recency_for_promote|all|min_write_recency_for_promote|fast_read|hit_set_grade_decay_rate|hit_set_search_last_n|scrub_min_interval|scrub_max_interval|deep_scrub_interval|recovery_priority|recovery_op_priority|scrub_priority|compression_mode|compression_algorithm|compression_required_ratio|compression_max_blob_size|compression_min_blob_size|csum_type|csum_min_block|csum_max_block|allow_ec_overwrites|fingerprint_algorithm|pg_autoscale_mode|pg_autoscale_bias|pg_num_min|pg_num_max|target_size_bytes|target_size_ratio|dedup_tier|dedup_chunk_algorithm|dedup_cdc_chunk_size|bulk|replication",
+        "pool:Poolname var:Choices,strings=size|min_size|pg_num|pgp_num|crush_rule|hashpspool|nodelete|nopgchange|nosizechange|write_fadvise_dontneed|noscrub|nodeep-scrub|hit_set_type|hit_set_period|hit_set_count|hit_set_fpp|use_gmt_hitset|target_max_objects|target_max_bytes|cache_target_dirty_ratio|cache_target_dirty_high_ratio|cache_target_full_ratio|cache_min_flush_age|cache_min_evict_age|erasure_code_profile|min_read_recency_for_promote|all|min_write_recency_for_promote|fast_read|hit_set_grade_decay_rate|hit_set_search_last_n|scrub_min_interval|scrub_max_interval|deep_scrub_interval|recovery_priority|recovery_op_priority|scrub_priority|compression_mode|compression_algorithm|compression_required_ratio|compression_max_blob_size|compression_min_blob_size|csum_type|csum_min_block|csum_max_block|allow_ec_overwrites|fingerprint_algorithm|pg_autoscale_mode|pg_autoscale_bias|pg_num_min|pg_num_max|target_size_bytes|target_size_ratio|dedup_tier|dedup_chunk_algorithm|dedup_cdc_chunk_size|eio|bulk|replication",
         "osd",
         "r",
         "a setting of a pool",
@@ -23,7 +23,7 @@ pub const COMMANDS: &[Spec] = &[
     ),
     cmd(
         "osd pool set",
-        "pool:Poolname var:Choices,strings=size|min_size|pg_num|pgp_num|pgp_num_actual|crush_rule|hashpspool|nodelete|nopgchange|nosizechange|write_fadvise_dontneed|noscrub|nodeep-scrub|hit_set_type|hit_set_period|hit_set_count|hit_set_fpp|use_gmt_hitset|target_max_bytes|target_max_objects|cache_target_dirty_ratio|cache_target_dirty_high_ratio|cache_target_full_ratio|cache_min_flush_age|cache_min_evict_age|min_read_recency_for_promote|min_write_recency_for_promote|fast_read|hit_set_grade_decay_rate|hit_set_search_last_n|scrub_min_interval|scrub_max_interval|deep_scrub_interval|recovery_priority|recovery_op_priority|scrub_priority|compression_mode|compression_algorithm|compression_required_ratio|compression_max_blob_size|compression_min_blob_size|csum_type|csum_min_block|csum_max_block|allow_ec_overwrites|fingerprint_algorithm|pg_autoscale_mode|pg_autoscale_bias|pg_num_min|pg_num_max|target_size_bytes|target_size_ratio|dedup_tier|dedup_chunk_algorithm|dedup_cdc_chunk_size|bulk|replication val:String yes_i_really_mean_it:Bool,req=false",
+        "pool:Poolname var:Choices,strings=size|min_size|pg_num|pgp_num|pgp_num_actual|crush_rule|hashpspool|nodelete|nopgchange|nosizechange|write_fadvise_dontneed|noscrub|nodeep-scrub|hit_set_type|hit_set_period|hit_set_count|hit_set_fpp|use_gmt_hitset|target_max_bytes|target_max_objects|cache_target_dirty_ratio|cache_target_dirty_high_ratio|cache_target_full_ratio|cache_min_flush_age|cache_min_evict_age|min_read_recency_for_promote|min_write_recency_for_promote|fast_read|hit_set_grade_decay_rate|hit_set_search_last_n|scrub_min_interval|scrub_max_interval|deep_scrub_interval|recovery_priority|recovery_op_priority|scrub_priority|compression_mode|compression_algorithm|compression_required_ratio|compression_max_blob_size|compression_min_blob_size|csum_type|csum_min_block|csum_max_block|allow_ec_overwrites|fingerprint_algorithm|pg_autoscale_mode|pg_autoscale_bias|pg_num_min|pg_num_max|target_size_bytes|target_size_ratio|dedup_tier|dedup_chunk_algorithm|dedup_cdc_chunk_size|eio|bulk|replication val:String yes_i_really_mean_it:Bool,req=false",
         "osd",
         "rw",
         "change a setting of a pool",
@@ -31,7 +31,7 @@ pub const COMMANDS: &[Spec] = &[
     ),
 ];
 
-const FLAGS: [(&str, u64); 7] = [
+const FLAGS: [(&str, u64); 8] = [
     ("hashpspool", pool_flags::HASHPSPOOL),
     ("nodelete", pool_flags::NODELETE),
     ("nopgchange", pool_flags::NOPGCHANGE),
@@ -39,6 +39,7 @@ const FLAGS: [(&str, u64); 7] = [
     ("write_fadvise_dontneed", pool_flags::WRITE_FADVISE_DONTNEED),
     ("noscrub", pool_flags::NOSCRUB),
     ("nodeep-scrub", pool_flags::NODEEP_SCRUB),
+    ("eio", pool_flags::EIO),
 ];
 
 const TIER_ONLY: [&str; 15] = [
@@ -140,7 +141,10 @@ fn get(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let mut found: Vec<(String, (Value, String))> = Vec::new();
     if var == "all" {
         found.extend(ALL.iter().filter_map(|v| Some(((*v).to_owned(), basic(pool, crush, v)?))));
-        // Scripts written for Ceph see no line that they do not know, unless the scheme was set.
+        // Scripts written for Ceph 16 see no line that they do not know, unless it was set.
+        if pool.has_flag(pool_flags::EIO) {
+            found.extend(basic(pool, crush, "eio").map(|value| ("eio".into(), value)));
+        }
         if Scheme::of(pool) != Scheme::PrimaryCopy {
             found.extend(
                 basic(pool, crush, "replication").map(|value| ("replication".into(), value)),

@@ -14,7 +14,7 @@ use messenger::messages::peer::PeerMessage;
 use messenger::messages::{OsdOp, OsdOpHead, OsdOpReply, TypedMessage, WatchNotify};
 use messenger::table::PeerInfo;
 use std::collections::{BTreeSet, VecDeque};
-use types::errno::{EPERM, ESHUTDOWN};
+use types::errno::{EIO, EPERM, ESHUTDOWN};
 use types::node::{ConnId, Effect, LogLevel};
 use types::time::Now;
 use types::{
@@ -317,6 +317,9 @@ impl Clients {
             if !session.caps.allows(&access) {
                 return Verdict::Refuse(EPERM);
             }
+        }
+        if pool.has_flag(maps::pool_flags::EIO) {
+            return Verdict::Refuse(EIO);
         }
         // The client sends it again when a map shows free space. The PG decides about all other writes.
         if map.is_pool_full(pool_id)
