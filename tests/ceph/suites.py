@@ -9,12 +9,14 @@ import collections
 import concurrent.futures
 import dataclasses
 import fnmatch
+import itertools
 import json
 import os
 import queue
 import re
 import select
 import shutil
+import signal
 import subprocess
 import sys
 import time
@@ -40,29 +42,49 @@ class Family:
 
     patterns: tuple
     up_options: tuple = ()
-    environment: dict = dataclasses.field(default_factory=dict)
+    # The cases that skip themselves in one of these environments are run again in the next.
+    environments: tuple = ({},)
+    # The C source of a library to preload.
+    preload: str | None = None
     unprivileged: bool = False
+    # The suites of a long program are divided among this many clusters.
+    shards: int = 1
 
 
 FAMILIES = {
-    # Without RBD_FEATURES the images have format 1. This value is the default of `rbd create`.
-    "librbd": Family(("librbd",), environment={"RBD_FEATURES": "61"}),
+    # Images have the default features of `rbd create`, then also striping or journaling, and last format 1.
+    "librbd": Family(
+        ("librbd",),
+        environments=({"RBD_FEATURES": "61"}, {"RBD_FEATURES": "63"}, {"RBD_FEATURES": "125"}, {}),
+        preload="fast_luks.c",
+        shards=4,
+    ),
     # Root is exempt from the permission checks that some cases expect to fail.
     "libcephfs": Family(("libcephfs*",), up_options=("--fs",), unprivileged=True),
     "rados": Family(("rados_api_*", "neorados_*")),
     "cls": Family(("cls_*",)),
 }
-# What `--short` runs: the programs that check the most for their CPU time.
+# What `--short` runs: the cases that check the most for their CPU time, and that depend on no duration.
 SHORT = [
+    "rados_api_snapshots*",
+    "cls_rbd",
+    "librbd:*Copyup*:TestLibRBD.TestClone:TestLibRBD.BreakLock:DiffIterateTest/0.*Deterministic",
     "rados_api_c_*_operations",
-    "rados_api_io_pp",
-    "rados_api_lock",
-    "rados_api_snapshots_pp",
+    "rados_api_cmd",
+    "rados_api_io*",
+    "rados_api_list",
+    "rados_api_lock:-*Dur*",
+    "rados_api_stat_pp",
 ]
 
 
 def matches(name, patterns):
     return any(fnmatch.fnmatchcase(name, pattern) for pattern in patterns)
+
+
+def row_of(name):
+    """Returns the key of a program's family, or None."""
+    return next((row for row, family in FAMILIES.items() if matches(name, family.patterns)), None)
 
 
 class Expectations:
@@ -71,15 +93,26 @@ class Expectations:
     def __init__(self, release):
         entries = tomllib.loads(Path(__file__).with_name("expected.toml").read_text()).get("failure", [])
         for entry in entries:
-            if not entry.get("reason") or entry.keys() - {"reason", "cases", "releases", "run"}:
+            if not entry.get("reason") or entry.keys() - {"reason", "cases", "releases", "run", "sometimes"}:
                 sys.exit(f"expected.toml: this entry has no reason, or an unknown key: {entry}")
         self.entries = [entry for entry in entries if release in entry.get("releases", RELEASES)]
 
     def fails(self, program, case):
         return any(matches(f"{program}:{case}", entry["cases"]) for entry in self.entries)
 
+    def may_pass(self, program, case):
+        return not any(matches(f"{program}:{case}", e["cases"]) for e in self.entries if not e.get("sometimes"))
+
     def is_run(self, program, case):
         return not any(matches(f"{program}:{case}", e["cases"]) for e in self.entries if not e.get("run", True))
+
+
+def shard_of(cases, shard, shards):
+    """Returns one shard of the cases. A suite stays together, since its cases rely on what earlier ones leave."""
+    parts = [[] for _ in range(shards)]
+    for _, suite in itertools.groupby(cases, lambda case: case.partition(".")[0]):
+        min(parts, key=len).extend(suite)
+    return parts[shard]
 
 
 def lines_of(process):
@@ -101,26 +134,35 @@ def lines_of(process):
 
 
 class Program:
-    """One gtest program of one release, and the results of its cases."""
+    """One shard of a gtest program of one release, and the results of its cases."""
 
-    def __init__(self, release, name, gtest_filter, logs):
-        self.release, self.name, self.filter = release, name, gtest_filter
-        self.row = next(row for row, family in FAMILIES.items() if matches(name, family.patterns))
+    def __init__(self, release, name, gtest_filter, shard, logs):
+        self.release, self.name, self.filter, self.shard = release, name, gtest_filter, shard
+        self.row = row_of(name)
         self.family = FAMILIES[self.row]
+        self.title = f"{release}-{name}" + (f"-{shard}" if self.family.shards > 1 else "")
         self.expectations = Expectations(release)
-        self.log = logs / f"ceph-{release}-{name}.log"
+        self.log = logs / f"ceph-{self.title}.log"
         self.counts = collections.Counter()
         self.findings = []
+        self.environment, self.skipped = {}, []
 
     def run(self, port):
-        """Runs every case. After a case that ends the program, the remaining ones get a new cluster."""
         self.log.write_text("")
-        left = None
+        cases = None
+        for environment in self.family.environments:
+            self.environment, self.skipped = environment, []
+            self.run_on_clusters(port, cases)
+            cases = self.skipped
+        self.counts["skipped"] = len(cases)
+
+    def run_on_clusters(self, port, left):
+        """Runs the cases in `left`, or all. After a case that ends the program, the others get a new cluster."""
         while left is None or left:
             with cluster(self.release, port, self.family.up_options) as running:
                 configure(running)
                 if left is None:
-                    cases = self.list_cases(running)
+                    cases = shard_of(self.list_cases(running), self.shard, self.family.shards)
                     left = [case for case in cases if self.expectations.is_run(self.name, case)]
                     self.counts["not run"] = len(cases) - len(left)
                 if left:
@@ -131,7 +173,11 @@ class Program:
         command = [PREFIX + self.name, *arguments]
         work = running.directory.with_name("work")
         work.mkdir(exist_ok=True)
-        environment = running.environment | self.family.environment | {"TMPDIR": str(work)}
+        environment = running.environment | self.environment | {"TMPDIR": str(work)}
+        if self.family.preload:
+            source, library = Path(__file__).with_name(self.family.preload), work / "preload.so"
+            subprocess.run(["cc", "-shared", "-fPIC", "-o", library, source], check=True)
+            command = ["env", "LD_PRELOAD=./preload.so", *command]
         if self.family.unprivileged:
             shutil.copyfile(running.directory / "ceph.client.admin.keyring", work / "keyring")
             (work / "ceph.conf").write_text(f"{running.conf.read_text()}keyring = {work}/keyring\n")
@@ -175,6 +221,8 @@ class Program:
                     self.judge(current, "SKIPPED" if is_skipped else found[1], output)
                     left.remove(current)
                     current, has_failed = None, has_failed or found[1] == "FAILED"
+        if process.returncode == -signal.SIGINT:
+            raise KeyboardInterrupt
         if current:
             self.judge(current, "FAILED", [*output, f"the program ended with {process.returncode}"])
             left.remove(current)
@@ -184,14 +232,13 @@ class Program:
         return []
 
     def judge(self, case, result, output):
-        is_expected = self.expectations.fails(self.name, case)
         if result == "SKIPPED":
-            self.counts["skipped"] += 1
-        elif result == "OK" and is_expected:
+            self.skipped.append(case)
+        elif result == "OK" and not self.expectations.may_pass(self.name, case):
             self.fail_each([f"{case} passes, but expected.toml lists it"])
         elif result == "OK":
             self.counts["passed"] += 1
-        elif is_expected:
+        elif self.expectations.fails(self.name, case):
             self.counts["failed as expected"] += 1
         else:
             self.fail_each([f"{case} fails:\n" + "\n".join(output)])
@@ -212,13 +259,16 @@ def configure(running):
 def select_programs(release, selectors, logs):
     """Returns the programs that selectors of the form PROGRAM[:FILTER] name, in the order of the selectors."""
     names = sorted(path.name.removeprefix(PREFIX) for path in release_directory(release).glob(f"bin/{PREFIX}*"))
-    names = [name for name in names if any(matches(name, family.patterns) for family in FAMILIES.values())]
-    programs = {}
+    filters = collections.defaultdict(list)
     for selector in selectors:
         pattern, _, gtest_filter = selector.removeprefix(PREFIX).partition(":")
-        for name in fnmatch.filter(names, pattern):
-            programs.setdefault(name, Program(release, name, gtest_filter or "*", logs))
-    return list(programs.values())
+        for name in filter(row_of, fnmatch.filter(names, pattern)):
+            filters[name].append(gtest_filter or "*")
+    return [
+        Program(release, name, ":".join(parts), shard, logs)
+        for name, parts in filters.items()
+        for shard in range(FAMILIES[row_of(name)].shards)
+    ]
 
 
 def describe(counts):
@@ -237,9 +287,8 @@ def run_all(programs, jobs):
             program.run(port)
         finally:
             ports.put(port)
-        title = f"{program.release} {program.name}"
-        lines = [f"{title}: {finding}" for finding in program.findings]
-        lines.append(f"{title:<36} {time.monotonic() - begin:>5.0f} s  {describe(program.counts)}")
+        lines = [f"{program.title}: {finding}" for finding in program.findings]
+        lines.append(f"{program.title:<36} {time.monotonic() - begin:>5.0f} s  {describe(program.counts)}")
         print("\n".join(lines), flush=True)
 
     with concurrent.futures.ThreadPoolExecutor(jobs) as pool:
