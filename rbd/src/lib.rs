@@ -35,20 +35,26 @@ pub mod diff;
 mod error;
 pub mod features;
 pub mod guard;
+#[path = "header/image.rs"]
 pub mod image;
+#[path = "disk/mod.rs"]
 pub mod io;
+#[path = "operations/mod.rs"]
 mod maintenance;
 pub mod parent;
 mod pool;
 pub mod pools;
 mod procedure;
 pub mod resize;
+#[path = "header/settings.rs"]
 pub mod settings;
 pub mod snapshot;
+#[path = "header/support.rs"]
 pub mod support;
 #[cfg(test)]
 mod tests;
 pub mod trash;
+#[path = "operations/trim.rs"]
 mod trim;
 
 pub use error::Error;

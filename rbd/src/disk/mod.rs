@@ -8,19 +8,30 @@
 //! * A snapshot, and a clone of one, keep what they show: writes name the image's snapshots, and an object that
 //!   only the parent has is copied up first (`change.rs`).
 
+#[path = "../lock/watcher.rs"]
 mod attend;
+#[path = "write.rs"]
 mod change;
+#[path = "../lock/forward.rs"]
 mod forward;
+#[path = "../header/limits.rs"]
 mod limits;
+#[path = "delegation.rs"]
 mod loan;
+#[path = "../lock/mod.rs"]
 mod lock;
+#[path = "../notify/messages.rs"]
 mod messages;
+#[path = "../object_map.rs"]
 mod object_map;
 mod read;
+#[path = "../shared.rs"]
 mod shared;
+#[path = "../header/stripe.rs"]
 pub(crate) mod stripe;
 #[cfg(test)]
 mod tests;
+#[path = "../operations/rebuild.rs"]
 mod whole;
 
 pub use loan::{Borrowed, Loan};
