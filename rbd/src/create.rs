@@ -1,10 +1,14 @@
 //! Makes an image: an entry in the directory, the object with its id, its header, its object map.
 
+pub use crate::object_map::OBJECTS_MAX;
+pub use crate::operations::directory::check_name;
+
 use crate::calls::object_map::{self, State};
-use crate::calls::{directory, header};
+use crate::calls::{directory, features, header};
 use crate::error::means;
-use crate::image::{Stripe, header_object, object_count};
-use crate::{Cluster, Error, Pool, features, found, pools};
+use crate::header::image::{Stripe, header_object, object_count};
+use crate::operations::features::check_needs;
+use crate::{Cluster, Error, Pool, found, pools};
 use messenger::messages::Op;
 use types::{PoolId, SnapId};
 
@@ -54,7 +58,7 @@ impl Options {
         if self.features & !known != 0 {
             return Err(Error::Features(self.features & !known));
         }
-        features::check_needs(self.features)?;
+        check_needs(self.features)?;
         if self.has_object_map() && self.object_count() > OBJECTS_MAX {
             return Err(Error::TooManyObjects);
         }
@@ -68,14 +72,6 @@ impl Options {
         let stripe = self.stripe.unwrap_or(Stripe { unit: 1 << self.order, count: 1 });
         object_count(self.size, self.order, stripe)
     }
-}
-
-/// What the cluster's class allows in an object map.
-pub const OBJECTS_MAX: u64 = 256_000_000;
-
-/// Names are parts of objects' names, and of what users type.
-pub fn check_name(name: &str) -> Result<(), Error> {
-    if name.is_empty() || name.contains(['/', '@']) { Err(Error::BadName) } else { Ok(()) }
 }
 
 /// Makes an image and returns its id. What was made before a failure is removed again.

@@ -1,11 +1,117 @@
-//! Why something was not done with an image.
+//! The errors of this crate: [`OpenError`] of opening an image, [`IoError`] of its I/O, and [`Error`] of all else.
 
-use crate::io::IoError;
-use crate::{OpenError, features};
+use crate::calls::features;
 use objecter::Failure;
+use std::fmt;
 use std::time::Duration;
 
-/// What the caller asked for and the image or the pool does not allow, or the cluster's own failure.
+/// Stands for mirroring in an error. Mirroring is recorded in the pool, and has no feature bit of its own.
+pub(crate) const MIRRORED: u64 = 1 << 63;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum OpenError {
+    NoSuchImage,
+    /// The image is in format 1, which Ceph deprecated in 2016.
+    OldFormat,
+    NoSuchSnapshot,
+    Cluster(Failure),
+}
+impl OpenError {
+    /// The errno, as a positive number.
+    pub fn errno(&self) -> i32 {
+        match self {
+            Self::NoSuchImage | Self::NoSuchSnapshot => 2,
+            Self::OldFormat => 95,
+            Self::Cluster(failure) => failure.errno(),
+        }
+    }
+}
+impl fmt::Display for OpenError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::NoSuchImage => write!(f, "there is no such image"),
+            Self::OldFormat => {
+                write!(f, "the image is in format 1; `rbd migration` makes it format 2")
+            }
+            Self::NoSuchSnapshot => write!(f, "the image has no such snapshot"),
+            Self::Cluster(failure) => failure.fmt(f),
+        }
+    }
+}
+impl std::error::Error for OpenError {}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum IoError {
+    /// The range extends beyond the end of the image.
+    OutOfRange,
+    /// The image was opened for reading.
+    ReadOnly,
+    /// These features make it unsafe to write the image, or to read it.
+    Features(u64),
+    /// Another client has locked the image, and does not release the lock.
+    Locked,
+    /// The image was taken away from this client, and has to be opened again (negative errno).
+    Lost {
+        errno: i32,
+    },
+    Open(OpenError),
+    Cluster(Failure),
+}
+impl IoError {
+    /// The errno, as a positive number.
+    pub fn errno(&self) -> i32 {
+        match self {
+            Self::OutOfRange => 22,
+            Self::ReadOnly | Self::Locked => 30,
+            Self::Features(_) => 95,
+            Self::Lost { errno } => -errno,
+            Self::Open(error) => error.errno(),
+            Self::Cluster(failure) => failure.errno(),
+        }
+    }
+}
+impl fmt::Display for IoError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::OutOfRange => write!(f, "beyond the end of the image"),
+            Self::ReadOnly => write!(f, "the image is open for reading only"),
+            Self::Features(refused) => describe(*refused, f),
+            Self::Locked => write!(f, "another client has locked the image"),
+            Self::Lost { errno } => {
+                write!(
+                    f,
+                    "the image is lost, and has to be opened again: {}",
+                    Failure::Errno(*errno)
+                )
+            }
+            Self::Open(error) => error.fmt(f),
+            Self::Cluster(failure) => failure.fmt(f),
+        }
+    }
+}
+impl std::error::Error for IoError {}
+
+/// The message of [`IoError::Features`].
+fn describe(refused: u64, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    if refused & features::MIGRATING != 0 {
+        return write!(
+            f,
+            "the image or its parent is being migrated; commit or abort that with Ceph's `rbd migration`"
+        );
+    }
+    if refused == MIRRORED {
+        return write!(
+            f,
+            "the image is mirrored; use Ceph's `rbd`, or disable its mirroring first"
+        );
+    }
+    let mut names: Vec<String> = features::names(refused).into_iter().map(Into::into).collect();
+    let unnamed = features::NAMES.iter().fold(refused, |rest, (bit, _)| rest & !bit);
+    names.extend((unnamed != 0).then(|| format!("{unnamed:#x}")));
+    write!(f, "the image has features that are not supported here: {}", names.join(", "))
+}
+
+/// A request that the image or its pool does not allow, or a failure of the cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Error {
     Open(OpenError),
@@ -13,26 +119,26 @@ pub enum Error {
     BadName,
     BadOrder(u8),
     BadStripe,
-    /// Beyond what object maps can have.
+    /// The image has more objects than an object map can hold.
     TooManyObjects,
-    /// These features can only be had with others. If `feature` is 0, the operation itself needs them.
+    /// These features depend on others. If `feature` is 0, the operation itself needs them.
     FeatureNeeds {
         feature: u64,
         needs: u64,
     },
-    /// These features go only after others.
+    /// These features cannot be disabled while others depend on them.
     FeatureNeeded {
         feature: u64,
         by: u64,
     },
-    /// They cannot be changed, or are not supported here.
+    /// These features cannot be changed, or are not supported.
     Features(u64),
     AlreadySo(u64),
     NoSuchNamespace,
     NamespaceExists,
     NamespaceInUse,
     HasSnapshots(usize),
-    /// Clients that have the image open.
+    /// The number of clients that have the image open.
     HasWatchers(usize),
     InGroup,
     /// Another client holds the exclusive lock.
@@ -46,14 +152,14 @@ pub enum Error {
     Protected,
     NotProtected,
     HasClones,
-    /// The state is not what it was when the change was decided.
+    /// Another client has changed the image since the change was decided.
     ChangedMeanwhile,
-    /// In the trash, and to be kept for so long.
+    /// The image stays in the trash for this much longer.
     Kept(Duration),
     NotInTrash,
-    /// Its data would have to be copied from its parent first.
+    /// The image would have to be flattened first.
     ShowsParent,
-    /// A clone in another namespace, which the cluster's oldest clients do not know.
+    /// The clone is in another namespace, which the cluster's oldest clients do not support.
     OldClones,
     /// There is no parent whose data could be copied.
     NoParent,
@@ -61,11 +167,6 @@ pub enum Error {
     Cluster(Failure),
 }
 
-impl From<Failure> for Error {
-    fn from(failure: Failure) -> Self {
-        Self::Cluster(failure)
-    }
-}
 impl From<IoError> for Error {
     fn from(error: IoError) -> Self {
         match error {
@@ -76,14 +177,9 @@ impl From<IoError> for Error {
         }
     }
 }
-impl From<OpenError> for Error {
-    fn from(error: OpenError) -> Self {
-        Self::Open(error)
-    }
-}
 
 impl Error {
-    /// What rbd exits with; positive.
+    /// The exit code of `rbd`: an errno, as a positive number.
     pub fn errno(&self) -> i32 {
         match self {
             Self::Open(error) => error.errno(),
@@ -111,8 +207,8 @@ impl Error {
     }
 }
 
-impl std::fmt::Display for Error {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+impl fmt::Display for Error {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let names = |features| features::names(features).join(", ");
         match self {
             Self::Open(error) => error.fmt(f),
@@ -187,10 +283,24 @@ impl std::fmt::Display for Error {
 }
 impl std::error::Error for Error {}
 
+/// Implements `From` for errors that a variant wraps unchanged.
+macro_rules! wrap {
+    ($($error:ident::$variant:ident($inner:ty)),*) => {$(
+        impl From<$inner> for $error {
+            fn from(inner: $inner) -> Self {
+                Self::$variant(inner)
+            }
+        }
+    )*};
+}
+
+wrap!(OpenError::Cluster(Failure), IoError::Cluster(Failure), IoError::Open(OpenError));
+wrap!(Error::Cluster(Failure), Error::Open(OpenError));
+
 /// The error of protecting a snapshot, or of cloning, without the feature layering.
 pub const NEEDS_LAYERING: Error = Error::FeatureNeeds { feature: 0, needs: features::LAYERING };
 
-/// Gives the errors of a class their meaning for one call.
+/// Translates the errnos of one class call, which are given as positive numbers.
 pub fn means<T>(result: Result<T, Failure>, meanings: &[(i32, Error)]) -> Result<T, Error> {
     result.map_err(|failure| {
         let Failure::Errno(errno) = failure else { return failure.into() };

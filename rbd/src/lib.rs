@@ -1,6 +1,6 @@
-//! Block images striped over objects, as librbd keeps them: both may work on one image, in turn.
+//! Block images striped over objects, in librbd's format. This crate and librbd may share an image.
 //!
-//! What is done with an image is an `async fn` over a [`Cluster`]. A program awaits it on its runtime; a
+//! Each operation on an image is an `async fn` over a [`Cluster`]. A program awaits it on its runtime; a
 //! [`Procedure`] runs it step by step with answers as inputs and requests as effects
 //! (docs/design/0010-images.md).
 //!
@@ -24,44 +24,41 @@
 //! }
 //! ```
 //!
-//! Reading order: [`Pool`] (where objects are), [`calls`] (what classes are asked), [`image`] (an open image), [`io`]
-//! (its bytes), [`mod@create`], [`trash`] (how it goes), [`snapshot`], [`parent`] (clones), [`diff`], [`support`]
-//! (which images are refused).
+//! The crate has layers, and each uses only those before it: [`calls`] and [`Pool`] (requests to objects), `header`,
+//! `notify`, `object_map`, `lock`, `disk` (I/O), `operations`, and the public modules, which have the commands.
 
 pub mod calls;
 pub mod copy;
 pub mod create;
 pub mod diff;
+mod disk;
 mod error;
 pub mod features;
 pub mod guard;
-#[path = "header/image.rs"]
-pub mod image;
-#[path = "disk/mod.rs"]
+mod header;
 pub mod io;
-#[path = "operations/mod.rs"]
-mod maintenance;
+mod lock;
+mod notify;
+mod object_map;
+mod operations;
 pub mod parent;
 mod pool;
 pub mod pools;
 mod procedure;
 pub mod resize;
-#[path = "header/settings.rs"]
-pub mod settings;
+mod shared;
 pub mod snapshot;
-#[path = "header/support.rs"]
-pub mod support;
 #[cfg(test)]
 mod tests;
 pub mod trash;
-#[path = "operations/trim.rs"]
-mod trim;
 
-pub use error::Error;
-pub use image::{At, Image, ImageRef, OpenError, open};
+use error::IoError;
+pub use error::{Error, OpenError};
+pub use header::image::{self, At, Image, ImageRef, open};
+pub use header::{settings, support};
 pub use objecter::cluster::Cluster;
 pub use pool::{Pool, found};
 pub use procedure::{Answer, Asked, Procedure, Question};
 
-/// Hears how much of something is done, and how much there is.
+/// Receives the amount of work that is done, and the total.
 pub type Progress<'a> = &'a dyn Fn(u64, u64);

@@ -1,18 +1,21 @@
-//! A pool and a namespace in it: where the objects of an image are.
+//! A pool and a namespace in it, which hold the objects of an image, and the requests that go to those objects.
 
 use crate::Cluster;
-use crate::calls::Call;
+use crate::calls::{Call, directory, header};
 use messenger::messages::Op;
 use messenger::messages::osd_op::flag;
 use objecter::{Failure, OpReply, OpSpec};
-pub use types::errno::ENOENT;
+use types::errno::ENOENT;
 use types::{Decode, PoolId, SnapContext};
+
+/// The number of entries in one request of a listing.
+const PAGE: u64 = 1024;
 
 #[derive(Debug, Clone)]
 pub struct Pool<C> {
     pub cluster: C,
     pub id: PoolId,
-    /// Empty for the namespace that every pool has.
+    /// Empty for the default namespace.
     pub namespace: String,
 }
 
@@ -21,25 +24,28 @@ impl<C: Cluster> Pool<C> {
         Self { cluster, id, namespace: namespace.to_owned() }
     }
 
+    pub(crate) fn default_namespace(&self) -> Self {
+        Self::new(self.cluster.clone(), self.id, "")
+    }
+
     pub fn spec(&self, object: &str, ops: Vec<Op>) -> OpSpec {
         OpSpec::new(self.id, &self.namespace, object, ops)
     }
 
-    /// Operations that change nothing, all or none.
+    /// Runs operations that only read, atomically.
     pub async fn read(&self, object: &str, ops: Vec<Op>) -> Result<OpReply, Failure> {
         let mut spec = self.spec(object, ops);
         spec.flags |= flag::READ;
         self.cluster.op(spec).await
     }
 
-    /// One question to a class.
+    /// Calls a class method that only reads.
     pub async fn ask<T: Decode>(&self, object: &str, call: Call<T>) -> Result<T, Failure> {
         let reply = self.read(object, vec![call.op.clone()]).await?;
         call.answer(&reply, 0)
     }
 
-    /// Operations of which some change the object, all or none. For objects without snapshots; others are
-    /// written with [`Pool::write_under`].
+    /// Runs operations that change an object, atomically. An object with snapshots needs [`Pool::write_under`].
     pub async fn write(&self, object: &str, ops: Vec<Op>) -> Result<(), Failure> {
         self.write_under(object, SnapContext::default(), ops).await
     }
@@ -51,21 +57,20 @@ impl<C: Cluster> Pool<C> {
         ops: Vec<Op>,
     ) -> Result<(), Failure> {
         let mut spec = self.spec(object, ops);
-        // The codes of class calls do not tell that they write, and a full cluster holds writes back.
+        // The code of a class call does not show that it writes, and a full cluster holds writes back.
         spec.flags |= flag::WRITE;
         spec.snapc = snapshots;
         self.cluster.op(spec).await.map(drop)
     }
 
-    /// As [`Pool::write`], for records of images. They take next to no room, and are needed to give some back: a full
-    /// cluster takes them.
+    /// As [`Pool::write`], but a full cluster accepts it. It is for small records that are needed to free space.
     pub async fn write_when_full(&self, object: &str, ops: Vec<Op>) -> Result<(), Failure> {
         let mut spec = self.spec(object, ops);
         spec.flags |= flag::WRITE | flag::FULL_TRY;
         self.cluster.op(spec).await.map(drop)
     }
 
-    /// Removes an object, also from a full cluster. It does not matter if there is none.
+    /// Removes an object, also from a full cluster. A missing object is not an error.
     pub async fn remove(&self, object: &str) -> Result<(), Failure> {
         self.free_under(object, SnapContext::default(), Op::delete()).await
     }
@@ -84,10 +89,35 @@ impl<C: Cluster> Pool<C> {
     }
 }
 
-/// `None` for what is not there.
+/// Turns ENOENT into `None`.
 pub fn found<T>(result: Result<T, Failure>) -> Result<Option<T>, Failure> {
     match result {
         Err(Failure::Errno(ENOENT)) => Ok(None),
         other => other.map(Some),
     }
+}
+
+/// Reads all pages of a listing, which is empty if `object` does not exist. A page starts after the last `key`.
+pub async fn list_all<C: Cluster, T: Decode>(
+    pool: &Pool<C>,
+    object: &str,
+    page: impl Fn(&str, u64) -> Call<Vec<T>>,
+    key: impl Fn(&T) -> &str,
+) -> Result<Vec<T>, Failure> {
+    let mut all = Vec::new();
+    loop {
+        let call = page(all.last().map_or("", &key), PAGE);
+        let more = found(pool.ask(object, call).await)?.unwrap_or_default();
+        let is_last = (more.len() as u64) < PAGE;
+        all.extend(more);
+        if is_last {
+            return Ok(all);
+        }
+    }
+}
+
+/// The pool's metadata. Keys that begin with `conf_` are the settings of `rbd config pool set`.
+pub async fn metadata<C: Cluster>(pool: &Pool<C>) -> Result<Vec<(String, String)>, Failure> {
+    list_all(&pool.default_namespace(), directory::INFO, header::list_metadata, |(key, _)| key)
+        .await
 }

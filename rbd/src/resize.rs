@@ -1,16 +1,10 @@
-//! Another size for an image.
+//! Growing and shrinking an image.
 
-use crate::calls::header;
-use crate::calls::object_map::{self, State};
-use crate::create::OBJECTS_MAX;
-use crate::io::{Disk, invalidate_map};
-use crate::maintenance::{Operation, perform};
-use crate::{Cluster, Error, Image, Progress, features, trim};
-use objecter::Failure;
-use types::SnapId;
-use types::errno::{EINVAL, ENOENT, ERANGE, ESTALE};
+use crate::notify::messages::Operation;
+use crate::operations::{perform, resize::check};
+use crate::{Cluster, Error, Image, Progress};
 
-/// `may_shrink`: data beyond the new size may go.
+/// Sets the size of an image. Shrinking removes data, and is refused without `may_shrink`.
 pub async fn resize<C: Cluster>(
     image: &Image<C>,
     size: u64,
@@ -19,76 +13,4 @@ pub async fn resize<C: Cluster>(
 ) -> Result<(), Error> {
     check(image, size, may_shrink)?;
     perform(image, Operation::Resize { size, may_shrink }, progress).await.map(drop)
-}
-
-pub(crate) fn check<C: Cluster>(
-    image: &Image<C>,
-    size: u64,
-    may_shrink: bool,
-) -> Result<(), Error> {
-    if size < image.size && !may_shrink {
-        return Err(Error::Shrinks { from: image.size, to: size });
-    }
-    if image.has(features::OBJECT_MAP) && image.object_count(size) > OBJECTS_MAX {
-        return Err(Error::TooManyObjects);
-    }
-    Ok(())
-}
-
-/// To be called within [`Disk::paused`].
-pub(crate) async fn resize_locked<C: Cluster>(
-    disk: &Disk<C>,
-    image: &Image<C>,
-    size: u64,
-    progress: Progress<'_>,
-) -> Result<(), Error> {
-    // Objects are in the map before they can be written, and leave it when they are gone.
-    let set_size = vec![header::set_size(size)];
-    if size >= image.size {
-        resize_map(image, size).await?;
-        return Ok(image.pool.write(&image.header(), set_size).await?);
-    }
-    copy_up_for_snapshots(disk, image, size).await?;
-    trim::trim(image, size, progress).await?;
-    image.pool.write_when_full(&image.header(), set_size).await?;
-    Ok(resize_map(image, size).await?)
-}
-
-/// Copies up the objects of a clone that lose parent data when it shrinks to `size`. The overlap never grows again, so
-/// a later write, flatten or rollback would not find the data that the snapshots show there.
-async fn copy_up_for_snapshots<C: Cluster>(
-    disk: &Disk<C>,
-    image: &Image<C>,
-    size: u64,
-) -> Result<(), Error> {
-    let overlap = image.parent.as_ref().map_or(0, |parent| parent.overlap);
-    if image.snapshots.is_empty() || overlap <= size {
-        return Ok(());
-    }
-    let len = |object, size| trim::object_len(object, size, image.order, image.stripe);
-    let count = image.object_count(overlap);
-    let objects = (0..count).filter(|object| len(*object, size) < len(*object, overlap));
-    Ok(trim::for_each(objects, count, &|_, _| (), |object| disk.copy_up_paused(object)).await?)
-}
-
-async fn resize_map<C: Cluster>(image: &Image<C>, size: u64) -> Result<(), Failure> {
-    if !image.has(features::OBJECT_MAP) {
-        return Ok(());
-    }
-    let (before, after) = (image.object_count(image.size), image.object_count(size));
-    let object = object_map::object(&image.id, SnapId::HEAD);
-    let resized = async {
-        if after < before {
-            let op = object_map::update(after, before, State::Absent, None);
-            image.pool.write_when_full(&object, vec![op]).await?;
-        }
-        image.pool.write_when_full(&object, vec![object_map::resize(after, State::Absent)]).await
-    };
-    match resized.await {
-        // The map is missing, damaged, or of another size than the image.
-        Err(Failure::Errno(ENOENT | EINVAL | ERANGE | ESTALE)) => {
-            invalidate_map(image, SnapId::HEAD).await
-        }
-        other => other,
-    }
 }

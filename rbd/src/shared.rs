@@ -1,49 +1,59 @@
-//! A value that several futures of one thread change and wait for.
+//! Values that several futures of one thread change and wait for.
 
 use std::cell::RefCell;
 use std::future::poll_fn;
+use std::rc::Rc;
 use std::task::{Poll, Waker};
+
+/// The futures that wait for a change. The parts of an open image share one, so a condition may span several parts.
+pub type Waiters = Rc<RefCell<Vec<Waker>>>;
 
 pub struct Shared<T> {
     value: RefCell<T>,
-    /// Of futures that wait for a change.
-    waiting: RefCell<Vec<Waker>>,
+    waiters: Waiters,
 }
 
 impl<T> Shared<T> {
-    pub fn new(value: T) -> Self {
-        Self { value: RefCell::new(value), waiting: RefCell::default() }
+    pub fn new(value: T, waiters: &Waiters) -> Self {
+        Self { value: RefCell::new(value), waiters: waiters.clone() }
     }
 
-    pub fn look<R>(&self, look: impl FnOnce(&T) -> R) -> R {
-        look(&self.value.borrow())
+    pub fn read<R>(&self, read: impl FnOnce(&T) -> R) -> R {
+        read(&self.value.borrow())
     }
 
     pub fn change<R>(&self, change: impl FnOnce(&mut T) -> R) -> R {
         let result = change(&mut self.value.borrow_mut());
-        self.waiting.take().into_iter().for_each(Waker::wake);
+        if !self.waiters.borrow().is_empty() {
+            self.waiters.take().into_iter().for_each(Waker::wake);
+        }
         result
     }
 
-    /// Waits until `ready` returns something. What it changes must not be what others wait for.
-    pub async fn until<R>(&self, mut ready: impl FnMut(&mut T) -> Option<R>) -> R {
-        poll_fn(|context| match ready(&mut self.value.borrow_mut()) {
-            Some(result) => Poll::Ready(result),
-            None => {
-                let mut waiting = self.waiting.borrow_mut();
-                if !waiting.iter().any(|waker| waker.will_wake(context.waker())) {
-                    waiting.push(context.waker().clone());
-                }
-                Poll::Pending
+    /// As [`Shared::change`], for a change that no future waits for.
+    pub fn change_quietly(&self, change: impl FnOnce(&mut T)) {
+        change(&mut self.value.borrow_mut());
+    }
+
+    /// Waits until `ready` returns a value. Changes that `ready` makes wake no other future.
+    pub fn until<R>(&self, mut ready: impl FnMut(&mut T) -> Option<R>) -> impl Future<Output = R> {
+        poll_fn(move |context| {
+            if let Some(result) = ready(&mut self.value.borrow_mut()) {
+                return Poll::Ready(result);
             }
+            let mut waiters = self.waiters.borrow_mut();
+            if !waiters.iter().any(|waker| waker.will_wake(context.waker())) {
+                waiters.push(context.waker().clone());
+            }
+            Poll::Pending
         })
-        .await
     }
 }
 
-/// Runs when a future comes to its end, or is dropped before.
-pub struct AtEnd<F: FnMut()>(pub F);
-impl<F: FnMut()> Drop for AtEnd<F> {
+/// Runs a function when it is dropped, which includes the cancellation of the future that holds it.
+pub struct OnDrop<F: FnMut()>(pub F);
+
+impl<F: FnMut()> Drop for OnDrop<F> {
     fn drop(&mut self) {
         (self.0)();
     }

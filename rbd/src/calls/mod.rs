@@ -5,6 +5,7 @@
 
 pub mod clones;
 pub mod directory;
+pub(crate) mod features;
 pub mod header;
 pub mod lock;
 pub mod object_map;

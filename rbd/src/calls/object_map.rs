@@ -34,6 +34,14 @@ impl Map {
             [State::Absent, State::Exists, State::Pending, State::ExistsClean];
         self.0.get(object).map(|bits| STATES[usize::from(bits)])
     }
+
+    pub(crate) fn set(&mut self, object: u64, state: State) {
+        self.0.set(object, state as u8);
+    }
+
+    pub(crate) fn count(&self) -> u64 {
+        self.0.count
+    }
 }
 
 /// All bytes of an answer.
@@ -84,12 +92,14 @@ mod tests {
         // 14 bytes of header; five objects.
         let mut bytes = vec![14, 0, 0, 0, 1, 1, 8, 0, 0, 0, 5, 0, 0, 0, 0, 0, 0, 0];
         bytes.extend([0b0100_1011, 0b0100_0000, 0, 0, 0, 0]);
-        let map = Map::from_answer(&Rest(bytes.clone().into())).unwrap();
+        let mut map = Map::from_answer(&Rest(bytes.clone().into())).unwrap();
         let states: Vec<Option<State>> = (0..6).map(|object| map.state(object)).collect();
         let some =
             [State::Exists, State::Absent, State::Pending, State::ExistsClean, State::Exists];
         assert_eq!(states[..5], some.map(Some));
         assert_eq!(states[5], None);
+        [1, 9].into_iter().for_each(|object| map.set(object, State::Pending));
+        assert_eq!([0, 1, 9].map(|object| map.state(object)), [states[0], states[2], None]);
         bytes.truncate(19);
         assert!(Map::from_answer(&Rest(bytes.into())).is_err());
     }

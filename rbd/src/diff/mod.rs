@@ -5,11 +5,12 @@
 
 mod versions;
 
-use crate::calls::object_map::{self, Map, State};
-use crate::image::Image;
-use crate::io::{Disk, IoError};
-use crate::trim::CONCURRENT;
-use crate::{At, Cluster, ImageRef, Progress, features, found};
+use crate::calls::features;
+use crate::calls::object_map::{Map, State};
+use crate::disk::Disk;
+use crate::header::stripe::Run;
+use crate::operations::trim::CONCURRENT;
+use crate::{At, Cluster, Image, ImageRef, IoError, Progress, found, object_map};
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt, TryStreamExt, stream};
 use messenger::messages::osd_op::flag;
@@ -99,7 +100,7 @@ impl<C: Cluster> Diff<'_, C> {
             image.snapshots.iter().map(|snapshot| snapshot.info.id).filter(newer).collect();
         between.sort_unstable();
         let from = match self.from {
-            Some(from) => match self.map(from).await? {
+            Some(from) => match object_map::load(image, from).await? {
                 None => return Ok(None),
                 map => map,
             },
@@ -109,7 +110,7 @@ impl<C: Cluster> Diff<'_, C> {
         let mut last = from.clone();
         // In this order: what the map of a snapshot says that goes meanwhile, the next map says then.
         for id in between.into_iter().chain([image.at]) {
-            let Some(map) = self.map(id).await? else {
+            let Some(map) = object_map::load(image, id).await? else {
                 if id == image.at {
                     return Ok(None);
                 }
@@ -125,15 +126,6 @@ impl<C: Cluster> Diff<'_, C> {
             last = Some(map);
         }
         Ok(last.map(|to| Maps { from, to, changed }))
-    }
-
-    async fn map(&self, at: SnapId) -> Result<Option<Map>, Failure> {
-        let object = object_map::object(&self.image.id, at);
-        match self.image.pool.ask(&object, object_map::load()).await {
-            Ok(map) => Ok(Map::from_answer(&map).ok()),
-            Err(Failure::Errno(_)) => Ok(None),
-            Err(other) => Err(other),
-        }
     }
 
     /// What has changed, in order of data objects.
@@ -200,7 +192,7 @@ impl<C: Cluster> Diff<'_, C> {
         let image = self.image;
         let runs = image.layout().bytes_of(object, image.size);
         let place = |range: Range<u64>, kind| {
-            let place = |run: &crate::io::stripe::Run| {
+            let place = |run: &Run| {
                 let (from, to) = (range.start.max(run.at), range.end.min(run.at + run.len));
                 let offset = run.offset + from.saturating_sub(run.at);
                 (from < to).then(|| Change { offset, len: to - from, kind })

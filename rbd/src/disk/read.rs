@@ -1,10 +1,11 @@
-//! Reading: from objects, and where there are none, from the parent.
+//! Reads: from the image's data objects, and from its ancestors where an object does not exist.
 
-use super::limits::Way;
-use super::stripe::Run;
-use super::{Disk, Inner, IoError, Layers};
-use crate::image::Image;
-use crate::{Cluster, found};
+use super::{Disk, check_range};
+use crate::header::Layers;
+use crate::header::limits::Direction;
+use crate::header::stripe::Run;
+use crate::object_map::ObjectMap;
+use crate::{Cluster, Image, IoError, found};
 use bytes::{Bytes, BytesMut};
 use futures_util::FutureExt;
 use futures_util::future::{LocalBoxFuture, try_join_all};
@@ -12,13 +13,17 @@ use messenger::messages::Op;
 use messenger::messages::osd_op::flag;
 use objecter::cluster::ReadBuffer;
 use objecter::{Failure, OpSpec};
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::rc::Rc;
 
 /// The size of the requests of a large read. Device, checksum and network then work on different parts at the same time,
 /// and a part stays in the CPU's cache from its checksum to its send (docs/design/0013-measured-choices.md).
 pub const PART_BYTES: u64 = 512 << 10;
+/// A copy-up leaves out blocks of this size that contain only zeros.
+const SPARSE_BYTES: usize = 4096;
+
+type Buffer = Option<Box<dyn ReadBuffer>>;
 
 impl<C: Cluster> Disk<C> {
     pub async fn read(&self, offset: u64, len: u64) -> Result<Bytes, IoError> {
@@ -26,37 +31,35 @@ impl<C: Cluster> Disk<C> {
     }
 
     /// As [`Disk::read`]. The result may be `buffer`, of `len` bytes, in which case the data was never copied.
-    pub async fn read_into(
-        &self,
-        offset: u64,
-        len: u64,
-        buffer: Option<Box<dyn ReadBuffer>>,
-    ) -> Result<Bytes, IoError> {
-        let layers = self.0.layers().await?;
+    pub async fn read_into(&self, offset: u64, len: u64, buffer: Buffer) -> Result<Bytes, IoError> {
+        let layers = self.0.header.layers().await?;
         check_range(&layers, offset, len)?;
-        self.0.take_turn(Way::Read, len).await;
-        self.read_range(&layers, offset, len, buffer).await
+        self.0.header.throttle(Direction::Read, len).await;
+        let image = &layers[0];
+        Ok(match (image.layout().single_run(offset, len), &image.parent) {
+            (Some((object, run)), None) => self.read_run(image, object, run, buffer).await?.0,
+            _ => read_layers(&layers, Some(&self.0.map), offset, len).await?,
+        })
     }
 
-    /// As [`Disk::read_into`], with requests of at most [`PART_BYTES`] that are all in flight together. `buffer_for` is
-    /// asked for the buffer of each range of the result, and `take` gets each part with its place in the result.
+    /// As [`Disk::read_into`], with requests of at most [`PART_BYTES`] that are all in flight together. `buffer_for`
+    /// supplies the buffer for each range of the result, and `take` gets each part with its offset in the result.
     ///
     /// The bytes of one object are all from one version of it, as with a single request: if its parts disagree, it is read
-    /// again as a whole, and `take` gets those bytes once more. A clone or a striped image is not read in parts.
+    /// again in one request, and `take` gets those bytes once more. A clone or a striped image is not read in parts.
     pub async fn read_in_parts(
         &self,
         (offset, len): (u64, u64),
-        buffer_for: impl Fn(Range<u64>) -> Option<Box<dyn ReadBuffer>>,
+        buffer_for: impl Fn(Range<u64>) -> Buffer,
         take: impl Fn(u64, Bytes),
     ) -> Result<(), IoError> {
-        let layers = self.0.layers().await?;
-        check_range(&layers, offset, len)?;
-        self.0.take_turn(Way::Read, len).await;
+        let layers = self.0.header.layers().await?;
         let image = &layers[0];
         if image.parent.is_some() || image.stripe.unit != image.object_bytes() {
-            take(0, self.read_range(&layers, offset, len, None).await?);
-            return Ok(());
+            return self.read(offset, len).await.map(|data| take(0, data));
         }
+        check_range(&layers, offset, len)?;
+        self.0.header.throttle(Direction::Read, len).await;
         let read = async |object: u64, run: Run| {
             let buffer = buffer_for(run.offset..run.offset + run.len);
             let (data, version) = self.read_run(image, object, run, buffer).await?;
@@ -86,37 +89,20 @@ impl<C: Cluster> Disk<C> {
         image: &Image<C>,
         object: u64,
         run: Run,
-        buffer: Option<Box<dyn ReadBuffer>>,
+        buffer: Buffer,
     ) -> Result<(Bytes, Option<u64>), Failure> {
-        let reply = match self.0.is_absent(object) {
-            true => None,
-            false => {
-                found(image.data.cluster.op_into(read_spec(image, object, &[run]), buffer).await)?
-            }
-        };
+        let mut reply = None;
+        if !self.0.map.is_absent(object) {
+            reply =
+                found(image.data.cluster.op_into(read_spec(image, object, &[run]), buffer).await)?;
+        }
         let version = reply.as_ref().map(|reply| reply.user_version);
         let outcome = reply.and_then(|reply| reply.outcomes.into_iter().next());
         Ok((padded(outcome.unwrap_or_default().output.into_bytes(), run.len as usize), version))
     }
-
-    async fn read_range(
-        &self,
-        layers: &Layers<C>,
-        offset: u64,
-        len: u64,
-        buffer: Option<Box<dyn ReadBuffer>>,
-    ) -> Result<Bytes, IoError> {
-        let image = &layers[0];
-        if let (Some((object, run)), None) = (image.layout().single_run(offset, len), &image.parent)
-        {
-            return Ok(self.read_run(image, object, run, buffer).await?.0);
-        }
-        let absent = self.0.absent_objects(layers, offset, len);
-        Ok(read_layer(layers, &absent, offset, len).await?)
-    }
 }
 
-/// What is missing at the end of an object was never written.
+/// Appends zeros for the bytes beyond the end of an object.
 fn padded(data: Bytes, len: usize) -> Bytes {
     if data.len() == len {
         return data;
@@ -133,44 +119,51 @@ fn read_spec<C: Cluster>(image: &Image<C>, object: u64, runs: &[Run]) -> OpSpec 
     OpSpec { name, flags: flag::READ, snap: image.at, ..image.data.spec("", ops) }
 }
 
-pub(super) fn check_range<C>(layers: &Layers<C>, offset: u64, len: u64) -> Result<(), IoError> {
-    match offset.checked_add(len) {
-        Some(end) if end <= layers[0].size => Ok(()),
-        _ => Err(IoError::OutOfRange),
-    }
+/// How many bytes from the start of the first layer may come from its parent.
+fn overlap<C>(layers: &[Rc<Image<C>>]) -> u64 {
+    layers[0].parent.as_ref().map_or(0, |parent| parent.overlap.min(layers[1].size))
 }
 
-impl<C: Cluster> Inner<C> {
-    /// Of the objects of these bytes, those that the object map says are not there.
-    fn absent_objects(&self, layers: &Layers<C>, offset: u64, len: u64) -> BTreeSet<u64> {
-        self.state.look(|state| {
-            let Some(map) = &state.map else { return BTreeSet::new() };
-            let objects = layers[0].layout().objects(offset, len).into_keys();
-            objects.filter(|object| map.is_absent(*object)).collect()
-        })
-    }
+/// The parts of `object` that the parent has.
+pub(super) fn parent_runs<C: Cluster>(layers: &Layers<C>, object: u64) -> Vec<Run> {
+    layers[0].layout().bytes_of(object, overlap(layers))
 }
 
-/// Bytes that the first of `layers` shows. Of its objects, those of `absent` are known not to be there.
-pub(super) fn read_layer<'a, C: Cluster>(
+/// Reads a range of the first layer, to which `map` belongs.
+fn read_layers<'a, C: Cluster>(
     layers: &'a [Rc<Image<C>>],
-    absent: &'a BTreeSet<u64>,
+    map: Option<&'a ObjectMap>,
     offset: u64,
     len: u64,
 ) -> LocalBoxFuture<'a, Result<Bytes, Failure>> {
+    // Returns the data of each run, which is short if the object or the parent ends within it.
+    let read_object = move |object: u64, runs: Vec<Run>| async move {
+        let image = &layers[0];
+        if !map.is_some_and(|map| map.is_absent(object))
+            && let Some(reply) =
+                found(image.data.cluster.op(read_spec(image, object, &runs)).await)?
+        {
+            return Ok((0..runs.len()).map(|index| reply.output(index).to_bytes()).collect());
+        }
+        if image.parent.is_none() {
+            return Ok(Vec::new());
+        }
+        let inherited = runs.iter().map(|run| {
+            let from = offset + run.offset;
+            read_layers(&layers[1..], None, from, run.len.min(overlap(layers).saturating_sub(from)))
+        });
+        try_join_all(inherited).await
+    };
     async move {
         let objects = layers[0].layout().objects(offset, len);
-        let read = |(object, runs): (&u64, &Vec<Run>)| {
-            read_object(layers, *object, runs.clone(), offset, absent.contains(object))
-        };
-        let mut parts = try_join_all(objects.iter().map(read)).await?;
+        let reads = objects.iter().map(|(object, runs)| read_object(*object, runs.clone()));
+        let mut parts = try_join_all(reads).await?;
         if let [part] = &mut parts[..]
-            && let [whole] = &mut part[..]
-            && whole.len() as u64 == len
+            && let [only] = &mut part[..]
+            && only.len() as u64 == len
         {
-            return Ok(std::mem::take(whole));
+            return Ok(std::mem::take(only));
         }
-        // What is missing at the end of a part was never written.
         let mut all = BytesMut::zeroed(len as usize);
         for (runs, parts) in objects.values().zip(parts) {
             for (run, part) in runs.iter().zip(parts) {
@@ -182,26 +175,21 @@ pub(super) fn read_layer<'a, C: Cluster>(
     .boxed_local()
 }
 
-/// For each of `runs`, whose offsets count from `offset`, its bytes or fewer.
-async fn read_object<C: Cluster>(
-    layers: &[Rc<Image<C>>],
-    object: u64,
-    runs: Vec<Run>,
-    offset: u64,
-    is_absent: bool,
-) -> Result<Vec<Bytes>, Failure> {
-    let image = &layers[0];
-    if !is_absent
-        && let Some(reply) = found(image.data.cluster.op(read_spec(image, object, &runs)).await)?
-    {
-        return Ok((0..runs.len()).map(|index| reply.output(index).to_bytes()).collect());
+/// Reads the parent's `runs` of an object. Returns the extents of the object that are not zeros, and their data.
+pub(super) async fn read_for_copy_up<C: Cluster>(
+    layers: &Layers<C>,
+    runs: &[Run],
+) -> Result<(BTreeMap<u64, u64>, Bytes), Failure> {
+    let read = |run: &Run| read_layers(&layers[1..], None, run.offset, run.len);
+    let (mut extents, mut data) = (BTreeMap::new(), Vec::new());
+    for (run, part) in runs.iter().zip(try_join_all(runs.iter().map(read)).await?) {
+        let blocks = (run.at..).step_by(SPARSE_BYTES).zip(part.chunks(SPARSE_BYTES));
+        for (at, block) in blocks.filter(|(_, block)| block.iter().any(|byte| *byte != 0)) {
+            let last = extents.last_key_value().filter(|(start, len)| *start + *len == at);
+            *extents.entry(last.map_or(at, |(start, _)| *start)).or_insert(0u64) +=
+                block.len() as u64;
+            data.extend_from_slice(block);
+        }
     }
-    let Some(parent) = &image.parent else { return Ok(vec![Bytes::new(); runs.len()]) };
-    let shown = parent.overlap.min(layers[1].size);
-    let none = BTreeSet::new();
-    let below = runs.iter().map(|run| {
-        let from = offset + run.offset;
-        read_layer(&layers[1..], &none, from, run.len.min(shown.saturating_sub(from)))
-    });
-    try_join_all(below).await
+    Ok((extents, data.into()))
 }

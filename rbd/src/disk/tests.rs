@@ -1,16 +1,22 @@
 //! Orders of events that a real cluster rarely has: the other end is a small store of objects, which answers when a
 //! test lets it.
 
+use super::read::PART_BYTES;
 use super::*;
+use crate::calls::features;
+use crate::notify::messages::{self, ClientId, Message};
 use crate::procedure::Port;
 use crate::{Answer, Asked, Procedure, Question};
 use bytes::Bytes;
 use futures_util::future::{Either, select};
 use messenger::messages::op::OpRequest;
 use messenger::messages::{Op, Outcome};
+use objecter::{Completion, Request, WatchId};
 use objecter::{Heard, Notified, OpReply, OpSpec, WatcherId};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::pin::pin;
+use types::SnapId;
 use types::enc::{put_blob, versioned};
 use types::{
     AddrKind, EVersion, Encode, EntityAddr, EntityKind, EntityName, Epoch, PoolId, SnapContext,
@@ -617,6 +623,30 @@ fn a_read_in_parts_returns_one_version_of_an_object() {
     world.store.borrow_mut().version += 1;
     world.holds = |_| false;
     assert!(world.run().result == Some(vec![2; LEN]));
+}
+
+/// A server has a task, and so a waker, for each request.
+#[test]
+fn a_completed_write_leaves_no_waker_behind() {
+    #![expect(clippy::disallowed_types, reason = "the count of an Arc shows who has the waker")]
+    use std::sync::Arc;
+    use std::task::{Context, Wake, Waker};
+    struct Task(Waker);
+    impl Wake for Task {
+        fn wake(self: Arc<Self>) {
+            self.0.wake_by_ref();
+        }
+    }
+    let mut world = World::new(Store::new(), |disk| async move {
+        let (mut write, mut task) = (pin!(disk.write(0, Bytes::from_static(b"x"))), None);
+        let run = std::future::poll_fn(|context| {
+            let task = task.get_or_insert_with(|| Arc::new(Task(context.waker().clone())));
+            write.as_mut().poll(&mut Context::from_waker(&task.clone().into()))
+        });
+        run.await.unwrap();
+        Arc::strong_count(&task.unwrap())
+    });
+    assert_eq!(world.run().result, Some(1));
 }
 
 #[test]

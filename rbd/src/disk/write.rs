@@ -1,87 +1,130 @@
-//! Writing and discarding. An object that only the parent has is copied up first, so that the rest of it stays.
+//! Writes and discards. An object that only the parent has is *copied up* first, so that its other bytes stay the same.
+//!
+//! Rare paths are boxed, because a future is as large as its largest path and is copied for every request.
 
-use super::limits::Way;
-use super::read::{check_range, read_layer};
-use super::stripe::Run;
-use super::{Disk, Inner, IoError, Layers};
-use crate::calls::clones;
+use super::read::{parent_runs, read_for_copy_up};
+use super::{Disk, check_range};
 use crate::calls::object_map::State;
-use crate::{Cluster, Image, found};
+use crate::calls::{clones, features};
+use crate::header::Layers;
+use crate::header::limits::Direction;
+use crate::header::stripe::Run;
+use crate::{Cluster, Image, IoError, found, object_map};
 use bytes::Bytes;
-use futures_util::future::{join_all, try_join_all};
+use futures_util::future::join_all;
 use messenger::messages::Op;
 use objecter::Failure;
-use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
-use types::SnapContext;
 use types::errno::{EBLOCKLISTED, ENOENT};
 
-/// Zeros in this unit are not copied up.
-const BLOCK: usize = 4096;
 /// The size of one write of zeros.
 const ZEROS_BYTES_MAX: u64 = 4 << 20;
 
-/// What is under way with a data object. One that is written must not be removed at the same time: the object map
-/// could say that it is gone when it is not.
-pub enum Use {
-    Written(usize),
-    Removed,
+/// What a request does to its bytes.
+#[derive(Clone, Copy)]
+enum Change<'a> {
+    Write(&'a Bytes),
+    Discard,
 }
 
-/// A change never stops in the middle: it has to be awaited to its end, or the lock is kept for good.
+/// A change has to be awaited to its end. One that is dropped keeps the exclusive lock permanently.
 impl<C: Cluster> Disk<C> {
     pub async fn write(&self, offset: u64, data: Bytes) -> Result<(), IoError> {
-        self.0.change(offset, data.len() as u64, Some(&data)).await
+        self.change(offset, data.len() as u64, Change::Write(&data)).await
     }
 
-    /// The bytes are zeros afterwards, and take no space where whole objects are concerned.
+    /// Zeroes a range, and frees the objects that lie entirely within it.
     pub async fn discard(&self, offset: u64, len: u64) -> Result<(), IoError> {
-        self.0.change(offset, len, None).await
+        self.change(offset, len, Change::Discard).await
     }
 
     /// Writes zeros that take space.
     pub async fn write_zeros(&self, offset: u64, len: u64) -> Result<(), IoError> {
         let zeros = Bytes::from(vec![0; len.min(ZEROS_BYTES_MAX) as usize]);
-        let (mut at, end) = (offset, offset.saturating_add(len));
-        while at < end {
-            let len = (end - at).min(ZEROS_BYTES_MAX);
-            self.write(at, zeros.slice(..len as usize)).await?;
-            at += len;
+        let end = offset.saturating_add(len);
+        for at in (offset..end).step_by(ZEROS_BYTES_MAX as usize) {
+            self.write(at, zeros.slice(..(end - at).min(ZEROS_BYTES_MAX) as usize)).await?;
         }
         Ok(())
     }
-}
 
-impl<C: Cluster> Inner<C> {
-    /// `data`: `None` for zeros.
-    async fn change(&self, offset: u64, len: u64, data: Option<&Bytes>) -> Result<(), IoError> {
+    /// Copies an object from the parent, unless the image has it already. The image's snapshots get it too.
+    pub async fn copy_up(&self, object: u64) -> Result<(), IoError> {
+        self.with_object(object, async |_| self.copy_up_unclaimed(object).await).await
+    }
+
+    /// As [`Disk::copy_up`], for a caller that has claimed the object or paused all other changes.
+    pub(crate) async fn copy_up_unclaimed(&self, object: u64) -> Result<(), IoError> {
+        let layers = self.0.header.cached();
+        let (image, runs) = (&layers[0], parent_runs(&layers, object));
+        if runs.is_empty() || exists(image, object).await? {
+            return Ok(());
+        }
+        let (extents, data) = read_for_copy_up(&layers, &runs).await?;
+        // An absent object reads as zeros too.
+        if data.is_empty() {
+            return Ok(());
+        }
+        // Diffs attribute the data to the oldest snapshot.
+        let is_clean = image.has(features::FAST_DIFF) && !image.snapshots.is_empty();
+        let state = if is_clean { State::ExistsClean } else { State::Exists };
+        self.mark(image, object, state).await?;
+        Ok(copy_up_for_all(image, object, clones::copy_up_sparse(&extents, &data)).await?)
+    }
+
+    /// Marks `object` as absent in the object map, unless it exists.
+    pub(crate) async fn unmark_if_absent(&self, object: u64) -> Result<(), IoError> {
+        let unmark = async |image: &Image<C>| match exists(image, object).await? {
+            true => Ok(()),
+            false => self.mark(image, object, State::Absent).await,
+        };
+        self.with_object(object, unmark).await
+    }
+
+    /// Runs `work` under the lock while no other change of `object` is in flight.
+    async fn with_object(
+        &self,
+        object: u64,
+        work: impl AsyncFnOnce(&Image<C>) -> Result<(), IoError>,
+    ) -> Result<(), IoError> {
+        let work = self.locked(async |image| {
+            self.0.claims.take_exclusive(object).await;
+            let result = work(image).await;
+            self.0.claims.release(object);
+            result
+        });
+        self.0.lock.unless_lost(pin!(work)).await
+    }
+
+    async fn change(&self, offset: u64, len: u64, change: Change<'_>) -> Result<(), IoError> {
+        let lock = &self.0.lock;
         let work = pin!(async {
-            self.take_turn(Way::Write, if data.is_some() { len } else { 0 }).await;
-            let layers = self.begin().await?;
+            let bytes = if matches!(change, Change::Discard) { 0 } else { len };
+            self.0.header.throttle(Direction::Write, bytes).await;
+            let layers = lock.begin().await?;
             let layout = layers[0].layout();
-            let result = match check_range(&layers, offset, len)
-                .map(|()| layout.single_run(offset, len))
-            {
-                Ok(Some((object, run))) => self.change_object(&layers, object, &[run], data).await,
+            let run = check_range(&layers, offset, len).map(|()| layout.single_run(offset, len));
+            let result = match run {
+                Ok(Some((object, run))) => {
+                    self.change_object(&layers, object, &[run], change).await
+                }
                 Ok(None) => {
                     let objects = layout.objects(offset, len);
                     let changes = objects
                         .iter()
-                        .map(|(object, runs)| self.change_object(&layers, *object, runs, data));
-                    // All of them, also after an error: what is under way needs the lock.
+                        .map(|(object, runs)| self.change_object(&layers, *object, runs, change));
+                    // All are awaited even after an error, because writes in flight need the lock.
                     join_all(changes).await.into_iter().collect()
                 }
                 Err(error) => Err(error),
             };
-            self.end();
+            lock.end();
             result
         });
-        let result = self.unless_lost(work).await;
-        if let Err(IoError::Cluster(Failure::Errno(errno @ EBLOCKLISTED))) = result {
-            self.lose(errno);
-            return Err(IoError::Lost { errno });
+        match lock.unless_lost(work).await {
+            Err(IoError::Cluster(Failure::Errno(EBLOCKLISTED))) => Err(lock.lose(EBLOCKLISTED)),
+            result => result,
         }
-        result
     }
 
     async fn change_object(
@@ -89,27 +132,23 @@ impl<C: Cluster> Inner<C> {
         layers: &Layers<C>,
         object: u64,
         runs: &[Run],
-        data: Option<&Bytes>,
+        change: Change<'_>,
     ) -> Result<(), IoError> {
-        let image = &layers[0];
-        let is_whole = runs.iter().map(|run| run.len).sum::<u64>() == image.object_bytes();
-        let shown = image.parent.as_ref().map_or(0, |parent| parent.overlap.min(layers[1].size));
-        let below = image.layout().bytes_of(object, shown);
-        let removes = data.is_none() && is_whole && below.is_empty();
-        let result = if removes {
-            self.take_alone(object).await;
-            Box::pin(self.remove_object(layers, object)).await
+        let (image, inherited) = (&layers[0], parent_runs(layers, object));
+        let is_entire = runs.iter().map(|run| run.len).sum::<u64>() == image.object_bytes();
+        let result = if matches!(change, Change::Discard) && is_entire && inherited.is_empty() {
+            self.0.claims.take_exclusive(object).await;
+            Box::pin(self.remove_object(image, object)).await
         } else {
-            self.state.until(|state| state.take(object, false)).await;
-            self.write_object(layers, object, (runs, is_whole), &below, data).await
+            self.0.claims.share(object).await;
+            self.write_object(layers, object, (runs, is_entire), &inherited, change).await
         };
-        self.state.change(|state| state.give_back(object));
+        self.0.claims.release(object);
         result
     }
 
-    async fn remove_object(&self, layers: &Layers<C>, object: u64) -> Result<(), IoError> {
-        let image = &layers[0];
-        if self.is_absent(object) {
+    async fn remove_object(&self, image: &Image<C>, object: u64) -> Result<(), IoError> {
+        if self.0.map.is_absent(object) {
             return Ok(());
         }
         self.mark(image, object, State::Pending).await?;
@@ -118,68 +157,73 @@ impl<C: Cluster> Inner<C> {
         self.mark(image, object, State::Absent).await
     }
 
+    async fn mark(&self, image: &Image<C>, object: u64, state: State) -> Result<(), IoError> {
+        match self.0.map.mark(image, object, state).await {
+            Err(IoError::Lost { errno }) => Err(self.0.lock.lose(errno)),
+            result => result,
+        }
+    }
+
+    /// `inherited` is the part of the object that the parent has.
     async fn write_object(
         &self,
         layers: &Layers<C>,
         object: u64,
-        (runs, is_whole): (&[Run], bool),
-        below: &[Run],
-        data: Option<&Bytes>,
+        (runs, is_entire): (&[Run], bool),
+        inherited: &[Run],
+        change: Change<'_>,
     ) -> Result<(), IoError> {
-        let image = &layers[0];
-        let is_absent = self.is_absent(object);
-        if data.is_none() && is_absent && below.is_empty() {
-            return Ok(());
-        }
-        self.mark(image, object, State::Exists).await?;
-        let bytes = image.object_bytes();
-        let ops = match data {
-            Some(data) => write_ops(image, runs, data),
-            // An empty object hides what the parent has.
-            None if is_whole => vec![Op::create(false), Op::truncate(0)],
-            None => runs.iter().map(|run| zero(*run, bytes)).collect(),
+        let (image, is_absent) = (&layers[0], self.0.map.is_absent(object));
+        let ops = match change {
+            Change::Write(data) => write_ops(image, runs, data),
+            Change::Discard if is_absent && inherited.is_empty() => return Ok(()),
+            // An empty object hides the parent's data.
+            Change::Discard if is_entire => vec![Op::create(false), Op::truncate(0)],
+            Change::Discard => runs.iter().map(|run| zero(*run, image.object_bytes())).collect(),
         };
-        let name = image.data_object(object);
-        if below.is_empty() || is_whole && image.context.snaps.is_empty() {
+        self.mark(image, object, State::Exists).await?;
+        if inherited.is_empty() || is_entire && image.context.snaps.is_empty() {
+            let name = image.data_object(object);
             return Ok(image.data.write_under(&name, image.context.clone(), ops).await?);
         }
-        // Rare paths are boxed, because a future is as large as its largest path and is copied for every request.
-        Box::pin(self.write_over_parent(layers, (object, is_absent), below, ops)).await
+        Ok(Box::pin(write_over_parent(layers, (object, is_absent), inherited, ops)).await?)
     }
+}
 
-    /// Copies the object up first, unless it exists.
-    async fn write_over_parent(
-        &self,
-        layers: &Layers<C>,
-        (object, is_absent): (u64, bool),
-        below: &[Run],
-        ops: Vec<Op>,
-    ) -> Result<(), IoError> {
-        let image = &layers[0];
-        let (name, context) = (image.data_object(object), || image.context.clone());
-        if !is_absent {
-            let guarded = std::iter::once(Op::stat()).chain(ops.iter().cloned()).collect();
-            match image.data.write_under(&name, context(), guarded).await {
-                Err(Failure::Errno(ENOENT)) => {}
-                other => return Ok(other?),
-            }
+/// Applies `ops` to an object of a clone, after a copy-up if the object does not exist.
+async fn write_over_parent<C: Cluster>(
+    layers: &Layers<C>,
+    (object, is_absent): (u64, bool),
+    inherited: &[Run],
+    mut ops: Vec<Op>,
+) -> Result<(), Failure> {
+    let (image, name) = (&layers[0], layers[0].data_object(object));
+    let write = |ops| image.data.write_under(&name, image.context.clone(), ops);
+    if !is_absent {
+        match write(std::iter::once(Op::stat()).chain(ops.iter().cloned()).collect()).await {
+            Err(Failure::Errno(ENOENT)) => {}
+            other => return other,
         }
-        let (extents, data) = read_below(layers, below).await?;
-        let copy = clones::copy_up_sparse(&extents, &data);
-        if image.context.snaps.is_empty() || data.is_empty() {
-            let ops = std::iter::once(copy).chain(ops).collect();
-            return Ok(image.data.write_under(&name, context(), ops).await?);
-        }
-        // Without snapshots in its context it becomes theirs too: a clone that is made independent of its parent
-        // copies no more than what is missing now.
-        self.mark_snapshots(image, object).await?;
-        image.data.write_under(&name, SnapContext::default(), vec![copy]).await?;
-        Ok(image.data.write_under(&name, context(), ops).await?)
     }
+    let (extents, data) = read_for_copy_up(layers, inherited).await?;
+    let copy = clones::copy_up_sparse(&extents, &data);
+    if image.context.snaps.is_empty() || data.is_empty() {
+        ops.insert(0, copy);
+    } else {
+        copy_up_for_all(image, object, copy).await?;
+    }
+    write(ops).await
+}
 
-    pub(super) fn is_absent(&self, object: u64) -> bool {
-        self.state.look(|state| state.map.as_ref().is_some_and(|map| map.is_absent(object)))
-    }
+/// Sends a copy-up without a snapshot context, which makes the object part of the image's snapshots too. They need it
+/// after a flatten, which copies only the objects that are missing then.
+async fn copy_up_for_all<C: Cluster>(
+    image: &Image<C>,
+    object: u64,
+    copy: Op,
+) -> Result<(), Failure> {
+    object_map::mark_in_snapshots(image, object).await?;
+    image.data.write(&image.data_object(object), vec![copy]).await
 }
 
 /// The operations that write these runs of `data` to one object.
@@ -191,56 +235,9 @@ pub(super) fn write_ops<C: Cluster>(image: &Image<C>, runs: &[Run], data: &Bytes
 }
 
 fn zero(run: Run, object_bytes: u64) -> Op {
-    match run.at + run.len == object_bytes {
-        true => Op::truncate(run.at),
-        false => Op::zero(run.at, run.len),
-    }
+    if run.at + run.len == object_bytes { Op::truncate(run.at) } else { Op::zero(run.at, run.len) }
 }
 
-/// What the parent shows of an object: offsets and lengths there, and their bytes one after the other.
-pub(super) async fn read_below<C: Cluster>(
-    layers: &Layers<C>,
-    below: &[Run],
-) -> Result<(BTreeMap<u64, u64>, Bytes), Failure> {
-    let none = BTreeSet::new();
-    let read = |run: &Run| read_layer(&layers[1..], &none, run.offset, run.len);
-    let parts = try_join_all(below.iter().map(read)).await?;
-    let (mut extents, mut data) = (BTreeMap::new(), Vec::new());
-    for (run, part) in below.iter().zip(parts) {
-        let mut at = run.at;
-        for block in part.chunks(BLOCK) {
-            if block.iter().any(|byte| *byte != 0) {
-                match extents.last_entry() {
-                    Some(mut last) if last.key() + last.get() == at => {
-                        *last.get_mut() += block.len() as u64;
-                    }
-                    _ => drop(extents.insert(at, block.len() as u64)),
-                }
-                data.extend_from_slice(block);
-            }
-            at += block.len() as u64;
-        }
-    }
-    Ok((extents, data.into()))
-}
-
-impl<C> super::State<C> {
-    pub(super) fn take(&mut self, object: u64, removes: bool) -> Option<()> {
-        match self.objects.get_mut(&object) {
-            None => {
-                let new = if removes { Use::Removed } else { Use::Written(1) };
-                self.objects.insert(object, new);
-            }
-            Some(Use::Written(count)) if !removes => *count += 1,
-            Some(_) => return None,
-        }
-        Some(())
-    }
-
-    pub(super) fn give_back(&mut self, object: u64) {
-        match self.objects.get_mut(&object) {
-            Some(Use::Written(count)) if *count > 1 => *count -= 1,
-            _ => drop(self.objects.remove(&object)),
-        }
-    }
+async fn exists<C: Cluster>(image: &Image<C>, object: u64) -> Result<bool, Failure> {
+    Ok(found(image.data.read(&image.data_object(object), vec![Op::stat()]).await)?.is_some())
 }

@@ -1,123 +1,84 @@
-//! An open image: what its header says, as it was when it was read. Start with [`open`].
+//! The header of an image, as it was when it was read. Start with [`open`].
 
+pub use super::stripe::Stripe;
+pub use crate::error::OpenError;
+
+use super::stripe::Layout;
 use crate::calls::clones::{self, ParentImage};
 use crate::calls::snapshots::{self, Info, Kind, Protection};
-use crate::calls::{directory, header};
-use crate::{Cluster, Pool, features, found};
+use crate::calls::{directory, features, header};
+use crate::pool::list_all;
+use crate::{Cluster, Pool, found};
 use futures_util::future::try_join_all;
 use objecter::Failure;
 use types::{PoolId, SnapContext, SnapId};
 
-/// How an image is called: by its name, or by the id that it keeps when it is renamed or in the trash.
+/// Identifies an image by its name, or by the ID that it keeps when it is renamed or in the trash.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ImageRef<'a> {
     Name(&'a str),
     Id(&'a str),
 }
 
-/// Which state of an image is shown.
+/// Selects the current state of an image, or a snapshot.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum At<'a> {
     Head,
-    /// The snapshot that a user has called so.
+    /// The user's snapshot with this name.
     Snapshot(&'a str),
     SnapshotId(SnapId),
 }
 
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum OpenError {
-    NoSuchImage,
-    /// The image is in format 1, which had its last new images in 2016.
-    OldFormat,
-    NoSuchSnapshot,
-    Cluster(Failure),
-}
-impl From<Failure> for OpenError {
-    fn from(failure: Failure) -> Self {
-        Self::Cluster(failure)
-    }
-}
-impl OpenError {
-    /// Positive.
-    pub fn errno(&self) -> i32 {
-        match self {
-            Self::NoSuchImage | Self::NoSuchSnapshot => 2,
-            Self::OldFormat => 95,
-            Self::Cluster(failure) => failure.errno(),
-        }
-    }
-}
-impl std::fmt::Display for OpenError {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            Self::NoSuchImage => write!(f, "there is no such image"),
-            Self::OldFormat => {
-                write!(f, "the image is in format 1; `rbd migration` makes it format 2")
-            }
-            Self::NoSuchSnapshot => write!(f, "the image has no such snapshot"),
-            Self::Cluster(failure) => failure.fmt(f),
-        }
-    }
-}
-impl std::error::Error for OpenError {}
-
-/// A snapshot as the header has it.
+/// A snapshot, as the header records it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Snapshot {
     pub info: Info,
     pub protection: Protection,
-    /// [`features::flag`] of the snapshot's object map.
+    /// [`crate::features::flag`] of the snapshot's object map.
     pub flags: u64,
-    /// How much of the image's parent it shows, bytes.
+    /// The parent overlap of the snapshot, in bytes.
     pub overlap: Option<u64>,
-}
-
-/// Where bytes of an image lie: runs of `unit` bytes go to `count` objects in turn until these are full.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Stripe {
-    pub unit: u64,
-    pub count: u64,
 }
 
 #[derive(Debug, Clone)]
 pub struct Image<C> {
-    /// Where its header is.
+    /// The pool of the header.
     pub pool: Pool<C>,
-    /// Where its data objects are; the image's own pool but for the feature data-pool.
+    /// The pool of the data objects, which differs from `pool` only with the feature data-pool.
     pub data: Pool<C>,
     /// Empty for an image in the trash.
     pub name: String,
     pub id: String,
-    /// What is shown: [`SnapId::HEAD`], or a snapshot, which cannot be written.
+    /// The state that is open: [`SnapId::HEAD`], or a snapshot, which cannot be written.
     pub at: SnapId,
-    /// Of what is shown, bytes.
+    /// The size of that state, in bytes.
     pub size: u64,
-    /// log2 of the bytes of a data object.
+    /// The base-2 logarithm of a data object's size.
     pub order: u8,
     pub stripe: Stripe,
     pub features: u64,
-    /// [`features::operation`].
+    /// [`crate::features::operation`].
     pub operations: u64,
-    /// [`features::flag`] of what is shown.
+    /// [`crate::features::flag`] of the state that is open.
     pub flags: u64,
     /// Data object N is `PREFIX.%016x`.
     pub object_prefix: String,
-    /// What writes name, so that snapshots keep what they show.
+    /// The context that writes carry, so that snapshots keep their data.
     pub context: SnapContext,
     /// Newest first.
     pub snapshots: Vec<Snapshot>,
-    /// `None` also where only snapshots that are not shown show it.
+    /// `None` also if only other snapshots depend on the parent.
     pub parent: Option<Parent>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Parent {
     pub image: ParentImage,
-    /// How many of its bytes show through, from the start of the image.
+    /// How many bytes from the start of the image may come from the parent.
     pub overlap: u64,
 }
 
-/// The object with the header of the image `id`.
+/// The name of the header object of the image `id`.
 pub fn header_object(id: &str) -> String {
     format!("rbd_header.{id}")
 }
@@ -145,16 +106,30 @@ impl<C: Cluster> Image<C> {
     pub fn has(&self, feature: u64) -> bool {
         self.features & feature != 0
     }
+    pub(crate) fn has_valid_map(&self) -> bool {
+        self.has(features::OBJECT_MAP) && self.flags & features::flag::OBJECT_MAP_INVALID == 0
+    }
+    pub(crate) fn layout(&self) -> Layout {
+        Layout { order: self.order, stripe: self.stripe }
+    }
+    /// The keys and values of the image's metadata that come after the key `start`.
+    pub(crate) async fn metadata_after(
+        &self,
+        start: &str,
+    ) -> Result<Vec<(String, String)>, Failure> {
+        let page = |after: &str, max| header::list_metadata(after.max(start), max);
+        list_all(&self.pool, &self.header(), page, |(key, _)| key).await
+    }
     pub fn snapshot(&self, id: SnapId) -> Option<&Snapshot> {
         self.snapshots.iter().find(|snapshot| snapshot.info.id == id)
     }
-    /// The snapshot that a user has called so.
+    /// The user's snapshot with this name.
     pub fn snapshot_named(&self, name: &str) -> Option<&Snapshot> {
         let is_it =
             |snapshot: &&Snapshot| snapshot.info.kind == Kind::User && snapshot.info.name == name;
         self.snapshots.iter().find(is_it)
     }
-    /// What the header says now, of the same snapshot.
+    /// Reads the header again, at the same snapshot.
     pub async fn refresh(&mut self) -> Result<(), OpenError> {
         let at = At::SnapshotId(self.at);
         *self = read(self.pool.clone(), self.name.clone(), self.id.clone(), at).await?;
@@ -162,7 +137,7 @@ impl<C: Cluster> Image<C> {
     }
 }
 
-/// The last set of objects is whole, unless the image ends in its first stripe.
+/// The last object set is complete, unless the image ends in its first stripe.
 pub fn object_count(size: u64, order: u8, stripe: Stripe) -> u64 {
     let object = 1u64 << order;
     let set = object.saturating_mul(stripe.count);
@@ -177,7 +152,7 @@ pub fn object_count(size: u64, order: u8, stripe: Stripe) -> u64 {
     (size / set).saturating_mul(stripe.count).saturating_add(in_last_set)
 }
 
-/// The id of an image.
+/// Looks up the ID of an image.
 pub async fn find<C: Cluster>(pool: &Pool<C>, name: &str) -> Result<String, OpenError> {
     let asked = pool.ask(&directory::id_object(name), directory::get_id()).await;
     if let Some(id) = found(asked)? {
@@ -187,7 +162,7 @@ pub async fn find<C: Cluster>(pool: &Pool<C>, name: &str) -> Result<String, Open
     Err(if found(old)?.is_some() { OpenError::OldFormat } else { OpenError::NoSuchImage })
 }
 
-/// Reads everything that there is to know of an image before its data.
+/// Reads the header of an image, with its snapshots.
 pub async fn open<C: Cluster>(
     pool: &Pool<C>,
     image: ImageRef<'_>,
@@ -203,7 +178,7 @@ pub async fn open<C: Cluster>(
     read(pool.clone(), name, id, at).await
 }
 
-/// Snapshots can go while they are read.
+/// A snapshot may be removed while the header is read, which takes another attempt.
 const ATTEMPTS: u32 = 10;
 
 async fn read<C: Cluster>(
@@ -217,7 +192,7 @@ async fn read<C: Cluster>(
         let ids = image.context.snaps.iter().map(|id| read_snapshot(&image, SnapId(*id)));
         let Some(snapshots) = found(try_join_all(ids).await)? else { continue };
         image.snapshots = snapshots;
-        return show(image, at);
+        return select(image, at);
     }
     Err(Failure::TimedOut.into())
 }
@@ -273,12 +248,12 @@ async fn read_header<C: Cluster>(
         object_prefix: prefix.answer(&reply, 4)?,
         context: context.answer(&reply, 6)?,
         snapshots: Vec::new(),
-        // An image that shows nothing of its parent may have snapshots that do.
+        // An image without a parent overlap may have snapshots with one.
         parent: parent.exists().then(|| Parent { image: parent, overlap: overlap.unwrap_or(0) }),
     })
 }
 
-/// What places of bytes are calculated with has to make sense.
+/// Refuses a layout with which offsets cannot be calculated.
 fn check(order: u8, stripe: Stripe, data_pool: PoolId) -> Result<(), Failure> {
     const ORDER_MAX: u8 = 62;
     let is_right = order <= ORDER_MAX
@@ -303,7 +278,7 @@ async fn read_snapshot<C: Cluster>(image: &Image<C>, id: SnapId) -> Result<Snaps
     })
 }
 
-fn show<C: Cluster>(mut image: Image<C>, at: At<'_>) -> Result<Image<C>, OpenError> {
+fn select<C: Cluster>(mut image: Image<C>, at: At<'_>) -> Result<Image<C>, OpenError> {
     let snapshot = match at {
         At::Head | At::SnapshotId(SnapId::HEAD) => None,
         At::Snapshot(name) => Some(image.snapshot_named(name)),

@@ -1,22 +1,22 @@
-//! How fast an image may be read and written: token buckets, set by librbd's settings `rbd_qos_*`.
+//! The rate limits of an image: token buckets, configured by librbd's settings `rbd_qos_*`.
 
-use crate::settings::Settings;
+use super::settings::Settings;
 use std::time::Duration;
 use types::UTime;
 
-/// What a request does, for the limits that apply to it.
+/// Selects the limits that apply to a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Way {
+pub enum Direction {
     Read,
     Write,
 }
 
-/// Operations or bytes at `rate` a second. Up to `burst` may come at once after a pause.
+/// Allows `rate` operations or bytes per second, and up to `burst` at once after a pause.
 #[derive(Debug, Clone, Copy, PartialEq)]
 struct Bucket {
     rate: u64,
     burst: u64,
-    /// Seconds by which what was taken is ahead of `rate`; below 0 after a pause.
+    /// The seconds by which requests are ahead of `rate`. It is negative after a pause.
     debt: f64,
 }
 
@@ -26,7 +26,7 @@ impl Bucket {
         self.debt = (self.debt - seconds).max(-most);
     }
 
-    /// Seconds until these may go.
+    /// Returns the seconds that the request has to wait.
     fn take(&mut self, amount: u64) -> f64 {
         let wait = self.debt.max(0.0);
         self.debt += amount as f64 / self.rate as f64;
@@ -43,15 +43,17 @@ enum Unit {
 /// All limits of an image.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Limits {
-    buckets: Vec<(Option<Way>, Unit, Bucket)>,
+    buckets: Vec<(Option<Direction>, Unit, Bucket)>,
     at: UTime,
 }
 
 impl Limits {
-    /// Without a burst, what a second allows may come at once. As in librbd, an invalid value is ignored.
+    /// The burst is at least one second's worth. As in librbd, an invalid value is ignored.
     pub fn read(settings: &Settings) -> Self {
         let mut buckets = Vec::new();
-        for (way, name) in [(None, ""), (Some(Way::Read), "read_"), (Some(Way::Write), "write_")] {
+        for (direction, name) in
+            [(None, ""), (Some(Direction::Read), "read_"), (Some(Direction::Write), "write_")]
+        {
             for (unit, kind) in [(Unit::Operations, "iops"), (Unit::Bytes, "bps")] {
                 let get = |what: &str| {
                     let value = settings.count(&format!("rbd_qos_{name}{kind}_{what}"));
@@ -59,7 +61,7 @@ impl Limits {
                 };
                 if let rate @ 1.. = get("limit") {
                     let burst = get("burst").max(rate);
-                    buckets.push((way, unit, Bucket { rate, burst, debt: 0.0 }));
+                    buckets.push((direction, unit, Bucket { rate, burst, debt: 0.0 }));
                 }
             }
         }
@@ -70,11 +72,12 @@ impl Limits {
         self.buckets.is_empty()
     }
 
-    /// Takes over what the settings say now. Where that is the same as before, what was taken stays taken.
+    /// Applies new limits. Unchanged limits keep their state.
     pub fn replace(&mut self, new: Self) {
         let rules = |limits: &Self| {
-            let rule =
-                |(way, unit, bucket): &(_, _, Bucket)| (*way, *unit, bucket.rate, bucket.burst);
+            let rule = |(direction, unit, bucket): &(_, _, Bucket)| {
+                (*direction, *unit, bucket.rate, bucket.burst)
+            };
             limits.buckets.iter().map(rule).collect::<Vec<_>>()
         };
         if rules(self) != rules(&new) {
@@ -82,16 +85,15 @@ impl Limits {
         }
     }
 
-    /// Takes what a request needs, and returns how long it has to wait. Requests go in the order in which they
-    /// take.
-    pub fn take(&mut self, now: UTime, way: Way, bytes: u64) -> Duration {
-        // A clock that was set back tells nothing of the time that has passed.
+    /// Charges a request, and returns how long it has to wait. Requests proceed in the order of their calls.
+    pub fn take(&mut self, now: UTime, direction: Direction, bytes: u64) -> Duration {
+        // No time has passed if the clock was set back.
         let passed = now.to_duration().saturating_sub(self.at.to_duration()).as_secs_f64();
         self.at = now;
         let mut wait = 0.0f64;
         for (of, unit, bucket) in &mut self.buckets {
             bucket.pass(passed);
-            if of.is_none_or(|of| of == way) {
+            if of.is_none_or(|of| of == direction) {
                 wait = wait.max(bucket.take(if *unit == Unit::Bytes { bytes } else { 1 }));
             }
         }
@@ -111,25 +113,25 @@ mod tests {
     fn at(seconds: u64) -> UTime {
         UTime::from_duration(Duration::from_secs(seconds))
     }
-    fn waits(limits: &mut Limits, way: Way, count: usize, now: u64) -> Vec<u64> {
-        let wait = |_| limits.take(at(now), way, 1000).as_millis() as u64;
+    fn waits(limits: &mut Limits, direction: Direction, count: usize, now: u64) -> Vec<u64> {
+        let wait = |_| limits.take(at(now), direction, 1000).as_millis() as u64;
         (0..count).map(wait).collect()
     }
 
     #[test]
     fn requests_beyond_the_burst_wait_for_their_turn() {
         let mut limits = limits(&[("iops_limit", "2"), ("iops_burst", "4")]);
-        assert_eq!(waits(&mut limits, Way::Read, 7, 100), [0, 0, 0, 0, 0, 500, 1000]);
-        assert_eq!(waits(&mut limits, Way::Write, 1, 101), [500]);
+        assert_eq!(waits(&mut limits, Direction::Read, 7, 100), [0, 0, 0, 0, 0, 500, 1000]);
+        assert_eq!(waits(&mut limits, Direction::Write, 1, 101), [500]);
         // A clock that goes back takes nothing away.
-        assert_eq!(waits(&mut limits, Way::Write, 1, 50), [1000]);
+        assert_eq!(waits(&mut limits, Direction::Write, 1, 50), [1000]);
     }
 
     #[test]
     fn a_limit_of_writes_does_not_hold_reads() {
         let mut limits = limits(&[("write_bps_limit", "1000"), ("read_iops_limit", "0")]);
-        assert_eq!(waits(&mut limits, Way::Read, 3, 100), [0, 0, 0]);
-        assert_eq!(waits(&mut limits, Way::Write, 3, 100), [0, 0, 1000]);
-        assert_eq!(super::Limits::default().take(at(1), Way::Write, 1 << 40), Duration::ZERO);
+        assert_eq!(waits(&mut limits, Direction::Read, 3, 100), [0, 0, 0]);
+        assert_eq!(waits(&mut limits, Direction::Write, 3, 100), [0, 0, 1000]);
+        assert_eq!(super::Limits::default().take(at(1), Direction::Write, 1 << 40), Duration::ZERO);
     }
 }

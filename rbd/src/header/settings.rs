@@ -3,10 +3,9 @@
 //! As in librbd, an image's settings override its pool's, those override ceph.conf, and that overrides the monitors'
 //! configuration database.
 
-use crate::calls::header;
-use crate::image::Stripe;
-use crate::parent::Format;
-use crate::{At, Cluster, Image, ImageRef, OpenError, Pool, features, pools};
+use super::image::{self, At, Image, ImageRef, OpenError, Stripe};
+use crate::calls::features;
+use crate::{Cluster, Pool, pool};
 use objecter::Failure;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,6 +15,18 @@ use types::options::{Kind, boolean};
 /// The keys of settings in the metadata of a pool or an image begin with this.
 const PREFIX: &str = "conf_";
 const MOVE_TO_TRASH: &str = "rbd_move_to_trash_on_remove";
+
+/// Where a clone is listed: `rbd_default_clone_format`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Format {
+    /// Version 2 if the cluster admits only clients that know it.
+    Auto,
+    /// In `rbd_children`. The snapshot must be protected.
+    V1,
+    /// In the parent's header.
+    V2,
+}
 
 #[derive(Debug, Clone)]
 pub struct Settings(BTreeMap<String, String>);
@@ -48,7 +59,7 @@ impl Settings {
 
     /// These settings, overridden by those of `rbd config pool set`.
     pub async fn in_pool<C: Cluster>(&self, pool: &Pool<C>) -> Result<Self, Failure> {
-        match pools::metadata(pool).await {
+        match pool::metadata(pool).await {
             // librbd too goes on if the client's capabilities do not cover them.
             Err(Failure::Errno(EPERM | EACCES)) => Ok(self.clone()),
             metadata => Ok(self.clone().overridden_by(metadata?)),
@@ -57,7 +68,7 @@ impl Settings {
 
     /// These settings, overridden by those of the image's pool and then by those of `rbd config image set`.
     pub async fn in_image<C: Cluster>(&self, image: &Image<C>) -> Result<Self, Failure> {
-        Ok(self.in_pool(&image.pool).await?.overridden_by(image_metadata(image).await?))
+        Ok(self.in_pool(&image.pool).await?.overridden_by(image.metadata_after(PREFIX).await?))
     }
 
     /// The settings for [`Settings::keep_removed`]. An image can ask for the trash, but cannot exempt itself from it,
@@ -67,8 +78,8 @@ impl Settings {
         pool: &Pool<C>,
         name: &str,
     ) -> Result<Self, Failure> {
-        let mut metadata = match crate::open(pool, ImageRef::Name(name), At::Head).await {
-            Ok(image) => image_metadata(&image).await?,
+        let mut metadata = match image::open(pool, ImageRef::Name(name), At::Head).await {
+            Ok(image) => image.metadata_after(PREFIX).await?,
             Err(OpenError::Cluster(failure @ Failure::TimedOut)) => return Err(failure),
             // The removal reports a missing image itself, and completes that of a damaged one.
             Err(_) => Vec::new(),
@@ -159,15 +170,6 @@ impl Settings {
     pub fn allows_zero_copy_writes(&self) -> Result<bool> {
         Ok(self.flag("rbd_disable_zero_copy_writes")? == Some(false))
     }
-}
-
-/// The metadata of an image from its first setting on.
-async fn image_metadata<C: Cluster>(image: &Image<C>) -> Result<Vec<(String, String)>, Failure> {
-    let object = image.header();
-    let page = async |after: &str, max| {
-        image.pool.ask(&object, header::list_metadata(after.max(PREFIX), max)).await
-    };
-    pools::all(page, |(key, _)| key).await
 }
 
 /// Parses a sum of feature bits, or feature names separated by commas.

@@ -1,22 +1,28 @@
-//! Where the bytes of an image lie in its data objects, and back.
+//! Striping: the mapping between the bytes of an image and those of its data objects, in both directions.
 
-use crate::image::Stripe;
 use std::collections::BTreeMap;
+
+/// Consecutive units of `unit` bytes go to `count` objects round robin, until those objects are full.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Stripe {
+    pub unit: u64,
+    pub count: u64,
+}
 
 /// Consecutive bytes, both in the image and in one data object.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Run {
-    /// In the image, or in a request where that is said.
+    /// The offset in the image, or in the request if the function specifies that.
     pub offset: u64,
-    /// In the object.
+    /// The offset in the object.
     pub at: u64,
     pub len: u64,
 }
 
-/// How an image is cut into objects.
+/// How an image is divided into objects.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Layout {
-    /// log2 of the bytes of an object.
+    /// The base-2 logarithm of an object's size.
     pub order: u8,
     pub stripe: Stripe,
 }
@@ -26,8 +32,8 @@ impl Layout {
         1 << self.order
     }
 
-    /// The object of a byte, its place there, and how many bytes follow it there.
-    fn place(&self, offset: u64) -> (u64, u64, u64) {
+    /// The object of a byte, its offset there, and the number of bytes from it to the end of its stripe unit.
+    fn locate(&self, offset: u64) -> (u64, u64, u64) {
         let Stripe { unit, count } = self.stripe;
         let (block, in_unit) = (offset / unit, offset % unit);
         let (row, column) = (block / count, block % count);
@@ -37,16 +43,16 @@ impl Layout {
 
     /// The object and the run of bytes that lie within one stripe unit, as those of nearly all requests do.
     pub fn single_run(&self, offset: u64, len: u64) -> Option<(u64, Run)> {
-        let (object, at, rest) = self.place(offset);
+        let (object, at, rest) = self.locate(offset);
         (1..=rest).contains(&len).then_some((object, Run { offset: 0, at, len }))
     }
 
-    /// The parts of `len` bytes from `offset` on, by object. Their offsets count from the first of these bytes.
+    /// The runs of a range, by object. Their offsets are relative to the start of the range.
     pub fn objects(&self, offset: u64, len: u64) -> BTreeMap<u64, Vec<Run>> {
         let mut objects: BTreeMap<u64, Vec<Run>> = BTreeMap::new();
         let mut done = 0;
         while done < len {
-            let (object, at, rest) = self.place(offset + done);
+            let (object, at, rest) = self.locate(offset + done);
             let len = rest.min(len - done);
             push(objects.entry(object).or_default(), Run { offset: done, at, len });
             done += len;
@@ -54,7 +60,7 @@ impl Layout {
         objects
     }
 
-    /// What object `object` has of the first `end` bytes of the image.
+    /// The runs of `object` that lie within the first `end` bytes of the image.
     pub fn bytes_of(&self, object: u64, end: u64) -> Vec<Run> {
         let Stripe { unit, count } = self.stripe;
         let rows = self.object_bytes() / unit;
@@ -70,7 +76,7 @@ impl Layout {
     }
 }
 
-/// Appends a run, as a part of the last one where it follows that.
+/// Appends a run, and merges it with the last one if they are adjacent.
 fn push(runs: &mut Vec<Run>, run: Run) {
     match runs.last_mut() {
         Some(last) if last.offset + last.len == run.offset && last.at + last.len == run.at => {
@@ -101,7 +107,7 @@ mod tests {
         assert_eq!(layout.bytes_of(2, 5000), []);
     }
 
-    /// Units of 1 KiB go to 3 objects of 4 KiB in turn.
+    /// Units of 1 KiB go to 3 objects of 4 KiB round robin.
     #[test]
     fn a_striped_image_comes_back_to_each_object() {
         let layout = Layout { order: 12, stripe: Stripe { unit: 1024, count: 3 } };

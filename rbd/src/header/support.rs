@@ -4,9 +4,9 @@
 //! such an image would return wrong data or destroy the only copy, so it is refused with [`IoError::Features`].
 
 use crate::calls::directory;
-use crate::features::{self, operation};
-use crate::io::IoError;
-use crate::{Cluster, Image, found};
+use crate::calls::features::{self, operation};
+use crate::error::MIRRORED;
+use crate::{Cluster, Image, IoError, found};
 
 const WRITABLE: u64 =
     features::DEFAULT | features::STRIPING | features::DATA_POOL | features::OPERATIONS;
@@ -14,9 +14,6 @@ const WRITABLE: u64 =
 const READABLE: u64 = WRITABLE | features::JOURNALING | features::NON_PRIMARY;
 const OPERATIONS: u64 =
     operation::CLONE_PARENT | operation::CLONE_CHILD | operation::GROUP | operation::SNAP_TRASH;
-
-/// Stands for mirroring in an error. Mirroring is recorded in the pool, and has no feature bit of its own.
-pub(crate) const MIRRORED: u64 = 1 << 63;
 
 fn only(features: u64, supported: u64) -> Result<(), IoError> {
     match features & !supported {
@@ -59,24 +56,4 @@ pub(crate) async fn check_not_mirrored<C: Cluster>(image: &Image<C>) -> Result<(
         Some(_) => Err(IoError::Features(MIRRORED)),
         None => Ok(()),
     }
-}
-
-/// The message of [`IoError::Features`].
-pub(crate) fn describe(refused: u64, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-    if refused & features::MIGRATING != 0 {
-        return write!(
-            f,
-            "the image or its parent is being migrated; commit or abort that with Ceph's `rbd migration`"
-        );
-    }
-    if refused == MIRRORED {
-        return write!(
-            f,
-            "the image is mirrored; use Ceph's `rbd`, or disable its mirroring first"
-        );
-    }
-    let mut names: Vec<String> = features::names(refused).into_iter().map(Into::into).collect();
-    let unnamed = features::NAMES.iter().fold(refused, |rest, (bit, _)| rest & !bit);
-    names.extend((unnamed != 0).then(|| format!("{unnamed:#x}")));
-    write!(f, "the image has features that are not supported here: {}", names.join(", "))
 }

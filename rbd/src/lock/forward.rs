@@ -1,37 +1,45 @@
-//! Forwarding of maintenance operations to the holder of the exclusive lock, in both directions, by librbd's protocol.
+//! Forwarding of maintenance operations to the owner of the exclusive lock, in both directions, by librbd's protocol.
 //!
-//! The requester notifies the image's watchers. The holder acknowledges at once, runs the operation, and sends
-//! progress and the result as notifications of its own. A requester that hears nothing sends the same request again,
-//! so the holder remembers the requests that it has seen.
+//! The requester notifies the image's watchers. The owner acknowledges at once, runs the operation, and sends progress
+//! and the result as notifications of its own. A requester that receives neither sends the same request again, so the
+//! owner remembers the requests that it has seen.
 
-use super::lock::Lock;
-use super::messages::{self, Message, RequestId};
-use super::{Disk, Inner, IoError};
-use crate::maintenance::Operation;
-use crate::{Cluster, Error, Progress};
+use super::ExclusiveLock;
+use crate::notify::messages::{Message, Operation, RequestId};
+use crate::shared::{Shared, Waiters};
+use crate::{Cluster, Error, IoError, OpenError, Progress};
 use futures_util::future::{Either, select};
-use std::cell::Cell;
+use objecter::Failure;
+use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
 use std::pin::pin;
+use std::rc::Rc;
 use std::time::Duration;
 use types::SnapId;
-use types::errno::{EOPNOTSUPP, ETIMEDOUT};
+use types::errno::{EBUSY, EDQUOT, EEXIST, EINVAL, ENOENT, EOPNOTSUPP, EROFS, ETIMEDOUT};
 
 /// The operation was interrupted, and is to be requested again.
 const ERESTART: i32 = -85;
 /// A request is sent again after this time without progress (librbd's `rbd_request_timed_out_seconds`).
 const SILENCE: Duration = Duration::from_secs(30);
-/// The delay before a request that no holder has accepted is sent again.
+/// The delay before a request that no owner has accepted is sent again.
 const RETRY: Duration = Duration::from_millis(200);
-/// The number of completed requests whose results a holder remembers.
+/// The number of completed requests whose results an owner remembers.
 const RESULTS_MAX: usize = 256;
 
+/// The ID of a snapshot that this client has created, if any.
+pub type Outcome = Result<Option<SnapId>, Error>;
+
+/// Runs operations in this client. The layer of operations implements it.
+pub trait Run {
+    async fn run(&self, operation: &Operation, progress: Progress<'_>) -> Outcome;
+}
+
 /// The requests that this client has sent and received.
-#[derive(Default)]
-pub struct Requests {
-    sent: BTreeMap<RequestId, Status>,
-    /// The oldest first, each with its result once it has one.
-    received: VecDeque<(RequestId, Option<i32>)>,
+pub struct Forwarder<C> {
+    lock: Rc<ExclusiveLock<C>>,
+    sent: Shared<BTreeMap<RequestId, Status>>,
+    received: RefCell<Received>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -41,125 +49,72 @@ enum Status {
     Complete(i32),
 }
 
-/// How a holder treats a request.
-#[derive(Debug, PartialEq, Eq)]
-pub enum Admission {
-    New,
-    Running,
-    Complete(i32),
-}
-
-impl Requests {
-    pub fn on_progress(&mut self, id: RequestId, done: u64, total: u64) {
-        if let Some(status @ (Status::Waiting | Status::Progress { .. })) = self.sent.get_mut(&id) {
-            *status = Status::Progress { done, total };
-        }
+impl<C: Cluster> Forwarder<C> {
+    pub fn new(lock: Rc<ExclusiveLock<C>>, waiters: &Waiters) -> Self {
+        Self { lock, sent: Shared::new(BTreeMap::new(), waiters), received: RefCell::default() }
     }
 
-    pub fn on_complete(&mut self, id: RequestId, result: i32) {
-        self.sent.entry(id).and_modify(|status| *status = Status::Complete(result));
-    }
-
-    pub fn admit(&mut self, id: RequestId) -> Admission {
-        match self.received.iter().find(|(known, _)| *known == id) {
-            Some((_, None)) => Admission::Running,
-            Some((_, Some(result))) => Admission::Complete(*result),
-            None => {
-                self.received.push_back((id, None));
-                Admission::New
-            }
-        }
-    }
-
-    fn finish(&mut self, id: RequestId, result: i32) {
-        self.received.retain(|(known, _)| *known != id);
-        // An interrupted operation runs again when it is requested again.
-        if result != ERESTART {
-            self.received.push_back((id, Some(result)));
-        }
-        if self.received.len() > RESULTS_MAX
-            && let Some(oldest) = self.received.iter().position(|(_, result)| result.is_some())
-        {
-            self.received.remove(oldest);
-        }
-    }
-}
-
-impl<C: Cluster> Disk<C> {
-    /// Runs `operation` if the lock is free or its holder is dead, and forwards it otherwise.
-    pub(crate) async fn run_or_forward(
+    /// Runs `operation` here if the lock is free or its owner is dead, and forwards it otherwise.
+    pub async fn perform(
         &self,
         operation: &Operation,
         progress: Progress<'_>,
-    ) -> Result<Option<SnapId>, Error> {
-        let this = &*self.0;
-        let (number, mut is_retry) = (this.cluster.random(), false);
+        here: &impl Run,
+    ) -> Outcome {
+        let notifier = &self.lock.notifier;
+        let (number, mut is_retry) = (notifier.cluster().random(), false);
         let result = loop {
-            if this.try_lock().await? {
-                break operation.run(self, progress).await;
+            if self.lock.prepare(false).await? {
+                break here.run(operation, progress).await;
             }
-            let id = RequestId { client: this.me(), number };
-            this.state.change(|state| state.requests.sent.insert(id, Status::Waiting));
-            let result = this.unless_lost(this.forward(id, operation, progress)).await;
-            this.state.change(|state| state.requests.sent.remove(&id));
+            let id = RequestId { client: notifier.me(), number };
+            self.sent.change(|sent| sent.insert(id, Status::Waiting));
+            let result = self.lock.unless_lost(pin!(self.forward(id, operation, progress))).await;
+            self.sent.change(|sent| sent.remove(&id));
             match result? {
                 0.. => break Ok(None),
                 // The kernel's client runs no operations, but hands the lock over.
-                EOPNOTSUPP => break operation.run(self, progress).await,
-                ERESTART | ETIMEDOUT => this.cluster.sleep(RETRY).await,
-                errno => break Err(operation.error(errno)),
+                EOPNOTSUPP => break here.run(operation, progress).await,
+                ERESTART | ETIMEDOUT => notifier.cluster().sleep(RETRY).await,
+                errno => break Err(error_of(operation, errno)),
             }
             is_retry = true;
         };
-        match result {
-            Err(error) if is_retry && operation.is_repeated(&error) => Ok(None),
-            result => result,
+        match (operation, result) {
+            // These errors show that an earlier attempt has succeeded.
+            (Operation::Flatten, Err(Error::NoParent))
+            | (Operation::CreateSnapshot { .. }, Err(Error::SnapshotExists))
+            | (Operation::RemoveSnapshot { .. }, Err(Error::Open(OpenError::NoSuchSnapshot)))
+            | (Operation::Features { .. }, Err(Error::AlreadySo(_)))
+                if is_retry =>
+            {
+                Ok(None)
+            }
+            (_, result) => result,
         }
     }
 
-    /// Runs an operation for another client, and sends it the result.
-    pub(super) async fn run_requested(&self, id: RequestId, operation: &Operation) {
-        let this = &*self.0;
-        let reported = Cell::new(this.cluster.now().sec);
-        let progress = |done, total| {
-            let second = this.cluster.now().sec;
-            if reported.replace(second) != second {
-                this.post(Message::Progress { id, done, total });
-            }
-        };
-        let result = match operation.run(self, &progress).await {
-            Ok(_) => 0,
-            // The next holder can do it.
-            Err(Error::Locked | Error::Io(IoError::Lost { .. })) => ERESTART,
-            Err(error) => -error.errno(),
-        };
-        this.state.change(|state| state.requests.finish(id, result));
-        this.say(Message::Complete { id, result }).await;
-    }
-}
-
-impl<C: Cluster> Inner<C> {
-    /// Sends one request, and returns the holder's result: 0 or a negative errno.
+    /// Sends one request, and returns the owner's result: 0 or a negative errno.
     async fn forward(
         &self,
         id: RequestId,
         operation: &Operation,
         progress: Progress<'_>,
     ) -> Result<i32, IoError> {
-        let released = self.state.look(|state| state.released);
-        match self.ask_holder(Message::Perform(id, operation.clone())).await? {
+        let (notifier, mut released) = (&self.lock.notifier, pin!(self.lock.next_release()));
+        match notifier.send(Message::Perform(id, operation.clone())).await? {
             Some(0) => {}
             refusal => return Ok(refusal.unwrap_or(ETIMEDOUT)),
         }
         let mut seen = Status::Waiting;
         loop {
-            let news = self.state.until(move |state| match state.requests.sent[&id] {
-                status if status != seen => Some(status),
-                _ => (state.released != released).then_some(Status::Complete(ERESTART)),
-            });
-            seen = match select(pin!(news), pin!(self.cluster.sleep(SILENCE))).await {
+            let news =
+                pin!(self.sent.until(move |sent| Some(sent[&id]).filter(|now| *now != seen)));
+            let silence = pin!(notifier.cluster().sleep(SILENCE));
+            seen = match select(news, select(released.as_mut(), silence)).await {
                 Either::Left((status, _)) => status,
-                Either::Right(_) => return Ok(ETIMEDOUT),
+                // Both lead to another attempt.
+                Either::Right(_) => return Ok(ERESTART),
             };
             match seen {
                 Status::Waiting => {}
@@ -169,19 +124,85 @@ impl<C: Cluster> Inner<C> {
         }
     }
 
-    /// Decides on another client's request. Returns the acknowledgement, and whether the operation is to run now.
-    pub(super) fn admit(&self, id: RequestId) -> (bytes::Bytes, bool) {
-        self.state.change(|state| {
-            if state.lock != Lock::Held {
-                return (bytes::Bytes::new(), false);
+    pub(super) fn on_progress(&self, id: RequestId, done: u64, total: u64) {
+        self.sent.change(|sent| {
+            if let Some(status @ (Status::Waiting | Status::Progress { .. })) = sent.get_mut(&id) {
+                *status = Status::Progress { done, total };
             }
-            let admission = state.requests.admit(id);
-            if let Admission::Complete(result) = admission {
-                // The requester has missed the result.
-                self.post(Message::Complete { id, result });
+        });
+    }
+
+    pub(super) fn on_complete(&self, id: RequestId, result: i32) {
+        self.sent.change(|sent| sent.get_mut(&id).map(|status| *status = Status::Complete(result)));
+    }
+
+    /// Returns whether another client's request is new, and has to be served.
+    pub(super) fn admit(&self, id: RequestId) -> bool {
+        let known = self.received.borrow_mut().admit(id);
+        if let Some(Status::Complete(result)) = known {
+            // The requester has missed the result.
+            self.lock.notifier.queue(Message::Complete { id, result });
+        }
+        known.is_none()
+    }
+
+    /// Runs an operation for another client, and sends it the result.
+    pub(super) async fn serve(&self, id: RequestId, operation: &Operation, here: &impl Run) {
+        let notifier = &self.lock.notifier;
+        let reported = Cell::new(notifier.cluster().now().sec);
+        let progress = |done, total| {
+            let second = notifier.cluster().now().sec;
+            if reported.replace(second) != second {
+                notifier.queue(Message::Progress { id, done, total });
             }
-            (messages::response(0), admission == Admission::New)
-        })
+        };
+        let result = match here.run(operation, &progress).await {
+            Ok(_) => 0,
+            // The next owner can run it.
+            Err(Error::Locked | Error::Io(IoError::Lost { .. })) => ERESTART,
+            Err(error) => -error.errno(),
+        };
+        self.received.borrow_mut().finish(id, result);
+        let _ = notifier.send(Message::Complete { id, result }).await;
+    }
+}
+
+/// The error for a negative errno with which the owner has failed `operation`.
+fn error_of(operation: &Operation, errno: i32) -> Error {
+    match (operation, errno) {
+        (Operation::Flatten, EINVAL) => Error::NoParent,
+        (Operation::CreateSnapshot { .. }, EEXIST) => Error::SnapshotExists,
+        (Operation::CreateSnapshot { .. }, EDQUOT) => Error::SnapshotLimit,
+        (Operation::RemoveSnapshot { .. }, ENOENT) => OpenError::NoSuchSnapshot.into(),
+        (Operation::RemoveSnapshot { .. }, EBUSY) => Error::Protected,
+        (_, EROFS) => Error::Locked,
+        _ => Failure::Errno(errno).into(),
+    }
+}
+
+/// The requests of other clients, the oldest first.
+#[derive(Default)]
+struct Received(VecDeque<(RequestId, Status)>);
+
+impl Received {
+    /// Returns the status of a known request, and records a new one.
+    fn admit(&mut self, id: RequestId) -> Option<Status> {
+        let known = self.0.iter().find(|(known, _)| *known == id).map(|(_, status)| *status);
+        self.0.extend(known.is_none().then_some((id, Status::Waiting)));
+        known
+    }
+
+    fn finish(&mut self, id: RequestId, result: i32) {
+        self.0.retain(|(known, _)| *known != id);
+        // An interrupted operation runs again when it is requested again.
+        if result != ERESTART {
+            self.0.push_back((id, Status::Complete(result)));
+        }
+        if self.0.len() > RESULTS_MAX
+            && let Some(oldest) = self.0.iter().position(|(_, status)| *status != Status::Waiting)
+        {
+            self.0.remove(oldest);
+        }
     }
 }
 
@@ -192,16 +213,16 @@ mod tests {
     #[test]
     fn a_request_that_is_sent_again_runs_once() {
         let id = |number| RequestId { client: Default::default(), number };
-        let mut requests = Requests::default();
-        assert_eq!(requests.admit(id(0)), Admission::New);
+        let mut received = Received::default();
+        assert!(received.admit(id(0)).is_none());
         for number in 1..1000 {
-            assert_eq!(requests.admit(id(number)), Admission::New);
-            requests.finish(id(number), -17);
+            assert!(received.admit(id(number)).is_none());
+            received.finish(id(number), -17);
         }
-        assert_eq!(requests.received.len(), RESULTS_MAX);
-        assert_eq!(requests.admit(id(999)), Admission::Complete(-17));
-        assert_eq!(requests.admit(id(0)), Admission::Running);
-        requests.finish(id(0), ERESTART);
-        assert_eq!(requests.admit(id(0)), Admission::New);
+        assert_eq!(received.0.len(), RESULTS_MAX);
+        assert!(received.admit(id(999)) == Some(Status::Complete(-17)));
+        assert!(received.admit(id(0)) == Some(Status::Waiting));
+        received.finish(id(0), ERESTART);
+        assert!(received.admit(id(0)).is_none());
     }
 }

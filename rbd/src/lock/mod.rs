@@ -1,385 +1,401 @@
-//! The exclusive lock of an image, which clients have in turn. librbd's: a lock of the class `lock` on the header,
-//! whose cookie names its holder's watch. A holder without its watch is dead.
+//! The exclusive lock, which lets one client at a time change an image. It works as librbd's does.
+//!
+//! Every change lies between [`ExclusiveLock::begin`] and [`ExclusiveLock::end`]. The first one acquires the lock and
+//! opens the object map. When another client requests the lock, it is released after the changes in flight.
 
-use super::messages::{self, ClientId, Message};
-use super::{AtEnd, Inner, IoError, Layers, object_map};
-use crate::calls::lock::{self, HolderId, Kind, NAME};
-use crate::image::Image;
-use crate::{Cluster, features, found, guard, support};
+pub mod forward;
+pub mod owner;
+pub mod watcher;
+
+use crate::calls::features;
+use crate::calls::lock::{self, Kind, NAME};
+use crate::header::{Header, Layers, support};
+use crate::notify::messages::{ClientId, Message};
+use crate::notify::{self, Notifier};
+use crate::object_map::ObjectMap;
+use crate::shared::{OnDrop, Shared, Waiters};
+use crate::{Cluster, Error, Image, IoError, found};
 use futures_util::future::select;
-use messenger::messages::Op;
-use objecter::{Completion, Failure, Request, WatchId, Watchers};
-use std::pin::pin;
+use objecter::{Failure, WatchId};
+use slab::Slab;
+use std::cell::{Cell, RefCell};
+use std::future::poll_fn;
+use std::pin::{Pin, pin};
 use std::rc::Rc;
+use std::task::Waker;
 use std::time::Duration;
-pub(super) use types::errno::ENOTCONN;
-use types::errno::{EBLOCKLISTED, EBUSY, EEXIST, EROFS, ETIMEDOUT};
-use types::{Decode, EntityAddr};
+use types::SnapId;
+use types::errno::{EBLOCKLISTED, EBUSY, EEXIST, ENOTCONN, EROFS};
 
-const TAG: &str = "internal";
-/// Time for the holder to answer that it will give the lock up, and then to do so.
-const ANSWER_TIME: Duration = Duration::from_secs(5);
+/// How long an owner may take to release the lock after it has agreed to.
 const RELEASE_TIME: Duration = Duration::from_secs(10);
-/// Before a client that does not answer is asked again.
+/// The delay before the lock is requested again from an owner that has not replied.
 const RETRY: Duration = Duration::from_secs(1);
-/// Time for the client that asked for the lock to take it, before this one does again.
+/// How long the requester has to acquire a released lock, before this client may acquire it again.
 const YIELD: Duration = Duration::from_secs(1);
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Lock {
-    /// The image does without.
-    Needless,
+pub struct ExclusiveLock<C> {
+    header: Rc<Header<C>>,
+    map: Rc<ObjectMap>,
+    notifier: Rc<Notifier<C>>,
+    is_read_only: bool,
+    state: Shared<State>,
+    /// The changes in flight, which are woken only if the image is lost.
+    abortable: RefCell<Slab<Waker>>,
+}
+
+#[derive(Default)]
+struct State {
+    phase: Phase,
+    /// The number of changes in flight.
+    changes: usize,
+    /// No change begins while this is not 0.
+    pauses: usize,
+    /// [`ExclusiveLock::paused`] is running.
+    is_in_maintenance: bool,
+    /// How often another client has released the lock.
+    releases: u64,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+enum Phase {
+    #[default]
     Free,
-    /// Given up for another client, whose turn it is.
+    /// It was released for another client, which has not acquired it yet.
     Yielded,
     Acquiring,
-    Held,
+    Owned,
     Releasing,
-    /// For good.
+    /// The image is closed, or was taken from this client. This phase is final.
     Lost {
         errno: i32,
     },
 }
 
-impl Lock {
-    pub fn lost(self) -> Option<IoError> {
-        match self {
-            Self::Lost { errno } => Some(IoError::Lost { errno }),
-            _ => None,
-        }
-    }
-}
-
-/// What the next step of a change is.
-enum Step<C> {
-    Acquire,
-    Refresh,
-    Go(Rc<Layers<C>>),
-}
-
-/// What a client does about a live holder of the lock.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Manner {
-    /// It requests the lock, and waits for it.
-    Request,
-    /// It leaves the lock there.
-    Try,
-}
-
-fn cookie(watch: WatchId) -> String {
-    format!("auto {}", watch.0)
-}
-
-impl<C: Cluster> Inner<C> {
-    /// Waits for the lock, and begins a change of data, to be ended with [`Inner::end`]. Until then the lock is not
-    /// given up.
-    pub(super) async fn begin(&self) -> Result<Rc<Layers<C>>, IoError> {
-        self.begin_if(Manner::Request).await?.ok_or(IoError::Locked)
+impl<C: Cluster> ExclusiveLock<C> {
+    pub fn new(
+        header: Rc<Header<C>>,
+        map: Rc<ObjectMap>,
+        notifier: Rc<Notifier<C>>,
+        waiters: &Waiters,
+    ) -> Self {
+        let is_read_only = notifier.watch_id().is_none() || header.cached()[0].at != SnapId::HEAD;
+        let state = Shared::new(State::default(), waiters);
+        Self { header, map, notifier, is_read_only, state, abortable: RefCell::default() }
     }
 
-    /// Takes the lock unless a live client holds it. Returns whether this client may change the image now.
-    pub(super) async fn try_lock(&self) -> Result<bool, IoError> {
-        Ok(self.begin_if(Manner::Try).await?.map(|_| self.end()).is_some())
+    pub fn is_read_only(&self) -> bool {
+        self.is_read_only
     }
 
-    async fn begin_if(&self, manner: Manner) -> Result<Option<Rc<Layers<C>>>, IoError> {
-        let watch = || self.watch.get().filter(|_| !self.is_read_only).ok_or(IoError::ReadOnly);
-        watch()?;
+    pub fn is_owned(&self) -> bool {
+        self.phase() == Phase::Owned
+    }
+
+    /// Whether a change could begin without waiting for the lock.
+    pub fn is_ready(&self) -> bool {
+        let (phase, pauses) = self.state.read(|state| (state.phase, state.pauses));
+        !self.is_read_only && pauses == 0 && (phase == Phase::Owned || self.is_unused(phase))
+    }
+
+    /// Waits for the lock, and begins a change. The lock is kept until [`ExclusiveLock::end`], also if the caller is
+    /// cancelled, because its writes may still be in flight then.
+    pub async fn begin(&self) -> Result<Rc<Layers<C>>, IoError> {
         loop {
-            // A feature that was enabled since the image was opened may rule writing out.
-            support::check_write(&self.layers().await?[0])?;
-            let step = self.state.until(|state| match state.lock {
-                Lock::Lost { errno } => Some(Err(IoError::Lost { errno })),
-                _ if state.is_unwatched || state.pauses > 0 => None,
-                Lock::Held | Lock::Needless if state.is_stale || state.is_reading => {
-                    Some(Ok(Step::Refresh))
-                }
-                Lock::Held | Lock::Needless => {
-                    Some(support::check_write(state.image()).map(|()| {
-                        state.changes += 1;
-                        Step::Go(state.layers.clone())
-                    }))
-                }
-                Lock::Free => {
-                    state.lock = Lock::Acquiring;
-                    Some(Ok(Step::Acquire))
-                }
-                Lock::Yielded | Lock::Acquiring | Lock::Releasing => None,
-            });
-            match step.await? {
-                Step::Go(layers) => return Ok(Some(layers)),
-                Step::Acquire if !Box::pin(self.acquire(watch()?, manner)).await? => {
-                    return Ok(None);
-                }
-                Step::Acquire | Step::Refresh => {}
+            if let Some(layers) = self.try_begin() {
+                return Ok(layers);
             }
+            Box::pin(self.prepare(true)).await?;
         }
     }
 
-    pub(super) fn end(&self) {
+    /// Begins a change if that needs no waiting.
+    pub fn try_begin(&self) -> Option<Rc<Layers<C>>> {
+        let layers = self.header.current()?;
+        (self.is_ready() && support::check_write(&layers[0]).is_ok()).then(|| {
+            self.state.change_quietly(|state| state.changes += 1);
+            layers
+        })
+    }
+
+    pub fn end(&self) {
         self.state.change(|state| state.changes -= 1);
     }
 
-    /// The image belongs to another client now, or this one to none.
-    pub(super) fn lose(&self, errno: i32) {
-        self.state.change(|state| {
-            if state.lock.lost().is_none() {
-                state.lock = Lock::Lost { errno };
+    /// Waits until a change can begin. Without `may_request`, it returns false if a live client owns the lock.
+    async fn prepare(&self, may_request: bool) -> Result<bool, IoError> {
+        if self.is_read_only {
+            return Err(IoError::ReadOnly);
+        }
+        loop {
+            // A feature that was enabled after the image was opened may rule out writing.
+            support::check_write(&self.header.layers().await?[0])?;
+            let must_acquire = self.state.until(|state| match state.phase {
+                Phase::Lost { errno } => Some(Err(IoError::Lost { errno })),
+                _ if state.pauses > 0 => None,
+                phase if phase == Phase::Owned || self.is_unused(phase) => Some(Ok(false)),
+                phase => (phase == Phase::Free).then_some(Ok(true)),
+            });
+            match must_acquire.await? {
+                true if !self.acquire(may_request).await? => return Ok(false),
+                false if self.header.current().is_some() => {
+                    return support::check_write(&self.image()).map(|()| true);
+                }
+                _ => {}
             }
-            state.map = None;
-        });
-        self.lost.change(|lost| *lost = self.state.look(|state| state.lock.lost()));
+        }
     }
 
-    /// Returns false if the lock was left with its holder.
-    async fn acquire(&self, watch: WatchId, manner: Manner) -> Result<bool, IoError> {
-        let _end = AtEnd(|| {
-            self.state.change(|state| {
-                if state.lock == Lock::Acquiring {
-                    state.lock = Lock::Free;
-                }
-            });
+    /// Runs `work` under the lock with no other change in flight, then reads the header and the object map again and
+    /// notifies the other clients. `work` must not begin a change.
+    pub async fn paused<T>(
+        &self,
+        work: impl AsyncFnOnce(&Image<C>) -> Result<T, Error>,
+    ) -> Result<T, Error> {
+        let take = |is_taken: &mut bool| (!std::mem::replace(is_taken, true)).then_some(());
+        self.state.until(|state| take(&mut state.is_in_maintenance)).await;
+        let maintenance = OnDrop(|| self.state.change(|state| state.is_in_maintenance = false));
+        let before = self.begin().await?[0].clone();
+        let pause = self.pause();
+        let drain = pin!(async {
+            self.drain_to(1).await;
+            // Snapshots are protected and cloned without the lock.
+            self.header.expire();
+            let image = self.header.layers().await?[0].clone();
+            support::check_maintenance(&image).map(|()| image)
         });
-        let image = self.state.look(|state| state.image().clone());
-        let header = image.header();
+        let result = match self.unless_lost(drain).await {
+            Ok(image) => work(&image).await,
+            Err(error) => Err(error.into()),
+        };
+        self.header.expire();
+        let has_lock = matches!(self.phase(), Phase::Owned | Phase::Releasing);
+        let must_abandon = has_lock && self.reload().await != Ok(true);
+        self.end();
+        if must_abandon {
+            // A client that learned of the release first would acquire a lock that the image has stopped using.
+            let _ = notify::changed(&before).await;
+            self.abandon(Phase::Owned).await;
+        }
+        drop((pause, maintenance));
+        let notified = notify::changed(&before).await;
+        result.and_then(|value| Ok(notified.map(|()| value)?))
+    }
+
+    /// Fails if the image is lost.
+    pub fn check(&self) -> Result<(), IoError> {
+        if let Phase::Lost { errno } = self.phase() { Err(IoError::Lost { errno }) } else { Ok(()) }
+    }
+
+    /// Runs `work`, but fails at once if the image is lost meanwhile.
+    pub async fn unless_lost<T>(
+        &self,
+        mut work: Pin<&mut impl Future<Output = Result<T, IoError>>>,
+    ) -> Result<T, IoError> {
+        let key = Cell::new(None);
+        let replace = |new| key.replace(new).map(|old| self.abortable.borrow_mut().remove(old));
+        let _end = OnDrop(|| drop(replace(None)));
+        let run = poll_fn(|context| {
+            let poll = work.as_mut().poll(context);
+            if poll.is_pending() {
+                self.check()?;
+                let new = self.abortable.borrow_mut().insert(context.waker().clone());
+                replace(Some(new));
+            }
+            poll
+        });
+        run.await
+    }
+
+    /// Fails all current and later changes with the negative `errno`.
+    pub fn lose(&self, errno: i32) -> IoError {
+        if self.check().is_ok() {
+            self.state.change(|state| state.phase = Phase::Lost { errno });
+        }
+        self.map.unload();
+        self.abortable.borrow().iter().for_each(|(_, waker)| waker.wake_by_ref());
+        IoError::Lost { errno }
+    }
+
+    /// Releases the lock after the changes in flight, and ends the watch.
+    pub async fn close(&self) {
+        if self.notifier.watch_id().is_some() {
+            self.give_up().await;
+            self.lose(ENOTCONN);
+            self.notifier.unwatch().await;
+        }
+    }
+
+    /// Returns false if the lock was left with a live owner.
+    async fn acquire(&self, may_request: bool) -> Result<bool, IoError> {
+        self.advance(Phase::Free, Phase::Acquiring);
+        let _end = OnDrop(|| _ = self.advance(Phase::Acquiring, Phase::Free));
+        let (image, cookie) = (self.image(), self.cookie());
+        // This client's writes under an earlier watch arrive before its new ones. An invalid setting keeps fencing on.
+        let must_fence = |client| {
+            client != self.notifier.me().client
+                && self.header.settings().blocklists_on_break_lock() != Ok(false)
+        };
         loop {
-            let op = lock::lock(NAME, Kind::Exclusive, &cookie(watch), TAG, "");
-            match image.pool.write_when_full(&header, vec![op]).await {
-                // An attempt whose answer was not waited for.
+            let op = lock::lock(NAME, Kind::Exclusive, &cookie, owner::TAG, "");
+            match image.pool.write_when_full(&image.header(), vec![op]).await {
+                // A cancelled attempt may have succeeded.
                 Ok(()) | Err(Failure::Errno(EEXIST)) => break,
                 Err(Failure::Errno(EBUSY)) => {
-                    if self.has_live_holder(&image).await? {
-                        match manner {
-                            Manner::Request => self.request_lock().await?,
-                            Manner::Try => return Ok(false),
-                        }
+                    match owner::break_unless_alive(&image, must_fence).await? {
+                        true if may_request => self.request().await?,
+                        true => return Ok(false),
+                        false => {}
                     }
                 }
-                Err(Failure::Errno(errno @ EBLOCKLISTED)) => {
-                    self.lose(errno);
-                    return Err(IoError::Lost { errno });
-                }
+                Err(Failure::Errno(EBLOCKLISTED)) => return Err(self.lose(EBLOCKLISTED)),
                 Err(other) => return Err(other.into()),
             }
         }
-        // The last holder may have changed everything.
         let is_needed = self.reload().await;
         if is_needed != Ok(true) {
-            self.abandon().await;
-            return is_needed.map(|_| true);
+            self.abandon(Phase::Acquiring).await;
+        } else if self.advance(Phase::Acquiring, Phase::Owned) {
+            self.notifier.queue(Message::Acquired(self.notifier.me()));
         }
-        self.state.change(|state| {
-            if state.lock == Lock::Acquiring {
-                state.lock = Lock::Held;
-                self.post(Message::Acquired(self.me()));
-            }
-        });
-        Ok(true)
+        is_needed.map(|_| true)
     }
 
-    /// Reads the header and the object map again, as the holder of the lock. Returns whether the image still has the
-    /// feature exclusive-lock. Unless it returns true, the lock has to be abandoned.
-    pub(super) async fn reload(&self) -> Result<bool, IoError> {
-        self.state.change(|state| state.is_stale = true);
-        let image = self.layers().await?[0].clone();
+    /// Requests the lock from its owner, and waits until another attempt is worthwhile.
+    async fn request(&self) -> Result<(), IoError> {
+        let (released, cluster) = (self.next_release(), self.notifier.cluster());
+        match self.notifier.send(Message::Request(self.notifier.me())).await? {
+            Some(0) => _ = select(pin!(released), pin!(cluster.sleep(RELEASE_TIME))).await,
+            Some(EROFS) => return Err(IoError::Locked),
+            _ => cluster.sleep(RETRY).await,
+        }
+        Ok(())
+    }
+
+    /// Completes when another client releases the lock after this call.
+    fn next_release(&self) -> impl Future<Output = ()> {
+        let before = self.state.read(|state| state.releases);
+        self.state.until(move |state| (state.releases != before).then_some(()))
+    }
+
+    /// Reads the header and the object map again, as the owner. Unless it returns true, which means that the image still
+    /// has the feature exclusive-lock, the lock has to be abandoned.
+    async fn reload(&self) -> Result<bool, IoError> {
+        self.header.expire();
+        let image = self.header.layers().await?[0].clone();
         support::check_write(&image)?;
-        let map = object_map::open(&image).await?;
-        self.state.change(|state| state.map = map);
+        self.map.open(&image).await?;
         Ok(image.has(features::EXCLUSIVE_LOCK))
     }
 
     /// Releases a lock that this client cannot use, although no other client has requested it.
-    pub(super) async fn abandon(&self) {
-        let is_ours = self.state.change(|state| {
-            let is_ours = matches!(state.lock, Lock::Acquiring | Lock::Held);
-            if is_ours {
-                state.lock = Lock::Releasing;
-            }
-            is_ours
-        });
-        if is_ours {
-            self.release(Lock::Free).await;
+    async fn abandon(&self, from: Phase) {
+        if self.advance(from, Phase::Releasing) {
+            self.release(Phase::Free).await;
         }
     }
 
-    /// Whether a client that still watches the image holds the lock. The lock of a dead one is broken.
-    async fn has_live_holder(&self, image: &Image<C>) -> Result<bool, IoError> {
-        let header = image.header();
-        let Some((id, addr)) = holder(image).await? else { return Ok(false) };
-        let watchers = image.pool.read(&header, vec![Op::list_watchers()]).await?;
-        let Watchers(watchers) =
-            Watchers::from_slice(&watchers.output(0).to_bytes()).map_err(|_| Failure::BadReply)?;
-        let is_it = |cookie: u64, at: &EntityAddr| {
-            id.cookie == self::cookie(WatchId(cookie)) && is_same(at, &addr)
+    /// Releases the lock if this client owns it or is acquiring it.
+    async fn give_up(&self) {
+        let is_settled = |phase| !matches!(phase, Phase::Acquiring | Phase::Releasing);
+        self.state.until(|state| is_settled(state.phase).then_some(())).await;
+        if self.advance(Phase::Owned, Phase::Releasing) {
+            self.release(Phase::Yielded).await;
+        }
+    }
+
+    /// Moves from [`Phase::Releasing`] to `then`, after the changes in flight.
+    async fn release(&self, then: Phase) {
+        let cookie = self.cookie();
+        self.drain_to(0).await;
+        let image = self.image();
+        let unlock = async {
+            self.map.close(&image).await?;
+            let ops = vec![lock::unlock(NAME, &cookie)];
+            found(image.pool.write_when_full(&image.header(), ops).await)
         };
-        let is_alive = watchers.iter().any(|watcher| is_it(watcher.cookie, &watcher.addr));
-        if !is_alive {
-            self.break_lock(image, &id, &addr).await?;
+        if let Err(failure) = unlock.await {
+            self.lose(-failure.errno());
+            return;
         }
-        Ok(is_alive)
+        self.advance(Phase::Releasing, then);
+        let _ = self.notifier.send(Message::Released(self.notifier.me())).await;
     }
 
-    /// Sends a request that only the holder replies to. Returns its reply: 0 or a negative errno.
-    pub(super) async fn ask_holder(&self, message: Message) -> Result<Option<i32>, IoError> {
-        match self.notify(message).await {
-            Ok(Completion::Notified(notified)) => {
-                let reply = notified.replies.values().find(|reply| !reply.is_empty());
-                Ok(reply.and_then(|reply| messages::read_response(reply).ok()))
-            }
-            Ok(_) => Err(Failure::BadReply.into()),
-            Err(Failure::TimedOut | Failure::Errno(ETIMEDOUT)) => Ok(None),
-            Err(other) => Err(other.into()),
-        }
+    /// Returns whether this client owns the lock that `requester` wants. If so, no further change begins, and
+    /// [`ExclusiveLock::hand_over`] has to follow.
+    fn on_request(&self, requester: ClientId) -> bool {
+        requester != self.notifier.me() && self.advance(Phase::Owned, Phase::Releasing)
     }
 
-    /// Asks the holder for the lock, and waits until it is worth trying again.
-    async fn request_lock(&self) -> Result<(), IoError> {
-        let released = self.state.look(|state| state.released);
-        match self.ask_holder(Message::Request(self.me())).await? {
-            Some(0) => {
-                let is_released = |released: u64, before| (released != before).then_some(());
-                let released = self.state.until(|state| is_released(state.released, released));
-                select(pin!(released), pin!(self.cluster.sleep(RELEASE_TIME))).await;
-            }
-            Some(EROFS) => return Err(IoError::Locked),
-            // One that does not answer is alive only as long as it watches.
-            _ => self.cluster.sleep(RETRY).await,
-        }
-        Ok(())
+    async fn hand_over(&self) {
+        self.release(Phase::Yielded).await;
+        self.notifier.cluster().sleep(YIELD).await;
+        self.end_yield();
     }
 
-    /// First no OSD may take anything of the dead holder any more: its writes may still be under way.
-    async fn break_lock(
-        &self,
-        image: &Image<C>,
-        id: &HolderId,
-        addr: &EntityAddr,
-    ) -> Result<(), IoError> {
-        if holder(image).await?.is_none_or(|(now, _)| now != *id) {
-            return Ok(());
-        }
-        // A lock that this client had by a watch that it lost: what it sent before arrives before what it sends now.
-        let is_own = id.client.num as u64 == self.client;
-        // An invalid setting does not turn the fencing off.
-        let settings = self.state.look(|state| state.settings.clone());
-        if !is_own && settings.blocklists_on_break_lock() != Ok(false) {
-            guard::blocklist(&self.cluster, addr).await?;
-        }
-        found(image.pool.write_when_full(&image.header(), vec![lock::break_lock(NAME, id)]).await)?;
-        Ok(())
+    fn end_yield(&self) {
+        self.advance(Phase::Yielded, Phase::Free);
     }
 
-    /// After the lock was set to [`Lock::Releasing`]: gives it up when nothing is under way, and sets it to `then`.
-    pub(super) async fn release(&self, then: Lock) {
-        let Some(watch) = self.watch.get() else { return };
-        self.state.until(|state| (state.changes == 0).then_some(())).await;
-        let image = self.state.look(|state| state.image().clone());
-        self.state.change(|state| state.map = None);
-        let released = async {
-            object_map::close(&image).await?;
-            let unlock = vec![lock::unlock(NAME, &cookie(watch))];
-            found(image.pool.write_when_full(&image.header(), unlock).await)
-        };
-        if let Err(failure) = released.await {
-            return self.lose(-failure.errno());
-        }
-        self.state.change(|state| {
-            if state.lock == Lock::Releasing {
-                state.lock = then;
-                state.follow_features();
-            }
-        });
-        self.say(Message::Released(self.me())).await;
+    fn on_released(&self) {
+        self.state.change(|state| state.releases += 1);
     }
 
-    /// The next client had its time to take the lock.
-    pub(super) async fn end_yield(&self) {
-        self.cluster.sleep(YIELD).await;
-        self.state.change(|state| {
-            if state.lock == Lock::Yielded {
-                state.lock = Lock::Free;
-            }
-        });
-    }
-
-    /// Gives the lock up if this client has it, or is just getting it.
-    pub(super) async fn give_up(&self) {
-        let held = self.state.until(|state| match state.lock {
-            Lock::Acquiring | Lock::Releasing => None,
-            lock => Some(lock == Lock::Held),
-        });
-        if held.await {
-            // This also recalls a loan.
-            self.state.change(|state| state.lock = Lock::Releasing);
-            self.release(Lock::Yielded).await;
-        }
-    }
-
-    pub(super) async fn close(&self) {
+    /// Replaces an expired watch. The lock names that watch, so it is released, and the next change acquires it again.
+    /// Changes in flight are safe, because a client that breaks the lock blocklists this one first.
+    async fn rewatch(&self) -> Result<(), Failure> {
+        let _pause = self.pause();
         self.give_up().await;
-        let Some(watch) = self.watch.get() else { return };
-        self.lose(ENOTCONN);
-        // An OSD forgets it by itself if this fails.
-        let _ = self.cluster.request(Request::Unwatch(watch)).await;
+        self.notifier.watch().await?;
+        if let Err(lost) = self.check() {
+            self.notifier.unwatch().await;
+            return Err(Failure::Errno(-lost.errno()));
+        }
+        // Notifications were missed.
+        self.header.expire();
+        self.end_yield();
+        Ok(())
     }
 
-    /// Tells the other clients. Those that do not answer are not waited for long.
-    pub(super) async fn say(&self, message: Message) {
-        let _ = self.notify(message).await;
+    /// Waits for the changes that began under the old header, if no lock separates them from the work of the client that
+    /// has changed it. That client may rebuild the object map next, and must find their objects.
+    async fn drain_unlocked_changes(&self) {
+        if self.is_unused(self.phase()) {
+            let _pause = self.pause();
+            self.drain_to(0).await;
+        }
     }
 
-    async fn notify(&self, message: Message) -> Result<Completion, Failure> {
-        let image = self.state.look(|state| state.image().clone());
-        let request = Request::Notify {
-            pool: image.pool.id,
-            nspace: image.pool.namespace.clone(),
-            object: image.header(),
-            payload: message.encode(),
-            timeout: ANSWER_TIME,
-        };
-        self.cluster.request(request).await
-    }
-}
-
-impl<C> super::State<C> {
-    /// Starts or stops using the lock after the feature exclusive-lock was enabled or disabled. A client that went on
-    /// without the lock would not maintain the object map, and snapshots would miss its writes.
-    pub(super) fn follow_features(&mut self) {
-        let has_feature = self.image().features & features::EXCLUSIVE_LOCK != 0;
-        self.lock = match (self.lock, has_feature) {
-            (Lock::Needless, true) => Lock::Free,
-            (Lock::Free | Lock::Yielded, false) => Lock::Needless,
-            (lock, _) => lock,
-        };
+    /// Keeps new changes from beginning until the result is dropped.
+    fn pause(&self) -> impl Sized {
+        self.state.change(|state| state.pauses += 1);
+        OnDrop(|| self.state.change(|state| state.pauses -= 1))
     }
 
-    /// Whether another client has to ask this one.
-    pub(super) fn holds_for(&self, me: ClientId, asks: ClientId) -> bool {
-        self.lock == Lock::Held && asks != me
+    async fn drain_to(&self, changes: usize) {
+        self.state.until(|state| (state.changes == changes).then_some(())).await;
     }
-}
 
-/// Who has the lock. An error if that is no client that gives it up.
-pub async fn holder<C: Cluster>(
-    image: &Image<C>,
-) -> Result<Option<(HolderId, EntityAddr)>, IoError> {
-    let Some(lock) = found(image.pool.ask(&image.header(), lock::get_info(NAME)).await)? else {
-        return Ok(None);
-    };
-    let Some((id, holder)) = lock.holders.into_iter().next() else { return Ok(None) };
-    if lock.tag != TAG || lock.kind != Kind::Exclusive || !id.cookie.starts_with("auto ") {
-        return Err(IoError::Locked);
+    /// Whether changes need no lock. The feature may be enabled or disabled while the image is open.
+    fn is_unused(&self, phase: Phase) -> bool {
+        matches!(phase, Phase::Free | Phase::Yielded) && !self.image().has(features::EXCLUSIVE_LOCK)
     }
-    Ok(Some((id, holder.addr)))
-}
 
-/// Clients' addresses are told with one kind or another.
-fn is_same(one: &EntityAddr, other: &EntityAddr) -> bool {
-    (one.sock, one.nonce) == (other.sock, other.nonce)
-}
+    /// Enters the phase `to` if the current one is `from`, and returns whether it was.
+    fn advance(&self, from: Phase, to: Phase) -> bool {
+        self.state.change(|state| (state.phase == from).then(|| state.phase = to).is_some())
+    }
 
-impl<C: Cluster> Image<C> {
-    pub(super) fn has_object_map(&self) -> bool {
-        self.has(features::OBJECT_MAP) && self.flags & features::flag::OBJECT_MAP_INVALID == 0
+    fn phase(&self) -> Phase {
+        self.state.read(|state| state.phase)
+    }
+
+    fn cookie(&self) -> String {
+        owner::cookie(WatchId(self.notifier.me().watch))
+    }
+
+    fn image(&self) -> Rc<Image<C>> {
+        self.header.cached()[0].clone()
     }
 }

@@ -1,9 +1,7 @@
-//! What clients of an image tell each other by notifications about its header (librbd's `NotifyMessage` and
-//! `ResponseMessage`).
+//! The payloads of notifications on an image's header, and of their replies (`NotifyMessage`, `ResponseMessage`).
 
+use crate::calls::features;
 use crate::calls::snapshots::Kind;
-use crate::features;
-use crate::maintenance::Operation;
 use bytes::Bytes;
 use objecter::class_input as fields;
 use types::enc::{self, versioned};
@@ -14,14 +12,14 @@ const VERSION: u8 = 7;
 /// A flag of a snapshot request, with which deep copies write the snapshot's object map themselves.
 const SKIP_OBJECT_MAP: u64 = 1;
 
-/// A client that has the image open: its global id, and the cookie of its watch.
+/// A client that has the image open: its global ID, and the cookie of its watch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub struct ClientId {
     pub client: u64,
     pub watch: u64,
 }
 
-/// Identifies a request to the lock's holder (`AsyncRequestId`).
+/// Identifies a request to the lock's owner (`AsyncRequestId`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct RequestId {
     pub client: ClientId,
@@ -39,18 +37,49 @@ impl Decode for RequestId {
     }
 }
 
+/// A change of an image as a whole, which only the owner of its exclusive lock may make.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Operation {
+    Flatten,
+    Resize {
+        size: u64,
+        may_shrink: bool,
+    },
+    CreateSnapshot {
+        name: String,
+    },
+    /// Removes a user's snapshot, or one that was kept only for its clones.
+    RemoveSnapshot {
+        name: String,
+        kind: Kind,
+    },
+    Features {
+        bits: u64,
+        enable: bool,
+    },
+    RebuildObjectMap,
+    Rename {
+        name: String,
+    },
+    /// Sets a key, or removes it if there is no value.
+    Metadata {
+        key: String,
+        value: Option<String>,
+    },
+}
+
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Message {
-    /// The lock has a new holder.
+    /// The lock has a new owner.
     Acquired(ClientId),
     Released(ClientId),
-    /// This client wants to have the lock.
+    /// The client requests the lock.
     Request(ClientId),
-    /// The header is another now.
+    /// The header has changed.
     Header,
-    /// A request that the holder run this operation.
+    /// A request that the owner run this operation.
     Perform(RequestId, Operation),
-    /// How far the holder is with a request.
+    /// The progress of a request.
     Progress {
         id: RequestId,
         done: u64,
@@ -87,7 +116,7 @@ impl Message {
         let body = match self {
             Self::Acquired(id) => fields![op::ACQUIRED, id.client, id.watch],
             Self::Released(id) => fields![op::RELEASED, id.client, id.watch],
-            // Not by force: the holder may refuse.
+            // The request is not forced, so the owner may refuse it.
             Self::Request(id) => fields![op::REQUEST, id.client, id.watch, false],
             Self::Header => fields![op::HEADER],
             Self::Perform(id, operation) => encode_request(*id, operation),
@@ -101,7 +130,7 @@ impl Message {
     }
 
     pub fn decode(payload: &[u8]) -> enc::Result<Self> {
-        // Clients before locks said only this.
+        // Clients that predate the exclusive lock send no payload.
         if payload.is_empty() {
             return Ok(Self::Header);
         }
@@ -134,7 +163,7 @@ fn encode_request(id: RequestId, operation: &Operation) -> Vec<u8> {
     match operation {
         Operation::Flatten => fields![op::FLATTEN, id],
         Operation::Resize { size, may_shrink } => fields![op::RESIZE, *size, id, *may_shrink],
-        // Without flags, the holder has the image's users quiesce first.
+        // Without flags, the owner has the image's users quiesce first.
         Operation::CreateSnapshot { name } => {
             [snapshot(op::SNAP_CREATE, name, &Kind::User), fields![0u64]].concat()
         }
@@ -189,7 +218,7 @@ fn decode_request(op: u32, r: &mut Reader<'_>) -> enc::Result<Message> {
     Ok(Message::Perform(id, operation))
 }
 
-/// The answer of the lock's holder: 0 or a negative errno. Others answer with nothing.
+/// The reply of the lock's owner: 0 or a negative errno. Other clients send an empty reply.
 pub fn response(result: i32) -> Bytes {
     let mut out = Vec::new();
     versioned(&mut out, 1, 1, |out| result.encode(out));
@@ -206,7 +235,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn messages_come_back() {
+    fn messages_round_trip() {
         let client = ClientId { client: 4123, watch: 7 };
         let all = [
             Message::Acquired(client),

@@ -1,135 +1,153 @@
-//! Maintenance operations: changes of an image as a whole, which only the holder of its exclusive lock may make.
+//! Maintenance operations: changes of an image as a whole, which only the owner of its exclusive lock may make.
 //!
-//! A client that does not hold the lock forwards the operation to the holder (`io/forward.rs`), so that a running
-//! virtual machine keeps its lock. Start with [`perform`].
+//! Start with [`perform`]. The modules below have the steps of each operation. This file combines them, and has all that
+//! is recursive: an operation on a clone may release a hidden snapshot of its parent, whose removal is another operation.
 
-use crate::calls::snapshots::Kind;
-use crate::calls::{directory, header};
-use crate::io::{Disk, with_disk};
-use crate::{Cluster, Error, Image, ImageRef, OpenError, Progress};
-use crate::{features, parent, resize, snapshot, trash};
-use objecter::Failure;
-use types::SnapId;
-use types::errno::{EBUSY, EDQUOT, EEXIST, EINVAL, ENOENT, EROFS};
+pub mod clones;
+pub mod directory;
+pub mod features;
+mod rebuild;
+pub mod removal;
+pub mod resize;
+pub mod snapshots;
+pub mod trim;
 
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Operation {
-    Flatten,
-    Resize {
-        size: u64,
-        may_shrink: bool,
-    },
-    CreateSnapshot {
-        name: String,
-    },
-    /// Removes a user's snapshot, or one that was kept only for its clones.
-    RemoveSnapshot {
-        name: String,
-        kind: Kind,
-    },
-    Features {
-        bits: u64,
-        enable: bool,
-    },
-    RebuildObjectMap,
-    Rename {
-        name: String,
-    },
-    /// Sets a key, or removes it if there is no value.
-    Metadata {
-        key: String,
-        value: Option<String>,
-    },
-}
+use crate::calls::clones::ParentImage;
+use crate::calls::directory::{DIRECTORY, Source, TRASH, get_trash, name_of_id};
+use crate::calls::header;
+use crate::disk::Disk;
+use crate::header::{image::Snapshot, support};
+use crate::lock::forward::{Outcome, Run};
+use crate::lock::watcher;
+use crate::notify::{self, messages::Operation};
+use crate::{Cluster, Error, Image, ImageRef, IoError, OpenError, Pool, Progress, found};
+use futures_util::future::{Either, select};
+use std::pin::pin;
 
-/// Runs `operation`, or has the lock's holder run it. Returns the ID of a snapshot that this client has created.
+/// Runs `operation`, or forwards it to the lock's owner, so that a running virtual machine keeps its lock.
 pub async fn perform<C: Cluster>(
     image: &Image<C>,
     operation: Operation,
     progress: Progress<'_>,
-) -> Result<Option<SnapId>, Error> {
-    crate::support::check_maintenance(image)?;
-    let work = async |disk: &Disk<C>| disk.run_or_forward(&operation, progress).await;
+) -> Outcome {
+    support::check_maintenance(image)?;
+    let work = async |disk: &Disk<C>| disk.0.forwarder.perform(&operation, progress, disk).await;
     with_disk(&image.pool, ImageRef::Id(&image.id), work).await
 }
 
-impl Operation {
-    /// Runs the operation in this client, which takes the lock for it.
-    pub async fn run<C: Cluster>(
-        &self,
-        disk: &Disk<C>,
-        progress: Progress<'_>,
-    ) -> Result<Option<SnapId>, Error> {
-        match self {
-            Self::Flatten => parent::flatten_disk(disk, progress).await?,
-            Self::RebuildObjectMap => disk.rebuild_object_map(progress).await?,
+/// Opens an image for writing, runs `work` beside [`Disk::attend`], and closes the image.
+pub async fn with_disk<C: Cluster, T, E: From<IoError>>(
+    pool: &Pool<C>,
+    image: ImageRef<'_>,
+    work: impl AsyncFnOnce(&Disk<C>) -> Result<T, E>,
+) -> Result<T, E> {
+    let disk = Disk::open(pool, image).await?;
+    // Closing notifies all watchers, and this client is one of them.
+    let work = async {
+        let result = work(&disk).await;
+        disk.close().await;
+        result
+    };
+    match select(pin!(disk.attend()), pin!(work)).await {
+        // The image was lost, so the work fails.
+        Either::Left(((), work)) => work.await,
+        Either::Right((result, _)) => result,
+    }
+}
+
+impl<C: Cluster> Disk<C> {
+    /// Serves other clients: it runs their operations, and releases the lock when they request it. It has to run beside
+    /// all use of the disk, and ends when the disk is closed or lost.
+    pub async fn attend(&self) {
+        watcher::serve(&self.0.lock, &self.0.forwarder, self).await;
+    }
+}
+
+impl<C: Cluster> Run for Disk<C> {
+    async fn run(&self, operation: &Operation, progress: Progress<'_>) -> Outcome {
+        match operation {
+            Operation::Flatten => clones::flatten(self, progress, detach_child).await?,
+            Operation::RebuildObjectMap => rebuild::run(self, progress).await?,
             _ => {
-                let work = async |image: &Image<C>| self.run_paused(disk, image, progress).await;
-                return disk.paused(work).await;
+                let work =
+                    async |image: &Image<C>| run_paused(self, image, operation, progress).await;
+                return self.0.lock.paused(work).await;
             }
         }
         Ok(None)
     }
+}
 
-    /// The operations during which no write may be in flight.
-    async fn run_paused<C: Cluster>(
-        &self,
-        disk: &Disk<C>,
-        image: &Image<C>,
-        progress: Progress<'_>,
-    ) -> Result<Option<SnapId>, Error> {
-        match self {
-            Self::Flatten | Self::RebuildObjectMap => unreachable!("they run beside writes"),
-            Self::Resize { size, may_shrink } => {
-                resize::check(image, *size, *may_shrink)?;
-                resize::resize_locked(disk, image, *size, progress).await?;
-            }
-            Self::CreateSnapshot { name } => {
-                return snapshot::create_locked(image, name).await.map(Some);
-            }
-            Self::RemoveSnapshot { name, kind } => {
-                snapshot::remove_locked(image, name, kind).await?;
-            }
-            Self::Features { bits, enable: true } => features::enable_locked(image, *bits).await?,
-            Self::Features { bits, enable: false } => {
-                features::disable_locked(image, *bits).await?;
-            }
-            Self::Rename { name } => {
-                let from = image.pool.ask(directory::DIRECTORY, directory::name_of_id(&image.id));
-                trash::rename(&image.pool, &from.await?, name).await?;
-            }
-            Self::Metadata { key, value } => {
-                let op = match value {
-                    Some(value) => header::set_metadata(&[(key.clone(), value.clone())].into()),
-                    None => header::remove_metadata(key),
-                };
-                image.pool.write(&image.header(), vec![op]).await?;
-            }
+/// Runs one of the operations during which no write may be in flight.
+async fn run_paused<C: Cluster>(
+    disk: &Disk<C>,
+    image: &Image<C>,
+    operation: &Operation,
+    progress: Progress<'_>,
+) -> Outcome {
+    match operation {
+        Operation::Flatten | Operation::RebuildObjectMap => unreachable!("they run beside writes"),
+        Operation::Resize { size, may_shrink } => {
+            resize::check(image, *size, *may_shrink)?;
+            resize::run(disk, image, *size, progress).await?;
         }
-        Ok(None)
-    }
-
-    /// The error for a negative errno with which the lock's holder has failed the operation.
-    pub fn error(&self, errno: i32) -> Error {
-        match (self, errno) {
-            (Self::Flatten, EINVAL) => Error::NoParent,
-            (Self::CreateSnapshot { .. }, EEXIST) => Error::SnapshotExists,
-            (Self::CreateSnapshot { .. }, EDQUOT) => Error::SnapshotLimit,
-            (Self::RemoveSnapshot { .. }, ENOENT) => OpenError::NoSuchSnapshot.into(),
-            (Self::RemoveSnapshot { .. }, EBUSY) => Error::Protected,
-            (_, EROFS) => Error::Locked,
-            _ => Failure::Errno(errno).into(),
+        Operation::CreateSnapshot { name } => {
+            return snapshots::create(image, name).await.map(Some);
+        }
+        Operation::RemoveSnapshot { name, kind } => {
+            snapshots::remove(image, name, kind, detach_child).await?;
+        }
+        Operation::Features { bits, enable: true } => features::enable(image, *bits).await?,
+        Operation::Features { bits, enable: false } => features::disable(image, *bits).await?,
+        Operation::Rename { name } => {
+            let from = image.pool.ask(DIRECTORY, name_of_id(&image.id)).await?;
+            directory::rename(&image.pool, &from, name).await?;
+        }
+        Operation::Metadata { key, value } => {
+            let op = match value {
+                Some(value) => header::set_metadata(&[(key.clone(), value.clone())].into()),
+                None => header::remove_metadata(key),
+            };
+            image.pool.write(&image.header(), vec![op]).await?;
         }
     }
+    Ok(None)
+}
 
-    /// Whether `error` is how the operation fails when an earlier attempt has already succeeded.
-    pub fn is_repeated(&self, error: &Error) -> bool {
-        matches!(
-            (self, error),
-            (Self::Flatten, Error::NoParent)
-                | (Self::CreateSnapshot { .. }, Error::SnapshotExists)
-                | (Self::RemoveSnapshot { .. }, Error::Open(OpenError::NoSuchSnapshot))
-                | (Self::Features { .. }, Error::AlreadySo(_))
-        )
+/// Takes a clone off the list of its parent's snapshot. A hidden snapshot is removed with its last clone, and so is an
+/// image that librbd has moved to the trash only because it had clones.
+pub async fn detach_child<C: Cluster>(image: &Image<C>, parent: &ParentImage) -> Result<(), Error> {
+    let Some(image) = clones::unregister(image, parent).await? else { return Ok(()) };
+    let hidden = image.snapshot(parent.snapshot).filter(|s| snapshots::is_left_over(s));
+    let Some(hidden) = hidden else { return Ok(notify::changed(&image).await?) };
+    match remove_hidden(&image, hidden).await {
+        // The snapshot stays hidden until its image is removed.
+        Err(Error::Locked | Error::Io(IoError::Features(_))) => return Ok(()),
+        removed => removed?,
     }
+    let entry = found(image.pool.ask(TRASH, get_trash(&image.id)).await)?;
+    if entry.is_some_and(|entry| entry.source == Source::UserParent) {
+        // An image that cannot be removed yet stays for `trash purge`.
+        let _ = Box::pin(remove_from_trash(&image.pool, &image.id, false, &|_, _| ())).await;
+    }
+    Ok(())
+}
+
+/// Removes a snapshot that was hidden for its clones. Another client may have removed it already.
+async fn remove_hidden<C: Cluster>(image: &Image<C>, snapshot: &Snapshot) -> Result<(), Error> {
+    let (name, kind) = (snapshot.info.name.clone(), snapshot.info.kind.clone());
+    match Box::pin(perform(image, Operation::RemoveSnapshot { name, kind }, &|_, _| ())).await {
+        Ok(_) | Err(Error::Open(OpenError::NoSuchSnapshot)) => Ok(()),
+        Err(error) => Err(error),
+    }
+}
+
+/// Permanently removes an image that is in the trash. With `force`, it does so before the image has expired.
+pub async fn remove_from_trash<C: Cluster>(
+    pool: &Pool<C>,
+    id: &str,
+    force: bool,
+    progress: Progress<'_>,
+) -> Result<(), Error> {
+    removal::remove(pool, (id, force), progress, remove_hidden, detach_child).await
 }

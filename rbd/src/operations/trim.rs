@@ -1,18 +1,19 @@
-//! Work on many data objects, and giving back those that an image does not need.
+//! Trimming, which removes the data beyond a given size, and the loop over data objects that other operations share.
 
-use crate::calls::object_map::{self, Map, State};
-use crate::image::Stripe;
-use crate::{Cluster, Image, Progress, features};
+use crate::calls::object_map::{self, State};
+use crate::header::stripe::Stripe;
+use crate::object_map::load;
+use crate::{Cluster, Image, Progress};
 use futures_util::{StreamExt, stream};
 use messenger::messages::Op;
 use objecter::Failure;
 use std::cell::Cell;
 use types::SnapId;
 
-/// Requests under way at once.
+/// The number of requests in flight.
 pub const CONCURRENT: usize = 16;
 
-/// Does `work` for each of `objects`, some at a time. `progress` hears how many of `count` objects are behind.
+/// Runs `work` for each of `objects`, several at a time. `progress` gets the position among `count` objects.
 pub async fn for_each<F, E>(
     objects: impl Iterator<Item = u64>,
     count: u64,
@@ -39,19 +40,6 @@ where
     result
 }
 
-/// `None`: there is no map that can be trusted.
-async fn present<C: Cluster>(image: &Image<C>) -> Result<Option<Map>, Failure> {
-    if !image.has(features::OBJECT_MAP) || image.flags & features::flag::OBJECT_MAP_INVALID != 0 {
-        return Ok(None);
-    }
-    let object = object_map::object(&image.id, SnapId::HEAD);
-    match image.pool.ask(&object, object_map::load()).await {
-        Ok(map) => Ok(Map::from_answer(&map).ok()),
-        Err(Failure::Errno(_)) => Ok(None),
-        Err(other) => Err(other),
-    }
-}
-
 /// How many bytes of an image of `size` are in data object `index`.
 pub fn object_len(index: u64, size: u64, order: u8, stripe: Stripe) -> u64 {
     let Stripe { unit, count } = stripe;
@@ -62,14 +50,14 @@ pub fn object_len(index: u64, size: u64, order: u8, stripe: Stripe) -> u64 {
     rest / row * unit + in_last_row
 }
 
-/// Gives back all data beyond `size`. Snapshots keep what they show.
+/// Removes all data beyond `size`. Snapshots keep theirs.
 pub async fn trim<C: Cluster>(
     image: &Image<C>,
     size: u64,
     progress: Progress<'_>,
 ) -> Result<(), Failure> {
     let count = image.object_count(image.size);
-    let present = present(image).await?;
+    let present = if image.has_valid_map() { load(image, SnapId::HEAD).await? } else { None };
     let set = image.object_bytes() * image.stripe.count;
     let len = |index, size| object_len(index, size, image.order, image.stripe);
     let shrinks = |index: &u64| len(*index, size) < len(*index, image.size);
@@ -78,7 +66,7 @@ pub async fn trim<C: Cluster>(
         .filter(shrinks);
     let present = &present;
     for_each(objects, count, progress, |index| async move {
-        // An object that stays in the map differs from the last snapshot from now on: diffs go by that.
+        // An object that stays in the map differs from the last snapshot from now on, and diffs rely on the map.
         let is_clean =
             present.as_ref().is_some_and(|map| map.state(index) == Some(State::ExistsClean));
         if is_clean && index < image.object_count(size) {

@@ -1,0 +1,149 @@
+//! The header of an image: its size, layout, features, snapshots, parent and settings.
+//!
+//! [`image::Image`] is the header as it was read once. [`Header`] keeps it current for an open image.
+
+pub mod image;
+pub mod limits;
+pub mod settings;
+pub mod stripe;
+pub mod support;
+
+use crate::shared::{OnDrop, Shared, Waiters};
+use crate::{Cluster, IoError, Pool};
+use image::{At, Image, ImageRef, Parent};
+use limits::{Direction, Limits};
+use settings::Settings;
+use std::cell::{Cell, RefCell};
+use std::rc::Rc;
+use std::time::Duration;
+
+/// An image followed by its ancestors. Each shows through where the one before it has no object.
+pub type Layers<C> = Vec<Rc<Image<C>>>;
+
+/// The cached headers of an open image and its ancestors. They are read again on the first use after [`Header::expire`].
+pub struct Header<C> {
+    state: Shared<State<C>>,
+    limits: RefCell<Limits>,
+}
+
+struct State<C> {
+    layers: Rc<Layers<C>>,
+    settings: Rc<Settings>,
+    /// The header may have changed since `layers` were read.
+    is_stale: bool,
+    is_refreshing: bool,
+}
+
+impl<C: Cluster> Header<C> {
+    pub async fn load(image: Image<C>, waiters: &Waiters) -> Result<Self, IoError> {
+        let (layers, settings) = read(image, &[]).await?;
+        let limits = RefCell::new(Limits::read(&settings));
+        let state = State { layers, settings, is_stale: false, is_refreshing: false };
+        Ok(Self { state: Shared::new(state, waiters), limits })
+    }
+
+    /// The current headers. Concurrent callers share one refresh.
+    pub async fn layers(&self) -> Result<Rc<Layers<C>>, IoError> {
+        match self.current() {
+            Some(layers) => Ok(layers),
+            None => Box::pin(self.refresh()).await,
+        }
+    }
+
+    /// The cached headers, unless they may be out of date.
+    pub fn current(&self) -> Option<Rc<Layers<C>>> {
+        self.state.read(|state| state.current().cloned())
+    }
+
+    /// The headers as they were last read.
+    pub fn cached(&self) -> Rc<Layers<C>> {
+        self.state.read(|state| state.layers.clone())
+    }
+
+    pub fn settings(&self) -> Rc<Settings> {
+        self.state.read(|state| state.settings.clone())
+    }
+
+    pub fn expire(&self) {
+        self.state.change(|state| state.is_stale = true);
+    }
+
+    /// Waits until `known` may be out of date.
+    pub async fn changed(&self, known: &Rc<Layers<C>>) {
+        let is_same = |state: &State<C>| state.current().is_some_and(|now| Rc::ptr_eq(now, known));
+        self.state.until(|state| (!is_same(state)).then_some(())).await;
+    }
+
+    pub fn has_limits(&self) -> bool {
+        !self.limits.borrow().is_empty()
+    }
+
+    /// Waits until the image's rate limits allow a request.
+    pub async fn throttle(&self, direction: Direction, bytes: u64) {
+        if self.has_limits() {
+            let cluster = self.cached()[0].pool.cluster.clone();
+            let wait = self.limits.borrow_mut().take(cluster.now(), direction, bytes);
+            if wait > Duration::ZERO {
+                cluster.sleep(wait).await;
+            }
+        }
+    }
+
+    async fn refresh(&self) -> Result<Rc<Layers<C>>, IoError> {
+        let is_ours = self.state.until(|state| {
+            (!state.is_refreshing).then(|| {
+                state.is_refreshing = std::mem::take(&mut state.is_stale);
+                state.is_refreshing
+            })
+        });
+        let (is_ours, old) = (is_ours.await, self.cached());
+        if !is_ours {
+            return Ok(old);
+        }
+        let is_read = Cell::new(false);
+        // If this fails or is cancelled, the next caller reads the header again.
+        let _end = OnDrop(|| {
+            self.state.change(|state| {
+                state.is_refreshing = false;
+                state.is_stale |= !is_read.get();
+            });
+        });
+        let mut image = Image::clone(&old[0]);
+        image.refresh().await?;
+        let (layers, settings) = read(image, &old).await?;
+        self.limits.borrow_mut().replace(Limits::read(&settings));
+        self.state.change(|state| (state.layers, state.settings) = (layers.clone(), settings));
+        is_read.set(true);
+        Ok(layers)
+    }
+}
+
+impl<C> State<C> {
+    fn current(&self) -> Option<&Rc<Layers<C>>> {
+        if self.is_stale || self.is_refreshing { None } else { Some(&self.layers) }
+    }
+}
+
+/// Reads the settings and the ancestors of `image`. Ancestors are snapshots, so those in `known` are not read again.
+async fn read<C: Cluster>(
+    image: Image<C>,
+    known: &[Rc<Image<C>>],
+) -> Result<(Rc<Layers<C>>, Rc<Settings>), IoError> {
+    let settings = Settings::of_client(&image.pool.cluster).await?.in_image(&image).await?;
+    support::check_read(&image)?;
+    let mut layers = vec![Rc::new(image)];
+    while let Some(Parent { image, .. }) = layers[layers.len() - 1].parent.clone() {
+        let depth = layers.len();
+        let same = known.get(depth - 1).and_then(|child| child.parent.as_ref());
+        if same.is_some_and(|same| same.image == image) {
+            layers.extend_from_slice(&known[depth..]);
+            break;
+        }
+        let pool = Pool::new(layers[0].pool.cluster.clone(), image.pool, &image.namespace);
+        let at = At::SnapshotId(image.snapshot);
+        let parent = image::open(&pool, ImageRef::Id(&image.id), at).await?;
+        support::check_read(&parent)?;
+        layers.push(Rc::new(parent));
+    }
+    Ok((Rc::new(layers), Rc::new(settings)))
+}

@@ -1,0 +1,7 @@
+//! An image as a block device: bytes at offsets. Start with [`Disk::open`] or [`with_disk`].
+
+pub use crate::disk::Disk;
+pub use crate::disk::delegation::{Borrowed, Loan};
+pub use crate::disk::read::PART_BYTES;
+pub use crate::error::IoError;
+pub use crate::operations::with_disk;

@@ -1,0 +1,104 @@
+//! The link between a clone and its parent, and the flatten that ends it.
+
+use super::{directory::open_if_present, trim};
+use crate::calls::clones::{self as calls, CHILDREN, Child, ParentImage};
+use crate::calls::features::{self, operation};
+use crate::disk::Disk;
+use crate::header::image::{Snapshot, header_object};
+use crate::{Cluster, Error, Image, Pool, Progress, found};
+use objecter::{Completion, Failure, Request};
+use types::SnapId;
+
+pub fn as_parent<C>(image: &Image<C>, snapshot: SnapId) -> ParentImage {
+    let Pool { id, namespace, .. } = &image.pool;
+    ParentImage { pool: *id, namespace: namespace.clone(), id: image.id.clone(), snapshot }
+}
+
+/// The clones in format 1, which depend on the snapshot's protection.
+pub async fn old_children<C: Cluster>(image: &Image<C>, id: SnapId) -> Result<Vec<Child>, Failure> {
+    let mut children = Vec::new();
+    let pools = match image.pool.cluster.request(Request::Pools).await? {
+        Completion::Pools(pools) => pools,
+        _ => return Err(Failure::BadReply),
+    };
+    let parent = as_parent(image, id);
+    for pool in pools.into_keys() {
+        let place = Pool { id: pool, ..image.pool.clone() };
+        let ids = match place.ask(CHILDREN, calls::list_old_children(&parent)).await {
+            // The client may not read this pool, or it was just removed.
+            Err(Failure::Errno(-1 | -13) | Failure::NoSuchPool) => continue,
+            ids => found(ids)?.unwrap_or_default(),
+        };
+        let namespace = &place.namespace;
+        children.extend(ids.into_iter().map(|id| Child { pool, namespace: namespace.clone(), id }));
+    }
+    Ok(children)
+}
+
+/// The parent of the image itself, also if the image has shrunk to an overlap of 0.
+pub async fn attached_parent<C: Cluster>(image: &Image<C>) -> Result<Option<ParentImage>, Failure> {
+    let header = image.header();
+    if image.pool.ask(&header, calls::get_overlap(SnapId::HEAD)).await?.is_none() {
+        return Ok(None);
+    }
+    Ok(Some(image.pool.ask(&header, calls::get_parent()).await?).filter(ParentImage::exists))
+}
+
+/// The parent, if neither the image nor any snapshot but `snapshot` depends on it.
+pub async fn parent_only_of<C: Cluster>(
+    image: &Image<C>,
+    snapshot: &Snapshot,
+) -> Result<Option<ParentImage>, Failure> {
+    let dependent = image.snapshots.iter().filter(|snapshot| snapshot.overlap.is_some());
+    let header = image.header();
+    if !dependent.eq([snapshot])
+        || image.pool.ask(&header, calls::get_overlap(SnapId::HEAD)).await?.is_some()
+    {
+        return Ok(None);
+    }
+    Ok(Some(image.pool.ask(&header, calls::get_parent()).await?).filter(ParentImage::exists))
+}
+
+/// Takes a clone off the list of its parent's snapshot. Returns the parent image if that list is in its header.
+pub async fn unregister<C: Cluster>(
+    image: &Image<C>,
+    parent: &ParentImage,
+) -> Result<Option<Image<C>>, Error> {
+    if image.operations & operation::CLONE_CHILD == 0 {
+        let op = calls::remove_old_child(parent, &image.id);
+        found(image.pool.write_when_full(CHILDREN, vec![op]).await)?;
+        return Ok(None);
+    }
+    let Pool { id, namespace, cluster } = image.pool.clone();
+    let op =
+        calls::detach_child(parent.snapshot, &Child { pool: id, namespace, id: image.id.clone() });
+    let pool = Pool::new(cluster, parent.pool, &parent.namespace);
+    match pool.write_when_full(&header_object(&parent.id), vec![op]).await {
+        Err(Failure::NoSuchPool) => return Ok(None),
+        detached => found(detached)?,
+    };
+    open_if_present(&pool, &parent.id).await
+}
+
+/// Flattens an image that may be in use. Writes pause only while the parent is removed from the header. `detach` is
+/// called unless snapshots still depend on the parent, as they do without the feature deep-flatten.
+pub async fn flatten<C: Cluster>(
+    disk: &Disk<C>,
+    progress: Progress<'_>,
+    detach: impl AsyncFnOnce(&Image<C>, &ParentImage) -> Result<(), Error>,
+) -> Result<(), Error> {
+    let image = disk.image().await?;
+    attached_parent(&image).await?.ok_or(Error::NoParent)?;
+    let count = image.object_count(image.parent.as_ref().map_or(0, |parent| parent.overlap));
+    trim::for_each(0..count, count, progress, |object| disk.copy_up(object)).await?;
+    let finish = async |image: &Image<C>| {
+        let Some(parent) = attached_parent(image).await? else { return Ok(()) };
+        if image.has(features::DEEP_FLATTEN) || image.snapshots.iter().all(|s| s.overlap.is_none())
+        {
+            detach(image, &parent).await?;
+        }
+        Ok(found(image.pool.write(&image.header(), vec![calls::detach_parent()]).await)
+            .map(drop)?)
+    };
+    disk.0.lock.paused(finish).await
+}

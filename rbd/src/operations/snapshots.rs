@@ -1,0 +1,171 @@
+//! The work of the lock's owner on snapshots: creation, removal and rollback, each with its object maps.
+//!
+//! All other changes must be paused while these functions run.
+
+use super::{clones, resize, trim};
+use crate::calls::clones::ParentImage;
+use crate::calls::object_map::{self, State};
+use crate::calls::snapshots::{self as calls, Kind};
+use crate::calls::{features, header};
+use crate::disk::Disk;
+use crate::error::means;
+use crate::header::image::Snapshot;
+use crate::object_map::invalidate;
+use crate::{Cluster, Error, Image, OpenError, Progress, found};
+use messenger::messages::{Op, OpCode};
+use objecter::{Completion, Failure, Request};
+use types::SnapId;
+use types::errno::{ENOENT, ESTALE};
+
+pub async fn create<C: Cluster>(image: &Image<C>, name: &str) -> Result<SnapId, Error> {
+    if image.snapshot_named(name).is_some() {
+        return Err(Error::SnapshotExists);
+    }
+    let id = add(image, name).await?;
+    if image.has(features::OBJECT_MAP) {
+        copy_map(image, id).await?;
+    }
+    Ok(id)
+}
+
+async fn add<C: Cluster>(image: &Image<C>, name: &str) -> Result<SnapId, Error> {
+    let (pool, cluster) = (image.data.id, &image.pool.cluster);
+    loop {
+        let id = match cluster.request(Request::CreateSnapId { pool }).await? {
+            Completion::SnapId(id) => id,
+            _ => return Err(Failure::BadReply.into()),
+        };
+        let added = image.pool.write(&image.header(), vec![calls::add(name, id)]).await;
+        if added.is_ok() {
+            return Ok(id);
+        }
+        // Removing the unused ID keeps the OSDs from preserving data for it.
+        let _ = cluster.request(Request::RemoveSnapId { pool, snap: id }).await;
+        if added != Err(Failure::Errno(ESTALE)) {
+            let meanings = [(17, Error::SnapshotExists), (122, Error::SnapshotLimit)];
+            means(added, &meanings)?;
+        }
+    }
+}
+
+/// Copies the object map for the snapshot, and marks the objects in the image's own map as clean.
+async fn copy_map<C: Cluster>(image: &Image<C>, id: SnapId) -> Result<(), Failure> {
+    let head = object_map::object(&image.id, SnapId::HEAD);
+    let map = found(image.pool.read(&head, vec![Op::read(0, 0)]).await)?;
+    let Some(map) = map else { return invalidate(image, id).await };
+    let op = Op::write_full(map.output(0).to_bytes());
+    image.pool.write(&object_map::object(&image.id, id), vec![op]).await?;
+    if image.has(features::FAST_DIFF) {
+        image.pool.write(&head, vec![object_map::add_snapshot()]).await?;
+    }
+    Ok(())
+}
+
+/// Whether the snapshot was hidden for its clones, and the last of them is gone.
+pub fn is_left_over(snapshot: &Snapshot) -> bool {
+    matches!(snapshot.info.kind, Kind::Trash { .. }) && snapshot.info.child_count == 0
+}
+
+/// `detach` is called if this is the last snapshot that depends on the image's parent.
+pub async fn remove<C: Cluster>(
+    image: &Image<C>,
+    name: &str,
+    kind: &Kind,
+    detach: impl AsyncFnOnce(&Image<C>, &ParentImage) -> Result<(), Error>,
+) -> Result<(), Error> {
+    let is_it =
+        |other: &&Snapshot| other.info.name == name && other.info.kind.name() == kind.name();
+    let snapshot = image.snapshots.iter().find(is_it).ok_or(OpenError::NoSuchSnapshot)?;
+    let (header, id) = (image.header(), snapshot.info.id);
+    // From here on it gets no new clones, and a step that fails can be repeated.
+    if !matches!(snapshot.info.kind, Kind::Trash { .. }) {
+        let moved = image.pool.write_when_full(&header, vec![calls::move_to_trash(id)]).await;
+        means(moved, &[(16, Error::Protected)])?;
+    }
+    if image.pool.ask(&header, calls::get(id)).await?.child_count > 0 {
+        return Ok(());
+    }
+    if let Some(parent) = clones::parent_only_of(image, snapshot).await? {
+        detach(image, &parent).await?;
+    }
+    if image.has(features::OBJECT_MAP) {
+        remove_map(image, snapshot).await?;
+    }
+    let request = Request::RemoveSnapId { pool: image.data.id, snap: id };
+    image.pool.cluster.request(request).await?;
+    let removed = image.pool.write_when_full(&header, vec![calls::remove(id)]).await;
+    means(removed, &[(16, Error::HasClones)])
+}
+
+/// Removes a snapshot's object map, after merging its changes into that of the next snapshot or of the image.
+async fn remove_map<C: Cluster>(image: &Image<C>, snapshot: &Snapshot) -> Result<(), Failure> {
+    let id = snapshot.info.id;
+    let object = object_map::object(&image.id, id);
+    if image.has(features::FAST_DIFF) {
+        let newer = image.context.snaps.iter().copied().filter(|other| *other > id.0).min();
+        let next = newer.map_or(SnapId::HEAD, SnapId);
+        let merged = async {
+            let map = image.pool.ask(&object, object_map::load()).await?;
+            let op = object_map::remove_snapshot(&map.0);
+            image.pool.write_when_full(&object_map::object(&image.id, next), vec![op]).await
+        };
+        match merged.await {
+            Ok(()) if snapshot.flags & features::invalid_flags(image.features) == 0 => {}
+            // An interrupted removal has merged the map already.
+            Err(Failure::Errno(ENOENT)) if is_left_over(snapshot) => {}
+            // Without a valid map, the next one would hide this snapshot's changes from diffs.
+            Ok(()) | Err(Failure::Errno(_)) => invalidate(image, next).await?,
+            Err(other) => return Err(other),
+        }
+    }
+    image.pool.remove(&object).await
+}
+
+/// A clone that has shrunk or was flattened since the snapshot needs nothing of its parent for this, because both
+/// operations copy the parent's data up for the snapshots.
+pub async fn rollback<C: Cluster>(
+    disk: &Disk<C>,
+    image: &Image<C>,
+    id: SnapId,
+    progress: Progress<'_>,
+) -> Result<(), Error> {
+    let snapshot = image.snapshot(id).ok_or(OpenError::NoSuchSnapshot)?;
+    let size = snapshot.info.size;
+    if image.size != size {
+        resize::run(disk, image, size, &|_, _| ()).await?;
+    }
+    // Objects come back that the map does not list, so it must not be trusted if this is interrupted.
+    if image.has(features::OBJECT_MAP) {
+        invalidate(image, SnapId::HEAD).await?;
+    }
+    let count = image.object_count(size);
+    trim::for_each(0..count, count, progress, |index| async move {
+        let (object, context) = (image.data_object(index), image.context.clone());
+        let mut op = Op::new(OpCode::ROLLBACK);
+        op.args[..8].copy_from_slice(&id.0.to_le_bytes());
+        found(image.data.write_under(&object, context, vec![op]).await).map(drop)
+    })
+    .await?;
+    if image.has(features::OBJECT_MAP) {
+        restore_map(image, id, count).await?;
+    }
+    Ok(())
+}
+
+/// Gives the image the snapshot's object map, which is as valid for the one as it was for the other.
+async fn restore_map<C: Cluster>(image: &Image<C>, id: SnapId, count: u64) -> Result<(), Failure> {
+    let old = object_map::object(&image.id, id);
+    let Some(map) = found(image.pool.read(&old, vec![Op::read(0, 0)]).await)? else {
+        return Ok(());
+    };
+    let head = object_map::object(&image.id, SnapId::HEAD);
+    image.pool.write(&head, vec![Op::write_full(map.output(0).to_bytes())]).await?;
+    if image.has(features::FAST_DIFF) && count > 0 {
+        // Every object may differ from the newest snapshot.
+        let op = object_map::update(0, count, State::Exists, Some(State::ExistsClean));
+        image.pool.write(&head, vec![op]).await?;
+    }
+    let flags = image.pool.ask(&image.header(), header::get_flags(id)).await?;
+    let op = header::set_flags(SnapId::HEAD, flags, features::invalid_flags(image.features));
+    image.pool.write(&image.header(), vec![op]).await
+}
