@@ -1,6 +1,5 @@
 //! `rbd_completion_t` and `rados_completion_t`: the result of an asynchronous request, and its callback.
 
-use crate::engine::Engine;
 use crate::error::{self, Errno, Result};
 use crate::ffi::{Opaque, Out};
 use std::ffi::c_int;
@@ -49,8 +48,17 @@ pub struct Completion {
     submission: OnceLock<Submission>,
 }
 
+/// The engine, as a thread that waits for a completion uses it.
+pub trait Driver: Send + Sync {
+    /// Sends and receives what is ready, without waiting.
+    fn poll(&self);
+
+    /// Works or waits until `is_done`.
+    fn wait_until(&self, is_done: &dyn Fn() -> bool) -> Result<()>;
+}
+
 struct Submission {
-    engine: Arc<Engine>,
+    engine: Arc<dyn Driver>,
     /// The thread that reaps the completion runs its callback.
     is_reaped: bool,
 }
@@ -70,8 +78,8 @@ impl Completion {
     }
 
     /// A completion serves one request.
-    pub fn bind(&self, engine: &Arc<Engine>, is_reaped: bool) -> Result<()> {
-        let submission = Submission { engine: engine.clone(), is_reaped };
+    pub fn bind(&self, engine: Arc<dyn Driver>, is_reaped: bool) -> Result<()> {
+        let submission = Submission { engine, is_reaped };
         self.submission.set(submission).map_err(|_| Errno::INVALID)
     }
 
@@ -115,9 +123,9 @@ impl Completion {
     fn wait(self: &Arc<Self>, stage: Stage) -> Result<()> {
         let Submission { engine, is_reaped } = self.submission.wait();
         if !is_reaped {
-            return engine.wait_until(|| self.has_reached(stage));
+            return engine.wait_until(&|| self.has_reached(stage));
         }
-        engine.wait_until(|| self.has_reached(Stage::Finished))?;
+        engine.wait_until(&|| self.has_reached(Stage::Finished))?;
         self.deliver();
         while !self.has_reached(stage) {
             // Another thread has reaped it, and is in its callback.

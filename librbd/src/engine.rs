@@ -1,8 +1,8 @@
 //! One connection to a cluster, and the rules for which thread works on it.
 //!
-//! The client, its images and all requests are futures behind one lock, and whichever thread holds the lock runs them.
+//! The client, its images and all requests are futures behind one lock, and the thread that holds the lock runs them.
 //! A caller encodes and sends its own request. A caller that waits becomes the *poller*: it sleeps in epoll without the
-//! lock, and receives for everybody. Other waiting threads follow it on a condition variable.
+//! lock, and receives for all threads. Other waiting threads follow it on a condition variable.
 //!
 //! The background thread does only what no caller can:
 //! * It runs callbacks, and is the poller while requests with callbacks are in flight. A callback may take a lock that its
@@ -11,11 +11,11 @@
 //! * It keeps the time for a caller that is the poller, whose every sleep would otherwise set and cancel a kernel timer.
 //! * It sends the rest of a burst of submissions together.
 
-use crate::completion::Completion;
+use crate::completion::{Completion, Driver};
 use crate::error::{self, Errno, Result};
 use crate::fork::Process;
-use crate::image::OpenImage;
 use crate::notification::Notification;
+use crate::open_image::OpenImage;
 use client::{ClientConfig, LocalCluster};
 use executor::Executor;
 use runtime::allocator::reuse_blocks;
@@ -217,7 +217,7 @@ impl Engine {
         let local = core.local()?;
         let is_reaped = notification.is_some_and(|notification| notification.signals_ahead());
         let in_background = !is_reaped && (completion.has_callback() || notification.is_some());
-        completion.bind(self, is_reaped)?;
+        completion.bind(self.clone(), is_reaped)?;
         let (own, own_notification) = (local.clone(), notification.cloned());
         let queue_depth = notification.and_then(|notification| notification.on_submit());
         local.in_flight.update(|count| count + 1);
@@ -280,15 +280,7 @@ impl Engine {
         }
     }
 
-    /// Works or waits until `is_done`, which runs under the lock.
-    pub fn wait_until(&self, mut is_done: impl FnMut() -> bool) -> Result<()> {
-        if is_done() {
-            return Ok(());
-        }
-        self.wait(self.lock()?, Instant::NEVER, |_| is_done())
-    }
-
-    /// As [`Engine::wait_until`], for at most `limit`.
+    /// Works or waits until `is_done`, which runs under the lock, but for at most `limit`.
     pub fn wait_at_most(&self, limit: Duration, mut is_done: impl FnMut() -> bool) -> Result<()> {
         self.wait(self.lock()?, self.clock.mono() + limit, |_| is_done())
     }
@@ -331,18 +323,6 @@ impl Engine {
         }
         self.publish(&mut core);
         Ok(())
-    }
-
-    /// Sends and receives what is at hand, without waiting.
-    pub fn poll(&self) {
-        let Ok(mut core) = self.lock() else { return };
-        core.has_callers = true;
-        core.send();
-        if core.poller.is_none() {
-            core = self.poll_once(core, Instant::ZERO, true);
-            core.send();
-        }
-        self.publish(&mut core);
     }
 
     /// Is the poller for one wait, and runs the tasks that can go on after it.
@@ -444,6 +424,23 @@ impl Engine {
         if let Some(thread) = thread.filter(|_| !IS_BACKGROUND.get()) {
             let _ = thread.join();
         }
+    }
+}
+
+impl Driver for Engine {
+    fn poll(&self) {
+        let Ok(mut core) = self.lock() else { return };
+        core.has_callers = true;
+        core.send();
+        if core.poller.is_none() {
+            core = self.poll_once(core, Instant::ZERO, true);
+            core.send();
+        }
+        self.publish(&mut core);
+    }
+
+    fn wait_until(&self, is_done: &dyn Fn() -> bool) -> Result<()> {
+        if is_done() { Ok(()) } else { self.wait(self.lock()?, Instant::NEVER, |_| is_done()) }
     }
 }
 

@@ -23,6 +23,7 @@ mod fork;
 mod image;
 mod linker;
 mod notification;
+mod open_image;
 mod rados;
 
 /// For this library's own memory; the program keeps its `malloc`.

@@ -5,7 +5,7 @@
 //! before the first handle exists, from the functions that the program imports. An import that we do not serve selects
 //! Ceph's library even if we have never heard of it, which covers the C++ interfaces and future releases.
 
-use super::{SERVED, imports};
+use super::{imports, served};
 use crate::error::report;
 use crate::linker::{Library, has_global_symbol};
 use std::ffi::{CStr, CString, c_void};
@@ -74,7 +74,8 @@ fn reason_for_ceph() -> Option<String> {
         }
         has_imports = true;
         let is_optional = OPTIONAL.contains(&symbol) || is_chosen_python && is_in(&PYTHON_FILES);
-        if missing.is_none() && !is_optional && !SERVED.contains(&symbol) {
+        let is_served = || served::NAMES.split_ascii_whitespace().any(|name| name == symbol);
+        if missing.is_none() && !is_optional && !is_served() {
             let what = if symbol.starts_with("_Z") { "the C++ interface" } else { symbol };
             missing = Some(format!("it imports {what}"));
         }

@@ -49,12 +49,17 @@ impl Entry {
             // Our own refusal is no substitute, because it may use Ceph's handles as ours.
             (Provider::Ceph, _) => provider::ceph_function(self.symbol).unwrap_or_else(|| {
                 report(format_args!("Ceph's library does not have {}", self.symbol));
-                super::unsupported::fail as *const c_void
+                fail as *const c_void
             }),
         };
         self.target.store(target.cast_mut(), Ordering::Release);
         target
     }
+}
+
+/// Refuses a call. The result fills the register, so it is right for `int` and for `ssize_t`.
+pub extern "C" fn fail() -> isize {
+    -libc::EOPNOTSUPP as isize
 }
 
 /// Exports a trampoline under the name `$symbol`. It passes its entry in a register that no argument uses.

@@ -6,19 +6,15 @@
 //!
 //! A C function may ignore the arguments that it is called with, so they share a few signatures.
 
-use super::trampoline::export;
+use super::trampoline::{export, fail};
 use crate::completion::Handle;
 use crate::error::Errno;
 use crate::ffi::Out;
-use crate::rados::{IoCtx, WriteOp, refuse_async};
+use crate::rados::object::{WriteOp, refuse_async};
+use crate::rados::pool::IoCtx;
 
 macro_rules! refuse {
     ($function:ident: $($name:ident)*) => {$(export!(stringify!($name), Refuses($function));)*};
-}
-
-/// The result fills the register, so it is right for `int` and for `ssize_t`.
-pub extern "C" fn fail() -> isize {
-    -libc::EOPNOTSUPP as isize
 }
 
 refuse! {
@@ -111,46 +107,20 @@ extern "C" fn exit() {
 
 type Output<'a> = Option<Out<'a, usize>>;
 
-/// The caller of a command reads and frees its output and its status text even after an error.
-extern "C" fn fail_command(
-    _cluster: usize,
-    _words: usize,
-    _count: usize,
-    _input: usize,
-    _input_len: usize,
-    output: Output,
-    output_len: Output,
-    text: Output,
-    text_len: Output,
-) -> isize {
-    for place in [output, output_len, text, text_len].into_iter().flatten() {
-        place.write(0);
-    }
-    fail()
+/// Refuses commands whose outputs follow the given arguments. The caller frees them even after an error.
+macro_rules! refuse_commands {
+    ($function:ident($($argument:ident)*): $($name:ident)*) => {
+        extern "C" fn $function($($argument: usize,)* data: Output, len: Output, text: Output, text_len: Output) -> isize {
+            [data, len, text, text_len].into_iter().flatten().for_each(|output| _ = output.write(0));
+            fail()
+        }
+        refuse! { $function: $($name)* }
+    };
 }
 
-refuse! {
-    fail_command:
-    rados_mgr_command rados_mon_command
-}
-
-extern "C" fn fail_targeted_command(
-    _cluster: usize,
-    _target: usize,
-    _words: usize,
-    _count: usize,
-    _input: usize,
-    _input_len: usize,
-    output: Output,
-    output_len: Output,
-    text: Output,
-    text_len: Output,
-) -> isize {
-    fail_command(0, 0, 0, 0, 0, output, output_len, text, text_len)
-}
-
-refuse! {
-    fail_targeted_command:
+refuse_commands! { fail_command(_cluster _words _count _input _input_len): rados_mgr_command rados_mon_command }
+refuse_commands! {
+    fail_targeted_command(_cluster _target _words _count _input _input_len):
     rados_mgr_command_target rados_mon_command_target rados_osd_command rados_pg_command
 }
 
@@ -186,29 +156,20 @@ extern "C" fn store_null(handle: Out<usize>) {
     handle.write(0);
 }
 
-refuse! {
-    store_null:
-    rbd_image_options_create rbd_pool_stats_create
-}
+refuse! { store_null: rbd_image_options_create rbd_pool_stats_create }
 
 extern "C" fn fail_completion(io: &IoCtx, _snapshot: u64, handle: Handle) {
     refuse_async(io, handle);
 }
 
-refuse! {
-    fail_completion:
-    rados_aio_ioctx_selfmanaged_snap_create rados_aio_ioctx_selfmanaged_snap_remove
-}
+refuse! { fail_completion: rados_aio_ioctx_selfmanaged_snap_create rados_aio_ioctx_selfmanaged_snap_remove }
 
 /// A negative result would read as true, too.
 extern "C" fn return_true() -> isize {
     1
 }
 
-refuse! {
-    return_true:
-    rados_object_list_is_end
-}
+refuse! { return_true: rados_object_list_is_end }
 
 /// These free or extend what only a refused function could have made.
 extern "C" fn do_nothing() {}

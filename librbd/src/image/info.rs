@@ -3,7 +3,7 @@
 use super::{Header, Image};
 use crate::error::{Errno, Result, count, status};
 use crate::ffi::{Address, Opaque, Out, Text};
-use crate::rados::pool_name;
+use crate::rados::pool::pool_name;
 use futures_util::TryStreamExt;
 use rbd::calls::snapshots;
 use rbd::diff::{Change, Diff, Kind};

@@ -1,11 +1,12 @@
 //! Reads, writes, discards and flushes of an image. There is no cache: a write is durable when it completes.
 
-use super::{Image, OpenImage, find};
+use super::{Image, find};
 use crate::completion::Handle;
 use crate::engine::Submission;
 use crate::error::{Errno, Result, count, status};
 use crate::ffi::{Address, Buffer, Buffers, Vector};
 use crate::notification::Notification;
+use crate::open_image::OpenImage;
 use bytes::Bytes;
 use rbd::io::PART_BYTES;
 use std::ffi::c_int;
@@ -57,15 +58,6 @@ struct Zero {
 
 struct Flush;
 
-/// As in librbd, a request ends at the end of the image.
-async fn clip(image: &OpenImage, offset: u64, len: u64) -> Result<u64> {
-    match image.disk.size().await?.checked_sub(offset) {
-        _ if len == 0 => Ok(0),
-        Some(rest @ 1..) => Ok(len.min(rest)),
-        _ => Err(Errno::INVALID),
-    }
-}
-
 impl Read {
     fn new(offset: u64, to: Address, len: usize) -> Self {
         let buffer = to.with_len(len);
@@ -84,7 +76,7 @@ impl Io for Read {
         let _ticket = image.barrier.enter();
         let len = self.to.len() as u64;
         let _claim = image.order.read(self.offset, len, image.disk.is_limited()).await;
-        let len = clip(image, self.offset, len).await?;
+        let len = image.clip(self.offset, len).await?;
         let (to, target) = (self.to, self.target);
         let buffer_for =
             move |part: Range<u64>| target?.part(part.start as usize..part.end as usize).target();
@@ -119,7 +111,7 @@ impl Io for Write {
     async fn run(mut self, image: &OpenImage) -> Result<usize> {
         let _ticket = image.barrier.enter();
         let _claim = image.order.change(self.offset, self.data.len() as u64).await;
-        let len = clip(image, self.offset, self.data.len() as u64).await? as usize;
+        let len = image.clip(self.offset, self.data.len() as u64).await? as usize;
         self.data.truncate(len);
         let is_lent = self.returned.is_some();
         let _in_place = is_lent.then(|| image.cluster.send_in_place(&self.data));
@@ -144,7 +136,7 @@ impl Io for Zero {
     async fn run(self, image: &OpenImage) -> Result<usize> {
         let _ticket = image.barrier.enter();
         let _claim = image.order.change(self.offset, self.len).await;
-        let len = clip(image, self.offset, self.len).await?;
+        let len = image.clip(self.offset, self.len).await?;
         match self.takes_space {
             true => image.disk.write_zeros(self.offset, len).await?,
             false => image.disk.discard(self.offset, len).await?,
@@ -202,7 +194,7 @@ pub extern "C" fn rbd_set_image_notification(image: &Image, fd: c_int, event_typ
 
 pub extern "C" fn rbd_poll_io_events(image: &Image, out: *mut Handle, capacity: c_int) -> c_int {
     let Ok(capacity @ 1..) = usize::try_from(capacity) else { return 0 };
-    // SAFETY: the caller has passed room for `capacity` handles.
+    // SAFETY: the caller has passed space for `capacity` handles.
     let out = unsafe { std::slice::from_raw_parts_mut(out.cast(), capacity) };
     count(|| image.reap(out)) as c_int
 }

@@ -3,7 +3,7 @@
 use super::{Header, Image};
 use crate::error::{Errno, Result, status};
 use crate::ffi::{Opaque, Out, Text};
-use crate::rados::{IoCtx, find_pool};
+use crate::rados::pool::{IoCtx, find_pool};
 use rbd::create::Options;
 use rbd::settings::Settings;
 use rbd::{pools, resize, snapshot, trash};

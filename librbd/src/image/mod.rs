@@ -1,20 +1,17 @@
 //! `rbd_image_t`: an open image. [`io`] has its reads and writes, [`info`] what its header says, and [`manage`] the
 //! functions that create, change and remove images.
 
-mod barrier;
 pub mod info;
 pub mod io;
 pub mod manage;
-mod order;
 
 use crate::engine::{Engine, Local};
 use crate::error::{Errno, Result, report, status};
 use crate::ffi::{Out, Text};
 use crate::notification::{Notification, is_fio};
-use crate::rados::{self, IoCtx};
-use barrier::Barrier;
+use crate::open_image::OpenImage;
+use crate::rados::{self, pool::IoCtx};
 use client::LocalCluster;
-use order::Order;
 use rbd::io::{Disk, IoError};
 use rbd::settings::{InvalidSetting, Settings};
 use rbd::{At, ImageRef, OpenError};
@@ -30,14 +27,6 @@ pub struct Image {
     notification: OnceLock<Arc<Notification>>,
     may_signal_ahead: bool,
     may_lend_buffers: bool,
-}
-
-/// The part of an image that lives under the engine's lock.
-pub struct OpenImage {
-    disk: Disk<LocalCluster>,
-    cluster: LocalCluster,
-    barrier: Barrier,
-    order: Order,
 }
 
 /// The header of an image, as it is now.
@@ -78,12 +67,7 @@ impl Image {
             })?;
             let (attended, settings) = (disk.clone(), Settings::clone(&disk.settings()));
             local.executor.start((), async move { attended.attend().await });
-            let image = OpenImage {
-                disk,
-                cluster: local.cluster.clone(),
-                barrier: Barrier::default(),
-                order: Order::default(),
-            };
+            let image = OpenImage::new(disk, local.cluster.clone());
             Ok((local.images.borrow_mut().insert(Rc::new(image)), settings))
         })?;
         let may_lend_buffers = or_off(settings.allows_zero_copy_writes());

@@ -4,9 +4,6 @@ pub mod object;
 pub mod pool;
 pub mod usage;
 
-pub use object::{WriteOp, refuse_async};
-pub use pool::{IoCtx, find_pool, pool_name};
-
 use crate::engine::Engine;
 use crate::error::{Errno, Result, status};
 use crate::ffi::{Address, Out, Text};

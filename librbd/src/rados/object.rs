@@ -1,6 +1,6 @@
 //! Reads and writes of objects. As in librados, data to write is copied, so the caller may reuse its buffer at once.
 
-use super::IoCtx;
+use super::pool::IoCtx;
 use crate::completion::Handle;
 use crate::engine::Submission;
 use crate::error::{Errno, Result, count, status};

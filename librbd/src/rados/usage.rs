@@ -1,6 +1,7 @@
 //! How much a cluster and its pools hold.
 
-use super::{IoCtx, Rados, pool_name};
+use super::Rados;
+use super::pool::{IoCtx, pool_name};
 use crate::error::{Errno, status};
 use crate::ffi::Out;
 use client::{Completion, Request};
