@@ -2,14 +2,13 @@
 
 use crate::engine::Log;
 use crate::files::{self, Environment, Places};
-use crate::{Cluster, Error};
+use crate::{Cluster, Error, SetupError};
 use messenger::auth::crypto::CryptoKey;
 use messenger::auth::required::Required;
 use messenger::auth::{AuthMethod, AuthName};
 use objecter::ClientConfig;
 use objecter::conf::{Conf, Entity, parse_mon_host};
 use std::collections::BTreeMap;
-use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -67,40 +66,6 @@ impl Default for Builder {
     }
 }
 
-/// What of a configuration does not serve.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum SetupError {
-    /// No client is called so.
-    Name(String),
-    /// There is no file at these places, and no monitor was named.
-    NoConfiguration { places: String },
-    /// `is_given`: those of [`Builder::monitors`], else the configuration's.
-    Monitors { is_given: bool, why: files::Error },
-    /// A file, an option or a key.
-    Other(String),
-}
-
-impl fmt::Display for SetupError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Name(name) => write!(f, "'{name}' is not a name"),
-            Self::NoConfiguration { places } => {
-                write!(f, "no configuration found (looked at {places}) and no monitors named")
-            }
-            Self::Monitors { is_given: true, why } => write!(f, "monitors: {why}"),
-            Self::Monitors { is_given: false, why } => write!(f, "configuration: {why}"),
-            Self::Other(why) => f.write_str(why),
-        }
-    }
-}
-impl std::error::Error for SetupError {}
-
-impl From<files::Error> for SetupError {
-    fn from(error: files::Error) -> Self {
-        Self::Other(error.to_string())
-    }
-}
-
 /// What files and environment have given.
 #[derive(Debug, Clone)]
 pub struct Settled {
@@ -115,6 +80,22 @@ struct Sources {
     places: Places,
     conf: Conf,
     is_found: bool,
+}
+
+impl Cluster {
+    /// Connects as client.admin, or whom the environment names, to the cluster that a configuration file describes.
+    /// Returns when there is a map of the cluster; gives up after 30 s. For all else: [`Cluster::builder`].
+    ///
+    /// # Errors
+    /// [`Error::Setup`] says what is wrong with the configuration, [`Error::Connect`] why there is no cluster.
+    pub async fn connect(conf: impl AsRef<Path>) -> Result<Self, Error> {
+        Self::builder().conf(conf.as_ref()).connect().await
+    }
+
+    /// Who to be, and where the cluster is.
+    pub fn builder() -> Builder {
+        Builder::default()
+    }
 }
 
 impl Builder {

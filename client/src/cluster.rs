@@ -1,9 +1,9 @@
 //! A connection to a cluster.
 
 use crate::engine::{self, Ask, Line, Log};
+use crate::notices::Notices;
 use crate::post::Post;
-use crate::watch::Ears;
-use crate::{Builder, During, Error, Pool};
+use crate::{During, Error};
 use bytes::Bytes;
 use maps::OsdMap;
 use messenger::message::Data;
@@ -13,7 +13,6 @@ use objecter::{
 };
 use std::collections::BTreeMap;
 use std::future::poll_fn;
-use std::path::Path;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::task::Context;
@@ -35,7 +34,7 @@ pub struct Cluster(Arc<Shared>);
 
 struct Shared {
     line: Arc<Line>,
-    ears: Arc<Ears>,
+    notices: Arc<Notices>,
     post: Arc<Post>,
     room: Semaphore,
     timeout: Option<Duration>,
@@ -93,7 +92,7 @@ impl Shared {
     }
 
     fn unwatch(&self, watch: WatchId) {
-        self.ears.close(watch);
+        self.notices.close(watch);
         self.line.ask(Ask::Request { request: Request::Unwatch(watch), reply: None });
     }
 }
@@ -116,20 +115,6 @@ pub struct Usage {
 }
 
 impl Cluster {
-    /// Connects as client.admin, or whom the environment names, to the cluster that a configuration file describes.
-    /// Returns when there is a map of the cluster; gives up after 30 s. For all else: [`Cluster::builder`].
-    ///
-    /// # Errors
-    /// [`Error::Setup`] says what is wrong with the configuration, [`Error::Connect`] why there is no cluster.
-    pub async fn connect(conf: impl AsRef<Path>) -> Result<Self, Error> {
-        Self::builder().conf(conf.as_ref()).connect().await
-    }
-
-    /// Who to be, and where the cluster is.
-    pub fn builder() -> Builder {
-        Builder::default()
-    }
-
     /// Connects by a configuration that is known already.
     ///
     /// # Errors
@@ -141,27 +126,19 @@ impl Cluster {
     ) -> Result<Self, Error> {
         let post = Arc::<Post>::default();
         let started = engine::start(config, post.clone(), log);
-        let (line, ears) = started.map_err(|e| Error::Thread(e.to_string()))?;
+        let (line, notices) = started.map_err(|e| Error::Thread(e.to_string()))?;
         let room = Semaphore::new(PLACES as usize);
         let local_options = Mutex::default();
-        let cluster = Self(Arc::new(Shared { line, ears, post, room, timeout, local_options }));
+        let cluster = Self(Arc::new(Shared { line, notices, post, room, timeout, local_options }));
         match cluster.request(Request::Connect).await {
             Ok(_) => Ok(cluster),
             Err(failure) => Err(Error::Connect(failure)),
         }
     }
 
-    /// The pool of this name.
-    ///
-    /// # Errors
-    /// [`Error::NoPool`] if the newest map has none.
-    pub async fn pool(&self, name: &str) -> Result<Pool, Error> {
-        let during = || During::new("find", name);
-        match self.request(Request::FindPool { name: name.to_owned() }).await {
-            Ok(Completion::Pool(id)) => Ok(Pool::new(self.clone(), id, name, self.0.timeout)),
-            Ok(_) => Err(Error::BadReply(during())),
-            Err(failure) => Err(Error::of(failure, during())),
-        }
+    /// The default time limit of an operation on an object.
+    pub(crate) fn timeout(&self) -> Option<Duration> {
+        self.0.timeout
     }
 
     /// Names of all pools.
@@ -221,7 +198,7 @@ impl Cluster {
     }
 
     /// The options that the monitors' configuration database (`ceph config set`) has for this client. In Ceph's
-    /// programs, [`Builder::local_options`] override them.
+    /// programs, [`crate::Builder::local_options`] override them.
     ///
     /// # Errors
     /// [`Failure::Stopped`].
@@ -229,7 +206,7 @@ impl Cluster {
         self.look_at_client(|client| client.central_options().clone()).await
     }
 
-    /// Sets the options that override the monitors' for images. [`Builder::connect`] sets [`Builder::local_options`].
+    /// Sets the options that override the monitors' for images. [`crate::Builder::connect`] sets [`crate::Builder::local_options`].
     pub fn set_local_options(&self, options: BTreeMap<String, String>) {
         *self.0.local_options.lock().unwrap_or_else(PoisonError::into_inner) = options;
     }
@@ -255,7 +232,7 @@ impl Cluster {
     pub async fn request(&self, request: Request) -> Result<Completion, Failure> {
         if let Request::Unwatch(watch) = &request {
             // A task that waits for it is told that it is lost.
-            self.0.ears.close(*watch);
+            self.0.notices.close(*watch);
         }
         let _room = self.0.room(&request).await;
         let (reply, receiver) = oneshot::channel();
@@ -291,7 +268,7 @@ impl Cluster {
 
     /// What `watch` hears next; for one task at a time. [`Heard::Lost`] is the last. Dropping the future loses nothing.
     pub async fn heard(&self, watch: WatchId) -> Heard {
-        self.0.ears.heard(watch).await
+        self.0.notices.next(watch).await
     }
 }
 

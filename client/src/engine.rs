@@ -2,8 +2,8 @@
 //!
 //! Asks that come while the thread works wait together and are taken at once: it is woken once for all of them.
 
+use crate::notices::Notices;
 use crate::post::{self, Post};
-use crate::watch::Ears;
 use objecter::{ClientConfig, ClientNode, Completion, Request, RequestId};
 use runtime::hop::{self, Port};
 use runtime::tokio_driver;
@@ -87,7 +87,7 @@ struct Engine {
     client: ClientNode,
     line: Arc<Line>,
     replies: BTreeMap<RequestId, oneshot::Sender<Completion>>,
-    ears: Arc<Ears>,
+    notices: Arc<Notices>,
     post: Arc<Post>,
     /// Keeps its memory from one turn to the next.
     taken: Vec<Ask>,
@@ -124,7 +124,7 @@ impl Engine {
         let mut unwanted = Vec::new();
         for (id, completion) in self.client.take_completions() {
             if let Completion::Watching(watch) = completion {
-                self.ears.open(watch);
+                self.notices.open(watch);
             }
             // A request may have been given up in the turn in which it was answered.
             let left = match self.replies.remove(&id) {
@@ -137,10 +137,10 @@ impl Engine {
         }
         self.post.deliver();
         for (watch, heard) in self.client.take_notices() {
-            self.ears.hear(watch, heard);
+            self.notices.push(watch, heard);
         }
         for watch in unwanted {
-            self.ears.close(watch);
+            self.notices.close(watch);
             self.client.submit(now, Request::Unwatch(watch), fx);
         }
     }
@@ -174,14 +174,14 @@ pub(crate) fn start(
     config: ClientConfig,
     post: Arc<Post>,
     log: Log,
-) -> io::Result<(Arc<Line>, Arc<Ears>)> {
+) -> io::Result<(Arc<Line>, Arc<Notices>)> {
     let seed = runtime::clock::seed()?;
     let (mut ports, _) = hop::mesh(2)?;
     let callers = ports.pop().expect("two ports were asked for");
     let port = ports.pop().expect("two ports were asked for");
     let asks = Asks { waiting: Vec::new(), port: callers, has_ended: false };
-    let (line, ears) = (Arc::new(Line(Mutex::new(asks))), Arc::new(Ears::default()));
-    let (own_line, own_ears) = (line.clone(), ears.clone());
+    let (line, notices) = (Arc::new(Line(Mutex::new(asks))), Arc::new(Notices::default()));
+    let (own_line, own_notices) = (line.clone(), notices.clone());
     let body = move || {
         post::collect();
         let _end = End(own_line.clone(), post.clone());
@@ -189,7 +189,7 @@ pub(crate) fn start(
             client: ClientNode::new(config, seed),
             line: own_line,
             replies: BTreeMap::new(),
-            ears: own_ears,
+            notices: own_notices,
             post,
             taken: Vec::new(),
         };
@@ -213,5 +213,5 @@ pub(crate) fn start(
         }
     };
     std::thread::Builder::new().name("kermes-client".into()).spawn(body)?;
-    Ok((line, ears))
+    Ok((line, notices))
 }

@@ -1,6 +1,6 @@
 //! Why something was not done, by name.
 
-use crate::SetupError;
+use crate::files;
 use objecter::Failure;
 use std::fmt;
 
@@ -156,6 +156,40 @@ impl fmt::Display for Error {
     }
 }
 impl std::error::Error for Error {}
+
+/// What of a configuration does not serve.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum SetupError {
+    /// No client is called so.
+    Name(String),
+    /// There is no file at these places, and no monitor was named.
+    NoConfiguration { places: String },
+    /// `is_given`: those of [`Builder::monitors`], else the configuration's.
+    Monitors { is_given: bool, why: files::Error },
+    /// A file, an option or a key.
+    Other(String),
+}
+
+impl fmt::Display for SetupError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Name(name) => write!(f, "'{name}' is not a name"),
+            Self::NoConfiguration { places } => {
+                write!(f, "no configuration found (looked at {places}) and no monitors named")
+            }
+            Self::Monitors { is_given: true, why } => write!(f, "monitors: {why}"),
+            Self::Monitors { is_given: false, why } => write!(f, "configuration: {why}"),
+            Self::Other(why) => f.write_str(why),
+        }
+    }
+}
+impl std::error::Error for SetupError {}
+
+impl From<files::Error> for SetupError {
+    fn from(error: files::Error) -> Self {
+        Self::Other(error.to_string())
+    }
+}
 
 #[cfg(test)]
 mod tests {

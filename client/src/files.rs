@@ -6,7 +6,7 @@ mod resolve;
 
 pub use environment::Environment;
 pub use error::Error;
-pub use resolve::{monitors, resolved};
+pub use resolve::{hostname, monitors, resolved};
 
 use error::Context;
 use messenger::auth::AuthName;
@@ -28,12 +28,6 @@ pub fn entity(name: AuthName) -> Entity {
         pid: std::process::id(),
         home: std::env::var("HOME").unwrap_or_default(),
     }
-}
-
-/// The machine's whole name.
-pub fn hostname() -> String {
-    let name = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
-    name.trim().to_owned()
 }
 
 /// Where the configuration is looked for.

@@ -33,6 +33,7 @@ mod error;
 pub mod files;
 mod listing;
 mod local;
+mod notices;
 mod object;
 mod ops;
 mod pool;
@@ -45,14 +46,14 @@ pub use ::objecter::{
     OpFailure, OpReply, OpSpec, Page, Request, RequestId, SharedAddress, Tid, WatchId, Watcher,
     WatcherId, Watchers, class, conf, node, objecter, op,
 };
-pub use builder::{Builder, Settled, SetupError};
+pub use builder::{Builder, Settled};
 pub use cluster::{Cluster, Usage};
 pub use engine::Log;
-pub use error::{During, Error};
+pub use error::{During, Error, SetupError};
 pub use listing::Listing;
 pub use local::LocalCluster;
-pub use object::{Object, Stat};
-pub use ops::{Answers, Asked, Pairs, ReadOps, WriteOps};
+pub use object::Object;
+pub use ops::{Answers, Asked, Pairs, ReadOps, Stat, WriteOps};
 pub use pool::{ObjectName, Pool, Snapshot};
 pub use transport::{TRANSPORT, rdma_config};
 pub use types::SnapId;

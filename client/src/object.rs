@@ -1,7 +1,7 @@
 //! One object.
 
 use crate::listing::Listing;
-use crate::ops::{Answers, Pairs};
+use crate::ops::{Answers, Pairs, Stat};
 use crate::{During, Error, Pool, ReadOps, WriteOps};
 use bytes::Bytes;
 use messenger::messages::Op;
@@ -9,7 +9,6 @@ use messenger::messages::osd_op::flag;
 use objecter::class::lock::{self, HolderId, Kind, Lock};
 use objecter::{Failure, OpReply};
 use std::fmt;
-use std::time::SystemTime;
 use types::SnapId;
 
 /// Pairs for each request of a listing.
@@ -25,12 +24,6 @@ pub struct Object {
     name: String,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Stat {
-    pub size: u64,
-    pub modified: SystemTime,
-}
-
 /// As errors name it: `pool/object`, `pool/namespace/object`.
 impl fmt::Display for Object {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -42,10 +35,14 @@ impl fmt::Display for Object {
     }
 }
 
-impl Object {
-    pub(crate) fn new(pool: Pool, name: String) -> Self {
-        Self { pool, name }
+impl Pool {
+    /// An object, whether it exists or not.
+    pub fn object(&self, name: impl Into<String>) -> Object {
+        Object { pool: self.clone(), name: name.into() }
     }
+}
+
+impl Object {
     pub fn pool(&self) -> &Pool {
         &self.pool
     }

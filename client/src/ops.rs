@@ -2,7 +2,6 @@
 //!
 //! [`ReadOps`] change nothing, and [`WriteOps`] answer nothing: which of them a program means is in the type.
 
-use crate::Stat;
 use bytes::Bytes;
 use messenger::messages::op::cmp_op;
 use messenger::messages::{Op, OpCode};
@@ -14,6 +13,12 @@ use types::{Decode, Reader, SnapId, UTime};
 
 /// Keys and values, in the order of the keys.
 pub type Pairs = BTreeMap<Bytes, Bytes>;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Stat {
+    pub size: u64,
+    pub modified: std::time::SystemTime,
+}
 
 /// Reads of one object, which see it at one moment.
 ///

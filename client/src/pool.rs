@@ -1,7 +1,7 @@
 //! A pool, a namespace in it, and snapshots.
 
 use crate::listing::Listing;
-use crate::{Cluster, During, Error, Object};
+use crate::{Cluster, During, Error};
 use messenger::messages::op::ALL_NSPACES;
 use messenger::messages::osd_op::flag;
 use objecter::{Completion, OpSpec, Request};
@@ -46,8 +46,23 @@ pub struct Snapshot {
     pub name: String,
 }
 
+impl Cluster {
+    /// The pool of this name.
+    ///
+    /// # Errors
+    /// [`Error::NoPool`] if the newest map has none.
+    pub async fn pool(&self, name: &str) -> Result<Pool, Error> {
+        let during = || During::new("find", name);
+        match self.request(Request::FindPool { name: name.to_owned() }).await {
+            Ok(Completion::Pool(id)) => Ok(Pool::new(self.clone(), id, name, self.timeout())),
+            Ok(_) => Err(Error::BadReply(during())),
+            Err(failure) => Err(Error::of(failure, during())),
+        }
+    }
+}
+
 impl Pool {
-    pub(crate) fn new(cluster: Cluster, id: PoolId, name: &str, timeout: Option<Duration>) -> Self {
+    fn new(cluster: Cluster, id: PoolId, name: &str, timeout: Option<Duration>) -> Self {
         let place = Place {
             id,
             name: name.to_owned(),
@@ -93,11 +108,6 @@ impl Pool {
     /// The same, but where a pool or the cluster is full writes fail with [`Error::Full`] and do not wait for room.
     pub fn failing_when_full(&self) -> Self {
         self.with(|place| place.flags |= flag::FULL_TRY)
-    }
-
-    /// An object, whether it exists or not.
-    pub fn object(&self, name: impl Into<String>) -> Object {
-        Object::new(self.clone(), name.into())
     }
 
     pub(crate) fn spec(&self, object: &str, ops: Vec<messenger::messages::Op>) -> OpSpec {

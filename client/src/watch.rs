@@ -3,65 +3,7 @@
 use crate::{Cluster, During, Error, Object};
 use bytes::Bytes;
 use objecter::{Completion, Heard, Notified, Request, WatchId};
-use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
-use tokio::sync::Notify;
-use types::errno::ENOTCONN;
-
-/// What watches have heard, for the tasks that ask.
-#[derive(Default)]
-pub(crate) struct Ears(Mutex<BTreeMap<WatchId, Ear>>);
-
-#[derive(Default)]
-struct Ear {
-    heard: VecDeque<Heard>,
-    bell: Arc<Notify>,
-}
-
-impl Ears {
-    fn all(&self) -> MutexGuard<'_, BTreeMap<WatchId, Ear>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    pub(crate) fn open(&self, watch: WatchId) {
-        self.all().insert(watch, Ear::default());
-    }
-
-    /// A task that waits for the watch is told that it is lost.
-    pub(crate) fn close(&self, watch: WatchId) {
-        if let Some(ear) = self.all().remove(&watch) {
-            ear.bell.notify_one();
-        }
-    }
-
-    pub(crate) fn hear(&self, watch: WatchId, heard: Heard) {
-        if let Some(ear) = self.all().get_mut(&watch) {
-            ear.heard.push_back(heard);
-            ear.bell.notify_one();
-        }
-    }
-
-    pub(crate) async fn heard(&self, watch: WatchId) -> Heard {
-        loop {
-            let bell = {
-                let mut ears = self.all();
-                let Some(ear) = ears.get_mut(&watch) else {
-                    return Heard::Lost { errno: ENOTCONN };
-                };
-                match ear.heard.pop_front() {
-                    Some(lost @ Heard::Lost { .. }) => {
-                        ears.remove(&watch);
-                        return lost;
-                    }
-                    Some(heard) => return heard,
-                    None => ear.bell.clone(),
-                }
-            };
-            bell.notified().await;
-        }
-    }
-}
 
 /// A watched object. It ends with this value.
 #[derive(Debug)]

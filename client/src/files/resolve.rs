@@ -59,7 +59,7 @@ impl Resolver {
         let servers = conf.get_nameservers_or_local();
         let mut search: Vec<String> = conf.get_last_search_or_domain().cloned().collect();
         if search.is_empty() {
-            search.extend(super::hostname().split_once('.').map(|(_, domain)| domain.to_owned()));
+            search.extend(hostname().split_once('.').map(|(_, domain)| domain.to_owned()));
         }
         Ok(Self {
             servers: servers.iter().map(|ip| SocketAddr::new(ip.into(), DNS_PORT)).collect(),
@@ -181,6 +181,12 @@ fn over_tcp(server: SocketAddr, query: &[u8], patience: Duration) -> Result<Vec<
     let mut answer = vec![0; u16::from_be_bytes(length).into()];
     stream.read_exact(&mut answer)?;
     if answers(&answer, query) { Ok(answer) } else { Err(Error::new("replied to another query")) }
+}
+
+/// The host's full name.
+pub fn hostname() -> String {
+    let name = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
+    name.trim().to_owned()
 }
 
 #[cfg(test)]
