@@ -58,6 +58,11 @@ impl Address {
     pub fn with_len(self, len: usize) -> Buffer {
         Buffer { start: self.0, len }
     }
+
+    /// As [`Address::with_len`], but null is an empty buffer.
+    pub fn with_len_unless_null(self, len: usize) -> Buffer {
+        self.with_len(if self.0.is_null() { 0 } else { len })
+    }
 }
 
 /// A buffer of the caller, with the layout of `struct iovec`. It is valid until its request is complete.

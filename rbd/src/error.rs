@@ -111,6 +111,28 @@ fn describe(refused: u64, f: &mut fmt::Formatter<'_>) -> fmt::Result {
     write!(f, "the image has features that are not supported here: {}", names.join(", "))
 }
 
+/// Why a compare-and-write has failed.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum CompareError {
+    /// The image differs from the expected bytes, first at this index of them. Nothing was written.
+    Mismatch {
+        index: u64,
+    },
+    /// The two buffers differ in length, or the range crosses the end of a stripe unit.
+    InvalidRange,
+    Io(IoError),
+}
+impl fmt::Display for CompareError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Mismatch { index } => write!(f, "the image differs from expected byte {index}"),
+            Self::InvalidRange => write!(f, "the buffers differ in length, or span stripe units"),
+            Self::Io(error) => error.fmt(f),
+        }
+    }
+}
+impl std::error::Error for CompareError {}
+
 /// A request that the image or its pool does not allow, or a failure of the cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Error {

@@ -3,5 +3,5 @@
 pub use crate::disk::Disk;
 pub use crate::disk::delegation::{Borrowed, Loan};
 pub use crate::disk::read::PART_BYTES;
-pub use crate::error::IoError;
+pub use crate::error::{CompareError, IoError};
 pub use crate::operations::with_disk;

@@ -14,6 +14,7 @@ macro_rules! with_names { ($to:ident) => { $to! {
     rados_read rados_release_write_op rados_remove rados_set_osdmap_full_try rados_set_pool_full_try rados_shutdown
     rados_trunc rados_unset_osdmap_full_try rados_unset_pool_full_try rados_version rados_wait_for_latest_osdmap
     rados_write rados_write_full rados_write_op_operate rados_write_op_write rados_write_op_zero
+    rbd_aio_compare_and_write rbd_aio_compare_and_writev rbd_compare_and_write
     rbd_aio_create_completion rbd_aio_discard rbd_aio_flush rbd_aio_get_arg rbd_aio_get_return_value rbd_aio_is_complete
     rbd_aio_read rbd_aio_read2 rbd_aio_readv rbd_aio_release rbd_aio_wait_for_complete rbd_aio_write rbd_aio_write2
     rbd_aio_write_zeroes rbd_aio_writev rbd_close rbd_create rbd_diff_iterate2 rbd_discard rbd_flush rbd_get_features

@@ -42,12 +42,12 @@ refuse! {
     rados_read_op_operate rados_rmxattr rados_rollback rados_service_register rados_service_update_status
     rados_set_alloc_hint rados_set_alloc_hint2 rados_setxattr rados_stat rados_stat2 rados_tmap_get rados_tmap_put
     rados_tmap_update rados_unlock rados_unwatch rados_unwatch2 rados_watch rados_watch2 rados_watch3 rados_watch_check
-    rados_watch_flush rados_write_op_operate2 rados_writesame rbd_aio_close rbd_aio_compare_and_write
-    rbd_aio_compare_and_writev rbd_aio_mirror_image_create_snapshot rbd_aio_mirror_image_demote
+    rados_watch_flush rados_write_op_operate2 rados_writesame rbd_aio_close
+    rbd_aio_mirror_image_create_snapshot rbd_aio_mirror_image_demote
     rbd_aio_mirror_image_get_global_status rbd_aio_mirror_image_get_info rbd_aio_mirror_image_get_mode
     rbd_aio_mirror_image_get_status rbd_aio_mirror_image_promote rbd_aio_open rbd_aio_open_by_id
     rbd_aio_open_by_id_read_only rbd_aio_open_read_only rbd_aio_write_with_crc32c rbd_aio_writesame rbd_break_lock
-    rbd_clone rbd_clone2 rbd_clone3 rbd_clone4 rbd_compare_and_write rbd_config_image_list rbd_config_pool_list rbd_copy
+    rbd_clone rbd_clone2 rbd_clone3 rbd_clone4 rbd_config_image_list rbd_config_pool_list rbd_copy
     rbd_copy2 rbd_copy3 rbd_copy4 rbd_copy_with_progress rbd_copy_with_progress2 rbd_copy_with_progress3
     rbd_copy_with_progress4 rbd_create2 rbd_create3 rbd_create4 rbd_deep_copy rbd_deep_copy_with_progress
     rbd_diff_iterate rbd_diff_iterate3 rbd_encryption_format rbd_encryption_load rbd_encryption_load2

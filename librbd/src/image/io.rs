@@ -1,4 +1,4 @@
-//! Reads, writes, discards and flushes of an image. There is no cache: a write is durable when it completes.
+//! The I/O requests on an image. There is no cache: a write is durable when it completes.
 
 use super::{Image, find};
 use crate::completion::Handle;
@@ -8,7 +8,8 @@ use crate::ffi::{Address, Buffer, Buffers, Vector};
 use crate::notification::Notification;
 use crate::open_image::OpenImage;
 use bytes::Bytes;
-use rbd::io::PART_BYTES;
+use rbd::image::Stripe;
+use rbd::io::{CompareError, PART_BYTES};
 use std::ffi::c_int;
 use std::ops::Range;
 use std::sync::Arc;
@@ -54,6 +55,14 @@ struct Zero {
     offset: u64,
     len: u64,
     takes_space: bool,
+}
+
+struct CompareAndWrite {
+    offset: u64,
+    expected: Bytes,
+    data: Bytes,
+    /// Where the offset of a mismatch is stored.
+    mismatch: Buffer,
 }
 
 struct Flush;
@@ -142,6 +151,34 @@ impl Io for Zero {
             false => image.disk.discard(self.offset, len).await?,
         }
         Ok(len as usize)
+    }
+}
+
+impl CompareAndWrite {
+    fn new(offset: u64, expected: Bytes, data: Bytes, mismatch: Address) -> Self {
+        Self { offset, expected, data, mismatch: mismatch.with_len_unless_null(size_of::<u64>()) }
+    }
+}
+
+impl Io for CompareAndWrite {
+    async fn run(self, image: &OpenImage) -> Result<usize> {
+        let Self { offset, expected, data, mismatch } = self;
+        let _ticket = image.barrier.enter();
+        let _claim = image.order.change(offset, data.len() as u64).await;
+        let len = image.clip(offset, data.len() as u64).await? as usize;
+        match image.disk.compare_and_write(offset, expected.slice(..len), data.slice(..len)).await {
+            Ok(()) => Ok(len),
+            Err(CompareError::Mismatch { index }) => {
+                // librbd adds the index to the image offset at which the object starts, and not to that of the request.
+                let Stripe { unit, count } = image.disk.image().await?.stripe;
+                let set = image.disk.object_bytes() * count;
+                let start = offset / set * set + offset / unit % count * unit;
+                mismatch.fill(&(start + index).to_ne_bytes());
+                Err(Errno(libc::EILSEQ))
+            }
+            Err(CompareError::InvalidRange) => Err(Errno::INVALID),
+            Err(CompareError::Io(error)) => Err(error.into()),
+        }
     }
 }
 
@@ -245,6 +282,19 @@ pub extern "C" fn rbd_write_zeroes(
     count(|| image.perform(Zero::new(offset, len, flags)?))
 }
 
+pub extern "C" fn rbd_compare_and_write(
+    image: &Image,
+    offset: u64,
+    len: usize,
+    expected: Address,
+    from: Address,
+    mismatch: Address,
+    _: c_int,
+) -> isize {
+    let [expected, data] = [expected, from].map(|start| start.with_len(len).to_bytes());
+    count(|| image.perform(CompareAndWrite::new(offset, expected, data, mismatch)))
+}
+
 pub extern "C" fn rbd_flush(image: &Image) -> c_int {
     status(|| image.perform(Flush).map(drop))
 }
@@ -334,6 +384,41 @@ pub extern "C" fn rbd_aio_write_zeroes(
     _: c_int,
 ) -> c_int {
     status(|| image.submit(Zero::new(offset, len, flags)?, handle))
+}
+
+pub extern "C" fn rbd_aio_compare_and_write(
+    image: &Image,
+    offset: u64,
+    len: usize,
+    expected: Address,
+    from: Address,
+    handle: Handle,
+    mismatch: Address,
+    _: c_int,
+) -> isize {
+    let [expected, data] = [expected, from].map(|start| start.with_len(len).to_bytes());
+    status(|| image.submit(CompareAndWrite::new(offset, expected, data, mismatch), handle)) as isize
+}
+
+pub extern "C" fn rbd_aio_compare_and_writev(
+    image: &Image,
+    offset: u64,
+    expected: Vector,
+    expected_count: c_int,
+    from: Vector,
+    count: c_int,
+    handle: Handle,
+    mismatch: Address,
+    _: c_int,
+) -> isize {
+    status(|| {
+        let expected = expected.with_count(expected_count)?.to_bytes();
+        let data = from.with_count(count)?.to_bytes();
+        if expected.len() != data.len() {
+            return Err(Errno::INVALID);
+        }
+        image.submit(CompareAndWrite::new(offset, expected, data, mismatch), handle)
+    }) as isize
 }
 
 pub extern "C" fn rbd_aio_flush(image: &Image, handle: Handle) -> c_int {

@@ -1,4 +1,5 @@
-//! Writes and discards. An object that only the parent has is *copied up* first, so that its other bytes stay the same.
+//! Writes, discards and compare-and-write. An object that only the parent has is *copied up* first, so that its other
+//! bytes stay the same.
 //!
 //! Rare paths are boxed, because a future is as large as its largest path and is copied for every request.
 
@@ -6,16 +7,17 @@ use super::read::{parent_runs, read_for_copy_up};
 use super::{Disk, check_range};
 use crate::calls::object_map::State;
 use crate::calls::{clones, features};
+use crate::error::CompareError;
 use crate::header::Layers;
 use crate::header::limits::Direction;
 use crate::header::stripe::Run;
 use crate::{Cluster, Image, IoError, found, object_map};
 use bytes::Bytes;
 use futures_util::future::join_all;
-use messenger::messages::Op;
+use messenger::messages::{Op, OpCode};
 use objecter::Failure;
 use std::pin::pin;
-use types::errno::{EBLOCKLISTED, ENOENT};
+use types::errno::{EBLOCKLISTED, ENOENT, MAX_ERRNO};
 
 /// The size of one write of zeros.
 const ZEROS_BYTES_MAX: u64 = 4 << 20;
@@ -25,12 +27,34 @@ const ZEROS_BYTES_MAX: u64 = 4 << 20;
 enum Change<'a> {
     Write(&'a Bytes),
     Discard,
+    CompareAndWrite { expected: &'a Bytes, data: &'a Bytes },
 }
 
 /// A change has to be awaited to its end. One that is dropped keeps the exclusive lock permanently.
 impl<C: Cluster> Disk<C> {
     pub async fn write(&self, offset: u64, data: Bytes) -> Result<(), IoError> {
         self.change(offset, data.len() as u64, Change::Write(&data)).await
+    }
+
+    /// Writes `data` only if the image has the bytes `expected` at `offset`. Both steps are one RADOS operation, which is
+    /// atomic also with respect to other clients, so the range must lie within one stripe unit.
+    pub async fn compare_and_write(
+        &self,
+        offset: u64,
+        expected: Bytes,
+        data: Bytes,
+    ) -> Result<(), CompareError> {
+        let (len, unit) = (data.len() as u64, self.0.header.cached()[0].stripe.unit);
+        if expected.len() != data.len() || offset % unit + len > unit {
+            return Err(CompareError::InvalidRange);
+        }
+        let change = Change::CompareAndWrite { expected: &expected, data: &data };
+        self.change(offset, len, change).await.map_err(|error| match error {
+            IoError::Cluster(Failure::Errno(code @ ..=MAX_ERRNO)) => {
+                CompareError::Mismatch { index: code.abs_diff(MAX_ERRNO).into() }
+            }
+            other => CompareError::Io(other),
+        })
     }
 
     /// Zeroes a range, and frees the objects that lie entirely within it.
@@ -176,13 +200,17 @@ impl<C: Cluster> Disk<C> {
         let (image, is_absent) = (&layers[0], self.0.map.is_absent(object));
         let ops = match change {
             Change::Write(data) => write_ops(image, runs, data),
+            Change::CompareAndWrite { expected, data } => {
+                [vec![Op::cmpext(runs[0].at, expected.clone())], write_ops(image, runs, data)]
+                    .concat()
+            }
             Change::Discard if is_absent && inherited.is_empty() => return Ok(()),
             // An empty object hides the parent's data.
             Change::Discard if is_entire => vec![Op::create(false), Op::truncate(0)],
             Change::Discard => runs.iter().map(|run| zero(*run, image.object_bytes())).collect(),
         };
         self.mark(image, object, State::Exists).await?;
-        if inherited.is_empty() || is_entire && image.context.snaps.is_empty() {
+        if inherited.is_empty() || is_entire && !needs_old_data(image, &ops) {
             let name = image.data_object(object);
             return Ok(image.data.write_under(&name, image.context.clone(), ops).await?);
         }
@@ -207,12 +235,18 @@ async fn write_over_parent<C: Cluster>(
     }
     let (extents, data) = read_for_copy_up(layers, inherited).await?;
     let copy = clones::copy_up_sparse(&extents, &data);
-    if image.context.snaps.is_empty() || data.is_empty() {
+    // A comparison would not see a copy-up in the same request.
+    if data.is_empty() || !needs_old_data(image, &ops) {
         ops.insert(0, copy);
     } else {
         copy_up_for_all(image, object, copy).await?;
     }
     write(ops).await
+}
+
+/// Whether a snapshot or a comparison needs the bytes that `ops` replace.
+fn needs_old_data<C>(image: &Image<C>, ops: &[Op]) -> bool {
+    !image.context.snaps.is_empty() || ops[0].code == OpCode::CMPEXT
 }
 
 /// Sends a copy-up without a snapshot context, which makes the object part of the image's snapshots too. They need it
