@@ -1,10 +1,10 @@
-//! Why something was not done, by name.
+//! The errors of this crate. An error of an operation names the operation and its object.
 
 use crate::files;
 use objecter::Failure;
 use std::fmt;
 
-/// What was to be done, and with what: `read p/greeting`.
+/// The operation that has failed, and its subject: `read p/greeting`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct During {
     pub operation: &'static str,
@@ -23,60 +23,59 @@ impl fmt::Display for During {
     }
 }
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// The configuration does not serve.
+    /// The configuration is missing or invalid.
+    #[error(transparent)]
     Setup(SetupError),
-    /// The system gives no thread.
+    #[error("the client cannot start: {0}")]
     Thread(String),
-    /// There is no cluster, or it refuses this client.
+    #[error("connect: {0}")]
     Connect(Failure),
-    /// No object, attribute or snapshot of this name.
+    #[error("{0}: not found")]
     NotFound(During),
+    #[error("{0}: already exists")]
     Exists(During),
+    #[error("{0}: the pool does not exist")]
     NoPool(During),
-    /// The pool's quota or the cluster's room is used up. Writes wait instead, unless
-    /// [`Pool::failing_when_full`](crate::Pool::failing_when_full) says otherwise.
+    /// The pool's quota or the cluster's free space is used up. Writes wait instead, unless
+    /// [`Pool::failing_when_full`](crate::Pool::failing_when_full) is set.
+    #[error("{0}: the pool or the cluster is full")]
     Full(During),
-    /// This client's capabilities do not allow it.
+    #[error("{0}: permission denied")]
     Denied(During),
-    /// Another client has it locked, or uses it.
+    #[error("{0}: another client has it locked or uses it")]
     Busy(During),
     /// A condition of [`ReadOps`](crate::ReadOps) or [`WriteOps`](crate::WriteOps) does not hold. Nothing was changed.
+    #[error("{0}: a condition does not hold")]
     Condition(During),
-    /// The object has other bytes than [`WriteOps::if_data`](crate::WriteOps::if_data) names, from this offset on.
-    /// Nothing was changed.
-    Differs {
-        during: During,
-        offset: u64,
-    },
-    /// The cluster has locked this client out.
+    /// The object differs from the bytes of [`WriteOps::if_data`](crate::WriteOps::if_data). Nothing was changed.
+    #[error("{during}: it differs at {offset}")]
+    Differs { during: During, offset: u64 },
+    #[error("{0}: this client is blocklisted")]
     Blocklisted(During),
-    /// No answer within the time that was given. What was sent may still be executed.
+    /// No reply has arrived in time. A request that was sent may still be executed.
+    #[error("{0}: timed out")]
     TimedOut(During),
-    /// The OSD has given the watch up.
-    WatchLost {
-        during: During,
-        errno: i32,
-    },
-    /// A monitor's answer to a command.
-    Command {
-        errno: i32,
-        status: String,
-    },
-    /// An answer that cannot be read.
+    #[error("{during}: the watch is lost: {}", os(errno))]
+    WatchLost { during: During, errno: i32 },
+    /// A monitor has refused a command.
+    #[error("{}", if status.is_empty() { os(errno).to_string() } else { status.clone() })]
+    Command { errno: i32, status: String },
+    #[error("{0}: the reply cannot be decoded")]
     BadReply(During),
-    /// The client's thread has ended.
+    #[error("{0}: the client has stopped")]
     Stopped(During),
-    /// Another error of the cluster, by its number.
-    Os {
-        during: During,
-        errno: i32,
-    },
+    #[error("{during}: {}", os(errno))]
+    Os { during: During, errno: i32 },
 }
 
-/// The numbers above this one name an offset (Ceph's MAX_ERRNO).
+fn os(errno: &i32) -> std::io::Error {
+    std::io::Error::from_raw_os_error(*errno)
+}
+
+/// Error numbers from this one on encode the offset of a mismatch (Ceph's MAX_ERRNO).
 const OFFSETS_FROM: i32 = 4095;
 
 impl Error {
@@ -125,65 +124,20 @@ impl Error {
     }
 }
 
-impl fmt::Display for Error {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let os = |errno: &i32| std::io::Error::from_raw_os_error(*errno);
-        match self {
-            Self::Setup(error) => error.fmt(f),
-            Self::Thread(why) => write!(f, "the client cannot start: {why}"),
-            Self::Connect(failure) => write!(f, "connect: {failure}"),
-            Self::NotFound(during) => write!(f, "{during}: not found"),
-            Self::Exists(during) => write!(f, "{during}: already exists"),
-            Self::NoPool(during) => write!(f, "{during}: the pool does not exist"),
-            Self::Full(during) => write!(f, "{during}: the pool or the cluster is full"),
-            Self::Denied(during) => write!(f, "{during}: permission denied"),
-            Self::Busy(during) => write!(f, "{during}: another client has it locked or uses it"),
-            Self::Condition(during) => write!(f, "{during}: a condition does not hold"),
-            Self::Differs { during, offset } => write!(f, "{during}: it differs at {offset}"),
-            Self::Blocklisted(during) => {
-                write!(f, "{during}: this client is blocklisted")
-            }
-            Self::TimedOut(during) => write!(f, "{during}: timed out"),
-            Self::WatchLost { during, errno } => {
-                write!(f, "{during}: the watch is lost: {}", os(errno))
-            }
-            Self::Command { errno, status } if status.is_empty() => os(errno).fmt(f),
-            Self::Command { status, .. } => f.write_str(status),
-            Self::BadReply(during) => write!(f, "{during}: the reply cannot be decoded"),
-            Self::Stopped(during) => write!(f, "{during}: the client has stopped"),
-            Self::Os { during, errno } => write!(f, "{during}: {}", os(errno)),
-        }
-    }
-}
-impl std::error::Error for Error {}
-
-/// What of a configuration does not serve.
-#[derive(Debug, Clone, PartialEq, Eq)]
+/// A missing or invalid part of the configuration.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum SetupError {
-    /// No client is called so.
+    #[error("'{0}' is not a name")]
     Name(String),
-    /// There is no file at these places, and no monitor was named.
+    #[error("no configuration found (looked at {places}) and no monitors named")]
     NoConfiguration { places: String },
-    /// `is_given`: those of [`Builder::monitors`], else the configuration's.
+    /// `is_given` is true for the monitors of [`crate::Builder::monitors`], and false for those of the configuration.
+    #[error("{}: {why}", if *is_given { "monitors" } else { "configuration" })]
     Monitors { is_given: bool, why: files::Error },
-    /// A file, an option or a key.
+    /// A file, an option or a key is invalid.
+    #[error("{0}")]
     Other(String),
 }
-
-impl fmt::Display for SetupError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Name(name) => write!(f, "'{name}' is not a name"),
-            Self::NoConfiguration { places } => {
-                write!(f, "no configuration found (looked at {places}) and no monitors named")
-            }
-            Self::Monitors { is_given: true, why } => write!(f, "monitors: {why}"),
-            Self::Monitors { is_given: false, why } => write!(f, "configuration: {why}"),
-            Self::Other(why) => f.write_str(why),
-        }
-    }
-}
-impl std::error::Error for SetupError {}
 
 impl From<files::Error> for SetupError {
     fn from(error: files::Error) -> Self {
@@ -196,7 +150,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn errors_have_names_and_say_what_was_done() {
+    fn errors_name_their_operation() {
         let of = |errno| Error::of(Failure::Errno(errno), During::new("read", "p/o"));
         assert_eq!(of(-2).to_string(), "read p/o: not found");
         assert!(matches!(of(-17), Error::Exists(_)) && matches!(of(-28), Error::Full(_)));

@@ -2,19 +2,21 @@
 
 use crate::calls::features;
 use objecter::Failure;
-use std::fmt;
 use std::time::Duration;
 
 /// Stands for mirroring in an error. Mirroring is recorded in the pool, and has no feature bit of its own.
 pub(crate) const MIRRORED: u64 = 1 << 63;
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum OpenError {
+    #[error("there is no such image")]
     NoSuchImage,
-    /// The image is in format 1, which Ceph deprecated in 2016.
+    #[error("the image is in format 1; `rbd migration` makes it format 2")]
     OldFormat,
+    #[error("the image has no such snapshot")]
     NoSuchSnapshot,
-    Cluster(Failure),
+    #[error(transparent)]
+    Cluster(#[from] Failure),
 }
 impl OpenError {
     /// The errno, as a positive number.
@@ -26,36 +28,25 @@ impl OpenError {
         }
     }
 }
-impl fmt::Display for OpenError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::NoSuchImage => write!(f, "there is no such image"),
-            Self::OldFormat => {
-                write!(f, "the image is in format 1; `rbd migration` makes it format 2")
-            }
-            Self::NoSuchSnapshot => write!(f, "the image has no such snapshot"),
-            Self::Cluster(failure) => failure.fmt(f),
-        }
-    }
-}
-impl std::error::Error for OpenError {}
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum IoError {
-    /// The range extends beyond the end of the image.
+    #[error("beyond the end of the image")]
     OutOfRange,
-    /// The image was opened for reading.
+    #[error("the image is open for reading only")]
     ReadOnly,
     /// These features make it unsafe to write the image, or to read it.
+    #[error("{}", describe(*.0))]
     Features(u64),
-    /// Another client has locked the image, and does not release the lock.
+    #[error("another client has locked the image")]
     Locked,
-    /// The image was taken away from this client, and has to be opened again (negative errno).
-    Lost {
-        errno: i32,
-    },
-    Open(OpenError),
-    Cluster(Failure),
+    /// The image was taken from this client. `errno` is negative.
+    #[error("the image is lost, and has to be opened again: {}", Failure::Errno(*errno))]
+    Lost { errno: i32 },
+    #[error(transparent)]
+    Open(#[from] OpenError),
+    #[error(transparent)]
+    Cluster(#[from] Failure),
 }
 impl IoError {
     /// The errno, as a positive number.
@@ -70,123 +61,103 @@ impl IoError {
         }
     }
 }
-impl fmt::Display for IoError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::OutOfRange => write!(f, "beyond the end of the image"),
-            Self::ReadOnly => write!(f, "the image is open for reading only"),
-            Self::Features(refused) => describe(*refused, f),
-            Self::Locked => write!(f, "another client has locked the image"),
-            Self::Lost { errno } => {
-                write!(
-                    f,
-                    "the image is lost, and has to be opened again: {}",
-                    Failure::Errno(*errno)
-                )
-            }
-            Self::Open(error) => error.fmt(f),
-            Self::Cluster(failure) => failure.fmt(f),
-        }
-    }
-}
-impl std::error::Error for IoError {}
 
 /// The message of [`IoError::Features`].
-fn describe(refused: u64, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+fn describe(refused: u64) -> String {
     if refused & features::MIGRATING != 0 {
-        return write!(
-            f,
-            "the image or its parent is being migrated; commit or abort that with Ceph's `rbd migration`"
-        );
+        let advice = "commit or abort that with Ceph's `rbd migration`";
+        return format!("the image or its parent is being migrated; {advice}");
     }
     if refused == MIRRORED {
-        return write!(
-            f,
-            "the image is mirrored; use Ceph's `rbd`, or disable its mirroring first"
-        );
+        return "the image is mirrored; use Ceph's `rbd`, or disable its mirroring first".into();
     }
     let mut names: Vec<String> = features::names(refused).into_iter().map(Into::into).collect();
     let unnamed = features::NAMES.iter().fold(refused, |rest, (bit, _)| rest & !bit);
     names.extend((unnamed != 0).then(|| format!("{unnamed:#x}")));
-    write!(f, "the image has features that are not supported here: {}", names.join(", "))
+    format!("the image has features that are not supported here: {}", names.join(", "))
 }
 
 /// Why a compare-and-write has failed.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CompareError {
     /// The image differs from the expected bytes, first at this index of them. Nothing was written.
-    Mismatch {
-        index: u64,
-    },
-    /// The two buffers differ in length, or the range crosses the end of a stripe unit.
+    #[error("the image differs from expected byte {index}")]
+    Mismatch { index: u64 },
+    #[error("the buffers differ in length, or span stripe units")]
     InvalidRange,
+    #[error(transparent)]
     Io(IoError),
 }
-impl fmt::Display for CompareError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Mismatch { index } => write!(f, "the image differs from expected byte {index}"),
-            Self::InvalidRange => write!(f, "the buffers differ in length, or span stripe units"),
-            Self::Io(error) => error.fmt(f),
-        }
-    }
-}
-impl std::error::Error for CompareError {}
 
 /// A request that the image or its pool does not allow, or a failure of the cluster.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    Open(OpenError),
+    #[error(transparent)]
+    Open(#[from] OpenError),
+    #[error("there is an image of this name")]
     ImageExists,
+    #[error("a name has at least one character, and neither '/' nor '@'")]
     BadName,
+    #[error("objects have from 4 KiB to 32 MiB, a power of two, and not 2^{0} bytes")]
     BadOrder(u8),
+    #[error("a stripe unit is a part of an object's size, and the count at least 1")]
     BadStripe,
-    /// The image has more objects than an object map can hold.
+    #[error("more than 256000000 objects; larger objects are fewer")]
     TooManyObjects,
     /// These features depend on others. If `feature` is 0, the operation itself needs them.
-    FeatureNeeds {
-        feature: u64,
-        needs: u64,
-    },
-    /// These features cannot be disabled while others depend on them.
-    FeatureNeeded {
-        feature: u64,
-        by: u64,
-    },
-    /// These features cannot be changed, or are not supported.
+    #[error("{} {}", subject_that_needs(*feature), names(*needs))]
+    FeatureNeeds { feature: u64, needs: u64 },
+    #[error("{} is needed by {}", names(*feature), names(*by))]
+    FeatureNeeded { feature: u64, by: u64 },
+    #[error("cannot be had or changed here: {}", names(*.0))]
     Features(u64),
+    #[error("already so: {}", names(*.0))]
     AlreadySo(u64),
+    #[error("there is no such namespace")]
     NoSuchNamespace,
+    #[error("there is a namespace of this name")]
     NamespaceExists,
+    #[error("the namespace has images, or some in its trash")]
     NamespaceInUse,
+    #[error("the image has {0} snapshots; `snap purge` removes them")]
     HasSnapshots(usize),
-    /// The number of clients that have the image open.
+    #[error("{0} clients have the image open; one that crashed is forgotten after 30 s")]
     HasWatchers(usize),
+    #[error("the image belongs to a group")]
     InGroup,
-    /// Another client holds the exclusive lock.
+    #[error("another client has locked the image")]
     Locked,
-    Shrinks {
-        from: u64,
-        to: u64,
-    },
+    #[error("from {from} to {to} bytes it shrinks, which needs --allow-shrink")]
+    Shrinks { from: u64, to: u64 },
+    #[error("there is a snapshot of this name")]
     SnapshotExists,
+    #[error("the image has as many snapshots as it may have")]
     SnapshotLimit,
+    #[error("the snapshot is protected")]
     Protected,
+    #[error("the snapshot is not protected")]
     NotProtected,
+    #[error("the snapshot has clones")]
     HasClones,
-    /// Another client has changed the image since the change was decided.
+    #[error("another client was faster; try again")]
     ChangedMeanwhile,
-    /// The image stays in the trash for this much longer.
+    #[error("it is to be kept for another {} min; --force removes it", .0.as_secs().div_ceil(60))]
     Kept(Duration),
+    #[error("the trash has no such image")]
     NotInTrash,
-    /// The image would have to be flattened first.
+    #[error("the image or its snapshots show data of its parent; `flatten` it first")]
     ShowsParent,
-    /// The clone is in another namespace, which the cluster's oldest clients do not support.
+    #[error(
+        "a clone in another namespace than its parent needs clients of Mimic or newer \
+                 (ceph osd set-require-min-compat-client mimic)"
+    )]
     OldClones,
-    /// There is no parent whose data could be copied.
+    #[error("the image has no parent")]
     NoParent,
+    #[error(transparent)]
     Io(IoError),
-    Cluster(Failure),
+    #[error(transparent)]
+    Cluster(#[from] Failure),
 }
 
 impl From<IoError> for Error {
@@ -208,20 +179,18 @@ impl Error {
             Self::NoSuchNamespace | Self::NotInTrash => 2,
             Self::Kept(_) => 1,
             Self::Locked => 30,
-            Self::HasWatchers(_) | Self::Protected | Self::HasClones => 16,
-            Self::NamespaceInUse => 16,
+            Self::HasWatchers(_) | Self::Protected | Self::HasClones | Self::NamespaceInUse => 16,
             Self::ImageExists | Self::SnapshotExists | Self::NamespaceExists => 17,
             Self::OldClones => 18,
             Self::BadName | Self::BadOrder(_) | Self::BadStripe | Self::TooManyObjects => 22,
             Self::FeatureNeeds { feature: 0, .. } => 38,
             Self::FeatureNeeds { .. } | Self::FeatureNeeded { .. } | Self::Features(_) => 22,
-            Self::AlreadySo(_) | Self::Shrinks { .. } | Self::NotProtected => 22,
+            Self::AlreadySo(_) | Self::Shrinks { .. } | Self::NotProtected | Self::NoParent => 22,
             Self::InGroup => 31,
             Self::HasSnapshots(_) => 39,
             Self::ShowsParent => 95,
             Self::ChangedMeanwhile => 116,
             Self::SnapshotLimit => 122,
-            Self::NoParent => 22,
             Self::Io(IoError::Features(refused)) if refused & features::MIGRATING != 0 => 16,
             Self::Io(error) => error.errno(),
             Self::Cluster(failure) => failure.errno(),
@@ -229,95 +198,13 @@ impl Error {
     }
 }
 
-impl fmt::Display for Error {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let names = |features| features::names(features).join(", ");
-        match self {
-            Self::Open(error) => error.fmt(f),
-            Self::ImageExists => write!(f, "there is an image of this name"),
-            Self::BadName => {
-                write!(f, "a name has at least one character, and neither '/' nor '@'")
-            }
-            Self::BadOrder(order) => {
-                write!(
-                    f,
-                    "objects have from 4 KiB to 32 MiB, a power of two, and not 2^{order} bytes"
-                )
-            }
-            Self::BadStripe => {
-                write!(f, "a stripe unit is a part of an object's size, and the count at least 1")
-            }
-            Self::TooManyObjects => {
-                write!(f, "more than 256000000 objects; larger objects are fewer")
-            }
-            Self::FeatureNeeds { feature: 0, needs } => {
-                write!(f, "this needs the feature {}", names(*needs))
-            }
-            Self::FeatureNeeds { feature, needs } => {
-                write!(f, "{} needs {}", names(*feature), names(*needs))
-            }
-            Self::FeatureNeeded { feature, by } => {
-                write!(f, "{} is needed by {}", names(*feature), names(*by))
-            }
-            Self::Features(features) => {
-                write!(f, "cannot be had or changed here: {}", names(*features))
-            }
-            Self::AlreadySo(features) => write!(f, "already so: {}", names(*features)),
-            Self::NoSuchNamespace => write!(f, "there is no such namespace"),
-            Self::NamespaceExists => write!(f, "there is a namespace of this name"),
-            Self::NamespaceInUse => write!(f, "the namespace has images, or some in its trash"),
-            Self::HasSnapshots(count) => {
-                write!(f, "the image has {count} snapshots; `snap purge` removes them")
-            }
-            Self::HasWatchers(count) => write!(
-                f,
-                "{count} clients have the image open; one that crashed is forgotten after 30 s"
-            ),
-            Self::InGroup => write!(f, "the image belongs to a group"),
-            Self::Locked => write!(f, "another client has locked the image"),
-            Self::Shrinks { from, to } => {
-                write!(f, "from {from} to {to} bytes it shrinks, which needs --allow-shrink")
-            }
-            Self::SnapshotExists => write!(f, "there is a snapshot of this name"),
-            Self::SnapshotLimit => write!(f, "the image has as many snapshots as it may have"),
-            Self::Protected => write!(f, "the snapshot is protected"),
-            Self::NotProtected => write!(f, "the snapshot is not protected"),
-            Self::HasClones => write!(f, "the snapshot has clones"),
-            Self::ChangedMeanwhile => write!(f, "another client was faster; try again"),
-            Self::Kept(left) => {
-                let minutes = left.as_secs().div_ceil(60);
-                write!(f, "it is to be kept for another {minutes} min; --force removes it")
-            }
-            Self::NotInTrash => write!(f, "the trash has no such image"),
-            Self::ShowsParent => {
-                write!(f, "the image or its snapshots show data of its parent; `flatten` it first")
-            }
-            Self::OldClones => write!(
-                f,
-                "a clone in another namespace than its parent needs clients of Mimic or newer \
-                 (ceph osd set-require-min-compat-client mimic)"
-            ),
-            Self::NoParent => write!(f, "the image has no parent"),
-            Self::Io(error) => error.fmt(f),
-            Self::Cluster(failure) => failure.fmt(f),
-        }
-    }
-}
-impl std::error::Error for Error {}
-
-/// Implements `From` for errors that a variant wraps unchanged.
-macro_rules! wrap {
-    ($($error:ident::$variant:ident($inner:ty)),*) => {$(
-        impl From<$inner> for $error {
-            fn from(inner: $inner) -> Self {
-                Self::$variant(inner)
-            }
-        }
-    )*};
+fn names(features: u64) -> String {
+    features::names(features).join(", ")
 }
 
-wrap!(OpenError::Cluster(Failure), IoError::Cluster(Failure), IoError::Open(OpenError));
-wrap!(Error::Cluster(Failure), Error::Open(OpenError));
+fn subject_that_needs(feature: u64) -> String {
+    if feature == 0 { "this needs the feature".into() } else { names(feature) + " needs" }
+}
 
 /// The error of protecting a snapshot, or of cloning, without the feature layering.
 pub const NEEDS_LAYERING: Error = Error::FeatureNeeds { feature: 0, needs: features::LAYERING };

@@ -31,18 +31,12 @@ pub enum Format {
 #[derive(Debug, Clone)]
 pub struct Settings(BTreeMap<String, String>);
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("the setting {name} has the invalid value '{value}'")]
 pub struct InvalidSetting {
     pub name: String,
     pub value: String,
 }
-
-impl std::fmt::Display for InvalidSetting {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "the setting {} has the invalid value '{}'", self.name, self.value)
-    }
-}
-impl std::error::Error for InvalidSetting {}
 
 type Result<T, E = InvalidSetting> = std::result::Result<T, E>;
 
