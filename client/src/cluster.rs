@@ -259,11 +259,7 @@ impl Cluster {
     /// # Errors
     /// An OSD's error is a [`Failure::Errno`].
     pub async fn op(&self, spec: OpSpec) -> Result<OpReply, Failure> {
-        match self.request(Request::Op(spec)).await? {
-            Completion::Op(reply) if reply.result < 0 => Err(Failure::Errno(reply.result)),
-            Completion::Op(reply) => Ok(reply),
-            _ => Err(Failure::BadReply),
-        }
+        cluster::op_result(self.request(Request::Op(spec)).await?)
     }
 
     /// What `watch` hears next; for one task at a time. [`Heard::Lost`] is the last. Dropping the future loses nothing.

@@ -135,15 +135,10 @@ impl Completion {
     }
 }
 
-pub extern "C" fn rbd_aio_create_completion(
-    arg: Opaque,
-    done: Callback,
-    out: Out<Handle>,
-) -> c_int {
-    Completion::create(arg, [done, None], out)
-}
+pub use rbd_aio_create_completion as rados_aio_create_completion2;
+pub use rbd_aio_release as rados_aio_release;
 
-pub extern "C" fn rados_aio_create_completion2(
+pub extern "C" fn rbd_aio_create_completion(
     arg: Opaque,
     done: Callback,
     out: Out<Handle>,
@@ -163,10 +158,6 @@ pub extern "C" fn rados_aio_create_completion(
 pub extern "C" fn rbd_aio_release(handle: Handle) {
     // SAFETY: the pointer comes from `Arc::into_raw`, and the caller releases its reference once.
     drop(unsafe { Arc::from_raw(handle.0) });
-}
-
-pub extern "C" fn rados_aio_release(handle: Handle) {
-    rbd_aio_release(handle);
 }
 
 pub extern "C" fn rbd_aio_get_arg(completion: &Completion) -> Opaque {

@@ -34,9 +34,7 @@ impl<C: Cluster> Pool<C> {
 
     /// Runs operations that only read, atomically.
     pub async fn read(&self, object: &str, ops: Vec<Op>) -> Result<OpReply, Failure> {
-        let mut spec = self.spec(object, ops);
-        spec.flags |= flag::READ;
-        self.cluster.op(spec).await
+        self.cluster.op(OpSpec { flags: flag::READ, ..self.spec(object, ops) }).await
     }
 
     /// Calls a class method that only reads.
@@ -56,36 +54,23 @@ impl<C: Cluster> Pool<C> {
         snapshots: SnapContext,
         ops: Vec<Op>,
     ) -> Result<(), Failure> {
-        let mut spec = self.spec(object, ops);
         // The code of a class call does not show that it writes, and a full cluster holds writes back.
-        spec.flags |= flag::WRITE;
-        spec.snapc = snapshots;
+        let spec = OpSpec { flags: flag::WRITE, snapc: snapshots, ..self.spec(object, ops) };
         self.cluster.op(spec).await.map(drop)
     }
 
     /// As [`Pool::write`], but a full cluster accepts it. It is for small records that are needed to free space.
     pub async fn write_when_full(&self, object: &str, ops: Vec<Op>) -> Result<(), Failure> {
-        let mut spec = self.spec(object, ops);
-        spec.flags |= flag::WRITE | flag::FULL_TRY;
-        self.cluster.op(spec).await.map(drop)
+        self.cluster.op(self.spec_when_full(object, ops)).await.map(drop)
     }
 
     /// Removes an object, also from a full cluster. A missing object is not an error.
     pub async fn remove(&self, object: &str) -> Result<(), Failure> {
-        self.free_under(object, SnapContext::default(), Op::delete()).await
+        found(self.write_when_full(object, vec![Op::delete()]).await).map(drop)
     }
 
-    /// Deletes or truncates an object if it exists. A full cluster accepts this, as it is the way to free space.
-    pub(crate) async fn free_under(
-        &self,
-        object: &str,
-        snapshots: SnapContext,
-        op: Op,
-    ) -> Result<(), Failure> {
-        let mut spec = self.spec(object, vec![op]);
-        spec.flags |= flag::WRITE | flag::FULL_TRY;
-        spec.snapc = snapshots;
-        found(self.cluster.op(spec).await).map(drop)
+    pub(crate) fn spec_when_full(&self, object: &str, ops: Vec<Op>) -> OpSpec {
+        OpSpec { flags: flag::WRITE | flag::FULL_TRY, ..self.spec(object, ops) }
     }
 }
 

@@ -222,6 +222,10 @@ impl Image {
     }
 }
 
+// A C function may ignore its last arguments. Those of these variants are hints for a cache, and there is none.
+pub use self::{rbd_aio_read as rbd_aio_read2, rbd_aio_write as rbd_aio_write2};
+pub use self::{rbd_flush as rbd_invalidate_cache, rbd_read as rbd_read2, rbd_write as rbd_write2};
+
 pub extern "C" fn rbd_set_image_notification(image: &Image, fd: c_int, event_type: c_int) -> c_int {
     status(|| {
         let notification = Notification::new(fd, event_type, image.may_signal_ahead)?;
@@ -240,29 +244,8 @@ pub extern "C" fn rbd_read(image: &Image, offset: u64, len: usize, to: Address) 
     count(|| image.perform(Read::new(offset, to, len)))
 }
 
-/// The flags of this function and its siblings are hints for caches.
-pub extern "C" fn rbd_read2(
-    image: &Image,
-    offset: u64,
-    len: usize,
-    to: Address,
-    _: c_int,
-) -> isize {
-    rbd_read(image, offset, len, to)
-}
-
 pub extern "C" fn rbd_write(image: &Image, offset: u64, len: usize, from: Address) -> isize {
     count(|| image.perform(Write::new(image, offset, from, len)))
-}
-
-pub extern "C" fn rbd_write2(
-    image: &Image,
-    offset: u64,
-    len: usize,
-    from: Address,
-    _: c_int,
-) -> isize {
-    rbd_write(image, offset, len, from)
 }
 
 pub extern "C" fn rbd_discard(image: &Image, offset: u64, len: u64) -> c_int {
@@ -299,11 +282,6 @@ pub extern "C" fn rbd_flush(image: &Image) -> c_int {
     status(|| image.perform(Flush).map(drop))
 }
 
-/// There is no cache to drop.
-pub extern "C" fn rbd_invalidate_cache(image: &Image) -> c_int {
-    rbd_flush(image)
-}
-
 pub extern "C" fn rbd_aio_read(
     image: &Image,
     offset: u64,
@@ -312,17 +290,6 @@ pub extern "C" fn rbd_aio_read(
     handle: Handle,
 ) -> c_int {
     status(|| image.submit(Read::new(offset, to, len), handle))
-}
-
-pub extern "C" fn rbd_aio_read2(
-    image: &Image,
-    offset: u64,
-    len: usize,
-    to: Address,
-    handle: Handle,
-    _: c_int,
-) -> c_int {
-    rbd_aio_read(image, offset, len, to, handle)
 }
 
 /// The data is copied. QEMU passes its guest's memory here, which may change between the receive and the checksum.
@@ -344,17 +311,6 @@ pub extern "C" fn rbd_aio_write(
     handle: Handle,
 ) -> c_int {
     status(|| image.submit(Write::new(image, offset, from, len), handle))
-}
-
-pub extern "C" fn rbd_aio_write2(
-    image: &Image,
-    offset: u64,
-    len: usize,
-    from: Address,
-    handle: Handle,
-    _: c_int,
-) -> c_int {
-    rbd_aio_write(image, offset, len, from, handle)
 }
 
 /// The data is copied. QEMU passes its guest's memory here, which may change between the checksum and the send.

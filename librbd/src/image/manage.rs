@@ -18,6 +18,12 @@ impl From<rbd::settings::InvalidSetting> for Errno {
 }
 
 impl Image {
+    fn resize(&self, size: u64, may_shrink: bool) -> Result<()> {
+        self.maintain(async move |header| {
+            resize::resize(header, size, may_shrink, &|_, _| ()).await
+        })
+    }
+
     /// Changes the image after the requests in flight. The holder of the exclusive lock does the work, which may be
     /// this handle.
     fn maintain(
@@ -80,9 +86,7 @@ pub extern "C" fn rbd_namespace_exists(io: &IoCtx, name: Text, out: Out<bool>) -
 }
 
 pub extern "C" fn rbd_resize(image: &Image, size: u64) -> c_int {
-    status(|| {
-        image.maintain(async move |header| resize::resize(header, size, true, &|_, _| ()).await)
-    })
+    status(|| image.resize(size, true))
 }
 
 /// Progress is reported once, at the end.
@@ -93,13 +97,7 @@ pub extern "C" fn rbd_resize2(
     progress: Progress,
     argument: Opaque,
 ) -> c_int {
-    status(|| {
-        image.maintain(async move |header| {
-            resize::resize(header, size, may_shrink, &|_, _| ()).await
-        })?;
-        progress.map(|progress| progress(1, 1, argument));
-        Ok(())
-    })
+    status(|| image.resize(size, may_shrink).map(|()| _ = progress.map(|f| f(1, 1, argument))))
 }
 
 pub extern "C" fn rbd_snap_create(image: &Image, name: Text) -> c_int {

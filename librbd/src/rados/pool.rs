@@ -180,13 +180,8 @@ pub extern "C" fn rados_unset_pool_full_try(io: &IoCtx) {
     io.set(|template| template.flags &= !flag::FULL_TRY);
 }
 
-pub extern "C" fn rados_set_osdmap_full_try(io: &IoCtx) {
-    rados_set_pool_full_try(io);
-}
-
-pub extern "C" fn rados_unset_osdmap_full_try(io: &IoCtx) {
-    rados_unset_pool_full_try(io);
-}
+pub use rados_set_pool_full_try as rados_set_osdmap_full_try;
+pub use rados_unset_pool_full_try as rados_unset_osdmap_full_try;
 
 pub extern "C" fn rados_get_last_version(io: &IoCtx) -> u64 {
     io.last_version.load(Ordering::Relaxed)

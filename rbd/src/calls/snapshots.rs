@@ -36,9 +36,7 @@ impl Kind {
             Self::Other(_) => "unknown",
         }
     }
-}
 
-impl Kind {
     /// Appends the `SnapshotNamespace`. The details of [`Kind::Other`] are not known, and are left out.
     pub(crate) fn put(&self, out: &mut Vec<u8>) {
         let space = match self.clone() {

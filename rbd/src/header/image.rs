@@ -141,14 +141,7 @@ impl<C: Cluster> Image<C> {
 pub fn object_count(size: u64, order: u8, stripe: Stripe) -> u64 {
     let object = 1u64 << order;
     let set = object.saturating_mul(stripe.count);
-    let rest = size % set;
-    let in_last_set = if rest > 0 && rest < stripe.unit.saturating_mul(stripe.count) {
-        rest.div_ceil(stripe.unit)
-    } else if rest > 0 {
-        stripe.count
-    } else {
-        0
-    };
+    let in_last_set = (size % set).div_ceil(stripe.unit).min(stripe.count);
     (size / set).saturating_mul(stripe.count).saturating_add(in_last_set)
 }
 
@@ -208,18 +201,9 @@ async fn read_header<C: Cluster>(
     let (prefix, data_pool) = (header::get_object_prefix(), header::get_data_pool());
     let (context, parent) = (snapshots::get_context(), clones::get_parent());
     let overlap = clones::get_overlap(SnapId::HEAD);
-    let ops = [
-        &size.op,
-        &features.op,
-        &flags.op,
-        &operations.op,
-        &prefix.op,
-        &data_pool.op,
-        &context.op,
-        &parent.op,
-        &overlap.op,
-    ];
-    let reply = pool.read(&object, ops.into_iter().cloned().collect()).await;
+    let ops = [&size.op, &features.op, &flags.op, &operations.op, &prefix.op, &data_pool.op];
+    let ops = ops.into_iter().chain([&context.op, &parent.op, &overlap.op]);
+    let reply = pool.read(&object, ops.cloned().collect()).await;
     let reply = found(reply)?.ok_or(OpenError::NoSuchImage)?;
     let ((order, size), (features, _)) = (size.answer(&reply, 0)?, features.answer(&reply, 1)?);
     let data_pool = match data_pool.answer(&reply, 5)? {

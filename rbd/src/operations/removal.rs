@@ -52,11 +52,22 @@ pub async fn remove<C: Cluster>(
     }
     let begin = directory::set_trash_state(id, trash_state::REMOVING, removed.state);
     means(pool.write_when_full(TRASH, vec![begin]).await, &[(116, Error::ChangedMeanwhile)])?;
-    let gone = match &image {
-        Some(image) => remove_objects(image, progress, detach).await,
-        None => Ok(()),
+    let remove_objects = async {
+        let Some(image) = &image else { return Ok::<_, Error>(()) };
+        match trim::trim(image, 0, progress).await {
+            // The data pool was deleted, and the objects with it.
+            Err(Failure::NoSuchPool) => {}
+            trimmed => trimmed?,
+        }
+        // `image.parent` would miss a parent with an overlap of 0.
+        let parent = pool.ask(&image.header(), clones::get_parent()).await?;
+        if parent.exists() {
+            detach(image, &parent).await?;
+        }
+        pool.remove(&object_map::object(id, SnapId::HEAD)).await?;
+        Ok(pool.remove(&image.header()).await?)
     };
-    if let Err(error) = gone {
+    if let Err(error) = remove_objects.await {
         let op = directory::set_trash_state(id, trash_state::NORMAL, trash_state::REMOVING);
         let _ = pool.write_when_full(TRASH, vec![op]).await;
         return Err(error);
@@ -87,23 +98,4 @@ pub async fn check_unused<C: Cluster>(pool: &Pool<C>, id: &str) -> Result<(), Er
         0 => Ok(()),
         count => Err(Error::HasWatchers(count)),
     }
-}
-
-async fn remove_objects<C: Cluster>(
-    image: &Image<C>,
-    progress: Progress<'_>,
-    detach: impl AsyncFnOnce(&Image<C>, &ParentImage) -> Result<(), Error>,
-) -> Result<(), Error> {
-    match trim::trim(image, 0, progress).await {
-        // The data pool was deleted, and the objects with it.
-        Err(Failure::NoSuchPool) => {}
-        trimmed => trimmed?,
-    }
-    // `image.parent` would miss a parent with an overlap of 0.
-    let parent = image.pool.ask(&image.header(), clones::get_parent()).await?;
-    if parent.exists() {
-        detach(image, &parent).await?;
-    }
-    image.pool.remove(&object_map::object(&image.id, SnapId::HEAD)).await?;
-    Ok(image.pool.remove(&image.header()).await?)
 }

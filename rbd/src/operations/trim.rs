@@ -3,10 +3,10 @@
 use crate::calls::object_map::{self, State};
 use crate::header::stripe::Stripe;
 use crate::object_map::load;
-use crate::{Cluster, Image, Progress};
+use crate::{Cluster, Image, Progress, found};
 use futures_util::{StreamExt, stream};
 use messenger::messages::Op;
-use objecter::Failure;
+use objecter::{Failure, OpSpec};
 use std::cell::Cell;
 use types::SnapId;
 
@@ -78,8 +78,9 @@ pub async fn trim<C: Cluster>(
             0 => Op::delete(),
             len => Op::truncate(len),
         };
-        let object = image.data_object(index);
-        image.data.free_under(&object, image.context.clone(), op).await
+        let spec = image.data.spec_when_full(&image.data_object(index), vec![op]);
+        found(image.data.cluster.op(OpSpec { snapc: image.context.clone(), ..spec }).await)
+            .map(drop)
     })
     .await
 }
