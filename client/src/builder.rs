@@ -1,4 +1,4 @@
-//! From ceph.conf, a keyring and the environment to a client.
+//! [`Builder`], which resolves a client's configuration from ceph.conf, a keyring and the environment, and connects.
 
 use crate::engine::Log;
 use crate::files::{self, Environment, Places};
@@ -18,8 +18,8 @@ use types::options::normal_name;
 /// How long the first map may take.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Who to be, and where the cluster is. What is not said here is looked for where Ceph's programs look: in
-/// `$CEPH_ARGS`, `$CEPH_KEYRING`, and the file of `$CEPH_CONF`, /etc/ceph/ceph.conf, ~/.ceph/config or ./ceph.conf.
+/// A client's name and the location of its cluster. Anything that is not set here is looked for where Ceph's programs
+/// look: in `$CEPH_ARGS`, `$CEPH_KEYRING`, and the file of `$CEPH_CONF`, /etc/ceph/ceph.conf, ~/.ceph/config or ./ceph.conf.
 ///
 /// ```no_run
 /// # async fn example() -> Result<(), client::Error> {
@@ -66,11 +66,11 @@ impl Default for Builder {
     }
 }
 
-/// What files and environment have given.
+/// The configuration that results from the files and the environment.
 #[derive(Debug, Clone)]
 pub struct Settled {
     pub config: ClientConfig,
-    /// A key that cannot be had, where the cluster may do without.
+    /// A warning about a missing key, if the cluster may not need one.
     pub remark: Option<String>,
 }
 
@@ -83,8 +83,8 @@ struct Sources {
 }
 
 impl Cluster {
-    /// Connects as client.admin, or whom the environment names, to the cluster that a configuration file describes.
-    /// Returns when there is a map of the cluster; gives up after 30 s. For all else: [`Cluster::builder`].
+    /// Connects as client.admin, or the name in the environment, to the cluster that a configuration file describes.
+    /// Returns when there is a map of the cluster; gives up after 30 s. For other settings, use [`Cluster::builder`].
     ///
     /// # Errors
     /// [`Error::Setup`] says what is wrong with the configuration, [`Error::Connect`] why there is no cluster.
@@ -92,7 +92,7 @@ impl Cluster {
         Self::builder().conf(conf.as_ref()).connect().await
     }
 
-    /// Who to be, and where the cluster is.
+    /// Starts a configuration.
     pub fn builder() -> Builder {
         Builder::default()
     }
@@ -128,7 +128,7 @@ impl Builder {
         self.cluster = Some(name.into());
         self
     }
-    /// Who to be; `client.admin` by default.
+    /// The name of the client; `client.admin` by default.
     pub fn name(mut self, name: impl Into<String>) -> Self {
         self.name = Some(name.into());
         self
@@ -148,7 +148,7 @@ impl Builder {
         self.options.insert(normal_name(name), value.into());
         self
     }
-    /// Whether to do as `$CEPH_ARGS` and `$CEPH_KEYRING` say where nothing is said here; yes by default.
+    /// Whether `$CEPH_ARGS` and `$CEPH_KEYRING` apply to anything that is not set here; true by default.
     pub fn environment(mut self, heeds: bool) -> Self {
         self.heeds_environment = heeds;
         self
@@ -163,7 +163,7 @@ impl Builder {
         self.timeout = Some(timeout);
         self
     }
-    /// Hears what the client does. Called on the client's thread, which waits for it.
+    /// Receives the client's log. It is called on the client's thread, which waits for it.
     pub fn log(mut self, log: impl Fn(LogLevel, &str) + Send + Sync + 'static) -> Self {
         self.log = Arc::new(log);
         self
@@ -188,10 +188,10 @@ impl Builder {
         Ok(cluster)
     }
 
-    /// Reads files and environment, and asks for the addresses of monitors, which blocks the thread.
+    /// Reads the files and the environment, and resolves the names of monitors, which blocks the thread.
     ///
     /// # Errors
-    /// What does not serve.
+    /// The part of the configuration that is missing or invalid.
     pub fn settle(&self) -> Result<Settled, SetupError> {
         let Sources { entity, places, conf, is_found } = self.sources()?;
         if !is_found && self.monitors.is_none() && !conf.given.contains_key("mon_host") {
@@ -258,8 +258,8 @@ impl Builder {
     }
 }
 
-/// The key, if one of `methods` needs it. Where the cluster may do without, a key that cannot be had
-/// is no error yet, unless its keyring was named.
+/// The key, if one of `methods` needs it. If the cluster may not need it, a missing key
+/// is not an error yet, unless its keyring was named.
 fn key_for(
     methods: &[AuthMethod],
     is_named: bool,

@@ -1,4 +1,4 @@
-//! A connection to a cluster.
+//! [`Cluster`], the handle through which any thread sends requests to the client's own thread.
 
 use crate::engine::{self, Ask, Line, Log};
 use crate::notices::Notices;
@@ -20,10 +20,10 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::sync::{Semaphore, SemaphorePermit, oneshot};
 use types::UTime;
 
-/// What may be under way at once, in places: an operation takes one for each of its [`PLACE_BYTES`], and at least one.
-/// Others wait, so that a program that is faster than its cluster does not fill its memory.
-const PLACES: u32 = 1024;
-const PLACE_BYTES: usize = 64 << 10;
+/// The bound on operations in flight. An operation takes one permit per [`PERMIT_BYTES`], and at least one. Others wait,
+/// so that a program that is faster than its cluster does not fill its memory.
+const PERMITS: u32 = 1024;
+const PERMIT_BYTES: usize = 64 << 10;
 
 /// A connection to a cluster, of Kermes or of Ceph.
 ///
@@ -36,7 +36,7 @@ struct Shared {
     line: Arc<Line>,
     notices: Arc<Notices>,
     post: Arc<Post>,
-    room: Semaphore,
+    in_flight: Semaphore,
     timeout: Option<Duration>,
     local_options: Mutex<BTreeMap<String, String>>,
 }
@@ -48,13 +48,13 @@ impl Drop for Shared {
     }
 }
 
-/// An answer that is waited for. Dropped before it is there, it tells the client to give the request up.
-struct Answer<'a> {
+/// An awaited reply. Dropping it before the reply has arrived cancels the request.
+struct Reply<'a> {
     receiver: Option<oneshot::Receiver<Completion>>,
     shared: &'a Shared,
 }
 
-impl Answer<'_> {
+impl Reply<'_> {
     async fn wait(mut self) -> Result<Completion, Failure> {
         let receiver = self.receiver.as_mut().expect("it is taken when it has answered");
         let answer = poll_fn(|cx| {
@@ -67,7 +67,7 @@ impl Answer<'_> {
     }
 }
 
-impl Drop for Answer<'_> {
+impl Drop for Reply<'_> {
     fn drop(&mut self) {
         let Some(mut receiver) = self.receiver.take() else { return };
         receiver.close();
@@ -83,12 +83,12 @@ impl Drop for Answer<'_> {
 }
 
 impl Shared {
-    /// Waits until there is room for an operation.
-    async fn room(&self, request: &Request) -> Option<SemaphorePermit<'_>> {
+    /// Waits until an operation fits within the bound.
+    async fn admit(&self, request: &Request) -> Option<SemaphorePermit<'_>> {
         let Request::Op(spec) = request else { return None };
         let bytes: usize = spec.ops.iter().map(|op| op.input.len().max(read_bytes(op))).sum();
-        let places = bytes.div_ceil(PLACE_BYTES).clamp(1, PLACES as usize) as u32;
-        Some(self.room.acquire_many(places).await.expect("it is never closed"))
+        let permits = bytes.div_ceil(PERMIT_BYTES).clamp(1, PERMITS as usize) as u32;
+        Some(self.in_flight.acquire_many(permits).await.expect("it is never closed"))
     }
 
     fn unwatch(&self, watch: WatchId) {
@@ -97,7 +97,7 @@ impl Shared {
     }
 }
 
-/// How much an operation asks for.
+/// The number of bytes that an operation reads.
 fn read_bytes(op: &messenger::messages::Op) -> usize {
     match op.code.is_read() && op.code.uses_extent() {
         true => usize::try_from(op.extent().length).unwrap_or(usize::MAX),
@@ -105,7 +105,7 @@ fn read_bytes(op: &messenger::messages::Op) -> usize {
     }
 }
 
-/// What a cluster holds and may hold.
+/// The capacity and the usage of a cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Usage {
     pub total_bytes: u64,
@@ -115,7 +115,7 @@ pub struct Usage {
 }
 
 impl Cluster {
-    /// Connects by a configuration that is known already.
+    /// Connects with a configuration that is already resolved.
     ///
     /// # Errors
     /// [`Error::Connect`].
@@ -127,9 +127,10 @@ impl Cluster {
         let post = Arc::<Post>::default();
         let started = engine::start(config, post.clone(), log);
         let (line, notices) = started.map_err(|e| Error::Thread(e.to_string()))?;
-        let room = Semaphore::new(PLACES as usize);
+        let in_flight = Semaphore::new(PERMITS as usize);
         let local_options = Mutex::default();
-        let cluster = Self(Arc::new(Shared { line, notices, post, room, timeout, local_options }));
+        let cluster =
+            Self(Arc::new(Shared { line, notices, post, in_flight, timeout, local_options }));
         match cluster.request(Request::Connect).await {
             Ok(_) => Ok(cluster),
             Err(failure) => Err(Error::Connect(failure)),
@@ -152,10 +153,10 @@ impl Cluster {
         self.look(names).await.map_err(|e| Error::of(e, During::new("list", "pools")))
     }
 
-    /// Asks the monitors, as `ceph` does: `{"prefix": "osd tree", "format": "json"}`.
+    /// Sends a command to the monitors, as `ceph` does: `{"prefix": "osd tree", "format": "json"}`.
     ///
     /// # Errors
-    /// [`Error::Command`] has what the monitor says of it.
+    /// [`Error::Command`] has the monitor's message.
     pub async fn command(&self, json: &str) -> Result<Bytes, Error> {
         let request = Request::Command { cmd: json.to_owned(), input: Data::default() };
         match self.request(request).await {
@@ -168,10 +169,10 @@ impl Cluster {
         }
     }
 
-    /// What the cluster holds, all replicas together.
+    /// The cluster's usage, which counts all replicas.
     ///
     /// # Errors
-    /// [`Error::Stopped`], or what the monitors say.
+    /// [`Error::Stopped`], or the monitors' error.
     pub async fn usage(&self) -> Result<Usage, Error> {
         let during = || During::new("get", "the cluster's usage");
         match self.request(Request::Statfs { pool: None }).await {
@@ -186,7 +187,7 @@ impl Cluster {
         }
     }
 
-    /// What `look` sees in the map at hand; `None` before there is one.
+    /// Runs `look` on the current map, which is `None` before the first has arrived.
     ///
     /// # Errors
     /// [`Failure::Stopped`].
@@ -221,30 +222,29 @@ impl Cluster {
         answer.await.map_err(|_| Failure::Stopped)
     }
 
-    /// One request in the client's own words, under all that this crate offers. An OSD's error is within
+    /// Sends a raw request, on which the rest of this crate is built. An OSD's error is within
     /// [`Completion::Op`].
     ///
-    /// When the future is dropped, a request that was not sent is not sent any more. One that was may still be
-    /// executed: whole, or not at all.
+    /// When the future is dropped, an unsent request is cancelled. One that was sent may still be executed, atomically.
     ///
     /// # Errors
-    /// Why there is no answer.
+    /// The reason why there is no reply.
     pub async fn request(&self, request: Request) -> Result<Completion, Failure> {
         if let Request::Unwatch(watch) = &request {
-            // A task that waits for it is told that it is lost.
+            // A task that waits for it gets `Heard::Lost`.
             self.0.notices.close(*watch);
         }
-        let _room = self.0.room(&request).await;
+        let _permit = self.0.admit(&request).await;
         let (reply, receiver) = oneshot::channel();
         self.0.line.ask(Ask::Request { request, reply: Some(reply) });
-        let answer = Answer { receiver: Some(receiver), shared: &self.0 };
+        let answer = Reply { receiver: Some(receiver), shared: &self.0 };
         match answer.wait().await? {
             Completion::Failed(failure) => Err(failure),
             completion => Ok(completion),
         }
     }
 
-    /// The same without waiting: how it ends does not matter.
+    /// Sends a request, and ignores its reply.
     pub(crate) fn send(&self, request: Request) {
         self.0.line.ask(Ask::Request { request, reply: None });
     }
@@ -254,7 +254,7 @@ impl Cluster {
         self.0.unwatch(watch);
     }
 
-    /// Operations on one object, all or none.
+    /// Runs operations on one object, atomically.
     ///
     /// # Errors
     /// An OSD's error is a [`Failure::Errno`].
@@ -262,7 +262,7 @@ impl Cluster {
         cluster::op_result(self.request(Request::Op(spec)).await?)
     }
 
-    /// What `watch` hears next; for one task at a time. [`Heard::Lost`] is the last. Dropping the future loses nothing.
+    /// The next event of `watch`, for one task at a time. [`Heard::Lost`] is the last. Dropping the future loses nothing.
     pub async fn heard(&self, watch: WatchId) -> Heard {
         self.0.notices.next(watch).await
     }
@@ -274,7 +274,7 @@ impl std::fmt::Debug for Cluster {
     }
 }
 
-/// Images are worked on with the same client.
+/// Lets `kermes-rbd` use this client.
 impl cluster::Cluster for Cluster {
     async fn request(&self, request: Request) -> Result<Completion, Failure> {
         Cluster::request(self, request).await

@@ -1,4 +1,4 @@
-//! One object.
+//! [`Object`], the handle of one object: its data, attributes, omap and advisory locks.
 
 use crate::listing::Listing;
 use crate::ops::{Answers, Pairs, Stat};
@@ -11,13 +11,13 @@ use objecter::{Failure, OpReply};
 use std::fmt;
 use types::SnapId;
 
-/// Pairs for each request of a listing.
+/// The number of omap entries in one request of a listing.
 const PAGE: u64 = 1000;
 
 /// An object of a pool, whether it exists or not: bytes, attributes, and an omap, a sorted map of keys and values.
 ///
 /// A write is complete when every OSD that has the object has it on stable media. When the future of a write is
-/// dropped, the write happens whole or not at all.
+/// dropped, the write happens entirely or not at all.
 #[derive(Debug, Clone)]
 pub struct Object {
     pool: Pool,
@@ -113,10 +113,10 @@ impl Object {
         Ok(reply.output(0).to_bytes())
     }
 
-    /// Writes at an offset. The object is made if there is none; what lies before is zeros then.
+    /// Writes at an offset. A missing object is created, and a gap reads as zeros.
     ///
     /// # Errors
-    /// [`Error::Full`], if the pool is one that does not wait for room.
+    /// [`Error::Full`], if the pool is one that does not wait for free space.
     pub async fn write(&self, offset: u64, data: impl Into<Bytes>) -> Result<(), Error> {
         self.change("write", WriteOps::new().write(offset, data)).await
     }
@@ -129,7 +129,7 @@ impl Object {
         self.change("write", WriteOps::new().write_full(data)).await
     }
 
-    /// Writes behind the last byte.
+    /// Writes after the last byte.
     ///
     /// # Errors
     /// As [`Object::write`].
@@ -137,7 +137,7 @@ impl Object {
         self.change("append to", WriteOps::new().append(data)).await
     }
 
-    /// Makes an empty object.
+    /// Creates an empty object.
     ///
     /// # Errors
     /// [`Error::Exists`].
@@ -169,7 +169,7 @@ impl Object {
         self.change("truncate", WriteOps::new().truncate(size)).await
     }
 
-    /// Makes a range zeros, which take no room.
+    /// Zeroes a range, and frees its space.
     ///
     /// # Errors
     /// As [`Object::write`].
@@ -240,7 +240,7 @@ impl Object {
         self.change("write the omap of", WriteOps::new().omap_remove(keys)).await
     }
 
-    /// Keys and values of the omap that come behind the key `after`, of keys that begin with `prefix`; all for two
+    /// Keys and values of the omap that come after the key `after`, of keys that begin with `prefix`; all for two
     /// empty ones.
     pub fn omap(
         &self,
@@ -270,7 +270,7 @@ impl Object {
         Ok(reply.output(0).to_bytes())
     }
 
-    /// Makes the object what it was at a snapshot.
+    /// Restores the object from a snapshot.
     ///
     /// # Errors
     /// [`Error::NotFound`].
@@ -278,7 +278,7 @@ impl Object {
         self.change("roll back", WriteOps::new().roll_back(snap)).await
     }
 
-    // Advisory locks: clients that ask for them keep to them.
+    // Advisory locks, which bind only the clients that use them.
 
     /// Takes a lock that one client has at a time. `cookie` tells several holders in one client apart. The object is
     /// made if there is none. A client that dies keeps its lock until another one breaks it.
@@ -303,7 +303,7 @@ impl Object {
         self.lock_op("unlock", lock::unlock(name, cookie)).await
     }
 
-    /// Takes another client's lock away. What that client has sent may still be executed: lock it out of the cluster
+    /// Takes another client's lock away. That client's requests may still be executed, so blocklist it
     /// first (`ceph osd blocklist add`).
     ///
     /// # Errors
@@ -312,7 +312,7 @@ impl Object {
         self.lock_op("break a lock of", lock::break_lock(name, holder)).await
     }
 
-    /// Who has a lock.
+    /// The holders of a lock.
     ///
     /// # Errors
     /// [`Error::NotFound`] without the object.

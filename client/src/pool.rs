@@ -1,4 +1,4 @@
-//! A pool, a namespace in it, and snapshots.
+//! [`Pool`], the handle of a pool or a namespace in it, with its listings and snapshots.
 
 use crate::listing::Listing;
 use crate::{Cluster, During, Error};
@@ -10,19 +10,19 @@ use std::sync::Arc;
 use std::time::Duration;
 use types::{HObject, PoolId, SnapContext, SnapId};
 
-/// Names for each request of a listing.
+/// The number of names in one request of a listing.
 const PAGE: u64 = 1000;
 
 /// A pool of a cluster, or a namespace in it. Clones are cheap.
 #[derive(Debug, Clone)]
 pub struct Pool {
     cluster: Cluster,
-    place: Arc<Place>,
+    scope: Arc<Scope>,
 }
 
 /// Where objects are, and how operations on them are sent.
 #[derive(Debug, Clone)]
-struct Place {
+struct Scope {
     id: PoolId,
     name: String,
     namespace: String,
@@ -63,7 +63,7 @@ impl Cluster {
 
 impl Pool {
     fn new(cluster: Cluster, id: PoolId, name: &str, timeout: Option<Duration>) -> Self {
-        let place = Place {
+        let scope = Scope {
             id,
             name: name.to_owned(),
             namespace: String::new(),
@@ -72,57 +72,57 @@ impl Pool {
             snap: SnapId::HEAD,
             snapshots: SnapContext::default(),
         };
-        Self { cluster, place: Arc::new(place) }
+        Self { cluster, scope: Arc::new(scope) }
     }
 
     pub fn cluster(&self) -> &Cluster {
         &self.cluster
     }
     pub fn id(&self) -> PoolId {
-        self.place.id
+        self.scope.id
     }
     pub fn name(&self) -> &str {
-        &self.place.name
+        &self.scope.name
     }
-    /// Empty for the namespace that every pool has.
+    /// Empty for the default namespace.
     pub fn namespace_name(&self) -> &str {
-        &self.place.namespace
+        &self.scope.namespace
     }
 
-    fn with(&self, change: impl FnOnce(&mut Place)) -> Self {
-        let mut place = (*self.place).clone();
-        change(&mut place);
-        Self { cluster: self.cluster.clone(), place: Arc::new(place) }
+    fn with(&self, change: impl FnOnce(&mut Scope)) -> Self {
+        let mut scope = (*self.scope).clone();
+        change(&mut scope);
+        Self { cluster: self.cluster.clone(), scope: Arc::new(scope) }
     }
 
     /// A namespace of this pool: objects of the same name in two namespaces are two objects.
     pub fn namespace(&self, name: &str) -> Self {
-        self.with(|place| place.namespace = name.to_owned())
+        self.with(|scope| scope.namespace = name.to_owned())
     }
 
-    /// The same with another time for each operation on an object; `None` waits as long as it takes.
+    /// This pool with another time limit for operations on objects; `None` is no limit.
     pub fn with_timeout(&self, timeout: Option<Duration>) -> Self {
-        self.with(|place| place.timeout = timeout)
+        self.with(|scope| scope.timeout = timeout)
     }
 
-    /// The same, but where a pool or the cluster is full writes fail with [`Error::Full`] and do not wait for room.
+    /// This pool, with writes that fail with [`Error::Full`] instead of waiting for free space.
     pub fn failing_when_full(&self) -> Self {
-        self.with(|place| place.flags |= flag::FULL_TRY)
+        self.with(|scope| scope.flags |= flag::FULL_TRY)
     }
 
     pub(crate) fn spec(&self, object: &str, ops: Vec<messenger::messages::Op>) -> OpSpec {
         OpSpec {
-            timeout: self.place.timeout,
-            flags: self.place.flags,
-            snap: self.place.snap,
-            snapc: self.place.snapshots.clone(),
-            ..OpSpec::new(self.place.id, &self.place.namespace, object, ops)
+            timeout: self.scope.timeout,
+            flags: self.scope.flags,
+            snap: self.scope.snap,
+            snapc: self.scope.snapshots.clone(),
+            ..OpSpec::new(self.scope.id, &self.scope.namespace, object, ops)
         }
     }
 
     /// The objects of this namespace, in no particular order. One that is made or removed meanwhile may be missing.
     pub fn objects(&self) -> Listing<ObjectName> {
-        self.list(self.place.namespace.clone())
+        self.list(self.scope.namespace.clone())
     }
 
     /// The objects of all namespaces.
@@ -164,7 +164,7 @@ impl Pool {
         newest.map(drop).map_err(|e| Error::of(e, During::new("snapshot", snapshot)))
     }
 
-    /// Keeps what all objects of the pool are now. A pool has either such snapshots or those of
+    /// Takes a snapshot of the whole pool. A pool has either such snapshots or those of
     /// [`Pool::create_snap_id`].
     ///
     /// # Errors
@@ -195,24 +195,24 @@ impl Pool {
 
     /// The pool as it was at a snapshot, of either kind: for reading.
     pub fn at(&self, snap: SnapId) -> Self {
-        self.with(|place| place.snap = snap)
+        self.with(|scope| scope.snap = snap)
     }
 
-    // Snapshots of some objects, which the program looks after.
+    // Self-managed snapshots.
 
-    /// An id for a snapshot of what the program chooses: objects that are written under it, by way of
-    /// [`Pool::under_snapshots`], are kept first as they were.
+    /// Allocates the ID of a self-managed snapshot. A write through [`Pool::under_snapshots`] then preserves the old
+    /// state of its object.
     ///
     /// # Errors
-    /// What the monitors say.
+    /// The monitors' error.
     pub async fn create_snap_id(&self) -> Result<SnapId, Error> {
         self.snap_id(Request::CreateSnapId { pool: self.id() }).await
     }
 
-    /// What was kept for this id may go.
+    /// Removes a self-managed snapshot, and frees its data.
     ///
     /// # Errors
-    /// What the monitors say.
+    /// The monitors' error.
     pub async fn remove_snap_id(&self, snap: SnapId) -> Result<(), Error> {
         self.snap_id(Request::RemoveSnapId { pool: self.id(), snap }).await.map(drop)
     }
@@ -225,11 +225,11 @@ impl Pool {
         }
     }
 
-    /// The same pool for writes that keep what these snapshots, all that exist of the objects, have to show.
+    /// This pool, with writes that preserve these snapshots. They must be all the snapshots of the objects.
     pub fn under_snapshots(&self, snaps: impl IntoIterator<Item = SnapId>) -> Self {
         let mut snaps: Vec<u64> = snaps.into_iter().map(|snap| snap.0).collect();
         snaps.sort_by(|a, b| b.cmp(a));
         let seq = snaps.first().copied().unwrap_or_default();
-        self.with(|place| place.snapshots = SnapContext { seq, snaps })
+        self.with(|scope| scope.snapshots = SnapContext { seq, snaps })
     }
 }

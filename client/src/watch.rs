@@ -1,4 +1,4 @@
-//! Watching an object: hearing what other clients say of it.
+//! Watch and notify: a client that watches an object receives the notifications that others send to it.
 
 use crate::{Cluster, During, Error, Object};
 use bytes::Bytes;
@@ -13,14 +13,13 @@ pub struct Watch {
     object: String,
 }
 
-/// What another client says to all who watch an object. It waits for the answers of all; a notification that is dropped
-/// is answered with no bytes.
+/// A message to all watchers of an object. Its sender waits for their replies, and dropping it sends an empty one.
 #[derive(Debug)]
 pub struct Notification {
     cluster: Cluster,
     watch: WatchId,
     id: u64,
-    /// Number of the client that notifies.
+    /// The global ID of the sender.
     pub notifier: u64,
     pub payload: Bytes,
     is_answered: bool,
@@ -30,7 +29,7 @@ impl Watch {
     /// The next notification. Dropping the future loses none.
     ///
     /// # Errors
-    /// [`Error::WatchLost`] when the OSD has given the watch up: notifications were perhaps missed. Look at the object
+    /// [`Error::WatchLost`] when the OSD has dropped the watch. Notifications may have been missed, so read the object
     /// and watch it again.
     pub async fn next(&mut self) -> Result<Notification, Error> {
         match self.cluster.heard(self.id).await {
@@ -53,7 +52,7 @@ impl Drop for Watch {
 }
 
 impl Notification {
-    /// Answers, and waits until the OSD knows it.
+    /// Replies, and waits until the OSD has the reply.
     ///
     /// # Errors
     /// If the watch is lost.
@@ -78,7 +77,7 @@ impl Drop for Notification {
 }
 
 impl Object {
-    /// Hears what other clients say with [`Object::notify`], from now on. The object has to exist.
+    /// Starts to receive the notifications of [`Object::notify`]. The object has to exist.
     ///
     /// # Errors
     /// [`Error::NotFound`].
@@ -94,7 +93,7 @@ impl Object {
         }
     }
 
-    /// Tells all who watch the object, and returns their answers, and who gave none within `timeout` (whole seconds).
+    /// Notifies all watchers. Returns their replies, and those that sent none within `timeout` (whole seconds).
     ///
     /// # Errors
     /// [`Error::NotFound`].

@@ -1,4 +1,4 @@
-//! Makes an image: an entry in the directory, the object with its id, its header, its object map.
+//! The creation of an image: its directory entry, its ID object, its header and its object map.
 
 pub use crate::object_map::OBJECTS_MAX;
 pub use crate::operations::directory::check_name;
@@ -15,22 +15,22 @@ use types::{PoolId, SnapId};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Options {
     pub size: u64,
-    /// log2 of the bytes of a data object.
+    /// The base-2 logarithm of a data object's size.
     pub order: u8,
     pub features: u64,
-    /// `None`: one object after the other.
+    /// With `None`, one object is filled after the other.
     pub stripe: Option<Stripe>,
-    /// For the data objects, if it is another than the image's.
+    /// The pool of the data objects, if it is not the image's.
     pub data_pool: Option<PoolId>,
 }
 
 impl Options {
-    /// An image as librbd makes it when it is told no more.
+    /// librbd's defaults.
     pub fn new(size: u64) -> Self {
         Self { size, order: 22, features: features::DEFAULT, stripe: None, data_pool: None }
     }
 
-    /// The same with the features that follow from the rest, or what is wrong.
+    /// Validates the options, and adds the features that they imply.
     pub fn checked(mut self) -> Result<Self, Error> {
         if !(12..=25).contains(&self.order) {
             return Err(Error::BadOrder(self.order));
@@ -74,7 +74,7 @@ impl Options {
     }
 }
 
-/// Makes an image and returns its id. What was made before a failure is removed again.
+/// Creates an image and returns its ID. A failure removes what was created before it.
 pub async fn create<C: Cluster>(
     pool: &Pool<C>,
     name: &str,

@@ -47,7 +47,7 @@ struct Read {
 struct Write {
     offset: u64,
     data: Bytes,
-    /// Resolves when `data`, if it is the caller's buffer, is no longer used.
+    /// Resolves when the last reference to `data` is dropped, if that is the caller's buffer.
     returned: Option<oneshot::Receiver<()>>,
 }
 

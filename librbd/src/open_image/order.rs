@@ -1,6 +1,6 @@
 //! Makes overlapping requests of one image take effect in the order of their submission, as they do in librbd.
 //!
-//! An OSD keeps the order in which requests reach an object. But a change may wait on its way there: for the lock, the
+//! An OSD keeps the order in which requests reach an object. But a change may wait before it is sent: for the lock, the
 //! object map, a copy-up or a rate limit. A later request to the same bytes therefore waits until that change is complete.
 
 use std::cell::RefCell;

@@ -21,7 +21,7 @@ use std::pin::pin;
 use types::{Decode, SnapId};
 use versions::{Difference, Versions};
 
-/// Of one read, and reads under way.
+/// The size of one read, and the number of reads in flight.
 const PIECE_BYTES_MAX: u64 = 4 << 20;
 pub(crate) const READS: usize = 8;
 
