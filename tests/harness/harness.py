@@ -11,14 +11,14 @@ KERMES = os.environ["KERMES"]
 PATIENCE = 300
 
 
-def until(what, condition, seconds=PATIENCE):
+def until(what, condition, seconds=PATIENCE, pause=0.5):
     """Waits until `condition` returns something true, and returns that."""
     begin = time.monotonic()
     while not (result := condition()):
         waited = time.monotonic() - begin
         assert waited < seconds, f"timed out waiting until {what}"
         # Many conditions start a process, so a long wait polls less often.
-        time.sleep(min(max(waited / 8, 0.01), 0.5))
+        time.sleep(min(max(waited / 8, 0.01), pause))
     return result
 
 

@@ -11,7 +11,10 @@ import threading
 import time
 from pathlib import Path
 
+import boto3
+import botocore.config
 import rados
+from harness import skip, until
 
 sys.path.insert(0, str(Path(__file__).parents[2] / "bench" / "s3"))
 import load
@@ -25,13 +28,18 @@ os.environ["no_proxy"] = "127.0.0.1"
 os.environ.pop("AWS_CA_BUNDLE", None)
 
 
-def until(what, condition, seconds=300):
-    """Waits until `condition` returns something true, and returns that."""
-    deadline = time.monotonic() + seconds
-    while not (result := condition()):
-        assert time.monotonic() < deadline, f"timed out waiting until {what}"
-        time.sleep(0.2)
-    return result
+def use_release(release):
+    """Makes the script run the programs of a newer release of Ceph, or skips it."""
+    if not (directory := os.environ.get(f"CEPH_{release}")):
+        skip(f"CEPH_{release} is not set")
+    os.environ.update(PATH=f"{directory}/bin:{os.environ['PATH']}", LC_ALL="C")
+
+
+def client(url, access_key, secret_key, region="us-east-1", service="s3"):
+    """A boto3 client that repeats no request, so that every failure is seen."""
+    config = botocore.config.Config(read_timeout=300, retries={"max_attempts": 0})
+    session = boto3.Session(access_key, secret_key, None, region)
+    return session.client(service, endpoint_url=url, config=config)
 
 
 class Cluster:

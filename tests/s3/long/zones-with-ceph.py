@@ -1,0 +1,9 @@
+"""Replication between zones on Ceph 20 and on Kermes, with an outage of each."""
+
+import sys
+from pathlib import Path
+
+sys.path.insert(0, str(Path(__file__).parents[1]))
+from _zones import CephCluster, KermesCluster, replicate
+
+replicate(CephCluster, KermesCluster)
