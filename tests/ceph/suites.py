@@ -64,6 +64,8 @@ FAMILIES = {
     "rados": Family(("rados_api_*", "neorados_*")),
     "cls": Family(("cls_*",)),
 }
+# These are clients of a gateway's admin API, and Ceph builds them without the call that would run their cases.
+EMPTY = ("cls_rgw_meta", "cls_rgw_admin_*")
 # What `--short` runs: the cases that check the most for their CPU time, and that depend on no duration.
 SHORT = [
     "rados_api_snapshots*",
@@ -84,6 +86,8 @@ def matches(name, patterns):
 
 def row_of(name):
     """Returns the key of a program's family, or None."""
+    if matches(name, EMPTY):
+        return None
     return next((row for row, family in FAMILIES.items() if matches(name, family.patterns)), None)
 
 
