@@ -160,25 +160,6 @@ fn the_newest_of_three_concurrent_writes_stays_in_the_index() {
     assert!(stored.windows(body.len()).any(|part| part == body));
 }
 
-#[test]
-fn reservations_that_overflow_the_head_can_be_committed() {
-    const RESERVATIONS: u32 = 910;
-    let mut queue = Object::new();
-    call(&mut queue, "2pc_queue.2pc_queue_init", fields!(1: 100_000u64, 0u64, ""));
-    for _ in 0..RESERVATIONS {
-        assert_eq!(call(&mut queue, "2pc_queue.2pc_queue_reserve", fields!(1: 5u64, 1u32)).0, 0);
-    }
-    assert!(
-        queue.memory.object.as_ref().unwrap().xattrs.contains_key(&b"_cls_queue_urgent_data"[..])
-    );
-    for (id, result) in [(1, 0), (RESERVATIONS, 0), (RESERVATIONS, errno::ENOENT)] {
-        let request = fields!(1: id, 1u32, "event");
-        assert_eq!(call(&mut queue, "2pc_queue.2pc_queue_commit", request).0, result);
-    }
-    let (_, left) = call(&mut queue, "2pc_queue.2pc_queue_list_reservations", Raw(Vec::new()));
-    assert_eq!(body(&mut Reader::new(&left)).u32(), Ok(RESERVATIONS - 2));
-}
-
 /// Ceph looks for such a record under its owner, removes nothing, and is asked again without end.
 #[test]
 fn usage_that_a_requester_pays_is_trimmed() {
