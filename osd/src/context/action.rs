@@ -140,7 +140,7 @@ pub enum Action {
     Commit(Box<ClientOp>, Box<Execution>),
     /// The write is durable on the whole acting set.
     Replicated {
-        write_id: u64,
+        write_id: pg::replicate::WriteId,
     },
     /// Sends the copy-from requests that are due.
     SendCopies,

@@ -19,6 +19,7 @@ use crate::map::View;
 use crate::observe::Recorder;
 use crate::ops::{Limits, errno, txn_op};
 use crate::pg::info::CopyState;
+use crate::pg::replicate::WriteId;
 use crate::pg::scrub_record::Policy;
 use crate::pg::{self, Effect as PgEffect, Input as PgInput, MapView, Pg, PgState, PgTxn};
 use crate::scheduler::Class;
@@ -319,10 +320,10 @@ impl Context<'_> {
 
     /// Performs a PG's effects in order. Those that concern a part are deferred, and so are all that follow them.
     pub fn perform(&mut self, id: PgId, fx: &mut Vec<PgEffect>) {
-        self.perform_for(id, fx, 0);
+        self.perform_for(id, fx, None);
     }
 
-    fn perform_for(&mut self, id: PgId, fx: &mut Vec<PgEffect>, write_id: u64) {
+    fn perform_for(&mut self, id: PgId, fx: &mut Vec<PgEffect>, write_id: Option<WriteId>) {
         let mut is_deferring = false;
         for effect in fx.drain(..) {
             let left =
@@ -337,7 +338,12 @@ impl Context<'_> {
     }
 
     /// Performs an effect that needs only the store or the network. Returns any other.
-    pub fn try_perform(&mut self, id: PgId, effect: PgEffect, write_id: u64) -> Option<PgEffect> {
+    pub fn try_perform(
+        &mut self,
+        id: PgId,
+        effect: PgEffect,
+        write_id: Option<WriteId>,
+    ) -> Option<PgEffect> {
         match effect {
             PgEffect::Send { to, body: Body::Activated } => {
                 self.report_space_first(id, to);
@@ -360,7 +366,7 @@ impl Context<'_> {
         None
     }
 
-    fn persist(&mut self, id: PgId, txn: PgTxn, token: pg::Token, write_id: u64) {
+    fn persist(&mut self, id: PgId, txn: PgTxn, token: pg::Token, write_id: Option<WriteId>) {
         let meta = match self.pgs.get(&id) {
             Some(slot) => slot.meta.clone(),
             None => Rc::new(pg::meta_object(id)),

@@ -15,8 +15,8 @@ pub enum OnDurable {
     Pg {
         pg: PgId,
         token: pg::Token,
-        /// Of a client's write; 0 for another primary's.
-        write_id: u64,
+        /// The request that waits for the transaction, if any.
+        write_id: Option<pg::replicate::WriteId>,
         since: Instant,
     },
     Wiped(PgId),

@@ -1,6 +1,7 @@
 //! Intervals: runs of epochs in which the same OSDs, in the same incarnations, serve a PG; and the
 //! past intervals in which something may have been acknowledged (Ceph doc/dev/peering.rst).
 
+use super::scheme::Replicas;
 pub use messenger::messages::peer::PastInterval;
 use types::enc::{Decode, Encode, Reader, Result};
 use types::{Epoch, OsdId};
@@ -77,15 +78,14 @@ impl Mapping {
         let targets = self.up.iter().filter(|m| self.min_size > 0 && !acting.contains(&m.osd));
         !acting.is_empty() && acting.len() + targets.count() >= self.copies_min()
     }
-    /// The OSD after `osd` in the chain, which begins with the primary and continues in the order of the acting set.
-    pub fn successor(&self, osd: OsdId) -> Option<OsdId> {
-        let primary = self.primary.filter(|_| self.is_chain)?;
-        let replicas = self.acting.iter().map(|m| m.osd).filter(|osd| *osd != primary);
-        std::iter::once(primary).chain(replicas).skip_while(|link| *link != osd).nth(1)
+    /// The acting set without the primary.
+    pub fn replicas(&self) -> Replicas {
+        let replicas = self.acting.iter().enumerate().filter(|(_, m)| Some(m.osd) != self.primary);
+        replicas.fold(0, |all, (index, _)| all | 1 << index)
     }
-    /// The last member of the acting set that is not the primary.
-    pub fn tail(&self) -> Option<OsdId> {
-        self.acting.iter().map(|m| m.osd).rfind(|osd| Some(*osd) != self.primary)
+    pub fn osds_of(&self, set: Replicas) -> impl Iterator<Item = OsdId> {
+        let members = self.acting.iter().enumerate();
+        members.filter(move |(index, _)| set & 1 << index != 0).map(|(_, member)| member.osd)
     }
     /// Whether writes travel and are acknowledged in the same way. A change of that starts an interval.
     pub fn writes_like(&self, other: &Self) -> bool {

@@ -3,7 +3,8 @@
 //!
 //! [`Pg`] has this OSD's role in the current [`interval`], and passes each input on. It owns a [`LocalCopy`] (info, [`log`],
 //! dirty set), and on a primary the writes in flight and the recovery [`Targets`]. Its transitions are in [`peering`] for a
-//! primary, `member.rs` for the others, and [`replicate`] for a write. The messages are in [`messenger::messages::peer`].
+//! primary, `member.rs` for the others, and [`replicate`] for a write, whose route is a [`scheme`]. The messages are in
+//! [`messenger::messages::peer`].
 //!
 //! The rule that everything here serves: a write is acknowledged when it is durable on *every*
 //! member of the acting set, and the pool says how many that are at least. So any one member of the
@@ -24,9 +25,10 @@ mod missing;
 pub mod peering;
 pub mod queue;
 pub mod replicate;
+pub mod scheme;
 pub mod scrub_record;
 mod split;
-mod tail;
+
 mod targets;
 mod unfound;
 
@@ -48,13 +50,13 @@ use messenger::messages::peer::Body;
 use messenger::messages::peer::Change;
 use peering::Peering;
 pub use peering::Progress;
-use replicate::Parked;
+use replicate::{Parked, WriteId};
+use scheme::TailReplies;
+pub use scheme::TailReply;
 use seastore::{ObjectName, TxnOp};
 pub use split::Child;
 use std::collections::BTreeMap;
 use std::time::Duration;
-use tail::TailReplies;
-pub use tail::TailReply;
 pub use targets::Targets;
 use types::{EVersion, Epoch, HObject, Instant, OsdId, PgId, PoolId, SnapId};
 use unfound::Search;
@@ -229,8 +231,7 @@ pub enum Effect {
     Alive {
         epoch: Epoch,
     },
-    /// The PG is to be served by these OSDs, whom the map does not name; by those whom it names if there
-    /// are none.
+    /// Asks the monitor to set the PG's `pg_temp` to these OSDs, or to remove it if there are none.
     PgTemp {
         acting: Vec<OsdId>,
     },
@@ -257,7 +258,7 @@ pub enum Effect {
     },
     /// The write with this id is durable on every member of the acting set.
     Reply {
-        write_id: u64,
+        write_id: WriteId,
     },
     /// This OSD is the tail, and knows the same of this write.
     TailReply(TailReply),
@@ -314,7 +315,7 @@ pub struct Pg {
     /// Empty unless this is a primary that has had unfound objects in this interval.
     search: Search,
 
-    /// Replica: the primary has said so in this interval. Primary: the version of which it has said that.
+    /// The version up to which the replicas have been informed, in this interval, that all writes are complete.
     published: u64,
     /// Head of the log at the last tick.
     head_before: u64,
@@ -514,7 +515,7 @@ impl Pg {
     /// Time brings nothing new: it serves, no member joins, and no mark has to be repeated.
     pub fn is_settled(&self) -> bool {
         let joins = !self.targets.is_empty() || self.local.info.mapping.has_pg_temp();
-        let has_work = joins || self.writes.has_chained() || !self.local.log.marks().is_empty();
+        let has_work = joins || self.writes.has_relayed() || !self.local.log.marks().is_empty();
         !self.is_primary() || self.is_active() && !has_work
     }
 

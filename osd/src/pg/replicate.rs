@@ -1,16 +1,16 @@
-//! One write: it is logged and sent to the replicas, all at once or along a chain. Each replica acknowledges to the
-//! primary, which replies to the client when the write is durable on all of them. The tail may reply too (`tail.rs`).
+//! Replication of one write: the primary logs and stores it, and sends it to the replicas on the route of its [`scheme`].
+//! Each replica acknowledges to the primary, which replies to the client when the write is durable on all of them.
 
 use super::log::{Entry, EntryFields, EntryKind, StoredOutcome};
-use super::{Effect, MetaChange, Pg, PgTxn, Primary, Role, Token, log_key};
+use super::{Effect, MetaChange, Pg, PgTxn, Primary, Role, Token, log_key, scheme};
 use messenger::messages::peer::Change;
 use messenger::messages::peer::{Body, PgHead, RepOp, RepOpHead, rep_op_message};
 use types::{EVersion, HObject, OsdId, ReqId};
 
-/// Changes from the primary that cannot be applied yet.
+/// The most writes that a replica keeps because it cannot apply them yet.
 pub const PARKED_MAX: usize = 4096;
 
-/// A change that came before what it builds on: its session was opened after one that was lost.
+/// A write that has arrived before its predecessor, which happens after a lost session.
 #[derive(Debug, Clone)]
 pub(super) struct Parked {
     entry: Entry,
@@ -20,7 +20,11 @@ pub(super) struct Parked {
     tail_replies: bool,
 }
 
-/// What the op engine made of a client's message.
+/// Identifies a request that waits for [`Effect::Reply`]. It is unique within a shard.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub struct WriteId(pub u64);
+
+/// A change of one object that is ready to be logged.
 #[derive(Debug)]
 pub struct NewWrite {
     pub kind: EntryKind,
@@ -35,18 +39,43 @@ pub struct NewWrite {
     /// Checksum of the data in `changes`, if it is known ([`messenger::message::Data::crc`]).
     pub data_crc: Option<u32>,
     pub outcomes: Vec<StoredOutcome>,
-    /// Comes back in [`Effect::Reply`].
-    pub write_id: u64,
-    /// The client takes a reply from the tail, and the log entry says all that the reply has to.
+    /// The request that waits for the write, if any.
+    pub write_id: Option<WriteId>,
+    /// The client accepts a reply from the tail, and the log entry contains all of that reply.
     pub tail_replies: bool,
+}
+
+impl NewWrite {
+    /// A write of the OSD itself, which belongs to no request. `prior` is the object's version before it.
+    pub fn internal(
+        kind: EntryKind,
+        object: HObject,
+        (prior, version): (EVersion, EVersion),
+        changes: Vec<Change>,
+    ) -> Self {
+        Self {
+            kind,
+            version,
+            prior,
+            user_version: 0,
+            result: 0,
+            reqid: ReqId::default(),
+            object,
+            changes,
+            data_crc: None,
+            outcomes: Vec::new(),
+            write_id: None,
+            tail_replies: false,
+        }
+    }
 }
 
 /// A resent request.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Duplicate {
-    /// Done: answer with this entry.
+    /// Its first attempt is complete, and has this log entry.
     Done(Entry),
-    /// Under way: the id joins those of the first attempt.
+    /// Its first attempt is in flight, and both get their replies together.
     Joined,
 }
 
@@ -61,8 +90,8 @@ impl Pg {
         self.local.complete
     }
 
-    /// Whether `reqid` was executed before. If it is still under way, `write_id` is answered with it.
-    pub fn find_duplicate(&mut self, reqid: &ReqId, write_id: u64) -> Option<Duplicate> {
+    /// Whether `reqid` was executed before. If it is still in flight, `write_id` is acknowledged with it.
+    pub fn find_duplicate(&mut self, reqid: &ReqId, write_id: WriteId) -> Option<Duplicate> {
         let entry = self.local.log.find(reqid)?;
         let version = entry.version.version;
         if version <= self.local.complete {
@@ -89,8 +118,9 @@ impl Pg {
         });
         // The tail hears nothing from recovery targets, for which a reply may have to wait.
         let mapping = &self.local.info.mapping;
-        write.tail_replies &=
-            self.targets.is_empty() && mapping.shortfall() == 0 && mapping.tail().is_some();
+        write.tail_replies &= self.targets.is_empty()
+            && mapping.shortfall() == 0
+            && scheme::of(mapping, write.tail_replies).tail(mapping).is_some();
         if write.tail_replies {
             self.tail_replies.expect(&self.local, &entry);
         }
@@ -137,7 +167,9 @@ impl Pg {
 
     pub(super) fn on_rep_op(&mut self, from: OsdId, op: RepOp, fx: &mut Vec<Effect>) {
         let mapping = &self.local.info.mapping;
-        if mapping.primary != Some(from) && mapping.successor(from) != Some(self.local.me) {
+        if mapping.primary != Some(from)
+            && scheme::next_hops(mapping, from).all(|to| to != self.local.me)
+        {
             return;
         }
         let RepOp { entry, changes, complete, tail_replies } = op;
@@ -159,7 +191,7 @@ impl Pg {
         }
     }
 
-    /// The change after the log's head. False if it is of another history.
+    /// Applies and relays the write after the log's head. Returns false if it belongs to another history.
     fn apply_next(&mut self, change: Parked, fx: &mut Vec<Effect>) -> bool {
         let Parked { entry, object, mut changes, complete, tail_replies } = change;
         if !entry.follows(self.local.log.head()) {
@@ -167,7 +199,7 @@ impl Pg {
         }
         self.local.complete = self.local.complete.max(complete);
         self.published = self.local.complete;
-        if let Some(to) = self.local.info.mapping.successor(self.local.me) {
+        for to in scheme::next_hops(&self.local.info.mapping, self.local.me) {
             let pg = PgHead { pg: self.local.id, epoch: self.local.epoch };
             let head = RepOpHead { pg, complete, tail_replies };
             let message = rep_op_message(head, entry.bytes(), &changes);
@@ -177,7 +209,7 @@ impl Pg {
             self.tail_replies.expect(&self.local, &entry);
         }
         if changes.is_empty() && entry.kind == EntryKind::Delete && self.local.is_kept() {
-            // It may be an old one that the primary does not list any more.
+            // A backfill target may have kept an old copy, which the primary will not list.
             changes.push(Change::Remove);
         } else if changes.is_empty() && entry.kind != EntryKind::Failed {
             self.local.lack(&object, fx);
@@ -186,7 +218,7 @@ impl Pg {
         true
     }
 
-    /// Applies what has become next in order.
+    /// Applies the parked writes that follow the head of the log.
     pub(super) fn run_parked(&mut self, fx: &mut Vec<Effect>) {
         loop {
             let next = self.local.log.head().version + 1;
@@ -225,7 +257,7 @@ impl Pg {
         }
     }
 
-    /// The acknowledgement to send once per batch: to whom, and up to which version.
+    /// Takes the acknowledgement that is due at the end of the turn: its primary, and the last durable version.
     pub fn take_ack(&mut self) -> Option<(OsdId, u64)> {
         if !std::mem::take(&mut self.ack_due) {
             return None;
@@ -233,7 +265,7 @@ impl Pg {
         Some((self.local.info.mapping.primary?, self.local.durable))
     }
 
-    /// Says the last acknowledgement once more; false if there is no primary to say it to.
+    /// Has the last acknowledgement repeated. Returns false if this OSD follows no primary.
     pub fn ack_again(&mut self) -> bool {
         let active = matches!(self.role, Role::Member { active: true, .. });
         self.ack_due |= active;
@@ -258,13 +290,13 @@ impl Pg {
         // Peering asks again on its timer.
     }
 
-    /// The members do not know yet that all writes are durable everywhere, and no other write tells them.
+    /// Whether all writes are complete and the replicas do not know that. They usually learn it with the next write.
     pub fn has_unpublished_writes(&self) -> bool {
         let all = self.writes.len() == 0 && self.published < self.local.log.head().version;
         self.is_active() && self.local.info.mapping.announced && all
     }
 
-    /// Tells them, so that they may answer reads, when no write has come for a tick.
+    /// Informs the replicas when no write has come for a tick, so that they may serve reads.
     pub(super) fn publish_complete(&mut self, fx: &mut Vec<Effect>) {
         let head = self.local.log.head().version;
         if std::mem::replace(&mut self.head_before, head) == head && self.has_unpublished_writes() {
@@ -274,7 +306,7 @@ impl Pg {
         }
     }
 
-    /// Whether this is a replica, and all changes of `object` are known to be durable on every member.
+    /// Whether this is a replica, and all changes of `object` are known to be durable on the whole acting set.
     pub fn is_everywhere(&self, object: &HObject) -> bool {
         let is_published = self.local.info.mapping.announced && self.published > 0;
         is_published

@@ -180,20 +180,8 @@ impl Search {
 fn write_of(fields: EntryFields<'_>, changes: Vec<Change>) -> NewWrite {
     let EntryFields { kind, version, prior, user_version, result, reqid, object, outcomes } =
         fields;
-    NewWrite {
-        kind,
-        version,
-        prior,
-        user_version,
-        result,
-        reqid,
-        object: object.clone(),
-        changes,
-        data_crc: None,
-        outcomes,
-        write_id: 0,
-        tail_replies: false,
-    }
+    let write = NewWrite::internal(kind, object.clone(), (prior, version), changes);
+    NewWrite { user_version, result, reqid, outcomes, ..write }
 }
 
 fn versions(next: EVersion) -> impl Iterator<Item = EVersion> {

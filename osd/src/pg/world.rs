@@ -198,7 +198,7 @@ impl World {
                     let chunk = Chunk { omap: omap.collect(), keep, ..Chunk::default() };
                     self.post(osd, to, Body::Push { object, seq: 0, chunk });
                 }
-                Effect::Reply { write_id }
+                Effect::Reply { write_id: WriteId(write_id) }
                 | Effect::TailReply(TailReply { user_version: write_id, .. }) => {
                     let block = (object_of(write_id), offset_of(write_id));
                     let has_it = |disk: &&Disk| {
@@ -442,7 +442,7 @@ impl World {
             changes: vec![Change::Write { offset: offset_of(write_id), data }],
             data_crc: None,
             outcomes: Vec::new(),
-            write_id,
+            write_id: Some(WriteId(write_id)),
             tail_replies: write_id.is_multiple_of(2),
         };
         pg.submit(write, &mut fx);

@@ -465,7 +465,7 @@ impl Receiver {
         let meta = slot.pg.local.give_up_old();
         let had_spares = meta.iter().any(|change| matches!(change, MetaChange::RemoveObject(_)));
         if !meta.is_empty() {
-            cx.try_perform(id, PgEffect::meta(meta, Token::Nothing), 0);
+            cx.try_perform(id, PgEffect::meta(meta, Token::Nothing), None);
         }
         // The spares may make enough room.
         let Some(slot) = cx.pgs.get_mut(&id).filter(|_| !had_spares) else { return };

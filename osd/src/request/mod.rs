@@ -19,6 +19,7 @@ use crate::context::{Action, Context, Out, PgSlot, Pgs, Status};
 use crate::map::View;
 use crate::observe::Stage;
 use crate::ops::{self, Disposition, Execution, Need, errno};
+use crate::pg::replicate::WriteId;
 use crate::pg::{Input as PgInput, Verdict, verdict_writes};
 use crate::snaps;
 use admission::Admission;
@@ -275,19 +276,19 @@ impl Requests {
         self.writes.commit(cx, &mut self.backends, op, execution);
     }
 
-    /// A PG's transaction is durable on this OSD. `write_id` is 0 for a write of another primary.
+    /// A PG's transaction is durable on this OSD. `write_id` is `None` for a write of another primary.
     pub fn on_durable(
         &mut self,
         cx: &mut Context<'_>,
         token: u64,
-        write_id: u64,
+        write_id: Option<WriteId>,
         since: types::Instant,
     ) {
         self.writes.on_durable(cx.recorder, token, write_id, since);
     }
 
     /// A write is durable on the whole acting set: replies to it, and runs the reads that waited for it.
-    pub fn on_replicated(&mut self, cx: &mut Context<'_>, write_id: u64) {
+    pub fn on_replicated(&mut self, cx: &mut Context<'_>, write_id: WriteId) {
         if let Some((pg, hash)) = self.writes.acknowledge(cx, &mut self.watchers, write_id) {
             self.run_next(cx, pg, hash);
         }

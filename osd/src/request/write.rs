@@ -9,23 +9,16 @@ use crate::ops::snaps::CloneChange;
 use crate::ops::watch::{WatchEvent, connected_again};
 use crate::ops::{Disposition, Execution, Piece, errno};
 use crate::pg::log::{Entry, EntryKind};
-use crate::pg::replicate::{Duplicate, NewWrite};
+use crate::pg::replicate::{Duplicate, NewWrite, WriteId};
 use bytes::Bytes;
 use messenger::message::Data;
 use messenger::messages::osd_op::{Outcome, flag};
-use types::{EVersion, FixedMap, HObject, Instant, PgId, ReqId};
+use types::{EVersion, FixedMap, HObject, Instant, PgId};
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Writes {
-    in_flight: FixedMap<u64, Waiting>,
-    /// Starts at 1, because 0 stands for a write that no client of this OSD waits for.
-    next_write_id: u64,
-}
-
-impl Default for Writes {
-    fn default() -> Self {
-        Self { in_flight: FixedMap::default(), next_write_id: 1 }
-    }
+    in_flight: FixedMap<WriteId, Waiting>,
+    last_id: u64,
 }
 
 /// A write whose clients wait until it is durable everywhere.
@@ -106,7 +99,7 @@ impl Writes {
         op: Box<ClientOp>,
     ) -> Option<Box<ClientOp>> {
         let Some(slot) = cx.pgs.get_mut(&op.pg) else { return Some(op) };
-        let write_id = self.next_write_id;
+        let write_id = WriteId(self.last_id + 1);
         match slot.pg.find_duplicate(&op.request.reqid, write_id) {
             Some(Duplicate::Done(entry)) => {
                 let (result, versions, outcomes) = logged_answer(&entry);
@@ -118,7 +111,7 @@ impl Writes {
                 cx.reply_with(op, status, told(outcomes));
             }
             Some(Duplicate::Joined) => {
-                self.next_write_id += 1;
+                self.last_id += 1;
                 slot.queues.write_started(op.hash);
                 let (pg, hash) = (op.pg, op.hash);
                 self.in_flight.insert(write_id, Waiting { pg, hash, op, answer: Answer::Logged });
@@ -169,8 +162,8 @@ impl Writes {
         };
         let outcomes: Vec<(i32, Bytes)> =
             execution.ops.into_iter().map(|o| (o.rval, bytes_of(o.output))).collect();
-        let write_id = self.next_write_id;
-        self.next_write_id += 1;
+        let write_id = WriteId(self.last_id + 1);
+        self.last_id += 1;
         slot.counters.writes += 1;
         slot.counters.write_bytes += writes_bytes;
         slot.queues.write_started(op.hash);
@@ -198,7 +191,7 @@ impl Writes {
             } else {
                 Vec::new()
             },
-            write_id,
+            write_id: Some(write_id),
             tail_replies,
         };
 
@@ -228,13 +221,12 @@ impl Writes {
         &mut self,
         recorder: &mut Recorder,
         token: u64,
-        write_id: u64,
+        write_id: Option<WriteId>,
         since: Instant,
     ) {
         let submitted = recorder.on_durable(token);
-        if write_id == 0 {
-            recorder.on_subop_durable(since);
-        } else if let Some(waiting) = self.in_flight.get_mut(&write_id) {
+        let Some(write_id) = write_id else { return recorder.on_subop_durable(since) };
+        if let Some(waiting) = self.in_flight.get_mut(&write_id) {
             let track = &mut waiting.op.track;
             if let Some(at) = submitted.filter(|_| recorder.tracking.enabled) {
                 // What it read before it wrote is not of interest any more.
@@ -250,7 +242,7 @@ impl Writes {
         &mut self,
         cx: &mut Context<'_>,
         watchers: &mut Watchers,
-        write_id: u64,
+        write_id: WriteId,
     ) -> Option<(PgId, u32)> {
         let Waiting { pg, hash, mut op, answer } = self.in_flight.remove(&write_id)?;
         cx.recorder.mark(&mut op.track, Stage::Replicated);
@@ -283,7 +275,7 @@ impl Writes {
     }
 
     pub fn end_interval(&mut self, pg: PgId, origins: &mut Vec<Origin>) {
-        let ids: Vec<u64> =
+        let ids: Vec<WriteId> =
             self.in_flight.iter().filter(|(_, write)| write.pg == pg).map(|(id, _)| *id).collect();
         origins.extend(
             ids.iter().filter_map(|id| self.in_flight.remove(id)).map(|write| write.op.origin),
@@ -307,19 +299,7 @@ fn commit_clone(
     let version = slot.pg.next_version();
     let object = HObject { snap: change.snap, ..head.clone() };
     slot.usage.note(&object, change.usage);
-    let write = NewWrite {
-        kind: change.kind,
-        version,
-        prior: change.prior,
-        user_version: 0,
-        result: 0,
-        reqid: ReqId::default(),
-        object,
-        changes: change.changes(version),
-        data_crc: None,
-        outcomes: Vec::new(),
-        write_id: 0,
-        tail_replies: false,
-    };
+    let write =
+        NewWrite::internal(change.kind, object, (change.prior, version), change.changes(version));
     backends.submit(cx, pg, write);
 }

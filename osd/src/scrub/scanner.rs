@@ -9,6 +9,7 @@
 
 use crate::context::{Action, Context, ReadTarget, ScanRequest, Work, pg_range};
 use crate::ops::info::INFO_XATTR;
+use crate::pg::scheme;
 use bytes::Bytes;
 use messenger::messages::peer::{Body, Look, Seen, SeenObject};
 use seastore::{Miss, Piece, ReadData, ReadError};
@@ -64,11 +65,11 @@ pub struct Scanner {
 }
 
 impl Scanner {
-    /// Takes the primary's request, and passes it on if the PG is replicated along a chain.
+    /// Takes the primary's request, and relays it on the route of writes.
     pub fn on_request(&mut self, cx: &mut Context<'_>, id: PgId, number: u32, look: Look) {
         let Some(pg) = cx.pgs.get(&id).map(|slot| &slot.pg) else { return };
         let (since, Some(from)) = (pg.since(), pg.mapping().primary) else { return };
-        if let Some(next) = pg.mapping().successor(cx.me) {
+        for next in scheme::next_hops(pg.mapping(), cx.me).collect::<Vec<_>>() {
             cx.send(id, next, Body::Look { number, look: look.clone() });
         }
         self.scan(cx, ScanRequest::new(id, since, from, number, look));

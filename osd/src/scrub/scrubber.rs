@@ -8,8 +8,8 @@ use super::{Findings, LargeOmaps, compare, records};
 use crate::context::{
     Action, ChunkScrub, Context, OBJECT_BYTES, Out, PgSlot, Pgs, ScanRequest, Step, Work, pg_range,
 };
-use crate::pg::PgState;
 use crate::pg::scrub_record::Kind;
+use crate::pg::{PgState, scheme};
 use crate::scheduler::Class;
 use bytes::Bytes;
 use maps::pool::pool_flags;
@@ -274,9 +274,8 @@ impl Scrubber {
         };
         self.last_number = self.last_number.wrapping_add(1);
         let number = self.last_number;
-        let others: Vec<OsdId> = slot.pg.others().collect();
-        // The request has to follow the writes before it, so in a chain the replicas pass it on too.
-        let first = slot.pg.mapping().successor(cx.me);
+        // The request has to follow the writes before it, so it takes their route.
+        let next_hops: Vec<OsdId> = scheme::next_hops(slot.pg.mapping(), cx.me).collect();
         let Some(scrub) = &mut self.scrub else { return };
         for (object, keys) in large.iter().filter(|(object, _)| scrub.large_omaps.add(object)) {
             let text = format!("pg {id}: Large omap object found: {object} has {keys} keys");
@@ -288,7 +287,7 @@ impl Scrubber {
         scrub.next = Some(next);
         scrub.answers.clear();
         scrub.go_on_at = cx.now.mono + PATIENCE;
-        for osd in first.map_or(others, |first| vec![first]) {
+        for osd in next_hops {
             cx.send(id, osd, Body::Look { number, look: look.clone() });
         }
         let from = cx.me;

@@ -152,7 +152,7 @@ impl Parts {
                 reshape::remove(cx, pg)
             }
             effect => {
-                let left = cx.try_perform(pg, effect, 0);
+                let left = cx.try_perform(pg, effect, None);
                 assert!(left.is_none(), "no part performs {left:?}");
             }
         }

@@ -25,7 +25,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::rc::Rc;
 use std::time::Duration;
-use types::{EVersion, HObject, ReqId, SnapId};
+use types::{EVersion, HObject, SnapId};
 
 /// How long a fold waits for its object before it begins. It keeps its reservation meanwhile.
 const BEGIN_PATIENCE: Duration = Duration::from_millis(200);
@@ -234,21 +234,9 @@ impl Folded {
         let (prior, user_version) = (info.version, info.user_version);
         let value = ObjectInfo { version, prior_version: prior, ..info }.to_xattr();
         changes.push(Change::SetXattr { name: Bytes::from_static(INFO_XATTR), value });
-        let write = NewWrite {
-            kind: EntryKind::Modify,
-            version,
-            prior,
-            user_version,
-            result: 0,
-            reqid: ReqId::default(),
-            object: object.clone(),
-            changes,
-            data_crc: None,
-            outcomes: Vec::new(),
-            write_id: 0,
-            tail_replies: false,
-        };
-        replicated::submit(cx, primary.pg, write);
+        let write =
+            NewWrite::internal(EntryKind::Modify, object.clone(), (prior, version), changes);
+        replicated::submit(cx, primary.pg, NewWrite { user_version, ..write });
         if object.snap == SnapId::HEAD {
             primary.count(cx, object, UsageChange { before, after });
         }

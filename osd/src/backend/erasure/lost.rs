@@ -18,7 +18,7 @@ use bytes::Bytes;
 use messenger::messages::peer::chunks::StripeId;
 use seastore::Miss;
 use std::rc::Rc;
-use types::{Decode, Encode, HObject, OsdId, ReqId};
+use types::{Decode, Encode, HObject, OsdId};
 
 /// The OSDs that are down and have not been declared lost. Nothing records where chunks used to be,
 /// so any of them may have the missing ones.
@@ -83,20 +83,7 @@ fn remove(cx: &mut Context<'_>, primary: &Primary, object: &HObject) -> Result<(
         changes.extend([Change::Touch].into_iter().chain(xattrs));
         (kind, after.objects) = (EntryKind::Modify, 1);
     }
-    let write = NewWrite {
-        kind,
-        version,
-        prior,
-        user_version: 0,
-        result: 0,
-        reqid: ReqId::default(),
-        object: object.clone(),
-        changes,
-        data_crc: None,
-        outcomes: Vec::new(),
-        write_id: 0,
-        tail_replies: false,
-    };
+    let write = NewWrite::internal(kind, object.clone(), (prior, version), changes);
     super::fold::on_write(primary, &write);
     replicated::submit(cx, primary.pg, write);
     primary.count(cx, object, UsageChange { before, after });
