@@ -5,6 +5,7 @@
 //! the method has returned, so no part is ever re-entered.
 
 mod action;
+mod continuation;
 mod hints;
 mod images;
 mod lost_pages;
@@ -12,7 +13,6 @@ mod range;
 mod slot;
 mod store;
 mod usage;
-mod waits;
 
 use crate::client_op::{ClientOp, INTERNAL, ReplyVersions, tail_reply};
 use crate::map::View;
@@ -24,6 +24,9 @@ use crate::pg::scrub_record::Policy;
 use crate::pg::{self, Effect as PgEffect, Input as PgInput, MapView, Pg, PgState, PgTxn};
 use crate::scheduler::Class;
 pub use action::{Action, ChunkScrub, Out, Step, drop_all};
+pub use continuation::{
+    ChunkId, Loading, OnDurable, Page, ReadTarget, ScanRequest, Sweeping, Task, TransferKey, Work,
+};
 pub use hints::Hints;
 pub use images::Images;
 pub use lost_pages::{LostPages, RebuildStage, acting_without};
@@ -37,9 +40,6 @@ use std::rc::Rc;
 pub use store::{LocalStore, add_meta_ops};
 use types::time::Now;
 use types::{Instant, OsdId, PgId};
-pub use waits::{
-    ChunkId, Loading, OnDurable, Page, ReadTarget, ScanRequest, Sweeping, Task, TransferKey, Work,
-};
 
 /// The PGs of one shard.
 pub type Pgs = BTreeMap<PgId, PgSlot>;
