@@ -1,4 +1,5 @@
-//! A client's request on its way through the OSD, and its reply.
+//! A client's request as the OSD keeps it from its arrival to its reply. The OSD's own repairs and trims are requests too,
+//! so that they wait in the same queues.
 
 use crate::observe::{Kept, Kind, Stage, Track};
 use crate::ops::kinds::{op_frees, op_is_small, op_is_unwatch, op_writes};
@@ -6,7 +7,7 @@ use crate::ops::layout::Layout;
 use crate::ops::{Caller, Change, DataRange, OpRequest, StoreReader, copy::Copied};
 use crate::pg::TailReply;
 use bytes::Bytes;
-use messenger::messages::op::OpCode;
+use messenger::messages::op::{OpCode, op_flag};
 use messenger::messages::osd_op::flag;
 use messenger::messages::{OsdOp, OsdOpReply, Outcome};
 use std::collections::BTreeMap;
@@ -38,7 +39,7 @@ const FLAGS: &[(u32, &str)] = &[
     (flag::TAIL_REPLIES, "tail_replies"),
 ];
 
-/// In place of a connection: the request is this OSD's own.
+/// The connection of a request that this OSD has made itself.
 pub const INTERNAL: ConnId = ConnId(u64::MAX);
 
 /// Whether a client holds a request with these flags back while its pool is full, and sends it again afterwards.
@@ -68,13 +69,13 @@ pub struct ClientOp {
     pub nspace: String,
     pub retry_attempt: i32,
     pub request: OpRequest,
-    /// Data that the first attempts asked for.
+    /// The data that earlier executions of the request needed.
     pub fetched: BTreeMap<DataRange, Bytes>,
     pub copied: BTreeMap<usize, Copied>,
     /// Checksum of the message's data ([`messenger::message::Data::crc`]), verified, where all of it is one op's input.
     pub input_crc: Option<u32>,
     pub damage: Damage,
-    /// Removed snapshots of the object are to be forgotten; these are clones that were found.
+    /// The request trims its object, of which these clones were found.
     pub trims: Option<Vec<u64>>,
     /// In an erasure-coded pool, the object's layout as of the request's last execution.
     pub layout: Option<Box<Layout>>,
@@ -83,15 +84,15 @@ pub struct ClientOp {
     pub track: Track,
 }
 
-/// What an operation knows of its object.
+/// What a request has learned about damage to its object.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Damage {
     #[default]
     None,
-    /// Some of it could not be read. Of a read that only had to be answered, the user version that it saw: later
-    /// writes may have run since.
+    /// Some of it could not be read. A read that was already executed keeps the user version that it saw, because
+    /// later writes may have run since.
     Found(Option<u64>),
-    /// Another member has sent it since.
+    /// Another replica has sent it since.
     Repaired(Option<u64>),
     /// A scrub has found copies of it that are wrong, perhaps this one.
     Wrong,
@@ -126,7 +127,7 @@ pub struct ReplyVersions {
 impl ClientOp {
     pub fn new(origin: Origin, client: EntityName, arrival: Arrival, mut op: OsdOp) -> Self {
         let kind = match (op.may_read(), op.may_write()) {
-            // What a class does is its own affair.
+            // A method of a class may do either.
             _ if op.has_call() => Kind::ReadWrite,
             (true, true) => Kind::ReadWrite,
             (false, true) => Kind::Write,
@@ -172,17 +173,17 @@ impl ClientOp {
         }
     }
 
-    /// This OSD's own, to have the object for itself while wrong copies are replaced. Nothing answers it.
+    /// An internal request that holds an object while its wrong copies are replaced.
     pub fn to_repair(pg: PgId, object: HObject, now: Instant) -> Self {
         Self { damage: Damage::Wrong, ..Self::own(pg, object, now) }
     }
 
-    /// This OSD's own, to forget removed snapshots of an object.
+    /// An internal request that trims the removed snapshots of an object.
     pub fn to_trim(pg: PgId, object: HObject, seen: Vec<u64>, now: Instant) -> Self {
         Self { trims: Some(seen), ..Self::own(pg, object, now) }
     }
 
-    /// This OSD's own, of no client and without operations yet. No answer is sent.
+    /// An internal request without operations. No reply is sent for it.
     pub fn own(pg: PgId, object: HObject, now: Instant) -> Self {
         Self {
             origin: Origin { core: CoreId(0), conn: INTERNAL, charge: 0, promise: 0, tid: 0 },
@@ -226,7 +227,7 @@ impl ClientOp {
         }
     }
 
-    /// As dumps show it. `waits_for` says more than its last stage.
+    /// The request as dumps show it. `waits_for` is more specific than its last stage.
     pub fn kept(&self, waits_for: Option<&'static str>) -> Kept {
         Kept {
             text: self.describe(),
@@ -239,7 +240,7 @@ impl ClientOp {
         }
     }
 
-    /// Who asks what of which object, in the form that Ceph's dumps have.
+    /// Describes the request in the form that Ceph's dumps have.
     fn describe(&self) -> String {
         let OpRequest { object, snap, snap_context, ops, flags, reqid, .. } = &self.request;
         let mut text = format!(
@@ -300,6 +301,10 @@ impl ClientOp {
             .iter()
             .all(|o| o.code == OpCode::DELETE || op_is_unwatch(o) || !op_writes(o))
     }
+    /// The client will read the same data again soon.
+    pub fn will_need(&self) -> bool {
+        self.request.ops.iter().any(|op| op.flags & op_flag::FADVISE_WILLNEED != 0)
+    }
     /// Listings act on the PG. Clients do not always set the message's PGOP flag.
     pub fn is_pg_op(&self) -> bool {
         self.request.ops.first().is_some_and(|op| op.code.is_pg_op())
@@ -318,7 +323,7 @@ impl ClientOp {
             _ => None,
         });
         let (data, more) = (written.next()?, written.next());
-        // The op still holds its input, so that this memory is no other's.
+        // The op still holds its input, so no other buffer has this address.
         let whole = self.request.ops.iter().find(|op| !op.input.is_empty())?;
         let same = whole.input.as_ptr_range() == data.as_ptr_range();
         (same && more.is_none()).then_some(crc)
@@ -336,7 +341,7 @@ impl ClientOp {
     ) -> OsdOpReply {
         let mut ops = std::mem::take(&mut self.request.ops);
         ops.iter_mut().for_each(|op| op.input = Bytes::new());
-        // The log's are of the first attempt, and a client may come again with fewer ops.
+        // Logged outcomes are those of the first attempt, and a client may resend with fewer operations.
         outcomes.truncate(ops.len());
         let acks = flag::ACK | flag::ONNVRAM | flag::ONDISK | flag::TAIL_REPLIES;
         let done = flag::ONDISK | if executed { flag::ACK } else { 0 };

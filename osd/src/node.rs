@@ -325,8 +325,8 @@ impl OsdNode {
         self.core.host = metadata;
     }
     /// For the simulator, whose objects are small.
-    pub fn set_erasure_tuning(&mut self, tuning: crate::backend::erasure::Tuning) {
-        self.shards.iter_mut().for_each(|shard| shard.set_erasure_tuning(tuning));
+    pub fn set_erasure_tuning(&mut self, tuning: crate::backend::Tuning) {
+        self.shards.iter_mut().for_each(|shard| shard.tune_backends(tuning));
     }
     /// For the simulator: boots with the features of the previous release, so that the cluster behaves as a mixed one.
     pub fn use_previous_features(&mut self) {
@@ -396,7 +396,7 @@ impl OsdNode {
                 Out::Background { class, bytes, step } => {
                     self.scheduler.push(now.mono, class, bytes, (slot, step))
                 }
-                Out::Answered { received } => self.scheduler.on_answered(now, received),
+                Out::Replied { received } => self.scheduler.on_answered(now, received),
                 Out::StateChanged => self.stats.request_soon(),
                 Out::Alive(epoch) => {
                     self.map_requests.up_thru = self.map_requests.up_thru.max(Some(epoch))
@@ -631,7 +631,7 @@ impl OsdNode {
         }
         self.peers_tick(now, fx);
         self.each_shard(now, fx, |shard, now, view, out| shard.on_tick(now, view, out));
-        let active = |s: &Shard| s.shared.pgs.values().all(|p| p.pg.is_settled());
+        let active = |s: &Shard| s.shared.pgs.values().all(|p| p.is_settled());
         let quiet =
             self.core.booted() && self.shards.iter().all(active) && !self.peers.any_waiting();
         self.core.tick_at = now.mono + if quiet { TICK_IDLE } else { TICK_BUSY };

@@ -1,4 +1,4 @@
-//! Back ends: how a pool stores the data of its objects. The request path calls [`Backends`] and knows no more.
+//! Back ends: how a pool stores the data of its objects. Each PG has one, which the OSD uses through [`Backend`].
 //!
 //! All back ends share the PG's log, peering and leases. They differ in where the data of a read comes from, and in what
 //! has to happen before a write may be logged.
@@ -6,70 +6,136 @@
 pub mod erasure;
 mod replicated;
 
-use crate::client_op::ClientOp;
-use crate::context::Context;
-use crate::ops::layout::Layout;
-use crate::ops::{DataRange, Execution};
+use crate::client_op::{ClientOp, Origin};
+use crate::context::{BackendScrub, Context, PgContext, ReadId};
+use crate::map::View;
+use crate::observe::PgReport;
+use crate::ops::usage::Usage;
+use crate::ops::{DataRange, Execution, OpOutcome};
 use crate::pg::replicate::NewWrite;
+use crate::pg::{Pg, Verdict};
 use erasure::Erasure;
-use seastore::{ReadData, ReadError};
-use types::{HObject, PgId};
+pub use erasure::Tuning;
+use messenger::messages::internal::PgStat;
+use messenger::messages::peer::chunks::ChunkMessage;
+use replicated::Replicated;
+use seastore::{Miss, ReadData, ReadError};
+use types::{Instant, OsdId, PgId};
 
-/// One range of object data that a request needs.
-#[derive(Debug, Clone, Copy)]
-pub struct ReadPart<'a> {
-    /// The request's read job, and the index of this range in it.
-    pub job: u64,
-    pub part: usize,
-    pub pg: PgId,
-    pub object: &'a HObject,
-    /// The object's, if its pool is erasure-coded.
-    pub layout: Option<&'a Layout>,
-    pub range: DataRange,
-    /// The client will read the range again soon.
-    pub keep: bool,
+pub(crate) type ReadResult = Result<ReadData, ReadError>;
+
+/// The methods that take a request return it if it can continue now. Otherwise the back end has kept it or replied to it.
+pub(crate) trait Backend {
+    /// Loads what a request needs in order to be executed.
+    fn load(&self, _: &mut PgContext<'_>, op: Box<ClientOp>) -> Option<Box<ClientOp>> {
+        Some(op)
+    }
+
+    /// Returns whether this replica has all the data of a reply, and cuts its ranges into those that it can read.
+    fn plan_replica_read(
+        &self,
+        _: &PgContext<'_>,
+        _: &ClientOp,
+        _: &mut [OpOutcome],
+    ) -> Result<bool, Miss> {
+        Ok(true)
+    }
+
+    /// Reads a range of the request's object. Returns `None` if the data comes later, under `id`.
+    fn read(
+        &mut self,
+        cx: &mut PgContext<'_>,
+        op: &ClientOp,
+        id: ReadId,
+        range: DataRange,
+    ) -> Option<ReadResult>;
+
+    /// Adapts an executed write before it gets its version. A back end that has to store data first keeps the write,
+    /// holds its object, and passes it on to `Next::Commit` later.
+    fn prepare(
+        &mut self,
+        _: &mut PgContext<'_>,
+        op: Box<ClientOp>,
+        execution: Execution,
+    ) -> Option<(Box<ClientOp>, Execution)> {
+        Some((op, execution))
+    }
+
+    /// Logs, stores and replicates a write. `Progress::Replicated` follows when it is durable on the whole acting set.
+    fn submit(&mut self, cx: &mut PgContext<'_>, write: NewWrite);
+
+    /// Takes the last step of a scrub. `ScrubAction::BackendScrubbed` follows, unless the interval ends.
+    fn scrub(&mut self, cx: &mut PgContext<'_>, order: BackendScrub);
+
+    fn on_active(&mut self, _: &mut PgContext<'_>) {}
+
+    /// The operator gives up the PG's unfound objects.
+    fn on_verdict(&mut self, _: &mut PgContext<'_>, _: Verdict) {}
+
+    /// Ends all work of the PG's interval, and adds the origins of the requests that it kept.
+    fn end_interval(&mut self, _: PgId, _: &mut Vec<Origin>) {}
+
+    /// Completes statistics that describe only the replicas of the PG's log.
+    fn complete_stat(&self, pg: &Pg, view: &View, usage: Usage, stat: &mut PgStat);
+
+    /// Completes the reply to `ceph pg query` in the same way.
+    fn complete_report(&self, _: PgId, _: &View, _: &mut PgReport) {}
+}
+
+/// An event that needs no loaded PG, because an OSD stores chunks also for PGs whose log it does not have.
+#[derive(Debug)]
+pub(crate) enum Event {
+    Message(PgId, OsdId, ChunkMessage),
+    /// The transaction with this token is durable, or the scheduler allows the step.
+    Done(u64),
+    /// The store has dropped the transaction with this token.
+    Refused(u64),
+    Read(u64, ReadResult),
+    /// Work is ready to run, or [`Backends::wake_at`] has passed.
+    Wake,
+    Tick,
+    PeerReset(OsdId),
+    /// The shard's PGs have seen a new map.
+    Map,
+    /// The store has dropped lost pages, and with them perhaps data of the back end.
+    PagesDropped,
 }
 
 /// The back ends of one shard.
 #[derive(Debug, Default)]
-pub struct Backends {
-    pub erasure: Erasure,
+pub(crate) struct Backends {
+    replicated: Replicated,
+    erasure: Erasure,
 }
 
 impl Backends {
-    /// Reads a range. Returns `None` if the data comes later, from the store or by `Action::ReadDone`.
-    pub fn read(
-        &mut self,
-        cx: &mut Context<'_>,
-        read: ReadPart<'_>,
-    ) -> Option<Result<ReadData, ReadError>> {
-        let range = read.range.offset..read.range.offset + read.range.len;
-        match read.layout.filter(|layout| layout.is_any_live(&range)) {
-            Some(layout) if cx.pgs.get(&read.pg).is_some_and(|slot| slot.pg.is_replica()) => {
-                erasure::replica_read::read(cx, read, layout)
-            }
-            Some(layout) => self.erasure.read(cx, read, layout).map(Ok),
-            None => replicated::read(cx, read),
-        }
+    pub fn of(&self, pg: &Pg) -> &dyn Backend {
+        if pg.mapping().is_erasure_coded() { &self.erasure } else { &self.replicated }
     }
 
-    /// Sees an executed write before it gets its version. Returns it if it can be logged now. A back end that has to
-    /// store data first keeps it, holds its object, and defers `Action::Commit` later.
-    pub fn prepare(
-        &mut self,
-        cx: &mut Context<'_>,
-        op: Box<ClientOp>,
-        execution: Execution,
-    ) -> Option<(Box<ClientOp>, Execution)> {
-        match self.erasure.is_erasure_coded(cx, op.pg) {
-            true => self.erasure.prepare(cx, op, execution),
-            false => Some((op, execution)),
-        }
+    pub fn of_mut(&mut self, pg: &Pg) -> &mut dyn Backend {
+        if pg.mapping().is_erasure_coded() { &mut self.erasure } else { &mut self.replicated }
     }
 
-    /// Logs, stores and replicates a write. `Action::Replicated` follows when it is durable on the whole acting set.
-    pub fn submit(&mut self, cx: &mut Context<'_>, pg: PgId, write: NewWrite) {
-        self.erasure.on_submit(cx, pg, &write);
-        replicated::submit(cx, pg, write)
+    pub fn handle(&mut self, cx: &mut Context<'_>, event: Event) {
+        self.erasure.handle(cx, event);
+    }
+
+    pub fn wake_at(&self) -> Instant {
+        self.erasure.wake_at()
+    }
+
+    pub fn tune(&mut self, tuning: Tuning) {
+        self.erasure.tuning = tuning;
+    }
+
+    /// The requests that wait in a back end, each with the reason.
+    pub fn waiting(&self) -> impl Iterator<Item = (&ClientOp, &'static str)> {
+        self.erasure.parked().map(|op| (op, "waiting for encoding"))
+    }
+
+    /// About how many bytes are replicated and wait to be encoded.
+    pub fn unencoded_bytes(&self) -> u64 {
+        self.erasure.unfolded_bytes()
     }
 }

@@ -1,27 +1,50 @@
 //! The back end of replicated pools: every OSD of the acting set has the whole object.
 
-use super::ReadPart;
-use crate::context::{Action, Context, ReadTarget};
-use crate::ops::Change;
+use super::{Backend, ReadResult};
+use crate::client_op::ClientOp;
+use crate::context::{BackendScrub, PgContext, ReadId, ReadTarget, RecoveryAction, ScrubAction};
+use crate::map::View;
+use crate::ops::usage::Usage;
+use crate::ops::{Change, DataRange};
+use crate::pg::Pg;
 use crate::pg::replicate::NewWrite;
-use seastore::{ReadData, ReadError};
+use messenger::messages::internal::PgStat;
 use std::ops::Range;
-use types::PgId;
 
-/// Reads from the local store.
-pub fn read(cx: &mut Context<'_>, read: ReadPart<'_>) -> Option<Result<ReadData, ReadError>> {
-    let ReadPart { job, part, object, range, keep, .. } = read;
-    let target = ReadTarget::Job { job, part };
-    cx.store.read_for_client(object, (range.offset, range.len), keep, target, cx.out)
-}
+#[derive(Debug, Default)]
+pub struct Replicated;
 
-/// Submits a write to the PG. A push of the same object that is in flight must not overwrite it, and is informed.
-pub fn submit(cx: &mut Context<'_>, pg: PgId, write: NewWrite) {
-    if cx.pgs.get(&pg).is_some_and(|slot| slot.pg.targets.osds().next().is_some()) {
-        let ranges = write.changes.iter().filter_map(written_range).collect();
-        cx.defer(Action::Written { pg, object: Box::new(write.object.clone()), ranges });
+impl Backend for Replicated {
+    fn read(
+        &mut self,
+        cx: &mut PgContext<'_>,
+        op: &ClientOp,
+        id: ReadId,
+        range: DataRange,
+    ) -> Option<ReadResult> {
+        let (range, target) = ((range.offset, range.len), ReadTarget::Request(op.pg, id));
+        cx.store.read_for_client(&op.request.object, range, op.will_need(), target, cx.out)
     }
-    cx.submit_write(pg, write);
+
+    /// A push of the same object that is in flight must not overwrite the write, and is informed.
+    fn submit(&mut self, cx: &mut PgContext<'_>, write: NewWrite) {
+        if cx.pg.targets.osds().next().is_some() {
+            let ranges = write.changes.iter().filter_map(written_range).collect();
+            cx.defer_recovery(RecoveryAction::Written(Box::new(write.object.clone()), ranges));
+        }
+        cx.submit(write);
+    }
+
+    /// The comparison of the replicas has covered all data.
+    fn scrub(&mut self, cx: &mut PgContext<'_>, BackendScrub { number, .. }: BackendScrub) {
+        cx.defer_scrub(ScrubAction::BackendScrubbed { number, errors: Some(0), repaired: 0 });
+    }
+
+    fn complete_stat(&self, pg: &Pg, _: &View, usage: Usage, stat: &mut PgStat) {
+        stat.stored_bytes = usage.allocated_bytes + usage.omap_bytes;
+        stat.sum.num_objects_misplaced +=
+            pg.mapping().held_back().len() as i64 * usage.objects as i64;
+    }
 }
 
 /// The bytes of the object's data that a change may alter.

@@ -1,6 +1,6 @@
-//! The effects of a shard's parts: [`Out`] for the core, [`Action`] for one another.
+//! The effects of a shard's parts: [`Out`] for the core, and [`Action`] for one another.
 
-use super::{ScanRequest, TransferKey};
+use super::{ReadId, ScanRequest, TransferKey};
 use crate::client_op::{ClientOp, Origin};
 use crate::ops::copy::CopySource;
 use crate::ops::{Execution, Op};
@@ -16,11 +16,14 @@ use std::ops::Range;
 use types::node::{ConnId, CoreId};
 use types::{Epoch, HObject, Instant, OsdId, PgId, ReqId};
 
+/// The number of a `Body::Mend` that is a replica's report of damage. The primary's orders have all other numbers.
+pub const DAMAGE_REPORT: u32 = 0;
+
 /// What a shard asks of its core.
 #[derive(Debug)]
 pub enum Out {
     Store(StoreEffect),
-    /// An answer to a client; releases what the request held.
+    /// A reply to a client. It releases the request's share of its connection's budget.
     Reply {
         origin: Origin,
         reply: OsdOpReply,
@@ -30,11 +33,11 @@ pub enum Out {
         reqid: ReqId,
         reply: OsdOpReply,
     },
-    /// The request is dropped: the client sends it again to whom its map names.
+    /// The request is dropped, and its client resends it to the primary in its next map.
     Dropped {
         origin: Origin,
     },
-    /// Close the client's connection, so that it sends again what it waits for.
+    /// Closes a client's connection, so that the client resends its requests.
     Reset {
         core: CoreId,
         conn: ConnId,
@@ -44,27 +47,27 @@ pub enum Out {
         pg: PgId,
         message: Message,
     },
-    /// Send `ops` to the primary of `source`; the answer comes by `Shard::on_fetched`.
+    /// Sends `ops` to the primary of `source`. The reply goes to `Shard::on_fetched`.
     Fetch {
         request: u64,
         source: CopySource,
         ops: Vec<Op>,
     },
-    /// A step for the scheduler; it comes back by `Shard::on_step`.
+    /// A step for the scheduler, which returns it to `Shard::on_step`.
     Background {
         class: Class,
         bytes: u64,
         step: Step,
     },
-    /// For the scheduler: a client's operation is answered.
-    Answered {
+    /// A client's request has got its reply. The scheduler measures its latency.
+    Replied {
         received: Instant,
     },
     /// A PG changed its state.
     StateChanged,
-    /// The monitor is to note that this OSD is alive in this epoch.
+    /// Asks the monitor to raise this OSD's `up_thru`.
     Alive(Epoch),
-    /// The PG is to be served by these OSDs; by those whom the map names if there are none.
+    /// Asks the monitor to set the PG's `pg_temp`, or to remove it if `acting` is empty.
     PgTemp {
         pg: PgId,
         acting: Vec<OsdId>,
@@ -72,7 +75,7 @@ pub enum Out {
     Mounted(MountReport),
     Failed(StoreError),
     Alarm(String),
-    /// To a client that watches an object or has notified others of it.
+    /// A message to a client that watches an object or has sent a notification.
     Watch(WatchMessage),
 }
 
@@ -85,139 +88,135 @@ pub enum Step {
     Scrub(PgId, u32),
     Wipe(PgId),
     Trim,
-    /// Resumes the task of the erasure back end that waits for this token, and any that are ready.
+    /// Resumes the work of a back end that waits for this token.
     Erasure(u64),
 }
 
-/// The last step of the scrub of an erasure-coded PG.
+/// The last step of a scrub, in which the PG's back end checks what it stores outside the replicas.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct ChunkScrub {
-    pub pg: PgId,
+pub struct BackendScrub {
     pub number: u32,
-    /// Read every chunk and verify the parity.
+    /// All data are read and verified.
     pub is_deep: bool,
-    /// Replace the chunks that do not match it.
+    /// Damaged data are replaced.
     pub repairs: bool,
-    /// The log positions agree on their objects, so chunks that none of those names are garbage.
+    /// The replicas agree on their objects, so data that belong to none of those are garbage.
     pub removes_orphans: bool,
 }
 
-/// What one part asks of another. `shard/dispatch.rs` names the receiver of each. Large payloads are boxed, because
-/// every write passes through one action.
+/// What one part asks of another, by receiver. Large payloads are boxed, because every write passes through an action.
 #[derive(Debug)]
 pub enum Action {
     /// An effect of a PG that concerns a part, or that follows such an effect.
     PgEffect(PgId, Box<pg::Effect>),
     PgInput(PgId, Box<pg::Input>),
+    /// No other action carries a request, so only one place has to handle a request whose PG is gone.
+    Request(Box<ClientOp>, Next),
+    Progress(PgId, Progress),
+    Recovery(PgId, RecoveryAction),
+    Scrub(PgId, ScrubAction),
+    Backend(PgId, BackendScrub),
+    /// The trim of one object has ended with this result.
+    Trimmed(PgId, i32),
     Step(Step),
+    Resume(Queue),
+}
 
-    /// Handles a request as if it had just arrived.
-    Admit(Box<ClientOp>),
-    /// Keeps a request whose PG is not in memory, if that PG is still to be loaded.
-    AwaitLoad(Box<ClientOp>),
-    /// Runs a request that its object's queue has let through.
-    Run(Box<ClientOp>),
-    /// Runs a request that holds its object, and then those that waited behind it.
-    RunHeld(Box<ClientOp>),
-    /// Runs the requests that wait for an object, as far as they may run.
-    RunNext {
-        pg: PgId,
-        hash: u32,
-    },
-    /// Runs a listing again.
-    List(Box<ClientOp>),
-    /// Holds the request's object, fetches the metadata that it missed, and runs it again.
-    AwaitMetadata(Box<ClientOp>, Miss),
+/// The next stage of a request.
+#[derive(Debug)]
+pub enum Next {
+    /// Handles it as if it had just arrived.
+    Admit,
+    /// Runs it, when its object's queue has let it through.
+    Run,
+    /// Ends its hold on its object and runs it, and then the requests that waited behind it.
+    RunHeld,
+    /// Runs it as a listing of the PG.
+    List,
+    /// Holds its object, fetches the metadata that it missed, and runs it again.
+    AwaitMetadata(Miss),
+    /// Checks free space for the executed write, and passes it to its back end.
+    Write(Box<Execution>),
+    /// Gives a version to the write, which its back end has prepared, and submits it.
+    Commit(Box<Execution>),
+    /// Pulls its object from another replica, and then runs it again.
+    Pull,
+    /// Takes the next step of the repair that it stands for.
+    Repair,
+    /// Ends that repair, because no replica has sent the object.
+    RepairFailed,
+    /// Removes the clones of removed snapshots from its object.
+    Trim,
+}
+
+/// An event for which requests wait.
+#[derive(Debug)]
+pub enum Progress {
+    /// The requests in the queue of the objects with this hash may be able to run.
+    ObjectFree(u32),
     /// A back end has finished a read that it could not complete at once.
-    ReadDone {
-        job: u64,
-        part: usize,
-        result: Box<Result<ReadData, ReadError>>,
-    },
-    /// Checks free space for an executed write, and passes it to its back end.
-    Write(Box<ClientOp>, Box<Execution>),
-    /// Gives a version to a write that its back end has prepared, and submits it.
-    Commit(Box<ClientOp>, Box<Execution>),
-    /// The write is durable on the whole acting set.
-    Replicated {
-        write_id: pg::replicate::WriteId,
-    },
-    /// Sends the copy-from requests that are due.
-    SendCopies,
+    Read(ReadId, Box<Result<ReadData, ReadError>>),
+    /// A write is durable on the whole acting set.
+    Replicated(pg::replicate::WriteId),
+}
 
+#[derive(Debug)]
+pub enum RecoveryAction {
     /// These bytes of an object have changed, while its PG has recovery targets.
-    Written {
-        pg: PgId,
-        object: Box<HObject>,
-        ranges: Vec<Range<u64>>,
-    },
+    Written(Box<HObject>, Vec<Range<u64>>),
     /// The next chunk of a push cannot be read.
     PushUnreadable(Box<(TransferKey, ReadError)>),
     CancelPush(Box<TransferKey>),
     /// Forgets how far an object has been received, because another replica will send it.
-    CancelReceive(PgId, Box<HObject>),
+    CancelReceive(Box<HObject>),
+}
 
-    /// Asks the local scanner what this replica has of some objects.
+/// What a scrub does. Each includes those before it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum ScrubLevel {
+    Light,
+    Deep,
+    Repair,
+}
+
+#[derive(Debug)]
+pub enum ScrubAction {
+    Queue(ScrubLevel),
+    /// Scans some objects of the primary's own replica.
     Scan(Box<ScanRequest>),
-    /// The local scanner's reply to this OSD's own scrub.
-    Scanned {
-        pg: PgId,
+    /// The result of the scan with this number.
+    Scanned(u32, Box<Seen>),
+    /// The result of a [`BackendScrub`]. `errors` counts the damage that is left, unless some data could not be checked.
+    BackendScrubbed {
         number: u32,
-        seen: Box<Seen>,
-    },
-    /// Queues a light scrub, unless a scrub is queued already.
-    Scrub(PgId),
-    ScrubChunks(ChunkScrub),
-    /// The numbers of stripes that are still damaged (`None` if not all could be checked), and that were repaired.
-    ChunksScrubbed {
-        order: ChunkScrub,
         errors: Option<u64>,
         repaired: u64,
     },
-    /// Queues a deep scrub with repair.
-    ScrubAndRepair(PgId),
-    /// Queues a deep scrub that verifies the repairs, unless a scrub is queued already.
-    VerifyRepairs(PgId),
-    /// A replica has an object with an unreadable block.
-    Suspect(PgId),
-    /// Repairs what the PG's last scrub has found. `is_ordered`: the scrub was one with repair.
+    /// Repairs what the last scrub has found. `is_ordered` is true if that was a scrub with repair.
     RepairFindings {
-        pg: PgId,
         is_ordered: bool,
     },
-    /// Repairs this primary's own copy of an object from any other replica.
-    RepairLocal(PgId, Box<HObject>),
-    /// The repair that this request stands for has the object to itself, and takes its next step.
-    Repair(Box<ClientOp>),
-    /// No replica has sent the object of this repair.
-    RepairFailed(Box<ClientOp>),
-    NextRepair,
-    /// Pulls the object of this request from another replica, and then runs the request again.
-    Pull(Box<ClientOp>),
-    /// A chunk of an object from another replica is durable. `is_last`: the object is complete.
-    PullProgress {
-        pg: PgId,
+    /// Repairs the primary's own copy of an object from any other replica.
+    RepairLocal(Box<HObject>),
+    /// A chunk of an object from another OSD is durable. After the last one, the object is complete.
+    ChunkStored {
         object: Box<HObject>,
+        from: OsdId,
         is_last: bool,
     },
     /// The replica that sends a pulled object cannot read all of it.
-    PullIncomplete(PgId, Box<HObject>),
-    /// An object from `from` is complete. The primary may have ordered that.
-    Replaced {
-        pg: PgId,
-        object: Box<HObject>,
-        from: OsdId,
-    },
+    PullIncomplete(Box<HObject>),
+}
 
-    /// Removes the clones of removed snapshots from the object of this request.
-    Trim(Box<ClientOp>),
-    /// One object is trimmed, or `result` says why it is not.
-    Trimmed {
-        pg: PgId,
-        result: i32,
-    },
-    /// All requests of one batch of trims have been admitted.
-    TrimsAdmitted,
+/// Work of all PGs that waits in one queue of a part.
+#[derive(Debug, Clone, Copy)]
+pub enum Queue {
+    Backend,
+    Copies,
+    Pushes,
+    Reservations,
+    Repairs,
+    Trims,
 }
 
 /// Drops requests so that their clients send them again.
@@ -225,7 +224,7 @@ pub fn drop_all(origins: Vec<Origin>, out: &mut Vec<Out>) {
     let mut reset = BTreeSet::new();
     for origin in origins {
         out.push(Out::Dropped { origin });
-        // Its map may show it no reason to send again.
+        // The client's map may show it no reason to resend.
         if reset.insert((origin.core, origin.conn)) {
             out.push(Out::Reset { core: origin.core, conn: origin.conn });
         }

@@ -1,4 +1,4 @@
-//! Continuations: what goes on when a transaction is durable or a read has completed. They are plain data, which the
+//! Continuations: the work that follows when a transaction is durable or a read has completed. They are plain data, which the
 //! shard routes back to the part that made them.
 
 use crate::pg;
@@ -10,7 +10,7 @@ use types::{Epoch, HObject, Instant, OsdId, PgId};
 #[derive(Debug)]
 pub enum OnDurable {
     Nothing,
-    /// Nothing either, and the transaction is dropped if the store cannot take it.
+    /// Nothing follows, and the transaction is dropped if the store cannot take it.
     Optional,
     Pg {
         pg: PgId,
@@ -22,7 +22,7 @@ pub enum OnDurable {
     Wiped(PgId),
     Swept(Box<Sweeping>),
     Benched,
-    /// The token of a call of the erasure back end.
+    /// The token of a call of a back end.
     Erasure(u64),
     ChunkStored {
         chunk: ChunkId,
@@ -31,31 +31,35 @@ pub enum OnDurable {
     },
 }
 
+/// One of the reads that a request waits for: the request's job, and the index of the read in it.
+#[derive(Debug, Clone, Copy)]
+pub struct ReadId {
+    pub job: u64,
+    pub part: usize,
+}
+
 /// Where the bytes of a read go.
 #[derive(Debug)]
 pub enum ReadTarget {
-    Job {
-        job: u64,
-        part: usize,
-    },
+    Request(PgId, ReadId),
     Transfer(TransferKey),
     /// The block that this chunk names as lost, which arrived in this interval.
     OldBlock(Box<(ChunkId, Chunk, Epoch)>),
-    /// Data of the object with this number in an answer to a scrub.
-    Look {
+    /// The data of the object with this index in the result of a scan.
+    Scan {
         id: u64,
         index: usize,
     },
     Task(Task),
-    /// The token of a call of the erasure back end.
+    /// The token of a call of a back end.
     Erasure(u64),
-    /// Nothing waits: a later look finds them in memory.
+    /// Nothing waits, and a later access finds them in memory.
     Cache,
     /// The page with this number could not be read, and is tried again.
     Probe(u32),
 }
 
-/// Work that goes on when the metadata that it missed are in memory.
+/// Work that continues when the metadata that it missed are in memory.
 #[derive(Debug)]
 pub struct Task {
     pub work: Work,
@@ -71,18 +75,17 @@ impl From<Work> for Task {
 
 #[derive(Debug)]
 pub enum Work {
-    /// The map that this OSD stored. What a benchmark left behind goes.
+    /// Loads the map that this OSD has stored, and removes what a benchmark left behind.
     LoadMap,
     LoadPg(Loading),
-    /// The PG's own objects after this one, for itself or for another member.
+    /// Lists the PG's objects after this one, for this OSD or for another.
     List {
         pg: PgId,
         since: Epoch,
         after: HObject,
         to: Option<OsdId>,
     },
-    /// Old contents of objects that are being replaced make room: of those after `after`, where
-    /// `at` is the first one of which nothing is known.
+    /// Frees the old contents of the missing objects after `after`. `at` is the object whose metadata were missed.
     FreeOld {
         pg: PgId,
         since: Epoch,
@@ -94,15 +97,14 @@ pub enum Work {
     /// The search for objects that depend on a lost page.
     SearchDamaged,
     Sweep(Box<Sweeping>),
-    /// The first part of an object, of which there may be a copy.
+    /// Stores a chunk that arrived in this interval.
     Chunk(Box<(ChunkId, Chunk, Epoch)>),
-    /// Clones of removed snapshots, if this is still the PG's interval.
+    /// Searches for clones of removed snapshots, if this is still the PG's interval.
     Trim {
         pg: PgId,
         since: Epoch,
     },
-    /// A question of a scrub.
-    Look(Box<ScanRequest>),
+    Scan(Box<ScanRequest>),
     /// The running scrub, if it still has this number.
     Scrub {
         pg: PgId,
@@ -110,7 +112,7 @@ pub enum Work {
     },
 }
 
-/// One chunk: of which object, between us and whom, and its place in the transfer.
+/// Identifies one chunk of a push.
 #[derive(Debug, Clone)]
 pub struct ChunkId {
     pub pg: PgId,
@@ -120,7 +122,7 @@ pub struct ChunkId {
     pub seq: u32,
 }
 
-/// The PG, the member that gets the object, and the object.
+/// The PG, the OSD that receives the object, and the object.
 pub type TransferKey = (PgId, OsdId, HObject);
 
 /// A PG that is being loaded into memory.
@@ -155,23 +157,23 @@ impl ScanRequest {
     }
 }
 
-/// What the primary has after an object.
+/// One page of the primary's listing, for a backfill target.
 #[derive(Debug, Clone)]
 pub struct Page {
     pub after: HObject,
     /// In order.
     pub objects: Vec<HObject>,
-    /// And no others to the PG's end.
+    /// The PG has no later objects.
     pub done: bool,
     pub as_of: u64,
 }
 
-/// A page that is being compared with what is here.
+/// A page that is being compared with the local objects.
 #[derive(Debug)]
 pub struct Sweeping {
     pub pg: PgId,
     pub since: Epoch,
     pub page: Page,
-    /// Up to here that is done.
+    /// The objects up to this one have been compared.
     pub from: HObject,
 }

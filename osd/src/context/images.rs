@@ -94,7 +94,7 @@ impl Images {
             let object = HObject::head(namespace.0, &namespace.1, "", DIRECTORY);
             let Some(pool) = view.map.pool(object.pool) else { continue };
             let pg = PgId { pool: object.pool, seed: pool.seed_of_hash(object.hash) };
-            if !pgs.get(&pg).is_some_and(|slot| slot.pg.is_primary()) {
+            if !pgs.get(&pg).is_some_and(|slot| slot.is_primary()) {
                 continue;
             }
             match names_in(store, &object) {

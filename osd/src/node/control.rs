@@ -27,7 +27,7 @@ impl OsdNode {
             Ok(map) => {
                 let view = View::new(map.clone().into(), false, self.answered.clone());
                 let pgs = self.shards.iter_mut().flat_map(|shard| shard.shared.pgs.values_mut());
-                pgs.for_each(|slot| slot.pg.on_stored_map(&view));
+                pgs.for_each(|slot| slot.on_stored_map(&view));
                 self.core.history.set(map)
             }
             Err(e) => {

@@ -191,7 +191,7 @@ impl OsdNode {
         let (slot, request) = fetch::split_tid(tid);
         let Some(view) = self.core.view.clone() else { return };
         self.with_shard(now, slot, fx, |shard, out| {
-            shard.on_fetched(now, &view, request, reply, out)
+            shard.on_fetched(now, &view, request, Ok(reply), out)
         });
     }
 
@@ -266,7 +266,7 @@ impl OsdNode {
         };
         if let Some(errno) = refused {
             return self.with_shard(now, slot, fx, |shard, out| {
-                shard.on_fetch_refused(now, &view, request, errno, out)
+                shard.on_fetched(now, &view, request, Err(errno), out)
             });
         }
         let Ok(raw) = map.object_to_raw_pg(&source.locator, &source.name) else { return };

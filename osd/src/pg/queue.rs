@@ -1,9 +1,8 @@
-//! Order of operations per object. Start with [`ObjectQueues`].
+//! Object queues, which order the requests for one object.
 //!
-//! Writes of one object follow each other without waiting; a read waits until every write before it
-//! is durable on all acting members, so that it never shows what a crash could take back; and what
-//! comes after a waiting read waits behind it. Objects are told apart by placement hash: two that
-//! share one only wait for each other needlessly.
+//! Writes follow each other without waiting. A read waits until every write before it is durable on the whole acting
+//! set, so that it never returns what a crash could undo, and later requests wait behind it. Objects are identified by
+//! their placement hash, so two objects with the same hash wait for each other, which is harmless.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -18,24 +17,22 @@ struct Slot<T> {
 #[derive(Debug)]
 pub struct ObjectQueues<T> {
     slots: BTreeMap<u32, Slot<T>>,
-    waiting: usize,
 }
 
 impl<T> Default for ObjectQueues<T> {
     fn default() -> Self {
-        Self { slots: BTreeMap::new(), waiting: 0 }
+        Self { slots: BTreeMap::new() }
     }
 }
 
 impl<T> ObjectQueues<T> {
-    /// Gives `op` back if it may run now, else keeps it.
+    /// Returns `op` if it may run now, and otherwise queues it.
     pub fn admit(&mut self, hash: u32, is_write: bool, op: T) -> Option<T> {
         let Some(slot) = self.slots.get_mut(&hash) else { return Some(op) };
         if !slot.held && slot.waiting.is_empty() && (is_write || slot.writes == 0) {
             return Some(op);
         }
         slot.waiting.push_back((is_write, op));
-        self.waiting += 1;
         None
     }
     fn slot(&mut self, hash: u32) -> &mut Slot<T> {
@@ -66,16 +63,11 @@ impl<T> ObjectQueues<T> {
             self.tidy(hash);
         }
     }
-    /// Ends a hold for the operation that held: it runs next, before what waits.
-    pub fn unhold(&mut self, hash: u32) {
-        self.release(hash);
-    }
-    /// Has `op` run next, when all writes that have started are durable. `held`: it has held the object.
+    /// Has `op` run next, when all writes that have started are durable. With `held`, its hold on the object ends.
     pub fn put_first(&mut self, hash: u32, op: T, held: bool) {
         let slot = self.slot(hash);
         slot.held &= !held;
         slot.waiting.push_front((false, op));
-        self.waiting += 1;
     }
     /// The next operation of this object that may run, if any.
     pub fn next(&mut self, hash: u32) -> Option<T> {
@@ -85,7 +77,6 @@ impl<T> ObjectQueues<T> {
             return None;
         }
         let (_, op) = slot.waiting.pop_front().expect("the queue has a front");
-        self.waiting -= 1;
         self.tidy(hash);
         Some(op)
     }
@@ -96,16 +87,12 @@ impl<T> ObjectQueues<T> {
     }
     /// Forgets everything; returns the operations that waited.
     pub fn drain(&mut self) -> Vec<T> {
-        self.waiting = 0;
         let slots = std::mem::take(&mut self.slots);
         slots.into_values().flat_map(|s| s.waiting).map(|(_, op)| op).collect()
     }
-    /// What waits, object by object, each in order.
+    /// The waiting operations, in order for each object.
     pub fn iter(&self) -> impl Iterator<Item = &T> {
         self.slots.values().flat_map(|slot| &slot.waiting).map(|(_, op)| op)
-    }
-    pub fn waiting(&self) -> usize {
-        self.waiting
     }
 }
 
@@ -129,7 +116,7 @@ mod tests {
         assert_eq!(q.next(1), Some("r1"));
         assert_eq!(q.next(1), Some("w3"));
         assert_eq!(q.next(1), None);
-        assert_eq!(q.waiting(), 0);
+        assert!(q.slots.is_empty());
     }
 
     #[test]

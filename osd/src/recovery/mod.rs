@@ -18,11 +18,11 @@ pub mod unreadable;
 
 use crate::context::Context;
 pub use pushes::Pushes;
-pub use rebuild::{Rebuild, note_damaged_replica};
+pub use rebuild::Rebuild;
 pub use receiver::Receiver;
 
 /// How many objects a shard pushes to recovery targets at a time: 8 times `osd_max_backfills`, or only that number while
 /// the core has clients.
-fn pushes_max(cx: &Context<'_>) -> usize {
+fn pushes_max<A, O>(cx: &Context<'_, A, O>) -> usize {
     cx.settings.backfills * if cx.has_clients() { 1 } else { 8 }
 }

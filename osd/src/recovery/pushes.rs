@@ -7,21 +7,24 @@
 use super::pushes_max;
 use super::transfer::{Base, Transfer, keep_parts};
 use super::unreadable::{BLOCK, Found, READS, READS_OF_MORE, TRANSFERS};
-use crate::context::{Action, ChunkId, Context, Out, PgSlot, ReadTarget, Step, TransferKey};
+use crate::context::{
+    Action, ChunkId, Context, PgContext, Queue, ReadTarget, RecoveryAction, ScrubAction, Step,
+    TransferKey,
+};
 use crate::pg::Input as PgInput;
 use crate::scheduler::Class;
 use crate::scrub::Repairs;
 use bytes::Bytes;
 use messenger::messages::peer::{Body, Chunk};
 use seastore::{ReadData, ReadError};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
 use types::{HObject, OsdId, PgId};
 
 /// Data of one chunk, bytes.
 const CHUNK_BYTES: u64 = 1 << 20;
 
-/// The least of an object that is written all the time: it is read so quickly that it is still true then.
+/// The smallest chunk, for an object that is written all the time. It is read quickly enough to be current when it is sent.
 const CHUNK_BYTES_MIN: u64 = 16 << 10;
 
 /// The data of one chunk for a recovery target while the core has clients, in bytes.
@@ -38,38 +41,32 @@ pub struct Pushes {
     last: u16,
     /// Objects that could not be read for a push in the current interval.
     unreadable: BTreeMap<(PgId, HObject), Found>,
+    /// The OSDs that refuse the pushes of a PG for lack of space.
+    too_full: BTreeSet<(PgId, OsdId)>,
 }
 
 impl Pushes {
     /// Pushes `object` to `to`, which has it as of version `base`, or repeats the last chunk of that push.
-    pub fn start(
-        &mut self,
-        cx: &mut Context<'_>,
-        pg: PgId,
-        to: OsdId,
-        object: HObject,
-        base: Base,
-    ) {
-        let key = (pg, to, object);
-        if cx.pgs.get(&pg).is_some_and(|slot| slot.pg.is_replica()) {
-            // An earlier one may be of older contents.
+    pub fn start(&mut self, cx: &mut PgContext<'_>, to: OsdId, object: HObject, base: Base) {
+        let key = (cx.pg.id(), to, object);
+        if cx.pg.is_replica() {
+            // An earlier push may have older contents.
             self.transfers.remove(&key);
         }
         if let Some(t) = self.transfers.get(&key) {
-            // Asked again: the chunk or its answer may have been lost.
+            // This is a repeated request, so the chunk or its acknowledgement may have been lost.
             match t.sent {
-                // What the member had is gone.
+                // The receiver has lost its old version.
                 _ if t.keeps && base.is_none() => drop(self.transfers.remove(&key)),
                 None => return,
-                // What was written since may have arrived: the push restarts.
+                // Later writes may have arrived there, so the push restarts.
                 Some(_) if t.outdated => drop(self.transfers.remove(&key)),
                 Some(_) => return self.send_chunk(cx, key),
             }
         }
-        let held = cx.pgs.get(&pg).and_then(|slot| slot.pg.held_by(to));
-        if held.is_some_and(|flags| {
-            !self.has_free_transfer(cx)
-                || self.waits_for_space(cx, pg, to)
+        if cx.pg.held_by(to).is_some_and(|flags| {
+            !self.has_free_transfer(pushes_max(cx))
+                || self.waits_for_space(key.0, to)
                 || cx.view.map.flags & flags != 0
         }) {
             if !self.queued.iter().any(|(later, _)| *later == key) {
@@ -79,93 +76,92 @@ impl Pushes {
         }
         self.last = self.last.wrapping_add(1).max(1);
         let seq = (self.last as u32) << 16;
-        let transfer = Transfer::new(seq, base, chunk_bytes(cx, &key));
+        let transfer = Transfer::new(seq, base, chunk_bytes(cx, to));
         self.transfers.insert(key.clone(), transfer);
         self.schedule_chunk(cx, key);
     }
 
     /// Transfers to an OSD that is too full do not count, or they would stop the recovery of all other PGs.
-    fn has_free_transfer(&self, cx: &Context<'_>) -> bool {
-        let is_stuck =
-            |(pg, to, _): &TransferKey| cx.pgs.get(pg).is_some_and(|s| s.is_too_full(*to));
-        let (transfers, most) = (&self.transfers, pushes_max(cx));
-        transfers.len() < most
-            || transfers.keys().filter(|key| !is_stuck(key)).nth(most.saturating_sub(1)).is_none()
+    fn has_free_transfer(&self, most: usize) -> bool {
+        let mut moving =
+            self.transfers.keys().filter(|(pg, to, _)| !self.too_full.contains(&(*pg, *to)));
+        self.transfers.len() < most || moving.nth(most.saturating_sub(1)).is_none()
+    }
+
+    pub fn set_too_full(&mut self, pg: PgId, osd: OsdId, is_too_full: bool) {
+        match is_too_full {
+            true => self.too_full.insert((pg, osd)),
+            false => self.too_full.remove(&(pg, osd)),
+        };
     }
 
     /// Whether `to` is too full for this PG, and a transfer is in flight already that will find out when that ends.
-    fn waits_for_space(&self, cx: &Context<'_>, pg: PgId, to: OsdId) -> bool {
+    fn waits_for_space(&self, pg: PgId, to: OsdId) -> bool {
         let mut of_target = self.transfers.range((pg, to, HObject::min())..);
-        cx.pgs.get(&pg).is_some_and(|slot| slot.is_too_full(to))
+        self.too_full.contains(&(pg, to))
             && of_target.next().is_some_and(|((of, osd, _), _)| (*of, *osd) == (pg, to))
     }
 
-    /// Begins what there was no place for, or what a flag held back.
+    /// Starts the pushes that waited for a free transfer or for a flag.
     pub fn start_queued(&mut self, cx: &mut Context<'_>) {
         // Forced PGs go first, and then those with the fewest copies.
-        self.sort_by(|pg| cx.pgs.get(pg).map(|slot| (slot.forced == 0, slot.pg.margin())));
+        self.sort_by(|pg| cx.pgs.get(pg).map(|slot| (slot.forced() == 0, slot.margin())));
         for _ in 0..self.queued.len() {
-            if !self.has_free_transfer(cx) {
+            if !self.has_free_transfer(pushes_max(cx)) {
                 return;
             }
             let Some(((pg, to, object), base)) = self.queued.pop_front() else { return };
-            self.start(cx, pg, to, object, base);
+            cx.with_pg(pg, |cx| self.start(cx, to, object, base));
         }
     }
 
-    /// Goes on with transfers that waited for the store to take what is delayed.
+    /// Continues with transfers that waited for the store to take its delayed transactions.
     pub fn run_stalled(&mut self, cx: &mut Context<'_>) {
         if self.stalled.is_empty() || !cx.store.is_current() {
             return;
         }
         for key in std::mem::take(&mut self.stalled) {
             if self.transfers.get(&key).is_some_and(Transfer::is_between_chunks) {
-                self.next_chunk(cx, key);
+                cx.with_pg(key.0, |cx| self.next_chunk(cx, key));
             }
         }
     }
 
-    /// Sends what was made last. It is true of the object now.
-    fn send_chunk(&mut self, cx: &mut Context<'_>, key: TransferKey) {
-        let (pg, to, _) = key;
-        let as_of = cx.pgs.get(&pg).map_or(0, |slot| slot.pg.log().head().version);
+    /// Sends the chunk that was made last, which is current.
+    fn send_chunk(&mut self, cx: &mut PgContext<'_>, key: TransferKey) {
+        let (to, as_of) = (key.1, cx.pg.log().head().version);
         let Some(t) = self.transfers.get_mut(&key) else { return };
         let Some(chunk) = t.sent.clone() else { return };
         (t.outdated, t.overtaken) = (false, false);
         let body = Body::Push { object: key.2, seq: t.seq, chunk: Chunk { as_of, ..chunk } };
-        cx.send(pg, to, body);
+        cx.send(to, body);
     }
 
     /// Makes and sends the chunk that comes next, or waits for what it needs.
-    fn next_chunk(&mut self, cx: &mut Context<'_>, key: TransferKey) {
+    fn next_chunk(&mut self, cx: &mut PgContext<'_>, key: TransferKey) {
         if !cx.store.is_current() {
             // The object may be without a write that the log has.
             return self.stalled.push(key);
         }
         let Some(t) = self.transfers.get_mut(&key) else { return };
         let first = !t.begun;
-        let pg = cx.pgs.get(&key.0).map(|slot| &slot.pg);
-        let Some(made) = t.metadata_chunk(cx.store, pg, &key.2) else {
+
+        let Some(made) = t.metadata_chunk(cx.store, cx.pg, &key.2) else {
             return self.read_chunk(cx, key);
         };
         match made {
             Ok(chunk) => {
                 t.sent = Some(chunk);
-                if first && let Some(slot) = cx.pgs.get_mut(&key.0) {
-                    slot.pg.targets.on_begun(key.1, &key.2);
+                if first {
+                    cx.pg.targets.on_begun(key.1, &key.2);
                 }
                 self.send_chunk(cx, key);
             }
-            Err(miss) => {
-                let token = cx.store.fetch(&miss, ReadTarget::Transfer(key.clone()), cx.out);
-                if let Some(t) = self.transfers.get_mut(&key) {
-                    t.token = Some(token);
-                }
-            }
+            Err(miss) => t.token = Some(cx.store.fetch(&miss, ReadTarget::Transfer(key), cx.out)),
         }
     }
 
-    fn read_chunk(&mut self, cx: &mut Context<'_>, key: TransferKey) {
+    fn read_chunk(&mut self, cx: &mut PgContext<'_>, key: TransferKey) {
         let Some(t) = self.transfers.get_mut(&key) else { return };
         let token = cx.store.take_token();
         t.token = Some(token);
@@ -173,8 +169,7 @@ impl Pushes {
         if t.is_at_end() {
             // Nothing has to come after the beginning, which could not be the last chunk.
             t.token = None;
-            let next_bytes = chunk_bytes(cx, &key);
-            return self.end_chunk(cx, key, Chunk::default(), next_bytes);
+            return self.end_chunk(cx, key, Chunk::default());
         }
         t.look_for_parts();
         let (range, target) = ((t.offset, t.chunk_bytes), ReadTarget::Transfer(key.clone()));
@@ -183,21 +178,21 @@ impl Pushes {
         }
     }
 
-    /// True if the transfer waits for this; what an earlier one waited for does not count.
+    /// Returns true if the current transfer, and not an earlier one, waits for this token.
     fn take_waited(&mut self, key: &TransferKey, token: u64) -> bool {
         let waits = |t: &&mut Transfer| t.token == Some(token);
         self.transfers.get_mut(key).filter(waits).is_some_and(|t| t.token.take().is_some())
     }
 
-    /// The copy stays where it is; peering asks for it again and finds the same error.
-    fn abort(&mut self, cx: &mut Context<'_>, key: &TransferKey, error: ReadError) {
-        cx.out.push(Out::Alarm(format!("pg {}: {} cannot be copied: {error}", key.0, key.2)));
+    /// Ends a push that cannot be read. The PG requests it again, and meets the same error.
+    fn abort(&mut self, cx: &mut PgContext<'_>, key: &TransferKey, error: ReadError) {
+        cx.alarm(format!("pg {}: {} cannot be copied: {error}", key.0, key.2));
         self.transfers.remove(key);
     }
 
     pub fn on_metadata(
         &mut self,
-        cx: &mut Context<'_>,
+        cx: &mut PgContext<'_>,
         key: TransferKey,
         token: u64,
         result: Result<(), ReadError>,
@@ -211,12 +206,10 @@ impl Pushes {
                 // A large value is damaged. The push is requested again, and succeeds once another replica has sent it.
                 let (pg, _, object) = &key;
                 let is_value = matches!(e, ReadError::Io { .. } | ReadError::Corrupt(_));
-                let can_pull =
-                    |slot: &PgSlot| slot.pg.is_active() && slot.pg.others().next().is_some();
-                if is_value && cx.pgs.get(pg).is_some_and(can_pull) {
+                if is_value && can_pull(cx) {
                     let found = self.unreadable.entry((*pg, object.clone())).or_default();
                     if !std::mem::replace(&mut found.asked, true) {
-                        cx.defer(Action::RepairLocal(*pg, Box::new(object.clone())));
+                        cx.defer_scrub(ScrubAction::RepairLocal(Box::new(object.clone())));
                     }
                 }
                 self.abort(cx, &key, e)
@@ -226,7 +219,7 @@ impl Pushes {
 
     pub fn on_read(
         &mut self,
-        cx: &mut Context<'_>,
+        cx: &mut PgContext<'_>,
         key: TransferKey,
         token: u64,
         result: Result<ReadData, ReadError>,
@@ -234,7 +227,6 @@ impl Pushes {
         if !self.take_waited(&key, token) {
             return;
         }
-        let next_bytes = chunk_bytes(cx, &key);
         let Some(t) = self.transfers.get_mut(&key) else { return };
         if t.overtaken {
             t.chunk_bytes = (t.chunk_bytes / 4).max(CHUNK_BYTES_MIN);
@@ -245,7 +237,7 @@ impl Pushes {
             // It was removed after the last chunk, and the target knows.
             Err(ReadError::NotFound) if t.seq & 0xffff > 0 => Bytes::new(),
             Err(e @ (ReadError::Io { .. } | ReadError::Corrupt(_))) => {
-                return cx.defer(Action::PushUnreadable(Box::new((key, e))));
+                return cx.defer_recovery(RecoveryAction::PushUnreadable(Box::new((key, e))));
             }
             Err(e) => return self.abort(cx, &key, e),
         };
@@ -253,12 +245,12 @@ impl Pushes {
         if let Some(parts) = &t.parts {
             keep_parts(&mut chunk, parts);
         }
-        self.end_chunk(cx, key, chunk, next_bytes);
+        self.end_chunk(cx, key, chunk);
     }
 
     /// Makes the next chunk: at once if clients wait for it.
-    fn schedule_chunk(&mut self, cx: &mut Context<'_>, key: TransferKey) {
-        let class = match cx.pgs.get(&key.0).and_then(|slot| slot.pg.held_by(key.1)) {
+    fn schedule_chunk(&mut self, cx: &mut PgContext<'_>, key: TransferKey) {
+        let class = match cx.pg.held_by(key.1) {
             None => return self.next_chunk(cx, key),
             Some(maps::map_flags::NORECOVER) => Class::Recovery,
             Some(_) => Class::Backfill,
@@ -271,30 +263,24 @@ impl Pushes {
         cx.schedule(class, bytes, Step::Chunk(Box::new(key), seq));
     }
 
-    pub fn on_step(&mut self, cx: &mut Context<'_>, key: TransferKey, seq: u32) {
+    pub fn on_step(&mut self, cx: &mut PgContext<'_>, key: TransferKey, seq: u32) {
         if self.transfers.get(&key).is_some_and(|t| t.seq == seq && t.is_between_chunks()) {
             self.next_chunk(cx, key);
         }
     }
 
-    /// Sends what there is of the next data, and goes on behind them.
-    fn end_chunk(
-        &mut self,
-        cx: &mut Context<'_>,
-        key: TransferKey,
-        mut chunk: Chunk,
-        next_bytes: u64,
-    ) {
+    /// Sends a chunk of data, and moves the transfer past it.
+    fn end_chunk(&mut self, cx: &mut PgContext<'_>, key: TransferKey, mut chunk: Chunk) {
         let Some(t) = self.transfers.get_mut(&key) else { return };
-        t.offset += std::mem::replace(&mut t.chunk_bytes, next_bytes);
+        t.offset += std::mem::replace(&mut t.chunk_bytes, chunk_bytes(cx, key.1));
         t.reads_failed = 0;
         chunk.last = t.is_at_end();
         t.sent = Some(chunk);
         self.send_chunk(cx, key);
     }
 
-    /// The member has the whole object already.
-    pub fn on_have(&mut self, cx: &mut Context<'_>, had: ChunkId) {
+    /// The replica has the whole object already.
+    pub fn on_have(&mut self, cx: &mut PgContext<'_>, had: ChunkId) {
         let ChunkId { pg, from, object, seq } = had;
         let key = (pg, from, object);
         if self.transfers.get(&key).is_some_and(|t| t.seq == seq && t.sent.is_some()) {
@@ -302,16 +288,16 @@ impl Pushes {
         }
     }
 
-    fn finish(&mut self, cx: &mut Context<'_>, key: TransferKey) {
+    fn finish(&mut self, cx: &mut PgContext<'_>, key: TransferKey) {
         self.transfers.remove(&key);
-        self.start_queued(cx);
         let (pg, to, object) = key;
-        note_recovered(cx, pg, 1, 0);
-        cx.input(pg, PgInput::Pushed { to, object });
+        cx.pg.count_recovered(1, 0);
+        cx.defer(Action::Resume(Queue::Pushes));
+        cx.defer(Action::PgInput(pg, Box::new(PgInput::Pushed { to, object })));
     }
 
-    /// `begun`: the object has the beginning that was offered.
-    pub fn on_ack(&mut self, cx: &mut Context<'_>, acked: ChunkId, begun: bool) {
+    /// Takes the acknowledgement of a chunk. `begun` is true if the receiver has used the beginning that was offered.
+    pub fn on_ack(&mut self, cx: &mut PgContext<'_>, acked: ChunkId, begun: bool) {
         let ChunkId { pg, from, object, seq } = acked;
         let key = (pg, from, object);
         let Some(t) = self.transfers.get_mut(&key) else { return };
@@ -319,15 +305,14 @@ impl Pushes {
             return;
         }
         if !begun && t.sent.as_ref().is_some_and(|chunk| chunk.keys_follow) {
-            // A member of an earlier release gets the whole object.
-            return self.start(cx, pg, from, key.2, None);
+            // A replica of an earlier release gets the whole object.
+            return self.start(cx, from, key.2, None);
         }
         if let Some(offer) = t.offer.take().filter(|_| begun) {
             (t.parts, t.keeps) = (Some(offer.parts), false);
         }
         let (last, bytes) = t.sent.take().map_or((false, 0), |c| (c.last, c.data.len()));
-        note_recovered(cx, key.0, 0, bytes);
-        let Some(t) = self.transfers.get_mut(&key) else { return };
+        cx.pg.count_recovered(0, bytes as u64);
         if last {
             return self.finish(cx, key);
         }
@@ -338,16 +323,15 @@ impl Pushes {
     /// Some of the next chunk cannot be read.
     pub fn on_unreadable(
         &mut self,
-        cx: &mut Context<'_>,
+        cx: &mut PgContext<'_>,
         key: TransferKey,
         error: ReadError,
         repairs: &Repairs,
     ) {
         let (pg, to, object) = &key;
         let Some(t) = self.transfers.get_mut(&key) else { return };
-        let Some(slot) = cx.pgs.get_mut(pg) else { return };
         if t.chunk_bytes > BLOCK {
-            // Some of it can, perhaps.
+            // A smaller chunk may be readable.
             t.chunk_bytes = (t.chunk_bytes / 2).next_multiple_of(BLOCK);
             return self.next_chunk(cx, key);
         }
@@ -357,12 +341,12 @@ impl Pushes {
         if t.reads_failed < if has_lost { READS_OF_MORE } else { READS } {
             return self.next_chunk(cx, key);
         }
-        let is_fill = match slot.pg.is_active() {
-            true => slot.pg.targets.osds().any(|osd| osd == *to),
-            false => !slot.pg.is_replica(),
+        let is_recovery = match cx.pg.is_active() {
+            true => cx.pg.targets.osds().any(|osd| osd == *to),
+            false => !cx.pg.is_replica(),
         };
-        // To replace a copy that is damaged too, perhaps in another place, all helps.
-        if !is_fill || has_lost {
+        // A receiver whose copy is damaged too, perhaps in another block, can use all that is readable.
+        if !is_recovery || has_lost {
             return self.send_lost(cx, key, &error);
         }
         let offset = t.offset;
@@ -371,32 +355,29 @@ impl Pushes {
             (found.offset, found.transfers) = (offset, 0);
         }
         found.transfers += 1;
-        let has_others = slot.pg.is_active() && slot.pg.others().next().is_some();
-        if !found.asked && has_others {
+        if !found.asked && can_pull(cx) {
             found.asked = true;
-            cx.defer(Action::RepairLocal(*pg, Box::new(object.clone())));
+            cx.defer_scrub(ScrubAction::RepairLocal(Box::new(object.clone())));
             return self.abort(cx, &key, error);
         }
         if found.transfers < TRANSFERS || repairs.is_planned(*pg, object) {
             return self.abort(cx, &key, error);
         }
-        let mut fx = Vec::new();
-        if slot.pg.on_own_damage(cx.view, &mut fx) {
-            cx.perform(*pg, &mut fx);
+        let view = cx.view;
+        if cx.update(|pg, fx| pg.on_own_damage(view, fx)) {
             return self.abort(cx, &key, error);
         }
         found.has_lost = true;
         let text = format!(
             "pg {pg}: {object} is copied to osd.{to} without its unreadable parts: {error}"
         );
-        cx.out.push(Out::Alarm(text));
-        cx.request_repair(*pg);
+        cx.alarm(text);
+        cx.request_repair();
         self.send_lost(cx, key, &error);
     }
 
-    /// Says that the block which is next cannot be had.
-    fn send_lost(&mut self, cx: &mut Context<'_>, key: TransferKey, error: &ReadError) {
-        let next_bytes = chunk_bytes(cx, &key);
+    /// Reports the next block as lost.
+    fn send_lost(&mut self, cx: &mut PgContext<'_>, key: TransferKey, error: &ReadError) {
         let Some(t) = self.transfers.get_mut(&key) else { return };
         let len = t.chunk_bytes.min(t.size.saturating_sub(t.offset));
         // A push of changes alone sends only blocks that differ.
@@ -406,19 +387,13 @@ impl Pushes {
         };
         let (offset, lost) = (t.offset, vec![(t.offset, len)]);
         let chunk = Chunk { offset, lost, lost_checksum, ..Chunk::default() };
-        self.end_chunk(cx, key, chunk, next_bytes);
+        self.end_chunk(cx, key, chunk);
     }
 
     /// Notes that a client has changed an object that may be in flight to recovery targets.
-    pub fn on_written(
-        &mut self,
-        cx: &Context<'_>,
-        pg: PgId,
-        object: &HObject,
-        ranges: &[Range<u64>],
-    ) {
-        for osd in cx.pgs.get(&pg).into_iter().flat_map(|slot| slot.pg.targets.osds()) {
-            if let Some(transfer) = self.transfers.get_mut(&(pg, osd, object.clone())) {
+    pub fn on_written(&mut self, cx: &PgContext<'_>, object: &HObject, ranges: &[Range<u64>]) {
+        for osd in cx.pg.targets.osds() {
+            if let Some(transfer) = self.transfers.get_mut(&(cx.pg.id(), osd, object.clone())) {
                 transfer.note_written(ranges);
             }
         }
@@ -437,6 +412,7 @@ impl Pushes {
         self.cancel_where(|pg| pg == id);
         self.queued.retain(|((pg, ..), _)| *pg != id);
         self.unreadable.retain(|(pg, _), _| *pg != id);
+        self.too_full.retain(|(pg, _)| *pg != id);
     }
 
     /// How many objects are in flight, and how many are queued.
@@ -451,24 +427,21 @@ impl Pushes {
         !in_flight && self.queued.iter().any(|((of, ..), _)| *of == pg)
     }
 
-    /// Objects of PGs with a lower rank go to the front of the line. Otherwise it keeps its order.
+    /// Objects of PGs with a lower rank go to the front of the queue. Otherwise it keeps its order.
     fn sort_by<R: Ord>(&mut self, rank: impl Fn(&PgId) -> R) {
         self.queued.make_contiguous().sort_by_key(|((pg, ..), _)| rank(pg));
     }
 }
 
 /// The data of the next chunk, in bytes. Clients wait for a chunk that is not for a recovery target.
-fn chunk_bytes(cx: &Context<'_>, (pg, to, _): &TransferKey) -> u64 {
-    let is_background = cx.pgs.get(pg).is_some_and(|slot| slot.pg.held_by(*to).is_some());
+fn chunk_bytes(cx: &PgContext<'_>, to: OsdId) -> u64 {
+    let is_background = cx.pg.held_by(to).is_some();
     if is_background && cx.has_clients() { CHUNK_BYTES_BESIDE_CLIENTS } else { CHUNK_BYTES }
 }
 
-fn note_recovered(cx: &mut Context<'_>, pg: PgId, objects: u64, bytes: usize) {
-    if let Some(slot) = cx.pgs.get_mut(&pg) {
-        slot.counters.objects_recovered += objects;
-        slot.counters.bytes_recovered += bytes as u64;
-        slot.changed = true;
-    }
+/// Whether another replica can replace an object that cannot be read here.
+fn can_pull(cx: &PgContext<'_>) -> bool {
+    cx.pg.is_active() && cx.pg.others().next().is_some()
 }
 
 #[cfg(test)]

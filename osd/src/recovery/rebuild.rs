@@ -11,7 +11,8 @@
 //! with the page unreadable, or absent. It never appears to be complete without the page.
 
 use crate::context::{
-    Context, OnDurable, Out, REMOVALS_MAX, ReadTarget, RebuildStage, Work, acting_without,
+    Context, DAMAGE_REPORT, OnDurable, Out, REMOVALS_MAX, ReadTarget, RebuildStage, Work,
+    acting_without,
 };
 use crate::pg::interval::Mapping;
 use crate::pg::{Dirt, MapView, Pg, meta_object};
@@ -63,7 +64,7 @@ impl Rebuild {
         }
         let is_proof = match cx.pgs.get(&id) {
             Some(slot) => {
-                epoch >= slot.pg.since() && matches!(body, Body::Prepare { .. } | Body::Drop)
+                epoch >= slot.since() && matches!(body, Body::Prepare { .. } | Body::Drop)
             }
             None => epoch == view.map.epoch && matches!(body, Body::GetLog),
         };
@@ -109,7 +110,7 @@ impl Rebuild {
         let is_expendable = |id: &PgId| {
             let proof = self.superseded.get(id).copied();
             match cx.pgs.get(id) {
-                Some(slot) => is_being_removed(&slot.pg) || proof >= Some(slot.pg.since()),
+                Some(slot) => is_being_removed(slot) || proof >= Some(slot.since()),
                 None if is_unloaded(id) => false,
                 None => {
                     proof == Some(cx.view.map.epoch)
@@ -124,13 +125,13 @@ impl Rebuild {
             && cx.store.is_current()
             && cx.store.lost.pages().all(LostPage::can_be_dropped)
             && damaged_pgs(cx).iter().all(is_expendable)
-            && !cx.pgs.values().any(|slot| has_clones(&slot.pg))
+            && !cx.pgs.values().any(|slot| has_clones(slot))
     }
 
     /// The copies that [`Self::give_up`] will remove.
     pub fn to_give_up(cx: &Context<'_>) -> Vec<PgId> {
         let mut ids = damaged_pgs(cx);
-        ids.retain(|id| !cx.pgs.get(id).is_some_and(|slot| is_being_removed(&slot.pg)));
+        ids.retain(|id| !cx.pgs.get(id).is_some_and(|slot| is_being_removed(slot)));
         ids
     }
 
@@ -138,7 +139,7 @@ impl Rebuild {
     pub fn give_up(&mut self, cx: &mut Context<'_>) {
         let mut ops = Vec::new();
         for id in Self::to_give_up(cx) {
-            let was_complete = cx.pgs.remove(&id).is_some_and(|slot| !slot.pg.is_being_copied());
+            let was_complete = cx.pgs.remove(&id).is_some_and(|slot| !slot.is_being_copied());
             self.given_up.insert(id, was_complete);
             ops.push(TxnOp::RemoveCollection { pg: id });
         }
@@ -165,18 +166,6 @@ impl Rebuild {
     }
 }
 
-/// A replica of this primary's PG, or the primary itself, has lost a page. The error stands until a deep scrub.
-pub fn note_damaged_replica(cx: &mut Context<'_>, id: PgId) {
-    let Some(slot) = cx.pgs.get_mut(&id).filter(|slot| slot.pg.is_primary()) else { return };
-    if slot.record.errors() == 0 {
-        // This is not stored, because the PG's own metadata may be on the lost page.
-        slot.record.deep_errors = 1;
-        slot.changed = true;
-        cx.out.push(Out::StateChanged);
-        cx.request_repair(id);
-    }
-}
-
 /// The PGs in the store that depend on a lost page, whether they are loaded or not.
 fn damaged_pgs(cx: &Context<'_>) -> Vec<PgId> {
     let all = cx.store.collections();
@@ -189,13 +178,17 @@ fn damaged_pgs(cx: &Context<'_>) -> Vec<PgId> {
 fn step_aside(cx: &mut Context<'_>, id: PgId) {
     let Some(mapping) = cx.view.mapping(id).filter(|m| m.names(cx.me)) else { return };
     match mapping.primary {
-        Some(primary) if primary == cx.me => note_damaged_replica(cx, id),
-        Some(primary) => cx.send(id, primary, Body::Mend { object: meta_object(id), number: 0 }),
+        Some(primary) if primary == cx.me => cx.with_pg(id, |cx| cx.note_lost_page()),
+        Some(primary) => {
+            let epoch = cx.pgs.get(&id).map_or(cx.view.map.epoch, |slot| slot.epoch());
+            let report = Body::Mend { object: meta_object(id), number: DAMAGE_REPORT };
+            cx.send_as_of(epoch, id, primary, report)
+        }
         None => {}
     }
     if mapping.contains(cx.me) {
         cx.out.extend(acting_without(&mapping, cx.me).map(|acting| Out::PgTemp { pg: id, acting }));
-    } else if cx.pgs.get(&id).is_some_and(|slot| slot.pg.is_recovery_target())
+    } else if cx.pgs.get(&id).is_some_and(|slot| slot.is_recovery_target())
         && mapping.up.len() >= mapping.copies_min()
     {
         // Its primary counts on it for writes already, and starts again only with a new interval.

@@ -1,8 +1,8 @@
 //! Passes over the objects of a PG: listing them for a backfill, removing all of them (a *wipe*), and removing those that
-//! the primary does not have (a *sweep*, see `pg/member.rs`). Their position is in their continuations.
+//! the primary does not have (a *sweep*, see `pg/replica.rs`). Their position is in their continuations.
 
 use crate::context::{
-    Context, OBJECT_BYTES, OnDurable, Page, REMOVALS_MAX, Step, Sweeping, Task, Work, pg_range,
+    OBJECT_BYTES, OnDurable, Page, PgContext, REMOVALS_MAX, Step, Sweeping, Task, Work, pg_range,
     range_of,
 };
 use crate::ops::info::{INFO_XATTR, ObjectInfo};
@@ -11,50 +11,52 @@ use crate::scheduler::Class;
 use crate::space::ROOM_CAP;
 use messenger::messages::peer::Body;
 use seastore::{Miss, ObjectName, TxnOp};
-use types::{Decode, Epoch, HObject, OsdId, PgId};
+use types::{Decode, Epoch, HObject, OsdId};
 
-/// Lists the next objects of a PG after `after`: for itself, or for the member `to`. Where it
-/// cannot, it is asked for again.
-pub fn list(cx: &mut Context<'_>, id: PgId, after: HObject, to: Option<OsdId>) {
+/// Lists the next objects of a PG after `after`: for this OSD, or for `to`. A listing that cannot be made now is
+/// requested again.
+pub fn list(cx: &mut PgContext<'_>, after: HObject, to: Option<OsdId>) {
     if !cx.store.is_current() {
-        // What is delayed is not in the store yet: the list would be without it.
+        // The listing would miss the objects of delayed transactions.
         return;
     }
-    match (list_after(cx, id, &after), to) {
-        (Ok((objects, done)), Some(to)) => cx.send(id, to, Body::Listed { after, objects, done }),
-        (Ok((objects, done)), None) => cx.input(id, PgInput::Listed { after, objects, done }),
+    match (list_after(cx, &after), to) {
+        (Ok((objects, done)), Some(to)) => cx.send(to, Body::Listed { after, objects, done }),
+        (Ok((objects, done)), None) => cx.input(PgInput::Listed { after, objects, done }),
         (Err(miss), to) => {
-            let Some(since) = cx.pgs.get(&id).map(|s| s.pg.since()) else { return };
-            cx.store.wait_task(&miss, Work::List { pg: id, since, after, to }.into(), cx.out);
+            let (pg, since) = (cx.pg.id(), cx.pg.since());
+            cx.store.wait_task(&miss, Work::List { pg, since, after, to }.into(), cx.out);
         }
     }
 }
 
-/// The next objects of a PG after `after`; whether these are the last.
-fn list_after(cx: &Context<'_>, id: PgId, after: &HObject) -> Result<(Vec<HObject>, bool), Miss> {
+/// The next objects of a PG after `after`, and whether they are the last.
+fn list_after(cx: &PgContext<'_>, after: &HObject) -> Result<(Vec<HObject>, bool), Miss> {
     const PAGE: usize = 64;
-    let Some((_, end)) = pg_range(cx.view, id) else { return Ok((Vec::new(), true)) };
+    let Some((_, end)) = pg_range(cx.view, cx.pg.id()) else { return Ok((Vec::new(), true)) };
     let found = cx.store.list(after, &end, PAGE + 1)?;
     let done = found.len() <= PAGE;
     let objects = found.iter().filter(|o| ***o > *after && !o.name.is_empty());
     Ok((objects.map(|o| (**o).clone()).collect(), done))
 }
 
-/// Some objects are removed. The next ones go at once if the PG waits for that, or if room is short.
-pub fn on_wipe_step(cx: &mut Context<'_>, id: PgId) {
-    let Some(pg) = cx.pgs.get(&id).map(|slot| &slot.pg) else { return };
-    let has_left = pg.is_deleting() || !pg.mapping().names(cx.me);
+/// One step of a wipe is durable. The next follows at once if the PG waits for it, or if free space is short.
+pub fn on_wipe_step(cx: &mut PgContext<'_>) {
+    let has_left = cx.pg.is_deleting() || !cx.pg.mapping().names(cx.me);
     if has_left && cx.store.space().room() >= ROOM_CAP && cx.store.space().state() == 0 {
-        cx.schedule(Class::Removal, REMOVALS_MAX as u64 * OBJECT_BYTES, Step::Wipe(id));
+        cx.schedule(Class::Removal, REMOVALS_MAX as u64 * OBJECT_BYTES, Step::Wipe(cx.pg.id()));
     } else {
-        wipe_step(cx, id, false);
+        wipe_step(cx, false);
     }
 }
 
-pub fn wipe_step(cx: &mut Context<'_>, id: PgId, is_logged: bool) {
-    let Some(slot) = cx.pgs.get_mut(&id).filter(|slot| slot.pg.is_wiping()) else { return };
-    slot.usage.forget();
-    let (start, end) = range_of(id, slot.pg.mapping().pg_num);
+pub fn wipe_step(cx: &mut PgContext<'_>, is_logged: bool) {
+    if !cx.pg.is_wiping() {
+        return;
+    }
+    let id = cx.pg.id();
+    cx.pg.usage_mut().forget();
+    let (start, end) = range_of(id, cx.pg.mapping().pg_num);
     let found = match cx.store.list(&start, &end, REMOVALS_MAX + 1) {
         Ok(found) => found,
         Err(miss) => {
@@ -64,23 +66,22 @@ pub fn wipe_step(cx: &mut Context<'_>, id: PgId, is_logged: bool) {
     };
     let ops: Vec<TxnOp> =
         found.into_iter().filter(|o| !o.name.is_empty()).map(|o| TxnOp::Remove { o }).collect();
-    // What is delayed may be an object of this PG: it is looked for once more after that.
+    // A delayed transaction may create an object of this PG, so the wipe searches once more after it.
     if ops.is_empty() && cx.store.is_current() {
-        cx.input(id, PgInput::Wiped);
+        cx.input(PgInput::Wiped);
     } else {
         cx.store.submit(ops.into(), OnDurable::Wiped(id));
     }
 }
 
-pub fn sweep(cx: &mut Context<'_>, pg: PgId, page: Page) {
-    let Some(slot) = cx.pgs.get(&pg) else { return };
-    let (since, from) = (slot.pg.since(), page.after.clone());
-    sweep_on(cx, Sweeping { pg, since, page, from });
+pub fn sweep(cx: &mut PgContext<'_>, page: Page) {
+    let (pg, since, from) = (cx.pg.id(), cx.pg.since(), page.after.clone());
+    continue_sweep(cx, Sweeping { pg, since, page, from });
 }
 
-/// Our objects behind `from` that the page does not have and that are not newer; and whether there are more.
+/// The local objects after `from` that the page does not have and that are not newer, and where to continue.
 fn surplus(
-    cx: &Context<'_>,
+    cx: &PgContext<'_>,
     s: &Sweeping,
     end: &HObject,
 ) -> Result<(Vec<ObjectName>, Option<HObject>), Miss> {
@@ -106,22 +107,20 @@ fn surplus(
     Ok((surplus, more.flatten()))
 }
 
-pub fn sweep_on(cx: &mut Context<'_>, mut s: Sweeping) {
-    let Some(slot) = cx.pgs.get_mut(&s.pg).filter(|slot| slot.pg.since() == s.since) else {
-        return;
-    };
+/// Continues a sweep in the interval in which it began.
+pub fn continue_sweep(cx: &mut PgContext<'_>, mut s: Sweeping) {
     let Some((_, pg_end)) = pg_range(cx.view, s.pg) else { return };
     if !cx.store.is_current() {
-        // The store does not show what is delayed.
+        // The store does not show delayed transactions.
         return cx.store.retry_later(Work::Sweep(Box::new(s)).into());
     }
     let upto = if s.page.done { None } else { s.page.objects.last().cloned() };
-    slot.usage.forget();
+    cx.pg.usage_mut().forget();
     match surplus(cx, &s, upto.as_ref().unwrap_or(&pg_end)) {
         Err(miss) => cx.store.wait_task(&miss, Work::Sweep(Box::new(s)).into(), cx.out),
         Ok((surplus, more)) => {
             let ops: Vec<TxnOp> = surplus.into_iter().map(|o| TxnOp::Remove { o }).collect();
-            let id = s.pg;
+
             match more {
                 Some(more) => {
                     s.from = more;
@@ -131,8 +130,7 @@ pub fn sweep_on(cx: &mut Context<'_>, mut s: Sweeping) {
                     if !ops.is_empty() {
                         cx.store.submit(ops.into(), OnDurable::Nothing);
                     }
-                    let after = s.page.after;
-                    cx.input(id, PgInput::Swept { after, upto });
+                    cx.input(PgInput::Swept { after: s.page.after, upto });
                 }
             }
         }

@@ -71,11 +71,11 @@ impl Transfer {
     pub fn metadata_chunk(
         &mut self,
         store: &Store,
-        pg: Option<&Pg>,
+        pg: &Pg,
         object: &HObject,
     ) -> Option<Result<Chunk, Miss>> {
         if !self.begun {
-            self.parts = self.base.and_then(|base| pg?.local.parts_changed(object, base)).cloned();
+            self.parts = self.base.and_then(|base| pg.local.parts_changed(object, base)).cloned();
             Some(first_chunk(store, object, self))
         } else if !self.xattrs_left.is_empty() {
             Some(xattrs_chunk(store, object, self))

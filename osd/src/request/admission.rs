@@ -2,8 +2,8 @@
 
 use super::full_waits::{FullWaits, Line};
 use super::write::Writes;
-use crate::client_op::{ClientOp, INTERNAL, Origin, is_paused_when_full};
-use crate::context::{Action, Context, Out, Status, drop_all};
+use crate::client_op::{ClientOp, INTERNAL, is_paused_when_full};
+use crate::context::{Context, Out, PgContext, PgSlot, drop_all};
 use crate::ops::{Disposition, Execution};
 use crate::space::{Claim, Shortage};
 use maps::pool_flags;
@@ -20,20 +20,20 @@ pub struct Admission {
 }
 
 impl Admission {
-    /// Returns `op` unless an earlier write of its client to the same object waits for space.
-    pub fn pass(&mut self, op: Box<ClientOp>) -> Option<Box<ClientOp>> {
+    /// Returns `op` unless it has to keep its order behind an earlier request: a write of its client to the same object
+    /// that waits for space, or a request of its connection that was dropped.
+    pub fn pass(&mut self, cx: &mut PgContext<'_>, op: Box<ClientOp>) -> Option<Box<ClientOp>> {
+        if self.full_waits.was_reset(&op.origin) {
+            cx.out.push(Out::Dropped { origin: op.origin });
+            return None;
+        }
         self.full_waits.pass(op)
     }
 
-    /// Whether an earlier request of this connection was dropped, so that no later one may run.
-    pub fn was_reset(&self, origin: &Origin) -> bool {
-        self.full_waits.was_reset(origin)
-    }
-
-    /// Returns `op` if all replicas have space for what it has come to. Otherwise it waits or is refused.
+    /// Returns `op` if all replicas have space for its changes. Otherwise it waits or is refused.
     pub fn admit_executed(
         &mut self,
-        cx: &mut Context<'_>,
+        cx: &mut PgContext<'_>,
         writes: &Writes,
         op: Box<ClientOp>,
         execution: &Execution,
@@ -53,7 +53,7 @@ impl Admission {
     /// The same before `op` is executed, when only the least that it will need is known.
     pub fn admit_unexecuted(
         &mut self,
-        cx: &mut Context<'_>,
+        cx: &mut PgContext<'_>,
         writes: &Writes,
         op: Box<ClientOp>,
     ) -> Option<Box<ClientOp>> {
@@ -64,19 +64,19 @@ impl Admission {
 
     fn admit_claim(
         &mut self,
-        cx: &mut Context<'_>,
+        cx: &mut PgContext<'_>,
         writes: &Writes,
         op: Box<ClientOp>,
         claim: Claim,
         bytes: u64,
     ) -> Option<Box<ClientOp>> {
-        match shortage(cx, writes, op.pg, claim, bytes) {
+        match shortage(cx, cx.pg, writes, claim, bytes) {
             None => return Some(op),
             Some(shortage) if is_refused(&op, shortage) => {
                 let pool = cx.view.map.pool(op.pg.pool);
                 let has_quota = pool.is_some_and(|pool| pool.has_flag(pool_flags::FULL_QUOTA));
                 let result = if has_quota && claim == Claim::Ordinary { EDQUOT } else { ENOSPC };
-                cx.reply(op, Status { result, ..Status::default() });
+                cx.reply(op, result);
             }
             Some(_) => self.full_waits.add(op, claim, bytes),
         }
@@ -101,21 +101,18 @@ impl Admission {
         drop_all(origins, cx.out);
 
         let ready = self.full_waits.take(|Line { first, claim, bytes, .. }| {
-            let shortage = shortage(cx, writes, first.pg, *claim, *bytes);
+            let shortage = shortage(cx, &cx.pgs[&first.pg], writes, *claim, *bytes);
             shortage.is_none_or(|shortage| is_refused(first, shortage))
         });
 
         // All go back to their queues first: running one line lets through requests that belong behind another.
         let objects: Vec<_> = ready.iter().map(|line| (line.first.pg, line.first.hash)).collect();
         for op in ready.into_iter().flat_map(Line::into_ops).rev() {
-            match cx.pgs.get_mut(&op.pg) {
-                Some(slot) => slot.queues.put_first(op.hash, op, false),
-                None => cx.out.push(Out::Dropped { origin: op.origin }),
-            }
+            let slot =
+                cx.pgs.get_mut(&op.pg).expect("the end of its interval drops a waiting write");
+            slot.queues().put_first(op.hash, op, false);
         }
-        for (pg, hash) in objects {
-            cx.defer(Action::RunNext { pg, hash });
-        }
+        objects.into_iter().for_each(|(pg, hash)| cx.with_pg(pg, |cx| cx.run_waiting(hash)));
     }
 
     pub fn on_tick(&mut self, now: Instant) {
@@ -133,17 +130,17 @@ impl Admission {
 }
 
 /// What holds a write back, on the fullest device that has to store it.
-fn shortage(
-    cx: &Context<'_>,
+fn shortage<A, O>(
+    cx: &Context<'_, A, O>,
+    slot: &PgSlot,
     writes: &Writes,
-    pg: PgId,
     claim: Claim,
     bytes: u64,
 ) -> Option<Shortage> {
-    if claim == Claim::Ordinary && cx.view.map.is_pool_full(pg.pool) {
+    if claim == Claim::Ordinary && cx.view.map.is_pool_full(slot.id().pool) {
         return Some(Shortage::NoSpace);
     }
-    let slot = cx.pgs.get(&pg)?;
+
     // All shards of this OSD write to the same replicas, and none knows what the others have in flight.
     let in_flight = || writes.bytes_in_flight().saturating_mul(cx.store.shards.into());
     let replicas =

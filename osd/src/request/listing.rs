@@ -2,7 +2,7 @@
 
 use super::write::bytes_of;
 use crate::client_op::ClientOp;
-use crate::context::{Context, Out, Status, pg_range};
+use crate::context::{Out, PgContext, Status, pg_range};
 use crate::ops::info::{INFO_XATTR, ObjectInfo};
 use crate::ops::pgls;
 use crate::scrub::{Findings, inconsistent};
@@ -16,7 +16,7 @@ use types::{Decode, HObject};
 
 /// Replies to a listing, or returns it with the metadata that it needs first.
 pub fn run(
-    cx: &mut Context<'_>,
+    cx: &mut PgContext<'_>,
     op: Box<ClientOp>,
     findings: Option<&Findings>,
 ) -> Result<(), (Box<ClientOp>, Miss)> {
@@ -26,25 +26,16 @@ pub fn run(
     };
     let pool = cx.view.map.pools.get(&op.pg.pool);
     let has_snapshots = pool.is_some_and(|pool| pool.snap_seq > 0);
-    let unfound = cx.pgs.get(&op.pg).and_then(|slot| slot.pg.unfound());
-    let unfound = unfound.into_iter().flatten().cloned().collect();
+    let unfound = cx.pg.unfound().into_iter().flatten().cloned().collect();
     let lister = StoreLister { store: cx.store, start, end, has_snapshots, unfound };
     let (mut result, mut outcomes) = (0, Vec::with_capacity(op.request.ops.len()));
     for o in &op.request.ops {
-        if o.code == OpCode::SCRUBLS {
-            let Some(slot) = cx.pgs.get(&op.pg) else { return Ok(()) };
-
-            let told = inconsistent::execute(o, findings, slot.pg.since(), cx.me);
-            if result >= 0 {
-                result = told.rval;
-            }
-            let output = Data::from(bytes_of(told.output));
-            outcomes.push(Outcome { result: told.rval, output });
-            continue;
-        }
-        let outcome = match pgls::execute(o, &op.nspace, &lister, &cx.settings.limits) {
-            Ok(outcome) => outcome,
-            Err(miss) => return Err((op, miss)),
+        let outcome = match o.code {
+            OpCode::SCRUBLS => inconsistent::execute(o, findings, cx.pg.since(), cx.me),
+            _ => match pgls::execute(o, &op.nspace, &lister, &cx.settings.limits) {
+                Ok(outcome) => outcome,
+                Err(miss) => return Err((op, miss)),
+            },
         };
         if result >= 0 {
             result = outcome.rval;

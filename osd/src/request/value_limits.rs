@@ -3,7 +3,7 @@
 //! An OSD stops when its store refuses a logged write. The primary therefore applies the limits that hold for every store,
 //! whatever its segment size and release, before the write gets a version.
 
-use crate::context::Context;
+use crate::context::PgContext;
 use crate::ops::info::is_client_xattr;
 use crate::ops::{Change, errno};
 use maps::map_flags::REQUIRE_0_3;
@@ -16,7 +16,7 @@ const COST_MAX: usize = ATTRIBUTE_COST_MAX - (8 << 10);
 
 /// Returns the error for a write that makes these changes to `object`, if it has to be refused.
 pub fn refusal(
-    cx: &Context<'_>,
+    cx: &PgContext<'_>,
     object: &HObject,
     changes: &[Change],
 ) -> Result<Option<i32>, Miss> {

@@ -1,13 +1,13 @@
 //! Connects executed requests and timeouts to the state machine of [`crate::watch`].
 
-use crate::client_op::{ClientOp, INTERNAL};
-use crate::context::{Action, Context, Out};
+use crate::client_op::ClientOp;
+use crate::context::{Context, Next, Out, PgContext};
 use crate::ops::Op;
 use crate::ops::op::{OpCode, watch_op};
-use crate::ops::watch::{WatchEvent, Watcher};
+use crate::ops::watch::WatchEvent;
 use crate::watch::{Link, Sender, Watches};
 use types::time::Now;
-use types::{EntityName, HObject, Instant, PgId, ReqId};
+use types::{EntityName, Instant, PgId, ReqId};
 
 #[derive(Debug, Default)]
 pub struct Watchers {
@@ -15,8 +15,8 @@ pub struct Watchers {
 }
 
 impl Watchers {
-    /// Numbers the notifications that `op` makes. False if there are too many of them already.
-    pub fn number_notifications(&mut self, cx: &Context<'_>, op: &mut ClientOp) -> bool {
+    /// Numbers the notifications that `op` makes. Returns false if too many are in flight.
+    pub fn number_notifications(&mut self, cx: &PgContext<'_>, op: &mut ClientOp) -> bool {
         let count = op.request.ops.iter().filter(|op| op.code == OpCode::NOTIFY).count() as u32;
         if count > 0 {
             let first = self.watches.take_numbers(count);
@@ -25,10 +25,10 @@ impl Watchers {
         count == 0 || !self.watches.is_full()
     }
 
-    /// `op` has been executed, and what it changed is durable.
+    /// Applies the watch events of a request whose changes are durable.
     pub fn apply(
         &mut self,
-        cx: &mut Context<'_>,
+        cx: &mut PgContext<'_>,
         op: &ClientOp,
         version: u64,
         events: Vec<WatchEvent>,
@@ -39,9 +39,9 @@ impl Watchers {
         let link = Link { core: op.origin.core, conn: op.origin.conn };
         let sender = Sender { link, client: op.request.caller.name, version };
         let object = (op.pg, op.request.object.clone());
-        let mut told = Vec::new();
-        self.watches.apply(cx.now.mono, object, sender, events, &mut told);
-        cx.out.extend(told.into_iter().map(Out::Watch));
+        let mut messages = Vec::new();
+        self.watches.apply(cx.now.mono, object, sender, events, &mut messages);
+        cx.out.extend(messages.into_iter().map(Out::Watch));
     }
 
     /// A connection by which a client watched objects is gone.
@@ -49,34 +49,21 @@ impl Watchers {
         self.watches.on_closed(now.mono, link);
     }
 
-    /// Watchers that are silent for too long or blocklisted are gone, also from their objects.
+    /// Removes the watchers that have timed out or are blocklisted. An internal unwatch removes each from its object.
     pub fn expire(&mut self, cx: &mut Context<'_>) {
-        let mut told = Vec::new();
+        let mut messages = Vec::new();
         let map = &cx.view.map;
         let banned = |addr: &_| map.is_blocklisted(addr);
-        let gone = self.watches.expire(cx.now.mono, banned, &mut told);
-        cx.out.extend(told.into_iter().map(Out::Watch));
+        let gone = self.watches.expire(cx.now.mono, banned, &mut messages);
+        cx.out.extend(messages.into_iter().map(Out::Watch));
         for ((pg, object), watcher) in gone {
-            let op = self.unwatch(cx, pg, object, &watcher);
-            cx.defer(Action::Admit(op));
+            let (name, tid) = (EntityName::osd(cx.me), cx.store.take_token());
+            let mut op = Box::new(ClientOp::own(pg, object, cx.now.mono));
+            op.request.ops = vec![Op::watch(watcher.cookie, watch_op::UNWATCH, 0, 0)];
+            op.request.reqid = ReqId { name, tid, inc: cx.now.wall.sec as i32 };
+            op.request.caller = watcher.client;
+            cx.pass_on(op, Next::Admit);
         }
-    }
-
-    /// What the watcher would send if it were there.
-    fn unwatch(
-        &mut self,
-        cx: &mut Context<'_>,
-        pg: PgId,
-        object: HObject,
-        watcher: &Watcher,
-    ) -> Box<ClientOp> {
-        let tid = cx.store.take_token();
-        let mut op = ClientOp::own(pg, object, cx.now.mono);
-        debug_assert_eq!(op.origin.conn, INTERNAL);
-        op.request.ops = vec![Op::watch(watcher.cookie, watch_op::UNWATCH, 0, 0)];
-        op.request.reqid = ReqId { name: EntityName::osd(cx.me), tid, inc: cx.now.wall.sec as i32 };
-        op.request.caller = watcher.client;
-        Box::new(op)
     }
 
     /// When [`Self::expire`] has something to do.

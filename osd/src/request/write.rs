@@ -1,13 +1,13 @@
 //! Writes from the moment they get their version until they are durable on the whole acting set.
 
 use super::Watchers;
-use crate::backend::Backends;
+use crate::backend::Backend;
 use crate::client_op::{ClientOp, Origin, ReplyVersions};
-use crate::context::{Context, PgSlot, Status};
+use crate::context::{PgContext, Status};
 use crate::observe::{Recorder, Stage};
-use crate::ops::snaps::CloneChange;
 use crate::ops::watch::{WatchEvent, connected_again};
 use crate::ops::{Disposition, Execution, Piece, errno};
+use crate::pg::Pg;
 use crate::pg::log::{Entry, EntryKind};
 use crate::pg::replicate::{Duplicate, NewWrite, WriteId};
 use bytes::Bytes;
@@ -15,77 +15,47 @@ use messenger::message::Data;
 use messenger::messages::osd_op::{Outcome, flag};
 use types::{EVersion, FixedMap, HObject, Instant, PgId};
 
-#[derive(Debug, Default)]
-pub struct Writes {
-    in_flight: FixedMap<WriteId, Waiting>,
-    last_id: u64,
-}
-
-/// A write whose clients wait until it is durable everywhere.
-#[derive(Debug)]
-struct Waiting {
-    pg: PgId,
-    hash: u32,
-    op: Box<ClientOp>,
-    answer: Answer,
-}
-
-#[derive(Debug)]
-enum Answer {
-    /// As executed.
-    Executed {
-        result: i32,
-        versions: ReplyVersions,
-        outcomes: Vec<(i32, Bytes)>,
-        events: Vec<WatchEvent>,
-    },
-    /// A resend that joined its first attempt: the log entry says.
-    Logged,
-}
-
-/// The logged answer of a resent request.
-fn logged_answer(entry: &Entry) -> (i32, ReplyVersions, Vec<(i32, Bytes)>) {
-    let versions = ReplyVersions {
-        replay: entry.version,
-        bad_replay: EVersion {
-            epoch: entry.version.epoch,
-            version: if entry.user_version == 0 {
-                entry.version.version
-            } else {
-                entry.user_version
-            },
-        },
-        user: entry.user_version,
-    };
-    (entry.result, versions, entry.outcomes())
-}
-
-/// Outcomes that a log entry keeps for a request that comes again. The entry is one value of an omap.
+/// The most output that a log entry keeps for a resent request. The entry is one value of an omap.
 const LOGGED_OUTCOMES_BYTES_MAX: usize = 64 << 10;
 
 const _: () = assert!(LOGGED_OUTCOMES_BYTES_MAX * 2 < seastore::VALUE_BYTES_MAX);
 
-fn told(outcomes: Vec<(i32, Bytes)>) -> Vec<Outcome> {
-    let told = |(result, output)| Outcome { result, output: Data::from(output) };
-    outcomes.into_iter().map(told).collect()
+#[derive(Debug, Default)]
+pub struct Writes {
+    in_flight: FixedMap<WriteId, InFlight>,
+    last_id: u64,
 }
 
-pub fn bytes_of(output: Vec<Piece>) -> Bytes {
-    let mut data = Data::default();
-    for piece in output {
-        if let Piece::Bytes(bytes) = piece {
-            data.push(bytes);
-        }
+#[derive(Debug)]
+struct InFlight {
+    op: Box<ClientOp>,
+    /// `None` for a resent request, whose reply is made from the log entry of its first attempt.
+    reply: Option<Reply>,
+}
+
+/// What a client gets when its write is complete.
+#[derive(Debug, Default)]
+struct Reply {
+    result: i32,
+    versions: ReplyVersions,
+    outcomes: Vec<(i32, Bytes)>,
+    events: Vec<WatchEvent>,
+}
+
+impl Reply {
+    fn logged(cx: &PgContext<'_>, op: &ClientOp, entry: &Entry) -> Self {
+        let events = (entry.result >= 0).then(|| connected_again(&op.request, &cx.settings.limits));
+        let (versions, outcomes) =
+            (versions_of(entry.version, entry.user_version), entry.outcomes());
+        Self { result: entry.result, versions, outcomes, events: events.unwrap_or_default() }
     }
-    data.into_bytes()
-}
 
-/// What an ENOENT tells of the object's next version.
-pub fn floor_versions(slot: &PgSlot) -> ReplyVersions {
-    ReplyVersions {
-        replay: EVersion::default(),
-        bad_replay: slot.pg.log().head(),
-        user: slot.pg.log().last_user_version(),
+    fn send(self, cx: &mut PgContext<'_>, watchers: &mut Watchers, op: Box<ClientOp>) {
+        let Self { result, versions, outcomes, events } = self;
+        watchers.apply(cx, &op, versions.user, events);
+        let outcome = |(result, output)| Outcome { result, output: Data::from(output) };
+        let outcomes = outcomes.into_iter().map(outcome).collect();
+        cx.reply_with(op, Status { result, executed: true, versions }, outcomes);
     }
 }
 
@@ -94,87 +64,79 @@ impl Writes {
     /// attempt is durable.
     pub fn filter_resent(
         &mut self,
-        cx: &mut Context<'_>,
+        cx: &mut PgContext<'_>,
         watchers: &mut Watchers,
         op: Box<ClientOp>,
     ) -> Option<Box<ClientOp>> {
-        let Some(slot) = cx.pgs.get_mut(&op.pg) else { return Some(op) };
-        let write_id = WriteId(self.last_id + 1);
-        match slot.pg.find_duplicate(&op.request.reqid, write_id) {
-            Some(Duplicate::Done(entry)) => {
-                let (result, versions, outcomes) = logged_answer(&entry);
-                if result >= 0 {
-                    let events = connected_again(&op.request, &cx.settings.limits);
-                    watchers.apply(cx, &op, versions.user, events);
-                }
-                let status = Status { result, executed: true, versions };
-                cx.reply_with(op, status, told(outcomes));
-            }
-            Some(Duplicate::Joined) => {
-                self.last_id += 1;
-                slot.queues.write_started(op.hash);
-                let (pg, hash) = (op.pg, op.hash);
-                self.in_flight.insert(write_id, Waiting { pg, hash, op, answer: Answer::Logged });
-            }
+        match cx.pg.find_duplicate(&op.request.reqid, self.next_id()) {
+            Some(Duplicate::Done(entry)) => Reply::logged(cx, &op, &entry).send(cx, watchers, op),
+            Some(Duplicate::Joined) => self.add(cx, op, None),
             None => return Some(op),
         }
         None
     }
 
+    fn next_id(&self) -> WriteId {
+        WriteId(self.last_id + 1)
+    }
+
+    /// Keeps `op` under [`Self::next_id`]. Reads of its object wait until it is acknowledged.
+    fn add(&mut self, cx: &mut PgContext<'_>, op: Box<ClientOp>, reply: Option<Reply>) {
+        cx.pg.queues().write_started(op.hash);
+        self.in_flight.insert(self.next_id(), InFlight { op, reply });
+        self.last_id += 1;
+    }
+
     /// Gives an executed write its version and its log entry, and submits it to its back end.
     pub fn commit(
         &mut self,
-        cx: &mut Context<'_>,
-        backends: &mut Backends,
+        cx: &mut PgContext<'_>,
+        backend: &mut dyn Backend,
         mut op: Box<ClientOp>,
         execution: Execution,
     ) {
-        let writes_bytes = op.input_bytes();
-        op.track.in_bytes = writes_bytes;
+        let bytes = op.input_bytes();
+        op.track.in_bytes = bytes;
         op.copied.clear();
-        for change in &execution.clones {
-            commit_clone(cx, backends, op.pg, &op.request.object, change);
+        // Each clone has a log entry of its own, before that of the head.
+        for clone in &execution.clones {
+            let object = HObject { snap: clone.snap, ..op.request.object.clone() };
+            let version = cx.pg.next_version();
+            cx.pg.usage_mut().note(&object, clone.usage);
+            let changes = clone.changes(version);
+            backend.submit(
+                cx,
+                NewWrite::internal(clone.kind, object, (clone.prior, version), changes),
+            );
         }
-        let Some(slot) = cx.pgs.get_mut(&op.pg) else { return };
-        let version = slot.pg.next_version();
-        let last_user_version = slot.pg.log().last_user_version();
-        let result = execution.result;
-        let (kind, prior, user_version, changes, user) = match execution.disposition {
+        let Execution { result, events, usage, .. } = execution;
+        let (version, reqid) = (cx.pg.next_version(), op.request.reqid);
+        let (kind, prior, user_version, changes) = match execution.disposition {
             Disposition::Write(mutation) => {
                 let kind =
                     if mutation.object_remains() { EntryKind::Modify } else { EntryKind::Delete };
                 let done =
-                    mutation.finish(version, last_user_version, op.request.reqid, cx.now.wall);
-                let user = done.user_version;
-                (kind, done.prior_version, user, done.changes, user)
+                    mutation.finish(version, cx.pg.log().last_user_version(), reqid, cx.now.wall);
+                (kind, done.prior_version, done.user_version, done.changes)
             }
-            _ => {
-                let user = execution.user_version;
-                (EntryKind::Failed, EVersion::default(), user, Vec::new(), user)
-            }
+            _ => (EntryKind::Failed, EVersion::default(), execution.user_version, Vec::new()),
         };
-        let versions = if kind == EntryKind::Failed && result == errno::ENOENT {
-            ReplyVersions { replay: version, ..floor_versions(slot) }
-        } else {
-            let shown = if user == 0 { version.version } else { user };
-            let bad_replay = EVersion { version: shown, epoch: version.epoch };
-            ReplyVersions { replay: version, bad_replay, user }
+        let versions = match (kind, result) {
+            (EntryKind::Failed, errno::ENOENT) => {
+                ReplyVersions { replay: version, ..floor_versions(cx.pg) }
+            }
+            _ => versions_of(version, user_version),
         };
         let outcomes: Vec<(i32, Bytes)> =
             execution.ops.into_iter().map(|o| (o.rval, bytes_of(o.output))).collect();
-        let write_id = WriteId(self.last_id + 1);
-        self.last_id += 1;
-        slot.counters.writes += 1;
-        slot.counters.write_bytes += writes_bytes;
-        slot.queues.write_started(op.hash);
-        let keep = op.request.flags & flag::RETURNVEC != 0;
-        let logged: usize = outcomes.iter().map(|(_, output)| 8 + output.len()).sum();
-        let data_crc = op.crc_of(&changes);
+        let is_logged = op.request.flags & flag::RETURNVEC != 0
+            && outcomes.iter().map(|(_, output)| 8 + output.len()).sum::<usize>()
+                <= LOGGED_OUTCOMES_BYTES_MAX;
         // The tail knows only the log entry, and finds the client by the name in it, which must be the sender's own.
         let tail_replies = op.request.flags & flag::TAIL_REPLIES != 0
-            && op.request.reqid.name == op.request.caller.name
+            && reqid.name == op.request.caller.name
             && result == 0
-            && execution.events.is_empty()
+            && events.is_empty()
             && outcomes.iter().all(|(result, output)| *result == 0 && output.is_empty());
         let write = NewWrite {
             kind,
@@ -182,91 +144,67 @@ impl Writes {
             prior,
             user_version,
             result,
-            reqid: op.request.reqid,
+            reqid,
             object: op.request.object.clone(),
+            data_crc: op.crc_of(&changes),
             changes,
-            data_crc,
-            outcomes: if keep && logged <= LOGGED_OUTCOMES_BYTES_MAX {
-                outcomes.clone()
-            } else {
-                Vec::new()
-            },
-            write_id: Some(write_id),
+            outcomes: if is_logged { outcomes.clone() } else { Vec::new() },
+            write_id: Some(self.next_id()),
             tail_replies,
         };
-
-        slot.usage.note(&op.request.object, execution.usage);
-        slot.check_target_space(writes_bytes);
-
         // The request's data is in the transaction now.
-        for o in &mut op.request.ops {
-            o.input = Bytes::new();
-        }
-        let (pg, hash) = (op.pg, op.hash);
-        let events = execution.events;
-        let answer = Answer::Executed { result, versions, outcomes, events };
-        self.in_flight.insert(write_id, Waiting { pg, hash, op, answer });
-        backends.submit(cx, pg, write);
-        if !cx.store.is_current()
-            && let Some(slot) = cx.pgs.get_mut(&pg)
-        {
+        op.request.ops.iter_mut().for_each(|o| o.input = Bytes::new());
+
+        cx.pg.counters_mut().writes += 1;
+        cx.pg.counters_mut().write_bytes += bytes;
+        cx.pg.usage_mut().note(&write.object, usage);
+        cx.pg.check_target_space(bytes);
+        self.add(cx, op, Some(Reply { result, versions, outcomes, events }));
+        backend.submit(cx, write);
+        if !cx.store.is_current() {
             // A running count would not see the change in the store.
-            slot.usage.cancel_scan();
+            cx.pg.usage_mut().cancel_scan();
         }
     }
 
-    /// A PG's transaction is durable here: a client's write, or with id 0 another primary's, which
-    /// came at `since`.
+    /// Records the times of a PG's transaction that was submitted at `since` and is durable on this OSD.
     pub fn on_durable(
         &mut self,
         recorder: &mut Recorder,
         token: u64,
-        write_id: Option<WriteId>,
+        id: Option<WriteId>,
         since: Instant,
     ) {
         let submitted = recorder.on_durable(token);
-        let Some(write_id) = write_id else { return recorder.on_subop_durable(since) };
-        if let Some(waiting) = self.in_flight.get_mut(&write_id) {
-            let track = &mut waiting.op.track;
+        let Some(id) = id else { return recorder.on_subop_durable(since) };
+        if let Some(InFlight { op, .. }) = self.in_flight.get_mut(&id) {
             if let Some(at) = submitted.filter(|_| recorder.tracking.enabled) {
-                // What it read before it wrote is not of interest any more.
-                track.stamps.mark_again(Stage::Submitted, at);
-                recorder.show(track, Stage::Submitted);
+                // This replaces the time at which the request submitted a read.
+                op.track.stamps.mark_again(Stage::Submitted, at);
+                recorder.show(&op.track, Stage::Submitted);
             }
-            recorder.mark_again(track, Stage::Durable);
+            recorder.mark_again(&mut op.track, Stage::Durable);
         }
     }
 
-    /// Replies to a write that is durable on the whole acting set. Returns its PG and its object's hash.
+    /// Replies to a write that is durable on the whole acting set. Returns the hash of its object.
     pub fn acknowledge(
         &mut self,
-        cx: &mut Context<'_>,
+        cx: &mut PgContext<'_>,
         watchers: &mut Watchers,
-        write_id: WriteId,
-    ) -> Option<(PgId, u32)> {
-        let Waiting { pg, hash, mut op, answer } = self.in_flight.remove(&write_id)?;
+        id: WriteId,
+    ) -> Option<u32> {
+        let InFlight { mut op, reply } = self.in_flight.remove(&id)?;
+        let hash = op.hash;
         cx.recorder.mark(&mut op.track, Stage::Replicated);
-        let slot = cx.pgs.get_mut(&pg)?;
-        slot.queues.write_done(hash);
-        slot.changed = true;
-        let (result, versions, outcomes, events) = match answer {
-            Answer::Executed { result, versions, outcomes, events } => {
-                (result, versions, outcomes, events)
-            }
-            Answer::Logged => match slot.pg.log().find(&op.request.reqid) {
-                Some(entry) => {
-                    let (result, versions, outcomes) = logged_answer(entry);
-                    let again = || connected_again(&op.request, &cx.settings.limits);
-                    let events = if result < 0 { Vec::new() } else { again() };
-                    (result, versions, outcomes, events)
-                }
-                None => (errno::EIO, ReplyVersions::default(), Vec::new(), Vec::new()),
-            },
-        };
-        watchers.apply(cx, &op, versions.user, events);
-        let status = Status { result, executed: true, versions };
-        cx.reply_with(op, status, told(outcomes));
-        Some((pg, hash))
+        cx.pg.queues().write_done(hash);
+        cx.pg.mark_changed();
+        let reply = reply.unwrap_or_else(|| match cx.pg.log().find(&op.request.reqid) {
+            Some(entry) => Reply::logged(cx, &op, entry),
+            None => Reply { result: errno::EIO, ..Reply::default() },
+        });
+        reply.send(cx, watchers, op);
+        Some(hash)
     }
 
     /// The data of all writes in flight, in bytes.
@@ -275,11 +213,8 @@ impl Writes {
     }
 
     pub fn end_interval(&mut self, pg: PgId, origins: &mut Vec<Origin>) {
-        let ids: Vec<WriteId> =
-            self.in_flight.iter().filter(|(_, write)| write.pg == pg).map(|(id, _)| *id).collect();
-        origins.extend(
-            ids.iter().filter_map(|id| self.in_flight.remove(id)).map(|write| write.op.origin),
-        );
+        let ended = self.in_flight.extract_if(|_, write| write.op.pg == pg);
+        origins.extend(ended.map(|(_, write)| write.op.origin));
     }
 
     pub fn ops(&self) -> impl Iterator<Item = &ClientOp> {
@@ -287,19 +222,25 @@ impl Writes {
     }
 }
 
-/// Logs, stores and replicates what becomes of a clone of `head`, before the change of `head` itself.
-fn commit_clone(
-    cx: &mut Context<'_>,
-    backends: &mut Backends,
-    pg: PgId,
-    head: &HObject,
-    change: &CloneChange,
-) {
-    let Some(slot) = cx.pgs.get_mut(&pg) else { return };
-    let version = slot.pg.next_version();
-    let object = HObject { snap: change.snap, ..head.clone() };
-    slot.usage.note(&object, change.usage);
-    let write =
-        NewWrite::internal(change.kind, object, (change.prior, version), change.changes(version));
-    backends.submit(cx, pg, write);
+/// The versions in the reply to a write that has this log entry.
+fn versions_of(replay: EVersion, user: u64) -> ReplyVersions {
+    let version = if user == 0 { replay.version } else { user };
+    ReplyVersions { replay, bad_replay: EVersion { version, ..replay }, user }
+}
+
+/// The versions in a reply with ENOENT, which the object's next version will exceed.
+pub fn floor_versions(pg: &Pg) -> ReplyVersions {
+    let (bad_replay, user) = (pg.log().head(), pg.log().last_user_version());
+    ReplyVersions { replay: EVersion::default(), bad_replay, user }
+}
+
+/// The output of an operation that returns no object data.
+pub fn bytes_of(output: Vec<Piece>) -> Bytes {
+    let mut data = Data::default();
+    for piece in output {
+        if let Piece::Bytes(bytes) = piece {
+            data.push(bytes);
+        }
+    }
+    data.into_bytes()
 }

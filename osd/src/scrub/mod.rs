@@ -3,8 +3,8 @@
 //! * [`Scrubber`] leads a scrub on the primary, and [`Scanner`] reads each replica for it.
 //! * [`Repairs`] has wrong copies replaced, and [`Pulls`] fetches the primary's own copy of an object.
 //!
-//! Members look at a few objects at a time, and no client waits for that: the primary's question goes to each
-//! member behind the writes that came before it, so all of them look at the same version ([`compare`]).
+//! The replicas scan a few objects at a time, and no client waits for that. The primary's request follows the writes that
+//! came before it, so all replicas scan the same version ([`compare`]).
 
 mod compare;
 pub mod inconsistent;
@@ -29,7 +29,7 @@ use types::HObject;
 /// Objects of one PG that are named; further ones are only counted.
 const NAMED_MAX: usize = 1000;
 
-/// Objects of which members do not have the same, as the last scrub found them.
+/// The objects whose replicas differ, as the last scrub found them.
 #[derive(Debug, Clone, Default)]
 pub struct Findings {
     named: BTreeMap<HObject, Finding>,

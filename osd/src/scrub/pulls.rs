@@ -1,32 +1,32 @@
-//! An object that the device does not give back as it was written: another member has it.
+//! Pulls: the primary fetches an object that it cannot read from another replica.
 //!
-//! The operation that found it waits behind all writes before it, holds the object, and runs again when the
-//! other member's copy is here. Metadata that cannot be read belong to many objects: see `recovery/rebuild.rs`.
+//! The request that met the error waits behind all earlier writes, holds the object, and runs again when the other copy
+//! has arrived. Metadata that cannot be read belong to many objects: see `recovery/rebuild.rs`.
 //!
-//! Both copies are of the same version, and so the other one's data are written over what is here: nothing that can be
-//! read is given up, and two damaged copies make a whole one.
+//! Both copies have the same version, so the other one's data are written over the local data. Nothing readable is given
+//! up, and two damaged copies can make an intact one.
 
 use super::Repairs;
 use crate::client_op::{ClientOp, Damage, Origin};
-use crate::context::{Action, Context, Out, Status};
-use crate::ops::errno;
+use crate::context::{Context, Next, PgContext, RecoveryAction, Status};
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 use types::{HObject, Instant, OsdId, PgId};
 
-/// Silence after which the next member is asked.
+/// Silence after which the next replica is asked.
 const PATIENCE: Duration = Duration::from_secs(2);
 
 #[derive(Debug)]
 struct Pull {
     op: Box<ClientOp>,
-    /// Who is sending it, and how many were asked before.
+    /// The replica that is sending it, and the number of requests so far.
     from: OsdId,
     asked: usize,
     heard_at: Instant,
-    /// The one who is sending it cannot read all of it.
+    /// That replica cannot read all of it.
     lost: bool,
-    /// Some of it has come from one who could not.
+    /// Some of it has come from a replica that could not.
     patched: bool,
 }
 
@@ -53,10 +53,9 @@ pub struct Pulls {
 }
 
 impl Pulls {
-    /// `op` is the only one that runs on its object, whose writes are durable on every member.
-    pub fn start(&mut self, cx: &mut Context<'_>, repairs: &Repairs, op: Box<ClientOp>) {
-        let Some(slot) = cx.pgs.get_mut(&op.pg) else { return };
-        slot.queues.hold(op.hash);
+    /// Starts to pull the object of `op`. No other request runs on it, and all its writes are complete.
+    pub fn start(&mut self, cx: &mut PgContext<'_>, repairs: &Repairs, op: Box<ClientOp>) {
+        cx.hold(&op);
         let key = (op.pg, op.request.object.clone());
         let (from, heard_at) = (cx.me, cx.now.mono);
         let pull = Pull { op, from, asked: 0, heard_at, lost: false, patched: false };
@@ -64,88 +63,74 @@ impl Pulls {
         self.ask_next(cx, repairs, key);
     }
 
-    fn ask_next(&mut self, cx: &mut Context<'_>, repairs: &Repairs, key: (PgId, HObject)) {
+    fn ask_next(&mut self, cx: &mut PgContext<'_>, repairs: &Repairs, key: (PgId, HObject)) {
         let (id, object) = &key;
         let Some(pull) = self.pulls.get_mut(&key) else { return };
-        cx.defer(Action::CancelReceive(*id, Box::new(object.clone())));
-        let Some(slot) = cx.pgs.get_mut(id) else { return };
-        let mut fx = Vec::new();
+        cx.defer_recovery(RecoveryAction::CancelReceive(Box::new(object.clone())));
 
-        // Each of them twice: a request or its answer may get lost.
+        // Each replica is asked twice, because a request or its reply may be lost.
         let sources = repairs.sources(&key);
         let others: Vec<OsdId> = match sources {
             // A client may fail to read the copy here after the scrub has found it right.
             Some((right, _)) => right.iter().copied().filter(|osd| *osd != cx.me).collect(),
-            None => slot.pg.others().collect(),
+            None => cx.pg.others().collect(),
         };
-        let is_replaced =
-            sources.is_some_and(|(_, is_verified)| is_verified) || slot.replaced.contains(object);
-        match others.iter().chain(&others).nth(pull.asked).copied() {
-            Some(from) => {
-                (pull.from, pull.heard_at) = (from, cx.now.mono);
-                pull.lost = false;
-                pull.asked += 1;
-                match is_replaced {
-                    true => slot.pg.local.repair(object, from, &mut fx),
-                    false => slot.pg.local.pull(object, from, &mut fx),
-                }
-                cx.perform(*id, &mut fx);
-            }
-            None => {
-                if !slot.replaced.contains(object) {
-                    slot.pg.local.on_repaired(object, &mut fx);
-                }
-                cx.perform(*id, &mut fx);
-                let Some(Pull { mut op, patched, .. }) = self.pulls.remove(&key) else {
-                    return;
-                };
-                if patched && op.damage != Damage::Wrong {
-                    // What it needs may be there now.
-                    op.damage = op.damage.repaired();
-                    return cx.defer(Action::RunHeld(op));
-                }
-                cx.out.push(Out::Alarm(format!("pg {id}: no other replica has sent {object}")));
-                if op.damage == Damage::Wrong {
-                    return cx.defer(Action::RepairFailed(op));
-                }
-                let hash = op.hash;
-                let status = Status { result: errno::EIO, executed: true, ..Status::default() };
-                cx.reply(op, status);
-                cx.release(*id, hash);
-            }
+        let is_replaced = sources.is_some_and(|(_, is_verified)| is_verified)
+            || cx.pg.replaced().contains(object);
+        if let Some(from) = others.iter().chain(&others).nth(pull.asked).copied() {
+            (pull.from, pull.heard_at, pull.lost) = (from, cx.now.mono, false);
+            pull.asked += 1;
+            return cx.update(|pg, fx| match is_replaced {
+                true => pg.local.repair(object, from, fx),
+                false => pg.local.pull(object, from, fx),
+            });
         }
+        if !cx.pg.replaced().contains(object) {
+            cx.update(|pg, fx| pg.local.on_repaired(object, fx));
+        }
+        let Pull { mut op, patched, .. } =
+            self.pulls.remove(&key).expect("the pull was just found");
+        if patched && op.damage != Damage::Wrong {
+            // The blocks that the request needs may be readable now.
+            op.damage = op.damage.repaired();
+            return cx.pass_on(op, Next::RunHeld);
+        }
+        cx.alarm(format!("pg {id}: no other replica has sent {object}"));
+        if op.damage == Damage::Wrong {
+            return cx.pass_on(op, Next::RepairFailed);
+        }
+        let hash = op.hash;
+        cx.reply_with(op, Status::io_error(), Vec::new());
+        cx.release(hash);
     }
 
-    /// All of it has come: the operation runs again. If its sender lacks some, the next one may have that.
-    fn finish(&mut self, cx: &mut Context<'_>, repairs: &Repairs, key: (PgId, HObject)) {
+    /// The object has arrived, and the request runs again. Blocks that its sender could not read are requested from the next.
+    fn finish(&mut self, cx: &mut PgContext<'_>, repairs: &Repairs, key: (PgId, HObject)) {
         if let Some(pull) = self.pulls.get_mut(&key).filter(|pull| pull.lost) {
             pull.patched = true;
             return self.ask_next(cx, repairs, key);
         }
         let Some(Pull { mut op, from, .. }) = self.pulls.remove(&key) else { return };
         let (id, object) = key;
-        let mut fx = Vec::new();
-        if let Some(slot) = cx.pgs.get_mut(&id) {
-            slot.pg.local.on_repaired(&object, &mut fx);
-        }
-        cx.perform(id, &mut fx);
-        cx.out.push(Out::Alarm(format!("pg {id}: {object} is replaced by the copy of osd.{from}")));
+
+        cx.update(|pg, fx| pg.local.on_repaired(&object, fx));
+        cx.alarm(format!("pg {id}: {object} is replaced by the copy of osd.{from}"));
         op.damage = op.damage.repaired();
-        cx.defer(Action::RunHeld(op));
+        cx.pass_on(op, Next::RunHeld);
     }
 
-    /// Asks others where nothing has come for some time.
+    /// Asks the next replica for each pull that has stalled.
     pub fn on_tick(&mut self, cx: &mut Context<'_>, repairs: &Repairs) {
         let silent = self.pulls.iter().filter(|(_, r)| cx.now.mono >= r.heard_at + PATIENCE);
         for key in silent.map(|(key, _)| key.clone()).collect::<Vec<_>>() {
-            self.ask_next(cx, repairs, key);
+            cx.with_pg(key.0, |cx| self.ask_next(cx, repairs, key));
         }
     }
 
     /// A chunk of the object is durable. `is_last`: the object is complete.
     pub fn on_progress(
         &mut self,
-        cx: &mut Context<'_>,
+        cx: &mut PgContext<'_>,
         repairs: &Repairs,
         key: (PgId, HObject),
         is_last: bool,

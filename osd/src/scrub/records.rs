@@ -3,56 +3,53 @@
 //! A replica that is new, or that was down during a scrub, may become the primary. With its own record
 //! it would forget the PG's errors, and report a scrub that never ran.
 
-use crate::context::{Context, OnDurable};
+use crate::context::{OnDurable, PgContext};
 use crate::pg::scrub_record::Record;
 use messenger::messages::peer::Body;
+use types::OsdId;
 use types::enc::{Decode, Encode};
-use types::{OsdId, PgId};
 
 /// Stores the record of a scrub that has just ended, here and on every replica.
-pub fn publish(cx: &mut Context<'_>, id: PgId, record: Record) {
-    store(cx, id, record);
-    send_to_all(cx, id, false);
-    cx.report_soon(id);
+pub fn publish(cx: &mut PgContext<'_>, record: Record) {
+    store(cx, record);
+    send_to_all(cx, false);
+    cx.report_soon();
 }
 
 /// Offers this copy's record to a primary that is peering.
-pub fn offer_to_primary(cx: &mut Context<'_>, id: PgId, primary: OsdId) {
-    let Some(slot) = cx.pgs.get(&id) else { return };
-    let record = slot.record.to_vec().into();
-    cx.send(id, primary, Body::Scrubbed { record, is_offer: true });
+pub fn offer_to_primary(cx: &mut PgContext<'_>, primary: OsdId) {
+    let record = cx.pg.record().to_vec().into();
+    cx.send(primary, Body::Scrubbed { record, is_offer: true });
 }
 
 /// Offers the newest record that peering has found to all replicas.
-pub fn offer_to_replicas(cx: &mut Context<'_>, id: PgId) {
-    send_to_all(cx, id, true);
+pub fn offer_to_replicas(cx: &mut PgContext<'_>) {
+    send_to_all(cx, true);
 }
 
-pub fn on_record(cx: &mut Context<'_>, id: PgId, record: &[u8], is_offer: bool) {
-    let (Some(slot), Ok(record)) = (cx.pgs.get(&id), Record::from_slice(record)) else { return };
-    if !is_offer || record.supersedes(&slot.record) {
-        store(cx, id, record);
+pub fn on_record(cx: &mut PgContext<'_>, record: &[u8], is_offer: bool) {
+    let Ok(record) = Record::from_slice(record) else { return };
+    if !is_offer || record.supersedes(cx.pg.record()) {
+        store(cx, record);
     }
 }
 
 /// Sends the primary's record to the replicas and the recovery targets.
-fn send_to_all(cx: &mut Context<'_>, id: PgId, is_offer: bool) {
-    let Some(slot) = cx.pgs.get(&id) else { return };
-    let record = bytes::Bytes::from(slot.record.to_vec());
-    let mut osds: Vec<OsdId> = slot.pg.others().chain(slot.pg.targets.osds()).collect();
+fn send_to_all(cx: &mut PgContext<'_>, is_offer: bool) {
+    let record = bytes::Bytes::from(cx.pg.record().to_vec());
+    let mut osds: Vec<OsdId> = cx.pg.others().chain(cx.pg.targets.osds()).collect();
     osds.sort_unstable();
     osds.dedup();
     for osd in osds {
-        cx.send(id, osd, Body::Scrubbed { record: record.clone(), is_offer });
+        cx.send(osd, Body::Scrubbed { record: record.clone(), is_offer });
     }
 }
 
-fn store(cx: &mut Context<'_>, id: PgId, record: Record) {
-    let Some(slot) = cx.pgs.get_mut(&id) else { return };
-    let change = slot.set_record(record);
-    slot.changed = true;
+fn store(cx: &mut PgContext<'_>, record: Record) {
+    let change = cx.pg.set_record(record);
+    cx.pg.mark_changed();
     // The PG's meta object may be on a page that is lost.
-    if !cx.store.lost.damages(cx.view, id) {
+    if !cx.store.lost.damages(cx.view, cx.pg.id()) {
         cx.store.submit(vec![change].into(), OnDurable::Nothing);
     }
 }

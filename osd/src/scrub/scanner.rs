@@ -1,4 +1,4 @@
-//! A replica's part of a scrub: what it has of some objects.
+//! The scanner, which is a replica's part of a scrub: it computes the checksums of some objects.
 //!
 //! The objects are scanned as they are when the request arrives. Their data is read afterwards, but as of that moment. If
 //! metadata has to be fetched first, the scan resumes unless the PG has changed meanwhile, and otherwise starts again.
@@ -7,20 +7,20 @@
 //! the replica asks for a deep scrub with repair until one has scanned the object. It does not just pull the primary's copy,
 //! which may have a bad block of its own.
 
-use crate::context::{Action, Context, ReadTarget, ScanRequest, Work, pg_range};
+use crate::context::{Context, PgContext, ReadTarget, ScanRequest, ScrubAction, Work, pg_range};
 use crate::ops::info::INFO_XATTR;
 use crate::pg::scheme;
 use bytes::Bytes;
 use messenger::messages::peer::{Body, Look, Seen, SeenObject};
 use seastore::{Miss, Piece, ReadData, ReadError};
 use types::hash::crc32c;
-use types::{FixedMap, HObject, PgId};
+use types::{FixedMap, HObject};
 
-/// Data of one object that are looked at in one go, bytes.
+/// The bytes of one object that one scan reads.
 pub const LOOK_BYTES: u64 = 512 << 10;
-/// Omap pairs of one object that are looked at in one go.
+/// The omap pairs of one object that one scan reads.
 pub const LOOK_PAIRS: usize = 4096;
-/// Objects of one answer. The primary asks for fewer; another member may have more.
+/// The most objects in one reply. The primary asks for fewer, but another replica may have more.
 const LOOK_OBJECTS: usize = 1024;
 
 /// How many more omap pairs a request covers after a value of `len` bytes. A large value ends it, which bounds its memory.
@@ -28,9 +28,9 @@ pub fn pairs_left_after(left: usize, len: usize) -> usize {
     if len > seastore::VALUE_BYTES_MAX { 0 } else { left - 1 }
 }
 
-/// An answer whose data are being read.
+/// A scan whose data are being read.
 #[derive(Debug)]
-struct Looking {
+struct Scan {
     request: ScanRequest,
     seen: Seen,
     reads: usize,
@@ -61,36 +61,34 @@ fn pair(sum: u32, name: &[u8], value: &[u8]) -> u32 {
 #[derive(Debug, Default)]
 pub struct Scanner {
     /// Replies whose data is being read.
-    looks: FixedMap<u64, Looking>,
+    scans: FixedMap<u64, Scan>,
 }
 
 impl Scanner {
     /// Takes the primary's request, and relays it on the route of writes.
-    pub fn on_request(&mut self, cx: &mut Context<'_>, id: PgId, number: u32, look: Look) {
-        let Some(pg) = cx.pgs.get(&id).map(|slot| &slot.pg) else { return };
-        let (since, Some(from)) = (pg.since(), pg.mapping().primary) else { return };
-        for next in scheme::next_hops(pg.mapping(), cx.me).collect::<Vec<_>>() {
-            cx.send(id, next, Body::Look { number, look: look.clone() });
+    pub fn on_request(&mut self, cx: &mut PgContext<'_>, number: u32, look: Look) {
+        let Some(from) = cx.pg.mapping().primary else { return };
+        for next in scheme::next_hops(cx.pg.mapping(), cx.me).collect::<Vec<_>>() {
+            cx.send(next, Body::Look { number, look: look.clone() });
         }
-        self.scan(cx, ScanRequest::new(id, since, from, number, look));
+        self.scan(cx, ScanRequest::new(cx.pg.id(), cx.pg.since(), from, number, look));
     }
 
-    /// Looks, and answers.
-    pub fn scan(&mut self, cx: &mut Context<'_>, mut request: ScanRequest) {
-        let Some(slot) = cx.pgs.get(&request.pg) else { return };
-        // What is delayed is not in the store yet, and what is being replaced is not whole.
-        if !cx.store.is_current() || slot.pg.is_being_copied() {
+    /// Scans the objects of a request, and replies when their data have been read.
+    pub fn scan(&mut self, cx: &mut PgContext<'_>, mut request: ScanRequest) {
+        // Delayed transactions are not in the store yet, and objects that are being replaced are incomplete.
+        if !cx.store.is_current() || cx.pg.is_being_copied() {
             let seen = Seen { as_of: Seen::NOT_NOW, ..Seen::default() };
             return Self::reply(cx, request, seen);
         }
-        let as_of = slot.pg.log().head().version;
+        let as_of = cx.pg.log().head().version;
         let mut seen = std::mem::take(&mut request.begun);
         if seen.as_of != as_of {
             seen = Seen { as_of, ..Seen::default() };
         }
         if let Err(miss) = look_at(cx, &mut request, &mut seen.objects) {
             request.begun = seen;
-            return cx.store.wait_task(&miss, Work::Look(Box::new(request)).into(), cx.out);
+            return cx.store.wait_task(&miss, Work::Scan(Box::new(request)).into(), cx.out);
         }
         let id = cx.store.take_token();
         let deep = request.look.deep;
@@ -100,22 +98,22 @@ impl Scanner {
             cx.hints
                 .clear_suspects(cx.store, |o| *o > request.look.after && *o <= request.look.upto);
         }
-        let mut looking = Looking { request, seen, reads: 0 };
-        for (index, object) in looking.seen.objects.iter_mut().enumerate() {
+        let mut scan = Scan { request, seen, reads: 0 };
+        for (index, object) in scan.seen.objects.iter_mut().enumerate() {
             if !deep || offset >= object.size {
                 continue;
             }
-            let target = ReadTarget::Look { id, index };
+            let target = ReadTarget::Scan { id, index };
             match cx.store.read(&object.object, offset, LOOK_BYTES, target, cx.out) {
                 Some(Ok(data)) => object.data = checksum(object.data, &data),
                 Some(Err(_)) => object.unreadable = true,
-                None => looking.reads += 1,
+                None => scan.reads += 1,
             }
         }
-        if looking.reads > 0 {
-            self.looks.insert(id, looking);
+        if scan.reads > 0 {
+            self.scans.insert(id, scan);
         } else {
-            Self::reply(cx, looking.request, looking.seen);
+            Self::reply(cx, scan.request, scan.seen);
         }
     }
 
@@ -125,50 +123,37 @@ impl Scanner {
         (id, index): (u64, usize),
         result: Result<ReadData, ReadError>,
     ) {
-        let Some(looking) = self.looks.get_mut(&id) else { return };
-        let object = &mut looking.seen.objects[index];
+        let Some(scan) = self.scans.get_mut(&id) else { return };
+        let object = &mut scan.seen.objects[index];
         match result {
             Ok(data) => object.data = checksum(object.data, &data),
             Err(_) => object.unreadable = true,
         }
-        looking.reads -= 1;
-        if looking.reads == 0
-            && let Some(Looking { request, seen, .. }) = self.looks.remove(&id)
+        scan.reads -= 1;
+        if scan.reads == 0
+            && let Some(Scan { request, seen, .. }) = self.scans.remove(&id)
         {
-            Self::reply(cx, request, seen);
+            cx.with_pg(request.pg, |cx| Self::reply(cx, request, seen));
         }
     }
 
-    /// Answers who asked; that may be this primary itself.
-    pub fn reply(cx: &mut Context<'_>, request: ScanRequest, seen: Seen) {
-        let ScanRequest { pg, since, from, number, .. } = request;
-        if cx.pgs.get(&pg).is_none_or(|slot| slot.pg.since() != since) {
+    /// Replies to the primary, which may be this OSD, unless the interval has ended.
+    pub fn reply(cx: &mut PgContext<'_>, request: ScanRequest, seen: Seen) {
+        let ScanRequest { since, from, number, .. } = request;
+        if cx.pg.since() != since {
             return;
         }
         if from == cx.me {
-            cx.defer(Action::Scanned { pg, number, seen: Box::new(seen) });
+            cx.defer_scrub(ScrubAction::Scanned(number, Box::new(seen)));
         } else {
-            cx.send(pg, from, Body::Seen { number, seen });
-        }
-    }
-
-    /// Asks the primary of each suspect for a scrub with repair.
-    pub fn report_suspects(cx: &mut Context<'_>) {
-        for object in cx.hints.suspects().cloned().collect::<Vec<_>>() {
-            let id = cx.view.map.fold_pg(PgId { pool: object.pool, seed: object.hash });
-            match cx.pgs.get(&id).map(|slot| slot.pg.mapping().primary) {
-                None => cx.hints.clear_suspects(cx.store, |suspect| *suspect == object),
-                Some(None) => {}
-                Some(Some(primary)) if primary == cx.me => cx.defer(Action::Suspect(id)),
-                Some(Some(primary)) => cx.send(id, primary, Body::Mend { object, number: 0 }),
-            }
+            cx.send(from, Body::Seen { number, seen });
         }
     }
 }
 
-/// Everything but data of the objects that `request` names, behind those that are in `seen`.
+/// Scans the metadata of the objects that `request` names, after those that are in `seen` already.
 pub fn look_at(
-    cx: &Context<'_>,
+    cx: &PgContext<'_>,
     request: &mut ScanRequest,
     seen: &mut Vec<SeenObject>,
 ) -> Result<(), Miss> {

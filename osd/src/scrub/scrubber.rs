@@ -6,7 +6,8 @@
 use super::scanner::{LOOK_BYTES, LOOK_PAIRS, pairs_left_after};
 use super::{Findings, LargeOmaps, compare, records};
 use crate::context::{
-    Action, ChunkScrub, Context, OBJECT_BYTES, Out, PgSlot, Pgs, ScanRequest, Step, Work, pg_range,
+    Action, BackendScrub, Context, DAMAGE_REPORT, OBJECT_BYTES, PgContext, PgSlot, Pgs,
+    ScanRequest, ScrubAction, ScrubLevel, Step, Work, pg_range,
 };
 use crate::pg::scrub_record::Kind;
 use crate::pg::{PgState, scheme};
@@ -22,71 +23,68 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use types::{Epoch, HObject, Instant, OsdId, PgId};
 
-/// Objects of one question, whose data and omap are looked at or not.
+/// The objects of one request in a deep scrub, and in a light one.
 const OBJECTS_DEEP: usize = 64;
 const OBJECTS_LIGHT: usize = 256;
 /// After this many, a request ends at an object whose metadata are not in memory. A plan restarts when they have
 /// been fetched, and a small cache may never hold those of a whole request.
 const OBJECTS_AT_HAND: usize = 16;
 
-/// Silence after which members are asked again.
+/// Silence after which replicas are asked again.
 const PATIENCE: Duration = Duration::from_secs(3);
-/// Questions without comparable answers, one after the other, after which the scrub ends. Silence counts for more.
+/// Requests without comparable replies, one after the other, after which the scrub ends. Silence counts for more.
 const TRIES_MAX: u32 = 200;
 const TRIES_OF_SILENCE: u32 = 20;
 /// After a scrub that could not be done, doubled with each one that follows.
 const PAUSE_MIN: Duration = Duration::from_secs(10);
 const PAUSE_MAX: Duration = Duration::from_secs(3600);
-/// Before a question is asked again.
+/// Before a request is asked again.
 const AGAIN: Duration = Duration::from_millis(10);
-
-/// What is asked of a PG.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Wanted {
-    kind: Kind,
-    repair: bool,
-}
-
-/// The PGs that are to be scrubbed even if that is not due.
-#[derive(Debug, Default)]
-struct Queue(BTreeMap<PgId, Wanted>);
-
-impl Queue {
-    /// One scrub serves all requests for a PG, so it does the most that any of them asks for.
-    fn add(&mut self, pg: PgId, wanted: Wanted) {
-        let queued = self.0.entry(pg).or_insert(wanted);
-        queued.kind = queued.kind.max(wanted.kind);
-        queued.repair |= wanted.repair;
-    }
-}
 
 /// The running scrub.
 #[derive(Debug)]
 struct Scrub {
     pg: PgId,
     since: Epoch,
-    wanted: Wanted,
-    /// It did not begin by itself, and has to come to its end.
+    level: ScrubLevel,
+    /// It was requested, so it is queued again if it cannot end.
     is_ordered: bool,
-    /// Everything up to this object has been compared, but for what is behind `from`.
+    /// Everything up to this object has been compared, except for its part after `from`.
     after: HObject,
     from: Option<Place>,
     /// The number of the request in flight, and where to continue after it.
     number: u32,
     next: Option<(HObject, Option<Place>)>,
-    answers: BTreeMap<OsdId, Seen>,
+    replies: BTreeMap<OsdId, Seen>,
     tries: u32,
-    go_on_at: Instant,
+    resume_at: Instant,
     findings: Findings,
     large_omaps: LargeOmaps,
-    /// All objects have been compared, and the chunks are being checked.
-    is_at_chunks: bool,
+    /// All objects have been compared, and the back end is checking its data.
+    is_at_backend: bool,
 }
 
-/// The next question of a scrub, and where to go on when it is answered. `None`: there is nothing left.
+impl Scrub {
+    /// The replicas have been compared, so the back end checks what it stores outside them.
+    fn pass_to_backend(&mut self, cx: &mut PgContext<'_>) {
+        // The timer only notices the end of the interval.
+        self.resume_at = cx.now.mono + PATIENCE;
+        if !std::mem::replace(&mut self.is_at_backend, true) {
+            let repairs = self.level == ScrubLevel::Repair || cx.settings.scrub.errors_repaired > 0;
+            let (errors, deep_errors) = self.findings.errors();
+            // A PG that was never written and has chunks has lost all its log positions, which may yet be restored.
+            let removes_orphans = cx.pg.log().head().version > 0 && errors == deep_errors;
+            let (number, is_deep) = (self.number, self.level >= ScrubLevel::Deep);
+            let order = BackendScrub { number, is_deep, repairs, removes_orphans };
+            cx.defer(Action::Backend(self.pg, order));
+        }
+    }
+}
+
+/// The next request of a scrub, and where to continue after it. It is `None` at the end of the PG.
 type Plan = Option<(Look, (HObject, Option<Place>))>;
 
-/// The place behind what one question covers of this object.
+/// The position in an object after the part that one request covers.
 fn behind(
     store: &Store,
     object: &HObject,
@@ -117,7 +115,8 @@ pub struct Scrubber {
     scrub: Option<Scrub>,
     /// The number of the last request.
     last_number: u32,
-    queue: Queue,
+    /// The PGs that are to be scrubbed even if that is not due.
+    queue: BTreeMap<PgId, ScrubLevel>,
     /// After a scrub that could not be done: when the next one may start, and how long that pause is.
     pauses: BTreeMap<PgId, (Instant, Duration)>,
     /// What the last scrub of each PG has found, until the interval ends.
@@ -127,92 +126,100 @@ pub struct Scrubber {
 impl Scrubber {
     /// Sends the next request of the running scrub, if that is due.
     pub fn poll(&mut self, cx: &mut Context<'_>) {
-        if cx.now.mono >= self.next_deadline() {
-            self.ask_replicas(cx);
+        if let Some(scrub) = self.scrub.as_ref().filter(|scrub| cx.now.mono >= scrub.resume_at) {
+            match &mut cx.resolve(scrub.pg) {
+                Some(cx) => self.ask_replicas(cx),
+                None => self.scrub = None,
+            }
         }
     }
 
-    /// Queues a deep scrub with repair.
-    pub fn request_repair(&mut self, pg: PgId) {
-        self.queue.add(pg, Wanted { kind: Kind::Deep, repair: true });
-    }
-
-    /// Queues a light scrub.
-    pub fn request_light(&mut self, pg: PgId) {
-        self.queue.add(pg, Wanted { kind: Kind::Light, repair: false });
-    }
-
-    /// Queues a deep scrub.
-    pub fn request_deep(&mut self, pg: PgId) {
-        self.queue.add(pg, Wanted { kind: Kind::Deep, repair: false });
+    /// Queues a scrub. One scrub serves all requests for a PG, so it has the highest of their levels.
+    pub fn request(&mut self, pg: PgId, level: ScrubLevel) {
+        let queued = self.queue.entry(pg).or_insert(level);
+        *queued = level.max(*queued);
     }
 
     /// A replica has an unreadable block. A running scrub of the PG may still reach it.
-    pub fn on_suspect(&mut self, cx: &mut Context<'_>, pg: PgId) {
-        if self.scrub.as_ref().is_none_or(|scrub| scrub.pg != pg) {
-            cx.request_repair(pg);
+    pub fn on_suspect(&mut self, cx: &mut PgContext<'_>) {
+        if self.scrub.as_ref().is_none_or(|scrub| scrub.pg != cx.pg.id()) {
+            cx.request_repair();
         }
     }
 
-    /// The monitor's order.
+    /// Asks the primary of each suspect object for a scrub with repair.
+    pub fn report_suspects(&mut self, cx: &mut Context<'_>) {
+        for object in cx.hints.suspects().cloned().collect::<Vec<_>>() {
+            let id = cx.view.map.fold_pg(PgId { pool: object.pool, seed: object.hash });
+            match &mut cx.resolve(id) {
+                Some(cx) => match cx.pg.mapping().primary {
+                    Some(primary) if primary == cx.me => self.on_suspect(cx),
+                    Some(primary) => cx.send(primary, Body::Mend { object, number: DAMAGE_REPORT }),
+                    None => {}
+                },
+                None => cx.hints.clear_suspects(cx.store, |suspect| *suspect == object),
+            }
+        }
+    }
+
+    /// Queues the scrubs that the monitor has ordered.
     pub fn order(&mut self, pgs: &Pgs, order: &ScrubOrder) {
-        let kind = if order.deep || order.repair { Kind::Deep } else { Kind::Light };
         let is_meant = |id: &PgId| order.pgs.is_empty() || order.pgs.contains(id);
-        for (id, slot) in pgs.iter().filter(|(id, slot)| slot.pg.is_primary() && is_meant(id)) {
+        for (id, slot) in pgs.iter().filter(|(id, slot)| slot.is_primary() && is_meant(id)) {
             self.pauses.remove(id);
             // A light one would forget what only a deep one sees.
-            let kind = if slot.record.deep_errors > 0 { Kind::Deep } else { kind };
-            self.queue.add(*id, Wanted { kind, repair: order.repair });
+            let is_deep = order.deep || slot.record().deep_errors > 0;
+            let level = if is_deep { ScrubLevel::Deep } else { ScrubLevel::Light };
+            self.request(*id, if order.repair { ScrubLevel::Repair } else { level });
         }
     }
 
     pub fn next_deadline(&self) -> Instant {
-        self.scrub.as_ref().map_or(Instant::NEVER, |scrub| scrub.go_on_at)
+        self.scrub.as_ref().map_or(Instant::NEVER, |scrub| scrub.resume_at)
     }
 
-    /// The next PG that is to be scrubbed: what was ordered comes first.
+    /// Starts to scrub the next PG. Requested scrubs come before those that are only due.
     pub fn start_next(&mut self, cx: &mut Context<'_>) {
         if self.scrub.is_some() {
             return;
         }
-        let is_ready = |slot: &PgSlot, request: Option<Wanted>| {
+        let is_ready = |slot: &PgSlot, request: Option<ScrubLevel>| {
             allows_scrub(slot, request)
-                && self.pauses.get(&slot.pg.id()).is_none_or(|(until, _)| cx.now.mono >= *until)
+                && self.pauses.get(&slot.id()).is_none_or(|(until, _)| cx.now.mono >= *until)
         };
-        let mut queue = self.queue.0.iter().map(|(id, wanted)| (*id, *wanted));
+        let mut queue = self.queue.iter().map(|(id, level)| (*id, *level));
         let ordered = queue
-            .find(|(id, wanted)| cx.pgs.get(id).is_some_and(|slot| is_ready(slot, Some(*wanted))));
+            .find(|(id, level)| cx.pgs.get(id).is_some_and(|slot| is_ready(slot, Some(*level))));
         let due = || {
             let map = &cx.view.map;
             cx.pgs.iter().filter(|(_, slot)| is_ready(slot, None)).find_map(|(id, slot)| {
                 let policy = cx.settings.scrub.for_pool(map.pool(id.pool)?);
-                let kind = slot.record.due(*id, &policy, cx.now.wall)?;
-                let wanted = Wanted { kind, repair: false };
-                may_begin(map, *id, kind).then_some((*id, wanted))
+                let kind = slot.record().due(*id, &policy, cx.now.wall)?;
+                let level = if kind == Kind::Deep { ScrubLevel::Deep } else { ScrubLevel::Light };
+                may_begin(map, *id, kind).then_some((*id, level))
             })
         };
-        let Some((pg, wanted)) = ordered.or_else(due) else { return };
-        let is_ordered = self.queue.0.remove(&pg).is_some();
-        let Some(slot) = cx.pgs.get(&pg) else { return };
+        let Some((pg, level)) = ordered.or_else(due) else { return };
+        let is_ordered = self.queue.remove(&pg).is_some();
+        let cx = &mut cx.resolve(pg).expect("the PG was just found");
         let Some((start, _)) = pg_range(cx.view, pg) else { return };
-        let since = slot.pg.since();
-        cx.report_soon(pg);
+        cx.report_soon();
         self.last_number = self.last_number.wrapping_add(1);
         self.scrub = Some(Scrub {
             pg,
-            since,
-            wanted,
+            since: cx.pg.since(),
+            level,
             is_ordered,
             after: start,
             from: None,
             number: self.last_number,
             next: None,
-            answers: BTreeMap::new(),
+            replies: BTreeMap::new(),
             tries: 0,
-            go_on_at: cx.now.mono,
+            resume_at: cx.now.mono,
             findings: Findings::default(),
             large_omaps: LargeOmaps::default(),
-            is_at_chunks: false,
+            is_at_backend: false,
         });
         self.ask_replicas(cx);
     }
@@ -222,37 +229,37 @@ impl Scrubber {
     }
 
     /// Abandons a scrub that cannot continue, and that a restart would not help.
-    pub fn drop_scrub(&mut self, cx: &mut Context<'_>) {
+    pub fn drop_scrub(&mut self, cx: &mut PgContext<'_>) {
         let Some(scrub) = self.scrub.take() else { return };
         let last = self.pauses.get(&scrub.pg).map_or(Duration::ZERO, |(_, pause)| *pause);
         let pause = (last * 2).clamp(PAUSE_MIN, PAUSE_MAX);
         self.pauses.insert(scrub.pg, (cx.now.mono + pause, pause));
         if scrub.is_ordered {
-            self.queue.add(scrub.pg, scrub.wanted);
+            self.request(scrub.pg, scrub.level);
         }
-        cx.report_soon(scrub.pg);
+        cx.report_soon();
     }
 
     /// Stops a scrub whose PG has changed since it began. It restarts when all replicas are present.
-    fn give_up_scrub(&mut self, cx: &mut Context<'_>) {
+    fn give_up_scrub(&mut self, cx: &mut PgContext<'_>) {
         let Some(scrub) = self.scrub.take() else { return };
-        cx.report_soon(scrub.pg);
-        if cx.pgs.get(&scrub.pg).is_some_and(|slot| slot.pg.is_primary()) {
-            self.queue.add(scrub.pg, scrub.wanted);
+        cx.report_soon();
+        if cx.pg.is_primary() {
+            self.request(scrub.pg, scrub.level);
         }
     }
 
-    /// Asks every member, this one too, for what comes next.
-    pub fn ask_replicas(&mut self, cx: &mut Context<'_>) {
-        let Some(scrub) = &self.scrub else { return };
+    /// Asks every replica, this one too, to scan the next objects.
+    pub fn ask_replicas(&mut self, cx: &mut PgContext<'_>) {
+        let Some(scrub) = &mut self.scrub else { return };
         let (id, since) = (scrub.pg, scrub.since);
-        let Some(slot) = cx.pgs.get(&id) else { return self.give_up_scrub(cx) };
-        if !allows_scrub(slot, Some(scrub.wanted)) || slot.pg.since() != since {
+
+        if !allows_scrub(cx.pg, Some(scrub.level)) || cx.pg.since() != since {
             return self.give_up_scrub(cx);
         }
         if scrub.tries > TRIES_MAX {
             let text = format!("pg {id} is not scrubbed: some of its replicas do not respond");
-            cx.out.push(Out::Alarm(text));
+            cx.alarm(text);
             return self.drop_scrub(cx);
         }
         let mut large = Vec::new();
@@ -260,152 +267,116 @@ impl Scrubber {
             Ok(step) => step,
             Err(miss) => {
                 let number = scrub.number;
-                if let Some(scrub) = &mut self.scrub {
-                    scrub.go_on_at = cx.now.mono + PATIENCE;
-                }
+                scrub.resume_at = cx.now.mono + PATIENCE;
                 return cx.store.wait_task(&miss, Work::Scrub { pg: id, number }.into(), cx.out);
             }
         };
-        let Some((look, next)) = step else {
-            return match slot.pg.mapping().is_erasure_coded() {
-                true => self.scrub_chunks(cx),
-                false => self.end_scrub(cx, 0),
-            };
-        };
+        let Some((look, next)) = step else { return scrub.pass_to_backend(cx) };
         self.last_number = self.last_number.wrapping_add(1);
         let number = self.last_number;
         // The request has to follow the writes before it, so it takes their route.
-        let next_hops: Vec<OsdId> = scheme::next_hops(slot.pg.mapping(), cx.me).collect();
-        let Some(scrub) = &mut self.scrub else { return };
+        let next_hops: Vec<OsdId> = scheme::next_hops(cx.pg.mapping(), cx.me).collect();
         for (object, keys) in large.iter().filter(|(object, _)| scrub.large_omaps.add(object)) {
             let text = format!("pg {id}: Large omap object found: {object} has {keys} keys");
-            cx.out.push(Out::Alarm(text));
+            cx.alarm(text);
         }
-        let is_silent = scrub.next.is_some() && !scrub.answers.is_empty();
+        let is_silent = scrub.next.is_some() && !scrub.replies.is_empty();
         scrub.tries += if is_silent { TRIES_OF_SILENCE } else { 1 };
         scrub.number = number;
         scrub.next = Some(next);
-        scrub.answers.clear();
-        scrub.go_on_at = cx.now.mono + PATIENCE;
+        scrub.replies.clear();
+        scrub.resume_at = cx.now.mono + PATIENCE;
         for osd in next_hops {
-            cx.send(id, osd, Body::Look { number, look: look.clone() });
+            cx.send(osd, Body::Look { number, look: look.clone() });
         }
-        let from = cx.me;
-        let request = ScanRequest::new(id, since, from, number, look);
-        cx.defer(Action::Scan(Box::new(request)));
+        let request = ScanRequest::new(id, since, cx.me, number, look);
+        cx.defer_scrub(ScrubAction::Scan(Box::new(request)));
     }
 
-    /// A member says what it has.
-    pub fn on_seen(
-        &mut self,
-        cx: &mut Context<'_>,
-        id: PgId,
-        from: OsdId,
-        number: u32,
-        seen: Seen,
-    ) {
-        let Some(slot) = cx.pgs.get(&id) else { return };
+    /// Takes the result of a replica's scan.
+    pub fn on_seen(&mut self, cx: &mut PgContext<'_>, from: OsdId, number: u32, seen: Seen) {
+        let id = cx.pg.id();
         let Some(scrub) = &mut self.scrub else { return };
         if (scrub.pg, scrub.number) != (id, number) {
             return;
         }
-        scrub.answers.insert(from, seen);
-        if scrub.answers.len() < slot.pg.mapping().acting.len() {
+        scrub.replies.insert(from, seen);
+        if scrub.replies.len() < cx.pg.mapping().acting.len() {
             return;
         }
-        let answers = std::mem::take(&mut scrub.answers);
-        if let Some((osd, _)) = answers.iter().find(|(_, seen)| seen.failed) {
+        let replies = std::mem::take(&mut scrub.replies);
+        if let Some((osd, _)) = replies.iter().find(|(_, seen)| seen.failed) {
             let text = format!("pg {id}: osd.{osd} cannot read which objects it has: not scrubbed");
-            cx.out.push(Out::Alarm(text));
+            cx.alarm(text);
             return self.drop_scrub(cx);
         }
-        let as_of = answers.values().next().map_or(0, |seen| seen.as_of);
-        if as_of == Seen::NOT_NOW || answers.values().any(|seen| seen.as_of != as_of) {
-            scrub.go_on_at = cx.now.mono + AGAIN;
+        let as_of = replies.values().next().map_or(0, |seen| seen.as_of);
+        if as_of == Seen::NOT_NOW || replies.values().any(|seen| seen.as_of != as_of) {
+            scrub.resume_at = cx.now.mono + AGAIN;
             return;
         }
-        let objects = answers.values().map(|seen| seen.objects.len() as u64).max().unwrap_or(0);
-        let reads = scrub.wanted.kind == Kind::Deep && objects > 0;
+        let objects = replies.values().map(|seen| seen.objects.len() as u64).max().unwrap_or(0);
+        let reads = scrub.level >= ScrubLevel::Deep && objects > 0;
         let bytes = if reads { LOOK_BYTES } else { (objects * OBJECT_BYTES).min(LOOK_BYTES) };
-        for (object, finding) in differences(answers) {
+        for (object, finding) in differences(replies) {
             let text = format!("pg {id}: replicas of {object} are not the same: {finding}");
-            cx.out.push(Out::Alarm(text));
+            cx.alarm(text);
             scrub.findings.add(object, finding);
         }
         if let Some((after, from)) = scrub.next.take() {
             (scrub.after, scrub.from) = (after, from);
         }
         scrub.tries = 0;
-        scrub.go_on_at = Instant::NEVER;
+        scrub.resume_at = Instant::NEVER;
         cx.schedule(Class::Scrub, bytes, Step::Scrub(id, number));
     }
 
-    /// Goes on by the timer: a question that is answered at once would ask the next one from within.
+    /// Continues by the timer. Otherwise replies that come at once would keep the scrub running within one turn.
     pub fn on_step(&mut self, now: Instant, pg: PgId, number: u32) {
         if self.is_scrubbing(pg, number)
             && let Some(scrub) = &mut self.scrub
         {
-            scrub.go_on_at = now;
+            scrub.resume_at = now;
         }
     }
 
-    /// The log positions of an erasure-coded PG have been compared. Its back end checks the chunks.
-    fn scrub_chunks(&mut self, cx: &mut Context<'_>) {
-        let Some(scrub) = &mut self.scrub else { return };
-        // The timer only notices the end of the interval.
-        scrub.go_on_at = cx.now.mono + PATIENCE;
-        if !std::mem::replace(&mut scrub.is_at_chunks, true) {
-            let Wanted { kind, repair } = scrub.wanted;
-            let repairs = repair || cx.settings.scrub.errors_repaired > 0;
-            let (pg, number, is_deep) = (scrub.pg, scrub.number, kind == Kind::Deep);
-            let (errors, deep_errors) = scrub.findings.errors();
-            // A PG that was never written and has chunks has lost all its log positions, which may yet be restored.
-            let has_log = cx.pgs.get(&pg).is_some_and(|slot| slot.pg.log().head().version > 0);
-            let removes_orphans = has_log && errors == deep_errors;
-            let order = ChunkScrub { pg, number, is_deep, repairs, removes_orphans };
-            cx.defer(Action::ScrubChunks(order));
-        }
-    }
-
-    /// See [`Action::ChunksScrubbed`].
-    pub fn on_chunks_scrubbed(
+    /// See [`ScrubAction::BackendScrubbed`].
+    pub fn on_backend_scrubbed(
         &mut self,
-        cx: &mut Context<'_>,
-        order: ChunkScrub,
+        cx: &mut PgContext<'_>,
+        number: u32,
         errors: Option<u64>,
         repaired: u64,
     ) {
-        let Some(slot) = cx.pgs.get_mut(&order.pg) else { return };
-        slot.record.repaired += repaired;
+        cx.pg.count_repaired(repaired);
         match errors {
-            _ if !self.is_scrubbing(order.pg, order.number) => {}
+            _ if !self.is_scrubbing(cx.pg.id(), number) => {}
             Some(errors) => self.end_scrub(cx, errors),
             None => self.drop_scrub(cx),
         }
     }
 
-    /// Everything has been compared. `damaged_stripes` were found among the chunks, and not repaired.
-    fn end_scrub(&mut self, cx: &mut Context<'_>, damaged_stripes: u64) {
+    /// Everything has been compared. `backend_errors` were found by the back end, and not repaired.
+    fn end_scrub(&mut self, cx: &mut PgContext<'_>, backend_errors: u64) {
         let Some(scrub) = self.scrub.take() else { return };
-        let Some(slot) = cx.pgs.get_mut(&scrub.pg) else { return };
         self.pauses.remove(&scrub.pg);
         let (all, deep) = scrub.findings.errors();
-        let now = (slot.pg.log().head(), cx.now.wall);
-        let mut record = slot.record;
+        let now = (cx.pg.log().head(), cx.now.wall);
+        let mut record = *cx.pg.record();
         record.light = now;
         record.light_errors = all - deep;
-        if scrub.wanted.kind == Kind::Deep {
+        if scrub.level >= ScrubLevel::Deep {
             record.deep = now;
-            record.deep_errors = deep + damaged_stripes;
+            record.deep_errors = deep + backend_errors;
             record.large_omaps = scrub.large_omaps.count();
         }
         self.findings.insert(scrub.pg, scrub.findings);
-        let id = scrub.pg;
-        records::publish(cx, id, record);
+        records::publish(cx, record);
         let may_repair =
-            scrub.wanted.kind == Kind::Deep && all <= cx.settings.scrub.errors_repaired;
-        if all > 0 && (scrub.wanted.repair || may_repair) {
-            cx.defer(Action::RepairFindings { pg: id, is_ordered: scrub.wanted.repair });
+            scrub.level >= ScrubLevel::Deep && all <= cx.settings.scrub.errors_repaired;
+        let is_ordered = scrub.level == ScrubLevel::Repair;
+        if all > 0 && (is_ordered || may_repair) {
+            cx.defer_scrub(ScrubAction::RepairFindings { is_ordered });
         }
     }
 
@@ -415,9 +386,9 @@ impl Scrubber {
 
     /// The bits of the PG's state that a running scrub sets.
     pub fn state(&self, pg: PgId) -> u64 {
-        match self.scrub.as_ref().filter(|scrub| scrub.pg == pg).map(|scrub| scrub.wanted.kind) {
-            Some(Kind::Deep) => pg_state::SCRUBBING | pg_state::DEEP_SCRUB,
-            Some(Kind::Light) => pg_state::SCRUBBING,
+        match self.scrub.as_ref().filter(|scrub| scrub.pg == pg).map(|scrub| scrub.level) {
+            Some(ScrubLevel::Light) => pg_state::SCRUBBING,
+            Some(_) => pg_state::SCRUBBING | pg_state::DEEP_SCRUB,
             None => 0,
         }
     }
@@ -425,7 +396,7 @@ impl Scrubber {
     /// Whether the running scrub repairs, or `None` if none runs.
     #[cfg(test)]
     pub fn repairs(&self) -> Option<bool> {
-        self.scrub.as_ref().map(|scrub| scrub.wanted.repair)
+        self.scrub.as_ref().map(|scrub| scrub.level == ScrubLevel::Repair)
     }
 
     pub fn end_interval(&mut self, pg: PgId) {
@@ -442,21 +413,25 @@ impl Scrubber {
 ///
 /// An erasure-coded PG requests a light scrub to have its orphans removed, and an OSD may be down for days. So for that
 /// scrub a majority of the log positions is enough, unless the result would replace errors that all of them have shown.
-fn allows_scrub(slot: &PgSlot, request: Option<Wanted>) -> bool {
-    let mapping = slot.pg.mapping();
+fn allows_scrub(slot: &PgSlot, request: Option<ScrubLevel>) -> bool {
+    let mapping = slot.mapping();
     if mapping.holes() == 0 {
-        return slot.pg.state() == PgState::ActiveClean;
+        return slot.state() == PgState::ActiveClean;
     }
-    request == Some(Wanted { kind: Kind::Light, repair: false })
-        && slot.pg.is_active()
-        && slot.pg.is_settled()
+    request == Some(ScrubLevel::Light)
+        && slot.is_active()
+        && slot.is_settled()
         && 2 * mapping.acting.len() > mapping.size as usize
-        && slot.record.light_errors == 0
+        && slot.record().light_errors == 0
 }
 
 /// What the scrub asks next. `large` gets the objects with too many omap keys, and their counts.
-fn plan(cx: &Context<'_>, scrub: &Scrub, large: &mut Vec<(HObject, usize)>) -> Result<Plan, Miss> {
-    let deep = scrub.wanted.kind == Kind::Deep;
+fn plan(
+    cx: &PgContext<'_>,
+    scrub: &Scrub,
+    large: &mut Vec<(HObject, usize)>,
+) -> Result<Plan, Miss> {
+    let deep = scrub.level >= ScrubLevel::Deep;
     let Some((_, end)) = pg_range(cx.view, scrub.pg) else { return Ok(None) };
     if let Some(from) = &scrub.from {
         let object = scrub.after.clone();
@@ -502,7 +477,7 @@ fn plan(cx: &Context<'_>, scrub: &Scrub, large: &mut Vec<(HObject, usize)>) -> R
             }
         }
     }
-    // The last question goes to the end of the PG: another member may have more there.
+    // The last request goes to the end of the PG: another replica may have more there.
     let is_last = found.len() <= most && upto.as_ref() == found.last().map(|last| &**last);
     let upto = if is_last && rest.is_none() || upto.is_none() { end } else { upto.unwrap_or(end) };
     let look =
@@ -510,11 +485,11 @@ fn plan(cx: &Context<'_>, scrub: &Scrub, large: &mut Vec<(HObject, usize)>) -> R
     Ok(Some((look, (upto, rest))))
 }
 
-/// What members say of each object, where it is not the same.
-fn differences(answers: BTreeMap<OsdId, Seen>) -> impl Iterator<Item = (HObject, super::Finding)> {
-    let osds: Vec<OsdId> = answers.keys().copied().collect();
+/// The objects on which the replies differ.
+fn differences(replies: BTreeMap<OsdId, Seen>) -> impl Iterator<Item = (HObject, super::Finding)> {
+    let osds: Vec<OsdId> = replies.keys().copied().collect();
     let mut objects: BTreeMap<HObject, BTreeMap<OsdId, Option<SeenObject>>> = BTreeMap::new();
-    for (osd, seen) in answers {
+    for (osd, seen) in replies {
         for object in seen.objects {
             let none = || osds.iter().map(|osd| (*osd, None)).collect();
             let copies = objects.entry(object.object.clone()).or_insert_with(none);

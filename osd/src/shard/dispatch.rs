@@ -1,26 +1,28 @@
-//! The parts of a shard, and which of them receives each action, completion and message.
+//! The parts of a shard, and which of them receives each action, completion and message. This is where a PG is resolved.
 
 use super::bench::Bench;
 use super::loader::Loader;
 use super::reshape;
-use crate::backend::erasure::{Answer, Erasure};
-use crate::context::Out;
+use crate::backend::{Backends, Event, ReadResult};
+use crate::client_op::ClientOp;
 use crate::context::{
-    Action, ChunkId, Context, OnDurable, Page, ReadTarget, Step, Task, Work, drop_all, pg_range,
+    Action, ChunkId, Context, DAMAGE_REPORT, Next, OnDurable, Out, Page, PgContext, Progress,
+    Queue, ReadTarget, RecoveryAction, ScrubAction, Step, Task, Work, drop_all, pg_range,
 };
 use crate::pg::{Effect as PgEffect, Input as PgInput};
-use crate::recovery::{Pushes, Rebuild, Receiver, note_damaged_replica, scan};
+use crate::recovery::{Pushes, Rebuild, Receiver, scan};
 use crate::request::Requests;
 use crate::scrub::{Pulls, Repairs, Scanner, Scrubber, records};
 use crate::snaps::Trimmer;
 use messenger::messages::peer::{Body, PeerMessage, RepAck, Seen};
 use seastore::{ReadData, ReadError};
-use types::{OsdId, PgId};
+use types::{Epoch, OsdId, PgId};
 
 #[derive(Debug, Default)]
 pub struct Parts {
     pub loader: Loader,
     pub requests: Requests,
+    pub backends: Backends,
     pub pushes: Pushes,
     pub receiver: Receiver,
     pub rebuild: Rebuild,
@@ -33,19 +35,13 @@ pub struct Parts {
 }
 
 impl Parts {
-    pub fn erasure(&mut self) -> &mut Erasure {
-        &mut self.requests.backends.erasure
-    }
-
     /// Runs the deferred actions, and those that they defer, until none is left.
     pub fn settle(&mut self, cx: &mut Context<'_>) {
         loop {
             while let Some(dropped) = cx.store.take_dropped_chunk() {
                 match dropped {
                     OnDurable::ChunkStored { chunk, .. } => self.receiver.on_chunk_dropped(chunk),
-                    OnDurable::Erasure(token) => {
-                        self.erasure().on_answer(cx, token, Answer::Refused)
-                    }
+                    OnDurable::Erasure(token) => self.backends.handle(cx, Event::Refused(token)),
                     other => unreachable!("{other:?} is not the continuation of a chunk"),
                 }
             }
@@ -54,121 +50,161 @@ impl Parts {
         }
     }
 
-    /// Gives an input to a PG, and runs all that follows from it.
-    pub fn input(&mut self, cx: &mut Context<'_>, pg: PgId, input: PgInput) {
-        cx.input(pg, input);
+    /// Calls `f` with the context of a PG, unless that has been removed, and runs all that follows from it.
+    pub fn with_pg(
+        &mut self,
+        cx: &mut Context<'_>,
+        pg: PgId,
+        f: impl FnOnce(&mut Self, &mut PgContext<'_>),
+    ) {
+        cx.with_pg(pg, |cx| f(self, cx));
         self.settle(cx);
     }
 
     fn dispatch(&mut self, cx: &mut Context<'_>, action: Action) {
         match action {
-            Action::PgEffect(pg, effect) => self.on_pg_effect(cx, pg, *effect),
-            Action::PgInput(pg, input) => cx.input(pg, *input),
-            Action::Step(Step::Chunk(key, seq)) => self.pushes.on_step(cx, *key, seq),
-            Action::Step(Step::Scrub(pg, number)) => self.scrubber.on_step(cx.now.mono, pg, number),
-            Action::Step(Step::Wipe(pg)) => scan::wipe_step(cx, pg, false),
-            Action::Step(Step::Erasure(token)) => self.erasure().on_answer(cx, token, Answer::Done),
-            Action::Step(Step::Trim) => self.trimmer.on_step(cx.now.mono),
-
-            Action::Admit(op) => self.requests.admit(cx, op),
-            Action::AwaitLoad(op) => self.loader.await_load(cx, op),
-            Action::Run(op) => self.requests.run(cx, op),
-            Action::RunHeld(op) => self.requests.run_held(cx, op),
-            Action::RunNext { pg, hash } => self.requests.run_next(cx, pg, hash),
-            Action::List(op) => {
-                let findings = self.scrubber.findings(op.pg);
-                self.requests.list(cx, op, findings)
-            }
-            Action::AwaitMetadata(op, miss) => self.requests.await_metadata(cx, op, &miss),
-            Action::ReadDone { job, part, result } => self.requests.on_read(cx, job, part, *result),
-            Action::Write(op, execution) => self.requests.write(cx, op, *execution),
-            Action::Commit(op, execution) => self.requests.commit(cx, op, *execution),
-            Action::Replicated { write_id } => self.requests.on_replicated(cx, write_id),
-            Action::SendCopies => self.requests.copies.send_copies(cx),
-
-            Action::Written { pg, object, ranges } => {
-                self.pushes.on_written(cx, pg, &object, &ranges)
-            }
-            Action::PushUnreadable(failure) => {
-                let (key, error) = *failure;
-                self.pushes.on_unreadable(cx, key, error, &self.repairs)
-            }
-            Action::CancelPush(key) => self.pushes.cancel(&key),
-            Action::CancelReceive(pg, object) => self.receiver.cancel(pg, *object),
-
-            Action::Scan(request) => self.scanner.scan(cx, *request),
-            Action::Scanned { pg, number, seen } => {
-                self.scrubber.on_seen(cx, pg, cx.me, number, *seen)
-            }
-            Action::Scrub(pg) => self.scrubber.request_light(pg),
-            Action::ScrubChunks(order) => self.erasure().scrub(cx, order),
-            Action::ChunksScrubbed { order, errors, repaired } => {
-                self.scrubber.on_chunks_scrubbed(cx, order, errors, repaired)
-            }
-            Action::ScrubAndRepair(pg) => self.scrubber.request_repair(pg),
-            Action::VerifyRepairs(pg) => self.scrubber.request_deep(pg),
-            Action::Suspect(pg) => self.scrubber.on_suspect(cx, pg),
-            Action::RepairFindings { pg, is_ordered } => {
-                if let Some(findings) = self.scrubber.findings(pg) {
-                    self.repairs.plan(cx, pg, findings, is_ordered);
-                }
-            }
-            Action::RepairLocal(pg, object) => self.repairs.plan_local(cx, pg, *object),
-            Action::Repair(op) => self.repairs.step(cx, op),
-            Action::RepairFailed(op) => self.repairs.finish(cx, op, false),
-            Action::NextRepair => self.repairs.start_next(cx),
-            Action::Pull(op) => self.pulls.start(cx, &self.repairs, op),
-            Action::PullProgress { pg, object, is_last } => {
-                self.pulls.on_progress(cx, &self.repairs, (pg, *object), is_last)
-            }
-            Action::PullIncomplete(pg, object) => self.pulls.on_incomplete(&(pg, *object)),
-            Action::Replaced { pg, object, from } => {
-                self.repairs.on_replaced(cx, (pg, *object), from)
-            }
-
-            Action::Trim(op) => self.trimmer.trim_object(cx, op),
-            Action::Trimmed { pg, result } => self.trimmer.on_trimmed(pg, result),
-            Action::TrimsAdmitted => self.trimmer.on_admitted(cx),
-        }
-    }
-
-    fn on_pg_effect(&mut self, cx: &mut Context<'_>, pg: PgId, effect: PgEffect) {
-        match effect {
-            PgEffect::Push { to, object, base } => self.pushes.start(cx, pg, to, object, base),
-            PgEffect::List { after } => scan::list(cx, pg, after, None),
-            PgEffect::Wipe => scan::wipe_step(cx, pg, false),
-            PgEffect::Sweep { after, objects, done, as_of } => {
-                scan::sweep(cx, pg, Page { after, objects, done, as_of })
-            }
-            PgEffect::Active => {
-                cx.out.push(Out::StateChanged);
-                records::offer_to_replicas(cx, pg);
-                self.erasure().on_active(cx, pg);
-                self.requests.on_active(cx, pg)
-            }
-            PgEffect::Interval => self.end_interval(cx, pg),
-            PgEffect::Gone => {
+            Action::PgEffect(pg, effect) if matches!(*effect, PgEffect::Gone) => {
                 self.scrubber.forget(pg);
                 reshape::remove(cx, pg)
             }
+            Action::PgEffect(pg, effect) => cx.with_pg(pg, |cx| self.on_pg_effect(cx, *effect)),
+            Action::PgInput(pg, input) => cx.with_pg(pg, |cx| cx.input(*input)),
+            Action::Request(op, next) => self.on_request(cx, op, next),
+            Action::Progress(pg, progress) => cx.with_pg(pg, |cx| self.on_progress(cx, progress)),
+            Action::Recovery(pg, action) => cx.with_pg(pg, |cx| self.on_recovery(cx, action)),
+            Action::Scrub(pg, action) => cx.with_pg(pg, |cx| self.on_scrub(cx, action)),
+            Action::Backend(pg, order) => {
+                cx.with_pg(pg, |cx| self.backends.of_mut(cx.pg).scrub(cx, order))
+            }
+            Action::Trimmed(pg, result) => self.trimmer.on_trimmed(pg, result),
+
+            Action::Step(Step::Chunk(key, seq)) => {
+                cx.with_pg(key.0, |cx| self.pushes.on_step(cx, *key, seq))
+            }
+            Action::Step(Step::Scrub(pg, number)) => self.scrubber.on_step(cx.now.mono, pg, number),
+            Action::Step(Step::Wipe(pg)) => cx.with_pg(pg, |cx| scan::wipe_step(cx, false)),
+            Action::Step(Step::Erasure(token)) => self.backends.handle(cx, Event::Done(token)),
+            Action::Step(Step::Trim) => self.trimmer.on_step(cx.now.mono),
+
+            Action::Resume(Queue::Backend) => self.backends.handle(cx, Event::Wake),
+            Action::Resume(Queue::Copies) => self.requests.copies.send_copies(cx),
+            Action::Resume(Queue::Pushes) => self.pushes.start_queued(cx),
+            Action::Resume(Queue::Reservations) => self.receiver.grant_reservations(cx),
+            Action::Resume(Queue::Repairs) => self.repairs.start_next(cx),
+            Action::Resume(Queue::Trims) => self.trimmer.on_admitted(cx),
+        }
+    }
+
+    /// Takes a request to its next stage. If its PG is gone, its client is made to resend it.
+    pub fn on_request(&mut self, cx: &mut Context<'_>, mut op: Box<ClientOp>, next: Next) {
+        if let Next::Admit = next {
+            cx.recorder.now = cx.now;
+            cx.recorder.on_came(&mut op.track);
+        }
+        let Some(cx) = &mut cx.resolve(op.pg) else {
+            return match next {
+                Next::Admit => self.loader.await_load(cx, op),
+                _ => drop_all(vec![op.origin], cx.out),
+            };
+        };
+        let (requests, backend) = (&mut self.requests, self.backends.of_mut(cx.pg));
+        match next {
+            Next::Admit => requests.admit(cx, backend, op),
+            Next::Run => requests.run(cx, backend, op),
+            Next::RunHeld => requests.run_held(cx, backend, op),
+            Next::List => requests.list(cx, op, self.scrubber.findings(cx.pg.id())),
+            Next::AwaitMetadata(miss) => requests.await_metadata(cx, op, &miss),
+            Next::Write(execution) => requests.write(cx, backend, op, *execution),
+            Next::Commit(execution) => requests.writes.commit(cx, backend, op, *execution),
+            Next::Pull => self.pulls.start(cx, &self.repairs, op),
+            Next::Repair => self.repairs.step(cx, op),
+            Next::RepairFailed => self.repairs.finish(cx, op, false),
+            Next::Trim => self.trimmer.trim_object(cx, op),
+        }
+    }
+
+    fn on_progress(&mut self, cx: &mut PgContext<'_>, progress: Progress) {
+        let (requests, backend) = (&mut self.requests, self.backends.of_mut(cx.pg));
+        match progress {
+            Progress::ObjectFree(hash) => requests.run_next(cx, backend, hash),
+            Progress::Read(id, result) => requests.reads.on_read(cx, id, *result),
+            Progress::Replicated(id) => {
+                if let Some(hash) = requests.writes.acknowledge(cx, &mut requests.watchers, id) {
+                    requests.run_next(cx, backend, hash);
+                }
+            }
+        }
+    }
+
+    fn on_recovery(&mut self, cx: &mut PgContext<'_>, action: RecoveryAction) {
+        match action {
+            RecoveryAction::Written(object, ranges) => self.pushes.on_written(cx, &object, &ranges),
+            RecoveryAction::PushUnreadable(failure) => {
+                self.pushes.on_unreadable(cx, failure.0, failure.1, &self.repairs)
+            }
+            RecoveryAction::CancelPush(key) => self.pushes.cancel(&key),
+            RecoveryAction::CancelReceive(object) => self.receiver.cancel(cx.pg.id(), *object),
+        }
+    }
+
+    fn on_scrub(&mut self, cx: &mut PgContext<'_>, action: ScrubAction) {
+        let pg = cx.pg.id();
+        match action {
+            ScrubAction::Queue(level) => self.scrubber.request(pg, level),
+            ScrubAction::Scan(request) => self.scanner.scan(cx, *request),
+            ScrubAction::Scanned(number, seen) => self.scrubber.on_seen(cx, cx.me, number, *seen),
+            ScrubAction::BackendScrubbed { number, errors, repaired } => {
+                self.scrubber.on_backend_scrubbed(cx, number, errors, repaired)
+            }
+            ScrubAction::RepairFindings { is_ordered } => {
+                if let Some(findings) = self.scrubber.findings(pg) {
+                    self.repairs.plan(cx, findings, is_ordered);
+                }
+            }
+            ScrubAction::RepairLocal(object) => self.repairs.plan_local(cx, *object),
+            ScrubAction::ChunkStored { object, from, is_last } => {
+                self.pulls.on_progress(cx, &self.repairs, (pg, (*object).clone()), is_last);
+                if is_last {
+                    self.repairs.on_replaced(cx, (pg, *object), from);
+                }
+            }
+            ScrubAction::PullIncomplete(object) => self.pulls.on_incomplete(&(pg, *object)),
+        }
+    }
+
+    fn on_pg_effect(&mut self, cx: &mut PgContext<'_>, effect: PgEffect) {
+        match effect {
+            PgEffect::Push { to, object, base } => self.pushes.start(cx, to, object, base),
+            PgEffect::List { after } => scan::list(cx, after, None),
+            PgEffect::Wipe => scan::wipe_step(cx, false),
+            PgEffect::Sweep { after, objects, done, as_of } => {
+                scan::sweep(cx, Page { after, objects, done, as_of })
+            }
+            PgEffect::Active => {
+                cx.out.push(Out::StateChanged);
+                records::offer_to_replicas(cx);
+                self.backends.of_mut(cx.pg).on_active(cx);
+                Requests::unblock(cx)
+            }
+            PgEffect::Interval => self.end_interval(cx),
             effect => {
-                let left = cx.try_perform(pg, effect, None);
+                let left = cx.try_perform(effect, None);
                 assert!(left.is_none(), "no part performs {left:?}");
             }
         }
     }
 
     /// Ends everything that belongs to a PG's interval. Clients resend the requests that are dropped.
-    pub fn end_interval(&mut self, cx: &mut Context<'_>, pg: PgId) {
-        let Some(slot) = cx.pgs.get_mut(&pg) else { return };
-        if !slot.pg.is_primary() {
+    pub fn end_interval(&mut self, cx: &mut PgContext<'_>) {
+        let (pg, mut origins) = (cx.pg.id(), cx.pg.end_interval());
+        if !cx.pg.is_primary() {
             self.requests.watchers.forget(pg);
         }
-        let mut origins = slot.end_interval();
-        self.requests.end_interval(pg, &mut origins);
+        self.requests.end_interval(pg, self.backends.of_mut(cx.pg), &mut origins);
         self.pushes.end_interval(pg);
         self.receiver.end_interval(pg);
         self.scrubber.end_interval(pg);
+        self.trimmer.end_interval(pg);
         self.pulls.end_interval(pg, &mut origins);
         self.repairs.end_interval(pg, &mut origins);
         drop_all(origins, cx.out);
@@ -176,83 +212,62 @@ impl Parts {
 
     /// Routes a message from another OSD, whose epoch is not newer than this one's.
     pub fn on_peer(&mut self, cx: &mut Context<'_>, from: OsdId, message: PeerMessage) {
-        let PeerMessage { pg: id, epoch, body } = message;
+        let PeerMessage { pg, epoch, body } = message;
         if let Body::Chunks(message) = body {
-            return self.erasure().on_message(cx, id, from, message);
+            return self.backends.handle(cx, Event::Message(pg, from, message));
         }
-        if self.rebuild.note_superseded(cx, id, (from, epoch), &body) {
+        if self.rebuild.note_superseded(cx, pg, (from, epoch), &body) {
             return;
         }
-        let Some(slot) = cx.pgs.get(&id) else {
-            // Of a copy that is not loaded, nothing is said.
-            if matches!(body, Body::Query) && self.loader.holder_of(cx, id).is_none() {
-                let body = Body::Info { info: None };
-                cx.out.push(Out::Peer {
-                    to: from,
-                    pg: id,
-                    message: PeerMessage { pg: id, epoch: cx.view.map.epoch, body }.encode(),
-                });
+        if let Some(cx) = &mut cx.resolve(pg) {
+            return self.on_pg_message(cx, (from, epoch), body);
+        }
+        // A copy that exists and is not loaded must not be reported as absent.
+        if matches!(body, Body::Query) && self.loader.holder_of(cx, pg).is_none() {
+            let absent =
+                PeerMessage { pg, epoch: cx.view.map.epoch, body: Body::Info { info: None } };
+            cx.out.push(Out::Peer { to: from, pg, message: absent.encode() });
+        }
+    }
+
+    fn on_pg_message(&mut self, cx: &mut PgContext<'_>, (from, epoch): (OsdId, Epoch), body: Body) {
+        let pg = cx.pg.id();
+        match &body {
+            Body::RepOp(op) => cx.recorder.on_subop(op.data_bytes()),
+            // The state machine ignores the messages of an earlier interval too.
+            _ if epoch < cx.pg.since() => return cx.input(PgInput::Message { from, epoch, body }),
+            Body::RepAck(RepAck { space, .. })
+                if cx.pg.is_primary() && cx.on_space_report(from, *space) =>
+            {
+                self.pushes.set_too_full(pg, from, space.refuses_transfers)
             }
-            return;
-        };
-        let since = slot.pg.since();
-        let current = epoch >= since;
-        if let Body::RepAck(RepAck { space, .. }) = body
-            && current
-            && slot.pg.is_primary()
-        {
-            cx.on_space_report(id, from, space);
-        }
-        if matches!(body, Body::Query) && current {
-            records::offer_to_primary(cx, id, from);
+            Body::Query => records::offer_to_primary(cx, from),
+            // The primary may have given up what it was pulling from here.
+            Body::Prepare { .. } | Body::Activate { .. } => self.pushes.cancel_where(|of| of == pg),
+            _ => {}
         }
         match body {
-            Body::Push { object, seq, chunk } if current => {
-                let repair = self.pulls.state(&self.repairs, id, &object);
-                self.receiver.on_chunk(cx, ChunkId { pg: id, from, object, seq }, chunk, repair)
+            Body::Push { object, seq, chunk } => {
+                let repair = self.pulls.state(&self.repairs, pg, &object);
+                self.receiver.on_chunk(cx, ChunkId { pg, from, object, seq }, chunk, repair)
             }
-            Body::PushAck { object, seq, begun } if current => {
-                self.pushes.on_ack(cx, ChunkId { pg: id, from, object, seq }, begun)
+            Body::PushAck { object, seq, begun } => {
+                self.pushes.on_ack(cx, ChunkId { pg, from, object, seq }, begun)
             }
-            Body::Have { object, seq } if current => {
-                self.pushes.on_have(cx, ChunkId { pg: id, from, object, seq })
+            Body::Have { object, seq } => {
+                self.pushes.on_have(cx, ChunkId { pg, from, object, seq })
             }
-            Body::Have { .. } => {}
-            Body::List { after } if current => scan::list(cx, id, after, Some(from)),
-            Body::Look { number, look } if current => self.scanner.on_request(cx, id, number, look),
-            Body::Seen { number, seen } if current => {
-                self.scrubber.on_seen(cx, id, from, number, seen)
+            Body::List { after } => scan::list(cx, after, Some(from)),
+            Body::Look { number, look } => self.scanner.on_request(cx, number, look),
+            Body::Seen { number, seen } => self.scrubber.on_seen(cx, from, number, seen),
+            Body::Mend { number: DAMAGE_REPORT, object } if object.name.is_empty() => {
+                cx.note_lost_page()
             }
-            Body::Mend { number: 0, object } if current && object.name.is_empty() => {
-                note_damaged_replica(cx, id)
-            }
-            Body::Mend { number: 0, .. } if current => self.scrubber.on_suspect(cx, id),
-            Body::Mend { object, number } if current => {
-                self.repairs.on_order(cx, id, (from, number), object)
-            }
-            Body::Mended { object, number } if current => {
-                self.repairs.on_repaired(cx, id, (from, number), object)
-            }
-            Body::Scrubbed { record, is_offer } if current => {
-                records::on_record(cx, id, &record, is_offer)
-            }
-            // Of an interval that is over here.
-            Body::Look { .. }
-            | Body::Seen { .. }
-            | Body::Mend { .. }
-            | Body::Mended { .. }
-            | Body::Scrubbed { .. } => {}
-            body => {
-                if let Body::RepOp(op) = &body {
-                    cx.recorder.on_subop(op.data_bytes());
-                }
-                if current && matches!(body, Body::Prepare { .. } | Body::Activate { .. }) {
-                    // The primary may have given up what it was getting from here.
-                    self.pushes.cancel_where(|pg| pg == id);
-                }
-                let input = PgInput::Message { from, epoch, body };
-                cx.input(id, input)
-            }
+            Body::Mend { number: DAMAGE_REPORT, .. } => self.scrubber.on_suspect(cx),
+            Body::Mend { object, number } => self.repairs.on_order(cx, (from, number), object),
+            Body::Mended { object, number } => self.repairs.on_repaired(cx, (from, number), object),
+            Body::Scrubbed { record, is_offer } => records::on_record(cx, &record, is_offer),
+            body => cx.input(PgInput::Message { from, epoch, body }),
         }
     }
 
@@ -262,15 +277,17 @@ impl Parts {
             match next {
                 OnDurable::Nothing | OnDurable::Optional => {}
                 OnDurable::Pg { pg, token: of, write_id, since } => {
-                    self.requests.on_durable(cx, token, write_id, since);
-                    cx.input(pg, PgInput::Durable(of))
+                    self.requests.writes.on_durable(cx.recorder, token, write_id, since);
+                    cx.with_pg(pg, |cx| cx.input(PgInput::Durable(of)))
                 }
-                OnDurable::Wiped(pg) => scan::on_wipe_step(cx, pg),
-                OnDurable::Swept(sweeping) => scan::sweep_on(cx, *sweeping),
-                OnDurable::Erasure(token) => self.erasure().on_answer(cx, token, Answer::Done),
+                OnDurable::Wiped(pg) => cx.with_pg(pg, scan::on_wipe_step),
+                OnDurable::Swept(sweeping) => self.resume(cx, Work::Sweep(sweeping).into()),
+                OnDurable::Erasure(token) => self.backends.handle(cx, Event::Done(token)),
                 OnDurable::Benched => self.bench.iter_mut().for_each(Bench::on_durable),
                 OnDurable::ChunkStored { chunk, since, last } => {
-                    self.receiver.on_chunk_stored(cx, chunk, since, last)
+                    cx.with_interval(chunk.pg, since, |cx| {
+                        self.receiver.on_chunk_stored(cx, chunk, last)
+                    })
                 }
             }
             self.settle(cx);
@@ -278,25 +295,27 @@ impl Parts {
     }
 
     /// Routes object data that has been read.
-    pub fn on_read(
-        &mut self,
-        cx: &mut Context<'_>,
-        token: u64,
-        result: Result<ReadData, ReadError>,
-    ) {
+    pub fn on_read(&mut self, cx: &mut Context<'_>, token: u64, result: ReadResult) {
         if let Err(error) = &result {
             cx.store.note_lost_page(error, None, false, cx.out);
         }
         match cx.store.take_read(token) {
-            Some(ReadTarget::Job { job, part }) => self.requests.on_read(cx, job, part, result),
-            Some(ReadTarget::Transfer(key)) => self.pushes.on_read(cx, key, token, result),
-            Some(ReadTarget::OldBlock(waiting)) => {
-                let repair = self.pulls.state(&self.repairs, waiting.0.pg, &waiting.0.object);
-                self.receiver.on_old_block(cx, *waiting, result, repair)
+            Some(ReadTarget::Request(pg, id)) => {
+                cx.with_pg(pg, |cx| self.requests.reads.on_read(cx, id, result))
             }
-            Some(ReadTarget::Look { id, index }) => self.scanner.on_read(cx, (id, index), result),
+            Some(ReadTarget::Transfer(key)) => {
+                cx.with_pg(key.0, |cx| self.pushes.on_read(cx, key, token, result))
+            }
+            Some(ReadTarget::OldBlock(waiting)) => {
+                let (id, chunk, since) = *waiting;
+                let repair = self.pulls.state(&self.repairs, id.pg, &id.object);
+                cx.with_interval(id.pg, since, |cx| {
+                    self.receiver.on_old_block(cx, (id, chunk), result, repair)
+                })
+            }
+            Some(ReadTarget::Scan { id, index }) => self.scanner.on_read(cx, (id, index), result),
             Some(ReadTarget::Erasure(token)) => {
-                self.erasure().on_answer(cx, token, Answer::Read(result))
+                self.backends.handle(cx, Event::Read(token, result))
             }
             Some(ReadTarget::Task(_) | ReadTarget::Cache | ReadTarget::Probe(_)) | None => {}
         }
@@ -310,23 +329,23 @@ impl Parts {
         target: ReadTarget,
         result: Result<(), ReadError>,
     ) {
+        let no_data = |()| ReadData::default();
         match target {
             ReadTarget::Task(task) => match result {
                 Ok(()) => self.resume(cx, task),
                 Err(error) => self.on_task_failed(cx, task, &error),
             },
-            ReadTarget::Job { job, part } => {
-                self.requests.on_read(cx, job, part, result.map(|()| ReadData::default()))
+            ReadTarget::Request(pg, id) => {
+                cx.with_pg(pg, |cx| self.requests.reads.on_read(cx, id, result.map(no_data)))
             }
-            ReadTarget::Transfer(key) => self.pushes.on_metadata(cx, key, token, result),
+            ReadTarget::Transfer(key) => {
+                cx.with_pg(key.0, |cx| self.pushes.on_metadata(cx, key, token, result))
+            }
             ReadTarget::Erasure(token) => {
-                let answer = Answer::Read(result.map(|()| ReadData::default()));
-                self.erasure().on_answer(cx, token, answer)
+                self.backends.handle(cx, Event::Read(token, result.map(no_data)))
             }
-            ReadTarget::Look { .. }
-            | ReadTarget::OldBlock(_)
-            | ReadTarget::Cache
-            | ReadTarget::Probe(_) => {}
+            // These read only data, or nothing waits for them.
+            _ => {}
         }
     }
 
@@ -334,33 +353,33 @@ impl Parts {
     pub fn resume(&mut self, cx: &mut Context<'_>, Task { work, is_logged }: Task) {
         match work {
             Work::SearchDamaged => self.rebuild.on_metadata(),
-            Work::List { pg, since, after, to } if cx.is_interval(pg, since) => {
-                scan::list(cx, pg, after, to)
+            Work::List { pg, since, after, to } => {
+                cx.with_interval(pg, since, |cx| scan::list(cx, after, to))
             }
-            Work::FreeOld { pg, since, after, .. } if cx.is_interval(pg, since) => {
-                self.receiver.free_old(cx, pg, after)
+            Work::FreeOld { pg, since, after, .. } => {
+                cx.with_interval(pg, since, |cx| self.receiver.free_old(cx, after))
             }
-            Work::Sweep(sweeping) => scan::sweep_on(cx, *sweeping),
-            Work::Chunk(waiting) if cx.is_interval(waiting.0.pg, waiting.2) => {
-                let (id, chunk, _) = *waiting;
+            Work::Sweep(s) => cx.with_interval(s.pg, s.since, |cx| scan::continue_sweep(cx, *s)),
+            Work::Chunk(waiting) => {
+                let (id, chunk, since) = *waiting;
                 let repair = self.pulls.state(&self.repairs, id.pg, &id.object);
-                self.receiver.on_metadata(cx, id, chunk, repair);
+                cx.with_interval(id.pg, since, |cx| {
+                    self.receiver.on_metadata(cx, id, chunk, repair)
+                })
             }
-            Work::Look(request) => self.scanner.scan(cx, *request),
+            Work::Scan(request) => cx.with_pg(request.pg, |cx| self.scanner.scan(cx, *request)),
             Work::Scrub { pg, number } if self.scrubber.is_scrubbing(pg, number) => {
-                self.scrubber.ask_replicas(cx)
+                cx.with_pg(pg, |cx| self.scrubber.ask_replicas(cx))
             }
             Work::Trim { pg, since } => self.trimmer.on_metadata(cx.now.mono, pg, since, true),
-            Work::Wipe(pg) => scan::wipe_step(cx, pg, is_logged),
-            Work::Count(pg) => {
-                if continue_count(cx, pg) {
-                    cx.report_soon(pg);
+            Work::Wipe(pg) => cx.with_pg(pg, |cx| scan::wipe_step(cx, is_logged)),
+            Work::Count(pg) => cx.with_pg(pg, |cx| {
+                if continue_count(cx) {
+                    cx.report_soon();
                 }
-            }
-            // These have ended meanwhile.
-            Work::List { .. } | Work::FreeOld { .. } | Work::Chunk(_) | Work::Scrub { .. } => {}
-            // `Shard` resumes these itself, because they run before there is a map.
-            Work::LoadMap | Work::LoadPg(_) => {}
+            }),
+            // The scrub has ended. `Shard` resumes the others itself, because they run before there is a map.
+            Work::Scrub { .. } | Work::LoadMap | Work::LoadPg(_) => {}
         }
     }
 
@@ -376,19 +395,14 @@ impl Parts {
             Work::SearchDamaged | Work::LoadMap | Work::LoadPg(_) => return,
             // The listing is requested again, and meets the same error.
             Work::List { pg, .. } => {
-                let Some(slot) = cx.pgs.get_mut(&pg).filter(|slot| !slot.list_failure_logged)
-                else {
+                if !cx.pgs.get_mut(&pg).is_some_and(|slot| slot.note_list_failure()) {
                     return;
-                };
-                slot.list_failure_logged = true;
+                }
                 format!("pg {pg} cannot be listed")
             }
             // The refusal of the chunk has been logged.
             Work::FreeOld { pg, since, at, .. } => {
-                if cx.is_interval(pg, since) {
-                    self.receiver.free_old(cx, pg, Some(at));
-                }
-                return;
+                return cx.with_interval(pg, since, |cx| self.receiver.free_old(cx, Some(at)));
             }
             Work::Trim { pg, since } => {
                 self.trimmer.on_metadata(cx.now.mono, pg, since, false);
@@ -403,28 +417,26 @@ impl Parts {
             Work::Chunk(waiting) => {
                 format!("pg {}: {} cannot be looked up", waiting.0.pg, waiting.0.object)
             }
-            Work::Look(mut request) => {
+            Work::Scan(mut request) => {
                 // A large value lies in data blocks, so its damage concerns only its object.
                 if matches!(error, ReadError::Io { .. } | ReadError::Corrupt(_))
                     && let Some(object) = request.awaited.take()
                 {
                     request.unreadable.push(object);
-                    return self.scanner.scan(cx, *request);
+                    return self.resume(cx, Work::Scan(request).into());
                 }
-                let pg = request.pg;
-                Scanner::reply(cx, *request, Seen { failed: true, ..Seen::default() });
+                let (pg, seen) = (request.pg, Seen { failed: true, ..Seen::default() });
+                cx.with_pg(pg, |cx| Scanner::reply(cx, *request, seen));
                 format!("pg {pg} cannot be scrubbed")
             }
             Work::Scrub { pg, number } => {
                 if self.scrubber.is_scrubbing(pg, number) {
-                    self.scrubber.drop_scrub(cx);
+                    cx.with_pg(pg, |cx| self.scrubber.drop_scrub(cx));
                 }
                 format!("pg {pg} cannot be scrubbed")
             }
             Work::Count(pg) => {
-                if let Some(slot) = cx.pgs.get_mut(&pg) {
-                    slot.usage.end_scan();
-                }
+                cx.with_pg(pg, |cx| _ = cx.pg.usage_mut().end_scan());
                 format!("pg {pg} cannot be counted")
             }
         };
@@ -435,11 +447,10 @@ impl Parts {
 }
 
 /// Continues to count the objects of a PG. Returns true if the count has ended now.
-pub fn continue_count(cx: &mut Context<'_>, pg: PgId) -> bool {
-    let (Some(slot), Some((_, end))) = (cx.pgs.get_mut(&pg), pg_range(cx.view, pg)) else {
-        return false;
-    };
-    slot.usage.scan(cx.store, &end).unwrap_or_else(|miss| {
+pub fn continue_count(cx: &mut PgContext<'_>) -> bool {
+    let pg = cx.pg.id();
+    let Some((_, end)) = pg_range(cx.view, pg) else { return false };
+    cx.pg.usage_mut().scan(cx.store, &end).unwrap_or_else(|miss| {
         cx.store.wait_task(&miss, Work::Count(pg).into(), cx.out);
         false
     })

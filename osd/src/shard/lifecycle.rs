@@ -4,7 +4,8 @@
 use super::dispatch::Parts;
 use super::loader::Late;
 use super::reshape::{self, target_of};
-use crate::context::{Action, Context, drop_all};
+use crate::backend::Event;
+use crate::context::{Context, Next, ScrubLevel, drop_all};
 use crate::pg::{Input as PgInput, MapView};
 use crate::recovery::Rebuild;
 use maps::fullness::FullRatios;
@@ -36,7 +37,7 @@ impl Parts {
         }
         self.requests.copies.resend(cx);
         self.requests.watchers.expire(cx);
-        self.erasure().on_map(cx);
+        self.backends.handle(cx, Event::Map);
         self.settle(cx);
         cx.report_space(false);
     }
@@ -45,8 +46,8 @@ impl Parts {
     pub fn catch_up(&mut self, cx: &mut Context<'_>, Late { pg, mut waiting }: Late) {
         let mut late = BTreeSet::from([pg]);
         for slot in self.loader.take_set_aside(&mut waiting) {
-            late.insert(slot.pg.id());
-            cx.pgs.insert(slot.pg.id(), slot);
+            late.insert(slot.id());
+            cx.pgs.insert(slot.id(), slot);
         }
         late.extend(self.merge_all(cx));
         for id in late {
@@ -59,7 +60,7 @@ impl Parts {
             }
             self.create_children_of(cx, id);
         }
-        waiting.into_iter().for_each(|op| cx.defer(Action::Admit(op)));
+        waiting.into_iter().for_each(|op| cx.pass_on(op, Next::Admit));
         self.settle(cx);
     }
 
@@ -71,22 +72,18 @@ impl Parts {
     /// Gives the map to a PG, and to the PGs that it is split into.
     fn advance(&mut self, cx: &mut Context<'_>, id: PgId, gap: bool) {
         let children = reshape::split(cx, &mut self.requests.watchers, id);
-        self.input(cx, id, PgInput::Map { gap });
+        self.with_pg(cx, id, |_, cx| cx.input(PgInput::Map { gap }));
         for child in children {
-            self.input(cx, child, PgInput::Map { gap });
+            self.with_pg(cx, child, |_, cx| cx.input(PgInput::Map { gap }));
             self.resume_wipe(cx, child);
         }
     }
 
     fn resume_wipe(&mut self, cx: &mut Context<'_>, id: PgId) {
-        let Some(slot) = cx.pgs.get(&id) else { return };
-        let mut fx = Vec::new();
-        slot.pg.local.go_on(&mut fx);
-        cx.perform(id, &mut fx);
-        self.settle(cx);
+        self.with_pg(cx, id, |_, cx| cx.update(|pg, fx| pg.local.go_on(fx)));
     }
 
-    /// Makes PGs that are to be here and had to wait for `parent`: it may have had their objects.
+    /// Creates the PGs that had to wait until `parent` was loaded, because it might have had their objects.
     fn create_children_of(&mut self, cx: &mut Context<'_>, parent: PgId) {
         let all = cx.view.map.pgs_of_pool(parent.pool);
         let waited = |pg: &PgId| {
@@ -103,18 +100,18 @@ impl Parts {
         }
     }
 
-    /// Merges what this map has merged, before any PG hears of it. Returns the targets.
+    /// Merges what this map has merged, before any PG gets the map. Returns the targets.
     fn merge_all(&mut self, cx: &mut Context<'_>) -> Vec<PgId> {
         let view = cx.view;
         let mut groups: BTreeMap<PgId, Vec<PgId>> = BTreeMap::new();
         for (id, slot) in cx.pgs.iter() {
             let pool = view.map.pools.get(&id.pool);
-            if pool.is_some_and(|pool| slot.pg.has_to_merge(view.map.epoch, pool.pg_num)) {
+            if pool.is_some_and(|pool| slot.has_to_merge(view.map.epoch, pool.pg_num)) {
                 groups.entry(target_of(view, *id)).or_default().push(*id);
             }
         }
         for (target, copies) in &groups {
-            copies.iter().for_each(|id| self.end_interval(cx, *id));
+            copies.iter().for_each(|id| cx.with_pg(*id, |cx| self.end_interval(cx)));
             if self.loader.unloaded().any(|id| target_of(view, id) == *target) {
                 for slot in copies.iter().filter_map(|id| cx.pgs.remove(id)) {
                     self.loader.set_aside(slot);
@@ -134,7 +131,7 @@ impl Parts {
         if has_lost_pages {
             self.rebuild.on_tick(cx);
         }
-        self.requests.release_failed_reads(cx);
+        self.requests.reads.release_failed(cx);
         self.settle(cx);
         if !has_lost_pages {
             return;
@@ -142,7 +139,9 @@ impl Parts {
         self.step_rebuild(cx);
         let is_unloaded = |id: &PgId| self.loader.unloaded().any(|unloaded| unloaded == *id);
         if self.loader.is_mounted() && self.rebuild.may_give_up(cx, is_unloaded) {
-            Rebuild::to_give_up(cx).into_iter().for_each(|id| self.end_interval(cx, id));
+            for id in Rebuild::to_give_up(cx) {
+                cx.with_pg(id, |cx| self.end_interval(cx));
+            }
             self.rebuild.give_up(cx);
         }
     }
@@ -153,20 +152,18 @@ impl Parts {
             return;
         }
         let given_up = self.rebuild.finish(cx);
-        self.erasure().on_pages_dropped(cx);
+        self.backends.handle(cx, Event::PagesDropped);
         for (id, keeps_objects) in given_up {
             if cx.pgs.contains_key(&id) {
                 continue;
             }
             reshape::create_pg(cx, id, false);
             self.settle(cx);
-            let mut fx = Vec::new();
-            if let Some(slot) = cx.pgs.get_mut(&id) {
-                slot.pg.local.become_incomplete(keeps_objects, &mut fx);
+            if let Some(cx) = &mut cx.resolve(id) {
+                cx.update(|pg, fx| pg.local.become_incomplete(keeps_objects, fx));
                 // A deep scrub clears the error, in case this OSD becomes the primary again.
-                self.scrubber.request_repair(id);
+                self.scrubber.request(id, ScrubLevel::Repair);
             }
-            cx.perform(id, &mut fx);
             self.create_children_of(cx, id);
         }
     }

@@ -122,14 +122,12 @@ impl Loader {
                 return None;
             }
             Ok(Loaded::Whole(pg, record)) => {
-                let mut slot = PgSlot::new(*pg, now.wall);
-                match record.and_then(|record| Record::from_slice(&record).ok()) {
-                    Some(record) => slot.record = record,
-                    // A PG that was never scrubbed becomes due from now on.
-                    None => shared.store.submit(
-                        vec![slot.set_record(Record::new(now.wall))].into(),
-                        OnDurable::Nothing,
-                    ),
+                let stored = record.and_then(|record| Record::from_slice(&record).ok());
+                // A PG that was never scrubbed becomes due from now on.
+                let record = stored.unwrap_or(Record::new(now.wall));
+                let mut slot = PgSlot::new(*pg, record, now.wall);
+                if stored.is_none() {
+                    shared.store.submit(vec![slot.set_record(record)].into(), OnDurable::Nothing);
                 }
                 shared.pgs.insert(id, slot);
             }
@@ -204,15 +202,14 @@ impl Loader {
 
     /// Treats a loaded PG as not loaded, until the PG that it is to be merged with is.
     pub fn set_aside(&mut self, slot: PgSlot) {
-        self.unloaded.insert(slot.pg.id(), VecDeque::new());
+        self.unloaded.insert(slot.id(), VecDeque::new());
         self.unmerged.push(slot);
     }
 
     /// Returns the PGs that were set aside, and adds their requests to `waiting`.
     pub fn take_set_aside(&mut self, waiting: &mut VecDeque<Box<ClientOp>>) -> Vec<PgSlot> {
         let slots = std::mem::take(&mut self.unmerged);
-        waiting
-            .extend(slots.iter().filter_map(|slot| self.unloaded.remove(&slot.pg.id())).flatten());
+        waiting.extend(slots.iter().filter_map(|slot| self.unloaded.remove(&slot.id())).flatten());
         slots
     }
 }

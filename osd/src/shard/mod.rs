@@ -10,12 +10,12 @@ mod reshape;
 #[cfg(test)]
 mod tests;
 
-use crate::backend::erasure::Tuning;
+use crate::backend::{Event, Tuning};
 use crate::client_op::ClientOp;
-use crate::context::{Action, Context, OnDurable, Out, ReadTarget, Shared, Step, Task, Work};
+use crate::context::{Action, Context, Next, OnDurable, Out, ReadTarget, Shared, Step, Task, Work};
 use crate::map::View;
-use crate::pg::{self, Input as PgInput, Pg, PgState, meta_object};
-use crate::scrub::Scanner;
+use crate::pg::{self, Input as PgInput, Pg, meta_object};
+use crate::request::Requests;
 use crate::watch::Link;
 use bench::Bench;
 use bytes::Bytes;
@@ -79,8 +79,8 @@ impl Shard {
         self.shared.store.inner_mut()
     }
 
-    pub fn set_erasure_tuning(&mut self, tuning: Tuning) {
-        self.parts.erasure().tuning = tuning;
+    pub fn tune_backends(&mut self, tuning: Tuning) {
+        self.parts.backends.tune(tuning);
     }
 
     pub fn mount(&mut self, out: &mut Vec<Out>) {
@@ -108,8 +108,7 @@ impl Shard {
     }
 
     pub fn on_client_op(&mut self, now: Now, view: &View, op: Box<ClientOp>, out: &mut Vec<Out>) {
-        self.shared.recorder.now = now;
-        self.with(now, view, out, |parts, cx| parts.requests.admit(cx, op));
+        self.with(now, view, out, |parts, cx| parts.on_request(cx, op, Next::Admit));
     }
 
     /// Takes a message from another OSD, whose epoch is not newer than this one's.
@@ -129,10 +128,10 @@ impl Shard {
     pub fn on_peer_reset(&mut self, now: Now, view: &View, osd: OsdId, out: &mut Vec<Out>) {
         self.with(now, view, out, |parts, cx| {
             for id in pgs_where(cx, |pg| pg.is_primary() && pg.mapping().names(osd)) {
-                parts.input(cx, id, PgInput::PeerReset(osd));
+                parts.with_pg(cx, id, |_, cx| cx.input(PgInput::PeerReset(osd)));
             }
             cx.ack_again(osd);
-            parts.erasure().on_time(cx, Some(osd));
+            parts.backends.handle(cx, Event::PeerReset(osd));
         });
     }
 
@@ -156,7 +155,7 @@ impl Shard {
 
     /// The lease has been extended.
     pub fn on_lease(&mut self, now: Now, view: &View, out: &mut Vec<Out>) {
-        self.with(now, view, out, |parts, cx| parts.requests.on_lease(cx));
+        self.with(now, view, out, |_, cx| Requests::on_lease(cx));
     }
 
     /// The scheduler allows a step of background work.
@@ -165,30 +164,16 @@ impl Shard {
         self.with(now, view, out, |_, cx| cx.defer(Action::Step(step)));
     }
 
-    /// Takes the reply to an [`Out::Fetch`].
+    /// Takes the reply to an [`Out::Fetch`], or the error for which it could not be sent.
     pub fn on_fetched(
         &mut self,
         now: Now,
         view: &View,
         request: u64,
-        reply: OsdOpReply,
+        reply: Result<OsdOpReply, i32>,
         out: &mut Vec<Out>,
     ) {
         self.with(now, view, out, |parts, cx| parts.requests.copies.on_fetched(cx, request, reply));
-    }
-
-    /// An [`Out::Fetch`] cannot be sent.
-    pub fn on_fetch_refused(
-        &mut self,
-        now: Now,
-        view: &View,
-        request: u64,
-        errno: i32,
-        out: &mut Vec<Out>,
-    ) {
-        self.with(now, view, out, |parts, cx| {
-            parts.requests.copies.on_fetch_refused(cx, request, errno)
-        });
     }
 
     /// A connection through which a client watched objects has closed.
@@ -205,8 +190,12 @@ impl Shard {
         verdict: pg::Verdict,
         out: &mut Vec<Out>,
     ) {
-        self.with(now, view, out, |parts, cx| parts.erasure().on_verdict(cx, id, verdict));
-        self.with(now, view, out, |parts, cx| parts.requests.on_verdict(cx, id, verdict));
+        self.with(now, view, out, |parts, cx| {
+            parts.with_pg(cx, id, |parts, cx| parts.backends.of_mut(cx.pg).on_verdict(cx, verdict));
+            parts.with_pg(cx, id, |parts, cx| {
+                Requests::on_verdict(cx, parts.backends.of_mut(cx.pg), verdict)
+            });
+        });
     }
 
     /// Queues the scrubs that the monitor has ordered.
@@ -224,16 +213,15 @@ impl Shard {
     ) {
         let bit =
             if order.backfill { pg_state::FORCED_BACKFILL } else { pg_state::FORCED_RECOVERY };
-        for pg in &order.pgs {
-            let Some(slot) = self.shared.pgs.get_mut(pg).filter(|slot| slot.pg.is_primary()) else {
-                continue;
-            };
-            let is_forced = !order.cancel && slot.pg.state() != PgState::ActiveClean;
-            slot.forced = if is_forced { slot.forced | bit } else { slot.forced & !bit };
-            slot.changed = true;
-            out.push(Out::StateChanged);
-        }
-        self.with(now, view, out, |parts, cx| parts.pushes.start_queued(cx));
+        self.with(now, view, out, |parts, cx| {
+            for pg in &order.pgs {
+                if let Some(cx) = &mut cx.resolve(*pg).filter(|cx| cx.pg.is_primary()) {
+                    cx.pg.force(bit, !order.cancel);
+                    cx.report_soon();
+                }
+            }
+            parts.pushes.start_queued(cx)
+        });
     }
 
     pub fn has_space_for_bench(&self, span_bytes: u64) -> bool {
@@ -270,18 +258,18 @@ impl Shard {
                     || strays && pg.is_stray()
             };
             for id in pgs_where(cx, is_busy) {
-                if let Some(slot) = cx.pgs.get_mut(&id) {
-                    let is_queued = parts.pushes.is_waiting(id);
-                    slot.changed |= std::mem::replace(&mut slot.is_queued, is_queued) != is_queued;
-                }
-                parts.input(cx, id, PgInput::Tick);
-                if let Some(osd) = cx.pgs.get(&id).and_then(|slot| slot.too_full_replica(cx.me)) {
-                    parts.input(cx, id, PgInput::TooFull(osd));
-                }
-                if cx.pgs.get(&id).is_some_and(|slot| slot.pg.awaits_verdict()) {
-                    // Reads of the other objects need not wait.
-                    parts.requests.on_active(cx, id);
-                    parts.settle(cx);
+                parts.with_pg(cx, id, |parts, cx| {
+                    cx.pg.set_queued(parts.pushes.is_waiting(id));
+                    cx.input(PgInput::Tick)
+                });
+                parts.with_pg(cx, id, |_, cx| {
+                    if let Some(osd) = cx.pg.too_full_replica(cx.me) {
+                        cx.input(PgInput::TooFull(osd));
+                    }
+                });
+                // Reads of the objects that are not unfound need not wait for the verdict.
+                if cx.pgs.get(&id).is_some_and(|slot| slot.awaits_verdict()) {
+                    parts.with_pg(cx, id, |_, cx| Requests::unblock(cx));
                 }
             }
         });
@@ -294,10 +282,10 @@ impl Shard {
         }
         self.on_lease(now, view, out);
         self.with(now, view, out, |parts, cx| parts.requests.on_tick(cx));
-        self.with(now, view, out, |parts, cx| parts.erasure().on_time(cx, None));
+        self.with(now, view, out, |parts, cx| parts.backends.handle(cx, Event::Tick));
         self.with(now, view, out, |parts, cx| parts.pulls.on_tick(cx, &parts.repairs));
         self.with(now, view, out, |parts, cx| parts.repairs.on_tick(cx));
-        self.with(now, view, out, |_, cx| Scanner::report_suspects(cx));
+        self.with(now, view, out, |parts, cx| parts.scrubber.report_suspects(cx));
         self.with(now, view, out, |parts, cx| parts.rebuild_tick(cx));
         self.with(now, view, out, |parts, cx| parts.trimmer.poll(cx));
         self.on_scrub_time(now, view, out);
@@ -308,18 +296,18 @@ impl Shard {
 
     /// When [`Self::on_wake`] has something to do.
     pub fn wake_at(&self) -> Instant {
-        let Parts { scrubber, requests, trimmer, .. } = &self.parts;
+        let Parts { scrubber, requests, trimmer, backends, .. } = &self.parts;
         let others = scrubber.next_deadline().min(requests.watchers.next_deadline());
         let others = others.min(self.shared.store.wake_at());
-        others.min(trimmer.next_deadline()).min(requests.backends.erasure.wake_at())
+        others.min(trimmer.next_deadline()).min(backends.wake_at())
     }
 
     pub fn on_wake(&mut self, now: Now, view: &View, out: &mut Vec<Out>) {
         if now.mono >= self.parts.requests.watchers.next_deadline() {
             self.with(now, view, out, |parts, cx| parts.requests.watchers.expire(cx));
         }
-        if now.mono >= self.parts.erasure().wake_at() {
-            self.with(now, view, out, |_, cx| cx.defer(Action::Step(Step::Erasure(0))));
+        if now.mono >= self.parts.backends.wake_at() {
+            self.with(now, view, out, |parts, cx| parts.backends.handle(cx, Event::Wake));
         }
         if now.mono >= self.parts.trimmer.next_deadline() {
             self.with(now, view, out, |parts, cx| parts.trimmer.poll(cx));
@@ -415,7 +403,7 @@ impl Shard {
             StoreEvent::PageRebuilt { page, device_offset } => out.push(Out::Alarm(format!(
                 "metadata page {page} at {device_offset:#x} could not be read, and is rebuilt from the pages below it"
             ))),
-            // No OSD salvages.
+            // An OSD never opens a store to salvage it.
             StoreEvent::Outdated { .. } | StoreEvent::JournalDamaged { .. } => {}
             StoreEvent::DiscardRefused { device_offset, error } => {
                 let text = format!(
@@ -426,8 +414,7 @@ impl Shard {
             }
             StoreEvent::Refused { token, error }
                 if self.shared.store.on_refused(token, &error, out) => {}
-            // The other members have the transaction or wait for it: this store cannot go on
-            // without.
+            // The other replicas have the transaction or wait for it, so this store cannot continue without it.
             StoreEvent::Refused { error, .. } => {
                 out.push(Out::Alarm(error.to_string()));
                 out.push(Out::Failed(StoreError::TransactionRefused));
@@ -524,5 +511,5 @@ impl Shard {
 }
 
 fn pgs_where(cx: &Context<'_>, test: impl Fn(&Pg) -> bool) -> Vec<PgId> {
-    cx.pgs.iter().filter(|(_, slot)| test(&slot.pg)).map(|(id, _)| *id).collect()
+    cx.pgs.iter().filter(|(_, slot)| test(slot)).map(|(id, _)| *id).collect()
 }

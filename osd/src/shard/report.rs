@@ -3,9 +3,9 @@
 
 use super::Shard;
 use super::dispatch::{Parts, continue_count};
-use crate::backend::erasure;
+
 use crate::client_op::ClientOp;
-use crate::context::{Out, PgSlot, Shared, pg_range};
+use crate::context::{Out, PgContext, PgSlot, Shared, pg_range};
 use crate::map::View;
 use crate::observe::{Average, Kept, Kind, Level, OPS_LISTED_MAX, PgReport, ShardPart, Stage};
 use crate::ops::usage::Usage;
@@ -18,7 +18,7 @@ use messenger::messages::op_totals::{OpTotals, OpsDone};
 use types::time::Now;
 use types::{Instant, OsdId, PgId};
 
-/// Unfound objects that one answer names.
+/// The most unfound objects that one reply names.
 const UNFOUND_LISTED_MAX: usize = 1000;
 
 impl Shard {
@@ -31,32 +31,15 @@ impl Shard {
         stats: &mut Vec<PgStat>,
         out: &mut Vec<Out>,
     ) {
-        let is_due = |slot: &PgSlot| {
-            slot.pg.is_primary()
-                && (all || slot.changed || slot.counters.reads != slot.counters.reads_reported)
-        };
+        let is_due = |slot: &PgSlot| slot.is_primary() && (all || !slot.is_reported());
         let due = self.shared.pgs.iter().filter(|(_, slot)| is_due(slot));
         for id in due.map(|(id, _)| *id).collect::<Vec<_>>() {
-            let usage = self.count(now, view, id, out);
-            let Some(slot) = self.shared.pgs.get_mut(&id) else { continue };
-            slot.changed = slot.usage.exact().is_none();
-            slot.counters.reads_reported = slot.counters.reads;
-            stats.push(self.parts.pg_stat(slot, usage, now, view));
+            self.shared.context(now, view, out).with_pg(id, |cx| {
+                let usage = count(cx);
+                cx.pg.mark_reported();
+                stats.push(self.parts.pg_stat(cx.pg, usage, now, view));
+            });
         }
-    }
-
-    /// The objects and bytes of a PG. They are scanned only after a recovery, a wipe or a new interval. During the scan
-    /// this returns the previous count, and [`Out::StateChanged`] follows.
-    pub fn count(&mut self, now: Now, view: &View, id: PgId, out: &mut Vec<Out>) -> Usage {
-        let cx = &mut self.shared.context(now, view, out);
-        if let Some(slot) =
-            cx.pgs.get_mut(&id).filter(|slot| slot.usage.needs_scan() && cx.store.is_current())
-        {
-            let Some((start, _)) = pg_range(view, id) else { return Usage::default() };
-            slot.usage.start_scan(start);
-            continue_count(cx, id);
-        }
-        cx.pgs.get_mut(&id).map(|slot| slot.usage.report()).unwrap_or_default()
     }
 
     /// Adds the use of block images since the last call to `stats`.
@@ -69,7 +52,9 @@ impl Shard {
     fn in_flight(&self) -> impl Iterator<Item = (&ClientOp, Option<&'static str>)> {
         let parts = &self.parts;
         let waiting = (parts.loader.ops().map(|op| (op, "waiting for active")))
-            .chain(parts.requests.waiting(&self.shared.pgs))
+            .chain(self.shared.pgs.values().flat_map(PgSlot::waiting))
+            .chain(parts.requests.waiting())
+            .chain(parts.backends.waiting())
             .chain(parts.pulls.ops().map(|op| (op, "waiting for repair from another replica")));
         parts
             .requests
@@ -78,15 +63,13 @@ impl Shard {
             .chain(waiting.map(|(op, reason)| (op, Some(reason))))
     }
 
-    /// `None` where this OSD is not its primary.
+    /// The reply to `ceph pg query`, if this OSD is the primary.
     pub fn query(&self, now: Now, view: &View, id: PgId) -> Option<PgReport> {
-        let slot = self.shared.pgs.get(&id).filter(|slot| slot.pg.is_primary())?;
-        let (pg, chunks) = (&slot.pg, self.parts.requests.backends.erasure.health(id));
-
-        Some(PgReport {
-            stat: self.parts.pg_stat(slot, slot.usage.latest(), now, view),
+        let pg = self.shared.pgs.get(&id).filter(|slot| slot.is_primary())?;
+        let mut report = PgReport {
+            stat: self.parts.pg_stat(pg, pg.usage().latest(), now, view),
             epoch: pg.epoch(),
-            state_since: slot.state_since,
+            state_since: pg.state_since(),
             log_tail: pg.log().tail(),
             last_user_version: pg.log().last_user_version(),
             last_started: pg.last_started(),
@@ -95,10 +78,12 @@ impl Shard {
             unfound: pg
                 .unfound()
                 .map(|objects| objects.into_iter().take(UNFOUND_LISTED_MAX).cloned().collect()),
-            unfound_stripes: chunks.unfound(),
-            kept_stripes: chunks.kept_stripes(),
-            possible_holders: erasure::possible_holders(view),
-        })
+            unfound_stripes: Vec::new(),
+            kept_stripes: 0,
+            possible_holders: Vec::new(),
+        };
+        self.parts.backends.of(pg).complete_report(id, view, &mut report);
+        Some(report)
     }
 
     /// Describes PGs that are not clean, replicas that do not serve, and some operations in flight, for
@@ -112,9 +97,8 @@ impl Shard {
                     && !pg.is_recovery_target()
             }
         };
-        let unclean = self.shared.pgs.iter().filter(|(_, slot)| !clean(&slot.pg));
-        let text = |(id, slot): (&PgId, &PgSlot)| {
-            let pg = &slot.pg;
+        let unclean = self.shared.pgs.iter().filter(|(_, slot)| !clean(slot));
+        let text = |(id, pg): (&PgId, &PgSlot)| {
             let (state, mapping, own) = (pg.state(), pg.mapping(), pg.local.copy_info());
             let mut progress = pg.progress(view);
             let copying = progress.copying.len();
@@ -159,7 +143,7 @@ impl Shard {
         sum
     }
 
-    /// What clients were answered since the counters were reset.
+    /// The requests that were completed since the counters were reset.
     pub fn done(&mut self) -> OpsDone {
         let stats = self.shared.recorder.stats();
         let of = |kind: Kind| {
@@ -175,16 +159,15 @@ impl Shard {
         OpsDone { reads: of(Kind::Read), writes: of(Kind::Write), read_writes: of(Kind::ReadWrite) }
     }
 
-    /// How things are, as much of it as `level` asks for.
+    /// The shard's state, in as much detail as `level` asks for.
     pub fn observe(&mut self, now: Now, level: Level) -> ShardPart {
         let mounted = self.is_mounted();
         let mut part = ShardPart {
             shard: self.index(),
             pgs: self.shared.pgs.len() as u64,
-            pgs_primary: self.shared.pgs.values().filter(|slot| slot.pg.is_primary()).count()
-                as u64,
-            pgs_stray: self.shared.pgs.values().filter(|slot| slot.pg.is_stray()).count() as u64,
-            unfolded_bytes: self.parts.requests.backends.erasure.unfolded_bytes(),
+            pgs_primary: self.shared.pgs.values().filter(|slot| slot.is_primary()).count() as u64,
+            pgs_stray: self.shared.pgs.values().filter(|slot| slot.is_stray()).count() as u64,
+            unfolded_bytes: self.parts.backends.unencoded_bytes(),
             store: self.shared.store.counters(),
             displaced_bytes: self.shared.store.displaced_bytes(),
             in_flight: self.in_flight().count() as u64,
@@ -212,23 +195,31 @@ impl Shard {
 
 impl Parts {
     fn pg_stat(&self, slot: &PgSlot, usage: Usage, now: Now, view: &View) -> PgStat {
-        let id = slot.pg.id();
+        let id = slot.id();
         let mut stat = pg_stat(slot, usage, self.scrubber.state(id), now, view);
-        if let Some(shape) = view.map.erasure_shape(id.pool) {
-            stat.stored_bytes = erasure::stored_bytes(usage, shape);
-            self.requests.backends.erasure.health(id).complete(&slot.pg, view, &mut stat);
-        }
+        stat.purged = self.trimmer.purged(id).cloned().unwrap_or_default();
+        self.backends.of(slot).complete_stat(slot, view, usage, &mut stat);
         stat
     }
+}
+
+/// The objects and bytes of a PG. They are scanned only after a recovery, a wipe or a new interval. During the scan this
+/// returns the previous count, and [`Out::StateChanged`] follows.
+pub(super) fn count(cx: &mut PgContext<'_>) -> Usage {
+    if cx.pg.usage().needs_scan() && cx.store.is_current() {
+        let Some((start, _)) = pg_range(cx.view, cx.pg.id()) else { return Usage::default() };
+        cx.pg.usage_mut().start_scan(start);
+        continue_count(cx);
+    }
+    cx.pg.usage_mut().report()
 }
 
 fn osds(set: &[Member]) -> Vec<OsdId> {
     set.iter().map(|member| member.osd).collect()
 }
 
-/// Of a PG that serves and is not clean.
-fn active_state(slot: &PgSlot) -> u64 {
-    let pg = &slot.pg;
+/// The state of a PG that serves and is not clean.
+fn active_state(pg: &PgSlot) -> u64 {
     let mapping = pg.mapping();
     let mut state = pg_state::ACTIVE;
     if mapping.acting.len() < mapping.size as usize {
@@ -240,55 +231,50 @@ fn active_state(slot: &PgSlot) -> u64 {
     if mapping.has_pg_temp() {
         state |= pg_state::REMAPPED;
     }
-    if slot.has_too_full_target() {
+    if pg.has_too_full_target() {
         state |= if pg.targets.is_backfilling() {
             pg_state::BACKFILL_TOOFULL
         } else {
             pg_state::RECOVERY_TOOFULL
         };
     } else if pg.targets.osds().next().is_some() {
-        state |= match (pg.targets.is_backfilling(), slot.is_queued) {
+        state |= match (pg.targets.is_backfilling(), pg.is_queued()) {
             (false, false) => pg_state::RECOVERING,
             (false, true) => pg_state::RECOVERY_WAIT,
             (true, false) => pg_state::BACKFILLING,
             (true, true) => pg_state::BACKFILL_WAIT,
         };
     }
-    state | slot.forced
+    state | pg.forced()
 }
 
-/// A PG's statistics for the monitor. `scrubbing` has the bits that a running scrub sets.
-fn pg_stat(slot: &PgSlot, usage: Usage, scrubbing: u64, now: Now, view: &View) -> PgStat {
+/// A PG's statistics for the monitor. `scrubbing` has the bits that a running scrub sets. The back end completes them.
+fn pg_stat(pg: &PgSlot, usage: Usage, scrubbing: u64, now: Now, view: &View) -> PgStat {
     let objects = usage.objects;
     let epoch = view.map.epoch;
-    let pg = &slot.pg;
-    let mapping = pg.mapping();
+    let (mapping, counters, record) = (pg.mapping(), pg.counters(), pg.record());
     let state = match pg.state() {
         PgState::ActiveClean => pg_state::ACTIVE | pg_state::CLEAN,
-        PgState::Active => active_state(slot),
+        PgState::Active => active_state(pg),
         PgState::Undersized => pg_state::UNDERSIZED | pg_state::DEGRADED | pg_state::PEERED,
         PgState::Down if pg.awaits_verdict() => pg_state::DOWN | pg_state::RECOVERY_UNFOUND,
         PgState::Down => pg_state::DOWN,
         PgState::Sealed => pg_state::PEERED | pg_state::PREMERGE,
-        PgState::Recovering if slot.has_too_full_target() => {
+        PgState::Recovering if pg.has_too_full_target() => {
             pg_state::PEERED | pg_state::RECOVERY_TOOFULL
         }
         PgState::Recovering => pg_state::PEERED | pg_state::RECOVERING,
         PgState::Peering | PgState::Replica => pg_state::PEERING,
     };
-    let inconsistent = if slot.record.errors() > 0 { pg_state::INCONSISTENT } else { 0 };
+    let inconsistent = if record.errors() > 0 { pg_state::INCONSISTENT } else { 0 };
     let state = state | if pg.is_active() { scrubbing | inconsistent } else { 0 };
     // The targets that are missing least make up for absent replicas. The others are to take the place of some.
     let short = (mapping.size as usize).saturating_sub(mapping.acting.len());
     let mut lacking = pg.targets.lacking(objects);
     lacking.sort_unstable();
     let degraded: u64 = (0..short).map(|at| lacking.get(at).copied().unwrap_or(objects)).sum();
-    let mut misplaced: u64 = lacking.iter().skip(short).sum();
-    let held_back = mapping.held_back().len() as u64;
-    let state = state | if held_back > 0 { pg_state::REMAPPED } else { 0 };
-    if !mapping.is_erasure_coded() {
-        misplaced += held_back * objects;
-    }
+    let misplaced: u64 = lacking.iter().skip(short).sum();
+    let state = state | if mapping.held_back().is_empty() { 0 } else { pg_state::REMAPPED };
     let up: Vec<OsdId> = match &mapping.crush_up {
         Some(up) => up.iter().flatten().map(|member| member.osd).collect(),
         None => osds(&mapping.up),
@@ -296,7 +282,7 @@ fn pg_stat(slot: &PgSlot, usage: Usage, scrubbing: u64, now: Now, view: &View) -
     PgStat {
         pgid: pg.id(),
         state,
-        state_since_sec: slot.state_since.sec,
+        state_since_sec: pg.state_since().sec,
         version: pg.log().head(),
         reported_epoch: epoch,
         reported_sequence: now.mono.0 / 1_000_000,
@@ -312,27 +298,27 @@ fn pg_stat(slot: &PgSlot, usage: Usage, scrubbing: u64, now: Now, view: &View) -
             num_bytes: usage.data_bytes as i64,
             num_omap_bytes: usage.omap_bytes as i64,
             num_omap_keys: usage.omap_keys as i64,
-            num_rd: slot.counters.reads as i64,
-            num_rd_kb: (slot.counters.read_bytes >> 10) as i64,
-            num_wr: slot.counters.writes as i64,
-            num_wr_kb: (slot.counters.write_bytes >> 10) as i64,
+            num_rd: counters.reads as i64,
+            num_rd_kb: (counters.read_bytes >> 10) as i64,
+            num_wr: counters.writes as i64,
+            num_wr_kb: (counters.write_bytes >> 10) as i64,
             num_objects_degraded: degraded as i64,
             num_objects_unfound: pg.unfound().map_or(0, |objects| objects.len()) as i64,
             num_objects_misplaced: misplaced as i64,
-            num_objects_recovered: slot.counters.objects_recovered as i64,
-            num_bytes_recovered: slot.counters.bytes_recovered as i64,
-            num_scrub_errors: slot.record.errors() as i64,
-            num_shallow_scrub_errors: slot.record.light_errors as i64,
-            num_deep_scrub_errors: slot.record.deep_errors as i64,
-            num_large_omap_objects: slot.record.large_omaps as i64,
-            num_objects_repaired: slot.record.repaired as i64,
+            num_objects_recovered: counters.objects_recovered as i64,
+            num_bytes_recovered: counters.bytes_recovered as i64,
+            num_scrub_errors: record.errors() as i64,
+            num_shallow_scrub_errors: record.light_errors as i64,
+            num_deep_scrub_errors: record.deep_errors as i64,
+            num_large_omap_objects: record.large_omaps as i64,
+            num_objects_repaired: record.repaired as i64,
             ..ObjectStatSum::default()
         },
-        stored_bytes: usage.allocated_bytes + usage.omap_bytes,
+        stored_bytes: 0,
         blocked_by: pg.progress(view).blocked_by,
-        uncounted: slot.usage.exact().is_none(),
-        scrubbed: slot.record.times(),
-        purged: slot.purged.clone(),
+        uncounted: pg.usage().exact().is_none(),
+        scrubbed: record.times(),
+        purged: Default::default(),
     }
 }
 

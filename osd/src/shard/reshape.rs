@@ -4,6 +4,7 @@
 
 use crate::context::{Context, OnDurable, Out, PgSlot, add_meta_ops};
 use crate::map::View;
+use crate::pg::scrub_record::Record;
 use crate::pg::{Child, MapView, Pg, meta_object};
 use crate::request::Watchers;
 use maps::pool::{parent_seed, split_bits};
@@ -22,7 +23,7 @@ pub fn is_home_of(cx: &Context<'_>, id: PgId) -> bool {
     shard_of(cx.view.map.home_of(id), cx.store.shards) == cx.store.index
 }
 
-/// Makes a PG that this OSD serves and has no copy of, where no later map may say so.
+/// Creates a PG that this OSD serves and has no copy of. No later map may come that would do so.
 pub fn create_if_served(cx: &mut Context<'_>, id: PgId) {
     if cx.view.mapping(id).is_some_and(|mapping| mapping.names(cx.me)) {
         create_pg(cx, id, false);
@@ -47,8 +48,8 @@ pub fn create_pg(cx: &mut Context<'_>, id: PgId, known_new: bool) {
         cx.store
             .submit(vec![TxnOp::Remove { o: meta_object(id).into() }].into(), OnDurable::Nothing);
     }
-    cx.pgs.insert(id, PgSlot::new(pg, cx.now.wall));
-    cx.perform(id, &mut fx);
+    cx.pgs.insert(id, PgSlot::new(pg, Record::new(cx.now.wall), cx.now.wall));
+    cx.with_pg(id, |cx| cx.update(|_, effects| effects.extend(fx)));
     cx.out.push(Out::StateChanged);
 }
 
@@ -57,13 +58,13 @@ pub fn split(cx: &mut Context<'_>, watchers: &mut Watchers, id: PgId) -> Vec<PgI
     let Some(pool) = cx.view.map.pools.get(&id.pool) else { return Vec::new() };
     let Some(slot) = cx.pgs.get_mut(&id) else { return Vec::new() };
     let pg_num = pool.pg_num;
-    let (children, meta) = slot.pg.split(cx.view.map.epoch, pg_num);
+    let (children, meta) = slot.split(cx.view.map.epoch, pg_num);
     if children.is_empty() {
         return Vec::new();
     }
-    let record = slot.record;
+    let record = *slot.record();
     let mut ops = Vec::new();
-    add_meta_ops(&slot.meta, meta, &mut ops);
+    add_meta_ops(slot.meta(), meta, &mut ops);
     let collection = |pg: PgId| {
         let bits = split_bits(pg.seed, pg_num) as u8;
         TxnOp::CreateCollection { pg, bits }
@@ -73,12 +74,12 @@ pub fn split(cx: &mut Context<'_>, watchers: &mut Watchers, id: PgId) -> Vec<PgI
     for Child { pg, meta } in children {
         let child = pg.id();
         if cx.pgs.contains_key(&child) {
-            // An old copy of the parent was imported: this one has gone on since.
+            // An old copy of the parent was imported, and the child has newer writes.
             cx.out.push(Out::Alarm(format!("pg {id} is split late: {child} is here already")));
             continue;
         }
-        let mut slot = PgSlot::new(pg, cx.now.wall);
-        add_meta_ops(&slot.meta, meta, &mut ops);
+        let mut slot = PgSlot::new(pg, record, cx.now.wall);
+        add_meta_ops(slot.meta(), meta, &mut ops);
         ops.push(slot.set_record(record));
         ops.push(collection(child));
         watchers.transfer(id, child, |hash| cx.view.map.pg_holds(child, hash));
@@ -93,21 +94,21 @@ pub fn split(cx: &mut Context<'_>, watchers: &mut Watchers, id: PgId) -> Vec<PgI
 /// Merges `sources` into the PG `id`.
 pub fn merge(cx: &mut Context<'_>, watchers: &mut Watchers, id: PgId, sources: Vec<PgSlot>) {
     let (epoch, pool) = (cx.view.map.epoch, &cx.view.map.pools[&id.pool]);
-    let empty = || PgSlot::new(sources[0].pg.empty_target(id), cx.now.wall);
+    let empty = || PgSlot::new(sources[0].empty_target(id), Record::new(cx.now.wall), cx.now.wall);
     let slot = cx.pgs.entry(id).or_insert_with(empty);
-    let (mut ops, mut record) = (Vec::new(), slot.record);
+    let (mut ops, mut record) = (Vec::new(), *slot.record());
     for source in &sources {
-        let pg = source.pg.id();
+        let pg = source.id();
         ops.extend([TxnOp::Remove { o: meta_object(pg).into() }, TxnOp::RemoveCollection { pg }]);
-        record = record.merged(&source.record);
+        record = record.merged(source.record());
         watchers.transfer(pg, id, |_| true);
     }
-    // After a start old maps are gone through again: these sources were made by one of them, and are empty.
-    if epoch < slot.pg.since() {
+    // After a start, old maps are applied again. One of them has created these sources, which are empty.
+    if epoch < slot.since() {
         return cx.store.submit(ops.into(), OnDurable::Nothing);
     }
-    let meta = slot.pg.merge(sources.into_iter().map(|slot| slot.pg).collect(), epoch, pool);
-    add_meta_ops(&slot.meta, meta, &mut ops);
+    let meta = slot.merge(sources.into_iter().map(PgSlot::into_pg).collect(), epoch, pool);
+    add_meta_ops(slot.meta(), meta, &mut ops);
     ops.push(TxnOp::CreateCollection { pg: id, bits: pool.split_bits(id.seed) as u8 });
     cx.store.submit(ops.into(), OnDurable::Nothing);
     cx.store.submit(vec![slot.set_record(record)].into(), OnDurable::Nothing);
@@ -119,16 +120,16 @@ fn is_merged_here(cx: &Context<'_>, id: PgId) -> bool {
     let ancestors = (0..u32::BITS).map(|bits| id.seed & ((1 << bits) - 1));
     ancestors.take_while(|seed| *seed < id.seed).any(|seed| {
         let slot = cx.pgs.get(&PgId { seed, ..id });
-        slot.is_some_and(|slot| parent_seed(id.seed, slot.pg.mapping().pg_num) == seed)
+        slot.is_some_and(|slot| parent_seed(id.seed, slot.mapping().pg_num) == seed)
     })
 }
 
 /// Removes a PG whose objects are gone.
 pub fn remove(cx: &mut Context<'_>, id: PgId) {
     let Some(slot) = cx.pgs.remove(&id) else { return };
-    let ops = vec![TxnOp::Remove { o: slot.meta }, TxnOp::RemoveCollection { pg: id }];
+    let ops = vec![TxnOp::Remove { o: slot.meta().clone() }, TxnOp::RemoveCollection { pg: id }];
     cx.store.submit(ops.into(), OnDurable::Nothing);
     cx.out.push(Out::StateChanged);
-    // A map that came while the copy was wiped may want one here.
+    // A map that came while the copy was wiped may place the PG here again.
     create_if_served(cx, id);
 }

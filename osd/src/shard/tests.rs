@@ -25,6 +25,7 @@ use crate::ops::errno;
 use crate::ops::info::INFO_XATTR;
 use crate::ops::usage::Usage;
 use crate::ops::{Change, OpRequest};
+use crate::pg::PgState;
 use crate::pg::log::{Entry, EntryFields, EntryKind};
 use maps::OsdMap;
 use maps::osd_map::osd_state;
@@ -72,10 +73,16 @@ pub(super) struct World {
     fetches: VecDeque<(u64, CopySource, Vec<Op>)>,
 }
 
+impl Shard {
+    fn count(&mut self, now: Now, view: &View, pg: PgId, out: &mut Vec<Out>) -> Usage {
+        report::count(&mut self.shared.context(now, view, out).resolve(pg).unwrap())
+    }
+}
+
 impl World {
     pub(super) fn new() -> Self {
         let world = Self::with_acting(&[0]);
-        assert!(world.shard.shared.pgs[&PG].pg.is_active());
+        assert!(world.shard.shared.pgs[&PG].is_active());
         world
     }
 
@@ -291,7 +298,7 @@ impl World {
         self.settle();
         let (_, reply) = self.replies.remove(before);
         let (mut out, view) = (Vec::new(), self.view.clone());
-        self.shard.on_fetched(NOW, &view, request, reply, &mut out);
+        self.shard.on_fetched(NOW, &view, request, Ok(reply), &mut out);
         self.take(out);
         self.settle();
     }
@@ -379,7 +386,7 @@ fn a_primary_reads_only_while_its_members_confirm_it() {
     w.told(Body::Info { info: None });
     w.told(Body::Prepared);
     w.told(Body::Activated);
-    assert!(w.shard.shared.pgs[&PG].pg.is_active());
+    assert!(w.shard.shared.pgs[&PG].is_active());
     w.send(1, "x", Op::stat());
     assert_eq!(w.results(), []);
     w.shard.shared.lease.until.insert(PRIMARY, NOW.mono + Duration::from_secs(1));
@@ -396,7 +403,7 @@ fn a_new_interval_drops_what_is_parked() {
     let tid = w.stuff();
     w.send(tid, "x", Op::append(Bytes::from_static(b"a")));
     let mut out = Vec::new();
-    w.shard.with(NOW, &w.view, &mut out, |parts, cx| parts.end_interval(cx, PG));
+    w.shard.with(NOW, &w.view, &mut out, |parts, cx| cx.with_pg(PG, |cx| parts.end_interval(cx)));
     w.take(out);
     assert!(w.dropped.contains(&tid));
     w.settle();
@@ -484,7 +491,7 @@ fn a_new_interval_drops_copies() {
     w.copy(1, "a", "b");
     w.send(2, "b", Op::read(0, 0));
     let mut out = Vec::new();
-    w.shard.with(NOW, &w.view, &mut out, |parts, cx| parts.end_interval(cx, PG));
+    w.shard.with(NOW, &w.view, &mut out, |parts, cx| cx.with_pg(PG, |cx| parts.end_interval(cx)));
     w.take(out);
     assert_eq!(w.dropped, [1, 2]);
     assert!(w.shard.parts.requests.copies.ops().next().is_none());

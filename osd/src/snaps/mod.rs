@@ -4,7 +4,7 @@
 mod trimmer;
 
 use crate::client_op::ClientOp;
-use crate::context::{Action, Context, Status};
+use crate::context::{Hints, Next, PgContext};
 use crate::ops::errno;
 use crate::ops::snaps::{At, find};
 use maps::pool::pool_flags;
@@ -12,33 +12,31 @@ use messenger::messages::osd_op::flag;
 pub use trimmer::Trimmer;
 use types::SnapId;
 
-/// Something other than an object's present state.
+/// Whether `snap` names a snapshot, and not an object's head.
 fn is_snapshot(snap: SnapId) -> bool {
     !matches!(snap, SnapId::HEAD | SnapId::DIR)
 }
 
-/// Which snapshots a write has to keep: those of the pool, where it has any, or those that the client
-/// names and the map has not removed.
-pub fn set_context(cx: &Context<'_>, op: &mut ClientOp) {
-    let view = cx.view;
-    let Some(pool) = view.map.pools.get(&op.pg.pool) else { return };
+/// Sets the snapshots that a write has to preserve: those of the pool if it has pool snapshots, and otherwise those that
+/// the client names and that have not been removed.
+pub fn set_context(map: &maps::OsdMap, hints: &Hints, op: &mut ClientOp) {
+    let Some(pool) = map.pools.get(&op.pg.pool) else { return };
     let context = &mut op.request.snap_context;
     let of_pool = pool.flags & pool_flags::POOL_SNAPS != 0;
     if of_pool && op.request.flags & flag::ENFORCE_SNAPC == 0 {
         context.seq = pool.snap_seq;
         context.snaps = pool.snaps.keys().rev().copied().collect();
     } else {
-        let queued = view.map.removed_snaps_queue.get(&op.pg.pool);
+        let queued = map.removed_snaps_queue.get(&op.pg.pool);
         let is_removed = |snap| {
-            queued.is_some_and(|queued| queued.contains(snap))
-                || cx.hints.is_removed(op.pg.pool, snap)
+            queued.is_some_and(|queued| queued.contains(snap)) || hints.is_removed(op.pg.pool, snap)
         };
         context.snaps.retain(|snap| !is_removed(*snap));
     }
 }
 
-/// Sends a read at a snapshot to the object that shows it. `None`: it has been answered, or waits.
-pub fn resolve(cx: &mut Context<'_>, mut op: Box<ClientOp>) -> Option<Box<ClientOp>> {
+/// Directs a read at a snapshot to the clone or head that has its data. Returns `None` if the read has failed or waits.
+pub fn resolve(cx: &mut PgContext<'_>, mut op: Box<ClientOp>) -> Option<Box<ClientOp>> {
     let snap = op.request.snap;
     if !is_snapshot(snap) || op.is_write() {
         return Some(op);
@@ -50,14 +48,13 @@ pub fn resolve(cx: &mut Context<'_>, mut op: Box<ClientOp>) -> Option<Box<Client
     };
     match at {
         Ok(At::Nothing) => {
-            let status = Status { result: errno::ENOENT, ..Status::default() };
-            cx.reply(op, status);
+            cx.reply(op, errno::ENOENT);
             return None;
         }
         Ok(At::Head) => {}
         Ok(At::Clone(id)) => op.request.object.snap = SnapId(id),
         Err(miss) => {
-            cx.defer(Action::AwaitMetadata(op, miss));
+            cx.pass_on(op, Next::AwaitMetadata(miss));
             return None;
         }
     }

@@ -5,7 +5,7 @@
 
 use super::is_snapshot;
 use crate::client_op::ClientOp;
-use crate::context::{Action, Context, OBJECT_BYTES, Out, Status, Step, Work, pg_range};
+use crate::context::{Action, Context, Next, OBJECT_BYTES, PgContext, Queue, Step, Work, pg_range};
 use crate::ops::snaps::{CLONES_XATTR, Clones, trim};
 use crate::ops::{Disposition, errno};
 use crate::scheduler::Class;
@@ -20,27 +20,27 @@ use types::{Decode, Epoch, HObject, Instant, PgId, SnapId};
 const PAGE: usize = 256;
 /// Objects that are trimmed before the next rest.
 const AT_ONCE: usize = 16;
-/// Between two looks at whether the store takes changes again.
+/// The pause while the store has delayed transactions.
 const REST_WHILE_DELAYED: Duration = Duration::from_millis(50);
-/// Between two looks at whether those objects are done.
+/// The pause while objects are being trimmed.
 const REST: Duration = Duration::from_millis(2);
 
-/// After this a PG is looked through again in which an object could not be trimmed.
+/// The pause before a PG is searched again in which an object could not be trimmed.
 const AGAIN_AFTER: Duration = Duration::from_secs(3);
 
-/// A PG that is looked through for clones of removed snapshots.
+/// A PG that is being searched for clones of removed snapshots.
 #[derive(Debug)]
 struct Trimming {
     pg: PgId,
     since: Epoch,
     removed: SnapSet,
-    /// Everything up to this object has been looked at; `None`: all.
+    /// The search has reached this object, or has ended if this is `None`.
     after: Option<HObject>,
     /// Objects that are being trimmed.
     pending: u32,
-    /// One could not be read, or found no room.
+    /// An object could not be read, or had no free space.
     has_failed: bool,
-    /// Goes on then.
+    /// The search continues at this time.
     rests_until: Instant,
 }
 
@@ -50,25 +50,25 @@ pub struct Trimmer {
     trimming: Option<Trimming>,
     /// PGs in which an object could not be trimmed, and when each is searched again.
     retry_at: BTreeMap<PgId, Instant>,
+    /// The removed snapshots of which a PG has no clone left, as far as that was checked in its current interval.
+    purged: BTreeMap<PgId, SnapSet>,
 }
 
 impl Trimmer {
-    /// The object's queue has let this OSD's own request through to forget removed snapshots.
-    pub fn trim_object(&mut self, cx: &mut Context<'_>, op: Box<ClientOp>) {
+    /// Trims the object of an internal request that the object's queue has let through.
+    pub fn trim_object(&mut self, cx: &mut PgContext<'_>, op: Box<ClientOp>) {
         let seen = op.trims.as_deref().unwrap_or_default();
         let Some(removed) = self.trimming.as_ref().map(|trimming| &trimming.removed) else {
-            return cx.reply(op, Status::default());
+            return cx.reply(op, 0);
         };
         match trim(&op.reader(cx.store, 0), removed, seen) {
-            Ok(done) if matches!(done.disposition, Disposition::Read) => {
-                cx.reply(op, Status::default())
-            }
-            Ok(done) => cx.defer(Action::Write(op, Box::new(done))),
-            Err(miss) => cx.defer(Action::AwaitMetadata(op, miss)),
+            Ok(done) if matches!(done.disposition, Disposition::Read) => cx.reply(op, 0),
+            Ok(done) => cx.pass_on(op, Next::Write(Box::new(done))),
+            Err(miss) => cx.pass_on(op, Next::AwaitMetadata(miss)),
         }
     }
 
-    /// An object of this PG has been trimmed, and that is durable; or `result` says why not.
+    /// The trim of an object is durable, or has failed with `result`.
     pub fn on_trimmed(&mut self, pg: PgId, result: i32) {
         if let Some(trimming) = self.trimming.as_mut().filter(|trimming| trimming.pg == pg) {
             trimming.pending = trimming.pending.saturating_sub(1);
@@ -79,17 +79,25 @@ impl Trimmer {
     /// Forgets the snapshots that have left the map's queue. Another file system on the same pool may use their IDs again:
     /// its clones must then be kept until it removes them, and trimmed when it does.
     pub fn on_map(&mut self, cx: &mut Context<'_>) {
-        let none = SnapSet::default();
-        let queue_of = |pg: PgId| cx.view.map.removed_snaps_queue.get(&pg.pool).unwrap_or(&none);
+        let (map, none) = (&cx.view.map, SnapSet::default());
+        let queue_of = |pg: PgId| map.removed_snaps_queue.get(&pg.pool).unwrap_or(&none);
         if let Some(trimming) = &mut self.trimming {
             trimming.removed.intersect(queue_of(trimming.pg));
         }
-        for (pg, slot) in cx.pgs.iter_mut() {
-            if !queue_of(*pg).contains_all(&slot.purged) {
-                slot.purged.intersect(queue_of(*pg));
-                slot.changed = true;
+        for (pg, purged) in &mut self.purged {
+            if !queue_of(*pg).contains_all(purged) {
+                purged.intersect(queue_of(*pg));
+                cx.with_pg(*pg, |cx| cx.pg.mark_changed());
             }
         }
+    }
+
+    pub fn purged(&self, pg: PgId) -> Option<&SnapSet> {
+        self.purged.get(&pg)
+    }
+
+    pub fn end_interval(&mut self, pg: PgId) {
+        self.purged.remove(&pg);
     }
 
     /// When this shard has to be woken to trim.
@@ -97,9 +105,9 @@ impl Trimmer {
         self.trimming.as_ref().map_or(Instant::NEVER, |trimming| trimming.rests_until)
     }
 
-    /// Begins with the next PG that has something to trim, or goes on.
+    /// Continues to trim, or begins with the next PG that has something to trim.
     pub fn poll(&mut self, cx: &mut Context<'_>) {
-        // What is delayed is not in the store yet, and may be a clone.
+        // A delayed transaction is not in the store yet, and may create a clone.
         if !cx.store.is_current() {
             if let Some(trimming) = &mut self.trimming {
                 trimming.rests_until = cx.now.mono + REST_WHILE_DELAYED;
@@ -112,7 +120,7 @@ impl Trimmer {
             return;
         }
         let slot = cx.pgs.get(&trimming.pg);
-        let serves = slot.is_some_and(|s| s.pg.is_active() && s.pg.since() == trimming.since);
+        let serves = slot.is_some_and(|s| s.is_active() && s.since() == trimming.since);
         if !serves {
             self.trimming = None;
             return;
@@ -123,23 +131,18 @@ impl Trimmer {
         }
         let (pg, since) = (trimming.pg, trimming.since);
         let Some(after) = trimming.after.clone() else {
-            let (removed, has_failed) =
-                (std::mem::take(&mut trimming.removed), trimming.has_failed);
-            self.trimming = None;
-            if let Some(slot) = cx.pgs.get_mut(&pg) {
-                match has_failed {
-                    true => drop(self.retry_at.insert(pg, now + AGAIN_AFTER)),
-                    false => slot.purged = removed,
-                }
-                slot.changed = true;
-                cx.out.push(Out::StateChanged);
+            match trimming.has_failed {
+                true => drop(self.retry_at.insert(pg, now + AGAIN_AFTER)),
+                false => drop(self.purged.insert(pg, std::mem::take(&mut trimming.removed))),
             }
+            self.trimming = None;
+            cx.with_pg(pg, |cx| cx.report_soon());
             // The next PG does not wait for the next tick.
             return self.start_trimming(cx);
         };
         trimming.rests_until = Instant::NEVER;
         match self.trim_after(cx, pg, &after) {
-            Ok(()) => cx.defer(Action::TrimsAdmitted),
+            Ok(()) => cx.defer(Action::Resume(Queue::Trims)),
             Err(miss) => cx.store.wait_task(&miss, Work::Trim { pg, since }.into(), cx.out),
         }
     }
@@ -169,10 +172,10 @@ impl Trimmer {
         let next = cx.pgs.iter().find_map(|(id, slot)| {
             let removed = map.removed_snaps_queue.get(&id.pool)?;
             // The trim of an unfound object would wait, and with it those of all other PGs.
-            let can_trim = slot.pg.is_active() && slot.pg.log().marks().is_empty();
-            let serves = can_trim && !slot.purged.contains_all(removed);
-            (serves && !self.retry_at.contains_key(id))
-                .then(|| (*id, slot.pg.since(), removed.clone()))
+            let can_trim = slot.is_active() && slot.log().marks().is_empty();
+            let is_purged = self.purged(*id).unwrap_or(&SnapSet::default()).contains_all(removed);
+            (can_trim && !is_purged && !self.retry_at.contains_key(id))
+                .then(|| (*id, slot.since(), removed.clone()))
         });
         let Some((pg, since, removed)) = next else { return };
         let after = pg_range(cx.view, pg).map(|(start, _)| start);
@@ -223,7 +226,7 @@ impl Trimmer {
             if objects.len() < AT_ONCE {
                 objects.push((head, Vec::from_iter(clone)));
             } else {
-                // The clones of one object follow each other, and it is behind them.
+                // The clones of one object follow each other, and the head is behind them.
                 next = objects.last().map(|(last, _)| last.clone());
                 break;
             }
@@ -233,7 +236,7 @@ impl Trimmer {
         trimming.pending = objects.len() as u32;
         for (head, seen) in objects {
             let op = Box::new(ClientOp::to_trim(pg, head, seen, cx.now.mono));
-            cx.defer(Action::Admit(op));
+            cx.pass_on(op, Next::Admit);
         }
         Ok(())
     }

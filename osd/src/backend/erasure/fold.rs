@@ -10,7 +10,8 @@ use super::primary::{Pin, Primary, encoded, info_of};
 use super::read::{Failure, Read};
 use super::ripeness::ripe_stripes;
 use super::write::is_too_long;
-use crate::backend::replicated;
+use crate::backend::Backend;
+use crate::backend::replicated::Replicated;
 use crate::context::Context;
 use crate::ops::info::INFO_XATTR;
 use crate::ops::layout::{BLOCK, Layout, Ranges, Stripe, relative, replaced_by};
@@ -226,19 +227,19 @@ impl Folded {
         layout.set(stripe);
         let after = Usage::default().with_layout(&layout);
         changes.push(layout.to_change());
-        let slot = primary.slot(cx).filter(|_| !changes.iter().any(is_too_long));
-        let Some(version) = slot.map(|slot| slot.pg.next_version()) else {
+        let Some(cx) = &mut primary.resolve(cx).filter(|_| !changes.iter().any(is_too_long)) else {
             return Ok(Outcome::Retry);
         };
+        let version = cx.pg.next_version();
         // Clients see no new version. Recovery and scrub do, because the stored object has changed.
         let (prior, user_version) = (info.version, info.user_version);
         let value = ObjectInfo { version, prior_version: prior, ..info }.to_xattr();
         changes.push(Change::SetXattr { name: Bytes::from_static(INFO_XATTR), value });
         let write =
             NewWrite::internal(EntryKind::Modify, object.clone(), (prior, version), changes);
-        replicated::submit(cx, primary.pg, NewWrite { user_version, ..write });
+        Replicated.submit(cx, NewWrite { user_version, ..write });
         if object.snap == SnapId::HEAD {
-            primary.count(cx, object, UsageChange { before, after });
+            cx.count_write(object, UsageChange { before, after });
         }
         garbage::suspect(primary, old);
         Ok(Outcome::Ended)

@@ -74,7 +74,7 @@ async fn run(primary: Rc<Primary>) {
         let suspects = std::mem::take(&mut primary.garbage.borrow_mut().suspects);
         let (dead, version) = judge(&primary, suspects).await;
         let is_durable = move |primary: &Rc<Primary>, cx: &mut Context<'_>| {
-            Ok(primary.slot(cx).filter(|slot| slot.pg.complete() >= version).map(drop))
+            Ok(primary.slot(cx).filter(|slot| slot.complete() >= version).map(drop))
         };
         if primary.wait_for(is_durable).await.is_ok() {
             remove(&primary, dead).await;
@@ -132,7 +132,7 @@ fn verdict(
     let Some(slot) = primary.slot(cx).filter(|_| primary.is_settled(cx, hash)) else {
         return Ok(Verdict::Unsettled);
     };
-    if slot.record.light_errors > 0 {
+    if slot.record().light_errors > 0 {
         return Ok(Verdict::Unknown);
     }
     let mut named: BTreeSet<Tag> = BTreeSet::new();
@@ -143,7 +143,7 @@ fn verdict(
     }
     let unnamed = stripes.iter().copied().filter(|stripe| !named.contains(&stripe.tag));
     let (pinned, dead) = unnamed.partition(|stripe| primary.pins.contains(*stripe));
-    Ok(Verdict::Judged { version: slot.pg.log().head().version, dead, pinned })
+    Ok(Verdict::Judged { version: slot.log().head().version, dead, pinned })
 }
 
 async fn remove(primary: &Rc<Primary>, dead: Suspects) {

@@ -193,7 +193,7 @@ impl Holder {
             }
             Request::Put { purpose, data, .. } => {
                 let (space, bytes) = (cx.store.space(), data.len() as u64);
-                let has_log = cx.pgs.get(&pg).is_some_and(|slot| slot.pg.mapping().contains(cx.me));
+                let has_log = cx.pgs.get(&pg).is_some_and(|slot| slot.mapping().contains(cx.me));
                 let has_space = match purpose {
                     Purpose::Fold => space.takes_fold(bytes, has_log),
                     Purpose::Write | Purpose::Rebuild => space.takes(Transfer::Recovery, bytes),

@@ -4,7 +4,8 @@
 use super::garbage;
 use super::holder::bound_after;
 use super::primary::{Primary, encoded, info_of};
-use crate::backend::replicated;
+use crate::backend::Backend;
+use crate::backend::replicated::Replicated;
 use crate::context::Context;
 use crate::map::View;
 use crate::ops::info::INFO_XATTR;
@@ -63,7 +64,8 @@ fn remove(cx: &mut Context<'_>, primary: &Primary, object: &HObject) -> Result<(
     let before = usage::of_stored(cx.store, object)?;
     let clones =
         cx.store.xattr(object, CLONES_XATTR)?.and_then(|bytes| Clones::from_slice(bytes).ok());
-    let Some(version) = primary.slot(cx).map(|slot| slot.pg.next_version()) else { return Ok(()) };
+    let cx = &mut primary.resolve(cx).expect("a PG with a settled object serves");
+    let version = cx.pg.next_version();
     let (mut kind, mut changes, mut after) =
         (EntryKind::Delete, vec![Change::Remove], Usage::default());
     if let Some(mut clones) = clones
@@ -85,8 +87,9 @@ fn remove(cx: &mut Context<'_>, primary: &Primary, object: &HObject) -> Result<(
     }
     let write = NewWrite::internal(kind, object.clone(), (prior, version), changes);
     super::fold::on_write(primary, &write);
-    replicated::submit(cx, primary.pg, write);
-    primary.count(cx, object, UsageChange { before, after });
+    Replicated.submit(cx, write);
+    cx.count_write(object, UsageChange { before, after });
+
     cx.alarm(format!("pg {}: {object} has too few chunks, and is deleted as ordered", primary.pg));
     Ok(())
 }

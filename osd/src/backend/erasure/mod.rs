@@ -6,6 +6,8 @@
 //! [`Layout`] says which. Two rules make that safe: a log entry names only chunks that are already
 //! durable, and chunks are removed only when no log can name them again.
 //!
+//! The OSD uses this directory only through `Backend`. The public names are the stored format, for tools and tests.
+//!
 //! Reading order: `stripe` and `holder` (chunks), `primary` (what its tasks share), `read`,
 //! `shortcut` and `replica_read`, `write`, `fold`, `ripeness` and `pressure`, `policy` and `backlog`,
 //! `garbage`, `survey`, `rebuild` and `moves`, `census`. `task` runs them all.
@@ -24,7 +26,7 @@ mod pressure;
 mod primary;
 mod read;
 mod rebuild;
-pub mod replica_read;
+mod replica_read;
 mod reservations;
 mod ripeness;
 mod shortcut;
@@ -33,37 +35,41 @@ mod survey;
 mod task;
 mod write;
 
-use super::ReadPart;
+use super::replicated::Replicated;
+use super::{Backend, Event, ReadResult};
 use crate::client_op::{ClientOp, Origin};
-use crate::context::{Action, ChunkScrub, Context, Out, Step, drop_all};
-use crate::ops::Execution;
+use crate::context::{Action, BackendScrub, Context, PgContext, Queue, ReadId, drop_all};
+use crate::map::View;
+use crate::observe::PgReport;
 use crate::ops::layout::{BLOCK, Layout, STRIPE_BYTES_MAX};
-use crate::pg::Verdict;
+use crate::ops::usage::Usage;
+use crate::ops::{DataRange, Execution, OpOutcome};
 use crate::pg::log::EntryKind;
 use crate::pg::replicate::NewWrite;
+use crate::pg::{Pg, Verdict};
 use census::Census;
-pub use health::{Health, stored_bytes};
+use health::Health;
 use holder::Holder;
 pub use holder::{CHUNK_POOLS, KEPT_MARK, chunk_of, chunk_pool};
 use kermes_erasure::{Code, Order};
-pub use lost::possible_holders;
+use lost::possible_holders;
+use messenger::messages::internal::PgStat;
+use messenger::messages::peer::Body;
 use messenger::messages::peer::chunks::{ChunkMessage, Request};
-use messenger::messages::peer::{Body, PeerMessage};
 use parked::Parked;
 use primary::Primary;
 use read::Read;
 use reservations::{Reservations, STRIPES_IN_FLIGHT};
-use seastore::ReadData;
+use seastore::Miss;
 use shortcut::{ClientRead, Shortcuts};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::rc::Rc;
 use std::time::Duration;
 pub use stripe::Encoded;
-pub use task::Answer;
-use task::{Call, Io, Token};
+use task::{Answer, Call, Io};
 use types::shard::shard_of;
-use types::{Epoch, Instant, OsdId, PgId, SnapId};
+use types::{Instant, OsdId, PgId, SnapId};
 
 /// The sizes and times of encoding. Only the simulator changes them, to have small objects encoded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -95,7 +101,7 @@ impl Tuning {
 
 /// The erasure-coded PGs of one shard, and the chunks that it holds.
 #[derive(Default)]
-pub struct Erasure {
+pub(super) struct Erasure {
     pub tuning: Tuning,
     io: Io,
     primaries: BTreeMap<PgId, Rc<Primary>>,
@@ -109,9 +115,7 @@ pub struct Erasure {
     has_counted: bool,
     /// A map with an erasure-coded pool has been seen.
     is_in_use: bool,
-    /// The last map that has been seen.
-    epoch: Epoch,
-    /// Its flags that stop rebuilds or moves.
+    /// The flags of the last map that stop rebuilds or moves.
     holding_flags: u32,
 }
 
@@ -135,50 +139,17 @@ fn code_of(pool: &maps::PgPool) -> Option<Code> {
 
 /// Has the tasks run when the request path has returned. In the middle of a request they would see a
 /// write that is only partly logged.
-fn run_soon(cx: &mut Context<'_>) {
-    cx.defer(Action::Step(Step::Erasure(0)));
+fn run_soon<A, O>(cx: &mut Context<'_, A, O>) {
+    cx.defer(Action::Resume(Queue::Backend));
 }
 
-/// Sends a message to another OSD, unless the map shows this one as down.
-fn send(cx: &mut Context<'_>, pg: PgId, to: OsdId, message: ChunkMessage) {
-    if cx.view.booted {
-        let (epoch, body) = (cx.view.map.epoch, Body::Chunks(message));
-        cx.out.push(Out::Peer { to, pg, message: PeerMessage { pg, epoch, body }.encode() });
-    }
+fn send<A, O>(cx: &mut Context<'_, A, O>, pg: PgId, to: OsdId, message: ChunkMessage) {
+    cx.send_as_of(cx.view.map.epoch, pg, to, Body::Chunks(message));
 }
 
-/// The request path.
-impl Erasure {
-    /// The state of an erasure-coded PG of which this OSD is the primary.
-    fn primary(&mut self, cx: &Context<'_>, pg: PgId) -> Option<Rc<Primary>> {
-        let slot = cx.pgs.get(&pg).filter(|slot| slot.pg.is_primary())?;
-        if let Some(primary) = self.primaries.get(&pg) {
-            return (primary.since == slot.pg.since()).then(|| primary.clone());
-        }
-        let code = code_of(cx.view.map.pool(pg.pool)?)?;
-        let reservations = (self.fold_reservations.clone(), self.rebuild_reservations.clone());
-        let primary =
-            Primary::new(self.io.clone(), (slot, &cx.view.map), (code, self.tuning), reservations);
-        Some(self.primaries.entry(pg).or_insert(Rc::new(primary)).clone())
-    }
-
-    /// This costs nothing in a cluster without such pools.
-    pub fn is_erasure_coded(&self, cx: &Context<'_>, pg: PgId) -> bool {
-        let is_of_pool = |pool: &maps::PgPool| !pool.is_replicated();
-        (self.is_in_use || self.epoch != cx.view.map.epoch)
-            && cx.view.map.pool(pg.pool).is_some_and(is_of_pool)
-    }
-
-    /// Gives a request the layout of its object if it has one, before it is executed. Returns `None`
-    /// if the request waits for that, or has failed.
-    pub fn load_layout(
-        &self,
-        cx: &mut Context<'_>,
-        mut op: Box<ClientOp>,
-    ) -> Option<Box<ClientOp>> {
-        if !self.is_erasure_coded(cx, op.pg) {
-            return Some(op);
-        }
+impl Backend for Erasure {
+    /// Gives the request the layout of its object.
+    fn load(&self, cx: &mut PgContext<'_>, mut op: Box<ClientOp>) -> Option<Box<ClientOp>> {
         match Layout::load(cx.store, &op.request.object, self.tuning.stripe_bytes) {
             Ok(layout) => op.layout = Some(Box::new(layout)),
             Err(error) => {
@@ -189,31 +160,44 @@ impl Erasure {
         Some(op)
     }
 
-    /// Reads a range that is at least partly in chunks. Returns `None` if `Action::ReadDone` follows.
-    pub fn read(
-        &mut self,
-        cx: &mut Context<'_>,
-        read: ReadPart<'_>,
-        layout: &Layout,
-    ) -> Option<ReadData> {
-        // Without it the interval has ended, and the client sends its request again.
-        let primary = self.primary(cx, read.pg)?;
-        let ReadPart { job, part, object, range, .. } = read;
-        let read =
-            Read::start(cx, &primary, (object, layout), range.offset..range.offset + range.len);
-        let data = self.shortcuts.start(cx, ClientRead { primary, read, job, part });
-        self.run_if_ready(cx);
-        data
+    fn plan_replica_read(
+        &self,
+        cx: &PgContext<'_>,
+        op: &ClientOp,
+        outcomes: &mut [OpOutcome],
+    ) -> Result<bool, Miss> {
+        replica_read::divide(cx, op, outcomes)
     }
 
-    /// See [`super::Backends::prepare`].
-    pub fn prepare(
+    fn read(
         &mut self,
-        cx: &mut Context<'_>,
+        cx: &mut PgContext<'_>,
+        op: &ClientOp,
+        id: ReadId,
+        range: DataRange,
+    ) -> Option<ReadResult> {
+        let bytes = range.offset..range.offset + range.len;
+        let Some(layout) = op.layout.as_deref().filter(|layout| layout.is_any_live(&bytes)) else {
+            return Replicated.read(cx, op, id, range);
+        };
+        if cx.pg.is_replica() {
+            return replica_read::read(cx, (op, layout), id, bytes);
+        }
+        // Without it the interval has ended, and the client sends its request again.
+        let primary = self.primary(cx)?;
+        let read = Read::start(cx, &primary, (&op.request.object, layout), bytes);
+        let data = self.shortcuts.start(cx, ClientRead { primary, read, id });
+        self.run_if_ready(cx);
+        data.map(Ok)
+    }
+
+    fn prepare(
+        &mut self,
+        cx: &mut PgContext<'_>,
         op: Box<ClientOp>,
         execution: Execution,
     ) -> Option<(Box<ClientOp>, Execution)> {
-        let Some(primary) = self.primary(cx, op.pg) else {
+        let Some(primary) = self.primary(cx) else {
             drop_all(vec![op.origin], cx.out);
             return None;
         };
@@ -222,36 +206,119 @@ impl Erasure {
         prepared
     }
 
-    /// Sees every write of a PG as it goes to the log.
-    pub fn on_submit(&mut self, cx: &mut Context<'_>, pg: PgId, write: &NewWrite) {
-        let Some(primary) = self.primaries.get(&pg) else { return };
-        fold::on_write(primary, write);
-        if write.kind == EntryKind::Delete {
-            policy::on_removed(primary, &write.object);
-        } else if write.kind == EntryKind::Modify && write.object.snap != SnapId::HEAD {
-            // A new clone has the overlay of its head.
-            policy::on_write(cx, primary, &write.object, 0);
+    fn submit(&mut self, cx: &mut PgContext<'_>, write: NewWrite) {
+        if let Some(primary) = self.primaries.get(&cx.pg.id()) {
+            fold::on_write(primary, &write);
+            if write.kind == EntryKind::Delete {
+                policy::on_removed(primary, &write.object);
+            } else if write.kind == EntryKind::Modify && write.object.snap != SnapId::HEAD {
+                // A new clone has the overlay of its head.
+                policy::on_write(cx, primary, &write.object, 0);
+            }
+            if primary.staged.borrow_mut().on_logged(write.object.hash, write.reqid) {
+                cx.release(write.object.hash);
+            }
+            self.run_if_ready(cx);
         }
-        if primary.staged.borrow_mut().on_logged(write.object.hash, write.reqid) {
-            cx.release(pg, write.object.hash);
+        Replicated.submit(cx, write);
+    }
+
+    fn scrub(&mut self, cx: &mut PgContext<'_>, order: BackendScrub) {
+        if let Some(primary) = self.primary(cx) {
+            survey::request_scrub(&primary, order);
+            run_soon(cx);
         }
-        self.run_if_ready(cx);
+    }
+
+    fn on_active(&mut self, cx: &mut PgContext<'_>) {
+        if let Some(primary) = self.primary(cx) {
+            primary.began_empty.set(primary.serves(cx.pg) && cx.pg.log().head().version == 0);
+            policy::on_map(&cx.view.map, cx.pg, &primary);
+            survey::request(&primary);
+            run_soon(cx);
+        }
+    }
+
+    /// Gives up what the last survey has not found. There is no older version to revert to.
+    fn on_verdict(&mut self, cx: &mut PgContext<'_>, verdict: Verdict) {
+        if let Some(primary) = self.primaries.get(&cx.pg.id())
+            && verdict == Verdict::Delete
+            && possible_holders(cx.view).is_empty()
+        {
+            survey::request_giving_up(primary);
+            run_soon(cx);
+        }
+    }
+
+    fn end_interval(&mut self, pg: PgId, origins: &mut Vec<Origin>) {
+        if let Some(primary) = self.primaries.remove(&pg) {
+            origins.extend(primary.staged.borrow().origins());
+            self.parked.end_interval(pg, origins);
+            self.shortcuts.end_interval(pg);
+            self.io.cancel(pg);
+        }
+    }
+
+    fn complete_stat(&self, pg: &Pg, view: &View, usage: Usage, stat: &mut PgStat) {
+        if let Some(shape) = view.map.erasure_shape(pg.id().pool) {
+            stat.stored_bytes = health::stored_bytes(usage, shape);
+            self.health(pg.id()).complete(pg, view, stat);
+        }
+    }
+
+    fn complete_report(&self, pg: PgId, view: &View, report: &mut PgReport) {
+        let health = self.health(pg);
+        (report.unfound_stripes, report.kept_stripes) = (health.unfound(), health.kept_stripes());
+        report.possible_holders = possible_holders(view);
+    }
+}
+
+impl Erasure {
+    pub fn handle(&mut self, cx: &mut Context<'_>, event: Event) {
+        match event {
+            Event::Message(pg, from, message) => self.receive(cx, (pg, from), message),
+            Event::Done(token) => self.io.answer(token, Answer::Done),
+            Event::Refused(token) => self.io.answer(token, Answer::Refused),
+            Event::Read(token, result) => {
+                if let Some(result) = self.shortcuts.on_read(cx, token, result)
+                    && let Some(result) = self.holder.on_read(&self.io, token, result)
+                {
+                    self.io.answer(token, Answer::Read(result));
+                }
+            }
+            Event::Wake => {}
+            Event::Tick => self.fail_requests(cx, None),
+            Event::PeerReset(osd) => self.fail_requests(cx, Some(osd)),
+            Event::Map => return self.on_map(cx),
+            Event::PagesDropped => return self.on_pages_dropped(cx),
+        }
+        self.run(cx);
+    }
+
+    /// The state of the PG in this interval, if this OSD is its primary.
+    fn primary(&mut self, cx: &PgContext<'_>) -> Option<Rc<Primary>> {
+        let pg = cx.pg.is_primary().then(|| cx.pg.id())?;
+        if let Some(primary) = self.primaries.get(&pg) {
+            return (primary.since == cx.pg.since()).then(|| primary.clone());
+        }
+        let code = code_of(cx.view.map.pool(pg.pool)?)?;
+        let reservations = (self.fold_reservations.clone(), self.rebuild_reservations.clone());
+        let primary =
+            Primary::new(self.io.clone(), (cx.pg, &cx.view.map), (code, self.tuning), reservations);
+        Some(self.primaries.entry(pg).or_insert(Rc::new(primary)).clone())
     }
 
     /// The writes that wait for folds, or for the first survey of their PG.
-    pub fn parked(&self) -> impl Iterator<Item = &Box<ClientOp>> {
-        self.parked.ops()
+    pub fn parked(&self) -> impl Iterator<Item = &ClientOp> {
+        self.parked.ops().map(|op| &**op)
     }
 
-    fn run_if_ready(&self, cx: &mut Context<'_>) {
+    fn run_if_ready(&self, cx: &mut PgContext<'_>) {
         if self.io.has_ready_tasks() {
             run_soon(cx);
         }
     }
-}
 
-/// Events of the shard.
-impl Erasure {
     /// Runs the tasks until all of them wait.
     fn run(&mut self, cx: &mut Context<'_>) {
         self.io.advance(cx.now.mono, cx.view.map.epoch);
@@ -270,31 +337,6 @@ impl Erasure {
         self.parked.resume(cx);
     }
 
-    /// The store or the scheduler has completed a call.
-    pub fn on_answer(&mut self, cx: &mut Context<'_>, token: Token, answer: Answer) {
-        let left = match answer {
-            Answer::Read(result) => (self.shortcuts.on_read(cx, token, result))
-                .and_then(|result| self.holder.on_read(&self.io, token, result))
-                .map(Answer::Read),
-            other => Some(other),
-        };
-        if let Some(answer) = left {
-            self.io.answer(token, answer);
-        }
-        self.run(cx);
-    }
-
-    pub fn on_message(
-        &mut self,
-        cx: &mut Context<'_>,
-        pg: PgId,
-        from: OsdId,
-        message: ChunkMessage,
-    ) {
-        self.receive(cx, (pg, from), message);
-        self.run(cx);
-    }
-
     fn receive(&mut self, cx: &mut Context<'_>, (pg, from): (PgId, OsdId), message: ChunkMessage) {
         match message {
             ChunkMessage::Request(id, request) => {
@@ -310,7 +352,7 @@ impl Erasure {
                 }
             }
             ChunkMessage::Notice => {
-                let Some(primary) = self.primary(cx, pg) else { return };
+                let Some(primary) = cx.resolve(pg).and_then(|cx| self.primary(&cx)) else { return };
                 let is_stray = cx.view.map.is_up(from)
                     && primary.moves.destinations().all(|(_, osd)| osd != from);
                 if primary.has_position(from)
@@ -322,42 +364,9 @@ impl Erasure {
         }
     }
 
-    pub fn on_active(&mut self, cx: &mut Context<'_>, pg: PgId) {
-        if let Some(primary) = self.primary(cx, pg) {
-            let is_empty = primary.slot(cx).is_some_and(|slot| slot.pg.log().head().version == 0);
-            primary.began_empty.set(is_empty);
-            policy::on_map(cx, &primary);
-            survey::request(&primary);
-            run_soon(cx);
-        }
-    }
-
-    /// The operator gives up what the last survey of a PG has not found. There is no older version to
-    /// revert to.
-    pub fn on_verdict(&mut self, cx: &mut Context<'_>, pg: PgId, verdict: Verdict) {
-        if let Some(primary) = self.primaries.get(&pg)
-            && verdict == Verdict::Delete
-            && possible_holders(cx.view).is_empty()
-        {
-            survey::request_giving_up(primary);
-            run_soon(cx);
-        }
-    }
-
-    /// Ends all work of a PG's interval, and adds the origins of the requests that it held.
-    pub fn end_interval(&mut self, pg: PgId, origins: &mut Vec<Origin>) {
-        if let Some(primary) = self.primaries.remove(&pg) {
-            origins.extend(primary.staged.borrow().origins());
-            self.parked.end_interval(pg, origins);
-            self.shortcuts.end_interval(pg);
-            self.io.cancel(pg);
-        }
-    }
-
-    /// The shard's PGs have seen a new map.
-    pub fn on_map(&mut self, cx: &mut Context<'_>) {
+    fn on_map(&mut self, cx: &mut Context<'_>) {
         let map = &cx.view.map;
-        self.epoch = map.epoch;
+
         self.is_in_use |= map.pools.values().any(|pool| !pool.is_replicated());
         // A pool may have been deleted while this OSD was down.
         let is_first = cx.view.booted && !std::mem::replace(&mut self.has_counted, true);
@@ -374,14 +383,14 @@ impl Erasure {
                 survey::request(primary);
             }
             primary.strays.borrow_mut().retain(|osd| map.is_up(*osd));
-            policy::on_map(cx, primary);
+            policy::on_map(map, &cx.pgs[&primary.pg], primary);
         }
         self.census.request(&self.io);
         run_soon(cx);
     }
 
     /// Chunks may have been lost with a page of the store. Has their primaries look for them.
-    pub fn on_pages_dropped(&mut self, cx: &mut Context<'_>) {
+    fn on_pages_dropped(&mut self, cx: &mut Context<'_>) {
         let map = &cx.view.map;
         let pools = map.pools.iter().filter(|(_, pool)| !pool.is_replicated());
         for pg in pools.flat_map(|(id, _)| map.pgs_of_pool(*id)) {
@@ -393,22 +402,12 @@ impl Erasure {
         run_soon(cx);
     }
 
-    /// Checks the chunks of a PG. `Action::ChunksScrubbed` follows, unless the interval ends.
-    pub fn scrub(&mut self, cx: &mut Context<'_>, order: ChunkScrub) {
-        if let Some(primary) = self.primary(cx, order.pg) {
-            survey::request_scrub(&primary, order);
-            run_soon(cx);
-        }
-    }
-
-    /// Ends the timers that have expired, and fails the requests that will get no reply: those whose
-    /// time is up, and those to `lost`, whose session has ended.
-    pub fn on_time(&mut self, cx: &mut Context<'_>, lost: Option<OsdId>) {
+    /// Fails the requests that will get no reply: those whose time is up, and those to `lost`, whose session has ended.
+    fn fail_requests(&mut self, cx: &Context<'_>, lost: Option<OsdId>) {
         self.io.fail_requests(cx.now.mono, lost);
         self.shortcuts.fail_requests(cx.now.mono, lost);
         let limit = STRIPES_IN_FLIGHT.saturating_mul(cx.settings.backfills.max(1));
         self.rebuild_reservations.set_limit(&self.io, limit);
-        self.run(cx);
     }
 
     pub fn wake_at(&self) -> Instant {
@@ -420,7 +419,7 @@ impl Erasure {
         self.primaries.values().map(|primary| policy::waiting_bytes(primary)).sum()
     }
 
-    pub fn health(&self, pg: PgId) -> Health {
+    fn health(&self, pg: PgId) -> Health {
         let Some(primary) = self.primaries.get(&pg) else { return Health::default() };
         let survey = primary.survey.borrow();
         Health {

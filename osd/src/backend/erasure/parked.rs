@@ -6,7 +6,7 @@
 use super::policy;
 use super::primary::Primary;
 use crate::client_op::{ClientOp, Origin};
-use crate::context::{Action, Context};
+use crate::context::{Context, Next, PgContext};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use types::PgId;
@@ -21,7 +21,7 @@ struct Queue {
 }
 
 impl Parked {
-    pub fn add(&mut self, cx: &mut Context<'_>, primary: &Rc<Primary>, op: Box<ClientOp>) {
+    pub fn add(&mut self, cx: &mut PgContext<'_>, primary: &Rc<Primary>, op: Box<ClientOp>) {
         cx.hold(&op);
         primary.parked.borrow_mut().insert(op.hash);
         let new = || Queue { primary: primary.clone(), ops: Vec::new() };
@@ -35,7 +35,7 @@ impl Parked {
         };
         for (_, Queue { primary, ops }) in self.0.extract_if(.., is_ready) {
             primary.parked.borrow_mut().clear();
-            ops.into_iter().for_each(|op| cx.defer(Action::RunHeld(op)));
+            ops.into_iter().for_each(|op| cx.pass_on(op, Next::RunHeld));
         }
     }
 

@@ -8,7 +8,7 @@ use super::primary::Primary;
 use super::ripeness::ripe_stripes;
 use super::survey;
 use super::task::join;
-use crate::context::Context;
+use crate::context::{Context, PgContext, PgSlot};
 use crate::scheduler::Class;
 use seastore::Miss;
 use std::cell::Cell;
@@ -55,10 +55,10 @@ pub fn waiting_bytes(primary: &Primary) -> u64 {
 }
 
 /// A write is about to be logged that adds `bytes` to the overlay of a stripe that may be ripe.
-pub fn on_write(cx: &Context<'_>, primary: &Rc<Primary>, object: &HObject, bytes: u64) {
+pub fn on_write(cx: &PgContext<'_>, primary: &Rc<Primary>, object: &HObject, bytes: u64) {
     let (cold_at, pressure) = (cx.now.mono + primary.tuning.fold_delay, primary.pressure.get());
     enqueue(primary, object, (cold_at, Instant::ZERO), bytes, pressure);
-    let data_bytes = primary.slot(cx).map_or(0, |slot| slot.usage.latest().allocated_bytes);
+    let data_bytes = cx.pg.usage().latest().allocated_bytes;
     let mut policy = primary.policy.borrow_mut();
     policy.backlog.charge(bytes, pressure.budget(data_bytes, primary.tuning.burst_bytes));
     if policy.backlog.owed_bytes() > policy.urgent_bytes && policy.urgent_tasks < IN_FLIGHT_MAX {
@@ -81,11 +81,11 @@ pub fn on_surveyed(cx: &Context<'_>, primary: &Rc<Primary>, object: &HObject) ->
 
 /// Follows the fullness of the PG's OSDs. When the pressure rises, a survey finds the stripes that
 /// have become ripe.
-pub fn on_map(cx: &Context<'_>, primary: &Rc<Primary>) {
-    let log = cx.pgs.get(&primary.pg).into_iter().flat_map(|slot| &slot.pg.mapping().acting);
+pub fn on_map(map: &maps::OsdMap, slot: &PgSlot, primary: &Rc<Primary>) {
+    let log = slot.mapping().acting.iter();
     let osds = primary.present().map(|(_, osd)| osd).chain(log.map(|member| member.osd));
-    let pressure = Pressure::of(&cx.view.map, osds);
-    if primary.pressure.replace(pressure) < pressure && primary.slot(cx).is_some() {
+    let pressure = Pressure::of(map, osds);
+    if primary.pressure.replace(pressure) < pressure && primary.serves(slot) {
         survey::request(primary);
     }
 }

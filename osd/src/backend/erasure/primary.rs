@@ -14,11 +14,11 @@ use super::stripe::Encoded;
 use super::survey::Survey;
 use super::task::{Io, join};
 use super::write::Staged;
-use crate::context::{Context, PgSlot};
+use crate::context::{Context, PgContext, PgSlot};
 use crate::ops::ObjectInfo;
 use crate::ops::info::INFO_XATTR;
 use crate::ops::layout::{Layout, LayoutError, Stripe};
-use crate::ops::usage::UsageChange;
+
 use bytes::Bytes;
 use kermes_erasure::Code;
 use maps::OsdMap;
@@ -111,12 +111,12 @@ pub fn info_of(cx: &Context<'_>, object: &HObject) -> Result<Option<ObjectInfo>,
 /// restart of another OSD does not strand the overlay. The map does not record which OSD has left
 /// which hole, so this is the last epoch in which any OSD may have left.
 fn holes_since(slot: &PgSlot, map: &OsdMap) -> Epoch {
-    let since = slot.pg.since();
+    let since = slot.since();
     let left_at = |osd: OsdId| match map.info_of(osd) {
         Some(info) if map.is_down(osd) => Some(info.down_at.min(since)),
         _ => map.is_out(osd).then_some(since),
     };
-    let has_holes = slot.pg.mapping().holes() > 0;
+    let has_holes = slot.mapping().holes() > 0;
     map.osds().take_while(|_| has_holes).filter_map(left_at).max().unwrap_or(since)
 }
 
@@ -127,17 +127,17 @@ impl Primary {
         (code, tuning): (Code, Tuning),
         (fold_reservations, rebuild_reservations): (Reservations, Reservations),
     ) -> Self {
-        let members = &slot.pg.mapping().positions;
+        let members = &slot.mapping().positions;
         let osd_at =
             |position: usize| members.get(position).copied().flatten().map(|member| member.osd);
         Self {
             io,
-            pg: slot.pg.id(),
-            since: slot.pg.since(),
+            pg: slot.id(),
+            since: slot.since(),
             code,
             tuning,
             positions: (0..code.chunk_count()).map(osd_at).collect(),
-            moves: Moves::new(slot.pg.mapping(), map, slot.pg.id().pool),
+            moves: Moves::new(slot.mapping(), map, slot.id().pool),
             holes_since: holes_since(slot, map),
             pressure: Cell::default(),
             strays: RefCell::default(),
@@ -209,34 +209,32 @@ impl Primary {
         placed.chain(self.strays.borrow().iter().copied()).collect()
     }
 
-    /// The PG, while it is active in this interval.
+    /// Whether the PG is active in this interval.
+    pub fn serves(&self, slot: &PgSlot) -> bool {
+        slot.is_active() && slot.since() == self.since
+    }
+
+    /// The PG, for as long as it [`Self::serves`].
     pub fn slot<'a>(&self, cx: &'a Context<'_>) -> Option<&'a PgSlot> {
-        cx.pgs.get(&self.pg).filter(|slot| slot.pg.is_active() && slot.pg.since() == self.since)
+        cx.pgs.get(&self.pg).filter(|slot| self.serves(slot))
+    }
+
+    /// The same for a task that changes the PG.
+    pub fn resolve<'a>(&self, cx: &'a mut Context<'_>) -> Option<PgContext<'a>> {
+        cx.resolve(self.pg).filter(|cx| self.serves(cx.pg))
     }
 
     /// Whether the store shows the objects with this hash as the head of the log has them, and no
     /// request has them to itself.
     pub fn is_settled(&self, cx: &Context<'_>, hash: u32) -> bool {
         let is_intact = |slot: &PgSlot| {
-            let mut missing = slot.pg.local.dirty().chain(&slot.replaced);
-            !slot.pg.is_incomplete() && missing.all(|object| object.hash != hash)
+            let mut missing = slot.local.dirty().chain(slot.replaced());
+            !slot.is_incomplete() && missing.all(|object| object.hash != hash)
         };
-        let is_free =
-            |slot: &PgSlot| !slot.queues.is_held(hash) || self.parked.borrow().contains(&hash);
+        let is_free = |slot: &PgSlot| !slot.is_held(hash) || self.parked.borrow().contains(&hash);
         self.slot(cx).is_some_and(|slot| is_intact(slot) && is_free(slot))
             && cx.store.is_current()
             && !cx.store.lost.damages(cx.view, self.pg)
-    }
-
-    /// Adjusts the PG's usage for a write that the back end itself has just logged.
-    pub fn count(&self, cx: &mut Context<'_>, object: &HObject, change: UsageChange) {
-        let Some(slot) = cx.pgs.get_mut(&self.pg) else { return };
-        slot.usage.note(object, change);
-        slot.changed = true;
-        if !cx.store.is_current() {
-            // A count in progress would not see the change in the store.
-            slot.usage.cancel_scan();
-        }
     }
 
     /// Runs `look` until it returns something.

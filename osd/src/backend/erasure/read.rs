@@ -211,8 +211,8 @@ pub struct Read {
 }
 
 impl Read {
-    pub fn start(
-        cx: &mut Context<'_>,
+    pub fn start<A, O>(
+        cx: &mut Context<'_, A, O>,
         primary: &Primary,
         (object, layout): (&HObject, &Layout),
         range: Range<u64>,

@@ -178,8 +178,7 @@ pub async fn restore(primary: &Rc<Primary>, copies: Copies<'_>) -> Outcome {
     let has_failed = !copies.fillable(primary).is_empty();
     let mut left = Outcome { is_too_full, has_failed, ..copies.needs(primary) };
     let release = async |(holder, position): &(OsdId, u8)| {
-        let epoch =
-            primary.wait_for(|primary, cx| Ok(primary.slot(cx).map(|slot| slot.pg.epoch())));
+        let epoch = primary.wait_for(|primary, cx| Ok(primary.slot(cx).map(|slot| slot.epoch())));
         let Ok(epoch) = epoch.await else { return Reply::Failed };
         primary.request(*holder, Request::Release { chunk: stripe.chunk(*position), epoch }).await
     };
@@ -228,11 +227,7 @@ async fn put(
 }
 
 pub fn count_recovered(cx: &mut Context<'_>, pg: PgId, objects: u64, bytes: u64) {
-    if let Some(slot) = cx.pgs.get_mut(&pg) {
-        slot.counters.objects_recovered += objects;
-        slot.counters.bytes_recovered += bytes;
-        slot.changed = true;
-    }
+    cx.with_pg(pg, |cx| cx.pg.count_recovered(objects, bytes));
 }
 
 /// The chunks of these positions and their OSDs, for the log.

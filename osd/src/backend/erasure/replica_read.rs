@@ -5,26 +5,18 @@
 
 use super::holder::object_of;
 use super::primary::encoded;
-use crate::backend::ReadPart;
+use crate::backend::ReadResult;
 use crate::client_op::ClientOp;
-use crate::context::{Context, ReadTarget};
+use crate::context::{PgContext, ReadId, ReadTarget};
 use crate::ops::layout::{Layout, relative};
 use crate::ops::{DataRange, OpOutcome, Piece};
-use seastore::{Miss, ReadData, ReadError};
+use seastore::{Miss, ReadError};
 use std::ops::Range;
 use types::HObject;
 
-/// Why a replica cannot start a read.
-#[derive(Debug)]
-pub enum Unable {
-    Miss(Miss),
-    /// Some of its bytes are in a chunk that this OSD does not have.
-    Elsewhere,
-}
-
 /// The chunk that has all of `range`, which is live, and the range's offset in it.
 fn locate(
-    cx: &Context<'_>,
+    cx: &PgContext<'_>,
     (object, layout): (&HObject, &Layout),
     range: &Range<u64>,
 ) -> Option<(HObject, u64)> {
@@ -39,9 +31,9 @@ fn locate(
     Some((object_of(object.pool, chunks.chunk(position)), u64::from(wanted.start % span)))
 }
 
-/// Cuts the ranges of a reply into those of the overlay and those of local chunks.
-pub fn divide(cx: &Context<'_>, op: &ClientOp, outcomes: &mut [OpOutcome]) -> Result<(), Unable> {
-    let Some(layout) = op.layout.as_deref() else { return Ok(()) };
+/// Cuts the ranges of a reply into those of the overlay and those of local chunks. Returns false if some are elsewhere.
+pub fn divide(cx: &PgContext<'_>, op: &ClientOp, outcomes: &mut [OpOutcome]) -> Result<bool, Miss> {
+    let Some(layout) = op.layout.as_deref() else { return Ok(true) };
     let piece_of = |range: Range<u64>| {
         let len = range.end - range.start;
         (len > 0).then_some(Piece::Object(DataRange { offset: range.start, len }))
@@ -54,11 +46,12 @@ pub fn divide(cx: &Context<'_>, op: &ClientOp, outcomes: &mut [OpOutcome]) -> Re
             };
             let mut rest = offset..offset + len;
             for live in layout.live_in(rest.clone()) {
-                let (chunk, at) =
-                    locate(cx, (&op.request.object, layout), &live).ok_or(Unable::Elsewhere)?;
-                let stored = cx.store.stat(&chunk).map_err(Unable::Miss)?;
+                let Some((chunk, at)) = locate(cx, (&op.request.object, layout), &live) else {
+                    return Ok(false);
+                };
+                let stored = cx.store.stat(&chunk)?;
                 if stored.is_none_or(|stored| stored.size < at + (live.end - live.start)) {
-                    return Err(Unable::Elsewhere);
+                    return Ok(false);
                 }
                 outcome.output.extend(piece_of(rest.start..live.start));
                 rest.start = live.end;
@@ -67,18 +60,19 @@ pub fn divide(cx: &Context<'_>, op: &ClientOp, outcomes: &mut [OpOutcome]) -> Re
             outcome.output.extend(piece_of(rest));
         }
     }
-    Ok(())
+    Ok(true)
 }
 
 /// Reads a range that [`divide`] has found in a local chunk.
 pub fn read(
-    cx: &mut Context<'_>,
-    read: ReadPart<'_>,
-    layout: &Layout,
-) -> Option<Result<ReadData, ReadError>> {
-    let ReadPart { job, part, object, range: DataRange { offset, len }, keep, .. } = read;
-    let Some((chunk, at)) = locate(cx, (object, layout), &(offset..offset + len)) else {
+    cx: &mut PgContext<'_>,
+    (op, layout): (&ClientOp, &Layout),
+    id: ReadId,
+    range: Range<u64>,
+) -> Option<ReadResult> {
+    let Some((chunk, at)) = locate(cx, (&op.request.object, layout), &range) else {
         return Some(Err(ReadError::NotFound));
     };
-    cx.store.read_for_client(&chunk, (at, len), keep, ReadTarget::Job { job, part }, cx.out)
+    let (len, target) = (range.end - range.start, ReadTarget::Request(op.pg, id));
+    cx.store.read_for_client(&chunk, (at, len), op.will_need(), target, cx.out)
 }

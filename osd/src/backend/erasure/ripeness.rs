@@ -98,7 +98,7 @@ pub fn ripe_stripes(
     let (Some(info), Some(layout)) = (info, primary.layout(cx, object)?) else { return Ok(ripe) };
     let count = info.size.div_ceil(layout.stripe_bytes().into()) as u32;
     // The collector removes no chunk of an inconsistent PG.
-    let is_inconsistent = primary.slot(cx).is_some_and(|slot| slot.record.light_errors > 0);
+    let is_inconsistent = primary.slot(cx).is_some_and(|slot| slot.record().light_errors > 0);
     let may_keep_chunks = is_inconsistent || info.has_clones || object.snap != SnapId::HEAD;
     let mut siblings = None;
     for index in indices.start..indices.end.min(count) {

@@ -8,7 +8,7 @@ use super::primary::Primary;
 use super::read::Read;
 use super::stripe::bit;
 use super::task::{READ_TIMEOUT, Token};
-use crate::context::{Action, Context, ReadTarget};
+use crate::context::{Action, Context, PgContext, Progress, ReadId, ReadTarget};
 use messenger::messages::peer::chunks::{ChunkMessage, Reply, Request, RequestId};
 use seastore::{Piece, ReadData, ReadError};
 use std::rc::Rc;
@@ -30,27 +30,27 @@ struct InFlight {
 pub struct ClientRead {
     pub primary: Rc<Primary>,
     pub read: Read,
-    pub job: u64,
-    pub part: usize,
+    pub id: ReadId,
 }
 
 impl ClientRead {
     fn complete(&self, cx: &mut Context<'_>, data: ReadData) {
-        cx.defer(Action::ReadDone { job: self.job, part: self.part, result: Box::new(Ok(data)) });
+        cx.defer(Action::Progress(self.primary.pg, Progress::Read(self.id, Box::new(Ok(data)))));
     }
 
     fn continue_in_task(self) {
-        let Self { primary, read, job, part } = self;
+        let Self { primary, read, id } = self;
         primary.clone().spawn(async move {
             let result = Box::new(read.finish_for_client(&primary).await);
-            primary.io.with(move |cx| cx.defer(Action::ReadDone { job, part, result })).await;
+            let done = Action::Progress(primary.pg, Progress::Read(id, result));
+            primary.io.with(move |cx| cx.defer(done)).await;
         });
     }
 }
 
 impl Shortcuts {
-    /// Returns the data if they are in memory. Otherwise `Action::ReadDone` follows.
-    pub fn start(&mut self, cx: &mut Context<'_>, read: ClientRead) -> Option<ReadData> {
+    /// Returns the data if they are in memory. Otherwise `Progress::Read` follows.
+    pub fn start(&mut self, cx: &mut PgContext<'_>, read: ClientRead) -> Option<ReadData> {
         let only = read.read.only_chunk();
         let osd = only.as_ref().and_then(|(chunk, _)| read.primary.osd_at(chunk.position));
         let (Some((chunk, range)), Some(osd)) = (only, osd) else {

@@ -20,7 +20,7 @@ use super::rebuild::{self, Copies, Outcome};
 use super::stripe::{Encoded, Positions};
 use super::task::join;
 use super::{garbage, lost, moves, policy};
-use crate::context::{Action, ChunkScrub, Context, OBJECT_BYTES};
+use crate::context::{BackendScrub, Context, OBJECT_BYTES, PgContext, ScrubAction, ScrubLevel};
 use crate::scheduler::Class;
 use bytes::Bytes;
 use maps::pool::reversed_hash_range;
@@ -85,7 +85,7 @@ pub struct Findings {
 /// What a pass does besides bringing chunks to their positions.
 #[derive(Debug, Clone, Copy, Default)]
 struct Orders {
-    scrub: Option<ChunkScrub>,
+    scrub: Option<BackendScrub>,
     /// The operator gives up the unfound objects and the kept stripes.
     gives_up: bool,
 }
@@ -115,8 +115,8 @@ pub fn request(primary: &Rc<Primary>) {
     }
 }
 
-/// The same for a scrub. `Action::ChunksScrubbed` follows.
-pub fn request_scrub(primary: &Rc<Primary>, order: ChunkScrub) {
+/// The same for a scrub. `ScrubAction::BackendScrubbed` follows.
+pub fn request_scrub(primary: &Rc<Primary>, order: BackendScrub) {
     primary.survey.borrow_mut().orders.scrub = Some(order);
     request(primary);
 }
@@ -159,17 +159,17 @@ async fn run(primary: Rc<Primary>) {
         }
         let is_moved = primary.moves.positions() != 0 && !findings.is_unmoved;
         let needs_scrub = primary.survey.borrow_mut().finish(findings);
-        let report = move |cx: &mut Context<'_>| {
-            cx.report_soon(pg);
+        let report = move |cx: &mut PgContext<'_>| {
+            cx.report_soon();
             if needs_scrub {
-                cx.defer(Action::Scrub(pg));
+                cx.defer_scrub(ScrubAction::Queue(ScrubLevel::Light));
             }
-            if let Some(order) = orders.scrub {
+            if let Some(BackendScrub { number, .. }) = orders.scrub {
                 let errors = (!is_incomplete).then_some(damaged);
-                cx.defer(Action::ChunksScrubbed { order, errors, repaired });
+                cx.defer_scrub(ScrubAction::BackendScrubbed { number, errors, repaired });
             }
         };
-        primary.io.with(report).await;
+        primary.io.with(move |cx| cx.with_pg(pg, report)).await;
         if is_moved {
             moves::hand_over(&primary, || primary.survey.borrow().is_wanted).await;
             primary.survey.borrow_mut().is_wanted = true;
@@ -253,7 +253,7 @@ impl Page {
         let Some(slot) = primary.slot(cx).filter(|_| cx.store.is_current()) else {
             return Ok(None);
         };
-        let (first, last) = reversed_hash_range(primary.pg.seed, slot.pg.mapping().pg_num);
+        let (first, last) = reversed_hash_range(primary.pg.seed, slot.mapping().pg_num);
         let (pool, from) = (primary.pg.pool, from.unwrap_or(first));
         let start = HObject::lower_bound(pool, from.reverse_bits());
         let mut objects = cx.store.list(&start, &bound_after(pool, last), PAGE_OBJECTS)?;
@@ -264,7 +264,7 @@ impl Page {
         }
         objects.retain(|object| !object.name.is_empty());
         let mut stripes = BTreeMap::new();
-        let mut is_incomplete = slot.pg.is_being_copied() || !slot.replaced.is_empty();
+        let mut is_incomplete = slot.is_being_copied() || !slot.replaced().is_empty();
         for (index, object) in objects.iter().enumerate() {
             let queued = policy::on_surveyed(cx, primary, object);
             let layout = match queued.and_then(|()| primary.layout(cx, object)) {
@@ -396,7 +396,7 @@ async fn compare(primary: &Rc<Primary>, page: &Page, orders: Orders, findings: &
         needs.iter().zip(&page.objects).for_each(|(of, object)| shown.add_left(of, object));
         primary.survey.borrow_mut().current = Some(shown);
         let pg = primary.pg;
-        primary.io.with(move |cx| cx.report_soon(pg)).await;
+        primary.io.with(move |cx| cx.with_pg(pg, |cx| cx.report_soon())).await;
     }
     let restore = async |(pin, index): &(Pin, usize)| {
         let mut outcome = rebuild::restore(primary, copies(pin.stripe)).await;

@@ -161,7 +161,12 @@ impl Io {
     }
 
     /// Reads a range of a local object as it is now.
-    pub fn read(&self, cx: &mut Context<'_>, object: &HObject, range: Range<u64>) -> Pending {
+    pub fn read<A, O>(
+        &self,
+        cx: &mut Context<'_, A, O>,
+        object: &HObject,
+        range: Range<u64>,
+    ) -> Pending {
         let pending = self.pending();
         let (len, target) = (range.end - range.start, ReadTarget::Erasure(pending.token()));
         if let Some(result) = cx.store.read(object, range.start, len, target, cx.out) {

@@ -10,7 +10,7 @@ use super::primary::{Pin, Primary, encoded};
 use super::task::join;
 use super::{garbage, policy, ripeness};
 use crate::client_op::{ClientOp, Origin};
-use crate::context::{Action, Context, Status};
+use crate::context::{Context, Next, PgContext};
 use crate::ops::layout::{Layout, LayoutError, Stripe, replaced_by};
 use crate::ops::usage::Usage;
 use crate::ops::{Change, Disposition, Execution, errno};
@@ -101,7 +101,7 @@ impl Aftermath {
     /// The write is about to be logged in this way.
     fn account(
         self,
-        cx: &Context<'_>,
+        cx: &PgContext<'_>,
         primary: &Rc<Primary>,
         op: &ClientOp,
         execution: &mut Execution,
@@ -126,7 +126,7 @@ impl From<LayoutError> for Refusal {
 
 /// Returns the write if it can be logged now.
 pub fn prepare(
-    cx: &mut Context<'_>,
+    cx: &mut PgContext<'_>,
     (primary, parked): (&Rc<Primary>, &mut Parked),
     mut op: Box<ClientOp>,
     mut execution: Execution,
@@ -149,30 +149,28 @@ pub fn prepare(
             return Some((op, execution));
         }
         Err(Refusal::Layout(error)) => on_layout_error(cx, op, error),
-        Err(Refusal::TooFragmented) => {
-            cx.reply(op, Status { result: errno::EFBIG, ..Status::default() })
-        }
+        Err(Refusal::TooFragmented) => cx.reply(op, errno::EFBIG),
     }
     None
 }
 
 /// A layout that `op` needs is not at hand. The request runs again when it is, or fails.
-pub fn on_layout_error(cx: &mut Context<'_>, op: Box<ClientOp>, error: LayoutError) {
+pub fn on_layout_error(cx: &mut PgContext<'_>, op: Box<ClientOp>, error: LayoutError) {
     match error {
         LayoutError::Miss(miss) => {
             cx.hold(&op);
-            cx.defer(Action::AwaitMetadata(op, miss));
+            cx.pass_on(op, Next::AwaitMetadata(miss));
         }
         LayoutError::Undecodable(error) => {
             cx.alarm(format!("pg {}: {}: {error}", op.pg, op.request.object));
-            cx.reply(op, Status { result: errno::EIO, ..Status::default() });
+            cx.reply(op, errno::EIO);
         }
     }
 }
 
 /// Adds the new layout to the changes of `execution`, and the old one to its usage.
 fn adapt(
-    cx: &Context<'_>,
+    cx: &PgContext<'_>,
     primary: &Rc<Primary>,
     op: &mut ClientOp,
     execution: &mut Execution,
@@ -323,20 +321,20 @@ fn commit(
     hash: u32,
     stored: Option<(Vec<Change>, Aftermath)>,
 ) {
+    // Otherwise the write stays staged until the end of the interval drops it, and its client resends it.
+    let Some(cx) = &mut primary.resolve(cx) else { return };
     let mut staged = primary.staged.borrow_mut();
-    let write = staged.0.get_mut(&hash).filter(|_| primary.slot(cx).is_some());
-    let Some((mut op, mut execution)) = write.and_then(|write| write.request.take()) else {
-        return;
-    };
+    let request = staged.0.get_mut(&hash).and_then(|write| write.request.take());
+    let (mut op, mut execution) = request.expect("a staged write holds its object until now");
     let Some((changes, result)) = stored else {
         // The usual cause is a full OSD, so the write has to be admitted again before its data go to the log.
         staged.0.remove(&hash);
         op.staging_failed = true;
-        return cx.defer(Action::RunHeld(op));
+        return cx.pass_on(op, Next::RunHeld);
     };
     if let Disposition::Write(mutation) = &mut execution.disposition {
         *mutation.changes_mut() = changes;
     }
     result.account(cx, primary, &op, &mut execution);
-    cx.defer(Action::Commit(op, Box::new(execution)));
+    cx.pass_on(op, Next::Commit(Box::new(execution)));
 }

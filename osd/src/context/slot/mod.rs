@@ -1,13 +1,18 @@
-//! A PG's state machine, and what the parts of a shard share about that PG.
+//! The slot of a PG: its state machine, and the state that several parts of a shard need of that PG.
+//!
+//! `effects.rs` performs the state machine's effects, and `acks.rs` sends a replica's acknowledgements.
+
+mod acks;
+mod effects;
 
 use super::usage::UsageCount;
 use crate::client_op::{ClientOp, Origin};
 use crate::pg::queue::ObjectQueues;
 use crate::pg::scrub_record::{RECORD_KEY, Record};
 use crate::pg::{Pg, PgState, meta_object};
-use crate::space::{AMPLE, ROOM_CAP};
+use crate::space::ROOM_CAP;
 use bytes::Bytes;
-use maps::snaps::SnapSet;
+
 use messenger::messages::peer::SpaceReport;
 use seastore::{ObjectName, TxnOp};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -17,48 +22,50 @@ use types::{Encode, HObject, OsdId, UTime};
 /// A backfill or recovery target gets a write's data only if this many bytes stay free above its reserve.
 const TARGET_FREE_BYTES_MIN: u64 = 4 << 20;
 
+/// Dereferences to the [`Pg`].
 #[derive(Debug)]
 pub struct PgSlot {
-    pub pg: Pg,
+    pg: Pg,
     /// The object that holds the PG's info and log.
-    pub meta: ObjectName,
-    pub queues: ObjectQueues<Box<ClientOp>>,
-    /// Requests that wait for the PG to become active, or for an unfound object.
-    pub waiting: VecDeque<Box<ClientOp>>,
-    /// Reads that wait for the lease. Each holds its object.
-    pub no_lease: VecDeque<Box<ClientOp>>,
-    /// Objects whose old contents are gone and whose new contents are not complete.
-    pub replaced: BTreeSet<HObject>,
-    pub usage: UsageCount,
-    pub record: Record,
-    /// Removed snapshots of which no clone is left, as far as that was checked in this interval.
-    pub purged: SnapSet,
+    meta: ObjectName,
+    usage: UsageCount,
+    record: Record,
+    counters: Counters,
+    /// The value of `counters.reads` that the monitor has, or `None` if other statistics have changed.
+    reads_reported: Option<u64>,
+    state_since: UTime,
     /// The bits of the PG's state that `ceph pg force-recovery` and `force-backfill` set, until it is clean.
-    pub forced: u64,
+    forced: u64,
     /// Its pushes are queued behind those of other PGs, and none is in flight.
-    pub is_queued: bool,
-    pub state_since: UTime,
-    /// The monitor has not had the current statistics.
-    pub changed: bool,
-    pub counters: Counters,
+    is_queued: bool,
+    interval: IntervalState,
+}
+
+/// The part of a slot that holds for one interval.
+#[derive(Debug, Default)]
+struct IntervalState {
+    queues: ObjectQueues<Box<ClientOp>>,
+    /// Requests that wait for the PG to become active, or for an unfound object.
+    blocked: VecDeque<Box<ClientOp>>,
+    /// Reads that wait for the lease. Each holds its object.
+    no_lease: VecDeque<Box<ClientOp>>,
+    /// Objects whose old contents are gone and whose new contents are not complete.
+    replaced: BTreeSet<HObject>,
     /// On the primary, the last space report of each replica.
-    pub(super) rooms: BTreeMap<OsdId, SpaceReport>,
+    space: BTreeMap<OsdId, SpaceReport>,
     /// On a replica, its own last report.
-    pub(super) reported: SpaceReport,
+    reported: Option<SpaceReport>,
     /// The last chunk that arrived was refused for lack of space.
-    pub(super) refuses_transfers: bool,
-    /// Such a refusal has been logged in this interval.
-    pub(super) refusal_logged: bool,
-    /// A failure to list the PG has been logged in this interval.
-    pub list_failure_logged: bool,
+    refuses_transfers: bool,
+    refusal_logged: bool,
+    list_failure_logged: bool,
 }
 
 /// What a primary has done since the PG was loaded.
 #[derive(Debug, Default)]
 pub struct Counters {
     pub reads: u64,
-    /// The value of `reads` that the monitor has.
-    pub reads_reported: u64,
+
     pub read_bytes: u64,
     pub writes: u64,
     pub write_bytes: u64,
@@ -66,92 +73,213 @@ pub struct Counters {
     pub bytes_recovered: u64,
 }
 
+impl std::ops::Deref for PgSlot {
+    type Target = Pg;
+
+    fn deref(&self) -> &Pg {
+        &self.pg
+    }
+}
+
+impl std::ops::DerefMut for PgSlot {
+    fn deref_mut(&mut self) -> &mut Pg {
+        &mut self.pg
+    }
+}
+
 impl PgSlot {
-    pub fn new(pg: Pg, wall: UTime) -> Self {
+    pub fn new(pg: Pg, record: Record, wall: UTime) -> Self {
         Self {
             meta: Rc::new(meta_object(pg.id())),
             pg,
-            queues: ObjectQueues::default(),
-            waiting: VecDeque::new(),
-            no_lease: VecDeque::new(),
-            replaced: BTreeSet::new(),
             usage: UsageCount::default(),
-            record: Record::new(wall),
-            purged: SnapSet::default(),
+            record,
+            counters: Counters::default(),
+            reads_reported: None,
+            state_since: wall,
             forced: 0,
             is_queued: false,
-            state_since: wall,
-            changed: true,
-            counters: Counters::default(),
-            rooms: BTreeMap::new(),
-            reported: AMPLE,
-            refuses_transfers: false,
-            refusal_logged: false,
-            list_failure_logged: false,
+            interval: IntervalState::default(),
         }
+    }
+
+    pub fn into_pg(self) -> Pg {
+        self.pg
+    }
+    pub fn meta(&self) -> &ObjectName {
+        &self.meta
     }
 
     /// Forgets what holds for one interval only. Returns the origins of the requests that waited here.
     pub fn end_interval(&mut self) -> Vec<Origin> {
-        self.rooms.clear();
-        self.reported = AMPLE;
-        (self.refuses_transfers, self.refusal_logged) = (false, false);
-        self.list_failure_logged = false;
-        self.replaced.clear();
-        self.purged = SnapSet::default();
         self.usage.forget();
-        let queued = self.queues.drain().into_iter();
-        queued
-            .chain(self.waiting.drain(..))
-            .chain(self.no_lease.drain(..))
-            .map(|op| op.origin)
-            .collect()
+        let IntervalState { mut queues, blocked, no_lease, .. } =
+            std::mem::take(&mut self.interval);
+        queues.drain().into_iter().chain(blocked).chain(no_lease).map(|op| op.origin).collect()
     }
 
+    /// Returns true for the first failure to list the PG in this interval, which is the one to log.
+    pub fn note_list_failure(&mut self) -> bool {
+        !std::mem::replace(&mut self.interval.list_failure_logged, true)
+    }
+
+    /// The objects that a push has begun to replace, and that cannot be read until it ends.
+    pub fn replaced(&self) -> &BTreeSet<HObject> {
+        &self.interval.replaced
+    }
+    pub fn begin_replacing(&mut self, object: HObject) {
+        self.interval.replaced.insert(object);
+    }
+    pub fn end_replacing(&mut self, object: &HObject) {
+        self.interval.replaced.remove(object);
+        self.pg.local.end_object(object);
+    }
+}
+
+/// Waiting requests.
+impl PgSlot {
+    pub fn is_held(&self, hash: u32) -> bool {
+        self.interval.queues.is_held(hash)
+    }
+    pub fn queues(&mut self) -> &mut ObjectQueues<Box<ClientOp>> {
+        &mut self.interval.queues
+    }
+
+    /// Keeps a request until the PG is active and its object is found.
+    pub fn block(&mut self, op: Box<ClientOp>) {
+        self.interval.blocked.push_back(op);
+    }
+    pub fn blocked(&self) -> impl Iterator<Item = &ClientOp> {
+        self.interval.blocked.iter().map(|op| &**op)
+    }
+    pub fn take_blocked(&mut self) -> VecDeque<Box<ClientOp>> {
+        std::mem::take(&mut self.interval.blocked)
+    }
+
+    /// Keeps a read, and holds its object, until the lease is extended.
+    pub fn await_lease(&mut self, op: Box<ClientOp>) {
+        self.interval.queues.hold(op.hash);
+        self.interval.no_lease.push_back(op);
+    }
+    pub fn take_lease_waiters(&mut self) -> VecDeque<Box<ClientOp>> {
+        std::mem::take(&mut self.interval.no_lease)
+    }
+
+    /// All requests that wait here, each with the reason in Ceph's words.
+    pub fn waiting(&self) -> impl Iterator<Item = (&ClientOp, &'static str)> {
+        let reason =
+            if self.is_active() { "waiting for missing object" } else { "waiting for active" };
+        (self.blocked().map(move |op| (op, reason)))
+            .chain(self.interval.no_lease.iter().map(|op| (&**op, "waiting for readable")))
+            .chain(self.interval.queues.iter().map(|op| (&**op, "waiting for rw locks")))
+    }
+}
+
+/// Statistics.
+impl PgSlot {
+    pub fn usage(&self) -> &UsageCount {
+        &self.usage
+    }
+    pub fn usage_mut(&mut self) -> &mut UsageCount {
+        &mut self.usage
+    }
+    pub fn counters(&self) -> &Counters {
+        &self.counters
+    }
+    pub fn counters_mut(&mut self) -> &mut Counters {
+        &mut self.counters
+    }
+    pub fn count_recovered(&mut self, objects: u64, bytes: u64) {
+        self.counters.objects_recovered += objects;
+        self.counters.bytes_recovered += bytes;
+        self.mark_changed();
+    }
+    pub fn state_since(&self) -> UTime {
+        self.state_since
+    }
+
+    /// Includes the PG in the next report to the monitor.
+    pub fn mark_changed(&mut self) {
+        self.reads_reported = None;
+    }
+    pub fn is_reported(&self) -> bool {
+        self.reads_reported == Some(self.counters.reads)
+    }
+    /// The statistics have been reported. They are due again if the usage was not exact.
+    pub fn mark_reported(&mut self) {
+        self.reads_reported = self.usage.exact().map(|_| self.counters.reads);
+    }
+
+    pub fn forced(&self) -> u64 {
+        self.forced
+    }
+    /// Sets or clears a bit of [`Self::forced`]. A clean PG has nothing to force.
+    pub fn force(&mut self, bit: u64, is_forced: bool) {
+        let is_set = is_forced && self.state() != PgState::ActiveClean;
+        self.forced = if is_set { self.forced | bit } else { self.forced & !bit };
+    }
+    pub fn is_queued(&self) -> bool {
+        self.is_queued
+    }
+    pub fn set_queued(&mut self, is_queued: bool) {
+        if std::mem::replace(&mut self.is_queued, is_queued) != is_queued {
+            self.mark_changed();
+        }
+    }
+
+    pub fn record(&self) -> &Record {
+        &self.record
+    }
+    /// Counts repaired objects. The next scrub stores the count.
+    pub fn count_repaired(&mut self, objects: u64) {
+        self.record.repaired += objects;
+    }
     /// Replaces the scrub record, and returns the change that stores it.
     pub fn set_record(&mut self, record: Record) -> TxnOp {
         self.record = record;
         let pairs = vec![(Bytes::from_static(RECORD_KEY), Bytes::from(record.to_vec()))];
         TxnOp::OmapSet { o: self.meta.clone(), pairs }
     }
+}
 
+/// Free space of the peers.
+impl PgSlot {
     /// The space reports of the replicas that have to store every write.
     pub fn needed_space(&self) -> impl Iterator<Item = &SpaceReport> {
-        self.rooms
-            .iter()
-            .filter(|(osd, _)| self.pg.targets.needs_space_on(**osd))
-            .map(|(_, report)| report)
+        let needed =
+            self.interval.space.iter().filter(|(osd, _)| self.targets.needs_space_on(**osd));
+        needed.map(|(_, report)| report)
     }
 
     /// Whether backfill or recovery waits for free space on `osd`.
     pub fn is_too_full(&self, osd: OsdId) -> bool {
-        self.rooms.get(&osd).is_some_and(|report| report.refuses_transfers)
+        self.interval.space.get(&osd).is_some_and(|report| report.refuses_transfers)
     }
 
     /// Whether it waits on any OSD that is missing objects, this one included.
     pub fn has_too_full_target(&self) -> bool {
         let is_target =
             |osd: &&OsdId| !self.pg.is_active() || !self.pg.targets.needs_space_on(**osd);
-        self.refuses_transfers && !self.pg.is_active()
-            || self.rooms.keys().filter(is_target).any(|osd| self.is_too_full(*osd))
+        self.interval.refuses_transfers && !self.pg.is_active()
+            || self.interval.space.keys().filter(is_target).any(|osd| self.is_too_full(*osd))
     }
 
     /// An OSD that has no space for what it has to receive before this primary can serve.
     pub fn too_full_replica(&self, me: OsdId) -> Option<OsdId> {
-        let replica = || self.rooms.keys().copied().find(|osd| self.is_too_full(*osd));
-        let osd = self.refuses_transfers.then_some(me).or_else(replica);
+        let replica = || self.interval.space.keys().copied().find(|osd| self.is_too_full(*osd));
+        let osd = self.interval.refuses_transfers.then_some(me).or_else(replica);
         osd.filter(|_| self.pg.state() == PgState::Recovering)
     }
 
-    /// Before a write of `bytes`: a target without space for it gets the log entry alone.
+    /// Decides which recovery targets have space for a write of `bytes`. The others get only its log entry.
     pub fn check_target_space(&mut self, bytes: u64) {
         let least = bytes.saturating_mul(2).saturating_add(TARGET_FREE_BYTES_MIN).min(ROOM_CAP - 1);
         let takes = |r: &SpaceReport| r.room > least && !r.is_full && !r.refuses_transfers;
-        let rooms = &self.rooms;
-        self.pg.targets.check_space(|osd| rooms.get(&osd).is_some_and(takes));
+        let reports = &self.interval.space;
+        self.pg.targets.check_space(|osd| reports.get(&osd).is_some_and(takes));
     }
 
-    pub(super) fn report(&self, device: SpaceReport) -> SpaceReport {
-        SpaceReport { refuses_transfers: self.refuses_transfers, ..device }
+    fn report(&self, device: SpaceReport) -> SpaceReport {
+        SpaceReport { refuses_transfers: self.interval.refuses_transfers, ..device }
     }
 }

@@ -59,7 +59,7 @@ fn clients_get_the_same_answers() {
         assert_eq!(clients(&mut w), expected, "1 in {rate}");
         assert!(
             w.shard.parts.requests.executing().count() == 0
-                && w.shard.shared.pgs[&PG].queues.waiting() == 0
+                && w.shard.shared.pgs[&PG].waiting().count() == 0
         );
     }
 }
@@ -128,7 +128,7 @@ fn pgs_are_loaded_before_the_shard_counts_as_mounted() {
     };
     w.shard.submit_raw(vec![map].into());
     w.settle();
-    let log = w.shard.shared.pgs[&PG].pg.log().head();
+    let log = w.shard.shared.pgs[&PG].log().head();
     assert_eq!(log.version, 59);
     for rate in RATES {
         let mut again = restarted(w, rate);
@@ -136,10 +136,10 @@ fn pgs_are_loaded_before_the_shard_counts_as_mounted() {
         assert!(again.shard.is_mounted());
         assert_eq!(again.shard.take_stored_map().as_deref(), Some(&b"map"[..]));
         let slot = &again.shard.shared.pgs[&PG];
-        assert_eq!((slot.pg.log().head(), slot.pg.log().len()), (log, 59));
-        assert!(!slot.pg.is_active());
+        assert_eq!((slot.log().head(), slot.log().len()), (log, 59));
+        assert!(!slot.is_active());
         again.map();
-        assert!(again.shard.shared.pgs[&PG].pg.is_active());
+        assert!(again.shard.shared.pgs[&PG].is_active());
         again.send(100, "a", Op::stat());
         again.settle();
         assert_eq!(again.results(), [(100, 0)]);
@@ -181,8 +181,8 @@ fn a_pg_that_cannot_be_read_now_is_loaded_later_and_not_made_anew() {
     }
     assert_eq!(w.alarms.len(), 2, "it is said once: {:?}", w.alarms);
     let slot = &w.shard.shared.pgs[&PG];
-    assert_eq!(slot.pg.log().head().version, 1);
-    assert_ne!(slot.pg.state(), PgState::Replica, "it has heard of the map");
+    assert_eq!(slot.log().head().version, 1);
+    assert_ne!(slot.state(), PgState::Replica, "it has heard of the map");
 }
 
 #[test]
@@ -224,7 +224,7 @@ fn a_count_is_right_whatever_is_written_meanwhile() {
             w.send(tid as u64, name, Op::write_full(Bytes::from_static(b"12345")));
             w.settle();
         }
-        w.shard.shared.pgs.get_mut(&PG).unwrap().usage.forget();
+        w.shard.shared.pgs.get_mut(&PG).unwrap().usage_mut().forget();
         let mut out = Vec::new();
         w.shard.count(NOW, &view, PG, &mut out);
         w.take(out);
@@ -241,7 +241,7 @@ fn a_count_is_right_whatever_is_written_meanwhile() {
         }
         w.settle();
         let counted = w.shard.count(NOW, &view, PG, &mut Vec::new());
-        assert!(w.shard.shared.pgs[&PG].usage.exact().is_some());
+        assert!(w.shard.shared.pgs[&PG].usage().exact().is_some());
         assert_eq!(
             (counted.objects, counted.data_bytes),
             (70, 20 * 5 + 10 * 7 + 40 * 2),
@@ -255,8 +255,9 @@ fn transfer(w: &mut World, name: &str) -> Vec<Chunk> {
     let object = HObject::head(PG.pool, "", "", name);
     let (view, mut chunks) = (w.view.clone(), Vec::new());
     let mut out = Vec::new();
-    w.shard
-        .with(NOW, &view, &mut out, |parts, cx| parts.pushes.start(cx, PG, OsdId(1), object, None));
+    w.shard.with(NOW, &view, &mut out, |parts, cx| {
+        cx.with_pg(PG, |cx| parts.pushes.start(cx, OsdId(1), object, None))
+    });
     loop {
         w.take(out);
         w.settle();
@@ -268,7 +269,9 @@ fn transfer(w: &mut World, name: &str) -> Vec<Chunk> {
         let from = OsdId(1);
         let ack = ChunkId { pg: PG, from, object: object.clone(), seq: *seq };
         out = Vec::new();
-        w.shard.with(NOW, &view, &mut out, |parts, cx| parts.pushes.on_ack(cx, ack, false));
+        w.shard.with(NOW, &view, &mut out, |parts, cx| {
+            cx.with_pg(PG, |cx| parts.pushes.on_ack(cx, ack, false))
+        });
         if chunk.last {
             w.take(out);
             return chunks;
@@ -307,7 +310,7 @@ fn a_pg_is_listed_and_wiped() {
         loop {
             let mut out = Vec::new();
             w.shard.with(NOW, &view, &mut out, |_, cx| {
-                crate::recovery::scan::list(cx, PG, after, Some(OsdId(1)))
+                cx.with_pg(PG, |cx| crate::recovery::scan::list(cx, after, Some(OsdId(1))))
             });
             w.take(out);
             w.settle();
@@ -341,7 +344,7 @@ fn a_new_interval_drops_what_waits_for_metadata() {
     w.send(2, "", Op::pgnls(10, 3, &HObject::min()));
     assert_eq!(w.shard.parts.requests.executing().count(), 2);
     let mut out = Vec::new();
-    w.shard.with(NOW, &w.view, &mut out, |parts, cx| parts.end_interval(cx, PG));
+    w.shard.with(NOW, &w.view, &mut out, |parts, cx| cx.with_pg(PG, |cx| parts.end_interval(cx)));
     w.take(out);
     w.dropped.sort();
     assert_eq!(w.dropped, [1, 2]);

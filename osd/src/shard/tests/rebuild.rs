@@ -130,7 +130,7 @@ fn a_damaged_copy_is_reported_and_given_up_only_when_its_pg_serves_without_it() 
             unreadable > 0 && intact + unreadable == OBJECTS,
             "kind {kind}: nothing is dropped yet"
         );
-        assert!(!w.shard.shared.pgs[&PG].pg.is_being_copied(), "it can still be the only copy");
+        assert!(!w.shard.shared.pgs[&PG].is_being_copied(), "it can still be the only copy");
 
         w.sent.clear();
         assert_eq!(w.hears(backfill()), []);
@@ -143,7 +143,7 @@ fn a_damaged_copy_is_reported_and_given_up_only_when_its_pg_serves_without_it() 
         let mut w = w.restarted();
         let (kept, unreadable) = w.survey();
         assert!(unreadable == 0 && (1..OBJECTS).contains(&kept), "kind {kind}: {kept} are kept");
-        assert!(w.shard.shared.pgs[&PG].pg.is_incomplete());
+        assert!(w.shard.shared.pgs[&PG].is_incomplete());
     }
 }
 
@@ -161,12 +161,12 @@ fn no_crash_in_a_repair_leaves_a_copy_that_looks_complete_without_the_page() {
         let mut w = w.restarted();
         // The map of the test creates the PG again if it is absent, as a copy that has never been active.
         let counts = |pg: &Pg| !pg.is_being_copied() && pg.last_started() > Epoch(0);
-        if w.shard.shared.pgs.get(&PG).is_some_and(|slot| counts(&slot.pg)) {
+        if w.shard.shared.pgs.get(&PG).is_some_and(|slot| counts(slot)) {
             let (intact, unreadable) = w.survey();
             assert_eq!(intact + unreadable, OBJECTS, "after {requests} device requests");
         }
         if is_done {
-            assert!(requests > 4 && w.shard.shared.pgs[&PG].pg.is_incomplete());
+            assert!(requests > 4 && w.shard.shared.pgs[&PG].is_incomplete());
             return;
         }
     }

@@ -217,7 +217,7 @@ fn backfill_stops_at_the_backfillfull_ratio_and_recovery_below_the_full_ratio() 
 #[test]
 fn a_version_from_during_the_backfill_does_not_spare_an_object_its_copy() {
     let mut w = World::with_acting(&[1, 0]);
-    let epoch = w.shard.shared.pgs[&PG].pg.since().0;
+    let epoch = w.shard.shared.pgs[&PG].since().0;
     w.told(Body::Prepare { wipe: true, objects: Vec::new(), keep: true });
     for (name, epoch, is_spared) in [("before", epoch - 1, true), ("during", epoch, false)] {
         let version = types::EVersion { epoch, version: 1 };

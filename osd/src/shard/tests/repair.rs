@@ -52,7 +52,7 @@ fn what_has_rotted_comes_from_another_member_and_stays() {
     assert_eq!((w.pulls(), w.output(2)), (1, None), "{:?}", w.alarms);
     w.send(4, "x", Op::read(0, 10));
     let slot = &w.shard.shared.pgs[&super::PG];
-    assert!(!slot.pg.is_being_copied(), "what is here stays, and is of the same version");
+    assert!(!slot.is_being_copied(), "what is here stays, and is of the same version");
     let xattrs = vec![info_of(&w)];
     w.chunk(1 << 16, Chunk { first: true, size: BYTES as u64, xattrs, ..Chunk::default() });
     assert_eq!(w.output(4), None, "it waits behind the repair");
@@ -60,7 +60,7 @@ fn what_has_rotted_comes_from_another_member_and_stays() {
     w.chunk(1 << 16 | 1, Chunk { last: true, data: data.clone(), ..Chunk::default() });
     w.settle();
     assert!(w.output(2) == Some((0, data.clone())) && w.output(4) == Some((0, data.slice(..10))));
-    assert!(!w.shard.shared.pgs[&super::PG].pg.is_being_copied());
+    assert!(!w.shard.shared.pgs[&super::PG].is_being_copied());
     w.send(5, "x", Op::read(0, 0));
     w.settle();
     assert!((w.output(5), w.pulls()) == (Some((0, data)), 0));
@@ -84,7 +84,7 @@ fn what_no_member_sends_is_an_error_and_keeps_the_rest() {
         w.settle();
     }
     assert_eq!((w.pulls(), w.results().pop()), (1, Some((2, -5))));
-    assert!(!w.shard.shared.pgs[&super::PG].pg.is_being_copied());
+    assert!(!w.shard.shared.pgs[&super::PG].is_being_copied());
     w.send(3, "x", Op::read(16384, 10));
     w.settle();
     assert_eq!(w.output(3), Some((0, Bytes::from_static(&[7; 10]))), "{:?}", w.alarms);

@@ -52,7 +52,7 @@ impl World {
             .with(NOW, &view, &mut Vec::new(), |_, cx| {
                 let mut request =
                     ScanRequest::new(PG, view.map.epoch, REPLICA, number, look.clone());
-                crate::scrub::look_at(cx, &mut request, &mut objects)
+                crate::scrub::look_at(&cx.resolve(PG).unwrap(), &mut request, &mut objects)
             })
             .unwrap();
         let data = vec![7; 1 << 20];
@@ -61,7 +61,7 @@ impl World {
             let len = (object.size - from.min(object.size)).min(crate::scrub::LOOK_BYTES) as usize;
             object.data = types::hash::crc32c(!0, &data[..len]);
         }
-        let as_of = self.shard.shared.pgs[&PG].pg.log().head().version;
+        let as_of = self.shard.shared.pgs[&PG].log().head().version;
         Some((number, look, Seen { as_of, failed: false, objects }))
     }
 
@@ -94,7 +94,7 @@ fn equal_copies_are_compared_to_the_last_byte() {
     assert!(looks.iter().any(|look| look.from.offset == crate::scrub::LOOK_BYTES), "{looks:?}");
     assert!(w.shard.parts.scrubber.repairs().is_none() && w.alarms.is_empty(), "{:?}", w.alarms);
     assert_eq!(w.state() & (pg_state::SCRUBBING | pg_state::INCONSISTENT), 0);
-    assert_eq!(w.shard.shared.pgs[&PG].record.deep.0.version, 3);
+    assert_eq!(w.shard.shared.pgs[&PG].record().deep.0.version, 3);
 }
 
 #[test]
@@ -114,7 +114,7 @@ fn answers_of_another_version_are_asked_for_again() {
 fn an_interrupted_repair_is_not_replaced_by_a_queued_light_scrub() {
     let mut w = World::with_objects(&[("a", 10)]);
     w.order(true);
-    w.shard.parts.scrubber.request_light(PG);
+    w.shard.parts.scrubber.request(PG, crate::context::ScrubLevel::Light);
     let (number, _, seen) = w.asked().unwrap();
     w.told(Body::Seen { number, seen: Seen { failed: true, ..seen } });
     w.go_on(11_000);
@@ -125,7 +125,7 @@ fn an_interrupted_repair_is_not_replaced_by_a_queued_light_scrub() {
 #[test]
 fn a_light_order_does_not_replace_a_queued_repair() {
     let mut w = World::with_objects(&[("a", 10)]);
-    w.shard.parts.scrubber.request_repair(PG);
+    w.shard.parts.scrubber.request(PG, crate::context::ScrubLevel::Repair);
     w.shard.order_scrubs(&ScrubOrder { pgs: vec![PG], deep: false, repair: false });
     w.go_on(0);
     assert!(w.state() & pg_state::DEEP_SCRUB != 0);
@@ -155,7 +155,7 @@ fn a_wrong_copy_is_named_and_replaced_when_that_is_asked_for() {
     w.go_on(5000);
     w.scrub(|_| ());
     assert_eq!(w.state() & pg_state::INCONSISTENT, 0);
-    assert_eq!(w.shard.shared.pgs[&PG].record.repaired, 1);
+    assert_eq!(w.shard.shared.pgs[&PG].record().repaired, 1);
 }
 
 #[test]
@@ -177,5 +177,5 @@ fn a_deep_scrub_ends_although_memory_holds_fewer_objects_than_a_question() {
     }
     w.order(false);
     (1..20).for_each(|ms| w.go_on(ms));
-    assert_eq!(w.shard.shared.pgs[&PG].record.deep.0.version, 99);
+    assert_eq!(w.shard.shared.pgs[&PG].record().deep.0.version, 99);
 }

@@ -31,7 +31,7 @@ fn trim_in(w: &mut World, seconds: std::ops::Range<u64>) -> bool {
         w.take(out);
         w.settle();
     }
-    w.shard.shared.pgs[&PG].purged.contains(SNAP)
+    w.shard.parts.trimmer.purged(PG).is_some_and(|purged| purged.contains(SNAP))
 }
 
 #[test]

@@ -64,7 +64,7 @@ impl World {
         let counts =
             ids.iter().map(|pg| self.shard.count(NOW, &view, *pg, &mut Vec::new()).objects);
         assert_eq!(counts.sum::<u64>(), objects);
-        assert!(self.shard.shared.pgs.values().all(|slot| slot.pg.state() == PgState::ActiveClean));
+        assert!(self.shard.shared.pgs.values().all(|slot| slot.state() == PgState::ActiveClean));
     }
 }
 
@@ -136,7 +136,7 @@ fn a_pg_that_is_not_split_goes_on_serving() {
     let mut w = World::new();
     w.grow(4);
     w.grow(5);
-    let since = |w: &World| w.shard.shared.pgs.values().map(|s| s.pg.since().0).collect::<Vec<_>>();
+    let since = |w: &World| w.shard.shared.pgs.values().map(|s| s.since().0).collect::<Vec<_>>();
     assert_eq!(since(&w), [5, 4, 4, 4, 5]);
 }
 
@@ -176,7 +176,7 @@ fn a_copy_that_was_not_sealed_is_incomplete_after_the_merge() {
     late.settle();
     late.map_all();
     assert_eq!(late.shard.shared.pgs.len(), 4);
-    assert!(late.shard.shared.pgs.values().all(|slot| slot.pg.is_being_copied()));
+    assert!(late.shard.shared.pgs.values().all(|slot| slot.is_being_copied()));
 }
 
 #[test]

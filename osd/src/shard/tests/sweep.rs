@@ -12,7 +12,7 @@ fn named(name: &str) -> HObject {
 #[test]
 fn only_what_is_newer_than_the_list_stays_beside_it() {
     let mut w = World::with_acting(&[1, 0]);
-    let since = w.shard.shared.pgs[&PG].pg.since().0;
+    let since = w.shard.shared.pgs[&PG].since().0;
     for (name, epoch, version) in [
         ("listed", since - 1, 3),
         ("removed", since - 1, 4),
@@ -29,7 +29,9 @@ fn only_what_is_newer_than_the_list_stays_beside_it() {
     let (mut out, view) = (Vec::new(), w.view.clone());
     let after = HObject::lower_bound(PG.pool, PG.seed);
     let page = Page { after, objects: vec![named("listed")], done: true, as_of: 5 };
-    w.shard.with(NOW, &view, &mut out, |_, cx| crate::recovery::scan::sweep(cx, PG, page));
+    w.shard.with(NOW, &view, &mut out, |_, cx| {
+        cx.with_pg(PG, |cx| crate::recovery::scan::sweep(cx, page))
+    });
     w.take(out);
     w.settle();
     let left = ["listed", "removed", "diverged", "later"];

@@ -13,7 +13,7 @@ impl World {
         w.send(100, "x", Op::write_full(Bytes::from_static(b"old")));
         w.settle();
         for name in ["x", "never"] {
-            let local = &mut w.shard.shared.pgs.get_mut(&PG).unwrap().pg.local;
+            let local = &mut w.shard.shared.pgs.get_mut(&PG).unwrap().local;
             local.repair(&HObject::head(PG.pool, "", "", name), PRIMARY, &mut Vec::new());
         }
         w.next_interval();
@@ -29,7 +29,7 @@ impl World {
     }
 
     fn unfound_count(&self) -> usize {
-        self.shard.shared.pgs[&PG].pg.unfound().map_or(0, |objects| objects.len())
+        self.shard.shared.pgs[&PG].unfound().map_or(0, |objects| objects.len())
     }
 }
 
@@ -53,7 +53,7 @@ fn only_requests_for_an_unfound_object_wait_for_the_verdict() {
         w.settle();
         let data = if verdict == Verdict::Revert { "oldnew" } else { "new" };
         assert_eq!(w.replies[0].1.outcomes[0].output.to_bytes(), data);
-        assert_eq!(w.shard.shared.pgs[&PG].pg.state(), PgState::ActiveClean);
+        assert_eq!(w.shard.shared.pgs[&PG].state(), PgState::ActiveClean);
     }
 }
 
@@ -67,7 +67,7 @@ fn objects_stay_unfound_while_the_log_is_trimmed() {
         w.take(out);
         w.settle();
     }
-    assert!(w.shard.shared.pgs[&PG].pg.log().len() <= ENTRIES_KEPT + 4 * TRIM_BATCH);
+    assert!(w.shard.shared.pgs[&PG].log().len() <= ENTRIES_KEPT + 4 * TRIM_BATCH);
     assert_eq!(w.restarted().unfound_count(), 2);
 }
 

@@ -164,6 +164,6 @@ fn a_deep_scrub_reads_every_large_omap_value() {
     let mut w = w.with_rotten(3);
     w.order(false);
     (1..20).for_each(|step| w.go_on(step * 400));
-    assert_eq!(w.shard.shared.pgs[&PG].record.deep.0.version, 1);
+    assert_eq!(w.shard.shared.pgs[&PG].record().deep.0.version, 1);
     assert!(w.alarms.iter().any(|alarm| alarm.contains("osd.0 cannot read it")), "{:?}", w.alarms);
 }

@@ -1,0 +1,104 @@
+//! Acknowledgements of replicas. A PG sends at most one per turn, and each carries a report of the device's free space.
+
+use crate::context::{Context, Out, PgContext};
+use crate::space::AMPLE;
+use messenger::messages::peer::{Body, RepAck, SpaceReport};
+use types::{HObject, OsdId};
+
+impl Context<'_> {
+    /// Sends one acknowledgement for each PG that has made writes durable in this turn.
+    pub fn send_acks(&mut self) {
+        if self.pending.touched.is_empty() {
+            return;
+        }
+        self.report_space(false);
+        let mut touched = std::mem::take(&mut self.pending.touched);
+        touched.sort_unstable();
+        touched.dedup();
+        for id in touched.drain(..) {
+            if let Some(cx) = &mut self.resolve(id)
+                && let Some((to, version)) = cx.pg.take_ack()
+            {
+                cx.send_ack(to, version);
+            }
+        }
+        self.pending.touched = touched;
+    }
+
+    /// Acknowledges once more for the PGs of a primary whose session was lost. No later write may come to repeat it.
+    pub fn ack_again(&mut self, primary: OsdId) {
+        for (id, slot) in self.pgs.iter_mut() {
+            if slot.mapping().primary == Some(primary) && slot.ack_again() {
+                self.pending.touched.push(*id);
+            }
+        }
+    }
+
+    /// Reports the device's space to every primary that has an older report. This happens at each tick, and at once
+    /// when the device passes a ratio or a quarter of its free space has gone, because a write that a primary admits on
+    /// an old report blocks the whole shard if it does not fit.
+    pub fn report_space(&mut self, is_tick: bool) {
+        let space = self.store.space();
+        let (state, report) = (space.state(), space.report());
+        let (old_state, old) = self.store.space_reported;
+        let is_urgent = state != old_state
+            || report.is_exhausted != old.is_exhausted
+            || report.room < old.room / 4 * 3;
+        if !is_tick && !is_urgent {
+            return;
+        }
+        if state != old_state {
+            self.out.push(Out::StateChanged);
+        }
+        self.store.space_reported = (state, report);
+        for (id, slot) in self.pgs.iter_mut() {
+            if slot.interval.reported.unwrap_or(AMPLE) != slot.report(report) && slot.ack_again() {
+                self.pending.touched.push(*id);
+            }
+        }
+    }
+}
+
+impl PgContext<'_> {
+    /// Acknowledges the PG's log up to `version`.
+    fn send_ack(&mut self, to: OsdId, version: u64) {
+        let space = self.pg.report(self.store.space().report());
+        self.pg.interval.reported = Some(space);
+        self.send(to, Body::RepAck(RepAck { version, space }));
+    }
+
+    /// A primary assumes that a replica has space until it gets a report, so it needs one before it serves.
+    pub(super) fn report_space_first(&mut self, primary: OsdId) {
+        self.pg.interval.refuses_transfers = false;
+        if self.pg.interval.reported.unwrap_or(AMPLE) != self.store.space().report() {
+            self.send_ack(primary, 0);
+        }
+    }
+
+    /// Takes a replica's report. Returns true if the replica has begun or ceased to refuse pushes.
+    pub fn on_space_report(&mut self, from: OsdId, report: SpaceReport) -> bool {
+        let old = self.pg.interval.space.insert(from, report);
+        let has_changed = old.unwrap_or(AMPLE).refuses_transfers != report.refuses_transfers;
+        if has_changed {
+            self.report_soon();
+        }
+        has_changed
+    }
+
+    /// Records whether a chunk of `object` was refused for lack of space, and informs the primary of a change.
+    pub fn note_chunk_refused(&mut self, object: &HObject, is_refused: bool) {
+        let (id, primary) = (self.pg.id(), self.pg.mapping().primary);
+        if is_refused && !std::mem::replace(&mut self.pg.interval.refusal_logged, true) {
+            self.alarm(format!("pg {id}: no free space for a copy of {object}"));
+        }
+        if std::mem::replace(&mut self.pg.interval.refuses_transfers, is_refused) == is_refused {
+            return;
+        }
+        match primary {
+            Some(primary) if primary == self.me => self.report_soon(),
+            _ if self.pg.ack_again() => self.pending.touched.push(id),
+            Some(primary) => self.send_ack(primary, 0),
+            None => {}
+        }
+    }
+}

@@ -1,0 +1,169 @@
+//! Runs a PG's state machine and performs its effects, with the other operations of a [`PgContext`].
+
+use crate::client_op::{ClientOp, tail_reply};
+use crate::context::{
+    Action, OnDurable, Out, PgContext, Progress, RecoveryAction, ScrubAction, ScrubLevel,
+    add_meta_ops,
+};
+use crate::ops::txn_op;
+use crate::ops::usage::UsageChange;
+use crate::pg::info::CopyState;
+use crate::pg::replicate::{NewWrite, WriteId};
+use crate::pg::{Effect, Input, MapView, Pg, PgState, PgTxn, Token};
+use messenger::messages::peer::Body;
+use seastore::ObjectName;
+use types::{HObject, OsdId};
+
+impl PgContext<'_> {
+    /// Sends a message about the PG to another OSD.
+    pub fn send(&mut self, to: OsdId, body: Body) {
+        self.send_as_of(self.pg.epoch(), self.pg.id(), to, body);
+    }
+
+    pub fn defer_recovery(&mut self, action: RecoveryAction) {
+        self.defer(Action::Recovery(self.pg.id(), action));
+    }
+
+    pub fn defer_scrub(&mut self, action: ScrubAction) {
+        self.defer(Action::Scrub(self.pg.id(), action));
+    }
+
+    /// Has the PG's statistics reported to the monitor soon.
+    pub fn report_soon(&mut self) {
+        self.pg.mark_changed();
+        self.out.push(Out::StateChanged);
+    }
+
+    /// If this OSD is the primary, requests a deep scrub with repair. It starts when the PG is clean.
+    pub fn request_repair(&mut self) {
+        if self.pg.is_primary() {
+            self.defer_scrub(ScrubAction::Queue(ScrubLevel::Repair));
+        }
+    }
+
+    /// This OSD or a replica has lost a page of the PG's metadata. The error stands until a deep scrub.
+    pub fn note_lost_page(&mut self) {
+        if self.pg.is_primary() && self.pg.record.errors() == 0 {
+            // This is not stored, because the PG's own metadata may be on the lost page.
+            self.pg.record.deep_errors = 1;
+            self.report_soon();
+            self.request_repair();
+        }
+    }
+
+    /// Lets no other request run on the object of `op` until [`crate::context::Next::RunHeld`] or [`Self::release`].
+    pub fn hold(&mut self, op: &ClientOp) {
+        self.pg.queues().hold(op.hash);
+    }
+
+    /// Ends a hold, and runs the requests that waited for the object.
+    pub fn release(&mut self, hash: u32) {
+        self.pg.queues().release(hash);
+        self.run_waiting(hash);
+    }
+
+    /// Has the requests in an object's queue run, as far as they may.
+    pub fn run_waiting(&mut self, hash: u32) {
+        self.defer(Action::Progress(self.pg.id(), Progress::ObjectFree(hash)));
+    }
+
+    /// Adjusts the PG's usage for a write that its back end has just submitted by itself.
+    pub fn count_write(&mut self, object: &HObject, change: UsageChange) {
+        self.pg.usage.note(object, change);
+        self.pg.mark_changed();
+        if !self.store.is_current() {
+            // A count in progress would not see the change in the store.
+            self.pg.usage.cancel_scan();
+        }
+    }
+
+    /// Gives an input to the state machine.
+    pub fn input(&mut self, input: Input) {
+        let state = (self.pg.state(), self.pg.awaits_verdict());
+        let mut fx = std::mem::take(&mut self.pending.pg_effects);
+        self.pg.handle(self.now.mono, self.view, input, &mut fx);
+        if (self.pg.state(), self.pg.awaits_verdict()) != state {
+            self.pg.state_since = self.now.wall;
+            if self.pg.state() == PgState::ActiveClean {
+                self.pg.forced = 0;
+            }
+            self.report_soon();
+        }
+        self.perform(fx, None);
+        self.pending.touched.push(self.pg.id());
+    }
+
+    /// Logs, stores and replicates a write of an active primary.
+    pub fn submit(&mut self, write: NewWrite) {
+        let (mut fx, write_id) = (std::mem::take(&mut self.pending.pg_effects), write.write_id);
+        self.pg.submit(write, &mut fx);
+        self.perform(fx, write_id);
+    }
+
+    /// Calls a method of the state machine that has effects.
+    pub fn update<R>(&mut self, f: impl FnOnce(&mut Pg, &mut Vec<Effect>) -> R) -> R {
+        let mut fx = std::mem::take(&mut self.pending.pg_effects);
+        let result = f(self.pg, &mut fx);
+        self.perform(fx, None);
+        result
+    }
+
+    /// Performs effects in order. Those that concern a part are deferred, and so are all that follow them.
+    fn perform(&mut self, mut fx: Vec<Effect>, write_id: Option<WriteId>) {
+        let (id, mut is_deferring) = (self.pg.id(), false);
+        for effect in fx.drain(..) {
+            let left = if is_deferring { Some(effect) } else { self.try_perform(effect, write_id) };
+            let Some(effect) = left else { continue };
+            is_deferring = true;
+            self.defer(match effect {
+                Effect::Reply { write_id } => Action::Progress(id, Progress::Replicated(write_id)),
+                effect => Action::PgEffect(id, Box::new(effect)),
+            });
+        }
+        self.pending.pg_effects = fx;
+    }
+
+    /// Performs an effect that needs only the store or the network. Returns any other.
+    pub fn try_perform(&mut self, effect: Effect, write_id: Option<WriteId>) -> Option<Effect> {
+        let pg = self.pg.id();
+        match effect {
+            Effect::Send { to, mut body } => {
+                match &mut body {
+                    Body::Activated => self.report_space_first(to),
+                    Body::Log { info, .. } if self.needs_backfill() => {
+                        info.state = CopyState::Incomplete
+                    }
+                    _ => {}
+                }
+                self.send(to, body)
+            }
+            Effect::Replicate { to, message } => self.out.push(Out::Peer { to, pg, message }),
+            Effect::Persist { txn, token } => self.persist(txn, token, write_id),
+            Effect::TailReply(write) => {
+                let reply = tail_reply(pg, self.view.map.epoch, &write);
+                self.out.push(Out::TailReply { reqid: write.reqid, reply })
+            }
+            Effect::Alive { epoch } => self.out.push(Out::Alive(epoch)),
+            Effect::PgTemp { acting } => self.out.push(Out::PgTemp { pg, acting }),
+            effect => return Some(effect),
+        }
+        None
+    }
+
+    fn persist(&mut self, txn: PgTxn, token: Token, write_id: Option<WriteId>) {
+        let mut ops = Vec::with_capacity(txn.changes.len() + txn.meta.len());
+        if let Some(object) = txn.object.map(ObjectName::new) {
+            ops.extend(txn.changes.into_iter().map(|change| txn_op(change, object.clone())));
+        }
+        add_meta_ops(&self.pg.meta, txn.meta, &mut ops);
+        let (pg, since) = (self.pg.id(), self.recorder.now.mono);
+        self.store.submit(ops.into(), OnDurable::Pg { pg, token, write_id, since });
+    }
+
+    /// A damaged copy outside the acting set reports itself as incomplete, so that its primary starts a backfill. A
+    /// primary that is peering and fetches the authoritative log does not look at this state.
+    fn needs_backfill(&self) -> bool {
+        self.store.lost.damages(self.view, self.pg.id())
+            && self.view.mapping(self.pg.id()).is_some_and(|mapping| !mapping.contains(self.me))
+    }
+}
