@@ -350,21 +350,10 @@ impl OsdNode {
         self.answered = Answered::since(now.mono);
         self.core.tick_at = now.mono + TICK_BUSY;
         self.stats.request_at(now.mono + Duration::from_secs(1));
-        let mut outs = std::mem::take(&mut self.outs);
-        for (slot, shard) in self.shards.iter_mut().enumerate() {
-            let from = outs.len();
-            shard.mount(&mut outs);
-            let rest: Vec<Out> = outs.drain(from..).collect();
-            for out in rest {
-                Self::perform_store(slot, out, fx);
-            }
+        for slot in 0..self.shards.len() {
+            self.shards[slot].mount(&mut self.outs);
+            self.perform(now, slot, fx);
         }
-        self.outs = outs;
-    }
-
-    fn perform_store(slot: usize, out: Out, fx: &mut Fx) {
-        let Out::Store(effect) = out else { return };
-        fx.push(effect.into_effect(slot));
     }
 
     /// Performs what shard `slot` asked for.
@@ -375,7 +364,7 @@ impl OsdNode {
                 break;
             }
             match out {
-                Out::Store(_) => Self::perform_store(slot, out, fx),
+                Out::Store(effect) => fx.push(effect.into_effect(slot)),
                 Out::Reply { origin, reply } => self.reply(now, origin, reply, fx),
                 Out::TailReply { reqid, reply } => {
                     self.clients.reply_by_name(&mut self.core, now, reqid, reply, fx)
@@ -443,11 +432,9 @@ impl OsdNode {
     }
 
     fn on_io(&mut self, now: Now, slot: usize, done: IoCompletion, fx: &mut Fx) {
-        let mut outs = std::mem::take(&mut self.outs);
         if let Some(shard) = self.shards.get_mut(slot) {
-            shard.on_io(now, self.core.view.as_ref(), done, &mut outs);
+            shard.on_io(now, self.core.view.as_ref(), done, &mut self.outs);
         }
-        self.outs = outs;
         self.perform(now, slot, fx);
     }
 
@@ -460,9 +447,7 @@ impl OsdNode {
     ) {
         let Some(view) = self.core.view.clone() else { return };
         for slot in 0..self.shards.len() {
-            let mut outs = std::mem::take(&mut self.outs);
-            f(&mut self.shards[slot], now, &view, &mut outs);
-            self.outs = outs;
+            f(&mut self.shards[slot], now, &view, &mut self.outs);
             self.perform(now, slot, fx);
         }
     }
@@ -746,9 +731,7 @@ impl Node for OsdNode {
         let view = self.core.view.clone();
         loop {
             for slot in 0..self.shards.len() {
-                let mut outs = std::mem::take(&mut self.outs);
-                self.shards[slot].end_of_turn(now, view.as_ref(), &mut outs);
-                self.outs = outs;
+                self.shards[slot].end_of_turn(now, view.as_ref(), &mut self.outs);
                 self.perform(now, slot, fx);
             }
             if !self.send_to_broker(now, fx) {

@@ -7,7 +7,7 @@ pub mod erasure;
 mod replicated;
 
 use crate::client_op::{ClientOp, Origin};
-use crate::context::{BackendScrub, Context, PgContext, ReadId};
+use crate::context::{BackendScrub, Context, PgContext, ReadId, ReadResult};
 use crate::map::View;
 use crate::observe::PgReport;
 use crate::ops::usage::Usage;
@@ -19,10 +19,8 @@ pub use erasure::Tuning;
 use messenger::messages::internal::PgStat;
 use messenger::messages::peer::chunks::ChunkMessage;
 use replicated::Replicated;
-use seastore::{Miss, ReadData, ReadError};
+use seastore::Miss;
 use types::{Instant, OsdId, PgId};
-
-pub(crate) type ReadResult = Result<ReadData, ReadError>;
 
 /// The methods that take a request return it if it can continue now. Otherwise the back end has kept it or replied to it.
 pub(crate) trait Backend {

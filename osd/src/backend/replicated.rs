@@ -1,8 +1,10 @@
 //! The back end of replicated pools: every OSD of the acting set has the whole object.
 
-use super::{Backend, ReadResult};
+use super::Backend;
 use crate::client_op::ClientOp;
-use crate::context::{BackendScrub, PgContext, ReadId, ReadTarget, RecoveryAction, ScrubAction};
+use crate::context::{
+    BackendScrub, PgContext, ReadId, ReadResult, ReadTarget, RecoveryAction, ScrubAction,
+};
 use crate::map::View;
 use crate::ops::usage::Usage;
 use crate::ops::{Change, DataRange};

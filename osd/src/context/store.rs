@@ -17,6 +17,8 @@ use types::{FixedMap, HObject, Instant};
 /// How long a transaction that has to be stored may be refused as full. Other shards may free space meanwhile.
 const FULL_PATIENCE: Duration = Duration::from_secs(10);
 
+pub type ReadResult = Result<ReadData, ReadError>;
+
 /// Dereferences to the [`Store`], for metadata and statistics.
 pub struct LocalStore {
     store: Store,
@@ -132,6 +134,11 @@ impl LocalStore {
         self.delayed.extend(left.map(|txn| (txn, token)));
     }
 
+    /// Submits changes for which nothing waits.
+    pub fn submit_all(&mut self, ops: impl IntoIterator<Item = TxnOp>) {
+        self.submit(Vec::from_iter(ops).into(), OnDurable::Nothing);
+    }
+
     /// Delays an empty transaction, as if the store were busy.
     #[cfg(test)]
     pub fn delay(&mut self, txn: Transaction) {
@@ -232,7 +239,7 @@ impl LocalStore {
         len: u64,
         target: ReadTarget,
         out: &mut Vec<Out>,
-    ) -> Option<Result<ReadData, ReadError>> {
+    ) -> Option<ReadResult> {
         let token = self.take_token();
         self.read_as(token, object, (offset, len), target, out)
     }
@@ -245,7 +252,7 @@ impl LocalStore {
         (offset, len): (u64, u64),
         target: ReadTarget,
         out: &mut Vec<Out>,
-    ) -> Option<Result<ReadData, ReadError>> {
+    ) -> Option<ReadResult> {
         let started = self.store.read(object, offset, len, token, &mut self.effects);
         self.on_started(token, started, target, out)
     }
@@ -258,7 +265,7 @@ impl LocalStore {
         keep: bool,
         target: ReadTarget,
         out: &mut Vec<Out>,
-    ) -> Option<Result<ReadData, ReadError>> {
+    ) -> Option<ReadResult> {
         let token = self.take_token();
         let started = match keep {
             true => self.store.read_and_keep(object, offset, len, token, &mut self.effects),
@@ -273,7 +280,7 @@ impl LocalStore {
         started: Result<ReadStart, ReadError>,
         target: ReadTarget,
         out: &mut Vec<Out>,
-    ) -> Option<Result<ReadData, ReadError>> {
+    ) -> Option<ReadResult> {
         self.flush(out);
         match started {
             Ok(ReadStart::Ready(data)) => Some(Ok(data)),

@@ -107,9 +107,7 @@ impl OsdNode {
         for slot in 0..self.shards.len() {
             let of_shard: Vec<PgId> =
                 mine.iter().copied().filter(|pg| self.core.place_of(*pg).1 == slot).collect();
-            let mut outs = std::mem::take(&mut self.outs);
-            self.shards[slot].on_map(now, &view, gap, &step.new_pools, &of_shard, &mut outs);
-            self.outs = outs;
+            self.shards[slot].on_map(now, &view, gap, &step.new_pools, &of_shard, &mut self.outs);
             self.perform(now, slot, fx);
         }
         let core = self.core.config.core;
@@ -412,9 +410,7 @@ impl OsdNode {
 
     /// Applies `ceph pg force-recovery` or `force-backfill`.
     pub(super) fn force_recovery(&mut self, now: Now, order: &ForceOrder, fx: &mut Fx) {
-        self.each_shard(now, fx, |shard, now, view, out| {
-            shard.force_recovery(now, view, order, out)
-        });
+        self.each_shard(now, fx, |shard, now, view, out| shard.on_force(now, view, order, out));
     }
 
     pub(super) fn send_map_requests(&mut self, now: Now, fx: &mut Fx) {

@@ -111,9 +111,7 @@ impl OsdNode {
             return;
         };
         self.scheduler.on_client(now.mono);
-        let mut outs = std::mem::take(&mut self.outs);
-        self.shards[slot].on_client_op(now, &view, op, &mut outs);
-        self.outs = outs;
+        self.shards[slot].on_client_op(now, &view, op, &mut self.outs);
         self.perform(now, slot, fx);
     }
 
@@ -174,9 +172,7 @@ impl OsdNode {
             fx.push(Effect::Hop { to: core, msg: OsdHop::Peer { from, message } });
             return;
         }
-        let mut outs = std::mem::take(&mut self.outs);
-        self.shards[slot].on_peer(now, &view, from, message, &mut outs);
-        self.outs = outs;
+        self.shards[slot].on_peer(now, &view, from, message, &mut self.outs);
         self.perform(now, slot, fx);
     }
 
@@ -188,25 +184,20 @@ impl OsdNode {
 
     /// The answer, from there or from a shard of this one.
     pub(super) fn on_fetched(&mut self, now: Now, tid: u64, reply: OsdOpReply, fx: &mut Fx) {
-        let (slot, request) = fetch::split_tid(tid);
-        let Some(view) = self.core.view.clone() else { return };
-        self.with_shard(now, slot, fx, |shard, out| {
-            shard.on_fetched(now, &view, request, Ok(reply), out)
-        });
+        self.end_fetch(now, fetch::split_tid(tid), Ok(reply), fx);
     }
 
-    fn with_shard(
+    fn end_fetch(
         &mut self,
         now: Now,
-        slot: usize,
+        (slot, request): (usize, u64),
+        reply: Result<OsdOpReply, i32>,
         fx: &mut Fx,
-        f: impl FnOnce(&mut crate::shard::Shard, &mut Vec<crate::context::Out>),
     ) {
-        let Some(shard) = self.shards.get_mut(slot) else { return };
-        let mut outs = std::mem::take(&mut self.outs);
-        f(shard, &mut outs);
-        self.outs = outs;
-        self.perform(now, slot, fx);
+        if let Some((shard, view)) = self.shards.get_mut(slot).zip(self.core.view.as_ref()) {
+            shard.on_fetched(now, view, request, reply, &mut self.outs);
+            self.perform(now, slot, fx);
+        }
     }
 
     pub(super) fn send_watchers_closed(&mut self, now: Now, fx: &mut Fx) {
@@ -265,9 +256,7 @@ impl OsdNode {
             Some(_) => None,
         };
         if let Some(errno) = refused {
-            return self.with_shard(now, slot, fx, |shard, out| {
-                shard.on_fetched(now, &view, request, Err(errno), out)
-            });
+            return self.end_fetch(now, (slot, request), Err(errno), fx);
         }
         let Ok(raw) = map.object_to_raw_pg(&source.locator, &source.name) else { return };
         let pg = map.fold_pg(raw);

@@ -8,15 +8,15 @@ use super::pushes_max;
 use super::transfer::{Base, Transfer, keep_parts};
 use super::unreadable::{BLOCK, Found, READS, READS_OF_MORE, TRANSFERS};
 use crate::context::{
-    Action, ChunkId, Context, PgContext, Queue, ReadTarget, RecoveryAction, ScrubAction, Step,
-    TransferKey,
+    Action, ChunkId, Context, PgContext, Queue, ReadResult, ReadTarget, RecoveryAction,
+    ScrubAction, Step, TransferKey,
 };
 use crate::pg::Input as PgInput;
 use crate::scheduler::Class;
 use crate::scrub::Repairs;
 use bytes::Bytes;
 use messenger::messages::peer::{Body, Chunk};
-use seastore::{ReadData, ReadError};
+use seastore::ReadError;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
 use types::{HObject, OsdId, PgId};
@@ -222,7 +222,7 @@ impl Pushes {
         cx: &mut PgContext<'_>,
         key: TransferKey,
         token: u64,
-        result: Result<ReadData, ReadError>,
+        result: ReadResult,
     ) {
         if !self.take_waited(&key, token) {
             return;

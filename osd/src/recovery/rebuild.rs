@@ -11,8 +11,7 @@
 //! with the page unreadable, or absent. It never appears to be complete without the page.
 
 use crate::context::{
-    Context, DAMAGE_REPORT, OnDurable, Out, REMOVALS_MAX, ReadTarget, RebuildStage, Work,
-    acting_without,
+    Context, DAMAGE_REPORT, Out, REMOVALS_MAX, ReadTarget, RebuildStage, Work, acting_without,
 };
 use crate::pg::interval::Mapping;
 use crate::pg::{Dirt, MapView, Pg, meta_object};
@@ -143,7 +142,7 @@ impl Rebuild {
             self.given_up.insert(id, was_complete);
             ops.push(TxnOp::RemoveCollection { pg: id });
         }
-        cx.store.submit(ops.into(), OnDurable::Nothing);
+        cx.store.submit_all(ops);
         cx.store.lost.stage = RebuildStage::GivenUp;
     }
 
@@ -155,7 +154,7 @@ impl Rebuild {
         let gone: Vec<HObject> = logs.chain(lost.objects().cloned()).collect();
         for part in gone.chunks(REMOVALS_MAX) {
             let ops = part.iter().map(|o| TxnOp::Remove { o: Rc::new(o.clone()) });
-            cx.store.submit(ops.collect::<Vec<_>>().into(), OnDurable::Nothing);
+            cx.store.submit_all(ops);
         }
         let pgs: Vec<String> = given_up.keys().map(PgId::to_string).collect();
         let (shard, pgs) = (cx.store.index, pgs.join(" "));

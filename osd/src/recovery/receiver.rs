@@ -10,8 +10,8 @@ use super::reservations::{Held, Reservations, SENDERS};
 use super::unreadable::BLOCK;
 use super::{old_blocks, pushes_max, sharing};
 use crate::context::{
-    Action, ChunkId, Context, OnDurable, PgContext, Queue, REMOVALS_MAX, ReadTarget, ScrubAction,
-    Work,
+    Action, ChunkId, Context, OnDurable, PgContext, Queue, REMOVALS_MAX, ReadResult, ReadTarget,
+    ScrubAction, Work,
 };
 use crate::ops::info::{INFO_XATTR, ObjectInfo};
 use crate::ops::{sparse_write, txn_op};
@@ -20,7 +20,7 @@ use crate::scrub::RepairState;
 use crate::space::{Transfer, added_bytes};
 use bytes::Bytes;
 use messenger::messages::peer::{Body, Chunk};
-use seastore::{Miss, ObjectName, ReadData, ReadError, Transaction, TxnOp, VALUE_BYTES_MAX};
+use seastore::{Miss, ObjectName, ReadData, Transaction, TxnOp, VALUE_BYTES_MAX};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use types::{Decode, HObject, PgId};
@@ -283,7 +283,7 @@ impl Receiver {
         &mut self,
         cx: &mut PgContext<'_>,
         (id, mut chunk): (ChunkId, Chunk),
-        result: Result<ReadData, ReadError>,
+        result: ReadResult,
         repair: RepairState,
     ) {
         let old = result.ok().map(ReadData::into_bytes).zip(chunk.lost_checksum.take());
@@ -430,10 +430,9 @@ impl Receiver {
             return cx.store.wait_task(&miss, work.into(), cx.out);
         }
         if !old.is_empty() {
-            let ops: Vec<_> = old.iter().map(|o| TxnOp::Remove { o: Rc::new(o.clone()) }).collect();
-            old.into_iter().for_each(|object| cx.pg.begin_replacing(object));
+            old.iter().for_each(|object| cx.pg.begin_replacing(object.clone()));
             cx.pg.usage_mut().forget();
-            cx.store.submit(ops.into(), OnDurable::Nothing);
+            cx.store.submit_all(old.into_iter().map(|o| TxnOp::Remove { o: Rc::new(o) }));
         }
     }
 

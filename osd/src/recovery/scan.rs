@@ -116,23 +116,17 @@ pub fn continue_sweep(cx: &mut PgContext<'_>, mut s: Sweeping) {
     }
     let upto = if s.page.done { None } else { s.page.objects.last().cloned() };
     cx.pg.usage_mut().forget();
-    match surplus(cx, &s, upto.as_ref().unwrap_or(&pg_end)) {
-        Err(miss) => cx.store.wait_task(&miss, Work::Sweep(Box::new(s)).into(), cx.out),
-        Ok((surplus, more)) => {
-            let ops: Vec<TxnOp> = surplus.into_iter().map(|o| TxnOp::Remove { o }).collect();
-
-            match more {
-                Some(more) => {
-                    s.from = more;
-                    cx.store.submit(ops.into(), OnDurable::Swept(Box::new(s)));
-                }
-                None => {
-                    if !ops.is_empty() {
-                        cx.store.submit(ops.into(), OnDurable::Nothing);
-                    }
-                    cx.input(PgInput::Swept { after: s.page.after, upto });
-                }
-            }
-        }
+    let (surplus, more) = match surplus(cx, &s, upto.as_ref().unwrap_or(&pg_end)) {
+        Ok(found) => found,
+        Err(miss) => return cx.store.wait_task(&miss, Work::Sweep(Box::new(s)).into(), cx.out),
+    };
+    let ops: Vec<TxnOp> = surplus.into_iter().map(|o| TxnOp::Remove { o }).collect();
+    if let Some(more) = more {
+        s.from = more;
+        return cx.store.submit(ops.into(), OnDurable::Swept(Box::new(s)));
     }
+    if !ops.is_empty() {
+        cx.store.submit_all(ops);
+    }
+    cx.input(PgInput::Swept { after: s.page.after, upto });
 }

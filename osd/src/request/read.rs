@@ -1,8 +1,10 @@
 //! Requests that wait for reads: for data or metadata that they need to execute, or for the data of their reply.
 
-use crate::backend::{Backend, ReadResult};
+use crate::backend::Backend;
 use crate::client_op::{ClientOp, Damage, Origin, ReplyVersions};
-use crate::context::{Context, Next, PgContext, ReadId, ReadTarget, Status, acting_without};
+use crate::context::{
+    Context, Next, PgContext, ReadId, ReadResult, ReadTarget, Status, acting_without,
+};
 use crate::observe::{Kind, Stage};
 use crate::ops::{DataRange, OpOutcome, Piece};
 use bytes::Bytes;

@@ -3,7 +3,7 @@
 //! A replica that is new, or that was down during a scrub, may become the primary. With its own record
 //! it would forget the PG's errors, and report a scrub that never ran.
 
-use crate::context::{OnDurable, PgContext};
+use crate::context::PgContext;
 use crate::pg::scrub_record::Record;
 use messenger::messages::peer::Body;
 use types::OsdId;
@@ -50,6 +50,6 @@ fn store(cx: &mut PgContext<'_>, record: Record) {
     cx.pg.mark_changed();
     // The PG's meta object may be on a page that is lost.
     if !cx.store.lost.damages(cx.view, cx.pg.id()) {
-        cx.store.submit(vec![change].into(), OnDurable::Nothing);
+        cx.store.submit_all([change]);
     }
 }

@@ -7,12 +7,14 @@
 //! the replica asks for a deep scrub with repair until one has scanned the object. It does not just pull the primary's copy,
 //! which may have a bad block of its own.
 
-use crate::context::{Context, PgContext, ReadTarget, ScanRequest, ScrubAction, Work, pg_range};
+use crate::context::{
+    Context, PgContext, ReadResult, ReadTarget, ScanRequest, ScrubAction, Work, pg_range,
+};
 use crate::ops::info::INFO_XATTR;
 use crate::pg::scheme;
 use bytes::Bytes;
 use messenger::messages::peer::{Body, Look, Seen, SeenObject};
-use seastore::{Miss, Piece, ReadData, ReadError};
+use seastore::{Miss, Piece, ReadData};
 use types::hash::crc32c;
 use types::{FixedMap, HObject};
 
@@ -117,12 +119,7 @@ impl Scanner {
         }
     }
 
-    pub fn on_read(
-        &mut self,
-        cx: &mut Context<'_>,
-        (id, index): (u64, usize),
-        result: Result<ReadData, ReadError>,
-    ) {
+    pub fn on_read(&mut self, cx: &mut Context<'_>, (id, index): (u64, usize), result: ReadResult) {
         let Some(scan) = self.scans.get_mut(&id) else { return };
         let object = &mut scan.seen.objects[index];
         match result {

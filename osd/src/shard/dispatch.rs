@@ -3,11 +3,12 @@
 use super::bench::Bench;
 use super::loader::Loader;
 use super::reshape;
-use crate::backend::{Backends, Event, ReadResult};
+use crate::backend::{Backends, Event};
 use crate::client_op::ClientOp;
 use crate::context::{
     Action, ChunkId, Context, DAMAGE_REPORT, Next, OnDurable, Out, Page, PgContext, Progress,
-    Queue, ReadTarget, RecoveryAction, ScrubAction, Step, Task, Work, drop_all, pg_range,
+    Queue, ReadResult, ReadTarget, RecoveryAction, ScrubAction, Step, Task, Work, drop_all,
+    pg_range,
 };
 use crate::pg::{Effect as PgEffect, Input as PgInput};
 use crate::recovery::{Pushes, Rebuild, Receiver, scan};

@@ -3,13 +3,13 @@
 use super::bench::bench_object;
 use super::reshape::target_of;
 use crate::client_op::{ClientOp, Origin};
-use crate::context::{Context, Hints, Loading, OnDurable, Out, PgSlot, Shared, Task, Work};
+use crate::context::{Context, Hints, Loading, Out, PgSlot, Shared, Task, Work};
 use crate::pg::scrub_record::{RECORD_KEY, Record};
 use crate::pg::{self, MapView, Pg, meta_object};
 use bytes::Bytes;
 use seastore::{Miss, MountReport, TxnOp};
 use std::collections::{BTreeMap, VecDeque};
-use std::rc::Rc;
+
 use types::enc::Decode;
 use types::time::Now;
 use types::{DecodeError, HObject, PgId, PoolId, SnapId};
@@ -79,26 +79,23 @@ impl Loader {
     }
 
     pub fn load_map(&mut self, shared: &mut Shared, out: &mut Vec<Out>) {
-        match shared.store.exists(&bench_object()) {
-            Ok(true) => shared.store.submit(
-                vec![TxnOp::Remove { o: Rc::new(bench_object()) }].into(),
-                OnDurable::Nothing,
-            ),
-            Ok(false) => {}
-            Err(miss) => return shared.store.wait_task(&miss, Work::LoadMap.into(), out),
+        match self.try_load_map(shared) {
+            Ok(()) => self.on_loaded(out),
+            Err(miss) => shared.store.wait_task(&miss, Work::LoadMap.into(), out),
+        }
+    }
+
+    fn try_load_map(&mut self, shared: &mut Shared) -> Result<(), Miss> {
+        if shared.store.exists(&bench_object())? {
+            shared.store.submit_all([TxnOp::Remove { o: bench_object().into() }]);
         }
         // The first shard of all keeps what belongs to the OSD.
         if shared.store.index == 0 {
-            match shared.store.omap_get(&osd_object(), MAP_KEY) {
-                Ok(map) => self.stored_map = map.map(Bytes::copy_from_slice),
-                Err(miss) => return shared.store.wait_task(&miss, Work::LoadMap.into(), out),
-            }
+            self.stored_map =
+                shared.store.omap_get(&osd_object(), MAP_KEY)?.map(Bytes::copy_from_slice);
         }
-        match Hints::load(&shared.store) {
-            Ok(hints) => shared.hints = hints,
-            Err(miss) => return shared.store.wait_task(&miss, Work::LoadMap.into(), out),
-        }
-        self.on_loaded(out);
+        shared.hints = Hints::load(&shared.store)?;
+        Ok(())
     }
 
     /// The map that was stored last, once; empty if it cannot be read.
@@ -127,7 +124,7 @@ impl Loader {
                 let record = stored.unwrap_or(Record::new(now.wall));
                 let mut slot = PgSlot::new(*pg, record, now.wall);
                 if stored.is_none() {
-                    shared.store.submit(vec![slot.set_record(record)].into(), OnDurable::Nothing);
+                    shared.store.submit_all([slot.set_record(record)]);
                 }
                 shared.pgs.insert(id, slot);
             }

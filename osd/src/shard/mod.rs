@@ -14,7 +14,7 @@ use crate::backend::{Event, Tuning};
 use crate::client_op::ClientOp;
 use crate::context::{Action, Context, Next, OnDurable, Out, ReadTarget, Shared, Step, Task, Work};
 use crate::map::View;
-use crate::pg::{self, Input as PgInput, Pg, meta_object};
+use crate::pg::{Input as PgInput, Pg, Verdict, meta_object};
 use crate::request::Requests;
 use crate::watch::Link;
 use bench::Bench;
@@ -187,7 +187,7 @@ impl Shard {
         now: Now,
         view: &View,
         id: PgId,
-        verdict: pg::Verdict,
+        verdict: Verdict,
         out: &mut Vec<Out>,
     ) {
         self.with(now, view, out, |parts, cx| {
@@ -204,13 +204,7 @@ impl Shard {
     }
 
     /// Moves the recovery of some PGs to the front of the queue until they are clean, or cancels that.
-    pub fn force_recovery(
-        &mut self,
-        now: Now,
-        view: &View,
-        order: &ForceOrder,
-        out: &mut Vec<Out>,
-    ) {
+    pub fn on_force(&mut self, now: Now, view: &View, order: &ForceOrder, out: &mut Vec<Out>) {
         let bit =
             if order.backfill { pg_state::FORCED_BACKFILL } else { pg_state::FORCED_RECOVERY };
         self.with(now, view, out, |parts, cx| {
@@ -439,12 +433,8 @@ impl Shard {
                 }
                 _ => None,
             };
-            self.shared.store.note_lost_page(
-                error,
-                object,
-                matches!(target, ReadTarget::Probe(_)),
-                out,
-            );
+            let is_probe = matches!(target, ReadTarget::Probe(_));
+            self.shared.store.note_lost_page(error, object, is_probe, out);
         }
         if let (ReadTarget::Probe(number), Ok(())) = (&target, &result) {
             // It may have left the cache again by the next tick.

@@ -2,13 +2,13 @@
 //!
 //! The PGs of a split or a merge lie side by side in one store shard, so one transaction changes them and no object moves.
 
-use crate::context::{Context, OnDurable, Out, PgSlot, add_meta_ops};
+use crate::context::{Context, Out, PgSlot, add_meta_ops};
 use crate::map::View;
 use crate::pg::scrub_record::Record;
 use crate::pg::{Child, MapView, Pg, meta_object};
 use crate::request::Watchers;
 use maps::pool::{parent_seed, split_bits};
-use seastore::{Transaction, TxnOp};
+use seastore::TxnOp;
 use types::PgId;
 use types::shard::shard_of;
 
@@ -43,10 +43,9 @@ pub fn create_pg(cx: &mut Context<'_>, id: PgId, known_new: bool) {
     let has_leftovers = !known_new
         && cx.store.exists(&meta_object(id)) != Ok(false)
         && cx.store.collections().all(|(pg, _)| pg != id);
-    cx.store.submit(vec![TxnOp::CreateCollection { pg: id, bits }].into(), OnDurable::Nothing);
+    cx.store.submit_all([TxnOp::CreateCollection { pg: id, bits }]);
     if has_leftovers {
-        cx.store
-            .submit(vec![TxnOp::Remove { o: meta_object(id).into() }].into(), OnDurable::Nothing);
+        cx.store.submit_all([TxnOp::Remove { o: meta_object(id).into() }]);
     }
     cx.pgs.insert(id, PgSlot::new(pg, Record::new(cx.now.wall), cx.now.wall));
     cx.with_pg(id, |cx| cx.update(|_, effects| effects.extend(fx)));
@@ -86,7 +85,7 @@ pub fn split(cx: &mut Context<'_>, watchers: &mut Watchers, id: PgId) -> Vec<PgI
         cx.pgs.insert(child, slot);
         made.push(child);
     }
-    cx.store.submit(Transaction::from(ops), OnDurable::Nothing);
+    cx.store.submit_all(ops);
     cx.out.push(Out::StateChanged);
     made
 }
@@ -105,13 +104,13 @@ pub fn merge(cx: &mut Context<'_>, watchers: &mut Watchers, id: PgId, sources: V
     }
     // After a start, old maps are applied again. One of them has created these sources, which are empty.
     if epoch < slot.since() {
-        return cx.store.submit(ops.into(), OnDurable::Nothing);
+        return cx.store.submit_all(ops);
     }
     let meta = slot.merge(sources.into_iter().map(PgSlot::into_pg).collect(), epoch, pool);
     add_meta_ops(slot.meta(), meta, &mut ops);
     ops.push(TxnOp::CreateCollection { pg: id, bits: pool.split_bits(id.seed) as u8 });
-    cx.store.submit(ops.into(), OnDurable::Nothing);
-    cx.store.submit(vec![slot.set_record(record)].into(), OnDurable::Nothing);
+    cx.store.submit_all(ops);
+    cx.store.submit_all([slot.set_record(record)]);
     cx.out.push(Out::StateChanged);
 }
 
@@ -128,7 +127,7 @@ fn is_merged_here(cx: &Context<'_>, id: PgId) -> bool {
 pub fn remove(cx: &mut Context<'_>, id: PgId) {
     let Some(slot) = cx.pgs.remove(&id) else { return };
     let ops = vec![TxnOp::Remove { o: slot.meta().clone() }, TxnOp::RemoveCollection { pg: id }];
-    cx.store.submit(ops.into(), OnDurable::Nothing);
+    cx.store.submit_all(ops);
     cx.out.push(Out::StateChanged);
     // A map that came while the copy was wiped may place the PG here again.
     create_if_served(cx, id);

@@ -6,7 +6,7 @@
 
 use super::stripe::{Positions, bit};
 use super::task::{Answer, Io, Token, join, race};
-use crate::context::{Context, REMOVALS_MAX, ReadTarget};
+use crate::context::{Context, REMOVALS_MAX, ReadResult, ReadTarget};
 use crate::ops::layout::{BLOCK, STRIPE_BYTES_MAX};
 use crate::ops::{sparse_write, txn_op};
 use crate::scheduler::Class;
@@ -99,7 +99,7 @@ struct Get {
 }
 
 impl Get {
-    fn reply(self, io: &Io, result: Result<ReadData, ReadError>) {
+    fn reply(self, io: &Io, result: ReadResult) {
         let reply = data_reply([(self.chunk, result.map(ReadData::into_bytes))]);
         io.send(self.pg, self.from, ChunkMessage::Reply(self.id, reply));
     }
@@ -160,12 +160,7 @@ impl Holder {
     }
 
     /// Takes what the store has read. Returns it if no request for one chunk waits for it.
-    pub fn on_read(
-        &mut self,
-        io: &Io,
-        token: Token,
-        result: Result<ReadData, ReadError>,
-    ) -> Option<Result<ReadData, ReadError>> {
+    pub fn on_read(&mut self, io: &Io, token: Token, result: ReadResult) -> Option<ReadResult> {
         let Some(get) = self.gets.remove(&token) else { return Some(result) };
         get.reply(io, result);
         None

@@ -36,9 +36,11 @@ mod task;
 mod write;
 
 use super::replicated::Replicated;
-use super::{Backend, Event, ReadResult};
+use super::{Backend, Event};
 use crate::client_op::{ClientOp, Origin};
-use crate::context::{Action, BackendScrub, Context, PgContext, Queue, ReadId, drop_all};
+use crate::context::{
+    Action, BackendScrub, Context, PgContext, Queue, ReadId, ReadResult, drop_all,
+};
 use crate::map::View;
 use crate::observe::PgReport;
 use crate::ops::layout::{BLOCK, Layout, STRIPE_BYTES_MAX};

@@ -5,9 +5,8 @@
 
 use super::holder::object_of;
 use super::primary::encoded;
-use crate::backend::ReadResult;
 use crate::client_op::ClientOp;
-use crate::context::{PgContext, ReadId, ReadTarget};
+use crate::context::{PgContext, ReadId, ReadResult, ReadTarget};
 use crate::ops::layout::{Layout, relative};
 use crate::ops::{DataRange, OpOutcome, Piece};
 use seastore::{Miss, ReadError};

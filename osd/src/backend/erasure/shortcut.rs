@@ -8,9 +8,9 @@ use super::primary::Primary;
 use super::read::Read;
 use super::stripe::bit;
 use super::task::{READ_TIMEOUT, Token};
-use crate::context::{Action, Context, PgContext, Progress, ReadId, ReadTarget};
+use crate::context::{Action, Context, PgContext, Progress, ReadId, ReadResult, ReadTarget};
 use messenger::messages::peer::chunks::{ChunkMessage, Reply, Request, RequestId};
-use seastore::{Piece, ReadData, ReadError};
+use seastore::{Piece, ReadData};
 use std::rc::Rc;
 use types::{Epoch, FixedMap, Instant, OsdId, PgId};
 
@@ -89,8 +89,8 @@ impl Shortcuts {
         &mut self,
         cx: &mut Context<'_>,
         token: Token,
-        result: Result<ReadData, ReadError>,
-    ) -> Option<Result<ReadData, ReadError>> {
+        result: ReadResult,
+    ) -> Option<ReadResult> {
         let Some(InFlight { read, len, .. }) = self.0.remove(&token) else { return Some(result) };
         match result {
             Ok(data) if data.len() == u64::from(len) => read.complete(cx, data),
