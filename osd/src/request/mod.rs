@@ -9,6 +9,8 @@ mod copy_from;
 mod full_waits;
 mod listing;
 mod read;
+#[cfg(test)]
+mod tests;
 mod value_limits;
 mod watchers;
 mod write;

@@ -8,7 +8,7 @@ mod loader;
 mod report;
 mod reshape;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 
 use crate::backend::{Event, Tuning};
 use crate::client_op::ClientOp;

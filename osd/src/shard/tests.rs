@@ -8,7 +8,7 @@ mod repair;
 mod room;
 mod scrub;
 mod sharing;
-mod snaps;
+
 mod split;
 mod sweep;
 mod unfound;
@@ -46,31 +46,33 @@ use types::{EVersion, EntityName, Fsid, ObjectLocator, PoolId, ReqId, SnapContex
 use types::{Epoch, HObject, UTime};
 
 const DEVICE: u64 = 64 << 20;
-pub(super) const PG: PgId = PgId { pool: PoolId(1), seed: 0 };
-pub(super) const NOW: Now = Now { mono: Instant(1_000_000), wall: UTime { sec: 1000, nsec: 0 } };
+pub(crate) const PG: PgId = PgId { pool: PoolId(1), seed: 0 };
+pub(crate) const NOW: Now = Now { mono: Instant(1_000_000), wall: UTime { sec: 1000, nsec: 0 } };
 
-pub(super) struct World {
-    pub(super) shard: Shard,
-    pub(super) view: View,
+pub(crate) struct World {
+    pub(crate) shard: Shard,
+    pub(crate) view: View,
     superblock: seastore::Superblock,
-    pub(super) disk: Vec<u8>,
+    pub(crate) disk: Vec<u8>,
     /// The device refuses reads.
-    pub(super) reads_fail: bool,
-    pub(super) alarms: Vec<String>,
+    pub(crate) reads_fail: bool,
+    pub(crate) alarms: Vec<String>,
     /// Why the shard has ended its OSD.
     failure: Option<StoreError>,
     /// Device requests that have not completed.
     due: VecDeque<StoreEffect>,
-    pub(super) replies: Vec<(u64, OsdOpReply)>,
-    pub(super) dropped: Vec<u64>,
-    pub(super) sent: Vec<(OsdId, Body)>,
+    pub(crate) replies: Vec<(u64, OsdOpReply)>,
+    pub(crate) dropped: Vec<u64>,
+    /// How often a client's connection was closed.
+    pub(crate) resets: usize,
+    pub(crate) sent: Vec<(OsdId, Body)>,
     /// Acting sets that the monitor was asked for.
-    pub(super) lent: Vec<Vec<OsdId>>,
+    pub(crate) lent: Vec<Vec<OsdId>>,
     /// Of the requests that are sent.
-    pub(super) flags: u32,
-    pub(super) snap_context: SnapContext,
+    pub(crate) flags: u32,
+    pub(crate) snap_context: SnapContext,
     /// Requests for sources that have no answer yet.
-    fetches: VecDeque<(u64, CopySource, Vec<Op>)>,
+    pub(crate) fetches: VecDeque<(u64, CopySource, Vec<Op>)>,
 }
 
 impl Shard {
@@ -80,24 +82,24 @@ impl Shard {
 }
 
 impl World {
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         let world = Self::with_acting(&[0]);
         assert!(world.shard.shared.pgs[&PG].is_active());
         world
     }
 
     /// The PG is on these OSDs; we are osd.0.
-    pub(super) fn with_acting(acting: &[i32]) -> Self {
+    pub(crate) fn with_acting(acting: &[i32]) -> Self {
         Self::missing(acting, 0)
     }
 
     /// One in `miss_one_in` accesses to metadata misses; 0: none.
-    pub(super) fn missing(acting: &[i32], miss_one_in: u32) -> Self {
+    pub(crate) fn missing(acting: &[i32], miss_one_in: u32) -> Self {
         Self::with_features(acting, miss_one_in, 0)
     }
 
     /// All OSDs have said that they have these features.
-    pub(super) fn with_features(acting: &[i32], miss_one_in: u32, features: u64) -> Self {
+    pub(crate) fn with_features(acting: &[i32], miss_one_in: u32, features: u64) -> Self {
         let params = MkfsParams {
             cluster: Fsid([1; 16]),
             osd: OsdId(0),
@@ -133,7 +135,7 @@ impl World {
     }
 
     /// After a power cut.
-    pub(super) fn restarted(self) -> Self {
+    pub(crate) fn restarted(self) -> Self {
         let mut world = Self::start(self.disk, self.superblock, self.view, 0);
         world.settle();
         world.map();
@@ -159,6 +161,7 @@ impl World {
             due: VecDeque::new(),
             replies: Vec::new(),
             dropped: Vec::new(),
+            resets: 0,
             sent: Vec::new(),
             lent: Vec::new(),
             flags: 0,
@@ -171,14 +174,14 @@ impl World {
         world
     }
 
-    pub(super) fn map(&mut self) {
+    pub(crate) fn map(&mut self) {
         let mut out = Vec::new();
         self.shard.on_map(NOW, &self.view, false, &[PG.pool], &[PG], &mut out);
         self.take(out);
         self.settle();
     }
 
-    pub(super) fn take(&mut self, out: Vec<Out>) {
+    pub(crate) fn take(&mut self, out: Vec<Out>) {
         for o in out {
             match o {
                 Out::Store(effect) => self.due.push_back(effect),
@@ -190,6 +193,7 @@ impl World {
                 Out::Peer { to, message, .. } => {
                     self.sent.push((to, PeerMessage::decode(&message).unwrap().body))
                 }
+                Out::Reset { .. } => self.resets += 1,
                 Out::PgTemp { acting, .. } => self.lent.push(acting),
                 Out::Alarm(text) => self.alarms.push(text),
                 Out::Failed(error) => self.failure = Some(error),
@@ -199,7 +203,7 @@ impl World {
     }
 
     /// Until the device has nothing more to do.
-    pub(super) fn settle(&mut self) {
+    pub(crate) fn settle(&mut self) {
         for _ in 0..1_000_000 {
             if !self.step() {
                 return;
@@ -209,7 +213,7 @@ impl World {
     }
 
     /// Ends the turn and completes one device request. False if there is none.
-    pub(super) fn step(&mut self) -> bool {
+    pub(crate) fn step(&mut self) -> bool {
         let mut out = Vec::new();
         self.shard.end_of_turn(NOW, Some(&self.view), &mut out);
         self.take(out);
@@ -244,16 +248,42 @@ impl World {
         true
     }
 
-    pub(super) fn send(&mut self, tid: u64, name: &str, op: Op) {
+    pub(crate) fn send(&mut self, tid: u64, name: &str, op: Op) {
         self.send_ops(7, tid, name, vec![op]);
     }
 
-    pub(super) fn send_ops(&mut self, client: u64, tid: u64, name: &str, ops: Vec<Op>) {
+    pub(crate) fn send_ops(&mut self, client: u64, tid: u64, name: &str, ops: Vec<Op>) {
+        self.submit(self.request(client, tid, name, ops));
+    }
+
+    pub(crate) fn submit(&mut self, op: Box<ClientOp>) {
+        let mut out = Vec::new();
+        self.shard.on_client_op(NOW, &self.view, op, &mut out);
+        self.take(out);
+    }
+
+    /// Calls a part of the shard, and runs all that follows from it without I/O.
+    pub(crate) fn with<R>(
+        &mut self,
+        now: Now,
+        f: impl FnOnce(&mut Parts, &mut Context<'_>) -> R,
+    ) -> R {
+        let mut out = Vec::new();
+        let result = self.shard.with(now, &self.view, &mut out, f);
+        self.take(out);
+        result
+    }
+
+    pub(crate) fn end_interval(&mut self) {
+        self.with(NOW, |parts, cx| cx.with_pg(PG, |cx| parts.end_interval(cx)));
+    }
+
+    pub(crate) fn request(&self, client: u64, tid: u64, name: &str, ops: Vec<Op>) -> Box<ClientOp> {
         let object = HObject::head(PG.pool, "", "", name);
         let client = EntityName::client(client);
         let pool = &self.view.map.pools[&PG.pool];
         let pg = PgId { seed: pool.seed_of_hash(object.hash), ..PG };
-        let op = ClientOp {
+        Box::new(ClientOp {
             origin: Origin { core: CoreId(0), conn: ConnId(1), charge: 0, promise: 0, tid },
             pg,
             epoch: Epoch(3),
@@ -280,18 +310,15 @@ impl World {
             layout: None,
             staging_failed: false,
             track: Track::new(NOW.mono, Kind::Write),
-        };
-        let mut out = Vec::new();
-        self.shard.on_client_op(NOW, &self.view, Box::new(op), &mut out);
-        self.take(out);
+        })
     }
 
-    fn copy(&mut self, tid: u64, from: &str, to: &str) {
+    pub(crate) fn copy(&mut self, tid: u64, from: &str, to: &str) {
         self.send(tid, to, Op::copy_from(from, &ObjectLocator::new(PG.pool, ""), 0));
     }
 
     /// Answers the oldest request for a source from the shard itself, as another client would.
-    fn answer_fetch(&mut self) {
+    pub(crate) fn answer_fetch(&mut self) {
         let (request, source, ops) = self.fetches.pop_front().expect("a source is asked for");
         let before = self.replies.len();
         self.send_ops(99, 1 << 40 | request, &source.name, ops);
@@ -304,7 +331,7 @@ impl World {
     }
 
     /// Writes that have no place on the device yet, until the store takes no more.
-    fn stuff(&mut self) -> u64 {
+    pub(crate) fn stuff(&mut self) -> u64 {
         let data = Bytes::from(vec![5; 1 << 20]);
         for tid in 1..500 {
             if !self.shard.shared.store.accepting() {
@@ -314,48 +341,9 @@ impl World {
         }
         panic!("a store of 64 MiB takes 500 MiB");
     }
-    pub(super) fn results(&self) -> Vec<(u64, i32)> {
+    pub(crate) fn results(&self) -> Vec<(u64, i32)> {
         self.replies.iter().map(|(tid, r)| (*tid, r.result)).collect()
     }
-}
-
-#[test]
-fn a_parked_write_keeps_its_place() {
-    let mut w = World::new();
-    let tid = w.stuff();
-    w.replies.clear();
-    w.send(tid, "x", Op::append(Bytes::from_static(b"a")));
-    w.send(tid + 1, "x", Op::read(0, 0));
-    // Goes through without room, but not before what came first.
-    w.send(tid + 2, "x", Op::delete());
-    w.send(tid + 3, "x", Op::append(Bytes::from_static(b"b")));
-    w.send(tid + 4, "x", Op::read(0, 0));
-    assert_eq!(w.results(), []);
-    w.settle();
-    let ours: Vec<_> = w.replies.iter().filter(|(t, _)| *t >= tid).collect();
-    let tids: Vec<u64> = ours.iter().map(|(t, _)| t - tid).collect();
-    assert_eq!(tids, [0, 1, 2, 3, 4]);
-    assert!(ours.iter().all(|(_, r)| r.result == 0), "{:?}", w.results());
-    assert_eq!(ours[1].1.outcomes[0].output.to_bytes(), &b"a"[..]);
-    assert_eq!(ours[4].1.outcomes[0].output.to_bytes(), &b"b"[..]);
-}
-
-/// Its client sends a dropped request again when the map changes, and so not one that was sent to this
-/// member on purpose.
-#[test]
-fn a_read_for_any_member_is_sent_on_to_the_primary() {
-    let mut w = World::with_acting(&[1, 0]);
-    let append = || Op::append(Bytes::from_static(b"a"));
-    for (tid, flags, op) in [
-        (1, flag::BALANCE_READS, Op::read(0, 0)),
-        (2, flag::LOCALIZE_READS, Op::stat()),
-        (3, 0, Op::read(0, 0)),
-        (4, flag::BALANCE_READS, append()),
-    ] {
-        w.flags = flags;
-        w.send(tid, "x", op);
-    }
-    assert_eq!((w.results(), &w.dropped[..]), (vec![(1, -11), (2, -11)], &[3, 4][..]));
 }
 
 #[test]
@@ -380,128 +368,11 @@ fn a_replica_answers_reads_of_what_all_members_have() {
     assert_eq!(read(&mut w, 4), Some((4, -11)));
 }
 
-#[test]
-fn a_primary_reads_only_while_its_members_confirm_it() {
-    let mut w = World::with_acting(&[0, 1]);
-    w.told(Body::Info { info: None });
-    w.told(Body::Prepared);
-    w.told(Body::Activated);
-    assert!(w.shard.shared.pgs[&PG].is_active());
-    w.send(1, "x", Op::stat());
-    assert_eq!(w.results(), []);
-    w.shard.shared.lease.until.insert(PRIMARY, NOW.mono + Duration::from_secs(1));
-    let (mut out, view) = (Vec::new(), w.view.clone());
-    w.shard.on_lease(NOW, &view, &mut out);
-    w.take(out);
-    w.settle();
-    assert_eq!(w.results(), [(1, -2)]);
-}
-
-#[test]
-fn a_new_interval_drops_what_is_parked() {
-    let mut w = World::new();
-    let tid = w.stuff();
-    w.send(tid, "x", Op::append(Bytes::from_static(b"a")));
-    let mut out = Vec::new();
-    w.shard.with(NOW, &w.view, &mut out, |parts, cx| cx.with_pg(PG, |cx| parts.end_interval(cx)));
-    w.take(out);
-    assert!(w.dropped.contains(&tid));
-    w.settle();
-    assert_eq!(w.shard.shared.store.exists(&HObject::head(PG.pool, "", "", "x")), Ok(false));
-}
-
-#[test]
-fn objects_copied_onto_each_other_do_not_wait_for_each_other() {
-    let mut w = World::new();
-    w.send(1, "a", Op::write_full(Bytes::from_static(b"aaa")));
-    w.send(2, "b", Op::write_full(Bytes::from_static(b"bb")));
-    w.settle();
-    w.replies.clear();
-    w.copy(3, "a", "b");
-    w.copy(4, "b", "a");
-    // The same client's operations keep their order, another client's need not wait.
-    w.send(5, "b", Op::read(0, 0));
-    w.send_ops(8, 6, "b", vec![Op::read(0, 0)]);
-    w.settle();
-    assert_eq!(w.results(), [(6, 0)]);
-    while !w.fetches.is_empty() {
-        w.answer_fetch();
-    }
-    let outputs: Vec<(u64, i32, Bytes)> =
-        w.replies.iter().map(|(t, r)| (*t, r.result, r.outcomes[0].output.to_bytes())).collect();
-    let expected: [(u64, i32, &[u8]); 4] =
-        [(6, 0, b"bb"), (3, 0, b""), (5, 0, b"aaa"), (4, 0, b"")];
-    let expected = expected.map(|(tid, result, data)| (tid, result, Bytes::from_static(data)));
-    assert_eq!(outputs, expected);
-}
-
-#[test]
-fn a_source_that_is_missing_is_the_copy_s_error() {
-    let mut w = World::new();
-    w.copy(1, "nothing", "b");
-    w.answer_fetch();
-    assert_eq!(w.results(), [(1, -2)]);
-}
-
-#[test]
-fn a_large_source_comes_in_chunks_of_one_version() {
-    let mut w = World::new();
-    let part = |byte| Bytes::from(vec![byte; 5 << 20]);
-    w.send(1, "a", Op::append(part(1)));
-    w.settle();
-    w.send(2, "a", Op::append(part(2)));
-    w.settle();
-    w.copy(3, "a", "b");
-    w.answer_fetch();
-    assert_eq!(w.fetches.len(), 1, "8 MiB came, 2 MiB are missing");
-    w.answer_fetch();
-    w.send(4, "b", Op::read(0, 0));
-    w.settle();
-    let read = w.replies.last().unwrap().1.outcomes[0].output.to_bytes();
-    assert!(read == [part(1), part(2)].concat());
-
-    w.copy(5, "a", "c");
-    w.answer_fetch();
-    w.send(6, "a", Op::append(part(3)));
-    w.settle();
-    w.answer_fetch();
-    assert_eq!(w.results().split_off(4), [(6, 0), (5, -34)], "no mixture of two versions");
-}
-
-#[test]
-fn an_unanswered_fetch_is_sent_again_and_then_given_up() {
-    let mut w = World::new();
-    w.copy(1, "a", "b");
-    w.send(2, "b", Op::read(0, 0));
-    let first = w.fetches.pop_front().unwrap().0;
-    for seconds in [5, 30] {
-        let (mut out, view) = (Vec::new(), w.view.clone());
-        let mono = NOW.mono + std::time::Duration::from_secs(seconds);
-        w.shard.on_tick(Now { mono, ..NOW }, &view, &mut out);
-        w.take(out);
-    }
-    assert_eq!(w.fetches.len(), 1);
-    assert_ne!(w.fetches[0].0, first);
-    assert_eq!(w.dropped, [1, 2]);
-}
-
-#[test]
-fn a_new_interval_drops_copies() {
-    let mut w = World::new();
-    w.copy(1, "a", "b");
-    w.send(2, "b", Op::read(0, 0));
-    let mut out = Vec::new();
-    w.shard.with(NOW, &w.view, &mut out, |parts, cx| cx.with_pg(PG, |cx| parts.end_interval(cx)));
-    w.take(out);
-    assert_eq!(w.dropped, [1, 2]);
-    assert!(w.shard.parts.requests.copies.ops().next().is_none());
-}
-
-pub(super) const PRIMARY: OsdId = OsdId(1);
+pub(crate) const PRIMARY: OsdId = OsdId(1);
 
 impl World {
     /// What we say when the PG's primary says `body`.
-    pub(super) fn told(&mut self, body: Body) -> Vec<(OsdId, Body)> {
+    pub(crate) fn told(&mut self, body: Body) -> Vec<(OsdId, Body)> {
         self.told_in(Epoch(3), body)
     }
 
@@ -528,7 +399,7 @@ fn entry(epoch: u32, version: u64) -> Entry {
     })
 }
 
-pub(super) fn activate(entries: &[Entry]) -> Body {
+pub(crate) fn activate(entries: &[Entry]) -> Body {
     let entries = entries.iter().map(|e| e.bytes().clone()).collect();
     Body::Activate { keep: EVersion::default(), reset: true, entries }
 }

@@ -1,6 +1,8 @@
 //! Snapshots in the request path: which ones a write has to preserve, and which clone a read finds. `trimmer.rs` removes
 //! the clones of removed snapshots.
 
+#[cfg(test)]
+mod tests;
 mod trimmer;
 
 use crate::client_op::ClientOp;

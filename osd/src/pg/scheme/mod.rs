@@ -37,3 +37,28 @@ pub fn of(mapping: &Mapping, asks_tail: bool) -> &'static dyn Scheme {
 pub fn next_hops(mapping: &Mapping, osd: OsdId) -> impl Iterator<Item = OsdId> {
     mapping.osds_of(of(mapping, false).receivers(mapping, osd))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::pg::interval::Member;
+
+    #[test]
+    fn routes_begin_at_a_primary_that_is_not_first_in_the_acting_set() {
+        let acting = [4, 5, 6, 7].map(|osd| Member { osd: OsdId(osd), up_from: types::Epoch(1) });
+        let direct =
+            Mapping { acting: acting.into(), primary: Some(OsdId(5)), ..Mapping::default() };
+        let chain = Mapping { is_chain: true, ..direct.clone() };
+        let hops = |mapping| {
+            [5, 4, 6, 7, 9]
+                .map(|osd| next_hops(mapping, OsdId(osd)).map(|to| to.0).collect::<Vec<_>>())
+        };
+        assert_eq!(hops(&direct), [vec![4, 6, 7], vec![], vec![], vec![], vec![]]);
+        assert_eq!(hops(&chain), [vec![4], vec![6], vec![7], vec![], vec![]]);
+        let tail = |mapping, asks| of(mapping, asks).tail(mapping).map(|osd| osd.0);
+        assert_eq!(
+            [tail(&direct, false), tail(&direct, true), tail(&chain, true)],
+            [None, Some(7), Some(7)]
+        );
+    }
+}

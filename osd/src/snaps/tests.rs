@@ -1,13 +1,16 @@
-//! Trims that something gets in the way of.
+//! Reads and writes with snapshots, and trimming, on a shard with a real store.
 
-use super::*;
-use super::{NOW, PG, World};
+use crate::ops::errno;
+use crate::shard::tests::{NOW, PG, World};
 use bytes::Bytes;
+use maps::pool::{PoolSnap, pool_flags};
 use messenger::messages::op::Op;
+use messenger::messages::osd_op::flag;
 use seastore::TxnOp;
 use std::rc::Rc;
-use types::SnapContext;
+use std::time::Duration;
 use types::time::Now;
+use types::{HObject, SnapContext, SnapId};
 
 const SNAP: u64 = 4;
 
@@ -25,13 +28,84 @@ fn with_removed_snapshot() -> (World, HObject) {
 /// Trims in these seconds. Returns whether the PG says then that nothing is left of the snapshot.
 fn trim_in(w: &mut World, seconds: std::ops::Range<u64>) -> bool {
     for second in seconds {
-        let (now, mut out) =
-            (Now { mono: NOW.mono + Duration::from_secs(second), ..NOW }, Vec::new());
-        w.shard.with(now, &w.view, &mut out, |parts, cx| parts.trimmer.poll(cx));
-        w.take(out);
+        let now = Now { mono: NOW.mono + Duration::from_secs(second), ..NOW };
+        w.with(now, |parts, cx| parts.trimmer.poll(cx));
         w.settle();
     }
-    w.shard.parts.trimmer.purged(PG).is_some_and(|purged| purged.contains(SNAP))
+    w.with(NOW, |parts, _| parts.trimmer.purged(PG).is_some_and(|purged| purged.contains(SNAP)))
+}
+
+fn write(w: &mut World, tid: u64, name: &str, text: &'static str, snaps: &[u64]) {
+    w.snap_context =
+        SnapContext { seq: snaps.first().copied().unwrap_or(0), snaps: snaps.to_vec() };
+    w.send(tid, name, Op::write_full(text.into()));
+    w.settle();
+}
+
+fn read_at(w: &mut World, snap: u64) -> Result<Bytes, i32> {
+    let mut op = w.request(7, 100, "o", vec![Op::read(0, 0)]);
+    op.request.snap = SnapId(snap);
+    w.submit(op);
+    w.settle();
+    let (_, reply) = w.replies.pop().unwrap();
+    if reply.result < 0 { Err(reply.result) } else { Ok(reply.outcomes[0].output.to_bytes()) }
+}
+
+fn remove_snapshot(w: &mut World) {
+    Rc::make_mut(&mut w.view.map).removed_snaps_queue.entry(PG.pool).or_default().insert(SNAP, 1);
+}
+
+#[test]
+fn a_read_at_a_snapshot_finds_the_clone_the_head_or_nothing() {
+    let mut w = World::new();
+    write(&mut w, 1, "o", "old", &[2]);
+    write(&mut w, 2, "o", "new", &[SNAP, 2]);
+    let found = [2, SNAP, 5].map(|snap| read_at(&mut w, snap));
+    assert_eq!(found, [Err(errno::ENOENT), Ok("old".into()), Ok("new".into())]);
+    remove_snapshot(&mut w);
+    assert_eq!(read_at(&mut w, SNAP), Err(errno::ENOENT), "its clone is not trimmed yet");
+}
+
+#[test]
+fn a_write_preserves_the_snapshots_of_the_pool_unless_its_client_enforces_its_own() {
+    for (flags, expected) in [(0, "old"), (flag::ENFORCE_SNAPC, "new")] {
+        let mut w = World::new();
+        write(&mut w, 1, "o", "old", &[]);
+        let pool = Rc::make_mut(&mut w.view.map).pools.get_mut(&PG.pool).unwrap();
+        (pool.flags, pool.snap_seq) = (pool.flags | pool_flags::POOL_SNAPS, SNAP);
+        pool.snaps.insert(SNAP, PoolSnap { id: SNAP, stamp: NOW.wall, name: "s".into() });
+        w.flags = flags;
+        write(&mut w, 2, "o", "new", &[]);
+        assert_eq!(read_at(&mut w, SNAP), Ok(expected.into()));
+    }
+}
+
+#[test]
+fn many_clones_are_trimmed_in_batches_when_the_flag_allows_it() {
+    let mut w = World::new();
+    for n in 0..40 {
+        write(&mut w, 2 * n + 1, &format!("o{n}"), "old", &[]);
+        write(&mut w, 2 * n + 2, &format!("o{n}"), "new", &[SNAP]);
+    }
+    let clones = |w: &World| {
+        let all = w.shard.store().list(&HObject::min(), &HObject::max(), usize::MAX).unwrap();
+        all.iter().filter(|object| object.snap == SnapId(SNAP)).count()
+    };
+    remove_snapshot(&mut w);
+    Rc::make_mut(&mut w.view.map).flags |= maps::map_flags::NOSNAPTRIM;
+    assert_eq!((trim_in(&mut w, 0..8), clones(&w)), (false, 40));
+    Rc::make_mut(&mut w.view.map).flags &= !maps::map_flags::NOSNAPTRIM;
+    assert_eq!((trim_in(&mut w, 8..10), clones(&w)), (false, 24));
+    assert_eq!((trim_in(&mut w, 10..16), clones(&w)), (true, 0));
+}
+
+/// Peering may bring back a clone whose removal was not durable everywhere.
+#[test]
+fn a_new_interval_forgets_what_was_purged() {
+    let (mut w, _) = with_removed_snapshot();
+    assert!(trim_in(&mut w, 0..4));
+    w.end_interval();
+    assert!(!trim_in(&mut w, 4..5));
 }
 
 #[test]
@@ -49,7 +123,7 @@ fn a_head_forgets_a_clone_that_an_interrupted_trim_has_removed() {
 fn a_snapshot_is_not_purged_by_a_pass_in_which_an_object_has_failed() {
     let (mut w, _) = with_removed_snapshot();
     trim_in(&mut w, 0..2);
-    w.shard.parts.trimmer.on_trimmed(PG, errno::ENOSPC);
+    w.with(NOW, |parts, _| parts.trimmer.on_trimmed(PG, errno::ENOSPC));
     assert!(!trim_in(&mut w, 2..4));
     assert!(trim_in(&mut w, 4..10));
 }

@@ -1,0 +1,266 @@
+//! The request path, on a shard with a real store whose device completes when the test allows it.
+
+use crate::context::Next;
+use crate::ops::{self, errno};
+use crate::shard::tests::{NOW, PG, PRIMARY, World};
+use bytes::Bytes;
+use messenger::messages::op::Op;
+use messenger::messages::osd_op::flag;
+use messenger::messages::peer::{Body, RepAck};
+use std::time::Duration;
+use types::HObject;
+use types::time::Now;
+
+fn append(text: &'static str) -> Op {
+    Op::append(text.into())
+}
+
+fn last_output(w: &World) -> Bytes {
+    w.replies.last().unwrap().1.outcomes[0].output.to_bytes()
+}
+
+/// Ends the peering of a PG with one replica.
+fn activate(w: &mut World) {
+    w.shard.shared.lease.until.insert(PRIMARY, NOW.mono + Duration::from_secs(1));
+    for body in [Body::Info { info: None }, Body::Prepared, Body::Activated] {
+        w.told(body);
+    }
+}
+
+fn replica_acks(w: &mut World, version: u64) {
+    w.told(Body::RepAck(RepAck { version, space: crate::space::AMPLE }));
+}
+
+#[test]
+fn a_prepared_write_whose_pg_is_gone_goes_back_to_its_client() {
+    let mut w = World::new();
+    let op = w.request(7, 1, "x", vec![append("a")]);
+    w.with(NOW, |_, cx| {
+        let execution = ops::execute(&op.request, &op.reader(cx.store, 0), &cx.settings.limits);
+        cx.pgs.remove(&PG);
+        cx.pass_on(op, Next::Commit(Box::new(execution.unwrap())));
+    });
+    w.settle();
+    assert_eq!((w.results(), &w.dropped[..], w.resets), (vec![], &[1][..], 1));
+}
+
+#[test]
+fn requests_wait_for_peering_and_a_read_waits_for_the_replica_to_store_the_write() {
+    let mut w = World::with_acting(&[0, 1]);
+    w.send(1, "x", append("a"));
+    w.send(2, "x", Op::read(0, 0));
+    w.send(3, "x", append("b"));
+    w.send(4, "y", Op::stat());
+    assert_eq!(w.shard.shared.pgs[&PG].blocked().count(), 4);
+    activate(&mut w);
+    assert_eq!(w.results(), [(4, errno::ENOENT)]);
+    replica_acks(&mut w, 1);
+    assert_eq!((&w.results()[1..], last_output(&w)), (&[(1, 0), (2, 0)][..], "a".into()));
+    replica_acks(&mut w, 2);
+    assert_eq!(w.results().pop(), Some((3, 0)));
+}
+
+#[test]
+fn a_resent_write_is_applied_once_and_every_attempt_gets_its_versions() {
+    let mut w = World::new();
+    w.send(1, "x", append("a"));
+    w.send(1, "x", append("a"));
+    assert_eq!(w.results(), [], "the second attempt waits until the first is durable");
+    w.settle();
+    w.send(2, "x", append("b"));
+    w.settle();
+    w.send(1, "x", append("a"));
+    let versions =
+        w.replies.iter().map(|(tid, r)| (*tid, r.replay_version.version, r.user_version));
+    assert_eq!(versions.collect::<Vec<_>>(), [(1, 1, 1), (1, 1, 1), (2, 2, 2), (1, 1, 1)]);
+    w.send(3, "x", Op::read(0, 0));
+    w.settle();
+    assert_eq!(last_output(&w), "ab");
+}
+
+#[test]
+fn a_resent_write_that_has_failed_fails_again_although_it_could_succeed_now() {
+    let mut w = World::new();
+    for (tid, op) in
+        [(1, append("a")), (2, Op::create(true)), (3, Op::delete()), (2, Op::create(true))]
+    {
+        w.send(tid, "x", op);
+        w.settle();
+    }
+    assert_eq!(w.results(), [(1, 0), (2, errno::EEXIST), (3, 0), (2, errno::EEXIST)]);
+}
+
+#[test]
+fn the_end_of_an_interval_returns_writes_in_flight_and_the_reads_behind_them() {
+    let mut w = World::with_acting(&[0, 1]);
+    activate(&mut w);
+    w.send(1, "x", append("a"));
+    w.send(2, "x", Op::read(0, 0));
+    w.settle();
+    w.end_interval();
+    replica_acks(&mut w, 1);
+    assert_eq!((w.results(), &w.dropped[..], w.resets), (vec![], &[2, 1][..], 1));
+}
+
+#[test]
+fn only_four_copies_fetch_at_a_time_and_a_refused_fetch_frees_its_place() {
+    let mut w = World::new();
+    (1..=5).for_each(|tid| w.copy(tid, "source", &format!("target{tid}")));
+    assert_eq!(w.fetches.len(), 4);
+    let (request, ..) = w.fetches.pop_front().unwrap();
+    w.with(NOW, |parts, cx| parts.requests.copies.on_fetched(cx, request, Err(errno::ENOENT)));
+    w.settle();
+    assert_eq!((w.results(), w.fetches.len()), (vec![(1, errno::ENOENT)], 4));
+}
+
+#[test]
+fn a_parked_write_keeps_its_place() {
+    let mut w = World::new();
+    let tid = w.stuff();
+    w.replies.clear();
+    w.send(tid, "x", Op::append(Bytes::from_static(b"a")));
+    w.send(tid + 1, "x", Op::read(0, 0));
+    // Goes through without room, but not before what came first.
+    w.send(tid + 2, "x", Op::delete());
+    w.send(tid + 3, "x", Op::append(Bytes::from_static(b"b")));
+    w.send(tid + 4, "x", Op::read(0, 0));
+    assert_eq!(w.results(), []);
+    w.settle();
+    let ours: Vec<_> = w.replies.iter().filter(|(t, _)| *t >= tid).collect();
+    let tids: Vec<u64> = ours.iter().map(|(t, _)| t - tid).collect();
+    assert_eq!(tids, [0, 1, 2, 3, 4]);
+    assert!(ours.iter().all(|(_, r)| r.result == 0), "{:?}", w.results());
+    assert_eq!(ours[1].1.outcomes[0].output.to_bytes(), &b"a"[..]);
+    assert_eq!(ours[4].1.outcomes[0].output.to_bytes(), &b"b"[..]);
+}
+
+/// Its client sends a dropped request again when the map changes, and so not one that was sent to this
+/// replica on purpose.
+#[test]
+fn a_read_for_any_member_is_sent_on_to_the_primary() {
+    let mut w = World::with_acting(&[1, 0]);
+    let append = || Op::append(Bytes::from_static(b"a"));
+    for (tid, flags, op) in [
+        (1, flag::BALANCE_READS, Op::read(0, 0)),
+        (2, flag::LOCALIZE_READS, Op::stat()),
+        (3, 0, Op::read(0, 0)),
+        (4, flag::BALANCE_READS, append()),
+    ] {
+        w.flags = flags;
+        w.send(tid, "x", op);
+    }
+    assert_eq!((w.results(), &w.dropped[..]), (vec![(1, -11), (2, -11)], &[3, 4][..]));
+}
+
+#[test]
+fn a_primary_reads_only_while_its_members_confirm_it() {
+    let mut w = World::with_acting(&[0, 1]);
+    w.told(Body::Info { info: None });
+    w.told(Body::Prepared);
+    w.told(Body::Activated);
+    assert!(w.shard.shared.pgs[&PG].is_active());
+    w.send(1, "x", Op::stat());
+    assert_eq!(w.results(), []);
+    w.shard.shared.lease.until.insert(PRIMARY, NOW.mono + Duration::from_secs(1));
+    let (mut out, view) = (Vec::new(), w.view.clone());
+    w.shard.on_lease(NOW, &view, &mut out);
+    w.take(out);
+    w.settle();
+    assert_eq!(w.results(), [(1, -2)]);
+}
+
+#[test]
+fn a_new_interval_drops_what_is_parked() {
+    let mut w = World::new();
+    let tid = w.stuff();
+    w.send(tid, "x", Op::append(Bytes::from_static(b"a")));
+    w.end_interval();
+    assert!(w.dropped.contains(&tid));
+    w.settle();
+    assert_eq!(w.shard.shared.store.exists(&HObject::head(PG.pool, "", "", "x")), Ok(false));
+}
+
+#[test]
+fn objects_copied_onto_each_other_do_not_wait_for_each_other() {
+    let mut w = World::new();
+    w.send(1, "a", Op::write_full(Bytes::from_static(b"aaa")));
+    w.send(2, "b", Op::write_full(Bytes::from_static(b"bb")));
+    w.settle();
+    w.replies.clear();
+    w.copy(3, "a", "b");
+    w.copy(4, "b", "a");
+    // The same client's operations keep their order, another client's need not wait.
+    w.send(5, "b", Op::read(0, 0));
+    w.send_ops(8, 6, "b", vec![Op::read(0, 0)]);
+    w.settle();
+    assert_eq!(w.results(), [(6, 0)]);
+    while !w.fetches.is_empty() {
+        w.answer_fetch();
+    }
+    let outputs: Vec<(u64, i32, Bytes)> =
+        w.replies.iter().map(|(t, r)| (*t, r.result, r.outcomes[0].output.to_bytes())).collect();
+    let expected: [(u64, i32, &[u8]); 4] =
+        [(6, 0, b"bb"), (3, 0, b""), (5, 0, b"aaa"), (4, 0, b"")];
+    let expected = expected.map(|(tid, result, data)| (tid, result, Bytes::from_static(data)));
+    assert_eq!(outputs, expected);
+}
+
+#[test]
+fn a_source_that_is_missing_is_the_copy_s_error() {
+    let mut w = World::new();
+    w.copy(1, "nothing", "b");
+    w.answer_fetch();
+    assert_eq!(w.results(), [(1, -2)]);
+}
+
+#[test]
+fn a_large_source_comes_in_chunks_of_one_version() {
+    let mut w = World::new();
+    let part = |byte| Bytes::from(vec![byte; 5 << 20]);
+    w.send(1, "a", Op::append(part(1)));
+    w.settle();
+    w.send(2, "a", Op::append(part(2)));
+    w.settle();
+    w.copy(3, "a", "b");
+    w.answer_fetch();
+    assert_eq!(w.fetches.len(), 1, "8 MiB came, 2 MiB are missing");
+    w.answer_fetch();
+    w.send(4, "b", Op::read(0, 0));
+    w.settle();
+    let read = w.replies.last().unwrap().1.outcomes[0].output.to_bytes();
+    assert!(read == [part(1), part(2)].concat());
+
+    w.copy(5, "a", "c");
+    w.answer_fetch();
+    w.send(6, "a", Op::append(part(3)));
+    w.settle();
+    w.answer_fetch();
+    assert_eq!(w.results().split_off(4), [(6, 0), (5, -34)], "no mixture of two versions");
+}
+
+#[test]
+fn an_unanswered_fetch_is_sent_again_and_then_given_up() {
+    let mut w = World::new();
+    w.copy(1, "a", "b");
+    w.send(2, "b", Op::read(0, 0));
+    let first = w.fetches.pop_front().unwrap().0;
+    for seconds in [5, 30] {
+        let (mut out, view) = (Vec::new(), w.view.clone());
+        let mono = NOW.mono + Duration::from_secs(seconds);
+        w.shard.on_tick(Now { mono, ..NOW }, &view, &mut out);
+        w.take(out);
+    }
+    assert_eq!(w.fetches.len(), 1);
+    assert_ne!(w.fetches[0].0, first);
+    assert_eq!(w.dropped, [1, 2]);
+}
+
+#[test]
+fn a_new_interval_drops_copies() {
+    let mut w = World::new();
+    w.copy(1, "a", "b");
+    w.send(2, "b", Op::read(0, 0));
+    w.end_interval();
+    assert_eq!(w.dropped, [1, 2]);
+    assert!(w.with(NOW, |parts, _| parts.requests.copies.ops().next().is_none()));
+}
