@@ -37,7 +37,7 @@ pub struct Mapping {
     /// Replicas that the pool wants.
     pub size: u32,
     pub pg_num: u32,
-    /// Members without which nothing is served: the pool's `min_size`, or all that it wants while the
+    /// The least size of the acting set that may serve: the pool's `min_size`, or its `size` while the
     /// cluster has OSDs that count on every one of them.
     pub needed: u32,
     /// Primaries have the monitor note that they are alive (`up_thru`) before they serve.
@@ -120,7 +120,7 @@ impl Mapping {
         let enough = self.acting.len() >= self.needed as usize;
         self.primary.is_some() && !self.acting.is_empty() && enough
     }
-    /// The map names other members than those that serve: `pg_temp` is set. An empty up set does not
+    /// Whether the acting set differs from the up set. An empty up set does not
     /// count: the PG could be given back to no OSD.
     pub fn has_pg_temp(&self) -> bool {
         !self.up.is_empty() && self.up != self.acting
@@ -128,7 +128,7 @@ impl Mapping {
     pub fn contains(&self, osd: OsdId) -> bool {
         self.acting.iter().any(|m| m.osd == osd)
     }
-    /// Whether the OSD is a member or to be one: its copy stays.
+    /// Whether the OSD is in the acting set or the up set, and so keeps its copy.
     pub fn names(&self, osd: OsdId) -> bool {
         self.contains(osd) || self.up.iter().any(|m| m.osd == osd)
     }

@@ -2,13 +2,13 @@
 //! [`Pg::submit`].
 //!
 //! [`Pg`] has this OSD's role in the current [`interval`], and passes each input on. It owns a [`LocalCopy`] (info, [`log`],
-//! dirty set), and on a primary the writes in flight and the recovery [`Targets`]. Its transitions are in [`peering`] for a
+//! missing set), and on a primary the writes in flight and the recovery [`Targets`]. Its transitions are in [`peering`] for a
 //! primary, `member.rs` for the others, and [`replicate`] for a write, whose route is a [`scheme`]. The messages are in
 //! [`messenger::messages::peer`].
 //!
 //! The rule that everything here serves: a write is acknowledged when it is durable on *every*
-//! member of the acting set, and the pool says how many that are at least. So any one member of the
-//! last interval that served knows all that was acknowledged.
+//! OSD of the acting set, which has at least the pool's `min_size`. So any one OSD of the last interval that served
+//! has all acknowledged writes.
 
 mod authority;
 pub mod changed;
@@ -62,10 +62,10 @@ use types::{EVersion, Epoch, HObject, Instant, OsdId, PgId, PoolId, SnapId};
 use unfound::Search;
 pub use unfound::{Verdict, verdict_writes};
 
-/// How long a primary may serve reads after its members last confirmed it, and so how long a new
-/// primary waits for an old one that does not answer.
+/// How long a primary may serve reads after its replicas last confirmed it, and so how long a new
+/// primary waits for an old one that does not respond.
 pub const LEASE: Duration = Duration::from_secs(4);
-/// The same of OSDs that do not know of members that join.
+/// The same while the cluster has OSDs of a release without recovery targets.
 const LEASE_BEFORE: Duration = Duration::from_secs(8);
 
 /// Key of the encoded [`PgInfo`] in the meta object's omap.
@@ -97,11 +97,11 @@ pub trait MapView {
     fn up_thru(&self, osd: OsdId) -> Epoch;
     /// Down, and its process is known to have ended.
     fn is_dead(&self, osd: OsdId) -> bool;
-    /// The operator has said that its data are gone: `ceph osd lost`, `destroy` or `purge`.
+    /// The operator has declared its data lost: `ceph osd lost`, `destroy` or `purge`.
     fn is_lost(&self, _: OsdId) -> bool {
         false
     }
-    /// When this OSD answered its last heartbeat.
+    /// When this OSD last replied to a heartbeat of `osd`.
     fn answered_at(&self, osd: OsdId) -> Instant;
     /// All OSDs that exist.
     fn osds(&self) -> Vec<OsdId>;
@@ -117,7 +117,7 @@ pub enum Input {
     Map {
         gap: bool,
     },
-    /// From another OSD, whose map is not newer than ours.
+    /// From another OSD, whose map is not newer than this OSD's.
     Message {
         from: OsdId,
         epoch: Epoch,
@@ -130,11 +130,11 @@ pub enum Input {
         to: OsdId,
         object: HObject,
     },
-    /// An object that we pulled is durable here.
+    /// A pulled object is durable here.
     Received {
         object: HObject,
     },
-    /// Answer to [`Effect::List`].
+    /// The result of [`Effect::List`].
     Listed {
         after: HObject,
         objects: Vec<HObject>,
@@ -151,7 +151,7 @@ pub enum Input {
     PeerReset(OsdId),
     /// The operator gives up the unfound objects of a PG that is down.
     Verdict(Verdict),
-    /// This member refuses the objects that it needs for peering, for lack of space.
+    /// This replica refuses the objects that it needs for peering, for lack of space.
     TooFull(OsdId),
     Tick,
 }
@@ -163,7 +163,7 @@ pub enum Token {
     Entry(u64),
     /// The info of this interval, activated.
     Activated(Epoch),
-    /// The dirty set of this interval.
+    /// The missing set of this interval.
     Prepared(Epoch),
     /// Nothing waits.
     Nothing,
@@ -183,7 +183,7 @@ pub enum MetaChange {
         first: Bytes,
         last: Bytes,
     },
-    /// Makes the second object a copy of the first: a spare, or the object of a spare.
+    /// Makes the second object a copy of the first, to create a rollback clone or to roll back to one.
     CloneObject(Box<[HObject; 2]>),
     RemoveObject(Box<HObject>),
 }
@@ -218,7 +218,7 @@ pub enum Effect {
         to: OsdId,
         body: Body,
     },
-    /// An encoded [`Body::RepOp`]; encoded once for all members.
+    /// An encoded [`Body::RepOp`], which all replicas share.
     Replicate {
         to: OsdId,
         message: Message,
@@ -227,7 +227,7 @@ pub enum Effect {
         txn: PgTxn,
         token: Token,
     },
-    /// The monitor is to note that this OSD is alive in this epoch.
+    /// Asks the monitor to raise this OSD's `up_thru`.
     Alive {
         epoch: Epoch,
     },
@@ -235,20 +235,20 @@ pub enum Effect {
     PgTemp {
         acting: Vec<OsdId>,
     },
-    /// Copy this object, as it is in our store, to that member.
+    /// Pushes an object from the local store to another OSD.
     Push {
         to: OsdId,
         object: HObject,
-        /// The member has its contents of this version: what has changed since is enough.
+        /// That OSD has the object as of this version, so later changes are enough.
         base: Option<u64>,
     },
-    /// List our own objects after this one.
+    /// Lists the local objects after this one.
     List {
         after: HObject,
     },
-    /// Remove all objects in bounded steps.
+    /// Removes all objects in bounded steps.
     Wipe,
-    /// Remove our own objects after this one and up to the last of `objects`, or with `done` to the end, that are
+    /// Removes the local objects after this one and up to the last of `objects`, or with `done` to the end, that are
     /// not among them and were not changed after version `as_of`.
     Sweep {
         after: HObject,
@@ -256,7 +256,7 @@ pub enum Effect {
         done: bool,
         as_of: u64,
     },
-    /// The write with this id is durable on every member of the acting set.
+    /// The write with this ID is durable on the whole acting set.
     Reply {
         write_id: WriteId,
     },
@@ -264,7 +264,7 @@ pub enum Effect {
     TailReply(TailReply),
     /// The PG serves from now on.
     Active,
-    /// A new interval: whatever clients wait for here, they send again; transfers end.
+    /// A new interval begins. Transfers end, and clients resend their requests.
     Interval,
     /// The PG and everything it had are removed.
     Gone,
@@ -280,7 +280,7 @@ impl Effect {
 /// What this OSD is to the PG in this interval.
 #[derive(Debug, Clone)]
 enum Role {
-    /// Replica or stray: does as the primary says.
+    /// A replica, a recovery target or a stray, which follows the primary's orders.
     Member {
         active: bool,
         parked: BTreeMap<u64, Parked>,
@@ -291,10 +291,10 @@ enum Role {
 
 #[derive(Debug, Clone)]
 enum Primary {
-    /// Fewer members are up than the pool needs.
+    /// Fewer replicas are up than the pool needs.
     Undersized,
     Peering(Box<Peering>),
-    /// All members have one log, which stays as it is until the PG is merged.
+    /// All replicas have the same log, which stays as it is until the PG is merged.
     Sealed,
     Active,
 }
@@ -308,9 +308,9 @@ pub struct Pg {
     tail_replies: TailReplies,
     interval_began: Instant,
     role: Role,
-    /// The monitor has noted that we were alive in this interval.
+    /// This OSD's `up_thru` has reached this interval.
     announced: bool,
-    /// An authority that could not read an object, and in which interval. Until the next activation.
+    /// An OSD with the authoritative log that could not read an object, and the interval. The next activation clears it.
     damaged: Option<(OsdId, Epoch)>,
     /// Empty unless this is a primary that has had unfound objects in this interval.
     search: Search,
@@ -323,18 +323,18 @@ pub struct Pg {
     sweep: Option<Sweep>,
 }
 
-/// What [`Pg::state`] says.
+/// The state of a PG, as far as the rest of the OSD distinguishes it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PgState {
     Replica,
     Undersized,
-    /// No member that is up knows all that may have been acknowledged.
+    /// No OSD that is up has all writes that may have been acknowledged.
     Down,
     Peering,
     Recovering,
     /// It has peered, and waits to be merged.
     Sealed,
-    /// It serves, and lacks members, has some that are not whole, or has unfound objects.
+    /// It serves, and is undersized, has recovery targets, or has unfound objects.
     Active,
     ActiveClean,
 }
@@ -368,7 +368,7 @@ impl Pg {
         Some(pg)
     }
 
-    /// A PG from its meta object: `info`, keys and values of the dirty set, and the log entries in order, as
+    /// A PG from its meta object: `info`, keys and values of the missing set, and the log entries in order, as
     /// they were stored.
     /// It does nothing before its first map.
     pub fn load(
@@ -462,7 +462,7 @@ impl Pg {
     pub fn is_active(&self) -> bool {
         matches!(self.role, Role::Primary(Primary::Active))
     }
-    /// A copy whose PG is elsewhere now: the primary says when it may go.
+    /// Whether the PG has moved away from this OSD. Its primary orders the removal of this copy.
     pub fn is_stray(&self) -> bool {
         let member = matches!(self.role, Role::Member { .. });
         member && !self.local.dropping && !self.local.info.mapping.names(self.local.me)
@@ -472,7 +472,7 @@ impl Pg {
         let follows = matches!(self.role, Role::Member { active: true, .. });
         follows && self.local.info.last_started != self.local.info.since
     }
-    /// True once members have begun to be deleted: requests are no longer meant for us.
+    /// Whether the PG has been deleted from the map, and its objects are being removed.
     pub fn is_deleting(&self) -> bool {
         matches!(self.role, Role::Deleting)
     }
@@ -484,18 +484,18 @@ impl Pg {
     pub fn is_wiping(&self) -> bool {
         self.local.wiping
     }
-    /// Members that have every acknowledged write, without us.
+    /// The other OSDs of the acting set, which have every acknowledged write.
     pub fn others(&self) -> impl Iterator<Item = OsdId> {
         self.local.info.mapping.acting.iter().map(|m| m.osd).filter(|osd| *osd != self.local.me)
     }
 
-    /// A replica of a PG that serves: who wants an object of it now repairs its own.
+    /// Whether this is an activated replica. An OSD that pulls an object from one is repairing its own copy.
     pub fn is_replica(&self) -> bool {
         let follows = matches!(self.role, Role::Member { active: true, .. });
         follows && self.local.info.last_started == self.local.info.since
     }
 
-    /// The acting set has all members, and is the one that the map names.
+    /// Whether the acting set has the pool's size and is the up set.
     pub fn is_whole(&self) -> bool {
         let mapping = &self.local.info.mapping;
         let full = mapping.acting.len() >= mapping.size as usize;
@@ -507,12 +507,12 @@ impl Pg {
         self.is_whole() && self.local.log.marks().is_empty()
     }
 
-    /// Members that the PG can lose and still have a copy.
+    /// The number of replicas that the PG can lose and still have a copy.
     pub fn margin(&self) -> usize {
         self.local.info.mapping.acting.len().saturating_sub(1)
     }
 
-    /// Time brings nothing new: it serves, no member joins, and no mark has to be repeated.
+    /// Whether the PG needs no ticks: it serves, and has no recovery target, relayed write or unfound object.
     pub fn is_settled(&self) -> bool {
         let joins = !self.targets.is_empty() || self.local.info.mapping.has_pg_temp();
         let has_work = joins || self.writes.has_relayed() || !self.local.log.marks().is_empty();
@@ -542,7 +542,7 @@ impl Pg {
         match input {
             Input::Map { gap } => self.on_map(now, view, gap, fx),
             Input::Message { from, epoch, body } => {
-                // Said in an interval that is over here.
+                // Messages of an earlier interval are ignored.
                 if epoch >= self.local.info.since {
                     self.on_message(now, view, from, body, fx);
                 }
@@ -564,7 +564,7 @@ impl Pg {
         self.writes.release_held(&self.local, &mut self.targets, fx);
     }
 
-    /// The OSD goes on from this map. It lies in another store shard, and may have become durable before what this
+    /// The OSD restarts from this map. It lies in another store shard, and may have become durable before what this
     /// PG noted of its intervals.
     pub fn on_stored_map(&mut self, view: &dyn MapView) {
         let differs = view
@@ -659,14 +659,14 @@ impl Pg {
         self.announced = !self.local.info.mapping.announced || view.up_thru(self.local.me) >= since;
     }
 
-    /// What has to be in the map before this interval gets on.
+    /// Requests the changes to the map that this interval needs.
     fn ask_monitor(&self, fx: &mut Vec<Effect>) {
         match &self.role {
-            // Not before it is sure that we will serve: it would be waited for us later.
+            // Later intervals wait for this OSD once `up_thru` is raised, so it first has to be sure that it can serve.
             Role::Primary(Primary::Peering(p)) if !self.announced && p.has_authority() => {
                 fx.push(Effect::Alive { epoch: self.local.info.since });
             }
-            // Others than those who served are there.
+            // The up set may have enough OSDs where the temporary acting set does not.
             Role::Primary(Primary::Undersized) if self.local.info.mapping.has_pg_temp() => {
                 fx.push(Effect::PgTemp { acting: Vec::new() });
             }
@@ -737,10 +737,10 @@ impl Pg {
             }
             Body::Listed { after, objects, done } => self.on_listed(from, after, objects, done, fx),
             Body::Activated => self.on_activated(view, from, fx),
-            // Transfers and listings need the store: the shard does them.
+            // A primary takes no orders. The shard handles transfers and listings, which need the store.
             Body::Prepare { .. } | Body::Push { .. } | Body::PushAck { .. } | Body::List { .. } => {
             }
-            // So it does scrubs, and transfers.
+            // It also handles scrubs and the messages of back ends.
             Body::Have { .. }
             | Body::Look { .. }
             | Body::Seen { .. }

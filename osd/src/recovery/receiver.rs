@@ -39,7 +39,7 @@ struct Receiving {
     stored: u32,
     /// It has begun with what the first chunk offered.
     begun: bool,
-    /// The newest chunk has no write that this copy's log lacks.
+    /// The newest chunk has no write that is missing from this copy's log.
     is_in_step: bool,
     /// The last chunk is durable.
     is_complete: bool,

@@ -38,7 +38,7 @@ const TRIES_OF_SILENCE: u32 = 20;
 /// After a scrub that could not be done, doubled with each one that follows.
 const PAUSE_MIN: Duration = Duration::from_secs(10);
 const PAUSE_MAX: Duration = Duration::from_secs(3600);
-/// Before a request is asked again.
+/// The pause before a request is repeated.
 const AGAIN: Duration = Duration::from_millis(10);
 
 /// The running scrub.

@@ -24,7 +24,7 @@ pub(crate) fn osd_object() -> HObject {
 
 /// What the store has of a PG.
 enum Loaded {
-    /// With what it remembers of its scrubs.
+    /// The PG, with its encoded scrub record.
     Whole(Box<Pg>, Option<Bytes>),
     Damaged(DecodeError),
     Nothing,
@@ -177,8 +177,8 @@ impl Loader {
         cx.store.collections().find(holds).map(|(pg, _)| pg)
     }
 
-    /// Keeps `op` while its PG is ours and cannot be loaded: its client's map shows no reason to send
-    /// it again when the PG is there.
+    /// Keeps `op` while this OSD is the primary of its PG and cannot load that. Its client's map would show no
+/// reason to resend it when the PG is loaded.
     pub fn await_load(&mut self, cx: &mut Context<'_>, op: Box<ClientOp>) {
         let ours = cx.view.mapping(op.pg).is_some_and(|m| m.primary == Some(cx.me));
         let holder = self.holder_of(cx, op.pg);
