@@ -29,6 +29,7 @@ use crate::tree::pager::Pager;
 use bytes::Bytes;
 use fetch::Fetcher;
 use std::collections::BTreeSet;
+use std::ops::Range;
 use types::node::BLOCK_SIZE;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -178,8 +179,17 @@ impl Core {
 
     /// Frees the segments that nothing needs any more.
     pub fn reap_segments(&mut self) {
-        let data_cache = &mut self.data_cache;
-        self.segments.reap(self.journal.start, |places| data_cache.forget(places));
+        let mut freed = Vec::new();
+        self.segments.reap(self.journal.start, |places| freed.push(places));
+        freed.into_iter().for_each(|places| self.forget_blocks(places));
+    }
+
+    /// Drops the copies in memory of places that get new contents.
+    pub fn forget_blocks(&mut self, places: Range<u32>) {
+        while let Some((&place, _)) = self.fetcher.staged.range(places.clone()).next() {
+            self.fetcher.staged.remove(&place);
+        }
+        self.data_cache.forget(places);
     }
 
     /// Caches a verified data block. The data cache shares its budget with the pages.
