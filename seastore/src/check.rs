@@ -362,7 +362,7 @@ impl Check {
         self.check_homes(core, group, value);
     }
 
-    /// The sweep overwrites a vacant home, so it must belong to nothing else.
+    /// The sweep overwrites a vacant home, and a large write a hole, so neither may belong to anything else.
     fn check_homes(&mut self, core: &Core, number: u64, value: &[u8]) {
         let (group, first) = (group_of(value), number * GROUP);
         let homes = group.homes();
@@ -372,6 +372,12 @@ impl Check {
             )));
         }
         for index in 0..GROUP as u8 {
+            let mut places = [group.place(index), homes.home(index)].into_iter().flatten();
+            if let Some(place) = places.find(|place| core.segments.holes.contains(*place)) {
+                let text =
+                    format!("block {:#x} or its home is in a hole", first + u64::from(index));
+                self.report(Finding::new(text).at(core.device_offset(place)));
+            }
             let home = homes.home(index).filter(|home| group.place(index) != Some(*home));
             if let Some(home) = home
                 && home < core.segments.end()

@@ -84,6 +84,8 @@ pub struct StoreCounters {
     pub cleaner_bytes: u64,
     /// Of those: small overwrites that were rewritten in place.
     pub in_place_bytes: u64,
+    /// Of those: large writes that went to the holes of earlier ones, with their labels.
+    pub hole_bytes: u64,
     pub checkpoints: u64,
     pub segments_cleaned: u64,
     pub discarded_bytes: u64,

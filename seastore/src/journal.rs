@@ -5,16 +5,19 @@
 //! turns before; a guess that was too small costs another record in the same group.
 
 pub(crate) mod digest;
+pub(crate) mod label;
 pub(crate) mod record;
 
 use crate::format::BLOCK;
 use crate::format::layout::Layout;
 use crate::journal::digest::Digest;
-use crate::journal::record::{FIRST, HEADER_BYTES, Home, MORE, RAW, RESUMED, RecordHeader};
+use crate::journal::label::Label;
+use crate::journal::record::{FILLS, FIRST, HEADER_BYTES, Home, MORE, RAW, RESUMED, RecordHeader};
 use crate::segments::{Segments, Use};
 use crate::txn::ObjectName;
 use bytes::Bytes;
 use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
 use std::rc::Rc;
 use types::Fsid;
 use types::hash::crc32c;
@@ -50,8 +53,19 @@ struct OpenRecord {
     blocks_max: u32,
     data: Vec<Bytes>,
     data_blocks: u32,
+    fills: Vec<Fill>,
     digest: Digest,
     raw: bool,
+}
+
+/// Data of the open record that goes to a hole.
+struct Fill {
+    /// The place of its label.
+    place: u32,
+    label: Vec<u8>,
+    data: Vec<Bytes>,
+    /// The places that have no data yet.
+    left: Range<u32>,
 }
 
 /// A record on its way to the device.
@@ -197,6 +211,7 @@ impl Journal {
             blocks_max: left.min(self.record_blocks_max.max(header_blocks + 1)),
             data: Vec::new(),
             data_blocks: 0,
+            fills: Vec::new(),
             digest: Digest::EMPTY,
             raw,
         });
@@ -248,13 +263,51 @@ impl Journal {
         (open.place + used, blocks.min(open.blocks_max - used))
     }
 
+    /// As [`Journal::reserve`], in the places of a hole, of which a label takes the first. The blocks are for the logical
+    /// addresses from `laddr` on, and they are durable with the open record.
+    pub fn reserve_hole(
+        &mut self,
+        hole: Range<u32>,
+        laddr: u64,
+        bytes: usize,
+        segments: &mut Segments,
+    ) -> (u32, u32) {
+        self.make_room(bytes, segments);
+        segments.add_fill(segments.of(hole.start), self.newest());
+        let (place, blocks) = (hole.start + 1, hole.end - hole.start - 1);
+        let label = Label { laddr, blocks }.encode(&self.home(hole.start));
+        let open = self.open.as_mut().expect("made room");
+        open.digest.add_block(&label);
+        open.fills.push(Fill { place: hole.start, label, data: Vec::new(), left: place..hole.end });
+        // A replay has the same work with these blocks, so they count towards the next checkpoint.
+        self.blocks += u64::from(blocks);
+        (place, blocks)
+    }
+
+    /// Opens an empty record if none is open or in flight, so that the earlier ones become confirmed.
+    pub fn request_confirmation(&mut self, segments: &mut Segments) {
+        if self.is_idle() {
+            self.make_room(0, segments);
+        }
+    }
+
     /// Takes whole blocks for the place that was reserved last, and appends their checksums.
     pub fn put_data(&mut self, data: Bytes, crcs: &mut Vec<u32>) {
         let open = self.open.as_mut().expect("a place was reserved");
-        let place = open.place + open.header_blocks + open.data_blocks;
+        let blocks = (data.len() / BLOCK_SIZE) as u32;
         crcs.extend(data.chunks_exact(BLOCK_SIZE).map(|block| open.digest.add_block(block)));
-        open.data_blocks += (data.len() / BLOCK_SIZE) as u32;
-        open.data.push(data.clone());
+        let place = match open.fills.last_mut().filter(|fill| !fill.left.is_empty()) {
+            Some(fill) => {
+                fill.data.push(data.clone());
+                fill.left.start += blocks;
+                fill.left.start - blocks
+            }
+            None => {
+                open.data.push(data.clone());
+                open.data_blocks += blocks;
+                open.place + open.header_blocks + open.data_blocks - blocks
+            }
+        };
         self.fresh.insert(place, data);
         self.fresh_of_open.push(place);
     }
@@ -314,6 +367,7 @@ impl Journal {
         let mut flags = if self.group_goes_on { 0 } else { FIRST };
         flags |= if more { MORE } else { 0 };
         flags |= if open.raw { RAW } else { 0 };
+        flags |= if open.fills.is_empty() { 0 } else { FILLS };
         flags |= if std::mem::take(&mut self.resumed) { RESUMED } else { 0 };
         let header = RecordHeader {
             crc: 0,
@@ -334,11 +388,12 @@ impl Journal {
         let crc = header.encode(&self.home(open.place), &mut head);
         let front = front(&head, &self.deltas, open.header_blocks);
         let sequence = self.head.sequence;
-        let mut waiting = 0;
-        for write in gather(&*self.memory, front, &open.data, device_offset) {
-            self.writes.push((sequence, write));
-            waiting += 1;
+        let mut writes = gather(&*self.memory, front, &open.data, device_offset);
+        for Fill { place, label, data, .. } in &open.fills {
+            writes.extend(gather(&*self.memory, vec![label], data, self.device_offset(*place)));
         }
+        let waiting = writes.len() as u32;
+        self.writes.extend(writes.into_iter().map(|write| (sequence, write)));
         if !open.raw {
             // A fifth more than this time.
             self.header_guess = (used + used / 4).clamp(1, 64);
@@ -356,6 +411,7 @@ impl Journal {
         let (tokens, kills) = if more {
             (Vec::new(), Vec::new())
         } else {
+            segments.holes.end_group(sequence);
             (std::mem::take(&mut self.tokens), segments.take_kills())
         };
         self.submitted = tokens.last().copied().unwrap_or(self.submitted);
@@ -384,6 +440,7 @@ impl Journal {
                 blocks_max: left,
                 data: Vec::new(),
                 data_blocks: 0,
+                fills: Vec::new(),
                 digest: Digest::EMPTY,
                 raw: false,
             });
@@ -398,6 +455,7 @@ impl Journal {
         while let Some(flight) = self.in_flight.pop_front_if(|f| f.waiting == 0) {
             self.durable = flight.sequence;
             self.confirmed = flight.confirms;
+            segments.confirm(flight.confirms);
             if flight.ends_group {
                 self.durable_group = flight.sequence;
             }

@@ -35,6 +35,7 @@ pub mod event;
 pub mod format;
 mod garbage;
 
+mod holes;
 mod injected_misses;
 mod joined_crc;
 mod journal;

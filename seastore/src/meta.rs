@@ -26,6 +26,7 @@ use crate::tree::{Tree, TreeError};
 use crate::txn::ObjectName;
 use std::cell::Cell;
 use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
 use types::{HObject, PgId};
 
 /// Blocks of a group.
@@ -266,6 +267,11 @@ impl Meta {
         Ok(group.get((laddr % GROUP) as u8).map(|b| (b.place, b.crc, b.refs)))
     }
 
+    /// The home of a block, if it has one and its group is in memory.
+    pub fn home_of(&self, laddr: u64) -> Option<u32> {
+        self.group_ref(laddr / GROUP).ok()??.homes().home((laddr % GROUP) as u8)
+    }
+
     /// The place of a block, if the pages that moving it would change are in memory.
     pub fn touch_block(&self, laddr: u64) -> Option<u32> {
         self.touch_group(laddr / GROUP).ok()?;
@@ -319,12 +325,17 @@ impl Meta {
             if group_of(bytes).changes_homes(leaving, keeps_homes) {
                 return;
             }
+            // A single block makes no hole, so the most frequent write is spared the work.
+            let homes = (crcs.len() > 1).then(|| group_of(bytes).homes());
             for (i, crc) in crcs.iter().enumerate() {
                 let old = group_of(bytes).place((first + i) as u8);
                 let Some(old) = old else { return };
                 set_in_place(bytes, (first + i) as u8, place + i as u32, *crc);
                 segments.kill(old);
                 segments.birth(place + i as u32);
+                if homes.is_some_and(|homes| homes.home((first + i) as u8) != Some(old)) {
+                    segments.vacate(old);
+                }
                 done += 1;
             }
         });
@@ -332,6 +343,7 @@ impl Meta {
             return;
         }
         let mut group = self.group(number);
+        let before = group.clone();
         for index in (first + done..first + crcs.len()).filter(|_| keeps_homes) {
             if let Some(old) = group.get(index as u8) {
                 group.keep_home(index as u8, old.place, |place| segments.of(place));
@@ -346,6 +358,7 @@ impl Meta {
             group.set((first + i) as u8, place + i as u32, *crc);
         }
         self.data_blocks += born;
+        group.vacated_since(&before, leaving, |place| segments.vacate(place));
         self.store_group(number, &group);
     }
 
@@ -371,25 +384,31 @@ impl Meta {
 
     /// Gives up one share of each block that is there.
     fn drop_blocks(&mut self, laddr: u64, blocks: u64, segments: &mut Segments) {
-        self.change_groups(laddr, blocks, |meta, group, index| {
-            let Some(block) = group.get(index) else { return };
-            if block.refs == REFS_STUCK {
-                return;
+        self.change_groups(laddr, blocks, |meta, group, indexes| {
+            let (before, mut cleared) = (group.clone(), 0);
+            for index in indexes {
+                let Some(block) = group.get(index).filter(|b| b.refs != REFS_STUCK) else {
+                    continue;
+                };
+                if block.refs > 1 {
+                    group.set_refs(index, block.refs - 1);
+                } else {
+                    group.clear(index);
+                    segments.kill(block.place);
+                    meta.data_blocks -= 1;
+                    cleared |= 1 << index;
+                }
             }
-            if block.refs > 1 {
-                group.set_refs(index, block.refs - 1);
-            } else {
-                group.clear(index);
-                segments.kill(block.place);
-                meta.data_blocks -= 1;
-            }
+            group.vacated_since(&before, cleared, |place| segments.vacate(place));
         });
     }
     /// One share more of each block that is there.
     fn share_blocks(&mut self, laddr: u64, blocks: u64) {
-        self.change_groups(laddr, blocks, |_, group, index| {
-            if let Some(block) = group.get(index) {
-                group.set_refs(index, block.refs.saturating_add(1));
+        self.change_groups(laddr, blocks, |_, group, indexes| {
+            for index in indexes {
+                if let Some(block) = group.get(index) {
+                    group.set_refs(index, block.refs.saturating_add(1));
+                }
             }
         });
     }
@@ -397,7 +416,7 @@ impl Meta {
         &mut self,
         laddr: u64,
         blocks: u64,
-        mut change: impl FnMut(&mut Self, &mut Group, u8),
+        mut change: impl FnMut(&mut Self, &mut Group, Range<u8>),
     ) {
         let (mut at, end) = (laddr, laddr + blocks);
         while at < end {
@@ -405,9 +424,8 @@ impl Meta {
             self.steps += 1;
             let mut group = self.group(at / GROUP);
             if !group.is_empty() {
-                for laddr in at..until {
-                    change(self, &mut group, (laddr % GROUP) as u8);
-                }
+                let first = (at % GROUP) as u8;
+                change(self, &mut group, first..first + (until - at) as u8);
                 self.store_group(at / GROUP, &group);
             }
             at = until;

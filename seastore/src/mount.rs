@@ -236,7 +236,7 @@ impl Mount {
         core.journal.blocks = self.report.journal_bytes / crate::format::BLOCK;
         for s in &mut core.segments.all {
             // The cleaner filled this segment after the checkpoint.
-            if matches!(s.usage, Use::Free | Use::Broken) && s.live > 0 {
+            if matches!(s.usage, Use::Free | Use::Broken) && (s.live > 0 || s.fills > 0) {
                 (s.usage, s.cold, s.last_sequence) = (Use::Closed, true, head.sequence - 1);
             }
         }

@@ -2,7 +2,8 @@
 //!
 //! The [`Sweeper`] moves the blocks of objects, to keep those contiguous. The [`Cleaner`] moves the blocks of segments, to
 //! free those. They do not know each other, and the rest of the store knows only the [`Relocator`]. It reports writes
-//! and large reads here, and calls two steps in each loop iteration.
+//! and large reads here, and calls two steps in each loop iteration. The relocator also decides which writes go to
+//! [holes](crate::holes), so that the cleaner need not reclaim those.
 //!
 //! A zoned device has no homes, and no active zone to spare. There the sweep only gathers what is read repeatedly, into a
 //! stream of the cleaner, which pauses meanwhile.
@@ -12,10 +13,15 @@ use crate::cold_stream::ColdStream;
 use crate::config::StoreConfig;
 use crate::core::Core;
 use crate::device::{Completion, FetchKey, RelocationIo};
+use crate::format::BLOCK;
+use crate::holes::FILL_BLOCKS_MIN;
 use crate::reads::{DeviceRead, Reads};
 use crate::sweep::{self, RewriteInPlace, Sweeper};
 use std::ops::Range;
 use types::{HObject, Instant};
+
+/// Large writes go to holes from this many free segments above the cleaner's target on. With more they stay sequential.
+const HOLES_LEAD: u64 = 3;
 
 pub(crate) struct Relocator {
     cleaner: Cleaner,
@@ -58,6 +64,22 @@ impl Relocator {
         self.sweeper.on_write(core, object, blocks, size);
     }
 
+    /// Takes a hole for a label and up to `blocks` blocks, if writing them to the journal would soon start the cleaner.
+    pub fn take_hole(&self, core: &mut Core, blocks: u32) -> Option<Range<u32>> {
+        let is_wanted = blocks >= FILL_BLOCKS_MIN
+            && core.meta.keeps_homes
+            && self.sweeper.option() != RewriteInPlace::Never
+            && core.segments.free_count() < core.free_target() + HOLES_LEAD;
+        if !is_wanted {
+            return None;
+        }
+        let hole = core.segments.holes.find(blocks, |start| core.segments.may_fill(start))?;
+        core.segments.holes.take(hole.clone());
+        core.forget_blocks(hole.clone());
+        core.counters.hole_bytes += hole.len() as u64 * BLOCK;
+        Some(hole)
+    }
+
     /// Called when a read that allows gathering has succeeded.
     pub fn on_read(&mut self, read: &DeviceRead<'_>) {
         self.sweeper.on_large_read(read.object, read.offset, read.blocks, read.requests);
@@ -75,6 +97,9 @@ impl Relocator {
         self.step_cleaner(core);
         let stream = self.stream.as_mut().unwrap_or(self.cleaner.first_stream());
         self.sweeper.start_batch(core, stream, || reads.in_flight());
+        if core.segments.has_fills() {
+            core.journal.request_confirmation(&mut core.segments);
+        }
     }
 
     /// The step after that record, for requests that clients must not wait for.

@@ -3,6 +3,7 @@
 //! Places are block numbers from the start of the first segment of the shard's own region. The table
 //! has an entry for every segment of the shard's group; `layout` says where each lies.
 
+use crate::holes::Holes;
 use crate::tree::table::Place;
 use std::collections::VecDeque;
 
@@ -59,14 +60,16 @@ pub(crate) struct Segment {
     pub broken: bool,
     /// The shard owns it according to its journal, including records that are not durable yet.
     pub owned: bool,
-    /// The journal's sequence when a block last returned to its home here.
+    /// The journal's sequence when a block last returned to its home here, or filled a hole.
     pub returned_at: u64,
+    /// Writes to its holes whose records are not confirmed. They may be in flight, and a mount would verify them.
+    pub fills: u32,
 }
 
 impl Segment {
     /// Nothing refers to it, durable or not, and no read of it is under way.
     fn is_dead(&self) -> bool {
-        self.live == 0 && self.held == 0 && self.readers == 0
+        self.live == 0 && self.held == 0 && self.readers == 0 && self.fills == 0
     }
     /// Neither this run nor a mount has any use for what it holds.
     fn is_reapable(&self, journal_start: u64) -> bool {
@@ -100,6 +103,9 @@ pub(crate) struct Segments {
     stale: VecDeque<u32>,
     /// Blocks that died since the last [`Segments::take_kills`]: (segment, blocks).
     kills: Vec<(u32, u32)>,
+    pub holes: Holes,
+    /// The sequence of the record and the segment of each write that [`Segment::fills`] counts.
+    fills: VecDeque<(u64, u32)>,
     /// Something happened that may have freed a segment.
     may_reap: bool,
     /// Deaths are durable at once: the journal is being replayed.
@@ -127,6 +133,7 @@ impl Segments {
             broken: false,
             owned: false,
             returned_at: 0,
+            fills: 0,
         };
         Self {
             all: (0..count).map(|i| Segment { owned: i < own, ..blank }).collect(),
@@ -136,6 +143,8 @@ impl Segments {
             free: VecDeque::new(),
             stale: VecDeque::new(),
             kills: Vec::new(),
+            holes: Holes::default(),
+            fills: VecDeque::new(),
             may_reap: false,
             replaying: false,
             broken: 0,
@@ -269,6 +278,37 @@ impl Segments {
         let s = &self.all[self.of(place) as usize];
         !s.cleaning && s.live > 0
     }
+    /// Records that no block is at `place`, and that it is no block's home.
+    pub fn vacate(&mut self, place: u32) {
+        if !self.replaying {
+            self.holes.vacate(place);
+        }
+    }
+    /// Whether a hole at `place` may be written now.
+    ///
+    /// A read in flight may want the old contents, and a batch of the sweep, which counts as a reader, may still write
+    /// to a former home. A segment that the cleaner could not empty has damage that new data should not depend on.
+    pub fn may_fill(&self, place: u32) -> bool {
+        let s = &self.all[self.of(place) as usize];
+        self.may_revive(place) && s.usage == Use::Closed && s.readers == 0 && s.visits == 0
+    }
+    /// Keeps a segment from being cleaned or freed until the record `sequence`, which has data there, is confirmed.
+    pub fn add_fill(&mut self, segment: u32, sequence: u64) {
+        let s = self.get(segment);
+        (s.fills, s.returned_at) = (s.fills + 1, sequence);
+        self.fills.push_back((sequence, segment));
+    }
+    pub fn has_fills(&self) -> bool {
+        !self.fills.is_empty()
+    }
+    /// Records that the groups of records up to `sequence` are confirmed.
+    pub fn confirm(&mut self, sequence: u64) {
+        self.holes.confirm(sequence);
+        while let Some((_, segment)) = self.fills.pop_front_if(|(record, _)| *record <= sequence) {
+            self.get(segment).fills -= 1;
+            self.may_reap |= self.all[segment as usize].is_dead();
+        }
+    }
     /// A block of data is of no more use.
     pub fn kill(&mut self, place: u32) {
         let segment = place >> self.shift;
@@ -335,6 +375,7 @@ impl Segments {
                 if !s.broken {
                     self.stale.push_back(i);
                 }
+                self.holes.forget(self.places(i));
                 freed(self.places(i));
             }
         }
@@ -376,7 +417,7 @@ impl Segments {
                 continue;
             }
             let u = s.live as f64 / blocks;
-            if u > 0.97 {
+            if u > 0.97 || s.fills > 0 {
                 continue;
             }
             // Holes that the sweep keeps filling are young, however old their segment is.

@@ -105,6 +105,10 @@ impl Sweeper {
         }
     }
 
+    pub fn option(&self) -> RewriteInPlace {
+        self.policy.option
+    }
+
     /// The number of overwritten blocks that the sweep has yet to deal with.
     pub fn blocks(&self) -> u64 {
         self.agenda.blocks() + self.batch.as_ref().map_or(0, Batch::blocks)
@@ -186,11 +190,8 @@ impl Sweeper {
             let moves = self.plan(core, stream);
             self.batch = (!moves.is_empty()).then(|| Batch::new(moves, planned_reads(), core));
         }
-        if self.batch.as_ref().is_some_and(|batch| batch.is_unconfirmed(core))
-            && core.journal.is_idle()
-        {
-            // An empty record confirms the others.
-            core.journal.make_room(0, &mut core.segments);
+        if self.batch.as_ref().is_some_and(|batch| batch.is_unconfirmed(core)) {
+            core.journal.request_confirmation(&mut core.segments);
         }
     }
 

@@ -1,12 +1,13 @@
 //! A victim is a segment that is being cleaned. This finds its live blocks.
 //!
-//! The segment is read from its start, a step at a time. Its records say which logical addresses were written there,
-//! and the LBA tree says which of them are still there. Those blocks are verified and passed on.
+//! The segment is read from its start, a step at a time. Its records and labels say which logical addresses were written
+//! there, and the LBA tree says which of them are still there. Those blocks are verified and passed on.
 
 use crate::cold_stream::{LiveBlock, RECORD_BLOCKS};
 use crate::core::{Core, no_object};
 use crate::device::{Io, RelocationIo};
 use crate::event::{Corrupt, StoreEvent};
+use crate::journal::label::Label;
 use crate::journal::record::{COLD, HEADER_BYTES, RAW, RecordHeader};
 use crate::meta::change::reader::ChangeReader;
 use crate::meta::change::{Change, Moved};
@@ -192,13 +193,17 @@ impl Victim {
                 break;
             }
             self.sequence = header.sequence;
-            at += total;
             let deltas = bytes.slice(HEADER_BYTES..HEADER_BYTES + header.delta_bytes as usize);
+            let mut own = Vec::new();
             if crc32c(!0, &deltas) != header.delta_crc || header.flags & RAW != 0 {
                 self.has_failures |= header.flags & RAW == 0;
-                continue;
+            } else {
+                self.add_candidates(core, deltas, header.flags & COLD != 0, &mut own);
             }
-            self.add_candidates(core, deltas, header.flags & COLD != 0, &mut candidates);
+            let data = header.header_blocks as usize * BLOCK_SIZE..total as usize * BLOCK_SIZE;
+            apply_labels(core, start + at + header.header_blocks, &bytes[data], &mut own);
+            candidates.append(&mut own);
+            at += total;
         }
         let next = if is_at_end { core.segments.blocks() } else { self.next + at };
         self.gain += next - self.next;
@@ -279,5 +284,18 @@ impl Victim {
         self.in_transit += blocks.len() as u32;
         self.gain = self.gain.saturating_sub(blocks.len() as u32);
         Ok(blocks)
+    }
+}
+
+/// Replaces the candidates of one record where its `data`, which begins at the place `start`, has labels. A label within
+/// the blocks of another one is the newer of the two.
+fn apply_labels(core: &Core, start: u32, data: &[u8], candidates: &mut Vec<Candidate>) {
+    let end = start + (data.len() / BLOCK_SIZE) as u32;
+    for (at, block) in (start..).zip(data.chunks_exact(BLOCK_SIZE)) {
+        let Some(label) = Label::decode(block, || core.journal.home(at)) else { continue };
+        let places = at + 1..(at + 1).saturating_add(label.blocks).min(end);
+        candidates.retain(|candidate| !(at..places.end).contains(&candidate.place));
+        let blocks = places.zip(label.laddr..u64::MAX);
+        candidates.extend(blocks.map(|(place, laddr)| Candidate { laddr, place }));
     }
 }

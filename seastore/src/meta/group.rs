@@ -231,6 +231,18 @@ impl Group {
         has(self.present, index).then(|| self.blocks[index as usize].0)
     }
 
+    /// Calls `vacate` with each place that a block had or had as its home in `before`, and now has as neither. Only the
+    /// blocks in `changed` have other places than in `before`.
+    pub fn vacated_since(&self, before: &Self, changed: u64, mut vacate: impl FnMut(u32)) {
+        let homes = self.anchored_homes();
+        for index in ones(changed | before.homes.members() & !homes.members()) {
+            let (place, home) = (before.place(index), before.homes.home(index));
+            let kept = [self.place(index), homes.home(index)];
+            let had = [home, place.filter(|_| place != home)];
+            had.into_iter().filter(|had| !kept.contains(had)).flatten().for_each(&mut vacate);
+        }
+    }
+
     /// The homes that are still valid. Only those are stored.
     fn anchored_homes(&self) -> Homes {
         let mut homes = self.homes;

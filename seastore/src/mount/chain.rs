@@ -15,10 +15,13 @@ use crate::event::{MountReport, StoreError};
 use crate::format::BLOCK;
 use crate::journal::Head;
 use crate::journal::digest::Digest;
-use crate::journal::record::{COLD, FIRST, HEADER_BYTES, MORE, RAW, RESUMED, RecordHeader};
+use crate::journal::record::{COLD, FILLS, FIRST, HEADER_BYTES, MORE, RAW, RESUMED, RecordHeader};
+use crate::meta::change::Change;
+use crate::meta::change::reader::ChangeReader;
 use crate::segments::Use;
 use bytes::{Bytes, BytesMut};
 use std::collections::VecDeque;
+use std::ops::Range;
 use types::hash::crc32c;
 use types::node::{BLOCK_SIZE, IoError};
 
@@ -45,6 +48,31 @@ impl Record {
             sequence: self.header.sequence + 1,
             previous: self.header.crc,
         }
+    }
+
+    /// The places of the blocks that its checksums of data cover, in that order. Each range lies in one segment.
+    fn data(&self, core: &Core) -> Result<Vec<Range<u32>>, StoreError> {
+        let (segments, header) = (&core.segments, &self.header);
+        let place = segments.start(self.segment) + self.block;
+        let own = place + header.header_blocks..place + header.total_blocks() as u32;
+        if header.flags & FILLS == 0 {
+            // An empty range may begin after the end of its segment.
+            return Ok(Some(own).filter(|own| !own.is_empty()).into_iter().collect());
+        }
+        let undecodable = StoreError::Undecodable { device_offset: core.device_offset(place) };
+        let mut extents = Vec::new();
+        for change in ChangeReader::new(self.deltas.clone(), segments.end(), None) {
+            let Change::Write { runs, .. } = change.map_err(|_| undecodable)? else { continue };
+            for run in runs {
+                let label = u32::from(!own.contains(&run.place));
+                let extent = run.place.saturating_sub(label)..run.place + run.blocks;
+                if extent.end > segments.places(segments.of(extent.start)).end {
+                    return Err(undecodable);
+                }
+                extents.push(extent);
+            }
+        }
+        Ok(extents)
     }
 }
 
@@ -383,15 +411,22 @@ impl Chain {
         done: u32,
         mut digest: Digest,
     ) -> Result<Next, StoreError> {
-        let Some(&Record { header, segment, block, .. }) = self.unconfirmed.front() else {
+        let Some(record) = self.unconfirmed.front() else {
             if core.device.is_zoned() {
                 return Ok(Next::Now(Step::Resumed { why }));
             }
             return Ok(self.begin_search(why));
         };
-        if done < header.data_blocks {
-            let blocks = PART_BLOCKS.min(header.data_blocks - done);
-            let at = block + header.header_blocks + done;
+        let (header, own_segment, extents) = (record.header, record.segment, record.data(core)?);
+        let mut skipped = done;
+        for extent in &extents {
+            if skipped >= extent.len() as u32 {
+                skipped -= extent.len() as u32;
+                continue;
+            }
+            let (place, segment) = (extent.start + skipped, core.segments.of(extent.start));
+            let (at, blocks) =
+                (place - core.segments.start(segment), PART_BLOCKS.min(extent.end - place));
             let Some(data) = self.read(core, (segment, at), blocks)? else {
                 return Ok(Next::AfterRead(Step::Verify { why, done, digest }));
             };
@@ -401,6 +436,13 @@ impl Chain {
             return Ok(Next::Now(Step::Verify { why, done: done + blocks, digest }));
         }
         if digest.matches(&header, &self.unconfirmed[0].deltas) {
+            // The next mount verifies the same data, unless this run has confirmed the record by then.
+            for extent in extents {
+                let segment = core.segments.of(extent.start);
+                if segment != own_segment {
+                    core.segments.add_fill(segment, header.sequence);
+                }
+            }
             self.accept_first(core);
             return Ok(Next::Now(Step::verify(why)));
         }

@@ -234,7 +234,9 @@ fn commit_group(mut moves: Vec<Move>, core: &mut Core, again: &mut Vec<Position>
     moves.retain(|m| {
         let now = core.meta.block(m.laddr).ok().flatten();
         let is_unchanged = now.is_some_and(|(place, _, _)| place == m.from);
-        let is_possible = is_unchanged && (!m.is_to_home || core.segments.may_revive(m.place()));
+        // A home that has lost its last anchor meanwhile may be in a hole.
+        let is_home = || core.meta.home_of(m.laddr) == m.to && core.segments.may_revive(m.place());
+        let is_possible = is_unchanged && (!m.is_to_home || is_home());
         if !is_possible && now.is_some() {
             again.push(m.position);
         }
@@ -253,8 +255,7 @@ fn commit_group(mut moves: Vec<Move>, core: &mut Core, again: &mut Vec<Position>
     for run in moves.chunk_by(follows).collect::<Vec<_>>() {
         let to = run[0].place();
         if run[0].is_to_home {
-            core.data_cache.forget(to..to + run.len() as u32);
-            run.iter().for_each(|m| drop(core.fetcher.staged.remove(&m.place())));
+            core.forget_blocks(to..to + run.len() as u32);
             core.segments.get(core.segments.of(to)).returned_at = core.journal.newest();
         }
         core.change(Change::Move { to, moves: run.iter().map(Move::moved).collect() });

@@ -7,6 +7,7 @@
 use crate::core::{Core, Staged};
 use crate::event::{ReadError, StoreEvent};
 use crate::format::BLOCK;
+use crate::holes::FILL_BLOCKS_MIN;
 use crate::meta::change::{self, Change, WrittenRun};
 use crate::meta::key;
 use crate::meta::large::{ValueKey, ValueKind};
@@ -246,8 +247,8 @@ impl Applier<'_> {
         while left > 0 {
             let wanted = left.min(PIECE_BLOCKS);
             let delta_bytes = write_bytes_max(o, wanted, shared);
-            let (place, count) =
-                self.core.journal.reserve(wanted, delta_bytes, &mut self.core.segments);
+            let (place, count) = self.reserve(block, wanted, delta_bytes);
+            let record = self.core.journal.newest();
             crcs.clear();
             runs.clear();
             let mut taken = 0;
@@ -279,8 +280,23 @@ impl Applier<'_> {
             self.core.journal.put_change(&mut self.core.segments, |out, last| {
                 change::put_write(out, o, last, end, &runs, &crcs);
             });
+            assert_eq!(record, self.core.journal.newest(), "a write left the record of its data");
         }
         *self.scratch = (crcs, runs);
+    }
+
+    /// Returns the place and the number of the next blocks of the current object that are written: up to `blocks` from
+    /// `block` on. They go to a hole or to the journal, and their record has space for a change of `delta_bytes`.
+    fn reserve(&mut self, block: u32, blocks: u32, delta_bytes: usize) -> (u32, u32) {
+        let core = &mut *self.core;
+        if blocks >= FILL_BLOCKS_MIN {
+            // A label names one run of logical addresses.
+            let (laddr, blocks) = core.meta.laddr_for(block, blocks);
+            if let Some(hole) = self.relocator.take_hole(core, blocks) {
+                return core.journal.reserve_hole(hole, laddr, delta_bytes, &mut core.segments);
+            }
+        }
+        core.journal.reserve(blocks, delta_bytes, &mut core.segments)
     }
 
     /// Inverts the checksums of the lost ones among the blocks from `block` on, which are written from `place` on.

@@ -12,11 +12,14 @@ struct Made {
     disk: Disk,
     config: StoreConfig,
     states: Vec<Model>,
+    /// The sequence of the last record before those transactions.
+    sequence: u64,
     /// Of the transaction behind each state, but the last.
     touched: Vec<BTreeSet<HObject>>,
 }
 
 fn made(mut world: World, model: Model, rng: &mut Rng, count: u64, len_max: u64) -> Made {
+    let sequence = records(&world.disk).last().map_or(0, |(sequence, ..)| sequence + 1);
     let mut states = vec![model];
     let mut touched = Vec::new();
     for token in 0..count {
@@ -34,7 +37,7 @@ fn made(mut world: World, model: Model, rng: &mut Rng, count: u64, len_max: u64)
         world.run();
         states.push(model);
     }
-    Made { disk: world.disk, config: world.config, states, touched }
+    Made { disk: world.disk, config: world.config, states, sequence, touched }
 }
 
 /// The object that it changes.
@@ -127,7 +130,7 @@ fn check(made: &Made, shown: RangeInclusive<usize>, outdated: &BTreeSet<HObject>
 fn each_record_rots(made: Made, rng: &mut Rng) -> (usize, usize) {
     let records = records(&made.disk);
     let (mut states, mut named) = (BTreeSet::new(), 0);
-    for (sequence, first, blocks) in &records {
+    for (sequence, first, blocks) in records.iter().filter(|record| record.0 > made.sequence) {
         let what = format!("record {sequence} at block {first}");
         let mut disk = made.disk.clone();
         // Its header, or what it changes.

@@ -5,7 +5,7 @@
 //! off as well. A seed explores a window of a run, in the long run (`SEASTORE_SEEDS`) a longer one.
 
 use crate::common::{Disk, Model, Rng, difference, long_run, name, seed_range};
-use crate::world::{World, aged, aged_ops, aged_zoned, apply_to_model, random_txn};
+use crate::world::{World, aged, aged_ops, aged_zoned, apply_to_model, large_write, random_txn};
 use seastore::*;
 use std::collections::BTreeSet;
 
@@ -180,6 +180,7 @@ struct Tally {
     checkpoints: u64,
     cleaned_bytes: u64,
     in_place_bytes: u64,
+    hole_bytes: u64,
     flushes: u64,
 }
 
@@ -264,6 +265,7 @@ impl Run {
                 ops
             }
             3 => random_txn(rng, 6, 250_000),
+            _ if self.points > 0 && rng.chance(2) => vec![large_write(rng)],
             _ => aged_ops(rng),
         }
     }
@@ -398,6 +400,7 @@ impl Run {
         self.tally.checkpoints += after.checkpoints - before.checkpoints;
         self.tally.cleaned_bytes += after.cleaner_bytes - before.cleaner_bytes;
         self.tally.in_place_bytes += after.in_place_bytes - before.in_place_bytes;
+        self.tally.hole_bytes += after.hole_bytes - before.hole_bytes;
     }
 
     /// Goes on with what a crash left.
@@ -442,6 +445,7 @@ fn run_seeds(odd: u64) {
         all.cleaned_bytes += tally.cleaned_bytes;
         all.flushes += tally.flushes;
         all.in_place_bytes += tally.in_place_bytes;
+        all.hole_bytes += tally.hole_bytes;
         if long_run() && seed % 100 == odd {
             println!("seed {seed}: {all:?}");
         }
@@ -450,6 +454,7 @@ fn run_seeds(odd: u64) {
     if range.end - range.start >= 50 {
         let met =
             all.points > 300 && all.in_mounts > 10 && all.flushes > 10 && all.in_place_bytes > 0;
+        assert!(all.hole_bytes > 0, "no write to a hole: {all:?}");
         assert!(met && all.checkpoints > 2 && all.cleaned_bytes > 100_000, "too little: {all:?}");
     }
 }

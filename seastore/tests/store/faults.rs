@@ -156,6 +156,7 @@ fn points(seed: u64) -> [Vec<u64>; 4] {
     }));
     workload(&mut dry, model, seed);
     assert!(!is_cleaning(seed) || dry.store.counters().cleaner_bytes > 0, "seed {seed}");
+    assert!(!is_cleaning(seed) || is_zoned(seed) || dry.store.counters().hole_bytes > 0, "{seed}");
     assert_eq!(dry.io_count, first + kinds.borrow().len() as u64);
     let of =
         |kind| (0..).zip(kinds.borrow().iter()).filter(|k| *k.1 == kind).map(|k| k.0).collect();

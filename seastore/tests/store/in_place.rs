@@ -1,8 +1,10 @@
 //! Small overwrites return to their place in the object.
 
+mod holes;
+
 use crate::common::{BLOCK, Model, Rng, format, name, seed_range};
 use crate::crash::look_at_crashes;
-use crate::world::{World, apply_to_model};
+use crate::world::{World, apply_to_model, offset_of};
 use bytes::Bytes;
 use seastore::*;
 use std::collections::BTreeMap;
@@ -147,8 +149,16 @@ impl Rig {
         let (data, kept) = (self.rng.bytes(160 * BLOCK), self.rng.bytes(96 * BLOCK));
         let offset = (160 + 96 * round) * BLOCK as u64;
         let o = name(CHURNED);
-        let write = |offset, data| TxnOp::Write { o: o.clone(), offset, data };
-        self.world.submit(vec![write(0, data), write(offset, kept)], CHURNED).unwrap();
+        // Larger writes would go to holes.
+        let writes = |offset: u64, data: Bytes| {
+            let o = &o;
+            (0..data.len()).step_by(32 * BLOCK).map(move |at| TxnOp::Write {
+                o: o.clone(),
+                offset: offset + at as u64,
+                data: data.slice(at..at + 32 * BLOCK),
+            })
+        };
+        self.world.submit(writes(0, data).chain(writes(offset, kept)).collect(), CHURNED).unwrap();
     }
 
     /// Performs the first request for which `is_wanted` holds, until there is none.
@@ -847,17 +857,20 @@ fn random_step(rig: &mut Rig) {
     }
 }
 
+fn random_world(seed: u64) -> World {
+    match seed % 3 {
+        0 => World::new(32 << 20, 256 << 10),
+        1 => World::discarding(32 << 20, 256 << 10),
+        _ => with_larger_segments(),
+    }
+}
+
 /// Requests complete in random order, while the cleaner, gathering, checkpoints and discards are at work.
 #[test]
 fn random_operations_and_crashes_match_the_model() {
     for seed in seed_range(6) {
         println!("seed {seed}");
-        let world = match seed % 3 {
-            0 => World::new(32 << 20, 256 << 10),
-            1 => World::discarding(32 << 20, 256 << 10),
-            _ => with_larger_segments(),
-        };
-        let mut rig = Rig::new(world, seed);
+        let mut rig = Rig::new(random_world(seed), seed);
         rig.has_equal_checksums = seed % 2 == 1;
         for _ in 0..8000 {
             random_step(&mut rig);

@@ -5,7 +5,7 @@
 use crate::common::{
     BLOCK, Model, Rng, collections_object, difference, format, format_zoned, name, seed_range,
 };
-use crate::world::{World, apply_to_model, random_op, random_txn};
+use crate::world::{World, apply_to_model, large_write, random_op, random_txn};
 use bytes::Bytes;
 use seastore::{ObjectName, ReadData, ReadError, ReadStart, Store, StoreConfig, StoreEvent, TxnOp};
 use std::collections::BTreeMap;
@@ -52,7 +52,10 @@ impl Run {
     }
 
     fn transaction(&mut self, what: &str) {
-        let ops = random_txn(&mut self.rng, self.objects, self.len_max);
+        let mut ops = random_txn(&mut self.rng, self.objects, self.len_max);
+        if self.rng.chance(40) {
+            ops.push(large_write(&mut self.rng));
+        }
         self.world.submit(ops.clone(), 0).unwrap_or_else(|e| panic!("{what}: {e}"));
         ops.iter().for_each(|op| apply_to_model(&mut self.model, op));
         self.operations += ops.len() as u64;

@@ -390,7 +390,11 @@ fn the_cleaner_tells_of_rot_and_moves_it_in_the_end() {
         // Records that a checkpoint has not passed are needed.
         let mut world = World::opened(world.disk, StoreConfig { nonce: 99, ..world.config });
         match world.mount() {
-            Ok(_) => drop(look_at_all(&mut world, &model, &spoilt, &what)),
+            Ok(_) => {
+                // The cleaner may have moved more of them since the mount.
+                follow(&world.disk, &mut spoilt);
+                look_at_all(&mut world, &model, &spoilt, &what);
+            }
             Err(StoreError::JournalCorrupt { .. }) => {}
             Err(e) => panic!("{what}: {e}"),
         }

@@ -495,8 +495,13 @@ pub fn apply_to_model(model: &mut Model, op: &TxnOp) {
     }
 }
 
+/// An overwrite that is large enough to leave a hole, and to fill one.
+pub fn large_write(rng: &mut Rng) -> TxnOp {
+    TxnOp::Write { o: name(120), offset: 0, data: rng.bytes(90 * BLOCK) }
+}
+
 /// Small writes, most of them to few objects and some to others, which are left behind in segments
-/// that are nearly dead.
+/// that are nearly dead. A few large ones go to holes.
 pub fn aged_ops(rng: &mut Rng) -> Vec<TxnOp> {
     let object = if rng.chance(4) { 104 + rng.below(16) } else { 100 + rng.below(4) };
     let (o, block, len) = (name(object), rng.below(28), 4096 * (1 + rng.below(4)));
@@ -504,6 +509,9 @@ pub fn aged_ops(rng: &mut Rng) -> Vec<TxnOp> {
     let mut ops = vec![write];
     if rng.chance(3) {
         ops.extend(random_txn(rng, 6, 3_000));
+    }
+    if rng.chance(16) {
+        ops.push(large_write(rng));
     }
     ops
 }

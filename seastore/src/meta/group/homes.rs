@@ -68,7 +68,8 @@ impl Homes {
         self.extents.iter().filter(|extent| extent.members != 0)
     }
 
-    fn members(&self) -> u64 {
+    /// One bit for each block that has a home.
+    pub fn members(&self) -> u64 {
         self.extents.iter().fold(0, |all, extent| all | extent.members)
     }
 

@@ -219,7 +219,7 @@ fn assert_bounds(case: Case, counts: Counts) {
         false => counts.written <= 2.5 && counts.read <= 1.2 && counts.small_read <= 2.5,
     };
     assert!(is_good && counts.large_read <= 20, "{case:?}: {counts:?}");
-    assert!(counts.large_written <= 1.3 || case.segment_mib > 1, "{case:?}: {counts:?}");
+    assert!(counts.large_written <= 1.3, "{case:?}: {counts:?}");
 }
 
 const SHORT: Case = Case {
@@ -234,6 +234,18 @@ const SHORT: Case = Case {
 #[test]
 fn a_full_store_writes_a_block_twice_and_stays_contiguous() {
     check(SHORT);
+}
+
+#[test]
+fn large_overwrites_in_large_segments_are_written_once() {
+    let mut image = Image::new(Case { mib: 512, segment_mib: 16, percent: 94, ..SHORT });
+    image.overwrite_objects(1.0);
+    let written = image.overwrite_objects(1.0);
+    let starts = (0..image.blocks()).step_by(BLOCKS as usize);
+    let requests = starts.map(|start| image.read(start, BLOCKS).0).max().unwrap();
+    assert!(written <= 1.1 && requests <= 20, "{written}, {requests}");
+    image.bench.run();
+    image.bench.assert_consistent();
 }
 
 #[test]
@@ -273,6 +285,28 @@ fn a_full_and_scattered_store_becomes_contiguous_at_rest() {
     assert!(
         (0..image.blocks()).step_by(BLOCKS as usize).all(|start| image.read(start, BLOCKS).0 <= 20)
     );
+    image.bench.assert_consistent();
+}
+
+/// Labels and the ends of holes are reclaimed only by the cleaner, so the cost settles after many overwrites.
+#[test]
+#[ignore = "prints a table of docs/performance/seastore.md; the step store-long runs it"]
+fn long_large_overwrites() {
+    let (mib, percent) = (setting("SEASTORE_AGE", 4096), setting("SEASTORE_PERCENT", 94));
+    let case = Case { mib, segment_mib: 64, cache_kib: 64 << 10, percent, ..SHORT };
+    let mut image = Image::new(case);
+    image.bench.store.set_rewrite_in_place(RewriteInPlace::Never);
+    image.overwrite_objects(1.0);
+    println!("| pure log | {:.2} |", image.overwrite_objects(0.5));
+    image.bench.store.set_rewrite_in_place(RewriteInPlace::Idle);
+    for round in 1..=setting("SEASTORE_TIMES", 20) / 5 {
+        let written = image.overwrite_objects(5.0);
+        let starts = (0..image.blocks()).step_by(BLOCKS as usize);
+        let requests = starts.map(|start| image.read(start, BLOCKS).0).max().unwrap();
+        println!("| up to {} overwrites | {written:.2} | {requests} |", 5 * round);
+        assert!(written <= 1.3 && requests <= 20);
+    }
+    image.bench.run();
     image.bench.assert_consistent();
 }
 
