@@ -62,7 +62,7 @@ FAMILIES = {
     # Root is exempt from the permission checks that some cases expect to fail.
     "libcephfs": Family(("libcephfs*",), up_options=("--fs",), unprivileged=True),
     "rados": Family(("rados_api_*", "neorados_*")),
-    "cls": Family(("cls_*",)),
+    "cls": Family(("cls_*", "neocls_*")),
 }
 # These are clients of a gateway's admin API, and Ceph builds them without the call that would run their cases.
 EMPTY = ("cls_rgw_meta", "cls_rgw_admin_*")
