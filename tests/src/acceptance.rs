@@ -210,32 +210,12 @@ fn queries(c: &Cluster) -> anyhow::Result<()> {
     Ok(())
 }
 
+/// Checks the program `rados`. Ceph's own tests and the step `differential` cover the operations on objects.
 fn objects(c: &Cluster) -> anyhow::Result<()> {
     c.ok("head -c 100000 /dev/urandom > file")?;
     c.ok("rados -p p1 put o1 file && rados -p p1 get o1 back && cmp file back")?;
     c.prints("rados -p p1 ls", &["o1"])?;
     c.prints("rados -p p1 stat o1", &["p1/o1 mtime", "size 100000"])?;
-    c.ok("cat file file > twice; rados -p p1 append o1 file && rados -p p1 get o1 back && cmp back twice")?;
-    c.ok("rados -p p1 put o1 file")?;
-    c.ok("rados -p p1 setxattr o1 color red")?;
-    c.prints("rados -p p1 getxattr o1 color", &["red"])?;
-    c.prints("rados -p p1 listxattr o1", &["color"])?;
-    c.ok("rados -p p1 rmxattr o1 color")?;
-    c.ok("rados -p p1 setomapval o1 k1 v1 && rados -p p1 setomapval o1 k2 v2")?;
-    c.prints("rados -p p1 listomapvals o1", &["k1", "v1", "k2"])?;
-    c.prints("rados -p p1 listomapkeys o1", &["k1\nk2"])?;
-    c.ok("rados -p p1 rmomapkey o1 k1")?;
-    ensure!(c.ok("rados -p p1 listomapkeys o1")? == "k2", "k1 is removed, k2 is not");
-    c.ok("rados -p p1 setomapheader o1 header")?;
-    c.prints("rados -p p1 getomapheader o1", &["header"])?;
-    c.ok("rados -p p1 put gone file && rados -p p1 rm gone")?;
-    c.fails("rados -p p1 get gone back", 1, "No such file or directory")?;
-    c.ok(
-        "rados -N ns1 -p p1 put inside file && rados -N ns1 -p p1 get inside back && cmp file back",
-    )?;
-    ensure!(c.ok("rados -N ns1 -p p1 ls")? == "inside", "a namespace lists its own objects");
-    ensure!(!c.ok("rados -p p1 ls")?.contains("inside"), "and no other does");
-    c.prints("rados -p p1 ls --all", &["ns1\tinside", "\to1"])?;
     c.ok("rados -p p1 export dump >/dev/null && rados -p quick import dump >/dev/null")?;
     c.ok("rados -p quick get o1 back && cmp file back")?;
     c.prints("rados df", &["p1", "quick", "total_objects"])?;
