@@ -89,7 +89,7 @@ pub enum Step {
     Wipe(PgId),
     Trim,
     /// Resumes the work of a back end that waits for this token.
-    Erasure(u64),
+    Backend(u64),
 }
 
 /// The last step of a scrub, in which the PG's back end checks what it stores outside the replicas.

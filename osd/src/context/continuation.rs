@@ -23,7 +23,7 @@ pub enum OnDurable {
     Swept(Box<Sweeping>),
     Benched,
     /// The token of a call of a back end.
-    Erasure(u64),
+    Backend(u64),
     ChunkStored {
         chunk: ChunkId,
         since: Epoch,
@@ -52,7 +52,7 @@ pub enum ReadTarget {
     },
     Task(Task),
     /// The token of a call of a back end.
-    Erasure(u64),
+    Backend(u64),
     /// Nothing waits, and a later access finds them in memory.
     Cache,
     /// The page with this number could not be read, and is tried again.

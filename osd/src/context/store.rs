@@ -192,7 +192,7 @@ impl LocalStore {
     fn try_drop(&mut self, token: u64) -> bool {
         let Some(index) = self.index_of(token) else { return false };
         match self.submitted[index].1 {
-            OnDurable::ChunkStored { .. } | OnDurable::Erasure(_) => {
+            OnDurable::ChunkStored { .. } | OnDurable::Backend(_) => {
                 self.dropped_chunks.extend(self.submitted.remove(index).map(|(_, next)| next))
             }
             OnDurable::Optional => drop(self.submitted.remove(index)),
@@ -219,9 +219,9 @@ impl LocalStore {
     /// can be repeated later.
     pub fn on_refused(&mut self, token: u64, error: &ReadError, out: &mut Vec<Out>) -> bool {
         if !matches!(error, ReadError::Metadata { .. }) {
-            let is_erasure =
-                |index: usize| matches!(self.submitted[index].1, OnDurable::Erasure(_));
-            return self.index_of(token).is_some_and(is_erasure) && self.try_drop(token);
+            let is_of_backend =
+                |index: usize| matches!(self.submitted[index].1, OnDurable::Backend(_));
+            return self.index_of(token).is_some_and(is_of_backend) && self.try_drop(token);
         }
         self.note_lost_page(error, None, false, out);
         let Some(index) = self.index_of(token) else { return false };

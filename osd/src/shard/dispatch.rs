@@ -42,7 +42,7 @@ impl Parts {
             while let Some(dropped) = cx.store.take_dropped_chunk() {
                 match dropped {
                     OnDurable::ChunkStored { chunk, .. } => self.receiver.on_chunk_dropped(chunk),
-                    OnDurable::Erasure(token) => self.backends.handle(cx, Event::Refused(token)),
+                    OnDurable::Backend(token) => self.backends.handle(cx, Event::Refused(token)),
                     other => unreachable!("{other:?} is not the continuation of a chunk"),
                 }
             }
@@ -84,7 +84,7 @@ impl Parts {
             }
             Action::Step(Step::Scrub(pg, number)) => self.scrubber.on_step(cx.now.mono, pg, number),
             Action::Step(Step::Wipe(pg)) => cx.with_pg(pg, |cx| scan::wipe_step(cx, false)),
-            Action::Step(Step::Erasure(token)) => self.backends.handle(cx, Event::Done(token)),
+            Action::Step(Step::Backend(token)) => self.backends.handle(cx, Event::Done(token)),
             Action::Step(Step::Trim) => self.trimmer.on_step(cx.now.mono),
 
             Action::Resume(Queue::Backend) => self.backends.handle(cx, Event::Wake),
@@ -283,7 +283,7 @@ impl Parts {
                 }
                 OnDurable::Wiped(pg) => cx.with_pg(pg, scan::on_wipe_step),
                 OnDurable::Swept(sweeping) => self.resume(cx, Work::Sweep(sweeping).into()),
-                OnDurable::Erasure(token) => self.backends.handle(cx, Event::Done(token)),
+                OnDurable::Backend(token) => self.backends.handle(cx, Event::Done(token)),
                 OnDurable::Benched => self.bench.iter_mut().for_each(Bench::on_durable),
                 OnDurable::ChunkStored { chunk, since, last } => {
                     cx.with_interval(chunk.pg, since, |cx| {
@@ -315,7 +315,7 @@ impl Parts {
                 })
             }
             Some(ReadTarget::Scan { id, index }) => self.scanner.on_read(cx, (id, index), result),
-            Some(ReadTarget::Erasure(token)) => {
+            Some(ReadTarget::Backend(token)) => {
                 self.backends.handle(cx, Event::Read(token, result))
             }
             Some(ReadTarget::Task(_) | ReadTarget::Cache | ReadTarget::Probe(_)) | None => {}
@@ -342,7 +342,7 @@ impl Parts {
             ReadTarget::Transfer(key) => {
                 cx.with_pg(key.0, |cx| self.pushes.on_metadata(cx, key, token, result))
             }
-            ReadTarget::Erasure(token) => {
+            ReadTarget::Backend(token) => {
                 self.backends.handle(cx, Event::Read(token, result.map(no_data)))
             }
             // These read only data, or nothing waits for them.

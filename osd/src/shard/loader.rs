@@ -178,7 +178,7 @@ impl Loader {
     }
 
     /// Keeps `op` while this OSD is the primary of its PG and cannot load that. Its client's map would show no
-/// reason to resend it when the PG is loaded.
+    /// reason to resend it when the PG is loaded.
     pub fn await_load(&mut self, cx: &mut Context<'_>, op: Box<ClientOp>) {
         let ours = cx.view.mapping(op.pg).is_some_and(|m| m.primary == Some(cx.me));
         let holder = self.holder_of(cx, op.pg);

@@ -152,7 +152,7 @@ impl Holder {
 
     fn get(&mut self, cx: &mut Context<'_>, io: &Io, get: Get, (offset, len): (u32, u32)) {
         let (object, token) = (object_of(get.pg.pool, get.chunk), io.next_number());
-        match cx.store.read(&object, offset.into(), len.into(), ReadTarget::Erasure(token), cx.out)
+        match cx.store.read(&object, offset.into(), len.into(), ReadTarget::Backend(token), cx.out)
         {
             Some(result) => get.reply(io, result),
             None => drop(self.gets.insert(token, get)),

@@ -61,7 +61,7 @@ impl Shortcuts {
             (read.primary.pg, read.primary.io.next_number(), cx.view.map.epoch);
         let (offset, len, position) = (range.start, range.end - range.start, chunk.position);
         if osd == cx.me {
-            let (object, target) = (object_of(pg.pool, chunk), ReadTarget::Erasure(token));
+            let (object, target) = (object_of(pg.pool, chunk), ReadTarget::Backend(token));
             match cx.store.read(&object, offset.into(), len.into(), target, cx.out) {
                 Some(Ok(data)) if data.len() == u64::from(len) => return Some(data),
                 Some(_) => {

@@ -156,7 +156,7 @@ impl Io {
 
     fn fetch(&self, cx: &mut Context<'_>, miss: &Miss) -> Pending {
         let pending = self.pending();
-        cx.store.fetch(miss, ReadTarget::Erasure(pending.token()), cx.out);
+        cx.store.fetch(miss, ReadTarget::Backend(pending.token()), cx.out);
         pending
     }
 
@@ -168,7 +168,7 @@ impl Io {
         range: Range<u64>,
     ) -> Pending {
         let pending = self.pending();
-        let (len, target) = (range.end - range.start, ReadTarget::Erasure(pending.token()));
+        let (len, target) = (range.end - range.start, ReadTarget::Backend(pending.token()));
         if let Some(result) = cx.store.read(object, range.start, len, target, cx.out) {
             self.answer(pending.token(), Answer::Read(result));
         }
@@ -177,14 +177,14 @@ impl Io {
 
     pub fn submit(&self, cx: &mut Context<'_>, txn: Transaction) -> Pending {
         let pending = self.pending();
-        cx.store.submit(txn, OnDurable::Erasure(pending.token()));
+        cx.store.submit(txn, OnDurable::Backend(pending.token()));
         pending
     }
 
     /// Waits until the scheduler allows a step of background work that moves about `bytes`.
     pub async fn take_turn(&self, class: Class, bytes: u64) {
         let pending = self.pending();
-        let step = Step::Erasure(pending.token());
+        let step = Step::Backend(pending.token());
         self.with(move |cx| cx.schedule(class, bytes, step)).await;
         pending.await;
     }
