@@ -31,6 +31,10 @@ struct CompareArgs {
     /// Measure this build of `kermes`, instead of building the profile `dist`
     #[arg(long, value_name = "PATH", global = true)]
     program: Option<PathBuf>,
+    /// The Ceph whose daemons are measured: a directory of `tests/ceph/unpack`, or `installed` [default: $CEPH_20, or
+    /// target/tools/ceph-20]. Clients are the installed ones
+    #[arg(long, value_name = "DIR", global = true)]
+    ceph_release: Option<PathBuf>,
 }
 
 #[derive(Debug, Subcommand)]
@@ -62,6 +66,11 @@ fn main() -> ExitCode {
 }
 
 fn compare(args: &CompareArgs) -> anyhow::Result<()> {
+    let release = args.ceph_release.clone().or_else(|| std::env::var_os("CEPH_20").map(Into::into));
+    let release = release.unwrap_or_else(|| harness::program::target().join("tools/ceph-20"));
+    if release.as_os_str() != "installed" {
+        harness::peer::use_release(&release)?;
+    }
     match (&args.program, &args.with) {
         (Some(program), _) => harness::program::choose(program)?,
         (None, With::Systems(args)) if !args.starts_kermes() => {}

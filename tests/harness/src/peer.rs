@@ -1,7 +1,7 @@
 //! A throw-away cluster of real Ceph on loopback: what our clients and commands are compared with.
 //!
 //! One monitor, a manager if the program is there (statistics need it), and OSDs with BlueStore on
-//! sparse files, as Debian 12 packages them. Dropping a [`Peer`] stops its daemons and removes its
+//! sparse files, of the installed Ceph or of a newer release. Dropping a [`Peer`] stops its daemons and removes its
 //! directory; if this process dies, the kernel stops them.
 
 use crate::cluster::{PATIENCE, Shell, describe, has};
@@ -9,10 +9,32 @@ use anyhow::{Context, bail, ensure};
 use std::fmt::Write;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
+use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
-const PROGRAMS: &[&str] =
-    &["ceph-mon", "ceph-osd", "ceph", "monmaptool", "ceph-authtool", "setpriv"];
+/// The programs that make and run the daemons. The clients are always the installed ones.
+const PROGRAMS: &[&str] = &["ceph-mon", "ceph-osd", "monmaptool", "ceph-authtool"];
+
+/// The directory of the unpacked release whose daemons run, if it is not the installed one.
+static RELEASE: OnceLock<PathBuf> = OnceLock::new();
+
+/// Makes all peers of this process run the daemons of a release that `tests/ceph/unpack` has unpacked.
+pub fn use_release(directory: &Path) -> anyhow::Result<()> {
+    let directory = std::path::absolute(directory)?;
+    RELEASE.set(directory).ok().context("a release of Ceph is chosen already")
+}
+
+/// Returns the command of one of the daemons' programs.
+fn program(name: &str) -> String {
+    RELEASE.get().map_or(name.to_owned(), |release| format!("{}/bin/{name}", release.display()))
+}
+
+/// Returns `options` if `name` knows the first of them. Ceph 20.2.4 needs some to admit the keys of older clients.
+fn if_known(name: &str, options: &'static str) -> &'static str {
+    let help = Command::new(program(name)).arg("--help").output().map(|output| describe(&output));
+    let first = options.split(' ').next().unwrap_or_default();
+    if help.is_ok_and(|help| help.contains(first)) { options } else { "" }
+}
 
 pub struct PeerOptions<'a> {
     /// Of the monitor. The following one and those from 10 to 299 above it are used too.
@@ -37,8 +59,18 @@ pub struct Peer {
 
 /// Why there can be no real cluster on this machine.
 pub fn missing() -> Option<String> {
-    let program = PROGRAMS.iter().find(|p| !has(p))?;
-    Some(format!("{program} is not there (Debian's ceph-mon, ceph-osd, ceph-base, ceph-common)"))
+    let mut programs =
+        PROGRAMS.iter().map(|name| program(name)).chain(["ceph", "setpriv"].map(Into::into));
+    let absent = programs.find(|name| !has(name))?;
+    Some(match RELEASE.get() {
+        Some(release) => format!(
+            "{absent} is missing; run `tests/ceph/unpack sid {} daemons`",
+            release.display()
+        ),
+        None => {
+            format!("{absent} is missing (Debian's ceph-mon, ceph-osd, ceph-base, ceph-common)")
+        }
+    })
 }
 
 impl Peer {
@@ -54,7 +86,7 @@ impl Peer {
 
     /// Returns the name and version, as in `Ceph 16.2.15`.
     pub fn version(&self) -> anyhow::Result<String> {
-        let text = self.ok("ceph-osd --version")?;
+        let text = self.ok(&format!("{} --version", program("ceph-osd")))?;
         let words: Vec<&str> = text.split_whitespace().collect();
         let number =
             words.iter().position(|word| *word == "version").and_then(|at| words.get(at + 1));
@@ -82,12 +114,18 @@ impl Peer {
         }
         let fsid = uuid()?;
         std::fs::write(self.dir.join("ceph.conf"), self.conf(&fsid, options)?)?;
-        let with_mgr = has("ceph-mgr");
+        let with_mgr = has(&program("ceph-mgr"));
         self.keys(options.osds, with_mgr)?;
         let port = options.port;
         let addrs = format!("[v2:127.0.0.1:{port},v1:127.0.0.1:{}]", port + 1);
-        self.ok(&format!("monmaptool --create --fsid {fsid} --addv a '{addrs}' monmap"))?;
-        self.ok("ceph-mon --mkfs -i a --monmap monmap --keyring all-keys")?;
+        let ciphers =
+            "--auth-allowed-ciphers aes --auth-service-cipher aes --auth-preferred-cipher aes";
+        let (tool, ciphers) = (program("monmaptool"), if_known("monmaptool", ciphers));
+        self.ok(&format!("{tool} --create {ciphers} --fsid {fsid} --addv a '{addrs}' monmap"))?;
+        self.ok(&format!(
+            "{} --mkfs -i a --monmap monmap --keyring all-keys",
+            program("ceph-mon")
+        ))?;
         self.spawn("mon.a", "ceph-mon", "a")?;
         self.ok("ceph mon stat")?;
         if with_mgr {
@@ -101,7 +139,7 @@ impl Peer {
                 let bytes = options.osd_gib << 30;
                 self.ok(&format!("head -c {bytes} /dev/zero > osd/{id}/block"))?;
             }
-            self.ok(&format!("ceph-osd -i {id} --mkfs --osd-uuid {uuid}"))?;
+            self.ok(&format!("{} -i {id} --mkfs --osd-uuid {uuid}", program("ceph-osd")))?;
             self.spawn(&format!("osd.{id}"), "ceph-osd", &id.to_string())?;
         }
         let up = format!("{0} up", options.osds);
@@ -198,20 +236,21 @@ impl Peer {
     }
 
     fn key(&self, file: &str, name: &str, caps: &str) -> anyhow::Result<()> {
-        self.ok(&format!("ceph-authtool --create-keyring {file} --gen-key -n {name} {caps}"))?;
+        let (tool, kind) = (program("ceph-authtool"), if_known("ceph-authtool", "--key-type aes"));
+        self.ok(&format!("{tool} --create-keyring {file} {kind} --gen-key -n {name} {caps}"))?;
         Ok(())
     }
 
-    fn spawn(&mut self, name: &str, program: &str, id: &str) -> anyhow::Result<()> {
+    fn spawn(&mut self, name: &str, daemon: &str, id: &str) -> anyhow::Result<()> {
         let out = std::fs::File::create(self.dir.join("log").join(format!("{name}.out")))?;
         let child = Command::new("setpriv")
-            .args(["--pdeathsig", "KILL", program, "-f", "-i", id])
+            .args(["--pdeathsig", "KILL", &program(daemon), "-f", "-i", id])
             .env("CEPH_CONF", self.dir.join("ceph.conf"))
             .stdin(Stdio::null())
             .stdout(out.try_clone()?)
             .stderr(out)
             .spawn()
-            .with_context(|| program.to_owned())?;
+            .with_context(|| daemon.to_owned())?;
         self.daemons.push((name.to_owned(), child));
         Ok(())
     }

@@ -16,7 +16,7 @@ enum Kind {
     KermesLibrbd,
     /// Another cluster with `seastore_rewrite_in_place = always`, through Kermes's own library
     KermesAlways,
-    /// The installed Ceph, through librbd
+    /// Ceph (see --ceph-release), through the installed librbd
     Ceph,
 }
 
