@@ -20,10 +20,10 @@ const CACHE_BYTES_MIN: u64 = 16 * MIB;
 /// Returns the cache size of each store shard for an OSD that is to stay within `target_bytes`.
 pub fn shard_cache_bytes(target_bytes: u64, superblock: &Superblock, cores: u16) -> usize {
     let shards = u64::from(superblock.shards);
-    let segments = superblock.segment_count() * u64::from(superblock.group_shards);
+    let segments = superblock.group_segments();
     let fixed = PROCESS_BYTES
         + CORE_BYTES * u64::from(cores)
-        + superblock.device_bytes / DEVICE_BYTES_PER_RESIDENT_BYTE
+        + superblock.segments_bytes() / DEVICE_BYTES_PER_RESIDENT_BYTE
         + shards * segments * SEGMENT_ENTRY_BYTES;
     // A quarter is left for the allocator's free blocks and for the pages that a checkpoint is writing.
     let caches = target_bytes.saturating_sub(fixed) / 4 * 3;

@@ -1,10 +1,12 @@
 //! Superblock, division of the device into regions, and what `mkfs` writes. docs/formats.md#seastore
 
 pub(crate) mod anchor;
+mod grow;
 pub(crate) mod layout;
 mod reshard;
 pub(crate) mod upgrade;
 
+pub use grow::{Growth, GrowthLimit};
 pub use reshard::{FIRST_SEGMENTS, RESHARD_MAX, ReshardError, Resharded};
 
 use crate::format::anchor::Anchor;
@@ -29,8 +31,12 @@ pub const FORMAT_VERSION_SHARED: u32 = 9;
 pub const FORMAT_VERSION_RESHARDED: u32 = 10;
 /// Added to the version of a store that may hold homes and large values; see [`Superblock::is_extended`].
 const EXTENDED_VERSION_STEP: u32 = 4;
+/// Version 13 with added segments; see [`Growth`].
+const FORMAT_VERSION_GROWN: u32 = 15;
+/// Version 14 with added segments.
+const FORMAT_VERSION_GROWN_RESHARDED: u32 = 16;
 /// The newest version.
-const FORMAT_VERSION_MAX: u32 = FORMAT_VERSION_RESHARDED + EXTENDED_VERSION_STEP;
+const FORMAT_VERSION_MAX: u32 = FORMAT_VERSION_GROWN_RESHARDED;
 /// No object reaches past this many bytes (1 TiB).
 pub const OBJECT_SIZE_MAX: u64 = 1 << 40;
 /// The longest xattr value, omap value and omap header, in bytes.
@@ -63,7 +69,8 @@ const ACTIVE_ZONES_MIN: u32 = 6;
 /// |      0 |   16 | magic "kermes seastore\n"                      |
 /// |     16 |    4 | crc32c (seed !0) of bytes 20..128              |
 /// |     20 |    4 | format version: 7, 8 (zoned), 9 or 10;         |
-/// |        |      | 4 more with homes and large values             |
+/// |        |      | 4 more with homes and large values;            |
+/// |        |      | 15 or 16 with added segments                   |
 /// |     24 |   16 | cluster fsid                                   |
 /// |     40 |   16 | osd uuid                                       |
 /// |     56 |   16 | store uuid, new at every mkfs                  |
@@ -77,6 +84,7 @@ const ACTIVE_ZONES_MIN: u32 = 6;
 /// |     96 |    8 | region size, bytes; region i starts at         |
 /// |        |      | block size (two zones) + i * region size       |
 /// |    104 |    8 | zone size, bytes, a power of two; 0: not zoned |
+/// |        |      | from version 15: added segments of each group  |
 /// |    112 |    4 | zones that may be active, 0 for any number     |
 /// |    116 |   12 | 0; version 10 uses bytes 112..128              |
 /// ```
@@ -93,6 +101,8 @@ pub struct Superblock {
     pub group_shards: u16,
     pub segment_bytes: u32,
     pub region_bytes: u64,
+    /// The segments that each group has gained by [`Growth`]. They follow the last region.
+    pub added_segments: u32,
     /// Of a zoned device, whose segments are its zones.
     pub zones: Option<ZoneTraits>,
     /// `None` while the store has the shards that `mkfs` made, one for each region.
@@ -204,7 +214,12 @@ pub enum ProbeError {
         found: u32,
         known: u32,
     },
-    /// The device is smaller than when the store was made, or than any store.
+    /// The device is smaller than its store.
+    Shrunk {
+        device_bytes: u64,
+        store_bytes: u64,
+    },
+    /// The device is smaller than any store.
     TooSmall {
         device_bytes: u64,
         needed: u64,
@@ -230,6 +245,11 @@ impl fmt::Display for ProbeError {
             Self::TooSmall { device_bytes, needed } => {
                 write!(f, "the device has {device_bytes} bytes, at least {needed} are needed")
             }
+            Self::Shrunk { device_bytes, store_bytes } => write!(
+                f,
+                "the device has shrunk to {device_bytes} bytes, and {store_bytes} are needed for its \
+                 store; restore its size"
+            ),
             Self::OtherCluster { found, expected } => {
                 write!(f, "the store belongs to cluster {found}, not to {expected}")
             }
@@ -260,7 +280,7 @@ pub fn probe(device_bytes: u64, first: &[u8], last: &[u8]) -> Result<Superblock,
         (Err(a), Err(b)) => return Err(if rank(&b) > rank(&a) { b } else { a }),
     };
     if found.device_bytes > device_bytes {
-        return Err(ProbeError::TooSmall { device_bytes, needed: found.device_bytes });
+        return Err(ProbeError::Shrunk { device_bytes, store_bytes: found.device_bytes });
     }
     Ok(found)
 }
@@ -287,6 +307,9 @@ impl Superblock {
     pub fn version(&self) -> u32 {
         let layout = match (self.zones, self.group_shards) {
             (Some(_), _) => FORMAT_VERSION_ZONED,
+            _ if self.added_segments > 0 => {
+                return FORMAT_VERSION_GROWN + u32::from(self.resharded.is_some());
+            }
             _ if self.resharded.is_some() => FORMAT_VERSION_RESHARDED,
             (None, 1) => FORMAT_VERSION,
             (None, _) => FORMAT_VERSION_SHARED,
@@ -313,7 +336,39 @@ impl Superblock {
 
     /// Returns whether segments change their owner, so that the shards need a broker.
     pub fn shares_segments(&self) -> bool {
-        self.group_shards > 1 || self.resharded.is_some()
+        self.group_shards > 1 || self.resharded.is_some() || self.added_segments > 0
+    }
+
+    pub(crate) fn groups(&self) -> u16 {
+        self.regions() / self.group_shards
+    }
+
+    /// Returns the number of segments of one group: those of its regions, and the added ones.
+    pub fn group_segments(&self) -> u64 {
+        self.segment_count() * u64::from(self.group_shards) + u64::from(self.added_segments)
+    }
+
+    /// Returns the size of all segments together.
+    pub fn segments_bytes(&self) -> u64 {
+        self.group_segments() * u64::from(self.groups()) * u64::from(self.segment_bytes)
+    }
+
+    /// Returns the device offset of the first added segment.
+    fn added_offset(&self) -> u64 {
+        self.region_offset(self.regions())
+    }
+
+    /// Returns the size of the added segments of all groups.
+    fn added_bytes(&self) -> u64 {
+        self.all_added_segments() * u64::from(self.segment_bytes)
+    }
+
+    fn all_added_segments(&self) -> u64 {
+        // Admission calls this for every transaction, and most stores never grow.
+        match self.added_segments {
+            0 => 0,
+            added => u64::from(added) * u64::from(self.groups()),
+        }
     }
 
     /// Returns the number of a shard's group. Shard `group * group_shards` is the first of that group.
@@ -326,31 +381,28 @@ impl Superblock {
         (0..self.shards).filter(move |shard| self.group_of(*shard) == group)
     }
 
-    /// Returns the size of one shard's equal part of all regions.
+    /// Returns the size of one shard's equal part of the store.
     pub(crate) fn shard_bytes(&self) -> u64 {
-        self.per_shard(self.region_bytes)
+        self.per_shard(self.region_bytes, self.added_bytes())
     }
 
-    /// Returns the number of segments in one shard's equal part of all regions.
+    /// Returns the number of segments in one shard's equal part of the store.
     pub(crate) fn shard_segments(&self) -> u64 {
-        self.per_shard(self.segment_count())
+        self.per_shard(self.segment_count(), self.all_added_segments())
     }
 
-    fn per_shard(&self, per_region: u64) -> u64 {
+    fn per_shard(&self, per_region: u64, added: u64) -> u64 {
         // The number of shards is a power of two, and admission calls this for every transaction.
-        (per_region * u64::from(self.regions())) >> self.shards.trailing_zeros()
+        (per_region * u64::from(self.regions()) + added) >> self.shards.trailing_zeros()
     }
 
-    /// Whether one shard could own the segments of this many regions: its places are 32 bits wide, and
-    /// its root, which lists its segments, lies in one segment.
+    /// Whether one shard could own the segments of this many regions, and the added ones.
     fn can_group(&self, group_shards: u16) -> bool {
-        let segment_bytes = self.segment_bytes as u64;
         let segments = self.segment_count().saturating_mul(group_shards as u64);
         self.zones.is_none()
             && group_shards.is_power_of_two()
             && group_shards <= self.regions()
-            && segments <= u32::MAX as u64 / (segment_bytes / BLOCK)
-            && segments * crate::root::SEGMENT as u64 <= segment_bytes / 2
+            && segments + u64::from(self.added_segments) <= group_segments_max(self.segment_bytes)
     }
 
     pub fn encode(&self) -> Bytes {
@@ -372,6 +424,7 @@ impl Superblock {
         }
         b[92..96].copy_from_slice(&self.segment_bytes.to_le_bytes());
         b[96..104].copy_from_slice(&self.region_bytes.to_le_bytes());
+        b[104..108].copy_from_slice(&self.added_segments.to_le_bytes());
         if let Some(zones) = &self.zones {
             b[104..112].copy_from_slice(&zones.bytes.to_le_bytes());
             b[112..116].copy_from_slice(&zones.active_max.to_le_bytes());
@@ -406,7 +459,12 @@ impl Superblock {
             return Err(ProbeError::WrongVersion { found: version, known: FORMAT_VERSION_MAX });
         }
         let is_extended = version > FORMAT_VERSION_RESHARDED;
-        let layout = version - EXTENDED_VERSION_STEP * u32::from(is_extended);
+        let is_grown = version >= FORMAT_VERSION_GROWN;
+        let layout = match version {
+            FORMAT_VERSION_GROWN => FORMAT_VERSION_SHARED,
+            FORMAT_VERSION_GROWN_RESHARDED => FORMAT_VERSION_RESHARDED,
+            _ => version - EXTENDED_VERSION_STEP * u32::from(is_extended),
+        };
         let zoned = layout == FORMAT_VERSION_ZONED;
         let resharded = (layout == FORMAT_VERSION_RESHARDED).then(|| Resharded::decode(block));
         let shared = layout == FORMAT_VERSION_SHARED || resharded.is_some();
@@ -422,6 +480,7 @@ impl Superblock {
             group_shards: if shared { u16::from_le_bytes([block[90], block[91]]) } else { 1 },
             segment_bytes: u32_at(92),
             region_bytes: u64_at(96),
+            added_segments: if is_grown { u32_at(104) } else { 0 },
             zones: zoned.then(|| ZoneTraits {
                 bytes: u64_at(104),
                 capacity: u32_at(92) as u64,
@@ -453,6 +512,9 @@ impl Superblock {
                 .is_some_and(|all| all <= sb.device_bytes)
             && sb.segment_count() >= SEGMENTS_MIN
             && (!shared || sb.shares_segments() && sb.can_group(sb.group_shards))
+            && (!is_grown
+                || sb.added_segments > 0
+                    && sb.added_bytes() <= sb.device_bytes - BLOCK - sb.added_offset())
             && (sb.resharded.is_none() || sb.is_reshard_sane());
         // A right checksum over a layout that cannot be: treat it as damage, never compute with it.
         if sane { Ok(sb) } else { Err(ProbeError::Corrupt { expected, found }) }
@@ -501,6 +563,14 @@ impl Superblock {
     }
 }
 
+/// The most segments that one shard can own, and so the most of a group. A place is 32 bits wide, and a root, which
+/// lists the shard's segments, lies in one segment and needs the other half of it for its other lists.
+fn group_segments_max(segment_bytes: u32) -> u64 {
+    let segment_bytes = u64::from(segment_bytes);
+    let addressed = u64::from(u32::MAX) / (segment_bytes / BLOCK);
+    addressed.min(segment_bytes / 2 / crate::root::SEGMENT as u64)
+}
+
 /// Whether zones like these can be segments.
 fn are_usable(zones: &ZoneTraits) -> bool {
     let capacity = SEGMENT_BYTES_MIN..=zones.bytes.min(u32::MAX as u64);
@@ -529,6 +599,7 @@ pub fn superblock_for(params: &MkfsParams) -> Result<Superblock, MkfsError> {
         group_shards: 1,
         segment_bytes,
         region_bytes,
+        added_segments: 0,
         zones: params.zones,
         resharded: None,
         is_extended: false,

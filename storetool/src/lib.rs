@@ -1,7 +1,7 @@
 //! `kermes store`: makes, checks and looks into the object store on a device that no OSD is using,
 //! and carries objects and placement groups from one device to another.
 //!
-//! But for `mkfs`, `import` and `reshard` nothing is written: what a mount would append to the journal stays in
+//! But for `mkfs`, `import`, `grow` and `reshard` nothing is written: what a mount would append to the journal stays in
 //! memory.
 
 #![deny(clippy::print_stderr, reason = "it panics on a full disk; use `runtime::reportln!`")]
@@ -12,6 +12,7 @@ mod export;
 mod file;
 mod found;
 mod fsck;
+mod grow;
 mod host;
 mod import;
 mod mkfs;
@@ -24,6 +25,7 @@ mod writer;
 
 pub use device::{check_not_reused, open_store, repair_superblock};
 pub use found::found;
+pub use grow::unused_space;
 pub use host::Host;
 pub use mkfs::{MkfsArgs, check_unused, mkfs};
 pub use reshard::{Moved, reshard};
@@ -46,7 +48,7 @@ type Range = (HObject, HObject);
 
 /// Create, check and inspect the object store on a device
 ///
-/// The device must not be in use: stop its OSD first. Only `mkfs`, `import` and `reshard` write to it.
+/// The device must not be in use: stop its OSD first. Only `mkfs`, `import`, `grow` and `reshard` write to it.
 ///
 /// Exit codes: 0 success; 1 the command ran and reported damage in the store; 2 the command could
 /// not run.
@@ -136,6 +138,16 @@ enum StoreCommand {
         #[arg(long)]
         force: bool,
     },
+    /// Extend the store to the end of a device or file that has been enlarged
+    ///
+    /// Only the superblock is written, so this takes a moment and works on a full store. After an
+    /// interruption, run it again. The OSD's CRUSH weight does not change.
+    ///
+    /// This cannot be undone: a store never shrinks.
+    Grow {
+        #[command(flatten)]
+        device: DeviceArgs,
+    },
     /// Change the number of store shards, keeping all data
     ///
     /// An OSD runs fastest with one shard per core. `kermes osd --cores N` adds shards by itself; this
@@ -191,6 +203,7 @@ pub fn run(args: &StoreArgs) -> Result<i32> {
             export::export(device, what, file, *skip_damaged)
         }
         StoreCommand::Import { device, file, force } => import::import(device, file, *force),
+        StoreCommand::Grow { device } => grow::command(device),
         StoreCommand::Reshard { device, shards } => reshard::command(device, *shards),
     };
     result.or_else(|e| {

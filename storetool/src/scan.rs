@@ -147,7 +147,8 @@ fn superblock(about: &Path, path: &Path) -> io::Result<Option<(Superblock, Found
         if device.read_exact_at(&mut block, offset).is_ok() { block } else { vec![0; BLOCK_SIZE] }
     });
     let by = if Superblock::decode(&first).is_ok() { FoundBy::First } else { FoundBy::LastOnly };
-    Ok(probe(bytes, &first, (offsets[1], &last)).ok().map(|sb| (sb, by)))
+    // A device that has shrunk is found too, so that the OSD can name the fault.
+    Ok(probe(u64::MAX, &first, (offsets[1], &last)).ok().map(|sb| (sb, by)))
 }
 
 #[cfg(test)]

@@ -28,6 +28,7 @@ pub fn info(args: &DeviceArgs) -> Result<i32> {
     if sb.is_resharding() {
         lines.push("resharding is unfinished; `kermes store reshard` continues it".into());
     }
+    lines.extend(crate::unused_space(&sb, readers.device.size()));
     // A damaged store is described all the same.
     let map = stored_map(&readers, sb).unwrap_or_default();
     for index in 0..sb.shards {

@@ -4,7 +4,7 @@ use crate::device::{read_block, write_copy};
 use anyhow::Context;
 use runtime::device::Device;
 use seastore::Superblock;
-use types::node::LogLevel;
+use types::node::{BLOCK_SIZE, LogLevel};
 use types::zone::ZoneState;
 
 /// Returns the superblock to mount the store with. The superblock is all that changes.
@@ -35,6 +35,7 @@ pub fn upgrade_store(
             write_copy(device, offset, &new).with_context(failed)?;
         }
     }
+    erase_unfinished_growth(device, &new)?;
     if new != found {
         let (from, to) = (found.version(), new.version());
         let text = format!(
@@ -44,6 +45,24 @@ pub fn upgrade_store(
         log(runtime::clock::Clock::new().now(), LogLevel::Info, &text);
     }
     Ok(new)
+}
+
+/// Erases the superblock that an interrupted `kermes store grow` has left at the end of the device. It would count if
+/// the first copy were damaged, however the store had changed since.
+fn erase_unfinished_growth(device: &Device, sb: &Superblock) -> anyhow::Result<()> {
+    let [_, end] = seastore::superblock_offsets(device.size());
+    if sb.zones.is_some() || end == sb.offsets()[1] {
+        return Ok(());
+    }
+    // The block is outside the store, so an error in reading it must not stop the OSD.
+    let left = read_block(device, end).ok().and_then(|block| Superblock::decode(&block).ok());
+    if left.is_some_and(|left| left.store_uuid == sb.store_uuid && left.offsets()[1] == end) {
+        let mut zeros = types::node::aligned_buf(BLOCK_SIZE);
+        zeros.resize(BLOCK_SIZE, 0);
+        crate::shard::write(device, end, &zeros.freeze(), true)
+            .with_context(|| format!("cannot erase the superblock at {end}"))?;
+    }
+    Ok(())
 }
 
 /// Whether the superblocks of a zoned device can be rewritten safely. Each is reset first, so the other one must be

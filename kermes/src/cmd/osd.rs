@@ -208,6 +208,9 @@ fn serve(args: &RunArgs) -> anyhow::Result<i32> {
         if discard { "are discarded" } else { "are kept" }
     );
     log(now, LogLevel::Info, &text);
+    if let Some(text) = storetool::unused_space(&superblock, device.size()) {
+        log(now, LogLevel::Warn, &text);
+    }
     let monitors = files::monitors(&conf, &entity)?;
     let rdma = rdma_config(args, &conf, &entity, &monitors)?;
     let required = Required::read(|name| conf.get(&entity, name))?;

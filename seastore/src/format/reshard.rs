@@ -91,7 +91,7 @@ impl Superblock {
         let regions = self.regions();
         // The segments of a group without a shard would be unreachable.
         let least = if self.group_shards == regions { 1 } else { regions };
-        let fitting = (self.segment_count() * u64::from(regions) / SEGMENTS_MIN).max(1);
+        let fitting = (self.group_segments() * u64::from(self.groups()) / SEGMENTS_MIN).max(1);
         let most = (1 << fitting.min(RESHARD_MAX.into()).ilog2()).max(regions);
         match shards.is_power_of_two() && (least..=most).contains(&shards) {
             true => Ok(()),
@@ -164,7 +164,7 @@ impl Superblock {
 
     /// Returns whether the fields of format 10 fit the rest of the superblock.
     pub(super) fn is_reshard_sane(&self) -> bool {
-        let group_segments = self.segment_count() * u64::from(self.group_shards);
+        let group_segments = self.group_segments();
         let mut anchor_segments = self.anchor_segments().into_iter().flatten();
         self.check_shard_count(self.shards).is_ok()
             && !self.needs_anchor_segments(self.shards)

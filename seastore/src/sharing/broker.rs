@@ -52,7 +52,7 @@ impl Broker {
                 gain: segment_gain((superblock.segment_bytes as u64 / BLOCK) as u32),
             }
         };
-        let groups = (0..superblock.regions() / superblock.group_shards).map(group).collect();
+        let groups = (0..superblock.groups()).map(group).collect();
         Self { owners: Owners::new(superblock), superblock, groups }
     }
 

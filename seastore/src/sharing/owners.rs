@@ -28,7 +28,7 @@ pub struct Owners {
 
 impl Owners {
     pub fn new(superblock: Superblock) -> Self {
-        let count = superblock.segment_count() as usize * superblock.regions() as usize;
+        let count = superblock.group_segments() as usize * superblock.groups() as usize;
         let mut owners = vec![None; count];
         // The segments with the anchors of added shards count as the first such shard's, so they are never granted.
         for segment in superblock.anchor_segments().into_iter().flatten() {
@@ -43,7 +43,7 @@ impl Owners {
         // The group's numbers are those of its first shard.
         let layout = Layout::new(&self.superblock, first);
         let stride = (self.superblock.segment_stride() / BLOCK) as u32;
-        let base = first as usize * self.superblock.segment_count() as usize;
+        let base = self.first_segment(shard);
         let conflict = |segment: &u32| {
             let other = self.owners[base + *segment as usize].replace(shard)?;
             let device_offset = layout.device_offset(segment * stride);
@@ -54,10 +54,14 @@ impl Owners {
 
     /// The segments of the group of `shard` that nobody has claimed.
     pub fn unowned(&self, shard: u16) -> Vec<u32> {
-        let region = self.superblock.segment_count() as usize;
-        let group = self.owners.iter().skip(self.first_of_group(shard) as usize * region);
-        let group = group.take(self.superblock.group_shards as usize * region);
+        let group = self.owners.iter().skip(self.first_segment(shard));
+        let group = group.take(self.superblock.group_segments() as usize);
         (0..).zip(group).filter(|(_, owner)| owner.is_none()).map(|(i, _)| i).collect()
+    }
+
+    /// The index in `owners` at which the group of `shard` begins.
+    fn first_segment(&self, shard: u16) -> usize {
+        self.superblock.group_of(shard) as usize * self.superblock.group_segments() as usize
     }
 
     fn first_of_group(&self, shard: u16) -> u16 {

@@ -54,6 +54,8 @@ impl Device {
     /// Every shard is mounted; none has joined the broker yet.
     pub fn mount(disk: Disk, superblock: Superblock, mut rng: Rng) -> Self {
         let (discard, cache_bytes) = (rng.chance(3), [256 << 10, 8 << 20][rng.below(2) as usize]);
+        // The virtual disk fills a discarded range with garbage, which takes memory.
+        let discard = discard && superblock.device_bytes < 1 << 30;
         let member = |shard| {
             let defaults = StoreConfig::new(superblock, shard, rng.next());
             let config = StoreConfig { brokered: true, discard, cache_bytes, ..defaults };

@@ -29,7 +29,7 @@ fn probe_names_what_is_on_the_device() {
         assert!(matches!(probe(size, &bad, &bad), Err(ProbeError::Corrupt { .. })), "byte {at}");
         assert_eq!(probe(size, &bad, &last), Ok(sb));
     }
-    assert!(matches!(probe(size / 2, &first, &blank), Err(ProbeError::TooSmall { .. })));
+    assert!(matches!(probe(size / 2, &first, &blank), Err(ProbeError::Shrunk { .. })));
     assert!(matches!(probe(size, &first[..100], &[]), Err(ProbeError::TooSmall { .. })));
     assert_eq!(sb.check_cluster(Fsid([1; 16])), Ok(()));
     let other = ProbeError::OtherCluster { found: Fsid([1; 16]), expected: Fsid([9; 16]) };

@@ -14,6 +14,7 @@ mod format;
 mod full;
 mod gather;
 mod group;
+mod grow;
 mod in_place;
 mod inner_pages;
 mod large;

@@ -10,27 +10,27 @@ use seastore::sharing::{Broker, ToBroker, ToShard};
 use seastore::*;
 
 const MIB: u64 = 1 << 20;
-const OBJECT_BYTES: usize = 256 << 10;
+pub const OBJECT_BYTES: usize = 256 << 10;
 
 /// Contents for objects: different slices of one buffer.
-struct Source(Bytes, Rng);
+pub struct Source(Bytes, Rng);
 impl Source {
-    fn new(bytes: u64) -> Self {
+    pub fn new(bytes: u64) -> Self {
         let mut rng = Rng(1);
         Self(rng.bytes(bytes as usize), rng)
     }
-    fn take(&mut self, len: usize) -> Option<Bytes> {
+    pub fn take(&mut self, len: usize) -> Option<Bytes> {
         let at = self.1.below((self.0.len() - len) as u64) as usize;
         Some(self.0.slice(at..at + len))
     }
 }
 
-fn total(device: &Device) -> Usage {
+pub fn total(device: &Device) -> Usage {
     device.members.iter().map(|m| m.world.store.usage()).fold(Usage::default(), Usage::plus)
 }
 
 /// Adds objects from number 0 on until the shard is refused, and returns how many it took.
-fn fill(device: &mut Device, shard: usize, len: usize, source: &mut Source) -> u64 {
+pub fn fill(device: &mut Device, shard: usize, len: usize, source: &mut Source) -> u64 {
     for count in 0.. {
         if let Err(refused) = device.put(shard, count, source.take(len)) {
             assert_eq!(refused, SubmitError::Full);

@@ -243,3 +243,53 @@ fn a_split_that_monitors_planned_for_fewer_shards_is_recognised() {
         assert!(after.keeps_store_shards(&before, 4));
     }
 }
+
+fn resize(path: &Path, mib: u64) {
+    std::fs::File::options().write(true).open(path).unwrap().set_len(mib << 20).unwrap();
+}
+
+fn grow_file(path: &Path) -> Result<Superblock> {
+    let (device, sb) = open_store(path, None)?;
+    let mut log: runtime::LogSink = Box::new(|_, _, _| {});
+    Ok(crate::grow::grow(&device, sb, &mut log)?.superblock())
+}
+
+#[test]
+fn a_store_is_resharded_before_and_after_it_grows() {
+    let scratch = Scratch::new("reshard-grown");
+    let path = create(&scratch, 100, 1, 8, 64);
+    let before = contents(&path, 1);
+    reshard_file(&path, 2).unwrap();
+    assert!(reshard_file(&path, 8).is_err());
+    for (mib, shards) in [(400, 8), (1000, 1), (1100, 16)] {
+        resize(&path, mib);
+        assert_eq!(grow_file(&path).unwrap().version(), 16);
+        reshard_file(&path, shards).unwrap();
+        assert_eq!(contents(&path, shards), before, "{mib} MiB");
+    }
+    resize(&path, 1000);
+    let refusal = format!("{:#}", grow_file(&path).unwrap_err());
+    assert!(refusal.contains("the device has shrunk to 1048576000 bytes"), "{refusal}");
+}
+
+#[test]
+fn an_interrupted_growth_leaves_no_superblock_that_could_count_later() {
+    let scratch = Scratch::new("grow-crash");
+    for writes in 0..3 {
+        let path = create(&scratch, 100, 1, 4, 16);
+        let before = contents(&path, 1);
+        resize(&path, 200);
+        crate::shard::WRITES_LEFT.set(writes);
+        grow_file(&path).unwrap_err();
+        crate::shard::WRITES_LEFT.set(u64::MAX);
+        let sb = reshard_file(&path, 2).unwrap();
+        assert!(crate::unused_space(&sb, 200 << 20).unwrap().contains("kermes store grow"));
+        scratch.overwrite("disk", 0, b"K");
+        assert!(open_store(&path, None).is_err(), "after {writes} writes");
+        scratch.overwrite("disk", 0, b"k");
+        let sb = grow_file(&path).unwrap();
+        assert_eq!(crate::unused_space(&sb, 200 << 20), None);
+        scratch.overwrite("disk", 0, b"K");
+        assert_eq!(contents(&path, 2), before);
+    }
+}
