@@ -4,7 +4,7 @@ use super::full_waits::{FullWaits, Line};
 use super::write::Writes;
 use crate::client_op::{ClientOp, INTERNAL, is_paused_when_full};
 use crate::context::{Context, Out, PgContext, PgSlot, drop_all};
-use crate::ops::{Disposition, Execution};
+use crate::ops::{Change, Disposition, Execution};
 use crate::space::{Claim, Shortage};
 use maps::pool_flags;
 use messenger::messages::osd_op::flag;
@@ -13,6 +13,8 @@ use types::{Instant, PgId};
 
 /// The most that one write may take of the reserve, in bytes.
 const RESERVE_WRITE_BYTES_MAX: u64 = 128 << 10;
+/// A full store can journal the removal of this many bytes of omap keys. A larger removal needs space, as a write does.
+const FREE_REMOVAL_BYTES_MAX: u64 = 512 << 10;
 
 #[derive(Debug, Default)]
 pub struct Admission {
@@ -39,13 +41,14 @@ impl Admission {
         execution: &Execution,
     ) -> Option<Box<ClientOp>> {
         let Disposition::Write(mutation) = &execution.disposition else { return Some(op) };
-        if !mutation.object_remains() {
+        let removed = removal_bytes(mutation.changes());
+        if !mutation.object_remains() && removed == 0 {
             return Some(op);
         }
         let clones = execution.clones.iter().any(|change| change.size().is_some());
         // A clone shares its data with the head, but its omap is a copy.
         let copied: u64 = execution.clones.iter().map(|change| change.usage.after.omap_bytes).sum();
-        let bytes = mutation.written_bytes().max(execution.usage.omap_growth()) + copied;
+        let bytes = mutation.written_bytes().max(execution.usage.omap_growth()) + copied + removed;
         let claim = claim_of(&op, bytes, clones, clones || execution.usage.grows());
         self.admit_claim(cx, writes, op, claim, bytes)
     }
@@ -127,6 +130,15 @@ impl Admission {
     pub fn ops(&self) -> impl Iterator<Item = &Box<ClientOp>> {
         self.full_waits.ops()
     }
+}
+
+/// The journal bytes of the omap keys that `changes` remove, or 0 if the store's own reserves cover them.
+fn removal_bytes(changes: &[Change]) -> u64 {
+    let of = |change: &Change| match change {
+        Change::OmapRemove { keys } => keys.iter().map(|key| key.len() as u64 + 8).sum(),
+        _ => 0,
+    };
+    Some(changes.iter().map(of).sum()).filter(|bytes| *bytes > FREE_REMOVAL_BYTES_MAX).unwrap_or(0)
 }
 
 /// What holds a write back, on the fullest device that has to store it.
