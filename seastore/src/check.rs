@@ -591,7 +591,9 @@ impl Check {
             }
         };
         if !core.meta.pager.is_frozen() {
-            core.meta.pager.places().for_each(|(_, p)| add(p.addr, p.blocks as u32));
+            let pages = core.meta.pager.places().map(|(_, p)| (p.addr, p.blocks.into()));
+            let extents = |page| core.checkpoint.chains.extents(page, core.segments.blocks());
+            pages.flat_map(extents).for_each(|(addr, blocks)| add(addr, blocks));
             for chunk in &core.checkpoint.places.chunks {
                 if *chunk != crate::root::ChunkPlace::NONE {
                     chunk.addr.into_iter().for_each(|addr| add(addr, 1));

@@ -39,7 +39,7 @@ impl Checkpointer {
         if !core.is_ready() {
             return false;
         }
-        if self.running.is_none() && core.is_checkpoint_due() {
+        if self.running.is_none() && core.is_checkpoint_due() && !core.has_excess_garbage() {
             self.running = Checkpoint::start(core);
         }
         let Some(checkpoint) = &mut self.running else { return false };
@@ -102,6 +102,8 @@ struct Checkpoint {
     /// The pages of each write in flight, by its device offset. A page may be evicted and read again only once it is
     /// where the page table says, so the table changes when the write has ended.
     pages_in_flight: BTreeMap<u64, Vec<(PageId, Place)>>,
+    /// The first of `pages` and the segments that it has got so far, if it is being written to a chain.
+    chain: Option<(Bytes, Vec<u32>)>,
     changed_chunks: Vec<u32>,
     /// In the order of their places: the first copies, then the second ones.
     table_writes: VecDeque<TableWrite>,
@@ -131,7 +133,9 @@ impl Checkpoint {
             core.evacuate_meta_segments(&sparse);
         }
         let head = core.journal.head;
-        let frozen = core.meta.pager.freeze();
+        let mut frozen = core.meta.pager.freeze();
+        // Chains come first, because each ends the segment that is open.
+        frozen.pages.sort_by_key(|(_, page)| page.encoded_len() as u64 <= core.segment_bytes());
         let blocks = frozen.pages.iter().map(|(_, page)| page.encoded_len() as u64 / BLOCK).sum();
         core.checkpoint.unplaced = Some(Unplaced { blocks, total_blocks: blocks });
         Some(Self {
@@ -146,6 +150,7 @@ impl Checkpoint {
             },
             pages: frozen.pages.into(),
             pages_in_flight: BTreeMap::new(),
+            chain: None,
             changed_chunks: Vec::new(),
             table_writes: VecDeque::new(),
             places: core.checkpoint.places.clone(),
@@ -169,7 +174,12 @@ impl Checkpoint {
                         return;
                     }
                 }
-                Stage::Pages => self.write_pages(core),
+                Stage::Pages if self.pages[0].1.encoded_len() as u64 <= core.segment_bytes() => {
+                    self.write_pages(core)
+                }
+                // The page is placed when its last part has been written, so the others must have been.
+                Stage::Pages if self.in_flight > 0 => return,
+                Stage::Pages => self.write_chain_part(core),
                 Stage::Table => match self.table_writes.pop_front() {
                     None => self.stage = Stage::Flush,
                     Some(write) => self.write_table(core, write),
@@ -238,6 +248,37 @@ impl Checkpoint {
         self.write(core, start, &parts);
     }
 
+    /// Writes the next part of a page that is larger than a segment, to a segment of its own.
+    fn write_chain_part(&mut self, core: &mut Core) {
+        let (id, page) = self.pages[0].clone();
+        let (bytes, mut starts) =
+            self.chain.take().unwrap_or_else(|| (page.encode(id), Vec::new()));
+        let (segment_blocks, segment_bytes) =
+            (core.segments.blocks(), core.segment_bytes() as usize);
+        let Some((start, _)) = allocate(core, segment_blocks, segment_blocks) else { return };
+        let from = starts.len() * segment_bytes;
+        let to = bytes.len().min(from + segment_bytes);
+        let blocks = ((to - from) / BLOCK_SIZE) as u32;
+        starts.push(start);
+        core.segments.meta_birth(start, segment_blocks);
+        self.write(core, start, &[bytes.slice(from..to)]);
+        core.checkpoint.head = None;
+        core.segments.seal(core.segments.of(start), Use::MetaClosed, blocks);
+        core.checkpoint.unplaced.iter_mut().for_each(|left| left.blocks -= u64::from(blocks));
+        if to < bytes.len() {
+            self.chain = Some((bytes, starts));
+            return;
+        }
+        let placed = (id, Place::of(starts[0], &bytes, page.kind()));
+        self.pages_in_flight.insert(core.device_offset(start), vec![placed]);
+        self.pages.pop_front();
+        core.checkpoint.chains.insert(starts);
+        if !core.config.superblock.is_extended && !core.device.is_zoned() {
+            // An earlier release then refuses the store by its version, and not by its root.
+            core.upgrade_format();
+        }
+    }
+
     /// Allocates space for both copies of the chunks and the root before any is written, because a root names both
     /// copies of each chunk. Returns `None` if the shard has failed for lack of segments.
     fn plan_table_writes(&mut self, core: &mut Core) -> Option<()> {
@@ -254,6 +295,8 @@ impl Checkpoint {
         if let Some(old) = self.places.root {
             self.superseded.extend(old.addr.map(|addr| (addr, old.blocks)));
         }
+        self.root.chains = core.checkpoint.chains.clone();
+        self.superseded.iter().for_each(|(place, _)| drop(self.root.chains.remove(*place)));
         let blocks = self.root.blocks(places.len());
         let mut root = RootPlace { addr: [0; 2], blocks, crc: 0 };
         for copy in 0..2 {
@@ -340,9 +383,12 @@ impl Checkpoint {
         core.journal.start = self.journal.sequence;
         core.journal.blocks -= self.journal_blocks;
         core.meta.steps -= self.replay_steps;
-        for (place, blocks) in self.superseded {
-            core.segments.meta_kill(place, blocks);
+        for extent in self.superseded {
+            for (place, blocks) in core.checkpoint.chains.extents(extent, core.segments.blocks()) {
+                core.segments.meta_kill(place, blocks);
+            }
         }
+        core.checkpoint.chains = self.root.chains;
         core.meta.pager.thawed();
         core.segments.changed();
         core.reap_segments();
@@ -379,6 +425,7 @@ fn root_of(core: &Core) -> Root {
         segments: core.segments.owned().map(|(i, s)| (i, state(s))).collect(),
         pages: 0,
         chunks: Vec::new(),
+        chains: Default::default(),
     }
 }
 
@@ -390,7 +437,7 @@ fn allocate(core: &mut Core, least: u32, wanted: u32) -> Option<(u32, u32)> {
         core.segments.seal(segment, Use::MetaClosed, at);
     }
     let next = || core.segments.allocate(Use::Meta).map(|segment| (segment, 0));
-    let Some((segment, at)) = core.checkpoint.head.or_else(next) else {
+    let Some((segment, at)) = core.checkpoint.head.or_else(next).filter(|_| least <= blocks) else {
         core.fail(StoreError::ReserveExhausted);
         return None;
     };

@@ -5,8 +5,10 @@
 //! zoned device through a queue per zone (`zones`).
 
 mod bulk;
+mod gather;
 mod zones;
 
+pub(crate) use gather::Gather;
 pub(crate) use zones::Zones;
 
 use crate::event::{IoCompletion, StoreEffect, StoreError};
@@ -16,6 +18,7 @@ use crate::slots::Slots;
 use crate::tree::pages::PageId;
 use bulk::BulkQueue;
 use bytes::Bytes;
+use std::collections::BTreeMap;
 use types::node::IoError;
 use zones::{QueuedWrite, Step};
 
@@ -148,6 +151,8 @@ pub(crate) struct Device {
     /// `Some` on a zoned device.
     pub zones: Option<Zones>,
     requests: Slots<Request>,
+    /// The reads of several parts, by the ID of the request for the current part.
+    gathers: BTreeMap<u64, Gather>,
     bulk: BulkQueue,
     /// The effects that the caller has not taken yet.
     effects: Vec<StoreEffect>,
@@ -159,6 +164,7 @@ impl Device {
         Self {
             zones: Zones::new(superblock, shard),
             requests: Slots::default(),
+            gathers: BTreeMap::new(),
             bulk: BulkQueue::default(),
             effects: Vec::new(),
             is_stopped: false,
@@ -195,6 +201,13 @@ impl Device {
 
     pub fn read(&mut self, io: Io, offset: u64, len: usize) {
         self.try_read(io, offset, len, 1);
+    }
+
+    /// Reads several parts. One completion has the bytes of all, or the first error.
+    pub fn read_parts(&mut self, io: Io, gather: Gather) {
+        let (offset, len) = gather.next_part().expect("a read is not empty");
+        self.gathers.insert(self.requests.next(), gather);
+        self.read(io, offset, len);
     }
 
     fn try_read(&mut self, io: Io, offset: u64, len: usize, tries: u8) {
@@ -254,11 +267,21 @@ impl Device {
                 {
                     result = Err(IoError::Short { wanted: len, got });
                 }
+                let gather = self.gathers.remove(&id);
                 if result.is_err() && tries < READ_TRIES && !self.is_stopped {
                     *retries += 1;
+                    self.gathers.extend(gather.map(|gather| (self.requests.next(), gather)));
                     self.try_read(io, offset, len, tries + 1);
                     self.release(io);
                     return None;
+                }
+                if let (Some(mut gather), Ok(part)) = (gather, &result) {
+                    gather.push(part);
+                    if gather.next_part().is_some() && !self.is_stopped {
+                        self.read_parts(io, gather);
+                        return None;
+                    }
+                    result = Ok(gather.into_bytes());
                 }
             }
             Kind::Zoned if result.is_ok() => self.on_zone_request_done(offset),

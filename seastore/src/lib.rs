@@ -43,6 +43,8 @@ mod lost_page;
 mod meta;
 mod miss;
 mod mount;
+mod onode_limits;
+mod page_chains;
 mod reads;
 mod relocator;
 mod report;
@@ -51,7 +53,6 @@ mod scan;
 mod segments;
 pub mod sharing;
 mod slots;
-mod spill;
 mod store;
 mod sweep;
 #[cfg(test)]
@@ -72,9 +73,9 @@ pub use format::{
 };
 pub use lost_page::{DependentSearch, HashPosition, LostPage};
 pub use miss::Miss;
+pub use onode_limits::{ATTRIBUTE_COST_MAX, attribute_cost};
 pub use report::{SpaceReport, UTILISATION_STEPS, Usage};
 pub use scan::{ObjectScan, Scanned};
-pub use spill::{ATTRIBUTE_COST_MAX, attribute_cost};
 pub use store::{Apart, LargeValue, Store};
 pub use sweep::RewriteInPlace;
 pub use txn::{

@@ -1,5 +1,6 @@
 //! Root: everything of a checkpoint that is not in pages. docs/formats.md#root
 
+use crate::page_chains::PageChains;
 use crate::tree::pages::PageId;
 use types::enc::{DecodeError, Reader, Result};
 use types::hash::crc32c;
@@ -7,6 +8,8 @@ use types::node::BLOCK_SIZE;
 use types::{Fsid, PgId, PoolId};
 
 const MAGIC: u32 = u32::from_le_bytes(*b"KSro");
+/// The magic of a root with chains, which releases that would misread it refuse.
+const MAGIC_WITH_CHAINS: u32 = u32::from_le_bytes(*b"KSrc");
 /// Bytes of what every root has, and of each item of its lists.
 const FIXED: usize = 12 + 16 + 2 + 8 + 3 * 4 + 4 * 8 + 4 + 4 * 4;
 const CHUNK: usize = 12;
@@ -47,9 +50,15 @@ pub(crate) struct SegmentState {
 }
 
 /// Of a root with lists of these lengths.
-pub(crate) fn blocks_of(chunks: usize, segments: usize, pgs: usize, garbage: usize) -> u32 {
+pub(crate) fn blocks_of(
+    chunks: usize,
+    segments: usize,
+    pgs: usize,
+    garbage: usize,
+    chains: &PageChains,
+) -> u32 {
     let lists = CHUNK * chunks + SEGMENT * segments + COLLECTION * pgs + GARBAGE * garbage;
-    (FIXED + lists).div_ceil(BLOCK_SIZE) as u32
+    (FIXED + lists + chains.encoded_bytes()).div_ceil(BLOCK_SIZE) as u32
 }
 
 /// ```text
@@ -63,6 +72,7 @@ pub(crate) fn blocks_of(chunks: usize, segments: usize, pgs: usize, garbage: usi
 ///        or flags 4, the number of segments here that the shard does not own u32, 0 u64
 /// n u32, collections: pool i64, seed u32, bits u8
 /// n u32, garbage: tag u8 (1 omap, 2 laddrs), u64, u64
+/// with magic "KSrc", to the end, chains: n u32, the first place of n segments u32 each
 /// zeros to the next block bound
 /// ```
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -83,13 +93,14 @@ pub(crate) struct Root {
     pub segments: Vec<(u32, SegmentState)>,
     pub collections: Vec<(PgId, u8)>,
     pub garbage: Vec<Garbage>,
+    pub chains: PageChains,
 }
 
 impl Root {
     /// Blocks of what [`Root::encode`] makes with `chunks` chunks.
     pub fn blocks(&self, chunks: usize) -> u32 {
         let (collections, garbage) = (self.collections.len(), self.garbage.len());
-        blocks_of(chunks, self.segment_entries().count(), collections, garbage)
+        blocks_of(chunks, self.segment_entries().count(), collections, garbage, &self.chains)
     }
 
     /// The list of segments as it is stored: flags, live blocks or the length of a gap, last sequence.
@@ -144,9 +155,14 @@ impl Root {
             out.extend_from_slice(&a.to_le_bytes());
             out.extend_from_slice(&b.to_le_bytes());
         }
+        for starts in self.chains.iter() {
+            out.extend_from_slice(&(starts.len() as u32).to_le_bytes());
+            out.extend(starts.iter().flat_map(|start| start.to_le_bytes()));
+        }
+        let magic = if self.chains.is_empty() { MAGIC } else { MAGIC_WITH_CHAINS };
         let len = (out.len() - 12) as u32;
         let crc = crc32c(!0, &out[12..]);
-        out[0..4].copy_from_slice(&MAGIC.to_le_bytes());
+        out[0..4].copy_from_slice(&magic.to_le_bytes());
         out[4..8].copy_from_slice(&crc.to_le_bytes());
         out[8..12].copy_from_slice(&len.to_le_bytes());
         out.resize(out.len().next_multiple_of(BLOCK_SIZE), 0);
@@ -157,7 +173,7 @@ impl Root {
         let mut r = Reader::new(bytes);
         let bad = |what, value| DecodeError::Invalid { what, value };
         let magic = r.u32()?;
-        if magic != MAGIC {
+        if magic != MAGIC && magic != MAGIC_WITH_CHAINS {
             return Err(bad("magic of a root", magic as u64));
         }
         let (crc, len) = (r.u32()?, r.u32()? as usize);
@@ -209,6 +225,13 @@ impl Root {
                 _ => return Err(bad("kind of garbage", tag as u64)),
             });
         }
+        let mut chains = PageChains::default();
+        while magic == MAGIC_WITH_CHAINS && !r.is_empty() {
+            match r.count("segments of a chain", 4)? {
+                count @ ..2 => return Err(bad("segments of a chain", count as u64)),
+                count => chains.insert((0..count).map(|_| r.u32()).collect::<Result<_>>()?),
+            }
+        }
         Ok(Self {
             checkpoint,
             store: *store,
@@ -225,6 +248,7 @@ impl Root {
             segments,
             collections,
             garbage,
+            chains,
         })
     }
 }
@@ -235,7 +259,10 @@ mod tests {
 
     #[test]
     fn a_root_comes_back_and_any_flipped_bit_is_found() {
+        let mut chains = PageChains::default();
+        chains.insert(vec![512, 0, 1024]);
         let root = Root {
+            chains,
             checkpoint: 9,
             store: Fsid([4; 16]),
             shard: 1,

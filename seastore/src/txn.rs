@@ -206,11 +206,24 @@ impl TxnOp {
         }
     }
 
-    /// The bytes of its values that take a page of more than one block.
+    /// The bytes of its values that may take a page of more than one block. The xattrs of an object share one.
     pub(crate) fn multi_block_value_bytes(&self) -> u64 {
+        let least = if matches!(self, Self::SetXattr { .. }) { 0 } else { 4096 };
         self.sum_over_values(
-            |len| if (4096..=VALUE_BYTES_MAX).contains(&len) { len as u64 } else { 0 },
+            |len| if (least..=VALUE_BYTES_MAX).contains(&len) { len as u64 } else { 0 },
         )
+    }
+
+    /// No less than what the operation adds to an onode.
+    pub(crate) fn onode_bytes_max(&self) -> u64 {
+        match self {
+            Self::OmapSet { pairs, .. } => {
+                let large = pairs.iter().filter(|(_, value)| value.len() > VALUE_BYTES_MAX);
+                large.map(|(key, value)| value_delta_bytes(key, value) as u64).sum()
+            }
+            Self::CloneRange { len, .. } => (len / BLOCK + 2) * 24,
+            _ => self.delta_bytes_max(),
+        }
     }
 
     /// The data blocks of its values that are too large for a page.

@@ -15,7 +15,6 @@ use crate::event::{ReadError, StoreEvent, SubmitError};
 use crate::meta::touch::{Needs, Takes, Toucher};
 use crate::reads::Reads;
 use crate::relocator::Relocator;
-use crate::spill::{OnodeTooLarge, Spills};
 use crate::txn::{Transaction, TxnOp};
 use admission::Admitted;
 use apply::{Applier, Scratch};
@@ -46,6 +45,9 @@ struct Touched {
     takes: Option<Takes>,
     /// It may write, replace or remove large values.
     has_large_values: bool,
+    /// The most bytes, and the most large values, that one of its onodes has.
+    onode_bytes: u64,
+    large_values: u64,
 }
 
 #[derive(Default)]
@@ -84,9 +86,9 @@ impl WriteQueue {
             let (needs, touched) =
                 touch(core, &txn.ops, &admitted, admitted.needs_exact_count(core));
             if needs.is_empty() {
-                let spills = prepare(core, &txn.ops, &admitted, touched)?;
+                let has_large_values = prepare(core, &txn.ops, &admitted, touched)?;
                 let mut applier = Applier { core, relocator, scratch: &mut self.scratch };
-                applier.apply(std::mem::take(&mut txn.ops), spills, token);
+                applier.apply(std::mem::take(&mut txn.ops), has_large_values, token);
                 return Ok(());
             }
             fetch(core, needs);
@@ -192,11 +194,11 @@ impl WriteQueue {
             return false;
         }
         match prepare(core, &queued.ops, &queued.admitted, touched) {
-            Ok(spills) => {
+            Ok(has_large_values) => {
                 core.claims.queue.bytes -= queued.admitted.bytes();
                 Applier { core, relocator, scratch: &mut self.scratch }.apply(
                     queued.ops,
-                    spills,
+                    has_large_values,
                     queued.token,
                 );
             }
@@ -232,13 +234,14 @@ fn touch(core: &Core, ops: &[TxnOp], admitted: &Admitted, counting: bool) -> (Ne
         toucher = toucher.counting();
     }
     ops.iter().for_each(|op| toucher.op(op));
-    let has_large_values =
-        toucher.saw_large_values || admitted.may_spill(core, toucher.onode_bytes_max);
+    let (onode_bytes, large_values) =
+        (toucher.onode_bytes_max as u64, toucher.large_values_max as u64);
+    let has_large_values = large_values > 0 || admitted.has_large_values();
     if has_large_values {
         toucher.new_blocks();
     }
     let (needs, takes) = toucher.finish();
-    (needs, Touched { takes, has_large_values })
+    (needs, Touched { takes, has_large_values, onode_bytes, large_values })
 }
 
 fn fetch(core: &mut Core, needs: Needs) {
@@ -248,24 +251,18 @@ fn fetch(core: &mut Core, needs: Needs) {
     }
 }
 
-/// The last checks before a transaction is applied. Returns its spills if it may concern large values.
+/// The last checks before a transaction is applied. Returns whether it may concern large values.
 fn prepare(
     core: &mut Core,
     ops: &[TxnOp],
     admitted: &Admitted,
     touched: Touched,
-) -> Result<Option<Spills>, SubmitError> {
+) -> Result<bool, SubmitError> {
     touched.takes.map_or(Ok(()), |takes| admitted.check_exact(core, takes))?;
-    if !touched.has_large_values {
-        return Ok(None);
-    }
+    admitted.check_onodes(ops, touched.onode_bytes, touched.large_values)?;
     let superblock = &core.config.superblock;
-    let too_large =
-        |OnodeTooLarge(op)| SubmitError::Invalid { op, what: "too many xattrs or large values" };
-    let spills =
-        Spills::plan(&core.meta, ops, superblock.segment_bytes as usize).map_err(too_large)?;
-    if spills.is_empty() || superblock.is_extended {
-        return Ok(Some(spills));
+    if !admitted.has_large_values() || superblock.is_extended {
+        return Ok(touched.has_large_values);
     }
     if superblock.zones.is_some() {
         let what = "a large value on a zoned device that has not been upgraded to format 12";

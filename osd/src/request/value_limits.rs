@@ -11,9 +11,6 @@ use seastore::{ATTRIBUTE_COST_MAX, Miss, Store, VALUE_BYTES_MAX, attribute_cost}
 use std::collections::BTreeMap;
 use types::HObject;
 
-/// The [`attribute_cost`] that clients may reach. The rest is kept for the OSD's own xattrs, which it adds at any time.
-const COST_MAX: usize = ATTRIBUTE_COST_MAX - (8 << 10);
-
 /// Returns the error for a write that makes these changes to `object`, if it has to be refused.
 pub fn refusal(
     cx: &PgContext<'_>,
@@ -42,8 +39,8 @@ pub fn refusal(
     let before = cx.store.attribute_cost(object)?;
     let is_rollback = changes.iter().any(|change| matches!(change, Change::CopyOf { .. }));
     // An object that an earlier release has stored beyond the limit may stay as large as it is.
-    let fits = !is_rollback && before + added_cost <= COST_MAX
-        || peak_cost(cx.store, object, changes)? <= before.max(COST_MAX);
+    let fits = !is_rollback && before + added_cost <= ATTRIBUTE_COST_MAX
+        || peak_cost(cx.store, object, changes)? <= before.max(ATTRIBUTE_COST_MAX);
     Ok((!fits).then_some(errno::E2BIG))
 }
 

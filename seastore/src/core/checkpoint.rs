@@ -2,6 +2,7 @@
 
 use crate::event::BadCopy;
 use crate::format::anchor::RootPlace;
+use crate::page_chains::PageChains;
 use crate::root::ChunkPlace;
 
 /// The two copies of a root or of a chunk of the page table begin at least this many blocks apart, because one defect
@@ -28,6 +29,8 @@ pub(crate) struct CheckpointState {
     /// The number of the newest durable checkpoint; 0 before the first.
     pub number: u64,
     pub places: RootPlaces,
+    /// The chains of that checkpoint, and those that the running one has written.
+    pub chains: PageChains,
     /// Something waits for the next checkpoint, so it starts although no limit is reached.
     pub is_requested: bool,
     /// The segment and the block at which checkpoints append.

@@ -7,7 +7,7 @@
 mod rebuild;
 
 use super::{Core, Status};
-use crate::device::{FetchKey, Io};
+use crate::device::{FetchKey, Gather, Io};
 use crate::event::{CheckpointPart, Corrupt, ReadError, StoreError, StoreEvent};
 use crate::meta::touch::Needs;
 use crate::meta::{is_group, is_onode};
@@ -198,7 +198,17 @@ impl Core {
         self.fetcher.waiters.insert(key, vec![waiter]);
         self.counters.page_reads += 1;
         self.segments.get(self.segments.of(place)).readers += 1;
-        self.read_blocks(Io::Fetch { key }, place, blocks);
+        self.read_extent(Io::Fetch { key }, place, blocks);
+    }
+
+    /// Reads blocks that may be a page in a chain of segments.
+    fn read_extent(&mut self, io: Io, place: u32, blocks: u32) {
+        let Some(starts) = self.checkpoint.chains.get(place) else {
+            return self.read_blocks(io, place, blocks);
+        };
+        let offsets = starts.iter().map(|start| self.device_offset(*start)).collect();
+        let part_bytes = self.segment_bytes() as usize;
+        self.device.read_parts(io, Gather::new(offsets, part_bytes, blocks as usize * BLOCK_SIZE));
     }
 
     pub fn fetch_pages(&mut self, pages: impl IntoIterator<Item = PageId>, waiter: Waiter) {
@@ -308,7 +318,7 @@ impl Core {
     fn continue_rebuild(&mut self, lost: PageId, mut rebuild: PageRebuild) -> Option<Arrival> {
         while let Some((page, place)) = rebuild.next_read() {
             self.counters.page_reads += 1;
-            self.read_blocks(Io::Rebuild { lost, page }, place.addr, place.blocks.into());
+            self.read_extent(Io::Rebuild { lost, page }, place.addr, place.blocks.into());
         }
         if !rebuild.has_read_all() {
             self.fetcher.rebuilds.insert(lost, rebuild);

@@ -91,7 +91,25 @@ impl Core {
         // At worst there is a gap before each segment that the shard owns.
         let owned = self.segments.sound_count() + self.claims.handovers.arriving;
         let entries = self.segments.all.len().min(2 * owned as usize);
-        root::blocks_of(chunks, entries, pgs, garbage)
+        root::blocks_of(chunks, entries, pgs, garbage, &self.checkpoint.chains)
+    }
+
+    /// Whether a root would not fit in a segment because of its list of garbage, which has an entry for each run of a
+    /// removed object. No checkpoint starts until enough has been collected.
+    pub fn has_excess_garbage(&self) -> bool {
+        let chunks = self.meta.pager.id_end() / CHUNK_ENTRIES + 2;
+        // The margin is for the chains that the checkpoint adds.
+        !self.meta.garbage.is_empty() && self.root_blocks(chunks) > self.segments.blocks() / 16 * 15
+    }
+
+    /// The segments of all pages that are larger than a segment. Any small change rewrites such a page, so as many are
+    /// always kept free.
+    fn chained_segments(&self) -> u64 {
+        if self.checkpoint.chains.is_empty() {
+            return 0;
+        }
+        let blocks = self.segments.blocks() as u64;
+        self.meta.pager.chained_blocks(blocks).map(|page| page.div_ceil(blocks)).sum()
     }
 
     /// The blocks that the running checkpoint and the next one may still write, once `more` bytes are dirty.
@@ -112,7 +130,9 @@ impl Core {
     fn checkpoint_segments_after(&self, more: u64) -> u64 {
         let blocks = self.segments.blocks() as u64;
         let left = self.checkpoint.head.map_or(0, |(_, at)| blocks - at as u64);
-        self.checkpoint_blocks_max(more).saturating_sub(left).div_ceil(blocks) + 1
+        self.checkpoint_blocks_max(more).saturating_sub(left).div_ceil(blocks)
+            + 1
+            + self.chained_segments()
     }
 }
 
@@ -165,7 +185,14 @@ impl Core {
         let pager = &self.meta.pager;
         // A page of b blocks meets the end of a segment of s with probability b / s, and the rest of
         // that segment stays empty.
-        let tails = 2 * pager.placed_blocks_squared() / self.segments.blocks() as u64;
+        let (blocks, mut squares) = (self.segments.blocks() as u64, pager.placed_blocks_squared());
+        let chained = self.chained_segments();
+        if chained > 0 {
+            squares -=
+                pager.chained_blocks(blocks).map(|page| page * page).sum::<u64>().min(squares);
+        }
+        // A chain needs the space of two more copies, for the running checkpoint and the next one.
+        let tails = 2 * squares / blocks + 2 * chained * blocks;
         // The cleaner leaves a segment of pages alone while three quarters of it are live.
         (pager.projected_blocks() + more_bytes / BLOCK) * 4 / 3 + tails
     }

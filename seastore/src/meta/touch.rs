@@ -12,6 +12,9 @@ use crate::txn::{ObjectName, TxnOp, copies_bytes};
 use bytes::Bytes;
 use std::rc::Rc;
 
+/// The reserves cover the copy of an onode up to this size.
+const SMALL_ONODE_BYTES: u64 = 512 << 10;
+
 /// What has to be fetched first. Not always all of it: a page may lead to others.
 #[derive(Debug, Default)]
 pub(crate) struct Needs {
@@ -67,8 +70,8 @@ pub(crate) struct Toucher<'a> {
     runs_shrink: bool,
     /// The stored size of the largest onode that was looked at.
     pub onode_bytes_max: usize,
-    /// One of those onodes has large values.
-    pub saw_large_values: bool,
+    /// The most large values that one of those onodes has.
+    pub large_values_max: usize,
     /// Whether the data of the block at a place are at hand.
     at_hand: &'a dyn Fn(u32) -> bool,
     /// What the changes take of memory and journal, if that is asked for.
@@ -82,7 +85,7 @@ pub(crate) struct Takes {
     leaves: Vec<PageId>,
     /// Pages that do so besides, at most.
     others: u64,
-    /// Bytes of omap that are copied.
+    /// Bytes of omap, and of large onodes, that are copied.
     pub copied: u64,
 }
 
@@ -107,7 +110,7 @@ impl<'a> Toucher<'a> {
             omap_reset: false,
             runs_shrink: false,
             onode_bytes_max: 0,
-            saw_large_values: false,
+            large_values_max: 0,
             at_hand,
             takes: None,
         }
@@ -151,7 +154,7 @@ impl<'a> Toucher<'a> {
         self.seen = Some((o.clone(), onode));
         if let Some(onode) = &onode {
             self.onode_bytes_max = self.onode_bytes_max.max(onode.encoded_bytes());
-            self.saw_large_values |= !onode.large_values().is_empty();
+            self.large_values_max = self.large_values_max.max(onode.large_values().iter().count());
         }
         onode
     }
@@ -263,7 +266,9 @@ impl<'a> Toucher<'a> {
         let Some(id) = self.omap(o) else { return };
         for key in keys {
             self.needs.note(self.meta.touch_omap_remove(id, key));
-            self.dirties(1);
+            if self.takes.is_some() {
+                self.touched(self.meta.touch_omap(id, key));
+            }
         }
     }
     fn omap_header(&mut self, o: &ObjectName) {
@@ -306,7 +311,7 @@ impl<'a> Toucher<'a> {
         self.runs_shrink |= match op {
             TxnOp::Truncate { .. } | TxnOp::Zero { .. } | TxnOp::CloneRange { .. } => true,
             TxnOp::Remove { .. } => false,
-            _ => self.saw_large_values,
+            _ => self.large_values_max > 0,
         };
         self.addresses_change |= !matches!(
             op,
@@ -374,6 +379,11 @@ impl<'a> Toucher<'a> {
                 if let Some(from) = self.object(o) {
                     self.clone_blocks(from, 0, u32::MAX);
                     self.whole_omap(from);
+                    let bytes = from.encoded_bytes() as u64;
+                    if let Some(takes) = self.takes.as_mut().filter(|_| bytes > SMALL_ONODE_BYTES) {
+                        // The copy may need a chain of segments, and the reserves for rewriting that.
+                        takes.copied += 3 * bytes;
+                    }
                 }
                 self.omap_reset = true;
                 let (from, to) = (o.clone(), to.clone());

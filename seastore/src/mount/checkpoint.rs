@@ -140,9 +140,12 @@ fn decode_root(core: &Core, crc: u32, buf: &[u8]) -> Result<Root, Bad> {
         .map_err(|_| None)?;
     let (end, count) = (core.segments.end(), core.segments.all.len());
     let is_inside = |chunk: &ChunkPlace| chunk.addr.iter().all(|addr| *addr < end);
+    let is_segment_start =
+        |at: &u32| *at < end && core.segments.start(core.segments.of(*at)) == *at;
     let is_valid = root.checkpoint == core.checkpoint.number
         && root.segments.last().is_some_and(|(i, _)| (*i as usize) < count)
         && (root.segments.len() == count || core.config.superblock.shares_segments())
+        && root.chains.iter().flatten().all(is_segment_start)
         && root.chunks.iter().all(|chunk| *chunk == ChunkPlace::NONE || is_inside(chunk));
     if is_valid { Ok(root) } else { Err(None) }
 }
@@ -164,13 +167,19 @@ fn install_root(core: &mut Core, root: Root, place: RootPlace) {
             (s.live, s.cold, s.last_sequence) = (state.live, state.cold, state.last_sequence);
         }
     }
+    core.checkpoint.chains = root.chains;
     core.checkpoint.places = RootPlaces { chunks: root.chunks, root: Some(place) };
     place.addr.into_iter().for_each(|addr| claim_metadata(core, addr, place.blocks));
 }
 
 fn install_table(core: &mut Core, table: PageTable) -> Result<(), StoreError> {
+    let (chains, segment_blocks) = (core.checkpoint.chains.clone(), core.segments.blocks());
     for (id, place) in table.iter() {
-        if place.addr as u64 + place.blocks as u64 > core.segments.end() as u64 {
+        let blocks = u32::from(place.blocks);
+        let segments = chains.get(place.addr).map_or(1, <[u32]>::len);
+        if segments != blocks.div_ceil(segment_blocks) as usize
+            || place.addr as u64 + blocks.min(segment_blocks) as u64 > core.segments.end() as u64
+        {
             let chunk = core.checkpoint.places.chunks[id.0 as usize / CHUNK_ENTRIES];
             let [device_offset, copy] = chunk.addr.map(|addr| core.device_offset(addr));
             let part = CheckpointPart::PageTable;
@@ -180,7 +189,9 @@ fn install_table(core: &mut Core, table: PageTable) -> Result<(), StoreError> {
                 copy_offset: Some(copy),
             });
         }
-        claim_metadata(core, place.addr, place.blocks as u32);
+        for (place, blocks) in chains.extents((place.addr, blocks), segment_blocks) {
+            claim_metadata(core, place, blocks);
+        }
     }
     core.events.extend(core.checkpoint.bad_copies.iter().copied().map(StoreEvent::BadCopy));
     core.meta.pager.set_table(table);

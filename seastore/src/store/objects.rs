@@ -11,7 +11,7 @@ use crate::meta::key;
 use crate::meta::large::{ValueExtent, ValueKey, ValueKind};
 use crate::meta::onode::OnodeRef;
 use crate::miss::{Miss, MissKind, MissingValue, ValueId};
-use crate::spill::attribute_cost;
+use crate::onode_limits::attribute_cost;
 use crate::txn::ObjectName;
 use bytes::Bytes;
 use types::{HObject, PgId};

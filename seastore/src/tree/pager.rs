@@ -217,6 +217,12 @@ impl Pager {
         self.table.blocks_squared().saturating_sub(self.freed_blocks_squared)
     }
 
+    /// The blocks of each page that is in use and has a place of more than a segment.
+    pub fn chained_blocks(&self, segment_blocks: u64) -> impl Iterator<Item = u64> {
+        let pages = self.table.chained(segment_blocks);
+        pages.filter(|(id, _)| !self.is_unused(*id)).map(|(_, blocks)| blocks)
+    }
+
     /// Where to read a page that is not in memory.
     pub fn place_of(&self, id: PageId) -> Option<Place> {
         let slot = self.slots.get(id.0 as usize)?;

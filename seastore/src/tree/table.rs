@@ -12,6 +12,8 @@ const HEADER: usize = 16;
 const ENTRY: usize = 12;
 /// Entries of a chunk, which is one block.
 pub(crate) const CHUNK_ENTRIES: usize = (BLOCK_SIZE - HEADER) / ENTRY;
+/// The blocks of the smallest segment.
+const LONG_PAGE_BLOCKS: u64 = 256;
 const ABSENT: u32 = u32::MAX;
 
 /// Where a page lies. 12 bytes, also when it may be absent.
@@ -53,6 +55,8 @@ pub(crate) struct PageTable {
     /// Of all pages.
     blocks: u64,
     blocks_squared: u64,
+    /// The pages of more than [`LONG_PAGE_BLOCKS`], as (blocks, ID).
+    long_pages: BTreeSet<(u64, u32)>,
 }
 
 impl PageTable {
@@ -77,7 +81,17 @@ impl PageTable {
         let [added, removed] = [place, old].map(|p| p.map_or(0, |p| p.blocks as u64));
         self.blocks = self.blocks + added - removed;
         self.blocks_squared = self.blocks_squared + added * added - removed * removed;
+        if removed > LONG_PAGE_BLOCKS {
+            self.long_pages.remove(&(removed, i as u32));
+        }
+        if added > LONG_PAGE_BLOCKS {
+            self.long_pages.insert((added, i as u32));
+        }
         old
+    }
+    /// The pages that are larger than a segment, with their blocks.
+    pub fn chained(&self, segment_blocks: u64) -> impl Iterator<Item = (PageId, u64)> {
+        self.long_pages.range((segment_blocks + 1, 0)..).map(|(blocks, id)| (PageId(*id), *blocks))
     }
     /// The sum of the squares of each page's blocks.
     pub fn blocks_squared(&self) -> u64 {

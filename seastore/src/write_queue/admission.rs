@@ -7,9 +7,9 @@
 use super::class::{Class, SMALL_BYTES_MAX, created_if_missing};
 use crate::core::{Core, RESERVE_CLEANER, RESERVE_FREEING};
 use crate::event::SubmitError;
-use crate::format::BLOCK;
+use crate::format::{BLOCK, VALUE_BYTES_MAX};
 use crate::meta::touch::Takes;
-use crate::spill::{SPILL_BYTES_MIN, crowded_bytes};
+use crate::onode_limits::{LARGE_VALUES_MAX, ONODE_BYTES_MAX};
 use crate::txn::{Transaction, TxnOp};
 
 /// The segments beyond the available space that [`Class::Small`] may take. An OSD has to record its state also when
@@ -27,8 +27,8 @@ pub(super) struct Admitted {
     class: Class,
     /// It clones an object, whose omap it has to copy.
     has_clone: bool,
-    /// It sets a value that is too large for a page.
-    has_large_values: bool,
+    /// The data blocks of the values that are too large for a page.
+    large_value_blocks: u64,
 }
 
 impl Admitted {
@@ -43,6 +43,9 @@ impl Admitted {
         this.check_available(core, 0)?;
         let frees = this.class == Class::Freeing && this.is_urgent();
         let is_blocked = !frees && core.is_overloaded();
+        if this.class == Class::Freeing && this.bytes > core.writable_bytes(this.reserve()) {
+            this.check_writable(core, this.bytes)?;
+        }
         if core.claims.queue.bytes + this.bytes > core.writable_bytes(this.reserve()) || is_blocked
         {
             return Err(this.wait_until_free(core, this.bytes));
@@ -52,6 +55,7 @@ impl Admitted {
 
     fn estimate(core: &Core, txn: &Transaction) -> Result<Self, SubmitError> {
         let (mut data, mut large, mut edges, mut deltas, mut has_clone) = (0, 0, 0, 0, false);
+        let mut removals = 0;
         for (index, op) in txn.ops.iter().enumerate() {
             let longest_value =
                 op.check().map_err(|what| SubmitError::Invalid { op: index, what })?;
@@ -66,18 +70,19 @@ impl Admitted {
                 _ => 0,
             };
             edges += op.edge_blocks_max();
-            if longest_value >= SPILL_BYTES_MIN {
+            if longest_value > VALUE_BYTES_MAX {
                 large += op.large_value_blocks();
-                // An xattr that spills is padded to whole blocks.
-                edges += matches!(op, TxnOp::SetXattr { .. }) as u64;
             }
-            deltas += op.delta_bytes_max();
+            let delta = op.delta_bytes_max();
+            deltas += delta;
+            removals += if matches!(op, TxnOp::OmapRemove { .. }) { delta } else { 0 };
             has_clone |= matches!(op, TxnOp::Clone { .. });
         }
         let mut data_blocks = data + large;
         let class = Class::of(txn, data_blocks, deltas);
         // The deltas count twice, because what they describe also becomes pages that a checkpoint has to write.
-        let mut bytes = (data_blocks + edges) * BLOCK + 2 * deltas + 2 * BLOCK;
+        // Removed keys do not.
+        let mut bytes = (data_blocks + edges) * BLOCK + 2 * deltas - removals + 2 * BLOCK;
         if deltas > core.segment_bytes() {
             // The reserves do not cover so many deltas, which are in the journal and in pages at the same time. A page
             // of several blocks may also leave as many empty at the end of a segment.
@@ -91,7 +96,7 @@ impl Admitted {
             delta_bytes: deltas,
             class,
             has_clone,
-            has_large_values: large > 0,
+            large_value_blocks: large,
         })
     }
 
@@ -99,11 +104,30 @@ impl Admitted {
         self.bytes
     }
 
-    /// Whether it may write large values, if the largest onode that it changes has `onode_bytes`.
-    pub fn may_spill(&self, core: &Core, onode_bytes: usize) -> bool {
-        self.has_large_values
-            || onode_bytes + self.delta_bytes as usize
-                > crowded_bytes(core.segment_bytes() as usize)
+    pub fn has_large_values(&self) -> bool {
+        self.large_value_blocks > 0
+    }
+
+    /// Checks that no onode exceeds its limits, given the most bytes and large values that one of them has now.
+    pub fn check_onodes(
+        &self,
+        ops: &[TxnOp],
+        bytes: u64,
+        large_values: u64,
+    ) -> Result<(), SubmitError> {
+        let new_values = self.large_value_blocks / (VALUE_BYTES_MAX as u64 / BLOCK);
+        let may_exceed = |added: u64| bytes + added > ONODE_BYTES_MAX;
+        // The first estimate is cheap, and decides nearly always.
+        let is_too_large = may_exceed(self.delta_bytes + 24 * self.data_blocks)
+            && may_exceed(ops.iter().map(TxnOp::onode_bytes_max).sum())
+            && self.class != Class::Freeing;
+        if is_too_large || new_values > 0 && large_values + new_values > LARGE_VALUES_MAX {
+            return Err(SubmitError::Invalid {
+                op: 0,
+                what: "too many xattrs, runs or large values",
+            });
+        }
+        Ok(())
     }
 
     /// Whether [`Admitted::check_exact`] is needed, because of a clone or because the reserves are near.
@@ -127,6 +151,9 @@ impl Admitted {
         }
         let beyond_reserve = dirtied.saturating_sub(core.dirty_bytes_limit() as u64);
         this.check_available(core, takes.copied + beyond_reserve)?;
+        if this.class == Class::Freeing && this.delta_bytes > core.segment_bytes() {
+            this.check_writable(core, bytes + dirtied)?;
+        }
         // The reserve for checkpoints is counted in whole segments.
         Err(this.wait_until_free(core, bytes + dirtied + core.segment_bytes()))
     }
@@ -163,6 +190,16 @@ impl Admitted {
         core.claims.free_bytes_wanted.set(0);
         core.claims.available_wanted.set(Some(level));
         Err(SubmitError::Busy)
+    }
+
+    /// Checks that the cleaner can free the `bytes` that a transaction which frees space writes. The reserves cover as
+    /// much as [`Class::Small`] may take; beyond that, it would wait forever unless the space is available.
+    fn check_writable(&self, core: &Core, bytes: u64) -> Result<(), SubmitError> {
+        if bytes <= SMALL_SEGMENTS * core.segment_bytes() {
+            return Ok(());
+        }
+        let data_blocks = bytes / BLOCK;
+        Self { class: Class::Small, data_blocks, delta_bytes: 0, ..*self }.check_available(core, 0)
     }
 
     /// The answer to a transaction whose space is available, but that waits for `bytes` of free segments.

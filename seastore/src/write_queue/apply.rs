@@ -12,7 +12,6 @@ use crate::meta::change::{self, Change, WrittenRun};
 use crate::meta::key;
 use crate::meta::large::{ValueKey, ValueKind};
 use crate::relocator::Relocator;
-use crate::spill::Spills;
 use crate::txn::{ObjectName, TxnOp, VALUE_BYTES_MAX, copies_bytes};
 use bytes::{Bytes, BytesMut};
 use types::node::BLOCK_SIZE;
@@ -40,14 +39,14 @@ pub(super) struct Applier<'a> {
 }
 
 impl Applier<'_> {
-    /// Applies the operations of one transaction. `spills` is `Some` if they may concern large values.
-    pub fn apply(&mut self, ops: Vec<TxnOp>, spills: Option<Spills>, token: u64) {
+    /// Applies the operations of one transaction. `has_large_values` says that they may concern large values.
+    pub fn apply(&mut self, ops: Vec<TxnOp>, has_large_values: bool, token: u64) {
         let data_bytes: u64 = ops.iter().map(TxnOp::data_bytes).sum();
         self.core.count_operation(data_bytes / BLOCK);
         self.core.counters.user_bytes += data_bytes;
-        for (index, mut op) in ops.into_iter().enumerate() {
-            if let Some(spills) = &spills {
-                self.apply_large_values(&mut op, spills.has_xattr_of(index));
+        for mut op in ops {
+            if has_large_values {
+                self.apply_large_values(&mut op);
             }
             self.apply_op(op);
         }
@@ -57,13 +56,14 @@ impl Applier<'_> {
     }
 
     /// Writes the large values that `op` sets and leaves empty ones in their place, and gives up the large values that
-    /// it replaces or removes. `spills` says that the xattr which it sets becomes a large value.
-    fn apply_large_values(&mut self, op: &mut TxnOp, spills: bool) {
+    /// it replaces or removes.
+    fn apply_large_values(&mut self, op: &mut TxnOp) {
         let key = |kind, name: &Bytes| ValueKey { kind, name: name.clone() };
         let is_large = |value: &Bytes| value.len() > VALUE_BYTES_MAX;
         match op {
             TxnOp::SetXattr { o, name, value } => {
-                self.set_large_value(o, key(ValueKind::Xattr, name), spills.then_some(value));
+                let large = is_large(value).then_some(value);
+                self.set_large_value(o, key(ValueKind::Xattr, name), large);
             }
             TxnOp::RemoveXattr { o, name } => {
                 self.set_large_value(o, key(ValueKind::Xattr, name), None)

@@ -17,7 +17,7 @@ pub(super) enum Class {
     /// Changes only collections and bookkeeping objects: peering, maps, trimming of logs. Never
     /// refused for lack of space.
     Upkeep,
-    /// Removes objects or parts of them. Never refused for lack of space.
+    /// Removes objects or parts of them. Refused only if its own record is larger than the space that is left.
     Freeing,
     /// A small change of metadata, such as a watch that expires or a clone. It may go a little
     /// beyond the available space.

@@ -271,7 +271,6 @@ fn a_value_of_all_available_space_is_written_and_its_space_comes_back() {
     }
 }
 
-/// An onode is one item of a page, and a checkpoint cannot write a page that is larger than a segment.
 #[test]
 fn the_xattrs_of_one_object_may_exceed_a_segment() {
     let mut world = World::new(32 << 20, 1 << 20);
@@ -281,16 +280,6 @@ fn the_xattrs_of_one_object_may_exceed_a_segment() {
         apply_to_model(&mut model, &op);
         world.submit(vec![op], 0).unwrap();
     }
-    // Short ones cannot spill. They are refused, but not before the limit that holds on every store.
-    for n in 0.. {
-        let op = xattr(0, &format!("short{n}"), rng.bytes(500));
-        match world.submit(vec![op.clone()], 0) {
-            Ok(()) => apply_to_model(&mut model, &op),
-            Err(SubmitError::Invalid { .. }) => break,
-            Err(other) => panic!("{other}"),
-        }
-    }
-    assert!(world.look(|s| s.attribute_cost(&name(0))).unwrap() > ATTRIBUTE_COST_MAX);
     world.run();
     assert!(world.store.counters().checkpoints > 0);
     assert!(world.remounted().contents() == model);

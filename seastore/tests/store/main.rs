@@ -18,6 +18,7 @@ mod grow;
 mod in_place;
 mod inner_pages;
 mod large;
+mod large_onodes;
 mod large_values;
 mod limits;
 mod memory;

@@ -80,11 +80,9 @@ fn xattrs_that_no_onode_could_hold_are_refused_before_the_store_sees_them() {
     let set = |numbers: std::ops::Range<u32>| {
         numbers.map(|n| Op::set_xattr(n.to_string().as_bytes(), &[0; 500])).collect::<Vec<_>>()
     };
-    assert_eq!(w.result_of("o", set(0..700)), 0);
-    assert_eq!(w.result_of("o", set(700..800)), errno::E2BIG);
-    assert_eq!(w.result_of("o", set(0..700)), 0, "replacing adds nothing");
-    assert_eq!(w.result_of("o", [vec![Op::delete()], set(700..1400)].concat()), 0);
-    assert_eq!(w.result_of("new", set(0..3000)), errno::E2BIG);
+    assert_eq!(w.result_of("o", set(0..3000)), 0, "an onode may exceed a segment");
+    let longest = |n: u32| Op::set_xattr(format!("long{n}").as_bytes(), &[0; VALUE_BYTES_MAX]);
+    assert_eq!(w.result_of("o", (0..158).map(longest).collect()), errno::E2BIG);
     assert_eq!(w.alarms, [""; 0]);
 }
 
