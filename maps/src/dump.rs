@@ -423,7 +423,7 @@ impl MonMap {
                 "crush_location": location(&mon.crush_location),
             }))
         });
-        json!({
+        let mut dump = json!({
             "epoch": self.epoch.0,
             "fsid": self.fsid.to_string(),
             "modified": text::stamp_z(self.last_changed),
@@ -440,7 +440,11 @@ impl MonMap {
                 "optional": mon_features(self.optional_features),
             },
             "mons": mons.collect::<Vec<_>>(),
-        })
+        });
+        for (name, value) in self.auth.iter().flat_map(|auth| auth.dump()) {
+            dump[name] = value;
+        }
+        dump
     }
 
     /// The map as the monitor's `mon dump` and `monmaptool --print` show it.
@@ -467,6 +471,7 @@ impl MonMap {
             }
             out.push('\n');
         }
+        out.extend(self.auth.iter().map(ToString::to_string));
         out
     }
 }

@@ -5,6 +5,7 @@
 //! OSDs), [`mon_map`], [`dump`] (as JSON and as text), [`fs`] (the maps of CephFS).
 
 mod apply;
+pub mod ciphers;
 mod codec;
 mod compat;
 pub mod dump;

@@ -1,5 +1,6 @@
 //! The MonMap: which monitors there are and where they answer.
 
+use crate::ciphers::AuthSettings;
 use crate::release::Release;
 use std::collections::{BTreeMap, BTreeSet};
 use types::enc::{Decode, Encode, Reader, Result, versioned};
@@ -18,7 +19,7 @@ pub struct MonInfo {
     pub crush_location: BTreeMap<String, String>,
 }
 
-/// `MonMap`, version 9.
+/// `MonMap`, version 9, or 10 if it has `auth`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MonMap {
     pub fsid: Fsid,
@@ -39,6 +40,8 @@ pub struct MonMap {
     pub stretch_mode: bool,
     pub tiebreaker: String,
     pub stretch_marked_down: BTreeSet<String>,
+    /// Readers of version 9 skip these settings. See [`MonMap::auth`] for those in effect.
+    pub auth: Option<AuthSettings>,
 }
 
 impl MonMap {
@@ -60,7 +63,13 @@ impl MonMap {
             stretch_mode: false,
             tiebreaker: String::new(),
             stretch_marked_down: BTreeSet::new(),
+            auth: None,
         }
+    }
+
+    /// The settings of cephx, which are the defaults in a map of version 9.
+    pub fn auth(&self) -> AuthSettings {
+        self.auth.clone().unwrap_or_default()
     }
 
     /// Adds a monitor as the last rank. False if the name is taken.
@@ -120,7 +129,7 @@ impl Decode for MonInfo {
 
 impl Encode for MonMap {
     fn encode(&self, out: &mut Vec<u8>) {
-        versioned(out, 9, 6, |out| {
+        versioned(out, if self.auth.is_some() { 10 } else { 9 }, 6, |out| {
             self.fsid.encode(out);
             self.epoch.encode(out);
             self.last_changed.encode(out);
@@ -136,6 +145,7 @@ impl Encode for MonMap {
             self.stretch_mode.encode(out);
             self.tiebreaker.encode(out);
             self.stretch_marked_down.encode(out);
+            self.auth.iter().for_each(|auth| auth.encode(out));
         })
     }
 }
@@ -143,7 +153,7 @@ impl Encode for MonMap {
 impl Decode for MonMap {
     /// Reads versions 6 (Nautilus) and later. Ranks that name no monitor are refused.
     fn decode(r: &mut Reader<'_>) -> Result<Self> {
-        let (version, mut r) = crate::codec::versioned_since(r, "MonMap", 9, 6)?;
+        let (version, mut r) = crate::codec::versioned_since(r, "MonMap", 10, 6)?;
         let mut map = Self {
             fsid: r.get()?,
             epoch: r.get()?,
@@ -167,6 +177,9 @@ impl Decode for MonMap {
             map.stretch_mode = r.bool()?;
             map.tiebreaker = r.get()?;
             map.stretch_marked_down = r.get()?;
+        }
+        if version >= 10 {
+            map.auth = Some(r.get()?);
         }
         let unknown = map.ranks.iter().position(|name| !map.mons.contains_key(name));
         if let Some(rank) = unknown {

@@ -12,7 +12,7 @@
 use bytes::Bytes;
 use messenger::Message;
 use messenger::auth::cephx::{self, RotatingSecrets};
-use messenger::auth::crypto::CryptoKey;
+use messenger::auth::crypto::{Cipher, CryptoKey};
 use messenger::auth::keyring::Keyring;
 use messenger::auth::{AuthMethod, AuthName, AuthServer, ClientAuth, EntityAuth, Mode, NoServer};
 use messenger::messages::{MgrMapUpdate, OsdMapUpdate, TypedMessage};
@@ -278,7 +278,7 @@ fn serve(args: &[String]) {
     let mut driver = Driver::new(config, Some(listener));
     let mut secrets = RotatingSecrets::default();
     let mut rng = ChaCha12Rng::from_seed([1; 32]);
-    secrets.rotate(driver.now().wall, Duration::from_secs(3600), &mut rng);
+    secrets.rotate(driver.now().wall, Duration::from_secs(3600), Cipher::Aes, &mut rng);
     let modes = vec![mode(&args[3])];
     let service = EntityKind::Mon;
     let mut auth = TinyMon { entities, secrets, next_id: 4100, modes, service };

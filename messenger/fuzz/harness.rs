@@ -5,7 +5,7 @@
 use bytes::{Bytes, BytesMut};
 use messenger::Message;
 use messenger::auth::cephx::{self, ExpiringKey, Request, RotatingSecrets, TicketBlob, TicketInfo};
-use messenger::auth::crypto::CryptoKey;
+use messenger::auth::crypto::{Cipher, CryptoKey, Usage};
 use messenger::auth::keyring::Keyring;
 use messenger::auth::{AuthMethod, AuthName, AuthServer, ClientAuth, EntityAuth, Mode, Ticket};
 use messenger::caps::{MonCaps, OsdCaps};
@@ -26,7 +26,7 @@ use types::{EntityAddr, EntityAddrVec, EntityKind, EntityName, Instant, UTime};
 pub const UNKNOWN_BYTES_MAX: usize = 256 << 10;
 
 pub const NOW: Now = Now { mono: Instant(1), wall: UTime { sec: 1000, nsec: 0 } };
-pub const KEY: CryptoKey = CryptoKey { created: UTime { sec: 1, nsec: 0 }, secret: [7; 16] };
+pub const KEY: CryptoKey = CryptoKey::new(UTime { sec: 1, nsec: 0 }, [7; 16]);
 
 /// Every name has [`KEY`], and so has every service.
 pub struct OneKey;
@@ -90,7 +90,15 @@ pub fn connect(dialler: &mut Messenger, what: u8, fx: &mut Vec<Effect<()>>) -> C
 
 fn ticket(name: &AuthName) -> Ticket {
     let caps = Default::default();
-    let grant = cephx::grant(&mut OneKey, NOW.wall, &mut rng(), EntityKind::Mon, (name, 9), caps);
+    let grant = cephx::grant(
+        &mut OneKey,
+        NOW.wall,
+        &mut rng(),
+        EntityKind::Mon,
+        (name, 9),
+        Cipher::Aes,
+        caps,
+    );
     let grant = grant.expect("OneKey has secrets");
     let (session_key, blob) = (grant.session_key, grant.blob);
     let expires = UTime { sec: 9000, nsec: 0 };
@@ -206,10 +214,12 @@ pub fn cephx(bytes: &[u8]) {
     let _ = ExpiringKey::from_slice(bytes);
     let _ = CryptoKey::from_slice(bytes);
     // What follows decryption, too: a holder of the key may send anything.
-    let sealed = Bytes::from(KEY.seal(|out| out.extend_from_slice(bytes)));
+    let sealed =
+        Bytes::from(KEY.seal(Usage::TicketInfo, &mut rng, |out| out.extend_from_slice(bytes)));
     let blob = TicketBlob { secret_id: 1, blob: sealed };
     let _ = TicketInfo::open_untagged(&blob, &KEY);
     let _ = KEY.open_tagged(b"", bytes);
+    let _ = CryptoKey::aes256k(wall, [7; 32]).open(Usage::TicketInfo, bytes);
     if let Ok(text) = std::str::from_utf8(bytes) {
         let _ = Keyring::parse(text);
         let _ = MonCaps::parse(text);

@@ -20,6 +20,7 @@ pub struct Policy {
     pub service: EntityKind,
     pub methods: Vec<AuthMethod>,
     pub modes: Vec<Mode>,
+    pub signatures: bool,
 }
 
 impl AuthServer for Policy {
@@ -31,6 +32,9 @@ impl AuthServer for Policy {
     }
     fn entity(&mut self, name: &AuthName) -> Option<EntityAuth> {
         OneKey.entity(name)
+    }
+    fn requires_signatures(&self) -> bool {
+        self.signatures
     }
     fn service_secret(&mut self, _: EntityKind, _: u64) -> Option<CryptoKey> {
         Some(KEY)
@@ -65,7 +69,12 @@ impl Server {
         let methods = vec![AuthMethod::Cephx, AuthMethod::None];
         let mut server = Self {
             messenger: Messenger::new(config, [1; 32]),
-            policy: Policy { service, methods, modes: vec![Mode::Crc, Mode::Secure] },
+            policy: Policy {
+                signatures: true,
+                service,
+                methods,
+                modes: vec![Mode::Crc, Mode::Secure],
+            },
             peer: None,
             messages: Vec::new(),
             output: BytesMut::new(),

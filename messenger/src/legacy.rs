@@ -252,6 +252,7 @@ impl LegacyLink {
             Checked::Done { info, payload, .. } => {
                 (reply.tag, reply.authorizer) = (ReplyTag::Ready, payload);
                 self.stream.sign_with(MessageSigner::new(&info.session_key));
+                self.stream.verify_signatures(cx.auth.requires_signatures());
                 let ticket = info.ticket;
                 Some(proven(ticket.name, ticket.global_id, ticket.caps, 0))
             }

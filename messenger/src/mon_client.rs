@@ -405,7 +405,10 @@ impl MonClient {
                 let update = MonMapUpdate::from_message(&msg)?;
                 let map = MonMap::from_slice(&update.monmap)?;
                 self.got("monmap", map.epoch.0 as u64);
-                self.monmap = Some(map.clone());
+                let before = self.monmap.replace(map.clone());
+                if before.is_some_and(|before| before.auth().epoch < map.auth().epoch) {
+                    self.expire_service_tickets(now);
+                }
                 out.push(MonEvent::MonMap(Box::new(map)));
                 self.announce(now, m, conn, out, fx);
             }

@@ -7,7 +7,7 @@ use bytes::{Buf, Bytes};
 use messenger::Message;
 use messenger::auth::cephx::authorizer::Authorizer;
 use messenger::auth::cephx::{self, mon};
-use messenger::auth::crypto::{CryptoKey, MessageSigner};
+use messenger::auth::crypto::{Cipher, CryptoKey, MessageSigner};
 use messenger::auth::none::NoneRequest;
 use messenger::auth::{AuthMethod, AuthName, Mode, PeerCaps, Ticket};
 use messenger::legacy::BANNER;
@@ -45,7 +45,15 @@ fn message(data_bytes: usize) -> Message {
 
 fn osd_authorizer() -> Authorizer {
     let (service, caps) = (EntityKind::Osd, PeerCaps { allow_all: false, text: "allow r".into() });
-    let grant = cephx::grant(&mut OneKey, NOW.wall, &mut rng(), service, (&name(), 4100), caps);
+    let grant = cephx::grant(
+        &mut OneKey,
+        NOW.wall,
+        &mut rng(),
+        service,
+        (&name(), 4100),
+        Cipher::Aes,
+        caps,
+    );
     let cephx::Grant { session_key, blob, .. } = grant.unwrap();
     let ticket = Ticket { service, session_key, blob, expires: NOW.wall, renew_after: NOW.wall };
     Authorizer::new(4100, &ticket, &mut rng())
@@ -68,8 +76,12 @@ impl Client {
     }
 
     fn authenticated(service: EntityKind, method: AuthMethod) -> Self {
-        let mut client = Self::new(service);
-        match (service, method) {
+        Self::new(service).authenticate(method)
+    }
+
+    fn authenticate(self, method: AuthMethod) -> Self {
+        let mut client = self;
+        match (client.server.policy.service, method) {
             (EntityKind::Mon, _) => {
                 assert_eq!(client.connect(None, &[]).0, ReplyTag::Ready as u8);
                 assert_eq!(client.authenticate_at_mon(method, KEY, 0), 0);
@@ -80,11 +92,12 @@ impl Client {
             }
             _ => {
                 let mut authorizer = osd_authorizer();
-                let (tag, challenge) = client.connect(Some(method), &authorizer.to_vec());
+                let (tag, challenge) =
+                    client.connect(Some(method), &authorizer.payload(&mut rng()));
                 assert_eq!(tag, ReplyTag::ChallengeAuthorizer as u8);
                 assert!(client.server.peer.is_none());
                 authorizer.on_challenge(&challenge).unwrap();
-                let (tag, proof) = client.connect(Some(method), &authorizer.to_vec());
+                let (tag, proof) = client.connect(Some(method), &authorizer.payload(&mut rng()));
                 assert_eq!((tag, authorizer.on_done(&proof)), (ReplyTag::Ready as u8, Ok(vec![])));
                 client.stream.sign_with(MessageSigner::new(&authorizer.session_key));
             }
@@ -222,7 +235,7 @@ fn a_service_that_requires_cephx_refuses_method_none() {
 
 #[test]
 fn a_monitor_refuses_a_wrong_key_a_foreign_global_id_and_an_unknown_method() {
-    let other = CryptoKey { secret: [8; 16], ..KEY };
+    let other = CryptoKey::new(KEY.created, [8; 16]);
     for (method, key, global_id, errno) in [
         (AuthMethod::Cephx, other, 0, EACCES),
         (AuthMethod::Cephx, KEY, 4007, EACCES),
@@ -241,7 +254,7 @@ fn a_monitor_refuses_a_wrong_key_a_foreign_global_id_and_an_unknown_method() {
 fn an_osd_refuses_an_authorizer_that_does_not_answer_its_challenge() {
     for challenge in [None, Some(1)] {
         let mut client = Client::new(EntityKind::Osd);
-        let shown = Authorizer { challenge, ..osd_authorizer() }.to_vec();
+        let shown = Authorizer { challenge, ..osd_authorizer() }.payload(&mut rng());
         let tags = [0, 1].map(|_| client.connect(Some(AuthMethod::Cephx), &shown).0);
         assert_eq!(tags, [ReplyTag::ChallengeAuthorizer as u8, ReplyTag::BadAuthorizer as u8]);
         assert!(client.server.peer.is_none());
@@ -285,6 +298,20 @@ fn an_osd_delivers_no_unsigned_changed_or_replayed_message() {
     let mut client = signed();
     client.write(&genuine.repeat(2));
     assert!(client.server.is_closed && client.server.messages.len() == 1);
+}
+
+#[test]
+fn an_osd_that_requires_no_signatures_still_signs_its_replies() {
+    let unsigned = MessageStream::new(EntityName::new(EntityKind::Client, 666));
+    let mut client = Client::new(EntityKind::Osd);
+    client.server.policy.signatures = false;
+    let mut client = client.authenticate(AuthMethod::Cephx);
+    let verifying = std::mem::replace(&mut client.stream, unsigned);
+    client.send(&message(20));
+    assert_eq!(client.server.messages, [message(20)]);
+    client.stream = verifying;
+    client.server.send(message(1));
+    assert_eq!(client.receive(), message(1));
 }
 
 #[test]

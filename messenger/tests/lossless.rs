@@ -10,7 +10,7 @@
 use bytes::{Bytes, BytesMut};
 use messenger::Message;
 use messenger::auth::cephx::{self};
-use messenger::auth::crypto::CryptoKey;
+use messenger::auth::crypto::{Cipher, CryptoKey};
 use messenger::auth::{
     AuthMethod, AuthName, AuthServer, ClientAuth, EntityAuth, Mode, PeerCaps, Ticket,
 };
@@ -25,7 +25,7 @@ use types::node::{CloseReason, ConnId, Effect, Input, recv_room};
 use types::time::Now;
 use types::{EntityAddr, EntityAddrVec, EntityKind, EntityName, Instant, UTime};
 
-const KEY: CryptoKey = CryptoKey { created: UTime { sec: 1, nsec: 0 }, secret: [7; 16] };
+const KEY: CryptoKey = CryptoKey::new(UTime { sec: 1, nsec: 0 }, [7; 16]);
 const WALL: UTime = UTime { sec: 1000, nsec: 0 };
 /// So little that runs meet the bounds all the time.
 const SEND_QUEUE_BYTES: usize = 20_000;
@@ -519,7 +519,7 @@ fn end(side: usize, nonce: u32, mode: Mode, rng: &mut ChaCha12Rng) -> End {
     let name = AuthName::new(EntityKind::Osd, &side.to_string());
     let caps = PeerCaps { allow_all: false, text: "allow *".to_owned() };
     let mut auth = Osds { mode };
-    let grant = cephx::grant(&mut auth, WALL, rng, EntityKind::Osd, (&name, 77), caps);
+    let grant = cephx::grant(&mut auth, WALL, rng, EntityKind::Osd, (&name, 77), Cipher::Aes, caps);
     let grant = grant.expect("there are secrets");
     let far = WALL + Duration::from_secs(100_000);
     let (service, session_key, blob) = (grant.service, grant.session_key, grant.blob);

@@ -1,14 +1,18 @@
 //! Who may connect: entities with their keys and capabilities, the rotating secrets that seal tickets,
 //! and global ids. Answers the messenger's questions as its [`AuthServer`].
 
+pub mod pending_keys;
+
 use crate::clock_jumps::Jump;
 use crate::issued_tickets::IssuedTickets;
 use crate::kv::{self, KvMap};
-use messenger::auth::cephx::{self, AuthTicket, RotatingSecrets, TicketInfo};
+use maps::ciphers::{AuthSettings, Cipher};
+use messenger::auth::cephx::{AuthTicket, RotatingSecrets, TicketInfo};
 use messenger::auth::crypto::CryptoKey;
 use messenger::auth::keyring::{Keyring, KeyringEntry};
 use messenger::auth::required::{Required, is_daemon};
 use messenger::auth::{AuthMethod, AuthName, AuthServer, EntityAuth, Mode, PeerCaps, Ticket};
+use pending_keys::PendingKeys;
 use rand_chacha::ChaCha12Rng;
 use rand_chacha::rand_core::{RngCore, SeedableRng};
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,7 +24,7 @@ use types::time::Now;
 use types::{EntityKind, UTime};
 
 /// Services that tickets are made for.
-const SERVICES: [EntityKind; 5] =
+pub const SERVICES: [EntityKind; 5] =
     [EntityKind::Mon, EntityKind::Mds, EntityKind::Osd, EntityKind::Mgr, EntityKind::Auth];
 /// Ids set aside by one log entry.
 const GLOBAL_ID_BATCH: u64 = 1 << 20;
@@ -41,6 +45,8 @@ pub struct AuthConfig {
     /// overrides them.
     pub auth_ticket: Duration,
     pub service_ticket: Duration,
+    /// Key types that this monitor allows instead of those in the MonMap, to undo a lockout.
+    pub emergency_ciphers: Option<BTreeSet<Cipher>>,
 }
 
 impl Default for AuthConfig {
@@ -49,6 +55,7 @@ impl Default for AuthConfig {
             required: Required::default(),
             auth_ticket: Duration::from_secs(3 * 24 * 3600),
             service_ticket: Duration::from_secs(3600),
+            emergency_ciphers: None,
         }
     }
 }
@@ -57,6 +64,9 @@ pub struct AuthService {
     config: AuthConfig,
     rng: ChaCha12Rng,
     entities: BTreeMap<AuthName, EntityAuth>,
+    pub pending: PendingKeys,
+    /// From the committed MonMap.
+    ciphers: AuthSettings,
     rotating: BTreeMap<u32, RotatingSecrets>,
     /// Entities as the next log entry leaves them: `None` is removed.
     staged: BTreeMap<AuthName, Option<EntityAuth>>,
@@ -116,6 +126,8 @@ impl AuthService {
             config,
             rng: ChaCha12Rng::from_seed(seed),
             entities: BTreeMap::new(),
+            pending: PendingKeys::default(),
+            ciphers: AuthSettings::default(),
             rotating: BTreeMap::new(),
             staged: BTreeMap::new(),
             staged_rotating: None,
@@ -192,7 +204,7 @@ impl AuthService {
             let mut r = Reader::new(value.unwrap_or(&[0; 12]));
             (self.tagged_at, self.tagged_from) = (r.get()?, r.get()?);
         }
-        Ok(())
+        self.pending.apply(key, value)
     }
 
     /// Ids are set aside and secrets exist: clients may come.
@@ -209,6 +221,7 @@ impl AuthService {
                 None => kv::delete("auth/entity", &name.to_string()),
             });
         }
+        self.pending.stage(out);
         if let Some(rotating) = self.staged_rotating.take() {
             out.push(kv::put("auth", "rotating", rotating.to_vec()));
         }
@@ -234,6 +247,7 @@ impl AuthService {
 
     pub fn has_staged(&self) -> bool {
         !self.staged.is_empty()
+            || self.pending.has_staged()
             || self.staged_rotating.is_some()
             || self.own_ids_wanted
             || !self.ids_for.is_empty()
@@ -246,9 +260,39 @@ impl AuthService {
             let all = self.staged_rotating.as_ref().unwrap_or(&self.rotating);
             if all.get(&(service as u32)).is_none_or(|secrets| secrets.is_due(now, validity)) {
                 let next = self.staged_rotating.get_or_insert_with(|| self.rotating.clone());
-                next.entry(service as u32).or_default().rotate(now, validity, &mut self.rng);
+                let secrets = next.entry(service as u32).or_default();
+                secrets.rotate(now, validity, self.ciphers.service, &mut self.rng);
             }
         }
+    }
+
+    /// Replaces all secrets of the services. Those of AUTH tickets stay: clients keep their global IDs with these tickets, which
+    /// give no access without a key.
+    pub fn wipe_service_secrets(&mut self, cipher: Cipher, now: UTime) {
+        let next = self.staged_rotating.get_or_insert_with(|| self.rotating.clone());
+        for (_, secrets) in next.iter_mut().filter(|(id, _)| **id != EntityKind::Auth as u32) {
+            secrets.secrets.clear();
+            secrets.rotate(now, self.config.service_ticket, cipher, &mut self.rng);
+        }
+    }
+
+    /// Makes each pending key that has been used its entity's key. Only the leader calls this.
+    pub fn commit_used_keys(&mut self) {
+        for (name, key) in self.pending.used().clone() {
+            if let Some(known) = self.get(&name).filter(|_| self.pending.get(&name) == Some(key)) {
+                self.set(name, EntityAuth { key, ..known.clone() });
+            }
+        }
+    }
+
+    /// The key that an entity holds: its pending key if it has used that.
+    pub fn key_in_use(&self, name: &AuthName) -> Option<CryptoKey> {
+        let committed = self.entities.get(name).map(|entity| entity.key);
+        self.pending.used().get(name).copied().or(committed)
+    }
+
+    pub fn set_ciphers(&mut self, ciphers: AuthSettings) {
+        self.ciphers = ciphers;
     }
 
     /// Keeps the remaining time of secrets over a jump of the clock.
@@ -295,16 +339,27 @@ impl AuthService {
         self.entities.iter()
     }
 
+    /// As [`Self::list`] will be when the staged changes are committed, in no order.
+    pub fn list_with_staged(&self) -> impl Iterator<Item = (&AuthName, &EntityAuth)> {
+        let staged = self.staged.iter().filter_map(|(name, entity)| Some((name, entity.as_ref()?)));
+        self.list().filter(|(name, _)| !self.staged.contains_key(name)).chain(staged)
+    }
+
+    /// A new key also ends the entity's pending key, which may have leaked with the old one.
     pub fn set(&mut self, name: AuthName, entity: EntityAuth) {
+        if self.get(&name).is_none_or(|known| known.key != entity.key) {
+            self.pending.set(&name, None);
+        }
         self.staged.insert(name, Some(entity));
     }
 
     pub fn remove(&mut self, name: AuthName) {
+        self.pending.set(&name, None);
         self.staged.insert(name, None);
     }
 
-    pub fn new_key(&mut self, now: UTime) -> CryptoKey {
-        cephx::new_key(now, &mut self.rng)
+    pub fn new_key(&mut self, cipher: Cipher, now: UTime) -> CryptoKey {
+        CryptoKey::random(cipher, now, &mut self.rng)
     }
 
     /// What monitors prove themselves to each other with.
@@ -316,7 +371,7 @@ impl AuthService {
     /// nothing that a quorum has to agree on first.
     pub fn ticket_for_mons(&mut self, now: UTime) -> Option<Ticket> {
         let secret = self.mon_key()?;
-        let session_key = self.new_key(now);
+        let session_key = self.new_key(secret.cipher(), now);
         let expires = now + TICKET_FOR_MONS;
         let ticket = AuthTicket {
             name: AuthName::new(EntityKind::Mon, ""),
@@ -326,7 +381,7 @@ impl AuthService {
             caps: PeerCaps { allow_all: true, text: String::new() },
             flags: 0,
         };
-        let blob = TicketInfo { ticket, session_key }.seal(MON_KEY_ID, &secret);
+        let blob = TicketInfo { ticket, session_key }.seal(MON_KEY_ID, &secret, &mut self.rng);
         Some(Ticket { service: EntityKind::Mon, session_key, blob, expires, renew_after: expires })
     }
 
@@ -359,6 +414,15 @@ impl AuthServer for AuthService {
     /// Only what is committed: a key that is still being written opens nothing.
     fn entity(&mut self, name: &AuthName) -> Option<EntityAuth> {
         self.entities.get(name).cloned()
+    }
+    fn pending_key(&self, name: &AuthName) -> Option<CryptoKey> {
+        self.pending.committed(name)
+    }
+    fn on_pending_key_used(&mut self, name: &AuthName) {
+        self.pending.on_used(self.pending.committed(name).map(|key| (name.clone(), key)));
+    }
+    fn allows(&self, cipher: Cipher) -> bool {
+        self.config.emergency_ciphers.as_ref().unwrap_or(&self.ciphers.allowed).contains(&cipher)
     }
     fn may_be_stale(&self) -> bool {
         self.may_be_stale
@@ -558,7 +622,7 @@ mod tests {
     fn a_staged_entity_is_seen_by_commands_and_opens_nothing_yet() {
         let mut auth = fresh();
         let name = AuthName::parse("client.a").unwrap();
-        let key = auth.new_key(NOW);
+        let key = auth.new_key(Cipher::Aes, NOW);
         auth.set(name.clone(), EntityAuth { key, caps: BTreeMap::new() });
         assert!(auth.get(&name).is_some());
         assert!(auth.entity(&name).is_none());

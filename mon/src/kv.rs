@@ -13,6 +13,7 @@
 //! | `fsmap/EPOCH`          | FSMap in Ceph's encoding, the last 100 epochs       |
 //! | `mdsmeta/GID`          | host and version of a metadata server               |
 //! | `auth/entity/NAME`     | key and capabilities                                |
+//! | `auth/pending/NAME`    | the key that is to replace the entity's key         |
 //! | `auth/rotating`        | rotating secrets of all services                    |
 //! | `auth/global_id`       | u64, ids below it may be in use                     |
 //! | `auth/ids_of/MON`      | ids for the clients of one monitor                  |

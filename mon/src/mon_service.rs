@@ -20,6 +20,8 @@ pub mod level {
     pub const FILE_SYSTEMS: u16 = 2;
     pub const ERASURE_CODING: u16 = 2;
     pub const DATA_FIRST: u16 = 3;
+    /// Keys of type aes256k, pending keys, and the MonMap's cephx settings.
+    pub const KEY_TYPES: u16 = 4;
 }
 
 /// What a daemon reports about its host. It travels as the middle segment of `OsdBoot` and `Standing`, which is empty
@@ -186,6 +188,11 @@ impl MonService {
             let leader = self.name.clone();
             self.staged_term = Some(Term { number, leader, quorum, since: now });
         }
+    }
+
+    /// The MonMap with the edits of this turn.
+    pub fn view(&self) -> &MonMap {
+        self.staged_map.as_ref().unwrap_or(&self.map)
     }
 
     /// The MonMap as the edits of this turn leave it, for one more.

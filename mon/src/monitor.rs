@@ -241,7 +241,7 @@ impl Monitor {
                 return Ok(());
             }
             let theirs = Standing::from_message(&msg)?;
-            if !self.peers.admit(&mut self.cx, conn, &theirs) {
+            if !self.peers.admit(&mut self.cx, conn, &theirs, msg.version) {
                 return Ok(());
             }
             self.drive_log(|log, fx| log.reconnected(now, &theirs.name, fx));

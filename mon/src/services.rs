@@ -111,6 +111,7 @@ impl Services {
             self.service_map.on_clock_jump(jump);
         }
         self.auth.rotate(now.wall);
+        self.auth.commit_used_keys();
         jump
     }
 
@@ -129,6 +130,7 @@ impl Services {
             blocklist_for: seconds("mon_mds_blocklist_interval", 86_400),
         };
         self.auth.set_validity(self.config.ticket_validity());
+        self.auth.set_ciphers(self.mon.map.auth());
     }
 
     /// Takes a committed entry.

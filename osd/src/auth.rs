@@ -57,6 +57,9 @@ impl AuthServer for OsdAuth {
     fn entity(&mut self, _: &AuthName) -> Option<EntityAuth> {
         None
     }
+    fn requires_signatures(&self) -> bool {
+        self.required.signatures
+    }
     fn service_secret(&mut self, service: EntityKind, id: u64) -> Option<CryptoKey> {
         (service == EntityKind::Osd).then(|| self.secrets.get(&id).map(|secret| secret.key))?
     }

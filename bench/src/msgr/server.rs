@@ -312,12 +312,17 @@ impl Node for Bare {
 /// What the client shows in secure mode: a ticket that it has sealed itself.
 pub fn own_ticket(key: &CryptoKey, global_id: u64, now: types::UTime) -> messenger::auth::Ticket {
     use messenger::auth::cephx::{AuthTicket, TicketInfo};
+    use rand_chacha::{ChaCha12Rng, rand_core::SeedableRng};
     let name = AuthName::new(EntityKind::Client, "bench");
     let expires = now + std::time::Duration::from_secs(24 * 3600);
     let caps = PeerCaps { allow_all: true, text: String::new() };
     let ticket = AuthTicket { name, global_id, created: now, expires, caps, flags: 0 };
     let session_key = CryptoKey::new(now, *b"benches' own key");
-    let blob = TicketInfo { ticket, session_key }.seal(wire::SECRET_ID, key);
+    let blob = TicketInfo { ticket, session_key }.seal(
+        wire::SECRET_ID,
+        key,
+        &mut ChaCha12Rng::seed_from_u64(global_id),
+    );
     messenger::auth::Ticket {
         service: EntityKind::Osd,
         session_key,

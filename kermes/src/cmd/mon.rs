@@ -15,7 +15,7 @@ use bytes::Bytes;
 use clap::{Args, Subcommand};
 use client::files;
 use messenger::auth::AuthName;
-use messenger::auth::crypto::CryptoKey;
+use messenger::auth::crypto::{Cipher, CryptoKey};
 use messenger::auth::required::Required;
 use messenger::messages::quorum::DiskRoom;
 use mon::manager::schedules::Task;
@@ -149,6 +149,8 @@ pub struct RunArgs {
     #[arg(long, value_enum, default_value_t = daemon::Verbosity::Info)]
     pub log: daemon::Verbosity,
 }
+
+const EMERGENCY_CIPHERS: &str = "mon_auth_emergency_allowed_ciphers";
 
 /// Where a monitor's store is.
 pub fn store_path(data: &Path) -> PathBuf {
@@ -304,6 +306,13 @@ fn serve(args: &RunArgs) -> anyhow::Result<i32> {
     if let Err(e) = required.of_osd() {
         log(runtime::clock::Clock::new().now(), LogLevel::Warn, &e.to_string());
     }
+    let emergency = conf.as_ref().and_then(|conf| conf.get(&entity, EMERGENCY_CIPHERS));
+    let emergency = emergency.filter(|text| !text.is_empty()).map(|text| Cipher::parse_list(&text));
+    let emergency_ciphers = emergency.transpose().context(EMERGENCY_CIPHERS)?;
+    if emergency_ciphers.is_some() {
+        let text = format!("{EMERGENCY_CIPHERS} overrides auth_allowed_ciphers");
+        log(runtime::clock::Clock::new().now(), LogLevel::Warn, &text);
+    }
     let options = conf.as_ref().map(|c| c.options(&entity)).unwrap_or_default();
     let service = mon::mon_service::MonService::load(&store, &args.name, daemon::wall_now())?
         .with_context(|| format!("{} holds no MonMap", path.display()))?;
@@ -325,7 +334,11 @@ fn serve(args: &RunArgs) -> anyhow::Result<i32> {
     let config = mon::Config {
         name: args.name.clone(),
         addrs: addrs.clone(),
-        auth: mon::AuthConfig { required: required.clone(), ..Default::default() },
+        auth: mon::AuthConfig {
+            required: required.clone(),
+            emergency_ciphers,
+            ..Default::default()
+        },
         hostname: entity.host.clone(),
         options,
     };

@@ -6,7 +6,7 @@
 pub mod authorizer;
 pub mod mon;
 
-use super::crypto::{CryptoKey, Unsealable};
+use super::crypto::{Cipher, CryptoKey, Unsealable, Usage};
 use super::{AuthName, AuthServer, PeerCaps};
 use bytes::Bytes;
 use rand_chacha::ChaCha12Rng;
@@ -141,8 +141,8 @@ pub struct TicketInfo {
 impl TicketInfo {
     /// With a tag, so that only the monitor can say what a holder may do: without one, flipped
     /// bits become other capabilities. docs/formats.md#tickets
-    pub fn seal(&self, secret_id: u64, secret: &CryptoKey) -> TicketBlob {
-        let blob = secret.seal_tagged(&tagged(secret_id), |out| {
+    pub fn seal(&self, secret_id: u64, secret: &CryptoKey, rng: &mut ChaCha12Rng) -> TicketBlob {
+        let blob = secret.seal_tagged(&tagged(secret_id), rng, |out| {
             1u8.encode(out);
             self.ticket.encode(out);
             self.session_key.encode(out);
@@ -159,7 +159,7 @@ impl TicketInfo {
         blob: &TicketBlob,
         secret: &CryptoKey,
     ) -> std::result::Result<Self, CephxError> {
-        Self::read(&secret.open(&blob.blob)?)
+        Self::read(&secret.open(Usage::TicketInfo, &blob.blob)?)
     }
 
     /// What follows is filling, and a tag.
@@ -201,18 +201,21 @@ pub struct Grant {
 }
 
 /// Makes a ticket of `service` for `parent`'s holder with these capabilities. `None` if there is no
-/// secret of the service.
+/// secret of the service. `cipher` is the type of the key with which the holder has authenticated.
 pub fn grant(
     auth: &mut dyn AuthServer,
     now: UTime,
     rng: &mut ChaCha12Rng,
     service: EntityKind,
     holder: (&AuthName, u64),
+    cipher: Cipher,
     caps: PeerCaps,
 ) -> Option<Grant> {
     let (secret_id, secret) = auth.current_secret(service)?;
     let validity = auth.ticket_validity(service);
-    let session_key = new_key(now, rng);
+    // Both the holder and the service must know the session key's type. Monitors know every type that they store.
+    let cipher = if service == EntityKind::Auth { cipher } else { cipher.min(secret.cipher()) };
+    let session_key = CryptoKey::random(cipher, now, rng);
     let now = if service == EntityKind::Auth { auth.steady_time(now) } else { now };
     let ticket = AuthTicket {
         name: holder.0.clone(),
@@ -222,15 +225,8 @@ pub fn grant(
         caps,
         flags: 0,
     };
-    let blob = TicketInfo { ticket, session_key }.seal(secret_id, &secret);
+    let blob = TicketInfo { ticket, session_key }.seal(secret_id, &secret, rng);
     Some(Grant { service, session_key, validity, blob })
-}
-
-/// A random key made at `now`.
-pub fn new_key(now: UTime, rng: &mut ChaCha12Rng) -> CryptoKey {
-    let mut secret = [0; 16];
-    rng.fill_bytes(&mut secret);
-    CryptoKey::new(now, secret)
 }
 
 /// A secret that counts until `expires`.
@@ -292,7 +288,13 @@ impl RotatingSecrets {
 
     /// Adds secrets, each good for `validity` after the one before, until there are three and the
     /// current one has not expired. Secrets that last too long are shortened. Returns whether anything changed.
-    pub fn rotate(&mut self, now: UTime, validity: Duration, rng: &mut ChaCha12Rng) -> bool {
+    pub fn rotate(
+        &mut self,
+        now: UTime,
+        validity: Duration,
+        cipher: Cipher,
+        rng: &mut ChaCha12Rng,
+    ) -> bool {
         if !self.is_due(now, validity) {
             return false;
         }
@@ -307,8 +309,8 @@ impl RotatingSecrets {
                 _ => last.max(now) + validity,
             };
             self.id_max += 1;
-            self.secrets
-                .insert(self.id_max, ExpiringKey { key: new_key(now, rng), expires: start });
+            let key = CryptoKey::random(cipher, now, rng);
+            self.secrets.insert(self.id_max, ExpiringKey { key, expires: start });
             while self.secrets.len() > Self::KEPT {
                 self.secrets.pop_first();
             }

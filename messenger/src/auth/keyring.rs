@@ -243,7 +243,10 @@ mod tests {
         assert_eq!(find("[client.x]\nkey = no"), Ok(None));
         let new =
             "[client.admin]\nkey = AgBSv+FjAAAAACAAEiM0RVZneImaq7zN3u8BARIjNEVWZ3iJmqu8zd7vAQE=\n";
-        assert!(find(new).unwrap_err().starts_with("line 2: a key of type aes256k,"));
+        let key = find(new).unwrap().unwrap().key;
+        assert!(key.cipher().name() == "aes256k" && new.contains(&key.to_base64()));
+        let unknown = find(&new.replace("AgBS", "AwBS")).unwrap_err();
+        assert!(unknown.starts_with("line 2: a key of the unknown type 3;"));
         assert!(find("[client.admin]\nkey = no").unwrap_err().starts_with("line 2: not a key"));
         assert_eq!(find("\n[client.admin]\n").unwrap_err(), "line 2: a section without a key");
         let strange = types::text::decode(b"[client.caf\xe9]\nkey = no\n");

@@ -10,7 +10,7 @@ pub mod keyring;
 pub mod none;
 pub mod required;
 
-use crypto::CryptoKey;
+use crypto::{Cipher, CryptoKey};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
@@ -167,6 +167,20 @@ pub trait AuthServer {
     fn modes(&mut self, peer: EntityKind) -> Vec<Mode>;
     /// Key and capabilities of an entity. Monitors only.
     fn entity(&mut self, name: &AuthName) -> Option<EntityAuth>;
+    /// The key that is to replace an entity's key. Until it has, the entity may authenticate with either.
+    fn pending_key(&self, _name: &AuthName) -> Option<CryptoKey> {
+        None
+    }
+    /// The entity has authenticated with its pending key.
+    fn on_pending_key_used(&mut self, _name: &AuthName) {}
+    /// Whether entities may authenticate with keys of this type.
+    fn allows(&self, _cipher: Cipher) -> bool {
+        true
+    }
+    /// Whether clients of the legacy protocol must sign their messages.
+    fn requires_signatures(&self) -> bool {
+        true
+    }
     /// Whether other monitors may have newer keys. A client that this one would refuse is then told to try again.
     fn may_be_stale(&self) -> bool {
         false

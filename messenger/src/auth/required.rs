@@ -11,6 +11,7 @@ const SUPPORTED: &str = "auth_supported";
 const CLUSTER: &str = "auth_cluster_required";
 const SERVICE: &str = "auth_service_required";
 const CLIENT: &str = "auth_client_required";
+const SIGN: &str = "cephx_sign_messages";
 
 /// Methods by who proves itself to whom, each list best first.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -22,6 +23,8 @@ pub struct Required {
     /// What a client demands of the cluster. It opens nothing at a daemon.
     pub client: Vec<AuthMethod>,
     pub modes: Modes,
+    /// Whether OSDs refuse unsigned messages of the legacy protocol: `cephx_sign_messages`.
+    pub signatures: bool,
 }
 
 /// How connections are protected, each list best first. Those of daemons to monitors are no choice: the
@@ -77,6 +80,7 @@ impl Default for Required {
             service: vec![AuthMethod::Cephx],
             client: vec![AuthMethod::Cephx, AuthMethod::None],
             modes: Modes::default(),
+            signatures: true,
         }
     }
 }
@@ -99,7 +103,7 @@ impl Required {
     /// No peer proves anything.
     pub fn nothing() -> Self {
         let none = vec![AuthMethod::None];
-        Self { cluster: none.clone(), service: none.clone(), client: none, modes: Modes::default() }
+        Self { cluster: none.clone(), service: none.clone(), client: none, ..Self::default() }
     }
 
     /// `option` returns the text of an option by its name, if it is set. One that is set to nothing
@@ -125,6 +129,7 @@ impl Required {
                 client: mode("ms_client_mode", default.modes.client)?,
                 mon_client: mode("ms_mon_client_mode", default.modes.mon_client)?,
             },
+            signatures: set(SIGN).map_or(Ok(default.signatures), |text| flag(SIGN, &text))?,
         })
     }
 
@@ -157,6 +162,15 @@ fn methods(option: &'static str, text: &str) -> Result<Vec<AuthMethod>, Required
         // Kerberos, which Ceph has too.
         "gss" => Some(None),
         _ => None,
+    })
+}
+
+fn flag(option: &'static str, text: &str) -> Result<bool, RequiredError> {
+    let word = text.trim().to_owned();
+    types::options::boolean(&word).ok_or(RequiredError::Unknown {
+        option,
+        word,
+        known: "true nor false",
     })
 }
 

@@ -66,6 +66,7 @@ pub enum Item {
 pub struct MessageStream {
     name: EntityName,
     signer: Option<MessageSigner>,
+    verifies_signatures: bool,
     in_seq: u64,
     out_seq: u64,
     message_bytes_max: Option<usize>,
@@ -89,6 +90,7 @@ impl MessageStream {
         Self {
             name,
             signer: None,
+            verifies_signatures: true,
             in_seq: 0,
             out_seq: 0,
             message_bytes_max: None,
@@ -101,6 +103,11 @@ impl MessageStream {
     /// Signs every outgoing message from now on, and requires a signature of every incoming one.
     pub fn sign_with(&mut self, signer: MessageSigner) {
         self.signer = Some(signer);
+    }
+
+    /// With `false`, incoming messages need no signature. Outgoing ones are still signed, for clients that verify them.
+    pub fn verify_signatures(&mut self, verifies: bool) {
+        self.verifies_signatures = verifies;
     }
 
     /// Treats messages with more than `bytes` in all segments together as oversized.
@@ -192,7 +199,7 @@ impl MessageStream {
             return Err(CloseCause::Protocol("segment crc"));
         }
         match &self.signer {
-            Some(signer) if head.sign(signer, crcs) != signature => {
+            Some(signer) if self.verifies_signatures && head.sign(signer, crcs) != signature => {
                 Err(CloseCause::Protocol("message signature"))
             }
             _ => Ok(()),

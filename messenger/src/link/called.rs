@@ -5,6 +5,7 @@
 
 use super::*;
 use crate::auth::EntityAuth;
+use crate::auth::crypto::Cipher;
 use std::time::Duration;
 
 /// Addresses at which we are another kind of service, and which.
@@ -34,6 +35,18 @@ impl AuthServer for Called<'_> {
     }
     fn entity(&mut self, name: &AuthName) -> Option<EntityAuth> {
         self.auth.entity(name)
+    }
+    fn pending_key(&self, name: &AuthName) -> Option<CryptoKey> {
+        self.auth.pending_key(name)
+    }
+    fn on_pending_key_used(&mut self, name: &AuthName) {
+        self.auth.on_pending_key_used(name);
+    }
+    fn allows(&self, cipher: Cipher) -> bool {
+        self.auth.allows(cipher)
+    }
+    fn requires_signatures(&self) -> bool {
+        self.auth.requires_signatures()
     }
     fn may_be_stale(&self) -> bool {
         self.auth.may_be_stale()

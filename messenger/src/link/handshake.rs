@@ -96,7 +96,7 @@ impl Link {
             }
             ClientAuth::Ticket { global_id, ticket, .. } => {
                 let authorizer = Authorizer::new(global_id, &ticket, cx.rng);
-                let payload = authorizer.to_vec();
+                let payload = authorizer.payload(cx.rng);
                 self.exchange = Exchange::Service(authorizer);
                 (AuthMethod::Cephx, payload)
             }
@@ -130,7 +130,7 @@ impl Link {
             }
             Exchange::Service(a) => {
                 a.on_challenge(challenge).map_err(failed)?;
-                a.to_vec()
+                a.payload(cx.rng)
             }
             _ => return Err(broken("AUTH_REPLY_MORE")),
         };

@@ -81,6 +81,13 @@ impl MonClient {
         }
     }
 
+    /// The monitors have wiped the secrets that open these tickets, so they are renewed at once.
+    pub(super) fn expire_service_tickets(&mut self, now: Now) {
+        let of_services = self.tickets.values_mut().filter(|(t, _)| t.service != EntityKind::Auth);
+        of_services.for_each(|(_, renew_at)| *renew_at = now.mono);
+        self.plan_renewal(now, Duration::ZERO);
+    }
+
     /// Services whose tickets should be renewed now.
     fn due(&self, now: Now) -> u32 {
         let due = self.tickets.iter().filter(|(_, (_, renew_at))| *renew_at <= now.mono);

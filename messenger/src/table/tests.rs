@@ -7,6 +7,7 @@ mod upgrade;
 use super::*;
 use crate::auth::cephx::tests::Keys;
 use crate::auth::cephx::{self, TicketInfo};
+use crate::auth::crypto::{Cipher, CryptoKey};
 use crate::auth::{AuthMethod, AuthName, Mode, PeerCaps, Ticket};
 use crate::message::Data;
 use std::collections::VecDeque;
@@ -266,7 +267,7 @@ pub(super) fn addr(n: u8) -> EntityAddrVec {
 
 fn osd_ticket(mon: &mut Keys, name: &AuthName, rng: &mut ChaCha12Rng) -> Ticket {
     let caps = PeerCaps { allow_all: false, text: "allow *".to_owned() };
-    let g = cephx::grant(mon, wall(), rng, EntityKind::Osd, (name, 77), caps).unwrap();
+    let g = cephx::grant(mon, wall(), rng, EntityKind::Osd, (name, 77), Cipher::Aes, caps).unwrap();
     let far = wall() + Duration::from_secs(3600);
     Ticket {
         service: g.service,
@@ -510,10 +511,10 @@ fn a_restarted_peer_is_noticed_and_the_session_starts_again() {
 fn a_wrong_key_is_refused_with_its_errno() {
     let mut rng = ChaCha12Rng::seed_from_u64(1);
     let mut mon = Keys::new(EntityKind::Mon, &mut rng);
-    let key = cephx::new_key(wall(), &mut rng);
+    let key = CryptoKey::random(Cipher::Aes, wall(), &mut rng);
     mon.add("client.a", key, "allow *", "allow *");
     let client = Keys::new(EntityKind::Client, &mut rng);
-    let wrong = cephx::new_key(wall(), &mut rng);
+    let wrong = CryptoKey::random(Cipher::Aes, wall(), &mut rng);
     for (key, good) in [(key, true), (wrong, false)] {
         let configs = [
             MessengerConfig::new(EntityName::new(EntityKind::Client, -1), EntityAddrVec::default()),

@@ -1,5 +1,6 @@
 //! Keys and capabilities: `auth ...`.
 
+use super::ciphers::{check_key_type, new_key};
 use super::table::{Spec, cmd};
 use super::{Args, Cx, Failure, Format, Outcome, Reply, answer};
 use crate::auth_service::AuthService;
@@ -26,10 +27,17 @@ pub const COMMANDS: &[Spec] = &[
     cmd("auth get-key", "entity:String", "auth", "rx", "key of an entity", get_key),
     cmd("auth print-key", "entity:String", "auth", "rx", "key of an entity", get_key),
     cmd("auth print_key", "entity:String", "auth", "rx", "key of an entity", get_key),
-    cmd("auth add", "entity:String caps:String,n=N,req=false", "auth", "rwx", "add an entity", add),
+    cmd(
+        "auth add",
+        "entity:String caps:String,n=N,req=false key_type:String,req=false",
+        "auth",
+        "rwx",
+        "add an entity",
+        add,
+    ),
     cmd(
         "auth get-or-create",
-        "entity:String caps:String,n=N,req=false",
+        "entity:String caps:String,n=N,req=false key_type:String,req=false",
         "auth",
         "rwx",
         "keyring of an entity, which is created if it does not exist",
@@ -37,7 +45,7 @@ pub const COMMANDS: &[Spec] = &[
     ),
     cmd(
         "auth get-or-create-key",
-        "entity:String caps:String,n=N,req=false",
+        "entity:String caps:String,n=N,req=false key_type:String,req=false",
         "auth",
         "rwx",
         "key of an entity, which is created if it does not exist",
@@ -56,7 +64,7 @@ pub const COMMANDS: &[Spec] = &[
     cmd("auth del", "entity:String", "auth", "rwx", "remove an entity", rm),
 ];
 
-fn name(args: &Args) -> Result<AuthName, Failure> {
+pub(super) fn name(args: &Args) -> Result<AuthName, Failure> {
     AuthName::parse(&args.need("entity")?).ok_or_else(|| Failure::invalid("bad entity name"))
 }
 
@@ -65,12 +73,12 @@ fn find(cx: &Cx<'_>, name: &AuthName) -> Result<EntityAuth, Failure> {
     found.ok_or_else(|| Failure::not_found(format!("failed to find {name} in keyring")))
 }
 
-fn entity_json(name: &AuthName, entity: &EntityAuth) -> Value {
+pub(super) fn entity_json(name: &AuthName, entity: &EntityAuth) -> Value {
     json!({"entity": name.to_string(), "key": entity.key.to_base64(), "caps": entity.caps})
 }
 
 /// Keyring text, or the same as a JSON array.
-fn keyring(args: &Args, name: &AuthName, entity: &EntityAuth) -> Outcome {
+pub(super) fn keyring(args: &Args, name: &AuthName, entity: &EntityAuth) -> Outcome {
     let plain = || AuthService::keyring(name, entity).to_string();
     answer(args, || json!([entity_json(name, entity)]), plain)
 }
@@ -211,14 +219,18 @@ fn wanted(
 
 fn make(
     cx: &mut Cx<'_>,
+    args: &Args,
     name: &AuthName,
     key: Option<CryptoKey>,
     caps: BTreeMap<String, String>,
-) -> EntityAuth {
-    let key = key.unwrap_or_else(|| cx.services.auth.new_key(cx.now.wall));
+) -> Result<EntityAuth, Failure> {
+    let key = match key {
+        Some(key) => check_key_type(cx, name, key.cipher()).map(|()| key)?,
+        None => new_key(cx, args, name)?,
+    };
     let entity = EntityAuth { key, caps };
     cx.services.auth.set(name.clone(), entity.clone());
-    entity
+    Ok(entity)
 }
 
 fn add(cx: &mut Cx<'_>, args: &Args) -> Outcome {
@@ -233,7 +245,7 @@ fn add(cx: &mut Cx<'_>, args: &Args) -> Outcome {
         }
         Some(_) => Ok(Reply::default()),
         None => {
-            make(cx, &name, key, caps);
+            make(cx, args, &name, key, caps)?;
             Ok(Reply::status(format!("added key for {name}")))
         }
     }
@@ -243,7 +255,7 @@ fn get_or_create(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let name = name(args)?;
     let (key, caps) = wanted(cx, args, &name)?;
     let entity = match cx.services.auth.get(&name).cloned() {
-        None => make(cx, &name, key, caps),
+        None => make(cx, args, &name, key, caps)?,
         Some(known) => {
             let differs =
                 caps.iter().find(|(service, text)| known.caps.get(*service) != Some(*text));
@@ -294,6 +306,9 @@ fn import(cx: &mut Cx<'_>, _: &Args) -> Outcome {
         return Err(Failure::invalid("auth import: no caps supplied"));
     }
     ring.entries.values().try_for_each(check_keyring_caps)?;
+    ring.entries
+        .iter()
+        .try_for_each(|(name, entry)| check_key_type(cx, name, entry.key.cipher()))?;
     for (name, entry) in ring.entries {
         cx.services.auth.set(name, EntityAuth { key: entry.key, caps: entry.caps });
     }

@@ -1,5 +1,6 @@
 //! New OSDs, and old ones that go for good.
 
+use super::ciphers::{check_key_type, new_key};
 use super::osd_guards::{check_needed, osd_args};
 use super::table::{Spec, cmd};
 use super::{Args, Cx, Failure, Outcome, Reply, answer, errno};
@@ -122,6 +123,11 @@ fn new(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     if known.zip(secrets.cephx).is_some_and(|(known, given)| known != given) {
         return Err(exists_as(&name));
     }
+    let key = match (known, secrets.cephx) {
+        (None, Some(key)) => check_key_type(cx, &name, key.cipher()).map(|()| Some(key))?,
+        (None, None) if !exists => Some(new_key(cx, args, &name)?),
+        _ => None,
+    };
     if let Some((key, passphrase)) = secrets.lockbox {
         let (lockbox, luks) = (lockbox_name(uuid), format!("{}luks", dm_crypt_prefix(uuid)));
         if cx.services.auth.get(&lockbox).is_some_and(|known| known.key != key) {
@@ -133,6 +139,7 @@ fn new(cx: &mut Cx<'_>, args: &Args) -> Outcome {
                 "dm-crypt key already exists and does not match",
             ));
         }
+        check_key_type(cx, &lockbox, key.cipher())?;
         let may_read = format!(r#"allow command "config-key get" with key="{luks}""#);
         cx.services.auth.set(lockbox, EntityAuth { key, caps: [("mon".into(), may_read)].into() });
         cx.services.config.set_key(&luks, Some(passphrase.into_bytes()));
@@ -140,8 +147,7 @@ fn new(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     if !exists {
         make(cx, id, uuid);
     }
-    if known.is_none() && (!exists || secrets.cephx.is_some()) {
-        let key = secrets.cephx.unwrap_or_else(|| cx.services.auth.new_key(cx.now.wall));
+    if let Some(key) = key {
         cx.services.auth.set(name, EntityAuth { key, caps: crate::mkfs::osd_caps() });
     }
     answer_id(args, id)

@@ -3,10 +3,11 @@
 //! Commands that Ceph's manager serves carry the flag that sends them to its address ([`of_manager`]).
 
 use super::{
-    Args, Cx, Handler, Outcome, Reply, absent, auth, autoscale, balancer, blocklist, config, crash,
-    crush, crush_edit, crush_show, devices, force, fs, image_stats, iostat, logs, mgr, mon, mute,
-    of_manager, osd, osd_create, osd_flags, osd_groups, osd_guards, osd_show, pg, pg_ls, pool,
-    pool_app, pool_erasure, pool_snaps, pool_vars, report, reweight, scrub, status, telemetry, xml,
+    Args, Cx, Handler, Outcome, Reply, absent, auth, autoscale, balancer, blocklist, ciphers,
+    config, crash, crush, crush_edit, crush_show, devices, force, fs, image_stats, iostat,
+    key_rotation, logs, mgr, mon, mute, of_manager, osd, osd_create, osd_flags, osd_groups,
+    osd_guards, osd_show, pg, pg_ls, pool, pool_app, pool_erasure, pool_snaps, pool_vars, report,
+    reweight, scrub, status, telemetry, xml,
 };
 use serde_json::{Map, Value, json};
 
@@ -121,6 +122,8 @@ const TABLES: &[&[Spec]] = &[
     fs::daemons::COMMANDS,
     fs::volumes::COMMANDS,
     auth::COMMANDS,
+    key_rotation::COMMANDS,
+    ciphers::COMMANDS,
     config::COMMANDS,
     logs::COMMANDS,
 ];

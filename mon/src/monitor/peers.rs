@@ -6,7 +6,9 @@
 use super::context::Context;
 use super::state_transfer::StateTransfer;
 use crate::addresses::{self, Addresses};
+use crate::auth_service::pending_keys::UsedKeys;
 use crate::log_service::priority;
+use crate::mon_service::level;
 use messenger::Message;
 use messenger::auth::{AuthMethod, AuthName, ClientAuth};
 use messenger::messages::TypedMessage;
@@ -61,12 +63,14 @@ impl Peers {
     }
 
     /// Gives a session the name in its first standing, or closes it. Returns whether it is still open.
-    pub fn admit(&mut self, cx: &mut Context, conn: ConnId, theirs: &Standing) -> bool {
+    pub fn admit(&mut self, cx: &mut Context, conn: ConnId, theirs: &Standing, level: u16) -> bool {
         let (mon, name) = (&cx.services.mon, &theirs.name);
         let Some(sock) = self.addresses.socket(conn) else { return false };
         let previous = cx.peer(name);
         let refusal = if theirs.fsid != mon.map.fsid {
             Some(format!("it is of another cluster, {}", theirs.fsid))
+        } else if mon.map.auth.is_some() && level < level::KEY_TYPES {
+            Some("the cluster's keys need Kermes 0.3.0 or later".to_owned())
         } else if *name == mon.name {
             Some("that is this monitor's name".to_owned())
         } else {
@@ -123,13 +127,15 @@ impl Peers {
     pub fn send_wish(&self, cx: &mut Context) {
         let join = !cx.log.is_member() && !self.transfer.is_fetching();
         let global_ids = cx.services.auth.wants_ids() && !cx.leads();
-        if !join && !global_ids || cx.log.is_alone() {
+        let used_keys = cx.services.auth.pending.used();
+        if !join && !global_ids && used_keys.is_empty() || cx.log.is_alone() {
             return;
         }
         let name = cx.services.mon.name.clone();
         let wish = Wish { name, addrs: cx.config.addrs.clone(), join, global_ids };
+        let wish = Message { middle: used_keys.to_vec().into(), ..wish.into_message(0) };
         for conn in cx.peer_names.keys().copied().collect::<Vec<_>>() {
-            cx.send(conn, wish.clone().into_message(0));
+            cx.send(conn, wish.clone());
         }
     }
 
@@ -161,6 +167,7 @@ pub fn is_monitor(peer: &PeerInfo) -> bool {
 /// Grants another monitor's wish. Runs at the leader while the log is idle.
 pub fn grant_wish(cx: &mut Context, msg: &Message) {
     let Ok(wish) = Wish::from_message(msg) else { return };
+    cx.services.auth.pending.on_used(UsedKeys::from_slice(&msg.middle).unwrap_or_default());
     if wish.global_ids {
         cx.services.auth.set_ids_aside(&wish.name);
     }

@@ -51,13 +51,13 @@ pub fn push_secrets(cx: &mut Context, before: ServiceSecrets) {
     for conn in ticket_holders(cx) {
         let peer = &cx.sessions[&conn].peer;
         if peer.auth_name.kind == EntityKind::Mds
-            && let Some(entity) = cx.services.auth.entity(&peer.auth_name)
+            && let Some(key) = cx.services.auth.key_in_use(&peer.auth_name)
         {
             let reply = AuthReply {
                 protocol: AuthMethod::Cephx as u32,
                 result: 0,
                 global_id: peer.global_id,
-                payload: cephx::mon::rotating_reply(&entity.key, &secrets).into(),
+                payload: cephx::mon::rotating_reply(&key, &secrets, &mut cx.rng).into(),
                 text: String::new(),
             };
             cx.send(conn, reply.into_message(0));
@@ -94,9 +94,9 @@ pub fn renew(cx: &mut Context, conn: ConnId, msg: &Message) -> Result<Message, D
     let peer = &cx.sessions[&conn].peer;
     let global_id = peer.global_id;
     let auth = &mut cx.services.auth;
-    let rotating = auth.entity(&peer.auth_name).and_then(|entity| {
+    let rotating = auth.key_in_use(&peer.auth_name).and_then(|key| {
         let secrets = auth.rotating(peer.auth_name.kind)?;
-        cephx::mon::answer_rotating(&request.payload, &entity.key, secrets)
+        cephx::mon::answer_rotating(&request.payload, &key, secrets, &mut cx.rng)
     });
     let renewed = cephx::mon::answer_renewal(
         auth,

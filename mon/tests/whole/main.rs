@@ -12,6 +12,7 @@ mod files;
 mod fullness;
 mod guards;
 mod health;
+mod keys;
 mod manager;
 mod pg_num;
 mod rebuild;

@@ -27,6 +27,9 @@ const NOT_IN_TABLE: &[&str] = &[
     "osd reweight-by-",
     "balancer optimize",
     "balancer execute",
+    // These make new secrets each time, as in Ceph. The caller gets the reply with the last one.
+    "auth rotate",
+    "auth wipe-rotating-service-keys",
 ];
 
 /// The replicated state without its logs and epochs.

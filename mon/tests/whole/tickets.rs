@@ -141,7 +141,7 @@ impl Service {
     pub fn lets_in(&mut self, (global_id, ticket): &(u64, Ticket)) -> bool {
         let mut shown = Authorizer::new(*global_id, ticket, &mut self.rng);
         let mut check = |a: &Authorizer, sent| {
-            authorizer::check(&mut self.auth, &a.to_vec(), sent, 77, 0, &mut self.rng)
+            authorizer::check(&mut self.auth, &a.payload(&mut self.rng), sent, 77, 0, &mut self.rng)
         };
         let Ok(Checked::Challenge { payload }) = check(&shown, None) else { return false };
         shown.on_challenge(&payload).expect("the session key is shared");

@@ -88,6 +88,8 @@ pub struct World {
     pub monitor: Option<Monitor>,
     pub store: KvMap,
     pub auth: AuthConfig,
+    /// The key of the peers that are added from now on.
+    pub next_key: CryptoKey,
     /// Entries that wait for the disk, while `slow_disk` holds them back.
     pub slow_disk: bool,
     pub unwritten: VecDeque<(u64, Vec<KvChange>)>,
@@ -139,6 +141,7 @@ impl World {
             monitor: None,
             store,
             auth,
+            next_key: key(),
             slow_disk: false,
             unwritten: VecDeque::new(),
             dark: false,
@@ -224,7 +227,7 @@ impl World {
         config.first_conn = (peer as u64 + 1) << 32;
         let methods = self.auth.required.of(name.kind);
         let mon = MonClientConfig {
-            key: methods.contains(&AuthMethod::Cephx).then(key),
+            key: methods.contains(&AuthMethod::Cephx).then_some(self.next_key),
             name,
             monitors: vec![EntityAddrVec::one(EntityAddr::msgr2(mon_addr(), 0))],
             services: messenger::mon_client::CLIENT_SERVICES,

@@ -241,6 +241,25 @@ def check_versions(cluster, old_version, daemons, last_upgraded):
     wait_for(f"`ceph versions` to count {done} of {daemons} as {new_version}", is_reported)
 
 
+def check_key_types(cluster, osds, name):
+    """aes256k keys need all monitors upgraded, and aes256k secrets all OSDs too."""
+    create = {"prefix": "auth get-or-create", "entity": "client.new", "key_type": "aes256k"}
+    secrets = {"prefix": "mon set", "name": "auth_service_cipher", "value": "aes256k"}
+
+    def is_accepted(request):
+        return cluster.admin.mon_command(json.dumps(request), b"")[0] == 0
+
+    if name == osds[-1]:
+        assert is_accepted(secrets)
+        cluster.command("auth wipe-rotating-service-keys")
+    else:
+        assert not is_accepted(secrets)
+    if name in osds or name == cluster.mons[-1]:
+        wait_for("an aes256k key", lambda: is_accepted(create))
+    else:
+        assert not is_accepted({"prefix": "auth get-or-create-pending", "entity": "client.admin"})
+
+
 def upgrade(cluster, old, release):
     (old_version,) = cluster.command("versions")["overall"]
     workloads = [Objects(cluster)] + ([Image(cluster)] if release.has_rbd else [])
@@ -251,6 +270,7 @@ def upgrade(cluster, old, release):
     osds = [f"osd.{n}" for n in range(OSDS)]
     for name in cluster.mons + osds:
         cluster.upgrade(name)
+        check_key_types(cluster, osds, name)
         for workload in workloads:
             workload.require_progress(f"after the upgrade of {name}")
         check_versions(cluster, old_version, osds if name in osds else cluster.mons, name)

@@ -28,9 +28,9 @@ impl Authorizer {
         }
     }
 
-    /// Answers AUTH_REPLY_MORE: encode again afterwards.
+    /// Answers AUTH_REPLY_MORE: send [`Self::payload`] again afterwards.
     pub fn on_challenge(&mut self, payload: &[u8]) -> std::result::Result<(), CephxError> {
-        let plain = self.session_key.open(payload)?;
+        let plain = self.session_key.open(Usage::AuthorizerChallenge, payload)?;
         let mut r = Reader::new(&plain);
         r.skip("challenge version", 1)?;
         self.challenge = Some(r.u64()?);
@@ -39,7 +39,8 @@ impl Authorizer {
 
     /// Reads the payload of AUTH_DONE: the connection secret, empty in crc mode.
     pub fn on_done(&self, payload: &[u8]) -> std::result::Result<Vec<u8>, CephxError> {
-        let plain = self.session_key.open_from(&mut Reader::new(payload))?;
+        let plain =
+            self.session_key.open_from(Usage::AuthorizerReply, &mut Reader::new(payload))?;
         let mut r = Reader::new(&plain);
         let version = r.u8()?;
         // The service proves with it that it could open the ticket.
@@ -48,19 +49,22 @@ impl Authorizer {
         }
         Ok(if version >= 2 { r.blob()?.to_vec() } else { Vec::new() })
     }
-}
-impl Encode for Authorizer {
-    fn encode(&self, out: &mut Vec<u8>) {
+
+    /// The payload of AUTH_REQUEST and AUTH_REQUEST_MORE.
+    pub fn payload(&self, rng: &mut ChaCha12Rng) -> Vec<u8> {
+        let mut payload = Vec::new();
+        let out = &mut payload;
         AUTH_MODE_AUTHORIZER.encode(out);
         self.global_id.encode(out);
         (self.service as u32).encode(out);
         self.blob.encode(out);
-        self.session_key.seal_into(out, |out| {
+        self.session_key.seal_into(Usage::Authorizer, rng, out, |out| {
             2u8.encode(out);
             self.nonce.encode(out);
             self.challenge.is_some().encode(out);
             self.challenge.map_or(0, |c| c.wrapping_add(1)).encode(out);
         });
+        payload
     }
 }
 
@@ -92,7 +96,7 @@ pub fn open(
     if info.ticket.global_id != global_id {
         return Err(refused);
     }
-    let plain = info.session_key.open_from(r)?;
+    let plain = info.session_key.open_from(Usage::Authorizer, r)?;
     let mut p = Reader::new(&plain);
     let version = p.u8()?;
     let nonce = p.u64()?;
@@ -132,7 +136,7 @@ pub fn check(
     let shown = open(&mut r, service, auth)?;
     let key = shown.info.session_key;
     let Some(sent) = sent else {
-        let payload = key.seal(|out| {
+        let payload = key.seal(Usage::AuthorizerChallenge, rng, |out| {
             1u8.encode(out);
             fresh.encode(out);
         });
@@ -144,7 +148,7 @@ pub fn check(
     let mut connection_secret = vec![0; secret_len];
     rng.fill_bytes(&mut connection_secret);
     let mut payload = Vec::new();
-    key.seal_into(&mut payload, |out| {
+    key.seal_into(Usage::AuthorizerReply, rng, &mut payload, |out| {
         let version = if secret_len > 0 { 2u8 } else { 1 };
         version.encode(out);
         shown.nonce.wrapping_add(1).encode(out);

@@ -9,17 +9,6 @@ use types::enc::put_blob;
 const SERVICES: [EntityKind; 4] =
     [EntityKind::Mon, EntityKind::Mds, EntityKind::Osd, EntityKind::Mgr];
 
-/// The proof: words of the sealed challenges, its length included, xored.
-pub fn proof(key: &CryptoKey, server_challenge: u64, client_challenge: u64) -> u64 {
-    let mut sealed = Vec::with_capacity(36);
-    key.seal_into(&mut sealed, |out| {
-        server_challenge.encode(out);
-        client_challenge.encode(out);
-    });
-    let words = sealed.chunks_exact(8);
-    words.fold(0, |x, word| x ^ u64::from_le_bytes(word.try_into().expect("8 bytes")))
-}
-
 /// `CephXAuthenticate`, the answer to the challenge.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Authenticate {
@@ -53,13 +42,14 @@ fn put_grants(
     grants: &[Grant],
     principal: &CryptoKey,
     reclaim: Option<&CryptoKey>,
+    rng: &mut ChaCha12Rng,
 ) {
     1u8.encode(out);
     (grants.len() as u32).encode(out);
     for grant in grants {
         (grant.service as u32).encode(out);
         1u8.encode(out);
-        principal.seal_into(out, |out| {
+        principal.seal_into(Usage::SessionKey, rng, out, |out| {
             1u8.encode(out);
             grant.session_key.encode(out);
             UTime::from_duration(grant.validity).encode(out);
@@ -67,7 +57,7 @@ fn put_grants(
         reclaim.is_some().encode(out);
         let blob = grant.blob.to_vec();
         match reclaim {
-            Some(old) => old.seal_into(out, |out| put_blob(out, &blob)),
+            Some(old) => old.seal_into(Usage::TicketBlob, rng, out, |out| put_blob(out, &blob)),
             None => put_blob(out, &blob),
         }
     }
@@ -87,7 +77,7 @@ fn take_grants(
         let service = EntityKind::from_u32(id)
             .ok_or(DecodeError::Invalid { what: "service", value: id as u64 })?;
         r.skip("ticket version", 1)?;
-        let plain = principal.open_from(r)?;
+        let plain = principal.open_from(Usage::SessionKey, r)?;
         let mut p = Reader::new(&plain);
         p.skip("ticket version", 1)?;
         let session_key = p.get()?;
@@ -96,7 +86,7 @@ fn take_grants(
         let blob = match r.bool()? {
             true => {
                 let old = old.ok_or(CephxError::Mismatch("encrypted ticket"))?;
-                let plain = old.open_from(r)?;
+                let plain = old.open_from(Usage::TicketBlob, r)?;
                 TicketBlob::from_slice(Reader::new(&plain).blob()?)?
             }
             false => TicketBlob::from_slice(r.blob()?)?,
@@ -146,7 +136,7 @@ impl MonExchange {
         GET_AUTH_SESSION_KEY.encode(&mut out);
         Authenticate {
             client_challenge,
-            proof: proof(&self.key, server_challenge, client_challenge),
+            proof: self.key.proof(server_challenge, client_challenge),
             old_ticket: self.old_ticket.as_ref().map(|t| t.blob.clone()).unwrap_or_default(),
             services: self.services,
         }
@@ -178,7 +168,8 @@ impl MonExchange {
         if !r.is_empty() {
             let sealed = r.blob()?;
             if !sealed.is_empty() {
-                let plain = session_key.open_from(&mut Reader::new(sealed))?;
+                let plain =
+                    session_key.open_from(Usage::ConnectionSecret, &mut Reader::new(sealed))?;
                 connection_secret = Reader::new(&plain).blob()?.to_vec();
             }
             let extra = r.blob()?;
@@ -199,7 +190,7 @@ pub fn renewal_request(
 ) -> Vec<u8> {
     let mut out = Vec::new();
     GET_PRINCIPAL_SESSION_KEY.encode(&mut out);
-    authorizer::Authorizer::new(global_id, auth_ticket, rng).encode(&mut out);
+    out.extend(authorizer::Authorizer::new(global_id, auth_ticket, rng).payload(rng));
     1u8.encode(&mut out);
     services.encode(&mut out);
     out
@@ -261,19 +252,22 @@ fn service_grants(
     now: UTime,
     rng: &mut ChaCha12Rng,
     holder: (&AuthName, u64),
+    cipher: Cipher,
     services: u32,
 ) -> Vec<Grant> {
     let Some(entity) = auth.entity(holder.0) else { return Vec::new() };
     let asked = SERVICES.into_iter().filter(|service| services & *service as u32 != 0);
     asked
-        .filter_map(|service| grant(auth, now, rng, service, holder, caps_of(&entity, service)))
+        .filter_map(|service| {
+            grant(auth, now, rng, service, holder, cipher, caps_of(&entity, service))
+        })
         .collect()
 }
 
 /// Accepting end: checks the answer to `challenge` and makes the tickets.
 ///
-/// Errors are [`CephxError::Refused`] with what Ceph answers: -13 for an unknown name, a wrong key, a
-/// global id that the old ticket does not prove and missing mon capabilities; -1 for bytes that make
+/// Errors are [`CephxError::Refused`] with what Ceph answers: -13 for an unknown name, a wrong key, a key of a type
+/// that is not allowed, a global id that the old ticket does not prove and missing mon capabilities; -1 for bytes that make
 /// no sense; -11 while no global id is at hand, and in place of -13 while the keys may be stale.
 #[allow(clippy::too_many_arguments)]
 pub fn check(
@@ -316,9 +310,9 @@ pub fn check_for(
     let answer = Authenticate::decode(&mut r).map_err(garbled)?;
     let refused = CephxError::Refused(if auth.may_be_stale() { EAGAIN } else { EACCES });
     let entity = auth.entity(name).ok_or(refused.clone())?;
-    if proof(&entity.key, challenge, answer.client_challenge) != answer.proof {
-        return Err(refused);
-    }
+    let is_proved = |key: &CryptoKey| key.proof(challenge, answer.client_challenge) == answer.proof;
+    let key = [Some(entity.key), auth.pending_key(name)].into_iter().flatten().find(is_proved);
+    let key = key.filter(|key| auth.allows(key.cipher())).ok_or(refused.clone())?;
     let caps = caps_of(&entity, EntityKind::Mon);
     if caps.text.is_empty() {
         return Err(refused);
@@ -336,26 +330,31 @@ pub fn check_for(
         _ => return Err(refused),
     };
     let holder = (name, global_id);
-    let ticket = grant(auth, now, rng, EntityKind::Auth, holder, PeerCaps::default())
+    let ticket = grant(auth, now, rng, EntityKind::Auth, holder, key.cipher(), PeerCaps::default())
         .ok_or(CephxError::Refused(EAGAIN))?;
+    if key != entity.key {
+        auth.on_pending_key_used(name);
+    }
     let session_key = ticket.session_key;
     let mut out = Vec::new();
     GET_AUTH_SESSION_KEY.encode(&mut out);
     0i32.encode(&mut out);
-    put_grants(&mut out, &[ticket], &entity.key, old.as_ref().map(|info| &info.session_key));
+    put_grants(&mut out, &[ticket], &key, old.as_ref().map(|info| &info.session_key), rng);
     let mut connection_secret = vec![0; secret_len];
     rng.fill_bytes(&mut connection_secret);
     if answer.services != 0 {
         let mut sealed = Vec::new();
-        session_key.seal_into(&mut sealed, |out| put_blob(out, &connection_secret));
+        session_key.seal_into(Usage::ConnectionSecret, rng, &mut sealed, |out| {
+            put_blob(out, &connection_secret)
+        });
         put_blob(&mut out, &sealed);
         // librados asks only for the tickets that are due by its clock, but the secrets of the others may be gone.
         let replaces_all = old.is_some() && answer.services & EntityKind::Auth as u32 != 0;
         let services = if replaces_all { u32::MAX } else { answer.services };
-        let grants = service_grants(auth, now, rng, holder, services);
+        let grants = service_grants(auth, now, rng, holder, key.cipher(), services);
         let mut extra = Vec::new();
         if !grants.is_empty() {
-            put_grants(&mut extra, &grants, &session_key, None);
+            put_grants(&mut extra, &grants, &session_key, None, rng);
         }
         put_blob(&mut out, &extra);
     }
@@ -382,16 +381,18 @@ pub fn answer_renewal(
     (r.u16() == Ok(GET_PRINCIPAL_SESSION_KEY)).then(|| {
         let shown = authorizer::open(&mut r, EntityKind::Auth, auth)?;
         let holder = &shown.info.ticket;
-        if (&holder.name, holder.global_id) != who || holder.expires < auth.steady_time(now) {
+        let cipher = shown.info.session_key.cipher();
+        let is_valid = auth.steady_time(now) <= holder.expires && auth.allows(cipher);
+        if (&holder.name, holder.global_id) != who || !is_valid {
             return Err(CephxError::Refused(EACCES));
         }
         r.skip("request version", 1)?;
         let services = r.u32()?;
-        let grants = service_grants(auth, now, rng, who, services);
+        let grants = service_grants(auth, now, rng, who, cipher, services);
         let mut out = Vec::new();
         GET_PRINCIPAL_SESSION_KEY.encode(&mut out);
         0i32.encode(&mut out);
-        put_grants(&mut out, &grants, &shown.info.session_key, None);
+        put_grants(&mut out, &grants, &shown.info.session_key, None, rng);
         Ok(out)
     })
 }
@@ -402,14 +403,19 @@ pub fn answer_rotating(
     payload: &[u8],
     key: &CryptoKey,
     secrets: &RotatingSecrets,
+    rng: &mut ChaCha12Rng,
 ) -> Option<Vec<u8>> {
-    payload.starts_with(&GET_ROTATING_KEY.to_le_bytes()).then(|| rotating_reply(key, secrets))
+    payload.starts_with(&GET_ROTATING_KEY.to_le_bytes()).then(|| rotating_reply(key, secrets, rng))
 }
 
 /// The payload of an MAuthReply with a service's secrets. Ceph's daemons also take one that they have not asked for.
-pub fn rotating_reply(key: &CryptoKey, secrets: &RotatingSecrets) -> Vec<u8> {
+pub fn rotating_reply(
+    key: &CryptoKey,
+    secrets: &RotatingSecrets,
+    rng: &mut ChaCha12Rng,
+) -> Vec<u8> {
     let mut out = GET_ROTATING_KEY.to_vec();
     0i32.encode(&mut out);
-    key.seal_into(&mut out, |out| secrets.encode(out));
+    key.seal_into(Usage::RotatingSecrets, rng, &mut out, |out| secrets.encode(out));
     out
 }

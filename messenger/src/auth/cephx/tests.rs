@@ -19,7 +19,12 @@ impl Keys {
         let mut secrets = BTreeMap::new();
         for service in [EntityKind::Auth, EntityKind::Mon, EntityKind::Osd, EntityKind::Mgr] {
             let mut rotating = RotatingSecrets::default();
-            rotating.rotate(UTime { sec: 100, nsec: 0 }, Duration::from_secs(3600), rng);
+            rotating.rotate(
+                UTime { sec: 100, nsec: 0 },
+                Duration::from_secs(3600),
+                Cipher::Aes,
+                rng,
+            );
             secrets.insert(service as u8, rotating);
         }
         Self {
@@ -76,7 +81,7 @@ struct World {
 fn world() -> World {
     let mut rng = ChaCha12Rng::from_seed([7; 32]);
     let mut mon = Keys::new(EntityKind::Mon, &mut rng);
-    let key = new_key(NOW, &mut rng);
+    let key = CryptoKey::random(Cipher::Aes, NOW, &mut rng);
     mon.add("client.a", key, "allow r", "allow rwx pool=p");
     World { rng, mon, key }
 }
@@ -119,7 +124,7 @@ fn a_key_gets_tickets_and_a_connection_secret() {
 #[test]
 fn wrong_keys_and_unknown_names_are_refused() {
     let mut w = world();
-    let wrong = exchange(new_key(NOW, &mut w.rng));
+    let wrong = exchange(CryptoKey::random(Cipher::Aes, NOW, &mut w.rng));
     assert_eq!(run(&mut w, &wrong, 0).unwrap_err(), CephxError::Refused(EACCES));
     let mut unknown = exchange(w.key);
     unknown.name.id = "b".to_owned();
@@ -165,7 +170,7 @@ fn authorizers_prove_the_session_key_against_a_challenge() {
         osd.secrets = w.mon.secrets.clone();
         let mut a = Authorizer::new(id, &ticket, &mut w.rng);
         let mut check = |a: &Authorizer, sent| {
-            authorizer::check(&mut osd, &a.to_vec(), sent, 77, secret_len, &mut w.rng)
+            authorizer::check(&mut osd, &a.payload(&mut w.rng), sent, 77, secret_len, &mut w.rng)
         };
         let Ok(Checked::Challenge { payload }) = check(&a, None) else { panic!() };
         // Without the answer to the challenge a copied authorizer is worth nothing.
@@ -192,7 +197,7 @@ fn tickets_of_other_secrets_services_and_ids_are_refused() {
     let mut w = world();
     let (id, ticket) = osd_ticket(&mut w);
     let mut check = |id, ticket: &Ticket, keys: &mut Keys| {
-        let a = Authorizer::new(id, ticket, &mut w.rng).to_vec();
+        let a = Authorizer::new(id, ticket, &mut w.rng).payload(&mut w.rng);
         authorizer::check(keys, &a, None, 1, 0, &mut w.rng).is_ok()
     };
     let mut osd = Keys::new(EntityKind::Osd, &mut ChaCha12Rng::from_seed([9; 32]));
@@ -207,15 +212,59 @@ fn tickets_of_other_secrets_services_and_ids_are_refused() {
         let mut rng = ChaCha12Rng::from_seed([1; 32]);
         let rotating = osd.secrets.get_mut(&4).unwrap();
         let end = rotating.rotates_at();
-        assert!(rotating.rotate(end, Duration::from_secs(3600), &mut rng));
+        assert!(rotating.rotate(end, Duration::from_secs(3600), Cipher::Aes, &mut rng));
     }
     assert!(!check(id, &ticket, &mut osd), "a secret that was rotated out");
+}
+
+/// A client that has only aes must never get an aes256k session key, and neither must a service whose secrets are aes.
+#[test]
+fn a_session_key_has_the_weaker_type_of_its_two_holders() {
+    use Cipher::{Aes, Aes256k};
+    for (client, service, session) in
+        [(Aes, Aes, Aes), (Aes, Aes256k, Aes), (Aes256k, Aes, Aes), (Aes256k, Aes256k, Aes256k)]
+    {
+        let mut w = world();
+        let key = CryptoKey::random(client, NOW, &mut w.rng);
+        w.mon.add("client.a", key, "allow r", "allow *");
+        for secret in w.mon.secrets.values_mut().flat_map(|s| s.secrets.values_mut()) {
+            secret.key = CryptoKey::random(service, NOW, &mut w.rng);
+        }
+        let (_, first) = run(&mut w, &exchange(key), 64).unwrap();
+        let (global_id, old_ticket) =
+            (first.reply.global_id, first.reply.tickets.get(&0x20).cloned());
+        let x = mon::MonExchange { global_id, old_ticket, ..exchange(key) };
+        let mut tickets = run(&mut w, &x, 64).unwrap().1.reply.tickets;
+        let auth = tickets[&0x20].clone();
+        assert_eq!(
+            (auth.session_key.cipher(), tickets[&4].session_key.cipher()),
+            (client, session)
+        );
+
+        let request = mon::renewal_request(global_id, &auth, 4, &mut w.rng);
+        let reply =
+            mon::answer_renewal(&mut w.mon, NOW, &mut w.rng, (&x.name, global_id), 0, &request);
+        mon::on_renewal(&reply.unwrap().unwrap(), &auth, NOW, &mut tickets).unwrap();
+        assert_eq!(tickets[&4].session_key.cipher(), session);
+
+        w.mon.service = EntityKind::Osd;
+        let mut a = Authorizer::new(global_id, &tickets[&4], &mut w.rng);
+        let mut check = |a: &Authorizer, sent| {
+            authorizer::check(&mut w.mon, &a.payload(&mut w.rng), sent, 77, 64, &mut w.rng)
+        };
+        let Ok(Checked::Challenge { payload }) = check(&a, None) else { panic!() };
+        a.on_challenge(&payload).unwrap();
+        let Ok(Checked::Done { connection_secret, payload, .. }) = check(&a, Some(77)) else {
+            panic!()
+        };
+        assert_eq!(a.on_done(&payload), Ok(connection_secret));
+    }
 }
 
 /// The ticket as the release before the one with tags seals it.
 fn without_tag(blob: &TicketBlob, secret: &CryptoKey) -> TicketBlob {
     let info = TicketInfo::open(blob, secret).unwrap();
-    let blob = secret.seal(|out| {
+    let blob = secret.seal(Usage::TicketInfo, &mut ChaCha12Rng::from_seed([1; 32]), |out| {
         1u8.encode(out);
         info.ticket.encode(out);
         info.session_key.encode(out);
@@ -234,7 +283,7 @@ fn a_holder_cannot_change_what_a_ticket_says() {
     osd.secrets = w.mon.secrets.clone();
     let mut shows = |osd: &mut Keys, blob: &TicketBlob| {
         let ticket = Ticket { blob: blob.clone(), ..ticket.clone() };
-        let a = Authorizer::new(id, &ticket, &mut w.rng).to_vec();
+        let a = Authorizer::new(id, &ticket, &mut w.rng).payload(&mut w.rng);
         authorizer::open(&mut Reader::new(&a), EntityKind::Osd, osd).map(|shown| shown.info)
     };
     let plain = without_tag(&ticket.blob, &secret);
@@ -319,11 +368,11 @@ fn secrets_rotate_by_expiry_and_keep_three() {
     let mut rng = ChaCha12Rng::from_seed([3; 32]);
     let mut s = RotatingSecrets::default();
     let hour = Duration::from_secs(3600);
-    assert!(s.rotate(UTime { sec: 1000, nsec: 0 }, hour, &mut rng));
+    assert!(s.rotate(UTime { sec: 1000, nsec: 0 }, hour, Cipher::Aes, &mut rng));
     assert_eq!(s.secrets.values().map(|k| k.expires.sec).collect::<Vec<_>>(), [1000, 4600, 8200]);
     assert_eq!(s.current().unwrap().0, 2);
-    assert!(!s.rotate(UTime { sec: 4599, nsec: 0 }, hour, &mut rng));
-    assert!(s.rotate(UTime { sec: 4600, nsec: 0 }, hour, &mut rng));
+    assert!(!s.rotate(UTime { sec: 4599, nsec: 0 }, hour, Cipher::Aes, &mut rng));
+    assert!(s.rotate(UTime { sec: 4600, nsec: 0 }, hour, Cipher::Aes, &mut rng));
     assert_eq!(s.secrets.keys().copied().collect::<Vec<_>>(), [2, 3, 4]);
     assert_eq!(s.current().unwrap().0, 3);
     assert_eq!(RotatingSecrets::from_slice(&s.to_vec()).unwrap(), s);
@@ -338,7 +387,7 @@ fn mutated_bytes_never_panic() {
     let (proven, granted) = run(&mut w, &x, 64).unwrap();
     let auth_ticket = granted.reply.tickets[&0x20].clone();
     let (id, ticket) = osd_ticket(&mut w);
-    let shown = Authorizer::new(id, &ticket, &mut w.rng).to_vec();
+    let shown = Authorizer::new(id, &ticket, &mut w.rng).payload(&mut w.rng);
     let renewal = mon::renewal_request(id, &auth_ticket, 0x35, &mut w.rng);
     let seeds = [x.request(), answer, proven.payload, shown, renewal];
     for round in 0..4000 {
@@ -377,10 +426,11 @@ fn seeds_of_the_exchange() {
     let proven = mon::check(&mut w.mon, NOW, &mut w.rng, &name, 0, 5, &answer, 64).unwrap();
     let granted = x.on_done(proven.global_id, &proven.payload, NOW).unwrap();
     let auth_ticket = &granted.reply.tickets[&0x20];
-    let shown = Authorizer::new(granted.reply.global_id, auth_ticket, &mut w.rng).to_vec();
+    let shown =
+        Authorizer::new(granted.reply.global_id, auth_ticket, &mut w.rng).payload(&mut w.rng);
     let renewal = mon::renewal_request(granted.reply.global_id, auth_ticket, 0x35, &mut w.rng);
     let secret = w.mon.secrets[&0x20].secrets[&2].key;
-    let info = secret.open(&auth_ticket.blob.blob).unwrap();
+    let info = secret.open(Usage::TicketInfo, &auth_ticket.blob.blob).unwrap();
     let names = ["request", "answer", "done", "authorizer", "renewal", "ticket"];
     let all = [x.request(), answer, proven.payload, shown, renewal, info];
     for (name, bytes) in names.into_iter().zip(all) {

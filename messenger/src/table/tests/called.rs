@@ -7,10 +7,12 @@ fn dial(as_manager: bool, ticket_for: EntityKind) -> Net {
     let mut rng = ChaCha12Rng::seed_from_u64(3);
     let mut keys = Keys::new(EntityKind::Mon, &mut rng);
     let name = AuthName::new(EntityKind::Client, "a");
-    let key = cephx::new_key(wall(), &mut rng);
+    let key = CryptoKey::random(Cipher::Aes, wall(), &mut rng);
     keys.add("client.a", key, "allow r", "");
     let caps = PeerCaps { allow_all: false, text: "allow *".to_owned() };
-    let granted = cephx::grant(&mut keys, wall(), &mut rng, ticket_for, (&name, 77), caps).unwrap();
+    let granted =
+        cephx::grant(&mut keys, wall(), &mut rng, ticket_for, (&name, 77), Cipher::Aes, caps)
+            .unwrap();
     let (expires, renew_after) = (wall() + Duration::from_secs(3600), wall());
     let (session_key, blob) = (granted.session_key, granted.blob);
     let ticket = Ticket { service: ticket_for, session_key, blob, expires, renew_after };

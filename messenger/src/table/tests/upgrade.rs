@@ -1,6 +1,7 @@
 //! Clients that hold tickets from before a rolling upgrade.
 
 use super::*;
+use crate::auth::crypto::Usage;
 use types::enc::Encode;
 
 /// Connects to an OSD with a ticket as the first release sealed it, without a tag.
@@ -11,7 +12,7 @@ fn connects_with_untagged_ticket(tagged_from: u64) -> bool {
     osd.tagged_from = tagged_from;
     let secret = osd.service_secret(EntityKind::Osd, ticket.blob.secret_id).unwrap();
     let info = TicketInfo::open(&ticket.blob, &secret).unwrap();
-    let untagged = secret.seal(|out| {
+    let untagged = secret.seal(Usage::TicketInfo, &mut ChaCha12Rng::from_seed([1; 32]), |out| {
         1u8.encode(out);
         info.ticket.encode(out);
         info.session_key.encode(out);

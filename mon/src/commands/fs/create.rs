@@ -30,7 +30,7 @@ pub const COMMANDS: &[Spec] = &[
         "create a file system and its two pools", create_volume),
     cmd("fs volume rm", "vol_name:String yes-i-really-mean-it:String,req=false", "mgr", "rw",
         "delete a file system and its pools", remove_volume),
-    cmd("fs authorize", "filesystem:String entity:String caps:String,n=N", "auth", "rwx",
+    cmd("fs authorize", "filesystem:String entity:String caps:String,n=N key_type:String,req=false", "auth", "rwx",
         "create a client key from pairs of a path and r or rw[p][s], each optionally with root_squash", authorize),
 ];
 
@@ -472,6 +472,7 @@ fn authorize(cx: &mut Cx<'_>, args: &Args) -> Outcome {
         caps.iter().flat_map(|(service, text)| [service, text.as_str()]).collect();
     run(
         cx,
-        json!({"prefix": "auth get-or-create", "entity": entity, "caps": caps, "format": args.text("format")}),
+        json!({"prefix": "auth get-or-create", "entity": entity, "caps": caps, "format": args.text("format"),
+            "key_type": args.text("key_type")}),
     )
 }

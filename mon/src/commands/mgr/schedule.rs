@@ -99,12 +99,12 @@ fn add(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let level = level(s.osd.view(), args)?;
     let mut schedule = schedules::latest(&s.config, task(args), &level);
     schedule.insert(entry(args)?);
-    schedules::store(&mut s.config, task(args), &level, &schedule);
     if s.auth.get(&task(args).entity()).is_none() {
         let caps = ["mon", "osd"].map(|service| (service.to_owned(), "profile rbd".to_owned()));
-        let key = s.auth.new_key(cx.now.wall);
-        s.auth.set(task(args).entity(), EntityAuth { key, caps: caps.into() });
+        let key = crate::commands::ciphers::new_key(cx, args, &task(args).entity())?;
+        cx.services.auth.set(task(args).entity(), EntityAuth { key, caps: caps.into() });
     }
+    schedules::store(&mut cx.services.config, task(args), &level, &schedule);
     Ok(Reply::default())
 }
 
