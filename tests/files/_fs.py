@@ -8,21 +8,12 @@ import select
 import signal
 import subprocess
 import sys
-import time
 
 import cephfs
 import rados
+from harness import until
 
 KERMES = os.environ["KERMES"]
-
-
-def until(what, condition, seconds=180):
-    """Waits until `condition` returns something true, and returns that."""
-    deadline = time.monotonic() + seconds
-    while not (result := condition()):
-        assert time.monotonic() < deadline, f"timed out waiting until {what}"
-        time.sleep(0.05)
-    return result
 
 
 class Cluster:

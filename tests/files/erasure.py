@@ -2,7 +2,9 @@
 
 import os
 
-from _fs import Cluster, read, until, write
+from harness import until
+
+from _fs import Cluster, read, write
 
 cluster = Cluster("coded", "--port", os.environ["PORT"], "--osds", 4, "--osd-size", "1GiB", "--pool", "bulk:2+2:4")
 cluster.command("osd pool application disable", pool="bulk", app="rados", yes_i_really_mean_it=True)

@@ -5,7 +5,9 @@ import subprocess
 import tarfile
 import time
 
-from _fs import Cluster, need_fuse, until
+from harness import until
+
+from _fs import Cluster, need_fuse
 
 REPOSITORY = os.path.dirname(os.path.dirname(os.path.dirname(__file__)))
 TREE = ["maps", "mon"]

@@ -3,8 +3,9 @@
 import os
 
 import cephfs
+from harness import until
 
-from _fs import Cluster, listdir, read, until, write
+from _fs import Cluster, listdir, read, write
 
 cluster = Cluster("small", "--port", os.environ["PORT"], "--osd-size", "256MiB")
 # The cluster counts as full long before its devices are, which makes the test quick.

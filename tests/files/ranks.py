@@ -4,8 +4,9 @@ import os
 import threading
 
 import cephfs
+from harness import until
 
-from _fs import Cluster, fails, listdir, read, until, write
+from _fs import Cluster, fails, listdir, read, write
 
 cluster = Cluster(os.path.dirname(os.environ["CEPH_CONF"]))
 # Metadata servers report removed snapshots and follow pins at their next tick.

@@ -6,8 +6,9 @@ import os
 import subprocess
 
 import cephfs
+from harness import until
 
-from _fs import KERMES, Cluster, fails, listdir, read, until, write
+from _fs import KERMES, Cluster, fails, listdir, read, write
 
 cluster = Cluster(os.path.dirname(os.environ["CEPH_CONF"]))
 GROUP = {"group_name": "g"}

@@ -9,7 +9,8 @@ import urllib.request
 from pathlib import Path
 
 import boto3
-from _s3 import DATA_POOL, Cluster, reshard_under_writes, until
+from _s3 import DATA_POOL, Cluster, reshard_under_writes
+from harness import until
 
 MIB = 1 << 20
 

@@ -10,10 +10,10 @@ import json
 import os
 import struct
 import subprocess
-import time
 import uuid
 
 import rados
+from harness import until
 
 import rbd
 
@@ -55,13 +55,6 @@ def raises(*errors):
     raise AssertionError(f"expected {errors}")
 
 
-def wait(condition):
-    deadline = time.time() + 60
-    while not condition():
-        assert time.time() < deadline, "timed out"
-        time.sleep(0.1)
-
-
 def the_manuals_key_deletes_a_volume_as_ceph_csi_does():
     profile = "profile rbd pool=rbd"
     cluster = user("client.images", mon="profile rbd", mgr=profile, osd=profile)
@@ -76,7 +69,7 @@ def the_manuals_key_deletes_a_volume_as_ceph_csi_does():
         if code:
             assert "No handler found" in status, status
             rbd.RBD().trash_remove(io, image_id, True)
-        wait(lambda: not list(rbd.RBD().trash_list(io)))
+        until("the trash is empty", lambda: not list(rbd.RBD().trash_list(io)))
         code, _, status = ask(cluster.mgr_command, "osd df")
         assert code == -errno.EACCES and "access denied:" in status, status
 
@@ -134,7 +127,7 @@ def a_range_is_fenced_until_it_is_removed_or_expires():
     edit("rm", "127.0.0.0/8")
     assert can_write()
     edit("add", "192.0.2.0/24", expire=0.1)
-    wait(lambda: not ok("osd blocklist ls"))
+    until("the blocklist is empty", lambda: not ok("osd blocklist ls"))
     for addr in ["192.0.2.1", "192.0.2.0/33", "192.0.2.0:1/24"]:
         args = {"range": "range", "blocklistop": "add", "addr": addr}
         assert ask(admin.mon_command, "osd blocklist", **args)[0] == -errno.EINVAL, addr
@@ -182,7 +175,7 @@ def the_audit_log_has_changes_and_denials_and_no_secrets():
     def audit():
         return ok("log last", num=1000, level="debug", channel="audit")
 
-    wait(lambda: "audited" in audit())
+    until("the audit log has the command", lambda: "audited" in audit())
     lines = audit().splitlines()
     assert any("entity='client.admin'" in x and '"osd new"' in x and "finished" in x for x in lines)
     assert any("entity='client.nomgr'" in x and x.endswith("access denied") for x in lines)

@@ -5,11 +5,10 @@ import errno
 import json
 import platform
 import socket
-import time
 
 import rados
+from harness import until
 
-PATIENCE_SECONDS = 60
 
 
 def command(cluster, prefix, data=b"", **arguments):
@@ -22,18 +21,11 @@ def query(cluster, prefix, **arguments):
     return json.loads(command(cluster, prefix, **arguments)[0])
 
 
-def wait_until(condition, what):
-    deadline = time.monotonic() + PATIENCE_SECONDS
-    while not condition():
-        assert time.monotonic() < deadline, f"timed out waiting until {what}"
-        time.sleep(0.1)
-
-
 def an_osd_that_is_marked_down_keeps_its_place_and_class(cluster):
     command(cluster, "osd crush move", name="osd.0", args=["root=default", "host=elsewhere"])
     command(cluster, "osd crush rm-device-class", ids=["0"])
     command(cluster, "osd down", ids=["0"])
-    wait_until(lambda: query(cluster, "osd info", id=0)["up"], "osd.0 is up again")
+    until("osd.0 is up again", lambda: query(cluster, "osd info", id=0)["up"])
     assert query(cluster, "osd find", id=0)["crush_location"]["host"] == "elsewhere"
     assert query(cluster, "osd crush get-device-class", ids=["0"])[0]["device_class"] == ""
 
@@ -58,7 +50,7 @@ def a_session_follows_the_log_at_its_last_level(cluster):
 
     def log_and_wait(text):
         command(cluster, "log", logtext=[text])
-        wait_until(lambda: any(text in line for line in seen), f"{text} is delivered")
+        until(f"{text} is delivered", lambda: any(text in line for line in seen))
 
     cluster.monitor_log("info", note, None)
     log_and_wait("first-line")
@@ -80,7 +72,7 @@ def setcrushmap_always_makes_the_version_that_it_reports(cluster):
 
 def flush_pg_stats_names_a_report_that_arrives(cluster):
     sequence = int(cluster.osd_command(1, json.dumps({"prefix": "flush_pg_stats"}), b"")[1])
-    wait_until(lambda: query(cluster, "osd last-stat-seq", id=1)["seq"] >= sequence, "the report has arrived")
+    until("the report has arrived", lambda: query(cluster, "osd last-stat-seq", id=1)["seq"] >= sequence)
 
 
 def daemons_describe_their_host(cluster):

@@ -6,9 +6,9 @@ import os
 import random
 import signal
 import subprocess
-import time
 
 import rados
+from harness import until
 
 import rbd
 
@@ -34,15 +34,6 @@ def dev(*words):
     subprocess.run(
         [KERMES, "dev", *words, "--dir", DIR], check=True, stdout=subprocess.DEVNULL
     )
-
-
-def until(what, condition):
-    deadline = time.monotonic() + 240
-    while not condition():
-        assert time.monotonic() < deadline, (
-            f"timed out waiting until {what}: {command('health', detail='detail')}"
-        )
-        time.sleep(0.2)
 
 
 def command(prefix, **arguments):

@@ -6,21 +6,12 @@ import json
 import os
 import signal
 import subprocess
-import time
 
 import rados
+from harness import until
 
 KERMES, PORT = os.environ["KERMES"], int(os.environ["PORT"])
 DIR = os.path.abspath("small")
-
-
-def until(what, condition, seconds=120):
-    """Waits until `condition` returns something true, and returns that."""
-    deadline = time.monotonic() + seconds
-    while not (result := condition()):
-        assert time.monotonic() < deadline, f"timed out waiting until {what}"
-        time.sleep(0.1)
-    return result
 
 
 def dev(*args):

@@ -4,7 +4,8 @@ import os
 import subprocess
 from pathlib import Path
 
-from _cluster import DIR, KERMES, PORT, Cluster, dev, until
+from _cluster import DIR, KERMES, PORT, Cluster, dev
+from harness import until
 
 CONF = ["--conf", f"{DIR}/ceph.conf"]
 full_disk = os.open("/dev/full", os.O_WRONLY)

@@ -4,7 +4,8 @@ import os
 import subprocess
 
 import rados
-from _cluster import DIR, KERMES, cluster, until
+from _cluster import DIR, KERMES, cluster
+from harness import until
 
 OBJECTS = 60
 

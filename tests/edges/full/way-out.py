@@ -3,7 +3,8 @@
 import atexit
 
 import rados
-from _cluster import cluster, until
+from _cluster import cluster
+from harness import until
 
 SIZE = 128 << 10
 # LIBRADOS_OPERATION_FULL_TRY: without it, the client holds back even a delete.

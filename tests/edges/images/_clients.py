@@ -6,7 +6,6 @@ import socket
 import struct
 import subprocess
 import tempfile
-import time
 
 import rados
 
@@ -40,13 +39,6 @@ def kermes(*words):
     if done.returncode:
         raise Refused(done.returncode, done.stderr.decode().strip())
     return done.stdout
-
-
-def wait_until(what, condition):
-    deadline = time.monotonic() + PATIENCE
-    while not condition():
-        assert time.monotonic() < deadline, f"timed out waiting until {what}"
-        time.sleep(0.01)
 
 
 class Server:

@@ -8,8 +8,9 @@ import threading
 import traceback
 from concurrent.futures import ThreadPoolExecutor
 
-from _clients import READ, WRITE, Nbd, Refused, connect, kermes, wait_until
+from _clients import READ, WRITE, Nbd, Refused, connect, kermes
 from _state import RBD, check_object_map, image_ids
+from harness import until
 
 import rbd
 
@@ -225,7 +226,7 @@ def snapshots_have_every_acknowledged_write_of_a_busy_server():
             for step in (lambda: image.update_features(28, True), image.rebuild_object_map, lambda: image.resize(2 * SIZE),
                          lambda: image.resize(SIZE), image.flatten, lambda: image.update_features(28, False)):
                 step()
-                wait_until("a write follows", lambda before=acknowledged[0]: acknowledged[0] > before or writer.done())
+                until("a write follows", lambda before=acknowledged[0]: acknowledged[0] > before or writer.done())
                 name = f"snapshot{len(taken)}"
                 taken[name] = acknowledged[0]
                 image.create_snap(name)

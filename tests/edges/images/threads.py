@@ -6,7 +6,8 @@ import signal
 import subprocess
 import threading
 
-from _clients import WRITE, Nbd, Refused, connect, wait_until
+from _clients import WRITE, Nbd, Refused, connect
+from harness import until
 
 import rbd
 
@@ -37,7 +38,7 @@ def until_direct(connection, request):
             request()
         return first_thread_switches(connection) - before < 10
 
-    wait_until("requests stay on their thread", is_direct)
+    until("requests stay on their thread", is_direct)
 
 
 def write_directly(connection, data, offset):

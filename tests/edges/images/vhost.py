@@ -10,7 +10,8 @@ import socket
 import struct
 import subprocess
 
-from _clients import PATIENCE, Server, connect, kermes, wait_until
+from _clients import PATIENCE, Server, connect, kermes
+from harness import until
 
 import rbd
 
@@ -94,7 +95,7 @@ machine.attach(server)
 # The limit holds all writes but the first for minutes, and the read overtakes them.
 writes = [machine.submit(WRITE) for _ in range(4)]
 read = machine.submit(READ)
-wait_until("two requests are complete", lambda: len(machine.completed()) == 2)
+until("two requests are complete", lambda: len(machine.completed()) == 2)
 server.process.kill()
 server.process.wait()
 assert sorted(machine.completed()) == [writes[0], read]
@@ -106,7 +107,7 @@ with rbd.Image(io, "disk") as image:
 
 with Server("disk", "--vhost-user-blk", "--threads", 4) as server:
     machine.attach(server)
-    wait_until("all requests are complete", lambda: len(machine.completed()) >= machine.submitted)
+    until("all requests are complete", lambda: len(machine.completed()) >= machine.submitted)
     assert select.select([machine.call], [], [], PATIENCE)[0], "the guest got no interrupt"
     assert machine.send(GET_VRING_BASE, struct.pack("=II", QUEUE, 0), has_reply=True) == struct.pack("=II", QUEUE, machine.submitted)
     assert sorted(machine.completed()) == list(range(machine.submitted)), machine.completed()
@@ -120,7 +121,7 @@ with Server("growing", "--vhost-user-blk", "--threads", 4) as server:
     machine = Machine()
     machine.attach(server)
     machine.submit(WRITE)
-    wait_until("the server holds the lock", machine.completed)
+    until("the server holds the lock", machine.completed)
     assert machine.capacity() == 1 << 20
     with rbd.Image(io, "growing") as image:
         image.resize(2 << 20)

@@ -7,7 +7,6 @@ import json
 import os
 import signal
 import subprocess
-import time
 from ctypes import byref, c_size_t, c_ssize_t, c_uint64, c_void_p
 
 import rados
@@ -23,14 +22,6 @@ CALLBACK = ctypes.CFUNCTYPE(None, c_void_p, c_void_p)
 library = ctypes.CDLL(PATH)
 library.rbd_aio_get_return_value.restype = c_ssize_t
 library.rados_get_instance_id.restype = c_uint64
-
-
-def until(what, condition):
-    deadline = time.monotonic() + PATIENCE
-    while not (result := condition()):
-        assert time.monotonic() < deadline, f"timed out waiting until {what}"
-        time.sleep(0.01)
-    return result
 
 
 def connect_ceph():

@@ -17,8 +17,8 @@ from _library import (
     library,
     ok,
     restricted_key,
-    until,
 )
+from harness import until
 
 NOTICE = "this program runs on Ceph's library"
 # The C functions that Ceph 18 and 20 have added.

@@ -18,8 +18,8 @@ from _library import (
     lockers,
     osd_pid,
     restricted_key,
-    until,
 )
+from harness import until
 
 import rbd
 

@@ -26,8 +26,8 @@ from _library import (
     restricted_key,
     result_of,
     stopped_osds,
-    until,
 )
+from harness import until
 
 import rbd
 

@@ -7,9 +7,9 @@ import json
 import os
 import signal
 import subprocess
-import time
 
 import rados
+from harness import until
 
 KERMES, DIR = os.environ["KERMES"], os.path.abspath("stale")
 OBJECTS = {f"object-{n}": b"%d" % n for n in range(100)}
@@ -17,13 +17,6 @@ OBJECTS = {f"object-{n}": b"%d" % n for n in range(100)}
 
 def kermes(*words):
     subprocess.run([KERMES, *words], check=True, timeout=300)
-
-
-def wait(condition):
-    deadline = time.time() + 180
-    while not condition():
-        assert time.time() < deadline, "timed out"
-        time.sleep(0.2)
 
 
 def command(prefix, **args):
@@ -63,7 +56,7 @@ with rados.Rados(conffile=f"{DIR}/ceph.conf", conf=conf) as cluster:
     missed = cluster.open_ioctx("missed")
     snapshot = missed.create_self_managed_snap()
     missed.write_full("o", b"kept")
-    wait(lambda: is_clean(9))
+    until("all PGs are clean", lambda: is_clean(9))
 
     kill("mon.a")
     kill("mon.b")
@@ -73,7 +66,7 @@ with rados.Rados(conffile=f"{DIR}/ceph.conf", conf=conf) as cluster:
     try:
         command("osd pool create", pool="later", pg_num=1, autoscale_mode="off")
         assert pool_ids() == {"p": 1, "missed": 2, "later": 3}, pool_ids()
-        wait(lambda: is_clean(10))
+        until("all PGs are clean", lambda: is_clean(10))
         assert {name: io.read(name) for name in OBJECTS} == OBJECTS
         assert missed.read("o") == b"kept"
         assert missed.create_self_managed_snap() > snapshot

@@ -12,12 +12,12 @@ import signal
 import subprocess
 import sys
 import threading
-import time
 import traceback
 from pathlib import Path
 from typing import NamedTuple
 
 import rados
+from harness import until
 
 import rbd
 
@@ -43,13 +43,6 @@ OSDS = 3
 # Far below the hour after which a client with a refused ticket would recover by itself.
 PATIENCE_SECONDS = 180
 BLOCK = 4096
-
-
-def wait_for(what, condition):
-    deadline = time.monotonic() + PATIENCE_SECONDS
-    while not condition():
-        assert time.monotonic() < deadline, f"timed out waiting for {what}"
-        time.sleep(0.2)
 
 
 def run(*command):
@@ -112,7 +105,7 @@ class Cluster:
         arguments = Path(f"/proc/{pid}/cmdline").read_text().split("\0")[1:-1]
         assert any(str(self.directory) in word for word in arguments), f"process {pid} is not {name}"
         os.kill(pid, signal.SIGTERM)
-        wait_for(f"{name} to stop", lambda: not is_running(pid))
+        until(f"{name} stops", lambda: not is_running(pid))
         if refusing:
             tried = subprocess.run([refusing, *arguments], capture_output=True, text=True, check=False, timeout=PATIENCE_SECONDS)
             assert tried.returncode == 1 and "kermes 0.1.0 cannot read" in tried.stderr, tried
@@ -120,10 +113,10 @@ class Cluster:
             daemon = subprocess.Popen([NEW, *arguments], stdout=log, stderr=log)
         pid_file.write_text(str(daemon.pid))
         if before is None:
-            wait_for(f"{name} to join the quorum", lambda: self.answers(name))
+            until(f"{name} joins the quorum", lambda: self.answers(name))
         else:
-            wait_for(f"{name} to boot", lambda: self.up_from(name) > before)
-        wait_for(f"a clean cluster after {name}", self.is_healthy)
+            until(f"{name} boots", lambda: self.up_from(name) > before)
+        until(f"the cluster is clean after {name}", self.is_healthy)
 
 
 class Workload(threading.Thread):
@@ -149,7 +142,7 @@ class Workload(threading.Thread):
     def require_progress(self, when):
         # Enough steps to reach every placement group, and so every OSD.
         target = self.steps + 32
-        wait_for(f"{type(self).__name__} {when}", lambda: self.error or self.steps >= target)
+        until(f"{type(self).__name__} works {when}", lambda: self.error or self.steps >= target)
         assert not self.error, f"{when}: {self.error}"
 
     def finish(self):
@@ -238,7 +231,7 @@ def check_versions(cluster, old_version, daemons, last_upgraded):
         old = counts.pop(old_version, 0)
         return old == len(daemons) - done and [n for v, n in counts.items() if new_version in v] == [done]
 
-    wait_for(f"`ceph versions` to count {done} of {daemons} as {new_version}", is_reported)
+    until(f"`ceph versions` counts {done} of {daemons} as {new_version}", is_reported)
 
 
 def check_key_types(cluster, osds, name):
@@ -255,7 +248,7 @@ def check_key_types(cluster, osds, name):
     else:
         assert not is_accepted(secrets)
     if name in osds or name == cluster.mons[-1]:
-        wait_for("an aes256k key", lambda: is_accepted(create))
+        until("an aes256k key is accepted", lambda: is_accepted(create))
     else:
         assert not is_accepted({"prefix": "auth get-or-create-pending", "entity": "client.admin"})
 

@@ -13,10 +13,10 @@ import signal
 import socket
 import struct
 import subprocess
-import time
 from pathlib import Path
 
 import rados
+from harness import until
 
 import rbd
 
@@ -69,11 +69,6 @@ def is_listening(port):
         return probe.connect_ex(("127.0.0.1", port)) == 0
 
 
-def wait_for(condition):
-    while not condition():
-        time.sleep(0.05)
-
-
 def refused(**conf):
     try:
         connect(**conf)
@@ -91,7 +86,7 @@ def set_addrs(admin):
     # The monitor is now as the releases before this one made it, and then gains a port without a restart.
     assert offered(admin)[0] == ["v2"]
     assert command(admin, "mon set-addrs", name="a", addrs=f"[{V1_OWN_PORT},{V2}]")[0] == 0
-    wait_for(lambda: is_listening(PORT + 9))
+    until("the port is open", lambda: is_listening(PORT + 9))
 
 
 def use(client):
@@ -124,7 +119,7 @@ def only_v1():
     client.shutdown()
     del client
     # The line of a received message names its sender by the address that the connection uses.
-    wait_for(lambda: "osd_op_reply" in log.read_text() and "-108" in log.read_text())
+    until("the client is refused", lambda: "osd_op_reply" in log.read_text() and "-108" in log.read_text())
     received = re.findall(r"<== (mon|osd)\.\d+ (v\d):", log.read_text())
     assert set(received) == {("mon", "v1"), ("osd", "v1")}, set(received)
     assert "auth_reply(proto 2 0" in log.read_text(), "cephx ran in MAuth messages"
@@ -135,7 +130,7 @@ def secure_mode_excludes_v1():
     admin = connect()
     assert command(admin, "mon set-addrs", name="a", addrs=f"[{V2},{V1}]")[0] == 0
     admin.shutdown()
-    wait_for(lambda: not is_listening(PORT + 9))
+    until("the port is closed", lambda: not is_listening(PORT + 9))
     restart_with("ms_service_mode = secure\nms_mon_service_mode = secure\nms_client_mode = secure")
     admin = connect()
     assert offered(admin) == (["v2", "v1"], ["v2"])

@@ -14,7 +14,8 @@ import botocore.config
 import botocore.exceptions
 
 sys.path.insert(0, str(Path(__file__).parents[1]))
-from _s3 import PORT, Cluster, until
+from _s3 import PORT, Cluster
+from harness import until
 
 SEED = b"12345678901234567890"
 EVENTS = queue.Queue()

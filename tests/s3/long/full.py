@@ -8,7 +8,8 @@ import threading
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).parents[1]))
-from _s3 import KERMES, PORT, Cluster, load, until
+from _s3 import KERMES, PORT, Cluster, load
+from harness import until
 
 # More than the gateway keeps in a head object, so that only garbage collection frees the rest.
 BODY = os.urandom(5 << 20)
