@@ -39,6 +39,7 @@ use crate::kv::KvMap;
 use crate::log::{Entry, LogError, Proposal};
 use crate::log_service::priority;
 use crate::mon_service::HostMetadata;
+use crate::osd_service::pg_num;
 use crate::quorum::catch_up;
 use crate::services::{Order, Services};
 use crate::{autoscaler, commands, disk_room};
@@ -605,8 +606,8 @@ fn tick_services(cx: &mut Context) {
     s.snap_purge.on_tick(now.mono, &mut s.osd, &s.stats);
     let repeated = s.scrub_orders.on_tick(s.osd.map(), &s.stats);
     s.orders.extend(repeated.into_iter().map(|(osd, order)| (osd, Order::Scrub(order))));
-    s.osd.follow_pg_targets(&s.stats);
-    s.osd.follow_merges(now.mono, &s.stats);
+    pg_num::follow_pg_targets(&mut s.osd, &s.stats);
+    s.merges.on_tick(&mut s.osd, now.mono, &s.stats);
     s.balancer.on_tick(now, &mut s.osd, &s.stats, &s.config);
     lines.extend(autoscaler::on_tick(now, s));
     let warn_for = s.config.number("mgr/crash/warn_recent_interval");

@@ -1,6 +1,7 @@
 //! The limits on a pool's number of PGs, for operators and for the autoscaler alike.
 
 use crate::failure::Failure;
+use crate::osd_service::features;
 use crate::services::Services;
 use maps::pool::PoolOption;
 use maps::{PgPool, pool_flags, pool_options};
@@ -32,7 +33,7 @@ pub fn set_pg_num(
         ));
     }
     let n = n as u32;
-    let least = pool.pg_num_least(services.osd.store_shards_max());
+    let least = pool.pg_num_least(features::store_shards_max(&services.osd));
     if n < least {
         return Err(Failure::new(
             errno::EOPNOTSUPP,
@@ -40,7 +41,7 @@ pub fn set_pg_num(
         ));
     }
     if n < pool.pg_num
-        && let Some(osd) = services.osd.osds_without_merges().first()
+        && let Some(osd) = features::osds_without(&services.osd, features::MERGES).next()
     {
         return Err(Failure::new(
             errno::EPERM,
@@ -50,7 +51,7 @@ pub fn set_pg_num(
     if n > pool.pg_num_target {
         check_pg_count(services, Some(id), n as u64, pool.size as u64)?;
     }
-    if let Some(osd) = services.osd.osds_without_splits().first() {
+    if let Some(osd) = features::osds_without(&services.osd, features::SPLITS).next() {
         return Err(Failure::new(
             errno::EPERM,
             format!("osd.{osd} cannot split PGs: it has to run this release first"),

@@ -11,6 +11,7 @@ use crate::health_log::HealthLog;
 use crate::health_mutes::Mutes;
 use crate::log_service::LogService;
 use crate::mon_service::MonService;
+use crate::osd_service::merges::Merges;
 use crate::osd_service::{OsdService, OsdStoreError};
 use crate::pg_stats::PgStats;
 use crate::quorum::catch_up::CatchUp;
@@ -40,6 +41,7 @@ pub struct Services {
     pub stats: PgStats,
     pub service_map: ServiceMap,
     pub snap_purge: SnapPurge,
+    pub merges: Merges,
     pub scrub_orders: ScrubOrders,
     pub balancer: Balancer,
     pub autoscaler: Autoscaler,

@@ -2,7 +2,7 @@
 
 use super::table::{Spec, cmd};
 use super::{Args, Cx, Failure, Outcome, Reply, answer, errno};
-use crate::osd_service::snaps::RANGE_BLOCKLIST;
+use crate::osd_service::features::RANGE_BLOCKLIST;
 use crate::text;
 use maps::OsdMap;
 use serde_json::{Value, json};

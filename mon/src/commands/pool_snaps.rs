@@ -4,6 +4,7 @@ use super::pool::find;
 use super::table::{Spec, cmd};
 use super::{Args, Cx, Failure, Outcome, Reply, errno};
 use crate::osd_service::OsdService;
+use crate::osd_service::features;
 use crate::osd_service::snaps::SnapRefused;
 use crate::services::Services;
 use messenger::messages::PoolOp;
@@ -72,7 +73,7 @@ fn code_of(refused: SnapRefused) -> i32 {
 /// An OSD of an earlier release refuses writes once there is a snapshot, so there is none while one is up.
 fn check_osds(osd: &OsdService) -> Result<(), Failure> {
     let old: Vec<String> =
-        osd.osds_without_snaps().iter().map(|osd| format!("osd.{osd}")).collect();
+        features::osds_without_snaps(osd).iter().map(|osd| format!("osd.{osd}")).collect();
     if old.is_empty() {
         return Ok(());
     }

@@ -7,7 +7,9 @@ use super::publisher::Publisher;
 use super::{stale_store, tickets};
 use crate::log_service::priority;
 use crate::mon_service::HostMetadata;
-use crate::osd_service::{Boot, BootRefused, OsdService, release, snaps};
+use crate::osd_service::erasure::{has_data_first_pools, has_erasure_coded_pools};
+use crate::osd_service::features::{FEATURES, names};
+use crate::osd_service::{Boot, BootRefused, OsdService, release};
 use crate::pg_stats::OsdStat;
 use crate::services::Order;
 use maps::OsdAddrs;
@@ -20,21 +22,6 @@ use std::time::Duration;
 use types::enc::Decode;
 use types::node::{ConnId, LogLevel};
 use types::{DecodeError, EntityKind, features};
-
-/// The names of an OSD's features that the first release did not have.
-fn beyond_first_release(features: u64) -> String {
-    let all = [
-        (features::SNAPSHOTS, snaps::SNAPSHOTS),
-        (features::SPLITS, snaps::SPLITS),
-        (features::MERGES, snaps::MERGES),
-        (internal::FENCES_RANGES, snaps::RANGE_BLOCKLIST),
-        (internal::ERASURE_CODING, snaps::ERASURE_CODING),
-        (internal::DATA_FIRST, snaps::DATA_FIRST),
-        (internal::RELEASE_0_3, release::FEATURE),
-    ];
-    let offered = all.into_iter().filter(|(bit, _)| features::has(features, *bit));
-    offered.map(|(_, name)| name).collect::<Vec<_>>().join(" ")
-}
 
 /// Takes a message of an authenticated OSD. One that names another OSD as its sender is dropped.
 pub fn on_message(
@@ -113,9 +100,9 @@ fn missing_feature(service: &OsdService, offered: u64) -> Option<&'static str> {
         Some("this cluster requires release 0.3.0")
     } else if !service.view().range_blocklist.is_empty() && lacks(internal::FENCES_RANGES) {
         Some("its release ignores blocklisted ranges")
-    } else if service.has_erasure_coded_pools() && lacks(internal::ERASURE_CODING) {
+    } else if has_erasure_coded_pools(service.view()) && lacks(internal::ERASURE_CODING) {
         Some("its release cannot store erasure-coded pools")
-    } else if service.has_data_first_pools() && lacks(internal::DATA_FIRST) {
+    } else if has_data_first_pools(service.view()) && lacks(internal::DATA_FIRST) {
         Some("its release does not know the order of chunks of an erasure-coded pool")
     } else {
         None
@@ -144,7 +131,7 @@ fn on_boot(cx: &mut Context, conn: ConnId, boot: internal::OsdBoot, host: HostMe
         "bluestore_bdev_size": boot.space.total.to_string(),
         "kermes_store_shards": boot.store_shards.to_string(),
         "kermes_shard_addrs": core_addrs.join(" "),
-        (snaps::FEATURES): beyond_first_release(boot.features),
+        (FEATURES): names(boot.features),
     });
     for (key, value) in host {
         if metadata.get(&key).is_none() {

@@ -89,6 +89,7 @@ pub fn load_services(
         stats: PgStats::load(store),
         service_map: Default::default(),
         snap_purge: SnapPurge::default(),
+        merges: Default::default(),
         balancer: Balancer::default(),
         autoscaler: Autoscaler::load(store),
         scrub_orders: Default::default(),

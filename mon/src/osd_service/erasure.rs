@@ -4,35 +4,18 @@
 //! OSD that is up, which is one of those whenever one is up. Only primary affinity makes them pick another,
 //! and the same epoch then overrides it with `primary_temp`.
 
-use super::OsdService;
 use super::diff::{changed, removed};
-use super::snaps::{DATA_FIRST, ERASURE_CODING};
 use maps::{AFFINITY_DEFAULT, Incremental, OsdMap, Scratch};
 use std::collections::BTreeMap;
 use types::{OsdId, PgId};
 
-impl OsdService {
-    /// Whether the next map has an erasure-coded pool.
-    pub fn has_erasure_coded_pools(&self) -> bool {
-        self.view().pools.values().any(|pool| !pool.is_replicated())
-    }
+pub fn has_erasure_coded_pools(map: &OsdMap) -> bool {
+    map.pools.values().any(|pool| !pool.is_replicated())
+}
 
-    /// Whether one of them has the data chunks at its first positions.
-    pub fn has_data_first_pools(&self) -> bool {
-        self.view().pools.values().any(|pool| pool.has_data_first())
-    }
-
-    /// Whether every OSD, up or down, can store such a pool.
-    pub fn all_store_data_first(&self) -> bool {
-        self.osds_without(DATA_FIRST).into_iter().all(|osd| self.view().is_destroyed(osd))
-    }
-
-    /// OSDs, up or down, whose last boot was of a release without erasure coding.
-    pub fn osds_without_erasure_coding(&self) -> Vec<OsdId> {
-        let is_destroyed =
-            |osd: &OsdId| self.view().state[osd.0 as usize] & maps::osd_state::DESTROYED != 0;
-        self.osds_without(ERASURE_CODING).into_iter().filter(|osd| !is_destroyed(osd)).collect()
-    }
+/// Whether an erasure-coded pool has the data chunks at its first positions.
+pub fn has_data_first_pools(map: &OsdMap) -> bool {
+    map.pools.values().any(|pool| pool.has_data_first())
 }
 
 /// Adds to `inc`, and to the map `next` that it makes, the `primary_temp` that erasure-coded PGs need.

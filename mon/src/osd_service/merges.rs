@@ -1,8 +1,9 @@
-//! Pools on their way to fewer PGs. Start with [`OsdService::follow_merges`]; docs/design/0012 has the reasons.
+//! Merging PGs (docs/design/0012 has the reasons). Start with [`Merges::on_tick`].
 //!
-//! One map seals pairs of PGs that lie on the same OSDs. When all have peered in the interval that this began, the next
-//! merges them. If anything else happens to them between the two, they are unsealed, and it is tried again.
+//! One epoch seals pairs of PGs that are on the same OSDs. When all have peered in the interval that this began, the next epoch
+//! merges them. If anything else happens to them in between, they are unsealed, and the merge is retried.
 
+use super::features::{MERGES, osds_without, store_shards_max};
 use super::pg_num::are_all;
 use super::{OsdService, advance};
 use crate::pg_stats::{PgStats, pg_state};
@@ -12,17 +13,17 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use types::{Epoch, Instant, PgId, PoolId};
 
-/// Pairs that one map merges, at most: each has its log written anew.
+/// Pairs that one map merges, at most: the log of each is rewritten.
 const PAIRS_MAX: u32 = 128;
 /// How long PGs stay sealed at most, and how long they serve before the next try.
 const PATIENCE: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_secs(30);
 
 #[derive(Debug, Default)]
-pub(super) struct Merges {
-    /// Of each pool that is sealed: the epoch of that, and when this monitor first saw it.
+pub struct Merges {
+    /// For each sealed pool, the epoch that sealed it and when this monitor first saw that.
     sealed: BTreeMap<PoolId, (Epoch, Instant)>,
-    /// Nothing is sealed before.
+    /// No pool is sealed before this time.
     paused_until: Instant,
 }
 
@@ -44,104 +45,105 @@ fn places(map: &OsdMap, pairs: &[[PgId; 2]]) -> Option<Vec<Vec<i32>>> {
     pairs.iter().map(place).collect()
 }
 
-impl OsdService {
-    /// Takes each pool that is to have fewer PGs a step further.
-    pub fn follow_merges(&mut self, now: Instant, stats: &PgStats) {
+impl Merges {
+    /// Takes the next step in each pool whose target is below its PG count.
+    pub fn on_tick(&mut self, osd: &mut OsdService, now: Instant, stats: &PgStats) {
         let shrinks = |pool: &PgPool| pool.pg_num_target.min(pool.pg_num_pending) < pool.pg_num;
-        let pools = self.view().pools.iter().filter(|(_, pool)| shrinks(pool));
+        let pools = osd.view().pools.iter().filter(|(_, pool)| shrinks(pool));
         let pools: BTreeMap<PoolId, PgPool> = pools.map(|(id, pool)| (*id, pool.clone())).collect();
-        self.merges.sealed.retain(|id, _| pools.contains_key(id));
+        self.sealed.retain(|id, _| pools.contains_key(id));
         for (id, pool) in pools {
             let next = match pool.pg_num_pending < pool.pg_num {
-                true => self.end_seal(now, stats, id, pool),
-                false => self.seal(now, stats, id, pool),
+                true => self.end_seal(osd, now, stats, id, pool),
+                false => self.seal(osd, now, stats, id, pool),
             };
             if let Some(pool) = next {
-                let last_change = self.next_epoch();
-                self.edit().pools.insert(id, PgPool { last_change, ..pool });
+                let last_change = osd.next_epoch();
+                osd.edit().pools.insert(id, PgPool { last_change, ..pool });
             }
         }
     }
 
-    /// The PGs that the next merge leaves, if one is wanted and possible. Each target gets one source.
-    fn next_pg_num(&self, pool: &PgPool) -> Option<u32> {
-        let wanted = pool.pg_num_target.max(pool.pg_num_least(self.store_shards_max()));
-        let half = pool.pg_num.next_power_of_two() / 2;
-        let next = wanted.max(half).max(pool.pg_num.saturating_sub(PAIRS_MAX));
-        ((pool.pgp_num..pool.pg_num).contains(&next) && self.osds_without_merges().is_empty())
-            .then_some(next)
-    }
-
     fn seal(
         &mut self,
+        osd: &mut OsdService,
         now: Instant,
         stats: &PgStats,
         id: PoolId,
         mut pool: PgPool,
     ) -> Option<PgPool> {
-        let next = self.next_pg_num(&pool).filter(|_| now >= self.merges.paused_until)?;
-        if !are_all(self.view(), stats, id, pg_state::ACTIVE | pg_state::CLEAN) {
+        let next = next_pg_num(osd, &pool).filter(|_| now >= self.paused_until)?;
+        if !are_all(osd.view(), stats, id, pg_state::ACTIVE | pg_state::CLEAN) {
             return None;
         }
         let pairs = pairs(id, &pool, next);
-        if places(self.view(), &pairs).is_none() {
+        if places(osd.view(), &pairs).is_none() {
             // Only exceptions to CRUSH keep a pair apart.
-            pairs.iter().flatten().for_each(|pg| self.forget_exceptions(*pg));
+            pairs.iter().flatten().for_each(|pg| forget_exceptions(osd, *pg));
             return None;
         }
-        pool.seal(id, next, self.next_epoch());
+        pool.seal(id, next, osd.next_epoch());
         Some(pool)
     }
 
     fn end_seal(
         &mut self,
+        osd: &mut OsdService,
         now: Instant,
         stats: &PgStats,
         id: PoolId,
         mut pool: PgPool,
     ) -> Option<PgPool> {
         let sealed = pool.last_pg_merge.last_epoch_started;
-        let seen = self.merges.sealed.get(&id).filter(|(epoch, _)| *epoch == sealed);
+        let seen = self.sealed.get(&id).filter(|(epoch, _)| *epoch == sealed);
         let since = seen.map_or(now, |(_, at)| *at);
-        self.merges.sealed.insert(id, (sealed, since));
+        self.sealed.insert(id, (sealed, since));
         let pairs = pairs(id, &pool, pool.pg_num_pending);
         let reports = || pairs.iter().flatten().map(|pg| stats.reported(*pg));
-        let is_off = self.next_pg_num(&pool).is_none_or(|next| next > pool.pg_num_pending)
+        let is_off = next_pg_num(osd, &pool).is_none_or(|next| next > pool.pg_num_pending)
             || reports().flatten().any(|stat| stat.interval_first > sealed)
-            || places(self.view(), &pairs).is_none();
+            || places(osd.view(), &pairs).is_none();
         let is_ready = reports().all(|stat| {
             stat.is_some_and(|s| s.interval_first == sealed && s.state & pg_state::PREMERGE != 0)
         });
-        if is_off || is_ready && !self.have_stayed(&pairs, sealed) {
-            pool.unseal(self.next_epoch());
+        if is_off || is_ready && !have_stayed(osd, &pairs, sealed) {
+            pool.unseal(osd.next_epoch());
         } else if is_ready {
-            pairs.iter().for_each(|[_, source]| self.forget_exceptions(*source));
-            pool.merge(self.next_epoch());
+            pairs.iter().for_each(|[_, source]| forget_exceptions(osd, *source));
+            pool.merge(osd.next_epoch());
         } else if now >= since + PATIENCE {
-            self.merges.paused_until = now + PAUSE;
-            pool.unseal(self.next_epoch());
+            self.paused_until = now + PAUSE;
+            pool.unseal(osd.next_epoch());
         } else {
             return None;
         }
         Some(pool)
     }
+}
 
-    /// Whether every map since `first` has the pairs where they are now. Then no member has lost a copy.
-    fn have_stayed(&self, pairs: &[[PgId; 2]], first: Epoch) -> bool {
-        let (Some(mut map), now) = (self.map_at(first), places(self.view(), pairs)) else {
-            return false;
-        };
-        let mut later = self.incrementals.range(first.next()..);
-        places(&map, pairs) == now
-            && later
-                .all(|(_, bytes)| advance(&mut map, bytes).is_ok() && places(&map, pairs) == now)
-    }
+/// The PGs that the next merge leaves, if one is needed and possible. Each target gets one source.
+fn next_pg_num(osd: &OsdService, pool: &PgPool) -> Option<u32> {
+    let wanted = pool.pg_num_target.max(pool.pg_num_least(store_shards_max(osd)));
+    let half = pool.pg_num.next_power_of_two() / 2;
+    let next = wanted.max(half).max(pool.pg_num.saturating_sub(PAIRS_MAX));
+    ((pool.pgp_num..pool.pg_num).contains(&next) && osds_without(osd, MERGES).next().is_none())
+        .then_some(next)
+}
 
-    fn forget_exceptions(&mut self, pg: PgId) {
-        let map = self.edit();
-        map.pg_upmap.remove(&pg);
-        map.pg_upmap_items.remove(&pg);
-        map.pg_temp.remove(&pg);
-        map.primary_temp.remove(&pg);
-    }
+/// Whether every map since `first` has the pairs where they are now. Then no replica has lost its data.
+fn have_stayed(osd: &OsdService, pairs: &[[PgId; 2]], first: Epoch) -> bool {
+    let (Some(mut map), now) = (osd.map_at(first), places(osd.view(), pairs)) else {
+        return false;
+    };
+    let mut later = osd.incrementals.range(first.next()..);
+    places(&map, pairs) == now
+        && later.all(|(_, bytes)| advance(&mut map, bytes).is_ok() && places(&map, pairs) == now)
+}
+
+fn forget_exceptions(osd: &mut OsdService, pg: PgId) {
+    let map = osd.edit();
+    map.pg_upmap.remove(&pg);
+    map.pg_upmap_items.remove(&pg);
+    map.pg_temp.remove(&pg);
+    map.primary_temp.remove(&pg);
 }

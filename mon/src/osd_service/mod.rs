@@ -5,13 +5,14 @@
 //! come and go is in [`liveness`], who serves a PG meanwhile in `lent` and `holds`, how pools get more PGs in `pg_num`, snapshots are in [`snaps`].
 
 mod diff;
-mod erasure;
+pub mod erasure;
+pub mod features;
 mod group_flags;
 mod holds;
 mod lent;
 pub mod liveness;
-mod merges;
-mod pg_num;
+pub mod merges;
+pub mod pg_num;
 pub mod release;
 pub mod snaps;
 mod subtree;
@@ -59,7 +60,6 @@ pub struct OsdService {
     pub liveness: Liveness,
     joins: lent::Joins,
     holds: holds::Holds,
-    merges: merges::Merges,
     purged: snaps::Purged,
 }
 
@@ -139,7 +139,6 @@ impl OsdService {
             liveness: Liveness::default(),
             joins: lent::Joins::default(),
             holds: holds::Holds::default(),
-            merges: merges::Merges::default(),
             purged: snaps::Purged::load(store),
         })
     }
@@ -211,7 +210,8 @@ impl OsdService {
     }
     /// Whether an OSD has said that it can do this beyond the first release.
     pub fn has_feature(&self, osd: OsdId, name: &str) -> bool {
-        let said = self.latest_metadata(osd).and_then(|said| said.get(snaps::FEATURES)?.as_str());
+        let said =
+            self.latest_metadata(osd).and_then(|said| said.get(features::FEATURES)?.as_str());
         said.unwrap_or_default().split(' ').any(|feature| feature == name)
     }
     /// Keeps what an OSD said of itself; `None` forgets it.
@@ -359,9 +359,7 @@ impl OsdService {
             })
             .collect()
     }
-}
 
-impl OsdService {
     /// [`OsdService::updates_from`] as messages.
     pub fn messages_from(&mut self, start: Epoch) -> Vec<Message> {
         if let Some((from, messages)) = &self.sent

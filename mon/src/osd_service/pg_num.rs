@@ -1,24 +1,22 @@
-//! Pools on their way from the number of PGs that they have to the one that they are to have.
+//! Splitting PGs and changing `pgp_num`: the steps from a pool's PG count to its target.
 //!
-//! PGs are split first, each in two at most in one map. A new PG lies where its parent does, until `pgp_num` has it lie
-//! elsewhere: that follows in small steps, so that little is copied and stored twice at a time.
+//! PGs are split first, each into at most two per epoch. A new PG is placed with its parent until `pgp_num` follows, in small
+//! steps, so that little data is backfilled and stored twice at a time.
 //!
-//! PGs are split when all of the pool serve, also while OSDs are away, and moved when all are clean. For fewer PGs
-//! `pgp_num` goes first, and `merges.rs` follows.
+//! PGs are split when all PGs of the pool are active, and moved when all are clean. For a lower target `pgp_num` goes first,
+//! and [`super::merges`] follows.
 
 use super::OsdService;
-use super::snaps::{MERGES, SPLITS};
+use super::features::{SPLITS, osds_without, store_shards_max};
 use crate::pg_stats::{PgStats, is_placed_as, pg_state};
 use maps::pool::is_merged;
 use maps::{OsdMap, PgPool};
-use types::{OsdId, PoolId};
+use types::PoolId;
 
-/// Store shards of an OSD that does not say how many it has.
-const STORE_SHARDS: u32 = 8;
-/// The share of a pool's PGs that may lie elsewhere after a step: one in this number.
+/// One step moves at most one in this many of a pool's PGs.
 const MOVED_ONE_IN: u32 = 8;
 
-/// The next step of a pool, if it is not where it is to be.
+/// The next step of a pool, unless it has reached its targets.
 fn step(pool: &PgPool, store_shards: u32) -> Option<PgPool> {
     if pool.pg_num_pending < pool.pg_num {
         return None;
@@ -48,52 +46,25 @@ pub(super) fn are_all(map: &OsdMap, stats: &PgStats, pool: PoolId, state: u64) -
     })
 }
 
-impl OsdService {
-    /// Takes each pool a step further that is ready for it.
-    pub fn follow_pg_targets(&mut self, stats: &PgStats) {
-        let store_shards = self.store_shards_max();
-        let map = self.view();
-        let steps: Vec<(PoolId, PgPool)> = map
-            .pools
-            .iter()
-            .filter_map(|(id, pool)| Some((*id, step(pool, store_shards)?)))
-            .filter(|(id, next)| match next.pg_num > map.pools[id].pg_num {
-                true => {
-                    are_all(map, stats, *id, pg_state::ACTIVE)
-                        && self.osds_without_splits().is_empty()
-                }
-                false => are_all(map, stats, *id, pg_state::ACTIVE | pg_state::CLEAN),
-            })
-            .collect();
-        let epoch = self.next_epoch();
-        for (id, pool) in steps {
-            self.edit().pools.insert(id, PgPool { last_change: epoch, ..pool });
-        }
-    }
-
-    /// OSDs that cannot split PGs, being of an earlier release. One that is down is asked for too: it has copies.
-    pub fn osds_without_splits(&self) -> Vec<OsdId> {
-        self.osds_without(SPLITS)
-    }
-    /// The same for merges.
-    pub fn osds_without_merges(&self) -> Vec<OsdId> {
-        self.osds_without(MERGES)
-    }
-
-    pub(super) fn osds_without(&self, feature: &str) -> Vec<OsdId> {
-        let has_booted = |osd: &OsdId| self.latest_metadata(*osd).is_some();
-        let all = self.view().osds().filter(has_booted);
-        all.filter(|osd| !self.has_feature(*osd, feature)).collect()
-    }
-
-    /// Store shards of the OSD that has most.
-    pub fn store_shards_max(&self) -> u32 {
-        let said = |osd| {
-            let shards = self.latest_metadata(osd)?.get("kermes_store_shards")?.as_str()?;
-            shards.parse().ok()
-        };
-        let all = self.view().osds().map(|osd| said(osd).unwrap_or(STORE_SHARDS));
-        all.max().unwrap_or(STORE_SHARDS)
+/// Takes the next step in each pool that is ready for it.
+pub fn follow_pg_targets(service: &mut OsdService, stats: &PgStats) {
+    let store_shards = store_shards_max(service);
+    let map = service.view();
+    let steps: Vec<(PoolId, PgPool)> = map
+        .pools
+        .iter()
+        .filter_map(|(id, pool)| Some((*id, step(pool, store_shards)?)))
+        .filter(|(id, next)| match next.pg_num > map.pools[id].pg_num {
+            true => {
+                are_all(map, stats, *id, pg_state::ACTIVE)
+                    && osds_without(service, SPLITS).next().is_none()
+            }
+            false => are_all(map, stats, *id, pg_state::ACTIVE | pg_state::CLEAN),
+        })
+        .collect();
+    let epoch = service.next_epoch();
+    for (id, pool) in steps {
+        service.edit().pools.insert(id, PgPool { last_change: epoch, ..pool });
     }
 }
 

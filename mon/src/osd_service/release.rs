@@ -4,13 +4,11 @@
 //! the last of them has been upgraded or removed. Primaries accept larger values from then on, so it keeps such OSDs out.
 
 use super::OsdService;
+use super::features::RELEASE_0_3 as FEATURE;
 use maps::OsdMap;
 use maps::map_flags::REQUIRE_0_3;
 use messenger::messages::internal::RELEASE_0_3;
 use types::{Epoch, OsdId, features};
-
-/// The name of [`RELEASE_0_3`] among the features in an OSD's metadata.
-pub const FEATURE: &str = "release-0.3";
 
 /// Whether an OSD that boots with these features may join the cluster.
 pub fn admits(map: &OsdMap, boot_features: u64) -> bool {
@@ -42,7 +40,7 @@ pub(super) fn require_when_upgraded(service: &mut OsdService) {
 
 #[cfg(test)]
 mod tests {
-    use super::super::snaps::FEATURES;
+    use super::super::features::FEATURES;
     use super::super::tests::{World, at};
     use super::*;
 

@@ -12,23 +12,9 @@ use maps::{Incremental, OsdMap, PgPool, pool_flags};
 use std::collections::BTreeMap;
 use types::enc::{Decode, Encode};
 use types::node::KvChange;
-use types::{OsdId, PoolId, UTime};
+use types::{PoolId, UTime};
 
 const SECTION: &str = "snaps-purged";
-/// In an OSD's metadata: what it can do beyond the first release, with blanks between.
-pub const FEATURES: &str = "kermes_features";
-/// Among them: it takes writes with snapshots, and trims.
-pub const SNAPSHOTS: &str = "snapshots";
-/// Among them: it splits PGs.
-pub const SPLITS: &str = "splits";
-/// Among them: it merges PGs.
-pub const MERGES: &str = "merges";
-/// Among them: it refuses clients in blocklisted networks.
-pub const RANGE_BLOCKLIST: &str = "range-blocklist";
-/// Among them: it stores erasure-coded pools.
-pub const ERASURE_CODING: &str = "erasure-coding";
-/// Among them: it stores erasure-coded pools whose first positions have the data chunks.
-pub const DATA_FIRST: &str = "data-first";
 
 /// Why a request about snapshots of a pool is refused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -222,19 +208,14 @@ impl OsdService {
             queues.remove(&pool);
         }
     }
-
-    /// OSDs that are up and refuse writes with snapshots, being of an earlier release.
-    pub fn osds_without_snaps(&self) -> Vec<OsdId> {
-        let map = self.view();
-        map.osds().filter(|osd| map.is_up(*osd) && !self.has_feature(*osd, SNAPSHOTS)).collect()
-    }
 }
 
 #[cfg(test)]
 mod tests {
+    use super::super::features::{self, FEATURES};
     use super::super::tests::{World, at};
     use super::*;
-    use types::Epoch;
+    use types::{Epoch, OsdId};
 
     const POOL: PoolId = PoolId(1);
 
@@ -344,13 +325,13 @@ mod tests {
     #[test]
     fn osds_say_at_boot_that_they_take_snapshots() {
         let mut w = World::up(2);
-        assert_eq!(w.osd.osds_without_snaps(), [OsdId(0), OsdId(1)]);
+        assert_eq!(features::osds_without_snaps(&w.osd), [OsdId(0), OsdId(1)]);
         // Before it is committed too: it booted in the same turn.
         w.osd.set_metadata(1, Some(serde_json::json!({ (FEATURES): "other snapshots" })));
-        assert_eq!(w.osd.osds_without_snaps(), [OsdId(0)]);
+        assert_eq!(features::osds_without_snaps(&w.osd), [OsdId(0)]);
         w.commit(at(2));
-        assert_eq!(w.osd.osds_without_snaps(), [OsdId(0)]);
+        assert_eq!(features::osds_without_snaps(&w.osd), [OsdId(0)]);
         w.osd.edit().state[0] = maps::osd_state::EXISTS;
-        assert_eq!(w.osd.osds_without_snaps(), []);
+        assert_eq!(features::osds_without_snaps(&w.osd), []);
     }
 }

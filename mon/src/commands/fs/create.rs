@@ -166,7 +166,9 @@ fn check_may_add(cx: &Cx<'_>, name: &str) -> Result<(), Failure> {
     let monitors = cx.services.mon.monitors_below(level::FILE_SYSTEMS).into_iter();
     let monitors =
         monitors.filter(|_| map.file_systems.is_empty()).map(|name| format!("mon.{name}"));
-    let osds = cx.services.osd.osds_without_snaps().into_iter().map(|osd| format!("osd.{osd}"));
+    let osds = crate::osd_service::features::osds_without_snaps(&cx.services.osd)
+        .into_iter()
+        .map(|osd| format!("osd.{osd}"));
     let old: Vec<String> = monitors.chain(osds).collect();
     match old.is_empty() {
         true => Ok(()),
