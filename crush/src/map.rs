@@ -3,7 +3,8 @@
 //! Weights are 16.16 fixed point: 0x10000 is 1.0. Devices have ids from 0, buckets negative ids;
 //! bucket `id` sits in slot `-1 - id` of [`CrushMap::buckets`].
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use types::enc::DecodeError;
 
 /// A hole in the result of an `indep` rule.
 pub const ITEM_NONE: i32 = 0x7fff_ffff;
@@ -371,10 +372,141 @@ impl CrushMap {
         let named = self.names.keys().next_back().copied();
         self.max_devices = held.max(named).map_or(0, |max| max.saturating_add(1).max(0));
     }
+
+    pub fn item_name(&self, id: i32) -> Option<&str> {
+        self.names.get(&id).map(String::as_str)
+    }
+
+    pub fn item_id(&self, name: &str) -> Option<i32> {
+        self.names.iter().find(|(_, n)| *n == name).map(|(id, _)| *id)
+    }
+
+    pub fn type_id(&self, name: &str) -> Option<u16> {
+        let (id, _) = self.types.iter().find(|(_, n)| *n == name)?;
+        u16::try_from(*id).ok()
+    }
+
+    /// Whether the item is the shadow of a bucket for one device class.
+    pub fn is_shadow(&self, id: i32) -> bool {
+        self.item_name(id).is_some_and(|name| name.contains('~'))
+    }
+
+    /// Buckets that hold `item`, shadows included.
+    pub fn parents(&self, item: i32) -> impl Iterator<Item = &Bucket> {
+        self.all_buckets().filter(move |bucket| bucket.items.contains(&item))
+    }
+
+    /// Whether some bucket holds `item`.
+    pub fn is_placed(&self, item: i32) -> bool {
+        self.parents(item).next().is_some()
+    }
+
+    /// Buckets that no other bucket holds, without the roots of shadow trees, by rising id.
+    pub fn roots(&self) -> BTreeSet<i32> {
+        self.roots_where(|map, id| !map.is_shadow(id))
+    }
+
+    pub(crate) fn roots_where(&self, wanted: impl Fn(&Self, i32) -> bool) -> BTreeSet<i32> {
+        let held: BTreeSet<i32> =
+            self.all_buckets().flat_map(|b| b.items.iter().copied()).collect();
+        let ids = self.all_buckets().map(|bucket| bucket.id);
+        ids.filter(|id| !held.contains(id) && wanted(self, *id)).collect()
+    }
+
+    /// Type and name of each bucket above `item`, nearest first, following the first bucket that is
+    /// no shadow.
+    pub fn full_location(&self, item: i32) -> Vec<(String, String)> {
+        let mut path = Vec::new();
+        let mut id = item;
+        while path.len() < DEPTH_MAX {
+            let Some(parent) = self.parents(id).find(|bucket| !self.is_shadow(bucket.id)) else {
+                break;
+            };
+            let kind = self.types.get(&i32::from(parent.kind)).cloned().unwrap_or_default();
+            path.push((kind, self.item_name(parent.id).unwrap_or_default().to_owned()));
+            id = parent.id;
+        }
+        path
+    }
+
+    /// Weight of `item` in the first bucket that holds it.
+    pub fn item_weight(&self, item: i32) -> Option<u32> {
+        let parent = self.parents(item).next()?;
+        Some(parent.item_weight(parent.position(item)?))
+    }
+
+    /// Whether `item` is `root` or somewhere below it.
+    pub fn subtree_contains(&self, root: i32, item: i32) -> bool {
+        let mut open = vec![root];
+        let mut seen = BTreeSet::new();
+        while let Some(id) = open.pop() {
+            if id == item {
+                return true;
+            }
+            if seen.insert(id)
+                && let Some(bucket) = self.bucket(id)
+            {
+                open.extend(&bucket.items);
+            }
+        }
+        false
+    }
+
+    /// Devices below `root`, each once, by rising id.
+    pub fn devices_below(&self, root: i32) -> BTreeSet<i32> {
+        let mut seen = BTreeSet::from([root]);
+        let mut open = vec![root];
+        while let Some(id) = open.pop() {
+            let items = self.bucket(id).map_or(&[][..], |bucket| &bucket.items);
+            open.extend(items.iter().filter(|item| seen.insert(**item)));
+        }
+        seen.into_iter().filter(|id| *id >= 0).collect()
+    }
+
+    /// Checks that every item exists and that the hierarchy is finite and not too deep.
+    pub fn check_shape(&self) -> Result<(), DecodeError> {
+        // Height of each bucket once known; 0 is not yet.
+        let mut heights = vec![0u8; self.buckets.len()];
+        for bucket in self.all_buckets() {
+            check_bucket(self, bucket, 1, &mut heights)?;
+        }
+        Ok(())
+    }
 }
 
 /// Slot of the bucket `id`; `None` for a device.
 #[inline]
 pub(crate) fn slot(id: i32) -> Option<usize> {
     (id < 0).then_some(!id as usize)
+}
+
+fn check_bucket(
+    map: &CrushMap,
+    bucket: &Bucket,
+    depth: usize,
+    heights: &mut [u8],
+) -> Result<u8, DecodeError> {
+    let invalid = |what, value: i32| DecodeError::Invalid { what, value: value as u32 as u64 };
+    if depth > DEPTH_MAX {
+        return Err(invalid("CRUSH nesting at bucket", bucket.id));
+    }
+    let slot = slot(bucket.id).expect("decoded buckets have negative ids");
+    if heights[slot] != 0 {
+        return Ok(heights[slot]);
+    }
+    let mut height = 1;
+    for item in &bucket.items {
+        if *item >= ITEM_UNDEF {
+            return Err(invalid("CRUSH device id", *item));
+        }
+        if *item < 0 {
+            let child = map.bucket(*item).ok_or(invalid("CRUSH item", *item))?;
+            height = height.max(1 + check_bucket(map, child, depth + 1, heights)?);
+        }
+    }
+    if usize::from(height) > DEPTH_MAX {
+        return Err(invalid("CRUSH nesting at bucket", bucket.id));
+    }
+    heights[slot] = height;
+    Ok(height)
 }

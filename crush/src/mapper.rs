@@ -50,29 +50,23 @@ impl Scratch {
     }
 }
 
-impl CrushMap {
-    /// Places `x` by rule `rule_id`: at most `result_max` devices, best first. `indep` rules keep
-    /// positions and leave [`ITEM_NONE`] in holes. An unknown rule gives nothing.
-    ///
-    /// `weights` says per device how much of it is in: 0 out, 0x10000 in, between: that share of
-    /// inputs. Devices beyond its end are out. `choose_args`: see [`CrushMap::choose_args_for`].
-    pub fn do_rule<'s>(
-        &self,
-        rule_id: u32,
-        x: u32,
-        result_max: usize,
-        weights: &[u32],
-        choose_args: Option<&ChooseArgMap>,
-        scratch: &'s mut Scratch,
-    ) -> &'s [i32] {
-        scratch.prepare(result_max);
-        if let Some(rule) = self.rule(rule_id) {
-            let work_left = scratch.work_max;
-            let mut search = Search { map: self, weights, choose_args, x, work_left };
-            run_steps(&mut search, &rule.steps, result_max, scratch);
-        }
-        &scratch.result
+/// Runs `rule` as [`CrushMap::do_rule`] describes.
+pub(crate) fn place<'s>(
+    map: &CrushMap,
+    rule: Option<&Rule>,
+    x: u32,
+    result_max: usize,
+    weights: &[u32],
+    choose_args: Option<&ChooseArgMap>,
+    scratch: &'s mut Scratch,
+) -> &'s [i32] {
+    scratch.prepare(result_max);
+    if let Some(rule) = rule {
+        let work_left = scratch.work_max;
+        let mut search = Search { map, weights, choose_args, x, work_left };
+        run_steps(&mut search, &rule.steps, result_max, scratch);
     }
+    &scratch.result
 }
 
 /// What the tunables and the rule's set steps say so far.

@@ -2,7 +2,8 @@
 
 use crate::incremental::Incremental;
 use crate::osd_map::{
-    AFFINITY_DEFAULT, OsdAddrs, OsdExtraInfo, OsdInfo, OsdMap, WEIGHT_OUT, map_flags, osd_state,
+    AFFINITY_DEFAULT, OSD_COUNT_MAX, OsdAddrs, OsdExtraInfo, OsdInfo, OsdMap, WEIGHT_OUT,
+    map_flags, osd_state,
 };
 use crate::release::Release;
 use crush::CrushMap;
@@ -10,9 +11,6 @@ use std::collections::BTreeMap;
 use std::fmt;
 use types::enc::{Decode, DecodeError};
 use types::{EntityAddrVec, Epoch, Fsid, OsdId, PoolId};
-
-/// Bounds the memory that an incremental can ask for; the largest known clusters have 10^4 OSDs.
-pub const OSD_COUNT_MAX: u32 = 1 << 20;
 
 /// Why an incremental does not apply. The map stays as it was.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -3,11 +3,10 @@
 //! Numbers: Ceph writes ratios with 17 digits, we write the shortest text of the same double.
 
 use crate::mon_map::MonMap;
-use crate::osd_map::{AFFINITY_DEFAULT, OsdMap, WEIGHT_IN, map_flags};
+use crate::osd_map::{self, AFFINITY_DEFAULT, OsdMap, WEIGHT_IN, map_flags, wire};
 use crate::pool_dump::extend;
 use crate::snaps::SnapSet;
 use crate::text;
-use crate::{codec, osd_map};
 use serde_json::{Map, Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
@@ -87,7 +86,7 @@ fn snap_queues(queues: &BTreeMap<PoolId, SnapSet>) -> Value {
 }
 
 fn blocklist(entries: &BTreeMap<EntityAddr, UTime>) -> Value {
-    let entries = codec::sorted_addrs(entries).into_iter();
+    let entries = wire::sorted_addrs(entries).into_iter();
     let pairs = entries.map(|(_, addr, until)| (text::addr(&addr), json!(text::stamp(until))));
     Value::Object(pairs.collect())
 }
@@ -377,10 +376,10 @@ impl OsdMap {
         for (pg, osd) in &self.primary_temp {
             let _ = writeln!(out, "primary_temp {pg} {osd}");
         }
-        for (_, addr, until) in codec::sorted_addrs(&self.blocklist) {
+        for (_, addr, until) in wire::sorted_addrs(&self.blocklist) {
             let _ = writeln!(out, "blocklist {} expires {}", text::addr(&addr), text::stamp(until));
         }
-        for (_, addr, until) in codec::sorted_addrs(&self.range_blocklist) {
+        for (_, addr, until) in wire::sorted_addrs(&self.range_blocklist) {
             let (addr, until) = (text::addr(&addr), text::stamp(until));
             let _ = writeln!(out, "range blocklist {addr} expires {until}");
         }

@@ -3,9 +3,8 @@
 //! A profile can be replaced, and the chunks on the OSDs cannot. So a pool records its own k when it is
 //! created, and its size is k + m.
 
-use crate::osd_map::OsdMap;
+use crate::osd_map::OSD_NONE;
 use crate::pool::{PgPool, PoolKind};
-use types::PoolId;
 
 /// The pool property that holds k. Ceph keeps properties and does not look at them.
 const DATA_CHUNKS: &str = "kermes_erasure_k";
@@ -58,11 +57,14 @@ impl PgPool {
     pub fn planned_used_rate(&self) -> f64 {
         self.raw_used_rate() + self.erasure_shape().map_or(0.0, |(_, m)| (m + 1) as f64 / 8.0)
     }
-}
 
-impl OsdMap {
-    /// [`PgPool::erasure_shape`] of a pool of this map.
-    pub fn erasure_shape(&self, pool: PoolId) -> Option<(usize, usize)> {
-        self.pool(pool)?.erasure_shape()
+    /// How many OSDs of a PG have its log: all replicas, or the first m + 1 positions.
+    pub fn log_size(&self) -> usize {
+        self.erasure_shape().map_or(self.size.into(), |(_, m)| m + 1)
+    }
+
+    /// The OSDs of `set` that have the log, without holes.
+    pub fn log_osds<'a>(&self, set: &'a [i32]) -> impl Iterator<Item = i32> + use<'a> {
+        set.iter().take(self.log_size()).copied().filter(|osd| *osd != OSD_NONE)
     }
 }

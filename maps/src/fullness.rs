@@ -3,8 +3,7 @@
 //! Monitors and OSDs judge a device by the same function, so that an OSD that makes writes wait is also one that the
 //! next map marks as full. docs/full.md
 
-use crate::{OsdMap, map_flags, osd_state, pool_flags};
-use types::PoolId;
+use crate::{OsdMap, osd_state};
 
 /// The highest full ratio that takes effect. Deletes, peering and writes in flight need the rest of a device.
 const FULL_MAX: f64 = 0.97;
@@ -53,15 +52,6 @@ impl FullRatios {
         } else {
             0
         }
-    }
-}
-
-impl OsdMap {
-    /// Whether clients hold back their writes to `pool`, for lack of space or because of its quota.
-    pub fn is_pool_full(&self, pool: PoolId) -> bool {
-        let flags = pool_flags::FULL | pool_flags::FULL_QUOTA;
-        self.has_flag(map_flags::FULL)
-            || self.pool(pool).is_some_and(|pool| pool.flags & flags != 0)
     }
 }
 

@@ -1,11 +1,11 @@
 //! How an incremental map is encoded (docs/ceph-protocol.md section 5).
 //!
-//! The wrapper is that of the full map (see `osd_map_codec.rs`); after its checksum comes `u32
+//! The wrapper is that of the full map (see `osd_map/codec.rs`); after its checksum comes `u32
 //! full_crc`, which the checksum covers too.
 
-use crate::codec::{get_wrapped, put_addr_map, put_wrapped};
 use crate::incremental::Incremental;
 use crate::osd_map::StretchMode;
+use crate::osd_map::wire::{get_wrapped, put_addr_map, put_wrapped};
 use crate::release::Release;
 use bytes::Bytes;
 use types::UTime;

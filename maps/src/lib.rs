@@ -6,8 +6,6 @@
 
 mod apply;
 pub mod ciphers;
-mod codec;
-mod compat;
 pub mod dump;
 mod erasure;
 pub mod fs;
@@ -17,7 +15,6 @@ mod incremental_codec;
 pub mod json;
 pub mod mon_map;
 pub mod osd_map;
-mod osd_map_codec;
 mod pg_temp;
 pub mod placement;
 pub mod pool;
@@ -32,12 +29,12 @@ pub mod text;
 /// What placement computes in; kept by those who place many PGs.
 pub use crush::Scratch;
 
-pub use apply::{ApplyError, OSD_COUNT_MAX, Sealed};
+pub use apply::{ApplyError, Sealed};
 pub use incremental::Incremental;
 pub use mon_map::{MonInfo, MonMap};
 pub use osd_map::{
-    AFFINITY_DEFAULT, OSD_NONE, OsdAddrs, OsdExtraInfo, OsdInfo, OsdMap, StretchMode, WEIGHT_IN,
-    WEIGHT_OUT, map_flags, osd_state,
+    AFFINITY_DEFAULT, OSD_COUNT_MAX, OSD_NONE, OsdAddrs, OsdExtraInfo, OsdInfo, OsdMap,
+    StretchMode, WEIGHT_IN, WEIGHT_OUT, map_flags, osd_state,
 };
 pub use pg_temp::PgTemp;
 pub use placement::{Mapping, PlacementError};

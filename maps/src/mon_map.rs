@@ -153,7 +153,7 @@ impl Encode for MonMap {
 impl Decode for MonMap {
     /// Reads versions 6 (Nautilus) and later. Ranks that name no monitor are refused.
     fn decode(r: &mut Reader<'_>) -> Result<Self> {
-        let (version, mut r) = crate::codec::versioned_since(r, "MonMap", 10, 6)?;
+        let (version, mut r) = crate::osd_map::wire::versioned_since(r, "MonMap", 10, 6)?;
         let mut map = Self {
             fsid: r.get()?,
             epoch: r.get()?,

@@ -1,7 +1,11 @@
 //! The OSDMap: which OSDs there are, where they answer, which pools there are and what overrides
 //! their placement. One per epoch.
 
-use crate::pool::PgPool;
+mod codec;
+mod compat;
+pub(crate) mod wire;
+
+use crate::pool::{PgPool, pool_flags};
 use crate::release::Release;
 use crate::snaps::SnapSet;
 use bytes::Bytes;
@@ -11,6 +15,8 @@ use std::net::{IpAddr, SocketAddr, SocketAddrV6};
 use types::enc::{Decode, Encode};
 use types::{AddrKind, EntityAddr, EntityAddrVec, Epoch, Fsid, OsdId, PgId, PoolId, UTime};
 
+/// Bounds the memory that an incremental can ask for; the largest known clusters have 10^4 OSDs.
+pub const OSD_COUNT_MAX: u32 = 1 << 20;
 /// A hole in a set of OSDs of an erasure-coded PG.
 pub const OSD_NONE: i32 = 0x7fff_ffff;
 /// Weight of an OSD that takes its full share of data; 0 is "out".
@@ -390,6 +396,54 @@ impl OsdMap {
 
     pub fn is_any_blocklisted(&self, addrs: &EntityAddrVec) -> bool {
         addrs.0.iter().any(|addr| self.is_blocklisted(addr))
+    }
+
+    /// Whether clients hold back their writes to `pool`, for lack of space or because of its quota.
+    pub fn is_pool_full(&self, pool: PoolId) -> bool {
+        let flags = pool_flags::FULL | pool_flags::FULL_QUOTA;
+        self.has_flag(map_flags::FULL)
+            || self.pool(pool).is_some_and(|pool| pool.flags & flags != 0)
+    }
+
+    /// [`PgPool::erasure_shape`] of a pool of this map.
+    pub fn erasure_shape(&self, pool: PoolId) -> Option<(usize, usize)> {
+        self.pool(pool)?.erasure_shape()
+    }
+
+    /// Flags that a release implies, so that maps of mixed age compare equal.
+    pub(crate) fn imply_release_flags(&mut self) {
+        if self.require_osd_release >= Release::NAUTILUS {
+            self.flags |= map_flags::PGLOG_HARDLIMIT;
+        }
+        if self.require_osd_release >= Release::LUMINOUS {
+            self.flags &= !map_flags::LEGACY_REQUIRE;
+            self.flags |= map_flags::RECOVERY_DELETES;
+        }
+    }
+
+    /// The feature bits that a client needs to place objects with this map.
+    pub fn features_required_of_clients(&self) -> u64 {
+        compat::features_required_of_clients(self)
+    }
+
+    /// The oldest release whose clients can use this map.
+    pub fn min_compat_client(&self) -> Release {
+        compat::min_compat_client(self)
+    }
+
+    /// The map as it is sent and stored.
+    pub fn encode(&self) -> Vec<u8> {
+        self.encode_with_crc().0
+    }
+
+    /// The encoded map and the checksum within it.
+    pub fn encode_with_crc(&self) -> (Vec<u8>, u32) {
+        codec::encode_with_crc(self)
+    }
+
+    /// Reads a map and verifies its checksum. Maps of releases before Nautilus are refused.
+    pub fn decode(bytes: &[u8]) -> types::enc::Result<Self> {
+        codec::decode(bytes)
     }
 }
 

@@ -7,6 +7,7 @@
 //! ```
 
 use crate::osd_map::{AFFINITY_DEFAULT, OSD_NONE, OsdMap, WEIGHT_OUT};
+use crate::pg_temp::{PgTemp, SEPARATOR};
 use crate::pool::{PgPool, pool_flags};
 use crush::Scratch;
 use crush::hash::hash2;
@@ -275,5 +276,41 @@ impl OsdMap {
             first_osd(&serving) == -1 || osds.eq(pool.log_osds(&held))
         };
         (if is_held_set { held.clone() } else { serving }, held)
+    }
+
+    pub fn pg_temp_of(&self, pg: PgId) -> PgTemp<'_> {
+        self.pg_temp.get(&pg).map(|entry| PgTemp::decode(entry)).unwrap_or_default()
+    }
+
+    /// Replaces the entry of a PG. An empty serving set stands for the held set, or for the up set without one.
+    pub fn set_pg_temp(&mut self, pg: PgId, PgTemp { serving, held }: PgTemp<'_>) {
+        let mut entry = serving.to_vec();
+        if let Some(pool) = self.pool(pg.pool).filter(|_| !held.is_empty()) {
+            if serving.is_empty() {
+                entry.extend(pool.log_osds(held));
+            }
+            entry.push(SEPARATOR);
+            entry.extend(held);
+        }
+        if entry.is_empty() {
+            self.pg_temp.remove(&pg);
+        } else {
+            self.pg_temp.insert(pg, entry);
+        }
+    }
+
+    /// Where `pg` is kept while all its OSDs are up: on its held set, or else where CRUSH and the upmaps put it.
+    pub fn pg_to_home(&self, pg: PgId, scratch: &mut Scratch) -> Vec<i32> {
+        match self.pg_temp_of(pg).held {
+            [] => self.pg_to_wanted(pg, scratch),
+            held => held.to_vec(),
+        }
+    }
+
+    /// Gives each OSD the ID of its failure domain in a pool. An OSD that the rule cannot choose is its own domain.
+    pub fn failure_domains(&self, pool: &PgPool) -> impl Fn(i32) -> i32 + use<> {
+        let rule = self.crush.rule(pool.crush_rule.into());
+        let places = rule.map(|rule| crush::places::places(&self.crush, rule)).unwrap_or_default();
+        move |osd| places.get(&osd).map_or(osd, |place| place.domain)
     }
 }

@@ -1,6 +1,6 @@
 //! How a pool is encoded (`pg_pool_t` version 29, 30 in stretched clusters; docs/ceph-protocol.md section 5).
 
-use crate::codec::versioned_since;
+use crate::osd_map::wire::versioned_since;
 use crate::pool::{HitSetParams, PgMerge, PgPool, PoolKind, PoolOption, PoolSnap, StretchPool};
 use bytes::Bytes;
 use std::collections::BTreeMap;
@@ -109,76 +109,74 @@ fn get_options(r: &mut Reader<'_>) -> Result<BTreeMap<i32, PoolOption>> {
 impl Encode for PgPool {
     fn encode(&self, out: &mut Vec<u8>) {
         let version = if self.stretch.is_some() { 30 } else { 29 };
-        versioned(out, version, 5, |out| self.put_body(out))
+        versioned(out, version, 5, |out| put_body(self, out))
     }
 }
 
-impl PgPool {
-    fn put_body(&self, out: &mut Vec<u8>) {
-        (self.kind as u8).encode(out);
-        self.size.encode(out);
-        self.crush_rule.encode(out);
-        self.object_hash.encode(out);
-        self.pg_num.encode(out);
-        self.pgp_num.encode(out);
-        // "Localized" PGs, gone since 2011.
-        0u64.encode(out);
-        self.last_change.encode(out);
-        self.snap_seq.encode(out);
-        self.snap_epoch.encode(out);
-        self.snaps.encode(out);
-        self.removed_snaps.encode(out);
-        self.auid.encode(out);
-        self.flags.encode(out);
-        // Crash replay interval, gone.
-        0u32.encode(out);
-        self.min_size.encode(out);
-        self.quota_max_bytes.encode(out);
-        self.quota_max_objects.encode(out);
-        self.tiers.encode(out);
-        self.tier_of.encode(out);
-        self.cache_mode.encode(out);
-        self.read_tier.encode(out);
-        self.write_tier.encode(out);
-        self.properties.encode(out);
-        self.hit_set_params.encode(out);
-        self.hit_set_period.encode(out);
-        self.hit_set_count.encode(out);
-        self.stripe_width.encode(out);
-        self.target_max_bytes.encode(out);
-        self.target_max_objects.encode(out);
-        self.cache_target_dirty_ratio_micro.encode(out);
-        self.cache_target_full_ratio_micro.encode(out);
-        self.cache_min_flush_age.encode(out);
-        self.cache_min_evict_age.encode(out);
-        self.erasure_code_profile.encode(out);
-        self.last_force_op_resend_preluminous.encode(out);
-        self.min_read_recency_for_promote.encode(out);
-        self.expected_num_objects.encode(out);
-        self.cache_target_dirty_high_ratio_micro.encode(out);
-        self.min_write_recency_for_promote.encode(out);
-        self.use_gmt_hitset.encode(out);
-        self.fast_read.encode(out);
-        self.hit_set_grade_decay_rate.encode(out);
-        self.hit_set_search_last_n.encode(out);
-        put_options(out, &self.options);
-        self.last_force_op_resend_prenautilus.encode(out);
-        self.applications.encode(out);
-        self.create_time.encode(out);
-        self.pg_num_target.encode(out);
-        self.pgp_num_target.encode(out);
-        self.pg_num_pending.encode(out);
-        // Two epochs of a merge that only 14.1 had here.
-        0u64.encode(out);
-        self.last_force_op_resend.encode(out);
-        self.pg_autoscale_mode.encode(out);
-        self.last_pg_merge.encode(out);
-        if let Some(stretch) = &self.stretch {
-            stretch.bucket_count.encode(out);
-            stretch.bucket_target.encode(out);
-            stretch.bucket_barrier.encode(out);
-            stretch.mandatory_member.encode(out);
-        }
+fn put_body(pool: &PgPool, out: &mut Vec<u8>) {
+    (pool.kind as u8).encode(out);
+    pool.size.encode(out);
+    pool.crush_rule.encode(out);
+    pool.object_hash.encode(out);
+    pool.pg_num.encode(out);
+    pool.pgp_num.encode(out);
+    // "Localized" PGs, gone since 2011.
+    0u64.encode(out);
+    pool.last_change.encode(out);
+    pool.snap_seq.encode(out);
+    pool.snap_epoch.encode(out);
+    pool.snaps.encode(out);
+    pool.removed_snaps.encode(out);
+    pool.auid.encode(out);
+    pool.flags.encode(out);
+    // Crash replay interval, gone.
+    0u32.encode(out);
+    pool.min_size.encode(out);
+    pool.quota_max_bytes.encode(out);
+    pool.quota_max_objects.encode(out);
+    pool.tiers.encode(out);
+    pool.tier_of.encode(out);
+    pool.cache_mode.encode(out);
+    pool.read_tier.encode(out);
+    pool.write_tier.encode(out);
+    pool.properties.encode(out);
+    pool.hit_set_params.encode(out);
+    pool.hit_set_period.encode(out);
+    pool.hit_set_count.encode(out);
+    pool.stripe_width.encode(out);
+    pool.target_max_bytes.encode(out);
+    pool.target_max_objects.encode(out);
+    pool.cache_target_dirty_ratio_micro.encode(out);
+    pool.cache_target_full_ratio_micro.encode(out);
+    pool.cache_min_flush_age.encode(out);
+    pool.cache_min_evict_age.encode(out);
+    pool.erasure_code_profile.encode(out);
+    pool.last_force_op_resend_preluminous.encode(out);
+    pool.min_read_recency_for_promote.encode(out);
+    pool.expected_num_objects.encode(out);
+    pool.cache_target_dirty_high_ratio_micro.encode(out);
+    pool.min_write_recency_for_promote.encode(out);
+    pool.use_gmt_hitset.encode(out);
+    pool.fast_read.encode(out);
+    pool.hit_set_grade_decay_rate.encode(out);
+    pool.hit_set_search_last_n.encode(out);
+    put_options(out, &pool.options);
+    pool.last_force_op_resend_prenautilus.encode(out);
+    pool.applications.encode(out);
+    pool.create_time.encode(out);
+    pool.pg_num_target.encode(out);
+    pool.pgp_num_target.encode(out);
+    pool.pg_num_pending.encode(out);
+    // Two epochs of a merge that only 14.1 had here.
+    0u64.encode(out);
+    pool.last_force_op_resend.encode(out);
+    pool.pg_autoscale_mode.encode(out);
+    pool.last_pg_merge.encode(out);
+    if let Some(stretch) = &pool.stretch {
+        stretch.bucket_count.encode(out);
+        stretch.bucket_target.encode(out);
+        stretch.bucket_barrier.encode(out);
+        stretch.mandatory_member.encode(out);
     }
 }
 

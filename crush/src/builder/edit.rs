@@ -1,7 +1,8 @@
-//! Placing, moving, reweighting and removing items of the hierarchy.
+//! Editing the hierarchy and its weights: placing, moving, reweighting and removing items.
 //!
 //! Every public edit either succeeds or leaves the map as it was, and leaves it in a shape that
-//! [`CrushMap::check_shape`] accepts. Shadow trees of device classes and weight sets follow.
+//! [`CrushMap::check_shape`] accepts. The shadow trees of device classes follow, and so do the weight sets (choose_args), which
+//! steer placement without changing the map's own weights (Ceph doc/rados/operations/crush-map.rst).
 
 use super::EditError;
 use crate::map::*;
@@ -48,71 +49,9 @@ impl CrushMap {
         map
     }
 
-    pub fn item_name(&self, id: i32) -> Option<&str> {
-        self.names.get(&id).map(String::as_str)
-    }
-
-    pub fn item_id(&self, name: &str) -> Option<i32> {
-        self.names.iter().find(|(_, n)| *n == name).map(|(id, _)| *id)
-    }
-
     /// As [`CrushMap::item_id`], with the error.
     pub fn require_item(&self, name: &str) -> Result<i32, EditError> {
         self.item_id(name).ok_or_else(|| EditError::NoSuchName { name: name.to_owned() })
-    }
-
-    pub fn type_id(&self, name: &str) -> Option<u16> {
-        let (id, _) = self.types.iter().find(|(_, n)| *n == name)?;
-        u16::try_from(*id).ok()
-    }
-
-    /// Whether the item is the shadow of a bucket for one device class.
-    pub fn is_shadow(&self, id: i32) -> bool {
-        self.item_name(id).is_some_and(|name| name.contains('~'))
-    }
-
-    /// Buckets that hold `item`, shadows included.
-    pub fn parents(&self, item: i32) -> impl Iterator<Item = &Bucket> {
-        self.all_buckets().filter(move |bucket| bucket.items.contains(&item))
-    }
-
-    /// Whether some bucket holds `item`.
-    pub fn is_placed(&self, item: i32) -> bool {
-        self.parents(item).next().is_some()
-    }
-
-    /// Buckets that no other bucket holds, without the roots of shadow trees, by rising id.
-    pub fn roots(&self) -> BTreeSet<i32> {
-        self.roots_where(|map, id| !map.is_shadow(id))
-    }
-
-    pub(super) fn roots_where(&self, wanted: impl Fn(&Self, i32) -> bool) -> BTreeSet<i32> {
-        let held: BTreeSet<i32> =
-            self.all_buckets().flat_map(|b| b.items.iter().copied()).collect();
-        let ids = self.all_buckets().map(|bucket| bucket.id);
-        ids.filter(|id| !held.contains(id) && wanted(self, *id)).collect()
-    }
-
-    /// Type and name of each bucket above `item`, nearest first, following the first bucket that is
-    /// no shadow.
-    pub fn full_location(&self, item: i32) -> Vec<(String, String)> {
-        let mut path = Vec::new();
-        let mut id = item;
-        while path.len() < DEPTH_MAX {
-            let Some(parent) = self.parents(id).find(|bucket| !self.is_shadow(bucket.id)) else {
-                break;
-            };
-            let kind = self.types.get(&i32::from(parent.kind)).cloned().unwrap_or_default();
-            path.push((kind, self.item_name(parent.id).unwrap_or_default().to_owned()));
-            id = parent.id;
-        }
-        path
-    }
-
-    /// Weight of `item` in the first bucket that holds it.
-    pub fn item_weight(&self, item: i32) -> Option<u32> {
-        let parent = self.parents(item).next()?;
-        Some(parent.item_weight(parent.position(item)?))
     }
 
     /// Weight of `item` in the nearest bucket of `loc`, if that holds it.
@@ -121,34 +60,6 @@ impl CrushMap {
         let name = kinds.filter_map(|(_, name)| loc.get(name)).next()?;
         let bucket = self.bucket(self.item_id(name)?)?;
         Some(bucket.item_weight(bucket.position(item)?))
-    }
-
-    /// Whether `item` is `root` or somewhere below it.
-    pub fn subtree_contains(&self, root: i32, item: i32) -> bool {
-        let mut open = vec![root];
-        let mut seen = BTreeSet::new();
-        while let Some(id) = open.pop() {
-            if id == item {
-                return true;
-            }
-            if seen.insert(id)
-                && let Some(bucket) = self.bucket(id)
-            {
-                open.extend(&bucket.items);
-            }
-        }
-        false
-    }
-
-    /// Devices below `root`, each once, by rising id.
-    pub fn devices_below(&self, root: i32) -> BTreeSet<i32> {
-        let mut seen = BTreeSet::from([root]);
-        let mut open = vec![root];
-        while let Some(id) = open.pop() {
-            let items = self.bucket(id).map_or(&[][..], |bucket| &bucket.items);
-            open.extend(items.iter().filter(|item| seen.insert(**item)));
-        }
-        seen.into_iter().filter(|id| *id >= 0).collect()
     }
 
     /// Runs an edit of several steps; on an error, or if the result is no finite hierarchy, nothing
@@ -698,6 +609,102 @@ impl CrushMap {
             }
         }
     }
+
+    /// Makes a weight set with the map's own weights for `id`, a pool or [`DEFAULT_CHOOSE_ARGS`]
+    /// (`osd crush weight-set create`). Returns false if there is one already.
+    pub fn create_weight_set(&mut self, id: i64, positions: usize) -> bool {
+        if self.choose_args.contains_key(&id) {
+            return false;
+        }
+        let straw2 = self.all_buckets().filter(|bucket| bucket.alg() == BucketAlg::Straw2);
+        let args = straw2.map(|bucket| {
+            let own = (0..bucket.items.len()).map(|at| bucket.item_weight(at)).collect();
+            let weight_set = vec![own; positions.max(1)];
+            (!bucket.id as u32, ChooseArg { weight_set, ids: Vec::new() })
+        });
+        let args = args.collect();
+        self.choose_args.insert(id, args);
+        true
+    }
+
+    /// Gives an item other weights in one weight set, one per position, wherever it is
+    /// (`osd crush weight-set reweight`).
+    pub fn set_weight_set_weight(
+        &mut self,
+        id: i64,
+        item: i32,
+        weights: &[u32],
+    ) -> Result<(), EditError> {
+        let args = self.choose_args.get(&id).ok_or(EditError::NoSuchWeightSet { id })?;
+        if weights.len() != positions(args) {
+            return Err(EditError::WeightSetMismatch { id: item });
+        }
+        self.atomically(|map| match map.weight_set_everywhere(id, item, weights, 0)? {
+            true => Ok(()),
+            false => Err(EditError::NoSuchItem { id: item }),
+        })
+    }
+
+    /// Sets an item's weights in one weight set, and its parents' sums.
+    fn weight_set_everywhere(
+        &mut self,
+        id: i64,
+        item: i32,
+        weights: &[u32],
+        depth: usize,
+    ) -> Result<bool, EditError> {
+        if depth > DEPTH_MAX {
+            return Err(EditError::TooDeep);
+        }
+        let parents: Vec<Bucket> = self.parents(item).cloned().collect();
+        for bucket in &parents {
+            let Some(args) = self.choose_args.get_mut(&id) else { continue };
+            let count = positions(args);
+            let arg = args.entry(!bucket.id as u32).or_default();
+            if arg.weight_set.is_empty() {
+                let own = (0..bucket.items.len()).map(|at| bucket.item_weight(at)).collect();
+                arg.weight_set = vec![own; count];
+            }
+            if arg.weight_set.len() != weights.len() {
+                continue;
+            }
+            for (set, weight) in arg.weight_set.iter_mut().zip(weights) {
+                for (own, _) in set.iter_mut().zip(&bucket.items).filter(|(_, i)| **i == item) {
+                    *own = *weight;
+                }
+            }
+            let sums = sums(arg);
+            self.weight_set_everywhere(id, bucket.id, &sums, depth + 1)?;
+        }
+        Ok(!parents.is_empty())
+    }
+
+    /// Carries the sums of a bucket's weight sets to the buckets above it.
+    pub(super) fn sum_weight_sets(&mut self, bucket: i32, depth: usize) -> Result<(), EditError> {
+        let of = |args: &ChooseArgMap| {
+            args.get(&(!bucket as u32)).filter(|arg| !arg.weight_set.is_empty()).map(sums)
+        };
+        let all: Vec<(i64, Vec<u32>)> =
+            self.choose_args.iter().filter_map(|(id, args)| Some((*id, of(args)?))).collect();
+        for (id, sums) in all {
+            self.weight_set_everywhere(id, bucket, &sums, depth + 1)?;
+        }
+        Ok(())
+    }
+
+    /// Drops entries of buckets that are gone or not straw2, and fits weight sets to their buckets.
+    pub(super) fn update_choose_args(&mut self) {
+        let buckets = &self.buckets;
+        for args in self.choose_args.values_mut() {
+            args.retain(|slot, arg| match buckets.get(*slot as usize) {
+                Some(Some(bucket)) if bucket.alg() == BucketAlg::Straw2 => {
+                    arg.weight_set.iter_mut().for_each(|set| set.resize(bucket.items.len(), 0));
+                    true
+                }
+                _ => false,
+            });
+        }
+    }
 }
 
 /// Most slots the editor gives a map; each takes four bytes of its encoding even when empty.
@@ -706,4 +713,10 @@ pub const BUCKET_SLOTS_MAX: usize = 1 << 20;
 /// Result positions of a weight set; all its buckets have the same.
 pub(super) fn positions(args: &ChooseArgMap) -> usize {
     args.values().map(|arg| arg.weight_set.len()).find(|count| *count > 0).unwrap_or(1)
+}
+
+/// Sum of each position's weights. Sums wrap as Ceph's do.
+pub(super) fn sums(arg: &ChooseArg) -> Vec<u32> {
+    let sum = |set: &Vec<u32>| set.iter().fold(0u32, |a, b| a.wrapping_add(*b));
+    arg.weight_set.iter().map(sum).collect()
 }

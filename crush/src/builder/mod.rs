@@ -1,14 +1,11 @@
 //! Building and editing the map: what the monitor's `osd crush ...` commands do
 //! (Ceph doc/rados/operations/crush-map.rst).
 //!
-//! [`bucket`] changes one bucket, [`edit`] the hierarchy, [`class`] keeps shadow trees,
-//! [`weight_set`] the choose_args, and [`rule`] makes rules.
+//! [`bucket`] changes one bucket, [`edit`] the hierarchy and its weights, and [`class`] device classes and rules.
 
 pub mod bucket;
 pub mod class;
 pub mod edit;
-pub mod rule;
-pub mod weight_set;
 
 pub use edit::{Location, is_valid_name, weight_from_f64};
 

@@ -13,22 +13,16 @@ const RULES_MAX: i32 = 256;
 const DEVICE_WEIGHT_MAX: u32 = 100 * 0x10000;
 const BUCKET_WEIGHT_MAX: u32 = 65_535 * 0x10000;
 
-impl CrushMap {
-    /// Reads the text form; the encoding of the result is what `crushtool -c` writes.
-    ///
-    /// Tunables that the text leaves out have their legacy values. Shadow trees of device classes
-    /// are made before the first rule, with the ids that the text names.
-    pub fn from_text(text: &str) -> Result<Self> {
-        let mut parser = Parser { words: words(text), at: 0 };
-        let mut compiler = Compiler::new();
-        compiler.declarations(&mut parser)?;
-        compiler.buckets_and_rules(&mut parser)?;
-        compiler.choose_args(&mut parser)?;
-        let mut map = compiler.map;
-        map.check_shape().map_err(|error| CompileError { line: 0, cause: Shape(error) })?;
-        map.recount_devices();
-        Ok(map)
-    }
+pub fn compile(text: &str) -> Result<CrushMap> {
+    let mut parser = Parser { words: words(text), at: 0 };
+    let mut compiler = Compiler::new();
+    compiler.declarations(&mut parser)?;
+    compiler.buckets_and_rules(&mut parser)?;
+    compiler.choose_args(&mut parser)?;
+    let mut map = compiler.map;
+    map.check_shape().map_err(|error| CompileError { line: 0, cause: Shape(error) })?;
+    map.recount_devices();
+    Ok(map)
 }
 
 struct Word<'a> {

@@ -4,13 +4,10 @@ use crate::map::*;
 use std::collections::BTreeSet;
 use std::fmt::Write;
 
-impl CrushMap {
-    /// The map as text, byte for byte as `crushtool -d` writes it.
-    pub fn to_text(&self) -> String {
-        let mut text = Text { map: self, out: String::new(), done: BTreeSet::new() };
-        text.whole();
-        text.out
-    }
+pub fn decompile(map: &CrushMap) -> String {
+    let mut text = Text { map, out: String::new(), done: BTreeSet::new() };
+    text.whole();
+    text.out
 }
 
 struct Text<'a> {

@@ -4,6 +4,9 @@
 mod compile;
 mod decompile;
 
+pub(crate) use compile::compile;
+pub(crate) use decompile::decompile;
+
 use std::fmt;
 
 /// Why a text is no map.

@@ -175,7 +175,7 @@ impl Encode for Daemon {
 
 impl Decode for Daemon {
     fn decode(r: &mut Reader<'_>) -> Result<Self> {
-        let (version, mut r) = crate::codec::versioned_since(r, "mds_info_t", 10, 7)?;
+        let (version, mut r) = crate::osd_map::wire::versioned_since(r, "mds_info_t", 10, 7)?;
         let (gid, name, rank, incarnation) = (r.get()?, r.get()?, r.get()?, r.get()?);
         let (state, state_seq, addrs) = (r.get()?, r.get()?, r.get()?);
         let laggy_since = Some(r.get()?).filter(|since| *since != UTime::default());

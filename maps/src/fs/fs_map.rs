@@ -124,7 +124,7 @@ impl Encode for FsMap {
 
 impl Decode for FsMap {
     fn decode(r: &mut Reader<'_>) -> Result<Self> {
-        let (_, mut r) = crate::codec::versioned_since(r, "FSMap", 7, 7)?;
+        let (_, mut r) = crate::osd_map::wire::versioned_since(r, "FSMap", 7, 7)?;
         let (epoch, next_id) = (r.get()?, r.i64()? as FsId);
         let default_id = Some(r.i32()?).filter(|id| *id >= 0);
         let (compat, enable_multiple) = r.get()?;

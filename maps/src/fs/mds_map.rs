@@ -229,7 +229,7 @@ impl Encode for MdsMap {
 
 impl Decode for MdsMap {
     fn decode(r: &mut Reader<'_>) -> Result<Self> {
-        let (_, mut r) = crate::codec::versioned_since(r, "MDSMap", 5, 5)?;
+        let (_, mut r) = crate::osd_map::wire::versioned_since(r, "MDSMap", 5, 5)?;
         let (epoch, flags, last_failure, _root) = (r.get()?, r.get()?, r.get()?, r.i32()?);
         let mut map = Self {
             epoch,

@@ -1,4 +1,4 @@
-//! What clients must understand to use a map.
+//! The features and the release that a client needs to use an OSDMap.
 
 use crate::osd_map::{AFFINITY_DEFAULT, OsdMap};
 use crate::pool::pool_flags;
@@ -15,50 +15,46 @@ const CEPHX_V2: u64 = 1 << 61;
 /// Upmap and choose_args both came with luminous and share its bit.
 const UPMAP: u64 = features::SERVER_LUMINOUS;
 
-impl OsdMap {
-    /// The feature bits that a client needs to place objects with this map.
-    pub fn features_required_of_clients(&self) -> u64 {
-        let mut bits = features_of_crush(&self.crush);
-        if !self.pg_upmap.is_empty() || !self.pg_upmap_items.is_empty() {
-            bits |= UPMAP;
-        }
-        for pool in self.pools.values() {
-            if pool.has_flag(pool_flags::HASHPSPOOL) {
-                bits |= features::OSDHASHPSPOOL;
-            }
-            if !pool.tiers.is_empty() || pool.tier_of >= 0 {
-                bits |= CACHEPOOL;
-            }
-            let (rule, kind, size) = (pool.crush_rule.into(), pool.kind as u32, pool.size.into());
-            if let Some(rule) = self.crush.find_rule(rule, kind, size) {
-                bits |= features_of_rule(&self.crush, rule);
-            }
-        }
-        if self.primary_affinity.iter().any(|affinity| *affinity != AFFINITY_DEFAULT) {
-            // Primary affinity and chooseleaf_vary_r came together and share a bit.
-            bits |= features::CRUSH_TUNABLES3;
-        }
-        if self.require_min_compat_client >= Release::NAUTILUS {
-            bits |= CEPHX_V2;
-        }
-        bits
+pub fn features_required_of_clients(map: &OsdMap) -> u64 {
+    let mut bits = features_of_crush(&map.crush);
+    if !map.pg_upmap.is_empty() || !map.pg_upmap_items.is_empty() {
+        bits |= UPMAP;
     }
+    for pool in map.pools.values() {
+        if pool.has_flag(pool_flags::HASHPSPOOL) {
+            bits |= features::OSDHASHPSPOOL;
+        }
+        if !pool.tiers.is_empty() || pool.tier_of >= 0 {
+            bits |= CACHEPOOL;
+        }
+        let (rule, kind, size) = (pool.crush_rule.into(), pool.kind as u32, pool.size.into());
+        if let Some(rule) = map.crush.find_rule(rule, kind, size) {
+            bits |= features_of_rule(&map.crush, rule);
+        }
+    }
+    if map.primary_affinity.iter().any(|affinity| *affinity != AFFINITY_DEFAULT) {
+        // Primary affinity and chooseleaf_vary_r came together and share a bit.
+        bits |= features::CRUSH_TUNABLES3;
+    }
+    if map.require_min_compat_client >= Release::NAUTILUS {
+        bits |= CEPHX_V2;
+    }
+    bits
+}
 
-    /// The oldest release whose clients can use this map.
-    pub fn min_compat_client(&self) -> Release {
-        let bits = self.features_required_of_clients();
-        let oldest = [
-            (UPMAP, Release::LUMINOUS),
-            (features::CRUSH_TUNABLES5, Release::JEWEL),
-            (features::CRUSH_V4, Release(8)),
-            (features::CRUSH_TUNABLES3, Release(6)),
-            (CACHEPOOL, Release(6)),
-            (features::CRUSH_TUNABLES2, Release(4)),
-            (features::OSDHASHPSPOOL, Release(4)),
-        ];
-        let found = oldest.iter().find(|(mask, _)| features::has(bits, *mask));
-        found.map_or(Release(1), |(_, release)| *release)
-    }
+pub fn min_compat_client(map: &OsdMap) -> Release {
+    let bits = features_required_of_clients(map);
+    let oldest = [
+        (UPMAP, Release::LUMINOUS),
+        (features::CRUSH_TUNABLES5, Release::JEWEL),
+        (features::CRUSH_V4, Release(8)),
+        (features::CRUSH_TUNABLES3, Release(6)),
+        (CACHEPOOL, Release(6)),
+        (features::CRUSH_TUNABLES2, Release(4)),
+        (features::OSDHASHPSPOOL, Release(4)),
+    ];
+    let found = oldest.iter().find(|(mask, _)| features::has(bits, *mask));
+    found.map_or(Release(1), |(_, release)| *release)
 }
 
 fn features_of_crush(map: &CrushMap) -> u64 {
