@@ -4,6 +4,7 @@
 //! All of it runs on a thread of its own. It reaches the daemon by questions in a bounded queue, one
 //! at a time; a client that sends nothing or never reads costs its connection, for a bounded time.
 
+use crate::asker::{Asker, CLIENT_PATIENCE, What};
 use crate::http::{Server, Site};
 use anyhow::{Context, bail};
 use std::io::ErrorKind;
@@ -14,63 +15,12 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, UnixListener, UnixStream};
-use tokio::sync::{Semaphore, mpsc, oneshot};
+use tokio::sync::Semaphore;
 
 /// Clients that are served at once; further ones wait to be accepted.
 const CLIENTS_MAX: usize = 16;
 /// Bytes of a command.
 const COMMAND_MAX: usize = 64 << 10;
-/// For a client to say what it wants, and to take the answer.
-pub const CLIENT_PATIENCE: Duration = Duration::from_secs(10);
-/// Questions that wait for the daemon.
-const QUESTIONS_MAX: usize = CLIENTS_MAX;
-/// For the daemon to answer.
-pub const DAEMON_PATIENCE: Duration = Duration::from_secs(10);
-
-/// What is asked of a daemon.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum What {
-    /// A command as the client sent it.
-    Command(String),
-    /// Counters in Prometheus's text format.
-    Metrics,
-    /// How things are, in JSON.
-    Status,
-}
-
-/// A question, and where its answer goes: the text as the socket sends it.
-#[derive(Debug)]
-pub struct Question {
-    pub what: What,
-    pub answer: oneshot::Sender<String>,
-}
-
-/// Asks the daemon.
-#[derive(Debug, Clone)]
-pub struct Asker(mpsc::Sender<Question>);
-
-/// The daemon's end of an [`Asker`].
-pub type Questions = mpsc::Receiver<Question>;
-
-pub fn asker() -> (Asker, Questions) {
-    let (sender, receiver) = mpsc::channel(QUESTIONS_MAX);
-    (Asker(sender), receiver)
-}
-
-impl Asker {
-    pub async fn ask(&self, what: What) -> String {
-        let (answer, answered) = oneshot::channel();
-        let asked = async {
-            self.0.send(Question { what, answer }).await.ok()?;
-            answered.await.ok()
-        };
-        match tokio::time::timeout(2 * DAEMON_PATIENCE, asked).await {
-            Ok(Some(text)) => text,
-            Ok(None) => "ERROR: (108) the daemon is going down\n".into(),
-            Err(_) => "ERROR: (110) the daemon does not respond\n".into(),
-        }
-    }
-}
 
 /// A socket in the file system, removed when this is dropped.
 #[derive(Debug)]
@@ -224,6 +174,7 @@ async fn read_command(stream: &mut (impl AsyncRead + Unpin)) -> anyhow::Result<S
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::asker::asker;
 
     async fn answer(bytes: &[u8]) -> anyhow::Result<String> {
         read_command(&mut &bytes[..]).await

@@ -1,7 +1,7 @@
 //! What daemons answer over HTTP: metrics, and a monitor its web page too. Read only, one request a
 //! connection, and nothing of what a client sends is kept but the path.
 
-use crate::admin::{Asker, CLIENT_PATIENCE, DAEMON_PATIENCE, What};
+use crate::asker::{Asker, CLIENT_PATIENCE, DAEMON_PATIENCE, What};
 use bytes::Bytes;
 use http_body_util::Full;
 use hyper::server::conn::http1;
@@ -156,7 +156,7 @@ impl Server {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::admin::{Question, asker};
+    use crate::asker::{Question, asker};
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
     /// The answer to what a client sends before it closes its end.

@@ -5,6 +5,7 @@
 #![allow(rustdoc::broken_intra_doc_links)]
 
 mod admin;
+mod asker;
 mod cmd;
 mod crush_hook;
 mod daemon;

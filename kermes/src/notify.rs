@@ -1,7 +1,7 @@
 //! Tells systemd that a daemon is ready, as `Type=notify` of its unit asks: one datagram to the socket that
 //! NOTIFY_SOCKET names (sd_notify(3)).
 
-use crate::admin::{Asker, What};
+use crate::asker::{Asker, What};
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::time::{Duration, Instant};

@@ -10,7 +10,6 @@ pub use header::{MESSAGE_HEADER, MessageHeader};
 
 use crate::api::Limits;
 use crate::message::Data;
-use crate::oversized::Discard;
 use bytes::{Buf, Bytes, BytesMut};
 use ring::aead::{AES_128_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
 use std::fmt;
@@ -761,6 +760,28 @@ fn preamble(tag: u8, count: usize, lens: [usize; 4]) -> [u8; PREAMBLE] {
     let crc = crc32c(0, &p[..28]);
     p[28..].copy_from_slice(&crc.to_le_bytes());
     p
+}
+
+/// An oversized message whose remaining bytes are dropped as they arrive.
+pub(crate) struct Discard {
+    header: MessageHeader,
+    bytes_left: usize,
+}
+
+impl Discard {
+    pub fn new(header: MessageHeader, bytes_left: usize) -> Self {
+        Self { header, bytes_left }
+    }
+
+    /// Drops the message's bytes from `buf`. With the last one, empties `slot` and returns the header: a client
+    /// may free its buffers when it has the reply, so the reply waits until all of them are sent.
+    pub fn advance(slot: &mut Option<Self>, buf: &mut BytesMut) -> Option<MessageHeader> {
+        let discard = slot.as_mut()?;
+        let len = discard.bytes_left.min(buf.len());
+        buf.advance(len);
+        discard.bytes_left -= len;
+        slot.take_if(|discard| discard.bytes_left == 0).map(|discard| discard.header)
+    }
 }
 
 #[cfg(test)]

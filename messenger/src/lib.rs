@@ -4,7 +4,6 @@ mod api;
 pub mod auth;
 pub mod caps;
 pub mod frame;
-pub mod legacy;
 pub mod link;
 pub mod message;
 pub mod messages;
@@ -14,4 +13,5 @@ pub mod table;
 /// The name of [`link`] in earlier releases.
 #[doc(hidden)]
 pub use link as session;
+pub use link::legacy;
 pub use message::{Data, Message};

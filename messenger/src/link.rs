@@ -5,11 +5,12 @@
 //! here they are only read and written.
 //!
 //! On the port of our legacy address the client's banner chooses the protocol. If it is that of msgr v1, the
-//! connection is handed to [`crate::legacy`].
+//! connection is handed to [`legacy`].
 
 pub mod called;
 mod handshake;
 pub mod ident;
+pub mod legacy;
 
 use crate::api::{CloseCause, Limits};
 use crate::auth::cephx::authorizer::Authorizer;
@@ -19,11 +20,11 @@ use crate::auth::{AuthMethod, AuthName, AuthReply, AuthServer, ClientAuth, Mode,
 use crate::frame::{
     Frame, FrameError, FrameReader, FrameWriter, MessageHeader, Partial, Step, tag,
 };
-use crate::legacy::{self, LegacyLink};
 use crate::message::{Data, Message};
 use bytes::{Bytes, BytesMut};
 use called::{AlsoAs, Called, called_as};
 use ident::{ClientIdent, Reconnect, ServerIdent};
+use legacy::LegacyLink;
 use rand_chacha::ChaCha12Rng;
 use types::enc::{Decode, Encode, Reader};
 use types::time::Now;

@@ -6,11 +6,9 @@
 //! mode nothing else can be authenticated without holding the whole message.
 
 use crate::api::Limits;
-use crate::frame::MessageHeader;
 use crate::message::{Data, Message};
 use crate::messages::osd_op::flag;
 use crate::messages::{CommandReply, MonCommandAck, OsdOpReply, TypedMessage, kind};
-use bytes::{Buf, BytesMut};
 use types::errno::EMSGSIZE;
 use types::{EVersion, Epoch, PgId, PoolId};
 
@@ -62,26 +60,4 @@ fn failure(reply_kind: u16, tid: u64, status: &str) -> Option<Message> {
         kind::COMMAND_REPLY => CommandReply { result, status, output }.into_message(tid),
         _ => return None,
     })
-}
-
-/// An oversized message whose remaining bytes are dropped as they arrive.
-pub(crate) struct Discard {
-    header: MessageHeader,
-    bytes_left: usize,
-}
-
-impl Discard {
-    pub fn new(header: MessageHeader, bytes_left: usize) -> Self {
-        Self { header, bytes_left }
-    }
-
-    /// Drops the message's bytes from `buf`. With the last one, empties `slot` and returns the header: a client
-    /// may free its buffers when it has the reply, so the reply waits until all of them are sent.
-    pub fn advance(slot: &mut Option<Self>, buf: &mut BytesMut) -> Option<MessageHeader> {
-        let discard = slot.as_mut()?;
-        let len = discard.bytes_left.min(buf.len());
-        buf.advance(len);
-        discard.bytes_left -= len;
-        slot.take_if(|discard| discard.bytes_left == 0).map(|discard| discard.header)
-    }
 }

@@ -12,7 +12,7 @@ mod timers;
 pub use crate::api::*;
 pub use crate::auth::{AuthServer, ClientAuth, NoServer};
 use crate::frame::Partial;
-use crate::legacy::LegacyLink;
+use crate::link::legacy::LegacyLink;
 use crate::link::{Link, LinkContext, LinkEvent, Next};
 use crate::message::{Data, Message};
 use bytes::{Bytes, BytesMut};

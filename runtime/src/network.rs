@@ -2,9 +2,9 @@
 //! [`Sockets`] otherwise. The node sees the same byte streams on both.
 
 use crate::clock::Clock;
+use crate::rdma::Slabs;
 use crate::rdma::reach::{Reach, Tried};
 use crate::rdma::{Event, OpenError, Rdma, RdmaConfig, first_accepted};
-use crate::slabs::Slabs;
 use crate::sockets::{Events, Poller, Sockets};
 use std::collections::VecDeque;
 use std::io;

@@ -1,7 +1,7 @@
 //! Memory for reads and writes of the device, registered with the ring once instead of pinned for
 //! every one of them.
 
-use crate::slabs::Slabs;
+use crate::rdma::Slabs;
 use bytes::{Bytes, BytesMut};
 use std::alloc::{Layout, alloc_zeroed, dealloc, handle_alloc_error};
 use std::ptr::NonNull;

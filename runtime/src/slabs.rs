@@ -9,7 +9,6 @@
 //! A device that is to write into a piece has to know it; it is made known at first use, and what it is
 //! known by stays with the piece ([`Slabs::registered`]).
 
-use crate::rdma::Registered;
 use bytes::BytesMut;
 use std::cell::RefCell;
 use std::ops::Range;
@@ -56,7 +55,7 @@ struct Kept<R> {
 }
 
 /// Pieces of one core. `R` is what a device knows one by.
-pub struct Slabs<R = Registered>(RefCell<Kept<R>>);
+pub struct Slabs<R>(RefCell<Kept<R>>);
 
 impl<R> Default for Slabs<R> {
     fn default() -> Self {
@@ -161,7 +160,7 @@ mod tests {
 
     const MIB: usize = 1 << 20;
 
-    fn filled(slabs: &Slabs, len: usize, byte: u8) -> bytes::Bytes {
+    fn filled(slabs: &Slabs<()>, len: usize, byte: u8) -> bytes::Bytes {
         let mut room = slabs.room(len, 117);
         let start = room.as_ptr();
         room.resize(len, byte);

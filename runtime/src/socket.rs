@@ -4,6 +4,9 @@ use std::io;
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::os::fd::{AsRawFd, FromRawFd};
 
+/// The index of the listener that a core may share with other cores.
+pub(crate) const SHARED_LISTENER: usize = 0;
+
 /// How many connections may wait to be accepted. Linux lets a listening socket be told again.
 pub fn set_backlog(listener: &TcpListener, backlog: i32) -> io::Result<()> {
     // SAFETY: listen takes a descriptor, which `listener` keeps open, and an integer.

@@ -7,7 +7,8 @@ mod schedules;
 mod store;
 mod web;
 
-use crate::admin::{self, Question, Served};
+use crate::admin::{self, Served};
+use crate::asker::{self, Question};
 use crate::cmd::connect::{Cluster, ConnectArgs, ask_monitor, block_on};
 use crate::{daemon, notify, private};
 use anyhow::{Context, bail, ensure};
@@ -365,7 +366,7 @@ fn serve(args: &RunArgs) -> anyhow::Result<i32> {
     }
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(async {
-        let (asker, mut questions) = admin::asker();
+        let (asker, mut questions) = asker::asker();
         admin::spawn(served, &asker)?;
         tokio::spawn(watch_disk(data.to_owned(), handle.clone()));
         let mut legacy_port = legacy_port::LegacyPort::new(handle.clone(), &required);

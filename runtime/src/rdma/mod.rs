@@ -35,6 +35,9 @@ pub use handout::Handout;
 pub use settings::{InvalidSetting, Settings};
 pub use verbs::{OpenError, Registered};
 
+/// The [slabs](crate::slabs) of a core, each with its registration at the RDMA device, if it has one.
+pub type Slabs = crate::slabs::Slabs<Registered>;
+
 use reach::Tried;
 use std::net::SocketAddr;
 use std::time::Duration;

@@ -26,8 +26,9 @@ use crate::cpu_latency::{CpuLatency, Watch};
 use crate::device::{Device, Durability};
 use crate::hop::Port;
 use crate::pool::{Pool, ReadBuf};
+use crate::rdma::Slabs;
 use crate::rdma::{Rdma, RdmaConfig};
-use crate::slabs::Slabs;
+use crate::socket::SHARED_LISTENER;
 use doors::Doors;
 use helper::{Helper, Request};
 use io_uring::{IoUring, cqueue, opcode, squeue, types as ring};
@@ -53,8 +54,6 @@ const LINGER: Duration = Duration::from_millis(800);
 /// that the device and the network work meanwhile. Shorter turns cost more system calls, sends and
 /// wake-ups per operation (docs/design/0013-measured-choices.md).
 const TURN_COMPLETIONS: usize = 20;
-/// The first listener may be other cores' too: see [`Resources`].
-pub(crate) const SHARED_LISTENER: usize = 0;
 /// The device's index among the registered files.
 const DEVICE: ring::Fixed = ring::Fixed(0);
 /// The pools' indices among the registered buffers, in the order of registration.

@@ -1,6 +1,7 @@
 //! Where a monitor serves metrics and its web page, and what it answers there.
 
-use crate::admin::{self, What};
+use crate::admin;
+use crate::asker::What;
 use crate::http::Site;
 use anyhow::Context;
 use client::conf::{Conf, Entity};

@@ -2,7 +2,8 @@
 
 use super::listeners::{Listeners, offer_legacy};
 use super::{Reactor, RunArgs};
-use crate::admin::{self, Served, What};
+use crate::admin::{self, Served};
+use crate::asker::{self, What};
 use crate::{daemon, notify};
 use anyhow::Context;
 use osd::observe::{Gather, Request};
@@ -24,7 +25,7 @@ fn answer_questions(
 ) -> anyhow::Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(async {
-        let (asker, mut questions) = admin::asker();
+        let (asker, mut questions) = asker::asker();
         admin::spawn(served, &asker)?;
         notify::when_ready(&asker, "status", |answer| answer.contains("\"state\": \"active\""));
         let mut id = 0;
@@ -39,7 +40,7 @@ fn answer_questions(
                 Ok(request) => {
                     id += 1;
                     let asked = ask_cores(&mut cores, count, id, request);
-                    match tokio::time::timeout(admin::DAEMON_PATIENCE, asked).await {
+                    match tokio::time::timeout(asker::DAEMON_PATIENCE, asked).await {
                         Ok(reply) => match (&question.what, &rdma) {
                             (What::Metrics, Some(daemon)) => {
                                 reply.into_text() + &crate::cmd::rdma::metrics(daemon)

@@ -17,9 +17,8 @@
 
 use crate::api::{CloseCause, Limits};
 use crate::auth::crypto::MessageSigner;
-use crate::frame::MessageHeader;
+use crate::frame::{Discard, MessageHeader};
 use crate::message::Message;
-use crate::oversized::Discard;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use types::EntityName;
 use types::hash::crc32c;
