@@ -10,11 +10,13 @@
 use crate::chance::Chance;
 use crate::check::monitors::Epochs;
 use crate::check::stores;
-use crate::cluster::{Cluster, HEAL_PATIENCE, Outcome, POOL, check, check_stores, heal, plan_of};
+use crate::cluster::{Cluster, HEAL_PATIENCE, Outcome, POOL};
 use crate::erasure::{self, map_of};
-use crate::faults::{Plan, pool_set};
+use crate::faults::pool_set;
 use crate::operator::SharedReport;
+use crate::plan::{Plan, plan_of};
 use crate::probe::{Probe, names};
+use crate::scenario::{check, check_stores, heal};
 use messenger::messages::internal::{PgStat, pg_state};
 use serde_json::{Value, json};
 use std::time::Duration;

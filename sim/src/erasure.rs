@@ -12,43 +12,21 @@ mod tests;
 
 use crate::chance::Chance;
 use crate::check::stores;
-use crate::cluster::{Cluster, HEAL_PATIENCE, Outcome, chaos_of, run_plan};
-use crate::faults::{Fault, Plan, pool_set};
+use crate::cluster::{Cluster, HEAL_PATIENCE};
+use crate::faults::pool_set;
 use crate::operator::SharedReport;
+use crate::plan::{Coding, Fault, Plan};
 use editor::{Editor, SharedEdits};
 use osd::backend::erasure::Tuning;
-use serde_json::{Value, json};
+use serde_json::json;
 use std::time::Duration;
 use types::Instant;
-use types::node::LogLevel;
-
-pub(crate) const PROFILE: &str = "coded";
 
 /// The most examinations of the disks during the chaos of one world. Each mounts every store.
 const SPOT_CHECKS_MAX: u32 = 4;
 
 /// Longer than a stray takes to report itself and to be emptied.
 const STRAY_PATIENCE: Duration = Duration::from_secs(6);
-
-#[derive(Debug, Clone, Copy)]
-pub struct Coding {
-    pub k: u32,
-    pub m: u32,
-    pub tuning: Tuning,
-}
-
-impl Coding {
-    pub(crate) fn profile(self) -> Value {
-        let profile =
-            [format!("k={}", self.k), format!("m={}", self.m), "crush-failure-domain=osd".into()];
-        json!({ "prefix": "osd erasure-code-profile set", "name": PROFILE, "profile": profile })
-    }
-}
-
-/// The world of a seed, with an erasure-coded pool.
-pub fn run(seed: u64, log: LogLevel) -> Outcome {
-    run_plan(seed, log, chaos_of(seed), |plan| encode(plan, seed))
-}
 
 /// Makes the pool of a plan an erasure-coded one that survives as many losses.
 pub fn encode(plan: &mut Plan, seed: u64) {
@@ -61,11 +39,6 @@ pub fn encode(plan: &mut Plan, seed: u64) {
     let burst_bytes = u64::from(stripe_bytes) * *chance.pick(&[0, 1, 4]);
     plan.erasure = Some(Coding { k, m, tuning: Tuning { stripe_bytes, fold_delay, burst_bytes } });
     plan.habits.bytes_max = plan.habits.bytes_max.max(40_000);
-}
-
-/// In one world of five, an erasure-coded pool gets the order of chunks that earlier releases gave it.
-pub(crate) fn withheld_features(seed: u64) -> u64 {
-    if seed % 5 == 4 { messenger::messages::internal::DATA_FIRST } else { 0 }
 }
 
 pub(crate) fn map_of(cluster: &Cluster) -> &maps::OsdMap {

@@ -5,8 +5,9 @@
 //! need not serve; but no daemon ends, and monitor and OSDs start again from what they have stored.
 
 use crate::chance::Chance;
-use crate::cluster::{Cluster, HEAL_PATIENCE, Outcome, check, check_stores, heal};
-use crate::faults::Plan;
+use crate::cluster::{Cluster, HEAL_PATIENCE, Outcome};
+use crate::plan::Plan;
+use crate::scenario::{check, check_stores, heal};
 use crate::stranger::{Prey, SharedTally, Stranger, Tally};
 use crate::workload::History;
 use messenger::auth::AuthName;

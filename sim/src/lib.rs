@@ -1,8 +1,8 @@
 //! A whole cluster in one thread, from one seed.
 //!
 //! [`world`] owns time, order and chance; [`disk`] the fate of unflushed writes; [`cluster`] puts a
-//! monitor, OSDs and clients ([`workload`]) into it, [`faults`] lets things go wrong; [`check`] says
-//! what must hold all the same. In [`hostile`] worlds a [`stranger`] sends mutated requests. [`scale`] has
+//! monitor, OSDs and clients ([`workload`]) into it, [`faults`] injects those of a [`plan`], and a [`scenario`] runs it. [`check`]
+//! and [`linear`] have the invariants. In [`hostile`] worlds a [`stranger`] sends mutated requests. [`scale`] has
 //! clusters of thousands of OSDs, for their maps. The pool of an [`erasure`] world is erasure-coded. An
 //! [`unfound`] world loses more than its pool tolerates. In a [`drain`] world only the map changes.
 
@@ -15,12 +15,15 @@ pub mod drain;
 pub mod erasure;
 pub mod faults;
 pub mod hostile;
+pub mod linear;
 pub mod mutate;
 pub mod operator;
+pub mod plan;
 mod probe;
 pub mod rare;
 pub mod replication;
 pub mod scale;
+pub mod scenario;
 pub mod stranger;
 pub mod unfound;
 pub mod workload;

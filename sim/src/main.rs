@@ -4,7 +4,9 @@
 //! failed is printed with its seed. `sim --scale 10000` measures what maps of a large cluster cost.
 
 use clap::{Parser, ValueEnum};
-use sim::cluster::{Outcome, plan_of, run};
+use sim::cluster::Outcome;
+use sim::plan::plan_of;
+use sim::scenario::run;
 use std::process::ExitCode;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
@@ -97,10 +99,10 @@ fn main() -> ExitCode {
         usual(panic)
     }));
     let run = match args {
-        Args { erasure: true, .. } => sim::erasure::run,
+        Args { erasure: true, .. } => sim::scenario::run_erasure,
         Args { unfound: true, .. } => sim::unfound::run,
         Args { sole_replica: true, .. } => sim::unfound::run_sole_replica,
-        Args { misdirect: true, .. } => sim::cluster::run_misdirected,
+        Args { misdirect: true, .. } => sim::scenario::run_misdirected,
         Args { drain: true, .. } => sim::drain::run,
         _ => run,
     };

@@ -6,11 +6,12 @@
 //! In those of [`run_sole_replica`] only one disk is lost, so the other OSDs have to put every object together.
 
 use crate::chance::Chance;
-use crate::cluster::{Cluster, HEAL_PATIENCE, Outcome, check, check_stores, heal, plan_of};
-use crate::faults::{Fault, Plan};
+use crate::cluster::{Cluster, HEAL_PATIENCE, Outcome};
 use crate::operator::SharedReport;
+use crate::plan::{Fault, Plan, plan_of};
 use crate::probe::{Probe, names};
 use crate::replication::Schemes;
+use crate::scenario::{check, check_stores, heal};
 use crate::workload::{Habits, SharedHistory};
 use crate::world::Weather;
 use objecter::{Completion, Request};

@@ -9,7 +9,7 @@ mod snapshots;
 mod watchers;
 
 use crate::chance::Chance;
-use crate::check::linear::{Action, OPERATIONS_MAX, Operation, State};
+use crate::linear::{Action, OPERATIONS_MAX, Operation, State};
 use messenger::messages::Op;
 use messenger::messages::osd_op::flag;
 use objecter::{ClientConfig, ClientNode, Completion, OpSpec, Request, RequestId};

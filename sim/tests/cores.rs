@@ -3,8 +3,9 @@
 //!
 //! `CORES_SEEDS=N` runs N worlds from seed `CORES_SEED` on, with chaos for longer.
 
-use sim::cluster::{Outcome, run_plan};
-use sim::faults::Plan;
+use sim::cluster::Outcome;
+use sim::plan::Plan;
+use sim::scenario::run_plan;
 use sim::world::Weather;
 use std::time::Duration;
 use types::node::LogLevel;

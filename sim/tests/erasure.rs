@@ -9,7 +9,7 @@ const CHAOS: Duration = Duration::from_secs(10);
 fn erasure_coded_pools_keep_their_data_under_chaos() {
     for seed in 1..4 {
         let encode = |plan: &mut _| sim::erasure::encode(plan, seed);
-        let outcome = sim::cluster::run_plan(seed, LogLevel::Error, CHAOS, encode);
+        let outcome = sim::scenario::run_plan(seed, LogLevel::Error, CHAOS, encode);
         assert!(outcome.failures.is_empty(), "seed {seed}: {:#?}", outcome.failures);
     }
 }

@@ -11,7 +11,7 @@ fn members_are_filled_while_clients_write() {
     let first = std::env::var("FILL_SEED").map_or(SEEDS.start, |s| s.parse().expect("a number"));
     let count = std::env::var("FILL_SEEDS").map_or(SEEDS.end, |s| s.parse().expect("a number"));
     for seed in first..first + count {
-        let outcome = sim::cluster::run_plan(seed, LogLevel::Error, CHAOS, |plan| {
+        let outcome = sim::scenario::run_plan(seed, LogLevel::Error, CHAOS, |plan| {
             (plan.osds, plan.size, plan.only_restarts) = (3, 3, true);
             plan.habits.objects = 12;
             plan.habits.rest_max = Duration::from_millis(5);

@@ -1,7 +1,7 @@
 //! Devices fill up with data and omap while OSDs restart and recover. Deleting must bring the cluster back.
 
-use sim::cluster::{plan_of, run_plan};
-use sim::faults::Plan;
+use sim::plan::{Plan, plan_of};
+use sim::scenario::run_plan;
 use std::time::Duration;
 use types::node::LogLevel;
 

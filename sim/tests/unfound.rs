@@ -20,6 +20,6 @@ fn no_acknowledged_write_is_lost_with_the_only_complete_replica() {
 
 #[test]
 fn an_outdated_replica_delivers_an_object_whose_last_write_was_not_acknowledged() {
-    let outcome = sim::cluster::run(1506, LogLevel::Error);
+    let outcome = sim::scenario::run(1506, LogLevel::Error);
     assert!(outcome.failures.is_empty(), "{:#?}", outcome.failures);
 }

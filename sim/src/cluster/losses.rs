@@ -12,7 +12,7 @@ use types::OsdId;
 use types::node::{BLOCK_SIZE, LogLevel};
 
 #[derive(Debug, Default)]
-pub(super) struct Losses {
+pub(crate) struct Losses {
     disk: Loss,
     mon_store: Loss,
     /// The first OSD's disk has misdirected a write.

@@ -1,8 +1,10 @@
 //! Worlds in which one chosen thing goes wrong.
 
+mod moves;
 mod reads;
 
 use super::*;
+use crate::plan::plan_of;
 use serde_json::json;
 
 /// A clean cluster of three OSDs.

@@ -11,8 +11,12 @@ mod tell;
 
 use super::*;
 use crate::check::stores::{chunks_on, spoil_chunk};
-use crate::cluster::{POOL, check_stores, plan_of};
+use crate::cluster::POOL;
+use crate::plan::plan_of;
+use crate::scenario::check_stores;
 use crate::workload::History;
+use serde_json::Value;
+use types::node::LogLevel;
 
 fn calm_plan(coding: Coding, osds: u32) -> Plan {
     let mut plan = Plan { osds, size: coding.m + 1, erasure: Some(coding), mons: 1, ..plan_of(1) };

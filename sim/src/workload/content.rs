@@ -1,7 +1,7 @@
 //! The requests of the workload, and what their answers say.
 
 use super::Habits;
-use crate::check::linear::{Action, Content, State};
+use crate::linear::{Action, Content, State};
 use bytes::Bytes;
 use messenger::messages::{Op, OpCode};
 use objecter::{Completion, OpReply};

@@ -4,7 +4,7 @@
 
 use super::{Habits, History, content};
 use crate::chance::Chance;
-use crate::check::linear::{Action, Content, State};
+use crate::linear::{Action, Content, State};
 use messenger::messages::osd_op::flag;
 use messenger::messages::{Op, OpCode};
 use objecter::{ClientNode, Completion, OpSpec, Request, RequestId};

@@ -2,7 +2,7 @@
 
 use crate::cluster::Cluster;
 use anyhow::{Context, bail, ensure};
-use sim::check::linear::{Action, Content, Operation, State, check};
+use sim::linear::{Action, Content, Operation, State, check};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};

@@ -1,9 +1,8 @@
 //! Worlds in which monitors and OSDs get new addresses.
 
-use super::tests::clean;
 use super::*;
+use crate::check::monitors;
 use mon::addresses::socket_of;
-use serde_json::json;
 
 fn socket(network: u8, host: u8) -> SocketAddr {
     SocketAddr::from(([10, network, 0, host], 3300))

@@ -2,10 +2,10 @@
 //!
 //! A cluster that is healed completely can hide a fault, because any restart repairs what was stuck.
 
-use super::{Cluster, HEAL_PATIENCE};
 use crate::chance::Chance;
-use crate::faults::{Fault, Plan};
+use crate::cluster::{Cluster, HEAL_PATIENCE};
 use crate::operator::SharedReport;
+use crate::plan::{Fault, Plan};
 use crate::probe::{Probe, names};
 use crate::rare::Rare;
 use crate::workload::SharedHistory;

@@ -1,0 +1,239 @@
+//! The plan of a world, drawn from its seed: its size, its clients' habits, and the faults that can occur.
+//!
+//! Each world has about half of the kinds of [`Fault`], and none of the others (swarm testing: Groce et al., 2012).
+//! With all of them in every world, some would always undo what others have built up.
+
+use crate::chance::Chance;
+use crate::workload::Habits;
+use crate::world::Weather;
+use osd::backend::erasure::Tuning;
+use serde_json::{Value, json};
+use std::time::Duration;
+use types::zone::ZoneTraits;
+
+/// How long the chaos of a world lasts, seconds: one of these.
+const CHAOS: [u64; 5] = [10, 15, 20, 30, 60];
+
+/// A kind of misfortune.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Fault {
+    OsdCrashes,
+    MonCrashes,
+    PowerCut,
+    /// OSDs crash and start in quick succession.
+    Burst,
+    /// An OSD stays down for long, and the others serve meanwhile.
+    Absence,
+    /// A daemon stands still, often past its lease.
+    Pause,
+    /// Nothing passes between two daemons, one way or both.
+    Cut,
+    /// An OSD and a client reach each other and nothing else.
+    Island,
+    /// Daemons and clients fall into two groups.
+    Partition,
+    LinksBreak,
+    LinksHalfOpen,
+    SlowDisk,
+    /// Wall clocks of daemons and clients jump ahead or back, by seconds or decades, or are corrected.
+    ClockJumps,
+    /// The operator takes OSDs out and in, or changes the pool.
+    Change,
+    /// An OSD's disk dies for good, and an empty one takes its place.
+    DiskDies,
+    /// A monitor loses its store, and gets one from the others.
+    MonStoreDies,
+    /// A block of data changes on a disk.
+    Rot,
+    /// An earlier write turns out to have gone to the wrong place of a disk. Only `sim --misdirect` has it.
+    Misdirect,
+}
+
+/// Each kind, and how often it comes beside the others.
+const FAULTS: [(Fault, usize); 17] = [
+    (Fault::OsdCrashes, 4),
+    (Fault::MonCrashes, 2),
+    (Fault::PowerCut, 1),
+    (Fault::Burst, 1),
+    (Fault::Absence, 2),
+    (Fault::Pause, 2),
+    (Fault::Cut, 3),
+    (Fault::Island, 1),
+    (Fault::Partition, 1),
+    (Fault::LinksBreak, 1),
+    (Fault::LinksHalfOpen, 1),
+    (Fault::SlowDisk, 1),
+    (Fault::ClockJumps, 1),
+    (Fault::Change, 4),
+    (Fault::DiskDies, 1),
+    (Fault::MonStoreDies, 1),
+    (Fault::Rot, 3),
+];
+
+/// A world's size, its clients' habits and its weather.
+#[derive(Debug, Clone)]
+pub struct Plan {
+    pub osds: u32,
+    /// Replicas, or the log positions of an erasure-coded pool: m+1.
+    pub size: u32,
+    pub erasure: Option<Coding>,
+    pub shards: u16,
+    pub disk_bytes: u64,
+    /// One in this many OSDs has a zoned disk instead, of about that size; where devices fill up, all
+    /// OSDs of one in this many worlds.
+    pub zoned_one_in: u64,
+    pub zones: ZoneTraits,
+    pub zone_count: u64,
+    pub habits: Habits,
+    pub weather: Weather,
+    /// Longest calm between two misfortunes.
+    pub calm_ms_max: u64,
+    /// What can happen, each as often as it stands here.
+    pub faults: Vec<Fault>,
+    /// Members compare what they have all the time.
+    pub scrubs: bool,
+    /// Monitors keep few epochs: an OSD that was away finds its maps trimmed.
+    pub trims: bool,
+    /// The pool gets more PGs meanwhile, and fewer.
+    pub splits: bool,
+    /// One in this many accesses to metadata misses in the OSDs' stores; 0 for none.
+    pub miss_one_in: u32,
+    /// Of each store shard, for metadata.
+    pub cache_bytes: usize,
+    /// Each start of an OSD draws from one to this many.
+    pub cores_max: u16,
+    /// Clients look for the cores of OSDs, as ours do.
+    pub to_cores: bool,
+    /// Nothing goes wrong but that OSDs start again.
+    pub only_restarts: bool,
+    /// Monitors.
+    pub mons: usize,
+    /// Some OSDs begin with the features of the previous release, and are upgraded when they restart.
+    pub mixes_releases: bool,
+    /// Before everything is healed, the cluster has to make progress with permanent faults.
+    pub keeps_faults: bool,
+}
+
+impl Plan {
+    pub fn draw(chance: &mut Chance) -> Self {
+        let full = chance.once_in(25);
+        let refuses_reads = chance.once_in(5);
+        let size = *chance.pick(&[3, 3, 3, 2]);
+        let mons = *chance.pick(&[1, 3, 3, 5]);
+        let mut faults = Vec::new();
+        for (fault, times) in FAULTS {
+            // Each write has two copies at least, and at most one of them is harmed.
+            let is_redundant = size == 3 && !refuses_reads && !faults.contains(&Fault::DiskDies);
+            let is_survived = match fault {
+                Fault::DiskDies | Fault::Rot => is_redundant,
+                Fault::MonStoreDies => mons > 1,
+                _ => true,
+            };
+            if chance.once_in(2) && is_survived {
+                faults.extend(std::iter::repeat_n(fault, times));
+            }
+        }
+        if full {
+            // Restarts, and recovery and backfill into devices that are nearly full.
+            faults.extend([Fault::OsdCrashes, Fault::Absence, Fault::Change, Fault::Change]);
+        }
+        let rots = faults.contains(&Fault::Rot);
+        let read_errors = refuses_reads || rots;
+        // A clock jump starts scrubs, and only another scrub clears the read errors that they have met.
+        let needs_scrubs = rots || refuses_reads && faults.contains(&Fault::ClockJumps);
+        let habits = if full {
+            Habits {
+                objects: 200,
+                bytes_max: 400_000,
+                rest_max: Duration::from_millis(60),
+                read_errors,
+                full,
+            }
+        } else {
+            Habits {
+                objects: chance.within(3..12) as u32,
+                bytes_max: *chance.pick(&[2_000, 10_000, 10_000, 20_000, 20_000, 200_000]),
+                rest_max: Duration::from_millis(*chance.pick(&[60, 200, 400, 600])),
+                read_errors,
+                full,
+            }
+        };
+        // Zones hold less than their size, and no power of two of blocks.
+        let zone_bytes = if full { 2 << 20 } else { 4 << 20 };
+        let zones = ZoneTraits {
+            bytes: zone_bytes,
+            capacity: zone_bytes / 2 + (300 << 10),
+            // As small devices have it; mkfs asks for six in each shard.
+            active_max: 14,
+        };
+        Self {
+            osds: *chance.pick(&[3, 3, 4, 5]),
+            size,
+            erasure: None,
+            shards: if full { 1 } else { *chance.pick(&[1, 2]) },
+            disk_bytes: if full { 36 << 20 } else { 256 << 20 },
+            zoned_one_in: 4,
+            zones,
+            zone_count: if full { 31 } else { 100 },
+            habits,
+            weather: Weather {
+                net_delay: Duration::from_micros(chance.within(100..20_000)),
+                break_once_in: *chance.pick(&[0, 0, 400, 100]),
+                disk_delay: Duration::from_micros(chance.within(50..10_000)),
+                read_error_once_in: if refuses_reads { *chance.pick(&[20, 200]) } else { 0 },
+            },
+            calm_ms_max: *chance.pick(&[300, 1_500, 3_000, 6_000, 12_000]),
+            faults,
+            scrubs: chance.once_in(4) || needs_scrubs,
+            trims: chance.once_in(3),
+            splits: false,
+            miss_one_in: if chance.once_in(3) { *chance.pick(&[1, 4, 40]) } else { 0 },
+            // So little that pages come and go, or all that there is.
+            cache_bytes: if chance.once_in(2) { 128 << 10 } else { 64 << 20 },
+            cores_max: 1,
+            to_cores: true,
+            only_restarts: false,
+            mons,
+            mixes_releases: false,
+            keeps_faults: false,
+        }
+    }
+
+    /// The lifetime of service tickets in seconds, if it is so short that secrets rotate several times in a world.
+    pub(crate) fn short_ticket_ttl(&self) -> Option<u64> {
+        self.faults.contains(&Fault::ClockJumps).then_some(30)
+    }
+}
+
+pub(crate) const PROFILE: &str = "coded";
+
+#[derive(Debug, Clone, Copy)]
+pub struct Coding {
+    pub k: u32,
+    pub m: u32,
+    pub tuning: Tuning,
+}
+
+impl Coding {
+    pub(crate) fn profile(self) -> Value {
+        let profile =
+            [format!("k={}", self.k), format!("m={}", self.m), "crush-failure-domain=osd".into()];
+        json!({ "prefix": "osd erasure-code-profile set", "name": PROFILE, "profile": profile })
+    }
+}
+
+/// In one world of five, an erasure-coded pool gets the order of chunks that earlier releases gave it.
+pub(crate) fn withheld_features(seed: u64) -> u64 {
+    if seed % 5 == 4 { messenger::messages::internal::DATA_FIRST } else { 0 }
+}
+
+/// What the world of a seed is like.
+pub fn plan_of(seed: u64) -> Plan {
+    let splits = Chance::new(seed ^ 0x7370_6c69_7473).once_in(3);
+    Plan { splits, ..Plan::draw(&mut Chance::new(seed ^ 0x0070_6c61_6e73)) }
+}
+
+/// How long the chaos of a seed's world lasts.
+pub(crate) fn chaos_of(seed: u64) -> Duration {
+    Duration::from_secs(*Chance::new(!seed).pick(&CHAOS))
+}

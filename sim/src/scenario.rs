@@ -1,0 +1,233 @@
+//! The run of an ordinary world, in two phases. Under chaos no check may fail (safety). When everything has been healed, all PGs
+//! must become active+clean and every operation must complete (progress).
+
+mod permanent;
+
+use crate::chance::Chance;
+use crate::check::monitors::{self, Epochs};
+use crate::check::stores;
+use crate::cluster::{Cluster, HEAL_PATIENCE, Osd, Outcome};
+use crate::disk::Disk;
+use crate::erasure::{self, Inspector};
+use crate::linear;
+use crate::operator::SharedReport;
+use crate::plan::{Fault, Plan, chaos_of, plan_of};
+use crate::rare::Rare;
+use crate::workload::{History, LastLook, SharedHistory};
+use crate::world::Weather;
+use maps::replication::Scheme;
+use std::time::Duration;
+use types::OsdId;
+use types::node::LogLevel;
+
+/// After this long without faults, nothing is in flight.
+const QUIET: Duration = Duration::from_secs(10);
+
+/// One world from one seed.
+pub fn run(seed: u64, log: LogLevel) -> Outcome {
+    run_plan(seed, log, chaos_of(seed), |plan| {
+        let mut chance = Chance::new(seed ^ 0x0073_7461_7973);
+        plan.mixes_releases = chance.once_in(6);
+        // Writes to full devices wait for the removals of the last look.
+        plan.keeps_faults = chance.once_in(3) && !plan.habits.full;
+    })
+}
+
+/// The world of a seed, with an erasure-coded pool.
+pub fn run_erasure(seed: u64, log: LogLevel) -> Outcome {
+    run_plan(seed, log, chaos_of(seed), |plan| erasure::encode(plan, seed))
+}
+
+/// The world of a seed with three replicas, in which one disk misdirects writes and no other disk does harm.
+pub fn run_misdirected(seed: u64, log: LogLevel) -> Outcome {
+    run_plan(seed, log, chaos_of(seed), |plan| {
+        plan.faults.retain(|fault| !matches!(fault, Fault::DiskDies | Fault::Rot));
+        plan.faults.extend([
+            Fault::Misdirect,
+            Fault::Misdirect,
+            Fault::Misdirect,
+            Fault::OsdCrashes,
+        ]);
+        (plan.size, plan.weather.read_error_once_in, plan.habits.read_errors) = (3, 0, true);
+    })
+}
+
+/// The world of a seed with one release and no permanent faults, with chaos for so long.
+pub fn run_with(seed: u64, log: LogLevel, chaos: Duration) -> Outcome {
+    run_plan(seed, log, chaos, |_| {})
+}
+
+/// As [`run_with`], with another plan.
+pub fn run_plan(
+    seed: u64,
+    log: LogLevel,
+    chaos: Duration,
+    change: impl FnOnce(&mut Plan),
+) -> Outcome {
+    let mut plan = plan_of(seed);
+    change(&mut plan);
+    let mut cluster = Cluster::new(seed, log, &plan, &[]);
+    cluster.world.note(cluster.mons[0].host, LogLevel::Info, &format!("{plan:?}"));
+    let mut epochs = Epochs::default();
+    let mut failures = Vec::new();
+    let report = cluster.add_operator(&plan);
+    let patience = cluster.world.now() + HEAL_PATIENCE;
+    while !report.borrow().clean && cluster.world.now() < patience {
+        cluster.world.run_for(Duration::from_millis(100));
+    }
+    if !report.borrow().clean {
+        failures.push(format!("a new cluster is not clean: {}", report.borrow().last));
+    }
+    if plan.faults.contains(&Fault::ClockJumps) {
+        report.borrow_mut().orders.push_back(monitors::fence());
+    }
+    let end = cluster.world.now() + chaos;
+    let history = cluster.add_clients(plan.habits, end);
+    let mut inspector = plan.erasure.map(|coding| Inspector::new(&mut cluster, &plan, coding, end));
+    let has_schemes = plan.erasure.is_none() && !plan.only_restarts;
+    let start_schemes = || crate::replication::Schemes::start(seed, &report);
+    let mut schemes = (has_schemes && !plan.mixes_releases).then(start_schemes);
+    cluster.world.weather = plan.weather.clone();
+    while cluster.world.now() < end && failures.is_empty() {
+        let calm = Duration::from_millis(cluster.world.chance.within(20..plan.calm_ms_max));
+        cluster.world.run_for(calm);
+        if has_schemes && schemes.is_none() && cluster.is_upgraded() {
+            cluster.world.coverage.note(Rare::Upgraded);
+            schemes = Some(start_schemes());
+        }
+        schemes.iter_mut().for_each(|schemes| schemes.step(&report));
+        plan.misfortune(&mut cluster, &report);
+        cluster.replace(&report, 3);
+        cluster.restart_some(2);
+        inspector.iter_mut().for_each(|inspector| inspector.spot_check(&cluster, &mut failures));
+        epochs.compare(&cluster, &mut failures);
+    }
+    cluster.retire_bad_disk();
+    if plan.keeps_faults && failures.is_empty() {
+        failures.extend(permanent::demand_progress(&mut cluster, &plan, &history, &report).err());
+    }
+    let clean = heal(&mut cluster, &plan, &history, &report, &mut failures);
+    inspector.iter().for_each(|inspector| inspector.settle(&mut cluster, &report, &mut failures));
+    check(&history, &mut failures);
+    epochs.compare(&cluster, &mut failures);
+    monitors::has_all_changes(&cluster, &report.borrow(), &mut failures);
+    if let Some(ttl) = plan.short_ticket_ttl() {
+        monitors::keeps_deadlines(&cluster, ttl, &report.borrow(), &mut failures);
+    }
+    failures.append(&mut cluster.world.different);
+    check_stores(&cluster, seed, clean.then_some(&history.borrow()), &mut failures);
+    if let Some(inspector) = inspector.filter(|_| failures.is_empty()) {
+        inspector.lose_osds(&mut cluster, &report, &mut failures);
+    }
+    let report = report.borrow();
+    cluster.world.coverage.merge(&report.coverage);
+    for scheme in report.done.iter().filter_map(|(order, _)| Scheme::named(order["val"].as_str()?))
+    {
+        cluster.world.coverage.note(Rare::Scheme(scheme.name()));
+    }
+    let history = history.borrow();
+    let (refused, lost, snapshots) = (history.refused, history.lost, history.snapshots);
+    Outcome { refused, lost, snapshots, ..cluster.outcome(seed, history.answered, failures) }
+}
+
+/// What a crash now would leave on the disks. `clean`: what clients did to the cluster, if it is clean.
+pub(crate) fn check_stores(
+    cluster: &Cluster,
+    seed: u64,
+    clean: Option<&History>,
+    failures: &mut Vec<String>,
+) {
+    let disks = cluster.disks_after_crash(seed);
+    let disks: Vec<(OsdId, &Disk)> = disks.iter().map(|(osd, disk)| (*osd, disk)).collect();
+    failures.extend(stores::check(&disks, clean.map(|history| &history.removed_snapshots)));
+}
+
+/// Everything works again: now the cluster must too. Returns whether it became clean.
+pub(crate) fn heal(
+    cluster: &mut Cluster,
+    plan: &Plan,
+    history: &SharedHistory,
+    report: &SharedReport,
+    failures: &mut Vec<String>,
+) -> bool {
+    cluster.world.cut.clear();
+    cluster.away.clear();
+    cluster.world.hosts.iter_mut().for_each(|host| host.slowness = 1);
+    cluster.replace(report, 1);
+    cluster.world.weather = Weather::calm();
+    cluster.restart_some(1);
+    plan.restore(report);
+    // A report from before does not count.
+    let healed = cluster.world.now();
+    // PGs that were split go to their places in steps.
+    let patience = healed + HEAL_PATIENCE * if plan.splits { 3 } else { 1 };
+    let clean = |report: &SharedReport| {
+        let report = report.borrow();
+        report.clean && report.at > healed + Duration::from_secs(5)
+    };
+    let done = |history: &SharedHistory| {
+        let history = history.borrow();
+        history.pending() == 0 && history.last_look == LastLook::Done
+    };
+    while !(clean(report) && done(history)) && cluster.world.now() < patience {
+        cluster.world.run_for(Duration::from_millis(500));
+        cluster.replace(report, 1);
+        cluster.restart_some(1);
+        // Who has no room for its copy gets some when clients remove objects.
+        // What no member can read is whole again when clients remove it.
+        let is_damaged = plan.habits.read_errors && report.borrow().whole;
+        let waits =
+            (plan.habits.full || is_damaged) && cluster.world.now() > healed + HEAL_PATIENCE / 3;
+        if (clean(report) || waits) && history.borrow().last_look == LastLook::NotYet {
+            history.borrow_mut().last_look = LastLook::Wanted;
+        }
+    }
+    if !done(history) {
+        let (pending, look) = (history.borrow().pending(), history.borrow().last_look);
+        failures.push(format!("{pending} operations have no answer; last look: {look:?}"));
+        let history = history.borrow();
+        let some = history.unanswered().take(3);
+        failures.extend(some.map(|(object, o)| format!("object{object}: no answer to {o:?}")));
+    }
+    let epoch = monitors::newest(cluster).map(|(_, epoch)| epoch).max().unwrap_or_default();
+    if cluster.world.has_spoiled_block {
+        // An OSD that crashes before the repair leaves it to the next deep scrub, which is days away.
+        let repair =
+            |osd: &Osd| serde_json::json!({ "prefix": "osd repair", "who": osd.id.to_string() });
+        report.borrow_mut().orders.extend(cluster.osds.iter().map(repair));
+        cluster.world.run_for(QUIET);
+    }
+    cluster.world.run_for(QUIET);
+    // A scrub or the balancer may have begun meanwhile.
+    while !clean(report) && cluster.world.now() < patience {
+        cluster.world.run_for(QUIET);
+    }
+    let behind = monitors::newest(cluster).filter(|(_, has)| *has < epoch);
+    failures.extend(behind.map(|(name, has)| format!("{name} stays at epoch {has} of {epoch}")));
+    let clean = clean(report);
+    if !clean {
+        let report = report.borrow();
+        let at = report.at.0 / 1_000_000_000;
+        failures.push(format!("not clean after healing: {} (as of {at} s)", report.last));
+    }
+    if !clean || !done(history) {
+        failures.extend(cluster.unclean());
+    }
+    for osd in &cluster.osds {
+        let host = osd.host;
+        if let Some(code) = cluster.world.host(host).exit {
+            failures.push(format!("osd.{} has exited with {code}", osd.id));
+        }
+    }
+    clean
+}
+
+pub(crate) fn check(history: &SharedHistory, failures: &mut Vec<String>) {
+    let history = history.borrow();
+    failures.extend(history.anomalies.iter().cloned());
+    for (object, operations) in &history.objects {
+        if let Err(violation) = linear::check(operations) {
+            failures.push(format!("object{object} is not linearizable: {violation}"));
+        }
+    }
+}
