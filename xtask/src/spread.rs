@@ -5,24 +5,32 @@ use std::path::{Path, PathBuf};
 
 const FILES_MAX: usize = 4;
 
-/// Checks the types of one crate. Types of the same name in different top-level modules count separately.
-pub fn check(sources: &Path, files: &[PathBuf], findings: &mut Vec<String>) -> anyhow::Result<()> {
-    let mut spread: BTreeMap<(String, String), BTreeSet<&PathBuf>> = BTreeMap::new();
-    for file in files.iter().filter(|file| !file.to_string_lossy().contains("tests")) {
-        let Some(module) = file.strip_prefix(sources).ok().and_then(|path| path.iter().next())
-        else {
-            continue;
-        };
-        let module = module.to_string_lossy().trim_end_matches(".rs").to_owned();
+/// The types that are older than this check, by source directory.
+const ACCEPTED: [(&str, &str); 2] = [("rbd/src", "Disk"), ("rbd/src", "Inner")];
+
+/// Checks `files`, which are all Rust files of the workspace. Types of one crate that have the same name count as one.
+pub fn check(files: &[PathBuf], findings: &mut Vec<String>) -> anyhow::Result<()> {
+    let mut spread: BTreeMap<(&Path, String), BTreeSet<&PathBuf>> = BTreeMap::new();
+    for file in files {
+        let Some(sources) = crate_of(file) else { continue };
         for name in std::fs::read_to_string(file)?.lines().filter_map(inherent_type) {
-            spread.entry((module.clone(), name.to_owned())).or_default().insert(file);
+            spread.entry((sources, name.to_owned())).or_default().insert(file);
         }
     }
-    for ((module, name), files) in spread.iter().filter(|(_, files)| files.len() > FILES_MAX) {
+    spread.retain(|(sources, name), _| !ACCEPTED.contains(&(&sources.to_string_lossy(), name)));
+    for ((sources, name), files) in spread.iter().filter(|(_, files)| files.len() > FILES_MAX) {
         let (sources, count) = (sources.display(), files.len());
-        findings.push(format!("{sources}/{module}: {name} has methods in {count} files; give a part of it a type of its own"));
+        findings.push(format!(
+            "{sources}: {name} has methods in {count} files; give a part of it a type of its own"
+        ));
     }
     Ok(())
+}
+
+/// The source directory of a file's crate, unless the file has only tests.
+fn crate_of(file: &Path) -> Option<&Path> {
+    let sources = file.ancestors().find(|directory| directory.ends_with("src"))?;
+    (!file.strip_prefix(sources).ok()?.to_string_lossy().contains("tests")).then_some(sources)
 }
 
 /// The type of which this line begins an `impl` block without a trait.
@@ -30,7 +38,7 @@ fn inherent_type(line: &str) -> Option<&str> {
     let rest = line.strip_prefix("impl").filter(|rest| !rest.contains(" for "))?;
     let rest =
         if rest.starts_with('<') { rest.split_once("> ")?.1 } else { rest.strip_prefix(' ')? };
-    rest.split(['<', ' ']).next()
+    rest.split(['<', ' ']).next()?.rsplit("::").next()
 }
 
 #[cfg(test)]
@@ -38,9 +46,22 @@ mod tests {
     use super::*;
 
     #[test]
+    fn all_modules_of_a_crate_count_together() {
+        let files = [
+            "osd/src/a.rs",
+            "osd/src/b/c.rs",
+            "tests/src/a.rs",
+            "osd/src/b/tests.rs",
+            "osd/tests/a.rs",
+        ];
+        let crates = files.map(|file| crate_of(Path::new(file)).and_then(Path::to_str));
+        assert_eq!(crates, [Some("osd/src"), Some("osd/src"), Some("tests/src"), None, None]);
+    }
+
+    #[test]
     fn only_blocks_without_a_trait_count() {
         let lines = [
-            "impl Pg {",
+            "impl super::Pg {",
             "impl<T> Queue<T> {",
             "impl Context<'_> {",
             "impl Node for OsdNode {",

@@ -77,7 +77,8 @@ pub fn tidy() -> anyhow::Result<()> {
         check_file(&file, &mut findings)?;
     }
     crate::cycles::check(&tracked("*.rs")?, &mut findings)?;
-    crate::spread::check(Path::new("osd/src"), &tracked("osd/src/*.rs")?, &mut findings)?;
+    crate::spread::check(&tracked("*.rs")?, &mut findings)?;
+    crate::codegen::check(&mut findings)?;
     let mut citing = tracked("*.md")?;
     citing.extend(tracked("*.rs")?);
     crate::links::check(&citing, &mut findings)?;
