@@ -16,7 +16,7 @@ const PGS: std::ops::RangeInclusive<u32> = 2..=32;
 const CLOCK_ERRORS: [u64; 5] = [5, 300, 12 * 3600, 30 * 86_400, 55 * 365 * 86_400];
 
 impl Plan {
-    /// Something bad happens.
+    /// Injects one fault.
     pub(crate) fn misfortune(&self, c: &mut Cluster, report: &SharedReport) {
         if self.only_restarts {
             let victim = some_osd(c);

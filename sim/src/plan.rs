@@ -11,10 +11,10 @@ use serde_json::{Value, json};
 use std::time::Duration;
 use types::zone::ZoneTraits;
 
-/// How long the chaos of a world lasts, seconds: one of these.
+/// The possible durations of chaos, in seconds.
 const CHAOS: [u64; 5] = [10, 15, 20, 30, 60];
 
-/// A kind of misfortune.
+/// A kind of fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fault {
     OsdCrashes,
@@ -39,7 +39,7 @@ pub enum Fault {
     ClockJumps,
     /// The operator takes OSDs out and in, or changes the pool.
     Change,
-    /// An OSD's disk dies for good, and an empty one takes its place.
+    /// An OSD's disk fails permanently, and an empty one takes its place.
     DiskDies,
     /// A monitor loses its store, and gets one from the others.
     MonStoreDies,
@@ -49,7 +49,7 @@ pub enum Fault {
     Misdirect,
 }
 
-/// Each kind, and how often it comes beside the others.
+/// Each kind, and its relative frequency.
 const FAULTS: [(Fault, usize); 17] = [
     (Fault::OsdCrashes, 4),
     (Fault::MonCrashes, 2),
@@ -86,11 +86,11 @@ pub struct Plan {
     pub zone_count: u64,
     pub habits: Habits,
     pub weather: Weather,
-    /// Longest calm between two misfortunes.
+    /// The longest time between two faults.
     pub calm_ms_max: u64,
-    /// What can happen, each as often as it stands here.
+    /// The faults that can occur. One that is listed twice is twice as frequent.
     pub faults: Vec<Fault>,
-    /// Members compare what they have all the time.
+    /// PGs are scrubbed continuously.
     pub scrubs: bool,
     /// Monitors keep few epochs: an OSD that was away finds its maps trimmed.
     pub trims: bool,
@@ -98,15 +98,14 @@ pub struct Plan {
     pub splits: bool,
     /// One in this many accesses to metadata misses in the OSDs' stores; 0 for none.
     pub miss_one_in: u32,
-    /// Of each store shard, for metadata.
+    /// The metadata cache of each store shard.
     pub cache_bytes: usize,
-    /// Each start of an OSD draws from one to this many.
+    /// Each start of an OSD draws its core count from one to this.
     pub cores_max: u16,
     /// Clients look for the cores of OSDs, as ours do.
     pub to_cores: bool,
-    /// Nothing goes wrong but that OSDs start again.
+    /// The only faults are restarts of OSDs.
     pub only_restarts: bool,
-    /// Monitors.
     pub mons: usize,
     /// Some OSDs begin with the features of the previous release, and are upgraded when they restart.
     pub mixes_releases: bool,
@@ -227,7 +226,7 @@ pub(crate) fn withheld_features(seed: u64) -> u64 {
     if seed % 5 == 4 { messenger::messages::internal::DATA_FIRST } else { 0 }
 }
 
-/// What the world of a seed is like.
+/// The plan of a seed.
 pub fn plan_of(seed: u64) -> Plan {
     let splits = Chance::new(seed ^ 0x7370_6c69_7473).once_in(3);
     Plan { splits, ..Plan::draw(&mut Chance::new(seed ^ 0x0070_6c61_6e73)) }

@@ -52,7 +52,7 @@ pub fn run_misdirected(seed: u64, log: LogLevel) -> Outcome {
     })
 }
 
-/// The world of a seed with one release and no permanent faults, with chaos for so long.
+/// The world of a seed with one release and no permanent faults, with this duration of chaos.
 pub fn run_with(seed: u64, log: LogLevel, chaos: Duration) -> Outcome {
     run_plan(seed, log, chaos, |_| {})
 }
@@ -130,7 +130,7 @@ pub fn run_plan(
     Outcome { refused, lost, snapshots, ..cluster.outcome(seed, history.answered, failures) }
 }
 
-/// What a crash now would leave on the disks. `clean`: what clients did to the cluster, if it is clean.
+/// Checks what a crash would leave on the disks. `clean` is the clients' history, if the cluster is clean.
 pub(crate) fn check_stores(
     cluster: &Cluster,
     seed: u64,
@@ -142,7 +142,7 @@ pub(crate) fn check_stores(
     failures.extend(stores::check(&disks, clean.map(|history| &history.removed_snapshots)));
 }
 
-/// Everything works again: now the cluster must too. Returns whether it became clean.
+/// Ends all faults, and waits for the cluster to recover. Returns whether it became clean.
 pub(crate) fn heal(
     cluster: &mut Cluster,
     plan: &Plan,
@@ -173,8 +173,8 @@ pub(crate) fn heal(
         cluster.world.run_for(Duration::from_millis(500));
         cluster.replace(report, 1);
         cluster.restart_some(1);
-        // Who has no room for its copy gets some when clients remove objects.
-        // What no member can read is whole again when clients remove it.
+        // A full OSD gets space for its replicas when clients remove objects.
+        // An object that no replica can read stops counting as damage when clients remove it.
         let is_damaged = plan.habits.read_errors && report.borrow().whole;
         let waits =
             (plan.habits.full || is_damaged) && cluster.world.now() > healed + HEAL_PATIENCE / 3;

@@ -145,7 +145,7 @@ impl CrushMap {
         !self.rules_of_class(class).is_empty()
     }
 
-    /// Makes all shadow trees anew from the trees of the devices.
+    /// Rebuilds all shadow trees from the trees of the devices.
     pub fn rebuild_shadows(&mut self) -> Result<(), EditError> {
         let used: BTreeSet<i32> =
             self.class_map.iter().filter(|(id, _)| **id >= 0).map(|(_, class)| *class).collect();

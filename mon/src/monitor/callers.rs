@@ -28,8 +28,8 @@ pub struct Request {
 /// The number of requests that are remembered for each monitor.
 const SEEN_MAX: usize = 1 << 14;
 
-/// Numbers of requests that came from one monitor. It sends those again whose fate it does not know, with their
-/// old numbers, behind newer ones that the leader may have.
+/// The numbers of the requests from one monitor. It resends incomplete requests with their old numbers, so these may
+/// arrive after newer ones.
 #[derive(Default)]
 struct Seen(BTreeSet<u64>);
 
@@ -52,7 +52,7 @@ pub struct Callers {
     origins: BTreeMap<ConnId, Origin>,
     ids: BTreeMap<Origin, ConnId>,
     last: u64,
-    /// Requests of each other monitor in this term: what comes again is dropped.
+    /// Each other monitor's requests in this term, so that duplicates are dropped.
     seen: BTreeMap<ConnId, Seen>,
     /// Requests of each other monitor that have not been taken yet.
     arrived: BTreeMap<ConnId, Vec<Forward>>,

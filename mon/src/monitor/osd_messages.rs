@@ -114,8 +114,7 @@ fn on_boot(cx: &mut Context, conn: ConnId, boot: internal::OsdBoot, host: HostMe
         return cx.log_line(LogLevel::Warn, format!("boot of osd.{} refused: {why}", boot.osd));
     }
     let session = &cx.sessions[&conn];
-    // Where clients of ours find the core that serves a PG (docs/formats.md); strings, as Ceph's
-    // metadata are.
+    // Our clients find the core that serves a PG in these addresses (docs/formats.md). All values are strings, as in Ceph.
     let core_addrs: Vec<String> = boot.core_addrs.iter().map(|a| a.to_string()).collect();
     let mut metadata = json!({
         "id": boot.osd.0,
@@ -144,7 +143,7 @@ fn on_boot(cx: &mut Context, conn: ConnId, boot: internal::OsdBoot, host: HostMe
     }
     let weight = match boot.crush_weight {
         asked if asked >= 0.0 => asked,
-        // Ceph's smallest weight that is not zero when a device is far below 1 TiB.
+        // The weight is the size in TiB, rounded to five decimals as in Ceph.
         _ => {
             let size = boot.space.total as f64 / (1u64 << 40) as f64;
             (size * 100_000.0).round() / 100_000.0

@@ -11,21 +11,21 @@ use std::time::Duration;
 use types::node::ConnId;
 use types::{Instant, PgId};
 
-/// The time that is left for each PG, about ten times what it takes the leader.
+/// The time that is budgeted for each PG, about ten times what the leader needs.
 const PER_PG: Duration = Duration::from_micros(25);
 /// The same for the rest of a report.
 const PER_REPORT: Duration = Duration::from_micros(100);
 
-/// The sequence of a report that only says that its OSD is alive. OSDs count from 1.
+/// The sequence of a report that only shows that its OSD is alive. OSDs count from 1.
 pub(super) const BEACON: u64 = 0;
 
-/// All that an OSD has said of itself and of the PGs that it leads.
+/// Everything that an OSD has reported about itself and the PGs of which it is primary.
 struct Report {
     last: OsdStats,
     pgs: BTreeMap<PgId, PgStat>,
-    /// The PGs that the leader lacks; `None`: all.
+    /// The PGs that the leader is missing, or `None` if it is missing all.
     unsent: Option<BTreeSet<PgId>>,
-    /// What the leader lacks of images. Each core reports its own.
+    /// The image statistics that the leader is missing. Each core reports its own.
     images: Vec<ImageStats>,
 }
 
@@ -61,7 +61,7 @@ impl Reports {
         self.by_session.remove(&conn);
     }
 
-    /// The leader may have none of it.
+    /// Marks everything as unsent, because the leader may have none of it.
     pub fn repeat(&mut self) {
         for (conn, report) in &mut self.by_session {
             report.unsent = None;
@@ -73,13 +73,13 @@ impl Reports {
         self.due.next_deadline()
     }
 
-    /// What goes ahead of a report that has to wait: the leader marks an OSD down that it does not hear of.
+    /// The beacon that goes ahead of a report that has to wait, because the leader marks a silent OSD down.
     pub fn beacon(&self, conn: ConnId) -> Option<OsdStats> {
         let report = self.by_session.get(&conn).filter(|_| self.due.waits(conn))?;
         Some(OsdStats { sequence: BEACON, ..report.last.clone() })
     }
 
-    /// A report whose turn has come.
+    /// The next report that the rate allows.
     pub fn next(&mut self, now: Instant) -> Option<(ConnId, OsdStats)> {
         loop {
             let conn = self.due.next(now)?;
@@ -120,7 +120,7 @@ mod tests {
         }
     }
 
-    /// How many PGs the reports have that go at the next deadline.
+    /// The number of PGs in each report that is sent at the next deadline.
     fn sent(reports: &mut Reports) -> Vec<usize> {
         let now = reports.next_deadline();
         std::iter::from_fn(|| reports.next(now)).map(|(_, stats)| stats.pgs.len()).collect()

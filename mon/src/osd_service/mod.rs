@@ -1,8 +1,8 @@
-//! The OSDMap: its present, its recent past for those who lag, and the edits that make the next epoch.
+//! The OSDMap service: the current map, recent epochs for daemons and clients that lag, and the edits for the next epoch.
 //!
 //! Handlers edit a copy ([`OsdService::edit`]); [`OsdService::stage`] turns what differs into one
-//! Incremental for the next log entry; [`OsdService::apply`] takes it when it is committed. How OSDs
-//! come and go is in [`liveness`], who serves a PG meanwhile in `lent` and `holds`, how pools get more PGs in `pg_num`, snapshots are in [`snaps`].
+//! Incremental for the next log entry; [`OsdService::apply`] takes it when it is committed. [`liveness`] marks OSDs
+//! up and down, `lent` and `holds` set `pg_temp`, [`pg_num`] and [`merges`] change PG counts, and [`snaps`] has snapshots.
 
 mod diff;
 pub mod erasure;
