@@ -10,9 +10,6 @@ use std::path::{Path, PathBuf};
 /// Each module, with the modules that it imports and one file in which it does.
 type Imports = BTreeMap<String, BTreeMap<String, PathBuf>>;
 
-/// The cycles that are older than this check: each line has a source directory, and the modules that they pass through.
-const ACCEPTED: &str = include_str!("../testdata/accepted-cycles.txt");
-
 /// Adds a finding for each cycle among `files`, which are all Rust files of the workspace.
 pub fn check(files: &[PathBuf], findings: &mut Vec<String>) -> anyhow::Result<()> {
     let is_root = |file: &&PathBuf| file.ends_with("src/lib.rs") || file.ends_with("src/main.rs");
@@ -25,9 +22,7 @@ pub fn check(files: &[PathBuf], findings: &mut Vec<String>) -> anyhow::Result<()
                 sources.push((relative, std::fs::read_to_string(file)?));
             }
         }
-        let accepted = accepted_in(directory);
-        let mut imports = imports(&sources);
-        imports.retain(|module, _| !accepted.contains(module.as_str()));
+        let imports = imports(&sources);
         let mut reported = BTreeSet::new();
         for module in imports.keys() {
             let Some(cycle) = shortest_cycle(&imports, module) else { continue };
@@ -46,14 +41,6 @@ pub fn check(files: &[PathBuf], findings: &mut Vec<String>) -> anyhow::Result<()
         }
     }
     Ok(())
-}
-
-fn accepted_in(directory: &Path) -> BTreeSet<&'static str> {
-    let lines = ACCEPTED.lines().filter_map(|line| line.split_once(": "));
-    lines
-        .filter(|(name, _)| Path::new(name) == directory)
-        .flat_map(|(_, list)| list.split(' '))
-        .collect()
 }
 
 /// `sources` are the files of one crate, by their paths below `src`.

@@ -5,9 +5,6 @@ use std::path::{Path, PathBuf};
 
 const FILES_MAX: usize = 4;
 
-/// The types that are older than this check, by source directory.
-const ACCEPTED: [(&str, &str); 2] = [("rbd/src", "Disk"), ("rbd/src", "Inner")];
-
 /// Checks `files`, which are all Rust files of the workspace. Types of one crate that have the same name count as one.
 pub fn check(files: &[PathBuf], findings: &mut Vec<String>) -> anyhow::Result<()> {
     let mut spread: BTreeMap<(&Path, String), BTreeSet<&PathBuf>> = BTreeMap::new();
@@ -17,7 +14,6 @@ pub fn check(files: &[PathBuf], findings: &mut Vec<String>) -> anyhow::Result<()
             spread.entry((sources, name.to_owned())).or_default().insert(file);
         }
     }
-    spread.retain(|(sources, name), _| !ACCEPTED.contains(&(&sources.to_string_lossy(), name)));
     for ((sources, name), files) in spread.iter().filter(|(_, files)| files.len() > FILES_MAX) {
         let (sources, count) = (sources.display(), files.len());
         findings.push(format!(
