@@ -11,7 +11,6 @@ use osd::auth::OsdAuth;
 use rand_chacha::ChaCha12Rng;
 use rand_chacha::rand_core::SeedableRng;
 use std::time::Duration;
-use types::enc::Encode;
 
 const HOUR: Duration = Duration::from_secs(3600);
 
