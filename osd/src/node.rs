@@ -203,13 +203,13 @@ pub enum OsdHop {
     },
     /// To core 0, and from there to all: the device failed, nothing may be acknowledged any more.
     DeviceFailed,
-    /// From another core, or from outside under a number of its own: answered with [`OsdHop::Told`]
+    /// From another core, or from outside under a number of its own: answered with [`OsdHop::Observed`]
     /// and the same id.
     Ask {
         id: u64,
         question: Question,
     },
-    Told {
+    Observed {
         id: u64,
         part: Box<Part>,
     },
@@ -490,7 +490,7 @@ impl OsdNode {
         let msg = match msg {
             // Of a device that failed, too, people want to know more.
             OsdHop::Ask { id, question } => return self.on_ask(now, from, id, question, fx),
-            OsdHop::Told { id, part } => return self.on_told(now, id, *part, fx),
+            OsdHop::Observed { id, part } => return self.on_observed(now, id, *part, fx),
             OsdHop::EndReads => {
                 self.shards.iter_mut().for_each(Shard::end_reads);
                 return fx.push(Effect::Hop { to: from, msg: OsdHop::ReadsEnded });
@@ -558,7 +558,10 @@ impl OsdNode {
             }
             OsdHop::WatchersClosed(conns) => self.on_watchers_closed(now, from, &conns),
             OsdHop::Peer { from, message } => self.on_peer_message(now, from, message, fx),
-            OsdHop::Ask { .. } | OsdHop::Told { .. } | OsdHop::EndReads | OsdHop::ReadsEnded => {
+            OsdHop::Ask { .. }
+            | OsdHop::Observed { .. }
+            | OsdHop::EndReads
+            | OsdHop::ReadsEnded => {
                 unreachable!("taken above")
             }
         }

@@ -53,8 +53,8 @@ pub mod kind {
     pub const OSD_CORES: u16 = 0x6b31;
     pub const PG_LOOK: u16 = 0x6b40;
     pub const PG_SEEN: u16 = 0x6b41;
-    pub const PG_MEND: u16 = 0x6b42;
-    pub const PG_MENDED: u16 = 0x6b43;
+    pub const PG_REPAIR: u16 = 0x6b42;
+    pub const PG_REPAIRED: u16 = 0x6b43;
     pub const PG_SCRUBBED: u16 = 0x6b44;
     pub const PG_HAVE: u16 = 0x6b45;
     pub const PG_SCRUB_OFFER: u16 = 0x6b46;

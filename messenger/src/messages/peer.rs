@@ -233,15 +233,15 @@ pub enum Body {
         number: u32,
         seen: Seen,
     },
-    /// Primary: your copy of this object is wrong. Ask me for it, and say when you have it. Nothing else runs on it
-    /// until then; later requests have greater numbers.
+    /// The primary orders a replica to pull its damaged copy of an object again. No request runs on the object until
+    /// [`Body::Repaired`] follows, and later orders have greater numbers.
     ///
-    /// Another member, with the number 0: some of my copy is lost.
-    Mend {
+    /// With the number 0, a replica reports to the primary that a part of its copy is lost.
+    Repair {
         object: HObject,
         number: u32,
     },
-    Mended {
+    Repaired {
         object: HObject,
         number: u32,
     },
@@ -278,8 +278,8 @@ impl Body {
             Self::Whole { .. } => kind::PG_WHOLE,
             Self::Look { .. } => kind::PG_LOOK,
             Self::Seen { .. } => kind::PG_SEEN,
-            Self::Mend { .. } => kind::PG_MEND,
-            Self::Mended { .. } => kind::PG_MENDED,
+            Self::Repair { .. } => kind::PG_REPAIR,
+            Self::Repaired { .. } => kind::PG_REPAIRED,
             Self::Scrubbed { is_offer: false, .. } => kind::PG_SCRUBBED,
             // Older releases ignore this kind. They would store any record that came with the other.
             Self::Scrubbed { is_offer: true, .. } => kind::PG_SCRUB_OFFER,
@@ -463,7 +463,7 @@ fn encode_flat(head: PgHead, body: &Body) -> Vec<u8> {
             let root = schema::PgObject::create(b, h, after.to_vec(), 0, 0, false);
             finish(b, root)
         }
-        Body::Mend { object, number } | Body::Mended { object, number } => {
+        Body::Repair { object, number } | Body::Repaired { object, number } => {
             let root = schema::PgObject::create(b, h, object.to_vec(), *number, 0, false);
             finish(b, root)
         }
@@ -658,13 +658,13 @@ impl<'a> Front<'a> {
                 let (head, after, _) = self.about_object()?;
                 (head, Body::List { after })
             }
-            kind::PG_MEND => {
+            kind::PG_REPAIR => {
                 let (head, object, number) = self.about_object()?;
-                (head, Body::Mend { object, number })
+                (head, Body::Repair { object, number })
             }
-            kind::PG_MENDED => {
+            kind::PG_REPAIRED => {
                 let (head, object, number) = self.about_object()?;
-                (head, Body::Mended { object, number })
+                (head, Body::Repaired { object, number })
             }
             kind::PG_LOOK => self.look()?,
             kind::PG_SEEN => {

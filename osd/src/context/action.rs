@@ -16,7 +16,7 @@ use std::ops::Range;
 use types::node::{ConnId, CoreId};
 use types::{Epoch, HObject, Instant, OsdId, PgId, ReqId};
 
-/// The number of a `Body::Mend` that is a replica's report of damage. The primary's orders have all other numbers.
+/// The number of a `Body::Repair` that is a replica's report of damage. The primary's orders have all other numbers.
 pub const DAMAGE_REPORT: u32 = 0;
 
 /// What a shard asks of its core.

@@ -75,13 +75,13 @@ impl OsdNode {
 
     pub(super) fn tell_to(&mut self, now: Now, to: CoreId, id: u64, part: Part, fx: &mut Fx) {
         if self.core.is_core(to) {
-            self.on_told(now, id, part, fx);
+            self.on_observed(now, id, part, fx);
         } else {
-            fx.push(Effect::Hop { to, msg: OsdHop::Told { id, part: Box::new(part) } });
+            fx.push(Effect::Hop { to, msg: OsdHop::Observed { id, part: Box::new(part) } });
         }
     }
 
-    pub(super) fn on_told(&mut self, now: Now, id: u64, part: Part, fx: &mut Fx) {
+    pub(super) fn on_observed(&mut self, now: Now, id: u64, part: Part, fx: &mut Fx) {
         // The connection that asked may be gone.
         let Some((conn, tid, gather)) = self.commands.waiting.get_mut(&id) else { return };
         let (conn, tid) = (*conn, *tid);

@@ -653,7 +653,7 @@ fn an_operation_hops_only_from_another_core() {
     let mut fx = Vec::new();
     let question = Question { level: crate::observe::Level::State, change: None };
     w.nodes[0].on_ask(w.now, ELSEWHERE, 1, question, &mut fx);
-    let Some(Effect::Hop { msg: OsdHop::Told { part, .. }, .. }) = fx.pop() else { panic!() };
+    let Some(Effect::Hop { msg: OsdHop::Observed { part, .. }, .. }) = fx.pop() else { panic!() };
     assert!(part.hops.ops > 0 && part.hops.ops == w.nodes[0].hops.ops);
 }
 

@@ -744,8 +744,8 @@ impl Pg {
             Body::Have { .. }
             | Body::Look { .. }
             | Body::Seen { .. }
-            | Body::Mend { .. }
-            | Body::Mended { .. }
+            | Body::Repair { .. }
+            | Body::Repaired { .. }
             | Body::Scrubbed { .. }
             | Body::Chunks(_) => {}
         }

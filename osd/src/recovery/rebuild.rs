@@ -180,7 +180,7 @@ fn step_aside(cx: &mut Context<'_>, id: PgId) {
         Some(primary) if primary == cx.me => cx.with_pg(id, |cx| cx.note_lost_page()),
         Some(primary) => {
             let epoch = cx.pgs.get(&id).map_or(cx.view.map.epoch, |slot| slot.epoch());
-            let report = Body::Mend { object: meta_object(id), number: DAMAGE_REPORT };
+            let report = Body::Repair { object: meta_object(id), number: DAMAGE_REPORT };
             cx.send_as_of(epoch, id, primary, report)
         }
         None => {}

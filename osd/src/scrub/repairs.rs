@@ -109,7 +109,7 @@ impl Repairs {
         self.last += 1;
         let number = self.last;
         (repair.orders, repair.ordered_at, repair.number) = (1, cx.now.mono, number);
-        cx.send(osd, Body::Mend { object: key.1, number });
+        cx.send(osd, Body::Repair { object: key.1, number });
     }
 
     /// A replica has replaced its copy.
@@ -155,7 +155,7 @@ impl Repairs {
             return;
         }
         if self.done.get(&cx.pg.id()).is_some_and(|done| number <= *done) {
-            return cx.send(from, Body::Mended { object, number });
+            return cx.send(from, Body::Repaired { object, number });
         }
         cx.update(|pg, fx| pg.local.repair(&object, from, fx));
         self.here.insert((cx.pg.id(), object), number);
@@ -166,7 +166,7 @@ impl Repairs {
         let Some(number) = self.here.remove(&key) else { return };
         self.done.insert(key.0, number);
         cx.update(|pg, fx| pg.local.on_repaired(&key.1, fx));
-        cx.send(from, Body::Mended { object: key.1, number });
+        cx.send(from, Body::Repaired { object: key.1, number });
     }
 
     pub fn on_tick(&mut self, cx: &mut Context<'_>) {
@@ -191,7 +191,7 @@ impl Repairs {
             }
             return;
         }
-        cx.send(osd, Body::Mend { object, number: repair.number });
+        cx.send(osd, Body::Repair { object, number: repair.number });
     }
 
     /// Whether the object is being repaired, or will be.

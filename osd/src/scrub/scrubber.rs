@@ -154,7 +154,9 @@ impl Scrubber {
             match &mut cx.resolve(id) {
                 Some(cx) => match cx.pg.mapping().primary {
                     Some(primary) if primary == cx.me => self.on_suspect(cx),
-                    Some(primary) => cx.send(primary, Body::Mend { object, number: DAMAGE_REPORT }),
+                    Some(primary) => {
+                        cx.send(primary, Body::Repair { object, number: DAMAGE_REPORT })
+                    }
                     None => {}
                 },
                 None => cx.hints.clear_suspects(cx.store, |suspect| *suspect == object),

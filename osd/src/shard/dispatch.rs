@@ -261,12 +261,14 @@ impl Parts {
             Body::List { after } => scan::list(cx, after, Some(from)),
             Body::Look { number, look } => self.scanner.on_request(cx, number, look),
             Body::Seen { number, seen } => self.scrubber.on_seen(cx, from, number, seen),
-            Body::Mend { number: DAMAGE_REPORT, object } if object.name.is_empty() => {
+            Body::Repair { number: DAMAGE_REPORT, object } if object.name.is_empty() => {
                 cx.note_lost_page()
             }
-            Body::Mend { number: DAMAGE_REPORT, .. } => self.scrubber.on_suspect(cx),
-            Body::Mend { object, number } => self.repairs.on_order(cx, (from, number), object),
-            Body::Mended { object, number } => self.repairs.on_repaired(cx, (from, number), object),
+            Body::Repair { number: DAMAGE_REPORT, .. } => self.scrubber.on_suspect(cx),
+            Body::Repair { object, number } => self.repairs.on_order(cx, (from, number), object),
+            Body::Repaired { object, number } => {
+                self.repairs.on_repaired(cx, (from, number), object)
+            }
             Body::Scrubbed { record, is_offer } => records::on_record(cx, &record, is_offer),
             body => cx.input(PgInput::Message { from, epoch, body }),
         }

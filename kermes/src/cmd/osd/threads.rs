@@ -71,7 +71,7 @@ async fn ask_cores(
     }
     loop {
         // Answers to a question that was given up carry another number.
-        if let (_, OsdHop::Told { id: of, part }) = cores.next().await
+        if let (_, OsdHop::Observed { id: of, part }) = cores.next().await
             && of == id
             && let Some(reply) = gather.add(*part)
         {

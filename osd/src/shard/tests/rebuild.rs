@@ -121,7 +121,7 @@ fn a_damaged_copy_is_reported_and_given_up_only_when_its_pg_serves_without_it() 
         w.answer_scrub();
         w.tick();
         assert_eq!(w.lent, [vec![PRIMARY]], "kind {kind}");
-        assert!(w.sent.contains(&(PRIMARY, Body::Mend { object: meta_object(PG), number: 0 })));
+        assert!(w.sent.contains(&(PRIMARY, Body::Repair { object: meta_object(PG), number: 0 })));
         w.leave_acting_set();
         w.tick();
         w.settle();

@@ -106,7 +106,7 @@ fn a_write_that_meets_a_rotten_block_brings_a_scrub_with_repair() {
             w.send(2, "x", Op::write(100, Bytes::from_static(b"a part")));
             w.settle();
         } else {
-            w.told(Body::Mend { object: HObject::min(), number: 0 });
+            w.told(Body::Repair { object: HObject::min(), number: 0 });
         }
         w.shard.on_tick(NOW, &w.view, &mut Vec::new());
         assert!(w.shard.parts.scrubber.repairs() == Some(true), "{:?}", w.alarms);

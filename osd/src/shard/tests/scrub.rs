@@ -149,7 +149,7 @@ fn a_wrong_copy_is_named_and_replaced_when_that_is_asked_for() {
     w.send(9, "b", Op::read(0, 0));
     w.settle();
     assert!(w.results().iter().all(|(tid, _)| *tid != 9), "it waits for the copy");
-    w.told(Body::Mended { object, number: 1 });
+    w.told(Body::Repaired { object, number: 1 });
     w.settle();
     assert!(w.results().iter().any(|(tid, result)| (*tid, *result) == (9, 0)), "{:?}", w.results());
     w.go_on(5000);
