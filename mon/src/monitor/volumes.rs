@@ -1,5 +1,5 @@
 //! The relay of `fs subvolume` commands. They need a CephFS client, so a program beside the monitors carries them out
-//! (`kermes-volumes`, in deploy/volumes).
+//! (`kermes-volumes`, in volumes/).
 //!
 //! A server asks the leader for work with the command `volumes next`, which also brings the result of the previous one.
 //! The leader gives work to one server, one command at a time. All of this is soft state: a command stays open at its
