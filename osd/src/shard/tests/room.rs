@@ -84,6 +84,17 @@ fn a_write_waits_for_a_full_replica_in_order_and_other_clients_pass_it() {
 }
 
 #[test]
+fn a_large_removal_of_keys_needs_space_on_a_full_replica_and_a_small_one_does_not() {
+    let keys: Vec<Bytes> = (0..1200).map(|n| format!("{n:0500}").into()).collect();
+    let pairs: Vec<_> = keys.iter().map(|key| (key.clone(), Bytes::new())).collect();
+    let mut w = World::with_replica(AMPLE);
+    assert_eq!(w.attempt(0, "x", Op::omap_set_vals(&pairs)), Some(0));
+    w.replica_reports(FULL);
+    assert_eq!(w.attempt(flag::FULL_TRY, "x", Op::omap_rm_keys(&keys)), Some(ENOSPC));
+    assert_eq!(w.attempt(flag::FULL_TRY, "x", Op::omap_rm_keys(&keys[..100])), Some(0));
+}
+
+#[test]
 fn a_device_fills_to_the_full_ratio_with_data_or_omap_and_deletes_empty_it() {
     let value = Bytes::from(vec![5; 64 << 10]);
     for op in [Op::write_full(value.clone()), Op::omap_set_vals(&[("key".into(), value)])] {
