@@ -82,8 +82,8 @@ fn build_with_profile() -> anyhow::Result<()> {
 
 /// Packages the binary that is built, and says where the package is.
 pub fn make(version: &str) -> anyhow::Result<PathBuf> {
-    let folder = target().join("package");
-    let root = folder.join("root");
+    let directory = target().join("package");
+    let root = directory.join("root");
     let _ = std::fs::remove_dir_all(&root);
     let program = root.join("usr/bin/kermes");
     put(&program, &std::fs::read(kermes()).context("the optimised binary")?, 0o755)?;
@@ -97,17 +97,17 @@ pub fn make(version: &str) -> anyhow::Result<PathBuf> {
         let bytes = std::fs::read(&path).with_context(|| path.display().to_string())?;
         put(&root.join(to), &bytes, *mode)?;
     }
-    // Shared with Ceph's packages: a folder may belong to several.
+    // Shared with Ceph's packages: a directory may belong to several.
     std::fs::create_dir_all(root.join("etc/ceph"))?;
     run(Command::new(&program).arg("help-files").arg(root.join("usr/share")))?;
     run(Command::new("sh").args(["-c", "gzip -9n usr/share/man/man1/*"]).current_dir(&root))?;
 
     let architecture = output(Command::new("dpkg").arg("--print-architecture"))?;
     let control =
-        control(version, &architecture, &libraries(&folder, &program)?, size_kib(&root)?)?;
+        control(version, &architecture, &libraries(&directory, &program)?, size_kib(&root)?)?;
     put(&root.join("DEBIAN/control"), control.as_bytes(), 0o644)?;
     put(&root.join("DEBIAN/conffiles"), SETTINGS.as_bytes(), 0o644)?;
-    let package = folder.join(format!("kermes_{version}_{architecture}.deb"));
+    let package = directory.join(format!("kermes_{version}_{architecture}.deb"));
     // Debian 12 reads zstd only in part; xz is what its own packages have.
     run(Command::new("dpkg-deb")
         .args(["--root-owner-group", "-Zxz", "-z1", "--build"])
@@ -144,16 +144,17 @@ fn control(
 }
 
 /// The packages whose libraries the program is linked with, in the versions that it needs.
-fn libraries(folder: &Path, program: &Path) -> anyhow::Result<String> {
+fn libraries(directory: &Path, program: &Path) -> anyhow::Result<String> {
     // The tool reads what source packages have.
     put(
-        &folder.join("debian/control"),
+        &directory.join("debian/control"),
         b"Source: kermes\n\nPackage: kermes\nArchitecture: any\n",
         0o644,
     )?;
     let program = format!("-e{}", program.display());
-    let text = output(Command::new("dpkg-shlibdeps").args(["-O", &program]).current_dir(folder))?;
-    std::fs::remove_dir_all(folder.join("debian"))?;
+    let text =
+        output(Command::new("dpkg-shlibdeps").args(["-O", &program]).current_dir(directory))?;
+    std::fs::remove_dir_all(directory.join("debian"))?;
     let depends = text.strip_prefix("shlibs:Depends=").context("what dpkg-shlibdeps says")?;
     Ok(depends.to_owned())
 }
@@ -164,7 +165,7 @@ fn size_kib(root: &Path) -> anyhow::Result<u64> {
 }
 
 fn put(path: &Path, bytes: &[u8], mode: u32) -> anyhow::Result<()> {
-    std::fs::create_dir_all(path.parent().context("a folder")?)?;
+    std::fs::create_dir_all(path.parent().context("a directory")?)?;
     std::fs::write(path, bytes).with_context(|| path.display().to_string())?;
     Ok(std::fs::set_permissions(path, std::fs::Permissions::from_mode(mode))?)
 }
