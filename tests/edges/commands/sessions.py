@@ -10,7 +10,6 @@ import rados
 from harness import until
 
 
-
 def command(cluster, prefix, data=b"", **arguments):
     code, output, status = cluster.mon_command(json.dumps({"prefix": prefix, "format": "json", **arguments}), data)
     assert code == 0, f"{prefix}: {status}"
