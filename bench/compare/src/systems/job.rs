@@ -40,26 +40,8 @@ pub struct Figures {
 pub struct Subject {
     system: System,
     extent: Extent,
-    state: State,
-}
-
-/// How the data on a disk was last written.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum State {
-    Sequential,
-    Scattered,
-    Preconditioned,
-}
-
-impl State {
-    fn after(self, load: Load, is_aged: bool) -> Self {
-        let scatters = load.follows_scatter() || load.writes_small();
-        match is_aged {
-            true if load.writes() && !scatters => Self::Sequential,
-            false if scatters => Self::Scattered,
-            _ => self,
-        }
-    }
+    /// Whether random writes have reached the disk since it was last written sequentially.
+    is_scattered: bool,
 }
 
 /// What fio reported of a job, and the CPU time that was used meanwhile.
@@ -70,11 +52,15 @@ struct Run {
 }
 
 impl Subject {
-    /// Writes the disk once if `prefill` is set.
+    /// Writes the disk once if `prefill` is set, and then ages it if it is to be aged.
     pub fn prepare(system: System, extent: Extent, prefill: bool) -> anyhow::Result<Self> {
-        let subject = Self { system, extent, state: State::Sequential };
+        let subject = Self { system, extent, is_scattered: false };
         if prefill {
             subject.run(&extent.fill_job())?;
+        }
+        if let Some(job) = extent.precondition_job() {
+            eprintln!("preconditioning {}", subject.name());
+            subject.run(&job)?;
         }
         Ok(subject)
     }
@@ -88,16 +74,9 @@ impl Subject {
         let seed = format!("--randseed={}", 1 + 100 * round + load as u32);
         let seeded = |job: Vec<String>| [job, vec!["--randrepeat=0".into(), seed.clone()]].concat();
         let is_aged = self.extent.precondition.is_some();
-        if let Some(job) =
-            self.extent.precondition_job().filter(|_| self.state != State::Preconditioned)
-        {
-            eprintln!("preconditioning {}", self.name());
-            self.run(&[job, vec![format!("--randseed={}", 99 + 100 * round)]].concat())?;
-            self.state = State::Preconditioned;
-        }
-        if (load == Load::Seqread || load.follows_scatter()) && self.state == State::Scattered {
+        if (load == Load::Seqread || load.follows_scatter()) && self.is_scattered && !is_aged {
             self.run(&self.extent.fill_job())?;
-            self.state = State::Sequential;
+            self.is_scattered = false;
         }
         // A system that has rested absorbs the first writes more cheaply than those of its steady state.
         if load.follows_scatter() || (is_aged && load.writes_small()) {
@@ -106,7 +85,7 @@ impl Subject {
         if load == Load::RestedPass {
             self.wait_until_quiet()?;
         }
-        self.state = self.state.after(load, is_aged);
+        self.is_scattered |= load.follows_scatter() || load.writes_small();
         let job = seeded(load.job(self.extent));
         match load {
             Load::Sustained => self.measure_with_log(job),
@@ -203,14 +182,6 @@ fn retained(log: &str, duration_ms: f64) -> Option<f64> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn only_large_writes_undo_preconditioning() {
-        let after = |load| State::Preconditioned.after(load, true) == State::Preconditioned;
-        assert_eq!([Load::Write, Load::FirstPass, Load::Seqread].map(after), [true; 3]);
-        assert_eq!([Load::Seqwrite, Load::Write4m].map(after), [false; 2]);
-        assert_eq!(State::Sequential.after(Load::Write, false), State::Scattered);
-    }
 
     #[test]
     fn a_stall_lowers_the_retained_rate() {

@@ -9,8 +9,8 @@ pub struct Extent {
     /// How much of each disk the loads use, from its start
     #[arg(long, value_name = "MIB", default_value_t = 512, value_parser = clap::value_parser!(u64).range(4..))]
     pub mib: u64,
-    /// Age each disk: overwrite it N times with 4 KiB random writes before the first load, and again after each
-    /// load of large writes
+    /// Age each disk: overwrite it N times with 4 KiB random writes before the first load. Large writes undo
+    /// that, so all their rounds run last
     #[arg(long, value_name = "N", num_args = 0..=1, default_missing_value = "2", value_parser = clap::value_parser!(u64).range(1..=1000))]
     pub precondition: Option<u64>,
     /// The duration of each run

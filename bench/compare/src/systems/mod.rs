@@ -65,6 +65,17 @@ impl SystemsArgs {
         let usual = Load::value_variants().iter().copied().filter(|load| *load != Load::Sustained);
         if self.loads.is_empty() { usual.collect() } else { self.loads.clone() }
     }
+
+    /// Returns each load with its round, in the order in which they run.
+    fn schedule(&self) -> Vec<(u32, Load)> {
+        let round = |round| self.loads().into_iter().map(move |load| (round, load));
+        let mut all: Vec<_> = (0..self.rounds).flat_map(round).collect();
+        all.retain(|(round, load)| *round == 0 || *load != Load::Sustained);
+        if self.extent.precondition.is_some() {
+            all.sort_by_key(|(_, load)| load.writes() && !load.writes_small());
+        }
+        all
+    }
 }
 
 pub fn compare(args: &SystemsArgs) -> anyhow::Result<()> {
@@ -92,21 +103,19 @@ pub fn compare(args: &SystemsArgs) -> anyhow::Result<()> {
     }
     let names = subjects.iter().map(|subject| subject.name().to_owned()).collect();
     let mut results = Results::new(names, extent, latency.is_some());
-    for round in 0..args.rounds {
-        for load in args.loads().into_iter().filter(|load| round == 0 || *load != Load::Sustained) {
-            // Each round begins with another system, so that none always follows the same one.
-            for step in 0..subjects.len() {
-                let index = (step + round as usize) % subjects.len();
-                let figures = subjects[index].measure(load, round)?;
-                print_progress(round, load, subjects[index].name(), &figures);
-                results.add(load, index, figures);
-                if load.writes() || load.follows_scatter() {
-                    std::thread::sleep(Duration::from_secs(args.rest));
-                    subjects[index].wait_until_quiet()?;
-                }
+    for (round, load) in args.schedule() {
+        // Each round begins with another system, so that none always follows the same one.
+        for step in 0..subjects.len() {
+            let index = (step + round as usize) % subjects.len();
+            let figures = subjects[index].measure(load, round)?;
+            print_progress(round, load, subjects[index].name(), &figures);
+            results.add(load, index, figures);
+            if load.writes() || load.follows_scatter() {
+                std::thread::sleep(Duration::from_secs(args.rest));
+                subjects[index].wait_until_quiet()?;
             }
         }
-        // A failure in a later round must not cost the rounds that are complete.
+        // A later failure must not cost the runs that are complete.
         if let Some(out) = &args.out {
             results.write(out, &args.title)?;
         }
@@ -126,4 +135,27 @@ fn print_progress(round: u32, load: Load, system: &str, figures: &Figures) {
         optional(figures.daemon_cpu_us),
         short(figures.client_cpu_us),
     );
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use clap::Parser;
+
+    #[derive(Parser)]
+    struct Command {
+        #[command(flatten)]
+        args: SystemsArgs,
+    }
+
+    #[test]
+    fn large_writes_run_last_on_an_aged_disk() {
+        let schedule = |more: &str| {
+            let words = format!("systems --rounds 2 --loads seqwrite,write {more}");
+            Command::parse_from(words.split_whitespace()).args.schedule()
+        };
+        let (large, small) = (Load::Seqwrite, Load::Write);
+        assert_eq!(schedule(""), [(0, large), (0, small), (1, large), (1, small)]);
+        assert_eq!(schedule("--precondition"), [(0, small), (1, small), (0, large), (1, large)]);
+    }
 }
