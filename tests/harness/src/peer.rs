@@ -137,7 +137,10 @@ impl Peer {
             ensure!(given == id.to_string(), "OSD number {given} instead of {id}");
             if options.preallocate {
                 let bytes = options.osd_gib << 30;
-                self.ok(&format!("head -c {bytes} /dev/zero > osd/{id}/block"))?;
+                // The writeback of these pages would otherwise stall a measurement half a minute later.
+                self.ok(&format!(
+                    "head -c {bytes} /dev/zero > osd/{id}/block && sync osd/{id}/block"
+                ))?;
             }
             self.ok(&format!("{} -i {id} --mkfs --osd-uuid {uuid}", program("ceph-osd")))?;
             self.spawn(&format!("osd.{id}"), "ceph-osd", &id.to_string())?;
