@@ -299,6 +299,11 @@ impl cluster::Cluster for Cluster {
         UTime::from_duration(since)
     }
 
+    fn monotonic(&self) -> types::Instant {
+        static START: std::sync::OnceLock<std::time::Instant> = std::sync::OnceLock::new();
+        types::Instant::ZERO + START.get_or_init(std::time::Instant::now).elapsed()
+    }
+
     fn random(&self) -> u64 {
         let seed = runtime::clock::seed().expect("the system has random numbers");
         u64::from_le_bytes(seed[..8].try_into().expect("8 bytes"))

@@ -463,6 +463,10 @@ impl Cluster for LocalCluster {
         self.0.borrow().clock.now().wall
     }
 
+    fn monotonic(&self) -> types::Instant {
+        self.0.borrow().clock.mono()
+    }
+
     fn random(&self) -> u64 {
         let seed = runtime::clock::seed().expect("the system has random numbers");
         u64::from_le_bytes(seed[..8].try_into().expect("8 bytes"))

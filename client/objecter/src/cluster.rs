@@ -3,7 +3,7 @@
 use crate::{Completion, Failure, Heard, OpReply, OpSpec, Request, WatchId};
 use std::collections::BTreeMap;
 use std::time::Duration;
-use types::UTime;
+use types::{Instant, UTime};
 
 /// Memory of the caller that the data of a read may be received into.
 pub trait ReadBuffer: AsRef<[u8]> + AsMut<[u8]> + Send {}
@@ -31,6 +31,11 @@ pub trait Cluster: Clone + 'static {
 
     /// The time of day: for stamps in images.
     fn now(&self) -> UTime;
+
+    /// The clock of leases. A client that makes fenced writes has to supply one that never goes back.
+    fn monotonic(&self) -> Instant {
+        Instant::ZERO + self.now().to_duration()
+    }
 
     /// A number that no other client draws: for ids and cookies.
     fn random(&self) -> u64;

@@ -12,6 +12,7 @@
 mod cores;
 mod replicas;
 mod sessions;
+mod tokens;
 mod watches;
 
 use crate::notice::{Heard, Notified, WatchId};
@@ -29,6 +30,7 @@ use replicas::Replica;
 use sessions::{Door, Session};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
+use tokens::Tokens;
 use types::errno::EAGAIN;
 use types::node::{ConnId, Effect, LogLevel};
 use types::time::Now;
@@ -179,6 +181,7 @@ pub struct Objecter {
     is_dialling: bool,
     deadlines: BTreeSet<(Instant, Tid)>,
     standing: BTreeMap<WatchId, Standing>,
+    tokens: Tokens,
     auth: Option<ClientAuth>,
     tid_next: u64,
     /// An operation has been submitted for a pool whose replicas serve reads.
@@ -207,6 +210,7 @@ impl Objecter {
             conns: FixedMap::default(),
             deadlines: BTreeSet::new(),
             standing: BTreeMap::new(),
+            tokens: Tokens::default(),
             auth: None,
             tid_next: 1,
             uses_replicas: false,
@@ -245,13 +249,14 @@ impl Objecter {
     pub fn submit<H>(
         &mut self,
         now: Now,
-        spec: OpSpec,
+        mut spec: OpSpec,
         m: &mut Messenger,
         out: &mut Vec<ObjecterEvent>,
         fx: &mut Vec<Effect<H>>,
     ) -> Tid {
         let tid = Tid(self.tid_next);
         self.tid_next += 1;
+        self.tokens.attach(now.mono, self.map.as_ref(), &mut spec);
         let deadline = spec.timeout.map_or(Instant::NEVER, |t| now.mono + t);
         if deadline != Instant::NEVER {
             self.deadlines.insert((deadline, tid));
@@ -619,6 +624,7 @@ impl Objecter {
         match msg.kind {
             kind::OSD_OP_REPLY => {
                 let reply = OsdOpReply::from_message(msg)?;
+                self.tokens.learn(now.mono, &reply);
                 if self.on_reply(conn, Tid(msg.tid), reply, out) {
                     self.place(now, Tid(msg.tid), true, m, out, fx);
                 }

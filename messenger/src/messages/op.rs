@@ -16,7 +16,7 @@ macro_rules! codes {
             pub fn name(self) -> &'static str {
                 match self { $(Self::$name => $text,)* _ => "unknown" }
             }
-            /// Whether this is an operation that Ceph 16 has at all.
+            /// Whether this is an operation of Ceph 16, or our [`fence`](super::fence).
             pub fn is_known(self) -> bool {
                 matches!(self, $(Self::$name)|*)
             }
@@ -94,6 +94,7 @@ codes! {
     PGNLS = 0x1505, "pgnls";
     PGNLS_FILTER = 0x1506, "pgnls-filter";
     SCRUBLS = 0x1507, "scrubls";
+    FENCE = 0x02f0, "fence";
 }
 
 const MODE_READ: u16 = 0x1000;

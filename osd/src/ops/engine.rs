@@ -261,6 +261,8 @@ impl Context<'_> {
                 copy::copy_from(self, index, code, flags, source, truncate)
             }
             Args::Call { input, .. } => call::run(self, op, &input, out),
+            // The request path has checked it.
+            Args::Other(OpCode::FENCE) if index == 0 && self.request.is_write() => UNCHANGED,
             Args::Other(OpCode::TMAPGET) => tmap::tmap_get(self, out),
             Args::Other(OpCode::TMAPPUT) => tmap::tmap_put(self, &op.input),
             Args::Other(OpCode::TMAPUP) => tmap::tmap_update(self, &op.input),

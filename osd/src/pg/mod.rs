@@ -13,6 +13,7 @@
 mod authority;
 pub mod changed;
 mod dirty;
+pub mod fence;
 mod in_flight;
 pub mod info;
 pub mod interval;

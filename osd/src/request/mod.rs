@@ -6,6 +6,7 @@
 
 mod admission;
 mod copy_from;
+mod fence;
 mod full_waits;
 mod listing;
 mod read;
@@ -95,7 +96,8 @@ impl Requests {
             let Some(unseen) = self.writes.filter_resent(cx, &mut self.watchers, op) else {
                 return;
             };
-            op = unseen;
+            let Some(admitted) = fence::check(cx, unseen) else { return };
+            op = admitted;
             // Delayed transactions are not in the store yet, so an operation would not see them.
             if !op.only_frees() && !cx.store.accepting() || !cx.store.is_current() {
                 if let Some(op) = self.admission.admit_unexecuted(cx, &self.writes, op) {

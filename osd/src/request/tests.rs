@@ -264,3 +264,29 @@ fn a_new_interval_drops_copies() {
     assert_eq!(w.dropped, [1, 2]);
     assert!(w.with(NOW, |parts, _| parts.requests.copies.ops().next().is_none()));
 }
+
+#[test]
+fn a_fenced_write_is_refused_after_newer_data_but_a_duplicate_is_acknowledged() {
+    use messenger::messages::fence::{Fence, REFUSED, Token};
+    let mut w = World::new();
+    let mut send = |client, tid, token, op| {
+        let fence = Fence { token, valid_for: Duration::from_secs(1) };
+        w.send_ops(client, tid, "x", vec![fence.to_op(), op]);
+        w.settle();
+        let reply = &w.replies.last().unwrap().1;
+        (reply.result, Fence::of(&reply.ops).unwrap().token)
+    };
+    let write = |offset| Op::write(offset, "old".into());
+    let (result, first) = send(1, 1, Token::default(), write(0));
+    assert_eq!(result, REFUSED);
+    // The object is absent, so this changes nothing. It is newer data all the same.
+    assert_eq!(send(2, 1, first, Op::zero(0, 3)).0, 0);
+    assert_eq!(send(1, 2, first, write(3)).0, 0);
+    let (result, second) = send(1, 3, first, write(0));
+    assert_eq!(result, REFUSED);
+    assert_eq!(send(2, 2, second, Op::write(3, "new".into())).0, 0);
+    assert_eq!(send(1, 2, first, write(3)).0, 0);
+    w.send(9, "x", Op::read(0, 0));
+    w.settle();
+    assert_eq!(last_output(&w), "\0\0\0new");
+}

@@ -1,6 +1,6 @@
 //! Writes from the moment they get their version until they are durable on the whole acting set.
 
-use super::Watchers;
+use super::{Watchers, fence};
 use crate::backend::Backend;
 use crate::client_op::{ClientOp, Origin, ReplyVersions};
 use crate::context::{PgContext, Status};
@@ -50,8 +50,9 @@ impl Reply {
         Self { result: entry.result, versions, outcomes, events: events.unwrap_or_default() }
     }
 
-    fn send(self, cx: &mut PgContext<'_>, watchers: &mut Watchers, op: Box<ClientOp>) {
+    fn send(self, cx: &mut PgContext<'_>, watchers: &mut Watchers, mut op: Box<ClientOp>) {
         let Self { result, versions, outcomes, events } = self;
+        fence::renew_token(cx, &mut op);
         watchers.apply(cx, &op, versions.user, events);
         let outcome = |(result, output)| Outcome { result, output: Data::from(output) };
         let outcomes = outcomes.into_iter().map(outcome).collect();
@@ -98,6 +99,7 @@ impl Writes {
         let bytes = op.input_bytes();
         op.track.in_bytes = bytes;
         op.copied.clear();
+        fence::record(cx, &op);
         // Each clone has a log entry of its own, before that of the head.
         for clone in &execution.clones {
             let object = HObject { snap: clone.snap, ..op.request.object.clone() };

@@ -81,7 +81,10 @@ impl World {
         (self.o.ops[&tid].sent, self.o.ops[&tid].attempts)
     }
     fn reply(&mut self, conn: ConnId, tid: Tid, retry_attempt: i32) {
-        let reply = OsdOpReply {
+        self.deliver(conn, tid, self.reply_to(tid, retry_attempt));
+    }
+    fn reply_to(&self, tid: Tid, retry_attempt: i32) -> OsdOpReply {
+        OsdOpReply {
             name: "object".into(),
             pg: self.o.ops[&tid].target.pg.unwrap(),
             flags: 0,
@@ -93,7 +96,9 @@ impl World {
             retry_attempt,
             replay_version: EVersion::default(),
             user_version: 7,
-        };
+        }
+    }
+    fn deliver(&mut self, conn: ConnId, tid: Tid, reply: OsdOpReply) {
         self.event(Event::Message {
             conn,
             msg: reply.into_message(tid.0),
@@ -277,4 +282,41 @@ fn a_read_goes_to_the_tail_unless_another_operation_on_its_object_is_in_flight()
     let later = w.submit(id, Op::read(0, 1));
     assert_eq!([read, write, later].map(|tid| osd(&w, tid)), [Some(acting[0]); 3]);
     assert_eq!(w.sent(read).0, w.sent(write).0);
+}
+
+#[test]
+fn a_fenced_write_keeps_the_token_of_its_submission() {
+    use messenger::messages::fence::{Fence, Token};
+    let mut w = World::with_map();
+    let second = Duration::from_secs(1);
+    let submit = |w: &mut World| {
+        let ops = vec![Op::fence(second), Op::write(0, "data".into())];
+        w.o.submit(w.now, OpSpec::new(w.pool, "", "object", ops), &mut w.m, &mut w.out, &mut w.fx)
+    };
+    let learn = |w: &mut World, tid: Tid, time| {
+        let token = Token { epoch: Epoch(1), seed: 0, time: Instant(time) };
+        let ops = vec![Fence { token, valid_for: second }.to_op()];
+        let (conn, reply) = (w.sent(tid).0.unwrap(), OsdOpReply { ops, ..w.reply_to(tid, 0) });
+        w.deliver(conn, tid, reply);
+        token
+    };
+    let probe = submit(&mut w);
+    assert!(w.o.ops[&probe].spec.ops[1].input.is_empty());
+    let token = learn(&mut w, probe, 5);
+    w.now.mono = w.now.mono + second;
+    let [kept, other] = [submit(&mut w), submit(&mut w)];
+    learn(&mut w, other, 6);
+    let pool = w.pool;
+    w.incremental(|inc| _ = inc.new_pools.insert(pool, resent(pool, inc.epoch)));
+    assert_eq!(w.sent(kept).1, 2);
+    let ops = &w.o.ops[&kept].spec.ops;
+    assert_eq!(Fence::of(ops), Some(Fence { token, valid_for: 2 * second }));
+    assert_eq!(ops[1].input, "data");
+}
+
+/// The pool with a change that makes clients send their operations again.
+fn resent(pool: PoolId, epoch: Epoch) -> maps::PgPool {
+    let mut pool = OsdMap::decode(MAP).unwrap().pools[&pool].clone();
+    pool.last_force_op_resend = epoch;
+    pool
 }

@@ -7,6 +7,7 @@ mod effects;
 
 use super::usage::UsageCount;
 use crate::client_op::{ClientOp, Origin};
+use crate::pg::fence::RecentWrites;
 use crate::pg::queue::ObjectQueues;
 use crate::pg::scrub_record::{RECORD_KEY, Record};
 use crate::pg::{Pg, PgState, meta_object};
@@ -51,6 +52,8 @@ struct IntervalState {
     no_lease: VecDeque<Box<ClientOp>>,
     /// Objects whose old contents are gone and whose new contents are not complete.
     replaced: BTreeSet<HObject>,
+    /// On the primary, once the PG has had a fenced write.
+    recent_writes: Option<Box<RecentWrites>>,
     /// On the primary, the last space report of each replica.
     space: BTreeMap<OsdId, SpaceReport>,
     /// On a replica, its own last report.
@@ -121,6 +124,10 @@ impl PgSlot {
     /// Returns true for the first failure to list the PG in this interval, which is the one to log.
     pub fn note_list_failure(&mut self) -> bool {
         !std::mem::replace(&mut self.interval.list_failure_logged, true)
+    }
+
+    pub fn recent_writes(&mut self) -> &mut Option<Box<RecentWrites>> {
+        &mut self.interval.recent_writes
     }
 
     /// The objects that a push has begun to replace, and that cannot be read until it ends.

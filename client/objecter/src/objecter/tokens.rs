@@ -1,0 +1,49 @@
+//! The tokens of fenced writes. docs/design/0019-nvmeof.md
+//!
+//! A write gets the newest token of its PG when it is submitted, and keeps it through all resends. A newer one would hide
+//! the writes that have overtaken it.
+
+use crate::op::OpSpec;
+use maps::OsdMap;
+use messenger::messages::fence::{Fence, Token};
+use messenger::messages::{OpCode, OsdOpReply};
+use std::time::Duration;
+use types::{FixedMap, Instant, PgId};
+
+/// An older token is not used, because the OSD's clock may have drifted from ours since: up to 0.3 s at 1,000 ppm.
+const AGE_MAX: Duration = Duration::from_secs(300);
+
+/// The newest token of each PG, and when it arrived.
+#[derive(Debug, Default)]
+pub(super) struct Tokens(FixedMap<PgId, (Token, Instant)>);
+
+impl Tokens {
+    pub fn learn(&mut self, now: Instant, reply: &OsdOpReply) {
+        let Some(Fence { token, .. }) = Fence::of(&reply.ops) else { return };
+        let known = self.0.entry(reply.pg).or_default();
+        if token > known.0 {
+            *known = (token, now);
+        }
+    }
+
+    /// Completes the fence of `spec`, if it has one.
+    pub fn attach(&self, now: Instant, map: Option<&OsdMap>, spec: &mut OpSpec) {
+        let Some(Fence { valid_for, .. }) = Fence::of(&spec.ops) else { return };
+        let pool = spec.locator.pool;
+        let seed = map.and_then(|map| map.pool(pool));
+        let seed = seed.map(|found| found.seed_of_hash(spec.locator.hash_of(&spec.name)));
+        let known = seed.and_then(|seed| self.0.get(&PgId { pool, seed }));
+        match known.map(|(token, arrived)| (*token, now.since(*arrived))) {
+            // The token was issued before it arrived, so the write expires no later than its caller has asked.
+            Some((token, age)) if age < AGE_MAX => {
+                spec.ops[0] = Fence { token, valid_for: valid_for.saturating_add(age) }.to_op();
+            }
+            // The write will be refused, and only fetches a token. Its data need not travel.
+            _ => {
+                spec.ops[0] = Fence::default().to_op();
+                let writes = spec.ops.iter_mut().filter(|op| op.code == OpCode::WRITE);
+                writes.for_each(|op| op.input.clear());
+            }
+        }
+    }
+}
