@@ -43,6 +43,11 @@ pub enum IoError {
     /// The image was taken from this client. `errno` is negative.
     #[error("the image is lost, and has to be opened again: {}", Failure::Errno(*errno))]
     Lost { errno: i32 },
+    /// The [`Permit`](crate::io::Permit) of a fenced change has ended. Parts of the change may have been made.
+    #[error("the host has given the command up")]
+    Abandoned,
+    #[error("an OSD cannot fence writes; all OSDs have to run Kermes 0.3.0 or later")]
+    NoFence,
     #[error(transparent)]
     Open(#[from] OpenError),
     #[error(transparent)]
@@ -54,7 +59,8 @@ impl IoError {
         match self {
             Self::OutOfRange => 22,
             Self::ReadOnly | Self::Locked => 30,
-            Self::Features(_) => 95,
+            Self::Features(_) | Self::NoFence => 95,
+            Self::Abandoned => 125,
             Self::Lost { errno } => -errno,
             Self::Open(error) => error.errno(),
             Self::Cluster(failure) => failure.errno(),

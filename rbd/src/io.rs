@@ -2,6 +2,7 @@
 
 pub use crate::disk::Disk;
 pub use crate::disk::delegation::{Borrowed, Loan};
+pub use crate::disk::fence::Permit;
 pub use crate::disk::read::PART_BYTES;
 pub use crate::error::{CompareError, IoError};
 pub use crate::operations::with_disk;

@@ -9,6 +9,7 @@
 
 mod claims;
 pub mod delegation;
+pub mod fence;
 pub mod read;
 #[cfg(test)]
 mod tests;
@@ -19,11 +20,13 @@ use crate::header::settings::Settings;
 use crate::header::{Header, Layers, support};
 use crate::lock::ExclusiveLock;
 use crate::lock::forward::Forwarder;
+use crate::lock::lease::Lease;
 use crate::notify::Notifier;
 use crate::object_map::ObjectMap;
 use crate::shared::Waiters;
 use crate::{Cluster, IoError, Pool};
 use claims::Claims;
+use fence::Permit;
 use objecter::Failure;
 use std::convert::Infallible;
 use std::rc::Rc;
@@ -34,11 +37,11 @@ use types::errno::{EACCES, EPERM};
 const RETRY: Duration = Duration::from_secs(1);
 
 /// An open image. Clones are handles to the same one.
-pub struct Disk<C>(pub(crate) Rc<Parts<C>>);
+pub struct Disk<C>(pub(crate) Rc<Parts<C>>, Option<Rc<dyn Permit>>);
 
 impl<C> Clone for Disk<C> {
     fn clone(&self) -> Self {
-        Self(self.0.clone())
+        Self(self.0.clone(), self.1.clone())
     }
 }
 
@@ -47,6 +50,7 @@ pub(crate) struct Parts<C> {
     map: Rc<ObjectMap>,
     claims: Claims,
     pub lock: Rc<ExclusiveLock<C>>,
+    pub lease: Lease<C>,
     pub forwarder: Forwarder<C>,
 }
 
@@ -96,7 +100,16 @@ impl<C: Cluster> Disk<C> {
         let lock =
             Rc::new(ExclusiveLock::new(header.clone(), map.clone(), notifier.into(), waiters));
         let (claims, forwarder) = (Claims::new(waiters), Forwarder::new(lock.clone(), waiters));
-        Ok(Self(Rc::new(Parts { header, map, claims, lock, forwarder })))
+        let lease = Lease::new(lock.clone(), waiters);
+        Ok(Self(Rc::new(Parts { header, map, claims, lock, lease, forwarder }), None))
+    }
+
+    /// A handle to the same open image whose writes, discards and compare-and-writes are fenced: none takes effect after
+    /// newer data that was written once `permit` had ended. They then fail with [`IoError::Abandoned`].
+    ///
+    /// The cluster must submit an operation before it handles any further reply, as one on the caller's thread does.
+    pub fn fenced(&self, permit: Rc<dyn Permit>) -> Disk<C> {
+        Self(self.0.clone(), Some(permit))
     }
 
     /// The current size in bytes.
@@ -184,6 +197,7 @@ impl<C: Cluster> Disk<C> {
 
     /// Releases the lock after the changes in flight. The disk cannot be used afterwards.
     pub async fn close(&self) {
+        self.0.lease.drain().await;
         self.0.lock.close().await;
     }
 }

@@ -10,7 +10,7 @@ use crate::{Answer, Asked, Procedure, Question};
 use bytes::Bytes;
 use futures_util::future::{Either, select};
 use messenger::messages::op::OpRequest;
-use messenger::messages::{Op, Outcome};
+use messenger::messages::{Op, OpCode, Outcome};
 use objecter::{Completion, Request, WatchId};
 use objecter::{Heard, Notified, OpReply, OpSpec, WatcherId};
 use std::cell::RefCell;
@@ -49,6 +49,8 @@ struct Store {
     log: Vec<String>,
     /// What methods fail with.
     failing: BTreeMap<&'static str, i32>,
+    /// The errors of the next fenced writes.
+    refusals: Vec<i32>,
 }
 
 impl Store {
@@ -66,6 +68,7 @@ impl Store {
             metadata: Vec::new(),
             log: Vec::new(),
             failing: BTreeMap::new(),
+            refusals: Vec::new(),
         }
     }
 
@@ -102,6 +105,10 @@ impl Store {
         let exists = self.objects.contains_key(name);
         match op {
             OpRequest::ListWatchers => return Ok(watchers(&self.watchers)),
+            OpRequest::Other(OpCode::FENCE) => {
+                self.log.push("fence".into());
+                self.refusals.pop().map_or(Ok(()), Err)?;
+            }
             OpRequest::Stat | OpRequest::Read(_) | OpRequest::Delete if !exists => return Err(-2),
             OpRequest::Read(extent) => {
                 let object = &self.objects[name];
@@ -338,6 +345,7 @@ impl<T: 'static> World<T> {
                 connected
             }
             Request::Watch { .. } => Completion::Watching(WatchId(1)),
+            Request::Unwatch(_) => connected,
             Request::Command { cmd, .. } => {
                 store.log.push(cmd.clone());
                 Completion::Command { result: 0, status: String::new(), output: Default::default() }
@@ -512,6 +520,45 @@ fn a_blocklisted_client_ends_its_writes_at_once() {
     world.hear(Heard::Lost { errno: -108 });
     let lost = Err(IoError::Lost { errno: -108 });
     assert_eq!(world.result, Some((lost.clone(), lost)));
+}
+
+#[test]
+fn closing_ends_when_the_image_is_lost_during_the_drain() {
+    let mut world = World::new(Store::new(), |disk| async move {
+        disk.locked(async |_| Ok::<_, IoError>(())).await.unwrap();
+        futures_util::future::join(disk.write(0, "one".into()), disk.close()).await.0
+    });
+    world.holds = writes_data;
+    world.run();
+    world.hear(Heard::Lost { errno: -108 });
+    assert_eq!(world.result, Some(Err(IoError::Lost { errno: -108 })));
+}
+
+#[test]
+fn a_refused_write_is_submitted_again_only_with_its_permit() {
+    use std::task::{Context, Poll};
+    use types::errno::{EOPNOTSUPP, ESTALE};
+    /// It ends after this many submissions.
+    struct Submissions(Rc<RefCell<Store>>, usize);
+    impl Permit for Submissions {
+        fn poll_permit(&self, _: &mut Context<'_>) -> Poll<bool> {
+            Poll::Ready(self.0.borrow().log.iter().filter(|line| *line == "fence").count() < self.1)
+        }
+    }
+    for (refusal, permitted, expected) in [
+        (ESTALE, 2, Ok(())),
+        (ESTALE, 1, Err(IoError::Abandoned)),
+        (EOPNOTSUPP, 2, Err(IoError::NoFence)),
+    ] {
+        let store = Rc::new(RefCell::new(Store { refusals: vec![refusal], ..Store::new() }));
+        let permit = Rc::new(Submissions(store.clone(), permitted));
+        let mut world = World::new(Store::new(), |disk| async move {
+            disk.fenced(permit).write(0, "one".into()).await
+        });
+        world.store = store;
+        assert_eq!(world.run().result, Some(expected.clone()));
+        assert_eq!(world.store.borrow().objects.len(), usize::from(expected.is_ok()));
+    }
 }
 
 #[test]

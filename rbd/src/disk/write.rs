@@ -3,6 +3,7 @@
 //!
 //! Rare paths are boxed, because a future is as large as its largest path and is copied for every request.
 
+use super::fence::{Fence, Permit, submit};
 use super::read::{parent_runs, read_for_copy_up};
 use super::{Disk, check_range};
 use crate::calls::object_map::State;
@@ -14,10 +15,13 @@ use crate::header::stripe::Run;
 use crate::{Cluster, Image, IoError, found, object_map};
 use bytes::Bytes;
 use futures_util::future::join_all;
+use messenger::messages::fence::REFUSED;
 use messenger::messages::{Op, OpCode};
 use objecter::Failure;
+use std::future::poll_fn;
 use std::pin::pin;
-use types::errno::{EBLOCKLISTED, ENOENT, MAX_ERRNO};
+use types::SnapContext;
+use types::errno::{EBLOCKLISTED, ENOENT, EOPNOTSUPP, MAX_ERRNO};
 
 /// The size of one write of zeros.
 const ZEROS_BYTES_MAX: u64 = 4 << 20;
@@ -93,7 +97,7 @@ impl<C: Cluster> Disk<C> {
         let is_clean = image.has(features::FAST_DIFF) && !image.snapshots.is_empty();
         let state = if is_clean { State::ExistsClean } else { State::Exists };
         self.mark(image, object, state).await?;
-        Ok(copy_up_for_all(image, object, clones::copy_up_sparse(&extents, &data)).await?)
+        Ok(copy_up_for_all(image, object, clones::copy_up_sparse(&extents, &data), None).await?)
     }
 
     /// Marks `object` as absent in the object map, unless it exists.
@@ -125,18 +129,21 @@ impl<C: Cluster> Disk<C> {
         let work = pin!(async {
             let bytes = if matches!(change, Change::Discard) { 0 } else { len };
             self.0.header.throttle(Direction::Write, bytes).await;
+            if let Some(permit) = &self.1 {
+                return self.change_fenced(&**permit, (offset, len), change).await;
+            }
             let layers = lock.begin().await?;
             let layout = layers[0].layout();
             let run = check_range(&layers, offset, len).map(|()| layout.single_run(offset, len));
             let result = match run {
                 Ok(Some((object, run))) => {
-                    self.change_object(&layers, object, &[run], change).await
+                    self.change_object(&layers, object, &[run], change, None).await
                 }
                 Ok(None) => {
                     let objects = layout.objects(offset, len);
-                    let changes = objects
-                        .iter()
-                        .map(|(object, runs)| self.change_object(&layers, *object, runs, change));
+                    let changes = objects.iter().map(|(object, runs)| {
+                        self.change_object(&layers, *object, runs, change, None)
+                    });
                     // All are awaited even after an error, because writes in flight need the lock.
                     join_all(changes).await.into_iter().collect()
                 }
@@ -151,33 +158,74 @@ impl<C: Cluster> Disk<C> {
         }
     }
 
+    /// Each object is a change of its own, so that one that has to begin again does not repeat the others.
+    async fn change_fenced(
+        &self,
+        permit: &dyn Permit,
+        (offset, len): (u64, u64),
+        change: Change<'_>,
+    ) -> Result<(), IoError> {
+        let layers = self.0.header.layers().await?;
+        check_range(&layers, offset, len)?;
+        let change_object = async |object: u64, runs: &[Run]| loop {
+            if !poll_fn(|context| permit.poll_permit(context)).await {
+                return Err(IoError::Abandoned);
+            }
+            let (layers, until) = self.0.lease.begin().await?;
+            let fence = Some(Fence { permit, until });
+            let result = match check_range(&layers, offset, len) {
+                Ok(()) => self.change_object(&layers, object, runs, change, fence).await,
+                Err(error) => Err(error),
+            };
+            self.0.lease.end();
+            match result {
+                Err(IoError::Cluster(Failure::Errno(REFUSED))) => {}
+                Err(IoError::Cluster(Failure::Errno(EOPNOTSUPP))) => return Err(IoError::NoFence),
+                result => return result,
+            }
+        };
+        let layout = layers[0].layout();
+        if let Some((object, run)) = layout.single_run(offset, len) {
+            return change_object(object, &[run]).await;
+        }
+        let objects = layout.objects(offset, len);
+        let changes = objects.iter().map(|(object, runs)| change_object(*object, runs));
+        join_all(changes).await.into_iter().collect()
+    }
+
     async fn change_object(
         &self,
         layers: &Layers<C>,
         object: u64,
         runs: &[Run],
         change: Change<'_>,
+        fence: Option<Fence<'_>>,
     ) -> Result<(), IoError> {
         let (image, inherited) = (&layers[0], parent_runs(layers, object));
         let is_entire = runs.iter().map(|run| run.len).sum::<u64>() == image.object_bytes();
         let result = if matches!(change, Change::Discard) && is_entire && inherited.is_empty() {
             self.0.claims.take_exclusive(object).await;
-            Box::pin(self.remove_object(image, object)).await
+            Box::pin(self.remove_object(image, object, fence)).await
         } else {
             self.0.claims.share(object).await;
-            self.write_object(layers, object, (runs, is_entire), &inherited, change).await
+            self.write_object(layers, object, (runs, is_entire), &inherited, change, fence).await
         };
         self.0.claims.release(object);
         result
     }
 
-    async fn remove_object(&self, image: &Image<C>, object: u64) -> Result<(), IoError> {
+    async fn remove_object(
+        &self,
+        image: &Image<C>,
+        object: u64,
+        fence: Option<Fence<'_>>,
+    ) -> Result<(), IoError> {
         if self.0.map.is_absent(object) {
             return Ok(());
         }
         self.mark(image, object, State::Pending).await?;
         let name = image.data_object(object);
-        found(image.data.write_under(&name, image.context.clone(), vec![Op::delete()]).await)?;
+        found(submit(image, (&name, &image.context), vec![Op::delete()], fence).await)?;
         self.mark(image, object, State::Absent).await
     }
 
@@ -196,6 +244,7 @@ impl<C: Cluster> Disk<C> {
         (runs, is_entire): (&[Run], bool),
         inherited: &[Run],
         change: Change<'_>,
+        fence: Option<Fence<'_>>,
     ) -> Result<(), IoError> {
         let (image, is_absent) = (&layers[0], self.0.map.is_absent(object));
         let ops = match change {
@@ -212,9 +261,9 @@ impl<C: Cluster> Disk<C> {
         self.mark(image, object, State::Exists).await?;
         if inherited.is_empty() || is_entire && !needs_old_data(image, &ops) {
             let name = image.data_object(object);
-            return Ok(image.data.write_under(&name, image.context.clone(), ops).await?);
+            return Ok(submit(image, (&name, &image.context), ops, fence).await?);
         }
-        Ok(Box::pin(write_over_parent(layers, (object, is_absent), inherited, ops)).await?)
+        Ok(Box::pin(write_over_parent(layers, (object, is_absent), inherited, ops, fence)).await?)
     }
 }
 
@@ -224,9 +273,10 @@ async fn write_over_parent<C: Cluster>(
     (object, is_absent): (u64, bool),
     inherited: &[Run],
     mut ops: Vec<Op>,
+    fence: Option<Fence<'_>>,
 ) -> Result<(), Failure> {
     let (image, name) = (&layers[0], layers[0].data_object(object));
-    let write = |ops| image.data.write_under(&name, image.context.clone(), ops);
+    let write = |ops| submit(image, (&name, &image.context), ops, fence);
     if !is_absent {
         match write(std::iter::once(Op::stat()).chain(ops.iter().cloned()).collect()).await {
             Err(Failure::Errno(ENOENT)) => {}
@@ -239,7 +289,7 @@ async fn write_over_parent<C: Cluster>(
     if data.is_empty() || !needs_old_data(image, &ops) {
         ops.insert(0, copy);
     } else {
-        copy_up_for_all(image, object, copy).await?;
+        copy_up_for_all(image, object, copy, fence).await?;
     }
     write(ops).await
 }
@@ -255,9 +305,10 @@ async fn copy_up_for_all<C: Cluster>(
     image: &Image<C>,
     object: u64,
     copy: Op,
+    fence: Option<Fence<'_>>,
 ) -> Result<(), Failure> {
     object_map::mark_in_snapshots(image, object).await?;
-    image.data.write(&image.data_object(object), vec![copy]).await
+    submit(image, (&image.data_object(object), &SnapContext::default()), vec![copy], fence).await
 }
 
 /// The operations that write these runs of `data` to one object.

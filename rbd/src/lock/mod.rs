@@ -4,6 +4,7 @@
 //! opens the object map. When another client requests the lock, it is released after the changes in flight.
 
 pub mod forward;
+pub mod lease;
 pub mod owner;
 pub mod watcher;
 
@@ -158,7 +159,7 @@ impl<C: Cluster> ExclusiveLock<C> {
         let before = self.begin().await?[0].clone();
         let pause = self.pause();
         let drain = pin!(async {
-            self.drain_to(1).await;
+            self.drain_to(1).await?;
             // Snapshots are protected and cloned without the lock.
             self.header.expire();
             let image = self.header.layers().await?[0].clone();
@@ -180,6 +181,15 @@ impl<C: Cluster> ExclusiveLock<C> {
         drop((pause, maintenance));
         let notified = notify::changed(&before).await;
         result.and_then(|value| Ok(notified.map(|()| value)?))
+    }
+
+    /// Runs `work` while the other clients have paused their writes. They write only if the image has no lock.
+    pub async fn quiesced<T>(&self, work: impl Future<Output = T>) -> Result<T, Failure> {
+        if self.is_unused(self.phase()) {
+            self.notifier.quiesced(work).await
+        } else {
+            Ok(work.await)
+        }
     }
 
     /// Fails if the image is lost.
@@ -307,7 +317,10 @@ impl<C: Cluster> ExclusiveLock<C> {
     /// Moves from [`Phase::Releasing`] to `then`, after the changes in flight.
     async fn release(&self, then: Phase) {
         let cookie = self.cookie();
-        self.drain_to(0).await;
+        if self.drain_to(0).await.is_err() {
+            // Writes may still be in flight, so the next owner has to break the lock.
+            return;
+        }
         let image = self.image();
         let unlock = async {
             self.map.close(&image).await?;
@@ -363,7 +376,7 @@ impl<C: Cluster> ExclusiveLock<C> {
     async fn drain_unlocked_changes(&self) {
         if self.is_unused(self.phase()) {
             let _pause = self.pause();
-            self.drain_to(0).await;
+            let _ = self.drain_to(0).await;
         }
     }
 
@@ -373,8 +386,13 @@ impl<C: Cluster> ExclusiveLock<C> {
         OnDrop(|| self.state.change(|state| state.pauses -= 1))
     }
 
-    async fn drain_to(&self, changes: usize) {
-        self.state.until(|state| (state.changes == changes).then_some(())).await;
+    /// Fails if the image is lost, because its changes are then given up and never end.
+    async fn drain_to(&self, changes: usize) -> Result<(), IoError> {
+        let drained = self.state.until(|state| match state.phase {
+            Phase::Lost { errno } => Some(Err(IoError::Lost { errno })),
+            _ => (state.changes == changes).then_some(Ok(())),
+        });
+        drained.await
     }
 
     /// Whether changes need no lock. The feature may be enabled or disabled while the image is open.

@@ -3,6 +3,7 @@
 
 use super::ExclusiveLock;
 use super::forward::{Forwarder, Run};
+use super::lease::Lease;
 use crate::Cluster;
 use crate::notify::messages::{Message, response};
 use bytes::Bytes;
@@ -19,7 +20,12 @@ enum Event {
 }
 
 /// Runs until the image is closed or lost.
-pub async fn serve<C: Cluster>(lock: &ExclusiveLock<C>, forwarder: &Forwarder<C>, run: &impl Run) {
+pub async fn serve<C: Cluster>(
+    lock: &ExclusiveLock<C>,
+    lease: &Lease<C>,
+    forwarder: &Forwarder<C>,
+    run: &impl Run,
+) {
     let notifier = &lock.notifier;
     let Some(watch) = notifier.watch_id() else { return };
     let listen = |watch| {
@@ -38,7 +44,7 @@ pub async fn serve<C: Cluster>(lock: &ExclusiveLock<C>, forwarder: &Forwarder<C>
             Event::Watched(Err(failure)) => break -failure.errno(),
             Event::Heard(_, Heard::Lost { errno }) => break errno,
             Event::Heard(watch, Heard::Notify { id, notifier: sender, payload }) => {
-                let handled = handle(lock, forwarder, run, (watch, id), sender, payload);
+                let handled = handle(lock, lease, forwarder, run, (watch, id), sender, payload);
                 tasks.extend([listen(watch), handled.map(|()| Event::Done).boxed_local()]);
             }
             Event::Queued(message) => {
@@ -54,6 +60,7 @@ pub async fn serve<C: Cluster>(lock: &ExclusiveLock<C>, forwarder: &Forwarder<C>
 /// Acknowledges a notification, and then does the work that it requests.
 async fn handle<C: Cluster>(
     lock: &ExclusiveLock<C>,
+    lease: &Lease<C>,
     forwarder: &Forwarder<C>,
     run: &impl Run,
     (watch, notify): (WatchId, u64),
@@ -62,7 +69,12 @@ async fn handle<C: Cluster>(
 ) {
     let (message, me) = (Message::decode(&payload).unwrap_or(Message::Other), lock.notifier.me());
     let (mut reply, mut has_work) = (Bytes::new(), false);
+    let acknowledge = async |reply| {
+        let _ = lock.notifier.cluster().request(Request::NotifyAck { watch, notify, reply }).await;
+    };
     match message {
+        Message::Quiesce(id) => return lease.pause(id, false, acknowledge(reply)).await,
+        Message::Unquiesce(id) => return lease.pause(id, true, acknowledge(reply)).await,
         Message::Request(client) if lock.on_request(client) => {
             (reply, has_work) = (response(0), true)
         }
@@ -77,13 +89,14 @@ async fn handle<C: Cluster>(
         Message::Acquired(client) if client != me => lock.end_yield(),
         Message::Header => {
             lock.header.expire();
+            lease.on_header_changed();
             if sender != me.client {
                 lock.drain_unlocked_changes().await;
             }
         }
         _ => {}
     }
-    let _ = lock.notifier.cluster().request(Request::NotifyAck { watch, notify, reply }).await;
+    acknowledge(reply).await;
     match message {
         Message::Request(_) if has_work => lock.hand_over().await,
         Message::Perform(id, operation) if has_work => forwarder.serve(id, &operation, run).await,

@@ -90,6 +90,9 @@ pub enum Message {
         id: RequestId,
         result: i32,
     },
+    /// A request that all clients pause their writes for a snapshot.
+    Quiesce(RequestId),
+    Unquiesce(RequestId),
     /// A request that is not implemented here. It is never sent.
     Other,
 }
@@ -108,6 +111,8 @@ mod op {
     pub const REBUILD_OBJECT_MAP: u32 = 10;
     pub const RENAME: u32 = 14;
     pub const UPDATE_FEATURES: u32 = 15;
+    pub const QUIESCE: u32 = 18;
+    pub const UNQUIESCE: u32 = 19;
     pub const METADATA_UPDATE: u32 = 20;
 }
 
@@ -122,6 +127,8 @@ impl Message {
             Self::Perform(id, operation) => encode_request(*id, operation),
             Self::Progress { id, done, total } => fields![op::PROGRESS, *id, *done, *total],
             Self::Complete { id, result } => fields![op::COMPLETE, *id, *result],
+            Self::Quiesce(id) => fields![op::QUIESCE, *id],
+            Self::Unquiesce(id) => fields![op::UNQUIESCE, *id],
             Self::Other => unreachable!("it is only received"),
         };
         let mut out = Vec::new();
@@ -147,6 +154,8 @@ impl Message {
             op::HEADER => Self::Header,
             op::PROGRESS => Self::Progress { id: r.get()?, done: r.u64()?, total: r.u64()? },
             op::COMPLETE => Self::Complete { id: r.get()?, result: r.i32()? },
+            op::QUIESCE => Self::Quiesce(r.get()?),
+            op::UNQUIESCE => Self::Unquiesce(r.get()?),
             _ if version < VERSION => Self::Other,
             _ => decode_request(op, &mut r)?,
         })
@@ -258,6 +267,7 @@ mod tests {
         let requests = operations.map(|operation| Message::Perform(id, operation));
         let replies =
             [Message::Progress { id, done: 1, total: 2 }, Message::Complete { id, result: -2 }];
+        let requests = requests.into_iter().chain([Message::Quiesce(id), Message::Unquiesce(id)]);
         for message in all.into_iter().chain(requests).chain(replies) {
             assert_eq!(Message::decode(&message.encode()), Ok(message));
         }

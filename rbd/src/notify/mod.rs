@@ -2,20 +2,27 @@
 
 pub mod messages;
 
+use crate::calls::features;
 use crate::header::image::header_object;
 use crate::shared::{Shared, Waiters};
 use crate::{Cluster, Image, Pool, found};
-use messages::{ClientId, Message};
+use messages::{ClientId, Message, RequestId};
 use messenger::messages::Op;
-use objecter::{Completion, Failure, Request, WatchId, Watcher, Watchers};
+use messenger::messages::op::watch_op;
+use objecter::{Completion, Failure, Notified, Request, WatchId, Watcher, Watchers};
 use std::cell::Cell;
 use std::collections::VecDeque;
 use std::time::Duration;
 use types::Decode;
-use types::errno::ETIMEDOUT;
+use types::errno::{EOPNOTSUPP, ETIMEDOUT};
 
 /// How long a notification waits for the replies of the watchers.
 const TIMEOUT: Duration = Duration::from_secs(5);
+/// The timeout of a watch on an image without the exclusive lock. A dead watcher delays a snapshot of such an image for
+/// this long, and the writes of the live ones with it.
+const UNLOCKED_WATCH_TIMEOUT: Duration = Duration::from_secs(10);
+/// How often a request to quiesce is sent while a watcher is silent (librbd's `rbd_quiesce_notification_attempts`).
+const QUIESCE_ATTEMPTS: usize = 10;
 
 /// This client's watch on an image, and the notifications that it sends.
 pub struct Notifier<C> {
@@ -24,6 +31,7 @@ pub struct Notifier<C> {
     /// The global ID of this client.
     client: u64,
     watch: Cell<Option<WatchId>>,
+    watch_timeout: Option<Duration>,
     /// It has waiters of its own, because a future always waits for it and must not be woken by each write.
     outbox: Shared<VecDeque<Message>>,
 }
@@ -33,7 +41,9 @@ impl<C: Cluster> Notifier<C> {
     pub fn new(image: &Image<C>) -> Self {
         let (pool, object) = (image.pool.clone(), image.header());
         let outbox = Shared::new(VecDeque::new(), &Waiters::default());
-        Self { pool, object, client: 0, watch: Cell::new(None), outbox }
+        let watch_timeout =
+            (!image.has(features::EXCLUSIVE_LOCK)).then_some(UNLOCKED_WATCH_TIMEOUT);
+        Self { pool, object, client: 0, watch: Cell::new(None), watch_timeout, outbox }
     }
 
     pub async fn watching(image: &Image<C>) -> Result<Self, Failure> {
@@ -49,12 +59,23 @@ impl<C: Cluster> Notifier<C> {
     /// Registers a new watch, which replaces a lost one.
     pub async fn watch(&self) -> Result<(), Failure> {
         let (pool, nspace) = (self.pool.id, self.pool.namespace.clone());
-        let request = Request::Watch { pool, nspace, object: self.object.clone(), timeout: None };
+        let request = Request::Watch {
+            pool,
+            nspace,
+            object: self.object.clone(),
+            timeout: self.watch_timeout,
+        };
         let Completion::Watching(watch) = self.cluster().request(request).await? else {
             return Err(Failure::BadReply);
         };
         self.watch.set(Some(watch));
         Ok(())
+    }
+
+    /// Confirms that the OSD still has the watch, and returns the header's version.
+    pub async fn ping(&self) -> Result<u64, Failure> {
+        let ops = vec![Op::watch(self.me().watch, watch_op::PING, 0, 0)];
+        Ok(self.cluster().op(self.pool.spec_when_full(&self.object, ops)).await?.user_version)
     }
 
     /// If this fails, the watch expires on its OSD.
@@ -78,6 +99,36 @@ impl<C: Cluster> Notifier<C> {
 
     /// Notifies all watchers. Returns the reply of the lock's owner, 0 or a negative errno, if it arrives in time.
     pub async fn send(&self, message: Message) -> Result<Option<i32>, Failure> {
+        let replies = self.notify(message).await?.unwrap_or_default().replies;
+        let reply = replies.values().find(|reply| !reply.is_empty());
+        Ok(reply.and_then(|reply| messages::read_response(reply).ok()))
+    }
+
+    /// Runs `work` while all watchers have paused their writes. The caller then has to notify them of the changed header.
+    pub async fn quiesced<T>(&self, work: impl Future<Output = T>) -> Result<T, Failure> {
+        let id = RequestId { client: self.me(), number: self.cluster().random() };
+        let result = match self.quiesce(id).await {
+            Ok(()) => Ok(work.await),
+            Err(failure) => Err(failure),
+        };
+        // A pause also ends by itself.
+        let _ = self.notify(Message::Unquiesce(id)).await;
+        result
+    }
+
+    async fn quiesce(&self, id: RequestId) -> Result<(), Failure> {
+        for _ in 0..QUIESCE_ATTEMPTS {
+            let notified = self.notify(Message::Quiesce(id)).await?;
+            let Some(notified) = notified.filter(|it| it.missed.is_empty()) else { continue };
+            let mut results = notified.replies.values().flat_map(|r| messages::read_response(r));
+            let error = results.find(|result| *result < 0 && *result != EOPNOTSUPP);
+            return error.map_or(Ok(()), |errno| Err(Failure::Errno(errno)));
+        }
+        Err(Failure::TimedOut)
+    }
+
+    /// Returns `None` if the notification has timed out without a result.
+    async fn notify(&self, message: Message) -> Result<Option<Notified>, Failure> {
         let request = Request::Notify {
             pool: self.pool.id,
             nspace: self.pool.namespace.clone(),
@@ -86,10 +137,7 @@ impl<C: Cluster> Notifier<C> {
             timeout: TIMEOUT,
         };
         match self.cluster().request(request).await {
-            Ok(Completion::Notified(notified)) => {
-                let reply = notified.replies.values().find(|reply| !reply.is_empty());
-                Ok(reply.and_then(|reply| messages::read_response(reply).ok()))
-            }
+            Ok(Completion::Notified(notified)) => Ok(Some(notified)),
             Ok(_) => Err(Failure::BadReply),
             Err(Failure::TimedOut | Failure::Errno(ETIMEDOUT)) => Ok(None),
             Err(other) => Err(other),

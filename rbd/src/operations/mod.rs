@@ -59,7 +59,7 @@ impl<C: Cluster> Disk<C> {
     /// Serves other clients: it runs their operations, and releases the lock when they request it. It has to run beside
     /// all use of the disk, and ends when the disk is closed or lost.
     pub async fn attend(&self) {
-        watcher::serve(&self.0.lock, &self.0.forwarder, self).await;
+        watcher::serve(&self.0.lock, &self.0.lease, &self.0.forwarder, self).await;
     }
 }
 
@@ -92,7 +92,7 @@ async fn run_paused<C: Cluster>(
             resize::run(disk, image, *size, progress).await?;
         }
         Operation::CreateSnapshot { name } => {
-            return snapshots::create(image, name).await.map(Some);
+            return disk.0.lock.quiesced(snapshots::create(image, name)).await?.map(Some);
         }
         Operation::RemoveSnapshot { name, kind } => {
             snapshots::remove(image, name, kind, detach_child).await?;

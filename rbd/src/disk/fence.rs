@@ -1,0 +1,53 @@
+//! Fenced writes, for a gateway whose host may give a command up and repeat it on another path.
+//! docs/design/0019-nvmeof.md
+//!
+//! An OSD refuses such a write if newer data may have overtaken it. The write is then submitted again, but only with the
+//! gateway's [`Permit`].
+
+use crate::lock::lease::TRANSIT;
+use crate::{Cluster, Image};
+use messenger::messages::Op;
+use messenger::messages::fence::REFUSED;
+use objecter::Failure;
+use std::future::poll_fn;
+use std::task::{Context, Poll};
+use types::{Instant, SnapContext};
+
+/// Tells whether the host still waits for a command on this path.
+pub trait Permit {
+    /// Returns true if a write may be submitted now, and false if the host has given the command up.
+    fn poll_permit(&self, context: &mut Context<'_>) -> Poll<bool>;
+}
+
+/// What each submission of a fenced change needs.
+#[derive(Clone, Copy)]
+pub struct Fence<'a> {
+    pub permit: &'a dyn Permit,
+    /// When the lease on the change's header ends.
+    pub until: Instant,
+}
+
+/// Changes a data object. The error [`REFUSED`] means that the change has to wait for its permit or its lease, and begin again.
+pub async fn submit<C: Cluster>(
+    image: &Image<C>,
+    (name, snapshots): (&str, &SnapContext),
+    ops: Vec<Op>,
+    fence: Option<Fence<'_>>,
+) -> Result<(), Failure> {
+    let Some(Fence { permit, until }) = fence else {
+        return image.data.write_under(name, snapshots.clone(), ops).await;
+    };
+    loop {
+        // Nothing may be awaited from here to the submission, or the objecter could learn a token that is newer than the permit.
+        let permit = poll_fn(|context| Poll::Ready(permit.poll_permit(context))).await;
+        let valid_for = until.since(image.data.cluster.monotonic());
+        if permit != Poll::Ready(true) || valid_for < TRANSIT {
+            return Err(Failure::Errno(REFUSED));
+        }
+        let fenced = std::iter::once(Op::fence(valid_for)).chain(ops.iter().cloned()).collect();
+        match image.data.write_under(name, snapshots.clone(), fenced).await {
+            Err(Failure::Errno(REFUSED)) => {}
+            result => return result,
+        }
+    }
+}
