@@ -39,7 +39,7 @@ pub use osd_map::{
 pub use pg_temp::PgTemp;
 pub use placement::{Mapping, PlacementError};
 pub use pool::{PgPool, PoolKind, pool_flags};
-pub use release::Release;
+pub use release::{CephVersion, Release};
 pub use snaps::SnapSet;
 
 /// The feature bits on which the encoding of maps depends, all of which a Pacific quorum has.

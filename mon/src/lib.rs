@@ -54,6 +54,7 @@ pub use commands::mon::STATE as STATE_COMMAND;
 pub use mkfs::{MkfsError, MkfsParams, NewOsd, mkfs};
 pub use monitor::{Config, Monitor, StartError};
 
-/// What daemons of ours are compatible with and call themselves.
+/// The version that our daemons report. It names the newest release of Ceph whose programs they serve, because
+/// orchestrators compare it with their own. The encodings follow the feature bits and the maps, which are Pacific's.
 pub const VERSION: &str =
-    concat!("ceph version 16.2.15 (kermes ", env!("CARGO_PKG_VERSION"), ") pacific (stable)");
+    concat!("ceph version 20.2.4 (kermes ", env!("CARGO_PKG_VERSION"), ") tentacle (stable)");

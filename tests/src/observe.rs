@@ -53,7 +53,7 @@ fn load(c: &dyn Shell) -> anyhow::Result<()> {
 }
 
 fn sockets(c: &Cluster) -> anyhow::Result<()> {
-    c.ok("ceph daemon osd.0 version | jq -e '.release == \"pacific\"'")?;
+    c.ok("ceph daemon osd.0 version | jq -e '.release == \"tentacle\"'")?;
     c.ok("ceph --admin-daemon ceph-osd.1.asok status | jq -e '.whoami == 1 and .state == \"active\"'")?;
     c.ok("ceph daemon osd.0 help | jq -e '.ops and .\"perf dump\" and .\"config set\"'")?;
     c.ok("$KERMES daemon osd.0 help | jq -e .stages")?;
@@ -164,7 +164,7 @@ fn settings(c: &dyn Shell) -> anyhow::Result<()> {
 }
 
 fn tell(c: &dyn Shell) -> anyhow::Result<()> {
-    c.ok("ceph tell osd.0 version | jq -e '.release == \"pacific\"'")?;
+    c.ok("ceph tell osd.0 version | jq -e '.release == \"tentacle\"'")?;
     c.ok("ceph tell osd.1 perf dump osd numpg | jq -e '.osd.numpg == 16'")?;
     c.ok("ceph tell osd.0 dump_ops_in_flight | jq -e .num_ops==0")?;
     c.ok("ceph tell osd.0 config set osd_op_complaint_time 20")?;

@@ -91,7 +91,7 @@ pub fn run(cx: &mut Cx<'_>, local: &Local, text: &str) -> Outcome {
             Value::Object(shown.map(|(p, _, help)| ((*p).to_owned(), json!(help))).collect())
         }
         "get_command_descriptions" => descriptions(),
-        "version" => json!({"version": "16.2.15", "release": "pacific", "release_type": "stable"}),
+        "version" => maps::CephVersion::of(super::VERSION).dump(),
         "git_version" => json!({"git_version": super::VERSION}),
         "mon_status" => status(cx, local),
         "sessions" => {

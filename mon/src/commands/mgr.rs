@@ -120,9 +120,10 @@ fn said(s: &Services) -> Value {
     let map = manager::map(&s.mon);
     let host =
         map.active_addrs.0.first().and_then(|addr| addr.sock).map(|sock| sock.ip().to_string());
+    let ceph = maps::CephVersion::of(VERSION);
     let mut said = json!({
         "addr": host.unwrap_or_default(), "addrs": maps::text::addrs(&map.active_addrs),
-        "ceph_release": "pacific", "ceph_version": VERSION, "ceph_version_short": "16.2.15",
+        "ceph_release": ceph.release.name(), "ceph_version": VERSION, "ceph_version_short": ceph.number,
     });
     said.as_object_mut().expect("made as an object").extend(s.mon.host_of(&s.mon.name));
     said

@@ -173,9 +173,11 @@ fn metadata(cx: &mut Cx<'_>, args: &Args) -> Outcome {
 fn metadata_of(cx: &Cx<'_>, id: Option<String>) -> Result<Value, Failure> {
     let entry = |name: &str| {
         let info = cx.services.mon.map.mons.get(name)?;
+        let version = cx.services.mon.version_of(name);
+        let ceph = maps::CephVersion::of(version);
         let mut said = json!({
-            "name": name, "addrs": maps::text::addrs(&info.addrs), "ceph_release": "pacific",
-            "ceph_version": cx.services.mon.version_of(name), "ceph_version_short": "16.2.15",
+            "name": name, "addrs": maps::text::addrs(&info.addrs), "ceph_release": ceph.release.name(),
+            "ceph_version": version, "ceph_version_short": ceph.number,
         });
         said.as_object_mut()?.extend(cx.services.mon.host_of(name));
         Some(said)

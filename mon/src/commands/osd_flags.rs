@@ -64,7 +64,7 @@ pub const COMMANDS: &[Spec] = &[
     ),
     cmd(
         "osd require-osd-release",
-        "release:Choices,strings=luminous|mimic|nautilus|octopus|pacific yes_i_really_mean_it:Bool,req=false",
+        "release:Choices,strings=luminous|mimic|nautilus|octopus|pacific|quincy|reef|squid|tentacle yes_i_really_mean_it:Bool,req=false",
         "osd",
         "rw",
         "the oldest OSD release that may boot",
@@ -193,8 +193,9 @@ fn require_release(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let name = args.need("release")?;
     let release = Release::from_name(&name)
         .ok_or_else(|| Failure::invalid(format!("unrecognized release '{name}'")))?;
+    // Orchestrators send the release that `ceph versions` shows. In the map it would promise that release's encodings.
     if release > Release::PACIFIC {
-        return Err(Failure::invalid(format!("not supported for release {name}")));
+        return Ok(Reply::status("require_osd_release stays pacific, whose encodings Kermes uses"));
     }
     if release < cx.services.osd.view().require_osd_release {
         return Err(Failure::new(

@@ -36,7 +36,7 @@ fn report(cx: &mut Cx<'_>, args: &Args) -> Outcome {
         s.stats.osds.iter().map(|(osd, stat)| json!({"osd": osd, "seq": stat.sequence})).collect();
     let report = json!({
         "cluster_fingerprint": s.mon.map.fsid.to_string(),
-        "version": "16.2.15",
+        "version": maps::CephVersion::of(super::VERSION).number,
         "commit": concat!("kermes ", env!("CARGO_PKG_VERSION")),
         "timestamp": text::stamp(cx.now.wall),
         "tag": args.list("tags").join(" "),

@@ -116,11 +116,13 @@ fn on_boot(cx: &mut Context, conn: ConnId, boot: internal::OsdBoot, host: HostMe
     let session = &cx.sessions[&conn];
     // Our clients find the core that serves a PG in these addresses (docs/formats.md). All values are strings, as in Ceph.
     let core_addrs: Vec<String> = boot.core_addrs.iter().map(|a| a.to_string()).collect();
+    let ceph = maps::CephVersion::of(&boot.version);
     let mut metadata = json!({
         "id": boot.osd.0,
         "hostname": boot.hostname,
         "ceph_version": boot.version,
-        "ceph_release": "pacific",
+        "ceph_version_short": ceph.number,
+        "ceph_release": ceph.release.name(),
         "front_addr": boot.public_addrs.to_string(),
         "back_addr": boot.cluster_addrs.to_string(),
         "hb_front_addr": boot.public_addrs.to_string(),

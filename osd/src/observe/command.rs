@@ -151,7 +151,7 @@ const TABLE: &[Row] = &[
     ("send_beacon", "", Command::FlushStats, "report to the monitor now"),
     ("stages", "", Command::Stages, "where the time of ops goes: percentiles per stage, us"),
     ("status", "", Command::Status, "identity and state of this OSD"),
-    ("version", "", Command::Version, "version of the protocol that clients see"),
+    ("version", "", Command::Version, "the newest release of Ceph whose programs are served"),
 ];
 
 impl Command {
@@ -447,9 +447,7 @@ impl Request {
                 )
             }
             Command::Descriptions => descriptions(),
-            Command::Version => {
-                json!({"version": "16.2.15", "release": "pacific", "release_type": "stable"})
-            }
+            Command::Version => maps::CephVersion::of(&first.version).dump(),
             Command::GitVersion => json!({"git_version": first.version}),
             Command::Status => dump::status(parts),
             Command::Ops => dump::ops(parts, &filters),
