@@ -10,6 +10,7 @@ use crate::engine::Log;
 use futures_util::FutureExt;
 use in_place::InPlace;
 use objecter::cluster::{Cluster, ReadBuffer, op_result};
+use objecter::waits::Waits;
 use objecter::{
     ClientConfig, ClientNode, Completion, Failure, Heard, OpReply, OpSpec, Request, RequestId,
     SharedAddress, WatchId,
@@ -19,7 +20,7 @@ use runtime::network::Network;
 use runtime::rdma::RdmaConfig;
 use runtime::sockets::{Events, Poller, SPLICE_BYTES_MIN};
 use std::cell::RefCell;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::future::poll_fn;
 use std::io;
@@ -29,10 +30,9 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 use tokio::sync::Notify;
-use types::errno::ENOTCONN;
 use types::node::{Effect, Input, LogLevel, Node};
 use types::time::Now;
-use types::{FixedMap, Instant, UTime};
+use types::{Instant, UTime};
 
 /// A client that belongs to one thread. Clones are handles to the same client.
 ///
@@ -47,27 +47,11 @@ struct State {
     in_place: InPlace,
     effects: Vec<Effect<Infallible>>,
     clock: Clock,
-    replies: FixedMap<RequestId, Reply>,
-    watches: BTreeMap<WatchId, Notices>,
-    /// By deadline, and by a number that tells equal deadlines apart.
-    timers: BTreeMap<(Instant, u64), Waker>,
-    timer_count: u64,
+    waits: Waits,
     op_timeout: Option<Duration>,
     local_options: BTreeMap<String, String>,
     /// The task of [`LocalCluster::drive`], while it waits for work.
     driver: Option<Waker>,
-}
-
-enum Reply {
-    Awaited(Waker),
-    Arrived(Completion),
-}
-
-/// What a watch has received, and the task that waits for it.
-#[derive(Default)]
-struct Notices {
-    queue: VecDeque<Heard>,
-    waker: Option<Waker>,
 }
 
 impl LocalCluster {
@@ -99,10 +83,7 @@ impl LocalCluster {
             in_place: InPlace::default(),
             effects: Vec::new(),
             clock: Clock::new(),
-            replies: FixedMap::default(),
-            watches: BTreeMap::new(),
-            timers: BTreeMap::new(),
-            timer_count: 0,
+            waits: Waits::default(),
             op_timeout,
             local_options: BTreeMap::new(),
             driver: None,
@@ -165,8 +146,7 @@ impl LocalCluster {
         if state.in_place.is_ready(state.network.tcp()) {
             return Instant::ZERO;
         }
-        let timer = state.timers.first_key_value().map_or(Instant::NEVER, |((at, _), _)| *at);
-        timer.min(state.node.next_deadline()).min(state.network.deadline())
+        state.waits.next_deadline().min(state.node.next_deadline()).min(state.network.deadline())
     }
 
     /// Sends the requests that were made since the last call, with one system call for each connection.
@@ -196,9 +176,7 @@ impl LocalCluster {
         if state.node.next_deadline() <= now.mono {
             state.handle(now, Input::Tick);
         }
-        while let Some(timer) = state.timers.first_entry().filter(|t| t.key().0 <= now.mono) {
-            timer.remove().wake();
-        }
+        state.waits.wake_sleepers(now.mono);
         state.deliver(now);
     }
 
@@ -289,7 +267,7 @@ impl State {
 
     /// Reads each connection at most once, so that one large reply does not delay the others.
     fn take_inputs(&mut self, now: Now) {
-        self.network.tcp_mut().expect_payloads(2 * self.in_place.offers() > self.replies.len());
+        self.network.tcp_mut().expect_payloads(2 * self.in_place.offers() > self.waits.requests());
         for _ in 0..self.network.pending() {
             if let Some(input) = self.network.next_input(now.mono) {
                 self.handle(now, input);
@@ -298,44 +276,14 @@ impl State {
     }
 
     fn deliver(&mut self, now: Now) {
-        let mut unwanted = Vec::new();
-        for (id, completion) in self.node.take_completions() {
-            let reply = self.replies.get_mut(&id);
-            match (&completion, &reply) {
-                (Completion::Watching(watch), None) => unwanted.push(*watch),
-                (Completion::Watching(watch), _) => drop(self.watches.entry(*watch).or_default()),
-                _ => {}
-            }
-            let before = reply.map(|reply| std::mem::replace(reply, Reply::Arrived(completion)));
-            if let Some(Reply::Awaited(waker)) = before {
-                waker.wake();
-            }
-        }
-        for (watch, heard) in self.node.take_notices() {
-            if let Some(notices) = self.watches.get_mut(&watch) {
-                notices.queue.push_back(heard);
-                notices.waker.take().inspect(Waker::wake_by_ref);
-            }
-        }
-        for watch in unwanted {
-            self.node.submit(now, Request::Unwatch(watch), &mut self.effects);
-        }
+        self.waits.deliver(now, &mut self.node, &mut self.effects);
     }
 
     fn submit(&mut self, mut request: Request) -> RequestId {
-        match &mut request {
-            Request::Op(spec) => spec.timeout = spec.timeout.or(self.op_timeout),
-            Request::Unwatch(watch) => {
-                let waker = self.watches.remove(watch).and_then(|notices| notices.waker);
-                waker.inspect(Waker::wake_by_ref);
-            }
-            _ => {}
+        if let Request::Op(spec) = &mut request {
+            spec.timeout = spec.timeout.or(self.op_timeout);
         }
-        let now = self.clock.now();
-        let id = self.node.submit(now, request, &mut self.effects);
-        self.replies.insert(id, Reply::Awaited(Waker::noop().clone()));
-        // Some requests are answered from the map at hand.
-        self.deliver(now);
+        let id = self.waits.submit(self.clock.now(), &mut self.node, request, &mut self.effects);
         self.wake_driver();
         id
     }
@@ -359,16 +307,9 @@ impl Future for Pending<'_> {
     type Output = Completion;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Completion> {
-        let replies = &mut self.cluster.0.borrow_mut().replies;
-        if let Some(Reply::Awaited(waker)) = replies.get_mut(&self.id) {
-            waker.clone_from(context.waker());
-            return Poll::Pending;
-        }
-        self.is_done = true;
-        match replies.remove(&self.id) {
-            Some(Reply::Arrived(completion)) => Poll::Ready(completion),
-            _ => Poll::Ready(Completion::Failed(Failure::Stopped)),
-        }
+        let reply = self.cluster.0.borrow_mut().waits.poll_reply(self.id, context);
+        self.is_done = reply.is_ready();
+        reply
     }
 }
 
@@ -376,8 +317,7 @@ impl Drop for Pending<'_> {
     fn drop(&mut self) {
         let state = &mut *self.cluster.0.borrow_mut();
         if !self.is_done {
-            state.replies.remove(&self.id);
-            state.node.cancel(self.id);
+            state.waits.cancel(&mut state.node, self.id);
         }
         if self.has_buffer {
             state.in_place.withdraw(self.id, state.network.tcp_mut());
@@ -416,38 +356,22 @@ impl Cluster for LocalCluster {
     }
 
     async fn heard(&self, watch: WatchId) -> Heard {
-        poll_fn(|context| {
-            let watches = &mut self.0.borrow_mut().watches;
-            let Some(notices) = watches.get_mut(&watch) else {
-                return Poll::Ready(Heard::Lost { errno: ENOTCONN });
-            };
-            let Some(heard) = notices.queue.pop_front() else {
-                notices.waker = Some(context.waker().clone());
-                return Poll::Pending;
-            };
-            if matches!(heard, Heard::Lost { .. }) {
-                watches.remove(&watch);
-            }
-            Poll::Ready(heard)
-        })
-        .await
+        poll_fn(|context| self.0.borrow_mut().waits.poll_heard(watch, context)).await
     }
 
     async fn sleep(&self, time: Duration) {
-        let key = {
+        let timer = {
             let state = &mut *self.0.borrow_mut();
-            state.timer_count += 1;
-            (state.clock.mono() + time, state.timer_count)
+            state.waits.new_timer(state.clock.mono() + time)
         };
-        let _cancel = Cleanup(self, |state| drop(state.timers.remove(&key)));
+        let _cancel = Cleanup(self, |state| state.waits.cancel_timer(timer));
         poll_fn(|context| {
             let state = &mut *self.0.borrow_mut();
-            if key.0 <= state.clock.mono() {
-                return Poll::Ready(());
+            let slept = state.waits.poll_timer(timer, state.clock.mono(), context);
+            if slept.is_pending() {
+                state.wake_driver();
             }
-            state.timers.insert(key, context.waker().clone());
-            state.wake_driver();
-            Poll::Pending
+            slept
         })
         .await;
     }

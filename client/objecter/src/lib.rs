@@ -13,6 +13,7 @@ pub mod node;
 mod notice;
 pub mod objecter;
 pub mod op;
+pub mod waits;
 
 pub use node::{
     ClientConfig, ClientNode, Completion, Failure, Page, Request, RequestId, SharedAddress,

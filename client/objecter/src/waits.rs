@@ -1,0 +1,146 @@
+//! The futures that wait for a [`ClientNode`] on its own thread: for replies, for notifications and for timers.
+
+use crate::{ClientNode, Completion, Failure, Heard, Request, RequestId, WatchId};
+use std::collections::{BTreeMap, VecDeque};
+use std::convert::Infallible;
+use std::task::{Context, Poll, Waker};
+use types::errno::ENOTCONN;
+use types::node::Effect;
+use types::time::Now;
+use types::{FixedMap, Instant};
+
+type Effects = Vec<Effect<Infallible>>;
+
+#[derive(Default)]
+pub struct Waits {
+    replies: FixedMap<RequestId, Reply>,
+    watches: BTreeMap<WatchId, Notices>,
+    timers: BTreeMap<Timer, Waker>,
+    timer_count: u64,
+}
+
+/// A deadline, and a number that tells equal deadlines apart.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Timer(Instant, u64);
+
+enum Reply {
+    Awaited(Waker),
+    Arrived(Completion),
+}
+
+/// What a watch has received, and the task that waits for it.
+#[derive(Default)]
+struct Notices {
+    queue: VecDeque<Heard>,
+    waker: Option<Waker>,
+}
+
+impl Waits {
+    /// Starts a request, whose completion [`Waits::poll_reply`] returns.
+    pub fn submit(
+        &mut self,
+        now: Now,
+        node: &mut ClientNode,
+        request: Request,
+        effects: &mut Effects,
+    ) -> RequestId {
+        if let Request::Unwatch(watch) = &request {
+            let waker = self.watches.remove(watch).and_then(|notices| notices.waker);
+            waker.inspect(Waker::wake_by_ref);
+        }
+        let id = node.submit(now, request, effects);
+        self.replies.insert(id, Reply::Awaited(Waker::noop().clone()));
+        // Some requests are answered from the map at hand.
+        self.deliver(now, node, effects);
+        id
+    }
+
+    /// Takes the node's completions and notifications, and wakes the futures that wait for them.
+    pub fn deliver(&mut self, now: Now, node: &mut ClientNode, effects: &mut Effects) {
+        let mut unwanted = Vec::new();
+        for (id, completion) in node.take_completions() {
+            let reply = self.replies.get_mut(&id);
+            match (&completion, &reply) {
+                (Completion::Watching(watch), None) => unwanted.push(*watch),
+                (Completion::Watching(watch), _) => drop(self.watches.entry(*watch).or_default()),
+                _ => {}
+            }
+            let before = reply.map(|reply| std::mem::replace(reply, Reply::Arrived(completion)));
+            if let Some(Reply::Awaited(waker)) = before {
+                waker.wake();
+            }
+        }
+        for (watch, heard) in node.take_notices() {
+            if let Some(notices) = self.watches.get_mut(&watch) {
+                notices.queue.push_back(heard);
+                notices.waker.take().inspect(Waker::wake_by_ref);
+            }
+        }
+        for watch in unwanted {
+            node.submit(now, Request::Unwatch(watch), effects);
+        }
+    }
+
+    /// The number of requests whose completions have not been taken.
+    pub fn requests(&self) -> usize {
+        self.replies.len()
+    }
+
+    pub fn poll_reply(&mut self, id: RequestId, context: &Context<'_>) -> Poll<Completion> {
+        if let Some(Reply::Awaited(waker)) = self.replies.get_mut(&id) {
+            waker.clone_from(context.waker());
+            return Poll::Pending;
+        }
+        match self.replies.remove(&id) {
+            Some(Reply::Arrived(completion)) => Poll::Ready(completion),
+            _ => Poll::Ready(Completion::Failed(Failure::Stopped)),
+        }
+    }
+
+    /// Gives up a request whose future was dropped.
+    pub fn cancel(&mut self, node: &mut ClientNode, id: RequestId) {
+        self.replies.remove(&id);
+        node.cancel(id);
+    }
+
+    pub fn poll_heard(&mut self, watch: WatchId, context: &Context<'_>) -> Poll<Heard> {
+        let Some(notices) = self.watches.get_mut(&watch) else {
+            return Poll::Ready(Heard::Lost { errno: ENOTCONN });
+        };
+        let Some(heard) = notices.queue.pop_front() else {
+            notices.waker = Some(context.waker().clone());
+            return Poll::Pending;
+        };
+        if matches!(heard, Heard::Lost { .. }) {
+            self.watches.remove(&watch);
+        }
+        Poll::Ready(heard)
+    }
+
+    pub fn new_timer(&mut self, at: Instant) -> Timer {
+        self.timer_count += 1;
+        Timer(at, self.timer_count)
+    }
+
+    pub fn poll_timer(&mut self, timer: Timer, now: Instant, context: &Context<'_>) -> Poll<()> {
+        if timer.0 <= now {
+            return Poll::Ready(());
+        }
+        self.timers.insert(timer, context.waker().clone());
+        Poll::Pending
+    }
+
+    pub fn cancel_timer(&mut self, timer: Timer) {
+        self.timers.remove(&timer);
+    }
+
+    pub fn wake_sleepers(&mut self, now: Instant) {
+        while let Some(timer) = self.timers.first_entry().filter(|timer| timer.key().0 <= now) {
+            timer.remove().wake();
+        }
+    }
+
+    pub fn next_deadline(&self) -> Instant {
+        self.timers.first_key_value().map_or(Instant::NEVER, |(timer, _)| timer.0)
+    }
+}
