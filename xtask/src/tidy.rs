@@ -24,6 +24,8 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("mon", &["types", "erasure", "crush", "maps", "messenger"]),
     ("client/objecter", &["types", "maps", "messenger"]),
     ("rbd", &["types", "executor", "rbd-format", "messenger", "objecter"]),
+    ("nvmeof/config", &[]),
+    ("nvmeof", &["types", "executor", "maps", "messenger", "objecter", "rbd", "nvmeof-config"]),
     (
         "sim",
         &[
@@ -60,6 +62,8 @@ const CORE: &[&str] = &[
     "mon",
     "client/objecter",
     "rbd",
+    "nvmeof/config",
+    "nvmeof",
 ];
 /// A file longer than this has a second subject. Tables of numbers and generated code are exempt.
 const LINES_MAX: usize = 1000;

@@ -9,6 +9,7 @@
 pub mod class;
 pub mod cluster;
 pub mod conf;
+pub mod embedded;
 pub mod node;
 mod notice;
 pub mod objecter;

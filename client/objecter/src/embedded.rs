@@ -1,0 +1,190 @@
+//! A client inside another [`Node`], for the asynchronous code which that node runs.
+
+use crate::cluster::{Cluster, ReadBuffer, op_result};
+use crate::waits::{Timer, Waits};
+use crate::{
+    ClientConfig, ClientNode, Completion, Failure, Heard, OpReply, OpSpec, Request, RequestId,
+    WatchId,
+};
+use rand_chacha::ChaCha20Rng;
+use rand_chacha::rand_core::{RngCore, SeedableRng};
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::future::poll_fn;
+use std::rc::Rc;
+use std::task::{Context, Poll};
+use std::time::Duration;
+use types::node::{Effect, Input, Node, ReceiveMemory};
+use types::time::Now;
+use types::{Instant, UTime};
+
+/// A [`Cluster`] without I/O. Its owner passes it the inputs of the connections that it opens, polls the futures that
+/// it wakes, and then takes its effects. Clones are handles to the same client.
+#[derive(Clone)]
+pub struct EmbeddedClient(Rc<RefCell<State>>);
+
+struct State {
+    node: ClientNode,
+    waits: Waits,
+    effects: Vec<Effect<Infallible>>,
+    now: Now,
+    random: ChaCha20Rng,
+}
+
+impl EmbeddedClient {
+    pub fn new(config: ClientConfig, seed: [u8; 32]) -> Self {
+        let mut random = ChaCha20Rng::from_seed(seed);
+        let mut node_seed = [0; 32];
+        random.fill_bytes(&mut node_seed);
+        Self(Rc::new(RefCell::new(State {
+            node: ClientNode::new(config, node_seed),
+            waits: Waits::default(),
+            effects: Vec::new(),
+            now: Now::default(),
+            random,
+        })))
+    }
+
+    pub fn use_receive_memory(&self, memory: Rc<dyn ReceiveMemory>) {
+        self.0.borrow_mut().node.use_receive_memory(memory);
+    }
+
+    /// Reads the client's state, such as its map.
+    pub fn inspect<T>(&self, read: impl FnOnce(&ClientNode) -> T) -> T {
+        read(&self.0.borrow().node)
+    }
+
+    /// Handles an input of the owner. Those that do not concern a client are ignored.
+    pub fn handle<H>(&self, now: Now, input: Input<H>) {
+        let input = match input {
+            Input::Start => Input::Start,
+            Input::Connected { conn, local, peer } => Input::Connected { conn, local, peer },
+            Input::Received { conn, buf } => Input::Received { conn, buf },
+            Input::Sent { conn, bytes } => Input::Sent { conn, bytes },
+            Input::Closed { conn, reason } => Input::Closed { conn, reason },
+            Input::Tick => Input::Tick,
+            _ => return,
+        };
+        let state = &mut *self.0.borrow_mut();
+        state.node.handle(now, input, &mut state.effects);
+    }
+
+    /// Sets the time, and wakes the futures that can go on. The owner calls it before it polls them.
+    pub fn deliver(&self, now: Now) {
+        let state = &mut *self.0.borrow_mut();
+        state.now = now;
+        state.node.end_of_turn(now, &mut state.effects);
+        state.waits.wake_sleepers(now.mono);
+        state.waits.deliver(now, &mut state.node, &mut state.effects);
+    }
+
+    pub fn take_effects<H>(&self, effects: &mut Vec<Effect<H>>) {
+        effects.extend(self.0.borrow_mut().effects.drain(..).map(|effect| match effect {
+            Effect::Connect { conn, addr } => Effect::Connect { conn, addr },
+            Effect::Recv { conn, buf } => Effect::Recv { conn, buf },
+            Effect::Send { conn, bufs } => Effect::Send { conn, bufs },
+            Effect::Close { conn } => Effect::Close { conn },
+            Effect::Log { level, text } => Effect::Log { level, text },
+            other => unreachable!("a client has no device and is never stopped: {other:?}"),
+        }));
+    }
+
+    pub fn next_deadline(&self) -> Instant {
+        let state = self.0.borrow();
+        state.node.next_deadline().min(state.waits.next_deadline())
+    }
+
+    fn start(&self, request: Request) -> Pending<'_> {
+        let state = &mut *self.0.borrow_mut();
+        let id = state.waits.submit(state.now, &mut state.node, request, &mut state.effects);
+        Pending { client: self, id, is_done: false }
+    }
+}
+
+/// A request in flight. Dropping it gives the request up.
+struct Pending<'a> {
+    client: &'a EmbeddedClient,
+    id: RequestId,
+    is_done: bool,
+}
+
+impl Pending<'_> {
+    fn poll(&mut self, context: &Context<'_>) -> Poll<Completion> {
+        let reply = self.client.0.borrow_mut().waits.poll_reply(self.id, context);
+        self.is_done = reply.is_ready();
+        reply
+    }
+}
+
+impl Drop for Pending<'_> {
+    fn drop(&mut self) {
+        if !self.is_done {
+            let state = &mut *self.client.0.borrow_mut();
+            state.waits.cancel(&mut state.node, self.id);
+        }
+    }
+}
+
+/// A timer that is cancelled when its future is dropped.
+struct Sleeping<'a>(&'a EmbeddedClient, Timer);
+
+impl Drop for Sleeping<'_> {
+    fn drop(&mut self) {
+        self.0.0.borrow_mut().waits.cancel_timer(self.1);
+    }
+}
+
+impl Cluster for EmbeddedClient {
+    async fn request(&self, request: Request) -> Result<Completion, Failure> {
+        let mut pending = self.start(request);
+        match poll_fn(|context| pending.poll(context)).await {
+            Completion::Failed(failure) => Err(failure),
+            completion => Ok(completion),
+        }
+    }
+
+    // These two start the request when they are called, so that their futures do not hold it.
+    fn op(&self, spec: OpSpec) -> impl Future<Output = Result<OpReply, Failure>> {
+        let mut pending = self.start(Request::Op(spec));
+        poll_fn(move |context| pending.poll(context).map(op_result))
+    }
+
+    fn op_into(
+        &self,
+        spec: OpSpec,
+        _buffer: Option<Box<dyn ReadBuffer>>,
+    ) -> impl Future<Output = Result<OpReply, Failure>> {
+        self.op(spec)
+    }
+
+    async fn heard(&self, watch: WatchId) -> Heard {
+        poll_fn(|context| self.0.borrow_mut().waits.poll_heard(watch, context)).await
+    }
+
+    async fn sleep(&self, time: Duration) {
+        let at = self.0.borrow().now.mono + time;
+        let sleeping = Sleeping(self, self.0.borrow_mut().waits.new_timer(at));
+        poll_fn(|context| {
+            let state = &mut *self.0.borrow_mut();
+            state.waits.poll_timer(sleeping.1, state.now.mono, context)
+        })
+        .await;
+    }
+
+    async fn options(&self) -> Result<BTreeMap<String, String>, Failure> {
+        Ok(self.inspect(|node| node.central_options().clone()))
+    }
+
+    fn now(&self) -> UTime {
+        self.0.borrow().now.wall
+    }
+
+    fn monotonic(&self) -> Instant {
+        self.0.borrow().now.mono
+    }
+
+    fn random(&self) -> u64 {
+        self.0.borrow_mut().random.next_u64()
+    }
+}
