@@ -4,9 +4,8 @@
 //! [`RecentWrites`] holds what this decision needs. It exists from a PG's first fenced write to the end of the interval,
 //! and is neither stored nor replicated, because a primary that cannot tell refuses, and its client submits again.
 
-use crate::ops::Op;
-use crate::ops::op::OpCode;
 use messenger::messages::fence::{Fence, Token};
+use messenger::messages::{Op, OpCode};
 use std::collections::VecDeque;
 use std::time::Duration;
 use types::{Epoch, Instant, ReqId};
