@@ -170,10 +170,16 @@ impl DerefMut for Body<'_> {
 }
 
 /// Adds a [`Newer`] to a versioned struct of another crate.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Extended<T> {
     pub known: T,
     newer: Newer,
+}
+
+impl<T> Extended<T> {
+    pub fn has_newer(&self) -> bool {
+        !self.newer.is_empty()
+    }
 }
 
 impl<T> From<T> for Extended<T> {

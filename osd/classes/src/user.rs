@@ -121,7 +121,7 @@ impl Decode for Entry {
 }
 
 record! {
-    /// `cls_user_stats`.
+    /// `cls_user_stats`. These are sums that the class computes, so it keeps no field that it cannot add up.
     #[derive(Copy)]
     struct Usage(1, 1) {
         objects: u64,

@@ -72,7 +72,7 @@ pub fn set_size(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
     object.set(SIZE, &size)?;
     if size < before
         && let Some(mut parent) = found(object.get::<Parent>(PARENT))?
-        && parent.image.exists()
+        && parent.image.known.exists()
         && parent.overlap.is_some_and(|overlap| overlap > size)
     {
         parent.overlap = Some(size);

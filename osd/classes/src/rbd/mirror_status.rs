@@ -16,7 +16,8 @@ const PEERS: &[u8] = b"remote_status_global_";
 const UNKNOWN: u8 = 0;
 const ERROR: u8 = 1;
 
-/// `MirrorImageSiteStatus`.
+/// `MirrorImageSiteStatus`. Replies embed its fields without a version, so those of a newer caller could not be returned
+/// and are not kept. A daemon sends its status again every 30 seconds.
 #[derive(Default)]
 struct Status {
     /// Of the peer that tells it; empty for this cluster.

@@ -5,6 +5,7 @@ use super::features::{self, operation};
 use super::header::SIZE;
 use super::snapshots::Snapshot;
 use crate::call::{DONE, answer, found};
+use crate::record::Extended;
 use crate::{Answer, Call, Fail, errno};
 use bytes::Bytes;
 use types::enc::{self, versioned};
@@ -17,7 +18,7 @@ type ParentImage = rbd_format::clones::ParentImage<Bytes>;
 /// What the header holds of it, `cls_rbd_parent`.
 #[derive(Debug, Clone, Default)]
 pub struct Parent {
-    pub image: ParentImage,
+    pub image: Extended<ParentImage>,
     /// How much of it shows through, bytes from the start. `None` when only snapshots show it.
     pub overlap: Option<u64>,
 }
@@ -25,15 +26,20 @@ pub struct Parent {
 impl Encode for Parent {
     fn encode(&self, out: &mut Vec<u8>) {
         versioned(out, 2, 2, |out| {
-            self.image.encode_fields(out);
+            self.image.known.encode_fields(out);
             self.overlap.encode(out);
+            // The embedded fields have no version, so a newer caller's struct follows in full.
+            if self.image.has_newer() {
+                self.image.encode(out);
+            }
         });
     }
 }
 impl Decode for Parent {
     fn decode(r: &mut Reader<'_>) -> enc::Result<Self> {
         let (_, mut r) = r.versioned("cls_rbd_parent", 2)?;
-        Ok(Self { image: ParentImage::decode_fields(&mut r)?, overlap: r.get()? })
+        let (known, overlap) = (ParentImage::decode_fields(&mut r)?, r.get()?);
+        Ok(Self { image: if r.is_empty() { known.into() } else { r.get()? }, overlap })
     }
 }
 
@@ -66,7 +72,7 @@ pub fn get_old(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
     let mut parent = Parent::default();
     if has_layering(object)? {
         parent = read(object)?;
-        if !parent.image.namespace.is_empty() {
+        if !parent.image.known.namespace.is_empty() {
             return Err(errno::EXDEV.into());
         }
         if id != SnapId::HEAD {
@@ -74,20 +80,20 @@ pub fn get_old(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
             parent.overlap = snapshot.and_then(|snapshot| snapshot.parent_overlap);
             if parent.overlap.is_none() {
                 parent = Parent::default();
-            } else if !parent.image.exists() {
+            } else if !parent.image.known.exists() {
                 return Err(errno::EINVAL.into());
             }
         }
     }
-    let Parent { image, overlap } = parent;
+    let (image, overlap) = (parent.image.known, parent.overlap);
     answer(&((image.pool, image.id), (image.snapshot, overlap.unwrap_or(0))))
 }
 
 /// `again` replaces a parent that there is.
-fn set(object: &mut Call<'_>, image: ParentImage, size: u64, again: bool) -> Answer {
+fn set(object: &mut Call<'_>, image: Extended<ParentImage>, size: u64, again: bool) -> Answer {
     object.size()?;
     features::require(object, features::LAYERING)?;
-    if !image.exists() || size == 0 {
+    if !image.known.exists() || size == 0 {
         return Err(errno::EINVAL.into());
     }
     // One that only snapshots show can be had back.
@@ -103,14 +109,14 @@ fn set(object: &mut Call<'_>, image: ParentImage, size: u64, again: bool) -> Ans
 }
 
 pub fn attach(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
-    let (image, size): (ParentImage, u64) = input.get()?;
+    let (image, size): (Extended<ParentImage>, u64) = input.get()?;
     let again = !input.is_empty() && input.bool()?;
     set(object, image, size, again)
 }
 pub fn attach_old(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
     let (pool, id, snapshot) = (input.get()?, input.get()?, input.get()?);
     let image = ParentImage { pool, namespace: Bytes::new(), id, snapshot };
-    set(object, image, input.u64()?, false)
+    set(object, image.into(), input.u64()?, false)
 }
 
 pub fn detach(object: &mut Call<'_>, _: &mut Reader<'_>) -> Answer {
@@ -126,7 +132,7 @@ fn unset(object: &mut Call<'_>, without_namespace: bool) -> Answer {
     object.size()?;
     features::require(object, features::LAYERING)?;
     let mut parent: Parent = object.get(PARENT)?;
-    if without_namespace && !parent.image.namespace.is_empty() {
+    if without_namespace && !parent.image.known.namespace.is_empty() {
         return Err(errno::EXDEV.into());
     }
     if parent.overlap.is_none() {
@@ -147,4 +153,20 @@ fn unset(object: &mut Call<'_>, without_namespace: bool) -> Answer {
         object.set(PARENT, &parent)?;
     }
     DONE
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_stored_parent_keeps_the_fields_of_a_newer_caller() {
+        let mut spec = Vec::new();
+        versioned(&mut spec, 2, 1, |out| {
+            ParentImage::default().encode_fields(out);
+            7u32.encode(out);
+        });
+        let parent = Parent { image: Extended::from_slice(&spec).unwrap(), overlap: Some(1) };
+        assert_eq!(Parent::from_slice(&parent.to_vec()).unwrap().image.to_vec(), spec);
+    }
 }

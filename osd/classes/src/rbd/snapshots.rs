@@ -173,7 +173,7 @@ pub fn add(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
         space,
         taken: object.now(),
         child_count: 0,
-        parent_overlap: parent.filter(|p| p.image.exists()).and_then(|p| p.overlap),
+        parent_overlap: parent.filter(|p| p.image.known.exists()).and_then(|p| p.overlap),
     };
     snapshot.write(object)?;
     DONE
@@ -207,7 +207,7 @@ pub fn remove(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
     others.retain(|other| other.id != id);
     let other_shows_parent = others.iter().any(|other| other.parent_overlap.is_some());
     let parent: Option<Parent> = found(object.get(PARENT))?;
-    let parent = parent.filter(|parent| parent.image.exists());
+    let parent = parent.filter(|parent| parent.image.known.exists());
     let head_shows_parent = parent.as_ref().is_some_and(|parent| parent.overlap.is_some());
     let mut ended = 0;
     if !other_shows_parent && !head_shows_parent {

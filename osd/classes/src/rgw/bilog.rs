@@ -54,7 +54,7 @@ impl Record {
 
     pub fn of_entry(op: u8, entry: &Entry) -> Self {
         let record = Self::new(op, &entry.key, entry.meta.mtime);
-        Self { version: entry.version, tag: entry.tag.clone(), ..record }
+        Self { version: entry.version.clone(), tag: entry.tag.clone(), ..record }
     }
 
     /// Appends the record of a change. The caller writes the header.

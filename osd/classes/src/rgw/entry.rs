@@ -5,7 +5,7 @@ use crate::call::found;
 use crate::record::{Body, Newer, record};
 use crate::{Call, Fail};
 use bytes::Bytes;
-use types::enc::{self, versioned};
+use types::enc;
 use types::{Decode, DecodeError, Encode, Reader, UTime};
 
 /// Bits of [`Entry::flags`].
@@ -126,28 +126,31 @@ impl Decode for Packed {
 }
 
 /// `rgw_bucket_entry_ver`: the pool and the user version of the head object, which order concurrent writes.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HeadVersion {
     pub pool: i64,
     pub epoch: u64,
+    pub newer: Newer,
 }
 
 impl Default for HeadVersion {
     fn default() -> Self {
-        Self { pool: -1, epoch: 0 }
+        Self { pool: -1, epoch: 0, newer: Newer::default() }
     }
 }
 
 impl Encode for HeadVersion {
     fn encode(&self, out: &mut Vec<u8>) {
-        versioned(out, 1, 1, |out| (Packed(self.pool as u64), Packed(self.epoch)).encode(out));
+        self.newer
+            .encode(out, 1, 1, |out| (Packed(self.pool as u64), Packed(self.epoch)).encode(out));
     }
 }
 
 impl Decode for HeadVersion {
     fn decode(r: &mut Reader<'_>) -> enc::Result<Self> {
-        let (Packed(pool), Packed(epoch)) = r.versioned("rgw_bucket_entry_ver", 1)?.1.get()?;
-        Ok(Self { pool: pool as i64, epoch })
+        let mut r = Body::open(r, "rgw_bucket_entry_ver", 1)?;
+        let (Packed(pool), Packed(epoch)) = r.get()?;
+        Ok(Self { pool: pool as i64, epoch, newer: r.into_newer() })
     }
 }
 

@@ -69,7 +69,7 @@ pub fn complete(index: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
     let mut index = Writer::open(index)?;
     if complete_entry(&mut index, &request)? && request.log {
         let record = Record {
-            version: request.version,
+            version: request.version.clone(),
             tag: request.tag,
             flags: request.log_flags,
             zones: request.zones,
@@ -90,7 +90,7 @@ fn complete_entry(index: &mut Writer<'_, '_>, request: &Complete) -> Result<bool
     let (at, stored) = Entry::find(index, &request.key)?;
     let was_stored = stored.is_some();
     let mut entry = stored.unwrap_or_else(|| Entry {
-        version: request.version,
+        version: request.version.clone(),
         locator: request.locator.clone(),
         ..Entry::default()
     });
@@ -109,7 +109,7 @@ fn complete_entry(index: &mut Writer<'_, '_>, request: &Complete) -> Result<bool
     match op {
         op::ADD | op::DELETE => {
             index.header.discount(&entry);
-            entry.version = request.version;
+            entry.version = request.version.clone();
             entry.meta = request.meta.clone();
             entry.exists = op == op::ADD;
         }
