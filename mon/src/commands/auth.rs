@@ -1,6 +1,7 @@
 //! Keys and capabilities: `auth ...`.
 
 use super::ciphers::{check_key_type, new_key};
+use super::key_rotation::check_key_change;
 use super::table::{Spec, cmd};
 use super::{Args, Cx, Failure, Format, Outcome, Reply, answer};
 use crate::auth_service::AuthService;
@@ -306,6 +307,11 @@ fn import(cx: &mut Cx<'_>, _: &Args) -> Outcome {
         return Err(Failure::invalid("auth import: no caps supplied"));
     }
     ring.entries.values().try_for_each(check_keyring_caps)?;
+    for (name, entry) in &ring.entries {
+        if cx.services.auth.get(name).is_some_and(|known| known.key != entry.key) {
+            check_key_change(cx, name)?;
+        }
+    }
     ring.entries
         .iter()
         .try_for_each(|(name, entry)| check_key_type(cx, name, entry.key.cipher()))?;
@@ -319,6 +325,10 @@ fn rm(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let name = name(args)?;
     if cx.services.auth.get(&name).is_none() {
         return Ok(Reply::status(format!("entity {name} does not exist")));
+    }
+    if name == AuthName::new(types::EntityKind::Mon, "") {
+        let text = "monitors cannot connect to each other without the key mon.: use `auth rotate`";
+        return Err(Failure::new(super::errno::EPERM, text));
     }
     cx.services.auth.remove(name);
     Ok(Reply::status("updated"))

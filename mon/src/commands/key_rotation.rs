@@ -31,13 +31,18 @@ fn entity(cx: &Cx<'_>, args: &Args) -> Result<(AuthName, EntityAuth), Failure> {
     }
 }
 
-fn rotate(cx: &mut Cx<'_>, args: &Args) -> Outcome {
-    let (name, known) = entity(cx, args)?;
-    // A monitor that misses the new key cannot connect to the others to learn it.
+/// Refuses to change the monitors' key while one is absent. It could not connect to the others to learn the new key.
+pub(super) fn check_key_change(cx: &Cx<'_>, name: &AuthName) -> Result<(), Failure> {
     if let (EntityKind::Mon, Some(absent)) = (name.kind, cx.services.mon.absent().first()) {
         let text = format!("this would lock out mon.{absent}, which is not in the quorum");
         return Err(Failure::new(errno::EBUSY, text));
     }
+    Ok(())
+}
+
+fn rotate(cx: &mut Cx<'_>, args: &Args) -> Outcome {
+    let (name, known) = entity(cx, args)?;
+    check_key_change(cx, &name)?;
     let entity = EntityAuth { key: new_key(cx, args, &name)?, ..known };
     cx.services.auth.set(name.clone(), entity.clone());
     keyring(args, &name, &entity)

@@ -85,6 +85,9 @@ stop mon.c
 has_two() { [ "$(ceph quorum_status | jq '.quorum | length')" = 2 ]; }
 until_true has_two
 refused 'would lock out mon.c' ceph auth rotate mon.
+ceph-authtool --create-keyring other-mon --gen-key -n mon. --cap mon 'allow *' >/dev/null
+refused 'would lock out mon.c' ceph auth import -i other-mon
+refused 'without the key mon.' ceph auth rm mon.
 up
 until_true ceph auth rotate mon. -o /dev/null
 for mon in a b c; do
