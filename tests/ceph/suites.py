@@ -31,7 +31,8 @@ PREFIX = "ceph_test_"
 # A case that takes longer than this hangs.
 HANG_SECONDS = 1800
 PORTS_PER_CLUSTER = 25
-NOBODY = 65534
+# This is neither root nor nobody, to whom some cases give a file that they then expect not to open.
+USER = 65533
 # These are Ceph's default, which `dev up` raises, and a limit that lets programs make many pools.
 CONFIG = {"osd_max_object_size": str(128 << 20), "mon_max_pg_per_osd": "10000"}
 
@@ -186,9 +187,9 @@ class Program:
             shutil.copyfile(running.directory / "ceph.client.admin.keyring", work / "keyring")
             (work / "ceph.conf").write_text(f"{running.conf.read_text()}keyring = {work}/keyring\n")
             for path in (work, work / "keyring", work / "ceph.conf"):
-                os.chown(path, NOBODY, NOBODY)
+                os.chown(path, USER, USER)
             environment["CEPH_CONF"] = str(work / "ceph.conf")
-            command = ["chroot", f"--userspec={NOBODY}:{NOBODY}", "--skip-chdir", "/", *command]
+            command = ["chroot", f"--userspec={USER}:{USER}", "--skip-chdir", "/", *command]
         command = [release_directory(self.release) / "run", *command]
         pipes = {"stdin": subprocess.DEVNULL, "stdout": subprocess.PIPE, "stderr": subprocess.STDOUT}
         return subprocess.Popen(command, cwd=work, env=environment, **pipes)
