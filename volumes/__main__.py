@@ -42,6 +42,8 @@ class Server:
         for name, fs_id in file_systems.items():
             if fs_id not in self.workers:
                 self.workers[fs_id] = Worker(Volume(self.cluster, name))
+            elif self.workers[fs_id].volume.name != name:
+                restart(f"file system {fs_id} is now named {name}")
         for fs_id in self.workers.keys() - file_systems.values():
             self.workers.pop(fs_id).stop()
 
@@ -63,12 +65,12 @@ class Server:
             worker.wait_until_mounted()
             with worker.volume.lock:
                 output = COMMANDS[command["prefix"]](worker.volume, command)
-                if command["prefix"].split()[-1] not in ("ls", "info", "getpath", "status", "exist", "get"):
+                if command["prefix"].split()[-1] not in ("ls", "info", "getpath", "status", "exist", "get", "quiesce"):
                     worker.volume.fs.sync_fs()
                     worker.wake()
         except (Refused, cephfs.Error) as error:
             restart_if_fenced(error)
-            return {"code": -error_number(error), "status": str(error)}
+            return {"code": -error_number(error), "status": str(error), "output": getattr(error, "output", "")}
         except (KeyError, TypeError, ValueError, OverflowError) as error:
             log.exception("%s failed", command.get("prefix"))
             return {"code": -errno.EINVAL, "status": f"invalid argument or metadata: {error}"}

@@ -1,10 +1,13 @@
 """One function for each command. It returns the output: JSON, a line of text, or nothing."""
 
+import concurrent.futures
 import contextlib
 import datetime
 import errno
+import json
 import os
 import stat
+import urllib.parse
 import uuid
 from collections.abc import Callable, Iterator
 from typing import Any
@@ -37,6 +40,8 @@ COMMANDS: dict[str, Handler] = {}
 FEATURES = ["snapshot-clone", "snapshot-autoprotect", "snapshot-retention"]
 PINS = {"export": "ceph.dir.pin", "distributed": "ceph.dir.pin.distributed", "random": "ceph.dir.pin.random"}
 BROKEN = ("failed", "canceled")
+# The monitor replaces a server that has not asked for work for 90 seconds.
+KEEP_ALIVE_SECONDS = 30
 
 
 def command(*prefixes: str) -> Callable[[Handler], Handler]:
@@ -71,6 +76,12 @@ def named(names: list[str]) -> list[dict[str, str]]:
 
 
 # What groups and subvolumes have in common.
+
+
+def refuse_newer_attributes(args: Args) -> None:
+    for name in ("earmark", "normalization", "casesensitive"):
+        if args.get(name) not in (None, ""):
+            raise Refused(errno.EOPNOTSUPP, f"Kermes does not set the attribute {name}: use setfattr in a mount")
 
 
 def set_attributes(volume: Volume, path: str, args: Args) -> None:
@@ -163,6 +174,7 @@ def any_group(volume: Volume, _: Args) -> Output:
 
 @command("subvolumegroup create")
 def create_group(volume: Volume, args: Args) -> None:
+    refuse_newer_attributes(args)
     path = Group(volume, args["group_name"]).path
     is_new = not volume.exists(path)
     volume.make_directories(path)
@@ -215,6 +227,7 @@ def any_subvolume(volume: Volume, args: Args) -> Output:
 
 @command("subvolume create")
 def create_subvolume(volume: Volume, args: Args) -> None:
+    refuse_newer_attributes(args)
     subvolume = Subvolume(group_of(volume, args), args["sub_name"])
 
     def configure(path: str, defaults: Args) -> None:
@@ -355,6 +368,11 @@ def list_snapshots(volume: Volume, args: Args) -> Output:
     return named(subvolume_of(volume, args, RETAINED).snapshots())
 
 
+@command("subvolume snapshot getpath")
+def snapshot_path(volume: Volume, args: Args) -> Output:
+    return subvolume_of(volume, args, RETAINED).snapshot_files(args["snap_name"])
+
+
 @command("subvolume snapshot info")
 def snapshot_info(volume: Volume, args: Args) -> Output:
     subvolume, name = subvolume_of(volume, args, RETAINED), args["snap_name"]
@@ -412,6 +430,37 @@ def start_clone(volume: Volume, args: Args) -> None:
         source.save()
         group = {} if source.group.is_default else {"group": source.group.name}
         clone.section("source").update(volume=volume.name, subvolume=source.name, snapshot=snapshot, **group)
+
+
+def quiesce_root(volume: Volume, member: str, default_group: str | None) -> str:
+    """Replaces `[GROUP/]SUBVOLUME` in a member of a quiesce set with the subvolume's path."""
+    parts = urllib.parse.urlsplit(member)
+    group, _, name = parts.path.strip("/").rpartition("/")
+    subvolume = Subvolume(Group(volume, group or default_group).opened(), name).opened("quiesce")
+    return urllib.parse.urlunsplit(parts._replace(path=subvolume.path))
+
+
+@command("quiesce")
+def quiesce(volume: Volume, args: Args) -> Output:
+    """Passes the command to the metadata server that leads the quiesce database."""
+    mdsmap = volume.cluster.command("fs get", fs_name=volume.name)["mdsmap"]
+    if "feature_12" not in mdsmap["compat"]["incompat"]:
+        raise Refused(errno.EOPNOTSUPP, f"the metadata servers of '{volume.name}' are older than Ceph 19")
+    leader = args.get("with_leader") or mdsmap.get("qdb_leader")
+    if not leader:
+        raise Refused(errno.ENOENT, f"no metadata server of '{volume.name}' is active")
+    if args.get("leader"):
+        return f"mds.{leader}"
+    roots = [quiesce_root(volume, member, args.get("group_name")) for member in args.get("members", [])]
+    request = json.dumps({**args, "prefix": "quiesce db", "roots": roots})
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        reply = pool.submit(volume.fs.mds_command, str(leader), request, b"")
+        while not concurrent.futures.wait([reply], KEEP_ALIVE_SECONDS).done:
+            volume.cluster.client.mgr_command(json.dumps({"prefix": "volumes next"}), b"")
+    code, output, status = reply.result()
+    if code != 0:
+        raise Refused(-code, status, output.decode())
+    return str(output.decode().rstrip())
 
 
 def clone_of(volume: Volume, args: Args, operation: str) -> Subvolume:

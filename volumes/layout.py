@@ -37,9 +37,10 @@ RETAINED = "snapshot-retained"
 class Refused(Exception):
     """A command that cannot be carried out."""
 
-    def __init__(self, number: int, text: str) -> None:
+    def __init__(self, number: int, text: str, output: str = "") -> None:
         super().__init__(text)
         self.errno = number
+        self.output = output
 
 
 def error_number(error: Exception) -> int:

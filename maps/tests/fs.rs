@@ -4,6 +4,12 @@ use crate::common::testdata;
 use maps::fs::{FsMap, MdsMap};
 use types::enc::{Decode, Encode};
 
+/// A peer that gets the maps exactly as Ceph 16 encodes them.
+const OCTOPUS: u64 = types::features::PACIFIC & !(1 << 20);
+/// The fields that Ceph 20 prints and Ceph 16 does not.
+const NEWER_FIELDS: [&str; 5] =
+    ["flags_state", "max_xattr_size", "bal_rank_mask", "qdb_leader", "qdb_cluster"];
+
 fn golden() -> FsMap {
     FsMap::from_slice(&testdata("fsmap.bin")).unwrap()
 }
@@ -11,17 +17,32 @@ fn golden() -> FsMap {
 #[test]
 fn file_system_maps_are_encoded_as_ceph_does() {
     let map = golden();
-    assert_eq!(map.to_vec(), testdata("fsmap.bin"));
-    assert_eq!(map.file_systems[&1].to_vec(), testdata("mdsmap.bin"));
-    assert_eq!(map.standby_map(Some(4161)).to_vec(), testdata("mdsmap-standby.bin"));
+    assert_eq!(map.encode_for(OCTOPUS), testdata("fsmap.bin"));
+    assert_eq!(map.file_systems[&1].encode_for(OCTOPUS), testdata("mdsmap.bin"));
+    assert_eq!(map.standby_map(Some(4161)).encode_for(OCTOPUS), testdata("mdsmap-standby.bin"));
     assert_eq!(FsMap { epoch: types::Epoch(17), ..map }.encode_names(), testdata("fsmap-user.bin"));
 }
 
 #[test]
 fn file_system_maps_are_printed_as_ceph_does() {
     let text = |name| String::from_utf8(testdata(name)).unwrap();
-    assert_eq!(golden().print(), text("fsmap.txt"));
-    assert_eq!(maps::json::pretty(&golden().dump()), text("fsmap.json").trim());
+    let (printed, mut dump) = (golden().print(), golden().dump());
+    let is_older = |line: &&str| !NEWER_FIELDS.iter().any(|field| line.starts_with(field));
+    assert_eq!(
+        printed.split_inclusive('\n').filter(is_older).collect::<String>(),
+        text("fsmap.txt")
+    );
+    let fields = dump["filesystems"][0]["mdsmap"].as_object_mut().unwrap();
+    fields.retain(|name, _| !NEWER_FIELDS.contains(&name.as_str()));
+    assert_eq!(maps::json::pretty(&dump), text("fsmap.json").trim());
+}
+
+#[test]
+fn the_settings_of_newer_releases_are_stored() {
+    let mut map = golden();
+    let fs = map.file_systems.get_mut(&1).unwrap();
+    (fs.max_xattr_size, fs.bal_rank_mask) = (1 << 20, "0x3".to_owned());
+    assert_eq!(FsMap::from_slice(&map.to_vec()).unwrap(), map);
 }
 
 #[test]

@@ -48,6 +48,7 @@ const SCENARIOS: &[(&str, Scenario)] = &[
     ("files-fsx", |_| {
         scripts::run(&["tests/files/long/fsx.py".into(), "tests/files/long/pjdfstest.py".into()])
     }),
+    ("files-releases", |_| scripts::run(&["tests/files/long/releases.py".into()])),
     ("files-vm", |_| scripts::run(&["tests/files/long/kernel.py".into()])),
     ("hostile", |_| hostile::run()),
     ("images", |_| images::run()),

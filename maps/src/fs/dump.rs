@@ -1,7 +1,7 @@
 //! The maps of CephFS as `ceph fs dump` prints them, in JSON and as text.
 
 use super::compat::mask;
-use super::{CompatSet, Daemon, FsId, FsMap, MdsMap};
+use super::{CompatSet, Daemon, FsId, FsMap, MdsMap, fs_flags};
 use crate::dump::addrvec;
 use crate::text;
 use serde_json::{Map, Value, json};
@@ -10,10 +10,11 @@ use std::fmt;
 
 /// The features that a file system can require of its clients, by bit.
 #[rustfmt::skip]
-pub const CLIENT_FEATURES: [&str; 19] = [
+pub const CLIENT_FEATURES: [&str; 24] = [
     "reserved", "reserved", "reserved", "reserved", "reserved", "jewel", "kraken", "luminous", "mimic",
     "reply_encoding", "reclaim_client", "lazy_caps_wanted", "multi_reconnect", "deleg_ino", "metric_collect",
-    "alternate_name", "notify_session_state", "op_getvxattr", "32bits_retry_fwd",
+    "alternate_name", "notify_session_state", "op_getvxattr", "32bits_retry_fwd", "new_snaprealm_info",
+    "has_owner_uidgid", "client_mds_auth_caps", "charmap", "blockdiff",
 ];
 
 fn features_json(features: &BTreeMap<u64, String>) -> Value {
@@ -91,14 +92,30 @@ impl MdsMap {
         required.map(|(bit, name)| (bit, name.to_owned())).collect()
     }
 
+    /// The name and the state of each flag.
+    pub fn flag_states(&self) -> [(&'static str, bool); 7] {
+        let state = |name, flag| (name, self.has_flag(flag));
+        [
+            ("joinable", !self.has_flag(fs_flags::NOT_JOINABLE)),
+            state("allow_snaps", fs_flags::ALLOW_SNAPS),
+            state("allow_multimds_snaps", fs_flags::ALLOW_MULTIMDS_SNAPS),
+            state("allow_standby_replay", fs_flags::ALLOW_STANDBY_REPLAY),
+            state("refuse_client_session", fs_flags::REFUSE_CLIENT_SESSION),
+            state("refuse_standby_for_another_fs", fs_flags::REFUSE_STANDBY_FOR_ANOTHER_FS),
+            state("balance_automate", fs_flags::BALANCE_AUTOMATE),
+        ]
+    }
+
     /// The JSON of `ceph fs get`.
     pub fn dump(&self, id: FsId) -> Value {
         let holders = self.holders().into_iter();
         let up: Value = holders.map(|(rank, held)| (format!("mds_{rank}"), held.gid)).collect();
         let info = self.daemons.iter().map(|(gid, daemon)| (format!("gid_{gid}"), daemon.dump()));
+        let quiesce = self.quiesce_members();
         let map = json!({
             "epoch": self.epoch.0,
             "flags": self.flags,
+            "flags_state": self.flag_states().into_iter().collect::<Value>(),
             "ever_allowed_features": self.ever_allowed,
             "explicitly_allowed_features": self.explicitly_allowed,
             "created": text::stamp(self.created),
@@ -109,6 +126,7 @@ impl MdsMap {
             "session_autoclose": self.session_autoclose_seconds,
             "required_client_features": features_json(&self.required_features()),
             "max_file_size": self.max_file_size,
+            "max_xattr_size": self.max_xattr_size,
             "last_failure": self.last_failure.0,
             "last_failure_osd_epoch": self.last_failure_osd_epoch.0,
             "compat": self.compat.dump(),
@@ -124,7 +142,10 @@ impl MdsMap {
             "enabled": self.enabled,
             "fs_name": self.name,
             "balancer": self.balancer,
+            "bal_rank_mask": self.bal_rank_mask,
             "standby_count_wanted": self.standby_count_wanted.max(0),
+            "qdb_leader": quiesce.first().copied().unwrap_or(0),
+            "qdb_cluster": quiesce,
         });
         json!({"mdsmap": map, "id": id})
     }
@@ -133,6 +154,8 @@ impl MdsMap {
     pub fn print(&self, id: FsId) -> String {
         let holders = self.holders().into_iter();
         let up = text::joined(holders.map(|(rank, held)| format!("{rank}={}", held.gid)));
+        let quiesce = self.quiesce_members();
+        let leader = quiesce.first().copied().unwrap_or(0);
         let rows = [
             ("fs_name", self.name.clone()),
             ("epoch", self.epoch.to_string()),
@@ -144,6 +167,7 @@ impl MdsMap {
             ("session_timeout", self.session_timeout_seconds.to_string()),
             ("session_autoclose", self.session_autoclose_seconds.to_string()),
             ("max_file_size", self.max_file_size.to_string()),
+            ("max_xattr_size", self.max_xattr_size.to_string()),
             ("required_client_features", features_text(&self.required_features())),
             ("last_failure", self.last_failure.to_string()),
             ("last_failure_osd_epoch", self.last_failure_osd_epoch.to_string()),
@@ -158,7 +182,9 @@ impl MdsMap {
             ("metadata_pool", self.metadata_pool.to_string()),
             ("inline_data", if self.inline_data { "enabled" } else { "disabled" }.to_owned()),
             ("balancer", self.balancer.clone()),
+            ("bal_rank_mask", self.bal_rank_mask.clone()),
             ("standby_count_wanted", self.standby_count_wanted.max(0).to_string()),
+            ("qdb_cluster", format!("leader: {leader} members: {}", text::joined(&quiesce))),
         ];
         let mut daemons: Vec<&Daemon> = self.daemons.values().collect();
         daemons.sort_by_key(|daemon| (daemon.rank, std::cmp::Reverse(daemon.incarnation)));

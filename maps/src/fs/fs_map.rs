@@ -3,7 +3,7 @@
 use super::{CompatSet, Daemon, Gid, MdsMap};
 use std::collections::BTreeMap;
 use types::enc::{Decode, Encode, Reader, Result, put_blob, versioned};
-use types::{Epoch, PoolId};
+use types::{Epoch, PoolId, features};
 
 /// Identifies a file system (Ceph's `fscid`). IDs count from 1 and are not reused.
 pub type FsId = i32;
@@ -93,13 +93,13 @@ impl FsMap {
         });
         encoded
     }
-}
 
-impl Encode for FsMap {
-    fn encode(&self, out: &mut Vec<u8>) {
+    /// The encoding for a peer with these messenger features.
+    pub fn encode_for(&self, peer_features: u64) -> Vec<u8> {
+        let mut encoded = Vec::new();
         let roles = self.daemons().map(|(id, daemon)| (daemon.gid, id.unwrap_or(-1)));
         let roles: BTreeMap<Gid, FsId> = roles.collect();
-        versioned(out, 7, 6, |out| {
+        versioned(&mut encoded, 7, 6, |out| {
             self.epoch.encode(out);
             i64::from(self.next_id).encode(out);
             self.default_id.unwrap_or(-1).encode(out);
@@ -109,7 +109,7 @@ impl Encode for FsMap {
             for (id, fs) in &self.file_systems {
                 versioned(out, 2, 1, |out| {
                     id.encode(out);
-                    put_blob(out, &fs.to_vec());
+                    put_blob(out, &fs.encode_for(peer_features));
                     // Mirroring is off and has no peers.
                     versioned(out, 1, 1, |out| (false, 0u32).encode(out));
                 });
@@ -118,7 +118,14 @@ impl Encode for FsMap {
             self.standbys.encode(out);
             self.standby_epochs.encode(out);
             self.ever_enabled_multiple.encode(out);
-        })
+        });
+        encoded
+    }
+}
+
+impl Encode for FsMap {
+    fn encode(&self, out: &mut Vec<u8>) {
+        out.extend(self.encode_for(features::PACIFIC))
     }
 }
 

@@ -12,10 +12,18 @@ pub mod fs_flags {
     pub const ALLOW_SNAPS: u32 = 1 << 1;
     pub const ALLOW_MULTIMDS_SNAPS: u32 = 1 << 4;
     pub const ALLOW_STANDBY_REPLAY: u32 = 1 << 5;
+    /// Daemons accept no new sessions, and no reconnects.
+    pub const REFUSE_CLIENT_SESSION: u32 = 1 << 6;
+    /// No rank goes to a standby that prefers another file system.
+    pub const REFUSE_STANDBY_FOR_ANOTHER_FS: u32 = 1 << 7;
+    /// Subtrees move between ranks with load. Daemons of Ceph 16 always do that.
+    pub const BALANCE_AUTOMATE: u32 = 1 << 8;
 }
 
-/// The version of the fields that only daemons read, which follow those that the kernel reads.
-const EXTENDED_VERSION: u16 = 16;
+/// The version of the map's second part in Ceph 16, and in stores of Kermes 0.2.0.
+const EXTENDED_PACIFIC: u16 = 16;
+/// That version since Ceph 19. It appends the balancer's ranks, the limit of xattrs and the quiesce database's members.
+const EXTENDED_SQUID: u16 = 19;
 
 /// Every rank of `ranks` is either held by exactly one of `daemons` or in `failed`. A rank of `damaged` has no daemon.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -53,12 +61,16 @@ pub struct MdsMap {
     pub session_timeout_seconds: u32,
     pub session_autoclose_seconds: u32,
     pub max_file_size: u64,
+    /// The limit for all extended attributes of one file, in bytes.
+    pub max_xattr_size: u64,
     /// Flags that have ever been set by command.
     pub ever_allowed: u8,
     pub explicitly_allowed: u8,
     pub inline_data: bool,
     /// The object that holds a Lua balancer; empty for the built-in one.
     pub balancer: String,
+    /// The ranks among which the balancer moves subtrees: a hexadecimal mask, or `-1` for all.
+    pub bal_rank_mask: String,
     /// Negative until it is set by command or by the first standby.
     pub standby_count_wanted: i32,
     /// Bit N stands for entry N of [`super::CLIENT_FEATURES`].
@@ -90,10 +102,12 @@ impl Default for MdsMap {
             session_timeout_seconds: 60,
             session_autoclose_seconds: 300,
             max_file_size: 1 << 40,
+            max_xattr_size: 64 << 10,
             ever_allowed: 0,
             explicitly_allowed: 0,
             inline_data: false,
             balancer: String::new(),
+            bal_rank_mask: "-1".to_owned(),
             standby_count_wanted: -1,
             required_client_features: 0,
         }
@@ -123,6 +137,12 @@ impl MdsMap {
         self.daemons.values().filter(|daemon| daemon.state == MdsState::StandbyReplay)
     }
 
+    /// The daemons that share the database of `fs quiesce`, by rank. The first is its leader.
+    pub fn quiesce_members(&self) -> Vec<Gid> {
+        let active = self.holders().into_values().filter(|held| held.state == MdsState::Active);
+        active.map(|held| held.gid).collect()
+    }
+
     /// Whether a rank is failed, damaged or being taken over.
     pub fn is_degraded(&self) -> bool {
         !self.failed.is_empty()
@@ -135,7 +155,10 @@ impl MdsMap {
         !self.is_degraded() && self.holders().values().all(|held| held.state == MdsState::Active)
     }
 
-    /// The encoding that a peer with these messenger features reads.
+    /// The encoding for a peer with these messenger features.
+    ///
+    /// Programs of Ceph 16 skip the fields of later releases. Older peers, which include the kernel, do not get them.
+    /// Without a limit for xattrs the kernel asks the daemon for each one, so the limit still holds.
     pub fn encode_for(&self, peer_features: u64) -> Vec<u8> {
         let mut encoded = Vec::new();
         versioned(&mut encoded, 5, 4, |out| {
@@ -154,17 +177,18 @@ impl MdsMap {
             }
             self.data_pools.encode(out);
             PoolId(-1).encode(out); // An obsolete pool.
-            self.encode_extended(out);
+            self.encode_extended(features::has(peer_features, features::SERVER_PACIFIC), out);
         });
         encoded
     }
 
-    fn encode_extended(&self, out: &mut Vec<u8>) {
+    fn encode_extended(&self, is_current: bool, out: &mut Vec<u8>) {
         let incarnations: BTreeMap<_, _> =
             self.ranks.iter().map(|rank| (*rank, self.epoch)).collect();
         let up: BTreeMap<_, _> =
             self.holders().iter().map(|(rank, held)| (*rank, held.gid)).collect();
-        EXTENDED_VERSION.encode(out);
+        let version = if is_current { EXTENDED_SQUID } else { EXTENDED_PACIFIC };
+        version.encode(out);
         self.compat.encode(out);
         self.metadata_pool.encode(out);
         self.created.encode(out);
@@ -188,11 +212,18 @@ impl MdsMap {
         0u8.encode(out); // The oldest allowed client, which the required features replace.
         let features = self.required_client_features.to_le_bytes();
         types::enc::put_blob(out, if self.required_client_features == 0 { &[] } else { &features });
+        if is_current {
+            let members = self.quiesce_members();
+            self.bal_rank_mask.encode(out);
+            self.max_xattr_size.encode(out);
+            members.first().copied().unwrap_or(0).encode(out);
+            members.encode(out);
+        }
     }
 
     fn decode_extended(&mut self, r: &mut Reader<'_>) -> Result<()> {
         let version = r.u16()?;
-        if version < EXTENDED_VERSION {
+        if version < EXTENDED_PACIFIC {
             return Err(DecodeError::Invalid { what: "MDSMap version", value: version.into() });
         }
         self.compat = r.get()?;
@@ -217,6 +248,9 @@ impl MdsMap {
         let _oldest_client = r.u8()?;
         let features = r.blob()?.first_chunk().copied();
         self.required_client_features = features.map_or(0, u64::from_le_bytes);
+        if version >= EXTENDED_SQUID {
+            (self.bal_rank_mask, self.max_xattr_size) = r.get()?;
+        }
         Ok(())
     }
 }

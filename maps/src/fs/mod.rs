@@ -2,7 +2,7 @@
 //! system has an [`MdsMap`], which is what its daemons and clients follow.
 //!
 //! A file system's metadata are divided among *ranks*, and each rank is held by at most one daemon. The encodings
-//! are those of Ceph 16.2.15, byte for byte. The rules for changing these maps belong to the monitor.
+//! are Ceph's, byte for byte: the MDSMap is that of 20.2, and of 16.2 for older peers. The rules for changing these maps belong to the monitor.
 
 mod compat;
 mod daemon;

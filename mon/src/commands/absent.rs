@@ -36,7 +36,22 @@ pub const COMMANDS: &[Spec] = absent! {
     "Kermes does not collect the metrics of CephFS clients: use `ceph tell mds.NAME session ls`": "fs perf";
     "Kermes does not edit the FSMap by hand: use `ceph mds fail`, `ceph mds repaired` or `ceph fs reset`":
         "fs compat", "mds compat rm_compat", "mds compat rm_incompat", "mds rmfailed", "mds set_state";
+    "Kermes does not swap file systems in one step: use `ceph fs rename`": "fs swap";
+    "Kermes does not record when a metadata server left: see `ceph log last`": "mds last-seen";
+    "Kermes does not manage these attributes of subvolumes: use setfattr in a mount":
+        "fs subvolume charmap", "fs subvolume earmark", "fs subvolumegroup charmap";
     "Kermes does not manage NFS servers": "nfs";
+    "Kermes does not manage SMB servers": "smb";
+    "Kermes has no module for gateways: use radosgw-admin": "rgw";
+    "Kermes has no manager daemon whose modules could be stopped": "mgr module force disable", "mgr set";
+    "Kermes does not map the primaries of single PGs: use `ceph osd primary-affinity`":
+        "osd pg-upmap-primary", "osd rm-pg-upmap-primary", "osd rm-pg-upmap-primary-all", "osd rm-primary-temp";
+    "Kermes keeps no availability scores: alert on the check PG_AVAILABILITY":
+        "osd pool availability-status", "osd pool clear-availability-status";
+    "Kermes does not trim snapshots again by their IDs": "osd pool force-remove-snap";
+    "Kermes does not choose OSDs to upgrade: use `ceph osd ok-to-stop`": "osd ok-to-upgrade";
+    "Kermes does not run Ceph's Crimson OSDs": "osd set-allow-crimson";
+    "Kermes does not manage Ceph's NVMe-oF gateway daemons": "nvme-gw";
     "Kermes balances with pg-upmap, not with weight sets: see `ceph balancer status`":
         "balancer dump", "balancer eval-verbose", "osd crush weight-set create", "osd crush weight-set create-compat",
         "osd crush weight-set dump", "osd crush weight-set reweight", "osd crush weight-set reweight-compat",
@@ -51,7 +66,7 @@ pub const COMMANDS: &[Spec] = absent! {
         "osd crush set-all-straw-buckets-to-straw2", "osd crush swap-bucket";
     "Kermes has no stretch mode":
         "mon enable_stretch_mode", "mon set_location", "mon set_new_tiebreaker", "osd force_healthy_stretch_mode",
-        "osd force_recovery_stretch_mode";
+        "osd force_recovery_stretch_mode", "mon disable_stretch_mode", "osd pool stretch";
     "Kermes has one election strategy, in which ranks and weights cannot be set":
         "mon add disallowed_leader", "mon rm disallowed_leader", "mon set election_strategy", "mon set-rank",
         "mon set-weight";

@@ -263,7 +263,7 @@ fn osd_tree(cx: &mut Cx<'_>, args: &Args) -> Outcome {
 
 fn crush_tree(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let crush = cx.services.osd.crush();
-    let nodes = walk(crush, args.has("shadow"));
+    let nodes = walk(crush, args.has("shadow") || args.flag("show_shadow"));
     let json = || {
         let list: Value = nodes.iter().map(|n| Value::from(node_json(crush, n))).collect();
         json!({"nodes": list, "stray": []})

@@ -29,6 +29,7 @@ const OF_MODULES: &[(&str, &str)] = &[
     ("balancer", "balancer"),
     ("crash", "crash"),
     ("fs clone", "volumes"),
+    ("fs quiesce", "volumes"),
     ("fs status", "status"),
     ("fs subvolume", "volumes"),
     ("fs subvolumegroup", "volumes"),

@@ -18,7 +18,7 @@ use types::time::Now;
 pub const COMMANDS: &[Spec] = &[
     cmd(
         "osd pool create",
-        "pool:Poolname pg_num:Int,range=0,req=false pgp_num:Int,range=0,req=false pool_type:Choices,req=false,strings=replicated|erasure erasure_code_profile:String,goodchars=[A-Za-z0-9-_.],req=false rule:String,req=false expected_num_objects:Int,range=0,req=false size:Int,range=0,req=false pg_num_min:Int,range=0,req=false pg_num_max:Int,range=0,req=false autoscale_mode:Choices,req=false,strings=on|off|warn bulk:Bool,req=false target_size_bytes:Int,range=0,req=false target_size_ratio:Float,range=0.0,req=false",
+        "pool:Poolname pg_num:Int,range=0,req=false pgp_num:Int,range=0,req=false pool_type:Choices,req=false,strings=replicated|erasure erasure_code_profile:String,goodchars=[A-Za-z0-9-_.],req=false rule:String,req=false expected_num_objects:Int,range=0,req=false size:Int,range=0,req=false pg_num_min:Int,range=0,req=false pg_num_max:Int,range=0,req=false autoscale_mode:Choices,req=false,strings=on|off|warn bulk:Bool,req=false target_size_bytes:Int,range=0,req=false target_size_ratio:Float,range=0.0,req=false yes_i_really_mean_it:Bool,req=false",
         "osd",
         "rw",
         "create a pool",
@@ -42,7 +42,7 @@ pub const COMMANDS: &[Spec] = &[
     ),
     cmd(
         "osd pool rename",
-        "srcpool:Poolname destpool:Poolname",
+        "srcpool:Poolname destpool:Poolname yes_i_really_mean_it:Bool,req=false",
         "osd",
         "rw",
         "rename a pool",

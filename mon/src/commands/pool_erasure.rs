@@ -30,7 +30,7 @@ pub const COMMANDS: &[Spec] = &[
     ),
     cmd(
         "osd erasure-code-profile set",
-        "name:String,goodchars=[A-Za-z0-9-_.] profile:String,n=N,req=false force:Bool,req=false",
+        "name:String,goodchars=[A-Za-z0-9-_.] profile:String,n=N,req=false force:Bool,req=false yes_i_really_mean_it:Bool,req=false",
         "osd",
         "rw",
         "create an erasure code profile from pairs such as k=4 m=2 crush-failure-domain=host",

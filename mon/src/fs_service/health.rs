@@ -7,7 +7,7 @@ use maps::fs::{FsId, FsMap, MdsMap, Rank};
 use maps::text::joined;
 
 /// The code and the summary of each kind of problem that a daemon reports, from kind 1 on.
-const REPORTED: [(&str, &str); 12] = [
+const REPORTED: [(&str, &str); 16] = [
     ("MDS_TRIM", "MDSs behind on trimming"),
     ("MDS_CLIENT_RECALL", "clients failing to respond to cache pressure"),
     ("MDS_CLIENT_LATE_RELEASE", "clients failing to respond to capability release"),
@@ -23,6 +23,10 @@ const REPORTED: [(&str, &str); 12] = [
     ("MDS_SLOW_REQUEST", "MDSs report slow requests"),
     ("MDS_CACHE_OVERSIZED", "MDSs report oversized cache"),
     ("MDS_SLOW_METADATA_IO", "MDSs report slow metadata IOs"),
+    ("MDS_CLIENTS_LAGGY", "client(s) laggy due to laggy OSDs"),
+    ("MDS_CLIENTS_LAGGY_MANY", "MDSs have many clients that are laggy due to laggy OSDs"),
+    ("MDS_CLIENTS_BROKEN_ROOTSQUASH", "MDS report clients with broken root_squash implementation"),
+    ("MDS_ESTIMATED_REPLAY_TIME", "estimated journal replay time"),
 ];
 
 /// The lines of one check, if it has any. Its summary is their number and `one` or `many`.

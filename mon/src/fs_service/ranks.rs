@@ -39,8 +39,11 @@ pub fn remove(map: &mut FsMap, gid: Gid) {
 
 /// The daemon that would take over a rank: its standby-replay daemon, or else the best standby.
 pub fn replacement(map: &FsMap, id: FsId, rank: Rank) -> Option<&Daemon> {
-    let follower = map.file_systems[&id].followers().find(|daemon| daemon.rank == rank);
-    follower.filter(|daemon| is_available(daemon)).or_else(|| best_standby(map, id))
+    let fs = &map.file_systems[&id];
+    let follower = fs.followers().find(|daemon| daemon.rank == rank);
+    // The rank's holder is fenced before its successor starts, so it never reads what that one writes.
+    let is_alone = fs.daemons.values().all(|daemon| daemon.held_rank() == Some(rank));
+    follower.filter(|daemon| is_available(daemon)).or_else(|| best_standby(map, id, is_alone))
 }
 
 fn is_available(daemon: &Daemon) -> bool {
@@ -48,14 +51,16 @@ fn is_available(daemon: &Daemon) -> bool {
 }
 
 /// A standby that prefers this file system, or else one without a preference, or else any.
-fn best_standby(map: &FsMap, id: FsId) -> Option<&Daemon> {
+///
+/// A daemon with newer features writes what older ones cannot read, so it is chosen only if it will be alone.
+fn best_standby(map: &FsMap, id: FsId, is_alone: bool) -> Option<&Daemon> {
     let fs = &map.file_systems[&id];
-    // A daemon with newer features writes what the others of the file system cannot read.
-    let may_upgrade = fs.daemons.is_empty();
+    let takes_any = !fs.has_flag(fs_flags::REFUSE_STANDBY_FOR_ANOTHER_FS);
     let fits = |standby: &&Daemon| {
         is_available(standby)
+            && (takes_any || standby.join_fs.is_none_or(|wanted| wanted == id))
             && standby.compat.can_write(&fs.compat)
-            && (may_upgrade || fs.compat.can_write(&standby.compat))
+            && (is_alone || fs.compat.can_write(&standby.compat))
     };
     map.standbys.values().filter(fits).min_by_key(|standby| match standby.join_fs {
         Some(wanted) if wanted == id => 0,
@@ -90,7 +95,7 @@ fn next_step(map: &FsMap, id: FsId, knows_state: impl Fn(&Daemon) -> bool) -> Op
         let (_, last) = holders.last_key_value()?;
         return (knows_state(last) && !last.frozen).then_some(Step::Stop(last.gid));
     }
-    let standby = best_standby(map, id)?;
+    let standby = best_standby(map, id, fs.daemons.is_empty())?;
     if (fs.ranks.len() as i64) < fs.max_mds.into() {
         return (0..)
             .find(|rank| !fs.ranks.contains(rank))

@@ -15,7 +15,6 @@ use messenger::messages::mds::{
 use messenger::messages::{TypedMessage, kind};
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
-use types::enc::Encode;
 use types::node::{ConnId, LogLevel};
 use types::{DecodeError, EntityKind, Epoch, Fsid, PoolId};
 
@@ -135,7 +134,8 @@ pub fn map_update(
     let (epoch, mut visible) = (map.epoch, map.clone());
     visible.file_systems.retain(|_, fs| session.caps.sees_file_system(&fs.name));
     let message = match what {
-        "fsmap" => FsMapUpdate { epoch, map: visible.to_vec().into() }.into_message(0),
+        "fsmap" => FsMapUpdate { epoch, map: visible.encode_for(session.peer.features).into() }
+            .into_message(0),
         _ => FsNamesUpdate { epoch, map: visible.encode_names().into() }.into_message(0),
     };
     Some((epoch, message))

@@ -30,6 +30,8 @@ struct Model {
     seq: u64,
     next_beacon: Instant,
     health: Vec<HealthItem>,
+    compat: CompatSet,
+    join_fs: String,
     /// It neither reads nor sends, as under SIGSTOP.
     is_paused: bool,
     has_ended: bool,
@@ -53,11 +55,11 @@ impl Model {
             state: self.wanted,
             seq: self.seq,
             name: self.name.clone(),
-            compat: CompatSet::of_new_file_system(),
+            compat: self.compat.clone(),
             health: self.health.clone(),
             metadata: [("hostname".to_owned(), "files".to_owned())].into(),
             features: types::features::PACIFIC,
-            join_fs: String::new(),
+            join_fs: self.join_fs.clone(),
         }
     }
 
@@ -159,6 +161,8 @@ impl Files {
             seq: 0,
             next_beacon: Instant::ZERO,
             health: Vec::new(),
+            compat: CompatSet::of_new_file_system(),
+            join_fs: String::new(),
             is_paused: false,
             has_ended: false,
         });
@@ -276,6 +280,72 @@ fn a_silent_daemon_keeps_its_rank_until_there_is_a_replacement() {
     files.models[0].is_paused = false;
     files.run(Duration::from_secs(1));
     assert_eq!(files.stat(), "a:1 {0=y=up:active} 1 up:standby");
+}
+
+#[test]
+fn a_daemon_with_newer_features_replaces_an_older_one_but_never_joins_it() {
+    let mut files = Files::new(&["old"]);
+    files.start("new");
+    files.models[1].compat.incompat.insert(12, "quiesce subvolumes".to_owned());
+    files.set("max_mds", "2");
+    files.run(BEACON_INTERVAL);
+    assert_eq!(files.stat(), "a:1 {0=old=up:active} 1 up:standby");
+    files.ok(json!({"prefix": "mds ok-to-stop", "ids": ["old"]}));
+    files.models[0].is_paused = true;
+    files.run(Duration::from_secs(20));
+    files.models[0].is_paused = false;
+    files.run(BEACON_INTERVAL);
+    assert_eq!(files.stat(), "a:1 {0=new=up:active} 1 up:standby");
+    assert_eq!(files.map().file_systems[&1].quiesce_members(), [files.models[1].gid()]);
+}
+
+#[test]
+fn a_file_system_can_refuse_the_standbys_of_another() {
+    let mut files = Files::new(&[]);
+    files.ok(json!({"prefix": "fs volume create", "name": "b"}));
+    files.ok(json!({"prefix": "fs fail", "fs_name": "b"}));
+    files.set("refuse_standby_for_another_fs", "true");
+    files.start("x");
+    files.models[0].join_fs = "b".to_owned();
+    files.run(BEACON_INTERVAL);
+    assert_eq!(files.stat(), "a:0 b:0 1 up:standby");
+    files.set("refuse_standby_for_another_fs", "false");
+    files.run(BEACON_INTERVAL);
+    assert_eq!(files.stat(), "a:1 b:0 {a:0=x=up:active}");
+}
+
+#[test]
+fn only_an_offline_file_system_that_refuses_clients_is_renamed() {
+    let mut files = Files::new(&["x"]);
+    let rename = json!({"prefix": "fs volume rename", "vol_name": "a", "new_vol_name": "b", "yes_i_really_mean_it": true});
+    files.set("refuse_client_session", "true");
+    assert_eq!(files.command(rename.clone()).0, EPERM);
+    files.ok(json!({"prefix": "fs fail", "fs_name": "a"}));
+    files.set("refuse_client_session", "false");
+    assert_eq!(files.command(rename.clone()).0, EPERM);
+    files.set("refuse_client_session", "true");
+    files.ok(rename);
+    let listed = files.ok(json!({"prefix": "fs ls"}));
+    assert_eq!(listed, "name: b, metadata pool: cephfs.b.meta, data pools: [cephfs.b.data ]");
+    let tag = json!({"prefix": "osd pool application get", "pool": "cephfs.b.data", "app": "cephfs", "key": "data"});
+    assert_eq!(files.ok(tag), "b");
+}
+
+#[test]
+fn a_new_file_system_gets_all_its_settings_or_is_not_created() {
+    let mut files = Files::new(&[]);
+    for pool in ["m", "d"] {
+        files.ok(json!({"prefix": "osd pool create", "pool": pool}));
+    }
+    let new = |mask: &str| {
+        let set = ["set", "max_xattr_size", "100000", "bal_rank_mask", mask];
+        json!({"prefix": "fs new", "fs_name": "b", "metadata": "m", "data": "d", "set": set})
+    };
+    assert_eq!(files.command(new("0xg")).0, EINVAL);
+    assert!(files.map().by_name("b").is_none());
+    files.ok(new("0x3"));
+    let fs = files.map().by_name("b").unwrap().1;
+    assert_eq!((fs.max_xattr_size, fs.bal_rank_mask.as_str()), (100_000, "0x3"));
 }
 
 #[test]

@@ -16,6 +16,7 @@ const TABLE: &str = include_str!("../../testdata/commands/repeated.txt");
 /// Parts of the names of commands that the table lacks. They change nothing on a monitor, or need running daemons.
 const NOT_IN_TABLE: &[&str] = &[
     "mon state",
+    "fs quiesce",
     "scrub",
     "pg repair",
     "osd repair",

@@ -230,6 +230,17 @@ pub const STEPS: &[Step] = &[
     .long()
     .needs(&[Root, CEPH, RADOS, Python("boto3"), S3, DAEMONS_18, DAEMONS_20]),
     Step::cluster("files-fsx", "fsx on ceph-fuse").long().needs(FILES),
+    Step::cluster("files-releases", "ceph-mds is upgraded from 16 to 18 and 20; fs quiesce")
+        .long()
+        .needs(&[
+            Root,
+            CEPH,
+            RADOS,
+            Python("cephfs"),
+            Programs("ceph-mds"),
+            DAEMONS_18,
+            DAEMONS_20,
+        ]),
     Step::cluster("disks-zfs", "mkfs refuses a disk of a ZFS pool")
         .long()
         .needs(&[Root, Programs("zfs-fuse zpool")]),

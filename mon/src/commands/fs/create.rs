@@ -1,6 +1,6 @@
 //! Creating and removing file systems, the pools that they use, and the keys of their clients.
 
-use super::{find, run, store};
+use super::{find, run, settings, store};
 use crate::commands::table::{Spec, cmd};
 use crate::commands::{Args, Cx, Failure, Outcome, Reply, errno, pool_options};
 use crate::log_service::priority;
@@ -16,9 +16,15 @@ use types::PoolId;
 pub const COMMANDS: &[Spec] = &[
     cmd("fs new",
         "fs_name:String,goodchars=[A-Za-z0-9-_.] metadata:String data:String force:Bool,req=false \
-         allow_dangerous_metadata_overlay:Bool,req=false fscid:Int,range=0,req=false recover:Bool,req=false",
+         allow_dangerous_metadata_overlay:Bool,req=false fscid:Int,range=0,req=false recover:Bool,req=false \
+         yes_i_really_really_mean_it:Bool,req=false set:String,n=N,req=false",
         "fs", "rw", "create a file system on a metadata pool and a data pool", new),
-    cmd("fs fail", "fs_name:String", "fs", "rw", "take a file system offline at once", fail),
+    cmd("fs fail", "fs_name:String yes_i_really_mean_it:Bool,req=false", "fs", "rw",
+        "take a file system offline at once", fail),
+    cmd("fs rename", "fs_name:String new_fs_name:String,goodchars=[A-Za-z0-9-_.] yes_i_really_mean_it:Bool,req=false",
+        "mds", "rw", "rename a failed file system that refuses clients", |cx, args| {
+        rename(cx, args, &args.need("fs_name")?, &args.need("new_fs_name")?)
+    }),
     cmd("fs rm", "fs_name:String yes_i_really_mean_it:Bool,req=false", "fs", "rw",
         "remove a failed file system; its pools stay", rm),
     cmd("fs reset", "fs_name:String yes_i_really_mean_it:Bool,req=false", "fs", "rw",
@@ -26,8 +32,12 @@ pub const COMMANDS: &[Spec] = &[
     cmd("fs add_data_pool", "fs_name:String pool:String", "mds", "rw", "let layouts use a pool", add_data_pool),
     cmd("fs rm_data_pool", "fs_name:String pool:String", "mds", "rw", "remove a data pool from a file system",
         rm_data_pool),
-    cmd("fs volume create", "name:String,goodchars=[A-Za-z0-9-_.] placement:String,req=false", "mgr", "rw",
-        "create a file system and its two pools", create_volume),
+    cmd("fs volume create", "name:String,goodchars=[A-Za-z0-9-_.] placement:String,req=false \
+         meta_pool:String,req=false data_pool:String,req=false", "mgr", "rw",
+        "create a file system, and its two pools unless they are named", create_volume),
+    cmd("fs volume rename",
+        "vol_name:String new_vol_name:String,goodchars=[A-Za-z0-9-_.] yes_i_really_mean_it:Bool,req=false", "mgr", "rw",
+        "rename a failed file system that refuses clients, and its pools", rename_volume),
     cmd("fs volume rm", "vol_name:String yes-i-really-mean-it:String,req=false", "mgr", "rw",
         "delete a file system and its pools", remove_volume),
     cmd("fs authorize", "filesystem:String entity:String caps:String,n=N key_type:String,req=false", "auth", "rwx",
@@ -134,11 +144,9 @@ fn tag(cx: &mut Cx<'_>, id: PoolId, purpose: Use, fs_name: &str) {
     let osd = &mut cx.services.osd;
     let mut pool = osd.view().pools[&id].clone();
     let key = if purpose == Use::Metadata { "metadata" } else { "data" };
-    pool.applications
-        .entry(APPLICATION.to_owned())
-        .or_default()
-        .insert(key.to_owned(), fs_name.to_owned());
-    if purpose == Use::Metadata {
+    let tags = pool.applications.entry(APPLICATION.to_owned()).or_default();
+    let is_new = tags.insert(key.to_owned(), fs_name.to_owned()).is_none();
+    if purpose == Use::Metadata && is_new {
         for (name, value) in
             [("recovery_priority", "5"), ("pg_num_min", "16"), ("pg_autoscale_bias", "4")]
         {
@@ -150,14 +158,19 @@ fn tag(cx: &mut Cx<'_>, id: PoolId, purpose: Use, fs_name: &str) {
     osd.edit().pools.insert(id, pool);
 }
 
-/// A monitor of an earlier release would store the FSMap, but as the leader it would neither replace daemons nor
-/// protect their pools. An OSD of an earlier release would refuse writes after the first snapshot.
-fn check_may_add(cx: &Cx<'_>, name: &str) -> Result<(), Failure> {
-    let map = cx.services.fs.view();
+fn check_name(name: &str) -> Result<(), Failure> {
     let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
     if name.is_empty() || name.len() > 128 || !name.chars().all(is_allowed) {
         return Err(Failure::invalid(format!("'{name}' is not a valid file system name")));
     }
+    Ok(())
+}
+
+/// A monitor of an earlier release would store the FSMap, but as the leader it would neither replace daemons nor
+/// protect their pools. An OSD of an earlier release would refuse writes after the first snapshot.
+fn check_may_add(cx: &Cx<'_>, name: &str) -> Result<(), Failure> {
+    let map = cx.services.fs.view();
+    check_name(name)?;
     if !map.enable_multiple && !map.file_systems.is_empty() {
         return Err(Failure::invalid(
             "Creation of multiple filesystems is disabled. To enable it, use 'ceph fs flag set enable_multiple true'",
@@ -232,18 +245,19 @@ fn new(cx: &mut Cx<'_>, args: &Args) -> Outcome {
         }
     }
     let id = new_id(cx, args)?;
-    pools.into_iter().for_each(|(pool, purpose)| tag(cx, pool, purpose, &name));
-    let osd_epoch = cx.services.osd.next_epoch();
-    let map = cx.services.fs.edit();
     let mut fs = MdsMap {
         name,
         enabled: true,
         created: cx.now.wall,
         metadata_pool: metadata,
         data_pools: vec![data],
-        compat: map.compat.clone(),
+        compat: cx.services.fs.view().compat.clone(),
         ..MdsMap::default()
     };
+    apply_settings(cx, &mut fs, &args.list("set"))?;
+    pools.into_iter().for_each(|(pool, purpose)| tag(cx, pool, purpose, &fs.name));
+    let osd_epoch = cx.services.osd.next_epoch();
+    let map = cx.services.fs.edit();
     if args.flag("recover") {
         // The daemons of a removed file system on these pools are blocklisted in an earlier map.
         fs.last_failure_osd_epoch = osd_epoch;
@@ -256,6 +270,20 @@ fn new(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     map.file_systems.insert(id, fs);
     map.next_id = map.next_id.max(id + 1);
     Ok(Reply::status(format!("new fs with metadata pool {metadata} and data pool {data}")))
+}
+
+/// Applies the last words of `fs new`: `set`, and pairs of a setting and its value.
+fn apply_settings(cx: &Cx<'_>, fs: &mut MdsMap, words: &[String]) -> Result<(), Failure> {
+    match words {
+        [] => Ok(()),
+        [set, pairs @ ..] if set == "set" && pairs.len().is_multiple_of(2) => pairs
+            .chunks(2)
+            .try_for_each(|pair| settings::change(cx, fs, &pair[0], &pair[1]).map(drop)),
+        _ => Err(Failure::invalid(format!(
+            "expected `set` and pairs of a setting and its value, not '{}'",
+            words.join(" ")
+        ))),
+    }
 }
 
 /// Makes rank 0 a failed rank, so that its next daemon replays the stored metadata instead of overwriting them.
@@ -334,6 +362,73 @@ fn reset(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     Ok(Reply::default())
 }
 
+/// Clients' capabilities name the file system and its pools' tags, so no client may be using it.
+fn rename(cx: &mut Cx<'_>, args: &Args, from: &str, to: &str) -> Outcome {
+    check_name(to)?;
+    let map = cx.services.fs.view();
+    let (id, mut fs) = match (map.by_name(from), map.by_name(to)) {
+        (Some((id, fs)), None) => (id, fs.clone()),
+        (Some(_), Some(_)) => {
+            return Err(Failure::invalid(format!(
+                "Desired file system name '{to}' already in use"
+            )));
+        }
+        (None, Some(_)) => {
+            return Ok(Reply::status(format!(
+                "file system '{from}' may already have been renamed to '{to}'"
+            )));
+        }
+        (None, None) => {
+            return Err(Failure::not_found(format!("File system '{from}' does not exist")));
+        }
+    };
+    let missing = if !args.flag("yes_i_really_mean_it") {
+        "clients' keys must be authorized again for the new name: pass --yes-i-really-mean-it"
+            .to_owned()
+    } else if !fs.daemons.is_empty() {
+        format!("file system '{from}' is not offline: run `ceph fs fail {from}`")
+    } else if !fs.has_flag(fs_flags::REFUSE_CLIENT_SESSION) {
+        format!(
+            "file system '{from}' accepts clients: run `ceph fs set {from} refuse_client_session true`"
+        )
+    } else {
+        tag(cx, fs.metadata_pool, Use::Metadata, to);
+        fs.data_pools.iter().for_each(|pool| tag(cx, *pool, Use::ExtraData, to));
+        fs.name = to.to_owned();
+        store(cx, id, fs);
+        return Ok(Reply::status(
+            "File system is renamed. Authorize its clients' keys for the new name.",
+        ));
+    };
+    Err(Failure::new(errno::EPERM, missing))
+}
+
+/// The names of the metadata pool and the data pool of a volume.
+fn volume_pools(name: &str) -> [String; 2] {
+    ["meta", "data"].map(|part| format!("cephfs.{name}.{part}"))
+}
+
+fn rename_volume(cx: &mut Cx<'_>, args: &Args) -> Outcome {
+    let (from, to) = (args.need("vol_name")?, args.need("new_vol_name")?);
+    let pools = match cx.services.fs.view().by_name(&from).map(|(_, fs)| fs) {
+        // As in Ceph, several data pools keep their names.
+        Some(fs) if fs.data_pools.len() > 1 => vec![fs.metadata_pool],
+        Some(fs) => [&[fs.metadata_pool], &fs.data_pools[..]].concat(),
+        None => Vec::new(),
+    };
+    let renames: Vec<(PoolId, String)> = pools.into_iter().zip(volume_pools(&to)).collect();
+    for (pool, name) in &renames {
+        if cx.services.osd.view().pool_id(name).is_some_and(|other| other != *pool) {
+            return Err(Failure::new(errno::EEXIST, format!("pool '{name}' already exists")));
+        }
+    }
+    let reply = rename(cx, args, &from, &to)?;
+    for (pool, name) in renames {
+        cx.services.osd.edit().pool_names.insert(pool, name);
+    }
+    Ok(reply)
+}
+
 fn add_data_pool(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let (id, mut fs) = find(cx, args)?;
     let pool = pool_named(cx, &args.need("pool")?)?;
@@ -368,10 +463,16 @@ fn create_volume(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let name = args.need("name")?;
     if cx.services.fs.view().by_name(&name).is_none() {
         check_may_add(cx, &name)?;
-        let [metadata, data] = ["meta", "data"].map(|part| format!("cephfs.{name}.{part}"));
-        for pool in [&metadata, &data] {
-            run(cx, json!({"prefix": "osd pool create", "pool": pool}))?;
-        }
+        let [metadata, data] = match (args.text("meta_pool"), args.text("data_pool")) {
+            (Some(metadata), Some(data)) => [metadata, data],
+            (None, None) => {
+                for pool in volume_pools(&name) {
+                    run(cx, json!({"prefix": "osd pool create", "pool": pool}))?;
+                }
+                volume_pools(&name)
+            }
+            _ => return Err(Failure::invalid("pass both --meta-pool and --data-pool, or neither")),
+        };
         run(cx, json!({"prefix": "fs new", "fs_name": name, "metadata": metadata, "data": data}))?;
     }
     Ok(Reply::status("Volume created successfully (no MDS daemons created)"))

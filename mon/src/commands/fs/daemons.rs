@@ -11,7 +11,8 @@ use std::collections::BTreeSet;
 
 #[rustfmt::skip]
 pub const COMMANDS: &[Spec] = &[
-    cmd("mds fail", "role_or_gid:String", "mds", "rw", "replace a daemon, given as FS:RANK, by name or by GID", fail),
+    cmd("mds fail", "role_or_gid:String yes_i_really_mean_it:Bool,req=false", "mds", "rw",
+        "replace a daemon, given as FS:RANK, by name or by GID", fail),
     cmd("mds repaired", "role:String", "mds", "rw", "let a daemon take a damaged rank again", repaired),
     cmd("mds rm", "gid:Int,range=0", "mds", "rw", "remove a standby from the map", rm),
     cmd("mds freeze", "role_or_gid:String val:String", "mds", "rw",

@@ -4,6 +4,7 @@ use super::{find, parse_bool, store};
 use crate::commands::table::{Spec, cmd};
 use crate::commands::{Args, Cx, Failure, Outcome, Reply, errno};
 use crate::fs_service::ranks::RANKS_MAX;
+use crate::mon_service::level;
 use maps::fs::{CLIENT_FEATURES, MdsMap, fs_flags};
 
 #[rustfmt::skip]
@@ -11,7 +12,8 @@ pub const COMMANDS: &[Spec] = &[
     cmd("fs set",
         "fs_name:String var:Choices,strings=max_mds|max_file_size|allow_new_snaps|inline_data|cluster_down|\
          allow_dirfrags|balancer|standby_count_wanted|session_timeout|session_autoclose|allow_standby_replay|down|\
-         joinable|min_compat_client val:String yes_i_really_mean_it:Bool,req=false \
+         joinable|min_compat_client|bal_rank_mask|max_xattr_size|refuse_client_session|\
+         refuse_standby_for_another_fs|balance_automate val:String yes_i_really_mean_it:Bool,req=false \
          yes_i_really_really_mean_it:Bool,req=false",
         "mds", "rw", "change a setting of a file system", set),
     cmd("fs required_client_features", "fs_name:String subop:Choices,strings=add|rm val:String", "mds", "rw",
@@ -24,7 +26,7 @@ pub const COMMANDS: &[Spec] = &[
 
 fn set(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let (id, mut fs) = find(cx, args)?;
-    let status = change(&mut fs, &args.need("var")?, &args.need("val")?)?;
+    let status = change(cx, &mut fs, &args.need("var")?, &args.need("val")?)?;
     store(cx, id, fs);
     Ok(Reply::status(status))
 }
@@ -40,10 +42,24 @@ fn number<T: TryFrom<i64>>(name: &str, text: &str, min: i64) -> Result<T, Failur
 }
 
 /// Changes one setting, and returns the line for the operator.
-fn change(fs: &mut MdsMap, name: &str, value: &str) -> Result<String, Failure> {
+pub fn change(cx: &Cx<'_>, fs: &mut MdsMap, name: &str, value: &str) -> Result<String, Failure> {
+    // A monitor of 0.2.0 would drop or ignore these when it leads.
+    if matches!(name, "max_xattr_size" | "bal_rank_mask" | "refuse_standby_for_another_fs")
+        && let Some(old) = cx.services.mon.monitors_below(level::FS_SETTINGS).first()
+    {
+        let text = format!("{name} needs Kermes 0.3.0 on all monitors; mon.{old} is older or down");
+        return Err(Failure::new(errno::EOPNOTSUPP, text));
+    }
     match name {
         "max_mds" => set_max_mds(fs, number(name, value, i64::MIN)?)?,
         "max_file_size" => fs.max_file_size = number(name, value, 1 << 16)?,
+        "max_xattr_size" => fs.max_xattr_size = number(name, value, 0)?,
+        "bal_rank_mask" => fs.bal_rank_mask = rank_mask(value)?,
+        "balance_automate" => fs.set_flag(fs_flags::BALANCE_AUTOMATE, parse_bool(value)?),
+        "refuse_client_session" => fs.set_flag(fs_flags::REFUSE_CLIENT_SESSION, parse_bool(value)?),
+        "refuse_standby_for_another_fs" => {
+            fs.set_flag(fs_flags::REFUSE_STANDBY_FOR_ANOTHER_FS, parse_bool(value)?)
+        }
         "standby_count_wanted" => fs.standby_count_wanted = number(name, value, 0)?,
         "session_timeout" => fs.session_timeout_seconds = number(name, value, 30)?,
         "session_autoclose" => fs.session_autoclose_seconds = number(name, value, 30)?,
@@ -81,6 +97,20 @@ fn change(fs: &mut MdsMap, name: &str, value: &str) -> Result<String, Failure> {
         _ => return Err(Failure::invalid(format!("unknown variable {name}"))),
     }
     Ok(String::new())
+}
+
+/// Checks a set of ranks in the form that daemons parse.
+fn rank_mask(text: &str) -> Result<String, Failure> {
+    let digits = text.strip_prefix("0x").unwrap_or(text);
+    let is_mask = digits.len() <= RANKS_MAX as usize / 4
+        && digits.bytes().all(|digit| digit.is_ascii_hexdigit())
+        && digits.bytes().any(|digit| digit != b'0');
+    match is_mask || matches!(text, "-1" | "all" | "0" | "0x0") {
+        true => Ok(text.to_owned()),
+        false => Err(Failure::invalid(format!(
+            "bal_rank_mask must be all, 0 or a hexadecimal mask of at most {RANKS_MAX} ranks, not '{text}'"
+        ))),
+    }
 }
 
 fn set_max_mds(fs: &mut MdsMap, count: i32) -> Result<(), Failure> {

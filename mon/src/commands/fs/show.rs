@@ -16,6 +16,7 @@ use types::{Epoch, PoolId};
 pub const COMMANDS: &[Spec] = &[
     cmd("fs ls", "", "fs", "r", "file systems and their pools", ls),
     cmd("fs get", "fs_name:String", "fs", "r", "the map of one file system", get),
+    cmd("fs lsflags", "fs_name:String", "fs", "r", "the flags of a file system", flags),
     cmd("fs dump", "epoch:Int,range=0,req=false", "mds", "r", "the map of all file systems and standbys", dump),
     cmd("fs status", "fs:String,req=false", "mgr", "r", "ranks, pools and standbys of file systems", status),
     cmd("fs volume ls", "", "mgr", "r", "names of file systems", ls_volumes),
@@ -74,6 +75,13 @@ fn ls_volumes(cx: &mut Cx<'_>, _: &Args) -> Outcome {
 fn get(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let (id, fs) = shown(cx, &args.need("fs_name")?)?;
     answer(args, || fs.dump(id), || fs.print(id))
+}
+
+fn flags(cx: &mut Cx<'_>, args: &Args) -> Outcome {
+    let states = shown(cx, &args.need("fs_name")?)?.1.flag_states();
+    let set: Vec<&str> =
+        states.iter().filter(|(_, is_set)| *is_set).map(|(name, _)| *name).collect();
+    answer(args, || states.into_iter().collect(), || set.join(" "))
 }
 
 fn dump(cx: &mut Cx<'_>, args: &Args) -> Outcome {

@@ -18,6 +18,12 @@ pub const COMMANDS: &[Spec] = &[
         "vol_name:String clone_name:String group_name:String,req=false"),
     relayed("fs clone status", "r", "the state of a clone",
         "vol_name:String clone_name:String group_name:String,req=false"),
+    relayed("fs quiesce", "rw", "pause the writes to a set of subvolumes, for snapshots that are consistent",
+        "vol_name:String members:String,n=N,req=false set_id:String,req=false timeout:Float,range=0,req=false \
+         expiration:Float,range=0,req=false await_for:Float,range=0,req=false await:Bool,req=false \
+         if_version:Int,range=0,req=false include:Bool,req=false exclude:Bool,req=false reset:Bool,req=false \
+         release:Bool,req=false query:Bool,req=false all:Bool,req=false cancel:Bool,req=false \
+         group_name:String,req=false leader:Bool,req=false with_leader:Int,range=0,req=false"),
     relayed("fs subvolume authorize", "rw", "let a key use a subvolume",
         "vol_name:String sub_name:String auth_id:String group_name:String,req=false access_level:String,req=false \
          tenant_id:String,req=false allow_existing_id:Bool,req=false"),
@@ -59,6 +65,8 @@ pub const COMMANDS: &[Spec] = &[
         "vol_name:String sub_name:String snap_name:String target_sub_name:String pool_layout:String,req=false \
          group_name:String,req=false target_group_name:String,req=false"),
     relayed("fs subvolume snapshot create", "rw", "take a snapshot of a subvolume",
+        "vol_name:String sub_name:String snap_name:String group_name:String,req=false"),
+    relayed("fs subvolume snapshot getpath", "r", "the path of a snapshot's files",
         "vol_name:String sub_name:String snap_name:String group_name:String,req=false"),
     relayed("fs subvolume snapshot info", "r", "time and pending clones of a snapshot",
         "vol_name:String sub_name:String snap_name:String group_name:String,req=false"),

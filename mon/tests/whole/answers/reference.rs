@@ -1,5 +1,5 @@
 //! The pages in docs/reference are generated here from the tables in the code, which are also
-//! compared with Ceph 16.2.15's lists. `UPDATE_EXPECT=1` rewrites the pages.
+//! compared with Ceph's lists. `UPDATE_EXPECT=1` rewrites the pages.
 
 use mon::commands::{local, table};
 use mon::exporter::known::KNOWN;
@@ -72,7 +72,12 @@ fn command_section(
     descriptions: &Value,
     refusal: impl Fn(&str) -> Option<&'static str>,
 ) -> String {
-    let ceph = testdata(&format!("ceph-16.2.15-{scope}.txt"));
+    let mut ceph = testdata(&format!("ceph-16.2.15-{scope}.txt"));
+    if scope == "cluster" {
+        for (words, names) in testdata("ceph-20.2.4-cluster.txt") {
+            *ceph.entry(words).or_default() += &format!(" {names}");
+        }
+    }
     let mut differences = testdata(&format!("differences-{scope}.txt"));
     let ours = described(descriptions);
     let mut refused = BTreeMap::<&str, Vec<String>>::new();
@@ -118,7 +123,8 @@ fn every_command_of_ceph_is_implemented_or_refused_with_a_reason() {
     };
     let page = format!(
         "# Commands\n\n\
-         Every command of Ceph 16.2.15 is *supported*, *different* in the way stated, or *refused* with\n\
+         Every command of Ceph 16.2.15, and each that Ceph 20.2.4 adds to the monitor, the manager and its module\n\
+         `volumes`, is *supported*, *different* in the way stated, or *refused* with\n\
          EOPNOTSUPP and a reason. `ceph COMMAND --help` shows the types and ranges of the arguments.\n\n\
          Output is plain text, `--format json`, `json-pretty`, `xml` or `xml-pretty`. A command that has no\n\
          XML form in Ceph prints plain text instead, and so does every command for any other format. Characters\n\
