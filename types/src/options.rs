@@ -13,8 +13,9 @@ pub use value::{BadValue, Kind, boolean, size};
 
 use std::fmt::Write;
 
-/// All other options of Ceph 16.2.15, sorted, one a line: name, type, marks (`c`: clients read it; `f`: from
-/// files only), limits, default. `ceph config help` of a cluster tells them.
+/// All other options of Ceph 16.2.15, and those that 18.2.7 and 20.2.4 add, except for experimental stores. They are
+/// sorted, one per line: name, type, marks (`c`: clients read it; `f`: from files only), limits, and the default. An
+/// option of 16.2.15 is described as in that release. The source is `config help` on a daemon's admin socket.
 const CEPH: &str = include_str!("options/ceph.txt");
 
 /// Who follows an option.

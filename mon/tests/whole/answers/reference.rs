@@ -243,7 +243,7 @@ fn every_option_has_a_description_and_every_number_a_unit() {
     }
     let page = format!(
         "# Options\n\n\
-         These options take effect. Kermes also accepts, checks and stores every other option of Ceph 16.2.15, and passes\n\
+         These options take effect. Kermes also accepts, checks and stores the other options of Ceph 16, 18 and 20, and passes\n\
          it on to Ceph's clients, metadata servers and gateways, which use theirs as they do with Ceph.\n\n\
          The later source wins: default, `ceph config set`, ceph.conf, `ceph tell DAEMON config set`. Within\n\
          `ceph config set` the more specific section wins: `global`, `client`, `client.rgw`, `client.rgw.host1`. Within a\n\
