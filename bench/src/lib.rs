@@ -10,6 +10,7 @@ mod compare;
 mod content;
 mod files;
 mod fio;
+mod gate;
 mod hosts;
 mod html;
 pub mod machine;

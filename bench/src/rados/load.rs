@@ -10,6 +10,7 @@ use super::osds::Osds;
 use crate::access::{Access, Chooser};
 use crate::age::{self, AgeArgs, Preconditioning};
 use crate::content::{Content, OBJECT_BYTES, UNIT};
+use crate::gate::{GATE_EVERY, Gate};
 use crate::options::{LoadArgs, Pace};
 use crate::report::progress;
 use crate::tally::{Measured, Tally, Unit};
@@ -21,7 +22,6 @@ use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 use types::PoolId;
 use types::errno::ENOENT;
@@ -36,34 +36,6 @@ const CHECK_BYTES: u64 = 512 << 10;
 const PROGRESS_EVERY: Duration = Duration::from_secs(1);
 /// No answer for so long, and the bench gives up.
 const ANSWER_PATIENCE: Duration = Duration::from_secs(60);
-/// How often a core looks whether the others are prepared.
-pub const GATE_EVERY: Duration = Duration::from_millis(2);
-
-/// Where the cores of a bench wait for each other, and for the other hosts.
-#[derive(Debug)]
-pub struct Gate {
-    missing: AtomicUsize,
-    is_open: AtomicBool,
-}
-
-impl Gate {
-    pub fn new(cores: usize) -> Self {
-        Self { missing: AtomicUsize::new(cores), is_open: AtomicBool::new(false) }
-    }
-    fn arrive(&self) {
-        self.missing.fetch_sub(1, Ordering::SeqCst);
-    }
-    /// Returns whether all cores have arrived.
-    pub fn is_complete(&self) -> bool {
-        self.missing.load(Ordering::SeqCst) == 0
-    }
-    pub fn open(&self) {
-        self.is_open.store(true, Ordering::SeqCst);
-    }
-    fn is_open(&self) -> bool {
-        self.is_open.load(Ordering::SeqCst)
-    }
-}
 
 #[derive(Debug, Clone)]
 pub struct Plan {

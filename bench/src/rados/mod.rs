@@ -8,6 +8,7 @@ mod osds;
 use super::access::Access;
 use super::age::AgeArgs;
 use super::content::{self, OBJECT_BYTES};
+use super::gate::Gate;
 use super::hosts::{Hosts, HostsArgs};
 use super::options::{CoresArgs, LoadArgs, OutputArgs};
 use super::report::{Cpu, Report, object};
@@ -17,7 +18,7 @@ use anyhow::{Context, anyhow, ensure};
 use clap::{Args, ValueEnum};
 use cli::connect::{ConnectArgs, client_config, human_bytes, parse_bytes};
 use client::{ClientConfig, ClientNode};
-use load::{Gate, Load, Outcome, Plan, Verdict};
+use load::{Load, Outcome, Plan, Verdict};
 use runtime::uring::Resources;
 use serde_json::json;
 use std::convert::Infallible;
@@ -319,15 +320,7 @@ fn measure(args: &RadosArgs, hosts: &mut Hosts) -> anyhow::Result<Outcome> {
         };
         threads.push(std::thread::Builder::new().name(format!("core-{core}")).spawn(body)?);
     }
-    let has_failed = || threads.iter().any(|thread| thread.is_finished());
-    while !gate.is_complete() && !has_failed() {
-        std::thread::sleep(load::GATE_EVERY);
-    }
-    let started = if has_failed() { Ok(()) } else { hosts.start_together() };
-    match started {
-        Ok(()) => gate.open(),
-        Err(_) => stopper.stop(),
-    }
+    let started = gate.open_when_complete(&threads, hosts, &stopper);
     let outcome = super::join_cores(threads, Outcome::add);
     started.and(outcome.with_context(|| format!("pool {}", args.pool)))
 }
