@@ -1,5 +1,5 @@
 //! `kermes bench`: `rados`, the whole path through a cluster; `store`, what one shard of a store does on
-//! a device; `msgr`, what a message costs. They share options, counting, output and comparison.
+//! a device; `msgr`, what a message costs; `nvmeof`, any NVMe/TCP target. They share options, counting, output and comparison.
 
 #![deny(clippy::print_stderr, reason = "it panics on a full disk; use `runtime::reportln!`")]
 
@@ -15,6 +15,7 @@ mod hosts;
 mod html;
 pub mod machine;
 mod msgr;
+mod nvmeof;
 mod options;
 mod plot;
 mod rados;
@@ -30,7 +31,7 @@ use std::io::{IsTerminal, Write};
 use std::thread::JoinHandle;
 use types::node::LogLevel;
 
-/// Benchmark a cluster, or the object store or the messenger alone.
+/// Benchmark a cluster, an NVMe-oF target, or the object store or the messenger alone.
 ///
 /// All benchmarks share the options for load (--bs, --depth, --rate), duration (--seconds, --warm-up) and
 /// output (--json, --fio-json, --html, --hdr, --plot). --sweep repeats a benchmark over queue depths,
@@ -46,6 +47,7 @@ enum BenchCommand {
     Rados(Box<rados::RadosArgs>),
     Store(Box<store::StoreArgs>),
     Msgr(msgr::MsgrArgs),
+    Nvmeof(Box<nvmeof::NvmeofArgs>),
     Compare(compare::CompareArgs),
 }
 
@@ -54,6 +56,7 @@ pub fn run(args: &BenchArgs) -> anyhow::Result<i32> {
         BenchCommand::Rados(args) => runner::run(&args.sized()?).map(|()| 0),
         BenchCommand::Store(args) => runner::run(&**args).map(|()| 0),
         BenchCommand::Msgr(args) => msgr::run(args),
+        BenchCommand::Nvmeof(args) => runner::run(&**args).map(|()| 0),
         BenchCommand::Compare(args) => compare::run(args),
     }
 }

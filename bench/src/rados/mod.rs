@@ -5,6 +5,8 @@ mod generations;
 mod load;
 mod osds;
 
+pub use osds::listeners;
+
 use super::access::Access;
 use super::age::AgeArgs;
 use super::content::{self, OBJECT_BYTES};

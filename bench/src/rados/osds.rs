@@ -44,7 +44,7 @@ impl Osds {
 }
 
 /// Processes that listen on any of `addrs`, as `proc` says.
-fn listeners(proc: &Path, addrs: &[SocketAddr]) -> Vec<u32> {
+pub fn listeners(proc: &Path, addrs: &[SocketAddr]) -> Vec<u32> {
     let local = |addr: &&SocketAddr| UdpSocket::bind((addr.ip(), 0)).is_ok();
     let addrs: Vec<SocketAddr> = addrs.iter().filter(local).copied().collect();
     let mut inodes = BTreeSet::new();
