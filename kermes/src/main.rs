@@ -41,6 +41,7 @@ struct Kermes {
 enum Command {
     Mon(cmd::mon::MonArgs),
     Osd(cmd::osd::OsdArgs),
+    Nvmeof(cmd::nvmeof::NvmeofArgs),
     Dev(cmd::dev::DevArgs),
     Demo(cmd::demo::DemoArgs),
     Rados(cmd::rados::RadosArgs),
@@ -63,6 +64,7 @@ fn main() -> ExitCode {
     let result = match command {
         Command::Mon(args) => cmd::mon::run(&args).map(exit_code),
         Command::Osd(args) => cmd::osd::run(&args).map(exit_code),
+        Command::Nvmeof(args) => cmd::nvmeof::run(&args).map(exit_code),
         Command::Dev(args) => cmd::dev::run(&args).map(exit_code),
         Command::Demo(args) => cmd::demo::run(&args).map(exit_code),
         Command::Rados(args) => cmd::rados::run(args),

@@ -49,6 +49,14 @@ fn redacted(spec: &Spec, args: &Args) -> String {
     let is_shown = |name: &str| match spec.module {
         _ if name == "prefix" => true,
         "config" | "config-key" => ["who", "name", "key", "num"].contains(&name),
+        // A secret may also have been given in the wrong place.
+        "nvmeof" => {
+            let is_secret = |text: String| text.contains("DHHC-") || text.contains("NVMeTLSkey");
+            declared(name)
+                && !name.ends_with("_key")
+                && name != "psk"
+                && !args.list(name).into_iter().any(is_secret)
+        }
         // `rest` takes the unknown arguments of commands that are only refused.
         _ => declared(name) && name != "rest",
     };

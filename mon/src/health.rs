@@ -38,6 +38,7 @@ pub fn checks(s: &Services) -> Vec<Check> {
     pools::checks(s, &mut out);
     hierarchy::checks(s, &mut out);
     crate::fs_service::health::checks(&s.fs, &s.mon, &mut out);
+    crate::nvmeof_service::health::checks(&s.nvmeof.gateways, &mut out);
     out.extend(s.crashes.check());
     out.extend(s.catch_up.check(map));
     out.sort_by_key(|c| c.code);

@@ -25,6 +25,7 @@
 //! | `health-mute/CODE`     | a check that is muted, JSON                         |
 //! | `crash/ID`             | report of a daemon that crashed, JSON               |
 //! | `config-log/NUMBER`    | what a change of the configuration did, JSON        |
+//! | `nvmeof/...`           | gateways, subsystems and namespaces, JSON           |
 //! | `osdstats/OSD`         | its last report, kept now and then                  |
 //! | `snaps-purged/POOL/ID` | u64, how many snapshots from this one on are gone   |
 //! | `quorum/members`       | monitors with a vote                                |

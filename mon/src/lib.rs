@@ -36,6 +36,7 @@ mod members;
 pub mod mkfs;
 pub mod mon_service;
 pub mod monitor;
+pub mod nvmeof_service;
 pub mod osd_service;
 mod pg_count;
 pub mod pg_stats;

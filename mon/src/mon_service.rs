@@ -24,6 +24,7 @@ pub mod level {
     pub const KEY_TYPES: u16 = 4;
     /// The settings of file systems that Ceph has added since release 16.
     pub const FS_SETTINGS: u16 = 4;
+    pub const NVMEOF: u16 = 4;
 }
 
 /// What a daemon reports about its host. It travels as the middle segment of `OsdBoot` and `Standing`, which is empty

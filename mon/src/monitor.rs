@@ -6,6 +6,7 @@
 //! | `proposer` | the leader's queue, and the replies that wait for a commit |
 //! | `publisher` | subscriptions, and the pace at which OSDs get maps |
 //! | `health` | when health is evaluated and logged |
+//! | `nvmeof` | the beacons of NVMe-oF gateways, and the commands that wait for them |
 //! | `peers` | sessions with the other monitors, and state transfers |
 //!
 //! The parts share a `context`. `dispatch` follows a request through them to its handler.
@@ -17,6 +18,7 @@ mod dispatch;
 mod files;
 mod forwarder;
 mod health;
+mod nvmeof;
 mod osd_messages;
 mod pacer;
 mod peers;
@@ -73,6 +75,7 @@ pub struct Monitor {
     barriers: Barriers,
     probes: probes::Probes,
     relay: volumes::Relay,
+    nvmeof: nvmeof::Dispatcher,
     pool_ops: pool_ops::PoolOps,
     /// Connections that were accepted before the monitor could authenticate them.
     early: Vec<Input<()>>,
@@ -101,6 +104,7 @@ impl Monitor {
             barriers: Default::default(),
             probes: Default::default(),
             relay: Default::default(),
+            nvmeof: Default::default(),
             pool_ops: Default::default(),
             early: Vec::new(),
             has_started: false,
@@ -495,6 +499,7 @@ impl Monitor {
 
     fn forget_callers(&mut self) {
         self.relay = Default::default();
+        self.nvmeof = Default::default();
         self.proposer.drop_remote_requests();
         self.cx.remove_callers(|_| true);
     }
@@ -546,8 +551,9 @@ impl Monitor {
             self.run_queue();
             osd_messages::mark_exited_osds_down(&mut self.cx);
             files::review_daemons(&mut self.cx, &mut self.probes);
-            let finished = self.relay.run(&self.cx);
-            self.reply_for_relay(finished);
+            let mut finished = self.relay.run(&self.cx);
+            finished.extend(self.nvmeof.run(&mut self.cx));
+            self.complete(finished);
         }
         if self.cx.services.has_staged() {
             match self.proposer.propose(&mut self.cx) {

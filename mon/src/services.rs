@@ -11,6 +11,7 @@ use crate::health_log::HealthLog;
 use crate::health_mutes::Mutes;
 use crate::log_service::LogService;
 use crate::mon_service::MonService;
+use crate::nvmeof_service::NvmeofService;
 use crate::osd_service::merges::Merges;
 use crate::osd_service::{OsdService, OsdStoreError};
 use crate::pg_stats::PgStats;
@@ -28,6 +29,7 @@ use types::{OsdId, UTime};
 pub struct Services {
     pub osd: OsdService,
     pub fs: FsService,
+    pub nvmeof: NvmeofService,
     pub catch_up: CatchUp,
     pub mon: MonService,
     pub auth: AuthService,
@@ -61,6 +63,7 @@ impl Services {
     pub fn has_staged(&self) -> bool {
         self.osd.has_edits()
             || self.fs.has_staged()
+            || self.nvmeof.has_staged()
             || self.catch_up.has_staged()
             || self.mon.has_staged()
             || self.auth.has_staged()
@@ -80,6 +83,7 @@ impl Services {
         self.fs.stage(now, &mut self.osd, &mut changes);
         self.osd.order_stamps(now);
         self.osd.stage(now, &mut changes)?;
+        self.nvmeof.stage(&mut changes);
         self.catch_up.stage(&mut changes);
         self.mon.stage(&mut changes);
         self.auth.stage(&mut changes);
@@ -144,6 +148,7 @@ impl Services {
             };
             self.osd.apply(key, value)?;
             self.fs.apply(key, value)?;
+            self.nvmeof.apply(key, value)?;
             self.mon.apply(key, value)?;
             self.auth.apply(key, value)?;
             self.config.apply(key, value);

@@ -116,6 +116,12 @@ impl Session {
         self.caps.for_file_system(None).allows(&self.access("mgr", "", &BTreeMap::new(), "rwx"))
     }
 
+    /// Whether the peer may be an NVMe-oF gateway, which is sent the secrets of all hosts.
+    pub fn may_be_gateway(&self) -> bool {
+        !self.manager
+            && self.allows("nvmeof", nvmeof_config::beacon::COMMAND, &BTreeMap::new(), "rwx")
+    }
+
     /// Whether the peer may ask this monitor itself (`ceph tell mon.a`).
     pub fn may_tell(&self, args: &Args) -> bool {
         self.allows("mon", args.prefix(), &args.for_caps(), "rwx")

@@ -1,5 +1,7 @@
 //! The messages between the cores of a gateway, and between them and the thread that talks to the monitors.
 
+pub use nvmeof_config::beacon::{Counters, Tally};
+
 use crate::spec::{Identity, Status};
 use nvmeof_config::{Config, Transport};
 use std::collections::BTreeMap;
@@ -82,22 +84,4 @@ pub struct ControllerReport {
     pub id: u16,
     pub identity: Identity,
     pub path: Path,
-}
-
-/// Counts of a namespace's completed commands.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Counters {
-    pub reads: Tally,
-    pub writes: Tally,
-    /// Deallocations and Write Zeroes.
-    pub discards: Tally,
-    pub errors: u64,
-}
-
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Tally {
-    pub commands: u64,
-    pub bytes: u64,
-    /// The sum of their latencies.
-    pub nanoseconds: u64,
 }

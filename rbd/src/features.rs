@@ -5,9 +5,9 @@ use crate::notify::messages::Operation;
 pub use crate::operations::features::check_needs;
 use crate::operations::features::{check_disable, check_enable};
 use crate::operations::perform;
-use crate::{Cluster, Error, Image};
+use crate::{Cluster, Error, Image, Progress};
 
-/// A new object map is flagged as invalid until `rbd object-map rebuild`.
+/// A new object map is flagged as invalid until [`rebuild_object_map`].
 pub async fn enable<C: Cluster>(image: &Image<C>, added: u64) -> Result<(), Error> {
     let operation = Operation::Features { bits: check_enable(image, added)?, enable: true };
     perform(image, operation, &|_, _| ()).await.map(drop)
@@ -16,4 +16,12 @@ pub async fn enable<C: Cluster>(image: &Image<C>, added: u64) -> Result<(), Erro
 pub async fn disable<C: Cluster>(image: &Image<C>, removed: u64) -> Result<(), Error> {
     let operation = Operation::Features { bits: check_disable(image, removed)?, enable: false };
     perform(image, operation, &|_, _| ()).await.map(drop)
+}
+
+/// Makes the object map of the image valid. Those of its snapshots stay as they are.
+pub async fn rebuild_object_map<C: Cluster>(
+    image: &Image<C>,
+    progress: Progress<'_>,
+) -> Result<(), Error> {
+    perform(image, Operation::RebuildObjectMap, progress).await.map(drop)
 }

@@ -21,7 +21,7 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("rbd/format", &["types"]),
     ("osd/classes", &["types", "rbd-format"]),
     ("osd", &["types", "executor", "erasure", "maps", "messenger", "seastore", "classes"]),
-    ("mon", &["types", "erasure", "crush", "maps", "messenger"]),
+    ("mon", &["types", "erasure", "crush", "maps", "messenger", "nvmeof-config"]),
     ("client/objecter", &["types", "maps", "messenger"]),
     ("rbd", &["types", "executor", "rbd-format", "messenger", "objecter"]),
     ("nvmeof/config", &[]),

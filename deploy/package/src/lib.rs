@@ -32,6 +32,7 @@ const FILES: &[(&str, &str, u32)] = &[
     ("systemd/kermes.target", "usr/lib/systemd/system/kermes.target", 0o644),
     ("systemd/kermes-mon@.service", "usr/lib/systemd/system/kermes-mon@.service", 0o644),
     ("systemd/kermes-osd@.service", "usr/lib/systemd/system/kermes-osd@.service", 0o644),
+    ("systemd/kermes-nvmeof.service", "usr/lib/systemd/system/kermes-nvmeof.service", 0o644),
     ("systemd/kermes-volumes.service", "usr/lib/systemd/system/kermes-volumes.service", 0o644),
     ("systemd/after-kermes.conf", "usr/lib/systemd/system/ceph-mds@.service.d/kermes.conf", 0o644),
     (

@@ -50,6 +50,7 @@ pub fn run(args: &DemoArgs) -> anyhow::Result<i32> {
     let up = dev::UpArgs {
         fs: false,
         s3: None,
+        nvmeof: None,
         dir: dir.clone(),
         mons: 1,
         osds: OSDS,

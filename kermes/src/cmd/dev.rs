@@ -2,6 +2,7 @@
 
 mod foreign;
 mod fs;
+mod nvmeof;
 mod ports;
 mod process;
 mod ready;
@@ -98,6 +99,10 @@ pub struct UpArgs {
     /// and a bucket. The cluster keeps the gateway and its port.
     #[arg(long, value_name = "PORT", num_args = 0..=1, default_missing_value = "7480")]
     pub s3: Option<u16>,
+    /// Start two NVMe-oF gateways at this TCP port and the next, 4420 if none is given, and serve a new image
+    /// to any host. The cluster keeps the gateways and their ports.
+    #[arg(long, value_name = "PORT", num_args = 0..=1, default_missing_value = "4420")]
+    pub nvmeof: Option<u16>,
     /// Port of the first monitor; by default 3300, or the next free range. Further monitors use the following
     /// ports, and OSDs and their cores those from ten above it. The cluster keeps its ports.
     #[arg(long, value_name = "PORT")]
@@ -254,6 +259,7 @@ pub fn up(args: &UpArgs, started: Option<&Started>) -> anyhow::Result<()> {
     let after_osds =
         ports::of_osd(host, port, osd_devices(&dir)?.last().map_or(0, |(id, _)| id + 1))?;
     block_on(fs::up(&dir, args.fs, after_osds, started))?;
+    block_on(nvmeof::up(&dir, host, args.nvmeof, started))?;
     block_on(s3::up(&dir, host, args.s3, started))
 }
 
@@ -480,6 +486,7 @@ fn remove_all_within(dir: &Path) -> anyhow::Result<()> {
 fn daemons(dir: &Path) -> anyhow::Result<Vec<String>> {
     let mut names: Vec<String> = mon_ids(dir)?.into_iter().map(|id| format!("mon.{id}")).collect();
     names.extend(osd_devices(dir)?.into_iter().map(|(id, _)| format!("osd.{id}")));
+    names.extend(nvmeof::names(dir));
     for kind in foreign::ALL {
         names.extend(kind.names(dir)?);
     }
@@ -543,6 +550,7 @@ fn print_usage(args: &UpArgs) -> anyhow::Result<()> {
         println!("    ceph-fuse --client_fs {} DIRECTORY", fs::NAME);
     }
     s3::print_usage(&dir)?;
+    nvmeof::print_usage(&dir);
     if let Some(port) = args.web_port {
         println!("Its web page is http://127.0.0.1:{port}/");
     }

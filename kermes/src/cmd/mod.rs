@@ -5,6 +5,7 @@ pub mod demo;
 pub mod dev;
 pub mod help_files;
 pub mod mon;
+pub mod nvmeof;
 pub mod osd;
 pub mod rados;
 pub mod rbd;

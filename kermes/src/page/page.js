@@ -363,6 +363,15 @@ const showFileSystems = ({ file_systems: all = [] }) =>
 const showGateways = ({ gateways = [] }) =>
   showRows("gateways", gateways, ["words wide", "words"], (gateway) => [gateway.name, gateway.host ?? "", gateway.endpoint ?? ""]);
 
+const showNvmeof = ({ nvmeof_gateways: gateways = [] }) =>
+  showRows("nvmeof", gateways, ["words wide", "words", "number", "number wide"], (gateway) => [
+    gateway.name,
+    gateway.hostname ?? "",
+    gateway.state,
+    whole(gateway.hosts ?? "–"),
+    whole(gateway.controllers ?? "–"),
+  ]);
+
 const showImages = ({ images = [] }) => {
   showRows("images", images, ["number", "number", "number wide", "number wide", "number wide"], (image) => [
     [image.pool, image.namespace, image.name].filter(Boolean).join("/"),
@@ -411,6 +420,7 @@ const show = (now) => {
   showPools(now);
   showFileSystems(now);
   showGateways(now);
+  showNvmeof(now);
   showImages(now);
   const marks = { HEALTH_OK: "", HEALTH_WARN: "▲ ", HEALTH_ERR: "■ " };
   document.title = `${marks[now.health.status]}${headline(now)} – Kermes`;

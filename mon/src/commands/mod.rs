@@ -25,6 +25,7 @@ mod logs;
 mod mgr;
 pub(crate) mod mon;
 mod mute;
+pub(crate) mod nvmeof;
 pub(crate) mod of_manager;
 mod osd;
 mod osd_create;

@@ -1,6 +1,7 @@
 //! The cluster at a glance: `status`, `health`, `df`, `versions`, `features`.
 
 use super::fs::show as files;
+use super::nvmeof::gateways;
 use super::table::{Spec, cmd};
 use super::{Args, Cx, Outcome, Reply, VERSION, answer, answer_json, answer_text};
 use crate::health::{self, Check};
@@ -196,7 +197,7 @@ fn progress_clear(cx: &mut Cx<'_>, _: &Args) -> Outcome {
 fn status_json(s: &Services, checks: &[Check], now: UTime) -> Value {
     let age = now.to_duration().saturating_sub(s.mon.term.since.to_duration()).as_secs();
     let mgr = manager::map(&s.mon);
-    json!({
+    let mut out = json!({
         "fsid": s.mon.map.fsid.to_string(),
         "health": health::to_json(checks, &s.mutes, false),
         "election_epoch": s.mon.term.number,
@@ -217,7 +218,11 @@ fn status_json(s: &Services, checks: &[Check], now: UTime) -> Value {
         },
         "servicemap": s.service_map.dump(now),
         "progress_events": progress_json(s, now),
-    })
+    });
+    if let Some(summary) = gateways::summary_json(&s.nvmeof) {
+        out["nvmeof"] = summary;
+    }
+    out
 }
 
 fn status_plain(s: &Services, checks: &[Check], now: UTime) -> String {
@@ -258,6 +263,7 @@ fn status_plain(s: &Services, checks: &[Check], now: UTime) -> String {
         out += &format!("         flags {flags}\n");
     }
     out += &s.service_map.summary(now);
+    out += &gateways::summary_line(&s.nvmeof);
     out += " \n  data:\n";
     out += &files::volumes_line(s.fs.map());
     out += &data_plain(s);

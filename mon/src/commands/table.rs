@@ -5,7 +5,7 @@
 use super::{
     Args, Cx, Handler, Outcome, Reply, absent, auth, autoscale, balancer, blocklist, ciphers,
     config, crash, crush, crush_edit, crush_show, devices, force, fs, image_stats, iostat,
-    key_rotation, logs, mgr, mon, mute, of_manager, osd, osd_create, osd_flags, osd_groups,
+    key_rotation, logs, mgr, mon, mute, nvmeof, of_manager, osd, osd_create, osd_flags, osd_groups,
     osd_guards, osd_show, pg, pg_ls, pool, pool_app, pool_erasure, pool_snaps, pool_vars, report,
     reweight, scrub, status, telemetry, xml,
 };
@@ -121,6 +121,11 @@ const TABLES: &[&[Spec]] = &[
     fs::show::COMMANDS,
     fs::daemons::COMMANDS,
     fs::volumes::COMMANDS,
+    nvmeof::subsystems::COMMANDS,
+    nvmeof::namespaces::COMMANDS,
+    nvmeof::listeners::COMMANDS,
+    nvmeof::hosts::COMMANDS,
+    nvmeof::gateways::COMMANDS,
     auth::COMMANDS,
     key_rotation::COMMANDS,
     ciphers::COMMANDS,

@@ -27,6 +27,7 @@ pub fn metrics(s: &Services) -> String {
         pools(s, &mut out);
         pgs(s, &mut out);
         super::files::metrics(&s.fs, &mut out);
+        super::nvmeof::metrics(&s.nvmeof, &mut out);
     }
     out.into_text()
 }

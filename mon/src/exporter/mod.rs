@@ -6,6 +6,7 @@ mod exposition;
 mod files;
 pub mod known;
 mod metrics;
+mod nvmeof;
 mod snapshot;
 
 pub use metrics::metrics;

@@ -43,6 +43,7 @@ pub fn snapshot(s: &Services, now: UTime) -> Value {
         ("images", images(s)),
         ("file_systems", super::files::summaries(s)),
         ("gateways", s.service_map.gateways(now)),
+        ("nvmeof_gateways", crate::commands::nvmeof::gateways::rows(&s.nvmeof)),
         ("history", history_json(s)),
     ];
     for (name, part) in parts {

@@ -34,7 +34,7 @@ pub fn args_of(cx: &Context, conn: ConnId, msg: &Message) -> Option<Args> {
 
 pub fn on_mon_command(cx: &mut Context, conn: ConnId, msg: &Message) -> Result<Held, DecodeError> {
     let command = messages::MonCommand::from_message(msg)?;
-    let outcome = run(cx, conn, &command.cmd, command.input.to_bytes());
+    let outcome = parse_and_run(cx, conn, &command.cmd, command.input.to_bytes());
     Ok(Held::Message(mon_reply(outcome, command.cmd, cx.services.osd.epoch().0.into(), msg.tid)))
 }
 
@@ -48,7 +48,7 @@ pub fn on_manager_message(
         _ if files::on_counters(cx, conn, msg) => {}
         kind::COMMAND => {
             let command = messages::Command::from_message(msg)?;
-            let outcome = run(cx, conn, &command.cmd, command.input.to_bytes());
+            let outcome = parse_and_run(cx, conn, &command.cmd, command.input.to_bytes());
             return Ok(Some(Held::Message(reply(outcome, msg.tid))));
         }
         OPEN => {
@@ -103,28 +103,32 @@ pub fn run_local(cx: &mut Context, text: &str) -> Outcome {
     commands::local::run(&mut Cx { now, services, caller, input: Bytes::new() }, &local, text)
 }
 
-/// Checks a command of the monitor's table against the session's capabilities, runs it, and writes the audit log.
-fn run(cx: &mut Context, conn: ConnId, cmd: &[String], input: Bytes) -> Outcome {
+fn parse_and_run(cx: &mut Context, conn: ConnId, cmd: &[String], input: Bytes) -> Outcome {
     let args = Args::parse(cmd).ok_or_else(|| Failure::invalid("command not understood"))?;
+    run(cx, conn, &args, input)
+}
+
+/// Checks a command of the monitor's table against the session's capabilities, runs it, and writes the audit log.
+pub fn run(cx: &mut Context, conn: ConnId, args: &Args, input: Bytes) -> Outcome {
     if args.prefix() == "get_command_descriptions" {
         return Ok(Reply::data(commands::table::descriptions().to_string()));
     }
     let spec = commands::table::find(args.prefix(), |name| args.has(name))
         .ok_or_else(|| Failure::invalid("command not known"))?;
     let (session, services) = (&cx.sessions[&conn], &mut cx.services);
-    if let Err(denied) = session.check_command(spec, &args) {
-        cx.audit(vec![audit::denied(session, spec, &args)]);
+    if let Err(denied) = session.check_command(spec, args) {
+        cx.audit(vec![audit::denied(session, spec, args)]);
         return Err(denied);
     }
     let outcome = match args.prefix() {
         commands::mon::STATE => Ok(Reply::data(cx.log.snapshot().to_vec())),
-        "osd down" if services.catch_up.is_waiting() => stale_store::give_up(services, &args),
+        "osd down" if services.catch_up.is_waiting() => stale_store::give_up(services, args),
         _ => {
             let caller = &session.peer.auth_name;
-            spec.execute(&mut Cx { now: cx.now, services, caller, input }, &args)
+            spec.execute(&mut Cx { now: cx.now, services, caller, input }, args)
         }
     };
-    cx.audit(audit::ran(session, spec, &args, &outcome));
+    cx.audit(audit::ran(session, spec, args, &outcome));
     outcome
 }
 

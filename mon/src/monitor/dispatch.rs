@@ -7,7 +7,8 @@ use super::callers::Request;
 use super::context::Context;
 use super::proposer::Held;
 use super::{
-    Monitor, command, files, osd_messages, peers, publisher, stale_store, tickets, usage, volumes,
+    Monitor, command, files, nvmeof, osd_messages, peers, publisher, stale_store, tickets, usage,
+    volumes,
 };
 use crate::audit;
 use crate::barrier::Read;
@@ -137,8 +138,9 @@ impl Monitor {
             self.proposer.next_request(&self.cx, |request| !must_wait_for_osds(&self.cx, request))
         {
             let (conn, msg) = (request.conn, &request.msg);
-            if let Some(finished) = self.relay.offer(&mut self.cx, &request) {
-                self.reply_for_relay(finished);
+            let relayed = self.relay.offer(&mut self.cx, &request);
+            if let Some(finished) = relayed.or_else(|| self.nvmeof.offer(&mut self.cx, &request)) {
+                self.complete(finished);
             } else if self.cx.peer_names.contains_key(&conn) {
                 peers::grant_wish(&mut self.cx, msg);
             } else {
@@ -148,7 +150,8 @@ impl Monitor {
         }
     }
 
-    pub(super) fn reply_for_relay(&mut self, finished: volumes::Finished) {
+    /// Replies to commands that have waited for another program.
+    pub(super) fn complete(&mut self, finished: volumes::Finished) {
         for (request, outcome) in finished {
             self.reply(request.conn, Held::Message(command::reply_to(&request.msg, outcome)));
             self.reply(request.conn, Held::Done(request.number));
@@ -256,7 +259,9 @@ fn is_for_leader(cx: &Context, conn: ConnId, msg: &Message) -> bool {
 fn is_write(cx: &Context, conn: ConnId, msg: &Message) -> bool {
     match msg.kind {
         kind::MON_COMMAND | kind::COMMAND => command::args_of(cx, conn, msg).is_some_and(|args| {
-            audit::is_logged(&cx.sessions[&conn], &args) || volumes::is_for_relay(&args)
+            audit::is_logged(&cx.sessions[&conn], &args)
+                || volumes::is_for_relay(&args)
+                || nvmeof::is_for_dispatcher(&args)
         }),
         kind::POOL_OP | kind::LOG => true,
         kind::MDS_BEACON | kind::MDS_OFFLOAD_TARGETS | kind::REMOVE_SNAPS => true,

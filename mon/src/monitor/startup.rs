@@ -12,6 +12,7 @@ use crate::health_mutes::Mutes;
 use crate::kv::KvMap;
 use crate::log_service::LogService;
 use crate::mon_service::MonService;
+use crate::nvmeof_service::NvmeofService;
 use crate::osd_service::{OsdService, OsdStoreError};
 use crate::pg_stats::PgStats;
 use crate::quorum::catch_up::CatchUp;
@@ -77,6 +78,7 @@ pub fn load_services(
     let mut services = Services {
         osd: OsdService::load(store).map_err(StartError::OsdMap)?,
         fs: FsService::load(store).map_err(StartError::Decode)?,
+        nvmeof: NvmeofService::load(store).map_err(StartError::Decode)?,
         catch_up: CatchUp::load(store),
         clock: ClockJumps::load(store, &mon.term.leader).map_err(StartError::Decode)?,
         mon,

@@ -24,6 +24,7 @@ const NOT_IN_TABLE: &[&str] = &[
     "force-recovery",
     "force-backfill",
     "fs subvolume",
+    "nvmeof",
     "mds freeze",
     "osd reweight-by-",
     "balancer optimize",

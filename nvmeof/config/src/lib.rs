@@ -1,5 +1,6 @@
 //! What NVMe-oF gateways serve. The monitors store it, and gateways keep no other state.
 
+pub mod beacon;
 mod secret;
 
 pub use secret::{Secret, SecretError};
@@ -89,4 +90,10 @@ pub struct Listener {
 pub enum Transport {
     Tcp,
     Rdma,
+}
+
+impl std::fmt::Display for Transport {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        formatter.write_str(if *self == Self::Tcp { "TCP" } else { "RDMA" })
+    }
 }

@@ -51,7 +51,7 @@ pub async fn check_header_change<C: Cluster>(image: &Image<C>) -> Result<(), IoE
 }
 
 /// Refuses a mirrored image. Before one is removed, librbd disables its mirroring and notifies the peers.
-pub(crate) async fn check_not_mirrored<C: Cluster>(image: &Image<C>) -> Result<(), IoError> {
+pub async fn check_not_mirrored<C: Cluster>(image: &Image<C>) -> Result<(), IoError> {
     match found(image.pool.ask(directory::MIRRORING, directory::get_mirroring(&image.id)).await)? {
         Some(_) => Err(IoError::Features(MIRRORED)),
         None => Ok(()),

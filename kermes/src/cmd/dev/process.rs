@@ -56,7 +56,7 @@ impl FileId {
 /// By what a daemon of a folder is known. Its process has its log open from the first moment and its
 /// store until the last, also when the folder has another name by then.
 struct Marks {
-    /// The command of `kermes`, `mon` or `osd`, or the kind of a [`foreign::Foreign`] daemon.
+    /// The command of `kermes`, `mon`, `osd` or `nvmeof`, or the kind of a [`foreign::Foreign`] daemon.
     kind: String,
     open: Vec<FileId>,
     /// What its command line says where the store is.
@@ -130,7 +130,7 @@ fn wait_for_end(pid: u32, deadline: Instant) -> anyhow::Result<bool> {
     Ok(true)
 }
 
-/// Starts a monitor or an OSD that does not run.
+/// Starts a daemon of `kermes` that does not run.
 pub fn start(dir: &Path, name: &str, args: &[&str]) -> anyhow::Result<Daemon> {
     let mut kermes = Command::new(std::env::current_exe()?);
     kermes.args(args);

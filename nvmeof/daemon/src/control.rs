@@ -1,0 +1,292 @@
+//! The control thread's loop: it puts the configuration in force, reports to the monitors, and waits for their orders or
+//! for news from its own parts. Without monitors it goes on with the configuration that it has.
+
+use crate::Options;
+use crate::cores::Cores;
+use crate::listeners::{Door, Listeners};
+use crate::probe::Probe;
+use crate::tasks::Tasks;
+use crate::watches::Watches;
+use anyhow::{Context, bail, ensure};
+use bytes::Bytes;
+use client::{Completion, Failure, LocalCluster, Log, Request};
+use nvmeof::config::beacon::{self, Beacon, NamespaceId, Orders};
+use nvmeof::config::{Config, Listener};
+use nvmeof::hop::Served;
+use rbd::Cluster;
+use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
+use std::rc::Rc;
+use std::time::Duration;
+use tokio::sync::{Notify, oneshot};
+use tokio::time::{Instant, sleep, timeout};
+use types::errno::{EACCES, EEXIST};
+use types::node::LogLevel;
+
+/// The monitors count as lost after this long without a reply, and the beacon is sent again.
+const MONITOR_PATIENCE: Duration = Duration::from_secs(5);
+/// The pause after a beacon was refused.
+const RETRY: Duration = Duration::from_secs(1);
+/// How soon the gateway looks again whether it has closed an image. The time doubles with each look.
+const CLOSING_PAUSE: Duration = Duration::from_millis(5);
+
+/// Runs until `stopped` ends. An error ends the process.
+pub async fn run(
+    options: Options,
+    cores: Cores,
+    door: Door,
+    log: Log,
+    stopped: oneshot::Receiver<()>,
+) -> anyhow::Result<()> {
+    let cluster = LocalCluster::new(options.client.clone(), None, None, log.clone())?;
+    cluster.set_local_options(options.client_options.clone());
+    let mut driver = tokio::task::spawn_local(cluster.clone().drive(Duration::ZERO));
+    let mut control = Control::new(options, cluster, cores, door, log);
+    let result = tokio::select! {
+        Err(error) = control.serve() => Err(error),
+        ended = &mut driver => return ended?.map(|_| ()).context("the client has stopped"),
+        _ = stopped => Ok(()),
+    };
+    let _ = timeout(RETRY, control.stop()).await;
+    result
+}
+
+/// The configuration that the monitors sent last.
+struct Assignment {
+    config: Config,
+    image_names: BTreeMap<String, BTreeMap<u32, String>>,
+    /// This gateway's, from all subsystems.
+    listeners: BTreeSet<Listener>,
+    is_new: bool,
+}
+
+impl Assignment {
+    fn image_name(&self, subsystem: &str, number: u32) -> &str {
+        let name = self.image_names.get(subsystem).and_then(|names| names.get(&number));
+        name.map_or("", String::as_str)
+    }
+}
+
+struct Control {
+    cluster: LocalCluster,
+    log: Log,
+    /// Wakes the loop when one of the parts has something to report.
+    news: Rc<Notify>,
+    cores: Cores,
+    listeners: Listeners,
+    watches: Watches,
+    probe: Rc<Probe>,
+    tasks: Tasks,
+    beacon: Beacon,
+    assignment: Option<Assignment>,
+    /// The last orders, without their configuration and tasks.
+    orders: Orders,
+    ordered_at: Instant,
+    is_cut_off: bool,
+    closing_pause: Duration,
+    /// The last complaint about the monitors, which is logged once.
+    complaint: String,
+}
+
+impl Control {
+    fn new(options: Options, cluster: LocalCluster, cores: Cores, door: Door, log: Log) -> Self {
+        let news = Rc::new(Notify::new());
+        Self {
+            beacon: Beacon {
+                gateway: options.name,
+                instance: cluster.random(),
+                version: options.version,
+                hostname: options.client.hostname,
+                cores: options.cores,
+                ..Beacon::default()
+            },
+            cores,
+            listeners: Listeners::new(door, options.discovery_port, log.clone()),
+            watches: Watches::new(cluster.clone(), news.clone()),
+            probe: Probe::start(cluster.clone(), news.clone()),
+            tasks: Tasks::new(cluster.clone(), news.clone()),
+            assignment: None,
+            orders: Orders::default(),
+            ordered_at: Instant::now(),
+            is_cut_off: false,
+            closing_pause: CLOSING_PAUSE,
+            complaint: String::new(),
+            cluster,
+            log,
+            news,
+        }
+    }
+
+    async fn serve(&mut self) -> anyhow::Result<Infallible> {
+        loop {
+            self.enforce().await;
+            ensure!(
+                !self.watches.is_blocklisted(),
+                "the gateway is blocklisted, and must be started again"
+            );
+            self.beacon.tasks = self.tasks.results();
+            self.beacon.is_closing_images = self.watches.is_closing();
+            self.cores.report(&mut self.beacon, self.orders.wants_details).await;
+            let request = self.next_beacon();
+            let reply = tokio::select! {
+                biased;
+                reply = timeout(MONITOR_PATIENCE, self.cluster.request(request)) => reply,
+                () = self.news.notified() => continue,
+                () = sleep(self.closing_pause), if self.beacon.is_closing_images => {
+                    self.closing_pause = (2 * self.closing_pause).min(2 * MONITOR_PATIENCE);
+                    continue;
+                }
+            };
+            match reply {
+                Ok(reply) => self.on_reply(reply).await?,
+                Err(_) => self.complain("no monitor responds".into()),
+            }
+        }
+    }
+
+    fn next_beacon(&mut self) -> Request {
+        self.beacon.sequence += 1;
+        let input = serde_json::to_vec(&self.beacon).expect("a beacon is JSON");
+        let cmd = format!(r#"{{"prefix":"{}"}}"#, beacon::COMMAND);
+        Request::Command { cmd, input: Bytes::from(input).into() }
+    }
+
+    async fn on_reply(&mut self, reply: Result<Completion, Failure>) -> anyhow::Result<()> {
+        let is_serving = self.assignment.is_some();
+        let complaint = match reply {
+            Ok(Completion::Command { result: 0, output, .. }) => {
+                match serde_json::from_slice(&output.to_bytes()) {
+                    Ok(orders) => {
+                        self.on_orders(orders);
+                        return Ok(());
+                    }
+                    // The error may quote a secret.
+                    Err(_) => "the monitor's reply cannot be decoded".to_owned(),
+                }
+            }
+            // Two gateways with one name would give hosts the same controller IDs.
+            Ok(Completion::Command { result: EEXIST, status, .. }) if is_serving => bail!(status),
+            Ok(Completion::Command { result: EACCES, .. }) if !is_serving => {
+                bail!(
+                    "the key needs the monitor capability `allow command \"{}\"`",
+                    beacon::COMMAND
+                )
+            }
+            Ok(Completion::Command { status, .. }) => {
+                format!("the monitor refuses this gateway: {status}")
+            }
+            Ok(_) => Failure::BadReply.to_string(),
+            Err(failure @ Failure::Refused { .. }) if !is_serving => bail!(failure),
+            Err(failure) => failure.to_string(),
+        };
+        self.complain(complaint);
+        sleep(RETRY).await;
+        Ok(())
+    }
+
+    fn complain(&mut self, text: String) {
+        if text != self.complaint {
+            (self.log)(LogLevel::Warn, &text);
+            self.complaint = text;
+        }
+    }
+
+    fn on_orders(&mut self, mut orders: Orders) {
+        if self.assignment.is_none() || !self.complaint.is_empty() {
+            (self.log)(
+                LogLevel::Info,
+                &format!("the monitors know this gateway in slot {}", orders.slot),
+            );
+            self.complaint.clear();
+        }
+        if let Some(config) = orders.config.take() {
+            let all = config.subsystems.values().flat_map(|subsystem| &subsystem.listeners);
+            let listeners = all.filter(|it| it.gateway == self.beacon.gateway).cloned().collect();
+            let image_names = std::mem::take(&mut orders.image_names);
+            self.assignment = Some(Assignment { config, image_names, listeners, is_new: true });
+            self.closing_pause = CLOSING_PAUSE;
+        }
+        if let Some(assignment) = &mut self.assignment {
+            assignment.is_new |= orders.slot != self.orders.slot;
+        }
+        self.tasks.follow(std::mem::take(&mut orders.tasks));
+        (self.orders, self.ordered_at) = (orders, Instant::now());
+        self.beacon.answered = self.beacon.sequence;
+    }
+
+    /// Brings the watches, the cores and the listeners in line with the assignment and with what has become of the images.
+    async fn enforce(&mut self) {
+        let has_turned = self.review_cut_off();
+        let Some(assignment) = &mut self.assignment else { return };
+        let is_new = std::mem::take(&mut assignment.is_new);
+        let assignment = &*assignment;
+        let watching = is_new.then(|| {
+            let images = assignment.config.subsystems.iter().flat_map(|(nqn, subsystem)| {
+                let namespaces = subsystem.namespaces.iter();
+                namespaces.map(|(number, it)| (it, assignment.image_name(nqn, *number)))
+            });
+            let places = images.clone().map(|(it, _)| (it.pool, it.rados_namespace.clone()));
+            self.probe.set_places(places.collect());
+            self.watches.follow(images)
+        });
+        if self.watches.take_change() || is_new || has_turned {
+            let config = review_images(assignment, &self.watches, &mut self.beacon);
+            let (gateway, slot) = (self.beacon.gateway.clone(), self.orders.slot);
+            self.cores.configure(&Served { config, gateway, slot, is_cut_off: self.is_cut_off });
+        }
+        self.beacon.listener_errors = self.listeners.follow(&assignment.listeners).await;
+        self.beacon.epoch = Some(assignment.config.epoch);
+        if let Some(watching) = watching {
+            watching.await;
+        }
+    }
+
+    /// Decides whether hosts should use other paths, and returns whether that has changed. If the monitors say that no
+    /// gateway reaches an OSD, the cluster itself is unavailable, and commands wait here as well as anywhere.
+    fn review_cut_off(&mut self) -> bool {
+        let has_lost_monitors = self.ordered_at.elapsed() >= MONITOR_PATIENCE;
+        self.beacon.has_lost_osds = self.probe.has_lost_osds();
+        let is_cut_off =
+            self.beacon.has_lost_osds && (has_lost_monitors || self.orders.has_other_path);
+        let has_turned = std::mem::replace(&mut self.is_cut_off, is_cut_off) != is_cut_off;
+        if has_turned && is_cut_off {
+            (self.log)(LogLevel::Warn, "no OSD responds, so hosts are told to use other paths");
+        } else if has_turned {
+            (self.log)(LogLevel::Info, "hosts are told that the paths are accessible again");
+        }
+        has_turned
+    }
+
+    /// Says goodbye, so that neither commands nor snapshots wait for this gateway.
+    async fn stop(mut self) {
+        self.listeners.follow(&BTreeSet::new()).await;
+        self.beacon.is_stopping = true;
+        let request = self.assignment.is_some().then(|| self.next_beacon());
+        let goodbye = async {
+            if let Some(request) = request {
+                let _ = self.cluster.request(request).await;
+            }
+        };
+        tokio::join!(self.watches.close(), goodbye);
+    }
+}
+
+/// Returns the configuration with the sizes that the images have now, and notes in the beacon what has become of them.
+fn review_images(assignment: &Assignment, watches: &Watches, beacon: &mut Beacon) -> Config {
+    let mut config = assignment.config.clone();
+    (beacon.changed_images, beacon.image_errors) = (Vec::new(), Vec::new());
+    for (nqn, subsystem) in &mut config.subsystems {
+        for (number, namespace) in &mut subsystem.namespaces {
+            let Some(seen) = watches.seen(namespace) else { continue };
+            let id = || NamespaceId { subsystem: nqn.clone(), number: *number };
+            beacon.image_errors.extend(seen.error.map(|error| (id(), error)));
+            if seen.facts.size_bytes != namespace.size_bytes
+                || seen.facts.name != assignment.image_name(nqn, *number)
+            {
+                namespace.size_bytes = seen.facts.size_bytes;
+                beacon.changed_images.push((id(), seen.facts));
+            }
+        }
+    }
+    config
+}
