@@ -14,6 +14,7 @@ mod guards;
 mod health;
 mod keys;
 mod manager;
+mod nvmeof;
 mod pg_num;
 mod rebuild;
 mod repeats;

@@ -312,15 +312,19 @@ fn every_metric_is_listed() {
     };
     let files = with_files.split("# HELP ").filter(is_of_files);
     let files: String = files.map(|metric| format!("# HELP {metric}")).collect();
+    let with_gateways = crate::nvmeof::metrics();
+    let nvmeof = with_gateways.find("# HELP kermes_nvmeof").map_or("", |at| &with_gateways[at..]);
     let osd = std::fs::read_to_string(in_crate("../osd/testdata/metrics.txt"))
         .expect("the OSD's metrics");
     let page = format!(
         "# Metrics\n\n[Monitoring](../monitoring.md) explains how to enable them. Metrics that begin with `ceph_` have the names,\n\
          types and labels of Ceph's exporter.\n\n## From the leading monitor\n\n{}\n\
          With a [file system](../files.md) it adds these, and the metadata servers' own counters as `ceph_mds_*`:\n\n{}\n\
+         With [NVMe-oF gateways](../nvmeof.md) it adds these:\n\n{}\n\
          ## From each OSD\n\n{}\nAn OSD that uses RDMA adds [`kermes_rdma_*`](../rdma.md#metrics).\n",
         metrics_table(&monitor),
         metrics_table(&files),
+        metrics_table(nvmeof),
         metrics_table(&osd),
     );
     check_page("metrics.md", &page);

@@ -1,0 +1,283 @@
+//! `ceph nvmeof`, with the test in the role of the gateways.
+
+use crate::world::World;
+use messenger::auth::Mode;
+use messenger::messages::TypedMessage;
+use messenger::messages::internal::{OsdBoot, Space};
+use messenger::mon_client::{MonEvent, MonRequestId};
+use nvmeof_config::beacon::{Beacon, Found, Orders, Step, TaskError, TaskResult};
+use serde_json::{Value, json};
+use std::time::Duration;
+use types::errno::{EAGAIN, EBUSY, EEXIST, EINVAL, EPERM};
+use types::{EntityAddr, EntityAddrVec, Fsid, OsdId};
+
+const NQN: &str = "nqn.2026-01.com.example:disks";
+const HOST: &str = "nqn.2026-01.com.example:host";
+const KEY: &str = "DHHC-1:00:Ee89JQfpA214nIJoVypo1PilOHtEIpmSxA9YyyaiC6VcT5JF:";
+const FEATURES: u64 = 0b11100;
+
+/// The code, the status line and the output of a command that has been answered.
+fn reply(w: &World, (peer, id): (usize, MonRequestId)) -> Option<(i32, String, String)> {
+    let MonEvent::Command { result, status, output, .. } =
+        &w.heard[w.position_of_answer(peer, id)?].1
+    else {
+        unreachable!()
+    };
+    Some((*result, status.clone(), String::from_utf8_lossy(&output.to_bytes()).into()))
+}
+
+struct Gateway {
+    peer: usize,
+    beacon: Beacon,
+    asked: Option<MonRequestId>,
+    orders: Orders,
+}
+
+impl Gateway {
+    fn start(w: &mut World, name: &str) -> Self {
+        let peer = w.add_client();
+        let beacon = Beacon { gateway: name.into(), instance: peer as u64, ..Beacon::default() };
+        let mut gateway = Self { peer, beacon, asked: None, orders: Orders::default() };
+        gateway.send(w);
+        gateway
+    }
+
+    fn send(&mut self, w: &mut World) {
+        self.beacon.sequence += 1;
+        let input = serde_json::to_vec(&self.beacon).unwrap();
+        self.asked = Some(w.ask_with(self.peer, r#"{"prefix":"nvmeof beacon"}"#, &input));
+        w.run();
+    }
+
+    fn reply(&self, w: &World) -> Option<(i32, String, String)> {
+        reply(w, (self.peer, self.asked?))
+    }
+
+    /// Carries out orders until there are no new ones. Tasks stay in flight.
+    fn obey(&mut self, w: &mut World) {
+        while let Some((code, status, output)) = self.reply(w) {
+            assert_eq!(code, 0, "{status}");
+            let orders: Orders = serde_json::from_str(&output).unwrap();
+            let config = orders.config.clone().or(self.orders.config.take());
+            self.beacon.epoch = config.as_ref().map(|config| config.epoch);
+            self.beacon.answered = self.beacon.sequence;
+            self.beacon.tasks = orders.tasks.iter().map(|task| (task.id, None)).collect();
+            self.orders = Orders { config, ..orders };
+            self.send(w);
+        }
+    }
+
+    fn steps(&mut self, w: &mut World) -> Vec<Step> {
+        self.obey(w);
+        self.orders.tasks.iter().map(|task| task.step.clone()).collect()
+    }
+
+    fn finish(&mut self, w: &mut World, step: Step, result: TaskResult) {
+        assert_eq!(self.steps(w), [step]);
+        self.beacon.tasks.insert(self.orders.tasks[0].id, Some(result));
+        self.send(w);
+        self.obey(w);
+    }
+
+    fn namespaces(&self) -> usize {
+        self.orders.config.as_ref().unwrap().subsystems[NQN].namespaces.len()
+    }
+}
+
+fn found() -> TaskResult {
+    Ok(Found {
+        image_id: "1f".into(),
+        size_bytes: 1 << 20,
+        features: FEATURES,
+        remark: "so".into(),
+    })
+}
+
+fn ask(w: &mut World, words: &str, mut args: Value) -> (usize, MonRequestId) {
+    args["prefix"] = format!("nvmeof {words}").into();
+    if !words.starts_with("gateway") {
+        args["nqn"] = NQN.into();
+    }
+    let peer = w.add_client();
+    let id = w.ask(peer, &args.to_string());
+    w.run();
+    (peer, id)
+}
+
+fn run(w: &mut World, words: &str, args: Value) -> (i32, String, String) {
+    let asked = ask(w, words, args);
+    reply(w, asked).expect("a reply")
+}
+
+/// A cluster with a pool and a subsystem.
+fn world() -> World {
+    let mut w = World::new(1);
+    let admin = w.add_client();
+    assert_eq!(w.command(admin, r#"{"prefix":"osd pool create","pool":"rbd","pg_num":1}"#).0, 0);
+    assert_eq!(run(&mut w, "subsystem add", json!({})).0, 0);
+    w
+}
+
+fn health(w: &World) -> Vec<&'static str> {
+    let checks = mon::health::checks(w.monitor().services());
+    checks.iter().map(|check| check.code).filter(|code| code.starts_with("NVMEOF")).collect()
+}
+
+fn restart_monitor(w: &mut World) {
+    w.crash_monitor();
+    w.start_monitor();
+    w.after(Duration::from_secs(1));
+}
+
+pub fn metrics() -> String {
+    let mut w = world();
+    Gateway::start(&mut w, "a");
+    mon::exporter::metrics(w.monitor().services())
+}
+
+#[test]
+fn a_change_is_answered_when_every_gateway_has_it_or_is_down() {
+    let mut w = world();
+    let [mut a, mut b] = ["a", "b"].map(|name| Gateway::start(&mut w, name));
+    let added = ask(&mut w, "host add", json!({"host_nqn": HOST}));
+    a.obey(&mut w);
+    assert_eq!(reply(&w, added), None);
+    b.obey(&mut w);
+    assert_eq!(reply(&w, added).unwrap().0, 0);
+    assert_eq!((a.orders.slot, b.orders.slot), (0, 1));
+    assert!(b.orders.config.as_ref().unwrap().subsystems[NQN].admits(HOST));
+
+    // It may only be moving to another monitor.
+    w.kill_peer(b.peer);
+    let removed = ask(&mut w, "host del", json!({"host_nqn": HOST}));
+    for second in 0..10 {
+        a.obey(&mut w);
+        assert!(second >= 8 || reply(&w, removed).is_none());
+        w.after(Duration::from_secs(1));
+    }
+    assert!(reply(&w, removed).unwrap().1.contains("gateway b is down"));
+    assert_eq!(health(&w), ["NVMEOF_GATEWAY_DOWN"]);
+    assert_eq!(run(&mut w, "gateway del", json!({"host_name": "a"})).0, EBUSY);
+    ask(&mut w, "gateway del", json!({"host_name": "b"}));
+    assert!(health(&w).is_empty());
+}
+
+#[test]
+fn a_name_passes_to_another_process_only_when_the_first_is_gone() {
+    let mut w = world();
+    let [_, first, mut second] = ["a", "b", "b"].map(|name| Gateway::start(&mut w, name));
+    assert_eq!(second.reply(&w).unwrap().0, EEXIST);
+    w.kill_peer(first.peer);
+    second.send(&mut w);
+    second.obey(&mut w);
+    assert_eq!(second.orders.slot, 1);
+}
+
+#[test]
+fn a_namespace_is_added_and_removed_across_restarts_of_the_monitor() {
+    let mut w = world();
+    let image = || json!({"rbd_image_name": "disk"});
+    assert_eq!(run(&mut w, "namespace add", image()).0, EAGAIN);
+    let [mut a, mut b] = ["a", "b"].map(|name| Gateway::start(&mut w, name));
+    let added = ask(&mut w, "namespace add", image());
+    a.finish(&mut w, Step::Inspect { create: None }, found());
+    assert_eq!((a.namespaces(), b.steps(&mut w)), (0, vec![]));
+    restart_monitor(&mut w);
+    let worker = w.monitor().services().nvmeof.gateways.worker() == Some("a");
+    let (mut a, mut b) = if worker { (a, b) } else { (b, a) };
+    a.finish(&mut w, Step::Prepare, found());
+    assert_eq!(reply(&w, added), None);
+    b.obey(&mut w);
+    let output = format!("Adding namespace 1 to {NQN}: Successful\n");
+    assert_eq!(reply(&w, added), Some((0, "so".into(), output)));
+    assert_eq!(b.namespaces(), 1);
+
+    let renamed = ask(&mut w, "namespace add", json!({"rbd_image_name": "renamed"}));
+    a.finish(&mut w, Step::Inspect { create: None }, found());
+    b.obey(&mut w);
+    assert_eq!(reply(&w, renamed).unwrap().0, EBUSY);
+
+    b.beacon.is_closing_images = true;
+    let removed = ask(&mut w, "namespace del", json!({"nsid": 1}));
+    assert_eq!(a.steps(&mut w), []);
+    b.obey(&mut w);
+    assert_eq!((a.steps(&mut w), b.namespaces()), (vec![], 0));
+    b.beacon.is_closing_images = false;
+    b.send(&mut w);
+    let step = Step::Release { features: FEATURES, epoch: b.beacon.epoch.unwrap() };
+    a.finish(&mut w, step, found());
+    b.obey(&mut w);
+    assert_eq!(reply(&w, removed).unwrap().0, 0);
+    assert!(w.monitor().services().nvmeof.view().volumes.is_empty());
+}
+
+#[test]
+fn an_image_that_could_not_be_prepared_gets_its_features_back() {
+    let mut w = world();
+    let mut a = Gateway::start(&mut w, "a");
+    let added = ask(&mut w, "ns add", json!({"rbd_image_name": "disk"}));
+    a.finish(&mut w, Step::Inspect { create: None }, found());
+    a.finish(&mut w, Step::Prepare, Err(TaskError { errno: EPERM, text: "no".into() }));
+    assert_eq!(reply(&w, added).unwrap().0, EPERM);
+    assert!(matches!(a.steps(&mut w)[..], [Step::Release { features: FEATURES, .. }]));
+}
+
+#[test]
+fn a_repeated_command_changes_nothing_and_no_secret_is_shown() {
+    let mut w = world();
+    let listener = json!({"host_name": "a", "traddr": "10.0.0.1", "force": true});
+    for (words, args) in [
+        ("subsystem add", json!({})),
+        ("subsystem change_key", json!({"dhchap_key": KEY})),
+        ("listener add", listener.clone()),
+        ("host add", json!({"host_nqn": HOST, "dhchap_key": KEY})),
+        ("host change_controller_key", json!({"host_nqn": HOST, "dhchap_controller_key": KEY})),
+        ("host list", json!({"format": "json"})),
+        ("subsystem list", json!({"format": "json"})),
+        ("host del_controller_key", json!({"host_nqn": HOST})),
+        ("host del", json!({"host_nqn": HOST})),
+        ("listener del", listener),
+        ("namespace del", json!({"nsid": 1})),
+        ("subsystem del", json!({})),
+    ] {
+        let [first, second] = [(); 2].map(|()| {
+            let (code, _, output) = run(&mut w, words, args.clone());
+            (code, output, w.monitor().services().nvmeof.view().clone())
+        });
+        assert!(first == second && first.0 == 0 && !first.1.contains("DHHC"), "{words}");
+    }
+    assert_ne!(run(&mut w, "host add", json!({"host_nqn": KEY})).0, 0);
+    assert_eq!(run(&mut w, "subsystem add", json!({"secure_listeners": true})).0, EINVAL);
+    let admin = w.add_client();
+    let log = w.command(admin, r#"{"prefix":"log last","num":999,"channel":"audit"}"#).1;
+    assert!(log.contains("nvmeof host add") && !log.contains("DHHC"), "{log}");
+}
+
+#[test]
+fn nothing_is_stored_while_an_osd_of_an_earlier_release_is_left() {
+    let mut w = World::new(1);
+    let osd = w.add_as("osd.0", vec![Mode::Secure]);
+    let addrs = EntityAddrVec::one(EntityAddr::msgr2(([10, 0, 0, 7], 6800).into(), 1));
+    let boot = OsdBoot {
+        osd: OsdId(0),
+        uuid: Fsid([1; 16]),
+        public_addrs: addrs.clone(),
+        cluster_addrs: addrs,
+        core_addrs: Vec::new(),
+        epoch: w.epoch(),
+        features: 0,
+        store_shards: 1,
+        space: Space { total: 1000, used: 0, available: 1000 },
+        hostname: "h0".into(),
+        version: "v".into(),
+        device_class: "nvme".into(),
+        crush_location: String::new(),
+        crush_stays: false,
+        crush_weight: -1.0,
+        device_node: String::new(),
+    };
+    w.send(osd, boot.into_message(0));
+    w.run();
+    assert_eq!(run(&mut w, "subsystem add", json!({})).0, EPERM);
+    assert_eq!(Gateway::start(&mut w, "a").reply(&w).unwrap().0, EPERM);
+}
