@@ -272,6 +272,11 @@ impl Watches {
         }
     }
 
+    pub fn is_connected(&self, object: &ObjectId, watcher: &WatcherId) -> bool {
+        let listener = self.objects.get(object).and_then(|watched| watched.listeners.get(watcher));
+        listener.is_some_and(|listener| listener.link.is_some())
+    }
+
     /// The connection is gone. Who watches by it may come again until its time is over.
     pub fn on_closed(&mut self, now: Instant, link: Link) {
         for watched in self.objects.values_mut() {

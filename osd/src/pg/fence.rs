@@ -83,8 +83,9 @@ impl RecentWrites {
         self.current
     }
 
-    /// Whether `write` may run. Once a request is refused for its token, all copies of it are.
-    pub fn admits(&mut self, now: Instant, fence: Fence, write: Write) -> bool {
+    /// Whether `write` may run. An earlier copy of a resent request may still arrive, so a resend is refused only for
+    /// reasons that last. Its client relies on a refused request never running.
+    pub fn admits(&mut self, now: Instant, fence: Fence, write: Write, is_resend: bool) -> bool {
         let Token { epoch, seed, time } = fence.token;
         let is_known = (epoch, seed) == (self.current.epoch, self.current.seed)
             && (self.complete_after..=self.current.time).contains(&time);
@@ -102,8 +103,8 @@ impl RecentWrites {
             self.preferred.get_or_insert((now + PRECEDENCE, write));
             return false;
         }
-        self.preferred
-            .is_none_or(|(_, other)| other.has_client_of(&write) || !other.overlaps(&write))
+        let goes_first = |other: Write| other.overlaps(&write) && !other.has_client_of(&write);
+        is_resend || !self.preferred.is_some_and(|(_, other)| goes_first(other))
     }
 
     /// Records a write that enters the log, fenced or not.
@@ -154,9 +155,9 @@ mod tests {
             let mut recent = RecentWrites::new(NOW, Epoch(3), 0);
             let before = recent.token(NOW);
             recent.record(NOW, other);
-            assert_eq!(recent.admits(NOW, fence(before), ours), is_admitted, "{other:?}");
+            assert_eq!(recent.admits(NOW, fence(before), ours, false), is_admitted, "{other:?}");
             let after = recent.token(NOW);
-            assert!(recent.admits(NOW, fence(after), ours), "{other:?}");
+            assert!(recent.admits(NOW, fence(after), ours, false), "{other:?}");
         }
     }
 
@@ -166,14 +167,14 @@ mod tests {
         let token = recent.token(NOW);
         let future = Token { time: Instant(NOW.0 + 1), ..token };
         for other in [Token { epoch: Epoch(2), ..token }, Token { seed: 1, ..token }, future] {
-            assert!(!recent.admits(NOW, fence(other), ours), "{other:?}");
+            assert!(!recent.admits(NOW, fence(other), ours, false), "{other:?}");
         }
-        assert!(!recent.admits(NOW + Duration::from_secs(1), fence(token), ours));
+        assert!(!recent.admits(NOW + Duration::from_secs(1), fence(token), ours, false));
         for _ in 0..=WRITES_MAX {
-            assert!(recent.admits(NOW, fence(token), ours));
+            assert!(recent.admits(NOW, fence(token), ours, false));
             recent.record(NOW, write(2, 1, Op::zero(1, 1)));
         }
-        assert!(!recent.admits(NOW, fence(token), ours));
+        assert!(!recent.admits(NOW, fence(token), ours, false));
     }
 
     #[test]
@@ -183,17 +184,18 @@ mod tests {
             let mut recent = RecentWrites::new(NOW, Epoch(3), 0);
             let old = recent.token(NOW);
             recent.record(NOW, of(2, 1));
-            assert!(!recent.admits(NOW, fence(old), of(1, 1)));
-            assert!(!recent.admits(NOW, fence(old), of(2, 2)));
+            assert!(!recent.admits(NOW, fence(old), of(1, 1), false));
+            assert!(!recent.admits(NOW, fence(old), of(2, 2), false));
+            assert!(recent.admits(NOW, fence(old), of(2, 2), true));
             let (mut now, token) = (NOW, recent.token(NOW));
             if comes_again {
-                assert!(recent.admits(now, fence(token), of(1, 2)));
+                assert!(recent.admits(now, fence(token), of(1, 2), false));
                 recent.record(now, of(1, 2));
             } else {
                 now = now + PRECEDENCE;
             }
             let token = recent.token(now);
-            assert!(recent.admits(now, fence(token), of(2, 3)));
+            assert!(recent.admits(now, fence(token), of(2, 3), false));
         }
     }
 }

@@ -9,7 +9,7 @@ use messenger::messages::fence::{Fence, REFUSED};
 pub fn check(cx: &mut PgContext<'_>, mut op: Box<ClientOp>) -> Option<Box<ClientOp>> {
     let Some(fence) = Fence::of(&op.request.ops) else { return Some(op) };
     let now = cx.now.mono;
-    if recent_writes(cx).admits(now, fence, write_of(&op)) {
+    if recent_writes(cx).admits(now, fence, write_of(&op), op.retry_attempt != 0) {
         return Some(op);
     }
     renew_token(cx, &mut op);

@@ -93,6 +93,9 @@ impl Requests {
             return cx.pass_on(op, Next::Pull);
         }
         if op.is_write() {
+            if self.watchers.is_obsolete_expiry(&op) {
+                return cx.reply(op, 0);
+            }
             let Some(unseen) = self.writes.filter_resent(cx, &mut self.watchers, op) else {
                 return;
             };

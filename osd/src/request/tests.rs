@@ -290,3 +290,22 @@ fn a_fenced_write_is_refused_after_newer_data_but_a_duplicate_is_acknowledged() 
     w.settle();
     assert_eq!(last_output(&w), "\0\0\0new");
 }
+
+#[test]
+fn a_watcher_whose_ping_precedes_its_expiry_in_the_queue_stays() {
+    use messenger::messages::op::watch_op::{PING, WATCH};
+    let mut w = World::new();
+    w.send_ops(7, 1, "x", vec![Op::create(false), Op::watch(5, WATCH, 0, 1)]);
+    w.settle();
+    w.send(2, "x", append("a"));
+    w.send_ops(7, 3, "x", vec![Op::watch(5, PING, 0, 0)]);
+    let later = Now { mono: NOW.mono + Duration::from_secs(1), ..NOW };
+    w.with(later, |parts, cx| parts.requests.watchers.expire(cx));
+    w.settle();
+    w.send_ops(7, 4, "x", vec![Op::watch(5, PING, 0, 0)]);
+    w.settle();
+    assert_eq!(
+        w.results().into_iter().filter(|(tid, _)| *tid >= 3).collect::<Vec<_>>(),
+        [(3, 0), (4, 0)]
+    );
+}

@@ -1,9 +1,9 @@
 //! Connects executed requests and timeouts to the state machine of [`crate::watch`].
 
-use crate::client_op::ClientOp;
+use crate::client_op::{ClientOp, INTERNAL};
 use crate::context::{Context, Next, Out, PgContext};
 use crate::ops::Op;
-use crate::ops::op::{OpCode, watch_op};
+use crate::ops::op::{OpCode, OpRequest, watch_op};
 use crate::ops::watch::WatchEvent;
 use crate::watch::{Link, Sender, Watches};
 use types::time::Now;
@@ -64,6 +64,17 @@ impl Watchers {
             op.request.caller = watcher.client;
             cx.pass_on(op, Next::Admit);
         }
+    }
+
+    /// Whether `op` removes an expired watcher whose ping was ahead of it in the object's queue. The reply to that ping has
+    /// promised the client notifications for another timeout, and its leases rely on that.
+    pub fn is_obsolete_expiry(&self, op: &ClientOp) -> bool {
+        let internal = op.request.ops.first().filter(|_| op.origin.conn == INTERNAL);
+        let Some(Ok(OpRequest::Watch { cookie, .. })) = internal.map(Op::request) else {
+            return false;
+        };
+        let (object, watcher) = (op.request.object.clone(), op.request.caller.name);
+        self.watches.is_connected(&(op.pg, object), &(watcher, cookie))
     }
 
     /// When [`Self::expire`] has something to do.
