@@ -2,6 +2,7 @@
 
 pub use nvmeof_config::beacon::{Counters, Tally};
 
+use crate::reservations::Notice;
 use crate::spec::{Identity, Status};
 use nvmeof_config::{Config, Transport};
 use std::collections::BTreeMap;
@@ -34,6 +35,8 @@ pub enum Hop {
         heard_at: Instant,
         expires_at: Instant,
     },
+    /// A reservation notice for the controllers of a host.
+    Notice(Box<NamespaceNotice>),
     /// The I/O queues of a controller must end.
     Reset {
         controller: u16,
@@ -42,6 +45,13 @@ pub enum Hop {
     End {
         controller: u16,
     },
+}
+
+#[derive(Debug, Clone)]
+pub struct NamespaceNotice {
+    pub subsystem: String,
+    pub namespace: u32,
+    pub notice: Notice,
 }
 
 /// What a gateway serves.

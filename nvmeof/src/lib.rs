@@ -9,6 +9,7 @@
 //! queue.rs      Connect and authentication (auth/)
 //! controller/   admin commands, on the core of the admin queue
 //! volumes.rs    the open images, on which nvm.rs runs I/O commands
+//! reservations/ which hosts may read and write a namespace
 //! presence.rs   whether the host still waits for a write, which the fence asks before each submission
 //! ```
 
@@ -21,6 +22,7 @@ pub mod initiator;
 mod nvm;
 mod presence;
 mod queue;
+pub mod reservations;
 pub mod spec;
 pub mod target;
 pub mod tcp;

@@ -1,6 +1,7 @@
 //! The NVM command set: checks an I/O command against its namespace, and runs it on the image.
 
 use crate::flow::Job;
+use crate::reservations::{self, Access};
 use crate::spec::{Command, Fields, Status, nvm};
 use bytes::Bytes;
 use nvmeof_config::Namespace;
@@ -8,7 +9,7 @@ use objecter::Failure;
 use rbd::Cluster;
 use rbd::io::{CompareError, Disk, IoError};
 use std::ops::Range;
-use types::errno::{EACCES, EDQUOT, EIO, ENOSPC, EPERM};
+use types::errno::{EACCES, EDQUOT, EIO, ENOSPC, ENOTCONN, EPERM};
 
 /// A long range is discarded in pieces of this size, which bounds the requests in flight.
 const DISCARD_BYTES_MAX: u64 = 128 << 20;
@@ -28,6 +29,7 @@ pub enum Action {
         data: Bytes,
     },
     Discard(Vec<Range<u64>>),
+    Reservation(reservations::Request),
 }
 
 impl Action {
@@ -70,8 +72,16 @@ impl Action {
                 let range = |entry: &[u8]| bytes_of(namespace, entry.u64_at(8), entry.u32_at(4));
                 Self::Discard(list.chunks(RANGE_BYTES).map(range).collect::<Result<_, _>>()?)
             }
+            opcode if nvm::RESERVATIONS.contains(&opcode) => {
+                Self::Reservation(reservations::Request::of(command, &data)?)
+            }
             _ => return Err(Status::INVALID_OPCODE),
         })
+    }
+
+    /// What a reservation must allow for this I/O command.
+    pub fn access(&self) -> Access {
+        if matches!(self, Self::Read(_) | Self::Compare(..)) { Access::Read } else { Access::Write }
     }
 
     pub fn needs_space(&self) -> bool {
@@ -80,7 +90,7 @@ impl Action {
 
     pub fn bytes(&self) -> u64 {
         match self {
-            Self::Nothing => 0,
+            Self::Nothing | Self::Reservation(_) => 0,
             Self::Read(range) => range.end - range.start,
             Self::Write(_, data) | Self::Compare(_, data) | Self::CompareAndWrite { data, .. } => {
                 data.len() as u64
@@ -94,7 +104,7 @@ impl Action {
     /// Returns the data for the host, or the status of a comparison that has failed.
     pub async fn run<C: Cluster>(&self, disk: &Disk<C>) -> Result<Result<Bytes, Status>, IoError> {
         match self {
-            Self::Nothing => {}
+            Self::Nothing | Self::Reservation(_) => {}
             Self::Read(range) => return disk.read(range.start, self.bytes()).await.map(Ok),
             Self::Write(offset, data) => disk.write(*offset, data.clone()).await?,
             Self::Compare(offset, expected) => {
@@ -125,7 +135,9 @@ impl Action {
             IoError::OutOfRange => Status::LBA_OUT_OF_RANGE,
             IoError::ReadOnly => Status::WRITE_PROTECTED,
             IoError::Locked => Status::NAMESPACE_NOT_READY,
-            IoError::Abandoned | IoError::Lost { .. } => Status::PATH_ERROR,
+            IoError::Abandoned
+            | IoError::Lost { .. }
+            | IoError::Cluster(Failure::Errno(ENOTCONN)) => Status::PATH_ERROR,
             IoError::Cluster(Failure::Errno(ENOSPC | EDQUOT)) => Status::CAPACITY_EXCEEDED,
             IoError::Cluster(Failure::Errno(EPERM | EACCES)) => Status::ACCESS_DENIED,
             IoError::Cluster(Failure::Errno(EIO)) => match self {

@@ -5,7 +5,7 @@ use crate::flow::{Flow, Job, QUEUE_ENTRIES_MAX, Reply, TRANSFER_BYTES_MAX};
 use crate::hop::{Path, Served};
 use crate::presence::Presence;
 use crate::spec::{Command, Connect, Identity, Status, fabrics};
-use crate::volumes::Namespaces;
+use crate::volumes::{Namespaces, Origin};
 use bytes::Bytes;
 use nvmeof_config::{DISCOVERY_NQN, Host, Listener};
 use rand_chacha::rand_core::RngCore;
@@ -91,6 +91,12 @@ impl Queue {
             .as_ref()
             .filter(|_| matches!(self.role, Role::Io(_)))
             .map(|of| of.controller)
+    }
+
+    /// The sender of this queue's commands.
+    pub fn origin(&self) -> Origin {
+        let host = self.association.as_ref().map(|of| of.identity.host_id).unwrap_or_default();
+        Origin { host, permit: self.presence.clone() }
     }
 
     /// Queues a command. Returns false if the host has more commands than it may.

@@ -7,6 +7,7 @@ use crate::flow::{Flow, Job, Output, Outputs, QUEUE_ENTRIES_MAX, Reply};
 use crate::hop::{Hop, Path, Report, Served};
 use crate::presence::{Presence, Pulse, TICK};
 use crate::queue::{Association, Queue, Role};
+use crate::reservations;
 use crate::spec::{Command, Connect, Status, fabrics};
 use crate::volumes::{Outcome, Volumes};
 use bytes::Bytes;
@@ -188,6 +189,14 @@ impl Target {
                     }
                 }
             }
+            Hop::Notice(notice) => {
+                for controller in self.controllers.values_mut() {
+                    controller.on_notice(&notice);
+                    if let Some(queue) = self.queues.get_mut(&controller.admin_queue) {
+                        complete_event_requests(controller, queue, &mut self.outputs);
+                    }
+                }
+            }
             Hop::Reset { controller } => {
                 for conn in self.queues_where(|queue| queue.io_controller() == Some(controller)) {
                     self.close(conn);
@@ -222,6 +231,16 @@ impl Target {
         for outcome in outcomes.drain(..) {
             match outcome {
                 Outcome::Finished(conn, job, reply) => self.finish(conn, job, reply),
+                Outcome::Notice(notice) => {
+                    for to in self.ids.cores() {
+                        let msg = Hop::Notice(notice.clone());
+                        if to == self.core {
+                            self.on_hop(to, msg);
+                        } else {
+                            effects.push(Effect::Hop { to, msg });
+                        }
+                    }
+                }
                 Outcome::Warning(text) => self.log(text),
                 Outcome::Blocklisted => {
                     let text = "the gateway is blocklisted, and must be started again".into();
@@ -245,7 +264,7 @@ impl Target {
             if self.served.is_cut_off {
                 return self.finish(conn, job, Status::PATH_INACCESSIBLE.into());
             }
-            return self.volumes.start(conn, job, namespaces, queue.presence.clone());
+            return self.volumes.start(conn, job, namespaces, queue.origin());
         }
         let data = match job.request.take_data() {
             Ok(_) if job.fused.is_some() => {
@@ -277,6 +296,12 @@ impl Target {
 
     fn run_admin(&mut self, conn: ConnId, job: Job) {
         let Some(queue) = self.queues.get_mut(&conn) else { return };
+        if let Some(request) = reservations::Request::of_admin(&job.request.command)
+            && let Some(association) = &queue.association
+        {
+            let namespaces = self.volumes.of(&association.identity.subsystem);
+            return self.volumes.start_admin(conn, (job, request), &namespaces, queue.origin());
+        }
         let id = queue.association.as_ref().map(|association| association.controller);
         let controller = id.and_then(|id| self.controllers.get_mut(&id));
         let controller = controller.expect("a controller lives as long as its admin queue");

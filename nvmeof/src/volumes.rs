@@ -1,15 +1,16 @@
 //! The namespaces of one core, and the I/O commands that run on their images.
 //!
 //! A core opens an image at its first command and closes it when it is idle, so that a namespace which is not used
-//! costs neither memory nor a watch.
+//! costs neither memory nor a watch. An image with registrants stays open, because they expect reservation notices.
 
 use crate::flow::{Job, Reply};
-use crate::hop::{Counters, Report};
+use crate::hop::{Counters, NamespaceNotice, Report};
 use crate::nvm::Action;
 use crate::presence::Pulse;
+use crate::reservations::{self, Access, HostId, Replica};
 use crate::spec::{ALL_NAMESPACES, Status, nvm};
 use executor::Executor;
-use futures_util::future::select;
+use futures_util::future::{join, select};
 use maps::{map_flags, pool_flags};
 use nvmeof_config::{Config, Namespace};
 use objecter::embedded::EmbeddedClient;
@@ -33,8 +34,15 @@ const IDLE: Duration = Duration::from_secs(60);
 #[derive(Clone, Default)]
 pub struct Namespaces(Rc<RefCell<BTreeMap<u32, Rc<Volume>>>>);
 
+/// The host that has sent a command, and whether it still waits for it.
+pub struct Origin {
+    pub host: HostId,
+    pub permit: Rc<dyn Permit>,
+}
+
 struct Volume {
-    name: String,
+    subsystem: String,
+    id: u32,
     config: RefCell<Namespace>,
     image: RefCell<Option<Rc<OpenImage>>>,
     used_at: Cell<Instant>,
@@ -45,21 +53,35 @@ struct Volume {
 }
 
 /// One opening of an image. Its volume, its task and each of its commands hold a reference.
-#[derive(Default)]
 struct OpenImage {
     /// The disk and the pool of its data.
     opened: OnceCell<Result<(Disk<EmbeddedClient>, PoolId), IoError>>,
+    reservations: Rc<Replica>,
     is_closing: Cell<bool>,
     waiting: RefCell<Vec<Waker>>,
 }
 
 impl OpenImage {
+    fn new(reservations: Replica) -> Self {
+        let (opened, is_closing, waiting) = Default::default();
+        Self { opened, reservations: Rc::new(reservations), is_closing, waiting }
+    }
+
+    fn begin_closing(&self) {
+        if !self.is_closing.replace(true) {
+            self.wake();
+        }
+    }
+
     async fn until(&self, condition: impl Fn() -> bool) {
         poll_fn(|context| {
             if condition() {
                 return Poll::Ready(());
             }
-            self.waiting.borrow_mut().push(context.waker().clone());
+            let mut waiting = self.waiting.borrow_mut();
+            if !waiting.iter().any(|waker| waker.will_wake(context.waker())) {
+                waiting.push(context.waker().clone());
+            }
             Poll::Pending
         })
         .await;
@@ -73,6 +95,7 @@ impl OpenImage {
 /// What the tasks leave for the target.
 pub enum Outcome {
     Finished(ConnId, Job, Reply),
+    Notice(Box<NamespaceNotice>),
     Warning(String),
     /// The OSDs refuse this client permanently.
     Blocklisted,
@@ -127,8 +150,8 @@ impl Volumes {
         self.subsystems.get(subsystem).cloned().unwrap_or_default()
     }
 
-    /// Starts an I/O command, which ends with an [`Outcome::Finished`]. `permit` fences its changes.
-    pub fn start(&mut self, conn: ConnId, mut job: Job, of: &Namespaces, permit: Rc<dyn Permit>) {
+    /// Starts an I/O command, which ends with an [`Outcome::Finished`].
+    pub fn start(&mut self, conn: ConnId, mut job: Job, of: &Namespaces, origin: Origin) {
         let id = job.request.command.namespace();
         let is_flush = job.request.command.opcode() == nvm::FLUSH && job.fused.is_none();
         let Some(volume) = of.0.borrow().get(&id).cloned() else {
@@ -136,16 +159,39 @@ impl Volumes {
             let status = if is_valid { Status::SUCCESS } else { Status::INVALID_NAMESPACE };
             return self.context.finish(conn, job, status.into());
         };
-        let action = match Action::of(&mut job, &volume.config.borrow()) {
-            Ok(Action::Nothing) => return self.context.finish(conn, job, Reply::DONE),
-            Ok(action) => action,
-            Err(status) => return self.context.finish(conn, job, status.into()),
-        };
+        let action = Action::of(&mut job, &volume.config.borrow());
+        match action {
+            Ok(action) => self.spawn(conn, (job, action), volume, origin),
+            Err(status) => self.context.finish(conn, job, status.into()),
+        }
+    }
+
+    /// As [`Volumes::start`], for an admin command that needs the reservation state of one namespace.
+    pub fn start_admin(
+        &mut self,
+        conn: ConnId,
+        (job, request): (Job, reservations::Request),
+        of: &Namespaces,
+        origin: Origin,
+    ) {
+        match of.0.borrow().get(&job.request.command.namespace()).cloned() {
+            Some(volume) => self.spawn(conn, (job, Action::Reservation(request)), volume, origin),
+            None => self.context.finish(conn, job, Status::INVALID_FIELD.into()),
+        }
+    }
+
+    fn spawn(
+        &mut self,
+        conn: ConnId,
+        (job, action): (Job, Action),
+        volume: Rc<Volume>,
+        origin: Origin,
+    ) {
         let (context, image) = (self.context.clone(), self.image_of(&volume));
         let started_at = context.pulse.now();
         volume.used_at.set(started_at);
         self.tasks.spawn((), async move {
-            let reply = context.run(&action, &image, permit).await.unwrap_or_else(|error| {
+            let reply = context.run(&action, &image, origin).await.unwrap_or_else(|error| {
                 context.report(&volume, &error);
                 action.status_of(&error).into()
             });
@@ -159,7 +205,9 @@ impl Volumes {
         if let Some(image) = current.as_ref().filter(|image| !image.is_closing.get()) {
             return image.clone();
         }
-        let image = current.insert(Rc::default()).clone();
+        let config = volume.config.borrow();
+        let reservations = Replica::new(self.context.pool_of(&config), &config.image_id);
+        let image = current.insert(Rc::new(OpenImage::new(reservations))).clone();
         self.open.push((volume.clone(), image.clone()));
         self.tasks.spawn((), keep_open(self.context.clone(), volume.clone(), image.clone()));
         image
@@ -176,9 +224,10 @@ impl Volumes {
         let now = self.context.pulse.now();
         self.open.retain(|(volume, image)| {
             // This list, the volume and the task hold a reference. Any further one is a command's.
-            let is_idle = volume.is_removed.get() || now - volume.used_at.get() >= IDLE;
-            if is_idle && Rc::strong_count(image) <= 3 && !image.is_closing.replace(true) {
-                image.wake();
+            let is_idle =
+                now - volume.used_at.get() >= IDLE && !image.reservations.has_registrants();
+            if (is_idle || volume.is_removed.get()) && Rc::strong_count(image) <= 3 {
+                image.begin_closing();
             }
             if image.is_closing.get() {
                 volume.image.borrow_mut().take_if(|current| Rc::ptr_eq(current, image));
@@ -210,12 +259,11 @@ fn is_same_image(one: &Namespace, other: &Namespace) -> bool {
         == (other.uuid, other.pool, &other.rados_namespace, &other.image_id)
 }
 
-/// Opens an image, and serves its watch until it is idle or lost. The next command then opens it again.
+/// Opens an image, and serves its watches until it is idle or lost. The next command then opens it again.
 async fn keep_open(context: Rc<Context>, volume: Rc<Volume>, image: Rc<OpenImage>) {
     let config = volume.config.borrow().clone();
-    let pool = Pool::new(context.client.clone(), PoolId(config.pool), &config.rados_namespace);
     let opened = async {
-        let disk = Disk::open(&pool, ImageRef::Id(&config.image_id)).await?;
+        let disk = Disk::open(&context.pool_of(&config), ImageRef::Id(&config.image_id)).await?;
         match disk.image().await {
             Ok(header) => Ok((disk, header.data.id)),
             Err(error) => {
@@ -228,11 +276,29 @@ async fn keep_open(context: Rc<Context>, volume: Rc<Volume>, image: Rc<OpenImage
     let opened = image.opened.get_or_init(|| opened);
     image.wake();
     if let Ok((disk, _)) = opened {
-        let close = async {
-            image.until(|| image.is_closing.get()).await;
-            disk.close().await;
+        let closing = || image.until(|| image.is_closing.get());
+        let serve_disk = async {
+            select(
+                pin!(disk.attend()),
+                pin!(async {
+                    closing().await;
+                    disk.close().await
+                }),
+            )
+            .await;
+            image.begin_closing();
         };
-        select(pin!(disk.attend()), pin!(close)).await;
+        let deliver = |notice| {
+            let (subsystem, namespace) = (volume.subsystem.clone(), volume.id);
+            let notice = Box::new(NamespaceNotice { subsystem, namespace, notice });
+            context.outcomes.borrow_mut().push(Outcome::Notice(notice));
+        };
+        let serve_reservations = async {
+            select(pin!(image.reservations.attend(deliver)), pin!(closing())).await;
+            image.begin_closing();
+            image.reservations.close().await;
+        };
+        join(serve_disk, serve_reservations).await;
     }
     image.is_closing.set(true);
 }
@@ -242,24 +308,48 @@ impl Context {
         &self,
         action: &Action,
         image: &OpenImage,
-        permit: Rc<dyn Permit>,
+        origin: Origin,
     ) -> Result<Reply, IoError> {
         image.until(|| image.opened.get().is_some()).await;
         let opened = image.opened.get().expect("the image has been opened");
         let (disk, pool) = opened.as_ref().map_err(IoError::clone)?;
+        let (Origin { host, mut permit }, access) = (origin, action.access());
+        let reservations = &image.reservations;
+        if let Action::Reservation(request) = action {
+            return Box::pin(reservations.execute(*request, host, &*permit)).await;
+        }
+        if !reservations.admits(&host, access).await? {
+            return Ok(Status::RESERVATION_CONFLICT.into());
+        }
         // The objecter would hold the write back until there is space, and the host would time out.
         if action.needs_space() && self.is_full(*pool) {
             return Ok(Status::CAPACITY_EXCEEDED.into());
         }
+        if access == Access::Write {
+            permit = reservations.restrict(host, permit);
+        }
         let (disk, mut is_header_fresh) = (disk.fenced(permit), false);
-        loop {
+        let result = loop {
             match action.run(&disk).await {
                 // The host may have learnt of a new size before this core.
                 Err(IoError::OutOfRange) if !is_header_fresh => disk.forget_header(),
-                result => return Ok(result?.map_or_else(Reply::from, Reply::data)),
+                // A part may have been written, which the status of a conflict would deny.
+                Err(IoError::Abandoned) if !reservations.allows(&host, access) => {
+                    return Ok(Status::ABORT_REQUESTED.into());
+                }
+                result => break result?,
             }
             is_header_fresh = true;
+        };
+        // A preemption does not wait for reads, so this one may have seen what the new holder has written.
+        if access == Access::Read && !reservations.admits(&host, access).await? {
+            return Ok(Status::RESERVATION_CONFLICT.into());
         }
+        Ok(result.map_or_else(Reply::from, Reply::data))
+    }
+
+    fn pool_of(&self, config: &Namespace) -> Pool<EmbeddedClient> {
+        Pool::new(self.client.clone(), PoolId(config.pool), &config.rados_namespace)
     }
 
     fn is_full(&self, pool: PoolId) -> bool {
@@ -284,7 +374,8 @@ impl Context {
         if error.errno() == -EBLOCKLISTED {
             outcomes.push(Outcome::Blocklisted);
         } else if volume.last_error.replace(Some(error.clone())).as_ref() != Some(error) {
-            outcomes.push(Outcome::Warning(format!("{}: {error}", volume.name)));
+            let Volume { subsystem, id, .. } = volume;
+            outcomes.push(Outcome::Warning(format!("namespace {id} of {subsystem}: {error}")));
         }
     }
 }
@@ -292,7 +383,8 @@ impl Context {
 impl Volume {
     fn new(subsystem: &str, id: u32, config: &Namespace) -> Self {
         Self {
-            name: format!("namespace {id} of {subsystem}"),
+            subsystem: subsystem.into(),
+            id,
             config: RefCell::new(config.clone()),
             image: RefCell::default(),
             used_at: Cell::default(),
@@ -304,8 +396,10 @@ impl Volume {
 
     fn count(&self, action: &Action, status: Status, latency: Duration) {
         let mut counters = self.counters.get();
-        counters.errors += u64::from(!status.is_success() && status != Status::COMPARE_FAILURE);
+        let is_expected = matches!(status, Status::COMPARE_FAILURE | Status::RESERVATION_CONFLICT);
+        counters.errors += u64::from(!status.is_success() && !is_expected);
         let tally = match action {
+            Action::Nothing | Action::Reservation(_) => return,
             Action::Discard(_) => &mut counters.discards,
             _ if action.needs_space() => &mut counters.writes,
             _ => &mut counters.reads,

@@ -89,6 +89,10 @@ async fn run(cluster: LocalCluster, task: &Task) -> Result<Found, Refusal> {
                     format!("it is no longer served, but its features are not restored: {text}"),
                 )
             })?;
+            match nvmeof::reservations::remove(&pool, &task.namespace.image_id).await {
+                Ok(()) | Err(Failure::NoSuchPool) => {}
+                Err(failure) => return Err(failure.into()),
+            }
             return Ok(Found { remark, ..Found::default() });
         }
     };

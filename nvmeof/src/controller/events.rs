@@ -10,6 +10,7 @@ pub enum Event {
     Namespaces,
     Paths,
     Discovery,
+    Reservations,
 }
 
 impl Event {
@@ -19,25 +20,29 @@ impl Event {
             Self::Namespaces => 0x04,
             Self::Paths => 0x0c,
             Self::Discovery => 0x70,
+            Self::Reservations => 0x80,
         }
     }
 
-    /// The event's bit in Identify Controller and in the feature that enables events.
+    /// The event's bit in Identify Controller and in the feature that enables events, or 0 if it is always enabled.
     pub fn bit(self) -> u32 {
         match self {
             Self::Namespaces => 1 << 8,
             Self::Paths => 1 << 11,
             Self::Discovery => 1 << 31,
+            Self::Reservations => 0,
         }
     }
 
     /// The result of the completion: the type, the information and the log page, one byte each.
     fn result(self) -> u64 {
         const NOTICE: u8 = 2;
+        const COMMAND_SET: u8 = 6;
         let (kind, information) = match self {
             Self::Namespaces => (NOTICE, 0),
             Self::Paths => (NOTICE, 3),
             Self::Discovery => (NOTICE, 0xf0),
+            Self::Reservations => (COMMAND_SET, 0),
         };
         u32::from_le_bytes([kind, information, self.log(), 0]).into()
     }
@@ -84,7 +89,7 @@ impl Events {
     /// Returns a request that can be completed, and its result.
     pub fn next_announcement(&mut self) -> Option<(Command, u64)> {
         let mut new = self.pending.difference(&self.announced).copied();
-        let event = new.find(|event| self.enabled & event.bit() != 0)?;
+        let event = new.find(|event| self.enabled & event.bit() == event.bit())?;
         let request = self.requests.pop_front()?;
         self.announced.insert(event);
         Some((request, event.result()))

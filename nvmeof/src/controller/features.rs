@@ -7,6 +7,7 @@ pub const QUEUES: u8 = 0x07;
 pub const EVENTS: u8 = 0x0b;
 pub const KEEP_ALIVE: u8 = 0x0f;
 pub const HOST_ID: u8 = 0x81;
+pub const NOTICE_MASK: u8 = 0x82;
 /// Arbitration, power management, temperature threshold, error recovery and write atomicity. They are mandatory, and
 /// mean nothing for an image.
 const INERT: [u8; 5] = [0x01, 0x02, 0x04, 0x05, 0x0a];

@@ -13,6 +13,8 @@ pub const FIRMWARE: &str = env!("CARGO_PKG_VERSION");
 pub const PATH_GROUP: u32 = 1;
 /// The most blocks that one deallocation should cover, so that it ends within a host's timeout.
 const DEALLOCATE_BLOCKS_MAX: u32 = 1 << 21;
+/// Persistence, all six types, and Ignore Existing Key as of NVMe 1.3.
+const RESERVATIONS: u8 = 0xff;
 
 /// Answers for the controller `id` of the subsystem `nqn`. `subsystem` is `None` for a discovery controller.
 pub fn identify(
@@ -85,7 +87,7 @@ fn controller(page: &mut [u8], id: u16, nqn: &str, subsystem: Option<&Subsystem>
     page[348] = 1; // NANAGRPID
     page.set(512, [0x66, 0x44]); // SQES, CQES
     page.set(516, NAMESPACES_MAX.to_le_bytes()); // NN
-    page[520] = 0b1101; // ONCS: Compare, Dataset Management, Write Zeroes
+    page[520] = 0b10_1101; // ONCS: Compare, Dataset Management, Write Zeroes, reservations
     page[522] = 1; // FUSES: Compare and Write
     page[525] = 0b110; // VWC: there is no cache, and Flush takes all namespaces
     page.set(540, NAMESPACES_MAX.to_le_bytes()); // MNAN
@@ -100,6 +102,7 @@ fn namespace(page: &mut [u8], namespace: &Namespace) {
     }
     page[24] = 0b1_0001; // NSFEAT: thin, with preferred sizes
     page[30] = 1; // NMIC: shared
+    page[31] = RESERVATIONS; // RESCAP
     page[33] = 0b1001; // DLFEAT: deallocated blocks read as zeros, and Write Zeroes may deallocate
     let preferred =
         (types::node::BLOCK_SIZE as u32 / namespace.block_bytes).saturating_sub(1) as u16;
@@ -118,6 +121,7 @@ fn namespace(page: &mut [u8], namespace: &Namespace) {
 
 fn independent_namespace(page: &mut [u8], namespace: &Namespace) {
     page[1] = 1; // NMIC: shared
+    page[2] = RESERVATIONS; // RESCAP
     page.set(4, PATH_GROUP.to_le_bytes()); // ANAGRPID
     page[8] = namespace.read_only.into(); // NSATTR
     page[14] = 1; // NSTAT: ready

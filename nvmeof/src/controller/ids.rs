@@ -18,6 +18,10 @@ impl Ids {
         Self { core, cores, latest: 0 }
     }
 
+    pub fn cores(&self) -> impl Iterator<Item = CoreId> + use<> {
+        (0..self.cores).map(CoreId)
+    }
+
     pub fn core_of(&self, id: u16) -> CoreId {
         CoreId(id.saturating_sub(1) % PER_GATEWAY % self.cores)
     }

@@ -58,7 +58,7 @@ pub fn effects() -> Vec<u8> {
     ] {
         page[4 * usize::from(opcode)] = SUPPORTED;
     }
-    for opcode in [nvm::FLUSH, nvm::READ, nvm::COMPARE] {
+    for opcode in [nvm::FLUSH, nvm::READ, nvm::COMPARE].into_iter().chain(nvm::RESERVATIONS) {
         page[1024 + 4 * usize::from(opcode)] = SUPPORTED;
     }
     for opcode in [nvm::WRITE, nvm::WRITE_ZEROES, nvm::DATASET_MANAGEMENT] {

@@ -9,8 +9,9 @@ mod logs;
 pub use ids::Ids;
 
 use crate::flow::{QUEUE_ENTRIES_MAX, Reply};
-use crate::hop::{ControllerReport, Hop, Path, Served};
-use crate::spec::{Command, Connect, Identity, Status, admin, fabrics, property};
+use crate::hop::{ControllerReport, Hop, NamespaceNotice, Path, Served};
+use crate::reservations::NoticeLog;
+use crate::spec::{ALL_NAMESPACES, Command, Connect, Identity, Status, admin, fabrics, property};
 use events::{Event, Events};
 use features::Features;
 use nvmeof_config::{DISCOVERY_NQN, Subsystem};
@@ -23,12 +24,15 @@ use types::node::{ConnId, CoreId};
 const DISCOVERY_LIFETIME: Duration = Duration::from_secs(120);
 const ENABLE: u32 = 1;
 const SHUT_DOWN: u32 = 3 << 14;
+/// The flag of Set Features.
+const SAVE: u32 = 1 << 31;
 /// The queue size, contiguous queues, a timeout of 7.5 s, and the NVM command set.
 const CAPABILITIES: u64 = (QUEUE_ENTRIES_MAX as u64 - 1) | 1 << 16 | 15 << 24 | 1 << 37;
 
 const CHANGED_NAMESPACES_LOG: u8 = Event::Namespaces.log();
 const PATHS_LOG: u8 = Event::Paths.log();
 const DISCOVERY_LOG: u8 = Event::Discovery.log();
+const RESERVATIONS_LOG: u8 = Event::Reservations.log();
 
 pub struct Controller {
     id: u16,
@@ -42,6 +46,7 @@ pub struct Controller {
     expires_at: Instant,
     changed_namespaces: BTreeSet<u32>,
     path_changes: u64,
+    notices: NoticeLog,
     /// The cores that may have I/O queues of this controller.
     cores: BTreeSet<CoreId>,
     /// Event requests that were aborted, and whose completions are due.
@@ -61,6 +66,7 @@ impl Controller {
             expires_at: Instant::NEVER,
             changed_namespaces: BTreeSet::new(),
             path_changes: 0,
+            notices: NoticeLog::default(),
             cores: BTreeSet::new(),
             aborted: Vec::new(),
         };
@@ -140,6 +146,11 @@ impl Controller {
                 subsystem,
             )?),
             (admin::GET_LOG_PAGE, _) => Reply::data(self.read_log(command, served, subsystem)?),
+            (admin::GET_FEATURES | admin::SET_FEATURES, _)
+                if command.dword(10) as u8 == features::NOTICE_MASK =>
+            {
+                self.notice_mask(command, subsystem.ok_or(Status::INVALID_FIELD)?)?
+            }
             (admin::GET_FEATURES, _) => self.feature(command.dword(10) as u8)?,
             (admin::SET_FEATURES, _) => self.set_feature(now, command, hops)?,
             (admin::EVENT_REQUEST, _) => return self.events.add_request(*command).map(|()| None),
@@ -161,6 +172,22 @@ impl Controller {
         })
     }
 
+    pub fn on_notice(
+        &mut self,
+        NamespaceNotice { subsystem, namespace, notice }: &NamespaceNotice,
+    ) {
+        if (subsystem, notice.host) == (&self.identity.subsystem, self.identity.host_id) {
+            self.notices.add(*namespace, *notice);
+            self.announce_notices();
+        }
+    }
+
+    fn announce_notices(&mut self) {
+        if self.notices.has_pages() {
+            self.events.raise(Event::Reservations);
+        }
+    }
+
     /// Raises the events of a change of the configuration.
     pub fn configure(&mut self, old: &Served, new: &Served) {
         if self.is_discovery() {
@@ -178,6 +205,11 @@ impl Controller {
             let ids = before.namespaces.keys().chain(after.namespaces.keys());
             self.changed_namespaces
                 .extend(ids.filter(|id| before.namespaces.get(id) != after.namespaces.get(id)));
+            for (id, old) in &before.namespaces {
+                if after.namespaces.get(id).is_none_or(|new| new.uuid != old.uuid) {
+                    self.notices.forget(*id);
+                }
+            }
             self.path_changes += 1;
             self.events.raise(Event::Namespaces);
         }
@@ -245,6 +277,7 @@ impl Controller {
             (logs::FIRMWARE_SLOTS, Some(_)) => logs::firmware_slots(),
             (logs::EFFECTS, Some(_)) => logs::effects(),
             (CHANGED_NAMESPACES_LOG, Some(_)) => logs::changed_namespaces(&self.changed_namespaces),
+            (RESERVATIONS_LOG, Some(_)) => self.notices.take_page(),
             (PATHS_LOG, Some(_)) => {
                 let listed = subsystem.filter(|_| flags & GROUPS_ONLY == 0);
                 logs::paths(self.path_changes, !served.is_cut_off, listed)
@@ -258,6 +291,7 @@ impl Controller {
         }
         if flags & RETAIN_EVENT == 0 {
             self.events.clear(id);
+            self.announce_notices();
             if id == CHANGED_NAMESPACES_LOG {
                 self.changed_namespaces.clear();
             }
@@ -283,7 +317,6 @@ impl Controller {
         command: &Command,
         hops: &mut Vec<(CoreId, Hop)>,
     ) -> Result<Reply, Status> {
-        const SAVE: u32 = 1 << 31;
         let (id, value) = (command.dword(10) as u8, command.dword(11));
         match id {
             _ if command.dword(10) & SAVE != 0 => return Err(Status::FEATURE_NOT_SAVEABLE),
@@ -297,6 +330,23 @@ impl Controller {
             self.keep_alive(now, hops);
         }
         self.feature(id)
+    }
+
+    /// Reads or sets the kinds of reservation notices that are masked for a namespace.
+    fn notice_mask(&mut self, command: &Command, subsystem: &Subsystem) -> Result<Reply, Status> {
+        let (wanted, is_set) = (command.namespace(), command.opcode() == admin::SET_FEATURES);
+        let is_for_all = is_set && wanted == ALL_NAMESPACES;
+        if !is_for_all && !subsystem.namespaces.contains_key(&wanted) {
+            return Err(Status::INVALID_FIELD);
+        }
+        if is_set && command.dword(10) & SAVE != 0 {
+            return Err(Status::FEATURE_NOT_SAVEABLE);
+        }
+        for id in subsystem.namespaces.keys().filter(|id| is_set && (is_for_all || **id == wanted))
+        {
+            self.notices.set_mask(*id, command.dword(11));
+        }
+        Ok(Reply::result(self.notices.mask(wanted).into()))
     }
 
     /// Only event requests are aborted. An I/O command may be at an OSD already, so it runs to its end.

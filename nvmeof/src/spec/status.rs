@@ -24,11 +24,14 @@ impl Status {
     pub const INVALID_SGL_TYPE: Self = permanent(0x11);
     pub const ATOMIC_UNIT_EXCEEDED: Self = permanent(0x14);
     pub const INVALID_SGL_OFFSET: Self = permanent(0x16);
+    pub const HOST_ID_INCONSISTENT: Self = permanent(0x18);
     pub const WRITE_PROTECTED: Self = permanent(0x20);
     pub const TRANSIENT_TRANSPORT_ERROR: Self = Self(0x22);
+    pub const HOST_ID_NOT_INITIALIZED: Self = permanent(0x27);
     pub const LBA_OUT_OF_RANGE: Self = permanent(0x80);
     pub const CAPACITY_EXCEEDED: Self = Self(0x81);
     pub const NAMESPACE_NOT_READY: Self = Self(0x82);
+    pub const RESERVATION_CONFLICT: Self = permanent(0x83);
 
     pub const EVENT_LIMIT_EXCEEDED: Self = permanent(0x105);
     pub const INVALID_LOG_PAGE: Self = permanent(0x109);

@@ -186,7 +186,7 @@ fn a_fused_pair_waits_through_other_commands() {
     let mut world = connected();
     let compare =
         world.submit(1, Command::blocks(nvm::COMPARE, 1, 0, 1).with_fuse(Fuse::First), &[0; 512]);
-    assert_eq!(world.run(1, Command::new(nvm::FLUSH, 1), &[]).0.status, Status::SUCCESS);
+    assert_eq!(world.run(1, Command::new(nvm::FLUSH, u32::MAX), &[]).0.status, Status::SUCCESS);
     // The two ranges differ, so the pair is refused without a cluster.
     let write =
         world.submit(1, Command::blocks(nvm::WRITE, 1, 1, 1).with_fuse(Fuse::Second), &[0; 512]);

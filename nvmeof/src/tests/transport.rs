@@ -103,7 +103,7 @@ fn a_malformed_pdu_ends_only_its_own_connection() {
         assert_eq!(world.pdus(id), [Pdu::ControllerTerminate(fault)]);
         assert!(world.sockets[&id].is_closed);
     }
-    assert_eq!(world.run(1, Command::new(nvm::FLUSH, 1), &[]).0.status, Status::SUCCESS);
+    assert_eq!(world.run(1, Command::new(nvm::FLUSH, u32::MAX), &[]).0.status, Status::SUCCESS);
 }
 
 #[test]
@@ -124,7 +124,7 @@ fn nothing_runs_before_connect_and_authentication() {
     let controller = world.connect(options()).unwrap().u16_at(78);
     subsystem(&mut served).hosts.get_mut(HOST).unwrap().key = key;
     world.configure(&served);
-    let flush = capsule(Command::new(nvm::FLUSH, 1));
+    let flush = capsule(Command::new(nvm::FLUSH, u32::MAX));
     for (controller, queue) in [(0xffff, 0), (controller, 1)] {
         let id = world.open_raw();
         assert_eq!(world.exchange(id, &flush).status, Status::SEQUENCE_ERROR);

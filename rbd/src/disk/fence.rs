@@ -17,6 +17,11 @@ use types::{Instant, SnapContext};
 pub trait Permit {
     /// Returns true if a write may be submitted now, and false if the host has given the command up.
     fn poll_permit(&self, context: &mut Context<'_>) -> Poll<bool>;
+
+    /// When a write that is permitted now must no longer take effect, by [`Cluster::monotonic`].
+    fn expires_at(&self) -> Instant {
+        Instant::NEVER
+    }
 }
 
 /// What each submission of a fenced change needs.
@@ -39,11 +44,12 @@ pub async fn submit<C: Cluster>(
     };
     loop {
         // Nothing may be awaited from here to the submission, or the objecter could learn a token that is newer than the permit.
-        let permit = poll_fn(|context| Poll::Ready(permit.poll_permit(context))).await;
-        let valid_for = until.since(image.data.cluster.monotonic());
-        if permit != Poll::Ready(true) || valid_for < TRANSIT {
+        let verdict = poll_fn(|context| Poll::Ready(permit.poll_permit(context))).await;
+        let now = image.data.cluster.monotonic();
+        if verdict != Poll::Ready(true) || until < now + TRANSIT {
             return Err(Failure::Errno(REFUSED));
         }
+        let valid_for = until.min(permit.expires_at()).since(now);
         let fenced = std::iter::once(Op::fence(valid_for)).chain(ops.iter().cloned()).collect();
         match image.data.write_under(name, snapshots.clone(), fenced).await {
             Err(Failure::Errno(REFUSED)) => {}
