@@ -4,7 +4,8 @@
 //! monitor, OSDs and clients ([`workload`]) into it, [`faults`] injects those of a [`plan`], and a [`scenario`] runs it. [`check`]
 //! and [`linear`] have the invariants. In [`hostile`] worlds a [`stranger`] sends mutated requests. [`scale`] has
 //! clusters of thousands of OSDs, for their maps. The pool of an [`erasure`] world is erasure-coded. An
-//! [`unfound`] world loses more than its pool tolerates. In a [`drain`] world only the map changes.
+//! [`unfound`] world loses more than its pool tolerates. In a [`drain`] world only the map changes. [`gateways`] serve an
+//! image to NVMe hosts.
 
 pub mod chance;
 pub mod check;
@@ -14,6 +15,7 @@ pub mod disk;
 pub mod drain;
 pub mod erasure;
 pub mod faults;
+pub mod gateways;
 pub mod hostile;
 pub mod linear;
 pub mod mutate;

@@ -73,11 +73,13 @@ pub struct Operation {
     /// The answer was that there is no room, or that a read failed: as good as none. A request that
     /// was sent twice may be refused once and carried out once.
     pub refused: bool,
+    /// It has taken effect before `returned`, or never does.
+    pub is_optional: bool,
 }
 
 impl Operation {
     pub fn new(client: u32, action: Action, called: Instant) -> Self {
-        Self { client, action, called, returned: None, refused: false }
+        Self { client, action, called, returned: None, refused: false, is_optional: false }
     }
 }
 
@@ -89,7 +91,8 @@ impl fmt::Display for Operation {
             Some(at) => write!(f, "{:11.6}", seconds(at))?,
             None => write!(f, "no answer  ")?,
         }
-        write!(f, " client {} {:?}", self.client, self.action)
+        let doubt = if self.is_optional { ", perhaps" } else { "" };
+        write!(f, " client {} {:?}{doubt}", self.client, self.action)
     }
 }
 
@@ -144,6 +147,10 @@ fn search(history: &[Operation]) -> Result<(), Violation> {
             let op = &history[i];
             if horizon.is_some_and(|h| op.called > h) {
                 continue;
+            }
+            // An optional operation is left out as late as possible, which keeps the search small.
+            if op.is_optional && op.returned == horizon {
+                stack.push((done | 1 << i, content));
             }
             let next = op.action.on(content);
             if let Some(next) = next {
@@ -221,6 +228,14 @@ mod tests {
         assert!(check(&[refused(Write(1)), op(Read(None), 3, 4)]).is_ok());
         assert!(check(&[refused(Write(1)), op(Read(Some(1)), 3, 4)]).is_ok());
         assert!(check(&[refused(Read(Some(1))), op(Read(None), 3, 4)]).is_ok());
+    }
+
+    #[test]
+    fn an_optional_write_takes_effect_in_time_or_never() {
+        let optional = Operation { is_optional: true, ..op(Write(1), 1, 4) };
+        assert!(check(&[optional.clone(), op(Read(None), 5, 6)]).is_ok());
+        assert!(check(&[optional.clone(), op(Read(None), 2, 3), op(Read(Some(1)), 5, 6)]).is_ok());
+        assert!(check(&[optional, op(Read(None), 5, 6), op(Read(Some(1)), 7, 8)]).is_err());
     }
 
     #[test]

@@ -48,6 +48,9 @@ struct Args {
     /// Run worlds in which nothing fails and the operator moves PGs.
     #[arg(long, conflicts_with_all = ["erasure", "full", "unfound", "sole_replica", "misdirect"])]
     drain: bool,
+    /// Run worlds in which hosts use an image through two NVMe-oF gateways.
+    #[arg(long, conflicts_with_all = ["erasure", "full", "unfound", "sole_replica", "misdirect", "drain"])]
+    nvmeof: bool,
     /// Print how many worlds have reached each rare state.
     #[arg(long)]
     coverage: bool,
@@ -104,6 +107,7 @@ fn main() -> ExitCode {
         Args { sole_replica: true, .. } => sim::unfound::run_sole_replica,
         Args { misdirect: true, .. } => sim::scenario::run_misdirected,
         Args { drain: true, .. } => sim::drain::run,
+        Args { nvmeof: true, .. } => sim::gateways::run,
         _ => run,
     };
     let begin = Instant::now();
@@ -148,7 +152,7 @@ fn main() -> ExitCode {
     for (state, worlds) in campaign.counts().iter().filter(|_| args.coverage) {
         println!("{worlds:6} {state:?}");
     }
-    let is_story = args.unfound || args.sole_replica;
+    let is_story = args.unfound || args.sole_replica || args.nvmeof;
     let is_ordinary = !(args.full || args.pg_num || args.erasure || args.misdirect || is_story);
     let missed = if is_ordinary { campaign.missed() } else { Vec::new() };
     missed.iter().for_each(|state| println!("no world has reached {state:?}"));

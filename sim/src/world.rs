@@ -169,6 +169,8 @@ pub struct World {
     next_write: u64,
     /// Ordered pairs of processes between which nothing passes.
     pub cut: BTreeSet<(ProcessId, ProcessId)>,
+    /// Ordered pairs of processes between which all bytes are delayed until a time.
+    held: BTreeMap<(ProcessId, ProcessId), Instant>,
     /// Closed by their node before they were open.
     abandoned: BTreeSet<End>,
     pub weather: Weather,
@@ -203,6 +205,7 @@ impl World {
             next_link: 1,
             next_write: 1,
             cut: BTreeSet::new(),
+            held: BTreeMap::new(),
             abandoned: BTreeSet::new(),
             weather: Weather::calm(),
             trace: 0,
@@ -295,12 +298,30 @@ impl World {
         }
     }
 
-    /// The process is gone (crash or exit); its connections end.
-    fn end(&mut self, id: ProcessId) {
+    /// The process is killed, and its host stays up. What it has sent still arrives, followed by the end of each connection.
+    pub fn kill(&mut self, id: ProcessId) {
+        let ends: Vec<End> = self.by_end.keys().filter(|end| end.process == id).copied().collect();
+        ends.into_iter().for_each(|end| self.close(id, end.conn));
+        self.forget_process(id);
+    }
+
+    /// Gives the process a turn, in which it finds the work that a scenario has left for it.
+    pub fn wake(&mut self, id: ProcessId) {
+        self.schedule(id, Duration::ZERO, Happening::Turn);
+    }
+
+    fn forget_process(&mut self, id: ProcessId) {
         let host = self.host(id);
         host.process = None;
         host.life += 1;
         host.fx.clear();
+        // A later life uses the same numbers again.
+        self.abandoned.retain(|end| end.process != id);
+    }
+
+    /// The process is gone (crash or exit); its connections end.
+    fn end(&mut self, id: ProcessId) {
+        self.forget_process(id);
         let links: Vec<u64> = self
             .links
             .iter()
@@ -311,8 +332,6 @@ impl World {
             self.break_link(link, Some(id));
             self.detach(link, id);
         }
-        // A later life uses the same numbers again.
-        self.abandoned.retain(|end| end.process != id);
     }
 
     /// Nothing happens in the process until `duration` has passed.

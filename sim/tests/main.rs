@@ -5,6 +5,7 @@ mod drain;
 mod erasure;
 mod fills;
 mod full;
+mod gateways;
 mod scale;
 mod strangers;
 mod unfound;

@@ -37,6 +37,8 @@ enum Of {
     Osd,
     /// The erasure back end of the OSD.
     Erasure,
+    /// The fence, the leases and the reservations of NVMe-oF gateways.
+    Nvmeof,
 }
 
 impl Of {
@@ -46,6 +48,7 @@ impl Of {
             Self::Messenger => "xtask/testdata/mutants-messenger.txt",
             Self::Osd => "xtask/testdata/mutants-osd.txt",
             Self::Erasure => "xtask/testdata/mutants-erasure.txt",
+            Self::Nvmeof => "xtask/testdata/mutants-nvmeof.txt",
         }
     }
     fn package(self) -> &'static str {
@@ -53,7 +56,7 @@ impl Of {
             Self::Seastore => "kermes-seastore",
             Self::Messenger => "kermes-messenger",
             Self::Osd => "kermes-osd",
-            Self::Erasure => "kermes-sim",
+            Self::Erasure | Self::Nvmeof => "kermes-sim",
         }
     }
     fn tests(self) -> &'static [&'static [&'static str]] {
@@ -63,6 +66,7 @@ impl Of {
             // Small worlds of PGs, and shards one by one.
             Self::Osd => &[&["--lib", "pg::"], &["--lib", "shard::"]],
             Self::Erasure => &[&["--lib", "erasure::"], &["--tests", "erasure_coded_pools"]],
+            Self::Nvmeof => &[&["--test", "sim-tests", "gateways::"]],
         }
     }
 }

@@ -96,6 +96,17 @@ impl World {
         }
     }
 
+    /// Delays all that `from` sends to `to` for this long, as a partition does that TCP outlasts.
+    pub fn hold(&mut self, from: ProcessId, to: ProcessId, duration: Duration) {
+        let until = self.held.entry((from, to)).or_default();
+        *until = (self.now + duration).max(*until);
+    }
+
+    /// When bytes that are sent now enter the network.
+    pub fn departure(&self, from: ProcessId, to: ProcessId) -> Instant {
+        self.held.get(&(from, to)).map_or(self.now, |until| self.now.max(*until))
+    }
+
     pub(super) fn net_delay(&mut self) -> Duration {
         let bound = self.weather.net_delay.as_nanos() as u64;
         Duration::from_nanos(self.chance.within(20_000..bound.max(20_001)))
@@ -182,7 +193,7 @@ impl World {
             };
             let bytes = rest.split_to(piece);
             let delay = self.net_delay();
-            let arrival = self.now + delay;
+            let arrival = self.departure(id, target) + delay;
             let link = self.links.get_mut(&number).expect("looked up above");
             let stream = &mut link.streams[1 - side];
             let arrival = arrival.max(stream.last_arrival);
@@ -261,7 +272,7 @@ impl World {
             return;
         }
         let delay = self.net_delay();
-        let at = (self.now + delay).max(after);
+        let at = (self.departure(id, other.process) + delay).max(after);
         let what = Happening::Fin { link: number, side: 1 - side, reason: CloseReason::Eof };
         self.schedule_at(other.process, at, what);
     }

@@ -264,6 +264,12 @@ pub const STEPS: &[Step] = &[
     })
     .long()
     .after(&["build-tests"]),
+    Step::cpu("sim-nvmeof", "10,000 simulated worlds of NVMe-oF gateways and hosts", |job| {
+        job.run(cargo::program("sim"), &["--nvmeof", "--seeds=10000"])?;
+        Ok(Outcome::Passed(String::new()))
+    })
+    .long()
+    .after(&["build"]),
     Step::cpu("mutants", "each broken safety rule fails a test", |job| mutants(job, &[])).long(),
 ];
 
@@ -303,7 +309,7 @@ fn check_ignored_tests() -> anyhow::Result<()> {
 }
 
 fn mutants(job: &Job<'_>, args: &[&str]) -> anyhow::Result<Outcome> {
-    for of in ["seastore", "messenger", "osd", "erasure"] {
+    for of in ["seastore", "messenger", "osd", "erasure", "nvmeof"] {
         job.run(own_program(), &[&["mutants", "--of", of], args].concat())?;
     }
     Ok(Outcome::Passed(String::new()))
