@@ -44,17 +44,29 @@ pub struct Presence {
     heard_at: Cell<Instant>,
     /// When the keep-alive timer ends. It is in the past once the queue is closed.
     expires_at: Cell<Instant>,
+    /// No write is permitted before this, because the host's latest bytes may be old.
+    settled_at: Cell<Instant>,
     waiting: RefCell<Vec<Waker>>,
 }
 
 impl Presence {
     pub fn new(pulse: Rc<Pulse>) -> Self {
         let (heard_at, expires_at) = (Cell::new(pulse.now()), Cell::new(Instant::NEVER));
-        Self { pulse, heard_at, expires_at, waiting: RefCell::default() }
+        Self {
+            pulse,
+            heard_at,
+            expires_at,
+            settled_at: Cell::default(),
+            waiting: RefCell::default(),
+        }
     }
 
     /// Records that the host has sent something at `time`.
     pub fn hear(&self, time: Instant) {
+        // If the reply to its last keep-alive was lost, the host has given up before the timer here ends.
+        if (time - self.heard_at.get()) / 3 > self.expires_at.get() - time {
+            self.settled_at.set(time + SETTLING);
+        }
         self.heard_at.update(|heard_at| heard_at.max(time));
         self.wake();
     }
@@ -81,7 +93,7 @@ impl Permit for Presence {
         if self.has_expired() || silence > SILENCE_MAX {
             return Poll::Ready(false);
         }
-        if silence <= FRESH && now >= self.pulse.settled_at.get() {
+        if silence <= FRESH && now >= self.pulse.settled_at.get().max(self.settled_at.get()) {
             return Poll::Ready(true);
         }
         self.waiting.borrow_mut().push(context.waker().clone());
@@ -115,6 +127,18 @@ mod tests {
         assert_eq!(ask(&presence), Poll::Ready(true));
         presence.expire_at(pulse.now());
         assert_eq!(ask(&presence), Poll::Ready(false));
+    }
+
+    #[test]
+    fn bytes_that_end_a_silence_of_one_keep_alive_timeout_permit_nothing_at_first() {
+        for (time, permit) in [(2500, Poll::Ready(true)), (5000, Poll::Pending)] {
+            let pulse = Rc::new(Pulse::default());
+            let presence = Presence::new(pulse.clone());
+            presence.expire_at(at(6250));
+            pulse.advance(at(time), false);
+            presence.hear(pulse.now());
+            assert_eq!(ask(&presence), permit, "at {time} ms");
+        }
     }
 
     #[test]
