@@ -9,6 +9,7 @@ use crate::tally::{Interval, Measured, histogram};
 use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
 use hdrhistogram::Histogram;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -50,6 +51,7 @@ enum Message {
     Ready,
     Start,
     Counted(Counted),
+    Values(Vec<serde_json::Value>),
 }
 
 /// [`Measured`] as it is sent. A histogram is a list of its values with their counts.
@@ -232,6 +234,22 @@ impl Hosts {
             let Message::Ready = follower.receive()? else { return Err(follower.unexpected()) };
         }
         self.followers.iter_mut().try_for_each(|follower| follower.send(&Message::Start))
+    }
+
+    /// Gives every host the values of all hosts, in the order of their numbers.
+    pub fn exchange<T: Serialize + DeserializeOwned>(&mut self, own: &T) -> Result<Vec<T>> {
+        let mut all = vec![serde_json::to_value(own)?];
+        if let Some(leader) = &mut self.leader {
+            leader.send(&Message::Values(std::mem::take(&mut all)))?;
+        }
+        for peer in self.leader.iter_mut().chain(&mut self.followers) {
+            let Message::Values(values) = peer.receive()? else { return Err(peer.unexpected()) };
+            all.extend(values);
+        }
+        for follower in &mut self.followers {
+            follower.send(&Message::Values(all.clone()))?;
+        }
+        Ok(serde_json::from_value(all.into())?)
     }
 
     /// On a follower, sends the counts of a run to the leader. On the leader, adds those of the followers.

@@ -5,7 +5,7 @@ use crate::machine::Machine;
 use crate::report::Report;
 use crate::sweep::Point;
 
-const STYLE: &str = "\
+pub const STYLE: &str = "\
 body { font: 15px/1.5 system-ui, sans-serif; max-width: 900px; margin: 2em auto; padding: 0 1em; color: #222 }
 svg { max-width: 100%; height: auto }
 table { border-collapse: collapse; width: 100%; font-variant-numeric: tabular-nums }
@@ -72,6 +72,6 @@ fn sweep_image(runs: &[(Point, Report<'_>)]) -> anyhow::Result<String> {
     chart::draw(&format!("Latency against {}, as {varied} varies", first.unit.rate_name()), &charts)
 }
 
-fn escape(text: &str) -> String {
+pub fn escape(text: &str) -> String {
     text.replace('&', "&amp;").replace('<', "&lt;")
 }

@@ -20,6 +20,7 @@ mod options;
 mod plot;
 mod rados;
 mod report;
+mod rig;
 mod runner;
 mod store;
 mod sweep;
@@ -49,6 +50,7 @@ enum BenchCommand {
     Msgr(msgr::MsgrArgs),
     Nvmeof(Box<nvmeof::NvmeofArgs>),
     Compare(compare::CompareArgs),
+    Rig(Box<rig::RigArgs>),
 }
 
 pub fn run(args: &BenchArgs) -> anyhow::Result<i32> {
@@ -58,6 +60,7 @@ pub fn run(args: &BenchArgs) -> anyhow::Result<i32> {
         BenchCommand::Msgr(args) => msgr::run(args),
         BenchCommand::Nvmeof(args) => runner::run(&**args).map(|()| 0),
         BenchCommand::Compare(args) => compare::run(args),
+        BenchCommand::Rig(args) => rig::run(args).map(|()| 0),
     }
 }
 

@@ -112,7 +112,7 @@ impl CpuLatencyArgs {
 }
 
 /// Where results go.
-#[derive(Debug, Clone, Args)]
+#[derive(Debug, Clone, Default, Args)]
 pub struct OutputArgs {
     /// Print one JSON object
     #[arg(long)]

@@ -137,7 +137,7 @@ fn number(path: &Path) -> Option<u64> {
 }
 
 /// Parses a list such as `0-3,8`.
-fn parse_cpu_list(list: &str) -> BTreeSet<usize> {
+pub fn parse_cpu_list(list: &str) -> BTreeSet<usize> {
     let range = |part: &str| {
         let (first, last) = part.split_once('-').unwrap_or((part, part));
         Some(first.parse::<usize>().ok()?..=last.parse().ok()?)

@@ -26,7 +26,7 @@ mod writer;
 pub use device::{check_not_reused, open_store, repair_superblock};
 pub use found::found;
 pub use grow::unused_space;
-pub use host::Host;
+pub use host::{Host, parse_cpu_list};
 pub use mkfs::{MkfsArgs, check_unused, mkfs};
 pub use reshard::{Moved, reshard};
 pub use scan::device_of;

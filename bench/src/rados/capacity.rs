@@ -31,7 +31,8 @@ pub fn of(connect: &ConnectArgs, pool: &str) -> anyhow::Result<(u64, u64)> {
     })
 }
 
-fn capacity(df: &Value, pool: &str) -> Option<u64> {
+/// Returns STORED plus MAX AVAIL of a pool in the output of `ceph df`.
+pub fn capacity(df: &Value, pool: &str) -> Option<u64> {
     let stats = &df["pools"].as_array()?.iter().find(|entry| entry["name"] == pool)?["stats"];
     stats["stored"].as_u64()?.checked_add(stats["max_avail"].as_u64()?)
 }

@@ -52,6 +52,8 @@ pub struct Plan {
     pub shows_progress: bool,
     /// Rewrite the objects that exist, too.
     pub prefill: bool,
+    /// The objects are known to exist. Looking for millions of them would give the cluster a rest.
+    pub is_prepared: bool,
     pub age: AgeArgs,
     pub verify: bool,
     pub cleanup: bool,
@@ -67,7 +69,7 @@ pub struct Plan {
 #[derive(Debug, Clone)]
 pub struct Outcome {
     pub measured: Measured,
-    /// Of all OSDs, while this core measured.
+    /// Of the OSDs on this host, while this core measured.
     pub osd_cpu: Option<Duration>,
     pub osds: Osds,
     pub pool_size: u8,
@@ -467,6 +469,9 @@ impl Load {
     fn on_pool(&mut self, now: Now, pool: PoolId) {
         self.pool = pool;
         self.begin_phase(now, Phase::Prepare, WHOLE_DEPTH);
+        if self.plan.is_prepared {
+            self.cursor = self.plan.objects * OBJECT_BYTES;
+        }
     }
 
     /// Nothing is under way, and the phase has nothing more to begin now.

@@ -1,9 +1,10 @@
 //! `kermes bench rados`: the whole path, from a client through OSDs to stable media and back.
 
-mod capacity;
+pub mod capacity;
 mod generations;
 mod load;
-mod osds;
+pub mod osds;
+pub mod suite;
 
 pub use osds::listeners;
 
@@ -73,6 +74,9 @@ pub struct RadosArgs {
     /// First rewrite all objects sequentially, also those that an earlier run left
     #[arg(long)]
     prefill: bool,
+    /// An earlier step of the suite has written the objects, so they are not looked for.
+    #[arg(skip)]
+    is_prepared: bool,
     /// Send all operations to the addresses in the OSD map, as Ceph's clients do, instead of to each core's
     /// own port. This shows the cost of hops between cores
     #[arg(long)]
@@ -171,7 +175,8 @@ impl Benchmark for RadosArgs {
     fn measure(&self, hosts: &mut Hosts) -> anyhow::Result<Outcome> {
         let outcome = measure(self, hosts)?;
         // The OSDs' CPU time is spent on the operations of all hosts, which only the leader knows.
-        Ok(Outcome { osd_cpu: outcome.osd_cpu.filter(|_| hosts.index() == 0), ..outcome })
+        let is_known = hosts.index() == 0 && outcome.osds.are_all_local();
+        Ok(Outcome { osd_cpu: outcome.osd_cpu.filter(|_| is_known), ..outcome })
     }
 
     fn measured(outcome: &mut Outcome) -> &mut Measured {
@@ -281,6 +286,7 @@ fn measure(args: &RadosArgs, hosts: &mut Hosts) -> anyhow::Result<Outcome> {
             object_step: clients as u64,
             shows_progress: core == 0,
             prefill: args.prefill,
+            is_prepared: args.is_prepared,
             age: args.age,
             verify: args.verify,
             cleanup: args.cleanup,

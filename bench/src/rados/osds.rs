@@ -34,11 +34,13 @@ impl Osds {
         Self { pids, up }
     }
 
-    /// CPU of all of them so far. `None` if not every OSD that is up has a process here, or one is gone.
+    /// Returns whether every OSD that is up has a process here.
+    pub fn are_all_local(&self) -> bool {
+        !self.pids.is_empty() && self.pids.len() >= self.up
+    }
+
+    /// Returns the CPU time of the processes so far, or `None` if one is gone.
     pub fn cpu(&self) -> Option<Duration> {
-        if self.pids.is_empty() || self.pids.len() < self.up {
-            return None;
-        }
         self.pids.iter().map(|pid| cpu_time_of(*pid).ok()).sum()
     }
 }
@@ -132,8 +134,9 @@ mod tests {
     fn cpu_is_known_only_of_all_osds() {
         let own = std::process::id();
         assert!(Osds { pids: vec![own], up: 1 }.cpu().is_some());
-        assert!(Osds { pids: vec![own], up: 2 }.cpu().is_none());
-        assert!(Osds { pids: vec![], up: 0 }.cpu().is_none());
+        assert!(Osds { pids: vec![own], up: 1 }.are_all_local());
+        assert!(!Osds { pids: vec![own], up: 2 }.are_all_local());
+        assert!(!Osds { pids: vec![], up: 0 }.are_all_local());
         assert!(Osds { pids: vec![u32::MAX], up: 1 }.cpu().is_none());
     }
 }

@@ -1,0 +1,269 @@
+//! The standard suite: the loads of docs/performance/aged.md, first on a new pool and then on a full and overwritten one.
+
+use super::load::Outcome;
+use super::osds::Osds;
+use super::{RadosArgs, measure, report};
+use crate::access::Access;
+use crate::age::AgeArgs;
+use crate::content::OBJECT_BYTES;
+use crate::hosts::{Hosts, HostsArgs};
+use crate::options::{CoresArgs, CpuLatencyArgs, LoadArgs, OutputArgs};
+use crate::plot::Image;
+use crate::runner::Benchmark;
+use crate::tally::Tally;
+use anyhow::ensure;
+use clap::Args;
+use cli::connect::{ConnectArgs, human_bytes, parse_bytes};
+use cli::rdma::TransportArgs;
+use std::time::Duration;
+
+/// The new pool holds this fraction of the aged pool's data, which is 17% of its capacity by default.
+const NEW_DIVISOR: u64 = 5;
+const KIB: u64 = 1 << 10;
+const MIB: u64 = 1 << 20;
+
+#[derive(Debug, Clone, Args)]
+pub struct SuiteArgs {
+    #[command(flatten)]
+    pub connect: ConnectArgs,
+    #[command(flatten)]
+    pub transport: TransportArgs,
+    /// Fill the pool to this share of its capacity for the aged loads. The new loads use a fifth of that
+    #[arg(long, value_name = "PERCENT", default_value_t = 87, value_parser = clap::value_parser!(u8).range(1..=95))]
+    pub fill: u8,
+    /// The size of the data of all hosts together, instead of --fill. Other pools may then hold data
+    #[arg(long, value_name = "SIZE", conflicts_with = "fill", value_parser = parse_bytes)]
+    pub size: Option<u64>,
+    /// Overwrite the data N times with 4 KiB random writes before the aged loads
+    #[arg(long, value_name = "N", default_value_t = 2.0)]
+    pub precondition: f64,
+    /// Independent clients on each host, as fio's numjobs. Loads at queue depth 1 use one
+    #[arg(long, value_name = "N", default_value_t = 4, value_parser = clap::value_parser!(u16).range(1..=256))]
+    pub jobs: u16,
+    /// How long to measure each load
+    #[arg(long, value_name = "N", default_value_t = 60, value_parser = clap::value_parser!(u64).range(1..))]
+    pub seconds: u64,
+    /// Seconds without load before the reads that follow a rest
+    #[arg(long, value_name = "N", default_value_t = 300)]
+    pub rest: u64,
+    #[command(flatten)]
+    pub cpu_latency: CpuLatencyArgs,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Stage {
+    New,
+    Aged,
+}
+
+/// What precedes a load.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum After {
+    /// The stage's objects are written, and in the aged stage overwritten at random.
+    Preparation,
+    /// Whatever ran before.
+    Anything,
+    /// Random writes have just ended, so the load begins without a ramp time.
+    RandomWrites,
+    /// The cluster is left idle, and can make its data contiguous.
+    Rest,
+}
+
+/// One load of the suite.
+#[derive(Debug, Clone, Copy)]
+pub struct Step {
+    stage: Stage,
+    access: Access,
+    bs: u64,
+    depth: usize,
+    after: After,
+}
+
+const fn step(stage: Stage, access: Access, bs: u64, depth: usize, after: After) -> Step {
+    Step { stage, access, bs, depth, after }
+}
+
+/// Small writes come last in the new stage because they age it, and large writes in the aged one because they undo that.
+pub const STEPS: [Step; 15] = [
+    step(Stage::New, Access::Seqread, 4 * MIB, 4, After::Preparation),
+    step(Stage::New, Access::Randread, 64 * KIB, 16, After::Anything),
+    step(Stage::New, Access::Randread, 4 * KIB, 32, After::Anything),
+    step(Stage::New, Access::Randread, 4 * KIB, 1, After::Anything),
+    step(Stage::New, Access::Randwrite, 4 * MIB, 4, After::Anything),
+    step(Stage::New, Access::Randwrite, 4 * KIB, 1, After::Anything),
+    step(Stage::New, Access::Randwrite, 4 * KIB, 32, After::Anything),
+    step(Stage::Aged, Access::Randwrite, 4 * KIB, 32, After::Preparation),
+    step(Stage::Aged, Access::Randread, 64 * KIB, 16, After::RandomWrites),
+    step(Stage::Aged, Access::Randwrite, 4 * KIB, 32, After::Anything),
+    step(Stage::Aged, Access::Seqread, 4 * MIB, 4, After::RandomWrites),
+    step(Stage::Aged, Access::Seqread, 4 * MIB, 4, After::Rest),
+    step(Stage::Aged, Access::Randread, 64 * KIB, 16, After::Anything),
+    step(Stage::Aged, Access::Randread, 4 * KIB, 32, After::Anything),
+    step(Stage::Aged, Access::Randwrite, 4 * MIB, 4, After::Anything),
+];
+
+impl Step {
+    fn title(&self) -> String {
+        let size = human_bytes(self.bs).replace(".0", "");
+        let access = match self.access {
+            Access::Randread => "random reads",
+            Access::Randwrite => "random writes",
+            Access::Seqread => "sequential reads",
+            Access::Seqwrite => "sequential writes",
+            Access::Mixed => "random reads and writes",
+        };
+        let after = match self.after {
+            After::Preparation if self.stage == Stage::Aged => ", after preconditioning",
+            After::Preparation | After::Anything => "",
+            After::RandomWrites => ", at once after random writes",
+            After::Rest => ", after a rest",
+        };
+        format!("{size} {access}, depth {}{after}", self.depth)
+    }
+}
+
+/// The result of one step.
+pub struct Row {
+    pub stage: Stage,
+    pub title: String,
+    /// The heading and the value of each figure.
+    pub figures: Vec<(String, String)>,
+    /// The charts, as SVG.
+    pub image: String,
+}
+
+/// The suite as one host runs it.
+pub struct Suite<'a> {
+    args: &'a SuiteArgs,
+    pool: &'a str,
+    /// The objects of each client host in the aged stage.
+    objects: u64,
+}
+
+impl SuiteArgs {
+    pub fn check(&self) -> anyhow::Result<()> {
+        self.age().check()
+    }
+
+    fn age(&self) -> AgeArgs {
+        AgeArgs { fill: Some(self.fill), precondition: Some(self.precondition) }
+    }
+
+    /// Returns the size of the aged stage's data in a pool of this capacity.
+    pub fn bytes(&self, capacity: u64) -> u64 {
+        self.size.or(self.age().size(capacity)).unwrap_or_default()
+    }
+
+    /// Describes the options that must be the same on all hosts.
+    pub fn signature(&self) -> String {
+        let Self { fill, size, precondition, jobs, seconds, rest, .. } = self;
+        let size = size.map_or(format!("--fill {fill}"), |size| format!("--size {size}"));
+        format!(
+            "{size} --precondition {precondition} --jobs {jobs} --seconds {seconds} --rest {rest}"
+        )
+    }
+}
+
+impl<'a> Suite<'a> {
+    /// Divides `bytes` among the client hosts.
+    pub fn new(
+        args: &'a SuiteArgs,
+        pool: &'a str,
+        bytes: u64,
+        clients: u64,
+    ) -> anyhow::Result<Self> {
+        let least = NEW_DIVISOR * OBJECT_BYTES * u64::from(args.jobs) * clients;
+        ensure!(
+            bytes >= least,
+            "{} of data are too little: {clients} hosts with --jobs {} need {}",
+            human_bytes(bytes),
+            args.jobs,
+            human_bytes(least)
+        );
+        let suite = Self { args, pool, objects: bytes / clients / OBJECT_BYTES };
+        (0..STEPS.len()).try_for_each(|index| suite.options(index).check())?;
+        Ok(suite)
+    }
+
+    /// Returns the bytes of each client host in a stage.
+    pub fn bytes(&self, stage: Stage) -> u64 {
+        self.objects / if stage == Stage::New { NEW_DIVISOR } else { 1 } * OBJECT_BYTES
+    }
+
+    /// Returns the options of `kermes bench rados` that run a step. The last step of a stage removes its objects.
+    fn options(&self, index: usize) -> RadosArgs {
+        let Step { stage, access, bs, depth, after } = STEPS[index];
+        let is_first = after == After::Preparation;
+        let precondition = (is_first && stage == Stage::Aged).then_some(self.args.precondition);
+        RadosArgs {
+            connect: self.args.connect.clone(),
+            transport: self.args.transport.clone(),
+            pool: self.pool.to_owned(),
+            workload: access,
+            load: LoadArgs {
+                bs,
+                depth,
+                rate: None,
+                seconds: self.args.seconds,
+                warm_up: u64::from(after != After::RandomWrites),
+                interval: None,
+                sweep: Vec::new(),
+                cpu_latency: self.args.cpu_latency,
+            },
+            objects: self.bytes(stage) / OBJECT_BYTES,
+            size: None,
+            age: AgeArgs { fill: None, precondition },
+            cores: CoresArgs { cores: 1, cpu_first: None },
+            jobs: if depth == 1 { 1 } else { self.args.jobs },
+            prefill: false,
+            is_prepared: !is_first,
+            map_addresses: false,
+            verify: false,
+            cleanup: STEPS.get(index + 1).is_none_or(|next| next.stage != stage),
+            pids: None,
+            output: OutputArgs::default(),
+            hosts: HostsArgs::default(),
+        }
+    }
+
+    /// Runs a step on a client host. On the leader, the result is that of all hosts.
+    pub fn run(&self, index: usize, hosts: &mut Hosts) -> anyhow::Result<Row> {
+        let (step, options) = (STEPS[index], self.options(index));
+        if step.after == After::Rest {
+            std::thread::sleep(Duration::from_secs(self.args.rest));
+        }
+        let mut outcome = measure(&options, hosts)?;
+        crate::clear_line();
+        hosts.merge(&mut outcome.measured)?;
+        let osd_cpu = total_osd_cpu(hosts, &outcome.osds, outcome.osd_cpu)?;
+        // The OSDs work for all hosts, whose operations only the leader has counted.
+        let outcome = Outcome { osd_cpu: osd_cpu.filter(|_| hosts.index() == 0), ..outcome };
+        let (title, report) = (step.title(), report(&options, &outcome));
+        let image = Image { title: &title, ..report.image() }.draw()?;
+        Ok(Row { stage: step.stage, figures: report.summary(), title, image })
+    }
+
+    /// Follows a step on a host without load, and contributes the CPU time of its OSDs.
+    pub fn observe(&self, index: usize, hosts: &mut Hosts, osds: &Osds) -> anyhow::Result<()> {
+        let load = self.options(index).load;
+        hosts.start_together()?;
+        std::thread::sleep(load.warm_up());
+        let before = osds.cpu();
+        std::thread::sleep(load.duration());
+        let cpu = osds.cpu().zip(before).map(|(after, before)| after.saturating_sub(before));
+        hosts.merge(&mut Tally::new(load.interval()).measured().clone())?;
+        total_osd_cpu(hosts, osds, cpu).map(drop)
+    }
+}
+
+/// Adds up the CPU time of the OSDs of all hosts. It is unknown unless they have found each OSD exactly once.
+fn total_osd_cpu(
+    hosts: &mut Hosts,
+    osds: &Osds,
+    own: Option<Duration>,
+) -> anyhow::Result<Option<Duration>> {
+    let shares = hosts.exchange(&(osds.pids.len() as u32, own))?;
+    let found: u64 = shares.iter().map(|(processes, _)| u64::from(*processes)).sum();
+    let total = shares.iter().try_fold(Duration::ZERO, |sum, (_, cpu)| sum.checked_add((*cpu)?));
+    Ok(total.filter(|_| found == osds.up as u64))
+}

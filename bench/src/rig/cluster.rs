@@ -1,0 +1,86 @@
+//! The cluster that a rig's suite runs on: whether it may be filled, and how the report describes it.
+
+use crate::rados::capacity::capacity;
+use crate::rados::osds::Osds;
+use anyhow::{Context, bail};
+use cli::connect::{Cluster, ConnectArgs, block_on};
+use serde_json::{Value, json};
+
+/// A cluster with an empty pool.
+pub struct Target {
+    pub fsid: String,
+    /// The bytes that the pool can store.
+    pub capacity: u64,
+    pub osds: Osds,
+    /// The cluster and the pool in words, without names or addresses.
+    pub description: String,
+}
+
+impl Target {
+    /// Refuses a pool that holds any object. If the pool is to be filled, it refuses objects in other pools too,
+    /// because their clients would share full devices.
+    pub fn inspect(connect: &ConnectArgs, name: &str, fills: bool) -> anyhow::Result<Self> {
+        block_on(async {
+            let cluster = connect.connect().await?;
+            let pool = cluster.pool(name).await?;
+            if let Some(object) = pool.objects_of_all_namespaces().next().await? {
+                bail!("the suite needs an empty pool, but {name} holds {}", object.name);
+            }
+            let df = query(&cluster, "df").await?;
+            if let Some(other) = other_pool_in_use(&df, name).filter(|_| fills) {
+                bail!(
+                    "--fill would fill the cluster, but pool {other} holds data; give --size instead"
+                );
+            }
+            let capacity = capacity(&df, name).filter(|bytes| *bytes > 0);
+            let id = pool.id();
+            let facts = cluster.look(move |map| {
+                let (map, pool) = (map?, map?.pool(id)?);
+                let kind = if pool.is_replicated() { "a replicated" } else { "an erasure-coded" };
+                let words = format!("{kind} pool of size {} with {} PGs", pool.size, pool.pg_num);
+                Some((map.fsid.to_string(), Osds::find(map, None), words))
+            });
+            let (fsid, osds, pool) =
+                facts.await?.with_context(|| format!("pool {name} has been removed"))?;
+            let (health, versions) =
+                (query(&cluster, "health").await?, query(&cluster, "versions").await?);
+            let status = health["status"].as_str().unwrap_or("unknown");
+            let health = [vec![status], keys(&health["checks"])].concat().join(", ");
+            Ok(Self {
+                fsid,
+                capacity: capacity
+                    .with_context(|| format!("`ceph df` reports no space for pool {name}"))?,
+                description: format!(
+                    "{} OSDs of {}, and {pool}. At the start its health was {health}.",
+                    osds.up,
+                    keys(&versions["osd"]).join(" and ")
+                ),
+                osds,
+            })
+        })
+    }
+}
+
+/// Returns how full the emptiest and the fullest OSD are, in percent.
+pub fn utilisation(connect: &ConnectArgs) -> anyhow::Result<Option<(f64, f64)>> {
+    let df = block_on(async { query(&connect.connect().await?, "osd df").await })?;
+    let nodes = df["nodes"].as_array().map(Vec::as_slice).unwrap_or_default();
+    let percents = || nodes.iter().filter_map(|osd| osd["utilization"].as_f64());
+    Ok(percents().reduce(f64::min).zip(percents().reduce(f64::max)))
+}
+
+async fn query(cluster: &Cluster, prefix: &str) -> anyhow::Result<Value> {
+    let command = json!({ "prefix": prefix, "format": "json" }).to_string();
+    let reply = cluster.command(&command).await.with_context(|| format!("ceph {prefix}"))?;
+    Ok(serde_json::from_slice(&reply)?)
+}
+
+fn other_pool_in_use<'a>(df: &'a Value, own: &str) -> Option<&'a str> {
+    let is_in_use =
+        |pool: &&Value| pool["name"] != own && pool["stats"]["objects"].as_u64() > Some(0);
+    df["pools"].as_array()?.iter().find(is_in_use)?["name"].as_str()
+}
+
+fn keys(object: &Value) -> Vec<&str> {
+    object.as_object().into_iter().flat_map(|map| map.keys().map(String::as_str)).collect()
+}
