@@ -31,6 +31,8 @@ const WRITTEN: Metric =
     Metric { key: "device_written", heading: "bytes written per byte", of: |f| f.device_written };
 const READ: Metric =
     Metric { key: "device_read", heading: "bytes read per byte", of: |f| f.device_read };
+/// Fewer device bytes per byte than this are a daemon's housekeeping, and dividing by them would give noise.
+const BYTES_PER_BYTE_MIN: f64 = 0.05;
 const COLUMNS: [Metric; 5] = [IOPS, MEAN, P99, DAEMON_CPU, CLIENT_CPU];
 /// On an aged disk, what matters is the work that a load causes in the background.
 const AGED_COLUMNS: [Metric; 5] = [IOPS, P99, DAEMON_CPU, WRITTEN, READ];
@@ -64,8 +66,12 @@ impl Runs {
 
     fn ratio(&self, system: usize, metric: &Metric) -> Option<Range> {
         let rounds = self.by_system[0].iter().zip(&self.by_system[system]);
-        let ratios = rounds.filter_map(|(a, b)| Some((metric.of)(a)? / (metric.of)(b)?));
-        Range::from_values(ratios.filter(|ratio| ratio.is_finite()))
+        let is_bytes = [WRITTEN.key, READ.key].contains(&metric.key);
+        let ratio = |(a, b): (&Figures, &Figures)| {
+            let divisor = (metric.of)(b).filter(|b| !is_bytes || *b >= BYTES_PER_BYTE_MIN)?;
+            Some((metric.of)(a)? / divisor)
+        };
+        Range::from_values(rounds.filter_map(ratio).filter(|ratio| ratio.is_finite()))
     }
 }
 
@@ -215,5 +221,19 @@ mod tests {
         assert!(text.contains("| a | 500 (200-3000) |"), "{text}");
         let json = results.json();
         assert_eq!(json["loads"][0]["systems"][1]["first_divided_by_this"]["iops"]["max"], 3.0);
+    }
+
+    #[test]
+    fn nothing_is_divided_by_almost_no_bytes() {
+        let run = |written, read| {
+            vec![Figures {
+                device_written: Some(written),
+                device_read: Some(read),
+                ..Figures::default()
+            }]
+        };
+        let runs = Runs { load: Load::Write, by_system: vec![run(2.0, 0.74), run(4.0, 0.0001)] };
+        assert_eq!(runs.ratio(1, &WRITTEN).map(|range| range.median), Some(0.5));
+        assert_eq!(runs.ratio(1, &READ), None);
     }
 }
