@@ -1,6 +1,6 @@
 //! A running server of `kermes bench msgr`, and the commands of its clients.
 
-use crate::cluster::kermes;
+use crate::cluster::{PATIENCE, kermes};
 use crate::directory;
 use anyhow::ensure;
 use std::collections::BTreeMap;
@@ -57,7 +57,7 @@ impl Server {
             if text.lines().any(|l| l.contains("LISTEN") && l.contains(&self.address)) {
                 return Ok(());
             }
-            ensure!(begin.elapsed() < Duration::from_secs(15), "no server listens: {text}");
+            ensure!(begin.elapsed() < PATIENCE, "no server listens: {text}");
             std::thread::sleep(Duration::from_millis(100));
         }
     }
@@ -100,8 +100,8 @@ impl Server {
     }
 }
 
-fn ticks(folder: &Path) -> anyhow::Result<u64> {
-    let text = std::fs::read_to_string(folder.join("stat"))?;
+fn ticks(directory: &Path) -> anyhow::Result<u64> {
+    let text = std::fs::read_to_string(directory.join("stat"))?;
     let fields: Vec<&str> = text.split_whitespace().collect();
     Ok(fields[13].parse::<u64>()? + fields[14].parse::<u64>()?)
 }
