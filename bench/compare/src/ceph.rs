@@ -356,31 +356,6 @@ fn table(args: &CephArgs, sides: &[Side]) -> String {
             );
         }
     }
-    for (at, load) in chosen(args).filter(|(_, load)| load.file.is_some()) {
-        let p50 = |wanted: fn(&What) -> bool| {
-            let side = sides.iter().find(|side| wanted(&side.what))?;
-            Range::of(&side.samples[at], |s| s.p50_us).map(|range| range.median)
-        };
-        let (Some(ours), Some(file), Some(echo)) = (
-            p50(|what| matches!(what, What::Cluster { .. })),
-            p50(|what| matches!(what, What::Files(files) if files.len() == 1)),
-            p50(|what| matches!(what, What::Echo(_))),
-        ) else {
-            continue;
-        };
-        // The client's, and for a write to replicas the primary's.
-        let (echoes, called) = match load.workload == "randwrite" && args.size > 1 {
-            true => (2.0, "two bare echoes"),
-            false => (1.0, "a bare echo"),
-        };
-        let _ = writeln!(
-            text,
-            "\n{}: the median is {} us above that of fio on a file, {} us above fio's and {called} together.",
-            load.name,
-            short(ours - file),
-            short(ours - file - echoes * echo)
-        );
-    }
     text
 }
 
