@@ -42,6 +42,7 @@ mod pg_count;
 pub mod pg_stats;
 pub mod placement;
 pub mod quorum;
+pub mod rbd_tasks;
 pub mod rebuild;
 pub mod scrub_orders;
 pub mod service_map;

@@ -150,6 +150,11 @@ impl Monitor {
         });
     }
 
+    /// Where the driver reports its work on the tasks of `ceph rbd task`.
+    pub fn rbd_tasks(&mut self) -> &mut crate::rbd_tasks::Queue {
+        &mut self.cx.services.rbd_tasks
+    }
+
     /// The state, for tests and tools.
     pub fn services(&self) -> &Services {
         &self.cx.services
@@ -608,6 +613,7 @@ fn tick_services(cx: &mut Context) {
     s.stats.load_more(cx.log.state());
     s.stats.on_tick(now);
     s.fs.on_tick(now);
+    s.rbd_tasks.on_tick(&mut s.config);
     let mut lines = s.osd.on_tick(now);
     s.snap_purge.on_tick(now.mono, &mut s.osd, &s.stats);
     let repeated = s.scrub_orders.on_tick(s.osd.map(), &s.stats);

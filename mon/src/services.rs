@@ -16,6 +16,7 @@ use crate::osd_service::merges::Merges;
 use crate::osd_service::{OsdService, OsdStoreError};
 use crate::pg_stats::PgStats;
 use crate::quorum::catch_up::CatchUp;
+use crate::rbd_tasks;
 use crate::scrub_orders::ScrubOrders;
 use crate::service_map::ServiceMap;
 use crate::snap_purge::SnapPurge;
@@ -45,6 +46,7 @@ pub struct Services {
     pub snap_purge: SnapPurge,
     pub merges: Merges,
     pub scrub_orders: ScrubOrders,
+    pub rbd_tasks: rbd_tasks::Queue,
     pub balancer: Balancer,
     pub autoscaler: Autoscaler,
     /// What commands have OSDs do: sent when the command has been carried out.

@@ -2,9 +2,11 @@
 
 mod address;
 mod legacy_port;
+mod rbd;
 mod rebuild;
 mod schedules;
 mod store;
+mod tasks;
 mod web;
 
 use crate::admin::{self, Served};
@@ -364,6 +366,7 @@ fn serve(args: &RunArgs) -> anyhow::Result<i32> {
         let name = name.clone();
         schedules::spawn(handle.clone(), task, move || daemon::logger(name, level));
     }
+    tasks::spawn(handle.clone(), move || daemon::logger(name, level));
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(async {
         let (asker, mut questions) = asker::asker();

@@ -1,12 +1,14 @@
 //! `mgr ...`: the manager, which is this monitor ([`crate::manager`]).
 
 pub mod schedule;
+pub mod task;
 
 use super::table::{Spec, cmd};
 use super::{Args, Cx, Failure, Outcome, Reply, VERSION, answer_json, errno};
 use crate::manager::{self, ALWAYS_ON};
 use crate::services::Services;
 use maps::dump::addrvec;
+use messenger::auth::{AuthName, EntityAuth};
 use serde_json::{Map, Value, json};
 
 pub const COMMANDS: &[Spec] = &[
@@ -34,6 +36,16 @@ pub const COMMANDS: &[Spec] = &[
     cmd("mgr metadata", "who:String,req=false", "mgr", "r", "metadata of managers", metadata),
     cmd("mgr count-metadata", "property:String", "mgr", "r", "count managers by a property", count),
 ];
+
+/// Creates the entity as which the leader works on images, unless it exists.
+fn create_rbd_key(cx: &mut Cx<'_>, args: &Args, entity: AuthName) -> Result<(), Failure> {
+    if cx.services.auth.get(&entity).is_none() {
+        let caps = ["mon", "osd"].map(|service| (service.to_owned(), "profile rbd".to_owned()));
+        let key = super::ciphers::new_key(cx, args, &entity)?;
+        cx.services.auth.set(entity, EntityAuth { key, caps: caps.into() });
+    }
+    Ok(())
+}
 
 fn dump(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let map = manager::map(&cx.services.mon);

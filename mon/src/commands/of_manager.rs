@@ -68,9 +68,12 @@ pub fn rbd_target(args: &Args) -> Option<BTreeMap<String, String>> {
             level.rsplit_once('/').map_or(level.as_str(), |(place, _)| place).to_owned()
         }
         words if words.starts_with("rbd task add") => {
-            let image = args.text("image_spec").or_else(|| args.text("image_id_spec"))?;
-            image.rsplit_once('/').map_or("rbd", |(place, _)| place).to_owned()
+            // A command without a valid target is refused by its handler.
+            let [pool, namespace, _] = super::mgr::task::target(args).ok()?;
+            format!("{pool}/{namespace}")
         }
+        // A task is listed and canceled by its ID, and may be of any pool.
+        words if words.starts_with("rbd task") => String::new(),
         _ => return None,
     };
     let (pool, namespace) = place.split_once('/').unwrap_or((&place, ""));

@@ -88,6 +88,7 @@ const TABLES: &[&[Spec]] = &[
     mon::COMMANDS,
     mgr::COMMANDS,
     mgr::schedule::COMMANDS,
+    mgr::task::COMMANDS,
     autoscale::COMMANDS,
     balancer::COMMANDS,
     crash::COMMANDS,

@@ -95,6 +95,7 @@ pub fn load_services(
         balancer: Balancer::default(),
         autoscaler: Autoscaler::load(store),
         scrub_orders: Default::default(),
+        rbd_tasks: Default::default(),
         orders: Vec::new(),
     };
     services.obey_configuration();

@@ -1,6 +1,7 @@
 //! What the monitor does as the manager: it says everywhere that it is one, and keeps what it is told.
 
 mod schedules;
+mod tasks;
 
 use crate::world::World;
 use serde_json::Value;

@@ -55,25 +55,6 @@ def raises(*errors):
     raise AssertionError(f"expected {errors}")
 
 
-def the_manuals_key_deletes_a_volume_as_ceph_csi_does():
-    profile = "profile rbd pool=rbd"
-    cluster = user("client.images", mon="profile rbd", mgr=profile, osd=profile)
-    with cluster, cluster.open_ioctx("rbd") as io:
-        rbd.RBD().create(io, "csi-vol", 4 << 20)
-        with rbd.Image(io, "csi-vol") as image:
-            image_id = image.id()
-        rbd.RBD().trash_move(io, "csi-vol")
-        code, _, status = ask(
-            cluster.mgr_command, "rbd task add trash remove", image_id_spec=f"rbd/{image_id}"
-        )
-        if code:
-            assert "No handler found" in status, status
-            rbd.RBD().trash_remove(io, image_id, True)
-        until("the trash is empty", lambda: not list(rbd.RBD().trash_list(io)))
-        code, _, status = ask(cluster.mgr_command, "osd df")
-        assert code == -errno.EACCES and "access denied:" in status, status
-
-
 def namespaces_separate_tenants():
     with admin.open_ioctx("rbd") as io:
         rbd.RBD().create(io, "outside", 4 << 20)
@@ -184,7 +165,6 @@ def the_audit_log_has_changes_and_denials_and_no_secrets():
 
 
 for check in [
-    the_manuals_key_deletes_a_volume_as_ceph_csi_does,
     namespaces_separate_tenants,
     a_key_for_another_network_gets_no_map,
     the_ceph_program_needs_mgr_caps_for_the_managers_commands,

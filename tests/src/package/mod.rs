@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 const MANUAL: &str = "docs/install.md";
 const PATIENCE: Duration = Duration::from_secs(90);
-const ORCHESTRATORS: &str = include_str!("orchestrators.py");
+const PROXMOX: &str = include_str!("proxmox.py");
 /// Writes objects until it is told to end, then reads all of them. Each command has to succeed.
 const WRITER: &str = "
     rm -f end; n=0
@@ -61,8 +61,8 @@ pub fn run() -> anyhow::Result<Outcome> {
     let took = begin.elapsed().as_secs();
     check_units(&hosts)?;
     let first = &hosts.all[0];
-    std::fs::write(first.root.join("root/orchestrators.py"), ORCHESTRATORS)?;
-    first.ok("/usr/bin/python3 orchestrators.py 2>&1").context("Proxmox and ceph-csi")?;
+    std::fs::write(first.root.join("root/proxmox.py"), PROXMOX)?;
+    first.ok("/usr/bin/python3 proxmox.py 2>&1").context("Proxmox")?;
     let objects = upgrade(&hosts).context("upgrade under load")?;
     hosts.all.iter_mut().for_each(Host::cut_power);
     for host in &mut hosts.all {

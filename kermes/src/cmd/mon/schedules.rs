@@ -1,17 +1,16 @@
 //! Does the scheduled work on RBD images (`mon::manager::schedules`) while this monitor leads.
 //!
-//! Each step is a process, so one that blocks or fails cannot harm the monitor: `kermes rbd` purges the
-//! trash, and Ceph's `rbd` creates mirror snapshots. Work that is missed while no monitor leads waits for
-//! its next time, as in Ceph.
+//! `kermes rbd` purges the trash, and Ceph's `rbd` creates mirror snapshots. Work that is missed while no
+//! monitor leads waits for its next time, as in Ceph.
 
-use anyhow::{Context, Result, ensure};
+use super::rbd::{self, Client, Program};
+use anyhow::{Result, ensure};
 use mon::Monitor;
 use mon::manager::schedules::{self, Due, Level, Task};
 use runtime::LogSink;
 use runtime::clock::Clock;
 use runtime::tokio_driver::Handle;
 use serde_json::Value;
-use std::process::{Command, Stdio};
 use std::sync::mpsc;
 use std::time::Duration;
 use types::UTime;
@@ -24,9 +23,7 @@ const POLL_EVERY: Duration = Duration::from_secs(10);
 struct Work {
     task: Task,
     due: Vec<Due>,
-    monitors: String,
-    /// In base64. `None` if an operator has removed the task's key.
-    key: Option<String>,
+    client: Client,
 }
 
 /// Starts the thread of one task. It ends when the monitor does.
@@ -59,12 +56,10 @@ pub fn spawn(
 impl Work {
     fn due(monitor: &Monitor, task: Task, since: UTime, now: UTime) -> Self {
         let s = monitor.services();
-        let addrs = s.mon.map.mons.values().filter_map(|mon| mon.addrs.msgr2()?.sock);
         Self {
             task,
             due: if s.mon.leads() { schedules::due(s, task, since, now) } else { Vec::new() },
-            monitors: addrs.map(|addr| format!("v2:{addr}")).collect::<Vec<_>>().join(","),
-            key: s.auth.get(&task.entity()).map(|entity| entity.key.to_base64()),
+            client: Client::new(s, &task.entity()),
         }
     }
 
@@ -72,9 +67,7 @@ impl Work {
     fn run(&self, due: &Due) -> Vec<anyhow::Error> {
         let mut errors = Vec::new();
         for namespace in self.namespaces(due).map_err(|e| errors.push(e)).unwrap_or_default() {
-            let mut place = vec![format!("--pool={}", due.pool_name)];
-            // Ceph's rbd refuses an empty value.
-            place.extend((!namespace.is_empty()).then(|| format!("--namespace={namespace}")));
+            let place = rbd::place(&due.pool_name, &namespace);
             match self.task {
                 Task::TrashPurge if due.covers(&Level::Namespace(due.pool, namespace.clone())) => {
                     errors.extend(self.rbd(&["trash", "purge", "--no-progress"], &place).err());
@@ -133,30 +126,11 @@ impl Work {
     }
 
     fn rbd(&self, words: &[&str], place: &[String]) -> Result<Vec<u8>> {
-        let name = self.task.entity().to_string();
-        let key = self
-            .key
-            .as_ref()
-            .with_context(|| format!("{name} has no key; add a schedule again"))?;
-        let (program, subcommand) = match self.task {
-            // This path still works after the package has replaced the program's file.
-            Task::TrashPurge => ("/proc/self/exe", Some("rbd")),
-            Task::MirrorSnapshot => ("rbd", None),
+        let program = match self.task {
+            Task::TrashPurge => Program::Kermes,
+            Task::MirrorSnapshot => Program::Ceph,
         };
-        let output = Command::new(program)
-            .args(subcommand)
-            .args(["--conf=/dev/null", "--mon-host", &self.monitors, "--name", &name])
-            .args(words)
-            .args(place)
-            // Other users can read a command line, but not an environment.
-            .env_clear()
-            .envs(std::env::var_os("PATH").map(|path| ("PATH", path)))
-            .env("CEPH_ARGS", format!("--key={key}"))
-            .stdin(Stdio::null())
-            .output()
-            .with_context(|| {
-                format!("cannot run {program}; Ceph's rbd is in the package ceph-common")
-            })?;
+        let output = self.client.spawn(program, words, place)?.wait_with_output()?;
         let errors = String::from_utf8_lossy(&output.stderr);
         ensure!(
             output.status.success(),

@@ -6,7 +6,6 @@ use crate::commands::{Args, Cx, Failure, Outcome, Reply, answer_text};
 use crate::manager::schedules::{self, Level, Schedule, Task};
 use maps::OsdMap;
 use maps::json::pretty;
-use messenger::auth::EntityAuth;
 use serde_json::{Map, Value, json};
 
 const ADD: &str = "level_spec:String interval:String start_time:String,req=false";
@@ -99,11 +98,7 @@ fn add(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let level = level(s.osd.view(), args)?;
     let mut schedule = schedules::latest(&s.config, task(args), &level);
     schedule.insert(entry(args)?);
-    if s.auth.get(&task(args).entity()).is_none() {
-        let caps = ["mon", "osd"].map(|service| (service.to_owned(), "profile rbd".to_owned()));
-        let key = crate::commands::ciphers::new_key(cx, args, &task(args).entity())?;
-        cx.services.auth.set(task(args).entity(), EntityAuth { key, caps: caps.into() });
-    }
+    super::create_rbd_key(cx, args, task(args).entity())?;
     schedules::store(&mut cx.services.config, task(args), &level, &schedule);
     Ok(Reply::default())
 }

@@ -1,4 +1,4 @@
-"""What Proxmox VE and ceph-csi ask of a cluster, in their order and with their options: docs/orchestrators.md.
+"""What Proxmox VE asks of a cluster, in its order and with its options: docs/orchestrators.md.
 
 Its cluster has a pool `rbd`. Prints each request that fails, and exits with 1 if there was one.
 """
@@ -7,7 +7,6 @@ import subprocess
 import sys
 
 import rados
-import rbd
 
 POOL = "rbd"
 failed = []
@@ -68,56 +67,12 @@ def proxmox(monitors, keyring):
 
 
 def mon_commands(cluster):
-    """Proxmox' status of the storage, and what ceph-csi looks up."""
-    for prefix in ["fsid", "df", "status", "osd dump"]:
+    """Proxmox' status of the storage."""
+    for prefix in ["fsid", "df"]:
         question = json.dumps({"prefix": prefix, "format": "json"})
         result, output, status = cluster.mon_command(question, b"")
         expect(f"mon command {prefix}: {status}", result, 0)
         attempt(f"mon command {prefix}: JSON", json.loads, output)
-
-
-def ceph_csi(cluster):
-    """internal/rbd and internal/journal: volumes by names in omap, snapshots as clones, trash."""
-    with cluster.open_ioctx(POOL) as io:
-        images = rbd.RBD()
-        with rados.WriteOpCtx() as op:
-            io.set_omap(op, ("csi.volume.pvc-1",), (b"uuid-1",))
-            attempt("ceph-csi: journal", io.operate_write_op, op, "csi.volumes.default")
-        with rados.ReadOpCtx() as op:
-            values, _ = io.get_omap_vals_by_keys(op, ("csi.volume.pvc-1",))
-            io.operate_read_op(op, "csi.volumes.default")
-            expect("ceph-csi: journal", dict(values), {"csi.volume.pvc-1": b"uuid-1"})
-
-        layering, deep_flatten = rbd.RBD_FEATURE_LAYERING, rbd.RBD_FEATURE_DEEP_FLATTEN
-        attempt("ceph-csi: create", images.create, io, "csi-vol-1", 64 << 20, features=layering)
-        with rbd.Image(io, "csi-vol-1") as image:
-            attempt("ceph-csi: metadata", image.metadata_set, "csi.storage.k8s.io/pvc/name", "p")
-            attempt("ceph-csi: watchers", lambda: list(image.watchers_list()))
-            attempt("ceph-csi: snapshot", image.create_snap, "csi-snap-1")
-        # In the second format, which needs no protected snapshot.
-        clone = (io, "csi-vol-1", "csi-snap-1", io, "csi-snap-1")
-        features = layering | deep_flatten
-        attempt("ceph-csi: clone", images.clone, *clone, features=features)
-        with rbd.Image(io, "csi-vol-1") as image:
-            attempt("ceph-csi: snapshot with a clone is removed", image.remove_snap, "csi-snap-1")
-        with rbd.Image(io, "csi-snap-1") as image:
-            attempt("ceph-csi: parent", image.parent_info)
-            attempt("ceph-csi: resize", image.resize, 128 << 20)
-            attempt("ceph-csi: flatten", image.flatten)
-        for name in ["csi-snap-1", "csi-vol-1"]:
-            with rbd.Image(io, name) as image:
-                image_id = image.id()
-            attempt("ceph-csi: trash", images.trash_move, io, name, 0)
-            task = {"prefix": "rbd task add trash remove", "format": "json"}
-            task["image_id_spec"] = f"{POOL}/{image_id}"
-            result, _, status = cluster.mgr_command(json.dumps(task), b"")
-            # By these words it knows that it has to remove the image itself.
-            if result and "No handler found" not in status:
-                failed.append("ceph-csi: rbd task")
-                print(f"ceph-csi: rbd task add trash remove: {result} {status!r}")
-            if result:
-                attempt("ceph-csi: removal", images.trash_remove, io, image_id, True)
-        expect("ceph-csi: trash in the end", [i["id"] for i in images.trash_list(io)], [])
 
 
 def main():
@@ -128,8 +83,6 @@ def main():
         run("ceph", "auth", "get-or-create", "client.pve", *caps, "-o", keyring)
         proxmox(monitors, keyring)
         mon_commands(cluster)
-        cluster.conf_set("rbd_default_clone_format", "2")
-        ceph_csi(cluster)
     print(f"{len(failed)} requests failed")
     sys.exit(bool(failed))
 

@@ -1,0 +1,66 @@
+//! How a monitor works on RBD images: it runs `kermes rbd` or Ceph's `rbd` as a client of its own cluster.
+//!
+//! Each step is a process, so one that blocks or fails cannot harm the monitor.
+
+use anyhow::{Context, Result};
+use messenger::auth::AuthName;
+use mon::services::Services;
+use std::process::{Child, Command, Stdio};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Program {
+    Kermes,
+    Ceph,
+}
+
+/// How to reach the cluster as one entity.
+pub struct Client {
+    name: String,
+    monitors: String,
+    /// In base64. `None` if an operator has removed the entity.
+    key: Option<String>,
+}
+
+impl Client {
+    pub fn new(s: &Services, entity: &AuthName) -> Self {
+        let addrs = s.mon.map.mons.values().filter_map(|mon| mon.addrs.msgr2()?.sock);
+        Self {
+            name: entity.to_string(),
+            monitors: addrs.map(|addr| format!("v2:{addr}")).collect::<Vec<_>>().join(","),
+            key: s.auth.get(entity).map(|entity| entity.key.to_base64()),
+        }
+    }
+
+    /// Starts a command, with pipes for its output and its errors.
+    pub fn spawn(&self, program: Program, words: &[&str], place: &[String]) -> Result<Child> {
+        let no_key = || format!("{} has no key; add a schedule or a task again", self.name);
+        let key = self.key.as_ref().with_context(no_key)?;
+        let (path, subcommand, what) = match program {
+            // This path still works after the package has replaced the program's file.
+            Program::Kermes => ("/proc/self/exe", Some("rbd"), "kermes rbd"),
+            Program::Ceph => ("rbd", None, "Ceph's rbd, which is in the package ceph-common"),
+        };
+        Command::new(path)
+            .args(subcommand)
+            .args(["--conf=/dev/null", "--mon-host", &self.monitors, "--name", &self.name])
+            .args(words)
+            .args(place)
+            // Other users can read a command line, but not an environment.
+            .env_clear()
+            .envs(std::env::var_os("PATH").map(|path| ("PATH", path)))
+            .env("CEPH_ARGS", format!("--key={key}"))
+            .stdin(Stdio::null())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .spawn()
+            .with_context(|| format!("cannot run {what}"))
+    }
+}
+
+/// Returns the options that select a pool and a namespace.
+pub fn place(pool: &str, namespace: &str) -> Vec<String> {
+    let mut place = vec![format!("--pool={pool}")];
+    // Ceph's rbd refuses an empty value.
+    place.extend((!namespace.is_empty()).then(|| format!("--namespace={namespace}")));
+    place
+}

@@ -1,0 +1,115 @@
+//! Carries out the tasks of `ceph rbd task` (`mon::rbd_tasks`), one at a time, while this monitor leads.
+
+use super::rbd::{self, Client, Program};
+use anyhow::{Context, Result, bail};
+use mon::Monitor;
+use mon::rbd_tasks::{self, Action, Task};
+use runtime::LogSink;
+use runtime::clock::Clock;
+use runtime::tokio_driver::Handle;
+use std::process::Child;
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::time::Duration;
+use types::errno::{EINVAL, ENOENT, EOPNOTSUPP};
+use types::node::LogLevel;
+use types::time::Now;
+
+/// How often the thread looks for tasks, and checks that a running one was not canceled.
+const POLL_EVERY: Duration = Duration::from_secs(1);
+
+/// Starts the thread. It ends when the monitor does.
+pub fn spawn(monitor: Handle<Monitor>, logger: impl FnOnce() -> LogSink + Send + 'static) {
+    std::thread::spawn(move || {
+        let (clock, mut log, worker) = (Clock::new(), logger(), Worker { monitor });
+        while let Some(due) = worker.due() {
+            for task in due.into_iter().filter(|task| worker.is_current(task)) {
+                let result = worker.attempt(&task).map_err(|error| format!("{error:#}"));
+                if let Ok(Some(why)) = &result {
+                    let text = format!("rbd task {} is dropped: {why}", task.sequence);
+                    log(clock.now(), LogLevel::Info, &text);
+                }
+                let result = result.map(drop);
+                worker.ask(|monitor, now| monitor.rbd_tasks().on_end(now.mono, task, result));
+            }
+            std::thread::sleep(POLL_EVERY);
+        }
+    });
+}
+
+struct Worker {
+    monitor: Handle<Monitor>,
+}
+
+impl Worker {
+    /// Runs a function on the monitor's thread. Returns `None` once the monitor has stopped.
+    fn ask<T: Send + 'static>(
+        &self,
+        function: impl FnOnce(&mut Monitor, Now) -> T + Send + 'static,
+    ) -> Option<T> {
+        let (reply, replied) = mpsc::channel();
+        self.monitor.call(move |monitor, now, _| drop(reply.send(function(monitor, now))));
+        replied.recv().ok()
+    }
+
+    fn due(&self) -> Option<Vec<Task>> {
+        self.ask(|monitor, now| {
+            let s = monitor.services();
+            if s.mon.leads() { s.rbd_tasks.due(&s.config, now.mono) } else { Vec::new() }
+        })
+    }
+
+    /// Whether a task should begin or continue: this monitor still leads, and the task was not canceled.
+    fn is_current(&self, task: &Task) -> bool {
+        let task = task.clone();
+        let check = move |monitor: &mut Monitor, _| {
+            monitor.services().mon.leads() && task.is_queued(&monitor.services().config)
+        };
+        self.ask(check) == Some(true)
+    }
+
+    /// Returns `Ok` if the task has ended, with the reason if there was nothing to do.
+    fn attempt(&self, task: &Task) -> Result<Option<String>> {
+        let (started, work) = (task.clone(), &task.work);
+        let start = move |monitor: &mut Monitor, _| {
+            monitor.rbd_tasks().on_start(&started);
+            let s = monitor.services();
+            let pool = s.osd.map().pool_name(started.work.pool).map(str::to_owned);
+            (Client::new(s, &rbd_tasks::entity()), pool)
+        };
+        let (client, pool) = self.ask(start).context("the monitor has stopped")?;
+        let Some(pool) = pool else { return Ok(Some("its pool was deleted".into())) };
+        let words: Vec<&str> = work.action.name().split(' ').chain(["--no-progress"]).collect();
+        let mut image = rbd::place(&pool, &work.namespace);
+        image.extend(["--".into(), work.image.clone()]);
+        let run = |program| self.wait(task, client.spawn(program, &words, &image)?);
+        let (errno, message) = match run(Program::Kermes)? {
+            // Only librbd can change an image that has a journal or is mirrored.
+            (EOPNOTSUPP, why) => run(Program::Ceph).context(why)?,
+            ended => ended,
+        };
+        match (errno, work.action) {
+            (0, _) => Ok(None),
+            // The image is gone, or has no parent.
+            (ENOENT, _) | (EINVAL, Action::Flatten) => Ok(Some(message)),
+            _ => bail!(message),
+        }
+    }
+
+    /// Returns a command's exit code as a negative errno, and its last error. Kills it if its task is no longer current.
+    fn wait(&self, task: &Task, mut child: Child) -> Result<(i32, String)> {
+        let (errors, (sender, closed)) = (child.stderr.take(), mpsc::channel());
+        std::thread::spawn(move || {
+            sender.send(errors.and_then(|e| std::io::read_to_string(e).ok()))
+        });
+        let errors = loop {
+            match closed.recv_timeout(POLL_EVERY) {
+                Err(RecvTimeoutError::Timeout) if self.is_current(task) => {}
+                Err(RecvTimeoutError::Timeout) => drop(child.kill()),
+                ended => break ended.ok().flatten().unwrap_or_default(),
+            }
+        };
+        let status = child.wait()?;
+        let code = status.code().with_context(|| format!("rbd ended with {status}"))?;
+        Ok((-code, errors.trim().lines().last().unwrap_or_default().to_owned()))
+    }
+}
