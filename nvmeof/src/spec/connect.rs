@@ -78,9 +78,9 @@ impl Connect {
     }
 }
 
-/// Control characters are refused, because the name appears in logs.
+/// Control characters are refused, because the name appears in logs. It may be empty, as the host's is in SPDK's perf.
 fn nqn(field: &[u8]) -> Option<String> {
     let len = field.iter().take(NQN_BYTES_MAX + 1).position(|byte| *byte == 0)?;
     let name = std::str::from_utf8(&field[..len]).ok()?;
-    (len > 0 && !name.contains(char::is_control)).then(|| name.to_owned())
+    (!name.contains(char::is_control)).then(|| name.to_owned())
 }

@@ -48,6 +48,8 @@ fn only_an_admitted_host_connects_and_only_at_a_listener() {
     subsystem(&mut served).allow_any_host = true;
     world.configure(&served);
     world.connect(options()).unwrap();
+    let identity = Identity { host: String::new(), ..options().identity };
+    world.connect(Options { identity, ..options() }).unwrap();
 
     served.gateway = "b".into();
     world.configure(&served);
