@@ -255,6 +255,12 @@ impl Flow {
         self.respond(job.request.command, reply, job.charge, outputs);
     }
 
+    /// Frees the entry of a command that has ended.
+    pub fn retire(&mut self) {
+        self.outstanding -= 1;
+        self.head = self.head.map(|head| (head + 1) % self.entries);
+    }
+
     pub fn respond(
         &mut self,
         command: Command,
@@ -262,8 +268,7 @@ impl Flow {
         charge: Option<Charge>,
         outputs: &mut Outputs,
     ) {
-        self.outstanding -= 1;
-        self.head = self.head.map(|head| (head + 1) % self.entries);
+        self.retire();
         let head = self.head.unwrap_or(Completion::NO_FLOW_CONTROL);
         let completion = Completion { result, head, queue: self.id, id: command.id(), status };
         // A host expects its whole buffer to be filled.

@@ -467,6 +467,9 @@ impl Target {
 
 fn complete_event_requests(controller: &mut Controller, queue: &mut Queue, outputs: &mut Outputs) {
     while let Some((request, reply)) = controller.next_completion() {
-        queue.flow.respond(request, reply, None, outputs);
+        match reply {
+            Some(reply) => queue.flow.respond(request, reply, None, outputs),
+            None => queue.flow.retire(),
+        }
     }
 }

@@ -49,8 +49,8 @@ pub struct Controller {
     notices: NoticeLog,
     /// The cores that may have I/O queues of this controller.
     cores: BTreeSet<CoreId>,
-    /// Event requests that were aborted, and whose completions are due.
-    aborted: Vec<Command>,
+    /// Event requests that have ended early, each with its reply unless it gets no completion.
+    aborted: Vec<(Command, Option<Reply>)>,
 }
 
 impl Controller {
@@ -162,13 +162,11 @@ impl Controller {
         Ok(Some(reply))
     }
 
-    /// Returns an event request that has ended.
-    pub fn next_completion(&mut self) -> Option<(Command, Reply)> {
-        let aborted = self.aborted.pop().map(|request| (request, Status::ABORT_REQUESTED.into()));
-        aborted.or_else(|| {
-            self.events
-                .next_announcement()
-                .map(|(request, result)| (request, Reply::result(result)))
+    /// Returns an event request that has ended, and its reply unless it gets no completion.
+    pub fn next_completion(&mut self) -> Option<(Command, Option<Reply>)> {
+        self.aborted.pop().or_else(|| {
+            let (request, result) = self.events.next_announcement()?;
+            Some((request, Some(Reply::result(result))))
         })
     }
 
@@ -249,7 +247,8 @@ impl Controller {
         self.configuration = value;
         if was_ready && !self.is_ready() {
             self.end_io_queues(hops);
-            self.aborted.extend(self.events.take_requests());
+            // The host has forgotten these requests, and may use their IDs for other commands.
+            self.aborted.extend(self.events.take_requests().into_iter().map(|it| (it, None)));
             (self.events, self.features) =
                 (Events::default(), Features::new(self.features.keep_alive_ms));
         }
@@ -352,7 +351,7 @@ impl Controller {
     /// Only event requests are aborted. An I/O command may be at an OSD already, so it runs to its end.
     fn abort(&mut self, queue: u16, id: u16) -> Reply {
         let request = if queue == 0 { self.events.take_request(id) } else { None };
-        self.aborted.extend(request);
+        self.aborted.extend(request.map(|it| (it, Some(Status::ABORT_REQUESTED.into()))));
         Reply::result(request.is_none().into())
     }
 }

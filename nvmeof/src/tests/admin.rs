@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::auth::Failure;
-use crate::spec::{Fields, Fuse, Status, admin, nvm};
+use crate::spec::{Fields, Fuse, Status, admin, fabrics, nvm, property};
 use nvmeof_config::{DISCOVERY_NQN, Secret};
 
 /// Printed by nvme-cli. The second is bound to an NQN with SHA-384.
@@ -100,6 +100,21 @@ fn discovery_lists_the_subsystems_of_its_host_and_announces_changes() {
     world.configure(&served);
     assert_eq!(world.completion().0.result, 0x70_f0_02);
     assert_eq!(log(&mut world, 0x70, 1024).u64_at(8), 0);
+}
+
+#[test]
+fn a_shutdown_or_a_reset_ends_event_requests_without_completions() {
+    let mut world = World::new(&served());
+    let set = Command::fabrics(fabrics::PROPERTY_SET).with_dword(11, property::CONFIGURATION);
+    world.connect(Options { io_queues: 0, ..options() }).unwrap();
+    // There are more rounds than a queue has entries, so each request must also have freed its own.
+    for disable in [0x46_4001, 0].repeat(130) {
+        ask_for_events(&mut world);
+        for value in [disable, 0x46_0001] {
+            assert_eq!(world.run(0, set.with_dword(12, value), &[]).0.status, Status::SUCCESS);
+            assert_eq!(world.event(), None);
+        }
+    }
 }
 
 #[test]
