@@ -29,6 +29,12 @@ pub const COMMANDS: &[Spec] = absent! {
         "device query-daemon-health-metrics", "device rm-life-expectancy", "device scrape-daemon-health-metrics",
         "device scrape-health-metrics", "device set-life-expectancy";
     "Kermes does not control the lights of devices: use ledctl": "device light";
+    "Kermes has no QoS in the NVMe-oF gateway": "nvmeof namespace set_qos", "nvmeof ns set_qos";
+    "Kermes shows a namespace to all hosts of its subsystem: use another subsystem":
+        "nvmeof namespace add_host", "nvmeof namespace change_visibility", "nvmeof namespace del_host",
+        "nvmeof ns add_host", "nvmeof ns change_visibility", "nvmeof ns del_host";
+    "Kermes has no load-balancing groups: every gateway serves every namespace":
+        "nvmeof namespace change_load_balancing_group", "nvmeof ns change_load_balancing_group";
     "Kermes sends no telemetry": "telemetry on", "telemetry send";
     "Kermes takes snapshots of subvolumes, not of their groups": "fs subvolumegroup snapshot";
     "Kermes does not mirror file systems": "fs mirror", "fs snapshot";

@@ -180,7 +180,13 @@ fn advance(
             volume.namespace.size_bytes = found.size_bytes;
             state.tasks.remove(id);
         }
-        (Step::Grow { .. }, Err(_)) => drop(state.tasks.remove(id)),
+        (Step::Identify { name }, Ok(found)) if found.image_name != *name => {
+            volume.image_name.clone_from(&found.image_name);
+            state.tasks.remove(id);
+            let text = format!("the image of {id} is no longer named {name}; repeat the command");
+            return Some(Err(Failure::new(errno::EAGAIN, text)));
+        }
+        (Step::Grow { .. }, Err(_)) | (Step::Identify { .. }, _) => drop(state.tasks.remove(id)),
         (Step::Prepare, Err(_)) => state.release(id),
         (Step::Inspect { .. }, Err(_)) | (Step::Release { .. }, _) => state.forget(id),
     }

@@ -60,7 +60,9 @@ impl State {
 
     /// The volume, if hosts see it.
     pub fn served(&self, id: &NamespaceId) -> Option<&Volume> {
-        self.volumes.get(id).filter(|_| matches!(self.step(id), None | Some(Step::Grow { .. })))
+        self.volumes.get(id).filter(|_| {
+            matches!(self.step(id), None | Some(Step::Grow { .. } | Step::Identify { .. }))
+        })
     }
 
     pub fn all_served(&self) -> impl Iterator<Item = (&NamespaceId, &Volume)> {

@@ -87,6 +87,7 @@ impl Gateway {
 fn found() -> TaskResult {
     Ok(Found {
         image_id: "1f".into(),
+        image_name: "disk".into(),
         size_bytes: 1 << 20,
         features: FEATURES,
         remark: "so".into(),
@@ -191,6 +192,12 @@ fn a_namespace_is_added_and_removed_across_restarts_of_the_monitor() {
     let output = format!("Adding namespace 1 to {NQN}: Successful\n");
     assert_eq!(reply(&w, added), Some((0, "so".into(), output)));
     assert_eq!(b.namespaces(), 1);
+
+    let (repeated, step) =
+        (ask(&mut w, "namespace add", image()), Step::Identify { name: "disk".into() });
+    a.finish(&mut w, step, found());
+    b.obey(&mut w);
+    assert_eq!((reply(&w, repeated).unwrap().0, b.namespaces()), (0, 1));
 
     let renamed = ask(&mut w, "namespace add", json!({"rbd_image_name": "renamed"}));
     a.finish(&mut w, Step::Inspect { create: None }, found());

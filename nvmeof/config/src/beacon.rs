@@ -164,6 +164,10 @@ pub enum Step {
     Grow {
         size_bytes: u64,
     },
+    /// Finds out whether a served image still has this name. A rename is not announced to watchers.
+    Identify {
+        name: String,
+    },
     /// Enables these features again. It runs when all gateways have reached `epoch` and closed the image.
     Release {
         features: u64,
@@ -183,6 +187,7 @@ pub type TaskResult = Result<Found, TaskError>;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Found {
     pub image_id: String,
+    pub image_name: String,
     pub size_bytes: u64,
     /// Those of its features that [`Step::Prepare`] disables.
     pub features: u64,

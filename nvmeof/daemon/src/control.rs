@@ -29,6 +29,8 @@ const MONITOR_PATIENCE: Duration = Duration::from_secs(5);
 const RETRY: Duration = Duration::from_secs(1);
 /// How soon the gateway looks again whether it has closed an image. The time doubles with each look.
 const CLOSING_PAUSE: Duration = Duration::from_millis(5);
+/// After this long, an image that cannot be closed no longer holds up its release. Its watches and leases have expired.
+const CLOSING_LIMIT: Duration = Duration::from_secs(15);
 
 /// Runs until `stopped` ends. An error ends the process.
 pub async fn run(
@@ -58,6 +60,7 @@ struct Assignment {
     /// This gateway's, from all subsystems.
     listeners: BTreeSet<Listener>,
     is_new: bool,
+    received_at: Instant,
 }
 
 impl Assignment {
@@ -127,6 +130,8 @@ impl Control {
             self.beacon.tasks = self.tasks.results();
             self.beacon.is_closing_images = self.watches.is_closing();
             self.cores.report(&mut self.beacon, self.orders.wants_details).await;
+            let age = self.assignment.as_ref().map(|assignment| assignment.received_at.elapsed());
+            self.beacon.is_closing_images &= age < Some(CLOSING_LIMIT);
             let request = self.next_beacon();
             let reply = tokio::select! {
                 biased;
@@ -154,6 +159,8 @@ impl Control {
     async fn on_reply(&mut self, reply: Result<Completion, Failure>) -> anyhow::Result<()> {
         let is_serving = self.assignment.is_some();
         let complaint = match reply {
+            // The monitor has dropped this beacon, for example for a copy that was forwarded again.
+            Ok(Completion::Command { result: 0, output, .. }) if output.is_empty() => return Ok(()),
             Ok(Completion::Command { result: 0, output, .. }) => {
                 match serde_json::from_slice(&output.to_bytes()) {
                     Ok(orders) => {
@@ -203,7 +210,13 @@ impl Control {
             let all = config.subsystems.values().flat_map(|subsystem| &subsystem.listeners);
             let listeners = all.filter(|it| it.gateway == self.beacon.gateway).cloned().collect();
             let image_names = std::mem::take(&mut orders.image_names);
-            self.assignment = Some(Assignment { config, image_names, listeners, is_new: true });
+            self.assignment = Some(Assignment {
+                config,
+                image_names,
+                listeners,
+                is_new: true,
+                received_at: Instant::now(),
+            });
             self.closing_pause = CLOSING_PAUSE;
         }
         if let Some(assignment) = &mut self.assignment {

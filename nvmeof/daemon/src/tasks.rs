@@ -75,6 +75,7 @@ async fn run(cluster: LocalCluster, task: &Task) -> Result<Found, Refusal> {
             rbd::resize::resize(&open().await?, *size_bytes, false, &|_, _| ()).await?;
             String::new()
         }
+        Step::Identify { .. } => String::new(),
         Step::Release { features, .. } => {
             let remark = match open().await {
                 Err(OpenError::NoSuchImage | OpenError::Cluster(Failure::NoSuchPool)) => {
@@ -101,7 +102,13 @@ async fn run(cluster: LocalCluster, task: &Task) -> Result<Found, Refusal> {
 
 fn describe(image: &Image) -> Found {
     let (image_id, features) = (image.id.clone(), image.features & SINGLE_WRITER);
-    Found { image_id, size_bytes: image.size, features, remark: String::new() }
+    Found {
+        image_id,
+        image_name: image.name.clone(),
+        size_bytes: image.size,
+        features,
+        remark: String::new(),
+    }
 }
 
 async fn inspect(

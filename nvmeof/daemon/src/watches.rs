@@ -21,6 +21,8 @@ use types::{PoolId, SnapId};
 /// The watch of a dead gateway delays a snapshot for this long, like those of its cores.
 const WATCH_TIMEOUT: Duration = Duration::from_secs(10);
 const RETRY: Duration = Duration::from_secs(5);
+/// How often an image is read without a notification, because a rename has none.
+const REFRESH: Duration = Duration::from_secs(120);
 /// How long an unavailable object may delay the work on other objects.
 const PATIENCE: Duration = Duration::from_secs(2);
 
@@ -40,6 +42,8 @@ pub struct Seen {
 }
 
 struct Watch {
+    /// The name that the monitors have for the image.
+    name: String,
     seen: Rc<RefCell<Seen>>,
     task: JoinHandle<()>,
     /// Dropping it ends the task.
@@ -75,7 +79,7 @@ impl Watches {
         let mut wanted = BTreeSet::new();
         for (namespace, name) in images {
             wanted.insert(key_of(namespace));
-            self.all.entry(key_of(namespace)).or_insert_with(|| {
+            let watch = self.all.entry(key_of(namespace)).or_insert_with(|| {
                 let facts = ImageFacts { name: name.to_owned(), size_bytes: namespace.size_bytes };
                 let seen = Rc::new(RefCell::new(Seen { facts, error: None }));
                 let (cluster, pool) = (self.shared.cluster.clone(), PoolId(namespace.pool));
@@ -87,8 +91,13 @@ impl Watches {
                     starting: Some(starting.clone()),
                 };
                 let (_stop, stopped) = oneshot::channel();
-                Watch { seen, task: tokio::task::spawn_local(watcher.run(stopped)), _stop }
+                let task = tokio::task::spawn_local(watcher.run(stopped));
+                Watch { name: name.to_owned(), seen, task, _stop }
             });
+            // The monitors may have learnt of a rename first.
+            if watch.name != name {
+                (watch.name, watch.seen.borrow_mut().facts.name) = (name.into(), name.into());
+            }
         }
         let unwanted = self.all.extract_if(.., |key, _| !wanted.contains(key));
         self.closing.extend(unwanted.map(|(_, watch)| watch.task));
@@ -184,9 +193,10 @@ impl Watcher {
             if let Ok(Ok(name)) = timeout(PATIENCE, name).await.map(found) {
                 self.update(|seen| seen.facts.name = name.unwrap_or_default());
             }
-            unanswered = match self.pool.cluster.heard(watch).await {
-                Heard::Notify { id, .. } => Some(id),
-                Heard::Lost { errno } => return Err(Failure::Errno(errno)),
+            unanswered = match timeout(REFRESH, self.pool.cluster.heard(watch)).await {
+                Ok(Heard::Notify { id, .. }) => Some(id),
+                Ok(Heard::Lost { errno }) => return Err(Failure::Errno(errno)),
+                Err(_) => None,
             };
         }
     }

@@ -56,7 +56,12 @@ fn add(cx: &mut Cx<'_>, args: &Args) -> Outcome {
                     let text = format!("image {} is in use as {id}", new.image_name);
                     return Err(Failure::new(errno::EBUSY, text));
                 }
-                id.clone()
+                let id = id.clone();
+                if state.step(&id).is_none() {
+                    check_gateway(cx)?;
+                    state.start(&id, Step::Identify { name: new.image_name });
+                }
+                id
             }
             None => {
                 let id = free_id(state, &nqn, asked_number)?;
@@ -76,7 +81,7 @@ fn add(cx: &mut Cx<'_>, args: &Args) -> Outcome {
         };
         let done = Done::new(format!("Adding namespace {} to {nqn}", id.number));
         let field = Some(("nsid", id.number.into()));
-        cx.services.nvmeof.awaited.extend(state.served(&id).is_none().then_some(id));
+        cx.services.nvmeof.awaited.push(id);
         Ok(Done { field, ..done })
     })
 }
@@ -280,7 +285,7 @@ fn show(cx: &mut Cx<'_>, args: &Args) -> Outcome {
             "auto_visible": true,
             "hosts": [],
             "state": match state.step(id) {
-                None | Some(Step::Grow { .. }) => "served",
+                None | Some(Step::Grow { .. } | Step::Identify { .. }) => "served",
                 Some(Step::Inspect { .. } | Step::Prepare) => "adding",
                 Some(Step::Release { .. }) => "removing",
             },
