@@ -1,0 +1,9 @@
+"""Replication from a master zone on Kermes to a zone on Ceph 20, with an outage of each."""
+
+import sys
+from pathlib import Path
+
+sys.path.insert(0, str(Path(__file__).parents[1]))
+from _zones import CephCluster, KermesCluster, replicate
+
+replicate(KermesCluster, CephCluster)
