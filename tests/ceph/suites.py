@@ -72,6 +72,7 @@ SHORT = [
     "rados_api_snapshots*",
     "cls_rbd",
     "librbd:*Copyup*:TestLibRBD.TestClone:TestLibRBD.BreakLock:DiffIterateTest/0.*Deterministic",
+    "libcephfs_lazyio",
     "rados_api_c_*_operations",
     "rados_api_cmd",
     "rados_api_io*",

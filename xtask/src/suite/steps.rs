@@ -144,8 +144,12 @@ pub const STEPS: &[Step] = &[
     ]),
     Step::cluster("files", "CephFS: failover, ranks, snapshots, subvolumes and a full cluster")
         .needs(FILES),
-    Step::cluster("ceph-suites", "some of Ceph 18's own test programs")
-        .needs(&[Root, RADOS, CLIENTS_18]),
+    Step::cluster("ceph-suites", "some of Ceph 18's own test programs").needs(&[
+        Root,
+        RADOS,
+        Programs("ceph-mds"),
+        CLIENTS_18,
+    ]),
     Step::cluster("ceph-model", "ceph_test_rados on each kind of pool, while OSDs are killed")
         .needs(&[Root, CLIENTS_18]),
     Step::cluster("real-ceph", "our client on real Ceph, and our JSON beside real Ceph's")
