@@ -19,12 +19,14 @@ use std::convert::Infallible;
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::sync::{Notify, oneshot};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 use types::errno::{EACCES, EEXIST};
 use types::node::LogLevel;
 
 /// The monitors count as lost after this long without a reply, and the beacon is sent again.
 const MONITOR_PATIENCE: Duration = Duration::from_secs(5);
+/// Gateways notice the loss of all OSDs at different times. This is how long one waits for the others to report it too.
+const CUT_OFF_DELAY: Duration = Duration::from_secs(2);
 /// The pause after a beacon was refused.
 const RETRY: Duration = Duration::from_secs(1);
 /// How soon the gateway looks again whether it has closed an image. The time doubles with each look.
@@ -86,6 +88,8 @@ struct Control {
     orders: Orders,
     ordered_at: Instant,
     is_cut_off: bool,
+    /// When the gateway tells hosts to use other paths, unless things improve.
+    cut_off_at: Option<Instant>,
     closing_pause: Duration,
     /// The last complaint about the monitors, which is logged once.
     complaint: String,
@@ -112,6 +116,7 @@ impl Control {
             orders: Orders::default(),
             ordered_at: Instant::now(),
             is_cut_off: false,
+            cut_off_at: None,
             closing_pause: CLOSING_PAUSE,
             complaint: String::new(),
             cluster,
@@ -133,10 +138,12 @@ impl Control {
             let age = self.assignment.as_ref().map(|assignment| assignment.received_at.elapsed());
             self.beacon.is_closing_images &= age < Some(CLOSING_LIMIT);
             let request = self.next_beacon();
+            let cut_off_at = self.cut_off_at.filter(|_| !self.is_cut_off);
             let reply = tokio::select! {
                 biased;
                 reply = timeout(MONITOR_PATIENCE, self.cluster.request(request)) => reply,
                 () = self.news.notified() => continue,
+                () = sleep_until(cut_off_at.unwrap_or(self.ordered_at)), if cut_off_at.is_some() => continue,
                 () = sleep(self.closing_pause), if self.beacon.is_closing_images => {
                     self.closing_pause = (2 * self.closing_pause).min(2 * MONITOR_PATIENCE);
                     continue;
@@ -259,8 +266,11 @@ impl Control {
     fn review_cut_off(&mut self) -> bool {
         let has_lost_monitors = self.ordered_at.elapsed() >= MONITOR_PATIENCE;
         self.beacon.has_lost_osds = self.probe.has_lost_osds();
-        let is_cut_off =
+        let is_alone =
             self.beacon.has_lost_osds && (has_lost_monitors || self.orders.has_other_path);
+        let now = Instant::now();
+        self.cut_off_at = is_alone.then(|| self.cut_off_at.unwrap_or(now + CUT_OFF_DELAY));
+        let is_cut_off = self.cut_off_at.is_some_and(|at| at <= now);
         let has_turned = std::mem::replace(&mut self.is_cut_off, is_cut_off) != is_cut_off;
         if has_turned && is_cut_off {
             (self.log)(LogLevel::Warn, "no OSD responds, so hosts are told to use other paths");

@@ -16,7 +16,7 @@ use types::PoolId;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 /// The OSDs are lost after this many silent intervals. They are counted, so that a pause of this process is only one.
-const SILENT_INTERVALS: u32 = 5;
+const SILENT_INTERVALS: u32 = 4;
 const READS: usize = 16;
 
 #[derive(Default)]
