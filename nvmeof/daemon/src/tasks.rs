@@ -77,6 +77,10 @@ async fn run(cluster: LocalCluster, task: &Task) -> Result<Found, Refusal> {
         }
         Step::Identify { .. } => String::new(),
         Step::Release { features, .. } => {
+            match nvmeof::reservations::remove(&pool, &task.namespace.image_id).await {
+                Ok(()) | Err(Failure::NoSuchPool) => {}
+                Err(failure) => return Err(failure.into()),
+            }
             let remark = match open().await {
                 Err(OpenError::NoSuchImage | OpenError::Cluster(Failure::NoSuchPool)) => {
                     Ok(String::new())
@@ -90,10 +94,6 @@ async fn run(cluster: LocalCluster, task: &Task) -> Result<Found, Refusal> {
                     format!("it is no longer served, but its features are not restored: {text}"),
                 )
             })?;
-            match nvmeof::reservations::remove(&pool, &task.namespace.image_id).await {
-                Ok(()) | Err(Failure::NoSuchPool) => {}
-                Err(failure) => return Err(failure.into()),
-            }
             return Ok(Found { remark, ..Found::default() });
         }
     };
