@@ -108,7 +108,8 @@ pub fn discovery(generation: u64, entries: &[(&str, &Listener)]) -> Vec<u8> {
         entry[0] = if is_rdma { 1 } else { 3 }; // TRTYPE
         entry[1] = if address.is_ipv4() { 1 } else { 2 }; // ADRFAM
         entry[2] = 2; // SUBTYPE: an NVM subsystem
-        entry[3] = 0b110; // TREQ: neither a secure channel nor flow control is required
+        // The secure channel is left unspecified, because nvme-cli asks for TLS if it is "not required".
+        entry[3] = 0b100; // TREQ: flow control may be turned off
         entry.set(4, (ports.range(..=address).count() as u16).to_le_bytes()); // PORTID
         entry.set(6, Connect::NEW_CONTROLLER.to_le_bytes()); // CNTLID
         entry.set(8, (QUEUE_ENTRIES_MAX as u16).to_le_bytes()); // ASQSZ

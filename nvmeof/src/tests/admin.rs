@@ -90,6 +90,7 @@ fn discovery_lists_the_subsystems_of_its_host_and_announces_changes() {
     assert!(
         page[1024 + 32..].starts_with(b"4420 ") && page[1024 + 512..].starts_with(b"127.0.0.1 ")
     );
+    assert_eq!(page[1024 + 3] & 3, 0, "any mention of a secure channel makes a host try TLS");
     assert!(page[1024 + 256..].starts_with(SUBSYSTEM.as_bytes()));
 
     ask_for_events(&mut world);
