@@ -22,6 +22,8 @@ use types::node::{ConnId, CoreId};
 
 /// A discovery controller without keep-alive ends this long after it was made.
 const DISCOVERY_LIFETIME: Duration = Duration::from_secs(120);
+/// A host sends no keep-alives while it authenticates, so a controller that is not enabled waits at least this long.
+const DISABLED_PATIENCE: Duration = Duration::from_secs(30);
 const ENABLE: u32 = 1;
 const SHUT_DOWN: u32 = 3 << 14;
 /// The flag of Set Features.
@@ -130,6 +132,7 @@ impl Controller {
             (_, Some(fabrics::PROPERTY_GET)) => Reply::result(self.property(command.dword(11))?),
             (_, Some(fabrics::PROPERTY_SET)) if command.dword(11) == property::CONFIGURATION => {
                 self.set_configuration(command.dword(12), hops);
+                self.keep_alive(now, hops);
                 Reply::DONE
             }
             (_, Some(fabrics::PROPERTY_SET)) => return Err(Status::INVALID_FIELD),
@@ -224,7 +227,8 @@ impl Controller {
     fn keep_alive(&mut self, now: Instant, hops: &mut Vec<(CoreId, Hop)>) {
         let patience =
             self.features.patience().or(self.is_discovery().then_some(DISCOVERY_LIFETIME));
-        self.expires_at = patience.map_or(Instant::NEVER, |patience| now + patience);
+        let least = if self.is_ready() { Duration::ZERO } else { DISABLED_PATIENCE };
+        self.expires_at = patience.map_or(Instant::NEVER, |patience| now + patience.max(least));
         let alive =
             || Hop::Alive { controller: self.id, heard_at: now, expires_at: self.expires_at };
         hops.extend(self.cores.iter().map(|core| (*core, alive())));

@@ -28,7 +28,7 @@ fn connect_capsule(controller: u16, queue: u16) -> Vec<u8> {
         queue,
         entries: 256,
         has_flow_control: true,
-        keep_alive_ms: 0,
+        keep_alive_ms: 4000,
     };
     let (command, data) = connect.encode();
     encode(BOTH, Pdu::Command(command.with_data(data.len(), true), data.into()))
@@ -134,7 +134,9 @@ fn nothing_runs_before_connect_and_authentication() {
             0
         );
         assert_eq!(world.exchange(id, &flush).status, Status::AUTHENTICATION_REQUIRED);
-        world.wait(31, false);
+        world.wait(29, false);
+        assert!(!world.sockets[&id].is_closed, "the keep-alive timer has not started");
+        world.wait(2, false);
         assert!(world.sockets[&id].is_closed);
     }
 }
