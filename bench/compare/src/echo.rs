@@ -24,6 +24,7 @@ impl Echo {
         Ok(Sample {
             iops: number("messages_per_s")?,
             cpu_us_per_op: number("client_cpu_us_per_message")?,
+            mean_us: number("mean_us")?,
             p50_us: number("p50_us")?,
             p99_us: number("p99_us")?,
             ..Sample::default()

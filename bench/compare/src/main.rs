@@ -55,6 +55,8 @@ enum With {
     Failover(failover::FailoverArgs),
     /// Block images with fio and librbd, on our cluster and on real Ceph.
     Images(images::ImagesArgs),
+    /// The NVMe-oF gateway beside SPDK's target and beside a client of the cluster, in interleaved rounds.
+    Nvmeof(systems::NvmeofArgs),
     /// The store by itself beside fio and BlueStore.
     Store(store::StoreArgs),
     /// An OSD with the stages of its operations kept and not, in one process.
@@ -81,6 +83,7 @@ fn compare(args: &CompareArgs) -> anyhow::Result<()> {
         With::Ceph(args) => ceph::compare(args),
         With::Failover(args) => failover::compare(args),
         With::Images(args) => images::compare(args),
+        With::Nvmeof(args) => systems::compare_nvmeof(args),
         With::Store(args) => store::compare(args),
         With::Stages(args) => stages::compare(args),
     }
@@ -94,7 +97,7 @@ struct Sample {
     cpu_us_per_op: f64,
     /// 0: not known.
     client_cpu_us_per_op: f64,
-    /// Of fio alone.
+    /// Of fio and the echo.
     mean_us: f64,
     p50_us: f64,
     p99_us: f64,

@@ -6,9 +6,13 @@
 mod client_cpu;
 mod job;
 mod load;
+mod nvmeof;
 mod report;
+mod spdk;
 mod started;
 mod system;
+
+pub use nvmeof::{NvmeofArgs, compare as compare_nvmeof};
 
 use super::short;
 use anyhow::{Context, ensure};

@@ -117,9 +117,7 @@ impl StartArgs {
         for (index, kind) in self.start.iter().enumerate() {
             let image = format!("compare{index}");
             let with_library = |name: &str, cluster: &Cluster| -> anyhow::Result<System> {
-                let mut system = with_image(name, cluster, cluster.osd_pids()?, &image, mib)?;
-                system.prefix = vec![kermes().display().to_string()];
-                system.prefix.extend(["run", "--no-fallback", "--"].map(str::to_owned));
+                let mut system = with_own_library(name, cluster, &image, mib)?;
                 if self.zero_copy {
                     system.name.push_str(", zero copy");
                     let arguments = system.env.entry("CEPH_ARGS".into()).or_default();
@@ -169,6 +167,18 @@ impl StartArgs {
         };
         Peer::up(directory, &options)
     }
+}
+
+/// As [`with_image`], but fio runs under `kermes run`.
+pub fn with_own_library(
+    name: &str,
+    cluster: &Cluster,
+    image: &str,
+    mib: u64,
+) -> anyhow::Result<System> {
+    let prefix =
+        [&kermes().display().to_string(), "run", "--no-fallback", "--"].map(str::to_owned).into();
+    Ok(System { prefix, ..with_image(name, cluster, cluster.osd_pids()?, image, mib)? })
 }
 
 /// Creates an image with the default features, and describes it as a disk of fio's engine `rbd`.
