@@ -15,6 +15,7 @@ mod inputs;
 mod library;
 mod losses;
 mod mirroring;
+mod nvmeof;
 mod observe;
 mod outcome;
 mod package;

@@ -5,8 +5,8 @@
 use crate::outcome::Outcome;
 use crate::{
     acceptance, block, chaos, cpu_latency, crash, failover, hostile, images, inputs, library,
-    losses, mirroring, observe, package, page, pg_num, ports, quorum, rdma, rdma_two, real_ceph,
-    released, scripts, strangers,
+    losses, mirroring, nvmeof, observe, package, page, pg_num, ports, quorum, rdma, rdma_two,
+    real_ceph, released, scripts, strangers,
 };
 use anyhow::Context;
 use clap::Args;
@@ -59,6 +59,7 @@ const SCENARIOS: &[(&str, Scenario)] = &[
     ("library", |_| library::run()),
     ("losses", |_| losses::run()),
     ("mirroring", |_| mirroring::run()),
+    ("nvmeof", |_| nvmeof::run()),
     ("observe", |_| observe::run()),
     ("package", |_| package::run()),
     ("page", |_| page::run()),

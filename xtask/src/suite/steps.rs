@@ -161,6 +161,7 @@ pub const STEPS: &[Step] = &[
     Step::cluster("images-kills", "librbd and fio verify every byte while OSDs are killed")
         .needs(IMAGES),
     Step::cluster("failover", "one OSD of three fails, the others serve, and it recovers"),
+    Step::cluster("nvmeof", "NVMe-oF gateways serve two paths, stall, die and lose the cluster"),
     Step::cluster("pg-num", "PGs split and merge while clients write and OSDs are killed"),
     Step::cluster("inputs", "configurations, commands and restricted environments").needs(&[
         Root,
