@@ -60,6 +60,7 @@ const SCENARIOS: &[(&str, Scenario)] = &[
     ("losses", |_| losses::run()),
     ("mirroring", |_| mirroring::run()),
     ("nvmeof", |_| nvmeof::run()),
+    ("nvmeof-vm", |_| scripts::run(&["tests/nvmeof/kernel.py".into()])),
     ("observe", |_| observe::run()),
     ("package", |_| package::run()),
     ("page", |_| page::run()),

@@ -253,6 +253,12 @@ pub const STEPS: &[Step] = &[
     Step::vm("rdma-vm", "connections over RDMA in a virtual machine"),
     Step::vm("rdma-two-vms", "the same between two, over a network that loses packets"),
     Step::vm("files-vm", "the kernel's CephFS client in a virtual machine"),
+    Step::vm("nvmeof-vm", "Linux's NVMe/TCP host on two gateways, in a virtual machine").needs(&[
+        VirtualMachine,
+        CEPH,
+        RADOS,
+        Programs("qemu-system-x86_64 nvme fio mkfs.ext4"),
+    ]),
     Step::vm("images-vm", "an image as a guest's disk, and with the kernel's driver"),
     Step::cluster("package", "the Debian package on three hosts, by the manual's commands")
         .long()

@@ -1,0 +1,91 @@
+"""A cluster with two gateways on this host, and a virtual machine that runs shell commands for the test."""
+
+import json
+import os
+import pathlib
+import signal
+import socket
+import subprocess
+
+import rados
+from harness import KERMES, PATIENCE, run, until
+
+PORT = int(os.environ["PORT"])
+GATEWAYS = {"a": PORT + 80, "b": PORT + 81}
+# QEMU's user network passes connections to this address on to the host's loopback address.
+HOST_FROM_GUEST = "10.0.2.2"
+
+
+class Cluster:
+    def __init__(self):
+        # The discovery log names the listeners' addresses, and the guest cannot reach 127.0.0.1.
+        self.address = next(word for word in run("hostname", "--all-ip-addresses").split() if "." in word)
+        self.directory = pathlib.Path("nvmeof").absolute()
+        self.up("--host", self.address, "--osd-size", "2GiB", "--pool", "rbd:3:8", "--nvmeof", GATEWAYS["a"])
+        self.client = rados.Rados(conffile=str(self.directory / "ceph.conf"))
+        self.client.connect()
+
+    def up(self, *options):
+        """Starts the daemons that do not run."""
+        run(KERMES, "dev", "up", "--dir", self.directory, "--port", PORT, *options)
+
+    def nvmeof(self, words, **arguments):
+        request = json.dumps({"prefix": f"nvmeof {words}", "format": "json", **arguments})
+        code, output, message = self.client.mon_command(request, b"")
+        assert code == 0, f"{request}: {message}"
+        return json.loads(output)
+
+    def add_subsystem(self, name, size, block_size=512):
+        """Serves a new image through both gateways. Returns the NQN, and the namespace's UUID."""
+        nqn = f"nqn.2026-01.io.kermes:{name}"
+        self.nvmeof("subsystem add", nqn=nqn)
+        image = {"rbd_pool": "rbd", "rbd_image_name": name, "create_image": True, "size": size}
+        self.nvmeof("namespace add", nqn=nqn, block_size=block_size, **image)
+        for gateway, port in GATEWAYS.items():
+            self.nvmeof("listener add", nqn=nqn, host_name=gateway, traddr=self.address, trsvcid=port)
+        return nqn, self.nvmeof("namespace list", nqn=nqn)["namespaces"][0]["uuid"]
+
+    def signal(self, daemon, number):
+        pid = int((self.directory / "pids" / f"{daemon}.pid").read_text())
+        os.kill(pid, number)
+        if number == signal.SIGKILL:
+            until(f"{daemon} has ended", lambda: not os.path.exists(f"/proc/{pid}/fd/0"))
+
+
+class Guest:
+    """The guest's shell reads its commands from a connection to this process."""
+
+    def __init__(self, seconds):
+        with socket.create_server(("127.0.0.1", PORT + 82)) as server:
+            shell = f"exec bash <>/dev/tcp/{HOST_FROM_GUEST}/{PORT + 82} >&0 2>&0"
+            self.machine = subprocess.Popen([os.environ["KERMES_VM"], "-t", str(seconds), "--", "bash", "-c", shell])
+            server.settimeout(PATIENCE)
+            self.connection, _ = server.accept()
+        self.stream = self.connection.makefile("rw", errors="replace")
+
+    def attempt(self, command):
+        """Runs a command, and returns its exit code and its output."""
+        self.stream.write(f'( set -eo pipefail; {command}\n) </dev/null; echo -e "\\nexit code $?"\n')
+        self.stream.flush()
+        lines = []
+        while not (line := self.stream.readline()).startswith("exit code "):
+            assert line, f"the guest has ended during: {command}"
+            lines.append(line)
+        return int(line.split()[2]), "".join(lines).strip()
+
+    def run(self, command):
+        code, output = self.attempt(command)
+        assert code == 0, f"{command}: exit code {code}\n{output}\n{self.attempt('dmesg | tail -n 30')[1]}"
+        return output
+
+    def fails(self, command, wanted=""):
+        code, output = self.attempt(command)
+        assert code != 0 and wanted in output, f"{command} should fail with '{wanted}': {output}"
+
+    def until(self, command, wanted):
+        until(f"`{command}` prints {wanted}", lambda: self.attempt(command)[1].split() == wanted.split())
+
+    def close(self):
+        self.stream.close()
+        self.connection.close()
+        self.machine.wait()
