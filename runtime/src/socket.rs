@@ -1,11 +1,25 @@
 //! What the standard library does not offer of sockets, and how much to read from one at a time.
 
+use bytes::{Buf, Bytes};
+use std::collections::VecDeque;
 use std::io;
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::os::fd::{AsRawFd, FromRawFd};
 
 /// The index of the listener that a core may share with other cores.
 pub(crate) const SHARED_LISTENER: usize = 0;
+
+/// Drops the first `n` bytes of `pending`, and empty buffers.
+pub(crate) fn advance(pending: &mut VecDeque<Bytes>, mut n: usize) {
+    while let Some(first) = pending.front_mut() {
+        if n < first.len() {
+            first.advance(n);
+            return;
+        }
+        n -= first.len();
+        pending.pop_front();
+    }
+}
 
 /// How many connections may wait to be accepted. Linux lets a listening socket be told again.
 pub fn set_backlog(listener: &TcpListener, backlog: i32) -> io::Result<()> {

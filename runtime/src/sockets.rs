@@ -13,7 +13,7 @@ mod tests;
 
 pub use splice::SPLICE_BYTES_MIN;
 
-use crate::tokio_driver::advance;
+use crate::socket::advance;
 use bytes::{Bytes, BytesMut};
 use splice::{Splicer, addresses_of};
 use std::collections::VecDeque;

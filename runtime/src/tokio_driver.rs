@@ -9,9 +9,9 @@ use crate::device::Device;
 use crate::hop::Port;
 use crate::kv::Kv;
 use crate::limits::{self, Descriptors};
-use crate::socket::{ReadRoom, SHARED_LISTENER};
+use crate::socket::{ReadRoom, SHARED_LISTENER, advance};
 use crate::uring;
-use bytes::{Buf, Bytes, BytesMut};
+use bytes::{Bytes, BytesMut};
 use std::collections::{BTreeMap, VecDeque};
 use std::future::poll_fn;
 use std::io;
@@ -625,18 +625,6 @@ async fn write_loop(
         }
     }
     let _ = writer.shutdown().await;
-}
-
-/// Drops the first `n` bytes of `pending`, and empty buffers.
-pub(crate) fn advance(pending: &mut VecDeque<Bytes>, mut n: usize) {
-    while let Some(first) = pending.front_mut() {
-        if n < first.len() {
-            first.advance(n);
-            return;
-        }
-        n -= first.len();
-        pending.pop_front();
-    }
 }
 
 /// Requests end in any order, as they do in the kernel.
