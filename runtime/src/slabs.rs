@@ -18,7 +18,7 @@ use types::node::{BLOCK_SIZE, Heap, ReceiveMemory, align};
 use types::time::Instant;
 
 /// The allocator keeps pieces below this itself.
-const LEN_MIN: usize = 64 << 10;
+pub(crate) const LEN_MIN: usize = 64 << 10;
 /// Bytes of all pieces that one core keeps, lent or not. What it lends beyond is the allocator's again
 /// once it is free.
 const KEPT_BYTES_MAX: usize = 64 << 20;

@@ -79,7 +79,7 @@ fn checked(result: libc::c_int) -> io::Result<libc::c_int> {
 }
 
 impl Poller {
-    fn new() -> io::Result<Self> {
+    pub(crate) fn new() -> io::Result<Self> {
         // SAFETY: both calls take integers, and return -1 or a new descriptor that has no other owner.
         let poller = unsafe {
             let epoll = OwnedFd::from_raw_fd(checked(libc::epoll_create1(libc::EPOLL_CLOEXEC))?);
@@ -106,6 +106,11 @@ impl Poller {
         let events = events | libc::EPOLLONESHOT;
         self.control(libc::EPOLL_CTL_MOD, fd, events, token)
             .or_else(|_| self.watch(fd, events, token))
+    }
+
+    /// Stops watching a descriptor, if it is watched.
+    pub(crate) fn forget(&self, fd: RawFd) {
+        let _ = self.control(libc::EPOLL_CTL_DEL, fd, 0, 0);
     }
 
     fn control(&self, op: libc::c_int, fd: RawFd, events: i32, token: u64) -> io::Result<()> {
@@ -290,7 +295,7 @@ impl Sockets {
     /// A forked child shares the socket, so closing the descriptor would neither end the connection nor its events.
     fn remove(&mut self, conn: ConnId) {
         if let Some(c) = self.conns.remove(&conn) {
-            let _ = self.poller.control(libc::EPOLL_CTL_DEL, c.stream.as_raw_fd(), 0, 0);
+            self.poller.forget(c.stream.as_raw_fd());
             let _ = c.stream.shutdown(Shutdown::Both);
         }
     }

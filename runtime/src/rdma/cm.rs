@@ -1,16 +1,19 @@
 //! rdma_cm: finds the way to an address and carries the first exchange.
 
 use super::sys::{self, Cm, mask};
-use super::verbs::{Context, QueuePair, RETRIES, RNR_RETRIES, Route};
+use super::verbs::{Context, QueuePair, RETRIES, RNR_RETRIES, RNR_TIMER, Route};
 use libc::c_void;
+use std::ffi::CStr;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
-use std::os::fd::RawFd;
+use std::os::fd::{AsRawFd, RawFd};
 use std::sync::Arc;
 
 /// Connection requests that may wait.
 const BACKLOG: i32 = 128;
 const RESOLVE_MS: i32 = 1000;
+/// The number of RNR retries that means no limit.
+const FOREVER: u8 = 7;
 
 /// Where events arrive.
 pub struct Channel {
@@ -41,6 +44,8 @@ pub struct CmEvent {
     pub status: i32,
     /// Of the peer's request or answer.
     pub private_data: Vec<u8>,
+    /// The RDMA READs that the peer serves at a time.
+    pub reads: u8,
     /// The new id of a request.
     pub request: Option<CmId>,
 }
@@ -95,11 +100,18 @@ impl Channel {
                 kind: event.event,
                 status: event.status,
                 private_data,
+                reads: conn.initiator_depth,
                 request: is_request.then(|| CmId { channel: self.clone(), raw: event.id }),
             };
             (self.lib.rdma_ack_cm_event)(raw);
             Some(found)
         }
+    }
+}
+
+impl AsRawFd for Channel {
+    fn as_raw_fd(&self) -> RawFd {
+        self.fd()
     }
 }
 
@@ -182,11 +194,34 @@ impl CmId {
         }
     }
 
-    fn step(&self, pair: &QueuePair, state: i32, route: Route) -> io::Result<()> {
+    fn device(&self) -> Option<&sys::ibv_device> {
+        // SAFETY: `verbs` is null, or an open device that the library keeps as long as the ID.
+        unsafe { (*self.raw).verbs.as_ref().map(|verbs| &*verbs.device) }
+    }
+
+    /// The name of its device and the number of its port, if it is bound to one.
+    pub fn port(&self) -> Option<(String, u8)> {
+        let device = self.device()?;
+        // SAFETY: a device's name ends with a zero, and the ID is there as long as this value.
+        let (name, port) = unsafe { (CStr::from_ptr(device.name.as_ptr()), (*self.raw).port_num) };
+        Some((name.to_string_lossy().into_owned(), port))
+    }
+
+    pub fn is_iwarp(&self) -> bool {
+        self.device().is_some_and(|device| device.transport_type == sys::TRANSPORT_IWARP)
+    }
+
+    /// The attributes with which a queue pair enters `state`, and their mask.
+    fn attributes(&self, state: i32) -> io::Result<(sys::ibv_qp_attr, i32)> {
         let mut attr = sys::ibv_qp_attr { qp_state: state, ..Default::default() };
         let mut bits = 0;
         // SAFETY: the library fills in the attributes of that state, and which they are.
         done(unsafe { (self.channel.lib.rdma_init_qp_attr)(self.raw, &mut attr, &mut bits) })?;
+        Ok((attr, bits))
+    }
+
+    fn step(&self, pair: &QueuePair, state: i32, route: Route) -> io::Result<()> {
+        let (mut attr, mut bits) = self.attributes(state)?;
         if state == sys::QPS_INIT {
             attr.qp_access_flags = sys::ACCESS_REMOTE_READ as u32;
             bits |= mask::ACCESS_FLAGS;
@@ -232,6 +267,29 @@ impl CmId {
         done(unsafe { (self.channel.lib.rdma_accept)(self.raw, &mut param) })
     }
 
+    /// Accepts with the peer's timeouts, and with a queue pair that starts `reads` RDMA READs and allows no remote access.
+    pub fn accept_as_reader(&self, pair: &QueuePair, data: &[u8], reads: u8) -> io::Result<()> {
+        for state in [sys::QPS_INIT, sys::QPS_RTR, sys::QPS_RTS] {
+            let (mut attr, bits) = self.attributes(state)?;
+            (attr.qp_access_flags, attr.max_dest_rd_atomic) = (0, 0);
+            (attr.max_rd_atomic, attr.min_rnr_timer) = (reads, RNR_TIMER);
+            pair.modify(&mut attr, bits)?;
+        }
+        let mut param = sys::rdma_conn_param {
+            private_data: data.as_ptr().cast(),
+            private_data_len: data.len() as u8,
+            responder_resources: 0,
+            initiator_depth: reads,
+            flow_control: 1,
+            retry_count: 0,
+            rnr_retry_count: FOREVER,
+            srq: 1,
+            qp_num: pair.number,
+        };
+        // SAFETY: the private data live until the call returns, which copies them.
+        done(unsafe { (self.channel.lib.rdma_accept)(self.raw, &mut param) })
+    }
+
     pub fn establish(&self) -> io::Result<()> {
         // SAFETY: see `resolve_route`.
         done(unsafe { (self.channel.lib.rdma_establish)(self.raw) })
@@ -244,8 +302,12 @@ impl CmId {
     }
 
     pub fn reject(&self) {
-        // SAFETY: see `resolve_route`. One that fails is rejected when the id goes.
-        unsafe { (self.channel.lib.rdma_reject)(self.raw, std::ptr::null(), 0) };
+        self.reject_with(&[]);
+    }
+
+    pub fn reject_with(&self, data: &[u8]) {
+        // SAFETY: see `resolve_route`; the call copies the data. One that fails is rejected when the id goes.
+        unsafe { (self.channel.lib.rdma_reject)(self.raw, data.as_ptr().cast(), data.len() as u8) };
     }
 
     pub fn disconnect(&self) {

@@ -11,10 +11,15 @@ use std::io::{self, Read, Write};
 use std::os::fd::{AsRawFd, FromRawFd, RawFd};
 use std::sync::{Arc, Mutex, MutexGuard};
 
+/// The most requests that wait for one core.
+const WAITING_MAX: usize = 1024;
+
 /// A peer that wants to connect.
 pub struct Request {
     pub id: CmId,
     pub private_data: Vec<u8>,
+    /// The RDMA READs that it serves at a time.
+    pub reads: u8,
 }
 
 /// What the cores share.
@@ -54,6 +59,25 @@ impl Handout {
         self.0.lock().unwrap_or_else(|poisoned| poisoned.into_inner())
     }
 
+    /// Hands a request to the core whose turn it is. It is rejected if there is none.
+    pub(super) fn give(&self, request: Request) {
+        drop(self.pass(request, None));
+    }
+
+    /// Gives the request back if it is the turn of seat `own`, or if no seat has room for it.
+    fn pass(&self, request: Request, own: Option<u64>) -> Option<Request> {
+        let mut seats = self.seats();
+        let turn = (seats.turn + 1) % seats.taken.len().max(1);
+        seats.turn = turn;
+        let is_free =
+            |place: &&mut Place| Some(place.number) != own && place.waiting.len() < WAITING_MAX;
+        let Some(place) = seats.taken.get_mut(turn).filter(is_free) else { return Some(request) };
+        place.waiting.push_back(request);
+        // A count that is full wakes as well.
+        let _ = (&*place.wake).write(&1_u64.to_ne_bytes());
+        None
+    }
+
     /// Takes part from now on.
     pub fn join(&self) -> io::Result<Seat> {
         // SAFETY: no pointers.
@@ -80,17 +104,7 @@ impl Seat {
 
     /// Hands a request to the core whose turn it is; gives it back if that is this one.
     pub fn hand_out(&self, request: Request) -> Option<Request> {
-        let mut seats = self.handout.seats();
-        seats.turn = (seats.turn + 1) % seats.taken.len();
-        let turn = seats.turn;
-        let place = &mut seats.taken[turn];
-        if place.number == self.number {
-            return Some(request);
-        }
-        place.waiting.push_back(request);
-        // A count that is full wakes as well.
-        let _ = (&*place.wake).write(&1_u64.to_ne_bytes());
-        None
+        self.handout.pass(request, Some(self.number))
     }
 
     /// What was handed to this core.

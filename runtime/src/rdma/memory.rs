@@ -2,9 +2,11 @@
 //! before the end: registering is slow.
 
 use super::verbs::{Context, Registered};
+use bytes::Bytes;
 use std::io;
 use std::ptr::NonNull;
 use std::rc::Rc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 const HUGE_PAGE: usize = 2 << 20;
 
@@ -12,11 +14,48 @@ const HUGE_PAGE: usize = 2 << 20;
 struct Pages {
     start: NonNull<u8>,
     len: usize,
+    /// The pieces in here that were lent and have come back.
+    returned: Arc<Returned>,
+}
+
+// SAFETY: the mapping belongs to no thread, and `Pages` gives no access to its bytes.
+unsafe impl Send for Pages {}
+// SAFETY: as above.
+unsafe impl Sync for Pages {}
+
+#[derive(Default)]
+struct Returned(Mutex<Vec<u32>>);
+
+impl Returned {
+    fn pieces(&self) -> MutexGuard<'_, Vec<u32>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// The start of a piece as the owner of a [`Bytes`], which may outlive the pool and move to another thread.
+struct Loan {
+    pages: Arc<Pages>,
+    piece: u32,
+    at: usize,
+    len: usize,
+}
+
+impl AsRef<[u8]> for Loan {
+    fn as_ref(&self) -> &[u8] {
+        // SAFETY: the range lies in one piece of the pages, which nothing writes until the loan is dropped.
+        unsafe { std::slice::from_raw_parts(self.pages.start.as_ptr().add(self.at), self.len) }
+    }
+}
+
+impl Drop for Loan {
+    fn drop(&mut self) {
+        self.pages.returned.pieces().push(self.piece);
+    }
 }
 
 impl Pages {
     /// `len` is a multiple of [`HUGE_PAGE`]. All zero.
-    fn new(len: usize) -> io::Result<Self> {
+    fn new(len: usize, returned: Arc<Returned>) -> io::Result<Self> {
         let map = |len: usize, flags: i32| {
             // SAFETY: a new private mapping that is backed by no file touches no other memory.
             let start = unsafe {
@@ -32,12 +71,12 @@ impl Pages {
             (start != libc::MAP_FAILED).then(|| NonNull::new(start.cast::<u8>())).flatten()
         };
         if let Some(start) = map(len, libc::MAP_HUGETLB) {
-            return Ok(Self { start, len });
+            return Ok(Self { start, len, returned });
         }
         let start = map(len, 0).ok_or_else(io::Error::last_os_error)?;
         // SAFETY: the range was just mapped; the advice changes no contents, and is only advice.
         unsafe { libc::madvise(start.as_ptr().cast(), len, libc::MADV_HUGEPAGE) };
-        Ok(Self { start, len })
+        Ok(Self { start, len, returned })
     }
 }
 
@@ -51,7 +90,7 @@ impl Drop for Pages {
 /// Fields drop in this order: the device lets go of the pages before they are.
 struct Region {
     registered: Registered,
-    pages: Pages,
+    pages: Arc<Pages>,
 }
 
 /// Pieces of `piece_bytes`, numbered from 0.
@@ -63,6 +102,7 @@ pub struct Pool {
     pieces_max: usize,
     regions: Vec<Region>,
     free: Vec<u32>,
+    returned: Arc<Returned>,
     pub in_use: usize,
 }
 
@@ -77,12 +117,17 @@ impl Pool {
             pieces_max,
             regions: Vec::new(),
             free: Vec::new(),
+            returned: Arc::default(),
             in_use: 0,
         }
     }
 
     /// A piece that is not in use; `None`: all are in use, or the device takes no more memory.
     pub fn take(&mut self) -> Option<u32> {
+        if self.free.is_empty() {
+            self.free.append(&mut self.returned.pieces());
+            self.in_use -= self.free.len();
+        }
         if self.free.is_empty() {
             self.grow().ok()?;
         }
@@ -97,7 +142,7 @@ impl Pool {
             return Ok(());
         }
         let len = (self.per_region * self.piece_bytes).next_multiple_of(HUGE_PAGE);
-        let pages = Pages::new(len)?;
+        let pages = Arc::new(Pages::new(len, self.returned.clone())?);
         // SAFETY: the pages live in the same `Region`, which unregisters them first.
         let registered = unsafe { self.context.register(pages.start.as_ptr(), len, self.access) }?;
         self.regions.push(Region { registered, pages });
@@ -138,6 +183,17 @@ impl Pool {
     pub unsafe fn bytes(&self, piece: u32) -> &[u8] {
         // SAFETY: all of the piece is mapped, and zeroed when it was; writers: the caller's promise.
         unsafe { std::slice::from_raw_parts(self.place(piece).1, self.piece_bytes) }
+    }
+
+    /// Gives a piece away as its first `len` bytes. It is free again when the last of them is dropped.
+    ///
+    /// # Safety
+    /// The piece is taken, the device does not write to it, and the caller does not use it again.
+    pub unsafe fn lend(&mut self, piece: u32, len: usize) -> Bytes {
+        assert!(len <= self.piece_bytes, "{len} bytes exceed a piece");
+        let pages = self.place(piece).0.pages.clone();
+        let at = piece as usize % self.per_region * self.piece_bytes;
+        Bytes::from_owner(Loan { pages, piece, at, len })
     }
 
     /// A piece to write to.

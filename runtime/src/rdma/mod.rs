@@ -11,6 +11,7 @@
 //! * [`reach`] decides which peers are tried over RDMA, and when again; `gid` what address of the port is used.
 //! * `engine` moves bytes, `delivery` brings them to the node, `setup` makes connections, `ending` ends
 //!   them.
+//! * [`server`] is apart from these streams. It serves the protocols of other programs with the same verbs.
 
 mod cm;
 pub mod counters;
@@ -24,6 +25,7 @@ mod link;
 mod memory;
 pub mod reach;
 mod room;
+pub mod server;
 mod settings;
 mod setup;
 pub mod stream;

@@ -245,8 +245,8 @@ impl Rdma {
                 continue;
             }
             if event.kind == cm_event::CONNECT_REQUEST {
-                if let CmEvent { request: Some(id), private_data, .. } = event {
-                    let request = Request { id, private_data };
+                if let CmEvent { request: Some(id), private_data, reads, .. } = event {
+                    let request = Request { id, private_data, reads };
                     match event.tag {
                         OWN_LISTENER => self.on_cm_request(request),
                         _ => self.hand_out(request),
@@ -265,7 +265,7 @@ impl Rdma {
     }
 
     /// A peer wants to connect.
-    fn on_cm_request(&mut self, Request { id, private_data }: Request) {
+    fn on_cm_request(&mut self, Request { id, private_data, .. }: Request) {
         let hello = Hello::decode(&private_data);
         let Some(hello) = hello.filter(|_| id.is_on(&self.context) && self.is_usable()) else {
             return id.reject();

@@ -132,7 +132,7 @@ pub struct ibv_send_wr {
     pub num_sge: c_int,
     pub opcode: c_int,
     pub send_flags: u32,
-    pub imm_data: u32,
+    pub invalidate_rkey: u32,
     pub remote_addr: u64,
     pub rkey: u32,
     pub _rest: [u64; 9],
@@ -241,7 +241,8 @@ pub struct ibv_device_attr {
     _before: [u8; 108],
     pub max_qp: c_int,
     pub max_qp_wr: c_int,
-    _flags: [u8; 16],
+    pub device_cap_flags: u32,
+    _sge: [u8; 12],
     pub max_cqe: c_int,
     _mr: [u8; 8],
     pub max_qp_rd_atom: c_int,
@@ -328,6 +329,7 @@ const _: () = {
     assert!(offset_of!(ibv_mr, lkey) == 36 && offset_of!(ibv_qp, qp_num) == 52);
     assert!(size_of::<ibv_async_event>() == 16 && offset_of!(ibv_comp_channel, fd) == 8);
     assert!(size_of::<ibv_device_attr>() == 232 && offset_of!(ibv_device_attr, max_cqe) == 132);
+    assert!(offset_of!(ibv_device_attr, device_cap_flags) == 116);
     assert!(offset_of!(ibv_device_attr, max_qp_rd_atom) == 144);
     assert!(offset_of!(ibv_device_attr, max_qp_init_rd_atom) == 156);
     assert!(offset_of!(ibv_device_attr, max_srq_wr) == 216);
@@ -344,13 +346,18 @@ pub const WC_FLUSHED: c_int = 5;
 pub const WC_RETRY_EXCEEDED: c_int = 12;
 pub const WC_RNR_RETRY_EXCEEDED: c_int = 13;
 
+pub const WR_WRITE: c_int = 0;
 pub const WR_SEND: c_int = 2;
 pub const WR_READ: c_int = 4;
+pub const WR_SEND_WITH_INV: c_int = 9;
 pub const SEND_SIGNALED: u32 = 2;
 pub const SEND_INLINE: u32 = 8;
 
 pub const ACCESS_LOCAL_WRITE: c_int = 1;
 pub const ACCESS_REMOTE_READ: c_int = 4;
+
+pub const DEVICE_MEM_MGT_EXTENSIONS: u32 = 1 << 21;
+pub const TRANSPORT_IWARP: c_int = 1;
 
 pub const QPT_RC: c_int = 2;
 pub const QPS_INIT: c_int = 1;
@@ -410,6 +417,7 @@ pub mod cm_event {
     pub const ESTABLISHED: c_int = 9;
     pub const DISCONNECTED: c_int = 10;
     pub const DEVICE_REMOVAL: c_int = 11;
+    pub const ADDR_CHANGE: c_int = 14;
 }
 
 pub const RDMA_PS_TCP: c_int = 0x0106;

@@ -48,13 +48,15 @@ fn set_nonblocking(fd: RawFd) -> Result<(), OpenError> {
 }
 
 /// What a device can do, of what is asked for here.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, Default)]
 pub struct Limits {
     pub completions: u32,
     pub receives: u32,
     /// Reads under way on one queue pair: those that we serve, and those that we begin.
     pub reads_served: u8,
     pub reads_begun: u8,
+    /// Whether a SEND can revoke a key of the peer.
+    pub can_invalidate: bool,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -116,9 +118,9 @@ impl Context {
             unsafe { (lib.ibv_close_device)(raw) };
             return Err(e);
         }
-        let none = Limits { completions: 0, receives: 0, reads_served: 0, reads_begun: 0 };
         // From here on the value frees what it has.
-        let mut context = Self { lib, raw, pd, limits: none, port, name: name.to_owned() };
+        let mut context =
+            Self { lib, raw, pd, limits: Limits::default(), port, name: name.to_owned() };
         // SAFETY: the attributes are plain data, for which zero is valid, and as large as the
         // library's; the query fills them in.
         let (result, attr) = unsafe {
@@ -136,6 +138,7 @@ impl Context {
             receives: attr.max_srq_wr.max(1) as u32,
             reads_served: attr.max_qp_rd_atom.clamp(1, 255) as u8,
             reads_begun: attr.max_qp_init_rd_atom.clamp(1, 255) as u8,
+            can_invalidate: attr.device_cap_flags & sys::DEVICE_MEM_MGT_EXTENSIONS != 0,
         };
         context.port_state().ok_or(OpenError::NoPort(port))?;
         set_nonblocking(context.async_fd())?;
@@ -308,6 +311,12 @@ pub struct Registered {
     pub rkey: u32,
 }
 
+impl Registered {
+    pub(super) fn is_at(&self, context: &Rc<Context>) -> bool {
+        Rc::ptr_eq(&self.context, context)
+    }
+}
+
 impl Drop for Registered {
     fn drop(&mut self) {
         // SAFETY: registered and not released yet.
@@ -455,7 +464,7 @@ pub struct Route {
 /// unreachable peer is noticed in about half a second to two. Not 7, which soft RoCE takes for ever.
 pub const RETRIES: u8 = 6;
 /// 0.64 ms, as verbs number them. With credits there is always a buffer.
-const RNR_TIMER: u8 = 12;
+pub const RNR_TIMER: u8 = 12;
 pub const RNR_RETRIES: u8 = 6;
 
 /// One reliable connection.
@@ -587,14 +596,43 @@ impl QueuePair {
         let _ = self.modify(&mut attr, mask::STATE);
     }
 
+    /// Whether a message of `len` bytes is copied when it is posted, and so needs no registered memory.
+    pub fn is_inline(&self, len: u32) -> bool {
+        len <= self.inline_bytes
+    }
+
     /// Sends a message.
     ///
     /// # Safety
     /// The memory is registered with `lkey`, and does not change until its completion.
     pub unsafe fn send(&self, id: u64, at: u64, len: u32, lkey: u32) -> io::Result<()> {
-        let inline = if len <= self.inline_bytes { sys::SEND_INLINE } else { 0 };
         // SAFETY: the caller's promise.
-        unsafe { self.post(id, sys::WR_SEND, inline, (at, len, lkey), (0, 0)) }
+        unsafe { self.write_and_send(id, None, sys::ibv_sge { addr: at, length: len, lkey }, None) }
+    }
+
+    /// Writes to the peer's memory, and then sends a message that revokes its key `invalidate`. Only the message has a
+    /// completion, unless the write fails.
+    ///
+    /// # Safety
+    /// Both spans are registered with their keys, except an inline message, and do not change until the completion.
+    pub unsafe fn write_and_send(
+        &self,
+        id: u64,
+        write: Option<(sys::ibv_sge, (u64, u32))>,
+        mut message: sys::ibv_sge,
+        invalidate: Option<u32>,
+    ) -> io::Result<()> {
+        let opcode = if invalidate.is_some() { sys::WR_SEND_WITH_INV } else { sys::WR_SEND };
+        let inline = if self.is_inline(message.length) { sys::SEND_INLINE } else { 0 };
+        let mut send = request(id, opcode, sys::SEND_SIGNALED | inline, &mut message, (0, 0));
+        send.invalidate_rkey = invalidate.unwrap_or(0);
+        // SAFETY: the requests and their spans live until the call returns; the memory is the caller's promise.
+        unsafe {
+            let Some((mut data, to)) = write else { return self.post(&mut send) };
+            let mut write = request(id, sys::WR_WRITE, 0, &mut data, to);
+            write.next = &mut send;
+            self.post(&mut write)
+        }
     }
 
     /// Fetches memory of the peer: `from` is its address and key.
@@ -609,37 +647,38 @@ impl QueuePair {
         lkey: u32,
         from: (u64, u32),
     ) -> io::Result<()> {
-        // SAFETY: the caller's promise.
-        unsafe { self.post(id, sys::WR_READ, 0, (at, len, lkey), from) }
+        let mut span = sys::ibv_sge { addr: at, length: len, lkey };
+        // SAFETY: the span lives until the call returns; the memory is the caller's promise.
+        unsafe { self.post(&mut request(id, sys::WR_READ, sys::SEND_SIGNALED, &mut span, from)) }
     }
 
-    unsafe fn post(
-        &self,
-        id: u64,
-        opcode: c_int,
-        flags: u32,
-        (addr, length, lkey): (u64, u32, u32),
-        (remote_addr, rkey): (u64, u32),
-    ) -> io::Result<()> {
-        let mut part = sys::ibv_sge { addr, length, lkey };
-        let mut request = sys::ibv_send_wr {
-            wr_id: id,
-            next: std::ptr::null_mut(),
-            sg_list: &mut part,
-            num_sge: 1,
-            opcode,
-            send_flags: sys::SEND_SIGNALED | flags,
-            imm_data: 0,
-            remote_addr,
-            rkey,
-            _rest: [0; 9],
-        };
+    /// # Safety
+    /// Everything that the chain of requests points to is valid.
+    unsafe fn post(&self, first: &mut sys::ibv_send_wr) -> io::Result<()> {
         let mut bad = std::ptr::null_mut();
-        // SAFETY: the request and its part live until the call returns; the memory is the caller's
-        // promise; the queue pair and its context are there.
-        let result =
-            unsafe { ((*self.queues.context.raw).ops.post_send)(self.raw, &mut request, &mut bad) };
-        posted(result)
+        // SAFETY: the caller's promise; the queue pair and its context are there.
+        posted(unsafe { ((*self.queues.context.raw).ops.post_send)(self.raw, first, &mut bad) })
+    }
+}
+
+fn request(
+    id: u64,
+    opcode: c_int,
+    flags: u32,
+    span: &mut sys::ibv_sge,
+    (remote_addr, rkey): (u64, u32),
+) -> sys::ibv_send_wr {
+    sys::ibv_send_wr {
+        wr_id: id,
+        next: std::ptr::null_mut(),
+        sg_list: span,
+        num_sge: 1,
+        opcode,
+        send_flags: flags,
+        invalidate_rkey: 0,
+        remote_addr,
+        rkey,
+        _rest: [0; 9],
     }
 }
 

@@ -5,6 +5,7 @@
 //! runs its completions when this thread enters (SINGLE_ISSUER, DEFER_TASKRUN), so that nothing
 //! interrupts the node. The device is a registered file. An idle core sleeps in the kernel.
 
+mod companion;
 mod doors;
 mod helper;
 mod lent;
@@ -17,6 +18,7 @@ mod setup;
 mod timer;
 mod wait;
 
+pub use companion::Companion;
 pub use polling::Polling;
 pub use setup::{Refused, Ring};
 
@@ -84,7 +86,12 @@ pub fn run<N: Node>(node: N, resources: Resources<N::Hop>) -> io::Result<i32> {
     Ring::open()?.run(node, resources)
 }
 
-fn run_on<N: Node>(ring: Ring, mut node: N, resources: Resources<N::Hop>) -> io::Result<i32> {
+fn run_on<N: Node>(
+    ring: Ring,
+    mut node: N,
+    mut companion: impl Companion<N>,
+    resources: Resources<N::Hop>,
+) -> io::Result<i32> {
     if let Some(cpu) = resources.cpu {
         pin(cpu)?;
     }
@@ -109,12 +116,20 @@ fn run_on<N: Node>(ring: Ring, mut node: N, resources: Resources<N::Hop>) -> io:
         }
         core.send_all();
         core.flush_rdma();
+        let companion_deadline = companion.perform(now, &mut node);
         core.port.flush();
         if let Some(code) = core.exit {
             core.finish()?;
             return Ok(code);
         }
-        core.enter(node.next_deadline())?;
+        if let Some(fd) = companion.fd().filter(|_| !core.companion_armed) {
+            core.companion_armed = true;
+            core.submit(
+                Op::Companion,
+                opcode::PollAdd::new(ring::Fd(fd), libc::POLLIN as u32).build(),
+            );
+        }
+        core.enter(node.next_deadline().min(companion_deadline))?;
         let mut events = core.reap(&mut node, &mut effects);
         events += core.turn_rdma(&mut node, &mut effects);
         for _ in 0..HOPS_PER_TURN_MAX {
@@ -123,6 +138,7 @@ fn run_on<N: Node>(ring: Ring, mut node: N, resources: Resources<N::Hop>) -> io:
             node.handle(core.clock.now(), Input::Hop { from, msg }, &mut effects);
         }
         now = core.clock.now();
+        events += companion.deliver(now, !core.companion_armed, &mut node);
         while let Some(stream) = core.port.take_handed() {
             if let Some(input) = core.take(stream) {
                 node.handle(now, input, &mut effects);
@@ -185,6 +201,7 @@ struct Core<H> {
     log: crate::LogSink,
     exit: Option<i32>,
     wake_armed: bool,
+    companion_armed: bool,
     timer: Timer,
     completions: Vec<(u64, i32, u32)>,
 }
@@ -238,6 +255,7 @@ impl<H> Core<H> {
             log: resources.log,
             exit: None,
             wake_armed: false,
+            companion_armed: false,
             timer: Timer::default(),
             completions: Vec::new(),
         };
@@ -529,6 +547,10 @@ impl<H> Core<H> {
             Op::Wake => {
                 self.wake_armed = false;
                 self.port.waker().clear();
+                None
+            }
+            Op::Companion => {
+                self.companion_armed = false;
                 None
             }
             Op::Rdma { opened, token } => {

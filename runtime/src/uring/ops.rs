@@ -51,6 +51,8 @@ pub enum Op {
         by_hole: bool,
     },
     Wake,
+    /// A poll of the companion's descriptor.
+    Companion,
     Timeout {
         _time: Box<Timespec>,
     },

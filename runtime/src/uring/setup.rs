@@ -1,7 +1,7 @@
 //! The io_uring of one core before it runs, and why the kernel refuses one.
 
 use super::lent::Lent;
-use super::{Polling, Resources, run_on};
+use super::{Companion, Polling, Resources, run_on};
 use crate::limits;
 use io_uring::IoUring;
 use std::time::{Duration, Instant};
@@ -139,7 +139,17 @@ impl Ring {
 
     /// Runs `node` on the calling thread until it asks to exit, and returns its exit code.
     pub fn run<N: Node>(self, node: N, resources: Resources<N::Hop>) -> io::Result<i32> {
-        run_on(self, node, resources)
+        run_on(self, node, (), resources)
+    }
+
+    /// As [`Ring::run`], with a second driver for I/O that only this node needs.
+    pub fn run_with<N: Node>(
+        self,
+        node: N,
+        companion: impl Companion<N>,
+        resources: Resources<N::Hop>,
+    ) -> io::Result<i32> {
+        run_on(self, node, companion, resources)
     }
 
     /// What is to be logged of it.

@@ -1,0 +1,405 @@
+//! The queue pairs of one core at one port. They share a completion queue and a receive queue.
+//!
+//! A receive buffer is replaced as soon as its message is reported, so no peer can keep buffers from another. If the
+//! peers send more at once than are posted, their devices retry.
+
+use super::buffers::{Buffer, Buffers, Keys};
+use super::{Error, Event, Remote, Sizes};
+use crate::rdma::cm::CmId;
+use crate::rdma::sys::{self, ibv_wc};
+use crate::rdma::verbs::{AsyncEvent, Context, QueuePair, Queues};
+use crate::slabs::Slabs;
+use crate::sockets::Poller;
+use bytes::Bytes;
+use std::collections::{BTreeMap, VecDeque};
+use std::io;
+use std::os::fd::RawFd;
+use std::rc::Rc;
+use std::time::Duration;
+use types::fixed_map::FixedMap;
+use types::node::ConnId;
+use types::time::Instant;
+
+/// The most receive buffers that are posted, and the most entries of the completion queue.
+const RECEIVES_MAX: u32 = 1024;
+const COMPLETIONS_MAX: u32 = (1 << 16) - 1;
+/// The completions of one turn.
+const BATCH: usize = 64;
+/// How long a closed connection may take to send what was posted, and then to report its last receive.
+const PATIENCE: Duration = Duration::from_millis(500);
+
+type Events = VecDeque<Event>;
+
+/// The fields are dropped in this order, so that the device has let go of memory before it is freed.
+pub struct Device {
+    links: FixedMap<ConnId, Link>,
+    by_pair: FixedMap<u32, ConnId>,
+    /// When each link that is not open goes to its next state.
+    deadlines: BTreeMap<ConnId, Instant>,
+    queues: Rc<Queues>,
+    buffers: Buffers,
+    context: Rc<Context>,
+    poller: Rc<Poller>,
+    sizes: Sizes,
+    links_max: usize,
+    receives: u32,
+    receives_max: u32,
+    is_armed: bool,
+    /// The last poll has found completions, so more may be waiting.
+    is_busy: bool,
+    has_failed: bool,
+    batch: Box<[ibv_wc; BATCH]>,
+}
+
+/// The queue pair is dropped before the memory of its work requests.
+struct Link {
+    pair: QueuePair,
+    id: CmId,
+    works: VecDeque<Work>,
+    state: State,
+    messages: u32,
+    is_confirmed: bool,
+}
+
+#[derive(PartialEq)]
+enum State {
+    Open,
+    /// The owner has closed it, and its last sends are in flight.
+    Lingering,
+    /// The queue pair is in the error state, and may still hold a receive buffer.
+    Draining,
+}
+
+enum Work {
+    Read(Buffer),
+    /// The data that is written before it, and the message unless that is inline.
+    Send([Option<Buffer>; 2]),
+}
+
+impl Device {
+    pub fn open(
+        name: &str,
+        port: u8,
+        sizes: Sizes,
+        slabs: &Rc<Slabs<Keys>>,
+        poller: &Rc<Poller>,
+    ) -> Result<Self, Error> {
+        let context = Context::open(name, port)?;
+        let receives_max = RECEIVES_MAX.min(context.limits.receives);
+        let completions = COMPLETIONS_MAX.min(context.limits.completions);
+        let device = Self {
+            links: FixedMap::default(),
+            by_pair: FixedMap::default(),
+            deadlines: BTreeMap::new(),
+            queues: Queues::new(&context, completions, receives_max)?,
+            buffers: Buffers::new(&context, sizes.message_bytes, slabs),
+            context,
+            poller: poller.clone(),
+            sizes,
+            links_max: (completions.saturating_sub(receives_max) / sizes.work_requests) as usize,
+            receives: 0,
+            receives_max,
+            is_armed: false,
+            is_busy: false,
+            has_failed: false,
+            // SAFETY: completions are plain data, for which zero is valid.
+            batch: Box::new(unsafe { std::mem::zeroed() }),
+        };
+        for fd in device.descriptors() {
+            poller.watch_readable(fd, fd as u64).map_err(Error::Setup)?;
+        }
+        Ok(device)
+    }
+
+    fn descriptors(&self) -> [RawFd; 2] {
+        [self.queues.fd(), self.context.async_fd()]
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.links.is_empty()
+    }
+
+    pub fn has(&self, conn: ConnId) -> bool {
+        self.links.contains_key(&conn)
+    }
+
+    pub fn can_take(&self, id: &CmId) -> bool {
+        !self.has_failed && id.is_on(&self.context)
+    }
+
+    pub fn accept(
+        &mut self,
+        conn: ConnId,
+        id: CmId,
+        private_data: &[u8],
+        messages: u32,
+        reads: u8,
+    ) -> Result<(), Error> {
+        if self.links.len() >= self.links_max {
+            return Err(Error::Full(self.links_max));
+        }
+        let wanted = self.links.values().map(|link| link.messages).sum::<u32>() + messages;
+        while self.receives < wanted.min(self.receives_max) {
+            match self.buffers.take_piece() {
+                Some(piece) => self.post_receive(piece).map_err(Error::Post)?,
+                None if self.receives > 0 => break,
+                None => return Err(Error::Memory(io::ErrorKind::OutOfMemory.into())),
+            }
+            self.receives += 1;
+        }
+        let pair = QueuePair::new(&self.queues, self.sizes.work_requests).map_err(Error::Setup)?;
+        let reads = reads.min(self.context.limits.reads_begun);
+        id.accept_as_reader(&pair, private_data, reads).map_err(Error::Setup)?;
+        self.by_pair.insert(pair.number, conn);
+        let (works, state) = (VecDeque::new(), State::Open);
+        self.links.insert(conn, Link { pair, id, works, state, messages, is_confirmed: false });
+        Ok(())
+    }
+
+    /// The ID of a receive is its piece, and that of any other work request is its connection, which has the top bit set.
+    fn post_receive(&self, piece: u32) -> io::Result<()> {
+        let span = self.buffers.span_of_piece(piece);
+        // SAFETY: the piece is taken and registered with this key, and nothing looks at it until its completion.
+        unsafe { self.queues.post_receive(piece.into(), span.addr, span.length, span.lkey) }
+    }
+
+    pub fn read(&mut self, conn: ConnId, from: Remote, len: usize) -> Result<(), Error> {
+        let Some(link) = open(&mut self.links, conn) else { return Ok(()) };
+        let buffer = self.buffers.room(len)?;
+        let span = self.buffers.span(&buffer);
+        link.works.push_back(Work::Read(buffer));
+        // SAFETY: the link keeps the registered buffer, untouched, until the completion or the end of its queue pair.
+        unsafe { link.pair.read(conn.0, span.addr, span.length, span.lkey, from) }
+            .map_err(Error::Post)
+    }
+
+    pub fn send(
+        &mut self,
+        conn: ConnId,
+        write: Option<(Remote, Bytes)>,
+        message: &[u8],
+        invalidate: Option<u32>,
+    ) -> Result<(), Error> {
+        let Some(link) = open(&mut self.links, conn) else { return Ok(()) };
+        // The link gets each buffer at once, so that it frees them after an error too.
+        link.works.push_back(Work::Send([None, None]));
+        let Some(Work::Send([data, copy])) = link.works.back_mut() else {
+            unreachable!("just added")
+        };
+        let mut placed = None;
+        if let Some((to, bytes)) = write {
+            let buffer = data.insert(self.buffers.share(bytes)?);
+            placed = Some((self.buffers.span(buffer), to));
+        }
+        let mut span =
+            sys::ibv_sge { addr: message.as_ptr() as u64, length: message.len() as u32, lkey: 0 };
+        if !link.pair.is_inline(span.length) {
+            let buffer = copy.insert(self.buffers.copy(message)?);
+            span = self.buffers.span(buffer);
+        }
+        let invalidate = invalidate.filter(|_| self.context.limits.can_invalidate);
+        // SAFETY: the call copies an inline message. The link keeps the registered buffers, unchanged, until the
+        // completion or the end of its queue pair.
+        unsafe { link.pair.write_and_send(conn.0, placed, span, invalidate) }.map_err(Error::Post)
+    }
+
+    pub fn close(&mut self, now: Instant, conn: ConnId) {
+        let Some(link) = open(&mut self.links, conn) else { return };
+        link.state = State::Lingering;
+        self.deadlines.insert(conn, if link.works.is_empty() { now } else { now + PATIENCE });
+    }
+
+    /// Ends a connection at once, and reports that unless the owner has closed it.
+    pub fn abort(&mut self, now: Instant, conn: ConnId, error: Option<Error>, events: &mut Events) {
+        let Some(link) = self.links.get_mut(&conn) else { return };
+        match std::mem::replace(&mut link.state, State::Draining) {
+            State::Open => events.push_back(Event::Closed { conn, error }),
+            State::Lingering => {}
+            State::Draining => return,
+        }
+        link.pair.fail();
+        link.id.disconnect();
+        self.deadlines.insert(conn, now + PATIENCE);
+    }
+
+    fn abort_all(&mut self, now: Instant, error: fn() -> Error, events: &mut Events) {
+        for conn in Vec::from_iter(self.links.keys().copied()) {
+            self.abort(now, conn, Some(error()), events);
+        }
+    }
+
+    /// Gives the device up. Its owner drops it, and the next request opens it again.
+    fn fail(&mut self, now: Instant, events: &mut Events) {
+        self.has_failed = true;
+        self.abort_all(now, || Error::Device, events);
+        self.deadlines.values_mut().for_each(|deadline| *deadline = now);
+    }
+
+    pub fn on_ready(&mut self, now: Instant, fd: RawFd, events: &mut Events) {
+        if fd == self.queues.fd() {
+            self.queues.clear();
+            self.is_armed = false;
+        }
+        while fd == self.context.async_fd()
+            && let Some(event) = self.context.async_event()
+        {
+            match event {
+                AsyncEvent::QueuePair { number, event } => {
+                    let Some(conn) = self.by_pair.get(&number).copied() else { continue };
+                    self.abort(now, conn, Some(Error::QueuePair(event)), events);
+                }
+                AsyncEvent::LastReceive { number } => {
+                    let Some(conn) = self.by_pair.get(&number).copied() else { continue };
+                    // If the queue pair has failed by itself, a completion may say why.
+                    self.poll(now, events);
+                    let error = Error::QueuePair(sys::event::QP_LAST_WQE_REACHED);
+                    self.abort(now, conn, Some(error), events);
+                    self.deadlines.insert(conn, now);
+                }
+                AsyncEvent::Port { port, is_up: false } if port == self.context.port => {
+                    self.abort_all(now, || Error::PortDown, events);
+                }
+                AsyncEvent::Fatal { .. } => self.fail(now, events),
+                AsyncEvent::Port { .. } | AsyncEvent::Gids | AsyncEvent::Other { .. } => {}
+            }
+        }
+    }
+
+    pub fn turn(&mut self, now: Instant, events: &mut Events) {
+        self.poll(now, events);
+        let due = self.deadlines.iter().filter(|(_, at)| **at <= now).map(|(conn, _)| *conn);
+        for conn in Vec::from_iter(due) {
+            if self.links[&conn].state == State::Lingering {
+                self.abort(now, conn, None, events);
+            } else {
+                self.remove(now, conn, events);
+            }
+        }
+    }
+
+    /// Arms the completion queue unless it is busy, and returns the latest time for the next turn.
+    pub fn sleep(&mut self, now: Instant, events: &mut Events) -> Instant {
+        if !self.is_busy && !self.is_armed {
+            self.is_armed = self.queues.arm();
+            // What has completed before that raises no event.
+            self.poll(now, events);
+        }
+        if self.is_busy || !self.is_armed || self.links.is_empty() {
+            return Instant::ZERO;
+        }
+        self.deadlines.values().copied().min().unwrap_or(Instant::NEVER)
+    }
+
+    fn remove(&mut self, now: Instant, conn: ConnId, events: &mut Events) {
+        // Destroying a queue pair may discard its completions, and their receive buffers would be lost. The queue
+        // cannot hold more than this, so all of them are taken even if other peers keep sending.
+        for _ in 0..=COMPLETIONS_MAX as usize / BATCH {
+            if self.poll(now, events) < BATCH {
+                break;
+            }
+        }
+        self.deadlines.remove(&conn);
+        let Some(Link { pair, works, .. }) = self.links.remove(&conn) else { return };
+        self.by_pair.remove(&pair.number);
+        drop(pair);
+        works.into_iter().for_each(|work| self.free(work));
+    }
+
+    fn free(&mut self, work: Work) {
+        match work {
+            Work::Read(buffer) => self.buffers.give(buffer),
+            Work::Send(all) => {
+                all.into_iter().flatten().for_each(|buffer| self.buffers.give(buffer))
+            }
+        }
+    }
+
+    /// Handles a batch of completions, and returns their number.
+    fn poll(&mut self, now: Instant, events: &mut Events) -> usize {
+        let polled = if self.has_failed { Ok(0) } else { self.queues.poll(&mut self.batch[..]) };
+        let count = polled.unwrap_or_else(|()| {
+            self.fail(now, events);
+            0
+        });
+        for index in 0..count {
+            self.on_completion(now, self.batch[index], events);
+        }
+        self.is_busy = count > 0;
+        count
+    }
+
+    fn on_completion(&mut self, now: Instant, completion: ibv_wc, events: &mut Events) {
+        let is_receive = !ConnId(completion.wr_id).is_accepted();
+        let conn = match is_receive {
+            true => self.by_pair.get(&completion.qp_num).copied(),
+            false => Some(ConnId(completion.wr_id)),
+        };
+        if let Some(conn) = conn.filter(|_| completion.status != sys::WC_SUCCESS) {
+            self.abort(now, conn, Some(Error::Completion(completion.status)), events);
+        }
+        match conn {
+            _ if is_receive => self.on_receive(now, conn, &completion, events),
+            Some(conn) => self.on_work(now, conn, events),
+            None => {}
+        }
+    }
+
+    fn on_receive(
+        &mut self,
+        now: Instant,
+        conn: Option<ConnId>,
+        completion: &ibv_wc,
+        events: &mut Events,
+    ) {
+        let mut piece = completion.wr_id as u32;
+        if let Some(conn) = conn
+            && let Some(link) = open(&mut self.links, conn)
+        {
+            if !std::mem::replace(&mut link.is_confirmed, true) {
+                link.id.confirm();
+            }
+            // SAFETY: this is the completion of the receive into that piece.
+            let (message, next) =
+                unsafe { self.buffers.take_message(piece, completion.byte_len as usize) };
+            events.push_back(Event::Received { conn, message });
+            piece = next;
+        }
+        // The receive queue has room for all that are posted, so only a failed device refuses.
+        if self.post_receive(piece).is_err() {
+            self.fail(now, events);
+        }
+    }
+
+    /// A draining link keeps its work requests until its queue pair is destroyed.
+    fn on_work(&mut self, now: Instant, conn: ConnId, events: &mut Events) {
+        let link = self.links.get_mut(&conn).filter(|link| link.state != State::Draining);
+        let Some(link) = link else { return };
+        let Some(work) = link.works.pop_front() else { return };
+        if link.state == State::Lingering {
+            if link.works.is_empty() {
+                self.deadlines.insert(conn, now);
+            }
+            return self.free(work);
+        }
+        events.push_back(match work {
+            Work::Read(buffer) => {
+                // SAFETY: work requests complete in order, and this one has succeeded, as the link is not draining.
+                Event::Read { conn, data: unsafe { self.buffers.take_data(buffer) } }
+            }
+            Work::Send(_) => {
+                self.free(work);
+                Event::Sent { conn }
+            }
+        });
+    }
+}
+
+fn open(links: &mut FixedMap<ConnId, Link>, conn: ConnId) -> Option<&mut Link> {
+    links.get_mut(&conn).filter(|link| link.state == State::Open)
+}
+
+impl Drop for Device {
+    fn drop(&mut self) {
+        self.descriptors().into_iter().for_each(|fd| self.poller.forget(fd));
+    }
+}
