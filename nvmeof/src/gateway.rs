@@ -2,6 +2,7 @@
 
 use crate::flow::Output;
 use crate::hop::{Hop, Path};
+use crate::rdma;
 use crate::target::Target;
 use crate::tcp::connection::{Arrival, Connection};
 use bytes::BytesMut;
@@ -27,6 +28,7 @@ pub struct Gateway {
     connections: FixedMap<ConnId, Connection>,
     /// The connections that may have something to send at the end of this turn.
     to_flush: Vec<ConnId>,
+    rdma: rdma::Connections,
     outputs: Vec<(ConnId, Output)>,
     memory: Rc<dyn ReceiveMemory>,
     stops_at: Instant,
@@ -44,10 +46,22 @@ impl Gateway {
             client,
             connections: FixedMap::default(),
             to_flush: Vec::new(),
+            rdma: rdma::Connections::default(),
             outputs: Vec::new(),
             memory: Rc::new(Heap),
             stops_at: Instant::NEVER,
         }
+    }
+
+    /// Takes an input of NVMe/RDMA. The IDs of those connections differ from those of TCP.
+    pub fn on_rdma(&mut self, now: Now, conn: ConnId, arrival: rdma::Arrival) {
+        self.target.advance(now.mono);
+        self.rdma.on_arrival(conn, arrival, self.stops_at == Instant::NEVER, &mut self.target);
+    }
+
+    /// Returns the effects of NVMe/RDMA, after the end of a turn.
+    pub fn take_rdma_work(&mut self) -> impl Iterator<Item = (ConnId, rdma::Work)> {
+        self.rdma.take_work()
     }
 
     fn on_accepted(&mut self, conn: ConnId, path: Path, effects: &mut Vec<Effect<Hop>>) {
@@ -90,7 +104,9 @@ impl Gateway {
     }
 
     fn perform(&mut self, conn: ConnId, output: Output, effects: &mut Vec<Effect<Hop>>) {
-        let Some(connection) = self.connections.get_mut(&conn) else { return };
+        let Some(connection) = self.connections.get_mut(&conn) else {
+            return self.rdma.perform(conn, output);
+        };
         if !connection.has_output() {
             self.to_flush.push(conn);
         }

@@ -4,6 +4,7 @@
 //!
 //! ```text
 //! tcp/          PDUs become commands and their data, and responses become PDUs
+//! rdma/         the same for capsules, RDMA READs and RDMA WRITEs
 //! target.rs     the queues of a core, whatever their transport; it passes each command to its part
 //! flow.rs       bounds the memory of a queue, fetches data, and pairs fused commands
 //! queue.rs      Connect and authentication (auth/)
@@ -22,6 +23,7 @@ pub mod initiator;
 mod nvm;
 mod presence;
 mod queue;
+pub mod rdma;
 pub mod reservations;
 pub mod spec;
 pub mod target;

@@ -6,6 +6,7 @@
 //! control.rs    sends beacons to the monitors, and passes their orders to the parts below
 //! cores.rs      configures the cores and collects their reports
 //! listeners.rs  accepts connections, and hands them to the cores in turn
+//! rdma.rs       runs on each core, and performs the work of NVMe/RDMA
 //! watches.rs    watches the served images, so that they cannot be removed and hosts learn of a new size
 //! probe.rs      finds out whether any OSD responds
 //! tasks.rs      checks, prepares, grows and releases images for the monitors
@@ -15,6 +16,7 @@ mod control;
 mod cores;
 mod listeners;
 mod probe;
+mod rdma;
 mod tasks;
 mod watches;
 
@@ -25,7 +27,7 @@ use nvmeof::Gateway;
 use nvmeof::hop::Hop;
 use runtime::clock::Clock;
 use runtime::hop::Port;
-use runtime::rdma::RdmaConfig;
+use runtime::rdma::{Handout, RdmaConfig};
 use runtime::uring::{Polling, Resources, Ring};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -69,17 +71,20 @@ pub fn run(mut options: Options) -> anyhow::Result<i32> {
     let mut extra = || ports.pop().expect("the mesh has two more ends than cores");
     let (for_messages, for_connections) = (extra(), extra());
     let (ended_sender, mut ended) = mpsc::unbounded_channel();
+    let handout = Handout::default();
     for port in ports {
         port.sit_down();
+        let handout = handout.clone();
         let (options, ring, name) =
             (options.clone(), rings.next(), format!("core-{}", port.core().0));
-        spawn(name, &ended_sender, &log, move || run_core(options, port, ring))?;
+        spawn(name, &ended_sender, &log, move || run_core(options, port, ring, &handout))?;
     }
     let (stop, stopped) = oneshot::channel();
     let own_log = log.clone();
     spawn("control".into(), &ended_sender, &log, move || {
         let cores = cores::Cores::new(for_messages, options.cores);
-        let door = listeners::Door { cores: for_connections, is_blocking: has_rings };
+        let rdma = has_rings.then_some(handout);
+        let door = listeners::Door { cores: for_connections, is_blocking: has_rings, rdma };
         cli::connect::block_on(control::run(options, cores, door, own_log, stopped)).map(|()| 0)
     })?;
     drop(ended_sender);
@@ -127,7 +132,12 @@ fn spawn(
     thread.map(drop)
 }
 
-fn run_core(options: Options, port: Port<Hop>, ring: Option<Ring>) -> anyhow::Result<i32> {
+fn run_core(
+    options: Options,
+    port: Port<Hop>,
+    ring: Option<Ring>,
+    handout: &Handout,
+) -> anyhow::Result<i32> {
     let (core, cpus) = (port.core(), std::thread::available_parallelism().map_or(1, usize::from));
     let node = Gateway::new(core, options.cores, options.client, runtime::clock::seed()?);
     let resources = Resources {
@@ -140,7 +150,7 @@ fn run_core(options: Options, port: Port<Hop>, ring: Option<Ring>) -> anyhow::Re
         log: logger(format!("nvmeof.{}/{}", options.name, core.0), options.log_level),
     };
     let result = match ring {
-        Some(ring) => ring.run(node, resources),
+        Some(ring) => ring.run_with(node, rdma::Rdma::new(core, handout)?, resources),
         None => runtime::tokio_driver::run_core(node, resources),
     };
     result.with_context(|| format!("core {} cannot continue", core.0))

@@ -4,6 +4,7 @@ use client::Log;
 use nvmeof::config::{Listener, Transport};
 use nvmeof::hop::Hop;
 use runtime::hop::Port;
+use runtime::rdma::{Handout, server};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::SocketAddr;
@@ -21,6 +22,8 @@ pub struct Door {
     pub cores: Port<Hop>,
     /// Whether the cores' driver wants sockets that block, as io_uring does.
     pub is_blocking: bool,
+    /// The way of a request of rdma_cm, if the cores' driver has RDMA.
+    pub rdma: Option<Handout>,
 }
 
 impl Door {
@@ -64,7 +67,7 @@ impl Listeners {
         }
         for listener in all {
             let earlier = match self.sockets.get(&listener) {
-                Some(Ok(_)) => continue,
+                Some(Ok(task)) if !task.is_finished() => continue,
                 earlier => earlier.and_then(|socket| socket.as_ref().err()),
             };
             let socket = self.open(&listener).map_err(|error| error.to_string());
@@ -82,7 +85,7 @@ impl Listeners {
         wanted.iter().filter_map(error).collect()
     }
 
-    /// Opens a listener, and returns the task that accepts there until it is aborted.
+    /// Opens a listener, and returns the task that accepts there until it is aborted or its device is lost.
     fn open(&self, listener: &Listener) -> io::Result<JoinHandle<()>> {
         match listener.transport {
             Transport::Tcp => {
@@ -91,7 +94,17 @@ impl Listeners {
                 let socket = TcpListener::from_std(socket)?;
                 Ok(tokio::task::spawn_local(accept(socket, self.door.clone())))
             }
-            Transport::Rdma => Err(io::Error::other("this gateway has no RDMA transport")),
+            Transport::Rdma => {
+                let handout = self.door.rdma.clone();
+                let handout =
+                    handout.ok_or_else(|| io::Error::other("NVMe/RDMA needs io_uring"))?;
+                let (address, log) = (listener.address, self.log.clone());
+                let socket = server::Listener::bind(address).map_err(io::Error::other)?;
+                Ok(tokio::task::spawn_local(async move {
+                    let error = socket.serve(&handout).await;
+                    log(LogLevel::Warn, &format!("no longer listening on {address}: {error}"));
+                }))
+            }
         }
     }
 }

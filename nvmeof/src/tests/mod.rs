@@ -2,6 +2,7 @@
 //! The simulator and the cluster tests have one.
 
 mod admin;
+mod rdma;
 mod transport;
 
 use crate::Gateway;
