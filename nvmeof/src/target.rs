@@ -118,6 +118,10 @@ impl Target {
     /// Takes a command and the data in its capsule. An error is the status with which the transport refuses it.
     pub fn on_command(&mut self, conn: ConnId, command: Command, capsule: Result<Bytes, Status>) {
         let Some(queue) = self.queues.get_mut(&conn) else { return };
+        // Until the next tick, the queue would return every write at once, and use up the host's retries.
+        if queue.presence.has_expired() {
+            return self.end(conn, "the host has sent no keep-alive in time");
+        }
         queue.presence.hear(self.pulse.now());
         if queue.push(command, capsule) {
             self.admit(conn);
