@@ -4,7 +4,7 @@
 //! wait for the first gateway in any way.
 
 use super::history::{Change, Ending, SharedHistory, block_of, tags_of};
-use super::{BLOCK_BYTES, SUBSYSTEM, address};
+use super::{BLOCK_BYTES, BLOCKS, SUBSYSTEM, address};
 use crate::chance::Chance;
 use crate::linear::Action;
 use bytes::Bytes;
@@ -184,6 +184,9 @@ impl Host {
                 if status.is_success() || is_conflict && job.attempts.len() > 1 =>
             {
                 history.preemption = Some(job.attempts[0]..now);
+                // One of these takes each path, so at least one precedes a write that is still delayed.
+                (0..2)
+                    .for_each(|_| self.orders.borrow_mut().tasks.push_front(Task::Read(0..BLOCKS)));
                 return Ok(());
             }
             (Task::Register | Task::Acquire(_), Status::SUCCESS) => return Ok(()),

@@ -111,7 +111,13 @@ impl Scenario {
         self.order_io(3);
         self.settle("a new image is not served")?;
         for episode in 0..EPISODES {
-            self.episode((episode == preempts_in).then_some(kind))?;
+            let preemption = (episode == preempts_in).then_some(kind);
+            if self.chance.once_in(if preemption.is_some() { 2 } else { 4 }) {
+                self.overtake(preemption)?;
+            } else {
+                self.disturb(preemption);
+            }
+            self.heal()?;
         }
         if preempts_in < EPISODES {
             self.order(1, [Task::Report]);
@@ -120,7 +126,8 @@ impl Scenario {
         self.settle("the snapshots cannot be read")
     }
 
-    fn episode(&mut self, preemption: Option<u8>) -> Checked {
+    /// Injects a few faults under load.
+    fn disturb(&mut self, preemption: Option<u8>) {
         self.order_io(2);
         let count = self.chance.within(1..4);
         let preempts_after = self.chance.within(0..count);
@@ -134,10 +141,56 @@ impl Scenario {
         }
         if self.chance.once_in(3) {
             self.run_briefly();
-            let quiesces = self.setup.is_locked || !self.chance.once_in(3);
-            self.admin.take_snapshot(&mut self.cluster, quiesces);
+            self.take_snapshot();
         }
         self.order_io(3);
+    }
+
+    /// Lets a preemption or a snapshot overtake a gateway's delayed bytes. Few commands follow, because the fence would refuse
+    /// a delayed write for any that overlaps it, and so hide whether the leases work.
+    fn overtake(&mut self, preemption: Option<u8>) -> Checked {
+        self.order_io(3);
+        self.settle("commands have no completion")?;
+        let (gateway, one) =
+            (*self.chance.pick(&self.gateways), self.chance.pick(&self.cluster.osds).host);
+        let is_long = self.chance.once_in(3);
+        let duration = Duration::from_millis(if is_long { 6000 } else { 200 });
+        let is_deaf = preemption.is_none() && !is_long;
+        let world = &mut self.cluster.world;
+        for osd in self.cluster.osds.iter().map(|osd| osd.host) {
+            match (is_deaf, is_long || osd == one) {
+                (true, _) => world.hold(osd, gateway, duration),
+                (false, true) => world.hold(gateway, osd, duration),
+                (false, false) => {}
+            }
+        }
+        world.note(gateway, LogLevel::Info, &format!("is overtaken ({duration:?})"));
+        self.heals_at = world.now() + duration;
+        if !is_deaf {
+            let first = self.chance.within(0..BLOCKS / 2);
+            self.order(1, [Task::Write(first..first + 3), Task::Write(BLOCKS - 1..BLOCKS)]);
+            self.run_briefly();
+        }
+        match preemption {
+            Some(kind) => self.order(0, [Task::Preempt(kind)]),
+            None => self.take_snapshot(),
+        }
+        if is_deaf {
+            for _ in 0..3 {
+                self.cluster.world.run_for(Duration::from_millis(20));
+                self.order_io(1);
+            }
+        }
+        Ok(())
+    }
+
+    fn take_snapshot(&mut self) {
+        let quiesces = self.setup.is_locked || !self.chance.once_in(3);
+        self.admin.take_snapshot(&mut self.cluster, quiesces);
+    }
+
+    /// Ends an episode.
+    fn heal(&mut self) -> Checked {
         self.cluster.world.run_until(self.heals_at.max(self.cluster.world.now()));
         self.cluster.restart_some(1);
         self.settle("commands have no completion")?;
