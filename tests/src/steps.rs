@@ -62,6 +62,7 @@ const SCENARIOS: &[(&str, Scenario)] = &[
     ("nvmeof", |_| nvmeof::run()),
     ("nvmeof-vm", |_| scripts::run(&["tests/nvmeof/kernel.py".into()])),
     ("observe", |_| observe::run()),
+    ("orchestrators", |_| scripts::run(&["tests/orchestrators".into()])),
     ("package", |_| package::run()),
     ("page", |_| page::run()),
     ("pg-num", |_| pg_num::run()),

@@ -1,4 +1,4 @@
-"""`ceph rbd task`, on which ceph-csi depends to delete a volume that has clones, with the key of docs/orchestrators.md."""
+"""`ceph rbd task`, on which ceph-csi depends to delete a volume that has clones, with the key of its manual."""
 
 import errno
 import json

@@ -14,11 +14,12 @@ pub const CEPH_18: Release = Release { number: 18, suite: "trixie" };
 pub const CEPH_20: Release = Release { number: 20, suite: "sid" };
 pub const RELEASES: [Release; 2] = [CEPH_18, CEPH_20];
 
-/// How much of a release is unpacked. The daemons include the clients.
+/// How much of a release is unpacked. Each part includes those before it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Parts {
     Clients,
     Daemons,
+    Orchestrators,
 }
 
 impl Parts {
@@ -27,6 +28,7 @@ impl Parts {
         match self {
             Self::Clients => "clients",
             Self::Daemons => "daemons",
+            Self::Orchestrators => "orchestrators",
         }
     }
 }
@@ -50,6 +52,7 @@ impl Release {
         let program = match parts {
             Parts::Clients => "bin/ceph_test_rados",
             Parts::Daemons => "bin/radosgw",
+            Parts::Orchestrators => "bin/virsh",
         };
         self.directory().join(program).exists()
     }

@@ -234,6 +234,16 @@ pub const STEPS: &[Step] = &[
     )
     .long()
     .needs(&[Root, CEPH, RADOS, Python("boto3"), S3, DAEMONS_18, DAEMONS_20]),
+    Step::cluster("orchestrators", "ceph-csi, Rook's script, Cinder, Glance and libvirt")
+        .long()
+        .needs(&[
+            Root,
+            CEPH,
+            Python("cephfs, rbd"),
+            Programs("curl nsenter"),
+            Unpacked(CEPH_18, Parts::Orchestrators),
+            Unpacked(CEPH_20, Parts::Orchestrators),
+        ]),
     Step::cluster("files-fsx", "fsx on ceph-fuse").long().needs(FILES),
     Step::cluster("files-releases", "ceph-mds is upgraded from 16 to 18 and 20; fs quiesce")
         .long()
