@@ -6,6 +6,7 @@ use crate::ops::kinds::{op_frees, op_is_small, op_is_unwatch, op_writes};
 use crate::ops::layout::Layout;
 use crate::ops::{Caller, Change, DataRange, OpRequest, StoreReader, copy::Copied};
 use crate::pg::TailReply;
+use crate::scheduler::Ticket;
 use bytes::Bytes;
 use messenger::messages::op::{OpCode, op_flag};
 use messenger::messages::osd_op::flag;
@@ -57,11 +58,44 @@ pub struct Origin {
     /// Bytes that the reply may come to, in the same connection's send queue.
     pub promise: usize,
     pub tid: u64,
+    /// Its place in the scheduler of its PG's core, once it has started there.
+    pub ticket: Option<Ticket>,
+}
+
+impl Origin {
+    /// The origin of a request that holds nothing of its connection.
+    pub fn new(core: CoreId, conn: ConnId, tid: u64) -> Self {
+        Self { core, conn, charge: 0, promise: 0, tid, ticket: None }
+    }
+}
+
+/// The name of a client's key, such as `client.admin`. It is held inline, because requests move between cores, and a
+/// longer one is cut.
+#[derive(Debug, Clone, Copy)]
+pub struct KeyName {
+    len: u8,
+    bytes: [u8; 55],
+}
+
+impl KeyName {
+    pub const NONE: Self = Self { len: 0, bytes: [0; 55] };
+
+    pub fn new(name: &str) -> Self {
+        let mut key = Self::NONE;
+        let len = name.floor_char_boundary(key.bytes.len());
+        key.bytes[..len].copy_from_slice(&name.as_bytes()[..len]);
+        Self { len: len as u8, ..key }
+    }
+
+    pub fn as_bytes(&self) -> &[u8] {
+        &self.bytes[..self.len.into()]
+    }
 }
 
 #[derive(Debug)]
 pub struct ClientOp {
     pub origin: Origin,
+    pub key: KeyName,
     pub pg: PgId,
     pub epoch: Epoch,
     pub hash: u32,
@@ -114,6 +148,7 @@ pub struct Arrival {
     pub received: Instant,
     pub parsed: Instant,
     pub client: Option<EntityAddr>,
+    pub key: KeyName,
 }
 
 /// Versions of a reply.
@@ -145,6 +180,7 @@ impl ClientOp {
         track.id = (reqid.name.num, reqid.tid);
         Self {
             origin,
+            key: arrival.key,
             pg: op.head.pgid.pg,
             epoch: op.head.epoch,
             hash: op.head.hash,
@@ -186,7 +222,8 @@ impl ClientOp {
     /// An internal request without operations. No reply is sent for it.
     pub fn own(pg: PgId, object: HObject, now: Instant) -> Self {
         Self {
-            origin: Origin { core: CoreId(0), conn: INTERNAL, charge: 0, promise: 0, tid: 0 },
+            origin: Origin::new(CoreId(0), INTERNAL, 0),
+            key: KeyName::NONE,
             pg,
             epoch: Epoch(0),
             hash: object.hash,
@@ -417,8 +454,9 @@ pub(crate) mod tests {
             data.slice(at - len..at)
         });
         let op = request_of(inputs.map(|input| Op::write(0, input)).collect());
-        let origin = Origin { core: CoreId(0), conn: ConnId(1), charge: 0, promise: 0, tid: 1 };
-        let arrival = Arrival { received: Instant(1), parsed: Instant(1), client: None };
+        let origin = Origin::new(CoreId(0), ConnId(1), 1);
+        let arrival =
+            Arrival { received: Instant(1), parsed: Instant(1), client: None, key: KeyName::NONE };
         let mut op = ClientOp::new(origin, EntityName::client(4), arrival, op);
         op.note_input(data.len(), Some(CRC));
         op

@@ -16,7 +16,6 @@ pub mod memory;
 pub mod node;
 pub mod observe;
 pub mod ops;
-pub mod pace;
 pub mod pg;
 mod recovery;
 mod request;

@@ -16,6 +16,7 @@ mod map_requests;
 mod peers;
 mod placed;
 mod route;
+mod shares;
 mod stats;
 #[cfg(test)]
 mod tests;
@@ -24,14 +25,14 @@ mod transports;
 use self::core::Core;
 use crate::auth::OsdAuth;
 use crate::client_op::{ClientOp, Origin};
-use crate::context::{Out, Step};
+use crate::context::Out;
 use crate::core_stats::CoreStats;
 use crate::map::{Answered, MapHistory, View};
 use crate::observe::{HopCounts, Part, Question};
 use crate::scheduler::Scheduler;
 use crate::shard::Shard;
 use crate::watch::WatchMessage;
-use clients::{Came, Clients};
+use clients::{Came, Clients, Closed};
 use leader::Leader;
 use map_requests::MapRequests;
 use messenger::auth::ClientAuth;
@@ -42,15 +43,18 @@ use messenger::messages::force::ForceOrder;
 use messenger::messages::image_stats::ImageStats;
 use messenger::messages::internal::{PgStat, RotatingKeysReply, Space};
 use messenger::messages::peer::Heartbeat;
+use messenger::messages::qos::Grant;
 use messenger::messages::scrub::ScrubOrder;
 use messenger::messages::{OsdOpReply, WatchNotify};
 use messenger::table::{Event, Limits, Messenger, MessengerConfig};
 use peers::Peers;
 use seastore::sharing::{Broker, ToBroker, ToShard};
 use seastore::{IoCompletion, StoreConfig, Superblock};
+use shares::Work;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
+use twox_hash::XxHash64;
 use types::node::{
     ConnId, CoreId, Effect, Input, LogLevel, Node, ReceiveMemory, StageProbes, Transports,
     WriteMemory,
@@ -195,8 +199,12 @@ pub enum OsdHop {
         conn: ConnId,
         message: Box<WatchNotify>,
     },
-    /// Clients' connections of the sender are gone, by which objects were watched.
-    WatchersClosed(Vec<ConnId>),
+    /// Clients' connections of the sender are gone.
+    Closed(Box<Closed>),
+    /// To core 0: a message for the monitor, which may be lost.
+    ToMonitor(Message),
+    /// From core 0: the monitor's tokens for this core.
+    Grants(Vec<Grant>),
     Peer {
         from: OsdId,
         message: Message,
@@ -227,8 +235,8 @@ pub struct OsdNode {
     shards: Vec<Shard>,
     /// On core 0: moves free segments between the store shards of all cores.
     broker: Option<Broker>,
-    /// Steps of the shards, each with its index in `shards`.
-    scheduler: Scheduler<(usize, Step)>,
+    scheduler: Scheduler<Work>,
+    ended: shares::Ended,
     commands: admin::Commands,
     bench: Option<admin::Benching>,
     clients: Clients,
@@ -291,7 +299,8 @@ impl OsdNode {
             gap_end: Epoch(0),
             shards,
             broker: (config.core.0 == 0).then(|| Broker::new(config.superblock)),
-            scheduler: Scheduler::default(),
+            scheduler: Scheduler::new(XxHash64::oneshot(0, &config.seed)),
+            ended: shares::Ended::default(),
             commands: admin::Commands::default(),
             bench: None,
             clients: Clients::default(),
@@ -365,11 +374,24 @@ impl OsdNode {
             }
             match out {
                 Out::Store(effect) => fx.push(effect.into_effect(slot)),
-                Out::Reply { origin, reply } => self.reply(now, origin, reply, fx),
+                Out::Reply { origin, reply } => {
+                    if let Some(ticket) = origin.ticket {
+                        let bytes = reply.outcomes.iter().map(|o| o.output.len() as u64).sum();
+                        self.scheduler.finish(ticket, Some(bytes));
+                    }
+                    self.reply(now, origin, reply, fx)
+                }
                 Out::TailReply { reqid, reply } => {
                     self.clients.reply_by_name(&mut self.core, now, reqid, reply, fx)
                 }
-                Out::Dropped { origin } => self.clients.dropped(&mut self.core, origin, fx),
+                Out::Dropped { origin } => {
+                    origin
+                        .ticket
+                        .into_iter()
+                        .for_each(|ticket| self.scheduler.finish(ticket, None));
+                    self.clients.dropped(&mut self.core, origin, fx)
+                }
+                Out::IntervalEnded(pg) => self.drop_waiting_of_pg(now, slot, pg, fx),
                 Out::Reset { core, conn } if self.core.is_core(core) => {
                     self.clients.reset(&mut self.core, conn, fx)
                 }
@@ -383,9 +405,8 @@ impl OsdNode {
                     self.fetch(now, slot, request, source, ops, fx)
                 }
                 Out::Background { class, bytes, step } => {
-                    self.scheduler.push(now.mono, class, bytes, (slot, step))
+                    self.scheduler.push_step(now.mono, class, bytes, Work::Step(slot, step))
                 }
-                Out::Replied { received } => self.scheduler.on_answered(now, received),
                 Out::StateChanged => self.stats.request_soon(),
                 Out::Alive(epoch) => {
                     self.map_requests.up_thru = self.map_requests.up_thru.max(Some(epoch))
@@ -481,9 +502,10 @@ impl OsdNode {
         }
     }
 
-    pub(super) fn on_options(&mut self, options: &BTreeMap<String, String>) {
+    pub(super) fn on_options(&mut self, now: Now, options: &BTreeMap<String, String>) {
         self.core.settings.follow(options);
         self.follow_settings();
+        self.follow_rules(now, options);
     }
 
     fn on_hop(&mut self, now: Now, from: CoreId, msg: OsdHop, fx: &mut Fx) {
@@ -523,7 +545,7 @@ impl OsdNode {
             OsdHop::Secrets(reply) => {
                 self.core.auth.take(&reply);
             }
-            OsdHop::Options(options) => self.on_options(&options),
+            OsdHop::Options(options) => self.on_options(now, &options),
             OsdHop::Scrub(order) => self.order_scrubs(now, &order, fx),
             OsdHop::Force(order) => self.force_recovery(now, &order, fx),
             OsdHop::Lease(until) => self.on_lease(now, until, fx),
@@ -556,7 +578,9 @@ impl OsdNode {
             OsdHop::Watch { conn, message } => {
                 self.clients.tell_watcher(&mut self.core, now, conn, *message, fx)
             }
-            OsdHop::WatchersClosed(conns) => self.on_watchers_closed(now, from, &conns),
+            OsdHop::Closed(closed) => self.on_closed(now, from, &closed),
+            OsdHop::ToMonitor(message) => self.send_to_monitor(now, message, fx),
+            OsdHop::Grants(grants) => self.scheduler.on_grants(now.mono, grants),
             OsdHop::Peer { from, message } => self.on_peer_message(now, from, message, fx),
             OsdHop::Ask { .. }
             | OsdHop::Observed { .. }
@@ -580,27 +604,9 @@ impl OsdNode {
         }
     }
 
-    /// Takes the steps of background work that are due.
-    fn run_background(&mut self, now: Now, fx: &mut Fx) {
-        for shard in &mut self.shards {
-            shard.shared.settings.clients_until = self.scheduler.clients_until();
-            shard.shared.settings.measured_until = self.scheduler.measured_until();
-        }
-        while let Some(view) = &self.core.view
-            && let Some((slot, step)) = self.scheduler.next(now)
-        {
-            self.shards[slot].on_step(now, view, step, &mut self.outs);
-            self.perform(now, slot, fx);
-        }
-    }
-
     /// When a shard wants to go on with what it does beside clients.
     fn shards_wake_at(&self) -> Instant {
-        let at = self
-            .shards
-            .iter()
-            .map(Shard::wake_at)
-            .fold(self.scheduler.next_deadline(), Instant::min);
+        let at = self.shards.iter().map(Shard::wake_at).fold(Instant::NEVER, Instant::min);
         if self.core.device_failed { Instant::NEVER } else { at }
     }
 
@@ -618,6 +624,7 @@ impl OsdNode {
             return;
         }
         self.peers_tick(now, fx);
+        self.ended.on_tick(now.mono);
         self.each_shard(now, fx, |shard, now, view, out| shard.on_tick(now, view, out));
         let active = |s: &Shard| s.shared.pgs.values().all(|p| p.is_settled());
         let quiet =
@@ -729,8 +736,8 @@ impl Node for OsdNode {
             return;
         }
         self.run_stalled(now, fx);
-        self.send_watchers_closed(now, fx);
-        self.run_background(now, fx);
+        self.send_closed(now, fx);
+        self.run_scheduled(now, fx);
         let view = self.core.view.clone();
         loop {
             for slot in 0..self.shards.len() {
@@ -741,6 +748,8 @@ impl Node for OsdNode {
                 break;
             }
         }
+        self.scheduler.end_of_turn(now);
+        self.request_tokens(now, fx);
         self.send_map_requests(now, fx);
         self.check_bench(now, fx);
         if self.stats.end_of_turn(now.mono) {
@@ -752,9 +761,12 @@ impl Node for OsdNode {
         let leader = self.leader.as_ref().map_or(Instant::NEVER, |leader| {
             leader.mon.next_deadline().min(leader.heartbeats.next_deadline())
         });
+        let scheduler =
+            if self.core.device_failed { Instant::NEVER } else { self.scheduler.next_deadline() };
         self.core
             .messenger
             .next_deadline()
+            .min(scheduler)
             .min(leader)
             .min(self.core.tick_at)
             .min(self.stats.next_deadline())

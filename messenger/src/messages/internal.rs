@@ -66,6 +66,9 @@ pub mod kind {
     pub const MON_CALLER: u16 = 0x6b55;
     pub const MON_FORWARD: u16 = 0x6b56;
     pub const MON_FORWARDED: u16 = 0x6b57;
+    pub const TOKEN_REQUEST: u16 = 0x6b60;
+    pub const TOKEN_GRANTS: u16 = 0x6b61;
+    pub const TENANT_STATS: u16 = 0x6b62;
 }
 
 /// State of a PG, bits of [`PgStat::state`]. Numbers as in Ceph's `pg_state`, so that the same names
@@ -234,6 +237,8 @@ pub const FENCES_RANGES: u64 = 1 << 49;
 pub const ERASURE_CODING: u64 = 1 << 53;
 /// In [`OsdBoot::features`]: it also stores those whose first positions have the data chunks.
 pub const DATA_FIRST: u64 = 1 << 50;
+/// In [`OsdBoot::features`]: the OSD obeys weights and limits ([`super::qos`]).
+pub const FAIR_SHARES: u64 = 1 << 45;
 /// In [`OsdBoot::features`]: the OSD runs release 0.3.0 or later.
 pub const RELEASE_0_3: u64 = 1 << 38;
 

@@ -18,6 +18,7 @@ pub mod osd_map;
 pub mod osd_op;
 pub mod peer;
 pub mod pool;
+pub mod qos;
 pub mod quorum;
 mod replication;
 pub mod scrub;

@@ -14,7 +14,7 @@ use seastore::{Miss, MountReport, ReadData, ReadError, StoreEffect, StoreError};
 use std::collections::BTreeSet;
 use std::ops::Range;
 use types::node::{ConnId, CoreId};
-use types::{Epoch, HObject, Instant, OsdId, PgId, ReqId};
+use types::{Epoch, HObject, OsdId, PgId, ReqId};
 
 /// The number of a `Body::Repair` that is a replica's report of damage. The primary's orders have all other numbers.
 pub const DAMAGE_REPORT: u32 = 0;
@@ -59,10 +59,8 @@ pub enum Out {
         bytes: u64,
         step: Step,
     },
-    /// A client's request has got its reply. The scheduler measures its latency.
-    Replied {
-        received: Instant,
-    },
+    /// The PG has dropped its requests. Those that wait for it in the scheduler have to follow.
+    IntervalEnded(PgId),
     /// A PG changed its state.
     StateChanged,
     /// Asks the monitor to raise this OSD's `up_thru`.

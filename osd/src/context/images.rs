@@ -1,4 +1,4 @@
-//! Operations counted by block image, for `rbd perf image` and the web page.
+//! The names of block images, for their statistics and their limits.
 //!
 //! The name of a data object has its image's id. The monitor reads no objects, so the primary of each `rbd_directory`
 //! tells it which name belongs to an id.
@@ -7,12 +7,10 @@ use super::{LocalStore, Out, Pgs, ReadTarget};
 use crate::client_op::ClientOp;
 use crate::map::View;
 use crate::observe::Kind;
-use messenger::messages::image_stats::{ImageStats, ImageUse, Namespace};
-use messenger::messages::op_totals::OpTotals;
+use messenger::messages::image_stats::{ImageStats, Namespace};
 use seastore::{Miss, Store};
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
-use types::{Decode, HObject, PgId, PoolId};
+use types::{Decode, HObject, PgId};
 
 const DIRECTORY: &str = "rbd_directory";
 /// Clients choose ids and namespaces, so their number and length in a report are bounded.
@@ -22,48 +20,23 @@ const TEXT_BYTES_MAX: usize = 128;
 
 #[derive(Debug, Default)]
 pub struct Images {
-    /// Since the last report, by what the names of their objects have in common.
-    used: BTreeMap<String, ImageUse>,
     /// Those in which images were seen, and those whose directory is told with the next report.
     namespaces: BTreeSet<Namespace>,
     due: BTreeSet<Namespace>,
 }
 
 impl Images {
-    /// `op` is answered with `out_bytes`.
-    pub fn note(&mut self, op: &ClientOp, out_bytes: u64, latency: Duration) {
-        let (object, is_write) = (&op.request.object, op.track.kind != Kind::Read);
-        let data = object.name.strip_prefix("rbd_data.").and_then(|rest| rest.rsplit_once('.'));
-        let Some((image, _)) = data else {
-            if object.name == DIRECTORY && is_write {
-                self.note_namespace((object.pool, object.nspace.clone()), true);
-            }
-            return;
-        };
-        if !self.used.contains_key(image) {
-            self.add(image, object);
+    /// Notes a request that has got its reply, and may have changed a directory.
+    #[inline]
+    pub fn note(&mut self, op: &ClientOp) {
+        let object = &op.request.object;
+        if object.name == DIRECTORY && op.track.kind != Kind::Read {
+            self.note_namespace((object.pool, object.nspace.clone()), true);
         }
-        let Some(used) = self.used.get_mut(image) else { return };
-        let totals = if is_write { &mut used.writes } else { &mut used.reads };
-        let (in_bytes, latency_ns) = (op.track.in_bytes, latency.as_nanos() as u64);
-        *totals = totals.plus(OpTotals { count: 1, in_bytes, out_bytes, timed: 1, latency_ns });
     }
 
-    fn add(&mut self, image: &str, object: &HObject) {
-        if self.used.len() == COUNTED_MAX || image.len() + object.nspace.len() > TEXT_BYTES_MAX {
-            return;
-        }
-        // Data in another pool than the image's have that one's number before the id.
-        let elsewhere =
-            image.split_once('.').and_then(|(pool, id)| Some((PoolId(pool.parse().ok()?), id)));
-        let (pool, id) = elsewhere.unwrap_or((object.pool, image));
-        let (namespace, none) = ((pool, object.nspace.clone()), OpTotals::default());
-        self.note_namespace(namespace.clone(), false);
-        self.used
-            .insert(image.into(), ImageUse { namespace, id: id.into(), reads: none, writes: none });
-    }
-
-    fn note_namespace(&mut self, namespace: Namespace, has_changed: bool) {
+    /// Has the directory of a namespace reported from now on, and with `has_changed` in the next report.
+    pub fn note_namespace(&mut self, namespace: Namespace, has_changed: bool) {
         let is_new =
             self.namespaces.len() < COUNTED_MAX && self.namespaces.insert(namespace.clone());
         if is_new || has_changed && self.namespaces.contains(&namespace) {
@@ -80,7 +53,7 @@ impl Images {
         due.extend(pools.map(|(id, _)| (*id, String::new())));
     }
 
-    /// Adds what has happened since the last call to `stats`.
+    /// Adds the directories that are due to `stats`, and those of its images that are new here.
     pub fn report(
         &mut self,
         view: &View,
@@ -89,7 +62,7 @@ impl Images {
         stats: &mut ImageStats,
         out: &mut Vec<Out>,
     ) {
-        stats.used.extend(std::mem::take(&mut self.used).into_values());
+        stats.used.iter().for_each(|used| self.note_namespace(used.namespace.clone(), false));
         for namespace in std::mem::take(&mut self.due) {
             let object = HObject::head(namespace.0, &namespace.1, "", DIRECTORY);
             let Some(pool) = view.map.pool(object.pool) else { continue };

@@ -17,7 +17,7 @@ mod slot;
 mod store;
 mod usage;
 
-use crate::client_op::{ClientOp, INTERNAL, ReplyVersions};
+use crate::client_op::{ClientOp, ReplyVersions};
 use crate::map::View;
 use crate::observe::Recorder;
 use crate::ops::{Limits, errno};
@@ -51,8 +51,6 @@ pub struct Settings {
     pub scrub: Policy,
     /// Until then the core counts as having clients.
     pub clients_until: Instant,
-    /// Until then the scheduler measures the latency of clients' operations.
-    pub measured_until: Instant,
 }
 
 /// The read lease: until when each peer's last heartbeat reply holds.
@@ -126,7 +124,6 @@ impl Shared {
                 backfills: 1,
                 scrub: Policy::default(),
                 clients_until: Instant::ZERO,
-                measured_until: Instant::ZERO,
             },
             lease: Lease::default(),
             recorder,
@@ -279,13 +276,7 @@ impl<All, One> Context<'_, All, One> {
             self.defer(Action::Trimmed(op.pg, result));
         }
         let out_bytes = outcomes.iter().map(|outcome| outcome.output.len() as u64).sum();
-        if op.origin.conn != INTERNAL {
-            let received = op.track.stamps.received();
-            if self.now.mono < self.settings.measured_until {
-                self.out.push(Out::Replied { received });
-            }
-            self.images.note(&op, out_bytes, self.now.mono.since(received));
-        }
+        self.images.note(&op);
         let kept = self.recorder.keeps(&op.track).then(|| Box::new(op.kept(None)));
         let reply = op.reply(self.view.map.epoch, result, executed, versions, outcomes);
         self.recorder.finish(op.track, out_bytes, kept);

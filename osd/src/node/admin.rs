@@ -8,8 +8,10 @@ use crate::core_stats::CoreStats;
 use crate::observe::{BenchReport, Load};
 use crate::observe::{Change, Gather, Level, Part, Question, Reply, Request};
 use messenger::message::{Data, Message};
-use messenger::messages::image_stats::ImageStats;
-use messenger::messages::internal::PgStat;
+use messenger::messages::image_stats::{ImageStats, ImageUse};
+use messenger::messages::internal::{PgStat, SlowOps};
+use messenger::messages::op_totals::OpTotals;
+use messenger::messages::qos::{TenantStats, TenantUse, Totals};
 use messenger::messages::{Command, CommandReply, TypedMessage};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -20,6 +22,10 @@ use types::time::Now;
 
 /// Commands of clients that wait for other cores.
 const COMMANDS_MAX: usize = 64;
+/// Requests that wait for a limit may take `osd_memory_target` divided by this, beside their connections' budgets.
+const THROTTLED_MEMORY_PART: u64 = 8;
+/// The tenants in one report.
+const TENANTS_REPORTED_MAX: usize = 1024;
 
 /// Commands of clients that wait for other cores, by number.
 #[derive(Debug, Default)]
@@ -56,7 +62,8 @@ impl OsdNode {
             shard.shared.recorder.follow(tracking.clone());
             shard.shared.settings.scrub = config::scrubs(&self.core.settings);
         }
-        self.scheduler.profile = config::pace(&self.core.settings);
+        let throttled_bytes = target / THROTTLED_MEMORY_PART / u64::from(self.core.config.cores);
+        self.scheduler.configure(config::pace(&self.core.settings), throttled_bytes);
     }
 
     pub(super) fn on_ask(&mut self, now: Now, from: CoreId, id: u64, ask: Question, fx: &mut Fx) {
@@ -137,7 +144,10 @@ impl OsdNode {
             }
             _ => None,
         };
-        let parked = self.clients.parked_ops(&self.core);
+        let mut parked = self.clients.parked_ops(&self.core);
+        if question.level == Level::Operations {
+            parked.extend(self.scheduled_ops());
+        }
         let shards = self.shards.iter_mut().enumerate();
         let shards = shards.map(|(slot, shard)| {
             let mut part = shard.observe(now, question.level);
@@ -261,7 +271,9 @@ impl OsdNode {
         self.each_shard(now, fx, |shard, _, view, out| {
             shard.pg_stats(now, view, all, &mut pgs, out)
         });
-        let slow = self.clients.slow_parked(&self.core, now.mono);
+        let mut slow = self.clients.slow_parked(&self.core, now.mono);
+        let complaint = config::tracking(&self.core.settings).complaint;
+        slow.merge(SlowOps::among(self.scheduler.share_waits(now.mono), complaint));
         let core = self.stats.collect(now.mono, &mut self.shards, slow);
         let images = self.image_stats(now, all, fx).map(Box::new);
         match self.core.is_leader() {
@@ -293,7 +305,8 @@ impl OsdNode {
         }
     }
 
-    /// `None` if there is nothing to say, or if too little time has passed for rates.
+    /// Reports the tenants, and returns the images among them. `None` if there is nothing to say,
+    /// or if too little time has passed for rates.
     fn image_stats(&mut self, now: Now, all: bool, fx: &mut Fx) -> Option<ImageStats> {
         if all {
             self.each_shard(now, fx, |shard, _, view, _| {
@@ -301,8 +314,34 @@ impl OsdNode {
             });
         }
         let span = self.stats.take_image_span(now.mono)?;
-        let mut stats = ImageStats { core: self.core.config.core.0, span, ..ImageStats::default() };
+        let (core, tenants) =
+            (self.core.config.core.0, self.scheduler.take_usage(TENANTS_REPORTED_MAX));
+        let used = tenants.iter().filter_map(image_use).collect();
+        let mut stats = ImageStats { core, span, used, ..ImageStats::default() };
+        if !tenants.is_empty() {
+            self.send_to_monitor(
+                now,
+                TenantStats { core, span, used: tenants }.into_message(0),
+                fx,
+            );
+        }
         self.each_shard(now, fx, |shard, _, view, out| shard.image_stats(view, &mut stats, out));
         (!stats.used.is_empty() || !stats.directories.is_empty()).then_some(stats)
     }
+}
+
+fn image_use(used: &TenantUse) -> Option<ImageUse> {
+    let (pool, id) = used.tenant.image()?;
+    let of = |Totals { count, latency_ns, .. }| OpTotals {
+        count,
+        timed: count,
+        latency_ns,
+        ..OpTotals::default()
+    };
+    Some(ImageUse {
+        namespace: (pool, used.tenant.namespace.clone()),
+        id: id.into(),
+        reads: OpTotals { out_bytes: used.reads.bytes, ..of(used.reads) },
+        writes: OpTotals { in_bytes: used.writes.bytes, ..of(used.writes) },
+    })
 }

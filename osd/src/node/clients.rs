@@ -1,7 +1,7 @@
 //! Sessions of clients: what they may do, which maps they have, and their requests.
 
 use super::{Core, Fx, OsdHop, log};
-use crate::client_op::{Arrival, ClientOp, INTERNAL, Origin, is_paused_when_full};
+use crate::client_op::{Arrival, ClientOp, INTERNAL, KeyName, Origin, is_paused_when_full};
 use crate::config;
 use crate::observe::{Kept, OPS_LISTED_MAX};
 use crate::ops::kinds::op_writes;
@@ -47,6 +47,7 @@ pub(super) struct Came {
 #[derive(Debug)]
 pub(super) struct Session {
     pub name: EntityName,
+    key: KeyName,
     caps: OsdCaps,
     pub allow_all: bool,
     addrs: EntityAddrVec,
@@ -62,11 +63,13 @@ pub(super) struct Session {
     stalled: VecDeque<(Message, Came)>,
     /// It has watched objects or notified others of them.
     watches: bool,
+    /// It has sent a request, which may wait on another core.
+    has_requests: bool,
 }
 
 impl Session {
     pub(super) fn arrival(&self, came: Came, parsed: Instant) -> Arrival {
-        Arrival { received: came.since, parsed, client: self.addr }
+        Arrival { received: came.since, parsed, client: self.addr, key: self.key }
     }
 }
 
@@ -79,8 +82,15 @@ pub(super) struct Clients {
     parked: VecDeque<Parked>,
     /// Connections with requests that wait until their clients have read more.
     stalled: BTreeSet<ConnId>,
-    /// Connections with watches that have closed in this turn.
-    watchers_closed: Vec<ConnId>,
+    closed: Closed,
+}
+
+/// The connections that have sent requests, and have closed in this turn.
+#[derive(Debug, Clone, Default)]
+pub struct Closed {
+    pub all: Vec<ConnId>,
+    /// Those of them by which objects were watched.
+    pub watchers: Vec<ConnId>,
 }
 
 impl Clients {
@@ -97,8 +107,8 @@ impl Clients {
         std::mem::take(&mut self.parked)
     }
 
-    pub fn take_watchers_closed(&mut self) -> Vec<ConnId> {
-        std::mem::take(&mut self.watchers_closed)
+    pub fn take_closed(&mut self) -> Option<Closed> {
+        (!self.closed.all.is_empty()).then(|| std::mem::take(&mut self.closed))
     }
 
     /// Takes the stalled connections. Each that stalls again is noted again.
@@ -162,6 +172,7 @@ impl Clients {
         };
         let session = Session {
             name: peer.name,
+            key: KeyName::new(&peer.auth_name.to_string()),
             allow_all: caps.is_allow_all(),
             caps,
             addr: peer.addrs.0.first().copied(),
@@ -171,6 +182,7 @@ impl Clients {
             promised: 0,
             stalled: VecDeque::new(),
             watches: false,
+            has_requests: false,
         };
         self.by_name.insert(session.name, conn);
         self.sessions.insert(conn, session);
@@ -255,9 +267,10 @@ impl Clients {
             return None;
         }
         session.promised += promise;
+        session.has_requests = true;
         let about_watches = |op: &Op| matches!(op.code, OpCode::WATCH | OpCode::NOTIFY);
         session.watches |= decoded.ops.iter().any(about_watches);
-        let origin = Origin { core: core.config.core, conn, charge, promise, tid: message.tid };
+        let origin = Origin { charge, promise, ..Origin::new(core.config.core, conn, message.tid) };
         let verdict = self.check(core, conn, &decoded);
         let mut op = Box::new(ClientOp::new(origin, client, arrival, decoded));
         op.note_input(input_bytes, input_crc);
@@ -359,7 +372,8 @@ impl Clients {
     /// The connection is gone, and with it what its client waits for.
     pub fn forget(&mut self, conn: ConnId) {
         if let Some(session) = self.sessions.remove(&conn) {
-            self.watchers_closed.extend(session.watches.then_some(conn));
+            self.closed.watchers.extend(session.watches.then_some(conn));
+            self.closed.all.extend(session.has_requests.then_some(conn));
             if self.by_name.get(&session.name) == Some(&conn) {
                 self.by_name.remove(&session.name);
             }
@@ -370,6 +384,10 @@ impl Clients {
 
     /// A request has been answered, or will not be.
     fn settle(&mut self, core: &mut Core, origin: Origin, fx: &mut Fx) {
+        // A throttled request has been settled when it began to wait.
+        if origin.charge == 0 {
+            return;
+        }
         core.messenger.release(origin.conn, origin.charge, fx);
         if let Some(session) = self.sessions.get_mut(&origin.conn) {
             session.promised = session.promised.saturating_sub(origin.promise);
@@ -459,9 +477,7 @@ impl Clients {
     ) -> Option<Kept> {
         let session = self.sessions.get(&conn)?;
         let arrival = session.arrival(came, came.since);
-
-        let origin =
-            Origin { core: core.config.core, conn, charge: 0, promise: 0, tid: message.tid };
+        let origin = Origin::new(core.config.core, conn, message.tid);
         let op = OsdOp::from_message(message).ok()?;
         Some(ClientOp::new(origin, session.name, arrival, op).kept(Some(waits)))
     }

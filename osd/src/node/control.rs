@@ -9,6 +9,7 @@ use messenger::messages::SubscribeItem;
 use messenger::messages::force::ForceOrder;
 use messenger::messages::internal::{RotatingKeysReply, kind};
 use messenger::messages::peer::Heartbeat;
+use messenger::messages::qos::TokenGrants;
 use messenger::messages::scrub::ScrubOrder;
 use messenger::messages::{OsdMapUpdate, TypedMessage};
 use messenger::mon_client::MonEvent;
@@ -103,6 +104,8 @@ impl OsdNode {
         let booted = is_new && shows_up(&step.map, self.core.me, &self.core.config.addrs);
         let view = View::new(step.map, booted, self.answered.clone());
         self.core.view = Some(view.clone());
+        let cores = view.map.up_osd_count() as u32 * u32::from(self.core.config.cores);
+        self.scheduler.set_cluster_cores(cores);
         let (mine, neighbours) = self.mine(&view);
         for slot in 0..self.shards.len() {
             let of_shard: Vec<PgId> =
@@ -196,7 +199,7 @@ impl OsdNode {
             }
             MonEvent::Config(update) => {
                 self.core.to_others(fx, || OsdHop::Options(update.options.clone()));
-                self.on_options(&update.options);
+                self.on_options(now, &update.options);
                 if let Some(leader) = &mut self.leader {
                     leader.on_configured(&mut self.core, now, fx);
                 }
@@ -229,6 +232,13 @@ impl OsdNode {
                 self.core.to_others(fx, || OsdHop::Force(order.clone()));
                 self.force_recovery(now, &order, fx);
             }
+            kind::TOKEN_GRANTS => match TokenGrants::from_message(&message) {
+                Ok(TokenGrants { core: 0, grants }) => self.scheduler.on_grants(now.mono, grants),
+                Ok(TokenGrants { core, grants }) if core < self.core.config.cores => {
+                    fx.push(Effect::Hop { to: CoreId(core), msg: OsdHop::Grants(grants) })
+                }
+                _ => {}
+            },
             kind::MARK_DOWN_ACK => leader.on_down_acked(&mut self.core, now, &self.shards, fx),
             _ => {}
         }

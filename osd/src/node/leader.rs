@@ -14,7 +14,7 @@ use heartbeat::{Heartbeats, Links};
 use messenger::auth::AuthName;
 use messenger::messages::TypedMessage;
 use messenger::messages::internal::{
-    AliveRequest, DATA_FIRST, ERASURE_CODING, FENCES_RANGES, PgTemp, Space,
+    AliveRequest, DATA_FIRST, ERASURE_CODING, FAIR_SHARES, FENCES_RANGES, PgTemp, Space,
 };
 use messenger::mon_client::MonClient;
 use std::collections::BTreeMap;
@@ -24,7 +24,7 @@ use types::time::Now;
 
 /// The features that the previous release does not have.
 pub(super) const NEW_FEATURES: u64 =
-    maps::replication::FEATURE | FENCES_RANGES | ERASURE_CODING | DATA_FIRST;
+    maps::replication::FEATURE | FENCES_RANGES | ERASURE_CODING | DATA_FIRST | FAIR_SHARES;
 
 /// State of the parts that only core 0 has.
 pub(crate) struct Leader {

@@ -1,19 +1,28 @@
-//! Routes messages: from sessions to the shard of their PG, on this core or another, and replies back.
+//! Routes messages: from sessions through the scheduler to the shard of their PG, on this core or another, and replies back.
 
-use super::clients::{Came, Parked};
+use super::clients::{Came, Closed, Parked};
+use super::shares::{
+    REQUEST_MEMORY_MIN, Work, is_exempt, is_unordered, name_of, request_of, resume,
+};
 use super::{Fx, OsdHop, OsdNode, fetch, peers, transports};
-use crate::client_op::{Arrival, ClientOp, INTERNAL, Origin};
+use crate::client_op::{Arrival, ClientOp, INTERNAL, KeyName, Origin};
+use crate::context::drop_all;
+use crate::map::View;
+use crate::observe::{Kept, OPS_LISTED_MAX};
 use crate::ops::Op;
 use crate::ops::copy::CopySource;
+use crate::scheduler::{Request, Rules, Started, TenantId, rules_in};
 use crate::watch::Link;
 use messenger::message::Message;
 use messenger::messages::internal::kind as internal;
 use messenger::messages::peer::{Heartbeat, OsdCores, PeerMessage};
+use messenger::messages::qos::TokenRequest;
 use messenger::messages::{OsdOpReply, TypedMessage, kind};
 use messenger::table::PeerInfo;
+use std::collections::BTreeMap;
 use types::node::{ConnId, CoreId, Effect};
 use types::time::Now;
-use types::{EntityKind, EntityName, OsdId};
+use types::{EntityKind, EntityName, Instant, OsdId, PgId};
 
 impl OsdNode {
     pub(super) fn on_ready(&mut self, now: Now, conn: ConnId, peer: PeerInfo, fx: &mut Fx) {
@@ -111,8 +120,14 @@ impl OsdNode {
             return;
         };
         self.scheduler.on_client(now.mono);
-        self.shards[slot].on_client_op(now, &view, op, &mut self.outs);
-        self.perform(now, slot, fx);
+        let op = match op.origin.conn {
+            INTERNAL => Some(op),
+            _ => self.schedule_op(now, &view, slot, op, fx),
+        };
+        if let Some(op) = op {
+            self.shards[slot].on_client_op(now, &view, op, &mut self.outs);
+            self.perform(now, slot, fx);
+        }
     }
 
     /// After a new map.
@@ -200,18 +215,20 @@ impl OsdNode {
         }
     }
 
-    pub(super) fn send_watchers_closed(&mut self, now: Now, fx: &mut Fx) {
-        let closed = self.clients.take_watchers_closed();
-        if closed.is_empty() {
-            return;
-        }
-        self.core.to_others(fx, || OsdHop::WatchersClosed(closed.clone()));
-        self.on_watchers_closed(now, self.core.config.core, &closed);
+    /// Informs all cores of the clients' connections that have closed in this turn.
+    pub(super) fn send_closed(&mut self, now: Now, fx: &mut Fx) {
+        let Some(closed) = self.clients.take_closed() else { return };
+        self.core.to_others(fx, || OsdHop::Closed(Box::new(closed.clone())));
+        self.on_closed(now, self.core.config.core, &closed);
     }
 
-    pub(super) fn on_watchers_closed(&mut self, now: Now, core: CoreId, closed: &[ConnId]) {
+    pub(super) fn on_closed(&mut self, now: Now, core: CoreId, closed: &Closed) {
+        self.drop_waiting_of(now, core, &closed.all);
         for shard in &mut self.shards {
-            closed.iter().for_each(|conn| shard.on_watcher_closed(now, Link { core, conn: *conn }));
+            closed
+                .watchers
+                .iter()
+                .for_each(|conn| shard.on_watcher_closed(now, Link { core, conn: *conn }));
         }
     }
 
@@ -264,13 +281,184 @@ impl OsdNode {
         let (tid, op) =
             (fetch::tid(slot, request), fetch::request(source, ops, pg, raw.seed, map.epoch));
         if primary == self.core.me {
-            let origin =
-                Origin { core: self.core.config.core, conn: INTERNAL, charge: 0, promise: 0, tid };
-            let arrival = Arrival { received: now.mono, parsed: now.mono, client: None };
+            let origin = Origin::new(self.core.config.core, INTERNAL, tid);
+            let arrival =
+                Arrival { received: now.mono, parsed: now.mono, client: None, key: KeyName::NONE };
             let op = Box::new(ClientOp::new(origin, EntityName::osd(self.core.me), arrival, op));
             self.run_op(now, op, fx);
         } else {
             self.peers.send(&mut self.core, now, primary, pg, op.into_message(tid), fx);
         }
+    }
+}
+
+/// The way through the scheduler, and what becomes of waiting requests when their PG or their connection ends.
+impl OsdNode {
+    /// Returns a client's request if it starts now.
+    #[inline]
+    pub(super) fn schedule_op(
+        &mut self,
+        now: Now,
+        view: &View,
+        slot: usize,
+        mut op: Box<ClientOp>,
+        fx: &mut Fx,
+    ) -> Option<Box<ClientOp>> {
+        if self.ended.has(&op.origin) {
+            self.clients.dropped(&mut self.core, op.origin, fx);
+            return None;
+        }
+        let mut request = request_of(&op);
+        let is_exempt = is_exempt(view, &op);
+        let tenant = self.scheduler.identify(name_of(&op), &mut request);
+        if is_exempt && (op.request.ops.iter().all(is_unordered) || !self.is_behind(tenant, &op)) {
+            return Some(op);
+        }
+        op.origin.ticket = self.scheduler.try_start(now.mono, tenant, request);
+        match op.origin.ticket {
+            Some(_) => Some(op),
+            None => self.delay(now, slot, (tenant, request), op, fx),
+        }
+    }
+
+    /// Queues a request for which the scheduler has no room, or returns it if it must not wait.
+    fn delay(
+        &mut self,
+        now: Now,
+        slot: usize,
+        (tenant, request): (TenantId, Request),
+        mut op: Box<ClientOp>,
+        fx: &mut Fx,
+    ) -> Option<Box<ClientOp>> {
+        let (shard, is_resent) = (&self.shards[slot], op.retry_attempt > 0);
+        // The log may forget a write's first attempt while the second one waits.
+        let has_run = request.is_write && shard.has_logged(&op)
+            || is_resent && request.is_write && self.scheduler.is_running(&request);
+        if has_run || !shard.serves(&op) && !self.is_behind(tenant, &op) {
+            op.origin.ticket = Some(self.scheduler.force(now.mono, tenant, request));
+            return Some(op);
+        }
+        let attempt = |op: &ClientOp| (op.request.reqid, op.hash, op.input_bytes());
+        let is_same =
+            |work: &&mut Work| work.op().is_some_and(|other| attempt(other) == attempt(&op));
+        if is_resent
+            && let Some(Work::Op(_, earlier)) = self.scheduler.waiting_of(tenant).find(is_same)
+        {
+            // The client accepts only the reply to its newest attempt.
+            if op.retry_attempt >= earlier.retry_attempt {
+                std::mem::swap(earlier, &mut op);
+            }
+            self.clients.dropped(&mut self.core, op.origin, fx);
+            return None;
+        }
+        // A throttled request returns its part of the connection's budget, which other images may need.
+        let memory = (op.origin.charge + op.origin.promise).max(REQUEST_MEMORY_MIN) as u64;
+        let borrowed = if self.scheduler.may_borrow(tenant, memory) { memory } else { 0 };
+        if borrowed > 0 {
+            self.clients.dropped(&mut self.core, op.origin, fx);
+            (op.origin.charge, op.origin.promise) = (0, 0);
+        }
+        self.scheduler.push(now.mono, tenant, request, borrowed, Work::Op(slot, op));
+        None
+    }
+
+    /// Whether an earlier request of the same client for the same object waits.
+    fn is_behind(&mut self, tenant: TenantId, op: &ClientOp) -> bool {
+        let is_before = |other: &ClientOp| {
+            other.hash == op.hash && other.request.reqid.name == op.request.reqid.name
+        };
+        self.scheduler.waiting_of(tenant).any(|work| work.op().is_some_and(is_before))
+    }
+
+    /// Starts the requests and the steps of background work whose turn it is.
+    pub(super) fn run_scheduled(&mut self, now: Now, fx: &mut Fx) {
+        self.scheduler.settle(now);
+        for shard in &mut self.shards {
+            shard.shared.settings.clients_until = self.scheduler.clients_until();
+        }
+        while let Some(view) = &self.core.view
+            && let Some(Started { work, ticket, limit_wait }) = self.scheduler.next(now)
+        {
+            let (slot, out) = match work {
+                Work::Step(slot, step) => {
+                    self.shards[slot].on_step(now, view, step, &mut self.outs);
+                    (slot, None)
+                }
+                Work::Op(slot, op) => match resume(now.mono, view, op, ticket, limit_wait) {
+                    Ok(op) => {
+                        self.shards[slot].on_client_op(now, view, op, &mut self.outs);
+                        (slot, None)
+                    }
+                    Err(refusal) => (slot, Some(*refusal)),
+                },
+            };
+            self.outs.extend(out);
+            self.perform(now, slot, fx);
+        }
+    }
+
+    /// Asks the monitor for the tokens that this core is short of.
+    #[inline]
+    pub(super) fn request_tokens(&mut self, now: Now, fx: &mut Fx) {
+        let demands = self.scheduler.take_demands(now.mono);
+        if !demands.is_empty() {
+            let request = TokenRequest { core: self.core.config.core.0, demands };
+            self.send_to_monitor(now, request.into_message(0), fx);
+        }
+    }
+
+    /// Sends a message that may be lost.
+    pub(super) fn send_to_monitor(&mut self, now: Now, message: Message, fx: &mut Fx) {
+        match &mut self.leader {
+            Some(leader) => _ = leader.send_mon(&mut self.core, now, message, fx),
+            None => fx.push(Effect::Hop { to: CoreId(0), msg: OsdHop::ToMonitor(message) }),
+        }
+    }
+
+    pub(super) fn follow_rules(&mut self, now: Now, options: &BTreeMap<String, String>) {
+        let rules: Vec<_> = rules_in(options).collect();
+        // The monitor needs the directory of these namespaces, to find the IDs of the images.
+        for (_, rule) in rules.iter().filter(|(_, rule)| rule.image.is_some()) {
+            let namespace = (rule.pool, rule.namespace.clone().unwrap_or_default());
+            for shard in &mut self.shards {
+                shard.shared.images.note_namespace(namespace.clone(), rule.image_id.is_none());
+            }
+            if rule.image_id.is_none() {
+                self.stats.request_at(now.mono + super::stats::IMAGES_EVERY_MIN);
+            }
+        }
+        self.scheduler.set_rules(now.mono, Rules::new(rules));
+    }
+
+    /// Drops the waiting requests of a PG whose interval has ended, as the PG has dropped its own.
+    pub(super) fn drop_waiting_of_pg(&mut self, now: Now, slot: usize, pg: PgId, fx: &mut Fx) {
+        let origins = self.take_waiting(now.mono, |op| op.pg == pg);
+        if !origins.is_empty() {
+            drop_all(origins, &mut self.outs);
+            self.perform(now, slot, fx);
+        }
+    }
+
+    /// Drops the waiting requests of connections that have closed. Their clients resend them, or have gone.
+    pub(super) fn drop_waiting_of(&mut self, now: Now, core: CoreId, closed: &[ConnId]) {
+        self.take_waiting(now.mono, |op| {
+            op.origin.core == core && closed.contains(&op.origin.conn)
+        });
+    }
+
+    fn take_waiting(&mut self, now: Instant, test: impl Fn(&ClientOp) -> bool) -> Vec<Origin> {
+        let taken = self.scheduler.extract(now, |work| work.op().is_some_and(&test));
+        let origins: Vec<_> = taken.iter().filter_map(Work::op).map(|op| op.origin).collect();
+        origins.iter().for_each(|origin| self.ended.add(now, origin));
+        origins
+    }
+
+    /// The waiting requests, for dumps.
+    pub(super) fn scheduled_ops(&self) -> impl Iterator<Item = Kept> {
+        let kept = |(work, is_limited): (&Work, bool)| {
+            let reason = if is_limited { "waiting for its limit" } else { "waiting for its share" };
+            Some(work.op()?.kept(Some(reason)))
+        };
+        self.scheduler.waiting().filter_map(kept).take(OPS_LISTED_MAX)
     }
 }

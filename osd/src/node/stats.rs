@@ -13,6 +13,8 @@ const EVERY: Duration = Duration::from_secs(5);
 const ALL_EVERY: Duration = Duration::from_secs(60);
 /// The delay of a report after a change, so that it covers the changes that follow too.
 const SOON: Duration = Duration::from_millis(20);
+/// The shortest time over which the rates of tenants are computed.
+pub(super) const IMAGES_EVERY_MIN: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
 pub(super) struct Reporter {
@@ -41,7 +43,7 @@ impl Reporter {
     }
 
     pub fn request_at(&mut self, at: Instant) {
-        self.next_at = at;
+        self.next_at = self.next_at.min(at);
     }
 
     pub fn request_soon(&mut self) {
@@ -76,7 +78,7 @@ impl Reporter {
 
     /// The time since images were last reported, if that is long enough to compute rates.
     pub fn take_image_span(&mut self, now: Instant) -> Option<Duration> {
-        let span = Some(now.since(self.images_at)).filter(|span| *span >= EVERY / 5)?;
+        let span = Some(now.since(self.images_at)).filter(|span| *span >= IMAGES_EVERY_MIN)?;
         self.images_at = now;
         Some(span)
     }

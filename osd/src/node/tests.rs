@@ -372,7 +372,8 @@ impl World {
         let pg = PgId { pool: POOL, seed };
         let object = object_of(seed);
         let op = ClientOp {
-            origin: Origin { core: ELSEWHERE, conn: ConnId(1), charge: 0, promise: 0, tid },
+            origin: Origin::new(ELSEWHERE, ConnId(1), tid),
+            key: crate::client_op::KeyName::NONE,
             pg,
             epoch: self.map.epoch,
             hash: object.hash,

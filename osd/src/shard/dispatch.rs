@@ -209,6 +209,7 @@ impl Parts {
         self.pulls.end_interval(pg, &mut origins);
         self.repairs.end_interval(pg, &mut origins);
         drop_all(origins, cx.out);
+        cx.out.push(Out::IntervalEnded(pg));
     }
 
     /// Routes a message from another OSD, whose epoch is not newer than this one's.

@@ -111,6 +111,18 @@ impl Shard {
         self.with(now, view, out, |parts, cx| parts.on_request(cx, op, Next::Admit));
     }
 
+    /// Whether the PG of a request would run it now. Otherwise the request waits in the PG or is dropped.
+    pub fn serves(&self, op: &ClientOp) -> bool {
+        let serves = |pg: &Pg| op.is_for_any_replica() || pg.is_primary() && pg.is_active();
+        self.shared.pgs.get(&op.pg).is_some_and(|slot| serves(slot))
+    }
+
+    /// Whether an earlier attempt of a request is in the log of its PG.
+    pub fn has_logged(&self, op: &ClientOp) -> bool {
+        let slot = self.shared.pgs.get(&op.pg);
+        slot.is_some_and(|slot| slot.log().find(&op.request.reqid).is_some())
+    }
+
     /// Takes a message from another OSD, whose epoch is not newer than this one's.
     pub fn on_peer(
         &mut self,

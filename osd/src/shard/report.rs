@@ -42,7 +42,7 @@ impl Shard {
         }
     }
 
-    /// Adds the use of block images since the last call to `stats`.
+    /// Adds the names of block images to `stats`.
     pub fn image_stats(&mut self, view: &View, stats: &mut ImageStats, out: &mut Vec<Out>) {
         let Shared { images, pgs, store, .. } = &mut self.shared;
         images.report(view, pgs, store, stats, out);

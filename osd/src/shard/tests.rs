@@ -284,7 +284,8 @@ impl World {
         let pool = &self.view.map.pools[&PG.pool];
         let pg = PgId { seed: pool.seed_of_hash(object.hash), ..PG };
         Box::new(ClientOp {
-            origin: Origin { core: CoreId(0), conn: ConnId(1), charge: 0, promise: 0, tid },
+            origin: Origin::new(CoreId(0), ConnId(1), tid),
+            key: crate::client_op::KeyName::NONE,
             pg,
             epoch: Epoch(3),
             hash: object.hash,

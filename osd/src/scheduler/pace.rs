@@ -1,4 +1,4 @@
-//! The capacity of a core for background work beside clients, measured all the time. [`crate::scheduler`] shares it out.
+//! The capacity of a core for background work beside clients, measured all the time. [`super::background`] shares it out.
 //!
 //! What that work costs clients is not known in advance: CPUs, disks and networks are shared with others, and differ.
 //! So it pauses for a tenth of the time, and the latency of operations that come then is what clients would have without

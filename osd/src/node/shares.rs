@@ -1,0 +1,138 @@
+//! What the [scheduler](crate::scheduler) needs to know of clients' requests: which tenant a request has, what it costs,
+//! and which requests may not wait.
+
+use crate::client_op::{ClientOp, Origin};
+use crate::context::{Out, Step};
+use crate::map::View;
+use crate::observe::{Kind, Stage};
+use crate::ops::kinds::op_writes;
+use crate::scheduler::{Name, Request, Ticket};
+use messenger::messages::op::{Op, OpCode, watch_op};
+use messenger::messages::qos::NAME_BYTES_MAX;
+use std::collections::BTreeMap;
+use std::time::Duration;
+use types::Instant;
+use types::errno::ESHUTDOWN;
+use types::node::{ConnId, CoreId};
+
+/// How long requests of a connection that has ended may still reach this core.
+const ENDED_MEMORY: Duration = Duration::from_secs(60);
+/// A waiting request keeps a receive buffer alive, so it counts as at least this much memory.
+pub(super) const REQUEST_MEMORY_MIN: usize = 16 << 10;
+/// The most that a request counts as reading or writing.
+const BYTES_MAX: u64 = 128 << 20;
+
+/// What waits in the scheduler, with the index of its shard.
+#[derive(Debug)]
+pub(super) enum Work {
+    Op(usize, Box<ClientOp>),
+    Step(usize, Step),
+}
+
+impl Work {
+    pub fn op(&self) -> Option<&ClientOp> {
+        match self {
+            Self::Op(_, op) => Some(op),
+            Self::Step(..) => None,
+        }
+    }
+}
+
+/// Connections of which waiting requests were dropped. Their later requests must not run ahead of the resent ones.
+#[derive(Debug, Default)]
+pub(super) struct Ended(BTreeMap<(CoreId, ConnId), Instant>);
+
+impl Ended {
+    pub fn add(&mut self, now: Instant, origin: &Origin) {
+        self.0.insert((origin.core, origin.conn), now + ENDED_MEMORY);
+    }
+
+    #[inline]
+    pub fn has(&self, origin: &Origin) -> bool {
+        !self.0.is_empty() && self.0.contains_key(&(origin.core, origin.conn))
+    }
+
+    pub fn on_tick(&mut self, now: Instant) {
+        self.0.retain(|_, until| now < *until);
+    }
+}
+
+/// Prepares a request that has waited for its shard. Its client may have been fenced meanwhile.
+pub(super) fn resume(
+    now: Instant,
+    view: &View,
+    mut op: Box<ClientOp>,
+    ticket: Option<Ticket>,
+    limit_wait: Duration,
+) -> Result<Box<ClientOp>, Box<Out>> {
+    let map = &view.map;
+    op.origin.ticket = ticket;
+    let has_blocklist = !map.blocklist.is_empty() || !map.range_blocklist.is_empty();
+    if has_blocklist && map.is_blocklisted(&op.request.caller.addr) {
+        let reply = op.reply(map.epoch, ESHUTDOWN, false, Default::default(), Vec::new());
+        return Err(Box::new(Out::Reply { origin: op.origin, reply }));
+    }
+    // The wait for a limit is not the OSD's latency, and makes no slow operation.
+    for stage in [Stage::Received, Stage::Parsed] {
+        if let Some(at) = op.track.stamps.get(stage) {
+            op.track.stamps.mark_again(stage, (at + limit_wait).min(now));
+        }
+    }
+    Ok(op)
+}
+
+/// The tenant: the image if the object is named `rbd_data.IMAGE.NUMBER`, and otherwise the client's key.
+#[inline]
+pub(super) fn name_of(op: &ClientOp) -> Name<'_> {
+    /// With its dot. Only the old format of images has other lengths.
+    const NUMBER_BYTES: usize = 17;
+    let object = &op.request.object;
+    let image = object.name.as_bytes().strip_prefix(b"rbd_data.").and_then(|rest| {
+        let usual = rest.len().checked_sub(NUMBER_BYTES).filter(|at| rest[*at] == b'.');
+        let end = usual.or_else(|| rest.iter().rposition(|byte| *byte == b'.'))?;
+        (end <= NAME_BYTES_MAX).then(|| &rest[..end])
+    });
+    let name = image.unwrap_or_else(|| op.key.as_bytes());
+    Name { pool: op.pg.pool, namespace: object.nspace.as_bytes(), is_image: image.is_some(), name }
+}
+
+#[inline]
+pub(super) fn request_of(op: &ClientOp) -> Request {
+    let (mut in_bytes, mut out_bytes) = (0, 0);
+    for part in &op.request.ops {
+        let length = || part.extent().length.min(BYTES_MAX);
+        match part.code {
+            OpCode::READ | OpCode::SYNC_READ | OpCode::SPARSE_READ => {
+                out_bytes += Some(length()).filter(|length| *length > 0).unwrap_or(BYTES_MAX)
+            }
+            OpCode::WRITE_SAME => in_bytes += length(),
+            _ => in_bytes += part.input.len() as u64,
+        }
+    }
+    Request {
+        in_bytes: in_bytes.min(BYTES_MAX),
+        out_bytes: out_bytes.min(BYTES_MAX),
+        is_write: op.track.kind != Kind::Read,
+        received: op.track.stamps.received(),
+        id: op.track.id,
+    }
+}
+
+/// Whether a request is never throttled: it only watches, notifies or locks, or it deletes in a full pool.
+#[inline]
+pub(super) fn is_exempt(view: &View, op: &ClientOp) -> bool {
+    op.request.ops.iter().all(|part| match part.code {
+        OpCode::WATCH | OpCode::NOTIFY | OpCode::NOTIFY_ACK | OpCode::LIST_WATCHERS => true,
+        OpCode::CALL => part.args[0] == 4 && part.input.starts_with(b"lock"),
+        OpCode::DELETE => view.map.is_pool_full(op.pg.pool),
+        _ => false,
+    })
+}
+
+/// Whether an exempt operation may pass earlier requests for its object. A watch that waited behind them would time out.
+pub(super) fn is_unordered(op: &Op) -> bool {
+    match op.code {
+        OpCode::WATCH => !op_writes(op) || op.args[16] == watch_op::RECONNECT,
+        code => code == OpCode::NOTIFY_ACK,
+    }
+}

@@ -1,0 +1,93 @@
+//! The weights and limits that the operator has set, and which of them apply to a tenant.
+
+use messenger::messages::qos::{
+    BURST_SECONDS_DEFAULT, Limit, Rule, Setting, Tenant, WEIGHT_DEFAULT,
+};
+use std::collections::BTreeMap;
+use types::PoolId;
+
+/// A pool, and in it perhaps a namespace, and in that perhaps the ID of an image.
+type Scope = (PoolId, Option<String>, Option<String>);
+
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct Rules(BTreeMap<Scope, (u64, Rule)>);
+
+/// What applies to one tenant: the weight of its most specific rule, and the limits of all.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Terms {
+    pub weight: u64,
+    pub limits: Vec<Limit>,
+}
+
+/// The rules in the central configuration, each with its number.
+pub fn rules_in(options: &BTreeMap<String, String>) -> impl Iterator<Item = (u64, Rule)> {
+    options.iter().filter_map(|(name, text)| Rule::of_option(name, text))
+}
+
+impl Rules {
+    pub fn new(rules: impl IntoIterator<Item = (u64, Rule)>) -> Self {
+        let is_bound = |(_, rule): &(u64, Rule)| rule.image.is_none() || rule.image_id.is_some();
+        let scoped = |(number, rule): (u64, Rule)| {
+            ((rule.pool, rule.namespace.clone(), rule.image_id.clone()), (number, rule))
+        };
+        Self(rules.into_iter().filter(is_bound).map(scoped).collect())
+    }
+
+    pub(super) fn limits(&self) -> impl Iterator<Item = Limit> {
+        self.0.values().flat_map(limits_of)
+    }
+
+    /// The rules of a pool and of a namespace go by the pool of the objects. Any client can name another pool in the
+    /// name of an object, and must not use up that pool's limit.
+    pub(super) fn terms(&self, describe: impl FnOnce() -> Tenant) -> Terms {
+        if self.0.is_empty() {
+            return Terms { weight: WEIGHT_DEFAULT, limits: Vec::new() };
+        }
+        let tenant = describe();
+        let namespace = || Some(tenant.namespace.clone());
+        let image = tenant.image().map(|(pool, id)| (pool, namespace(), Some(id.to_owned())));
+        let scopes = [(tenant.pool, namespace(), None), (tenant.pool, None, None)];
+        let rules: Vec<_> =
+            image.iter().chain(&scopes).filter_map(|scope| self.0.get(scope)).collect();
+        let weight = rules.iter().find_map(|(_, rule)| rule.get(Setting::Weight));
+        let limits = rules.into_iter().flat_map(limits_of).collect();
+        Terms { weight: weight.unwrap_or(WEIGHT_DEFAULT), limits }
+    }
+}
+
+fn limits_of((number, rule): &(u64, Rule)) -> impl Iterator<Item = Limit> {
+    let burst_seconds = rule.get(Setting::Burst).unwrap_or(BURST_SECONDS_DEFAULT);
+    [Setting::Iops, Setting::Bps].into_iter().filter_map(move |setting| {
+        let (rate, counts_bytes) = (rule.get(setting)?, setting == Setting::Bps);
+        Some(Limit { rule: *number, counts_bytes, rate, burst_seconds })
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_closest_weight_and_all_limits_apply() {
+        let options = [
+            r#"{"pool":1,"weight":10,"iops":1000}"#,
+            r#"{"pool":1,"namespace":"a","weight":20,"bps":65536}"#,
+            r#"{"pool":1,"namespace":"a","image":"disk","image_id":"f1","iops":5}"#,
+            r#"{"pool":1,"namespace":"a","image":"unknown","iops":6}"#,
+            r#"{"pool":2,"weight":0,"iops":"many"}"#,
+            "[",
+        ];
+        let name = |(number, text): (usize, &str)| (format!("kermes_qos_{number}"), text.into());
+        let rules = Rules::new(rules_in(&options.into_iter().enumerate().map(name).collect()));
+        let terms = |pool, namespace: &str, name: &str| {
+            let (pool, is_image) = (PoolId(pool), !name.starts_with("client"));
+            let tenant = Tenant { pool, namespace: namespace.into(), is_image, name: name.into() };
+            let Terms { weight, limits } = rules.terms(|| tenant);
+            (weight, limits.iter().map(|limit| limit.rate).collect::<Vec<_>>())
+        };
+        assert_eq!(terms(1, "a", "f1"), (20, vec![5, 65536, 1000]));
+        assert_eq!(terms(1, "a", "client.x"), (20, vec![65536, 1000]));
+        assert_eq!(terms(1, "", "f1"), (10, vec![1000]));
+        assert_eq!(terms(2, "a", "1.f1"), (100, vec![5]), "an image with a data pool");
+    }
+}

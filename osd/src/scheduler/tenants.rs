@@ -1,0 +1,267 @@
+//! The tenants that a core has seen recently, each with its waiting requests and its statistics.
+
+use super::Request;
+use super::fair_queue::{Stride, Tag};
+use super::rules::{Rules, Terms};
+use messenger::messages::qos::{self, Limit, NAME_BYTES_MAX, TenantUse, Totals};
+use std::collections::VecDeque;
+use std::time::Duration;
+use twox_hash::XxHash64;
+use types::{FixedMap, Instant, PoolId};
+
+/// With more tenants than this, those without a request are forgotten at once, and their statistics are lost. The others
+/// are bounded by the budgets of the connections.
+pub const TENANTS_MAX: usize = 32_768;
+
+/// An index into [`Tenants`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct TenantId(pub u32);
+
+/// A [`qos::Tenant`] as it is found in a request.
+#[derive(Debug, Clone, Copy)]
+pub struct Name<'a> {
+    pub pool: PoolId,
+    pub namespace: &'a [u8],
+    pub is_image: bool,
+    pub name: &'a [u8],
+}
+
+#[derive(Debug)]
+pub struct Waiting<T> {
+    pub work: T,
+    pub request: Request,
+    pub since: Instant,
+    /// The tenant's [`Tenant::limited_for`] at that time.
+    pub limited_before: Duration,
+    /// What it has borrowed of the core's memory for throttled requests, in bytes.
+    pub borrowed: u64,
+}
+
+/// A limit that a tenant is subject to, and the tenant's tag in its queue.
+#[derive(Debug, Clone, Copy)]
+pub struct Subject {
+    pub limit: Limit,
+    pub tag: Tag,
+}
+
+#[derive(Debug)]
+pub struct Tenant<T> {
+    pool: PoolId,
+    is_image: bool,
+    /// The namespace, and then the name.
+    text: Box<[u8]>,
+    namespace_len: usize,
+    pub stride: Stride,
+    pub tag: Tag,
+    /// In the order of arrival. While there is one, the tenant is in exactly one fair queue.
+    pub waiting: VecDeque<Waiting<T>>,
+    pub waiting_bytes: u64,
+    pub borrowed: u64,
+    pub running: u32,
+    pub limits: Vec<Subject>,
+    /// The first waiting request has its tokens from this many of the limits.
+    pub paid: usize,
+    /// Since when it is in the queue of a limit, and for how long it has been there before.
+    limited_since: Option<Instant>,
+    limited_before: Duration,
+    /// Of its last request; 0 before the first.
+    pub latency_us: i64,
+    /// The mean size of its recent reads.
+    pub read_bytes: u64,
+    /// Reads and writes since the last report.
+    pub totals: [Totals; 2],
+}
+
+impl<T> Tenant<T> {
+    fn new(name: Name<'_>, weight: u64) -> Self {
+        Self {
+            pool: name.pool,
+            is_image: name.is_image,
+            text: [name.namespace, name.name].concat().into(),
+            namespace_len: name.namespace.len(),
+            stride: Stride::of(weight),
+            tag: Tag::MIN,
+            waiting: VecDeque::new(),
+            waiting_bytes: 0,
+            borrowed: 0,
+            running: 0,
+            limits: Vec::new(),
+            paid: 0,
+            limited_since: None,
+            limited_before: Duration::ZERO,
+            latency_us: 0,
+            read_bytes: 1 << 20,
+            totals: Default::default(),
+        }
+    }
+
+    #[inline]
+    fn is_named(&self, name: Name<'_>) -> bool {
+        let (namespace, rest) = self.text.split_at(self.namespace_len);
+        self.pool == name.pool
+            && self.is_image == name.is_image
+            && rest == name.name
+            && (namespace.is_empty() && name.namespace.is_empty() || namespace == name.namespace)
+    }
+
+    fn describe(&self) -> qos::Tenant {
+        let (namespace, name) = self.text.split_at(self.namespace_len);
+        let [namespace, name] = [namespace, name].map(|text| String::from_utf8_lossy(text).into());
+        qos::Tenant { pool: self.pool, namespace, is_image: self.is_image, name }
+    }
+
+    fn follow(&mut self, rules: &Rules) {
+        let Terms { weight, limits } = rules.terms(|| self.describe());
+        self.stride = Stride::of(weight);
+        self.limits = limits.into_iter().map(|limit| Subject { limit, tag: 0 }).collect();
+        self.paid = 0;
+    }
+
+    /// The time that it has spent in the queues of limits, in total.
+    pub fn limited_for(&self, now: Instant) -> Duration {
+        self.limited_before + self.limited_since.map_or(Duration::ZERO, |since| now.since(since))
+    }
+
+    pub fn is_limited(&self) -> bool {
+        self.limited_since.is_some()
+    }
+
+    pub fn set_limited(&mut self, now: Instant, is_limited: bool) {
+        self.limited_before = self.limited_for(now);
+        self.limited_since = is_limited.then_some(now);
+    }
+
+    fn is_idle(&self) -> bool {
+        self.running == 0 && self.waiting.is_empty()
+    }
+
+    fn completed(&self) -> u64 {
+        self.totals[0].count + self.totals[1].count
+    }
+}
+
+#[derive(Debug)]
+pub struct Tenants<T> {
+    /// The first `permanent` have no name. A slot in `free` holds a tenant that has been forgotten.
+    slots: Vec<Tenant<T>>,
+    permanent: usize,
+    free: Vec<TenantId>,
+    /// By a hash with a secret seed, because clients choose the names.
+    by_hash: FixedMap<u64, Vec<TenantId>>,
+    seed: u64,
+    last: Option<TenantId>,
+    forget_at: usize,
+}
+
+impl<T> Tenants<T> {
+    /// Tenants with these weights get the first IDs, and are never forgotten.
+    pub fn new(seed: u64, weights: &[u64]) -> Self {
+        let name = Name { pool: PoolId(-1), namespace: &[], is_image: false, name: &[] };
+        Self {
+            slots: weights.iter().map(|weight| Tenant::new(name, *weight)).collect(),
+            permanent: weights.len(),
+            free: Vec::new(),
+            by_hash: FixedMap::default(),
+            seed,
+            last: None,
+            forget_at: TENANTS_MAX,
+        }
+    }
+
+    /// The tenant of this name, which is added if it is new. The ID is valid until the next call, and for as long as the
+    /// tenant has a request.
+    #[inline]
+    pub fn find(&mut self, name: Name<'_>, rules: &Rules) -> TenantId {
+        let namespace = &name.namespace[..name.namespace.len().min(NAME_BYTES_MAX)];
+        let name = Name { namespace, ..name };
+        match self.last {
+            Some(id) if self[id].is_named(name) => id,
+            _ => self.search(name, rules),
+        }
+    }
+
+    fn search(&mut self, name: Name<'_>, rules: &Rules) -> TenantId {
+        let mut hash = XxHash64::oneshot(self.seed ^ name.pool.0 as u64, name.name);
+        if !name.namespace.is_empty() {
+            hash = XxHash64::oneshot(hash, name.namespace);
+        }
+        let known = self.by_hash.get(&hash);
+        let known = known.and_then(|ids| ids.iter().copied().find(|id| self[*id].is_named(name)));
+        let id = known.unwrap_or_else(|| self.add(hash, name, rules));
+        self.last = Some(id);
+        id
+    }
+
+    fn add(&mut self, hash: u64, name: Name<'_>, rules: &Rules) -> TenantId {
+        if self.len() >= self.forget_at {
+            self.forget(Tenant::is_idle);
+        }
+        let mut tenant = Tenant::new(name, qos::WEIGHT_DEFAULT);
+        tenant.follow(rules);
+        let id = self.free.pop().unwrap_or(TenantId(self.slots.len() as u32));
+        match self.slots.get_mut(id.0 as usize) {
+            Some(slot) => *slot = tenant,
+            None => self.slots.push(tenant),
+        }
+        self.by_hash.entry(hash).or_default().push(id);
+        id
+    }
+
+    fn forget(&mut self, is_gone: impl Fn(&Tenant<T>) -> bool) {
+        let Self { slots, free, by_hash, .. } = self;
+        by_hash.retain(|_, ids| {
+            free.extend(ids.extract_if(.., |id| is_gone(&slots[id.0 as usize])));
+            !ids.is_empty()
+        });
+        for id in &self.free {
+            let tenant = &mut self.slots[id.0 as usize];
+            (tenant.waiting, tenant.totals) = Default::default();
+        }
+        self.last = None;
+        self.forget_at = TENANTS_MAX.max(2 * self.len());
+    }
+
+    /// The tenants that have a name.
+    pub fn len(&self) -> usize {
+        self.slots.len() - self.permanent - self.free.len()
+    }
+
+    /// All IDs. Those of forgotten tenants are among them, and have no requests.
+    pub fn ids(&self) -> impl Iterator<Item = TenantId> + use<T> {
+        (0..self.slots.len() as u32).map(TenantId)
+    }
+
+    pub fn follow(&mut self, rules: &Rules) {
+        self.slots[self.permanent..].iter_mut().for_each(|tenant| tenant.follow(rules));
+    }
+
+    /// Returns the statistics of the `most` busiest tenants, resets all, and forgets the tenants that have done nothing.
+    pub fn take_usage(&mut self, most: usize) -> Vec<TenantUse> {
+        self.forget(|tenant| tenant.is_idle() && tenant.completed() == 0);
+        let mut busy: Vec<_> = self.slots.iter_mut().filter(|t| t.completed() > 0).collect();
+        busy.sort_by_key(|tenant| std::cmp::Reverse(tenant.completed()));
+        let mut used = Vec::new();
+        for tenant in busy {
+            let [reads, writes] = std::mem::take(&mut tenant.totals);
+            if used.len() < most {
+                used.push(TenantUse { tenant: tenant.describe(), reads, writes });
+            }
+        }
+        used
+    }
+}
+
+impl<T> std::ops::Index<TenantId> for Tenants<T> {
+    type Output = Tenant<T>;
+    #[inline]
+    fn index(&self, id: TenantId) -> &Tenant<T> {
+        &self.slots[id.0 as usize]
+    }
+}
+
+impl<T> std::ops::IndexMut<TenantId> for Tenants<T> {
+    #[inline]
+    fn index_mut(&mut self, id: TenantId) -> &mut Tenant<T> {
+        &mut self.slots[id.0 as usize]
+    }
+}
