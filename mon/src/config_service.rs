@@ -184,6 +184,25 @@ impl ConfigService {
         Ok(())
     }
 
+    /// The options of one section whose names begin with `prefix`, with the changes that wait for the log.
+    pub fn latest_options(&self, section: &str, prefix: &str) -> BTreeMap<String, String> {
+        let target = Target::section(section);
+        let mut options = self.options.get(&target).cloned().unwrap_or_default();
+        for change in &self.staged {
+            let (KvChange::Put { key, .. } | KvChange::Delete { key }) = change;
+            let option = kv::name_in(key, "config").and_then(Target::split_key);
+            let Some((_, name)) = option.filter(|(who, _)| *who == target) else { continue };
+            match change {
+                KvChange::Put { value, .. } => {
+                    options.insert(name.to_owned(), String::from_utf8_lossy(value).into_owned())
+                }
+                KvChange::Delete { .. } => options.remove(name),
+            };
+        }
+        options.retain(|name, _| name.starts_with(prefix));
+        options
+    }
+
     pub fn set_key(&mut self, key: &str, value: Option<Vec<u8>>) {
         self.staged.push(match value {
             Some(value) => kv::put("config-key", key, value),
@@ -228,9 +247,14 @@ impl ConfigService {
         self.for_placed(name, &self.placement_of(crush, name, hostname))
     }
 
-    /// This runs for every session after every commit, so the CRUSH map is searched only if needed.
+    /// Whether the CRUSH map decides about any setting.
+    pub fn has_masks(&self) -> bool {
+        self.options.keys().any(Target::has_mask)
+    }
+
+    /// This runs for every session, so the CRUSH map is searched only if needed.
     fn placement_of(&self, crush: &CrushMap, name: &AuthName, hostname: &str) -> Placement {
-        match self.options.keys().any(Target::has_mask) {
+        match self.has_masks() {
             true => Placement::of(crush, name, hostname),
             false => Placement::default(),
         }
@@ -270,6 +294,7 @@ impl ConfigService {
     /// Keeps the overrides of the service that this one replaces in the same process.
     pub fn keep_overrides(&mut self, previous: &Self) {
         self.settings = previous.settings.clone();
+        self.version += previous.version + 1;
         self.settings.follow(&self.own());
     }
 

@@ -40,6 +40,7 @@ pub fn checks(s: &Services) -> Vec<Check> {
     crate::fs_service::health::checks(&s.fs, &s.mon, &mut out);
     crate::nvmeof_service::health::checks(&s.nvmeof.gateways, &mut out);
     out.extend(s.crashes.check());
+    out.extend(crate::qos::check(s));
     out.extend(s.catch_up.check(map));
     out.sort_by_key(|c| c.code);
     out

@@ -41,6 +41,8 @@ pub mod osd_service;
 mod pg_count;
 pub mod pg_stats;
 pub mod placement;
+pub mod qos;
+pub mod qos_state;
 pub mod quorum;
 pub mod rbd_tasks;
 pub mod rebuild;

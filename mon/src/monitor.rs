@@ -612,6 +612,7 @@ fn tick_services(cx: &mut Context) {
     let (now, s) = (cx.now, &mut cx.services);
     s.stats.load_more(cx.log.state());
     s.stats.on_tick(now);
+    crate::qos::on_tick(now.mono, s);
     s.fs.on_tick(now);
     s.rbd_tasks.on_tick(&mut s.config);
     let mut lines = s.osd.on_tick(now);

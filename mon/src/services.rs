@@ -42,6 +42,7 @@ pub struct Services {
     pub clock: ClockJumps,
     /// Soft state.
     pub stats: PgStats,
+    pub qos: crate::qos_state::Qos,
     pub service_map: ServiceMap,
     pub snap_purge: SnapPurge,
     pub merges: Merges,

@@ -76,7 +76,7 @@ impl Session {
             kind::REMOVE_SNAPS => {
                 return self.allows("osd", "osd pool rmsnap", &BTreeMap::new(), "rw");
             }
-            internal::OSD_STATS => ("pg", "w"),
+            internal::OSD_STATS | internal::TENANT_STATS | internal::TOKEN_REQUEST => ("pg", "w"),
             internal::OSD_BOOT
             | internal::OSD_FAILURE
             | internal::MARK_DOWN

@@ -382,6 +382,15 @@ const showImages = ({ images = [] }) => {
   ]);
 };
 
+const showTenants = ({ tenants = [] }) => {
+  showRows("tenants", tenants, ["number", "number wide", "number", "number wide", "number wide"], (tenant) => [
+    [tenant.pool, tenant.namespace, tenant.image].filter(Boolean).join("/") + (tenant.image ? "" : " (objects)"),
+    count(tenant.reads_per_second + tenant.writes_per_second),
+    rate(tenant.read_bytes_per_second + tenant.write_bytes_per_second),
+    ...[tenant.latency_us, tenant.share_wait_us, tenant.limit_wait_us].map((us) => (us ? micros(us) : "")),
+  ]);
+};
+
 // Asking.
 
 let answered = 0;
@@ -422,6 +431,7 @@ const show = (now) => {
   showGateways(now);
   showNvmeof(now);
   showImages(now);
+  showTenants(now);
   const marks = { HEALTH_OK: "", HEALTH_WARN: "▲ ", HEALTH_ERR: "■ " };
   document.title = `${marks[now.health.status]}${headline(now)} – Kermes`;
 };

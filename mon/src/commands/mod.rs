@@ -41,6 +41,7 @@ mod pool_erasure;
 mod pool_options;
 mod pool_snaps;
 mod pool_vars;
+mod qos;
 mod report;
 mod reweight;
 mod scrub;

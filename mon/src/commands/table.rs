@@ -104,6 +104,7 @@ const TABLES: &[&[Spec]] = &[
     osd_create::COMMANDS,
     osd_flags::COMMANDS,
     blocklist::COMMANDS,
+    super::qos::COMMANDS,
     reweight::COMMANDS,
     pool::COMMANDS,
     pool_vars::COMMANDS,

@@ -123,6 +123,8 @@ pub const KNOWN: &[Known] = &[
         "Every OSD on a power distribution unit is down. Check its power."),
     known("OSD_POD_DOWN", Warn,
         "Every OSD in a pod is down. Check its power and network."),
+    known("OSD_QOS_IGNORED", Warn,
+        "Weights or limits are set, and some OSDs run a release that ignores them. Upgrade those OSDs. Ceph has no such check."),
     known("OSD_RACK_DOWN", Warn,
         "Every OSD in a rack is down. Check its power and its switch."),
     known("OSD_REGION_DOWN", Warn,

@@ -26,6 +26,7 @@ pub fn metrics(s: &Services) -> String {
         space(s, &mut out);
         pools(s, &mut out);
         pgs(s, &mut out);
+        super::tenants::metrics(s, &mut out);
         super::files::metrics(&s.fs, &mut out);
         super::nvmeof::metrics(&s.nvmeof, &mut out);
     }

@@ -8,6 +8,7 @@ pub mod known;
 mod metrics;
 mod nvmeof;
 mod snapshot;
+mod tenants;
 
 pub use metrics::metrics;
 pub use snapshot::snapshot;

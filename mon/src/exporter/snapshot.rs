@@ -41,6 +41,7 @@ pub fn snapshot(s: &Services, now: UTime) -> Value {
         ("osds", osds(s)),
         ("pools", pools(s)),
         ("images", images(s)),
+        ("tenants", super::tenants::summaries(s)),
         ("file_systems", super::files::summaries(s)),
         ("gateways", s.service_map.gateways(now)),
         ("nvmeof_gateways", crate::commands::nvmeof::gateways::rows(&s.nvmeof)),

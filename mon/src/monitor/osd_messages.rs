@@ -15,6 +15,7 @@ use crate::services::Order;
 use maps::OsdAddrs;
 use messenger::Message;
 use messenger::messages::internal::{self, kind};
+use messenger::messages::qos::{TenantStats, TokenGrants, TokenRequest};
 use messenger::messages::{self, TypedMessage};
 use serde_json::json;
 use std::collections::BTreeMap;
@@ -53,6 +54,15 @@ pub fn on_message(
             if stats.osd == sender {
                 on_stats(cx, publisher, conn, stats);
             }
+        }
+        kind::TENANT_STATS => {
+            cx.services.qos.on_report(cx.now.mono, sender, TenantStats::from_message(msg)?)
+        }
+        kind::TOKEN_REQUEST => {
+            let TokenRequest { core, demands } = TokenRequest::from_message(msg)?;
+            let grant = |demand| cx.services.qos.buckets.grant(cx.now.mono, demand);
+            let grants = demands.into_iter().map(grant).collect();
+            cx.send(conn, TokenGrants { core, grants }.into_message(0));
         }
         kind::MARK_DOWN => {
             let request = internal::MarkDown::from_message(msg)?;

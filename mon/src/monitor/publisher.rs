@@ -34,6 +34,8 @@ struct Subscriber {
     /// The end of [`OSD_MAPS_PERIOD`].
     osd_maps_until: Instant,
     config_sent: Option<BTreeMap<String, String>>,
+    /// The versions from which that was resolved. With thousands of options, resolving them after each commit is slow.
+    config_versions: Option<(u64, Option<Epoch>)>,
     /// The host that the session reported, for masks of the central configuration.
     hostname: String,
 }
@@ -59,7 +61,7 @@ impl Publisher {
             subscriber.barrier = barriers.begin();
             barriers.hold(cx.now.mono, subscriber.barrier, conn, Read::Subscriptions);
         }
-        subscriber.hostname = request.hostname;
+        (subscriber.hostname, subscriber.config_versions) = (request.hostname, None);
         let mut begins_log = false;
         for (what, mut item) in request.what {
             // A session follows the log at one level, and one file system: the last that it asked for.
@@ -199,6 +201,11 @@ impl Subscriber {
                 (!lines.is_empty()).then(|| log_message(services, lines))
             }
             (_, None) => {
+                let epoch = services.config.has_masks().then(|| services.osd.epoch());
+                let versions = Some((services.config.version, epoch));
+                if std::mem::replace(&mut self.config_versions, versions) == versions {
+                    return Vec::new();
+                }
                 let (crush, name) = (services.osd.crush(), &session.peer.auth_name);
                 let resolved = services.config.resolve(crush, name, &self.hostname).into_iter();
                 let options: BTreeMap<_, _> = resolved

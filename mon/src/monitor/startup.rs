@@ -89,6 +89,7 @@ pub fn load_services(
         mutes: Mutes::load(store),
         crashes: Crashes::load(store),
         stats: PgStats::load(store),
+        qos: Default::default(),
         service_map: Default::default(),
         snap_purge: SnapPurge::default(),
         merges: Default::default(),

@@ -15,6 +15,8 @@ pub const RANGE_BLOCKLIST: &str = "range-blocklist";
 pub const ERASURE_CODING: &str = "erasure-coding";
 /// The OSD stores erasure-coded pools whose first positions have the data chunks.
 pub const DATA_FIRST: &str = "data-first";
+/// The OSD obeys weights and limits.
+pub const FAIR_SHARES: &str = "fair-shares";
 pub const RELEASE_0_3: &str = "release-0.3";
 
 /// The store shards of an OSD that does not report their number.
@@ -29,6 +31,7 @@ pub fn names(bits: u64) -> String {
         (internal::FENCES_RANGES, RANGE_BLOCKLIST),
         (internal::ERASURE_CODING, ERASURE_CODING),
         (internal::DATA_FIRST, DATA_FIRST),
+        (internal::FAIR_SHARES, FAIR_SHARES),
         (internal::RELEASE_0_3, RELEASE_0_3),
     ];
     let offered = all.into_iter().filter(|(bit, _)| features::has(bits, *bit));

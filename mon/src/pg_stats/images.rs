@@ -65,6 +65,11 @@ impl Images {
         self.names.retain(|_, (at, _)| now < *at + NAMES_HOLD);
     }
 
+    /// The names of a namespace's images by their IDs, if an OSD has reported them.
+    pub fn directory(&self, namespace: &Namespace) -> Option<&BTreeMap<String, String>> {
+        self.names.get(namespace).map(|(_, names)| names)
+    }
+
     /// Every image that is known, the busiest first.
     pub fn all(&self) -> Vec<Image<'_>> {
         let idle = |namespace, name| Image {

@@ -5,10 +5,11 @@ use messenger::auth::Mode;
 use messenger::messages::TypedMessage;
 use messenger::messages::internal::{OsdBoot, OsdStats, SlowOps, Space};
 use messenger::messages::op_totals::{OpTotals, OpsDone};
+use messenger::messages::qos::{Tenant, TenantStats, TenantUse, Totals};
 use mon::exporter;
 use std::collections::BTreeMap;
 use std::time::Duration;
-use types::{EntityAddr, EntityAddrVec, Fsid, OsdId};
+use types::{EntityAddr, EntityAddrVec, Fsid, OsdId, PoolId};
 
 const CEPH: &str = include_str!("../../testdata/exporter/ceph-16.2.15.txt");
 
@@ -80,6 +81,19 @@ pub fn world() -> World {
         w.run();
         w.after(Duration::from_secs(5));
     }
+    let used = ["client.a", "client.b"].map(|key| TenantUse {
+        tenant: Tenant {
+            pool: PoolId(1),
+            namespace: String::new(),
+            is_image: false,
+            name: key.into(),
+        },
+        reads: Totals { count: 50, latency_ns: 50_000_000, ..Totals::default() },
+        writes: Totals::default(),
+    });
+    let tenants = TenantStats { core: 0, span: Duration::from_secs(5), used: used.into() };
+    w.send(osd, tenants.into_message(0));
+    w.run();
     w
 }
 
@@ -172,4 +186,16 @@ fn cephs_options_say_where_metrics_are() {
         assert_eq!(w.command(admin, &set), (0, String::new()));
         assert_eq!(address(&w).as_deref(), Some(wanted));
     }
+}
+
+#[test]
+fn tenants_are_shown_without_the_names_of_their_keys() {
+    let w = world();
+    let services = w.monitor().services();
+    let (metrics, status) =
+        (exporter::metrics(services), exporter::snapshot(services, Default::default()));
+    let tenant = &status["tenants"][0];
+    assert!(tenant["reads_per_second"] == 20 && tenant["latency_us"] == 1000, "{tenant}");
+    assert!(metrics.contains("kermes_tenant_reads_per_second{"));
+    assert!(!metrics.contains("client.a") && !status.to_string().contains("client.a"));
 }

@@ -16,6 +16,7 @@ mod keys;
 mod manager;
 mod nvmeof;
 mod pg_num;
+mod qos;
 mod rebuild;
 mod repeats;
 mod snaps;

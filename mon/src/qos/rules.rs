@@ -1,0 +1,63 @@
+//! The rules of `ceph osd qos`. Each is an option for all OSDs in the central configuration.
+//!
+//! OSDs know an image by its ID, and the operator by its name. A rule gets the ID when an OSD has reported the directory of
+//! its namespace.
+
+use crate::config_service::ConfigService;
+use crate::pg_stats::images::Images;
+use crate::services::Services;
+use maps::OsdMap;
+use messenger::messages::qos::{RULE_PREFIX, Rule};
+use std::collections::BTreeMap;
+
+const TARGET: &str = "osd";
+
+/// The rules by number, with the changes that wait for the log.
+pub fn all(config: &ConfigService) -> BTreeMap<u64, Rule> {
+    let options = config.latest_options(TARGET, RULE_PREFIX);
+    options.iter().filter_map(|(name, text)| Rule::of_option(name, text)).collect()
+}
+
+/// Stages a rule, or with `None` its removal.
+pub fn store(config: &mut ConfigService, number: u64, rule: Option<&Rule>) {
+    let name = format!("{RULE_PREFIX}{number}");
+    let result = match rule {
+        Some(rule) => config.set(TARGET, &name, &rule.to_text(), true),
+        None => config.remove(TARGET, &name),
+    };
+    result.expect("the target exists, and takes any option");
+}
+
+/// `pool`, `pool/namespace` or `pool/[namespace/]image`.
+pub fn spec(map: &OsdMap, rule: &Rule) -> String {
+    let namespace =
+        rule.namespace.as_deref().filter(|name| rule.image.is_none() || !name.is_empty());
+    let parts = [map.pool_name(rule.pool), namespace, rule.image.as_deref()];
+    parts.into_iter().flatten().collect::<Vec<_>>().join("/")
+}
+
+/// Gives a rule the new name of its image. If that image is gone or was never known, the rule takes the one of its name.
+pub fn bind(rule: &mut Rule, images: &Images) {
+    let namespace = (rule.pool, rule.namespace.clone().unwrap_or_default());
+    let Some((image, names)) = rule.image.as_mut().zip(images.directory(&namespace)) else {
+        return;
+    };
+    if let Some(name) = rule.image_id.as_ref().and_then(|id| names.get(id)) {
+        image.clone_from(name);
+    } else if let Some((id, _)) = names.iter().find(|(_, name)| *name == image) {
+        rule.image_id = Some(id.clone());
+    }
+}
+
+/// Keeps the rules with their images, and removes those of deleted pools.
+pub fn follow_images(s: &mut Services) {
+    for (number, rule) in all(&s.config) {
+        let mut bound = rule.clone();
+        bind(&mut bound, &s.stats.images);
+        if s.osd.view().pool(rule.pool).is_none() {
+            store(&mut s.config, number, None);
+        } else if bound != rule {
+            store(&mut s.config, number, Some(&bound));
+        }
+    }
+}

@@ -1,0 +1,76 @@
+#!/usr/bin/python3
+"""`ceph osd qos` and `ceph osd top`, with librbd and librados as tenants."""
+
+import subprocess
+import time
+
+import rados
+from harness import ceph, run, until
+
+import rbd
+
+
+def refusal(*words):
+    result = subprocess.run(["ceph", "osd", "qos", "set", *words], capture_output=True, text=True, check=False)
+    assert result.returncode != 0, words
+    return result.stderr
+
+
+def rules():
+    return {rule["spec"]: rule for rule in ceph("osd", "qos", "ls")}
+
+
+def wrong_values_are_refused():
+    for setting in ["iops=0", "iops=-1", "iops=many", "iops=", "iops"]:
+        assert "from 1 to 1000000000" in refusal("pool", "rbd", setting)
+    assert "from 1 to 10000" in refusal("pool", "rbd", "iops=5", "weight=10001")
+    assert "from 4096" in refusal("pool", "rbd", "bps=0")
+    assert "does not set" in refusal("pool", "rbd", "speed=1")
+    assert "unrecognized pool" in refusal("image", "none/disk", "iops=1")
+    assert "is not pool" in refusal("image", "rbd", "iops=1")
+    assert rules() == {}
+
+
+def a_limit_holds_and_stays_with_its_image(pool):
+    rbd.RBD().create(pool, "disk", 64 << 20)
+    ceph("osd", "qos", "set", "image", "rbd/disk", "iops=20", "bps=1M")
+    until("the rule is in force", lambda: rules()["rbd/disk"]["in_force"])
+    rbd.RBD().rename(pool, "disk", "renamed")
+    with rbd.Image(pool, "renamed") as image:
+
+        def write_and_look():
+            began = time.monotonic()
+            for number in range(100):
+                image.write(b"x" * 4096, number % 16 << 22)
+            # The burst and the stocks of the cores are less than two seconds of the limit.
+            assert 100 <= 20 * (time.monotonic() - began + 2)
+            return [row for row in ceph("osd", "top") if row["image"] == "renamed" and row["limit_wait_us"]]
+
+        until("`osd top` shows the wait", write_and_look)
+    assert until("the rule has the new name", lambda: rules().get("rbd/renamed"))["bps"] == 1 << 20
+    ceph("osd", "qos", "set", "image", "rbd/renamed", "iops=none", "bps=none")
+    assert rules() == {}
+
+
+def waiting_writes_of_a_fenced_client_are_not_applied(pool, client):
+    ceph("osd", "qos", "set", "namespace", "rbd/slow-one", "iops=1")
+    pool.set_namespace("slow-one")
+    writes = [pool.aio_append("log", b"x") for _ in range(500)]
+    writes[0].wait_for_complete()
+    # A lock passes them.
+    pool.lock_exclusive("other", "lock", "cookie")
+    run("ceph", "osd", "blocklist", "add", client.get_addrs())
+    ceph("osd", "qos", "rm", "namespace", "rbd/slow-one")
+    for write in writes:
+        write.wait_for_complete()
+    applied = sum(write.get_return_value() == 0 for write in writes)
+    assert applied < 400, applied
+    assert f"size {applied}" in run("rados", "-p", "rbd", "-N", "slow-one", "stat", "log")
+
+
+wrong_values_are_refused()
+KEY = ceph("auth", "get-or-create", "client.tenant", "mon", "profile rbd", "osd", "profile rbd pool=rbd")[0]["key"]
+OPTIONS = {"key": KEY, "rbd_cache": "false"}
+with rados.Rados(conffile="", name="client.tenant", conf=OPTIONS) as tenant, tenant.open_ioctx("rbd") as ioctx:
+    a_limit_holds_and_stays_with_its_image(ioctx)
+    waiting_writes_of_a_fenced_client_are_not_applied(ioctx, tenant)
