@@ -5,7 +5,7 @@
 //! and [`linear`] have the invariants. In [`hostile`] worlds a [`stranger`] sends mutated requests. [`scale`] has
 //! clusters of thousands of OSDs, for their maps. The pool of an [`erasure`] world is erasure-coded. An
 //! [`unfound`] world loses more than its pool tolerates. In a [`drain`] world only the map changes. [`gateways`] serve an
-//! image to NVMe hosts.
+//! image to NVMe hosts. [`shares`] worlds measure weights and limits.
 
 pub mod chance;
 pub mod check;
@@ -26,6 +26,7 @@ pub mod rare;
 pub mod replication;
 pub mod scale;
 pub mod scenario;
+pub mod shares;
 pub mod stranger;
 pub mod unfound;
 pub mod workload;

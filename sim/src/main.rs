@@ -51,6 +51,9 @@ struct Args {
     /// Run worlds in which hosts use an image through two NVMe-oF gateways.
     #[arg(long, conflicts_with_all = ["erasure", "full", "unfound", "sole_replica", "misdirect", "drain"])]
     nvmeof: bool,
+    /// Run worlds that measure fair shares and limits; `--log short` prints the figures.
+    #[arg(long, conflicts_with_all = ["erasure", "full", "unfound", "sole_replica", "misdirect", "drain", "nvmeof"])]
+    shares: bool,
     /// Print how many worlds have reached each rare state.
     #[arg(long)]
     coverage: bool,
@@ -108,6 +111,7 @@ fn main() -> ExitCode {
         Args { misdirect: true, .. } => sim::scenario::run_misdirected,
         Args { drain: true, .. } => sim::drain::run,
         Args { nvmeof: true, .. } => sim::gateways::run,
+        Args { shares: true, .. } => sim::shares::run,
         _ => run,
     };
     let begin = Instant::now();

@@ -111,6 +111,8 @@ pub struct Plan {
     pub mixes_releases: bool,
     /// Before everything is healed, the cluster has to make progress with permanent faults.
     pub keeps_faults: bool,
+    /// The pool has a limit of so few IOPS that requests wait for it.
+    pub iops_limit: Option<u64>,
 }
 
 impl Plan {
@@ -195,6 +197,7 @@ impl Plan {
             mons,
             mixes_releases: false,
             keeps_faults: false,
+            iops_limit: None,
         }
     }
 

@@ -30,6 +30,7 @@ pub fn run(seed: u64, log: LogLevel) -> Outcome {
         plan.mixes_releases = chance.once_in(6);
         // Writes to full devices wait for the removals of the last look.
         plan.keeps_faults = chance.once_in(3) && !plan.habits.full;
+        plan.iops_limit = (chance.once_in(4) && !plan.habits.full).then(|| chance.within(10..60));
     })
 }
 
@@ -80,6 +81,13 @@ pub fn run_plan(
     }
     if plan.faults.contains(&Fault::ClockJumps) {
         report.borrow_mut().orders.push_back(monitors::fence());
+    }
+    if let Some(iops) = plan.iops_limit {
+        let settings = [format!("iops={iops}")];
+        let order = serde_json::json!({
+            "prefix": "osd qos set", "scope": "pool", "spec": crate::cluster::POOL, "settings": settings,
+        });
+        report.borrow_mut().orders.push_back(order);
     }
     let end = cluster.world.now() + chaos;
     let history = cluster.add_clients(plan.habits, end);

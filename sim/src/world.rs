@@ -46,6 +46,9 @@ pub struct Host {
     pub skew_ms: i64,
     /// Its disk takes this many times as long as the weather says.
     pub slowness: u32,
+    /// If set, its disk also transfers data at this rate, one request after the other.
+    pub disk_bytes_per_second: Option<u64>,
+    disk_busy_until: Instant,
     pub exit: Option<i32>,
 }
 
@@ -248,6 +251,8 @@ impl World {
             fx: Vec::new(),
             skew_ms,
             slowness: 1,
+            disk_bytes_per_second: None,
+            disk_busy_until: Instant::ZERO,
             exit: None,
         });
         id
@@ -342,6 +347,15 @@ impl World {
     fn disk_delay(&mut self, id: ProcessId) -> Duration {
         let bound = (self.weather.disk_delay * self.host(id).slowness).as_nanos() as u64;
         Duration::from_nanos(self.chance.within(20_000..bound.max(20_001)))
+    }
+
+    /// The time until the disk has read or written `bytes`.
+    fn transfer_delay(&mut self, id: ProcessId, bytes: usize) -> Duration {
+        let (now, delay, host) = (self.now, self.disk_delay(id), self.host(id));
+        let Some(rate) = host.disk_bytes_per_second else { return delay };
+        let takes = Duration::from_nanos(bytes as u64 * 1_000_000_000 / rate);
+        host.disk_busy_until = host.disk_busy_until.max(now) + takes;
+        host.disk_busy_until.since(now) + delay
     }
 
     fn schedule(&mut self, process: ProcessId, after: Duration, what: Happening) {
@@ -565,13 +579,13 @@ impl World {
             Effect::Send { conn, bufs } => self.send(id, conn, bufs),
             Effect::Close { conn } => self.close(id, conn),
             Effect::Read { io, offset, len } => {
-                let delay = self.disk_delay(id);
+                let delay = self.transfer_delay(id, len);
                 self.schedule(id, delay, Happening::ReadDone { io, offset, len });
             }
             Effect::Write { io, offset, buf, durable } => {
                 let write = self.next_write;
                 self.next_write += 1;
-                let delay = self.disk_delay(id);
+                let delay = self.transfer_delay(id, buf.len());
                 self.host(id).disk.submit(write, offset, buf);
                 self.schedule(id, delay, Happening::WriteDone { io, id: write, durable });
             }

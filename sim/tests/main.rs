@@ -7,5 +7,6 @@ mod fills;
 mod full;
 mod gateways;
 mod scale;
+mod shares;
 mod strangers;
 mod unfound;

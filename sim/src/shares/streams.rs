@@ -1,0 +1,184 @@
+//! A client that keeps requests in flight for several images, all on the same connections.
+
+use crate::chance::Chance;
+use crate::cluster::Cluster;
+use bytes::Bytes;
+use messenger::messages::Op;
+use objecter::{ClientNode, Completion, OpSpec, Request, RequestId};
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::time::Duration;
+use types::PoolId;
+use types::node::{Effect, Input, Node};
+use types::time::{Instant, Now};
+
+const POLL: Duration = Duration::from_millis(100);
+const OBJECTS: u64 = 32;
+pub const BLOCK: u64 = 4096;
+/// The blocks that a sequential stream writes to one object.
+const OBJECT_BLOCKS: u64 = 64;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Pattern {
+    /// Writes this many blocks to a random object.
+    Random(u64),
+    /// Writes four blocks at a time, and so uses one OSD after the other.
+    Sequential,
+    /// Appends the number of the request to a random object.
+    Appends,
+    /// Gets the size of a random object, which takes no device.
+    Stats,
+    /// Reads all of a random object, for which the OSD reserves a quarter of the connection's send queue.
+    WholeReads,
+    /// Lists the locks of an object that no other stream uses.
+    Locks,
+}
+
+#[derive(Debug)]
+pub struct Stream {
+    pub namespace: &'static str,
+    /// The image's ID, which is also its name.
+    pub image: &'static str,
+    pub pattern: Pattern,
+    pub depth: usize,
+    /// The pause after a reply.
+    pub rest: Duration,
+    next_at: Instant,
+    pub in_flight: usize,
+    submitted: u64,
+    pub completed: u64,
+    pub latency: Duration,
+    /// What each object holds if its appends are applied once and in order.
+    pub appended: BTreeMap<String, Vec<u8>>,
+    pub errors: Vec<i32>,
+}
+
+impl Stream {
+    pub fn new(
+        namespace: &'static str,
+        image: &'static str,
+        pattern: Pattern,
+        depth: usize,
+    ) -> Self {
+        Self {
+            namespace,
+            image,
+            pattern,
+            depth,
+            rest: Duration::ZERO,
+            next_at: Instant::ZERO,
+            in_flight: 0,
+            submitted: 0,
+            completed: 0,
+            latency: Duration::ZERO,
+            appended: BTreeMap::new(),
+            errors: Vec::new(),
+        }
+    }
+
+    /// The same with 20 ms between two requests.
+    pub fn slow(self) -> Self {
+        Self { rest: Duration::from_millis(20), ..self }
+    }
+
+    fn next(&mut self, pool: PoolId, chance: &mut Chance) -> OpSpec {
+        let (number, random) = (self.submitted, chance.within(0..OBJECTS));
+        let blocks = |count: u64| Bytes::from(vec![7; (count * BLOCK) as usize]);
+        let (object, op) = match self.pattern {
+            Pattern::Random(count) => (random, Op::write(0, blocks(count))),
+            Pattern::Sequential => {
+                let block = 4 * number;
+                (
+                    block / OBJECT_BLOCKS % OBJECTS,
+                    Op::write(block % OBJECT_BLOCKS * BLOCK, blocks(4)),
+                )
+            }
+            Pattern::Appends => (random, Op::append(Bytes::from(number.to_le_bytes().to_vec()))),
+            Pattern::Stats => (random, Op::stat()),
+            Pattern::WholeReads => (random, Op::read(0, 0)),
+            Pattern::Locks => (OBJECTS, Op::call("lock", "list_locks", &[])),
+        };
+        let name = format!("rbd_data.{}.{object:016x}", self.image);
+        if self.pattern == Pattern::Appends {
+            self.appended.entry(name.clone()).or_default().extend(number.to_le_bytes());
+        }
+        (self.submitted, self.in_flight) = (number + 1, self.in_flight + 1);
+        OpSpec::new(pool, self.namespace, &name, vec![op])
+    }
+}
+
+pub type Streams = Rc<RefCell<Vec<Stream>>>;
+
+struct StreamsNode {
+    client: ClientNode,
+    pool: PoolId,
+    is_connected: bool,
+    streams: Streams,
+    in_flight: BTreeMap<RequestId, (usize, Instant)>,
+    chance: Chance,
+    next_poll: Instant,
+}
+
+pub(crate) fn start(c: &mut Cluster, pool: PoolId, streams: Vec<Stream>) -> Streams {
+    let streams = Rc::new(RefCell::new(streams));
+    let node = StreamsNode {
+        client: ClientNode::new(c.client_config("streams"), c.world.chance.seed()),
+        pool,
+        is_connected: false,
+        streams: streams.clone(),
+        in_flight: BTreeMap::new(),
+        chance: Chance::new(c.world.chance.word()),
+        next_poll: Instant::NEVER,
+    };
+    c.add_node("streams", node);
+    streams
+}
+
+type Fx = Vec<Effect<<ClientNode as Node>::Hop>>;
+
+impl Node for StreamsNode {
+    type Hop = <ClientNode as Node>::Hop;
+
+    fn handle(&mut self, now: Now, input: Input<Self::Hop>, fx: &mut Fx) {
+        let is_start = matches!(input, Input::Start);
+        self.client.handle(now, input, fx);
+        if is_start {
+            self.client.submit(now, Request::Connect, fx);
+        }
+    }
+
+    fn end_of_turn(&mut self, now: Now, fx: &mut Fx) {
+        self.client.end_of_turn(now, fx);
+        let mut streams = self.streams.borrow_mut();
+        for (id, completion) in self.client.take_completions() {
+            self.is_connected = true;
+            let Some((index, since)) = self.in_flight.remove(&id) else { continue };
+            let stream = &mut streams[index];
+            match completion {
+                Completion::Op(reply) if [0, types::errno::ENOENT].contains(&reply.result) => {}
+                Completion::Op(reply) => stream.errors.push(reply.result),
+                _ => stream.errors.push(0),
+            }
+            (stream.in_flight, stream.completed) = (stream.in_flight - 1, stream.completed + 1);
+            stream.latency += now.mono.since(since);
+            stream.next_at = now.mono + stream.rest;
+        }
+        self.next_poll = now.mono + POLL;
+        for (index, stream) in streams.iter_mut().enumerate().filter(|_| self.is_connected) {
+            if now.mono < stream.next_at {
+                self.next_poll = self.next_poll.min(stream.next_at);
+                continue;
+            }
+            while stream.in_flight < stream.depth {
+                let request = Request::Op(stream.next(self.pool, &mut self.chance));
+                self.in_flight.insert(self.client.submit(now, request, fx), (index, now.mono));
+            }
+        }
+        self.client.end_of_turn(now, fx);
+    }
+
+    fn next_deadline(&self) -> Instant {
+        self.client.next_deadline().min(self.next_poll)
+    }
+}
