@@ -89,8 +89,12 @@ impl Subject {
         let job = seeded(load.job(self.extent));
         match load {
             Load::Sustained => self.measure_with_log(job),
-            _ => self.figures(&self.run(&job)?, load.writes()),
+            _ => self.measure_job(&job, load.writes()),
         }
+    }
+
+    pub fn measure_job(&self, job: &[String], is_write: bool) -> anyhow::Result<Figures> {
+        self.figures(&self.run(job)?, is_write)
     }
 
     /// Waits until the daemons have finished their background work, which would slow down the next run.

@@ -132,7 +132,7 @@ impl Extent {
         Some(self.job("randwrite", "4k", 32, &limit))
     }
 
-    fn job(self, pattern: &str, block: &str, depth: u32, limit: &str) -> Vec<String> {
+    pub fn job(self, pattern: &str, block: &str, depth: u32, limit: &str) -> Vec<String> {
         let options = format!(
             "--rw={pattern} --bs={block} --iodepth={depth} --size={}M {limit} \
              --direct=1 --norandommap --lat_percentiles=1 --group_reporting",

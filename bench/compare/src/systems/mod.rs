@@ -1,11 +1,13 @@
 //! Any storage systems beside each other, each through its own fio engine.
 //!
 //! `system` describes a system, `started` starts Kermes and Ceph clusters, `load` has the fio jobs, `job` runs
-//! and measures one, `client_cpu` finds fio's CPU time, and `report` writes the results. This file interleaves the runs.
+//! and measures one, `client_cpu` finds fio's CPU time, and `report` writes the results. This file interleaves the runs,
+//! and `neighbours` those of two loads at once.
 
 mod client_cpu;
 mod job;
 mod load;
+mod neighbours;
 mod nvmeof;
 mod report;
 mod spdk;
@@ -35,6 +37,9 @@ pub struct SystemsArgs {
     /// The loads to run, in this order [default: all but `sustained`]
     #[arg(long, value_name = "LOAD,..", value_delimiter = ',')]
     loads: Vec<Load>,
+    /// Instead of the loads: run these pairs of loads, on two disks of each system at once, and print a table
+    #[arg(long, value_name = "PAIR,..", value_delimiter = ',', conflicts_with_all = ["loads", "out", "fill"])]
+    neighbours: Vec<neighbours::Pair>,
     /// How often each load runs on each system. `sustained` runs once
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..))]
     rounds: u32,
@@ -96,9 +101,18 @@ pub fn compare(args: &SystemsArgs) -> anyhow::Result<()> {
     let clusters = args.start.start()?;
     let extent =
         Extent { mib: args.start.fill_mib(&clusters)?.unwrap_or(args.extent.mib), ..args.extent };
-    let mut systems = args.start.systems(&clusters, extent.mib)?;
+    let mut systems = args.start.systems(&clusters, "compare", extent.mib)?;
+    if !args.neighbours.is_empty() {
+        let seconds = args.start.systems(&clusters, "neighbour", extent.mib)?;
+        systems.iter_mut().zip(seconds).for_each(|(system, second)| system.neighbour = second.fio);
+    }
     systems.extend(described);
     ensure!(!systems.is_empty(), "there is no system to measure: name a file, or use --start");
+    if !args.neighbours.is_empty() {
+        let how = (extent, !args.no_prefill, args.rounds);
+        print!("{}", neighbours::compare(systems, &args.neighbours, how)?);
+        return Ok(());
+    }
 
     let mut subjects = Vec::new();
     for system in systems {

@@ -111,11 +111,16 @@ impl StartArgs {
         Ok(Some((raw * percent / 100 / u64::from(self.size) / 4 * 4).max(4)))
     }
 
-    /// Creates an image of `mib` MiB for each system.
-    pub fn systems(&self, clusters: &Clusters, mib: u64) -> anyhow::Result<Vec<System>> {
+    /// Creates an image of `mib` MiB for each system, whose name begins with `stem`.
+    pub fn systems(
+        &self,
+        clusters: &Clusters,
+        stem: &str,
+        mib: u64,
+    ) -> anyhow::Result<Vec<System>> {
         let mut systems = Vec::new();
         for (index, kind) in self.start.iter().enumerate() {
-            let image = format!("compare{index}");
+            let image = format!("{stem}{index}");
             let with_library = |name: &str, cluster: &Cluster| -> anyhow::Result<System> {
                 let mut system = with_own_library(name, cluster, &image, mib)?;
                 if self.zero_copy {

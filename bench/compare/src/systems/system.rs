@@ -14,6 +14,9 @@ pub struct System {
     pub name: String,
     /// The options that choose fio's engine and the disk.
     pub fio: Vec<String>,
+    /// The same for a second disk, which `--neighbours` needs.
+    #[serde(default)]
+    pub neighbour: Vec<String>,
     /// A command that runs fio, such as `kermes run --`.
     #[serde(default)]
     pub prefix: Vec<String>,
