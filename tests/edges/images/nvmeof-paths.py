@@ -1,0 +1,134 @@
+"""Two NVMe-oF gateways serve one image: librbd's snapshots and diffs while both write."""
+import atexit
+import itertools
+import json
+import os
+import socket
+import struct
+import subprocess
+import threading
+
+from _clients import connect
+from harness import KERMES, PATIENCE, run, until
+
+import rbd
+
+NQN = "nqn.2026-01.com.example:disks"
+PORTS = [int(os.environ["PORT"]), int(os.environ["PORT"]) + 1]
+BLOCK, OBJECT, OBJECTS = 512, 1 << 16, 5
+WRITE, FABRICS, PATH_ERROR = 1, 0x7F, 0x300
+
+
+class Queue:
+    """An NVMe/TCP queue with one command at a time."""
+
+    def __init__(self, port, host, number=0, controller=0xFFFF):
+        self.socket = socket.create_connection(("127.0.0.1", port), timeout=PATIENCE)
+        self.stream = self.socket.makefile("rb")
+        self.socket.sendall(struct.pack("<BxBxI120x", 0, 128, 128))
+        self.stream.read(128)
+        data = struct.pack("<16sH238x256s256s256x", bytes([host]), controller, NQN.encode(), f"{NQN}{host}".encode())
+        status, self.controller, _ = self.run(FABRICS, [number << 16, 31], data)
+        assert status == 0, status
+
+    def send(self, opcode, dwords=(), data=b"", length=0, nsid=1):
+        command = struct.pack("<BBxxI24xI3xB", opcode, 0x40, nsid, length or len(data), 1 if data else 0x5A)
+        command += struct.pack("<6I", *dwords, *[0] * (6 - len(dwords)))
+        self.socket.sendall(struct.pack("<BxBBI", 4, 72, 72 if data else 0, 72 + len(data)) + command + data)
+
+    def receive(self):
+        """Returns the status, the result and the data."""
+        data = b""
+        while True:
+            kind, offset, length = struct.unpack("<BxxBI", self.stream.read(8))
+            body = self.stream.read(length - 8)
+            if kind == 5:
+                result, status = struct.unpack("<I10xH", body)
+                return status >> 1 & 0x7FF, result, data
+            data += body[offset - 8:]
+
+    def run(self, *arguments, **options):
+        """This host sends no keep-alives, so on a busy machine it gets commands back, and repeats them."""
+        while True:
+            self.send(*arguments, **options)
+            if (reply := self.receive())[0] != PATH_ERROR:
+                return reply
+
+
+class Path:
+    def __init__(self, port, host):
+        self.admin = Queue(port, host)
+        assert self.admin.run(FABRICS, [0, 0x14, 0x460001], nsid=0)[0] == 0
+        self.io = Queue(port, host, 1, self.admin.controller)
+
+    def write(self, number):
+        """Each number goes to the next object."""
+        return self.io.run(WRITE, [number % OBJECTS * OBJECT // BLOCK], struct.pack("<Q", number) * (BLOCK // 8))[0]
+
+
+def command(prefix, **arguments):
+    code, output, status = cluster.mon_command(json.dumps({"prefix": prefix, "format": "json", **arguments}), b"")
+    assert code == 0, status
+    return json.loads(output or "null")
+
+
+def numbers(name, snapshot):
+    with rbd.Image(pool, name, snapshot, read_only=True) as image:
+        return sorted(struct.unpack("<Q", image.read(index * OBJECT, 8))[0] for index in range(OBJECTS))
+
+
+cluster = connect()
+pool = cluster.open_ioctx("rbd")
+caps = ["mon", 'profile rbd, allow command "nvmeof beacon"', "osd", "profile rbd pool=rbd"]
+with open("keyring", "w") as keyring:
+    keyring.write(f"[client.gw]\nkey = {command('auth get-or-create', entity='client.gw', caps=caps)[0]['key']}\n")
+gateways = []
+for name, cores in [("a", "1"), ("b", "2")]:
+    options = ["--gateway", name, "--cores", cores, "--discovery-port", "0", "--name", "client.gw", "--keyring", "keyring"]
+    gateways.append(subprocess.Popen([KERMES, "nvmeof", *options]))
+    atexit.register(gateways[-1].wait)
+    atexit.register(gateways[-1].kill)
+until("both are up", lambda: command("status").get("nvmeof", {}).get("num_up_gateways") == 2)
+for name in ["disk", "copy"]:
+    rbd.RBD().create(pool, name, OBJECTS * OBJECT, order=16)
+command("nvmeof subsystem add", nqn=NQN)
+command("nvmeof namespace add", nqn=NQN, rbd_image_name="disk", block_size=BLOCK)
+command("nvmeof host add", nqn=NQN, host_nqn="*")
+for name, port in zip("ab", PORTS):
+    command("nvmeof listener add", nqn=NQN, host_name=name, traddr="127.0.0.1", trsvcid=port)
+one = [Path(port, 1) for port in PORTS]
+
+# Each write follows the completion of the last, on the other gateway. A snapshot must have consecutive numbers.
+written, stop = [0], threading.Event()
+
+
+def write_until_stopped():
+    for number in itertools.takewhile(lambda _: not stop.is_set(), itertools.count(1)):
+        status = one[number % 2].write(number)
+        assert status == 0, hex(status)
+        written[0] = number
+
+
+writer, seen = threading.Thread(target=write_until_stopped, daemon=True), {}
+writer.start()
+with rbd.Image(pool, "disk") as disk:
+    for snapshot in ["s0", "s1", "s2", "s3", "ours"]:
+        goal = written[0] + OBJECTS
+        until("writes go on", lambda goal=goal: written[0] > goal or not writer.is_alive())
+        assert writer.is_alive()
+        before = written[0]
+        if snapshot == "ours":
+            run(KERMES, "rbd", "snap", "create", "disk@ours")
+        else:
+            disk.create_snap(snapshot)
+        after, seen[snapshot] = written[0], numbers("disk", snapshot)
+        assert before <= seen[snapshot][-1] <= after + 1, (before, seen, after)
+        assert seen[snapshot][-1] - seen[snapshot][0] == OBJECTS - 1, seen
+for start, end in [([], "s0"), (["--from-snap", "s0"], "ours")]:
+    run("rbd", "export-diff", *start, f"disk@{end}", end)
+    run("rbd", "import-diff", end, "copy")
+    assert numbers("copy", end) == seen[end]
+assert writer.is_alive()
+stop.set()
+writer.join()
+assert {snapshot: numbers("disk", snapshot) for snapshot in seen} == seen
