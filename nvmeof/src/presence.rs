@@ -16,8 +16,9 @@ pub const TICK: Duration = Duration::from_millis(250);
 const SETTLING: Duration = Duration::from_millis(100);
 /// A write is permitted for this long after the host was heard. A host's timeouts are longer.
 const FRESH: Duration = Duration::from_millis(500);
-/// After this much silence a write is returned to the host, which retries it. Linux sends a keep-alive every 2.5 s.
-const SILENCE_MAX: Duration = Duration::from_millis(3500);
+/// Writes that have waited this long for a keep-alive are returned to the host, before its usual timeout of 30 s ends the
+/// controller. Not every host retries them, so the time is as long as it can be.
+const WAIT_MAX: Duration = Duration::from_secs(20);
 
 /// The time of a core's latest input, and whether the core was stalled recently.
 #[derive(Default)]
@@ -46,6 +47,8 @@ pub struct Presence {
     expires_at: Cell<Instant>,
     /// No write is permitted before this, because the host's latest bytes may be old.
     settled_at: Cell<Instant>,
+    /// Since when writes have waited for the host to be heard.
+    waiting_since: Cell<Option<Instant>>,
     waiting: RefCell<Vec<Waker>>,
 }
 
@@ -57,6 +60,7 @@ impl Presence {
             heard_at,
             expires_at,
             settled_at: Cell::default(),
+            waiting_since: Cell::default(),
             waiting: RefCell::default(),
         }
     }
@@ -68,6 +72,7 @@ impl Presence {
             self.settled_at.set(time + SETTLING);
         }
         self.heard_at.update(|heard_at| heard_at.max(time));
+        self.waiting_since.set(None);
         self.wake();
     }
 
@@ -90,12 +95,14 @@ impl Permit for Presence {
     fn poll_permit(&self, context: &mut Context<'_>) -> Poll<bool> {
         let now = self.pulse.now();
         let silence = now - self.heard_at.get();
-        if self.has_expired() || silence > SILENCE_MAX {
+        let waiting_since = self.waiting_since.get().unwrap_or(now);
+        if self.has_expired() || now - waiting_since > WAIT_MAX {
             return Poll::Ready(false);
         }
         if silence <= FRESH && now >= self.pulse.settled_at.get().max(self.settled_at.get()) {
             return Poll::Ready(true);
         }
+        self.waiting_since.set(Some(waiting_since));
         self.waiting.borrow_mut().push(context.waker().clone());
         Poll::Pending
     }
@@ -117,9 +124,12 @@ mod tests {
     fn a_write_waits_for_a_silent_host_and_is_then_returned() {
         let pulse = Rc::new(Pulse::default());
         let presence = Presence::new(pulse.clone());
-        for (time, permit) in
-            [(500, Poll::Ready(true)), (501, Poll::Pending), (3501, Poll::Ready(false))]
-        {
+        for (time, permit) in [
+            (500, Poll::Ready(true)),
+            (25_000, Poll::Pending),
+            (45_000, Poll::Pending),
+            (45_001, Poll::Ready(false)),
+        ] {
             pulse.advance(at(time), false);
             assert_eq!(ask(&presence), permit, "at {time} ms");
         }
