@@ -59,7 +59,8 @@ pub fn run_all(paths: [&Path; 2], namespace: Namespace, model: Vec<u8>) -> anyho
     // In a clone, each of these is the first change of its object.
     disk.zero(object + block..object + 3 * block).context("Write Zeroes")?;
     disk.compare_and_write(2 * object + block).context("Compare and Write")?;
-    disk.deallocate(&[3 * object + block..3 * object + 2 * block]).context("deallocate")?;
+    let range = 3 * object + block..3 * object + 2 * block;
+    disk.deallocate(std::slice::from_ref(&range)).context("deallocate")?;
     for _ in 0..2 {
         // The first two fit in a capsule. The others are fetched with R2T, and cross the end of an object.
         for (at, len) in [
