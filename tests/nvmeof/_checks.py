@@ -18,7 +18,8 @@ BLKTESTS = "003 004 005 006 008 010 014 018 019 021 022 023 025 026 027 028 029 
 
 
 def options(cluster, gateway, host=0):
-    return f"-t tcp -a {cluster.address} -s {GATEWAYS[gateway]} --hostnqn {HOSTS[host]} --hostid {IDS[host]}"
+    place = f"-t {cluster.transport} -a {cluster.address} -s {GATEWAYS[gateway]}"
+    return f"{place} --hostnqn {HOSTS[host]} --hostid {IDS[host]} {cluster.host_options}"
 
 
 def controllers(guest, nqn):
@@ -96,7 +97,9 @@ def digests(cluster, guest):
     for flags in ("--hdr-digest", "--data-digest", "--hdr-digest --data-digest --disable-sqflow"):
         guest.run(f"nvme connect {options(cluster, 'a')} -n {nqn} {flags}")
         device = f"/dev/{disk(guest, uuid)}"
-        guest.run(f"dd if=/tmp/data of={device} bs=2M oflag=direct; dd if=/tmp/data of={device} bs=4k count=8 oflag=direct")
+        guest.run(
+            f"dd if=/tmp/data of={device} bs=2M oflag=direct; dd if=/tmp/data of={device} bs=4k count=8 oflag=direct"
+        )
         guest.run(f"dd if={device} bs=1M count=4 iflag=direct | cmp - /tmp/data")
         guest.run(f"blkdiscard -f -z -l 2M {device}; blkdiscard -f -o 2M {device}")
         guest.run(f"dd if={device} bs=1M count=4 iflag=direct | cmp -n 4M - /dev/zero")

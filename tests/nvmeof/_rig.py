@@ -17,11 +17,14 @@ HOST_FROM_GUEST = "10.0.2.2"
 
 
 class Cluster:
-    def __init__(self):
+    transport, host_options = "tcp", ""
+
+    def __init__(self, has_gateways=True):
         # The discovery log names the listeners' addresses, and the guest cannot reach 127.0.0.1.
         self.address = next(word for word in run("hostname", "--all-ip-addresses").split() if "." in word)
         self.directory = pathlib.Path("nvmeof").absolute()
-        self.up("--host", self.address, "--osd-size", "2GiB", "--pool", "rbd:3:8", "--nvmeof", GATEWAYS["a"])
+        gateways = ["--nvmeof", GATEWAYS["a"]] if has_gateways else []
+        self.up("--host", self.address, "--osd-size", "2GiB", "--pool", "rbd:3:8", *gateways)
         self.client = rados.Rados(conffile=str(self.directory / "ceph.conf"))
         self.client.connect()
 
@@ -42,7 +45,8 @@ class Cluster:
         image = {"rbd_pool": "rbd", "rbd_image_name": name, "create_image": True, "size": size}
         self.nvmeof("namespace add", nqn=nqn, block_size=block_size, **image)
         for gateway, port in GATEWAYS.items():
-            self.nvmeof("listener add", nqn=nqn, host_name=gateway, traddr=self.address, trsvcid=port)
+            place = {"trtype": self.transport, "traddr": self.address, "trsvcid": port}
+            self.nvmeof("listener add", nqn=nqn, host_name=gateway, **place)
         return nqn, self.nvmeof("namespace list", nqn=nqn)["namespaces"][0]["uuid"]
 
     def signal(self, daemon, number):

@@ -60,6 +60,7 @@ const SCENARIOS: &[(&str, Scenario)] = &[
     ("losses", |_| losses::run()),
     ("mirroring", |_| mirroring::run()),
     ("nvmeof", |_| nvmeof::run()),
+    ("nvmeof-rdma-vm", |_| scripts::run(&["tests/nvmeof/rdma.py".into()])),
     ("nvmeof-vm", |_| scripts::run(&["tests/nvmeof/kernel.py".into()])),
     ("observe", |_| observe::run()),
     ("orchestrators", |_| scripts::run(&["tests/orchestrators".into()])),

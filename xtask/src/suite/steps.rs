@@ -269,6 +269,12 @@ pub const STEPS: &[Step] = &[
         RADOS,
         Programs("qemu-system-x86_64 nvme fio mkfs.ext4"),
     ]),
+    Step::vm("nvmeof-rdma-vm", "Linux's NVMe/RDMA host and two gateways, over soft RoCE").needs(&[
+        VirtualMachine,
+        CEPH,
+        RADOS,
+        Programs("qemu-system-x86_64 nvme fio mkfs.ext4"),
+    ]),
     Step::vm("images-vm", "an image as a guest's disk, and with the kernel's driver"),
     Step::cluster("package", "the Debian package on three hosts, by the manual's commands")
         .long()
