@@ -344,6 +344,13 @@ impl World {
         self.host(id).paused_until = self.now + duration;
     }
 
+    /// As [`World::pause`], unless that would shorten a pause. The events that have waited so far would then come late, as if
+    /// the network had delayed them.
+    pub fn pause_at_least(&mut self, id: ProcessId, duration: Duration) {
+        let until = self.now + duration;
+        self.host(id).paused_until = until.max(self.host(id).paused_until);
+    }
+
     fn disk_delay(&mut self, id: ProcessId) -> Duration {
         let bound = (self.weather.disk_delay * self.host(id).slowness).as_nanos() as u64;
         Duration::from_nanos(self.chance.within(20_000..bound.max(20_001)))

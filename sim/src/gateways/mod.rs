@@ -232,7 +232,7 @@ impl Scenario {
                 }
             }
             5 | 6 => {
-                world.pause(gateway, duration);
+                world.pause_at_least(gateway, duration);
                 if fault == 6 && world.departure(host, gateway) == world.now() {
                     orders.borrow_mut().resets.push(index);
                     world.wake(host);
@@ -259,7 +259,7 @@ impl Scenario {
                 "sees an OSD crash"
             }
             11 if self.chance.once_in(2) => {
-                world.pause(osd, duration);
+                world.pause_at_least(osd, duration);
                 "sees an OSD stall"
             }
             11 => {
