@@ -153,7 +153,7 @@ impl Shares {
                 Ok(())
             })?;
             // Without a monitor, tokens do not follow a stream from core to core.
-            let least = if index < 6 { 0.9 } else { 0.5 };
+            let least = if index < 6 { 0.9 } else { 0.1 };
             let team = first.iops + second.iops;
             let parts = [random.iops / 100.0, backup.iops / SEQUENTIAL_IOPS, team / 200.0];
             for (name, part) in ["IOPS", "bytes", "a namespace"].into_iter().zip(parts) {
