@@ -45,7 +45,7 @@ use messenger::messages::internal::{PgStat, RotatingKeysReply, Space};
 use messenger::messages::peer::Heartbeat;
 use messenger::messages::qos::Grant;
 use messenger::messages::scrub::ScrubOrder;
-use messenger::messages::{OsdOpReply, WatchNotify};
+use messenger::messages::{OsdOpReply, WatchNotify, fence};
 use messenger::table::{Event, Limits, Messenger, MessengerConfig};
 use peers::Peers;
 use seastore::sharing::{Broker, ToBroker, ToShard};
@@ -377,7 +377,10 @@ impl OsdNode {
                 Out::Reply { origin, reply } => {
                     if let Some(ticket) = origin.ticket {
                         let bytes = reply.outcomes.iter().map(|o| o.output.len() as u64).sum();
-                        self.scheduler.finish(ticket, Some(bytes));
+                        // A fenced write that has expired while it waited for a limit gets its tokens back. Otherwise the
+                        // expired writes of a deep queue would use up the limit, and none would ever succeed.
+                        let has_run = reply.result != fence::REFUSED;
+                        self.scheduler.finish(ticket, has_run.then_some(bytes));
                     }
                     self.reply(now, origin, reply, fx)
                 }
