@@ -23,7 +23,7 @@ pub enum Fault {
 pub struct Connection {
     conn: ConnId,
     reads_max: usize,
-    /// The commands whose data is wanted. The first `reads_max` of them are being read.
+    /// The commands whose data is needed. The first `reads_max` of them are being read.
     fetches: VecDeque<Command>,
     waiting: VecDeque<Response>,
     /// The responses in flight, each with its number of work requests and its memory.

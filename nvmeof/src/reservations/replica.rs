@@ -225,7 +225,7 @@ impl Replica {
         }
     }
 
-    /// Reads the state whenever that is wanted. The same operation confirms the watch, and so renews the lease.
+    /// Reads the state whenever a command needs it. The same operation confirms the watch, and so renews the lease.
     async fn read(&self, watch: WatchId, deliver: &impl Fn(Notice)) -> Failure {
         loop {
             let wanted = poll_fn(|context| {
