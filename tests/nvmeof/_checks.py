@@ -13,8 +13,9 @@ from _rig import GATEWAYS, HOST_FROM_GUEST, PORT
 
 IDS = [f"00000000-0000-4000-8000-00000000000{number}" for number in (1, 2)]
 HOSTS = [f"nqn.2014-08.org.nvmexpress:uuid:{host_id}" for host_id in IDS]
-# The other tests configure the kernel's own target, or write more than an emulated guest can in reasonable time.
-BLKTESTS = "003 004 005 006 008 010 014 018 019 021 022 023 025 026 027 028 029 040 041 047"
+# The other tests configure the kernel's own target, or write more than an emulated guest can in reasonable time. Tests 041
+# and 047 do not start in this guest, whose kernel's configuration and version blktests cannot read.
+BLKTESTS = "003 004 005 006 008 010 014 018 019 021 022 023 025 026 027 028 029 040"
 
 
 def options(cluster, gateway, host=0):
@@ -181,9 +182,8 @@ def blktests(cluster, guest):
     def serve():
         while True:
             with server.accept()[0] as connection, connection.makefile() as stream:
-                verb, *words = stream.readline().split()
-                key = {"dhchap_key": words[words.index("--hostkey") + 1]} if "--hostkey" in words else {}
-                cluster.nvmeof("host add" if verb == "setup" else "host del", nqn=nqn, host_nqn=HOSTS[0], **key)
+                verb = stream.readline().split()[0]
+                cluster.nvmeof("host add" if verb == "setup" else "host del", nqn=nqn, host_nqn=HOSTS[0])
                 connection.sendall(b"done\n")
 
     threading.Thread(target=serve, daemon=True).start()
