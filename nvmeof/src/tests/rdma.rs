@@ -178,7 +178,7 @@ fn responses_wait_for_the_send_queue_and_leave_room_for_reads() {
 #[test]
 fn a_host_that_receives_nothing_is_disconnected() {
     let mut world = world().associate();
-    let flush = Command::new(nvm::FLUSH, 1);
+    let flush = Command::new(nvm::FLUSH, u32::MAX);
     let taken = (0..1000).position(|_| world.capsule(IO, flush, &[]) == [Work::Close]);
     assert!(matches!(taken, Some(count) if count > QUEUE_ENTRIES_MAX), "{taken:?}");
 }
