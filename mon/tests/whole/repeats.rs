@@ -29,6 +29,8 @@ const NOT_IN_TABLE: &[&str] = &[
     "osd reweight-by-",
     "balancer optimize",
     "balancer execute",
+    // manager/tasks.rs repeats these. A second cancellation finds no task, as in Ceph.
+    "rbd task",
     // These make new secrets each time, as in Ceph. The caller gets the reply with the last one.
     "auth rotate",
     "auth wipe-rotating-service-keys",
