@@ -94,6 +94,8 @@ pub struct Rdma {
     pub(super) token_next: u64,
     pub(super) accepted_next: u64,
     armed: bool,
+    /// The last poll has filled its batch. Completions that it has left raise no event.
+    is_behind: bool,
     heard: Instant,
     pub(super) is_up: bool,
     /// The device, as it was opened, is of no more use.
@@ -173,6 +175,7 @@ impl Rdma {
             token_next: SOCKETS,
             accepted_next: accepted_first.0,
             armed: false,
+            is_behind: false,
             heard: Instant::ZERO,
             is_up: port.is_active,
             is_dead: false,
@@ -253,7 +256,7 @@ impl Rdma {
         if self.links.is_empty() || self.is_dead {
             return false;
         }
-        if now < self.heard + self.config.spin {
+        if self.is_behind || now < self.heard + self.config.spin {
             return true;
         }
         if !self.armed {
@@ -379,6 +382,7 @@ impl Rdma {
         for completion in &batch[..count] {
             self.completed(completion);
         }
+        self.is_behind = count == BATCH;
         if count > 0 {
             self.heard = self.now;
         }
