@@ -130,6 +130,7 @@ fn flush(conn: ConnId, connection: &mut Connection, effects: &mut Vec<Effect<Hop
 
 impl Node for Gateway {
     type Hop = Hop;
+    const NEEDS_HANG_UPS: bool = true;
 
     fn use_receive_memory(&mut self, memory: Rc<dyn ReceiveMemory>) {
         self.client.use_receive_memory(memory.clone());
@@ -157,6 +158,11 @@ impl Node for Gateway {
             }
             other => self.client.handle(now, other),
         }
+    }
+
+    /// The host may have repeated its unread writes on another path, so none may get a permit.
+    fn on_hang_up(&mut self, conn: ConnId) {
+        self.target.close(conn);
     }
 
     fn end_of_turn(&mut self, now: Now, effects: &mut Vec<Effect<Hop>>) {

@@ -18,6 +18,7 @@ pub mod device_class;
 pub mod device_traits;
 #[cfg(feature = "glommio")]
 pub mod glommio_driver;
+mod hang_ups;
 mod holders;
 pub mod hop;
 pub mod kv;

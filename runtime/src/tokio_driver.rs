@@ -6,6 +6,7 @@
 
 use crate::clock::Clock;
 use crate::device::Device;
+use crate::hang_ups::HangUps;
 use crate::hop::Port;
 use crate::kv::Kv;
 use crate::limits::{self, Descriptors};
@@ -176,6 +177,7 @@ struct Driver<H> {
     reports: UnboundedSender<Report>,
     conns: BTreeMap<ConnId, Option<Conn>>,
     accepted_next: u64,
+    hang_ups: HangUps,
     device: Option<std::sync::mpsc::Sender<DeviceRequest>>,
     kv: Option<std::sync::mpsc::Sender<(u64, Vec<KvChange>)>>,
     writers: tokio::task::JoinSet<()>,
@@ -239,6 +241,7 @@ async fn drive<N: Node>(
         reports,
         conns: BTreeMap::new(),
         accepted_next: ConnId::ACCEPTED | core << 40,
+        hang_ups: HangUps::new(N::NEEDS_HANG_UPS)?,
         writers: tokio::task::JoinSet::new(),
         log: resources.log,
         exit: None,
@@ -263,6 +266,7 @@ async fn drive<N: Node>(
         if node.next_deadline() <= now.mono {
             node.handle(now, Input::Tick, &mut effects);
         }
+        driver.hang_ups.report(&mut node);
         node.end_of_turn(driver.clock.now(), &mut effects);
         after_turn(&mut node, driver.clock.now(), &mut effects);
         for effect in effects.drain(..) {
@@ -364,6 +368,7 @@ impl<H> Driver<H> {
         let stream = TcpStream::from_std(stream).ok()?;
         let conn = ConnId(self.accepted_next);
         self.accepted_next += 1;
+        self.hang_ups.watch(&stream, conn).ok()?;
         self.open(conn, stream);
         Some(Input::Accepted { conn, local, peer })
     }

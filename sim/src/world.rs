@@ -49,6 +49,8 @@ pub struct Host {
     /// If set, its disk also transfers data at this rate, one request after the other.
     pub disk_bytes_per_second: Option<u64>,
     disk_busy_until: Instant,
+    /// The time for each receive from the backlog of an accepted connection, as on a core that has many others.
+    pub read_delay: Duration,
     pub exit: Option<i32>,
 }
 
@@ -253,6 +255,7 @@ impl World {
             slowness: 1,
             disk_bytes_per_second: None,
             disk_busy_until: Instant::ZERO,
+            read_delay: Duration::ZERO,
             exit: None,
         });
         id

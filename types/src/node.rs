@@ -231,6 +231,9 @@ pub trait Node {
     /// What the cores of one process say to each other.
     type Hop: Send + 'static;
 
+    /// Whether the node needs [`Node::on_hang_up`], which costs a system call in each turn.
+    const NEEDS_HANG_UPS: bool = false;
+
     /// Called before the first input by a driver that has memory for what the node writes to the
     /// device. A node that writes nothing has no use for it.
     fn use_memory(&mut self, _memory: Rc<dyn WriteMemory>) {}
@@ -245,6 +248,10 @@ pub trait Node {
     fn use_transports(&mut self, _transports: Rc<dyn Transports>) {}
 
     fn handle(&mut self, now: Now, input: Input<Self::Hop>, effects: &mut Vec<Effect<Self::Hop>>);
+
+    /// The peer has closed an accepted connection, whose last bytes may still be unread. A close that has arrived before any input
+    /// of a turn is reported before that turn's end. The connection may be gone already.
+    fn on_hang_up(&mut self, _conn: ConnId) {}
 
     /// The driver has no further input at hand: the moment to write a batch and to send what waits.
     fn end_of_turn(&mut self, now: Now, effects: &mut Vec<Effect<Self::Hop>>);

@@ -26,6 +26,7 @@ use crate::allocator::{GiveBack, reuse_blocks};
 use crate::clock::Clock;
 use crate::cpu_latency::{CpuLatency, Watch};
 use crate::device::{Device, Durability};
+use crate::hang_ups::HangUps;
 use crate::hop::Port;
 use crate::pool::{Pool, ReadBuf};
 use crate::rdma::Slabs;
@@ -96,7 +97,7 @@ fn run_on<N: Node>(
         pin(cpu)?;
     }
     reuse_blocks();
-    let mut core = Core::new(ring, resources)?;
+    let mut core = Core::new(ring, resources, HangUps::new(N::NEEDS_HANG_UPS)?)?;
     let mut effects = Vec::new();
     let mut free_memory = GiveBack::new(core.clock.now().mono);
     if let Some(memory) = &core.records {
@@ -110,6 +111,7 @@ fn run_on<N: Node>(
     let mut now = core.clock.now();
     node.handle(now, Input::Start, &mut effects);
     loop {
+        core.net.hang_ups.report(&mut node);
         node.end_of_turn(now, &mut effects);
         for effect in effects.drain(..) {
             core.perform(effect);
@@ -207,7 +209,7 @@ struct Core<H> {
 }
 
 impl<H> Core<H> {
-    fn new(ring: Ring, mut resources: Resources<H>) -> io::Result<Self> {
+    fn new(ring: Ring, mut resources: Resources<H>, hang_ups: HangUps) -> io::Result<Self> {
         let clock = Clock::new();
         if let Some(text) = ring.remark() {
             (resources.log)(clock.now(), LogLevel::Warn, &text);
@@ -238,7 +240,7 @@ impl<H> Core<H> {
             slab: Slab::default(),
             lent,
             doors: Doors::default(),
-            net: Net::new(resources.port.core()),
+            net: Net::new(resources.port.core(), hang_ups),
             rdma: None,
             device_of_rdma: None,
             durability: resources.device.as_ref().map_or(Durability::Dsync, Device::durability),

@@ -3,6 +3,7 @@
 use super::lent;
 use super::ops::{Op, SendBatch};
 use super::{Core, LINGER};
+use crate::hang_ups::HangUps;
 use crate::limits;
 use crate::socket::sockaddr;
 use bytes::{Bytes, BytesMut};
@@ -30,6 +31,7 @@ pub struct Net {
     /// batch by its address, which the box keeps.
     #[allow(clippy::vec_box)]
     spare: Vec<Box<SendBatch>>,
+    pub hang_ups: HangUps,
 }
 
 struct Conn {
@@ -67,7 +69,7 @@ pub fn accepted(result: i32) -> Option<TcpStream> {
 }
 
 impl Net {
-    pub fn new(core: CoreId) -> Self {
+    pub fn new(core: CoreId, hang_ups: HangUps) -> Self {
         Self {
             conns: FixedMap::default(),
             lingering: BTreeMap::new(),
@@ -75,6 +77,7 @@ impl Net {
             to_send: Vec::new(),
             failed: Vec::new(),
             spare: Vec::new(),
+            hang_ups,
         }
     }
 
@@ -134,6 +137,7 @@ impl Net {
         let (Ok(local), Ok(peer)) = (stream.local_addr(), stream.peer_addr()) else { return None };
         let conn = ConnId(self.accepted_next);
         self.accepted_next += 1;
+        self.hang_ups.watch(&stream, conn).ok()?;
         self.add(conn, stream, State::Open);
         Some(Input::Accepted { conn, local, peer })
     }

@@ -157,6 +157,52 @@ fn drive(name: &str, run_echo: Run<DiskEcho>, run_counter: Run<Counter>) {
     std::fs::remove_file(&path).unwrap();
 }
 
+/// Never reads its connection. It exits at the end of the turn that accepts it, with 1 if the peer has closed it.
+#[derive(Default)]
+struct Deaf {
+    accepted: Option<ConnId>,
+    closed: Option<ConnId>,
+}
+impl Node for Deaf {
+    type Hop = usize;
+    const NEEDS_HANG_UPS: bool = true;
+    fn handle(&mut self, _: Now, input: Input<usize>, _: &mut Vec<Effect<usize>>) {
+        if let Input::Accepted { conn, .. } = input {
+            self.accepted = Some(conn);
+        }
+    }
+    fn on_hang_up(&mut self, conn: ConnId) {
+        self.closed = Some(conn);
+    }
+    fn end_of_turn(&mut self, _: Now, effects: &mut Vec<Effect<usize>>) {
+        if self.accepted.is_some() {
+            effects.push(Effect::Exit { code: (self.closed == self.accepted).into() });
+        }
+    }
+    fn next_deadline(&self) -> Instant {
+        Instant::NEVER
+    }
+}
+
+#[test]
+fn a_close_is_reported_before_the_bytes_that_precede_it() {
+    for run in [run as Run<Deaf>, crate::tokio_driver::run_core] {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        TcpStream::connect(listener.local_addr().unwrap()).unwrap().write_all(b"unread").unwrap();
+        let (mut ports, _stopper) = mesh(1).unwrap();
+        let resources = Resources {
+            listeners: vec![listener],
+            device: None,
+            port: ports.remove(0),
+            cpu: None,
+            rdma: None,
+            cpu_latency: None,
+            log: Box::new(|_, _, _| {}),
+        };
+        assert_eq!(run(Deaf::default(), resources).unwrap(), 1);
+    }
+}
+
 /// Discards the middle of three blocks, then reads all of them.
 struct Discarder;
 impl Node for Discarder {
@@ -314,7 +360,8 @@ fn what_a_node_joins_is_written_from_registered_memory() {
     let path = std::env::temp_dir().join(format!("kermes-joined-{}", std::process::id()));
     std::fs::write(&path, vec![0; 8 * BLOCK_SIZE]).unwrap();
     let device = Device::open(&path).unwrap();
-    let core = Core::new(Ring::open().unwrap(), with_device(device.try_clone().unwrap())).unwrap();
+    let (resources, hang_ups) = (with_device(device.try_clone().unwrap()), HangUps::new(false));
+    let core = Core::new(Ring::open().unwrap(), resources, hang_ups.unwrap()).unwrap();
     let memory = core.records.as_ref().expect("16 MiB can be registered");
     assert_eq!(core.registered(&memory.join(&[&[1; 5000]])), Some(WRITES));
     let mut read = ReadBuf::new(BLOCK_SIZE, core.pool.as_ref(), &core.slabs);

@@ -233,6 +233,11 @@ impl Scenario {
             }
             5 | 6 => {
                 world.pause_at_least(gateway, duration);
+                // The gateway finds writes in its sockets, and perhaps a close behind them.
+                world.host(gateway).read_delay = Duration::from_micros(self.chance.within(0..3000));
+                self.order_io(2);
+                self.run_briefly();
+                let world = &mut self.cluster.world;
                 if fault == 6 && world.departure(host, gateway) == world.now() {
                     orders.borrow_mut().resets.push(index);
                     world.wake(host);

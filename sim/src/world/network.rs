@@ -248,6 +248,9 @@ impl World {
         if !link.streams[side].arrived.is_empty() && reason == CloseReason::Eof {
             // What arrived before is read first.
             link.streams[side].fin = true;
+            if let Some(process) = &mut self.host(end.process).process {
+                process.on_hang_up(end.conn);
+            }
             return None;
         }
         if self.by_end.get(&end) != Some(&(number, side)) {
@@ -287,10 +290,7 @@ impl World {
         if stream.arrived.is_empty() && !stream.fin {
             return;
         }
-        self.schedule(
-            id,
-            Duration::ZERO,
-            Happening::Arrive { link: number, side, bytes: Bytes::new() },
-        );
+        let delay = if conn.is_accepted() { self.host(id).read_delay } else { Duration::ZERO };
+        self.schedule(id, delay, Happening::Arrive { link: number, side, bytes: Bytes::new() });
     }
 }

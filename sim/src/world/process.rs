@@ -1,12 +1,13 @@
 //! A process of a world: any [`Node`], without the type of its hops.
 
 use std::any::Any;
-use types::node::{CoreId, Effect, Input, Node};
+use types::node::{ConnId, CoreId, Effect, Input, Node};
 use types::time::{Instant, Now};
 
 /// A node behind one face, whatever its hops are: none leaves a process (`cores.rs`).
 pub(super) trait Process {
     fn handle(&mut self, now: Now, input: Input<()>, fx: &mut Vec<Effect<()>>);
+    fn on_hang_up(&mut self, conn: ConnId);
     fn end_of_turn(&mut self, now: Now, fx: &mut Vec<Effect<()>>);
     fn next_deadline(&self) -> Instant;
     /// The node itself, for tests that look into it.
@@ -22,6 +23,9 @@ impl<N: Node + 'static> Process for Wrap<N> {
     fn handle(&mut self, now: Now, input: Input<()>, fx: &mut Vec<Effect<()>>) {
         self.node.handle(now, input_without_hops(input), &mut self.fx);
         fx.extend(self.fx.drain(..).map(effect_without_hops));
+    }
+    fn on_hang_up(&mut self, conn: ConnId) {
+        self.node.on_hang_up(conn);
     }
     fn end_of_turn(&mut self, now: Now, fx: &mut Vec<Effect<()>>) {
         self.node.end_of_turn(now, &mut self.fx);

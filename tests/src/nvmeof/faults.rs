@@ -47,7 +47,7 @@ fn first_gateway(cluster: &Cluster) -> anyhow::Result<u32> {
 pub fn stale_write(cluster: &Cluster) -> anyhow::Result<()> {
     let (other, pid) = (connect(1)?, first_gateway(cluster)?);
     let [first, stale, newer] = [3, 4, 5].map(|seed| pattern(seed, 4096));
-    // A gateway does not notice a short stall, so only the OSDs can refuse its writes.
+    // A gateway notices only the longer stall.
     for stall in [Duration::ZERO, Duration::from_secs(1)] {
         let path = connect(0)?;
         for namespace in [REPLICATED, CODED] {
@@ -55,6 +55,8 @@ pub fn stale_write(cluster: &Cluster) -> anyhow::Result<()> {
         }
         let stopped = Stopped::new(vec![pid])?;
         path.start_all(IO, [REPLICATED, CODED].map(|namespace| namespace.write(0, &stale)));
+        // The close is behind more bytes than one receive takes.
+        path.start_all(IO, [(); 5].map(|()| REPLICATED.write(OBJECT_BYTES, &pattern(6, 16 << 10))));
         drop(path);
         for namespace in [REPLICATED, CODED] {
             other.io(namespace.write(0, &newer))?;

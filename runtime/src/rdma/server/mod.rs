@@ -142,8 +142,10 @@ impl Server {
     }
 
     /// Collects events. Disconnects come first, and the messages that such a peer had sent before are dropped.
+    ///
+    /// While there are connections it does not rely on `is_ready`, which may lag behind the other inputs of the turn.
     pub fn turn(&mut self, now: Instant, is_ready: bool) {
-        if is_ready {
+        if is_ready || !self.devices.is_empty() {
             let mut ready = Events::default();
             self.poller.wait(Some(std::time::Duration::ZERO), &mut ready);
             ready.tokens().for_each(|token| self.on_ready(now, token));
