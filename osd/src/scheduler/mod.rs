@@ -39,6 +39,9 @@ const CONTENDED_FOR: Duration = Duration::from_secs(1);
 const CREDIT_WINDOWS: i64 = 2;
 /// Such a tenant starts its requests beyond the window, up to this multiple of it.
 const OVERDRAFT_WINDOWS: u64 = 4;
+/// With this many in flight it is busy, and the window shrinks until it has its share. A tenant that sends one request at a time
+/// would get that only if the device were mostly idle.
+const BUSY_REQUESTS: u32 = 2;
 /// Requests that took longer than expected put a tenant at most this many windows behind.
 const DEBT_WINDOWS: i64 = 4;
 /// A read counts with its full length up to this, and otherwise with twice what the tenant's reads have returned.
@@ -202,7 +205,7 @@ impl<T> Scheduler<T> {
         if self.queue.is_empty() && self.has_room(now) {
             self.queue.advance(tag);
         } else if tag < self.queue.time() && self.window.is_below(OVERDRAFT_WINDOWS) {
-            self.window.note_passed(request.cost());
+            self.window.note_passed(request.cost(), self.tenants[id].running >= BUSY_REQUESTS);
         } else {
             return None;
         }

@@ -14,15 +14,25 @@ use types::Instant;
 use types::time::Now;
 
 /// Sizes of the narrow window, as a cost in bytes.
-const SIZES: RangeInclusive<f64> = 64e3..=256e6;
+const SIZE_MIN: f64 = 64e3;
 const SIZE_FIRST: f64 = 192e3;
+const SIZE_MAX: f64 = 256e6;
 /// The wide window, as a multiple of the narrow one.
 const WIDE: f64 = 2.0;
 /// The narrow window is at least this part of a typical request, so that the wide one admits a second.
 const REQUEST_PART: f64 = 0.75;
+/// It also holds this many requests, unless they cost more or take longer than this. Writes share a flush only from a few on,
+/// so a smaller window would measure no gain and never grow.
+const BATCH_REQUESTS: f64 = 5.0;
+const BATCH_COST_MAX: f64 = 240e3;
+const BATCH_LATENCY_US_MAX: f64 = 2000.0;
 /// The window grows while 1% more work in flight yields more than this percentage of throughput.
-const ELASTICITY: RangeInclusive<f64> = 0.25..=0.7;
-/// The percentage rises when tenants below their share do more than this part of the work. Their queue depth limits them,
+const ELASTICITY: RangeInclusive<f64> = 0.2..=0.7;
+/// The percentage rises by this when that many requests of tenants below their share pass the others between two corrections. At one
+/// half, a larger window adds as much to their latency as to the others' throughput.
+const ELASTICITY_FOR_LIGHT: f64 = 0.3;
+const PASSES_MAX: u32 = 8;
+/// It rises further when busy tenants below their share do more than this part of the work. Their queue depth limits them,
 /// so only a smaller window gets them their share.
 const PASSED_PART: f64 = 0.1;
 const ELASTICITY_PER_PART: f64 = 4.0;
@@ -90,9 +100,13 @@ pub struct Window {
     samples: [Samples; 2],
     load_max: u64,
     was_full: bool,
-    /// The cost of the requests that have started since then, and of those that have passed waiting ones.
+    /// The cost of the requests that have started since then, and of those of busy tenants that have passed waiting ones.
     started: u64,
     passed: u64,
+    /// The number of all requests that have passed.
+    passes: u32,
+    /// The cost of a typical request.
+    request_cost: f64,
     latency_us: i64,
 }
 
@@ -114,6 +128,8 @@ impl Default for Window {
             was_full: false,
             started: 0,
             passed: 0,
+            passes: 0,
+            request_cost: 0.0,
             latency_us: 500,
         }
     }
@@ -155,8 +171,9 @@ impl Window {
     }
 
     /// A request of a tenant below its share passes those that wait.
-    pub fn note_passed(&mut self, cost: u64) {
-        self.passed += cost;
+    pub fn note_passed(&mut self, cost: u64, is_busy: bool) {
+        self.passed += if is_busy { cost } else { 0 };
+        self.passes = self.passes.saturating_add(1);
     }
 
     #[inline]
@@ -213,7 +230,8 @@ impl Window {
         let began = (now.mono.0 + phase - wall % phase).saturating_sub(phase);
         let at = |percent: u64| Instant(began + phase / 100 * percent);
         self.sampled = at(SAMPLED_PERCENT.start)..at(SAMPLED_PERCENT.end);
-        self.size = (self.narrow * if self.is_wide { WIDE } else { 1.0 }) as u64;
+        let narrow = self.narrow.max(REQUEST_PART * self.request_cost);
+        self.size = (narrow * if self.is_wide { WIDE } else { 1.0 }) as u64;
     }
 
     fn correct(&mut self) {
@@ -224,11 +242,13 @@ impl Window {
             (of(&wide) / wide.weight / (of(&narrow) / narrow.weight)).ln()
         };
         let load_max = std::mem::take(&mut self.load_max) as f64;
+        let passes = std::mem::take(&mut self.passes).min(PASSES_MAX);
         let passed = std::mem::take(&mut self.passed) as f64;
         let passed_part = passed / std::mem::take(&mut self.started).max(1) as f64;
         if std::mem::take(&mut self.was_full) {
             let doublings = (self.latency_us as f64 / LATENCY_FAIR_US).log2();
             let elasticity = ELASTICITY.start()
+                + ELASTICITY_FOR_LIGHT * f64::from(passes) / f64::from(PASSES_MAX)
                 + ELASTICITY_PER_PART * (passed_part - PASSED_PART).max(0.0)
                 + ELASTICITY_PER_DOUBLING * doublings.clamp(0.0, DOUBLINGS_MAX);
             let elasticity = elasticity.min(*ELASTICITY.end());
@@ -239,8 +259,11 @@ impl Window {
             // A window that is never full measures nothing. A light load leaves it as it is, for the next burst.
             self.narrow = self.narrow.min(load_max / WIDE);
         }
-        let least = SIZES.start().max(REQUEST_PART * mean(|s| s.cost));
-        self.narrow = self.narrow.max(least).min(*SIZES.end());
+        self.request_cost = mean(|s| s.cost);
+        let batch = (BATCH_REQUESTS * self.request_cost).min(BATCH_COST_MAX);
+        let least =
+            (batch * (BATCH_LATENCY_US_MAX / mean(|s| s.latency_us)).min(1.0)).max(SIZE_MIN);
+        self.narrow = self.narrow.max(least).min(SIZE_MAX);
         self.latency_us = mean(|s| s.latency_us) as i64;
     }
 }

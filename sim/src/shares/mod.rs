@@ -152,11 +152,12 @@ impl Shares {
                 }
                 Ok(())
             })?;
-            // Without a monitor, tokens do not follow a stream from core to core.
-            let least = if index < 6 { 0.9 } else { 0.1 };
+            // Without a monitor each core keeps its last rate, and tokens do not follow a stream from core to core.
+            let least = if index < 6 { [0.9; 3] } else { [0.75, 0.1, 0.75] };
             let team = first.iops + second.iops;
             let parts = [random.iops / 100.0, backup.iops / SEQUENTIAL_IOPS, team / 200.0];
-            for (name, part) in ["IOPS", "bytes", "a namespace"].into_iter().zip(parts) {
+            let names = ["IOPS", "bytes", "a namespace"];
+            for ((name, part), least) in names.into_iter().zip(parts).zip(least) {
                 self.expect(
                     &format!("{event}: the part of the limit on {name}"),
                     part,
