@@ -15,6 +15,7 @@ pub mod leader;
 mod map_requests;
 mod peers;
 mod placed;
+mod receipts;
 mod route;
 mod shares;
 mod stats;
@@ -45,7 +46,7 @@ use messenger::messages::internal::{PgStat, RotatingKeysReply, Space};
 use messenger::messages::peer::Heartbeat;
 use messenger::messages::qos::Grant;
 use messenger::messages::scrub::ScrubOrder;
-use messenger::messages::{OsdOpReply, WatchNotify, fence};
+use messenger::messages::{OsdOpReply, WatchNotify};
 use messenger::table::{Event, Limits, Messenger, MessengerConfig};
 use peers::Peers;
 use seastore::sharing::{Broker, ToBroker, ToShard};
@@ -237,6 +238,7 @@ pub struct OsdNode {
     broker: Option<Broker>,
     scheduler: Scheduler<Work>,
     ended: shares::Ended,
+    receipts: receipts::Receipts,
     commands: admin::Commands,
     bench: Option<admin::Benching>,
     clients: Clients,
@@ -301,6 +303,7 @@ impl OsdNode {
             broker: (config.core.0 == 0).then(|| Broker::new(config.superblock)),
             scheduler: Scheduler::new(XxHash64::oneshot(0, &config.seed)),
             ended: shares::Ended::default(),
+            receipts: receipts::Receipts::default(),
             commands: admin::Commands::default(),
             bench: None,
             clients: Clients::default(),
@@ -377,10 +380,11 @@ impl OsdNode {
                 Out::Reply { origin, reply } => {
                     if let Some(ticket) = origin.ticket {
                         let bytes = reply.outcomes.iter().map(|o| o.output.len() as u64).sum();
-                        // A fenced write that has expired while it waited for a limit gets its tokens back. Otherwise the
-                        // expired writes of a deep queue would use up the limit, and none would ever succeed.
-                        let has_run = reply.result != fence::REFUSED;
-                        self.scheduler.finish(ticket, has_run.then_some(bytes));
+                        if reply.result < 0 {
+                            let paid = self.scheduler.in_bytes_of(ticket);
+                            self.receipts.add(now.mono, &origin, &reply, paid);
+                        }
+                        self.scheduler.finish(ticket, Some(bytes));
                     }
                     self.reply(now, origin, reply, fx)
                 }
@@ -628,6 +632,7 @@ impl OsdNode {
         }
         self.peers_tick(now, fx);
         self.ended.on_tick(now.mono);
+        self.receipts.on_tick(now.mono);
         self.each_shard(now, fx, |shard, now, view, out| shard.on_tick(now, view, out));
         let active = |s: &Shard| s.shared.pgs.values().all(|p| p.is_settled());
         let quiet =

@@ -309,6 +309,9 @@ impl OsdNode {
             return None;
         }
         let mut request = request_of(&op);
+        if self.receipts.redeem(&op, request.in_bytes) {
+            return Some(op);
+        }
         let is_exempt = is_exempt(view, &op);
         let tenant = self.scheduler.identify(name_of(&op), &mut request);
         if is_exempt && (op.request.ops.iter().all(is_unordered) || !self.is_behind(tenant, &op)) {

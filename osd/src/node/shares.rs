@@ -105,7 +105,8 @@ pub(super) fn request_of(op: &ClientOp) -> Request {
             OpCode::READ | OpCode::SYNC_READ | OpCode::SPARSE_READ => {
                 out_bytes += Some(length()).filter(|length| *length > 0).unwrap_or(BYTES_MAX)
             }
-            OpCode::WRITE_SAME => in_bytes += length(),
+            // A fenced write that only fetches its token has no data, and pays for its next attempt.
+            OpCode::WRITE | OpCode::WRITE_SAME => in_bytes += length().max(part.input.len() as u64),
             _ => in_bytes += part.input.len() as u64,
         }
     }

@@ -485,6 +485,11 @@ impl<T> Scheduler<T> {
         grants.into_iter().for_each(|grant| self.buckets.on_grant(now, grant));
     }
 
+    /// The data that a running request writes.
+    pub fn in_bytes_of(&self, ticket: Ticket) -> u64 {
+        self.running[ticket.0 as usize].as_ref().map_or(0, |running| running.request.in_bytes)
+    }
+
     /// Whether another attempt of a request has started and not finished.
     pub fn is_running(&self, request: &Request) -> bool {
         self.running.iter().flatten().any(|running| running.request.id == request.id)

@@ -1,7 +1,7 @@
-"""Writes through a gateway complete although they wait for a limit for longer than their fence lasts."""
+"""Writes through a gateway complete in turn although they wait for a limit for longer than their fence lasts."""
 
+import json
 import os
-import subprocess
 
 from harness import KERMES, run, until
 
@@ -15,7 +15,9 @@ try:
     until("the limit is in force", lambda: "no such image" not in run(*CEPH, "osd", "qos", "ls"))
     # The queue holds eight seconds of the limit. The benchmark ends only when all of its commands have completed.
     target = [f"127.0.0.1:{PORT + 80}", "--nqn", NQN, "--hostnqn", f"{NQN}-host", "--overwrite"]
-    load = ["--workload", "randwrite", "--depth", "120", "--warm-up", "8", "--seconds", "8"]
-    subprocess.run([KERMES, "bench", "nvmeof", *target, *load], check=True, timeout=300)
+    load = ["--workload", "randwrite", "--depth", "120", "--warm-up", "10", "--seconds", "20", "--json"]
+    report = json.loads(run(KERMES, "bench", "nvmeof", *target, *load))
+    # A write that lost its place would wait for the whole queue again.
+    assert report["iops"] < 18 and report["max_us"] < 1.9 * report["p50_us"], report
 finally:
     run(KERMES, "dev", "down", "--dir", "d", "--wipe")
