@@ -3,7 +3,7 @@
 //! The leader holds each gateway's beacon until it has orders for it. A command that changes something is answered when
 //! its tasks have ended and a *round* is complete: every live gateway has been sent orders after the change, and has
 //! reported that it carried them out. All of this is soft state. A held request stays open at its client's monitor, and
-//! so reaches the next leader, where the command finds its work done or under way.
+//! so reaches the next leader, where the command finds its work done or in progress.
 
 use super::callers::Request;
 use super::command::{self, args_of};

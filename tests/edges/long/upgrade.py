@@ -254,6 +254,8 @@ def check_key_types(cluster, osds, name):
 
 
 def upgrade(cluster, old, release):
+    # An OSD that has not reported its version yet is listed under another.
+    until("all daemons have one version", lambda: len(cluster.command("versions")["overall"]) == 1)
     (old_version,) = cluster.command("versions")["overall"]
     workloads = [Objects(cluster)] + ([Image(cluster)] if release.has_rbd else [])
     workloads += [CodedObjects(cluster)] if release.has_erasure else []
