@@ -43,7 +43,7 @@ const OVERDRAFT_WINDOWS: u64 = 4;
 /// would get that only if the device were mostly idle.
 const BUSY_REQUESTS: u32 = 2;
 /// Requests that took longer than expected put a tenant at most this many windows behind.
-const DEBT_WINDOWS: i64 = 4;
+const DEBT_WINDOWS: i64 = 16;
 /// A read counts with its full length up to this, and otherwise with twice what the tenant's reads have returned.
 const READ_BYTES_TRUSTED: u64 = 64 << 10;
 
@@ -226,7 +226,8 @@ impl<T> Scheduler<T> {
         self.start(now, id, request, (0, 0))
     }
 
-    /// Bounds the credit of a tenant that has been away, and returns its tag.
+    /// Bounds the credit of a tenant that has been away, and returns its tag. One that stays in the queue keeps what it was
+    /// charged in excess, or weights would not hold where latencies vary.
     #[inline]
     fn catch_up(&mut self, id: TenantId) -> fair_queue::Tag {
         let credit = CREDIT_WINDOWS * self.window.round() / (1 + self.queue.len() as i64);
@@ -282,7 +283,7 @@ impl<T> Scheduler<T> {
         self.borrowed += borrowed;
         self.waiting += usize::from(Class::of(id).is_none());
         if tenant.waiting.len() == 1 {
-            self.enqueue(now, id);
+            self.rejoin(now, id);
         }
     }
 
@@ -292,6 +293,14 @@ impl<T> Scheduler<T> {
             Request { in_bytes: bytes, out_bytes: 0, is_write: true, received: now, id: (0, 0) };
         self.background.on_step(now);
         self.push(now, class.tenant(), request, 0, work);
+    }
+
+    /// Queues a tenant that has been idle, or has waited for a limit.
+    fn rejoin(&mut self, now: Instant, id: TenantId) {
+        if Class::of(id).is_none() {
+            self.catch_up(id);
+        }
+        self.enqueue(now, id);
     }
 
     /// Puts a tenant into the queue that its first request has to pass next.
@@ -314,8 +323,7 @@ impl<T> Scheduler<T> {
             self.buckets.take(now, limit, tokens as i64);
             tenant.paid += 1;
         }
-        let tag = self.catch_up(id);
-        self.queue.push(tag, id);
+        self.queue.push(tenant.tag, id);
     }
 
     /// Builds all queues again, after waiting requests were removed or the rules have changed.
@@ -325,7 +333,7 @@ impl<T> Scheduler<T> {
         self.buckets.reset(self.rules.limits());
         for id in self.tenants.ids() {
             self.tenants[id].set_limited(now, false);
-            self.enqueue(now, id);
+            self.rejoin(now, id);
         }
     }
 
@@ -373,7 +381,7 @@ impl<T> Scheduler<T> {
             self.buckets.take(now, subject.limit, tokens);
             tenant.paid += 1;
             tenant.set_limited(now, false);
-            self.enqueue(now, id);
+            self.rejoin(now, id);
         }
         let id = self.queue.pop()?;
         let Waiting { work, request, since, limited_before, .. } = self.pop_first(id);

@@ -91,7 +91,8 @@ impl Shares {
             self.cluster.world.host(osd.host).disk_bytes_per_second = Some(DISK_BYTES_PER_SECOND);
         }
         self.resume(3 * SECOND);
-        let [gold, plain, least, light] = self.measure(10 * SECOND, |_| Ok(()))?;
+        let span = if self.cluster.osds.len() == 1 { 10 * SECOND } else { 30 * SECOND };
+        let [gold, plain, least, light] = self.measure(span, |_| Ok(()))?;
         self.expect("the ratio of weights 200 and 100", gold.iops / plain.iops, 1.9..=2.1);
         self.expect("the IOPS of weight 1", least.iops, plain.iops / 200.0..=plain.iops / 20.0);
         self.expect("the light tenant's latency", light.latency_ms, 0.0..=gold.latency_ms / 4.0);
@@ -99,7 +100,8 @@ impl Shares {
         self.cluster.world.run_for(2 * SECOND);
         let [alone, ..] = self.measure::<4>(3 * SECOND, |_| Ok(()))?;
         let all = gold.iops + plain.iops + least.iops + light.iops;
-        self.expect("the total beside that of one tenant", all / alone.iops, 0.7..=1.2);
+        // In a small window each write has a journal record of its own, whose header takes as long as its block.
+        self.expect("the total beside that of one tenant", all / alone.iops, 0.6..=1.5);
         Ok(())
     }
 

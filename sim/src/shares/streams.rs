@@ -104,7 +104,12 @@ impl Stream {
             self.appended.entry(name.clone()).or_default().extend(number.to_le_bytes());
         }
         (self.submitted, self.in_flight) = (number + 1, self.in_flight + 1);
-        OpSpec::new(pool, self.namespace, &name, vec![op])
+        let mut spec = OpSpec::new(pool, self.namespace, &name, vec![op]);
+        if let Pattern::Random(_) = self.pattern {
+            // Weights hold on each core. Real images are spread evenly over the cores, but so few objects would not be.
+            spec.locator.key = object.to_string().into();
+        }
+        spec
     }
 }
 
