@@ -4,7 +4,8 @@ use types::node::LogLevel;
 
 #[test]
 fn blocks_and_snapshots_stay_linearizable_across_failovers() {
-    for seed in 0..40 {
+    // In the last two, a host resets a path whose gateway has a backlog.
+    for seed in (0..40).chain([72, 132]) {
         let outcome = sim::gateways::run(seed, LogLevel::Error);
         assert!(outcome.failures.is_empty(), "seed {seed}: {:#?}", outcome.failures);
     }

@@ -22,6 +22,7 @@ use types::time::Now;
 /// Linux's defaults.
 const KEEP_ALIVE: Duration = Duration::from_secs(5);
 const IO_TIMEOUT: Duration = Duration::from_secs(30);
+const ADMIN_LINGER: Duration = Duration::from_secs(1);
 const IO_QUEUE: u16 = 1;
 
 #[derive(Debug, Clone)]
@@ -68,6 +69,7 @@ struct Job {
 #[derive(Default)]
 struct Path {
     initiator: Option<Initiator>,
+    admin_conn: Option<ConnId>,
     is_ready: bool,
     connects_at: Instant,
     /// By command ID. A fused pair is listed under its first command, whose status is that of both.
@@ -85,6 +87,8 @@ pub struct Host {
     current: usize,
     /// The jobs that wait for a path.
     waiting: VecDeque<Job>,
+    /// The admin queues of failed associations, and when each is closed.
+    closing: Vec<(Instant, ConnId)>,
     seen: BTreeMap<u64, u64>,
     next_conn: u64,
     next_tag: u64,
@@ -109,6 +113,7 @@ impl Host {
             history,
             paths: Default::default(),
             waiting: VecDeque::new(),
+            closing: Vec::new(),
             seen: BTreeMap::new(),
             next_conn: 1,
             next_tag: 1000 * (1 + u64::from(index)),
@@ -128,13 +133,24 @@ impl Host {
         };
         let (conn, seed) = (ConnId(self.next_conn), self.chance.seed());
         self.paths[path].initiator = Some(Initiator::new(now, options, conn, seed, effects));
+        self.paths[path].admin_conn = Some(conn);
         self.next_conn += 2;
     }
 
     /// Gives an association up, with all its commands.
     fn fail(&mut self, now: Instant, path: usize, effects: &mut Effects) {
         let old = std::mem::take(&mut self.paths[path]);
-        old.initiator.into_iter().for_each(|mut initiator| initiator.close(effects));
+        let mut closes = Vec::new();
+        old.initiator.into_iter().for_each(|mut initiator| initiator.close(&mut closes));
+        for close in closes {
+            match close {
+                // Linux retries the commands of the I/O queues before it shuts the admin queue down.
+                Effect::Close { conn } if Some(conn) == old.admin_conn => {
+                    self.closing.push((now + ADMIN_LINGER, conn))
+                }
+                other => effects.push(other),
+            }
+        }
         self.waiting.extend(old.in_flight.into_values());
         self.paths[path].connects_at = now + Duration::from_millis(self.chance.within(10..1500));
     }
@@ -329,6 +345,8 @@ impl Node for Host {
 
     fn end_of_turn(&mut self, now: Now, effects: &mut Effects) {
         let (now, resets) = (now.mono, std::mem::take(&mut self.orders.borrow_mut().resets));
+        let due = self.closing.extract_if(.., |(at, _)| *at <= now);
+        effects.extend(due.map(|(_, conn)| Effect::Close { conn }));
         for path in 0..2 {
             self.on_events(now, path, effects);
             if resets.contains(&path) || self.paths[path].times_out_at() <= now {
@@ -357,6 +375,7 @@ impl Node for Host {
             Some(initiator) => initiator.next_deadline().min(path.times_out_at()),
             None => path.connects_at,
         };
-        self.paths.iter().map(of).fold(Instant::NEVER, Instant::min)
+        let closes = self.closing.iter().map(|(at, _)| *at);
+        self.paths.iter().map(of).chain(closes).fold(Instant::NEVER, Instant::min)
     }
 }
