@@ -50,7 +50,8 @@ const DISKS: &[(&str, &str)] = &[
 /// Makes a ZFS pool on the file `disk`.
 const ZFS: &str = "mkdir -p /var/run/zfs; zfs-fuse --no-daemon & z=$!; \
      until zpool list; do sleep 0.1; done; \
-     zpool create -m none kermes$z $PWD/disk && zpool export kermes$z; kill $z; wait $z";
+     zpool create -m none kermes$z $PWD/disk && zpool export kermes$z; made=$?; \
+     kill $z; wait $z; exit $made";
 
 /// The directory of the disks, which is removed with this value. No cluster is needed.
 struct Disks(PathBuf);
