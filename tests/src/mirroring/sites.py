@@ -7,6 +7,7 @@ receives must show every byte. Snapshots are created by schedule alone.
 
 import atexit
 import contextlib
+import json
 import os
 import random
 import subprocess
@@ -106,6 +107,10 @@ class Site:
         with rbd.Image(self.pool, name) as image:
             image.mirror_image_demote()
 
+    def has_seen_demotion(self, name):
+        status = self.run("rbd", "mirror", "image", "status", "--format=json", f"{POOL}/{name}")
+        return json.loads(status).get("state") == "up+unknown"
+
     def promote(self, name):
         """Fails until the demotion on the other site has arrived."""
         with rbd.Image(self.pool, name) as image:
@@ -172,6 +177,12 @@ def main():
                     lambda t=target, m=mode: t.has(m, models[m]),
                 )
                 source.demote(mode)
+            # A daemon that first reads the new primary's journal after writes to it reports a split brain.
+            for site in (source, target):
+                until(
+                    f"{site.name} has seen the demotion",
+                    lambda s=site: s.has_seen_demotion("journal"),
+                )
             for mode in MODES:
                 until(
                     f"{target.name} is primary of {mode}",
