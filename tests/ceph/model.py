@@ -46,7 +46,7 @@ def wait_until_clean(running, starting):
 
 
 def check_pool(running, release, pool, options, victims):
-    """Runs the program once. Its own progress times the faults, so each victim is killed while it runs."""
+    """Runs the program. Its own progress times the faults, so each victim is killed while it runs."""
     operations = (2 * len(victims) + 1) * PHASE_OPERATIONS
     command = [release_directory(release) / "run", "timeout", "1800", "ceph_test_rados", "--pool", pool, *options]
     command += ["--max-ops", str(operations), *SHAPE.split()]
@@ -71,12 +71,15 @@ def check_pool(running, release, pool, options, victims):
                     sys.exit("\n".join(stopped))
                 starting = running.start()
             phase += 1
-    if process.returncode != 0 or phase != 2 * len(victims):
+    if process.returncode != 0 or phase < 2:
         sys.exit(f"{''.join(output)}{pool}: ceph_test_rados ended with {process.returncode} in phase {phase}")
-    wait_until_clean(running, starting)
+    wait_until_clean(running, running.start() if phase % 2 == 1 else starting)
     if stopped := running.stopped_daemons():
         sys.exit("\n".join(stopped))
-    print(f"Ceph {release}, {pool}: {operations} operations", flush=True)
+    print(f"Ceph {release}, {pool}: {phase // 2} kills in {operations} operations", flush=True)
+    # The program's threads share its output without a lock, and it can fall silent. A second run then gets the remaining kills.
+    if left := victims[phase // 2 :]:
+        check_pool(running, release, pool, options, left)
 
 
 def main():
