@@ -51,7 +51,7 @@ pub struct CephArgs {
     #[arg(long, value_name = "DIR")]
     dir: Option<PathBuf>,
     /// Where the table (whole-path.md) and the images go.
-    #[arg(long, value_name = "DIR", default_value = "docs/performance")]
+    #[arg(long, value_name = "DIR", default_value = "target/compare")]
     docs: PathBuf,
 }
 
@@ -367,6 +367,7 @@ fn write(args: &CephArgs, sides: &[Side], table: &str) -> anyhow::Result<()> {
         ("cpu", "microseconds of OSD CPU for each operation", |s| s.cpu_us_per_op),
         ("latency", "median latency, microseconds", |s| s.p50_us),
     ];
+    std::fs::create_dir_all(&args.docs).with_context(|| args.docs.display().to_string())?;
     for (key, unit, value) in figures {
         // What the others cost is no OSD's CPU.
         let shown = || sides.iter().filter(|side| key != "cpu" || side.is_cluster());

@@ -49,7 +49,7 @@ enum With {
     /// The whole path: our cluster and one of real Ceph on the same kind of files, with the same
     /// clients.
     ///
-    /// Writes a table and images into docs/performance/, whole-path.md.
+    /// Writes a table and images into target/compare/, or the directory of --docs.
     Ceph(ceph::CephArgs),
     /// One OSD of three dies, comes back, hangs and is replaced, on our cluster and on real Ceph.
     Failover(failover::FailoverArgs),
