@@ -188,7 +188,8 @@ class Zone:
                     ):
                         version = bucket, item["Key"], item["VersionId"]
                         found[version] = item.get("ETag"), item["IsLatest"]
-            except self.s3.exceptions.NoSuchBucket:
+            # The second is the reply for a bucket whose index is not there yet.
+            except (self.s3.exceptions.NoSuchBucket, self.s3.exceptions.NoSuchKey):
                 pass
         return found
 
