@@ -4,7 +4,7 @@
 //! us from the deepest ones of a server, and some 25 us in a virtual machine, where it has gone to the
 //! hypervisor and the CPU that wakes it up has to go there too. An operation that has few beside it waits for
 //! that at each of its steps: with one under way it is most of its time, and a third of its CPU
-//! (docs/performance/whole-path.md).
+//! (docs/design/0007-cpus-that-wake-up-at-once.md).
 //!
 //! The kernel lets a program bound that time for as long as it has a file open (PM QoS,
 //! Documentation/power/pm_qos_interface.rst). It holds for all CPUs, and costs power or, in a virtual

@@ -1,5 +1,5 @@
 //! What clients feel of an OSD that goes and comes, and how long the cluster takes to heal:
-//! docs/performance/failover.md.
+//! docs/benchmarks.md.
 
 use super::fio;
 use anyhow::{Context, ensure};

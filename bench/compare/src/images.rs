@@ -1,4 +1,4 @@
-//! Block images beside real Ceph, with the same client, in turns: docs/performance/images.md.
+//! Block images beside real Ceph, with the same client, in turns: docs/benchmarks.md.
 
 use super::fio::{Job, on_image};
 use super::{Range, Sample};

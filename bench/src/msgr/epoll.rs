@@ -1,5 +1,5 @@
 //! A driver on epoll for a [`Node`] that has only connections. It shows what waiting for readiness costs, where the
-//! OSD's drivers wait for completions (docs/performance/messenger.md).
+//! OSD's drivers wait for completions (docs/benchmarks.md).
 
 use runtime::clock::Clock;
 use runtime::sockets::{Events, Sockets};

@@ -1,4 +1,4 @@
-//! The standard suite: the loads of docs/performance/aged.md, first on a new pool and then on a full and overwritten one.
+//! The standard suite: the loads of docs/performance.md, first on a new pool and then on a full and overwritten one.
 
 use super::load::Outcome;
 use super::osds::Osds;
