@@ -187,10 +187,10 @@ impl Buckets {
         limit.rate as f64 / f64::from(self.cores.max(1))
     }
 
-    /// The rate without a monitor. A core that has hardly used the limit gets an even part of it.
+    /// The rate without a monitor. It is at least an even part of the limit, because the slowest core holds up all of a tenant's queue.
     fn rate_alone(&self, limit: Limit) -> f64 {
         let (rate, even) = (self.buckets[&limit].rate, self.even_rate(limit));
-        if rate < even / 4.0 { even } else { rate.min(limit.rate as f64) }
+        rate.min(limit.rate as f64).max(even)
     }
 
     /// Adds the tokens that are due. `needed` is what the first waiting request takes.
@@ -209,8 +209,9 @@ impl Buckets {
         }
         if let State::Alone { filled_at, .. } = &mut bucket.state {
             let elapsed = now.since(std::mem::replace(filled_at, now)).as_secs_f64();
-            bucket.balance =
-                (bucket.balance + rate * elapsed).min(rate.max(needed).max(bucket.balance));
+            // A sequential stream visits one core at a time, and uses what that core has saved since its last visit.
+            let most = (limit.rate as f64).max(needed).max(bucket.balance);
+            bucket.balance = (bucket.balance + rate * elapsed).min(most);
             // Use before the monitors return says nothing new about the rate.
             (bucket.used, bucket.used_since) = (0.0, now);
         }
