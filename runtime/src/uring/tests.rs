@@ -450,7 +450,8 @@ fn a_connection_that_sends_is_not_drained() {
         cpu_latency: None,
         log: Box::new(|_, _, _| {}),
     };
-    let mut core = Core::<usize>::new(Ring::open().unwrap(), resources).unwrap();
+    let hang_ups = HangUps::new(false).unwrap();
+    let mut core = Core::<usize>::new(Ring::open().unwrap(), resources, hang_ups).unwrap();
     for sends in [false, true] {
         let (stream, _) = listener.accept().unwrap();
         let Some(Input::Accepted { conn, .. }) = core.take(stream) else { panic!("not taken") };

@@ -4,7 +4,9 @@ use std::fs::File;
 use std::os::unix::fs::FileExt;
 use std::rc::Rc;
 use std::time::{Duration, Instant as Clock};
-use types::node::{Effect, Input, Node, ReceiveMemory, StageProbes, Transports, WriteMemory};
+use types::node::{
+    ConnId, Effect, Input, Node, ReceiveMemory, StageProbes, Transports, WriteMemory,
+};
 use types::time::{Instant, Now};
 
 /// The time for which this thread has had a CPU. Where Linux does not say, time as it passes.
@@ -43,6 +45,7 @@ impl<N> Timed<N> {
 #[deny(clippy::missing_trait_methods)]
 impl<N: Node> Node for Timed<N> {
     type Hop = N::Hop;
+    const NEEDS_HANG_UPS: bool = N::NEEDS_HANG_UPS;
 
     fn use_memory(&mut self, memory: Rc<dyn WriteMemory>) {
         self.node.use_memory(memory);
@@ -64,6 +67,10 @@ impl<N: Node> Node for Timed<N> {
         let begin = self.cpu.time();
         self.node.handle(now, input, effects);
         self.busy += self.cpu.time() - begin;
+    }
+
+    fn on_hang_up(&mut self, conn: ConnId) {
+        self.node.on_hang_up(conn);
     }
 
     fn end_of_turn(&mut self, now: Now, effects: &mut Vec<Effect<N::Hop>>) {

@@ -107,7 +107,7 @@ impl Stream {
         let mut spec = OpSpec::new(pool, self.namespace, &name, vec![op]);
         if let Pattern::Random(_) = self.pattern {
             // Weights hold on each core. Real images are spread evenly over the cores, but so few objects would not be.
-            spec.locator.key = object.to_string().into();
+            spec.locator.key = object.to_string();
         }
         spec
     }
