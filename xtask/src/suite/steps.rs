@@ -77,6 +77,9 @@ impl Step {
         let needs = &[VirtualMachine, CEPH, Programs("qemu-system-x86_64")];
         Self::cluster(name, about).long().load(Load::Hosts).needs(needs)
     }
+    const fn mutants(name: &'static str, about: &'static str) -> Self {
+        Self::cpu(name, about, mutants).long()
+    }
     const fn quick(self) -> Self {
         Self { suite: Suite::Quick, ..self }
     }
@@ -297,7 +300,11 @@ pub const STEPS: &[Step] = &[
     })
     .long()
     .after(&["build"]),
-    Step::cpu("mutants", "each broken safety rule fails a test", |job| mutants(job, &[])).long(),
+    Step::mutants("mutants-seastore", "each broken rule of the store fails a test"),
+    Step::mutants("mutants-messenger", "each broken rule of sessions fails a test"),
+    Step::mutants("mutants-osd", "each broken rule of peering and replication fails a test"),
+    Step::mutants("mutants-erasure", "each broken rule of erasure coding fails a test"),
+    Step::mutants("mutants-nvmeof", "each broken rule of NVMe-oF gateways fails a test"),
 ];
 
 pub fn named(name: &str) -> anyhow::Result<&'static Step> {
@@ -317,7 +324,9 @@ fn style(job: &Job<'_>) -> anyhow::Result<Outcome> {
     job.run(own_program(), &["tidy"])?;
     check_ignored_tests()?;
     // Each mutant names lines of the source, and goes stale when they change.
-    mutants(job, &["--list"])?;
+    for part in STEPS.iter().filter_map(mutated_part) {
+        job.run(own_program(), &["mutants", "--list", "--of", part])?;
+    }
     job.run("cargo", &["clippy", "--workspace", "--all-targets", "--", "-D", "warnings"])?;
     Ok(Outcome::Passed(String::new()))
 }
@@ -335,11 +344,15 @@ fn check_ignored_tests() -> anyhow::Result<()> {
     Ok(())
 }
 
-fn mutants(job: &Job<'_>, args: &[&str]) -> anyhow::Result<Outcome> {
-    for of in ["seastore", "messenger", "osd", "erasure", "nvmeof"] {
-        job.run(own_program(), &[&["mutants", "--of", of], args].concat())?;
-    }
-    Ok(Outcome::Passed(String::new()))
+/// Returns the part of the product whose mutants a step runs.
+fn mutated_part(step: &Step) -> Option<&'static str> {
+    step.name.strip_prefix("mutants-")
+}
+
+fn mutants(job: &Job<'_>) -> anyhow::Result<Outcome> {
+    let part = mutated_part(job.step).context("the step's name has no part")?;
+    job.run(own_program(), &["mutants", "--of", part])?;
+    Ok(Outcome::Passed(job.last_line()?))
 }
 
 /// Returns a path of this program that stays valid when a build replaces its file.
