@@ -392,16 +392,23 @@ fn releases(job: &Job<'_>) -> anyhow::Result<Outcome> {
     const BUILD: &str = r#"
         mkdir -p "$2/source"
         git archive "$1" | tar -x -m -C "$2/source"
-        (cd "$2/source"; CARGO_TARGET_DIR=target cargo build --locked -p kermes)
-        mv "$2/source/target/debug/kermes" "$2/kermes"
+        (cd "$2/source"; cargo build --locked -p kermes --config 'profile.dev.package."*".opt-level=0')
+        mv "$CARGO_TARGET_DIR/debug/kermes" "$2/kermes"
         rm -r "$2/source""#;
+    // The releases share most dependencies, so they share one build directory.
+    let build = cargo::target().join("releases/build");
     for commit in RELEASES {
-        let directory = cargo::target().join("releases").join(commit);
+        let directory = build.with_file_name(commit);
         if !directory.join("kermes").exists() {
             let mut bash = job.command("bash")?;
             bash.args(["-eo", "pipefail", "-c", BUILD, "build", commit]).arg(directory);
-            job.succeed(bash.env("CARGO_PROFILE_DEV_DEBUG", "false"))?;
+            // These daemons only serve small clusters, so optimising takes longer than it saves.
+            bash.env("CARGO_PROFILE_DEV_OPT_LEVEL", "0").env("CARGO_PROFILE_DEV_DEBUG", "false");
+            job.succeed(bash.env("CARGO_TARGET_DIR", &build).env("CARGO_INCREMENTAL", "0"))?;
         }
+    }
+    if build.exists() {
+        std::fs::remove_dir_all(build)?;
     }
     Ok(Outcome::Passed(RELEASES.join(", ")))
 }
