@@ -6,8 +6,8 @@ use super::list::Mutant;
 use super::workspace::Workspace;
 use crate::cargo::TestProgram;
 use anyhow::{Context, ensure};
-use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::process::ExitStatusExt;
 use std::process::{Command, ExitStatus, Stdio};
 
@@ -34,11 +34,18 @@ struct Test {
 }
 
 impl Test {
-    /// Returns its cost divided by a guess of how likely it is to notice a mutant of `file`.
-    fn rank(&self, file: &str) -> f64 {
+    /// Returns its cost divided by a guess of how likely it is to notice a mutant of `file`, whose path and
+    /// description have these `stems`.
+    fn rank(&self, file: &str, stems: &BTreeSet<&str>) -> f64 {
         let in_file = self.noticed.iter().filter(|other| *other == file).count();
-        (self.seconds + 0.02) / (1 + self.noticed.len() + 10 * in_file) as f64
+        let shared = stems_of(&self.name).intersection(stems).count();
+        (self.seconds + 0.02) / (1 + self.noticed.len() + 6 * in_file + 4 * shared * shared) as f64
     }
+}
+
+/// Returns the first four letters of each word that has as many.
+fn stems_of(text: &str) -> BTreeSet<&str> {
+    text.split(|c: char| !c.is_ascii_alphabetic()).filter_map(|word| word.get(..4)).collect()
 }
 
 pub struct Judges<'a> {
@@ -77,7 +84,8 @@ impl<'a> Judges<'a> {
     /// Returns the name of a test that notices the mutant, if there is one.
     pub fn judge(&mut self, mutant: &Mutant) -> anyhow::Result<Option<String>> {
         let file = mutant.file();
-        self.tests.sort_by(|a, b| a.rank(file).total_cmp(&b.rank(file)));
+        let stems = &stems_of(file) | &stems_of(&mutant.description);
+        self.tests.sort_by(|a, b| a.rank(file, &stems).total_cmp(&b.rank(file, &stems)));
         let failure = self.workspace.with_mutant(mutant, || self.first_failure())?;
         Ok(failure.map(|(index, status)| {
             let test = &mut self.tests[index];
