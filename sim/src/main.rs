@@ -156,7 +156,7 @@ fn main() -> ExitCode {
     for (state, worlds) in campaign.counts().iter().filter(|_| args.coverage) {
         println!("{worlds:6} {state:?}");
     }
-    let is_story = args.unfound || args.sole_replica || args.nvmeof;
+    let is_story = args.unfound || args.sole_replica || args.nvmeof || args.drain || args.shares;
     let is_ordinary = !(args.full || args.pg_num || args.erasure || args.misdirect || is_story);
     let missed = if is_ordinary { campaign.missed() } else { Vec::new() };
     missed.iter().for_each(|state| println!("no world has reached {state:?}"));

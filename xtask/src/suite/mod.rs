@@ -7,6 +7,7 @@ mod ledger;
 mod lint;
 mod needs;
 mod schedule;
+mod sim;
 mod steps;
 mod unit;
 
@@ -38,7 +39,7 @@ pub struct TestArgs {
     #[arg(long, conflicts_with = "long")]
     quick: bool,
     /// Also run what takes hours: virtual machines, the package, upgrades from released versions,
-    /// the long store tests and the mutants.
+    /// the long store tests, 10,000 simulated worlds and the mutants.
     #[arg(long)]
     long: bool,
     /// Run only these steps, separated by commas, and the builds that they need.

@@ -3,7 +3,7 @@
 use super::ceph::{CEPH_18, CEPH_20, Parts};
 use super::job::Job;
 use super::needs::Need::{self, Installed, Programs, Python, Root, Unpacked, VirtualMachine};
-use super::{Outcome, install, lint, needs, unit};
+use super::{Outcome, install, lint, needs, sim, unit};
 use crate::cargo;
 use anyhow::{Context, ensure};
 
@@ -115,7 +115,7 @@ pub const STEPS: &[Step] = &[
     Step::cpu("build-tests", "the test programs of the crates", unit::build).quick(),
     Step::cpu("style", "rustfmt, clippy, the layering and links", style).quick(),
     Step::cpu("unit", "the tests of every crate", unit::run).quick().after(&["build-tests"]),
-    Step::cpu("sim", "simulated clusters under faults", sim).quick().after(&["build"]),
+    Step::cpu("sim", "simulated clusters under faults", sim::twice).quick().after(&["build"]),
     Step::cpu("oracles", "CRUSH and maps, compared with Ceph's tools", |job| {
         unit::run_ignored(job, &["crush-tests", "maps-tests"])
     })
@@ -294,12 +294,15 @@ pub const STEPS: &[Step] = &[
     })
     .long()
     .after(&["build-tests"]),
-    Step::cpu("sim-nvmeof", "10,000 simulated worlds of NVMe-oF gateways and hosts", |job| {
-        job.run(cargo::program("sim"), &["--nvmeof", "--seeds=10000"])?;
-        Ok(Outcome::Passed(String::new()))
-    })
-    .long()
-    .after(&["build"]),
+    Step::cpu("sim-nvmeof", "10,000 simulated worlds of NVMe-oF gateways and hosts", sim::nvmeof)
+        .long()
+        .after(&["build"]),
+    Step::cpu(
+        "sim-long",
+        "10,000 worlds of all kinds, with the check of rare states",
+        sim::campaign,
+    )
+    .long(),
     Step::mutants("mutants-seastore", "each broken rule of the store fails a test"),
     Step::mutants("mutants-messenger", "each broken rule of sessions fails a test"),
     Step::mutants("mutants-osd", "each broken rule of peering and replication fails a test"),
@@ -367,24 +370,6 @@ fn deny(job: &Job<'_>) -> anyhow::Result<Outcome> {
     let deny = needs::find("cargo-deny").context("cargo-deny")?;
     job.run(deny, &["--offline", "check", "bans", "licenses", "sources"])?;
     Ok(Outcome::Passed(String::new()))
-}
-
-/// Runs each seed twice, with the seeds divided among the CPUs.
-fn sim(job: &Job<'_>) -> anyhow::Result<Outcome> {
-    let seeds = job.args.seeds();
-    let parts = (std::thread::available_parallelism()?.get() as u32).clamp(1, seeds.max(1));
-    let mut children = Vec::new();
-    for index in 0..parts {
-        let (first, end) = (seeds * index / parts, seeds * (index + 1) / parts);
-        let range = [format!("--first={first}"), format!("--seeds={}", end - first)];
-        children.push(job.command(cargo::program("sim"))?.arg("--twice").args(range).spawn()?);
-    }
-    let mut all_passed = true;
-    for child in children {
-        all_passed &= job.wait(child)?.success();
-    }
-    ensure!(all_passed, "seeds failed; `cargo run -p kermes-sim -- SEED` replays one");
-    Ok(Outcome::Passed(format!("{seeds} seeds, each twice")))
 }
 
 /// Builds `target/releases/COMMIT/kermes` for each release that is not there yet.

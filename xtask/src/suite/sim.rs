@@ -1,0 +1,71 @@
+//! The steps that run the simulator.
+
+use super::Outcome;
+use super::job::Job;
+use crate::cargo;
+use anyhow::ensure;
+use std::sync::Mutex;
+
+/// The option of each kind of world, and its number of seeds in the step `sim-long`. The longest come first.
+/// Ordinary worlds include those that fill up or split PGs, and are enough for the check of rare states.
+const CAMPAIGN: &[(&str, u32)] = &[
+    ("--coverage", 3000),
+    ("--erasure", 1500),
+    ("--unfound", 1000),
+    ("--drain", 700),
+    ("--misdirect", 700),
+    ("--sole-replica", 1500),
+    ("--shares", 100),
+    ("--nvmeof", 1500),
+];
+
+/// Runs each seed twice, with the seeds divided among the CPUs.
+pub fn twice(job: &Job<'_>) -> anyhow::Result<Outcome> {
+    let seeds = job.args.seeds();
+    let parts = (std::thread::available_parallelism()?.get() as u32).clamp(1, seeds.max(1));
+    let mut children = Vec::new();
+    for index in 0..parts {
+        let (first, end) = (seeds * index / parts, seeds * (index + 1) / parts);
+        let range = [format!("--first={first}"), format!("--seeds={}", end - first)];
+        children.push(job.command(cargo::program("sim"))?.arg("--twice").args(range).spawn()?);
+    }
+    let mut all_passed = true;
+    for child in children {
+        all_passed &= job.wait(child)?.success();
+    }
+    ensure!(all_passed, "seeds failed; `cargo run -p kermes-sim -- SEED` replays one");
+    Ok(Outcome::Passed(format!("{seeds} seeds, each twice")))
+}
+
+pub fn nvmeof(job: &Job<'_>) -> anyhow::Result<Outcome> {
+    job.run(cargo::program("sim"), &["--nvmeof", "--seeds=10000"])?;
+    Ok(Outcome::Passed(String::new()))
+}
+
+/// Runs [`CAMPAIGN`] with an optimised simulator, one kind of world on each CPU.
+pub fn campaign(job: &Job<'_>) -> anyhow::Result<Outcome> {
+    job.run("cargo", &["build", "--release", "--package", "kermes-sim"])?;
+    let program = cargo::target().join("release/sim");
+    let (queue, failed) = (Mutex::new(CAMPAIGN.iter()), Mutex::new(Vec::new()));
+    let work = || {
+        let next = || queue.lock().expect("no worker panics").next();
+        while let Some((option, seeds)) = next() {
+            let run = || {
+                let args = [option, "--seeds", &seeds.to_string()];
+                job.log(&format!(
+                    "sim {option}: {}",
+                    job.output(job.command(&program)?.args(args))?
+                ))
+            };
+            if run().is_err() {
+                failed.lock().expect("no worker panics").push(*option);
+            }
+        }
+    };
+    let cpus = std::thread::available_parallelism()?.get();
+    std::thread::scope(|scope| (0..cpus).for_each(|_| drop(scope.spawn(work))));
+    let failed = failed.into_inner().expect("no worker panics");
+    ensure!(failed.is_empty(), "seeds failed with {}", failed.join(", "));
+    let seeds: u32 = CAMPAIGN.iter().map(|(_, seeds)| seeds).sum();
+    Ok(Outcome::Passed(format!("{seeds} seeds of {} kinds of world", CAMPAIGN.len())))
+}
