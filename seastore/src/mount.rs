@@ -231,6 +231,7 @@ impl Mount {
         let (core, head) = (&mut self.core, self.chain.head());
         self.report = MountReport { objects: core.meta.objects, ..self.chain.report() };
         core.segments.replaying = false;
+        core.segments.reclassify_reused();
         core.journal.head = head;
         core.journal.durable = head.sequence - 1;
         core.journal.blocks = self.report.journal_bytes / crate::format::BLOCK;

@@ -5,7 +5,7 @@
 
 use crate::holes::Holes;
 use crate::tree::table::Place;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Use {
@@ -110,6 +110,8 @@ pub(crate) struct Segments {
     may_reap: bool,
     /// Deaths are durable at once: the journal is being replayed.
     pub replaying: bool,
+    /// During a mount, the blocks of pages in each segment that the checkpoint's root lists as one of data.
+    reused: BTreeMap<u32, u32>,
     /// Segments that are broken.
     broken: u64,
     /// On a zoned device, what it has not been told yet.
@@ -147,6 +149,7 @@ impl Segments {
             fills: VecDeque::new(),
             may_reap: false,
             replaying: false,
+            reused: BTreeMap::new(),
             broken: 0,
             zone_events: Vec::new(),
             zoned: false,
@@ -342,6 +345,25 @@ impl Segments {
     /// Pages of a checkpoint lie there.
     pub fn meta_birth(&mut self, place: u32, blocks: u32) {
         self.all[(place >> self.shift) as usize].live += blocks;
+    }
+    /// Counts pages of the checkpoint that is being mounted.
+    ///
+    /// A root describes the segments as they were when its checkpoint began. One of data may have been emptied since,
+    /// and then filled with that checkpoint's own pages. Its data counts as live until the replay has moved it.
+    pub fn mount_pages(&mut self, place: u32, blocks: u32) {
+        let segment = self.of(place);
+        if self.all[segment as usize].usage == Use::Closed {
+            *self.reused.entry(segment).or_default() += blocks;
+        }
+        self.meta_birth(place, blocks);
+    }
+    /// Makes metadata segments of those that [`Segments::mount_pages`] has found reused. It follows the
+    /// replay. The count is set, because a root of an earlier release may count the pages as data too.
+    pub fn reclassify_reused(&mut self) {
+        for (segment, blocks) in std::mem::take(&mut self.reused) {
+            let s = self.get(segment);
+            (s.usage, s.live, s.cold) = (Use::MetaClosed, blocks, false);
+        }
     }
     /// The newest durable checkpoint has no use for them.
     pub fn meta_kill(&mut self, place: u32, blocks: u32) {

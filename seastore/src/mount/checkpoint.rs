@@ -204,7 +204,7 @@ fn claim_metadata(core: &mut Core, place: u32, blocks: u32) {
     if matches!(core.segments.all[segment as usize].usage, Use::Free | Use::Broken) {
         core.segments.claim(segment, Use::MetaClosed);
     }
-    core.segments.meta_birth(place, blocks);
+    core.segments.mount_pages(place, blocks);
 }
 
 /// Records an unusable copy. Returns whether the other one has yet to be read, or an error if that is unusable too.
