@@ -153,7 +153,7 @@ impl Meta {
     /// The same, before it is removed.
     pub fn touch_onode_remove(&self, o: &HObject) -> Result<(), TreeError> {
         let spot = self.onode_spots.of(number_of(o));
-        self.with_key(o, |key| self.onodes.touch_remove(&self.pager, spot, key))
+        self.with_key(o, |key| self.onodes.touch_remove(&self.pager, spot, key).map(drop))
     }
 
     fn with_key<T>(&self, o: &HObject, look: impl FnOnce(&[u8]) -> T) -> T {
@@ -186,7 +186,7 @@ impl Meta {
         Ok(self.omap.touch(&self.pager, spot, &key)?.map(|(leaf, _)| leaf))
     }
     /// The same, for a key that will be removed.
-    pub fn touch_omap_remove(&self, id: u64, key: &[u8]) -> Result<(), TreeError> {
+    pub fn touch_omap_remove(&self, id: u64, key: &[u8]) -> Result<Option<PageId>, TreeError> {
         let (spot, key) = (self.omap_spots.of(id), key::omap_key(id, key));
         self.omap.touch_remove(&self.pager, spot, &key)
     }

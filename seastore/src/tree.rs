@@ -196,19 +196,18 @@ impl Tree {
     }
 
     /// As [`Tree::touch`], for a key that will be removed: if that leaves the leaf empty, a neighbour
-    /// is in memory too, so that the leaf can go.
+    /// is in memory too, so that the leaf can go. Returns the leaf if it has the key.
     pub fn touch_remove(
         &self,
         pages: &impl Pages,
         near: &Cell<Spot>,
         key: &[u8],
-    ) -> Result<(), TreeError> {
-        match self.seek(pages, near, key, Way::Sound)? {
-            Some(found) if found.leaf.len() == 1 && found.item == Ok(0) => {
-                self.heir(pages, &self.path(pages, key)?).map(drop)
-            }
-            _ => Ok(()),
+    ) -> Result<Option<PageId>, TreeError> {
+        let found = self.seek(pages, near, key, Way::Sound)?.filter(|found| found.item.is_ok());
+        if found.as_ref().is_some_and(|found| found.leaf.len() == 1) {
+            self.heir(pages, &self.path(pages, key)?)?;
         }
+        Ok(found.map(|found| found.id))
     }
 
     /// Which leaf shall stand for the keys of the leaf at the end of the path. `None`: the tree has

@@ -15,6 +15,7 @@ use crate::event::{ReadError, StoreEvent, SubmitError};
 use crate::meta::touch::{Needs, Takes, Toucher};
 use crate::reads::Reads;
 use crate::relocator::Relocator;
+use crate::tree::pages::PageId;
 use crate::txn::{Transaction, TxnOp};
 use admission::Admitted;
 use apply::{Applier, Scratch};
@@ -26,6 +27,9 @@ const PREFETCH: usize = 64;
 /// A transaction that has missed so often may need more pages than the cache holds. Until it is applied, no page is
 /// evicted and none is prefetched for others.
 const TRIES_MAX: u32 = 8;
+/// A transaction that misses more pages than this is tried again when all have arrived, and not after each. Every try
+/// walks the whole transaction.
+const MANY_PAGES: usize = 32;
 
 enum Entry {
     Transaction(Queued),
@@ -55,6 +59,8 @@ pub(crate) struct WriteQueue {
     entries: VecDeque<Entry>,
     /// How often the first transaction has missed.
     front_tries: u32,
+    /// The pages for which the first transaction waits, if they are more than [`MANY_PAGES`].
+    front_pages: Vec<PageId>,
     /// The tokens of the fetches that end when the queue is empty.
     callers: Vec<u64>,
     scratch: Scratch,
@@ -156,6 +162,7 @@ impl WriteQueue {
                         break;
                     }
                     self.front_tries = 0;
+                    self.front_pages.clear();
                 }
             }
         }
@@ -176,7 +183,7 @@ impl WriteQueue {
         relocator: &mut Relocator,
         queued: Queued,
     ) -> bool {
-        if reads.must_precede(&queued.ops) {
+        if reads.must_precede(&queued.ops) || self.awaits_many_pages(core) {
             self.entries.push_front(Entry::Transaction(queued));
             return false;
         }
@@ -186,6 +193,10 @@ impl WriteQueue {
             if let Some(error) = core.fetcher.error_of(&needs) {
                 refuse(core, &queued, Some(error));
                 return true;
+            }
+            if needs.pages.len() > MANY_PAGES {
+                self.front_pages.clone_from(&needs.pages);
+                self.front_tries = self.front_tries.max(TRIES_MAX);
             }
             fetch(core, needs);
             self.entries.push_front(Entry::Transaction(queued));
@@ -212,6 +223,12 @@ impl WriteQueue {
         true
     }
 
+    /// Whether one of `front_pages` is still being read. A failed read has to be looked at now, as it is then forgotten.
+    fn awaits_many_pages(&mut self, core: &Core) -> bool {
+        while self.front_pages.pop_if(|page| !core.fetcher.is_reading_page(*page)).is_some() {}
+        !self.front_pages.is_empty() && !core.fetcher.has_failed()
+    }
+
     /// Fetches what the transactions behind the first one are likely to need.
     fn prefetch(&self, core: &mut Core) {
         let count = if self.front_tries < TRIES_MAX { PREFETCH } else { 0 };
@@ -224,7 +241,8 @@ impl WriteQueue {
     }
 }
 
-/// Finds what the operations need that is not in memory. With `counting` it also counts what they take.
+/// Finds what the operations need that is not in memory. It also counts what they take, with `counting` or if they
+/// may dirty more pages than the estimate leaves room for.
 fn touch(core: &Core, ops: &[TxnOp], admitted: &Admitted, counting: bool) -> (Needs, Touched) {
     let at_hand = |place: u32| {
         core.fetcher.staged.contains_key(&place) || core.journal.fresh_block(place).is_some()
@@ -240,7 +258,11 @@ fn touch(core: &Core, ops: &[TxnOp], admitted: &Admitted, counting: bool) -> (Ne
     if has_large_values {
         toucher.new_blocks();
     }
+    let is_scattered = toucher.leaf_blocks_max > core.segments.blocks() as u64;
     let (needs, takes) = toucher.finish();
+    if is_scattered && !counting && needs.is_empty() {
+        return touch(core, ops, admitted, true);
+    }
     (needs, Touched { takes, has_large_values, onode_bytes, large_values })
 }
 

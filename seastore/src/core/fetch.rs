@@ -137,6 +137,11 @@ impl Fetcher {
         self.failed.filter(|(key, _)| *key == FetchKey::Page(id)).map(|(_, error)| error)
     }
 
+    /// Whether the fetch whose waiters are being resumed has failed.
+    pub fn has_failed(&self) -> bool {
+        self.failed.is_some()
+    }
+
     pub fn end_arrival(&mut self) {
         self.failed = None;
     }

@@ -33,7 +33,8 @@ impl Needs {
         match found {
             Ok(found) => Some(found),
             Err(TreeError::Missing(MissingPage(id))) => {
-                if !self.pages.contains(&id) {
+                // A page that is named twice is read once, so the search need not cover thousands.
+                if !self.pages.iter().rev().take(64).any(|page| *page == id) {
                     self.pages.push(id);
                 }
                 None
@@ -72,6 +73,8 @@ pub(crate) struct Toucher<'a> {
     pub onode_bytes_max: usize,
     /// The most large values that one of those onodes has.
     pub large_values_max: usize,
+    /// An upper bound on the blocks of the leaves that become dirty. It counts a leaf each time that it is touched.
+    pub leaf_blocks_max: u64,
     /// Whether the data of the block at a place are at hand.
     at_hand: &'a dyn Fn(u32) -> bool,
     /// What the changes take of memory and journal, if that is asked for.
@@ -81,8 +84,8 @@ pub(crate) struct Toucher<'a> {
 /// What is known of a transaction's cost only once its pages are in memory.
 #[derive(Debug, Default)]
 pub(crate) struct Takes {
-    /// Leaves that become dirty, if they are not.
-    leaves: Vec<PageId>,
+    /// Leaves that become dirty, if they are not, and their blocks.
+    leaves: Vec<(PageId, u64)>,
     /// Pages that do so besides, at most.
     others: u64,
     /// Bytes of omap, and of large onodes, that are copied.
@@ -94,8 +97,8 @@ impl Takes {
     pub fn dirtied(&mut self, meta: &Meta) -> u64 {
         self.leaves.sort_unstable();
         self.leaves.dedup();
-        let clean = |id: &&PageId| !meta.pager.is_dirty(**id);
-        (self.leaves.iter().filter(clean).count() as u64 + self.others) * BLOCK
+        let clean = self.leaves.iter().filter(|(id, _)| !meta.pager.is_dirty(*id));
+        (clean.map(|(_, blocks)| blocks).sum::<u64>() + self.others) * BLOCK
     }
 }
 
@@ -111,6 +114,7 @@ impl<'a> Toucher<'a> {
             runs_shrink: false,
             onode_bytes_max: 0,
             large_values_max: 0,
+            leaf_blocks_max: 0,
             at_hand,
             takes: None,
         }
@@ -130,9 +134,14 @@ impl<'a> Toucher<'a> {
         (self.needs, self.takes)
     }
     fn touched(&mut self, found: Result<Option<PageId>, TreeError>) {
-        let leaf = self.needs.note(found).flatten();
+        if let Some(leaf) = self.needs.note(found).flatten() {
+            self.dirties_leaf(leaf, self.meta.pager.blocks_of(leaf));
+        }
+    }
+    fn dirties_leaf(&mut self, leaf: PageId, blocks: u64) {
+        self.leaf_blocks_max += blocks;
         if let Some(takes) = &mut self.takes {
-            takes.leaves.extend(leaf);
+            takes.leaves.push((leaf, blocks));
         }
     }
     /// Pages that become dirty and were not touched one by one.
@@ -265,9 +274,9 @@ impl<'a> Toucher<'a> {
     fn omap_remove(&mut self, o: &ObjectName, keys: &[Bytes]) {
         let Some(id) = self.omap(o) else { return };
         for key in keys {
-            self.needs.note(self.meta.touch_omap_remove(id, key));
-            if self.takes.is_some() {
-                self.touched(self.meta.touch_omap(id, key));
+            if let Some(leaf) = self.needs.note(self.meta.touch_omap_remove(id, key)).flatten() {
+                // A leaf of several blocks has no other key, so at most one block of it remains.
+                self.dirties_leaf(leaf, 1);
             }
         }
     }

@@ -307,6 +307,10 @@ impl Pager {
     pub fn is_dirty(&self, id: PageId) -> bool {
         self.slots.get(id.0 as usize).is_some_and(|slot| slot.dirty)
     }
+    /// Returns the size of a page that is in memory. A leaf with a long value has many blocks.
+    pub fn blocks_of(&self, id: PageId) -> u64 {
+        (self.slots[id.0 as usize].bytes as u64 / BLOCK).max(1)
+    }
     /// The next checkpoint writes the page, which is in memory, to a new place.
     pub fn rewrite(&mut self, id: PageId) {
         self.settle();

@@ -108,7 +108,7 @@ fn touch<'a>(tree: &Tree, store: &'a Store, key: &[u8]) -> Result<Option<Touched
     tree.touch(store, &near(store, key), key)
 }
 fn touch_remove(tree: &Tree, store: &Store, key: &[u8]) -> Result<(), TreeError> {
-    tree.touch_remove(store, &near(store, key), key)
+    tree.touch_remove(store, &near(store, key), key).map(drop)
 }
 fn get<'a>(tree: &Tree, store: &'a Store, key: &[u8]) -> Result<Option<&'a [u8]>, TreeError> {
     tree.get(store, &near(store, key), key)

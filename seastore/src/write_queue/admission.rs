@@ -1,8 +1,8 @@
 //! Admission decides whether a transaction has the space that it needs, has to wait for it, or is refused.
 //!
 //! A transaction's operations determine its size, except for the pages that it dirties and the omap that a clone
-//! copies. So there are two checks: an estimate at submission, and near the reserves an exact count once its pages are
-//! in memory. An admitted transaction can be written without waiting for the cleaner.
+//! copies. So there are two checks: an estimate at submission, and an exact count once its pages are in memory, if the
+//! reserves are near or the pages are many. An admitted transaction can be written without waiting for the cleaner.
 
 use super::class::{Class, SMALL_BYTES_MAX, created_if_missing};
 use crate::core::{Core, RESERVE_CLEANER, RESERVE_FREEING};
@@ -151,8 +151,9 @@ impl Admitted {
         }
         let beyond_reserve = dirtied.saturating_sub(core.dirty_bytes_limit() as u64);
         this.check_available(core, takes.copied + beyond_reserve)?;
-        if this.class == Class::Freeing && this.delta_bytes > core.segment_bytes() {
-            this.check_writable(core, bytes + dirtied)?;
+        if this.class == Class::Freeing {
+            let is_long = this.delta_bytes > core.segment_bytes();
+            this.check_writable(core, bytes + if is_long { dirtied } else { beyond_reserve })?;
         }
         // The reserve for checkpoints is counted in whole segments.
         Err(this.wait_until_free(core, bytes + dirtied + core.segment_bytes()))

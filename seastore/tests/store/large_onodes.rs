@@ -24,7 +24,7 @@ fn commit(world: &mut World, model: &mut Model, ops: Vec<TxnOp>) {
 }
 
 /// Writes objects from number 100 on until the store is full.
-fn fill(world: &mut World) {
+pub fn fill(world: &mut World) {
     let data = Bytes::from(vec![7; 128 << 10]);
     for n in 100.. {
         match world.submit(vec![TxnOp::Write { o: name(n), offset: 0, data: data.clone() }], 0) {

@@ -26,6 +26,7 @@ mod model;
 mod mount;
 mod reserves;
 mod rot;
+mod scattered;
 mod sharing;
 mod torn;
 mod world;
