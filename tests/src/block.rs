@@ -262,6 +262,7 @@ pub fn in_vm(options: &[&str], args: &[&str]) -> anyhow::Result<String> {
 /// Counters of a disk since it is there.
 #[derive(Debug, Clone, Copy)]
 struct Counters {
+    written_bytes: u64,
     discards: u64,
     flushes: u64,
 }
@@ -279,7 +280,7 @@ fn counters(sysfs: &Path) -> anyhow::Result<Counters> {
     let text = std::fs::read_to_string(sysfs.join("stat"))?;
     // Documentation/block/stat.rst; the last ones are not in every kernel.
     let field = |n: usize| text.split_whitespace().nth(n).and_then(|w| w.parse().ok()).unwrap_or(0);
-    Ok(Counters { discards: field(11), flushes: field(15) })
+    Ok(Counters { written_bytes: field(6) * 512, discards: field(11), flushes: field(15) })
 }
 
 /// Everything that is asked of a block device. Returns what was seen.
@@ -308,9 +309,9 @@ fn cached(device: &Path, sysfs: &Path) -> anyhow::Result<String> {
     let fua = text.contains("RWF_DSYNC, as FUA");
     // Beyond the discards of mkfs, free segments are discarded once enough has been overwritten.
     let can = std::fs::read_to_string(sysfs.join("queue/discard_max_bytes"))?;
-    let begin = Instant::now();
     while can.trim() != "0" && counters(sysfs)?.discards - before.discards <= 3 {
-        ensure!(begin.elapsed() < PATIENCE, "free segments are not discarded");
+        let written = counters(sysfs)?.written_bytes - before.written_bytes;
+        ensure!(written < 2 * DEVICE_BYTES, "nothing is discarded after {written} bytes");
         bench(device, "randwrite", &["--seconds", "8"])?;
     }
     let after = counters(sysfs)?;
