@@ -345,6 +345,7 @@ fn needs_of(core: &Core, moves: &[Moved]) -> Needs {
 mod tests {
     use super::*;
     use crate::device::{Io, RelocationIo};
+    use crate::event::{StoreError, StoreEvent};
     use crate::segments::Use;
     use crate::testing::{Rig, write};
     use crate::txn::TxnOp;
@@ -362,16 +363,18 @@ mod tests {
     /// One step of the cleaner, and the completion of its requests.
     fn step(cleaner: &mut Cleaner, rig: &mut Rig) {
         cleaner.step(&mut rig.core);
-        for done in rig.run_device() {
-            match done.io {
-                Io::Relocation(RelocationIo::VictimRead { segment }) => {
-                    cleaner.on_victim_read(&mut rig.core, segment, done.result)
-                }
-                Io::Relocation(RelocationIo::ColdWrite { stream, to }) => {
-                    cleaner.on_cold_written(&mut rig.core, stream, to, &done)
-                }
-                other => panic!("{other:?}"),
+        rig.run_device().into_iter().for_each(|done| complete(cleaner, rig, done));
+    }
+
+    fn complete(cleaner: &mut Cleaner, rig: &mut Rig, done: Completion) {
+        match done.io {
+            Io::Relocation(RelocationIo::VictimRead { segment }) => {
+                cleaner.on_victim_read(&mut rig.core, segment, done.result)
             }
+            Io::Relocation(RelocationIo::ColdWrite { stream, to }) => {
+                cleaner.on_cold_written(&mut rig.core, stream, to, &done)
+            }
+            other => panic!("{other:?}"),
         }
     }
 
@@ -387,6 +390,26 @@ mod tests {
         rig.core.reap_segments();
         assert_eq!(rig.core.segments.get(0).usage, Use::Free);
         assert!(!rig.core.claims.cleaner.is_cleaning);
+    }
+
+    #[test]
+    fn a_failed_write_stops_the_store_and_moves_no_block() {
+        let (mut rig, mut cleaner) = (sparse_shard(), Cleaner::default());
+        let before = rig.locate(1, 0);
+        while rig.core.is_ready() {
+            assert_eq!(rig.locate(1, 0), before);
+            cleaner.step(&mut rig.core);
+            for mut done in rig.run_device() {
+                if let Io::Relocation(RelocationIo::ColdWrite { .. }) = done.io {
+                    done.result = Err(IoError::Os(5));
+                }
+                complete(&mut cleaner, &mut rig, done);
+            }
+        }
+        let is_failure = |event: &StoreEvent| {
+            matches!(event, StoreEvent::Failed(StoreError::WriteFailed { .. }))
+        };
+        assert!(rig.core.events.iter().any(is_failure), "{:?}", rig.core.events);
     }
 
     #[test]
