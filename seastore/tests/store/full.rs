@@ -131,9 +131,12 @@ fn copies_of_an_omap_are_counted() {
     }
     let copy = |to| TxnOp::Clone { o: name(0), to: name(to) };
     let mut copies = 0;
+    let mut available = b.store.statfs().available;
     while b.refused == 0 && b.submit(copy(copies + 1)).is_ok() {
         copies += 1;
         b.run();
+        assert!(b.refused > 0 || available > 3 << 20, "3 MiB were copied into {available} bytes");
+        available = b.store.statfs().available;
     }
     assert!((2..10).contains(&copies), "{copies} copies of 3 MiB");
     b.submit(TxnOp::Remove { o: name(1) }).unwrap();
