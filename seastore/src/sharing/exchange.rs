@@ -269,3 +269,25 @@ fn write_now(core: &mut Core, change: Change) -> u64 {
     core.commit();
     core.journal.newest()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::Rig;
+
+    /// The shard's own writes may use every segment up to its target, so the broker's has to come on top.
+    #[test]
+    fn a_shard_at_its_target_cleans_while_the_broker_waits() {
+        let core = &mut Rig::new().core;
+        let mut exchange = Exchange::new(core);
+        exchange.set_stage(core, Stage::Idle);
+        while core.segments.free_count() > core.free_target() {
+            core.segments.allocate(crate::segments::Use::Closed);
+        }
+        assert!(!core.needs_cleaning());
+        exchange.on_message(core, ToShard::Release { count: 1 });
+        assert!(core.needs_cleaning());
+        exchange.set_stage(core, Stage::Idle);
+        assert!(!core.needs_cleaning());
+    }
+}
