@@ -135,7 +135,8 @@ impl<'a> Toucher<'a> {
     }
     fn touched(&mut self, found: Result<Option<PageId>, TreeError>) {
         if let Some(leaf) = self.needs.note(found).flatten() {
-            self.dirties_leaf(leaf, self.meta.pager.blocks_of(leaf));
+            // A page of several blocks may also leave all but one of as many empty at the end of a segment.
+            self.dirties_leaf(leaf, 2 * self.meta.pager.blocks_of(leaf) - 1);
         }
     }
     fn dirties_leaf(&mut self, leaf: PageId, blocks: u64) {

@@ -62,7 +62,7 @@ fn an_old_store_removes_a_key_from_every_leaf() {
 #[test]
 fn an_old_store_adds_a_key_to_every_leaf() {
     // The second length gives each value a leaf of many blocks, so that few keys dirty them all.
-    for (value_bytes, step) in [(1 << 10, 3), (256 << 10, 1)] {
+    for (value_bytes, step) in [(1 << 10, 3), (256 << 10, 2)] {
         let (mut world, count) = (old(value_bytes), OMAP_BYTES / value_bytes);
         let pairs = (0..count).step_by(step).map(|n| (key(2 * n + 1), Bytes::new())).collect();
         world.submit(vec![TxnOp::OmapSet { o: name(0), pairs }], 0).unwrap();
@@ -76,4 +76,18 @@ fn a_full_store_refuses_such_a_removal_and_takes_it_in_parts() {
     assert_eq!(world.submit(removal(&keys), 0), Err(SubmitError::Full));
     keys.chunks(100).for_each(|keys| world.submit(removal(keys), 0).unwrap());
     assert_keys(world, 16 << 10);
+}
+
+#[test]
+fn a_full_store_refuses_a_few_keys_that_dirty_long_values() {
+    // Only three pages of the last length fit in a segment.
+    for value_bytes in [64 << 10, 256 << 10] {
+        let (mut world, count) = (full(value_bytes), OMAP_BYTES / value_bytes);
+        // With all pages in memory, the store answers at once.
+        world.assert_consistent("before the change");
+        let pairs = (0..count).map(|n| (key(2 * n + 1), Bytes::new())).collect();
+        let result = world.submit(vec![TxnOp::OmapSet { o: name(0), pairs }], 0);
+        assert_eq!(result, Err(SubmitError::Full), "values of {value_bytes} bytes");
+        assert_keys(world, count);
+    }
 }
