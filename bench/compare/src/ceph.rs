@@ -1,4 +1,4 @@
-//! The whole path beside real Ceph's, in turns: the same kind of files, pools, loads and clients.
+//! The whole path beside real Ceph's, in alternating runs: the same kind of files, pools, loads and clients.
 
 use super::echo::Echo;
 use super::{Range, Sample, document, fio, json_of, short, svg};

@@ -1,4 +1,4 @@
-//! Block images beside real Ceph, with the same client, in turns: docs/benchmarks.md.
+//! Block images beside real Ceph, with the same client, in alternating runs: docs/benchmarks.md.
 
 use super::fio::{Job, on_image};
 use super::{Range, Sample};
@@ -35,7 +35,7 @@ impl Both<'_> {
         self.0.iter().try_for_each(|(c, _)| c.ok(script).map(drop))
     }
 
-    /// Runs a job on both in turns, and prints a line of the table.
+    /// Runs a job on both alternately, and prints a line of the table.
     fn row(&self, what: &str, rounds: u32, job: &Job<'_>, more: &[&str]) -> anyhow::Result<()> {
         let mut samples = [Vec::new(), Vec::new()];
         for _ in 0..rounds {
