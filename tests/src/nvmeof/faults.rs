@@ -126,7 +126,13 @@ pub fn lost_cluster(cluster: &Cluster) -> anyhow::Result<()> {
         path.await_event(PATH_EVENTS)?.wait()?;
         let state = path.log(PATHS_LOG)?[32];
         ensure!(state == wanted_state, "the path's state is {state} instead of {wanted_state}");
-        let status = path.start(IO, REPLICATED.read(0, 4096)).status()?;
+        let read = || path.start(IO, REPLICATED.read(0, 4096)).status();
+        let (begin, mut status) = (std::time::Instant::now(), read()?);
+        // The core of the I/O queue may learn of the change after that of the admin queue. Hosts retry this status.
+        let lags = |status| status == Status::PATH_INACCESSIBLE && status != wanted_status;
+        while lags(status) && begin.elapsed() < harness::cluster::PATIENCE {
+            status = read()?;
+        }
         ensure!(
             status == wanted_status,
             "a read has status {status:?} instead of {wanted_status:?}"
