@@ -44,6 +44,8 @@ const SIGN: &str = "WARNING.* rxe_completer";
 const NO_ANSWER: &str = "does not answer: retries are exhausted";
 /// Both ends of a connection know by then that the network is gone: a second or two, and emulation.
 const SOON: Duration = Duration::from_secs(15);
+/// With so many connections, the server has something in flight on at least one when the network is cut.
+const CUT_CONNECTIONS: u64 = 4;
 
 #[derive(Debug, Args)]
 pub struct TwoVmsArgs {
@@ -159,6 +161,13 @@ fn options(way: &str) -> String {
     format!("--transport rdma --rdma-device {DEVICE} --rdma-setup {way} --rdma-timeout {TIMEOUT}")
 }
 
+/// The queue pairs and memory regions of a machine.
+#[derive(Debug, Clone, Copy, PartialEq)]
+struct Held {
+    pairs: u64,
+    regions: u64,
+}
+
 struct Pair {
     relay: Relay,
     server: Machine,
@@ -214,12 +223,17 @@ impl Pair {
     }
 
     /// Queue pairs and regions that a machine's kernel counts.
-    fn held(machine: &mut Machine) -> anyhow::Result<String> {
-        machine.ok(&format!("rdma resource show {DEVICE} | grep -o 'qp [0-9]*\\|mr [0-9]*'"))
+    fn held(machine: &mut Machine) -> anyhow::Result<Held> {
+        let text = machine.ok(&format!("rdma resource show {DEVICE}"))?;
+        let count = |name: &str| {
+            let word = text.split_whitespace().skip_while(|word| *word != name).nth(1);
+            word.and_then(|word| word.parse().ok()).with_context(|| format!("no {name} in {text}"))
+        };
+        Ok(Held { pairs: count("qp")?, regions: count("mr")? })
     }
 
     /// The same when memory that was read into is given back.
-    fn quiet(machine: &mut Machine) -> anyhow::Result<String> {
+    fn quiet(machine: &mut Machine) -> anyhow::Result<Held> {
         let (mut last, mut since) = (Self::held(machine)?, Instant::now());
         while since.elapsed() < UNUSED {
             std::thread::sleep(Duration::from_millis(500));
@@ -231,13 +245,24 @@ impl Pair {
         Ok(last)
     }
 
-    fn settled(machine: &mut Machine, wanted: &str) -> anyhow::Result<String> {
+    /// Waits until a machine holds at most what it did `before`, and a queue pair for each of its `idle` connections.
+    /// Returns the number of those.
+    fn settle(
+        machine: &mut Machine,
+        before: Held,
+        idle: impl Fn(&mut Machine) -> anyhow::Result<u64>,
+    ) -> anyhow::Result<u64> {
         let begin = Instant::now();
         loop {
-            let now = Self::held(machine)?;
-            if now == wanted || begin.elapsed() > Duration::from_secs(20) {
-                return Ok(now);
+            let (idle, now) = (idle(machine)?, Self::held(machine)?);
+            // An idle connection may also hold the memory of a message that has arrived in part.
+            if now.pairs <= before.pairs + idle && (idle > 0 || now.regions <= before.regions) {
+                return Ok(idle);
             }
+            ensure!(
+                begin.elapsed() < Duration::from_secs(20),
+                "{now:?} with {idle} idle connections, and {before:?} before"
+            );
             std::thread::sleep(Duration::from_millis(200));
         }
     }
@@ -329,17 +354,21 @@ impl Pair {
         Ok(format!("{way}: {lost} confirmations lost, 4 connections open"))
     }
 
-    /// The network ends under a connection: both ends know soon, say why, and free what they had.
+    /// The network ends under some connections: both ends know soon, say why, and free what they had.
+    ///
+    /// As with TCP, an end notices only if it has something in flight. The server may have answered every request
+    /// of a connection, and then keeps it until the messenger's idle timeout.
     fn cut(&mut self, way: &str, port: u16) -> anyhow::Result<String> {
         self.over_rdma(way, port, "--seconds 1 --bs 40k --connections 2")?;
         let log = format!("/tmp/{way}.log");
         let before = Self::quiet(&mut self.server)?;
         let unused = Self::held(&mut self.client)?;
-        let command = self.command(way, port, "--seconds 90 --bs 40k --depth 4 --connections 2");
+        let load = format!("--seconds 90 --bs 40k --depth 4 --connections {CUT_CONNECTIONS}");
+        let command = self.command(way, port, &load);
         self.client.ok(&format!("({command}; echo ended) > /tmp/client.log 2>&1 &"))?;
         std::thread::sleep(Duration::from_secs(4));
         let during = Self::held(&mut self.server)?;
-        ensure!(during != before, "no connections: {during}");
+        ensure!(during != before, "no connections: {during:?}");
         self.relay.weather.is_cut.store(true, Relaxed);
         let begin = Instant::now();
         let mut took = Vec::new();
@@ -356,11 +385,14 @@ impl Pair {
             }
             took.push(begin.elapsed().as_millis());
         }
-        let end = Self::settled(&mut self.server, &before)?;
+        let idle = Self::settle(&mut self.server, before, |server| {
+            let noticed: u64 =
+                server.ok(&format!("grep -c '{NO_ANSWER}' {log}"))?.trim().parse()?;
+            Ok(CUT_CONNECTIONS.saturating_sub(noticed))
+        });
         self.relay.weather.is_cut.store(false, Relaxed);
-        ensure!(end == before, "the server holds {end}, before {before}");
-        let end = Self::settled(&mut self.client, &unused)?;
-        ensure!(end == unused, "the client holds {end}, before {unused}");
+        let idle = idle.context("the server's resources")?;
+        Self::settle(&mut self.client, unused, |_| Ok(0)).context("the client's resources")?;
         self.client.ok("grep -q ended /tmp/client.log")?;
         self.server.ok(&format!("> {log}"))?;
         // The network is back, and new connections are there.
@@ -372,7 +404,10 @@ impl Pair {
             }
             ensure!(begin.elapsed() < Duration::from_secs(20), "still over TCP: {found}");
         }
-        Ok(format!("{way}: network cut: closed after {} ms and {} ms", took[0], took[1]))
+        Ok(format!(
+            "{way}: network cut: closed after {} ms and {} ms, {idle} idle",
+            took[0], took[1]
+        ))
     }
 
     /// What finds the peer passes, or not, and RDMA does not.
