@@ -315,11 +315,14 @@ impl Survey<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::map::View;
     use crate::pg::dirty::Dirty;
     use crate::pg::info::PgInfo;
     use crate::pg::interval::tests::mapping;
     use crate::pg::log::PgLog;
-    use types::{EVersion, PgId, PoolId};
+    use maps::OsdMap;
+    use maps::osd_map::osd_state;
+    use types::{EVersion, Fsid, PgId, PoolId, UTime};
 
     fn past(intervals: &[(u32, u32, &[u32])]) -> PastIntervals {
         let mut past = PastIntervals { unknown: true, ..PastIntervals::default() };
@@ -331,8 +334,7 @@ mod tests {
     }
 
     /// osd.1 served with osd.0 from epoch 105 to 118, and has missed the maps since. osd.0 has lost its disk.
-    /// osd.2 was last activated long ago, and has stored writes as a recovery target.
-    fn best_beside_target(head: EVersion, seen: &[(u32, u32, &[u32])]) -> OsdId {
+    fn outdated_copy() -> LocalCopy {
         let own_head = EVersion { epoch: 118, version: 518 };
         let info = PgInfo {
             state: CopyState::Complete,
@@ -345,7 +347,12 @@ mod tests {
             past: past(&[(105, 105, &[1, 0])]),
         };
         let id = PgId { pool: PoolId(1), seed: 0 };
-        let local = LocalCopy::new(id, OsdId(1), info, PgLog::new(own_head), Dirty::default());
+        LocalCopy::new(id, OsdId(1), info, PgLog::new(own_head), Dirty::default())
+    }
+
+    /// Beside [`outdated_copy`], osd.2 was last activated long ago, and has stored writes as a recovery target.
+    fn best_beside_target(head: EVersion, seen: &[(u32, u32, &[u32])]) -> OsdId {
+        let local = outdated_copy();
         let target =
             CopyInfo { last_started: Epoch(43), head, past: past(seen), ..local.copy_info() };
         let replies = [(OsdId(0), None), (OsdId(2), Some(target))].into();
@@ -361,6 +368,29 @@ mod tests {
             OsdId(2),
             "it saw that start late"
         );
+    }
+
+    /// Returns what [`outdated_copy`] waits for, if osd.0 was the only member from epoch 119 and osd.2 is down.
+    fn blocked_by(min_size: u32, down_at: u32) -> Vec<OsdId> {
+        let mut local = outdated_copy();
+        local.info.mapping.min_size = min_size;
+        local.info.past = past(&[(105, 118, &[1, 0]), (119, 125, &[0])]);
+        local.info.past.unknown = false;
+        let mut map = OsdMap::new(Fsid([1; 16]), UTime::default());
+        map.set_max_osd(3);
+        map.state[..2].fill(osd_state::EXISTS | osd_state::UP);
+        map.state[2] = osd_state::EXISTS;
+        (map.info[2].up_from, map.info[2].down_at) = (Epoch(1), Epoch(down_at));
+        let view = View::new(map.into(), true, Default::default());
+        let peering = Peering { replies: [(OsdId(0), None)].into(), ..Peering::default() };
+        peering.survey(&local).blocked_by(&view).into_iter().collect()
+    }
+
+    #[test]
+    fn a_pg_waits_for_an_osd_that_may_have_been_the_only_target() {
+        assert_eq!(blocked_by(2, 125), [OsdId(2)]);
+        assert_eq!(blocked_by(2, 110), [], "it was down before that interval");
+        assert_eq!(blocked_by(1, 125), [], "writes did not wait for a target");
     }
 
     #[test]

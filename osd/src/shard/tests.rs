@@ -5,10 +5,11 @@ mod miss;
 mod rebuild;
 mod receiving;
 mod repair;
+mod resend;
 mod room;
 mod scrub;
 mod sharing;
-
+mod snaps;
 mod split;
 mod sweep;
 mod unfound;
