@@ -44,7 +44,7 @@ const SIGN: &str = "WARNING.* rxe_completer";
 const NO_ANSWER: &str = "does not answer: retries are exhausted";
 /// Both ends of a connection know by then that the network is gone: a second or two, and emulation.
 const SOON: Duration = Duration::from_secs(15);
-/// With so many connections, the server has something in flight on at least one when the network is cut.
+/// The connections that are open when the network fails. The server needs a message in flight on at least one.
 const CUT_CONNECTIONS: u64 = 4;
 
 #[derive(Debug, Args)]
