@@ -19,7 +19,7 @@ use objecter::{Completion, OpSpec, Request};
 use serde_json::{Value, json};
 use std::ops::RangeInclusive;
 use std::time::Duration;
-use streams::Pattern::{Appends, Locks, Random, Sequential, Stats, WholeReads};
+use streams::Pattern::{Appends, Locks, Sequential, Spread, Stats, WholeReads};
 use streams::{BLOCK, Stream, Streams};
 use types::enc::Encode;
 use types::node::LogLevel;
@@ -80,10 +80,10 @@ impl Shares {
     fn weights(&mut self) -> Checked {
         let depth = 100 * self.cluster.osds.len();
         self.start(vec![
-            Stream::new("", "gold", Random(1), 2 * depth),
-            Stream::new("", "plain", Random(1), depth),
-            Stream::new("", "least", Random(1), 4),
-            Stream::new("", "light", Random(1), 1).slow(),
+            Stream::new("", "gold", Spread, 2 * depth),
+            Stream::new("", "plain", Spread, depth),
+            Stream::new("", "least", Spread, 4),
+            Stream::new("", "light", Spread, 1).slow(),
         ])?;
         self.set("image", "gold", &["weight=200"])?;
         self.set("image", "least", &["weight=1"])?;
@@ -181,7 +181,7 @@ impl Shares {
             Stream::new("", "flood", WholeReads, 5),
             Stream::new("", "flood", Stats, 800),
             Stream::new("", "flood", Locks, 1).slow(),
-            Stream::new("", "other", Random(1), 1).slow(),
+            Stream::new("", "other", Spread, 1).slow(),
         ])?;
         self.set("image", "flood", &["iops=20"])?;
         self.resume(2 * SECOND);

@@ -21,8 +21,9 @@ const OBJECT_BLOCKS: u64 = 64;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Pattern {
-    /// Writes this many blocks to a random object.
-    Random(u64),
+    /// Writes one block to each object in turn. The busiest core sets the stream's rate, so with random objects that rate
+    /// would vary by some percent with the number of requests that happen to go there.
+    Spread,
     /// Writes four blocks at a time, and so uses one OSD after the other.
     Sequential,
     /// Appends the number of the request to a random object.
@@ -86,7 +87,7 @@ impl Stream {
         let (number, random) = (self.submitted, chance.within(0..OBJECTS));
         let blocks = |count: u64| Bytes::from(vec![7; (count * BLOCK) as usize]);
         let (object, op) = match self.pattern {
-            Pattern::Random(count) => (random, Op::write(0, blocks(count))),
+            Pattern::Spread => (number % OBJECTS, Op::write(0, blocks(1))),
             Pattern::Sequential => {
                 let block = 4 * number;
                 (
@@ -105,7 +106,7 @@ impl Stream {
         }
         (self.submitted, self.in_flight) = (number + 1, self.in_flight + 1);
         let mut spec = OpSpec::new(pool, self.namespace, &name, vec![op]);
-        if let Pattern::Random(_) = self.pattern {
+        if self.pattern == Pattern::Spread {
             // Weights hold on each core. Real images are spread evenly over the cores, but so few objects would not be.
             spec.locator.key = object.to_string();
         }
