@@ -3,11 +3,10 @@
 
 use super::info::{CopyInfo, CopyState};
 use super::interval::{PastInterval, PastIntervals};
-use super::log::EntryKind;
 use super::peering::Peering;
 use super::{LEASE, LEASE_BEFORE, LocalCopy, MapView};
-use std::collections::{BTreeMap, BTreeSet};
-use types::{Epoch, HObject, Instant, OsdId, SnapId};
+use std::collections::BTreeSet;
+use types::{Epoch, Instant, OsdId};
 
 /// Versions by which a member may be behind and still be waited for.
 const BEHIND_MAX: u64 = 8;
@@ -201,39 +200,6 @@ impl Survey<'_> {
                 || i.first == i.last && i.first > own.last_started
         };
         last.filter(reaches).map_or(newest, |i| i.first).max(known.started).max(Epoch(1))
-    }
-
-    /// Objects that our copy is missing, of which the complete copies of the last known start have every acknowledged write.
-    ///
-    /// Their only later write had to wait for a recovery target. No other copy has heard of it, and ours got only its log
-    /// entry. With two writes, ours may have stored the first.
-    pub(super) fn unchanged_since_start(self) -> BTreeSet<HObject> {
-        let (started, log) = (self.knowledge().started, &self.local.log);
-        let (others, in_doubt) = (self.peering.replies.values().flatten(), self.in_doubt());
-        let whole = others.clone().filter(|copy| is_whole_since(copy, started));
-        let (Some(known), Some(last)) =
-            (whole.map(|copy| copy.head).max(), in_doubt.iter().map(|i| i.first).max())
-        else {
-            return BTreeSet::new();
-        };
-        let is_sole_target = others.clone().all(|copy| copy.head <= known);
-        if !is_sole_target
-            || log.tail() > known
-            || !in_doubt.iter().all(|i| self.counted_targets(i))
-        {
-            return BTreeSet::new();
-        }
-        // A head and its clones have one hash, and come from the same copy or not at all.
-        let mut later: BTreeMap<u32, Vec<(HObject, u32)>> = BTreeMap::new();
-        for entry in log.after(0).filter(|e| e.version > known && e.kind != EntryKind::Failed) {
-            let object = entry.object();
-            later.entry(object.hash).or_default().push((object, entry.version.epoch));
-        }
-        later.retain(|_, changes| {
-            changes.iter().filter(|(object, _)| object.snap == SnapId::HEAD).count() == 1
-                && changes.iter().all(|(o, epoch)| *epoch >= last.0 && self.local.is_dirty(o))
-        });
-        later.into_values().flatten().map(|(object, _)| object).collect()
     }
 
     /// Whether a member of an interval in doubt has lost its log. Its objects may be intact, and a backfill would

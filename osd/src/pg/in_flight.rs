@@ -11,15 +11,7 @@ use messenger::message::Message;
 use messenger::messages::peer::{PgHead, RepOpHead, rep_op_message};
 use std::collections::VecDeque;
 
-use types::{HObject, Instant, OsdId};
-
-/// A write that is durable on the acting set, and is not acknowledged because too few OSDs have its object.
-#[derive(Debug, Clone)]
-struct Held {
-    version: u64,
-    object: HObject,
-    write_id: Option<WriteId>,
-}
+use types::{Instant, OsdId};
 
 /// A write in flight.
 #[derive(Debug, Clone)]
@@ -32,8 +24,6 @@ struct InFlight {
     joined: Vec<WriteId>,
     message: Option<Message>,
     entry_alone: Option<Box<EntryAlone>>,
-    /// The object, if recovery targets have to have it before the write is acknowledged.
-    object: Option<Box<HObject>>,
     /// The replicas that get it from another replica.
     relayed: Replicas,
 }
@@ -77,8 +67,6 @@ pub(super) struct Writes {
     in_flight: VecDeque<InFlight>,
     /// The first of them, which only recovery targets have yet to acknowledge.
     lag: Lag,
-    /// In the order of their versions, apart from resent requests.
-    held: Vec<Held>,
     watchdog: Watchdog,
 }
 
@@ -91,39 +79,6 @@ impl Writes {
     pub fn join(&mut self, version: u64, write_id: WriteId) {
         let write = self.in_flight.iter_mut().find(|write| write.version == version);
         write.expect("an incomplete entry is in flight").joined.push(write_id);
-    }
-
-    /// Holds the reply to a resent request if its first attempt could not be acknowledged now. Returns whether it does.
-    pub fn hold_resent(
-        &mut self,
-        local: &LocalCopy,
-        targets: &Targets,
-        entry: &Entry,
-        write_id: WriteId,
-    ) -> bool {
-        let shortfall = local.info.mapping.shortfall();
-        let is_held = shortfall > 0 && targets.count_with(&entry.object()) < shortfall;
-        if is_held {
-            let (version, object) = (entry.version.version, entry.object());
-            self.held.push(Held { version, object, write_id: Some(write_id) });
-        }
-        is_held
-    }
-
-    /// Acknowledges the held writes whose objects enough targets have now, and has the other objects pushed first.
-    pub fn release_held(&mut self, local: &LocalCopy, targets: &mut Targets, fx: &mut Vec<Effect>) {
-        if self.held.is_empty() {
-            return;
-        }
-        let shortfall = local.info.mapping.shortfall();
-        let safe = self.held.extract_if(.., |held| targets.count_with(&held.object) >= shortfall);
-        fx.extend(safe.filter_map(|held| held.write_id).map(|write_id| Effect::Reply { write_id }));
-        targets.hurry(self.held.iter().map(|held| &held.object), fx);
-    }
-
-    /// The last version that the log may forget. The reply to a resent request is made from its entry.
-    pub fn forgettable(&self) -> u64 {
-        self.held.iter().map(|held| held.version - 1).min().unwrap_or(u64::MAX)
     }
 
     /// Whether the newest write depends on a replica to pass it on.
@@ -191,7 +146,6 @@ impl Writes {
             joined: Vec::new(),
             message,
             entry_alone,
-            object: (mapping.shortfall() > 0).then(|| Box::new(write.object.clone())),
             relayed: mapping.replicas() & !direct,
         };
         for (index, target) in targets.iter().filter(|(_, t)| t.follows()) {
@@ -231,14 +185,8 @@ impl Writes {
                 break;
             }
             local.complete = write.version;
-            let (version, joined) = (write.version, write.joined.drain(..));
-            if let Some(object) = &write.object {
-                let held = |write_id| Held { version, object: (**object).clone(), write_id };
-                self.held.extend(std::iter::once(write.write_id).chain(joined.map(Some)).map(held));
-            } else {
-                let write_ids = write.write_id.into_iter().chain(joined);
-                fx.extend(write_ids.map(|write_id| Effect::Reply { write_id }));
-            }
+            let write_ids = write.write_id.into_iter().chain(write.joined.drain(..));
+            fx.extend(write_ids.map(|write_id| Effect::Reply { write_id }));
             if write.entry_alone.as_ref().is_some_and(|alone| write.waiting & !alone.targets == 0) {
                 write.message = None;
             }

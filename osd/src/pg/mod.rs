@@ -263,6 +263,10 @@ pub enum Effect {
     },
     /// This OSD is the tail, and knows the same of this write.
     TailReply(TailReply),
+    /// Writes that wait for recovery targets may be able to run: those of this placement hash, or all.
+    Recovered {
+        hash: Option<u32>,
+    },
     /// The PG serves from now on.
     Active,
     /// A new interval begins. Transfers end, and clients resend their requests.
@@ -562,7 +566,6 @@ impl Pg {
                 self.on_tick(now, view, fx)
             }
         }
-        self.writes.release_held(&self.local, &mut self.targets, fx);
     }
 
     /// The OSD restarts from this map. It lies in another store shard, and may have become durable before what this

@@ -653,8 +653,7 @@ impl Pg {
             return;
         }
         let served = survey.last_followed();
-        let unchanged = (survey.unchanged_since_start(), survey.knowledge().started);
-        unfound::fork(&mut self.local, served, unchanged, fx);
+        unfound::fork(&mut self.local, served, fx);
         self.start_interval(self.interval_began, view, fx);
     }
 

@@ -95,14 +95,19 @@ impl Pg {
         let entry = self.local.log.find(reqid)?;
         let version = entry.version.version;
         if version <= self.local.complete {
-            let is_held = self.writes.hold_resent(&self.local, &self.targets, entry, write_id);
-            return Some(if is_held { Duplicate::Joined } else { Duplicate::Done(entry.clone()) });
+            return Some(Duplicate::Done(entry.clone()));
         }
         self.writes.join(version, write_id);
         Some(Duplicate::Joined)
     }
 
-    /// Logs, stores and replicates a write. The PG is active.
+    /// Returns true if a write that needs these objects has to wait for recovery targets that count towards `min_size`.
+    /// Then the objects are pushed first, and [`Effect::Recovered`] follows.
+    pub fn await_targets(&mut self, objects: &[HObject], fx: &mut Vec<Effect>) -> bool {
+        self.targets.await_objects(objects, self.local.log.head().version, fx)
+    }
+
+    /// Logs, stores and replicates a write. The PG is active, and the write has passed [`Self::await_targets`].
     pub fn submit(&mut self, mut write: NewWrite, fx: &mut Vec<Effect>) {
         assert!(self.is_active(), "only an active primary takes writes");
 
@@ -154,7 +159,7 @@ impl Pg {
         let mut meta = Vec::with_capacity(2);
         meta.push(MetaChange::Set { key: log_key(version), value: entry.bytes().clone() });
         self.local.log.append(entry);
-        let forgettable = complete.min(self.targets.forgettable()).min(self.writes.forgettable());
+        let forgettable = complete.min(self.targets.forgettable());
         if let Some((first, last)) = self.local.log.trim(forgettable) {
             meta.push(MetaChange::RemoveRange { first: log_key(first), last: log_key(last + 1) });
             // The tail's epoch is needed to compare logs exactly.

@@ -11,21 +11,22 @@
 //! A target never has the authoritative log: it was last activated before it was left out, and remembers the later
 //! intervals in which others may have served.
 //!
-//! The acting set may be smaller than `min_size` if targets make up the difference. Then a write is acknowledged only when
-//! enough of them have all of its object, which is pushed first (`in_flight.rs`).
+//! The acting set may be smaller than `min_size` if targets make up the difference. Then the targets *count*: a write starts
+//! only when all of them have the objects that it needs, which are pushed first. So if the acting set is lost, an object that
+//! a target is missing has not changed, and a replica of an earlier interval can deliver it.
 //!
-//! A target with little free space receives only log entries, so that it does not block clients. The objects that they write are
-//! recovered when it has space.
+//! Other targets with little free space receive only log entries, so that they do not block clients. The objects that clients
+//! write are recovered when there is space.
 
 use super::info::{CopyInfo, CopyState};
-use super::log::{Entry, EntryKind, PgLog, Repair, compare};
+use super::log::{ENTRIES_KEPT, Entry, EntryKind, PgLog, Repair, compare};
 use super::missing::Copying;
 use super::peering::Progress;
 use super::replicate::NewWrite;
 use super::{Effect, LocalCopy, meta_object};
 use maps::map_flags;
 use messenger::messages::peer::{Body, Change};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use types::{EVersion, HObject, OsdId};
 
 /// Ticks without an answer after which something is asked again.
@@ -94,10 +95,10 @@ impl Target {
     pub fn lacks_nothing(&self) -> bool {
         matches!(self.step, Step::Last | Step::Whole)
     }
-    /// Whether it has taken the log over and has all of `object`.
-    fn has(&self, object: &HObject) -> bool {
+    /// Whether it has taken the log over and has all of these objects.
+    fn has(&self, objects: &[HObject]) -> bool {
         match &self.step {
-            Step::Following { told: None, copy, .. } => !copy.is_missing(object),
+            Step::Following { told: None, copy, .. } => !objects.iter().any(|o| copy.is_missing(o)),
             _ => self.lacks_nothing(),
         }
     }
@@ -138,6 +139,10 @@ fn follow(log: &PgLog, keep: EVersion, reset: bool) -> Body {
 #[derive(Debug, Clone, Default)]
 pub struct Targets {
     targets: Vec<Target>,
+    /// The acting set is below `min_size`, so the targets have to store every write.
+    are_counted: bool,
+    /// The objects for which writes wait, each with the head of the log when that began.
+    awaited: BTreeMap<HObject, u64>,
 }
 
 impl Targets {
@@ -145,18 +150,23 @@ impl Targets {
         self.targets.is_empty()
     }
 
-    /// How many targets have all of `object`.
-    pub(super) fn count_with(&self, object: &HObject) -> usize {
-        self.targets.iter().filter(|target| target.has(object)).count()
+    /// Whether the targets count towards `min_size`.
+    pub fn are_counted(&self) -> bool {
+        self.are_counted
     }
 
-    /// Pushes these objects before all others.
-    pub(super) fn hurry<'a>(
+    /// Returns true if the targets count and one is missing the log or any of `objects`, which are then pushed first.
+    pub(super) fn await_objects(
         &mut self,
-        objects: impl Iterator<Item = &'a HObject>,
+        objects: &[HObject],
+        head: u64,
         fx: &mut Vec<Effect>,
-    ) {
+    ) -> bool {
+        if !self.are_counted || self.targets.iter().all(|target| target.has(objects)) {
+            return false;
+        }
         for object in objects {
+            self.awaited.entry(object.clone()).or_insert(head);
             for target in &mut self.targets {
                 if let Step::Following { copy, .. } = &mut target.step {
                     copy.hurry(object);
@@ -164,6 +174,7 @@ impl Targets {
             }
         }
         self.step(fx);
+        true
     }
 
     /// Each target with its index. Its place among those who get a write is that index behind the acting set.
@@ -198,8 +209,7 @@ impl Targets {
     /// The flag that holds back what is copied to this OSD while the PG serves.
     pub(super) fn held_by(&self, local: &LocalCopy, osd: OsdId) -> Option<u32> {
         // Writes wait for a target without which the PG has too few copies, so nothing holds it back.
-        let is_optional = local.info.mapping.shortfall() == 0;
-        let target = self.targets.iter().find(|target| target.osd == osd && is_optional)?;
+        let target = self.targets.iter().find(|target| target.osd == osd && !self.are_counted)?;
         let full = local.info.mapping.acting.len() >= local.info.mapping.size as usize;
         let wipe = matches!(&target.step, Step::Following { copy, .. } if copy.wipe);
         Some(match wipe {
@@ -209,16 +219,20 @@ impl Targets {
         })
     }
 
+    /// Whether this OSD is a target that is missing objects.
+    pub fn is_recovering(&self, osd: OsdId) -> bool {
+        self.targets.iter().any(|target| target.osd == osd && !target.lacks_nothing())
+    }
+
     /// Whether clients are refused when this OSD has no room.
     pub fn needs_space_on(&self, osd: OsdId) -> bool {
-        let lacks = |target: &Target| target.osd == osd && !target.lacks_nothing();
-        !self.targets.iter().any(lacks)
+        self.are_counted || !self.is_recovering(osd)
     }
 
     /// Before a write: which targets have room for it.
     pub fn check_space(&mut self, has_room: impl Fn(OsdId) -> bool) {
         for target in &mut self.targets {
-            target.short = !has_room(target.osd);
+            target.short = !self.are_counted && !has_room(target.osd);
         }
     }
 
@@ -237,19 +251,22 @@ impl Targets {
         // OSDs that do not know how to join get their part while the PG peers.
         let absent = mapping.up.iter().filter(|m| mapping.announced && !mapping.contains(m.osd));
         self.targets = absent.map(|m| Target::new(m.osd)).collect();
+        self.are_counted = mapping.shortfall() > 0;
         let ask = |target: &Target| Effect::Send { to: target.osd, body: Body::GetLog };
         fx.extend(self.targets.iter().map(ask));
         self.admit(local, fx);
     }
 
-    /// The last version that the log may forget for all that targets have to be told.
+    /// The last version that the log may forget for all that targets have to be told, and for waiting requests.
     pub(super) fn forgettable(&self) -> u64 {
         // A backfill needs no entries, and its target may take long to answer.
         let as_of = self.targets.iter().filter_map(|target| match &target.step {
             Step::Preparing { as_of, copy } if !copy.wipe => Some(*as_of),
             _ => None,
         });
-        as_of.min().unwrap_or(u64::MAX)
+        // A resent request that waits would be executed again without its entry.
+        let resent = self.awaited.values().map(|head| head.saturating_sub(ENTRIES_KEPT as u64));
+        as_of.chain(resent).min().unwrap_or(u64::MAX)
     }
 
     fn target(&mut self, osd: OsdId) -> Option<&mut Target> {
@@ -296,7 +313,7 @@ impl Targets {
             }
         };
         if let Step::Preparing { copy, .. } | Step::Following { copy, .. } = &mut target.step {
-            copy.is_shallow = local.info.mapping.shortfall() > 0;
+            copy.is_shallow = self.are_counted;
         }
         fx.extend(target.request().map(|body| Effect::Send { to: from, body }));
     }
@@ -326,6 +343,7 @@ impl Targets {
             *told = None;
             copy.prepared = true;
             self.step(fx);
+            fx.extend(self.are_counted.then_some(Effect::Recovered { hash: None }));
         }
     }
 
@@ -375,6 +393,9 @@ impl Targets {
             copy.copied += copy.in_flight.remove(object) as u64;
             begun.remove(object);
             self.step(fx);
+            if self.awaited.contains_key(object) {
+                fx.push(Effect::Recovered { hash: Some(object.hash) });
+            }
         }
     }
 
@@ -412,6 +433,8 @@ impl Targets {
 
     /// Says again what has had no answer.
     pub(super) fn on_tick(&mut self, local: &LocalCopy, fx: &mut Vec<Effect>) {
+        let has_arrived = |o: &HObject| self.targets.iter().all(|t| t.has(std::slice::from_ref(o)));
+        self.awaited.retain(|object, _| !has_arrived(object));
         for target in &mut self.targets {
             target.idle += 1;
             if target.idle < IDLE_MAX {

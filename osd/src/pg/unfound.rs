@@ -29,32 +29,34 @@ pub enum Verdict {
 }
 
 /// Makes this copy authoritative, with marks for the objects that it is missing. `served` is the first epoch of the
-/// last interval from which its log has entries. The objects in `unchanged` have had no acknowledged write after the
-/// interval that began with `started`, so its replicas can deliver them.
-pub(super) fn fork(
-    local: &mut LocalCopy,
-    served: Epoch,
-    (unchanged, started): (BTreeSet<HObject>, Epoch),
-    fx: &mut Vec<Effect>,
-) {
+/// last interval from which its log has entries.
+pub(super) fn fork(local: &mut LocalCopy, served: Epoch, fx: &mut Vec<Effect>) {
     let (log, fork) = (&local.log, local.log.head());
     // Without entries from a later interval than its own, the log does not tell which writes the copy is missing.
     let has_followed = served > local.info.last_started;
     let changes = log.after(0).filter(|entry| entry.kind != EntryKind::Failed);
-    let newest: BTreeMap<HObject, EVersion> = changes.map(|e| (e.object(), e.version)).collect();
+    let newest: BTreeMap<HObject, &Entry> = changes.map(|entry| (entry.object(), entry)).collect();
     let mut entries = Vec::new();
-    for (object, version) in local.dirty().zip(fork.version + 1..) {
-        let known = newest.get(object).copied().unwrap_or(log.tail());
-        let served = if unchanged.contains(object) { started } else { served };
-        let need = Need { version: if has_followed { known } else { fork }, served, fork };
+    for object in local.dirty() {
+        let (last, earlier) = (newest.get(object), log.need_of(object));
         let is_torn = local.dirt(object) == Some(Dirt::Torn);
-        if is_torn {
+        // A removal is acknowledged when its entry is here, and needs nothing else.
+        let is_removed = has_followed
+            && earlier.is_none()
+            && last.is_some_and(|entry| entry.kind == EntryKind::Delete);
+        if is_torn || is_removed {
             let removal = MetaChange::RemoveObject(Box::new(object.clone()));
             fx.push(Effect::meta(vec![removal], Token::Nothing));
         }
+        if is_removed {
+            continue;
+        }
+        let known = last.map_or(log.tail(), |entry| entry.version);
+        let need = Need { version: if has_followed { known } else { fork }, served, fork };
         let kind = if is_torn { EntryKind::Delete } else { EntryKind::Modify };
-        let version = EVersion { epoch: local.epoch.0, version };
-        entries.push(log.need_of(object).unwrap_or(need).mark(kind, version, object));
+        let version =
+            EVersion { epoch: local.epoch.0, version: fork.version + 1 + entries.len() as u64 };
+        entries.push(earlier.unwrap_or(need).mark(kind, version, object));
     }
     local.info.last_started = local.info.since;
     local.info.past.clear();

@@ -131,6 +131,8 @@ struct World {
     /// The last acknowledged write of each block.
     acked: BTreeMap<(HObject, u64), u64>,
     acked_count: usize,
+    /// Writes that wait for recovery targets, each with its primary.
+    degraded: Vec<(usize, u64)>,
     /// The writes to which a tail has replied. Those with even IDs are marked for that.
     tail_replies: Vec<u64>,
     /// Copies of objects that were not whole, because the member had the rest.
@@ -247,7 +249,15 @@ impl World {
                     self.map_requests.push_back((osd as u32, request));
                 }
                 Effect::Gone => self.pgs[osd] = None,
-                Effect::Active | Effect::Interval => {}
+                Effect::Recovered { hash } => {
+                    let is_due = |(_, write_id): &mut (usize, u64)| {
+                        hash.is_none_or(|hash| hash == object_of(*write_id).hash)
+                    };
+                    let due: Vec<_> = self.degraded.extract_if(.., is_due).collect();
+                    due.into_iter().for_each(|(_, write_id)| self.write(write_id));
+                }
+                Effect::Interval => self.degraded.retain(|(primary, _)| *primary != osd),
+                Effect::Active => {}
             }
         }
     }
@@ -384,6 +394,7 @@ impl World {
     }
     fn crash(&mut self, osd: usize) {
         self.pgs[osd] = None;
+        self.degraded.retain(|(primary, _)| *primary != osd);
         self.map.3[osd] = self.map.0.0 + 1;
         self.pending[osd].clear();
         self.wire.retain(|(a, b), _| *a != osd as u32 && *b != osd as u32);
@@ -431,6 +442,10 @@ impl World {
         let pg = self.pgs[primary].as_mut().unwrap();
         let data = Bytes::copy_from_slice(&write_id.to_le_bytes());
         let mut fx = Vec::new();
+        if pg.await_targets(std::slice::from_ref(&object), &mut fx) {
+            self.degraded.push((primary, write_id));
+            return self.perform(primary, fx);
+        }
         let write = NewWrite {
             kind: EntryKind::Modify,
             version: pg.next_version(),
@@ -495,6 +510,7 @@ impl World {
             lent: Vec::new(),
             acked: BTreeMap::new(),
             acked_count: 0,
+            degraded: Vec::new(),
             tail_replies: Vec::new(),
             parts_sent: 0,
             damaged: None,

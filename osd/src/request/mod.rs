@@ -1,11 +1,12 @@
 //! The path of a client's request through a shard. Start with [`Requests::admit`].
 //!
 //! A request waits for its PG and then in its object's queue, and is executed by [`crate::ops`]. A read continues in
-//! `read.rs`. A write passes the check of free space in `admission.rs`, and continues in `write.rs`. Every stage gets
+//! `read.rs`. A write passes the checks in `admission.rs` and `degraded.rs`, and continues in `write.rs`. Every stage gets
 //! the context and the back end of the request's PG.
 
 mod admission;
 mod copy_from;
+mod degraded;
 mod fence;
 mod full_waits;
 mod listing;
@@ -96,7 +97,9 @@ impl Requests {
             if self.watchers.is_obsolete_expiry(&op) {
                 return cx.reply(op, 0);
             }
-            let Some(unseen) = self.writes.filter_resent(cx, &mut self.watchers, op) else {
+            let Some(unseen) = degraded::pass_resent(cx, op)
+                .and_then(|op| self.writes.filter_resent(cx, &mut self.watchers, op))
+            else {
                 return;
             };
             let Some(admitted) = fence::check(cx, unseen) else { return };
@@ -236,7 +239,7 @@ impl Requests {
         self.reads.start(cx, backend, op, Goal::Reply { result, ops, versions });
     }
 
-    /// Commits an executed write, unless it has to wait for free space or for its back end.
+    /// Commits an executed write, unless it has to wait for free space, for recovery or for its back end.
     pub fn write(
         &mut self,
         cx: &mut PgContext<'_>,
@@ -245,6 +248,7 @@ impl Requests {
         execution: Execution,
     ) {
         if let Some(op) = self.admission.admit_executed(cx, &self.writes, op, &execution)
+            && let Some(op) = degraded::pass_executed(cx, op, &execution)
             && let Some((op, execution)) = backend.prepare(cx, op, execution)
         {
             self.writes.commit(cx, backend, op, execution);
@@ -287,6 +291,11 @@ impl Requests {
         let reads: Vec<_> =
             cx.pgs.values_mut().flat_map(|slot| slot.take_lease_waiters()).collect();
         reads.into_iter().for_each(|op| cx.pass_on(op, Next::RunHeld));
+    }
+
+    /// Runs the writes that waited for recovery targets: those of one placement hash, or all.
+    pub fn on_recovered(cx: &mut PgContext<'_>, hash: Option<u32>) {
+        cx.pg.take_degraded(hash).into_iter().for_each(|op| cx.pass_on(op, Next::RunHeld));
     }
 
     /// Runs the writes that waited for the store.

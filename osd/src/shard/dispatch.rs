@@ -187,6 +187,7 @@ impl Parts {
                 self.backends.of_mut(cx.pg).on_active(cx);
                 Requests::unblock(cx)
             }
+            PgEffect::Recovered { hash } => Requests::on_recovered(cx, hash),
             PgEffect::Interval => self.end_interval(cx),
             effect => {
                 let left = cx.try_perform(effect, None);

@@ -50,6 +50,8 @@ struct IntervalState {
     blocked: VecDeque<Box<ClientOp>>,
     /// Reads that wait for the lease. Each holds its object.
     no_lease: VecDeque<Box<ClientOp>>,
+    /// Writes that wait for recovery targets. Each holds its object.
+    degraded: VecDeque<Box<ClientOp>>,
     /// Objects whose old contents are gone and whose new contents are not complete.
     replaced: BTreeSet<HObject>,
     /// On the primary, once the PG has had a fenced write.
@@ -116,9 +118,10 @@ impl PgSlot {
     /// Forgets what holds for one interval only. Returns the origins of the requests that waited here.
     pub fn end_interval(&mut self) -> Vec<Origin> {
         self.usage.forget();
-        let IntervalState { mut queues, blocked, no_lease, .. } =
+        let IntervalState { mut queues, blocked, no_lease, degraded, .. } =
             std::mem::take(&mut self.interval);
-        queues.drain().into_iter().chain(blocked).chain(no_lease).map(|op| op.origin).collect()
+        let waiting = queues.drain().into_iter().chain(blocked).chain(no_lease).chain(degraded);
+        waiting.map(|op| op.origin).collect()
     }
 
     /// Returns true for the first failure to list the PG in this interval, which is the one to log.
@@ -172,12 +175,26 @@ impl PgSlot {
         std::mem::take(&mut self.interval.no_lease)
     }
 
+    /// Keeps a write, and holds its object, until recovery targets have received more.
+    pub fn await_recovery(&mut self, op: Box<ClientOp>) {
+        self.interval.queues.hold(op.hash);
+        self.interval.degraded.push_back(op);
+    }
+    /// Removes the writes that wait for recovery targets: those of one placement hash, or all.
+    pub fn take_degraded(&mut self, hash: Option<u32>) -> VecDeque<Box<ClientOp>> {
+        let all = std::mem::take(&mut self.interval.degraded).into_iter();
+        let (due, others) = all.partition(|op| hash.is_none_or(|hash| hash == op.hash));
+        self.interval.degraded = others;
+        due
+    }
+
     /// All requests that wait here, each with the reason in Ceph's words.
     pub fn waiting(&self) -> impl Iterator<Item = (&ClientOp, &'static str)> {
         let reason =
             if self.is_active() { "waiting for missing object" } else { "waiting for active" };
         (self.blocked().map(move |op| (op, reason)))
             .chain(self.interval.no_lease.iter().map(|op| (&**op, "waiting for readable")))
+            .chain(self.interval.degraded.iter().map(|op| (&**op, "waiting for degraded object")))
             .chain(self.interval.queues.iter().map(|op| (&**op, "waiting for rw locks")))
     }
 }
@@ -265,8 +282,7 @@ impl PgSlot {
 
     /// Whether it waits on any OSD that is missing objects, this one included.
     pub fn has_too_full_target(&self) -> bool {
-        let is_target =
-            |osd: &&OsdId| !self.pg.is_active() || !self.pg.targets.needs_space_on(**osd);
+        let is_target = |osd: &&OsdId| !self.pg.is_active() || self.pg.targets.is_recovering(**osd);
         self.interval.refuses_transfers && !self.pg.is_active()
             || self.interval.space.keys().filter(is_target).any(|osd| self.is_too_full(*osd))
     }

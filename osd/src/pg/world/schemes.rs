@@ -117,15 +117,3 @@ fn a_write_waits_for_the_recovery_of_its_object_and_not_of_the_others() {
     }
     assert_eq!(early, 20, "writes that were acknowledged before the recovery ended");
 }
-
-#[test]
-fn a_resent_write_is_not_acknowledged_by_one_copy() {
-    let mut w = short_of_min_size(0);
-    let reqid = ReqId { name: EntityName::client(1), tid: OBJECTS, inc: 0 };
-    assert_eq!(
-        primary(&mut w).find_duplicate(&reqid, WriteId(OBJECTS)),
-        Some(replicate::Duplicate::Joined)
-    );
-    settle(&mut w, 2);
-    assert_eq!(w.acked_count, OBJECTS as usize + 1);
-}

@@ -15,7 +15,7 @@ fn data(seed: u64, bytes: u64) -> Bytes {
     (0..bytes / 8).flat_map(|n| (seed << 32 | n).to_le_bytes()).collect::<Vec<_>>().into()
 }
 
-fn rollback(snap: u64) -> Op {
+pub(super) fn rollback(snap: u64) -> Op {
     let mut op = Op::new(OpCode::ROLLBACK);
     op.args[..8].copy_from_slice(&snap.to_le_bytes());
     op

@@ -4,11 +4,12 @@ use super::*;
 use crate::pg::Verdict;
 use crate::pg::log::{ENTRIES_KEPT, TRIM_BATCH};
 
+pub(super) const FEATURES: u64 = types::features::JOINS | maps::replication::FEATURE;
+
 impl World {
     /// The only copy of a PG has an old version of "x", and is missing "never" altogether.
     fn with_unfound() -> Self {
-        let mut w =
-            Self::with_features(&[0], 0, types::features::JOINS | maps::replication::FEATURE);
+        let mut w = Self::with_features(&[0], 0, FEATURES);
         w.next_interval();
         w.send(100, "x", Op::write_full(Bytes::from_static(b"old")));
         w.settle();
@@ -21,7 +22,7 @@ impl World {
         w
     }
 
-    fn next_interval(&mut self) {
+    pub(super) fn next_interval(&mut self) {
         let map = Rc::make_mut(&mut self.view.map);
         map.epoch = map.epoch.next();
         (map.info[0].up_from, map.info[0].up_thru) = (map.epoch, map.epoch);
@@ -69,6 +70,48 @@ fn objects_stay_unfound_while_the_log_is_trimmed() {
     }
     assert!(w.shard.shared.pgs[&PG].log().len() <= ENTRIES_KEPT + 4 * TRIM_BATCH);
     assert_eq!(w.restarted().unfound_count(), 2);
+}
+
+#[test]
+fn a_missing_object_whose_removal_is_in_the_log_is_removed() {
+    let mut w = World::with_features(&[1, 0], 0, FEATURES);
+    let written = entry(3, 1);
+    w.told(activate(&[]));
+    w.told(rep_op(&written));
+
+    let map = Rc::make_mut(&mut w.view.map);
+    (map.epoch, map.info[1].up_thru) = (Epoch(4), Epoch(4));
+    map.pg_upmap.insert(PG, vec![1, 0]);
+    map.pg_temp.insert(PG, vec![1]);
+    w.view = View::new(w.view.map.clone(), true, Default::default());
+    w.map();
+    let (object, version) = (written.object(), EVersion { epoch: 4, version: 2 });
+    let removal = Entry::new(&EntryFields {
+        kind: EntryKind::Delete,
+        version,
+        prior: written.version,
+        user_version: 0,
+        result: 0,
+        reqid: ReqId::default(),
+        object: &object,
+        outcomes: Vec::new(),
+    });
+    let entries = vec![removal.bytes().clone()];
+    w.told_in(Epoch(4), Body::Follow { keep: written.version, reset: false, entries });
+    assert_eq!(w.shard.shared.store.exists(&object), Ok(true));
+
+    let mut map = (*w.view.map).clone();
+    (map.epoch, map.info[0].up_thru, map.info[1].lost_at) = (Epoch(5), Epoch(5), Epoch(5));
+    (map.state[1], map.pools.get_mut(&PG.pool).unwrap().min_size) = (osd_state::EXISTS, 1);
+    map.pg_temp.clear();
+    w.view = View::new(Rc::new(map), true, Default::default());
+    w.map();
+    let (after_lease, mut out) = (Now { mono: NOW.mono + Duration::from_secs(10), ..NOW }, vec![]);
+    w.shard.on_tick(after_lease, &w.view, &mut out);
+    w.take(out);
+    w.settle();
+    assert_eq!((w.shard.shared.pgs[&PG].state(), w.unfound_count()), (PgState::Active, 0));
+    assert_eq!(w.shard.shared.store.exists(&object), Ok(false));
 }
 
 #[test]

@@ -1,0 +1,162 @@
+//! Writes in a PG whose only other copy is a recovery target that counts towards `min_size`.
+
+use super::unfound::FEATURES;
+use super::*;
+use crate::pg::info::{CopyInfo, CopyState};
+use crate::pg::log::{ENTRIES_KEPT, TRIM_BATCH};
+use crate::space::AMPLE;
+
+const TARGET: OsdId = PRIMARY;
+const HEAD: u64 = SnapId::HEAD.0;
+
+/// The primary's side of a recovery. The target acknowledges writes at once, and chunks when the test says so.
+struct Recovery {
+    w: World,
+    chunks: Vec<(HObject, u32)>,
+}
+
+impl Recovery {
+    /// The primary has "x" from request 1, its clone 1 from request 2, and "y". The target has an empty log.
+    fn new() -> Self {
+        let mut w = World::with_features(&[0], 0, FEATURES);
+        w.next_interval();
+        w.send(1, "x", write());
+        w.snap_context = SnapContext { seq: 1, snaps: vec![1] };
+        w.send(2, "x", write());
+        w.send(3, "y", write());
+        // These take the places of the first pushes.
+        (4..8).for_each(|tid| w.send(tid, &format!("other{tid}"), write()));
+        w.settle();
+        let mut map = (*World::with_features(&[0, 1], 0, FEATURES).view.map).clone();
+        (map.epoch, map.info[0].up_from, map.info[0].up_thru) = (Epoch(9), Epoch(9), Epoch(9));
+        map.pools.get_mut(&PG.pool).unwrap().min_size = 2;
+        map.pg_upmap.insert(PG, vec![0, 1]);
+        map.pg_temp.insert(PG, vec![0]);
+        w.view = View::new(Rc::new(map), true, Default::default());
+        w.map();
+        assert!(w.shard.shared.pgs[&PG].targets.are_counted());
+        w.replies.clear();
+        Self { w, chunks: Vec::new() }
+    }
+
+    fn follow(&mut self) {
+        let (state, none) = (CopyState::Complete, EVersion::default());
+        let past = Default::default();
+        let info = CopyInfo { state, last_started: Epoch(3), head: none, tail: none, past };
+        self.hear(Body::Log { info: info.into(), entries: Vec::new(), dirty: Vec::new() });
+    }
+
+    fn head(&self) -> u64 {
+        self.w.shard.shared.pgs[&PG].log().head().version
+    }
+
+    fn hear(&mut self, body: Body) {
+        self.w.sent = self.w.told_in(Epoch(9), body);
+        self.answer();
+    }
+
+    fn answer(&mut self) {
+        self.w.settle();
+        let mut is_due = false;
+        for (to, body) in std::mem::take(&mut self.w.sent) {
+            assert_eq!(to, TARGET);
+            match body {
+                Body::Push { object, seq, .. } => self.chunks.push((object, seq)),
+                Body::Follow { .. } | Body::RepOp(_) => is_due = true,
+                _ => {}
+            }
+        }
+        if is_due {
+            self.hear(Body::RepAck(RepAck { version: self.head(), space: AMPLE }));
+        }
+    }
+
+    fn send(&mut self, tid: u64, name: &str, op: Op) {
+        self.w.send(tid, name, op);
+        self.answer();
+    }
+
+    /// Acknowledges all chunks of one object, which has to be in flight.
+    fn receive(&mut self, name: &str, snap: u64) {
+        let wanted = HObject { snap: SnapId(snap), ..HObject::head(PG.pool, "", "", name) };
+        assert!(self.chunks.iter().any(|(object, _)| *object == wanted), "{:?}", self.chunks);
+        while let Some(at) = self.chunks.iter().position(|(object, _)| *object == wanted) {
+            let (object, seq) = self.chunks.remove(at);
+            self.hear(Body::PushAck { object, seq, begun: false });
+        }
+    }
+}
+
+fn write() -> Op {
+    Op::append(Bytes::from_static(b"data"))
+}
+
+#[test]
+fn a_write_is_not_logged_before_the_target_has_its_object() {
+    let mut r = Recovery::new();
+    let head = r.head();
+    r.send(10, "y", write());
+    r.send(11, "y", write());
+    r.follow();
+    assert_eq!((r.head(), r.w.results()), (head, vec![]));
+    r.receive("y", HEAD);
+    assert_eq!(r.w.results(), [(10, 0), (11, 0)]);
+}
+
+#[test]
+fn a_rollback_waits_for_its_clone() {
+    let mut r = Recovery::new();
+    let head = r.head();
+    r.send(10, "x", write());
+    r.send(11, "x", super::sharing::rollback(1));
+    r.follow();
+    r.receive("x", HEAD);
+    assert_eq!((r.head(), r.w.results()), (head + 1, vec![(10, 0)]));
+    r.receive("x", 1);
+    assert_eq!(r.w.results(), [(10, 0), (11, 0)]);
+}
+
+#[test]
+fn a_removal_waits_only_until_the_target_has_the_log() {
+    let mut r = Recovery::new();
+    r.send(10, "y", Op::delete());
+    assert_eq!(r.w.results(), []);
+    r.follow();
+    assert_eq!(r.w.results(), [(10, 0)]);
+}
+
+#[test]
+fn a_target_with_little_space_gets_the_data_of_a_write() {
+    let mut r = Recovery::new();
+    r.follow();
+    r.send(9, "y", write());
+    r.receive("y", HEAD);
+    let space = SpaceReport { refuses_transfers: true, ..AMPLE };
+    r.hear(Body::RepAck(RepAck { version: r.head(), space }));
+    r.w.send(10, "y", write());
+    assert!(matches!(&r.w.sent[..], [(_, Body::RepOp(op))] if !op.changes.is_empty()));
+
+    let space = SpaceReport { room: 0, is_full: true, ..AMPLE };
+    r.w.told_in(Epoch(9), Body::RepAck(RepAck { version: r.head(), space }));
+    r.send(11, "y", Op::write(0, Bytes::from(vec![1; 1 << 20])));
+    assert_eq!(
+        r.w.results(),
+        [(9, 0), (10, 0)],
+        "a full target holds writes back, as a replica does"
+    );
+}
+
+#[test]
+fn a_resent_write_waits_for_its_object_and_its_clone_while_the_log_grows() {
+    let mut r = Recovery::new();
+    r.send(10, "x", write());
+    r.send(2, "x", write());
+    r.follow();
+    r.receive("x", HEAD);
+    let others = 2 * (ENTRIES_KEPT + TRIM_BATCH) as u64;
+    (100..100 + others).for_each(|tid| r.send(tid, "z", Op::create(false)));
+    assert!(r.w.results().iter().all(|(tid, _)| *tid != 2));
+    let head = r.head();
+    r.receive("x", 1);
+    assert_eq!((r.w.results().pop(), r.head()), (Some((2, 0)), head));
+}
