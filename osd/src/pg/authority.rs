@@ -4,6 +4,7 @@
 use super::info::{CopyInfo, CopyState};
 use super::interval::{PastInterval, PastIntervals};
 use super::peering::Peering;
+use super::unfound::History;
 use super::{LEASE, LEASE_BEFORE, LocalCopy, MapView};
 use std::collections::BTreeSet;
 use types::{Epoch, Instant, OsdId};
@@ -185,9 +186,16 @@ impl Survey<'_> {
             .expect("there is our own")
     }
 
+    /// What our copy has to know to become authoritative while it is missing objects.
+    pub(super) fn history(self) -> History {
+        let started = self.knowledge().started;
+        let in_doubt = self.in_doubt().iter().map(|interval| interval.first).min();
+        History { started, in_doubt: in_doubt.unwrap_or(started), served: self.last_followed() }
+    }
+
     /// The first epoch of the last interval from which our own log may have entries. Every member of that interval has
     /// all acknowledged writes that our log names.
-    pub(super) fn last_followed(self) -> Epoch {
+    fn last_followed(self) -> Epoch {
         let (known, newest) = (self.knowledge(), Epoch(self.local.log.head().epoch));
         let own = &self.local.info;
         let began = known.past.intervals.iter().chain(&own.past.intervals);

@@ -12,7 +12,7 @@ use types::{EVersion, Epoch, HObject, ReqId};
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(i32)]
 pub enum Mark {
-    /// The object is unfound. The entry's first outcome is its [`Need`].
+    /// The object is unfound. The entry's outcomes are its [`Need`].
     Unfound = i32::MIN,
     /// The object was found, or given up.
     Settled,
@@ -49,18 +49,22 @@ pub struct Need {
     pub served: Epoch,
     /// The head of the log when the object became unfound. The PG knows nothing of later entries of older copies.
     pub fork: EVersion,
+    /// A copy that was activated in this epoch or later has a better old version than the PG, to which it can be reverted.
+    pub fallback: Option<Epoch>,
 }
 
 impl Need {
     pub fn of(entry: &Entry) -> Option<Self> {
-        let (_, bytes) = entry.outcomes().into_iter().next()?;
-        let (version, (served, fork)) = Decode::from_slice(&bytes).ok()?;
-        Some(Self { version, served, fork })
+        let mut blobs = entry.outcomes().into_iter().map(|(_, bytes)| bytes);
+        let (version, (served, fork)) = Decode::from_slice(&blobs.next()?).ok()?;
+        let fallback = blobs.next().and_then(|bytes| Epoch::from_slice(&bytes).ok());
+        Some(Self { version, served, fork, fallback })
     }
 
     pub fn mark(self, kind: EntryKind, version: EVersion, object: &HObject) -> Entry {
         let need = (self.version, (self.served, self.fork)).to_vec();
-        let outcomes = vec![(0, need.into())];
+        let blobs = std::iter::once(need).chain(self.fallback.map(|epoch| epoch.to_vec()));
+        let outcomes = blobs.map(|blob| (0, blob.into())).collect();
         Entry::new(&EntryFields { outcomes, ..Mark::Unfound.fields(kind, version, object) })
     }
 }
@@ -136,6 +140,7 @@ mod tests {
         version: EVersion { epoch: 1, version: 2 },
         served: Epoch(3),
         fork: EVersion { epoch: 4, version: 5 },
+        fallback: Some(Epoch(2)),
     };
 
     fn object() -> HObject {

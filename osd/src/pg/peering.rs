@@ -652,8 +652,8 @@ impl Pg {
             p.step = Step::Unfound;
             return;
         }
-        let served = survey.last_followed();
-        unfound::fork(&mut self.local, served, fx);
+        let history = survey.history();
+        unfound::fork(&mut self.local, history, fx);
         self.start_interval(self.interval_began, view, fx);
     }
 

@@ -6,6 +6,9 @@
 //! An OSD that returns with such an object has an outdated log, so recovery would overwrite its copy. Therefore a
 //! primary with marks does a [`Search`] of all OSDs in each interval before it changes any other copy, and no stray is
 //! dropped. An OSD that has such an object does not stay the primary, which would begin by overwriting its own copy.
+//!
+//! A copy may be too old to deliver an object, and still have a newer version than the PG. The search then takes that
+//! version and keeps the mark, so that [`Verdict::Revert`] gives up as little as possible.
 
 use super::info::{CopyInfo, CopyState};
 use super::log::{ENTRIES_KEPT, Entry, EntryFields, EntryKind, PgLog};
@@ -22,15 +25,26 @@ const RENEWALS_MAX: usize = 1024;
 /// What becomes of unfound objects.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Verdict {
-    /// They stay as this copy has them: older, perhaps with some newer blocks. Those whose older contents are gone
+    /// They stay as the PG has them: older, perhaps with some newer blocks. Those whose older contents are gone
     /// are deleted.
     Revert,
     Delete,
 }
 
-/// Makes this copy authoritative, with marks for the objects that it is missing. `served` is the first epoch of the
-/// last interval from which its log has entries.
-pub(super) fn fork(local: &mut LocalCopy, served: Epoch, fx: &mut Vec<Effect>) {
+/// The first epochs of the intervals that decide which other copies have the objects that this one is missing.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct History {
+    /// The last interval in which a known copy was activated.
+    pub started: Epoch,
+    /// The first interval whose acknowledged writes no known complete copy has.
+    pub in_doubt: Epoch,
+    /// The last interval from which this copy's log has entries.
+    pub served: Epoch,
+}
+
+/// Makes this copy authoritative, with marks for the objects that it is missing.
+pub(super) fn fork(local: &mut LocalCopy, history: History, fx: &mut Vec<Effect>) {
+    let History { started, in_doubt, served } = history;
     let (log, fork) = (&local.log, local.log.head());
     // Without entries from a later interval than its own, the log does not tell which writes the copy is missing.
     let has_followed = served > local.info.last_started;
@@ -52,7 +66,10 @@ pub(super) fn fork(local: &mut LocalCopy, served: Epoch, fx: &mut Vec<Effect>) {
             continue;
         }
         let known = last.map_or(log.tail(), |entry| entry.version);
-        let need = Need { version: if has_followed { known } else { fork }, served, fork };
+        // If the object was written in an interval in doubt, this copy may have writes that those of the last start lack.
+        let fallback = (is_torn || known.epoch < in_doubt.0).then_some(started);
+        let version = if has_followed { known } else { fork };
+        let need = Need { version, served, fork, fallback };
         let kind = if is_torn { EntryKind::Delete } else { EntryKind::Modify };
         let version =
             EVersion { epoch: local.epoch.0, version: fork.version + 1 + entries.len() as u64 };
@@ -63,12 +80,18 @@ pub(super) fn fork(local: &mut LocalCopy, served: Epoch, fx: &mut Vec<Effect>) {
     fx.push(Effect::meta(local.become_whole(fork, false, entries), Token::Nothing));
 }
 
-/// The unfound objects of `log` that a copy has, as far as its info tells.
+/// Whether a copy has every acknowledged write to an unfound object, as far as its info tells.
+fn meets(copy: &CopyInfo, need: &Need) -> bool {
+    copy.head >= need.version || copy.last_started >= need.served
+}
+
+/// The unfound objects of `log` that a copy has, or of which it has a better old version, as far as its info tells.
 fn covered<'a>(log: &'a PgLog, copy: &'a CopyInfo) -> impl Iterator<Item = (&'a HObject, Need)> {
     let has_objects = copy.state != CopyState::Incomplete && copy.head.version > 0;
     let needs = log.marks().iter().filter_map(|(object, _)| Some((object, log.need_of(object)?)));
     needs.filter(move |(_, need)| {
-        has_objects && (copy.head >= need.version || copy.last_started >= need.served)
+        let is_better = need.fallback.is_some_and(|epoch| copy.last_started >= epoch);
+        has_objects && (meets(copy, need) || is_better)
     })
 }
 
@@ -97,9 +120,10 @@ impl Source<'_> {
     /// The two logs may differ in their last writes to those objects. The new entries make the requests that count as
     /// executed agree with the data, so that a resent request is applied exactly once.
     pub fn deliver(&self, log: &PgLog, epoch: Epoch) -> Option<PgLog> {
-        let found: BTreeMap<&HObject, Need> = self.found(log).collect();
+        let (found, older): (BTreeMap<&HObject, Need>, BTreeMap<_, _>) =
+            self.found(log).partition(|(_, need)| meets(&self.info, need));
         let forks: BTreeMap<u32, EVersion> = found.iter().map(|(o, n)| (o.hash, n.fork)).collect();
-        let mut new = (!found.is_empty()).then(|| log.clone())?;
+        let mut new = self.has_any(log).then(|| log.clone())?;
         let next = |log: &PgLog| EVersion { epoch: epoch.0, version: log.head().version + 1 };
 
         let lacks = |e: &&Entry| e.kind != EntryKind::Failed && !self.log.contains(e.version);
@@ -121,6 +145,9 @@ impl Source<'_> {
         }
         for object in found.keys() {
             new.append(Entry::new(&Mark::Settled.fields(EntryKind::Modify, next(&new), object)));
+        }
+        for (object, need) in older {
+            new.append(Need { fallback: None, ..need }.mark(EntryKind::Modify, next(&new), object));
         }
         new.raise_user_version(self.log.last_user_version());
         Some(new)
@@ -231,7 +258,7 @@ mod tests {
     fn requests_count_as_executed_if_the_found_object_has_them() {
         let writes = [1, 2, 3].map(|version| entry(1, version, "x"));
         let (mut log, fork) = (log_of(&writes[..2]), writes[1].version);
-        let need = Need { version: fork, served: Epoch(1), fork };
+        let need = Need { version: fork, served: Epoch(1), fork, fallback: None };
         let marked = EVersion { epoch: 2, version: 3 };
         log.append(need.mark(EntryKind::Modify, marked, &writes[0].object()));
         for count in 1..=3 {

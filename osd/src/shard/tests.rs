@@ -380,9 +380,13 @@ impl World {
     }
 
     fn told_in(&mut self, epoch: Epoch, body: Body) -> Vec<(OsdId, Body)> {
+        self.told_by(PRIMARY, epoch, body)
+    }
+
+    fn told_by(&mut self, from: OsdId, epoch: Epoch, body: Body) -> Vec<(OsdId, Body)> {
         let message = PeerMessage { pg: PG, epoch, body };
         let mut out = Vec::new();
-        self.shard.on_peer(NOW, &self.view, PRIMARY, message, &mut out);
+        self.shard.on_peer(NOW, &self.view, from, message, &mut out);
         self.take(out);
         self.settle();
         std::mem::take(&mut self.sent)

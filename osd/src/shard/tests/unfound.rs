@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::pg::Verdict;
+use crate::pg::info::{CopyInfo, CopyState};
 use crate::pg::log::{ENTRIES_KEPT, TRIM_BATCH};
 
 pub(super) const FEATURES: u64 = types::features::JOINS | maps::replication::FEATURE;
@@ -72,46 +73,114 @@ fn objects_stay_unfound_while_the_log_is_trimmed() {
     assert_eq!(w.restarted().unfound_count(), 2);
 }
 
-#[test]
-fn a_missing_object_whose_removal_is_in_the_log_is_removed() {
-    let mut w = World::with_features(&[1, 0], 0, FEATURES);
-    let written = entry(3, 1);
-    w.told(activate(&[]));
-    w.told(rep_op(&written));
+/// The replica that served with [`PRIMARY`] from epoch 4, before that served alone from epoch 5.
+const OUTDATED: OsdId = OsdId(2);
 
-    let map = Rc::make_mut(&mut w.view.map);
-    (map.epoch, map.info[1].up_thru) = (Epoch(4), Epoch(4));
-    map.pg_upmap.insert(PG, vec![1, 0]);
-    map.pg_temp.insert(PG, vec![1]);
-    w.view = View::new(w.view.map.clone(), true, Default::default());
-    w.map();
-    let (object, version) = (written.object(), EVersion { epoch: 4, version: 2 });
-    let removal = Entry::new(&EntryFields {
-        kind: EntryKind::Delete,
-        version,
-        prior: written.version,
+fn change(kind: EntryKind, (epoch, version): (u32, u64), name: &str) -> Entry {
+    Entry::new(&EntryFields {
+        kind,
+        version: EVersion { epoch, version },
+        prior: EVersion::default(),
         user_version: 0,
         result: 0,
         reqid: ReqId::default(),
-        object: &object,
+        object: &HObject::head(PG.pool, "", "", name),
         outcomes: Vec::new(),
-    });
-    let entries = vec![removal.bytes().clone()];
-    w.told_in(Epoch(4), Body::Follow { keep: written.version, reset: false, entries });
-    assert_eq!(w.shard.shared.store.exists(&object), Ok(true));
+    })
+}
 
-    let mut map = (*w.view.map).clone();
-    (map.epoch, map.info[0].up_thru, map.info[1].lost_at) = (Epoch(5), Epoch(5), Epoch(5));
-    (map.state[1], map.pools.get_mut(&PG.pool).unwrap().min_size) = (osd_state::EXISTS, 1);
-    map.pg_temp.clear();
-    w.view = View::new(Rc::new(map), true, Default::default());
-    w.map();
-    let (after_lease, mut out) = (Now { mono: NOW.mono + Duration::from_secs(10), ..NOW }, vec![]);
-    w.shard.on_tick(after_lease, &w.view, &mut out);
-    w.take(out);
-    w.settle();
-    assert_eq!((w.shard.shared.pgs[&PG].state(), w.unfound_count()), (PgState::Active, 0));
-    assert_eq!(w.shard.shared.store.exists(&object), Ok(false));
+impl World {
+    /// This OSD has the first version of "x", and as a recovery target has got only the `later` entries. Then its primary
+    /// is lost, and it hears of the outdated replica, which has the first of them. Returns what it asks of that replica.
+    fn after_sole_replica(later: &[Entry]) -> (Self, Vec<(OsdId, Body)>) {
+        let mut w = Self::with_features(&[1, 2, 0], 0, FEATURES);
+        let first = entry(3, 1);
+        w.told(activate(&[]));
+        w.told(rep_op(&first));
+        w.serve_with(&[1, 2]);
+        w.serve_with(&[1]);
+        let bytes = |entries: &[Entry]| entries.iter().map(|e| e.bytes().clone()).collect();
+        let follow = Body::Follow { keep: first.version, reset: false, entries: bytes(later) };
+        w.told_in(Epoch(5), follow);
+
+        let map = Rc::make_mut(&mut w.view.map);
+        (map.state[1], map.info[1].lost_at) = (osd_state::EXISTS, Epoch(6));
+        w.serve_with(&[0, 2]);
+        let mut past = w.shard.shared.pgs[&PG].local.copy_info().past;
+        past.intervals.retain(|interval| interval.first >= Epoch(4));
+        let (head, tail) = (later[0].version, EVersion::default());
+        let info =
+            CopyInfo { state: CopyState::Complete, last_started: Epoch(4), head, tail, past };
+        let entries: Vec<Bytes> = bytes(&[first, later[0].clone()]);
+        let mut sent = std::mem::take(&mut w.sent);
+        for second in 1..40 {
+            let body = match sent.pop() {
+                Some((_, Body::Query)) => Body::Info { info: Some(info.clone().into()) },
+                Some((_, Body::GetLog)) => {
+                    Body::Log { info: info.clone().into(), entries: entries.clone(), dirty: vec![] }
+                }
+                Some(request) => return (w, vec![request]),
+                // The lost OSD's lease has to end.
+                None => {
+                    let now = Now { mono: NOW.mono + Duration::from_secs(second), ..NOW };
+                    let mut out = Vec::new();
+                    w.shard.on_tick(now, &w.view, &mut out);
+                    w.take(out);
+                    w.settle();
+                    sent = std::mem::take(&mut w.sent);
+                    continue;
+                }
+            };
+            sent = w.told_by(OUTDATED, Epoch(6), body);
+        }
+        panic!("the PG does not peer: {:?}", w.shard.shared.pgs[&PG].progress(&w.view));
+    }
+
+    fn serve_with(&mut self, acting: &[i32]) {
+        let mut map = (*self.view.map).clone();
+        map.epoch = map.epoch.next();
+        map.info[acting[0] as usize].up_thru = map.epoch;
+        map.pg_upmap.insert(PG, vec![1, 2, 0]);
+        map.pg_temp.insert(PG, acting.to_vec());
+        self.view = View::new(Rc::new(map), true, Default::default());
+        self.map();
+    }
+
+    fn marks_of_x(&self) -> Option<Option<Epoch>> {
+        self.shard.shared.pgs[&PG].log().need_of(&x()).map(|need| need.fallback)
+    }
+}
+
+fn x() -> HObject {
+    HObject::head(PG.pool, "", "", "x")
+}
+
+#[test]
+fn a_missing_object_whose_removal_is_in_the_log_is_removed() {
+    let later = [change(EntryKind::Modify, (4, 2), "x"), change(EntryKind::Delete, (5, 3), "x")];
+    let (w, _) = World::after_sole_replica(&later);
+    assert_eq!((w.marks_of_x(), w.shard.shared.store.exists(&x())), (None, Ok(false)));
+}
+
+#[test]
+fn an_unfound_object_gets_the_newer_version_of_an_outdated_replica() {
+    let in_flight = [(4, 2), (4, 3)].map(|version| change(EntryKind::Modify, version, "x"));
+    let later = [&in_flight[..], &[change(EntryKind::Failed, (5, 4), "y")]].concat();
+    let (mut w, asked) = World::after_sole_replica(&later);
+    assert_eq!(asked, [(OUTDATED, Body::Pull { object: x(), base: None })]);
+    let data = Bytes::from_static(b"second");
+    let chunk = Chunk { first: true, last: true, size: 6, data, ..Chunk::default() };
+    w.told_by(OUTDATED, Epoch(6), Body::Push { object: x(), seq: 1 << 16, chunk });
+    assert_eq!(w.marks_of_x(), Some(None), "a client may have read the third version");
+    assert_eq!(w.shard.shared.store.stat(&x()).unwrap().map(|info| info.size), Some(6));
+}
+
+#[test]
+fn an_unfound_object_keeps_its_version_if_that_may_be_newer() {
+    let later = [(4, 2), (5, 3), (5, 4)].map(|version| change(EntryKind::Modify, version, "x"));
+    let (w, asked) = World::after_sole_replica(&later);
+    assert!(matches!(asked[..], [(OUTDATED, Body::Prepare { .. })]), "{asked:?}");
+    assert_eq!(w.marks_of_x(), Some(None));
 }
 
 #[test]
