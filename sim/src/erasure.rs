@@ -93,7 +93,7 @@ impl Inspector {
         let scrub = |id: u32| json!({ "prefix": "osd deep-scrub", "who": id.to_string() });
         report.borrow_mut().orders.extend(cluster.osds.iter().map(|osd| scrub(osd.id)));
         cluster.world.run_for(Duration::from_secs(20) - STRAY_PATIENCE);
-        // The balancer may move a PG at any time, and that is clean before its strays are empty.
+        // A PG that has moved is clean before its strays are empty.
         let (patience, mut epoch) = (cluster.world.now() + HEAL_PATIENCE, None);
         while cluster.world.now() < patience {
             let now = Some(map_of(cluster).epoch).filter(|_| report.borrow().clean);

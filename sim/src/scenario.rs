@@ -205,8 +205,10 @@ pub(crate) fn heal(
         report.borrow_mut().orders.extend(cluster.osds.iter().map(repair));
         cluster.world.run_for(QUIET);
     }
+    // A PG that moved at the very end would still have its stray.
+    report.borrow_mut().orders.push_back(serde_json::json!({ "prefix": "balancer off" }));
     cluster.world.run_for(QUIET);
-    // A scrub or the balancer may have begun meanwhile.
+    // A scrub may have begun meanwhile.
     while !clean(report) && cluster.world.now() < patience {
         cluster.world.run_for(QUIET);
     }

@@ -170,8 +170,6 @@ impl Story {
             return Err("requests wait although only one disk is lost".into());
         }
         self.wait_until_all_is_found()?;
-        // A PG that moved at the very end would still have its stray.
-        self.order([json!({ "prefix": "balancer off" })])?;
         Ok(history)
     }
 
