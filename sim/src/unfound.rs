@@ -132,13 +132,20 @@ impl Story {
     /// either order, perhaps after the maps of that time are trimmed.
     fn tell_of_sole_replica(&mut self, seed: u64) -> Result<SharedHistory, String> {
         self.begin(seed)?;
-        let until = self.cluster.world.now() + Duration::from_secs(10);
+        let until = self.cluster.world.now() + Duration::from_secs(12);
         let history = self.cluster.add_clients(self.plan.habits, until);
         let [sole, outdated, target] =
             [LOST[0], LOST[1], TARGET].map(|at| self.cluster.osds[at].host);
         self.run_for_ms(500..1500);
         self.cluster.crash(target);
         self.run_for_ms(2500..3500);
+        if seed % 3 == 2 {
+            // A spare takes the target's place, and needs a backfill.
+            let pause = json!({ "prefix": "osd set", "key": "nobackfill" });
+            self.order([pause, mark("out", &[TARGET]), mark("in", &SPARES[..1])])?;
+            self.cluster.world.host(self.cluster.osds[SPARES[0]].host).slowness = 20;
+            self.cluster.away.insert(target, types::Instant::NEVER);
+        }
         self.cluster.restart_some(1);
         self.run_for_ms(0..1500);
         for host in [outdated, sole] {
@@ -148,7 +155,7 @@ impl Story {
             self.run_for_ms(0..longest);
         }
         let mut absent = vec![outdated];
-        if self.chance.once_in(2) {
+        if self.chance.once_in(2) || seed % 3 == 2 {
             self.cluster.crash(target);
             self.cluster.away.insert(target, types::Instant::NEVER);
             absent.insert(self.chance.within(0..2) as usize, target);
@@ -159,7 +166,8 @@ impl Story {
         }
         let lost = json!({ "prefix": "osd lost", "id": LOST[0], "yes_i_really_mean_it": true });
         self.order([mark("down", &LOST[..1]), mark("out", &LOST[..1]), mark("in", &SPARES)])?;
-        self.order([lost, flag("unset")])?;
+        let resume = json!({ "prefix": "osd unset", "key": "nobackfill" });
+        self.order([lost, resume, flag("unset")])?;
         for host in absent {
             self.cluster.away.remove(&host);
             self.cluster.restart_some(1);

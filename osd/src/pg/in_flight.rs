@@ -205,8 +205,7 @@ impl Writes {
     fn needed(&self, local: &LocalCopy, targets: &Targets) -> u32 {
         let members = local.info.mapping.acting.len();
         let far = self.lag.writes >= LAG_WRITES_MAX || self.lag.bytes >= LAG_BYTES_MAX;
-        let is_short = local.info.mapping.shortfall() > 0;
-        let needed = targets.iter().filter(|(_, target)| far || is_short || target.lacks_nothing());
+        let needed = targets.iter().filter(|(_, t)| far || t.counts || t.lacks_nothing());
         needed.fold((1u64 << members).wrapping_sub(1) as u32, |all, (at, _)| {
             all | 1 << (members + at)
         })

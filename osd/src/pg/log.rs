@@ -15,6 +15,8 @@ use types::{EVersion, FixedMap, HObject, ReqId};
 pub const ENTRIES_KEPT: usize = if cfg!(test) { 20 } else { 1000 };
 /// Trimming waits until this many more have gathered, so that it costs one change for all of them.
 pub const TRIM_BATCH: usize = if cfg!(test) { 4 } else { 100 };
+/// The log of a PG below `min_size` is not trimmed, and writes wait when it has this many entries.
+pub const ENTRIES_MAX: usize = 10 * ENTRIES_KEPT;
 /// Changes of epoch that are remembered of entries that are forgotten.
 const EPOCHS_KEPT: usize = 256;
 

@@ -28,8 +28,6 @@ pub(super) struct Copying {
     pub is_shallow: bool,
     /// Objects of `queue` that clients wait for.
     urgent: BTreeSet<HObject>,
-    /// Objects after `cursor` that were queued before the listing reached them.
-    ahead: BTreeSet<HObject>,
     /// Pages of the list of which other objects are still being removed.
     pub sweeps: usize,
     /// Objects that have arrived.
@@ -70,26 +68,18 @@ impl Copying {
         }
         self.listing = false;
         self.cursor = if done { None } else { objects.last().cloned() };
-        self.queue.extend(objects.into_iter().filter(|object| !self.ahead.contains(object)));
-        self.ahead.retain(|object| self.cursor.as_ref().is_some_and(|listed| object > listed));
-    }
-    fn is_unlisted(&self, object: &HObject) -> bool {
-        self.cursor.as_ref().is_some_and(|listed| object > listed) && !self.ahead.contains(object)
+        self.queue.extend(objects);
     }
     /// Whether the object has to be sent, and that has not started.
     pub fn is_pending(&self, object: &HObject) -> bool {
-        self.is_unlisted(object) || self.queue.contains(object)
+        self.cursor.as_ref().is_some_and(|listed| object > listed) || self.queue.contains(object)
     }
     /// Whether the OSD does not have all of the object.
     pub fn is_missing(&self, object: &HObject) -> bool {
         self.is_pending(object) || self.in_flight.contains(object)
     }
-    /// Moves a pending object to the front, because a client waits for it.
+    /// Moves a queued object to the front, because a client waits for it.
     pub fn hurry(&mut self, object: &HObject) {
-        if self.is_unlisted(object) {
-            self.ahead.insert(object.clone());
-            self.queue.insert(object.clone());
-        }
         if self.queue.contains(object) {
             self.urgent.insert(object.clone());
         }
@@ -136,25 +126,17 @@ mod tests {
 
     #[test]
     fn an_object_that_a_client_waits_for_is_sent_first_and_once() {
-        let mut all: Vec<HObject> =
-            (0..40).map(|n| HObject::head(PoolId(1), "", "", &n.to_string())).collect();
-        all.sort();
-        let mut copy = Copying::everything(HObject::min());
+        let all: BTreeSet<HObject> =
+            (0..20).map(|n| HObject::head(PoolId(1), "", "", &n.to_string())).collect();
+        let last = all.last().unwrap().clone();
+        let mut copy = Copying::objects(all, 0, BTreeSet::new());
         copy.prepared = true;
-        let after = copy.wants_listing().unwrap();
-        copy.on_listed(&after, all[..20].to_vec(), false);
         while copy.next().is_some() {}
         assert_eq!(copy.in_flight.len(), COPIES_IN_FLIGHT_MAX);
-        for object in [&all[19], &all[30]] {
-            copy.hurry(object);
-            assert_eq!(copy.next(), Some((object.clone(), None)));
+        for expected in [Some((last.clone(), None)), None] {
+            copy.hurry(&last);
+            assert_eq!(copy.next(), expected);
         }
-        copy.queue.clear();
-        copy.in_flight.clear();
-        assert!(!copy.is_missing(&all[30]) && copy.is_missing(&all[31]));
-        let after = copy.wants_listing().unwrap();
-        copy.on_listed(&after, all[20..].to_vec(), true);
-        assert_eq!(copy.queue.len(), 19);
     }
 
     #[test]

@@ -263,7 +263,7 @@ pub enum Effect {
     },
     /// This OSD is the tail, and knows the same of this write.
     TailReply(TailReply),
-    /// Writes that wait for recovery targets may be able to run: those of this placement hash, or all.
+    /// Requests that wait for recovery targets may be able to run: those of this placement hash, or all.
     Recovered {
         hash: Option<u32>,
     },
@@ -466,6 +466,10 @@ impl Pg {
     }
     pub fn is_active(&self) -> bool {
         matches!(self.role, Role::Primary(Primary::Active))
+    }
+    /// Whether it is active, and has `min_size` copies with the recovery targets that count.
+    pub fn serves(&self) -> bool {
+        self.is_active() && self.targets.suffice()
     }
     /// Whether the PG has moved away from this OSD. Its primary orders the removal of this copy.
     pub fn is_stray(&self) -> bool {

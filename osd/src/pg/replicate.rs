@@ -101,10 +101,15 @@ impl Pg {
         Some(Duplicate::Joined)
     }
 
-    /// Returns true if a write that needs these objects has to wait for recovery targets that count towards `min_size`.
-    /// Then the objects are pushed first, and [`Effect::Recovered`] follows.
+    /// Whether all writes wait until the acting set has reached `min_size`.
+    pub fn blocks_writes(&self) -> bool {
+        self.targets.block_writes(&self.local.log)
+    }
+
+    /// Returns true if a write that needs these objects has to wait for recovery targets, because the acting set is below
+    /// `min_size`. [`Effect::Recovered`] or a new interval follows.
     pub fn await_targets(&mut self, objects: &[HObject], fx: &mut Vec<Effect>) -> bool {
-        self.targets.await_objects(objects, self.local.log.head().version, fx)
+        self.blocks_writes() || self.targets.await_objects(objects, fx)
     }
 
     /// Logs, stores and replicates a write. The PG is active, and the write has passed [`Self::await_targets`].
@@ -159,7 +164,10 @@ impl Pg {
         let mut meta = Vec::with_capacity(2);
         meta.push(MetaChange::Set { key: log_key(version), value: entry.bytes().clone() });
         self.local.log.append(entry);
-        let forgettable = complete.min(self.targets.forgettable());
+        // Below `min_size`, replicas that are down have the only other copies of some objects. A log that no longer reached
+        // back to them would have those copies given up for a backfill.
+        let is_short = self.local.info.mapping.shortfall() > 0;
+        let forgettable = if is_short { 0 } else { complete.min(self.targets.forgettable()) };
         if let Some((first, last)) = self.local.log.trim(forgettable) {
             meta.push(MetaChange::RemoveRange { first: log_key(first), last: log_key(last + 1) });
             // The tail's epoch is needed to compare logs exactly.
@@ -316,6 +324,7 @@ impl Pg {
         let is_published = self.local.info.mapping.announced && self.published > 0;
         is_published
             && self.is_replica()
+            && self.local.info.mapping.shortfall() == 0
             && self.local.changed.is_as_of(object, self.local.complete)
     }
 

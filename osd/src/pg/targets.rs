@@ -11,22 +11,23 @@
 //! A target never has the authoritative log: it was last activated before it was left out, and remembers the later
 //! intervals in which others may have served.
 //!
-//! The acting set may be smaller than `min_size` if targets make up the difference. Then the targets *count*: a write starts
-//! only when all of them have the objects that it needs, which are pushed first. So if the acting set is lost, an object that
-//! a target is missing has not changed, and a replica of an earlier interval can deliver it.
+//! The acting set may be smaller than `min_size` if targets make up the difference. Those that are recovered by the log then
+//! *count*: a write starts only when all of them have the objects that it needs, which are pushed first. So if the acting set
+//! is lost, an object that a target is missing has not changed, and a replica of an earlier interval can deliver it. A backfill
+//! target never counts, because it cannot name the objects that it is missing, and so could not take over.
 //!
 //! Other targets with little free space receive only log entries, so that they do not block clients. The objects that clients
 //! write are recovered when there is space.
 
 use super::info::{CopyInfo, CopyState};
-use super::log::{ENTRIES_KEPT, Entry, EntryKind, PgLog, Repair, compare};
+use super::log::{ENTRIES_MAX, Entry, EntryKind, PgLog, Repair, compare};
 use super::missing::Copying;
 use super::peering::Progress;
 use super::replicate::NewWrite;
 use super::{Effect, LocalCopy, meta_object};
 use maps::map_flags;
 use messenger::messages::peer::{Body, Change};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use types::{EVersion, HObject, OsdId};
 
 /// Ticks without an answer after which something is asked again.
@@ -40,6 +41,8 @@ pub(super) struct Target {
     idle: u32,
     /// It has no room for the write that comes next.
     short: bool,
+    /// It counts towards `min_size`, or will unless its log shows that it needs a backfill.
+    pub counts: bool,
 }
 
 #[derive(Debug, Clone)]
@@ -65,6 +68,9 @@ enum Step {
 }
 
 impl Step {
+    fn following(told: Body, copy: Copying) -> Self {
+        Self::Following { told: Some(Box::new(told)), copy, begun: BTreeSet::new() }
+    }
     /// For people.
     fn name(&self) -> &'static str {
         match self {
@@ -80,13 +86,6 @@ impl Step {
 }
 
 impl Target {
-    fn new(osd: OsdId) -> Self {
-        Self { osd, step: Step::Log, idle: 0, short: false }
-    }
-    fn following(osd: OsdId, told: Body, copy: Copying) -> Self {
-        let step = Step::Following { told: Some(Box::new(told)), copy, begun: BTreeSet::new() };
-        Self { step, ..Self::new(osd) }
-    }
     /// It gets writes.
     pub fn follows(&self) -> bool {
         matches!(self.step, Step::Following { .. } | Step::Last | Step::Whole)
@@ -139,10 +138,10 @@ fn follow(log: &PgLog, keep: EVersion, reset: bool) -> Body {
 #[derive(Debug, Clone, Default)]
 pub struct Targets {
     targets: Vec<Target>,
-    /// The acting set is below `min_size`, so the targets have to store every write.
-    are_counted: bool,
-    /// The objects for which writes wait, each with the head of the log when that began.
-    awaited: BTreeMap<HObject, u64>,
+    /// The number of targets that have to store each write, because the acting set is below `min_size`.
+    shortfall: usize,
+    /// The objects for which writes wait.
+    awaited: BTreeSet<HObject>,
 }
 
 impl Targets {
@@ -150,27 +149,36 @@ impl Targets {
         self.targets.is_empty()
     }
 
-    /// Whether the targets count towards `min_size`.
-    pub fn are_counted(&self) -> bool {
-        self.are_counted
+    /// Whether the acting set is below `min_size`, so that writes depend on the targets.
+    pub fn are_needed(&self) -> bool {
+        self.shortfall > 0
     }
 
-    /// Returns true if the targets count and one is missing the log or any of `objects`, which are then pushed first.
-    pub(super) fn await_objects(
-        &mut self,
-        objects: &[HObject],
-        head: u64,
-        fx: &mut Vec<Effect>,
-    ) -> bool {
-        if !self.are_counted || self.targets.iter().all(|target| target.has(objects)) {
+    fn counted(&self) -> impl Iterator<Item = &Target> {
+        self.targets.iter().filter(|target| target.counts)
+    }
+
+    /// Whether enough targets are known to count. Otherwise reads wait too: they might return a write that is not
+    /// acknowledged, and that would be undone without notice if the acting set were lost.
+    pub fn suffice(&self) -> bool {
+        let known = self.counted().filter(|target| !matches!(target.step, Step::Log));
+        known.count() >= self.shortfall
+    }
+
+    /// Whether all writes wait until a target has joined the acting set: too few targets count, or `log` may not grow.
+    pub(super) fn block_writes(&self, log: &PgLog) -> bool {
+        self.are_needed() && (self.counted().count() < self.shortfall || log.len() >= ENTRIES_MAX)
+    }
+
+    /// Returns true if a target that counts is missing the log or any of `objects`, which are then pushed first.
+    pub(super) fn await_objects(&mut self, objects: &[HObject], fx: &mut Vec<Effect>) -> bool {
+        if self.counted().all(|target| target.has(objects)) {
             return false;
         }
-        for object in objects {
-            self.awaited.entry(object.clone()).or_insert(head);
-            for target in &mut self.targets {
-                if let Step::Following { copy, .. } = &mut target.step {
-                    copy.hurry(object);
-                }
+        self.awaited.extend(objects.iter().cloned());
+        for target in self.targets.iter_mut().filter(|target| target.counts) {
+            if let Step::Following { copy, .. } = &mut target.step {
+                objects.iter().for_each(|object| copy.hurry(object));
             }
         }
         self.step(fx);
@@ -209,7 +217,7 @@ impl Targets {
     /// The flag that holds back what is copied to this OSD while the PG serves.
     pub(super) fn held_by(&self, local: &LocalCopy, osd: OsdId) -> Option<u32> {
         // Writes wait for a target without which the PG has too few copies, so nothing holds it back.
-        let target = self.targets.iter().find(|target| target.osd == osd && !self.are_counted)?;
+        let target = self.targets.iter().find(|target| target.osd == osd && !self.are_needed())?;
         let full = local.info.mapping.acting.len() >= local.info.mapping.size as usize;
         let wipe = matches!(&target.step, Step::Following { copy, .. } if copy.wipe);
         Some(match wipe {
@@ -226,13 +234,13 @@ impl Targets {
 
     /// Whether clients are refused when this OSD has no room.
     pub fn needs_space_on(&self, osd: OsdId) -> bool {
-        self.are_counted || !self.is_recovering(osd)
+        self.counted().any(|target| target.osd == osd) || !self.is_recovering(osd)
     }
 
     /// Before a write: which targets have room for it.
     pub fn check_space(&mut self, has_room: impl Fn(OsdId) -> bool) {
         for target in &mut self.targets {
-            target.short = !self.are_counted && !has_room(target.osd);
+            target.short = !target.counts && !has_room(target.osd);
         }
     }
 
@@ -250,23 +258,23 @@ impl Targets {
         let mapping = &local.info.mapping;
         // OSDs that do not know how to join get their part while the PG peers.
         let absent = mapping.up.iter().filter(|m| mapping.announced && !mapping.contains(m.osd));
-        self.targets = absent.map(|m| Target::new(m.osd)).collect();
-        self.are_counted = mapping.shortfall() > 0;
+        self.shortfall = mapping.shortfall();
+        let counts = self.are_needed();
+        let target = |osd| Target { osd, step: Step::Log, idle: 0, short: false, counts };
+        self.targets = absent.map(|m| target(m.osd)).collect();
         let ask = |target: &Target| Effect::Send { to: target.osd, body: Body::GetLog };
         fx.extend(self.targets.iter().map(ask));
         self.admit(local, fx);
     }
 
-    /// The last version that the log may forget for all that targets have to be told, and for waiting requests.
+    /// The last version that the log may forget for all that targets have to be told.
     pub(super) fn forgettable(&self) -> u64 {
         // A backfill needs no entries, and its target may take long to answer.
         let as_of = self.targets.iter().filter_map(|target| match &target.step {
             Step::Preparing { as_of, copy } if !copy.wipe => Some(*as_of),
             _ => None,
         });
-        // A resent request that waits would be executed again without its entry.
-        let resent = self.awaited.values().map(|head| head.saturating_sub(ENTRIES_KEPT as u64));
-        as_of.chain(resent).min().unwrap_or(u64::MAX)
+        as_of.min().unwrap_or(u64::MAX)
     }
 
     fn target(&mut self, osd: OsdId) -> Option<&mut Target> {
@@ -295,27 +303,25 @@ impl Targets {
             _ => compare(&local.log, Some(&local.changed), log),
         };
         let as_of = local.log.head().version;
-        *target = match repair {
+        target.idle = 0;
+        target.step = match repair {
             Repair::Everything => {
-                let copy = Copying::everything(meta_object(local.id));
-                Target { step: Step::Preparing { copy, as_of }, ..Target::new(from) }
+                target.counts = false;
+                Step::Preparing { copy: Copying::everything(meta_object(local.id)), as_of }
             }
             Repair::Objects { common, mut objects, mut other } => {
                 objects.extend(dirty.iter().cloned());
                 other.extend(dirty);
-                let copy = Copying::objects(objects, common.version, other);
+                let mut copy = Copying::objects(objects, common.version, other);
+                copy.is_shallow = target.counts;
                 match local.log.follow_from(common) {
-                    (_, true) => {
-                        Target { step: Step::Preparing { copy, as_of }, ..Target::new(from) }
-                    }
-                    (keep, false) => Target::following(from, follow(&local.log, keep, false), copy),
+                    (_, true) => Step::Preparing { copy, as_of },
+                    (keep, false) => Step::following(follow(&local.log, keep, false), copy),
                 }
             }
         };
-        if let Step::Preparing { copy, .. } | Step::Following { copy, .. } = &mut target.step {
-            copy.is_shallow = self.are_counted;
-        }
         fx.extend(target.request().map(|body| Effect::Send { to: from, body }));
+        fx.extend(self.are_needed().then_some(Effect::Recovered { hash: None }));
     }
 
     /// It has noted what will be replaced.
@@ -333,7 +339,7 @@ impl Targets {
         }
         let told = follow(&local.log, tail, true);
         fx.push(Effect::Send { to: from, body: told.clone() });
-        *target = Target::following(from, told, copy);
+        (target.step, target.idle) = (Step::following(told, copy), 0);
     }
 
     /// It has acknowledged writes, and so it has taken over our log before.
@@ -342,8 +348,9 @@ impl Targets {
         if let Step::Following { told: told @ Some(_), copy, .. } = &mut target.step {
             *told = None;
             copy.prepared = true;
+            let counts = target.counts;
             self.step(fx);
-            fx.extend(self.are_counted.then_some(Effect::Recovered { hash: None }));
+            fx.extend(counts.then_some(Effect::Recovered { hash: None }));
         }
     }
 
@@ -393,7 +400,7 @@ impl Targets {
             copy.copied += copy.in_flight.remove(object) as u64;
             begun.remove(object);
             self.step(fx);
-            if self.awaited.contains_key(object) {
+            if self.awaited.contains(object) {
                 fx.push(Effect::Recovered { hash: Some(object.hash) });
             }
         }
@@ -433,8 +440,8 @@ impl Targets {
 
     /// Says again what has had no answer.
     pub(super) fn on_tick(&mut self, local: &LocalCopy, fx: &mut Vec<Effect>) {
-        let has_arrived = |o: &HObject| self.targets.iter().all(|t| t.has(std::slice::from_ref(o)));
-        self.awaited.retain(|object, _| !has_arrived(object));
+        let lacks = |t: &Target, o: &HObject| t.counts && !t.has(std::slice::from_ref(o));
+        self.awaited.retain(|object| self.targets.iter().any(|target| lacks(target, object)));
         for target in &mut self.targets {
             target.idle += 1;
             if target.idle < IDLE_MAX {

@@ -1,7 +1,7 @@
-//! Writes in a PG whose recovery targets count towards `min_size`. docs/design/0008-failover.md
+//! Writes in a PG whose acting set is below `min_size`. docs/design/0008-failover.md
 //!
-//! A write waits until the targets have every object that it changes or copies from. A removal needs no object, because its
-//! log entry says all, so a target that is too full for the object does not keep clients from freeing space.
+//! A write waits until enough targets that count have every object that it changes or copies from. A removal needs no
+//! object, because its log entry says all, so a target that is too full for the object does not keep clients from freeing space.
 
 use crate::client_op::ClientOp;
 use crate::context::PgContext;
@@ -11,7 +11,7 @@ use types::{HObject, ReqId, SnapId};
 
 /// Returns `op` unless it has been executed before, and a target is missing what it wrote.
 pub fn pass_resent(cx: &mut PgContext<'_>, op: Box<ClientOp>) -> Option<Box<ClientOp>> {
-    if !cx.pg.targets.are_counted() {
+    if !cx.pg.targets.are_needed() {
         return Some(op);
     }
     let log = cx.pg.log();
@@ -29,7 +29,7 @@ pub fn pass_executed(
     op: Box<ClientOp>,
     execution: &Execution,
 ) -> Option<Box<ClientOp>> {
-    if !cx.pg.targets.are_counted() {
+    if !cx.pg.targets.are_needed() {
         return Some(op);
     }
     let (changes, remains) = match &execution.disposition {

@@ -55,7 +55,7 @@ impl Requests {
         if !cx.pg.is_primary() || op.epoch < cx.pg.since() && !cx.view.booted {
             return cx.redirect(op);
         }
-        if !cx.pg.is_active() && !is_readable_beside_unfound(cx, &op) {
+        if !cx.pg.serves() && !is_readable_beside_unfound(cx, &op) {
             return cx.pg.block(op);
         }
         if op.is_pg_op() {
@@ -293,9 +293,12 @@ impl Requests {
         reads.into_iter().for_each(|op| cx.pass_on(op, Next::RunHeld));
     }
 
-    /// Runs the writes that waited for recovery targets: those of one placement hash, or all.
+    /// Runs the requests that waited for recovery targets: those of one placement hash, or all.
     pub fn on_recovered(cx: &mut PgContext<'_>, hash: Option<u32>) {
         cx.pg.take_degraded(hash).into_iter().for_each(|op| cx.pass_on(op, Next::RunHeld));
+        if hash.is_none() {
+            Self::unblock(cx);
+        }
     }
 
     /// Runs the writes that waited for the store.

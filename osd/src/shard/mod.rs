@@ -113,7 +113,7 @@ impl Shard {
 
     /// Whether the PG of a request would run it now. Otherwise the request waits in the PG or is dropped.
     pub fn serves(&self, op: &ClientOp) -> bool {
-        let serves = |pg: &Pg| op.is_for_any_replica() || pg.is_primary() && pg.is_active();
+        let serves = |pg: &Pg| op.is_for_any_replica() || pg.serves();
         self.shared.pgs.get(&op.pg).is_some_and(|slot| serves(slot))
     }
 

@@ -221,7 +221,7 @@ fn osds(set: &[Member]) -> Vec<OsdId> {
 /// The state of a PG that serves and is not clean.
 fn active_state(pg: &PgSlot) -> u64 {
     let mapping = pg.mapping();
-    let mut state = pg_state::ACTIVE;
+    let mut state = if pg.blocks_writes() { pg_state::PEERED } else { pg_state::ACTIVE };
     if mapping.acting.len() < mapping.size as usize {
         state |= pg_state::UNDERSIZED | pg_state::DEGRADED;
     }

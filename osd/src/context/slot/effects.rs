@@ -79,10 +79,11 @@ impl PgContext<'_> {
 
     /// Gives an input to the state machine.
     pub fn input(&mut self, input: Input) {
-        let state = (self.pg.state(), self.pg.awaits_verdict());
+        let state_of = |pg: &Pg| (pg.state(), pg.awaits_verdict(), pg.blocks_writes());
+        let state = state_of(self.pg);
         let mut fx = std::mem::take(&mut self.pending.pg_effects);
         self.pg.handle(self.now.mono, self.view, input, &mut fx);
-        if (self.pg.state(), self.pg.awaits_verdict()) != state {
+        if state_of(self.pg) != state {
             self.pg.state_since = self.now.wall;
             if self.pg.state() == PgState::ActiveClean {
                 self.pg.forced = 0;

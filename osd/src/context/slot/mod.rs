@@ -179,6 +179,7 @@ impl PgSlot {
     pub fn await_recovery(&mut self, op: Box<ClientOp>) {
         self.interval.queues.hold(op.hash);
         self.interval.degraded.push_back(op);
+        self.mark_changed();
     }
     /// Removes the writes that wait for recovery targets: those of one placement hash, or all.
     pub fn take_degraded(&mut self, hash: Option<u32>) -> VecDeque<Box<ClientOp>> {
@@ -191,7 +192,7 @@ impl PgSlot {
     /// All requests that wait here, each with the reason in Ceph's words.
     pub fn waiting(&self) -> impl Iterator<Item = (&ClientOp, &'static str)> {
         let reason =
-            if self.is_active() { "waiting for missing object" } else { "waiting for active" };
+            if self.serves() { "waiting for missing object" } else { "waiting for active" };
         (self.blocked().map(move |op| (op, reason)))
             .chain(self.interval.no_lease.iter().map(|op| (&**op, "waiting for readable")))
             .chain(self.interval.degraded.iter().map(|op| (&**op, "waiting for degraded object")))

@@ -77,19 +77,22 @@ fn a_write_that_is_lost_between_two_replicas_is_sent_directly() {
     w.check(1);
 }
 
-/// osd.1 has missed all objects, or has a new disk, and osd.2 is gone. Returns when osd.0 has become active.
-fn short_of_min_size(seed: u64) -> World {
+/// osd.1 has missed this many writes, or has a new disk, and osd.2 is gone. Returns when osd.0 has become active.
+fn short_of_min_size(seed: u64, writes: u64, has_new_disk: bool) -> World {
     let mut w = World::new(seed, 2);
     w.counts_targets = true;
     w.crash(1);
     settle(&mut w, 2);
-    (1..=OBJECTS).for_each(|write_id| w.write(write_id));
+    for write_id in 1..=writes {
+        w.write(write_id);
+        while w.step() {}
+    }
     settle(&mut w, 2);
     w.crash(2);
-    if seed.is_multiple_of(2) {
-        w.restart(1)
-    } else {
+    if has_new_disk {
         w.replace(1)
+    } else {
+        w.restart(1)
     }
     while !w.pgs.iter().flatten().any(Pg::is_active) {
         assert!(w.step(), "seed {seed}: {}", w.shown());
@@ -103,7 +106,7 @@ fn a_write_waits_for_the_recovery_of_its_object_and_not_of_the_others() {
     let last = (1..=OBJECTS).max_by_key(|write_id| object_of(*write_id)).unwrap();
     let mut early = 0;
     for seed in 0..20 {
-        let mut w = short_of_min_size(seed);
+        let mut w = short_of_min_size(seed, OBJECTS, seed % 2 == 1);
         assert_eq!(primary(&mut w).mapping().shortfall(), 1);
         w.write(last + OBJECTS);
         while w.acked_count == OBJECTS as usize {
@@ -116,4 +119,38 @@ fn a_write_waits_for_the_recovery_of_its_object_and_not_of_the_others() {
         w.check(seed);
     }
     assert_eq!(early, 20, "writes that were acknowledged before the recovery ended");
+}
+
+/// More writes than the log keeps, so that a new disk needs a backfill.
+const MANY: u64 = 2 * OBJECTS;
+
+#[test]
+fn no_write_starts_while_the_second_copy_is_backfilled() {
+    let mut w = short_of_min_size(1, MANY, true);
+    let since = primary(&mut w).since();
+    w.write(MANY + 1);
+    while w.pgs[0].as_ref().unwrap().since() == since {
+        assert_eq!(primary(&mut w).log().head().version, MANY);
+        assert!(w.step(), "{}", w.shown());
+    }
+    settle(&mut w, 2);
+    w.write(MANY + 1);
+    settle(&mut w, 2);
+    assert_eq!(w.acked_count, MANY as usize + 1);
+}
+
+/// A backfill target cannot take over, so a write that only it and the lost disk had would be gone.
+#[test]
+fn acknowledged_writes_survive_the_loss_of_the_only_complete_replica() {
+    for seed in 0..SEEDS {
+        let mut w = short_of_min_size(seed, MANY, true);
+        (1..=OBJECTS).for_each(|n| w.write(MANY + n));
+        w.steps(200);
+        w.crash(0);
+        w.replace(0);
+        w.restart(2);
+        settle(&mut w, 40);
+        assert!(w.is_clean(), "seed {seed}: {}", w.shown());
+        w.check(seed);
+    }
 }

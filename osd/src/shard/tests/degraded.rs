@@ -3,7 +3,7 @@
 use super::unfound::FEATURES;
 use super::*;
 use crate::pg::info::{CopyInfo, CopyState};
-use crate::pg::log::{ENTRIES_KEPT, TRIM_BATCH};
+use crate::pg::log::{ENTRIES_KEPT, ENTRIES_MAX, TRIM_BATCH};
 use crate::space::AMPLE;
 
 const TARGET: OsdId = PRIMARY;
@@ -34,14 +34,17 @@ impl Recovery {
         map.pg_temp.insert(PG, vec![0]);
         w.view = View::new(Rc::new(map), true, Default::default());
         w.map();
-        assert!(w.shard.shared.pgs[&PG].targets.are_counted());
+        assert!(w.shard.shared.pgs[&PG].targets.are_needed());
         w.replies.clear();
         Self { w, chunks: Vec::new() }
     }
 
     fn follow(&mut self) {
-        let (state, none) = (CopyState::Complete, EVersion::default());
-        let past = Default::default();
+        self.report(CopyState::Complete);
+    }
+
+    fn report(&mut self, state: CopyState) {
+        let (none, past) = (EVersion::default(), Default::default());
         let info = CopyInfo { state, last_started: Epoch(3), head: none, tail: none, past };
         self.hear(Body::Log { info: info.into(), entries: Vec::new(), dirty: Vec::new() });
     }
@@ -159,4 +162,32 @@ fn a_resent_write_waits_for_its_object_and_its_clone_while_the_log_grows() {
     let head = r.head();
     r.receive("x", 1);
     assert_eq!((r.w.results().pop(), r.head()), (Some((2, 0)), head));
+}
+
+#[test]
+fn no_request_is_served_during_a_backfill() {
+    let mut r = Recovery::new();
+    let head = r.head();
+    r.report(CopyState::Incomplete);
+    r.hear(Body::Prepared);
+    while let Some((object, seq)) = r.chunks.pop() {
+        r.hear(Body::PushAck { object, seq, begun: false });
+    }
+    r.send(2, "x", write());
+    r.send(10, "y", Op::delete());
+    r.send(11, "new", write());
+    r.send(12, "other4", Op::stat());
+    assert_eq!((r.head(), r.w.results()), (head, vec![]));
+    assert!(r.w.shard.shared.pgs[&PG].blocks_writes());
+}
+
+/// A replica that is down has the only other copy of "y", and could not be recovered by a trimmed log.
+#[test]
+fn the_log_keeps_all_entries_and_writes_wait_at_its_limit() {
+    let mut r = Recovery::new();
+    r.follow();
+    (100..100 + ENTRIES_MAX as u64).for_each(|tid| r.send(tid, "z", Op::create(false)));
+    let pg = &r.w.shard.shared.pgs[&PG];
+    assert_eq!((pg.log().tail().version, pg.log().len()), (0, ENTRIES_MAX));
+    assert!(pg.blocks_writes() && r.w.results().len() < ENTRIES_MAX);
 }
