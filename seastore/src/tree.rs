@@ -503,6 +503,28 @@ impl Tree {
         Ok(items)
     }
 
+    /// Shows the pages with keys from `first` on and before `last` that are not in memory and whose parents are. An
+    /// operation on the whole range fetches them together, because it starts again after each miss.
+    pub fn missing_in_range(
+        &self,
+        pages: &impl Pages,
+        first: &[u8],
+        last: &[u8],
+        visit: &mut dyn FnMut(PageId),
+    ) {
+        let mut due = vec![(self.root, None)];
+        while let Some((id, above)) = due.pop().filter(|(id, _)| *id != PageId::NONE) {
+            match self.page(pages, id, above) {
+                Err(TreeError::Missing(_)) => visit(id),
+                Ok(page) if page.level() > 0 => {
+                    let children = page.child_for(first)..=page.child_for(last);
+                    due.extend(children.rev().map(|at| (page.child(at), Some(page.level()))));
+                }
+                _ => {}
+            }
+        }
+    }
+
     /// Bytes of the leaves with keys from `first` on and before `last`.
     pub fn range_bytes(
         &self,

@@ -254,7 +254,13 @@ impl<'a> Toucher<'a> {
     }
     fn omap_range(&mut self, first: &[u8], last: &[u8]) {
         let meta = self.meta;
-        self.needs.note(meta.omap.touch_range(&meta.pager, first, last, usize::MAX));
+        let found = meta.omap.touch_range(&meta.pager, first, last, usize::MAX);
+        if let Err(TreeError::Missing(MissingPage(missed))) = found {
+            meta.omap.missing_in_range(&meta.pager, first, last, &mut |id| {
+                self.needs.pages.extend((id != missed).then_some(id))
+            });
+        }
+        self.needs.note(found);
         // The first leaf and the last one; those between go.
         self.dirties(2);
     }
