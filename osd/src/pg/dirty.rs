@@ -3,6 +3,9 @@
 //! While a PG peers, all members but the authority may be getting the writes that were under way. If the authority's
 //! disk died then, no whole copy would be left. So a member keeps a *spare* of each object that it gives up, a clone in
 //! the store, until it takes the new log over. If the interval ends before, the spares come back.
+//!
+//! A recovery target that counts towards `min_size` may have the only other copy of an object too. It has adopted the new log
+//! already, so it keeps a spare only until the object is complete.
 
 use super::info::CopyState;
 use super::{Effect, LocalCopy, MetaChange, Token};
@@ -32,6 +35,8 @@ pub enum Dirt {
     Spared,
     /// By the log it does not exist.
     Added,
+    /// The new contents may have holes, and its spare is of another version.
+    Replacing,
 }
 
 impl Dirt {
@@ -42,11 +47,15 @@ impl Dirt {
             Self::Spared => &[2],
             Self::Added => &[3],
             Self::Torn => &[4],
+            Self::Replacing => &[5],
         }
     }
+    pub fn has_spare(self) -> bool {
+        matches!(self, Self::Spared | Self::Replacing)
+    }
     fn from_stored(value: &[u8]) -> Self {
-        let mut known = [Self::Untouched, Self::Spared, Self::Added, Self::Torn].into_iter();
-        known.find(|dirt| dirt.stored() == value).unwrap_or(Self::Lacking)
+        let known = [Self::Untouched, Self::Spared, Self::Added, Self::Torn, Self::Replacing];
+        known.into_iter().find(|dirt| dirt.stored() == value).unwrap_or(Self::Lacking)
     }
 }
 
@@ -104,8 +113,9 @@ impl Dirty {
     pub fn contains(&self, object: &HObject) -> bool {
         self.0.contains_key(object)
     }
-    fn with(&self, dirt: Dirt) -> impl Iterator<Item = &HObject> {
-        self.0.iter().filter(move |(_, of)| **of == dirt).map(|(object, _)| object)
+    fn discard_spares(&self) -> Vec<MetaChange> {
+        let spared = self.0.iter().filter(|(_, dirt)| dirt.has_spare());
+        spared.map(|(object, _)| discard(spare_of(object))).collect()
     }
 
     pub fn set(&mut self, object: &HObject, dirt: Dirt) -> MetaChange {
@@ -127,14 +137,14 @@ impl Dirty {
         self.0.remove(object).map(|_| MetaChange::Remove { key: dirty_key(object) })
     }
     pub fn clear(&mut self) -> Vec<MetaChange> {
-        let mut meta: Vec<_> = self.with(Dirt::Spared).map(spare_of).map(discard).collect();
+        let mut meta = self.discard_spares();
         meta.extend((!self.is_empty()).then(none_stored));
         self.0.clear();
         meta
     }
     /// No object can be made what it was any more.
     pub fn give_up_old(&mut self) -> Vec<MetaChange> {
-        let mut meta: Vec<_> = self.with(Dirt::Spared).map(spare_of).map(discard).collect();
+        let mut meta = self.discard_spares();
         for (object, dirt) in
             self.0.iter_mut().filter(|(_, dirt)| !matches!(dirt, Dirt::Lacking | Dirt::Torn))
         {
@@ -167,7 +177,7 @@ impl LocalCopy {
         &mut self,
         exists: impl Fn(&HObject) -> Result<bool, E>,
     ) -> Result<(), E> {
-        for (object, dirt) in self.dirty.0.iter_mut().filter(|(_, dirt)| **dirt == Dirt::Spared) {
+        for (object, dirt) in self.dirty.0.iter_mut().filter(|(_, dirt)| dirt.has_spare()) {
             if !exists(&spare_of(object))? {
                 *dirt = Dirt::Torn;
             }
@@ -189,13 +199,13 @@ impl LocalCopy {
         }
         let changes = match self.dirt(object) {
             Some(Dirt::Untouched) => true,
-            Some(Dirt::Lacking) => becomes == Dirt::Torn,
-            Some(Dirt::Torn | Dirt::Spared | Dirt::Added) => false,
+            Some(Dirt::Lacking) => becomes != Dirt::Lacking,
+            Some(Dirt::Torn | Dirt::Spared | Dirt::Added | Dirt::Replacing) => false,
             None => joins,
         };
         if changes {
             let mut meta = vec![self.dirty.set(object, becomes)];
-            if becomes == Dirt::Spared {
+            if becomes.has_spare() {
                 meta.push(MetaChange::CloneObject(Box::new([object.clone(), spare_of(object)])));
             }
             fx.push(Effect::meta(meta, Token::Nothing));
@@ -209,13 +219,15 @@ impl LocalCopy {
 
     /// The last chunk of `object` is durable. A joiner does not need it again in a later interval.
     pub fn on_last_chunk(&mut self, object: &HObject, fx: &mut Vec<Effect>) {
-        let was_torn =
-            self.info.state == CopyState::Recovering && self.dirt(object) == Some(Dirt::Torn);
+        let dirt = self.dirt(object).filter(|_| self.info.state == CopyState::Recovering);
+        let was_torn = matches!(dirt, Some(Dirt::Torn | Dirt::Replacing));
         let change = match self.arriving.remove(object) {
             true => self.dirty.remove(object),
             false => was_torn.then(|| self.dirty.set(object, Dirt::Lacking)),
         };
-        fx.extend(change.map(|change| Effect::meta(vec![change], Token::Nothing)));
+        let spare = (dirt == Some(Dirt::Replacing)).then(|| discard(spare_of(object)));
+        let meta = change.map(|change| [change].into_iter().chain(spare).collect());
+        fx.extend(meta.map(|meta| Effect::meta(meta, Token::Nothing)));
     }
 
     /// Old contents of dirty objects have to make room. Returns what is to be stored before they do.
@@ -225,7 +237,7 @@ impl LocalCopy {
 
     /// Whether [`Self::undo_transfers`] leaves a whole copy.
     pub(super) fn can_undo(&self) -> bool {
-        let is_gone = |dirt: &Dirt| matches!(dirt, Dirt::Lacking | Dirt::Torn);
+        let is_gone = |dirt: &Dirt| matches!(dirt, Dirt::Lacking | Dirt::Torn | Dirt::Replacing);
         self.info.state != CopyState::Incomplete && !self.dirty.0.values().any(is_gone)
     }
 
@@ -240,15 +252,20 @@ impl LocalCopy {
                 Dirt::Lacking | Dirt::Torn => return true,
                 Dirt::Untouched => Vec::new(),
                 Dirt::Added => vec![discard(object.clone())],
-                Dirt::Spared => {
+                Dirt::Spared | Dirt::Replacing => {
                     let back =
                         MetaChange::CloneObject(Box::new([spare_of(object), object.clone()]));
                     vec![back, discard(spare_of(object))]
                 }
             };
-            meta.push(MetaChange::Remove { key: dirty_key(object) });
+            let stays = *dirt == Dirt::Replacing;
+            *dirt = Dirt::Lacking;
+            meta.push(match stays {
+                true => stored(object, *dirt),
+                false => MetaChange::Remove { key: dirty_key(object) },
+            });
             fx.push(Effect::meta(meta, Token::Nothing));
-            false
+            stays
         });
         if self.dirty.is_empty() {
             self.info.state = CopyState::Complete;

@@ -118,8 +118,9 @@ impl Rebuild {
             }
         };
         // Rollback clones lie outside the range of their PG, and may be on a lost page too.
-        let has_clones =
-            |pg: &Pg| pg.local.dirty().any(|object| pg.local.dirt(object) == Some(Dirt::Spared));
+        let has_clones = |pg: &Pg| {
+            pg.local.dirty().any(|object| pg.local.dirt(object).is_some_and(Dirt::has_spare))
+        };
         cx.store.lost.stage == RebuildStage::HandingOver
             && cx.store.is_current()
             && cx.store.lost.pages().all(LostPage::can_be_dropped)

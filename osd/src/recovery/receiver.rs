@@ -28,7 +28,8 @@ use types::{Decode, HObject, PgId};
 /// A longer lost range is invalid, because a sender reports single blocks.
 const LOST_BYTES_MAX: u64 = 1 << 20;
 
-/// An object with a larger omap gets no rollback clone: the store shares data with a clone, and copies the omap.
+/// The store shares data with a clone, and copies the omap. So an object with a larger omap gets a rollback clone only if it
+/// would otherwise lose its contents.
 const ROLLBACK_OMAP_BYTES_MAX: u64 = 1 << 20;
 
 /// An object that this OSD is receiving.
@@ -155,6 +156,7 @@ impl Receiver {
             Ok(looked) => looked,
             Err(miss) => return await_metadata(cx, &miss, id, chunk),
         };
+        let Some(becomes) = becomes else { return cx.note_chunk_refused(&key.1, true) };
         let last = chunk.last;
         let mut ops = Vec::new();
         let is_begun = match chunk.first {
@@ -367,7 +369,7 @@ impl Receiver {
     }
 
     /// Whether a chunk of `object` may be stored. One that may not is sent again. Meanwhile the old contents of objects
-    /// that are to be replaced are removed: their new contents may need that space, or the objects may be deleted.
+    /// that are to be replaced are removed, if enough others have them: their new contents may need that space, or the objects may be deleted.
     fn admit_chunk(
         &mut self,
         cx: &mut PgContext<'_>,
@@ -386,7 +388,7 @@ impl Receiver {
         };
         let refuses = added > 0 && !space.takes(transfer, added);
         cx.note_chunk_refused(object, refuses);
-        if refuses {
+        if refuses && !keeps_old_contents(cx.pg) {
             self.free_old(cx, None);
         }
         !refuses
@@ -480,6 +482,13 @@ fn is_background(pg: &Pg) -> bool {
     pg.is_recovery_target() && pg.mapping().shortfall() == 0
 }
 
+/// Whether an object that is being replaced may have acknowledged writes that fewer than `min_size` other copies have. Its
+/// old contents then have to stay until the new ones are complete.
+fn keeps_old_contents(pg: &Pg) -> bool {
+    let is_repair = pg.is_replica() || pg.is_active();
+    pg.mapping().announced && !is_background(pg) && !pg.is_incomplete() && !is_repair
+}
+
 fn await_metadata(cx: &mut PgContext<'_>, miss: &Miss, id: ChunkId, chunk: Chunk) {
     cx.store.wait_task(miss, Work::Chunk(Box::new((id, chunk, cx.pg.since()))).into(), cx.out);
 }
@@ -499,23 +508,31 @@ fn xattrs_gone(cx: &PgContext<'_>, object: &HObject, chunk: &Chunk) -> Result<Ve
     Ok(names)
 }
 
-/// What becomes of the old contents of `object` when this chunk is stored.
-fn becomes(cx: &PgContext<'_>, object: &HObject, chunk: &Chunk) -> Result<Dirt, Miss> {
-    let unspared = if chunk.keep && chunk.beginning.is_none() { Dirt::Lacking } else { Dirt::Torn };
-    if cx.pg.local.dirt(object) != Some(Dirt::Untouched) {
-        return Ok(unspared);
-    }
-    if !cx.store.exists(object)? {
-        return Ok(Dirt::Added);
-    }
-    let mut omap = 0;
+/// What becomes of the old contents of `object` when this chunk is stored. `None`: they have to be kept, and there is no
+/// space for that.
+fn becomes(cx: &PgContext<'_>, object: &HObject, chunk: &Chunk) -> Result<Option<Dirt>, Miss> {
+    let tears = !(chunk.last || chunk.keep && chunk.beginning.is_none());
+    let unspared = if tears { Dirt::Torn } else { Dirt::Lacking };
+    let is_needed = tears && chunk.first && keeps_old_contents(cx.pg);
+    let spared = match cx.pg.local.dirt(object) {
+        Some(Dirt::Untouched) => Dirt::Spared,
+        Some(Dirt::Lacking) if is_needed => Dirt::Replacing,
+        _ => return Ok(Some(unspared)),
+    };
+    let Some(stat) = cx.store.stat(object)? else {
+        return Ok(Some(if spared == Dirt::Spared { Dirt::Added } else { unspared }));
+    };
+    let (mut bytes, mut keys) = (0, 0);
     cx.store.omap_scan_lengths(object, None, b"", &mut |key, len| {
-        omap += (key.len() + len) as u64;
-        omap <= ROLLBACK_OMAP_BYTES_MAX
+        (bytes, keys) = (bytes + (key.len() + len) as u64, keys + 1);
+        bytes <= ROLLBACK_OMAP_BYTES_MAX
     })?;
-    let fits = omap <= ROLLBACK_OMAP_BYTES_MAX
-        && cx.store.space().fits(chunk.size.saturating_add(2 * omap));
-    Ok(if fits { Dirt::Spared } else { unspared })
+    let (omap, space) = (bytes * stat.omap_count as u64 / keys.max(1), cx.store.space());
+    if is_needed {
+        return Ok(space.takes(Transfer::Urgent, 2 * omap).then_some(spared));
+    }
+    let fits = omap <= ROLLBACK_OMAP_BYTES_MAX && space.fits(chunk.size.saturating_add(2 * omap));
+    Ok(Some(if fits { spared } else { unspared }))
 }
 
 /// The object's info in a first chunk.

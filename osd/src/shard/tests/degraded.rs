@@ -191,3 +191,39 @@ fn the_log_keeps_all_entries_and_writes_wait_at_its_limit() {
     assert_eq!((pg.log().tail().version, pg.log().len()), (0, ENTRIES_MAX));
     assert!(pg.blocks_writes() && r.w.results().len() < ENTRIES_MAX);
 }
+
+/// The primary may have had the only other copy, and its disk may die at any moment.
+#[test]
+fn an_interrupted_push_leaves_the_old_object_with_a_member_and_with_a_target_that_counts() {
+    let object = HObject::head(PG.pool, "", "", "x");
+    for is_target in [false, true] {
+        let mut w = World::with_features(&[1, 0], 0, FEATURES);
+        let pairs = (0..2000).map(|n| (format!("{n:04}").into(), vec![7; 1000].into())).collect();
+        w.shard.submit_raw(vec![TxnOp::OmapSet { o: object.clone().into(), pairs }].into());
+        w.told(activate(&[]));
+        let change = |w: &mut World, epoch, acting: &[i32]| {
+            let mut map = (*w.view.map).clone();
+            (map.epoch, map.info[1].up_from) = (Epoch(epoch), Epoch(epoch));
+            map.pools.get_mut(&PG.pool).unwrap().min_size = 2;
+            map.pg_upmap.insert(PG, vec![1, 0]);
+            map.pg_temp.insert(PG, acting.to_vec());
+            w.view = View::new(Rc::new(map), true, Default::default());
+            w.map();
+        };
+        change(&mut w, 4, if is_target { &[1] } else { &[1, 0] });
+        let entries = vec![entry(3, 1).bytes().clone()];
+        let order = match is_target {
+            true => Body::Follow { keep: EVersion::default(), reset: false, entries },
+            false => Body::Prepare { wipe: false, objects: vec![object.clone()], keep: false },
+        };
+        w.told_in(Epoch(4), order);
+        let chunk = Chunk { first: true, as_of: is_target.into(), ..Chunk::default() };
+        w.told_in(Epoch(4), Body::Push { object: object.clone(), seq: 1 << 16, chunk });
+        let keys = |w: &World| w.shard.store().stat(&object).unwrap().map(|stat| stat.omap_count);
+        assert_eq!(keys(&w), Some(0), "the push has begun");
+        change(&mut w, 5, &[1]);
+        let dirt = w.shard.shared.pgs[&PG].local.dirt(&object);
+        assert_eq!((keys(&w), dirt), (Some(2000), is_target.then_some(crate::pg::Dirt::Lacking)));
+        assert_eq!(w.shard.store().exists(&crate::pg::spare_of(&object)), Ok(false));
+    }
+}
