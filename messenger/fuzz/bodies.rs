@@ -52,11 +52,20 @@ pub fn bodies() -> Vec<Body> {
                 last: Epoch(6),
                 acting: vec![OsdId(2), OsdId(0)],
                 primary: OsdId(2),
+                targets: vec![],
             },
-            PastInterval { first: Epoch(0), last: Epoch(0), acting: vec![], primary: OsdId(0) },
+            PastInterval {
+                first: Epoch(0),
+                last: Epoch(0),
+                acting: vec![],
+                primary: OsdId(0),
+                targets: vec![],
+            },
         ],
         past_unknown: true,
     };
+    let mut with_targets = info.clone();
+    with_targets.past[0].targets = vec![OsdId(1)];
     let empty = CopyInfo {
         state: CopyState::Complete,
         last_started: Epoch(0),
@@ -163,6 +172,7 @@ pub fn bodies() -> Vec<Body> {
             Reply::Listed { chunks: vec![ChunkId::default()], is_last: true },
         )),
         Body::Scrubbed { record: b("record"), is_offer: true },
+        Body::Info { info: Some(with_targets) },
     ]
 }
 

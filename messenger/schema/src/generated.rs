@@ -18224,12 +18224,20 @@ mod root {
             pub acting: ::core::option::Option<::planus::alloc::vec::Vec<u32>>,
             /// The field `primary` in the table `PastInterval`
             pub primary: u32,
+            /// The field `targets` in the table `PastInterval`
+            pub targets: ::core::option::Option<::planus::alloc::vec::Vec<u32>>,
         }
 
         #[allow(clippy::derivable_impls)]
         impl ::core::default::Default for PastInterval {
             fn default() -> Self {
-                Self { first: 0, last: 0, acting: ::core::default::Default::default(), primary: 0 }
+                Self {
+                    first: 0,
+                    last: 0,
+                    acting: ::core::default::Default::default(),
+                    primary: 0,
+                    targets: ::core::default::Default::default(),
+                }
             }
         }
 
@@ -18247,13 +18255,15 @@ mod root {
                 field_last: impl ::planus::WriteAsDefault<u32, u32>,
                 field_acting: impl ::planus::WriteAsOptional<::planus::Offset<[u32]>>,
                 field_primary: impl ::planus::WriteAsDefault<u32, u32>,
+                field_targets: impl ::planus::WriteAsOptional<::planus::Offset<[u32]>>,
             ) -> ::planus::Offset<Self> {
                 let prepared_first = field_first.prepare(builder, &0);
                 let prepared_last = field_last.prepare(builder, &0);
                 let prepared_acting = field_acting.prepare(builder);
                 let prepared_primary = field_primary.prepare(builder, &0);
+                let prepared_targets = field_targets.prepare(builder);
 
-                let mut table_writer: ::planus::table_writer::TableWriter<12> =
+                let mut table_writer: ::planus::table_writer::TableWriter<14> =
                     ::core::default::Default::default();
                 if prepared_first.is_some() {
                     table_writer.write_entry::<u32>(0);
@@ -18266,6 +18276,9 @@ mod root {
                 }
                 if prepared_primary.is_some() {
                     table_writer.write_entry::<u32>(3);
+                }
+                if prepared_targets.is_some() {
+                    table_writer.write_entry::<::planus::Offset<[u32]>>(4);
                 }
 
                 unsafe {
@@ -18281,6 +18294,9 @@ mod root {
                         }
                         if let ::core::option::Option::Some(prepared_primary) = prepared_primary {
                             object_writer.write::<_, _, 4>(&prepared_primary);
+                        }
+                        if let ::core::option::Option::Some(prepared_targets) = prepared_targets {
+                            object_writer.write::<_, _, 4>(&prepared_targets);
                         }
                     });
                 }
@@ -18312,7 +18328,14 @@ mod root {
         impl ::planus::WriteAsOffset<PastInterval> for PastInterval {
             #[inline]
             fn prepare(&self, builder: &mut ::planus::Builder) -> ::planus::Offset<PastInterval> {
-                PastInterval::create(builder, self.first, self.last, &self.acting, self.primary)
+                PastInterval::create(
+                    builder,
+                    self.first,
+                    self.last,
+                    &self.acting,
+                    self.primary,
+                    &self.targets,
+                )
             }
         }
 
@@ -18405,6 +18428,26 @@ mod root {
         }
 
         impl<T0, T1, T2, T3> PastIntervalBuilder<(T0, T1, T2, T3)> {
+            /// Setter for the [`targets` field](PastInterval#structfield.targets).
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn targets<T4>(self, value: T4) -> PastIntervalBuilder<(T0, T1, T2, T3, T4)>
+            where
+                T4: ::planus::WriteAsOptional<::planus::Offset<[u32]>>,
+            {
+                let (v0, v1, v2, v3) = self.0;
+                PastIntervalBuilder((v0, v1, v2, v3, value))
+            }
+
+            /// Sets the [`targets` field](PastInterval#structfield.targets) to null.
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn targets_as_null(self) -> PastIntervalBuilder<(T0, T1, T2, T3, ())> {
+                self.targets(())
+            }
+        }
+
+        impl<T0, T1, T2, T3, T4> PastIntervalBuilder<(T0, T1, T2, T3, T4)> {
             /// Finish writing the builder to get an [Offset](::planus::Offset) to a serialized [PastInterval].
             #[inline]
             pub fn finish(self, builder: &mut ::planus::Builder) -> ::planus::Offset<PastInterval>
@@ -18420,8 +18463,9 @@ mod root {
             T1: ::planus::WriteAsDefault<u32, u32>,
             T2: ::planus::WriteAsOptional<::planus::Offset<[u32]>>,
             T3: ::planus::WriteAsDefault<u32, u32>,
+            T4: ::planus::WriteAsOptional<::planus::Offset<[u32]>>,
         > ::planus::WriteAs<::planus::Offset<PastInterval>>
-            for PastIntervalBuilder<(T0, T1, T2, T3)>
+            for PastIntervalBuilder<(T0, T1, T2, T3, T4)>
         {
             type Prepared = ::planus::Offset<PastInterval>;
 
@@ -18436,8 +18480,9 @@ mod root {
             T1: ::planus::WriteAsDefault<u32, u32>,
             T2: ::planus::WriteAsOptional<::planus::Offset<[u32]>>,
             T3: ::planus::WriteAsDefault<u32, u32>,
+            T4: ::planus::WriteAsOptional<::planus::Offset<[u32]>>,
         > ::planus::WriteAsOptional<::planus::Offset<PastInterval>>
-            for PastIntervalBuilder<(T0, T1, T2, T3)>
+            for PastIntervalBuilder<(T0, T1, T2, T3, T4)>
         {
             type Prepared = ::planus::Offset<PastInterval>;
 
@@ -18455,12 +18500,13 @@ mod root {
             T1: ::planus::WriteAsDefault<u32, u32>,
             T2: ::planus::WriteAsOptional<::planus::Offset<[u32]>>,
             T3: ::planus::WriteAsDefault<u32, u32>,
-        > ::planus::WriteAsOffset<PastInterval> for PastIntervalBuilder<(T0, T1, T2, T3)>
+            T4: ::planus::WriteAsOptional<::planus::Offset<[u32]>>,
+        > ::planus::WriteAsOffset<PastInterval> for PastIntervalBuilder<(T0, T1, T2, T3, T4)>
         {
             #[inline]
             fn prepare(&self, builder: &mut ::planus::Builder) -> ::planus::Offset<PastInterval> {
-                let (v0, v1, v2, v3) = &self.0;
-                PastInterval::create(builder, v0, v1, v2, v3)
+                let (v0, v1, v2, v3, v4) = &self.0;
+                PastInterval::create(builder, v0, v1, v2, v3, v4)
             }
         }
 
@@ -18496,6 +18542,14 @@ mod root {
                     self.0.access(3, "PastInterval", "primary")?.unwrap_or(0),
                 )
             }
+
+            /// Getter for the [`targets` field](PastInterval#structfield.targets).
+            #[inline]
+            pub fn targets(
+                &self,
+            ) -> ::planus::Result<::core::option::Option<::planus::Vector<'a, u32>>> {
+                self.0.access(4, "PastInterval", "targets")
+            }
         }
 
         impl<'a> ::core::fmt::Debug for PastIntervalRef<'a> {
@@ -18507,6 +18561,9 @@ mod root {
                     f.field("acting", &field_acting);
                 }
                 f.field("primary", &self.primary());
+                if let ::core::option::Option::Some(field_targets) = self.targets().transpose() {
+                    f.field("targets", &field_targets);
+                }
                 f.finish()
             }
         }
@@ -18525,6 +18582,11 @@ mod root {
                         ::core::option::Option::None
                     },
                     primary: ::core::convert::TryInto::try_into(value.primary()?)?,
+                    targets: if let ::core::option::Option::Some(targets) = value.targets()? {
+                        ::core::option::Option::Some(targets.to_vec()?)
+                    } else {
+                        ::core::option::Option::None
+                    },
                 })
             }
         }

@@ -86,6 +86,8 @@ pub struct PastInterval {
     pub last: Epoch,
     pub acting: Vec<OsdId>,
     pub primary: OsdId,
+    /// The recovery targets of a replicated PG. Releases before 0.4.0 do not record them.
+    pub targets: Vec<OsdId>,
 }
 
 /// One copy of a PG, as its holder describes it.
@@ -585,7 +587,9 @@ fn put_pairs(b: &mut Builder, pairs: &[(Bytes, Bytes)]) -> Vec<Offset<schema::Pa
 fn put_copy(b: &mut Builder, info: &CopyInfo) -> Offset<schema::CopyInfo> {
     let interval = |i: &PastInterval| {
         let acting: Vec<u32> = i.acting.iter().map(|osd| osd.0).collect();
-        schema::PastInterval::create(b, i.first.0, i.last.0, acting, i.primary.0)
+        let targets: Vec<u32> = i.targets.iter().map(|osd| osd.0).collect();
+        let targets = Some(targets).filter(|targets| !targets.is_empty());
+        schema::PastInterval::create(b, i.first.0, i.last.0, acting, i.primary.0, targets)
     };
     let past: Vec<_> = info.past.iter().map(interval).collect();
     let state = match info.state {
@@ -798,13 +802,16 @@ impl<'a> Front<'a> {
     }
 
     fn interval(&mut self, t: schema::PastIntervalRef<'a>) -> Result<PastInterval> {
-        let acting = self.value(t.acting())?;
-        self.account(acting.map_or(0, |a| a.len().saturating_mul(4)))?;
+        let (acting, targets) = (self.value(t.acting())?, self.value(t.targets())?);
+        for osds in [acting, targets] {
+            self.account(osds.map_or(0, |osds| osds.len().saturating_mul(4)))?;
+        }
         Ok(PastInterval {
             first: Epoch(self.value(t.first())?),
             last: Epoch(self.value(t.last())?),
             acting: acting.map(|a| a.iter().map(OsdId).collect()).unwrap_or_default(),
             primary: OsdId(self.value(t.primary())?),
+            targets: targets.map(|t| t.iter().map(OsdId).collect()).unwrap_or_default(),
         })
     }
 

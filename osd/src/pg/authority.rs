@@ -87,9 +87,10 @@ impl Survey<'_> {
         // A member mostly knows who has served, and then the rest of the cluster is not asked.
         let mut members = self.local.info.mapping.acting.iter().filter(|m| m.osd != self.local.me);
         let is_unknown = past.unknown && members.all(|m| self.peering.replies.contains_key(&m.osd));
-        if is_unknown || self.left_to_targets(view).is_some() {
+        if is_unknown {
             wanted.extend(view.osds());
         }
+        wanted.extend(self.sole_holders(view));
         wanted.retain(|osd| view.is_up(*osd));
         wanted.extend(self.local.info.mapping.acting.iter().map(|m| m.osd));
         wanted.remove(&self.local.me);
@@ -114,14 +115,21 @@ impl Survey<'_> {
         interval.acting.len() < self.local.info.mapping.min_size as usize
     }
 
-    /// The first epoch from which recovery targets alone may have acknowledged writes, because the acting set that they
-    /// completed has lost its copies. Intervals do not record their targets, so any OSD may have been one.
-    fn left_to_targets(self, view: &dyn MapView) -> Option<Epoch> {
+    /// The recovery targets that alone may have acknowledged writes, because the acting set that they completed has lost
+    /// its copies. Where an earlier release has not recorded them, any OSD that was up may have been one.
+    fn sole_holders(self, view: &dyn MapView) -> BTreeSet<OsdId> {
         let has_nothing = |osd: &OsdId| {
             *osd == self.local.me || self.peering.replies.contains_key(osd) || view.is_lost(*osd)
         };
         let left = |i: &PastInterval| self.counted_targets(i) && i.acting.iter().all(has_nothing);
-        self.in_doubt().into_iter().filter(left).map(|interval| interval.first).min()
+        let targets = |PastInterval { first, mut targets, .. }| {
+            if targets.is_empty() {
+                targets = view.osds();
+                targets.retain(|osd| view.is_up(*osd) || view.down_at(*osd) > first);
+            }
+            targets
+        };
+        self.in_doubt().into_iter().filter(left).flat_map(targets).collect()
     }
 
     /// OSDs that are down, not given up, and may have acknowledged writes that no other has.
@@ -136,9 +144,7 @@ impl Survey<'_> {
                 started => view.down_at(*osd) > started,
             }));
         }
-        if let Some(first) = self.left_to_targets(view) {
-            down.extend(view.osds().into_iter().filter(|osd| view.down_at(*osd) > first));
-        }
+        down.extend(self.sole_holders(view));
         down.retain(|osd| !view.is_up(*osd) && !view.is_lost(*osd));
         down
     }
@@ -345,11 +351,12 @@ mod tests {
     }
 
     /// Returns what [`outdated_copy`] waits for, if osd.0 was the only member from epoch 119 and osd.2 is down.
-    fn blocked_by(min_size: u32, down_at: u32) -> Vec<OsdId> {
+    fn blocked_by(min_size: u32, down_at: u32, targets: &[u32]) -> Vec<OsdId> {
         let mut local = outdated_copy();
         local.info.mapping.min_size = min_size;
         local.info.past = past(&[(105, 118, &[1, 0]), (119, 125, &[0])]);
         local.info.past.unknown = false;
+        local.info.past.intervals[1].targets = targets.iter().copied().map(OsdId).collect();
         let mut map = OsdMap::new(Fsid([1; 16]), UTime::default());
         map.set_max_osd(3);
         map.state[..2].fill(osd_state::EXISTS | osd_state::UP);
@@ -362,9 +369,11 @@ mod tests {
 
     #[test]
     fn a_pg_waits_for_an_osd_that_may_have_been_the_only_target() {
-        assert_eq!(blocked_by(2, 125), [OsdId(2)]);
-        assert_eq!(blocked_by(2, 110), [], "it was down before that interval");
-        assert_eq!(blocked_by(1, 125), [], "writes did not wait for a target");
+        assert_eq!(blocked_by(2, 125, &[2]), [OsdId(2)]);
+        assert_eq!(blocked_by(2, 125, &[1]), [], "it never had the PG");
+        assert_eq!(blocked_by(1, 125, &[2]), [], "writes did not wait for a target");
+        assert_eq!(blocked_by(2, 125, &[]), [OsdId(2)], "the targets were not recorded");
+        assert_eq!(blocked_by(2, 110, &[]), [], "it was down before that interval");
     }
 
     #[test]

@@ -51,6 +51,8 @@ pub struct PgInfo {
 const FORMAT: u8 = 2;
 /// As version 2, followed by the positions of an erasure-coded PG.
 const FORMAT_POSITIONS: u8 = 3;
+/// As version 2, followed by the recovery targets of each past interval.
+const FORMAT_TARGETS: u8 = 4;
 /// As version 2, but that nothing follows the past intervals.
 const FORMAT_ALL_NEEDED: u8 = 1;
 
@@ -65,8 +67,14 @@ fn copy_state(r: &mut Reader<'_>) -> Result<CopyState> {
 
 impl Encode for PgInfo {
     fn encode(&self, out: &mut Vec<u8>) {
-        let has_positions = self.mapping.is_erasure_coded();
-        out.push(if has_positions { FORMAT_POSITIONS } else { FORMAT });
+        let format = if self.mapping.is_erasure_coded() {
+            FORMAT_POSITIONS
+        } else if self.past.intervals.iter().any(|interval| !interval.targets.is_empty()) {
+            FORMAT_TARGETS
+        } else {
+            FORMAT
+        };
+        out.push(format);
         (self.state as u8).encode(out);
         self.last_started.encode(out);
         self.log_tail.encode(out);
@@ -77,15 +85,17 @@ impl Encode for PgInfo {
         self.past.encode(out);
         self.mapping.needed.encode(out);
         self.mapping.announced.encode(out);
-        if has_positions {
-            self.mapping.positions.encode(out);
+        match format {
+            FORMAT_POSITIONS => self.mapping.positions.encode(out),
+            FORMAT_TARGETS => self.past.intervals.iter().for_each(|i| i.targets.encode(out)),
+            _ => {}
         }
     }
 }
 impl Decode for PgInfo {
     fn decode(r: &mut Reader<'_>) -> Result<Self> {
         let format = match r.u8()? {
-            format @ (FORMAT | FORMAT_ALL_NEEDED | FORMAT_POSITIONS) => format,
+            format @ (FORMAT | FORMAT_ALL_NEEDED | FORMAT_POSITIONS | FORMAT_TARGETS) => format,
             v => return Err(DecodeError::Invalid { what: "pg info format", value: v as u64 }),
         };
         let mut info = Self {
@@ -104,6 +114,11 @@ impl Decode for PgInfo {
         }
         if format == FORMAT_POSITIONS {
             info.mapping.positions = r.get()?;
+        }
+        if format == FORMAT_TARGETS {
+            for interval in &mut info.past.intervals {
+                interval.targets = r.get()?;
+            }
         }
         Ok(info)
     }
@@ -141,7 +156,10 @@ mod tests {
             assert_eq!(PgInfo::from_slice(&stored), Ok(info.clone()));
             stored.truncate(stored.len() - 5);
             stored[0] = FORMAT_ALL_NEEDED;
-            assert_eq!(PgInfo::from_slice(&stored), Ok(info), "each member was needed");
+            assert_eq!(PgInfo::from_slice(&stored), Ok(info.clone()), "each member was needed");
+            let mut info = info;
+            info.past.intervals[0].targets = vec![types::OsdId(7)];
+            assert_eq!(PgInfo::from_slice(&info.to_vec()), Ok(info));
         }
         assert!(copy_state(&mut Reader::new(&[0])).is_err());
         assert!(copy_state(&mut Reader::new(&[4])).is_err());

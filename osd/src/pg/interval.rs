@@ -177,7 +177,9 @@ impl PastIntervals {
             self.intervals.remove(1);
         }
         let acting = mapping.acting.iter().map(|m| m.osd).collect();
-        self.intervals.push(PastInterval { first, last, acting, primary });
+        let is_target = |osd: &OsdId| !mapping.contains(*osd) && !mapping.is_erasure_coded();
+        let targets = mapping.up.iter().map(|m| m.osd).filter(is_target).collect();
+        self.intervals.push(PastInterval { first, last, acting, primary, targets });
     }
     pub fn clear(&mut self) {
         *self = Self::default();
@@ -193,6 +195,7 @@ impl PastIntervals {
     }
 }
 
+/// Without the targets, which the info of a PG has at its end.
 impl Encode for PastIntervals {
     fn encode(&self, out: &mut Vec<u8>) {
         self.unknown.encode(out);
@@ -216,6 +219,7 @@ impl Decode for PastIntervals {
                     last: r.get()?,
                     acting: r.get()?,
                     primary: r.get()?,
+                    targets: Vec::new(),
                 })
             })
             .collect::<Result<_>>()?;
