@@ -85,6 +85,10 @@ impl Services {
         let mut changes = Vec::new();
         self.fs.stage(now, &mut self.osd, &mut changes);
         self.osd.order_stamps(now);
+        if self.osd.has_edits() {
+            let map = self.osd.map().clone();
+            self.osd.history.review(&map, &self.stats);
+        }
         self.osd.stage(now, &mut changes)?;
         self.nvmeof.stage(&mut changes);
         self.catch_up.stage(&mut changes);
@@ -128,7 +132,8 @@ impl Services {
     pub fn obey_configuration(&mut self) {
         self.config.locate_self(self.osd.crush(), &self.mon.hostname);
         self.osd.liveness.config = self.config.liveness();
-        self.osd.epochs_kept = self.config.number("mon_min_osdmap_epochs").max(1) as u32;
+        self.osd.history.epochs_min = self.config.number("mon_min_osdmap_epochs").max(1) as u32;
+        self.osd.history.bytes_max = self.config.number("mon_max_osdmap_bytes");
         let seconds = |name, default| {
             Duration::from_secs(
                 Some(self.config.number(name)).filter(|n| *n > 0).unwrap_or(default).min(1 << 28),

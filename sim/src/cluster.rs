@@ -185,6 +185,9 @@ impl Cluster {
         let mut config = vec![option("osd_pool_default_size", plan.size.to_string())];
         if plan.trims {
             config.push(option("mon_min_osdmap_epochs", "2".into()));
+            // In these worlds the history is lost even if a PG needs it.
+            config
+                .extend(seed.is_multiple_of(2).then(|| option("mon_max_osdmap_bytes", "0".into())));
         }
         if let Some(seconds) = plan.short_ticket_ttl() {
             config.push(option("auth_service_ticket_ttl", seconds.to_string()));

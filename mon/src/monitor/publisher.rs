@@ -24,6 +24,8 @@ const OSD_MAPS_PERIOD: Duration = Duration::from_secs(30);
 const BYTES_PER_SECOND: f64 = 200e6;
 /// The cost of a message beside its maps, in bytes.
 const MESSAGE_BYTES: usize = 2000;
+/// The time before a session whose send queue is half full is looked at again.
+const SLOW_RECEIVER_PAUSE: Duration = Duration::from_millis(2);
 
 #[derive(Default)]
 struct Subscriber {
@@ -111,12 +113,25 @@ impl Publisher {
 
     /// Sends OSDMaps to as many OSDs as the rate allows.
     pub fn send_osd_maps(&mut self, cx: &mut Context) {
+        let half_queue = cx.messenger.config().limits.send_queue_bytes / 2;
         while let Some(conn) = self.pacer.next(cx.now.mono) {
             let subscriber = self.subscribers.get_mut(&conn);
             let Some(item) = subscriber.and_then(|s| s.items.get_mut("osdmap")) else { continue };
             let start = Epoch(item.start as u32);
-            item.start = item.start.max(cx.services.osd.next_epoch().0.into());
-            for message in cx.services.osd.messages_from(start) {
+            let (messages, next) = match cx.services.osd.old_epochs_from(start) {
+                // A long history is sent as fast as the OSD takes it.
+                Some(_) if cx.messenger.send_room(conn) < half_queue => {
+                    self.pacer.pay(cx.now.mono, SLOW_RECEIVER_PAUSE);
+                    (Vec::new(), start)
+                }
+                Some((message, next)) => (vec![message], next),
+                None => (cx.services.osd.messages_from(start), cx.services.osd.next_epoch()),
+            };
+            item.start = item.start.max(next.0.into());
+            if next < cx.services.osd.next_epoch() {
+                self.pacer.add(conn);
+            }
+            for message in messages {
                 let bytes = (message.front.len() + MESSAGE_BYTES) as f64;
                 self.pacer.pay(cx.now.mono, Duration::from_secs_f64(bytes / BYTES_PER_SECOND));
                 cx.send(conn, message);

@@ -135,7 +135,7 @@ fn have_stayed(osd: &OsdService, pairs: &[[PgId; 2]], first: Epoch) -> bool {
     let (Some(mut map), now) = (osd.map_at(first), places(osd.view(), pairs)) else {
         return false;
     };
-    let mut later = osd.incrementals.range(first.next()..);
+    let mut later = osd.history.incrementals.range(first.next()..);
     places(&map, pairs) == now
         && later.all(|(_, bytes)| advance(&mut map, bytes).is_ok() && places(&map, pairs) == now)
 }

@@ -8,6 +8,7 @@ mod diff;
 pub mod erasure;
 pub mod features;
 mod group_flags;
+mod history;
 mod holds;
 mod lent;
 pub mod liveness;
@@ -20,6 +21,7 @@ mod subtree;
 use crate::kv::{self, KvMap};
 use bytes::Bytes;
 use crush::CrushMap;
+use history::{FULLS, History, INCREMENTALS, epoch_of};
 use maps::{Incremental, OsdMap};
 use messenger::Message;
 use messenger::messages::{OsdMapUpdate, TypedMessage};
@@ -33,10 +35,6 @@ use types::{DecodeError, Epoch, OsdId, UTime};
 
 pub use liveness::{Boot, BootRefused, Liveness};
 
-/// Epochs between two full maps that are stored; the maps between are made from the first.
-const CHECKPOINT_EPOCHS: u32 = 64;
-/// Default of [`OsdService::epochs_kept`].
-const EPOCHS_KEPT: u32 = 500;
 /// Maps in one message.
 const MAPS_PER_MESSAGE: usize = 40;
 
@@ -49,14 +47,11 @@ pub struct OsdService {
     proposed: Option<Proposed>,
     /// What the last follower got, and from where on: there may be thousands, and most lack the same.
     sent: Option<(Epoch, Vec<Message>)>,
-    incrementals: BTreeMap<Epoch, Bytes>,
-    checkpoints: BTreeMap<Epoch, Bytes>,
+    pub history: History,
     edited: Option<Edited>,
     /// What each OSD said of itself at boot.
     metadata: BTreeMap<u32, Value>,
     staged_metadata: BTreeMap<u32, Option<Value>>,
-    /// Epochs that are kept for OSDs and clients that lag, at least.
-    pub epochs_kept: u32,
     pub liveness: Liveness,
     joins: lent::Joins,
     holds: holds::Holds,
@@ -103,22 +98,12 @@ impl std::fmt::Display for OsdStoreError {
 }
 impl std::error::Error for OsdStoreError {}
 
-fn epoch_of(name: &str) -> Option<Epoch> {
-    name.parse().ok().map(Epoch)
-}
-
 impl OsdService {
     pub fn load(store: &KvMap) -> Result<Self, OsdStoreError> {
-        let maps = |section| -> BTreeMap<Epoch, Bytes> {
-            kv::scan(store, section)
-                .filter_map(|(name, value)| Some((epoch_of(name)?, Bytes::copy_from_slice(value))))
-                .collect()
-        };
-        let checkpoints = maps("osdmap/full");
-        let incrementals = maps("osdmap/inc");
-        let (_, newest) = checkpoints.last_key_value().ok_or(OsdStoreError::NoMap)?;
+        let history = History::load(store);
+        let (_, newest) = history.checkpoints.last_key_value().ok_or(OsdStoreError::NoMap)?;
         let mut map = OsdMap::decode(newest)?;
-        while let Some(bytes) = incrementals.get(&map.epoch.next()) {
+        while let Some(bytes) = history.incrementals.get(&map.epoch.next()) {
             advance(&mut map, bytes)?;
         }
         let metadata = kv::scan(store, "osdmeta")
@@ -130,12 +115,10 @@ impl OsdService {
             proposed: None,
             sent: None,
             map: Rc::new(map),
-            incrementals,
-            checkpoints,
+            history,
             edited: None,
             metadata,
             staged_metadata: BTreeMap::new(),
-            epochs_kept: EPOCHS_KEPT,
             liveness: Liveness::default(),
             joins: lent::Joins::default(),
             holds: holds::Holds::default(),
@@ -157,9 +140,9 @@ impl OsdService {
     pub fn full(&self) -> &Bytes {
         self.full.get_or_init(|| self.map.encode().into())
     }
-    /// The oldest epoch from which a receiver can follow with incrementals alone.
+    /// The oldest epoch from which a client can follow with incrementals alone.
     pub fn oldest(&self) -> Epoch {
-        self.incrementals.keys().next().copied().unwrap_or(self.map.epoch)
+        self.history.first_recent().unwrap_or(self.map.epoch)
     }
     /// The epoch that edits belong to.
     pub fn next_epoch(&self) -> Epoch {
@@ -249,32 +232,16 @@ impl OsdService {
         inc.full_crc = crc;
         self.purged.stage(&inc, &next, out);
         let incremental = inc.encode();
-        out.push(kv::put_number("osdmap/inc", inc.epoch.0 as u64, incremental.clone()));
-        if inc.epoch.0.is_multiple_of(CHECKPOINT_EPOCHS.min(self.epochs_kept)) {
-            out.push(kv::put_number("osdmap/full", inc.epoch.0 as u64, full.clone()));
-            self.stage_trim(inc.epoch, out);
-        }
+        self.history.stage(inc.epoch, &incremental, &full, out);
         self.proposed = Some(Proposed { incremental, map: next, full: full.into() });
         Ok(())
     }
 
-    /// Forgets epochs beyond what is kept, up to a checkpoint.
-    fn stage_trim(&self, newest: Epoch, out: &mut Vec<KvChange>) {
-        let floor = Epoch(newest.0.saturating_sub(self.epochs_kept));
-        let Some((checkpoint, _)) = self.checkpoints.range(..=floor).next_back() else { return };
-        for epoch in self.checkpoints.range(..*checkpoint).map(|(e, _)| e) {
-            out.push(kv::delete_number("osdmap/full", epoch.0 as u64));
-        }
-        for epoch in self.incrementals.range(..=*checkpoint).map(|(e, _)| e) {
-            out.push(kv::delete_number("osdmap/inc", epoch.0 as u64));
-        }
-    }
-
     /// Takes one committed change.
     pub fn apply(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<(), OsdStoreError> {
-        if let Some(epoch) = kv::name_in(key, "osdmap/inc").and_then(epoch_of) {
+        if let Some(epoch) = kv::name_in(key, INCREMENTALS).and_then(epoch_of) {
             let Some(value) = value else {
-                self.incrementals.remove(&epoch);
+                self.history.incrementals.remove(&epoch);
                 return Ok(());
             };
             let crush_before = self.map.crush_raw.clone();
@@ -292,14 +259,14 @@ impl OsdService {
             if self.map.crush_raw != crush_before {
                 self.crush = Rc::new(CrushMap::from_slice(&self.map.crush_raw)?);
             }
-            self.incrementals.insert(epoch, Bytes::copy_from_slice(value));
-        } else if let Some(epoch) = kv::name_in(key, "osdmap/full").and_then(epoch_of) {
+            self.history.incrementals.insert(epoch, Bytes::copy_from_slice(value));
+        } else if let Some(epoch) = kv::name_in(key, FULLS).and_then(epoch_of) {
             match value {
                 Some(value) => {
-                    self.checkpoints.insert(epoch, Bytes::copy_from_slice(value));
+                    self.history.checkpoints.insert(epoch, Bytes::copy_from_slice(value));
                 }
                 None => {
-                    self.checkpoints.remove(&epoch);
+                    self.history.checkpoints.remove(&epoch);
                 }
             }
         } else if let Some(osd) = kv::name_in(key, "osdmeta").and_then(|n| n.parse().ok()) {
@@ -321,17 +288,17 @@ impl OsdService {
         if epoch > self.map.epoch {
             return None;
         }
-        let (_, base) = self.checkpoints.range(..=epoch).next_back()?;
+        let (_, base) = self.history.checkpoints.range(..=epoch).next_back()?;
         let mut map = OsdMap::decode(base).ok()?;
         while map.epoch < epoch {
-            let next = self.incrementals.get(&map.epoch.next())?;
+            let next = self.history.incrementals.get(&map.epoch.next())?;
             advance(&mut map, next).ok()?;
         }
         Some(map)
     }
 
     /// Messages that bring a receiver from `start`, the first epoch it lacks, to the present: all
-    /// incrementals, or the full map for 0 and for what is no longer kept. Nothing if it is ahead.
+    /// incrementals, or the full map for 0 and for what is not recent. Nothing if it is ahead.
     pub fn updates_from(&self, start: Epoch) -> Vec<OsdMapUpdate> {
         let newest = self.map.epoch;
         let update = |incrementals, fulls| OsdMapUpdate {
@@ -344,13 +311,13 @@ impl OsdService {
         if start > newest {
             return Vec::new();
         }
-        if start.0 == 0 || !self.incrementals.contains_key(&start) {
+        if start < self.oldest() || !self.history.incrementals.contains_key(&start) {
             // librados skips only the epochs before `oldest`, and would ask for the others again and again.
             let fulls = BTreeMap::from([(newest, self.full().clone())]);
             let oldest = if start.0 == 0 { self.oldest() } else { newest };
             return vec![OsdMapUpdate { oldest, ..update(BTreeMap::new(), fulls) }];
         }
-        let wanted: Vec<_> = self.incrementals.range(start..=newest).collect();
+        let wanted: Vec<_> = self.history.incrementals.range(start..=newest).collect();
         wanted
             .chunks(MAPS_PER_MESSAGE)
             .map(|chunk| {
@@ -358,6 +325,21 @@ impl OsdService {
                 update(maps.collect(), BTreeMap::new())
             })
             .collect()
+    }
+
+    /// The next message for an OSD that lacks `start`, and the first epoch that it lacks then. `None` if `start` is recent or
+    /// is no longer kept.
+    pub fn old_epochs_from(&self, start: Epoch) -> Option<(Message, Epoch)> {
+        let old = &self.history.incrementals;
+        if start >= self.oldest() || !old.contains_key(&start) {
+            return None;
+        }
+        let page = old.range(start..).take(MAPS_PER_MESSAGE);
+        let incrementals: BTreeMap<_, _> = page.map(|(epoch, inc)| (*epoch, inc.clone())).collect();
+        let next = incrementals.last_key_value()?.0.next();
+        let (fsid, newest, fulls) = (self.map.fsid, self.map.epoch, BTreeMap::new());
+        let update = OsdMapUpdate { fsid, incrementals, fulls, oldest: start, newest };
+        Some((update.into_message(0), next))
     }
 
     /// [`OsdService::updates_from`] as messages.

@@ -34,6 +34,29 @@ fn an_osd_that_no_monitor_reaches_gets_maps_from_its_peers() {
     }
 }
 
+/// Both replicas of some PGs miss more epochs than monitors keep for clients, and another OSD stays down.
+#[test]
+fn a_pg_does_not_wait_for_an_osd_that_never_had_it() {
+    let plan = Plan { osds: 4, size: 2, mons: 1, trims: true, ..plan_of(1) };
+    let mut c = Cluster::new(1, LogLevel::Error, &plan, &[]);
+    let report = c.add_operator(&plan);
+    assert!(c.run_until(HEAL_PATIENCE, |_| report.borrow().clean));
+    // The OSDs store their maps meanwhile. These monitors keep only two epochs as a margin for that.
+    c.world.run_for(Duration::from_secs(10));
+    let hosts: Vec<ProcessId> = c.osds.iter().map(|osd| osd.host).collect();
+    hosts.iter().for_each(|host| c.crash(*host));
+    let down = json!({ "prefix": "osd down", "ids": ["0", "1", "2", "3"] });
+    let flags = ["osd set", "osd unset"].map(|prefix| json!({ "prefix": prefix, "key": "noout" }));
+    report.borrow_mut().orders.push_back(down);
+    report.borrow_mut().orders.extend(flags.iter().cycle().take(100).cloned());
+    assert!(c.run_until(HEAL_PATIENCE, |_| report.borrow().orders.is_empty()));
+    c.away.insert(hosts[3], Instant::NEVER);
+    c.restart_some(1);
+    c.world.run_for(Duration::from_secs(30));
+    let states = &report.borrow().last;
+    assert!(states.contains("active+clean") && !states.contains("down"), "{states}");
+}
+
 #[test]
 fn a_new_disk_is_not_turned_away_by_a_monitor_that_lags() {
     let (mut c, report) = clean(1, 1, 3);

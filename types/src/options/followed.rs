@@ -115,6 +115,8 @@ pub const FOLLOWED: &[OptionInfo] = &[
         "DNS service whose SRV records name the monitors if mon_host is empty"),
     option("mon_host", Kind::Text, "", "", ALL, File, "addresses or names of the monitors"),
     option("mon_max_osd", Kind::Int, "1..", "10000", MON, AnyTime, "limit of `osd setmaxosd` (OSDs)"),
+    option("mon_max_osdmap_bytes", Kind::Size, "", "268435456", MON, AnyTime,
+        "older OSDMap history kept for OSDs that are down while a PG is not clean (bytes)"),
     option("mon_max_pg_per_osd", Kind::Uint, "1..", "250", MON, AnyTime,
         "PG replicas per OSD above which pools cannot be created or grown (PGs)"),
     option("mon_max_pool_pg_num", Kind::Uint, "", "65536", MON, AnyTime, "largest pg_num of one pool (PGs)"),
