@@ -165,6 +165,11 @@ impl Store {
         self.queue.submit(self.phase.core_mut(), &self.reads, &mut self.relocator, txn, token)
     }
 
+    /// Takes transactions again after a prerequisite has been refused. See [`Transaction::is_prerequisite`].
+    pub fn resume_writes(&mut self) {
+        self.queue.resume();
+    }
+
     /// Reads up to `len` bytes at `offset`. The read sees every transaction that was submitted before it, durable or
     /// not, and none that is submitted later.
     pub fn read(
@@ -295,8 +300,7 @@ impl Store {
         core.meta.fit_spots(core.config.cache_bytes / SPOTS_PART);
         debug_assert!(core.journal.writes.is_empty(), "a closed record was not submitted");
         if core.claims.queue.is_held && !core.device.has_requests() && !core.waits_for_space() {
-            // A transaction was admitted, and nothing will free the space that it has turned out to need.
-            core.fail(StoreError::ReserveExhausted);
+            self.queue.refuse_held(core, &mut self.reads, &mut self.relocator);
         }
         self.evict_values();
     }

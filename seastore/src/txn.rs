@@ -20,6 +20,9 @@ pub const OMAP_KEY_BYTES_MAX: usize = 65_000;
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Transaction {
     pub ops: Vec<TxnOp>,
+    /// Later transactions depend on this one. If it is refused while it waits, those that wait behind it are dropped
+    /// without an event, and the store answers `Busy` until [`crate::Store::resume_writes`].
+    pub is_prerequisite: bool,
 }
 
 impl Transaction {
@@ -36,7 +39,7 @@ impl Transaction {
 }
 impl From<Vec<TxnOp>> for Transaction {
     fn from(ops: Vec<TxnOp>) -> Self {
-        Self { ops }
+        Self { ops, is_prerequisite: false }
     }
 }
 

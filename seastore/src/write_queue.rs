@@ -41,6 +41,7 @@ struct Queued {
     token: u64,
     ops: Vec<TxnOp>,
     admitted: Admitted,
+    is_prerequisite: bool,
 }
 
 /// What the walk has found out about a transaction whose pages are in memory.
@@ -63,6 +64,8 @@ pub(crate) struct WriteQueue {
     front_pages: Vec<PageId>,
     /// The tokens of the fetches that end when the queue is empty.
     callers: Vec<u64>,
+    /// A prerequisite has been refused, and the caller may not know that yet.
+    is_halted: bool,
     scratch: Scratch,
 }
 
@@ -82,6 +85,9 @@ impl WriteQueue {
             Status::Failed(error) => return Err(SubmitError::Failed(error)),
             Status::Unmounted => return Err(SubmitError::NotMounted),
         }
+        if self.is_halted {
+            return Err(SubmitError::Busy);
+        }
         if core.meta.pager.has_replaced() {
             // No replay could follow the replacement of a lost page, so a checkpoint has to come first.
             core.claims.want_free_bytes(1);
@@ -100,9 +106,13 @@ impl WriteQueue {
             fetch(core, needs);
         }
         core.claims.queue.bytes += admitted.bytes();
-        let ops = std::mem::take(&mut txn.ops);
-        self.push(core, Entry::Transaction(Queued { token, ops, admitted }));
+        let (ops, is_prerequisite) = (std::mem::take(&mut txn.ops), txn.is_prerequisite);
+        self.push(core, Entry::Transaction(Queued { token, ops, admitted, is_prerequisite }));
         Ok(())
+    }
+
+    pub fn resume(&mut self) {
+        self.is_halted = false;
     }
 
     /// Queues a read from [`Reads::defer`], which is resumed when the entries before it are done.
@@ -152,11 +162,26 @@ impl WriteQueue {
         }
     }
 
+    /// Refuses the first transaction, which waits for free space that nothing will bring.
+    pub fn refuse_held(&mut self, core: &mut Core, reads: &mut Reads, relocator: &mut Relocator) {
+        core.claims.queue.is_held = false;
+        core.claims.free_bytes_wanted.set(0);
+        if let Some(Entry::Transaction(queued)) = self.entries.pop_front() {
+            self.refuse(core, &queued, None);
+        }
+        self.front_tries = 0;
+        self.front_pages.clear();
+        self.drain(core, reads, relocator);
+    }
+
     /// Applies transactions and resumes reads, in order, until one has to wait.
     pub fn drain(&mut self, core: &mut Core, reads: &mut Reads, relocator: &mut Relocator) {
         while let Some(entry) = self.entries.pop_front() {
             match entry {
                 Entry::Read(id) => reads.resume(core, id),
+                Entry::Transaction(queued) if self.is_halted => {
+                    core.claims.queue.bytes -= queued.admitted.bytes()
+                }
                 Entry::Transaction(queued) => {
                     if !self.try_apply(core, reads, relocator, queued) {
                         break;
@@ -191,7 +216,7 @@ impl WriteQueue {
         let (needs, touched) = touch(core, &queued.ops, &queued.admitted, counting);
         if !needs.is_empty() {
             if let Some(error) = core.fetcher.error_of(&needs) {
-                refuse(core, &queued, Some(error));
+                self.refuse(core, &queued, Some(error));
                 return true;
             }
             if needs.pages.len() > MANY_PAGES {
@@ -218,9 +243,21 @@ impl WriteQueue {
                 self.entries.push_front(Entry::Transaction(queued));
                 return false;
             }
-            Err(_) => refuse(core, &queued, None),
+            Err(_) => self.refuse(core, &queued, None),
         }
         true
+    }
+
+    /// Drops a queued transaction whose metadata cannot be read, or with `None` one that turned out not to fit.
+    fn refuse(&mut self, core: &mut Core, queued: &Queued, error: Option<FetchError>) {
+        core.claims.queue.bytes -= queued.admitted.bytes();
+        self.is_halted = queued.is_prerequisite;
+        let object = queued.ops.iter().find_map(|op| op.object().cloned());
+        let error = match error {
+            Some(error) => core.read_error(object, &error),
+            None => ReadError::NoRoom { object },
+        };
+        core.events.push(StoreEvent::Refused { token: queued.token, error });
     }
 
     /// Whether one of `front_pages` is still being read. A failed read has to be looked at now, as it is then forgotten.
@@ -293,17 +330,6 @@ fn prepare(
     core.upgrade_format();
     core.claims.want_free_bytes(1);
     Err(SubmitError::Busy)
-}
-
-/// Drops a queued transaction whose metadata cannot be read, or with `None` one that turned out not to fit.
-fn refuse(core: &mut Core, queued: &Queued, error: Option<FetchError>) {
-    core.claims.queue.bytes -= queued.admitted.bytes();
-    let object = queued.ops.iter().find_map(|op| op.object().cloned());
-    let error = match error {
-        Some(error) => core.read_error(object, &error),
-        None => ReadError::NoRoom { object },
-    };
-    core.events.push(StoreEvent::Refused { token: queued.token, error });
 }
 
 #[cfg(test)]

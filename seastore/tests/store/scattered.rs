@@ -91,3 +91,24 @@ fn a_full_store_refuses_a_few_keys_that_dirty_long_values() {
         assert_keys(world, count);
     }
 }
+
+/// An OSD's log would have a hole if a later transaction were applied.
+#[test]
+fn a_refused_prerequisite_takes_the_transactions_behind_it_along() {
+    let mut world = full(1 << 10).remounted();
+    let touch = |n| Transaction::from(vec![TxnOp::Touch { o: name(n) }]);
+    let first = Transaction { ops: removal(&scattered_keys()), is_prerequisite: true };
+    world.store.submit(first, 1).unwrap();
+    world.store.submit(touch(1), 2).unwrap();
+    world.events.clear();
+    world.run();
+    let is_answer = |event: &&StoreEvent| {
+        matches!(event, StoreEvent::Refused { .. } | StoreEvent::Durable { .. })
+    };
+    let answers: Vec<_> = world.events.iter().filter(is_answer).collect();
+    assert!(matches!(answers[..], [StoreEvent::Refused { token: 1, .. }]), "{answers:?}");
+    assert_eq!(world.store.submit(touch(2), 3), Err(SubmitError::Busy));
+    world.store.resume_writes();
+    assert_eq!(world.store.submit(touch(2), 3), Ok(()));
+    assert_keys(world, 24 << 10);
+}
