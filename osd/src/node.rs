@@ -175,6 +175,8 @@ pub enum OsdHop {
     Neighbours(Vec<OsdId>),
     /// To core 0: the changes to the map that the sender's PGs need.
     MapRequests(MapRequests),
+    /// To core 0: the sender serves nothing until the OSD has booted in this epoch or a later one.
+    BootAgain(Epoch),
     /// The process stops: no reads any more. Answered with the next one.
     EndReads,
     ReadsEnded,
@@ -231,8 +233,8 @@ pub struct OsdNode {
     answered: Answered,
     /// Epochs were skipped because a map could not be read.
     gap_next: bool,
-    /// The first epoch after the last ones that were skipped.
-    gap_end: Epoch,
+    /// The OSD counts as booted only if it came up in this epoch or later: after skipped epochs, and after a reload.
+    boot_from: Epoch,
     shards: Vec<Shard>,
     /// On core 0: moves free segments between the store shards of all cores.
     broker: Option<Broker>,
@@ -298,7 +300,7 @@ impl OsdNode {
             placed: placed::Placed::default(),
             answered: Answered::default(),
             gap_next: false,
-            gap_end: Epoch(0),
+            boot_from: Epoch(0),
             shards,
             broker: (config.core.0 == 0).then(|| Broker::new(config.superblock)),
             scheduler: Scheduler::new(XxHash64::oneshot(0, &config.seed)),
@@ -347,6 +349,10 @@ impl OsdNode {
     /// For the simulator: boots without these features.
     pub fn withhold_features(&mut self, features: u64) {
         self.core.withheld_features |= features;
+    }
+    /// For the simulator: each store shard refuses the transaction of a PG with this number as if it were full.
+    pub fn refuse_transaction(&mut self, number: u32) {
+        self.shards.iter_mut().for_each(|shard| shard.shared.store.refuse_in = number);
     }
     /// Of the newest map that this core has.
     pub fn epoch(&self) -> Epoch {
@@ -420,6 +426,8 @@ impl OsdNode {
                 }
                 Out::PgTemp { pg, acting } => drop(self.map_requests.pg_temp.insert(pg, acting)),
                 Out::Mounted(report) => self.on_mounted(now, slot, report, fx),
+                Out::Unloaded => self.core.view.iter_mut().for_each(|view| view.booted = false),
+                Out::Reloaded => self.boot_again(now, self.epoch().next(), fx),
                 Out::Failed(e) => {
                     let (me, shard) = (self.core.me, self.shards[slot].index());
                     let text = format!("osd.{me} cannot continue: store shard {shard}: {e}");
@@ -542,6 +550,7 @@ impl OsdNode {
                 _ = self.route_to_broker(now, shard, *message, fx)
             }
             OsdHop::FromBroker { shard, message } => _ = self.route_to_shard(shard, message, fx),
+            OsdHop::BootAgain(epoch) => self.boot_again(now, epoch, fx),
             OsdHop::StoredMap(bytes) => self.on_stored_map(&bytes, fx),
             OsdHop::Maps(message) => self.on_maps_message(now, &message, fx),
             OsdHop::AskForMaps { conn } => {

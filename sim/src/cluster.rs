@@ -85,6 +85,8 @@ pub(crate) struct Cluster {
     /// The features without which all OSDs boot.
     withheld_features: u64,
     miss_one_in: u32,
+    /// While this is set, each start of an OSD draws a transaction that its stores will refuse.
+    pub(crate) refusals: Option<Chance>,
     cache_bytes: usize,
     cores_max: u16,
     /// Clients look for the cores of OSDs.
@@ -224,6 +226,7 @@ impl Cluster {
             erasure: plan.erasure,
             withheld_features: plan::withheld_features(seed),
             miss_one_in: plan.miss_one_in,
+            refusals: plan.refuses_writes.then(|| Chance::new(seed ^ 0x7265_6675_7365)),
             cache_bytes: plan.cache_bytes,
             cores_max: plan.cores_max,
             to_cores: plan.to_cores,
@@ -306,6 +309,7 @@ impl Cluster {
         let disk = &self.world.host(host).disk;
         let superblock = disk.superblock().expect("mkfs wrote it");
         let monitors = self.monitors();
+        let refused = self.refusals.as_mut().map_or(0, |chance| chance.within(1..200) as u32);
         let node = |core: u16, seed: [u8; 32]| {
             let mut node = osd::OsdNode::new(osd::OsdConfig {
                 superblock,
@@ -331,6 +335,7 @@ impl Cluster {
             });
             self.erasure.into_iter().for_each(|coding| node.set_erasure_tuning(coding.tuning));
             node.withhold_features(self.withheld_features);
+            node.refuse_transaction(refused);
             if is_old {
                 node.use_previous_features();
             }

@@ -113,6 +113,8 @@ pub struct Plan {
     pub keeps_faults: bool,
     /// The pool has a limit of so few IOPS that requests wait for it.
     pub iops_limit: Option<u64>,
+    /// Stores refuse some transactions that PGs have acted on, as if they were full.
+    pub refuses_writes: bool,
 }
 
 impl Plan {
@@ -198,6 +200,7 @@ impl Plan {
             mixes_releases: false,
             keeps_faults: false,
             iops_limit: None,
+            refuses_writes: false,
         }
     }
 

@@ -22,7 +22,8 @@ pub enum Rare {
 const PG_STATES: [&str; 7] =
     ["down", "peered", "recovering", "backfilling", "remapped", "inconsistent", "toofull"];
 
-const LOGGED: [&str; 6] = [
+const LOGGED: [&str; 7] = [
+    "reloads its PGs",
     "loses its disk",
     "loses its store",
     "PGs are sealed",

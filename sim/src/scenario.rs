@@ -31,12 +31,16 @@ pub fn run(seed: u64, log: LogLevel) -> Outcome {
         // Writes to full devices wait for the removals of the last look.
         plan.keeps_faults = chance.once_in(3) && !plan.habits.full;
         plan.iops_limit = (chance.once_in(4) && !plan.habits.full).then(|| chance.within(10..60));
+        plan.refuses_writes = chance.once_in(3);
     })
 }
 
 /// The world of a seed, with an erasure-coded pool.
 pub fn run_erasure(seed: u64, log: LogLevel) -> Outcome {
-    run_plan(seed, log, chaos_of(seed), |plan| erasure::encode(plan, seed))
+    run_plan(seed, log, chaos_of(seed), |plan| {
+        erasure::encode(plan, seed);
+        plan.refuses_writes = seed % 4 == 3;
+    })
 }
 
 /// The world of a seed with three replicas, in which one disk misdirects writes and no other disk does harm.
@@ -111,6 +115,7 @@ pub fn run_plan(
         epochs.compare(&cluster, &mut failures);
     }
     cluster.retire_bad_disk();
+    cluster.refusals = None;
     if plan.keeps_faults && failures.is_empty() {
         failures.extend(permanent::demand_progress(&mut cluster, &plan, &history, &report).err());
     }

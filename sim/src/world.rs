@@ -644,6 +644,10 @@ impl World {
         {
             self.different.push(line.clone());
         }
+        // An OSD must not exit for lack of space, and the next restart would hide that it has.
+        if text.ends_with(&seastore::StoreError::ReserveExhausted.to_string()) {
+            self.different.push(line.clone());
+        }
         self.coverage.note_line(text);
         self.has_spoiled_block |= text.starts_with("object ") && text.contains(": read at ");
         if level == LogLevel::Error && self.alarms.len() < TAIL_LINES {

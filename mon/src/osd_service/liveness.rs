@@ -138,7 +138,12 @@ impl OsdService {
         if expected != Fsid::default() && expected != boot.uuid {
             return Err(BootRefused::OtherUuid { expected });
         }
+        // One that has seen itself up and boots all the same has skipped epochs or reloaded its PGs, and serves nothing.
+        let is_again = self.map.is_up(id) && boot.epoch >= map.info[i].up_from;
         if is_forbidden(self, id, Transition::Up) {
+            if is_again {
+                self.mark_down(now, id);
+            }
             return Err(BootRefused::NoUp);
         }
         if boot.addrs.client.is_empty() || boot.addrs.cluster.is_empty() {
@@ -148,8 +153,6 @@ impl OsdService {
             return Err(BootRefused::Flaps);
         }
         if map.is_up(id) {
-            // One that has seen itself up and boots all the same has skipped epochs.
-            let is_again = self.map.is_up(id) && boot.epoch >= map.info[i].up_from;
             if map.addrs[i] != boot.addrs || is_again {
                 self.mark_down(now, id);
                 self.liveness.boots.insert(id.0, boot.clone());

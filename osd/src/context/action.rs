@@ -71,6 +71,10 @@ pub enum Out {
         acting: Vec<OsdId>,
     },
     Mounted(MountReport),
+    /// The shard has given up what it knew of its PGs. The core must not take part in their intervals any more.
+    Unloaded,
+    /// It has loaded them again. The OSD has to boot again, so that each PG begins a new interval.
+    Reloaded,
     Failed(StoreError),
     Alarm(String),
     /// A message to a client that watches an object or has sent a notification.

@@ -31,6 +31,13 @@ pub enum OnDurable {
     },
 }
 
+impl OnDurable {
+    /// Whether the transaction may be dropped if the store refuses it, because it is repeated or not needed.
+    pub fn is_droppable(&self) -> bool {
+        !matches!(self, Self::Nothing | Self::Pg { .. } | Self::Swept(_))
+    }
+}
+
 /// One of the reads that a request waits for: the request's job, and the index of the read in it.
 #[derive(Debug, Clone, Copy)]
 pub struct ReadId {
@@ -110,6 +117,13 @@ pub enum Work {
         pg: PgId,
         number: u32,
     },
+}
+
+impl Work {
+    /// Whether it changes a PG by what was known of that PG when the work began.
+    pub fn changes_pg(&self) -> bool {
+        matches!(self, Self::LoadPg(_) | Self::FreeOld { .. } | Self::Sweep(_) | Self::Chunk(_))
+    }
 }
 
 /// Identifies one chunk of a push.

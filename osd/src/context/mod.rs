@@ -35,7 +35,7 @@ pub use range::{OBJECT_BYTES, REMOVALS_MAX, pg_range, range_of};
 use seastore::StoreConfig;
 pub use slot::PgSlot;
 use std::collections::BTreeMap;
-pub use store::{LocalStore, ReadResult, add_meta_ops};
+pub use store::{LocalStore, ReadResult, Refusal, add_meta_ops};
 use types::time::Now;
 use types::{Epoch, Instant, OsdId, PgId};
 

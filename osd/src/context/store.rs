@@ -3,6 +3,7 @@
 
 use super::{LostPages, OnDurable, Out, ReadTarget, Task, Work};
 use crate::pg::MetaChange;
+use crate::pg::replicate::WriteId;
 use crate::space::{AMPLE, Space, Transfer, added_bytes};
 use maps::fullness::FullRatios;
 use messenger::messages::peer::SpaceReport;
@@ -11,13 +12,17 @@ use seastore::{
     StoreEffect, StoreEvent, SubmitError, Transaction, TxnOp,
 };
 use std::collections::VecDeque;
-use std::time::Duration;
-use types::{FixedMap, HObject, Instant};
-
-/// How long a transaction that has to be stored may be refused as full. Other shards may free space meanwhile.
-const FULL_PATIENCE: Duration = Duration::from_secs(10);
+use types::{FixedMap, HObject};
 
 pub type ReadResult = Result<ReadData, ReadError>;
+
+/// The store has refused a transaction on which later ones depend. The shard has to reload its PGs.
+#[derive(Debug, Clone, Copy)]
+pub struct Refusal {
+    pub token: u64,
+    /// `Full` or `Invalid`.
+    pub error: SubmitError,
+}
 
 /// Dereferences to the [`Store`], for metadata and statistics.
 pub struct LocalStore {
@@ -35,11 +40,13 @@ pub struct LocalStore {
     submitted: VecDeque<(u64, OnDurable)>,
     /// The last of those transactions, which the store has not accepted yet.
     delayed: VecDeque<(Transaction, u64)>,
-    /// The token of the last transaction that was delayed as full, and when a tick first found it still delayed.
-    refused: Option<(u64, Option<Instant>)>,
+    /// No transaction is submitted to the store while this is set.
+    refusal: Option<Refusal>,
+    /// For tests: the store is taken to be full for the transaction of a PG with this number, counted down.
+    pub refuse_in: u32,
     reads: FixedMap<u64, ReadTarget>,
-    /// The continuations of chunks that were not stored after all. Their senders repeat them.
-    dropped_chunks: VecDeque<OnDurable>,
+    /// The continuations of transactions that were dropped, such as chunks, which their senders repeat.
+    dropped: VecDeque<OnDurable>,
     /// Tasks that the device has failed. They are retried at each tick.
     retries: Vec<Task>,
     effects: Vec<StoreEffect>,
@@ -66,9 +73,10 @@ impl LocalStore {
             next_token: 1,
             submitted: VecDeque::new(),
             delayed: VecDeque::new(),
-            refused: None,
+            refusal: None,
+            refuse_in: 0,
             reads: FixedMap::default(),
-            dropped_chunks: VecDeque::new(),
+            dropped: VecDeque::new(),
             retries: Vec::new(),
             effects: Vec::new(),
             alarms: Vec::new(),
@@ -127,8 +135,15 @@ impl LocalStore {
     }
 
     /// Submits a transaction. Transactions are applied and become durable in the order of these calls.
-    pub fn submit(&mut self, txn: Transaction, on_durable: OnDurable) {
+    pub fn submit(&mut self, mut txn: Transaction, on_durable: OnDurable) {
         let token = self.take_token();
+        txn.is_prerequisite = !on_durable.is_droppable();
+        if self.refuse_in > 0 && matches!(on_durable, OnDurable::Pg { .. }) {
+            self.refuse_in -= 1;
+            if self.refuse_in == 0 {
+                self.refusal.get_or_insert(Refusal { token, error: SubmitError::Full });
+            }
+        }
         self.submitted.push_back((token, on_durable));
         let left = if self.is_current() { self.try_submit(txn, token) } else { Some(txn) };
         self.delayed.extend(left.map(|txn| (txn, token)));
@@ -149,19 +164,22 @@ impl LocalStore {
 
     /// Returns the transaction if it has to be tried again.
     fn try_submit(&mut self, mut txn: Transaction, token: u64) -> Option<Transaction> {
+        if self.refusal.is_some() {
+            return Some(txn);
+        }
         match self.store.try_submit(&mut txn, token) {
             Ok(()) => None,
-            Err(SubmitError::Full) if self.try_drop(token) => None,
-            Err(SubmitError::Full) => {
-                self.refused = self.refused.filter(|(of, _)| *of == token).or(Some((token, None)));
+            Err(error @ (SubmitError::Full | SubmitError::Invalid { .. })) => {
+                if error != SubmitError::Full {
+                    self.alarms.push(format!("the store refuses a transaction: {error}"));
+                }
+                if self.try_drop(token) {
+                    return None;
+                }
+                self.refusal = Some(Refusal { token, error });
                 Some(txn)
             }
             Err(SubmitError::Busy | SubmitError::NotMounted) => Some(txn),
-            // Every copy of the PG lacks an entry of its log from now on, and will not be loaded.
-            Err(SubmitError::Invalid { op, what }) => {
-                self.alarms.push(format!("the store refuses change {op} of a write: {what}"));
-                None
-            }
             // An OSD never opens a store to salvage it.
             Err(SubmitError::Failed(_) | SubmitError::Salvaged) => None,
         }
@@ -180,23 +198,55 @@ impl LocalStore {
         }
     }
 
-    /// Whether a transaction has found no space for too long. The deletes that would free some are queued behind it, and
-    /// cannot pass it, because logs and acknowledgements depend on the order.
-    pub fn is_wedged(&mut self, now: Instant) -> bool {
-        let first = self.delayed.front().map(|(_, token)| *token);
-        let refused = self.refused.as_mut().filter(|(token, _)| Some(*token) == first);
-        refused.is_some_and(|(_, since)| now >= *since.get_or_insert(now) + FULL_PATIENCE)
+    pub fn refusal(&self) -> Option<Refusal> {
+        self.refusal
     }
 
-    /// If the transaction with this token is optional or stores a chunk, forgets it and returns true.
-    fn try_drop(&mut self, token: u64) -> bool {
-        let Some(index) = self.index_of(token) else { return false };
-        match self.submitted[index].1 {
-            OnDurable::ChunkStored { .. } | OnDurable::Backend(_) => {
-                self.dropped_chunks.extend(self.submitted.remove(index).map(|(_, next)| next))
+    /// The client's write that the transaction with this token belongs to. Its clones come before it.
+    pub fn write_of(&self, token: u64) -> Option<WriteId> {
+        let mut rest = self.submitted.range(self.index_of(token)?..).map(|(_, next)| next);
+        let OnDurable::Pg { pg: of, write_id, .. } = rest.next()? else { return None };
+        write_id.or_else(|| {
+            rest.find_map(|next| match next {
+                OnDurable::Pg { pg, write_id, .. } if pg == of => *write_id,
+                _ => None,
+            })
+        })
+    }
+
+    /// Discards the refused transaction and all later ones, as a crash would, and the work that waits to change a PG.
+    pub fn discard_refused(&mut self) {
+        let Some(Refusal { token, .. }) = self.refusal.take() else { return };
+        while let Some((_, next)) = self.submitted.pop_back_if(|(later, _)| *later >= token) {
+            if matches!(next, OnDurable::Backend(_) | OnDurable::Benched) {
+                self.dropped.push_front(next);
             }
-            OnDurable::Optional => drop(self.submitted.remove(index)),
-            _ => return false,
+        }
+        let earlier = self.delayed.partition_point(|(_, earlier)| *earlier < token);
+        self.delayed.truncate(earlier);
+        self.retries.retain(|task| !task.work.changes_pg());
+        self.reads.retain(|_, target| match target {
+            ReadTarget::Task(task) => !task.work.changes_pg(),
+            other => !matches!(other, ReadTarget::OldBlock(_)),
+        });
+        self.store.resume_writes();
+    }
+
+    /// Whether all transactions before this token are durable.
+    pub fn is_durable_before(&self, token: u64) -> bool {
+        self.submitted.front().is_none_or(|(first, _)| *first >= token)
+    }
+
+    /// If no other transaction depends on the one with this token, forgets it and returns true.
+    fn try_drop(&mut self, token: u64) -> bool {
+        let index = self.index_of(token).filter(|index| self.submitted[*index].1.is_droppable());
+        match index.and_then(|index| self.submitted.remove(index)) {
+            None => return false,
+            Some((_, OnDurable::Optional)) => {}
+            Some((_, OnDurable::Wiped(pg))) => {
+                self.retry_later(Task { work: Work::Wipe(pg), is_logged: true })
+            }
+            Some((_, next)) => self.dropped.push_back(next),
         }
         true
     }
@@ -205,8 +255,8 @@ impl LocalStore {
         self.submitted.binary_search_by_key(&token, |(token, _)| *token).ok()
     }
 
-    pub fn take_dropped_chunk(&mut self) -> Option<OnDurable> {
-        self.dropped_chunks.pop_front()
+    pub fn take_dropped(&mut self) -> Option<OnDurable> {
+        self.dropped.pop_front()
     }
 
     /// Takes the next continuation of the transactions up to `token`, which are all durable.
@@ -215,20 +265,20 @@ impl LocalStore {
         self.submitted.pop_front()
     }
 
-    /// The store has refused a transaction because it needs a page that cannot be read. Returns true if the transaction
-    /// can be repeated later.
+    /// The store has refused a transaction that had waited in its queue. Returns false if the OSD cannot continue, because
+    /// the transaction has to be stored and needs something that the device cannot read.
     pub fn on_refused(&mut self, token: u64, error: &ReadError, out: &mut Vec<Out>) -> bool {
-        if !matches!(error, ReadError::Metadata { .. }) {
-            let is_of_backend =
-                |index: usize| matches!(self.submitted[index].1, OnDurable::Backend(_));
-            return self.index_of(token).is_some_and(is_of_backend) && self.try_drop(token);
+        if matches!(error, ReadError::Metadata { .. }) {
+            self.note_lost_page(error, None, false, out);
         }
-        self.note_lost_page(error, None, false, out);
-        let Some(index) = self.index_of(token) else { return false };
-        let OnDurable::Wiped(pg) = self.submitted[index].1 else { return self.try_drop(token) };
-        self.submitted.remove(index);
-        self.retry_later(Task { work: Work::Wipe(pg), is_logged: true });
-        true
+        if self.try_drop(token) {
+            return true;
+        }
+        let is_full = matches!(error, ReadError::NoRoom { .. });
+        if is_full {
+            self.refusal = Some(Refusal { token, error: SubmitError::Full });
+        }
+        is_full
     }
 
     /// Reads object data. Returns `None` if it has to come from the device: then it goes to `target`.

@@ -3,6 +3,7 @@
 use super::leader::boot::{leave, pg_nums};
 use super::{Fx, OsdHop, OsdNode, log};
 use crate::map::{Step, View, shows_up};
+use crate::shard::Shard;
 use maps::OsdMap;
 use messenger::message::Message;
 use messenger::messages::SubscribeItem;
@@ -96,12 +97,14 @@ impl OsdNode {
     fn on_map(&mut self, now: Now, step: Step, fx: &mut Fx) {
         let gap = step.gap || std::mem::take(&mut self.gap_next);
         if gap {
-            self.gap_end = step.map.epoch;
+            self.boot_from = step.map.epoch;
         }
         // Skipped epochs begin an interval here, and perhaps nowhere else. Another boot begins one for all members.
         let is_new =
-            step.map.info_of(self.core.me).is_some_and(|info| info.up_from >= self.gap_end);
-        let booted = is_new && shows_up(&step.map, self.core.me, &self.core.config.addrs);
+            step.map.info_of(self.core.me).is_some_and(|info| info.up_from >= self.boot_from);
+        let booted = is_new
+            && self.shards.iter().all(Shard::is_mounted)
+            && shows_up(&step.map, self.core.me, &self.core.config.addrs);
         let view = View::new(step.map, booted, self.answered.clone());
         self.core.view = Some(view.clone());
         let cores = view.map.up_osd_count() as u32 * u32::from(self.core.config.cores);
@@ -118,6 +121,19 @@ impl OsdNode {
             leader.heartbeats.set_neighbours(core, neighbours);
         } else {
             fx.push(Effect::Hop { to: CoreId(0), msg: OsdHop::Neighbours(neighbours) });
+        }
+    }
+
+    /// Has the OSD boot again in `epoch` or later, which begins a new interval for all its PGs.
+    pub(super) fn boot_again(&mut self, now: Now, epoch: Epoch, fx: &mut Fx) {
+        self.boot_from = self.boot_from.max(epoch);
+        if self.core.up_from() >= self.boot_from {
+            return;
+        }
+        self.core.view.iter_mut().for_each(|view| view.booted = false);
+        match &mut self.leader {
+            Some(leader) => leader.boot_again(&mut self.core, now, fx),
+            None => fx.push(Effect::Hop { to: CoreId(0), msg: OsdHop::BootAgain(epoch) }),
         }
     }
 

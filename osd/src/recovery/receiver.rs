@@ -439,9 +439,11 @@ impl Receiver {
     }
 
     /// The store has dropped a chunk, which is as if it had not arrived.
-    pub fn on_chunk_dropped(&mut self, ChunkId { pg, object, seq, .. }: ChunkId) {
+    pub fn on_chunk_dropped(&mut self, cx: &mut PgContext<'_>, chunk: ChunkId) {
+        let ChunkId { pg, object, seq, .. } = chunk;
+        // A chunk may never fit, and then the PG has to serve without this OSD.
+        cx.note_chunk_refused(&object, true);
         let key = (pg, object);
-        // In a new interval another transfer may have begun.
         if let Some(r) = self.receiving.get_mut(&key).filter(|r| r.next == seq + 1) {
             r.next = seq;
             if r.next & 0xffff == 0 {

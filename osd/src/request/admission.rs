@@ -1,6 +1,7 @@
 //! Admission of writes by free space: a write runs, waits, or is refused. The limits are in [`crate::space`].
 
 use super::full_waits::{FullWaits, Line};
+use super::refused::RefusedWrites;
 use super::write::Writes;
 use crate::client_op::{ClientOp, INTERNAL, is_paused_when_full};
 use crate::context::{Context, Out, PgContext, PgSlot, drop_all};
@@ -8,7 +9,8 @@ use crate::ops::{Change, Disposition, Execution};
 use crate::space::{Claim, Shortage};
 use maps::pool_flags;
 use messenger::messages::osd_op::flag;
-use types::errno::{EDQUOT, ENOSPC};
+use seastore::SubmitError;
+use types::errno::{E2BIG, EDQUOT, ENOSPC};
 use types::{Instant, PgId};
 
 /// The most that one write may take of the reserve, in bytes.
@@ -19,6 +21,7 @@ const FREE_REMOVAL_BYTES_MAX: u64 = 512 << 10;
 #[derive(Debug, Default)]
 pub struct Admission {
     full_waits: FullWaits,
+    pub refused: RefusedWrites,
 }
 
 impl Admission {
@@ -42,8 +45,13 @@ impl Admission {
     ) -> Option<Box<ClientOp>> {
         let Disposition::Write(mutation) = &execution.disposition else { return Some(op) };
         let removed = removal_bytes(mutation.changes());
-        if !mutation.object_remains() && removed == 0 {
-            return Some(op);
+        match self.refused.error_of(&op) {
+            None if !mutation.object_remains() && removed == 0 => return Some(op),
+            None | Some(SubmitError::Full) => {}
+            Some(_) => {
+                cx.reply(op, E2BIG);
+                return None;
+            }
         }
         let clones = execution.clones.iter().any(|change| change.size().is_some());
         // A clone shares its data with the head, but its omap is a copy.
@@ -73,7 +81,8 @@ impl Admission {
         claim: Claim,
         bytes: u64,
     ) -> Option<Box<ClientOp>> {
-        match shortage(cx, cx.pg, writes, claim, bytes) {
+        let was_refused = self.refused.error_of(&op).map(|_| Shortage::NoSpace);
+        match was_refused.or_else(|| shortage(cx, cx.pg, writes, claim, bytes)) {
             None => return Some(op),
             Some(shortage) if is_refused(&op, shortage) => {
                 let pool = cx.view.map.pool(op.pg.pool);
@@ -106,6 +115,7 @@ impl Admission {
         let ready = self.full_waits.take(|Line { first, claim, bytes, .. }| {
             let shortage = shortage(cx, &cx.pgs[&first.pg], writes, *claim, *bytes);
             shortage.is_none_or(|shortage| is_refused(first, shortage))
+                && self.refused.error_of(first).is_none()
         });
 
         // All go back to their queues first: running one line lets through requests that belong behind another.
@@ -120,6 +130,7 @@ impl Admission {
 
     pub fn on_tick(&mut self, now: Instant) {
         self.full_waits.on_tick(now);
+        self.refused.on_tick(now);
     }
 
     /// Removes and returns the waiting requests of a PG.

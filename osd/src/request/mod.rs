@@ -11,6 +11,7 @@ mod fence;
 mod full_waits;
 mod listing;
 mod read;
+mod refused;
 #[cfg(test)]
 mod tests;
 mod value_limits;
@@ -22,15 +23,16 @@ use crate::client_op::{ClientOp, Damage, Origin, ReplyVersions};
 use crate::context::{Context, Next, Out, PgContext};
 use crate::observe::Stage;
 use crate::ops::{self, Disposition, Execution, Need, errno};
+use crate::pg::replicate::WriteId;
 use crate::pg::{Input as PgInput, Verdict, verdict_writes};
 use crate::scrub::Findings;
 use crate::snaps;
 use admission::Admission;
 use copy_from::Copies;
 use read::{Goal, Reads};
-use seastore::Miss;
+use seastore::{Miss, SubmitError};
 use std::collections::VecDeque;
-use types::{PgId, SnapId};
+use types::{Instant, PgId, SnapId};
 pub use watchers::Watchers;
 use write::{Writes, floor_versions};
 
@@ -308,6 +310,13 @@ impl Requests {
 
     pub fn waits_for_store(&self) -> bool {
         !self.store_busy.is_empty()
+    }
+
+    /// The store has refused a write in flight.
+    pub fn on_refused(&mut self, now: Instant, write: WriteId, error: SubmitError) {
+        if let Some(op) = self.writes.op(write) {
+            self.admission.refused.add(now, op, error);
+        }
     }
 
     /// Runs the writes that waited for free space and have it now.

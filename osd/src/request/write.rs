@@ -219,6 +219,10 @@ impl Writes {
         origins.extend(ended.map(|(_, write)| write.op.origin));
     }
 
+    pub fn op(&self, id: WriteId) -> Option<&ClientOp> {
+        self.in_flight.get(&id).map(|write| &*write.op)
+    }
+
     pub fn ops(&self) -> impl Iterator<Item = &ClientOp> {
         self.in_flight.values().map(|write| &*write.op)
     }

@@ -39,11 +39,16 @@ impl Parts {
     /// Runs the deferred actions, and those that they defer, until none is left.
     pub fn settle(&mut self, cx: &mut Context<'_>) {
         loop {
-            while let Some(dropped) = cx.store.take_dropped_chunk() {
+            while let Some(dropped) = cx.store.take_dropped() {
                 match dropped {
-                    OnDurable::ChunkStored { chunk, .. } => self.receiver.on_chunk_dropped(chunk),
+                    OnDurable::ChunkStored { chunk, since, .. } => {
+                        cx.with_interval(chunk.pg, since, |cx| {
+                            self.receiver.on_chunk_dropped(cx, chunk)
+                        })
+                    }
                     OnDurable::Backend(token) => self.backends.handle(cx, Event::Refused(token)),
-                    other => unreachable!("{other:?} is not the continuation of a chunk"),
+                    OnDurable::Benched => self.bench.iter_mut().for_each(Bench::on_durable),
+                    other => unreachable!("nothing follows when {other:?} is dropped"),
                 }
             }
             let Some(action) = cx.next_action() else { return };

@@ -39,8 +39,8 @@ pub struct Late {
 #[derive(Debug, Default)]
 pub struct Loader {
     mounted: bool,
-    /// The store's mount report, and how many things are still to be loaded.
-    loading: Option<(MountReport, usize)>,
+    /// The store's mount report, unless this is a reload, and how many things are still to be loaded.
+    loading: Option<(Option<MountReport>, usize)>,
     /// PGs that the store has and that are not loaded, with the requests for each. No other OSD hears of them.
     unloaded: BTreeMap<PgId, VecDeque<Box<ClientOp>>>,
     /// PGs that count as not loaded, because one that they are to be merged with is not.
@@ -57,9 +57,31 @@ impl Loader {
         report: MountReport,
         out: &mut Vec<Out>,
     ) {
+        self.begin(shared, Some(report));
+        self.load_map(shared, out);
+        self.load_all(shared, now, out);
+    }
+
+    /// Forgets all PGs, loaded or not. Returns the origins of the requests that waited for them.
+    pub fn unload(&mut self) -> Vec<Origin> {
+        let origins = self.take_ops();
+        *self = Self::default();
+        origins
+    }
+
+    /// Loads every PG again after [`Self::unload`].
+    pub fn reload(&mut self, shared: &mut Shared, now: Now, out: &mut Vec<Out>) {
+        self.begin(shared, None);
+        self.load_all(shared, now, out);
+        self.on_loaded(out);
+    }
+
+    fn begin(&mut self, shared: &Shared, report: Option<MountReport>) {
         self.unloaded = shared.store.collections().map(|(pg, _)| (pg, VecDeque::new())).collect();
         self.loading = Some((report, self.unloaded.len() + 1));
-        self.load_map(shared, out);
+    }
+
+    fn load_all(&mut self, shared: &mut Shared, now: Now, out: &mut Vec<Out>) {
         let all: Vec<PgId> = self.unloaded.keys().copied().collect();
         for pg in all {
             let loading = Loading { pg, entries: Vec::new(), last: None };
@@ -72,7 +94,7 @@ impl Loader {
         let Some((report, left)) = &mut self.loading else { return };
         *left -= 1;
         if *left == 0 {
-            out.push(Out::Mounted(*report));
+            out.extend(report.map(Out::Mounted));
             self.loading = None;
             self.mounted = true;
         }

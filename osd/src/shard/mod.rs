@@ -5,6 +5,7 @@ mod bench;
 mod dispatch;
 mod lifecycle;
 mod loader;
+mod reload;
 mod report;
 mod reshape;
 #[cfg(test)]
@@ -26,6 +27,7 @@ use messenger::messages::force::ForceOrder;
 use messenger::messages::internal::pg_state;
 use messenger::messages::peer::PeerMessage;
 use messenger::messages::scrub::ScrubOrder;
+use reload::{HeldMap, Reload};
 use seastore::{IoCompletion, ReadError, Store, StoreConfig, StoreError, StoreEvent, Transaction};
 use std::time::Duration;
 use types::time::Now;
@@ -37,6 +39,7 @@ const STRAYS_EVERY: Duration = Duration::from_secs(5);
 pub struct Shard {
     pub(crate) shared: Shared,
     parts: Parts,
+    reload: Option<Reload>,
     /// When stray copies report next.
     strays_at: Instant,
     /// A buffer that is reused.
@@ -48,6 +51,7 @@ impl Shard {
         Self {
             shared: Shared::new(me, config),
             parts: Parts::default(),
+            reload: None,
             strays_at: Instant::ZERO,
             events: Vec::new(),
         }
@@ -89,7 +93,7 @@ impl Shard {
 
     /// Whether everything that was stored is loaded, as far as it can be read.
     pub fn is_mounted(&self) -> bool {
-        self.parts.loader.is_mounted()
+        self.parts.loader.is_mounted() && self.reload.is_none()
     }
 
     /// Takes the map that was stored last. It is empty if it cannot be read.
@@ -157,6 +161,10 @@ impl Shard {
         mine: &[PgId],
         out: &mut Vec<Out>,
     ) {
+        if let Some(reload) = &mut self.reload {
+            let (new_pools, mine) = (new_pools.to_vec(), mine.to_vec());
+            return reload.hold(HeldMap { view: view.clone(), gap, new_pools, mine });
+        }
         self.with(now, view, out, |parts, cx| parts.on_map(cx, gap, new_pools, mine));
     }
 
@@ -246,10 +254,6 @@ impl Shard {
 
     pub fn on_tick(&mut self, now: Now, view: &View, out: &mut Vec<Out>) {
         self.shared.recorder.now = now;
-        if self.shared.store.is_wedged(now.mono) {
-            // Nothing that is delayed has been acknowledged, so a restart loses nothing, and lets deletes through.
-            return out.push(Out::Failed(StoreError::ReserveExhausted));
-        }
         let strays = now.mono >= self.strays_at;
         if strays {
             self.strays_at = now.mono + STRAYS_EVERY;
@@ -350,6 +354,12 @@ impl Shard {
         }
         self.store_mut().on_time(now.mono);
         loop {
+            if let Some(reload) = self.reload.take() {
+                self.reload = reload.step(&mut self.parts, &mut self.shared, now, out);
+            }
+            if self.try_unload(now, view, out) {
+                continue;
+            }
             self.shared.store.end_of_turn(&mut self.events, out);
             if self.events.is_empty() {
                 break;
@@ -366,8 +376,26 @@ impl Shard {
         self.on_events(now, view, out);
     }
 
+    /// Begins a reload if the store has refused a transaction that had to be stored. Returns whether it has.
+    fn try_unload(&mut self, now: Now, view: Option<&View>, out: &mut Vec<Out>) -> bool {
+        let Some(refusal) = self.shared.store.refusal() else { return false };
+        // The repair of a lost page cannot be undone once it has given copies up.
+        let Some(view) = view.filter(|_| !self.shared.store.lost.is_past_return()) else {
+            out.push(Out::Failed(StoreError::ReserveExhausted));
+            return false;
+        };
+        let earlier = self.reload.take();
+        self.reload =
+            Some(self.with(now, view, out, |parts, cx| Reload::begin(parts, cx, refusal, earlier)));
+        true
+    }
+
     fn on_events(&mut self, now: Now, view: Option<&View>, out: &mut Vec<Out>) {
         let mut events = std::mem::take(&mut self.events);
+        // The store has dropped these transactions already, so no request may run as if it had them.
+        for event in events.extract_if(.., |event| matches!(event, StoreEvent::Refused { .. })) {
+            self.on_event(now, view, event, out);
+        }
         events.drain(..).for_each(|event| self.on_event(now, view, event, out));
         self.events = events;
     }
@@ -419,7 +447,10 @@ impl Shard {
                 out.push(Out::Alarm(text));
             }
             StoreEvent::Refused { token, error }
-                if self.shared.store.on_refused(token, &error, out) => {}
+                if self.shared.store.on_refused(token, &error, out) =>
+            {
+                self.try_unload(now, view, out);
+            }
             // The other replicas have the transaction or wait for it, so this store cannot continue without it.
             StoreEvent::Refused { error, .. } => {
                 out.push(Out::Alarm(error.to_string()));

@@ -61,6 +61,7 @@ pub(crate) struct World {
     pub(crate) alarms: Vec<String>,
     /// Why the shard has ended its OSD.
     failure: Option<StoreError>,
+    reloads: usize,
     /// Device requests that have not completed.
     due: VecDeque<StoreEffect>,
     pub(crate) replies: Vec<(u64, OsdOpReply)>,
@@ -160,6 +161,7 @@ impl World {
             reads_fail: false,
             alarms: Vec::new(),
             failure: None,
+            reloads: 0,
             due: VecDeque::new(),
             replies: Vec::new(),
             dropped: Vec::new(),
@@ -198,6 +200,7 @@ impl World {
                 Out::Reset { .. } => self.resets += 1,
                 Out::PgTemp { acting, .. } => self.lent.push(acting),
                 Out::Alarm(text) => self.alarms.push(text),
+                Out::Reloaded => self.reloads += 1,
                 Out::Failed(error) => self.failure = Some(error),
                 _ => {}
             }

@@ -161,6 +161,12 @@ impl Leader {
         booted && !was_up
     }
 
+    /// The OSD no longer counts as booted, although the map shows it as up.
+    pub fn boot_again(&mut self, core: &mut Core, now: Now, fx: &mut Fx) {
+        self.boot.was_up = false;
+        self.try_boot(core, now, fx);
+    }
+
     pub fn send_mon(&mut self, core: &mut Core, now: Now, message: Message, fx: &mut Fx) -> bool {
         self.mon.send(now, &mut core.messenger, message, fx)
     }

@@ -111,11 +111,12 @@ fn a_chunk_in_line_gives_way_when_the_store_is_full_at_its_turn() {
     }
     w.delay(write("large", w.available() - total / 60 - MIB / 2));
     let seq = 1 << 16 | 1;
-    assert_eq!(w.told(push(seq, data(seq))), []);
+    let said = w.told(push(seq, data(seq)));
+    assert!(matches!(&said[..], [(_, Body::RepAck(ack))] if ack.space.refuses_transfers));
     assert!(w.shard.is_quiet() && w.holds("large"));
     w.shard.submit_raw(vec![TxnOp::Remove { o: named("large").into() }].into());
     w.settle();
-    assert_eq!(w.told(push(seq, data(seq))), ack(seq));
+    assert_eq!(w.told(push(seq, data(seq))).last(), ack(seq).last());
 }
 
 #[test]

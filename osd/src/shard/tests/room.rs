@@ -168,7 +168,7 @@ fn a_waiting_write_goes_back_to_its_client_and_is_never_applied_late() {
 
 /// Several primaries may each admit writes on the same report of free space.
 #[test]
-fn a_replica_that_cannot_store_a_logged_write_restarts_and_then_takes_deletes() {
+fn a_replica_that_cannot_store_a_logged_write_reloads_and_then_takes_deletes() {
     let mut w = World::with_acting(&[1, 0]);
     w.told(activate(&[]));
     let op = |version, change| {
@@ -185,12 +185,9 @@ fn a_replica_that_cannot_store_a_logged_write_restarts_and_then_takes_deletes() 
     let data = Bytes::from(vec![5; 2 << 20]);
     let write = |version| op(version, Change::Write { offset: version << 21, data: data.clone() });
     let refused = (1..).find(|v| !is_acknowledged(w.told(write(*v)), *v)).unwrap();
-    assert!(!is_acknowledged(w.told(op(refused + 1, Change::Remove)), refused + 1));
-    for (seconds, failure) in [(1, None), (11, Some(StoreError::ReserveExhausted))] {
-        w.at(seconds, Shard::on_tick);
-        assert_eq!(w.failure, failure);
-    }
-    let mut w = w.restarted();
+    assert_eq!((w.failure, w.reloads), (None, 1));
+    assert_eq!(w.shard.shared.pgs[&PG].log().head().version, refused - 1);
+    w.map();
     w.told(Body::Activate { keep: entry(3, refused - 1).version, reset: false, entries: vec![] });
     assert!(is_acknowledged(w.told(op(refused, Change::Remove)), refused));
 }
@@ -205,4 +202,43 @@ fn a_pg_serves_without_a_member_that_has_no_space_for_the_last_writes() {
     w.told(Body::RepAck(RepAck { version: 0, space }));
     w.at(2, Shard::on_tick);
     assert_eq!(w.lent, [[OsdId(0)]]);
+}
+
+/// The write is in the primary's log, and in no store.
+#[test]
+fn a_write_that_the_primary_cannot_store_is_undone_and_not_repeated_at_once() {
+    let mut w = World::with_replica(AMPLE);
+    w.shard.shared.store.refuse_in = 1;
+    w.send(1, "x", append("b"));
+    w.send(2, "x", append("c"));
+    w.settle();
+    w.dropped.sort();
+    assert_eq!((w.results(), &w.dropped[..], w.reloads), (vec![], &[1, 2][..], 1));
+    w.map();
+    w.flags |= flag::FULL_TRY;
+    w.send(1, "x", append("b"));
+    w.send(3, "x", Op::read(0, 0));
+    w.settle();
+    assert_eq!(w.results(), [(1, ENOSPC), (3, 0)]);
+    assert_eq!(w.replies[1].1.outcomes[0].output.to_bytes(), "a");
+    w.at(11, Shard::on_tick);
+    w.send(1, "x", append("b"));
+    w.settle();
+    assert_eq!((w.results().pop(), w.failure), (Some((1, 0)), None));
+}
+
+#[test]
+fn maps_that_arrive_during_a_reload_reach_the_pgs() {
+    let mut w = World::with_replica(AMPLE);
+    w.send(1, "y", append("b"));
+    w.shard.shared.store.refuse_in = 1;
+    w.send(2, "z", append("c"));
+    let mut out = Vec::new();
+    w.shard.end_of_turn(NOW, Some(&w.view), &mut out);
+    w.take(out);
+    assert!(!w.shard.is_mounted(), "it waits for the first write");
+    w.change_map(|map| (map.epoch, map.info[0].up_from) = (Epoch(4), Epoch(4)));
+    let pg = &w.shard.shared.pgs[&PG];
+    assert_eq!((pg.since(), pg.log().head().version), (Epoch(4), 2));
+    assert!(pg.is_active());
 }
