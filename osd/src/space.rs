@@ -91,6 +91,12 @@ impl Space {
         }
     }
 
+    /// Returns what holds a write of `bytes` back on this device, whose room is known beyond [`ROOM_CAP`].
+    pub fn shortage(&self, claim: Claim, bytes: u64) -> Option<Shortage> {
+        let is_too_large = matches!(claim, Claim::Ordinary | Claim::Failsafe) && !self.fits(bytes);
+        claim.shortage(&self.report(), bytes, || 0).or(is_too_large.then_some(Shortage::NoSpace))
+    }
+
     /// Whether a chunk that adds `bytes` may be stored. Neither backfill nor recovery makes an OSD full, because that
     /// would stop the clients of all its pools.
     pub fn takes(&self, transfer: Transfer, bytes: u64) -> bool {

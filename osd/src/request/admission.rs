@@ -5,18 +5,22 @@ use super::refused::RefusedWrites;
 use super::write::Writes;
 use crate::client_op::{ClientOp, INTERNAL, is_paused_when_full};
 use crate::context::{Context, Out, PgContext, PgSlot, drop_all};
+use crate::ops::usage::Usage;
 use crate::ops::{Change, Disposition, Execution};
 use crate::space::{Claim, Shortage};
 use maps::pool_flags;
 use messenger::messages::osd_op::flag;
 use seastore::SubmitError;
 use types::errno::{E2BIG, EDQUOT, ENOSPC};
+use types::node::BLOCK_SIZE;
 use types::{Instant, PgId};
 
 /// The most that one write may take of the reserve, in bytes.
 const RESERVE_WRITE_BYTES_MAX: u64 = 128 << 10;
 /// A full store can journal the removal of this many bytes of omap keys. A larger removal needs space, as a write does.
 const FREE_REMOVAL_BYTES_MAX: u64 = 512 << 10;
+/// A full store can also rewrite this many bytes of omap pages for one request.
+const FREE_REWRITE_BYTES_MAX: u64 = 2 << 20;
 
 #[derive(Debug, Default)]
 pub struct Admission {
@@ -44,7 +48,8 @@ impl Admission {
         execution: &Execution,
     ) -> Option<Box<ClientOp>> {
         let Disposition::Write(mutation) = &execution.disposition else { return Some(op) };
-        let removed = removal_bytes(mutation.changes());
+        let removed = removal_bytes(mutation.changes())
+            + rewritten_bytes(mutation.changes(), execution.usage.before);
         match self.refused.error_of(&op) {
             None if !mutation.object_remains() && removed == 0 => return Some(op),
             None | Some(SubmitError::Full) => {}
@@ -152,6 +157,21 @@ fn removal_bytes(changes: &[Change]) -> u64 {
     Some(changes.iter().map(of).sum()).filter(|bytes| *bytes > FREE_REMOVAL_BYTES_MAX).unwrap_or(0)
 }
 
+/// About how many bytes of pages `changes` rewrite in an omap of this size, or 0 if the store's own reserves cover them.
+/// Each key may lie in a page of its own, which has at least one block and one value.
+fn rewritten_bytes(changes: &[Change], omap: Usage) -> u64 {
+    let of = |change: &Change| match change {
+        Change::OmapSet { pairs } => pairs.len() as u64,
+        Change::OmapRemove { keys } => keys.len() as u64,
+        _ => 0,
+    };
+    let page = (omap.omap_bytes / omap.omap_keys.max(1)).max(BLOCK_SIZE as u64);
+    let pages = changes.iter().map(of).sum::<u64>().saturating_mul(page);
+    // Pages are at least half full on average.
+    let bytes = pages.min(omap.omap_bytes.saturating_mul(2));
+    if bytes > FREE_REWRITE_BYTES_MAX { bytes } else { 0 }
+}
+
 /// What holds a write back, on the fullest device that has to store it.
 fn shortage<A, O>(
     cx: &Context<'_, A, O>,
@@ -168,7 +188,7 @@ fn shortage<A, O>(
     let in_flight = || writes.bytes_in_flight().saturating_mul(cx.store.shards.into());
     let replicas =
         slot.needed_space().filter_map(|report| claim.shortage(report, bytes, in_flight));
-    replicas.max().max(claim.shortage(&cx.store.space().report(), bytes, || 0))
+    replicas.max().max(cx.store.space().shortage(claim, bytes))
 }
 
 /// How far a write of `bytes` may fill a device. `clones`: it makes a clone. `grows`: its object takes more space.

@@ -95,6 +95,21 @@ fn a_large_removal_of_keys_needs_space_on_a_full_replica_and_a_small_one_does_no
 }
 
 #[test]
+fn keys_that_may_lie_in_many_pages_need_space_for_those_pages() {
+    let key = |n: usize| Bytes::from(format!("{n:06}"));
+    let mut w = World::with_replica(AMPLE);
+    for part in 0..8 {
+        let value = Bytes::from(vec![5; 1 << 10]);
+        let pairs: Vec<_> = (0..512).map(|n| (key(part * 512 + n), value.clone())).collect();
+        assert_eq!(w.attempt(0, "x", Op::omap_set_vals(&pairs)), Some(0));
+    }
+    w.replica_reports(FULL);
+    let keys: Vec<Bytes> = (0..4096).step_by(4).map(key).collect();
+    assert_eq!(w.attempt(flag::FULL_TRY, "x", Op::omap_rm_keys(&keys)), Some(ENOSPC));
+    assert_eq!(w.attempt(flag::FULL_TRY, "x", Op::omap_rm_keys(&keys[..500])), Some(0));
+}
+
+#[test]
 fn a_device_fills_to_the_full_ratio_with_data_or_omap_and_deletes_empty_it() {
     let value = Bytes::from(vec![5; 64 << 10]);
     for op in [Op::write_full(value.clone()), Op::omap_set_vals(&[("key".into(), value)])] {
