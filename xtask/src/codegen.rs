@@ -14,6 +14,9 @@ pub fn codegen() -> anyhow::Result<()> {
         .status()
         .context("planus is missing; run `cargo install planus-cli --version 1.3.0`")?;
     ensure!(status.success(), "planus failed");
+    // The generator ignores rustfmt.toml, so without this a new field would change thousands of lines.
+    let status = Command::new("rustfmt").args(["--edition", "2024", GENERATED]).status()?;
+    ensure!(status.success(), "rustfmt failed");
     std::fs::write(DIGESTS, digest(SCHEMA)? + &digest(GENERATED)?).context(DIGESTS)
 }
 
