@@ -364,6 +364,12 @@ impl OsdNode {
         self.shards.iter().flat_map(|shard| shard.unclean_pgs(view)).collect()
     }
 
+    /// For the simulator: the acting sets that each PG which is `down` waits for. An empty one stands for trimmed epochs.
+    pub fn down_pgs(&self) -> impl Iterator<Item = Vec<Vec<OsdId>>> {
+        let pgs = self.shards.iter().flat_map(|shard| shard.shared.pgs.values());
+        pgs.filter_map(|slot| slot.awaited_acting_sets())
+    }
+
     fn on_start(&mut self, now: Now, fx: &mut Fx) {
         self.answered = Answered::since(now.mono);
         self.core.tick_at = now.mono + TICK_BUSY;

@@ -399,15 +399,19 @@ impl Cluster {
         self.mons.iter().map(|mon| mon.host).chain(self.osds.iter().map(|osd| osd.host)).collect()
     }
 
+    /// The cores of an OSD, or none if it does not run.
+    pub(crate) fn cores_of(&self, osd: &Osd) -> Vec<&osd::OsdNode> {
+        match self.world.node::<Cores>(osd.host) {
+            Some(cores) => cores.nodes().iter().collect(),
+            None => self.world.node(osd.host).into_iter().collect(),
+        }
+    }
+
     /// What OSDs say of their PGs that are not clean.
     pub(crate) fn unclean(&self) -> Vec<String> {
         let mut lines = Vec::new();
         for osd in &self.osds {
-            let nodes: Vec<&osd::OsdNode> = match self.world.node::<Cores>(osd.host) {
-                Some(cores) => cores.nodes().iter().collect(),
-                None => self.world.node(osd.host).into_iter().collect(),
-            };
-            let pgs = nodes.iter().flat_map(|node| node.unclean_pgs());
+            let pgs = self.cores_of(osd).into_iter().flat_map(|node| node.unclean_pgs());
             lines.extend(pgs.map(|pg| format!("osd.{}: {pg}", osd.id)));
         }
         lines

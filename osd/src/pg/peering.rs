@@ -617,6 +617,14 @@ impl Pg {
         fx.push(Effect::Active);
     }
 
+    /// If this primary is `down`, the acting sets of which it has no witness. An empty one stands for trimmed epochs.
+    pub fn awaited_acting_sets(&self) -> Option<Vec<Vec<OsdId>>> {
+        let Role::Primary(Primary::Peering(p)) = &self.role else { return None };
+        let survey = (p.state() == PgState::Down).then(|| p.survey(&self.local))?;
+        let unknown = survey.knowledge().past.unknown.then(Vec::new);
+        Some(survey.in_doubt().into_iter().map(|i| i.acting).chain(unknown).collect())
+    }
+
     /// Whether this primary serves no writes before the operator has given up the unfound objects.
     pub fn awaits_verdict(&self) -> bool {
         matches!(&self.role, Role::Primary(Primary::Peering(p)) if matches!(p.step, Step::Unfound))

@@ -11,8 +11,8 @@ use crate::rare::Rare;
 use crate::workload::SharedHistory;
 use crate::world::{ProcessId, Weather};
 use serde_json::json;
-use types::Instant;
 use types::node::LogLevel;
+use types::{Instant, OsdId};
 
 /// What is wrong with a daemon that is not healed.
 #[derive(Debug, Clone, Copy)]
@@ -68,8 +68,7 @@ pub(super) fn demand_progress(
         true => Probe::start(c).and_then(|probe| probe.write_and_read(c, &names("majority"))),
         false => Err(format!("{} requests or a command have no reply", history.borrow().pending())),
     };
-    // The OSD may have been the whole acting set of the last interval, and then its PG has to wait for it.
-    let is_excused = osd.is_some() && report.borrow().last.contains("\"down\"");
+    let is_excused = osd.is_some_and(|(id, _)| must_wait_for(c, OsdId(id)));
     let result = match result {
         Ok(()) => {
             c.world.coverage.note(Rare::ServedByMajority);
@@ -83,6 +82,15 @@ pub(super) fn demand_progress(
     };
     report.borrow_mut().orders.extend(osd.map(|(id, _)| mark("osd in", id)));
     result
+}
+
+/// Whether some PGs are `down`, and each has to be: `victim` was the whole acting set of an interval, or may have been in
+/// epochs that are trimmed.
+fn must_wait_for(c: &Cluster, victim: OsdId) -> bool {
+    let others = c.osds.iter().filter(|osd| osd.id != victim.0).flat_map(|osd| c.cores_of(osd));
+    let down: Vec<Vec<Vec<OsdId>>> = others.flat_map(|core| core.down_pgs()).collect();
+    let is_victim_alone = |acting: &Vec<OsdId>| acting.iter().all(|osd| *osd == victim);
+    !down.is_empty() && down.iter().all(|sets| sets.iter().any(is_victim_alone))
 }
 
 fn afflict(c: &mut Cluster, victim: ProcessId, condition: Condition) {
