@@ -3,18 +3,21 @@
 pub use crate::calls::features::*;
 use crate::notify::messages::Operation;
 pub use crate::operations::features::check_needs;
-use crate::operations::features::{check_disable, check_enable};
+use crate::operations::features::{check_disable, check_enable, check_unmapped};
 use crate::operations::perform;
 use crate::{Cluster, Error, Image, Progress};
 
-/// A new object map is flagged as invalid until [`rebuild_object_map`].
+/// A new object map is flagged as invalid until [`rebuild_object_map`]. Both this and [`disable`] fail with
+/// [`Error::HasWatchers`] if the kernel has mapped the image.
 pub async fn enable<C: Cluster>(image: &Image<C>, added: u64) -> Result<(), Error> {
     let operation = Operation::Features { bits: check_enable(image, added)?, enable: true };
+    check_unmapped(image, added).await?;
     perform(image, operation, &|_, _| ()).await.map(drop)
 }
 
 pub async fn disable<C: Cluster>(image: &Image<C>, removed: u64) -> Result<(), Error> {
     let operation = Operation::Features { bits: check_disable(image, removed)?, enable: false };
+    check_unmapped(image, removed).await?;
     perform(image, operation, &|_, _| ()).await.map(drop)
 }
 

@@ -2,23 +2,32 @@
 //!
 //! Clients trust the map, and do not read an object that it lacks. An object is therefore marked before its first byte
 //! is written, and if that fails, the header flags the map as invalid. Only the owner of the exclusive lock updates it.
+//!
+//! librbd also trusts two things that it should not. Its rollback copies a snapshot's map without the flag, and its flatten
+//! skips every object that the map lists as existing. So an object of which nothing is known is [`State::Pending`], and
+//! that includes all objects of an invalid map.
 
 use crate::calls::lock::{self, Kind, NAME};
 use crate::calls::object_map::{self as calls, Map, State};
 use crate::calls::{features, header};
+use crate::header::image::Snapshot;
 use crate::shared::{Shared, Waiters};
 use crate::{Cluster, Image, IoError, found};
 use futures_util::future::join_all;
 use objecter::Failure;
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use types::SnapId;
-use types::errno::{EBUSY, EEXIST, EINVAL, EIO, ENOENT};
+use types::errno::{EBUSY, EDQUOT, EEXIST, EINVAL, EIO, ENOENT, ENOSPC};
 
 /// The largest number of objects that the class `rbd` allows in an object map.
 pub const OBJECTS_MAX: u64 = 256_000_000;
 
 /// The map of an open image. It is loaded only while this client owns the lock and the map is valid.
-pub struct ObjectMap(Shared<Option<Loaded>>);
+pub struct ObjectMap {
+    loaded: Shared<Option<Loaded>>,
+    has_checked_snapshots: Cell<bool>,
+}
 
 struct Loaded {
     stored: Map,
@@ -29,14 +38,21 @@ struct Loaded {
 
 impl ObjectMap {
     pub fn new(waiters: &Waiters) -> Self {
-        Self(Shared::new(None, waiters))
+        Self { loaded: Shared::new(None, waiters), has_checked_snapshots: Cell::new(false) }
     }
 
     /// Locks and loads the map, if the image has a valid one.
     pub async fn open<C: Cluster>(&self, image: &Image<C>) -> Result<(), Failure> {
         let stored = if image.has_valid_map() { lock_and_load(image).await? } else { None };
+        if image.has(features::OBJECT_MAP) && !image.has_valid_map() {
+            // This client's writes will not be in it, and a snapshot may copy it.
+            reset(image, SnapId::HEAD, image.size).await?;
+        }
+        if image.has(features::OBJECT_MAP) && !self.has_checked_snapshots.replace(true) {
+            repair_snapshots(image).await?;
+        }
         let loaded = |stored| Loaded { stored, queued: BTreeMap::new(), is_updating: false };
-        self.0.change(|map| *map = stored.map(loaded));
+        self.loaded.change(|map| *map = stored.map(loaded));
         Ok(())
     }
 
@@ -51,12 +67,18 @@ impl ObjectMap {
     }
 
     pub fn unload(&self) {
-        self.0.change(|map| *map = None);
+        self.loaded.change(|map| *map = None);
     }
 
     /// Whether `object` is known not to exist.
     pub fn is_absent(&self, object: u64) -> bool {
-        self.0.read(|map| matches!(map, Some(map) if matches!(map.stored.state(object), Some(State::Absent))))
+        self.loaded.read(|map| matches!(map, Some(map) if matches!(map.stored.state(object), Some(State::Absent))))
+    }
+
+    /// Whether there is a map, and it does not say that `object` exists.
+    pub fn may_be_absent(&self, object: u64) -> bool {
+        let state = self.loaded.read(|map| map.as_ref().and_then(|map| map.stored.state(object)));
+        matches!(state, Some(State::Absent | State::Pending))
     }
 
     /// Waits until the stored map has `state` for `object`. Changes that wait together share the next update.
@@ -67,7 +89,7 @@ impl ObjectMap {
         object: u64,
         state: State,
     ) -> Result<(), IoError> {
-        let batch = self.0.until(|map| match map {
+        let batch = self.loaded.until(|map| match map {
             Some(map) if map.stored.state(object).is_some_and(|now| now != state) => {
                 map.queued.insert(object, state);
                 let is_first = !std::mem::replace(&mut map.is_updating, true);
@@ -93,9 +115,12 @@ impl ObjectMap {
         let is_valid = match join_all(updates).await.into_iter().collect() {
             Ok(()) => Ok(true),
             Err(Failure::Errno(errno @ EBUSY)) => Err(IoError::Lost { errno }),
-            Err(_) => invalidate(image, SnapId::HEAD).await.map(|()| false).map_err(Into::into),
+            Err(_) => invalidate(image, SnapId::HEAD, image.size)
+                .await
+                .map(|()| false)
+                .map_err(Into::into),
         };
-        self.0.change(|loaded| {
+        self.loaded.change(|loaded| {
             let Some(map) = loaded else { return };
             map.is_updating = false;
             match is_valid {
@@ -131,7 +156,7 @@ async fn lock_and_load<C: Cluster>(image: &Image<C>) -> Result<Option<Map>, Fail
     };
     let map = map.filter(|map| map.count() >= image.object_count(image.size));
     if map.is_none() {
-        invalidate(image, SnapId::HEAD).await?;
+        invalidate(image, SnapId::HEAD, image.size).await?;
     }
     Ok(map)
 }
@@ -146,23 +171,59 @@ pub async fn load<C: Cluster>(image: &Image<C>, at: SnapId) -> Result<Option<Map
 }
 
 /// Flags the map of the image or of a snapshot as invalid, so that no client trusts it until it is rebuilt.
-pub async fn invalidate<C: Cluster>(image: &Image<C>, at: SnapId) -> Result<(), Failure> {
+/// `size` is that of the image or the snapshot, in bytes.
+pub async fn invalidate<C: Cluster>(
+    image: &Image<C>,
+    at: SnapId,
+    size: u64,
+) -> Result<(), Failure> {
     let mask = features::invalid_flags(image.features);
-    image.pool.write_when_full(&image.header(), vec![header::set_flags(at, mask, mask)]).await
+    image.pool.write_when_full(&image.header(), vec![header::set_flags(at, mask, mask)]).await?;
+    reset(image, at, size).await
 }
 
-/// Marks `object` in the maps of all snapshots, before a copy-up makes it part of them.
-pub async fn mark_in_snapshots<C: Cluster>(image: &Image<C>, object: u64) -> Result<(), Failure> {
+/// Makes all objects of an invalid map pending. Without space for that it removes the map, which no client trusts either.
+async fn reset<C: Cluster>(image: &Image<C>, at: SnapId, size: u64) -> Result<(), Failure> {
+    let (object, op) =
+        (calls::object(&image.id, at), calls::write_pending(image.object_count(size)));
+    match image.pool.write_when_full(&object, vec![op]).await {
+        Err(Failure::Errno(ENOSPC | EDQUOT)) => image.pool.remove(&object).await,
+        result => result,
+    }
+}
+
+/// librbd and release 0.3.0 give existing snapshots empty maps when they enable the feature.
+async fn repair_snapshots<C: Cluster>(image: &Image<C>) -> Result<(), Failure> {
+    let invalid =
+        image.snapshots.iter().filter(|it| it.flags & features::flag::OBJECT_MAP_INVALID != 0);
+    for Snapshot { info, .. } in invalid {
+        let op =
+            calls::update(0, image.object_count(info.size), State::Pending, Some(State::Absent));
+        match image.pool.write_when_full(&calls::object(&image.id, info.id), vec![op]).await {
+            // librbd notices a map that is missing, damaged or too small.
+            Ok(()) | Err(Failure::Errno(_)) => {}
+            Err(other) => return Err(other),
+        }
+    }
+    Ok(())
+}
+
+/// Marks `object` in the maps of all snapshots, as pending before a copy-up makes it part of them and as existing after it.
+pub async fn mark_in_snapshots<C: Cluster>(
+    image: &Image<C>,
+    object: u64,
+    state: State,
+) -> Result<(), Failure> {
     let snapshots = image.snapshots.iter().rev().map(|snapshot| &snapshot.info);
     let has_entry = |size| image.has(features::OBJECT_MAP) && object < image.object_count(size);
     for (index, info) in snapshots.filter(|info| has_entry(info.size)).enumerate() {
         // Diffs attribute the data to the oldest snapshot.
-        let is_clean = index > 0 && image.has(features::FAST_DIFF);
-        let state = if is_clean { State::ExistsClean } else { State::Exists };
+        let is_clean = state == State::Exists && index > 0 && image.has(features::FAST_DIFF);
+        let state = if is_clean { State::ExistsClean } else { state };
         let ops = vec![calls::update(object, object + 1, state, None)];
         let map = calls::object(&image.id, info.id);
         if found(image.pool.write_when_full(&map, ops).await).is_err() {
-            invalidate(image, info.id).await?;
+            invalidate(image, info.id, info.size).await?;
         }
     }
     Ok(())

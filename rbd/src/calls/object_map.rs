@@ -3,16 +3,16 @@
 use super::{Call, change, input, read};
 use bytes::Bytes;
 use messenger::messages::Op;
-use rbd_format::object_map::ObjectMap;
+use rbd_format::object_map::{ObjectMap, PER_BYTE};
 use types::enc;
-use types::{Decode, Reader, SnapId};
+use types::{Decode, Encode, Reader, SnapId};
 
 /// What a map says of an object.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum State {
     Absent = 0,
     Exists = 1,
-    /// It is about to be removed.
+    /// It may or may not exist, for example because it is about to be removed.
     Pending = 2,
     /// Not written since the last snapshot.
     ExistsClean = 3,
@@ -66,6 +66,14 @@ pub fn load() -> Call<Rest> {
 }
 pub fn save(map: &[u8]) -> Op {
     change("object_map_save", map.to_vec())
+}
+/// Replaces a map, in whatever state it is, with one of `count` objects that are all [`State::Pending`].
+pub(crate) fn write_pending(count: u64) -> Op {
+    let mut states = vec![State::Pending as u8 * 0b0101_0101; count.div_ceil(PER_BYTE) as usize];
+    if let Some(last) = states.last_mut() {
+        *last <<= 2 * (count.next_multiple_of(PER_BYTE) - count);
+    }
+    Op::write_full(ObjectMap { count, states, has_checksums: true }.to_vec().into())
 }
 /// `state`: of objects that come. Those that go must have it.
 pub fn resize(count: u64, state: State) -> Op {

@@ -41,6 +41,7 @@ struct Store {
     /// Holders of locks by object.
     locks: BTreeMap<String, (u64, String)>,
     watchers: Vec<(u64, u64)>,
+    features: u64,
     flags: u64,
     context: SnapContext,
     parent: bool,
@@ -62,6 +63,7 @@ impl Store {
             map: vec![0; 8],
             locks: BTreeMap::new(),
             watchers: Vec::new(),
+            features: features::EXCLUSIVE_LOCK | features::OBJECT_MAP,
             flags: 0,
             context: SnapContext::default(),
             parent: false,
@@ -128,6 +130,11 @@ impl Store {
             OpRequest::Truncate(extent) if exists => {
                 self.change("truncate", name).resize(extent.offset as usize, 0);
             }
+            OpRequest::WriteFull { data, .. } if name == MAP => {
+                let map: rbd_format::object_map::ObjectMap =
+                    types::Decode::from_slice(&data).unwrap();
+                self.map = (0..map.count).filter_map(|object| map.get(object)).collect();
+            }
             OpRequest::Create { .. } => drop(self.change("create", name)),
             OpRequest::Delete => {
                 self.change("delete", name);
@@ -147,9 +154,7 @@ impl Store {
         let is_clone = self.parent && name == HEADER;
         Ok(match method {
             "rbd.get_size" => (self.order, 8u64 << self.order).to_vec(),
-            "rbd.get_features" if name == HEADER => {
-                (features::EXCLUSIVE_LOCK | features::OBJECT_MAP, 0u64).to_vec()
-            }
+            "rbd.get_features" if name == HEADER => (self.features, 0u64).to_vec(),
             "rbd.get_features" => (0u64, 0u64).to_vec(),
             "rbd.get_flags" => self.flags.to_vec(),
             "rbd.op_features_get" => 0u64.to_vec(),
@@ -189,8 +194,13 @@ impl Store {
                 }
                 Vec::new()
             }
+            "rbd.object_map_resize" => {
+                self.log.push(format!("create {name} {}", input[8]));
+                Vec::new()
+            }
+            "rbd.set_features" => Vec::new(),
             "rbd.set_flags" => {
-                self.flags = input[0] as u64;
+                self.flags = self.flags & !u64::from(input[8]) | u64::from(input[0]);
                 self.log.push("invalid".into());
                 Vec::new()
             }
@@ -616,6 +626,64 @@ fn a_map_that_cannot_be_written_is_marked_invalid() {
     world.run();
     assert_eq!(world.result, Some(true));
     assert!(world.store.borrow().objects.is_empty());
+}
+
+#[test]
+fn an_invalid_map_claims_nothing_once_this_client_writes() {
+    let context = SnapContext { seq: 3, snaps: vec![3] };
+    let store = Store { flags: features::flag::OBJECT_MAP_INVALID, context, ..Store::new() };
+    let mut world = World::new(store, |disk| async move { disk.write(0, "one".into()).await });
+    assert_eq!(world.run().result, Some(Ok(())));
+    assert_eq!(world.store.borrow().map, [2; 8]);
+    assert!(world.log().contains(&"map 0..8 2".into()), "the snapshot's map is repaired");
+}
+
+#[test]
+fn new_maps_claim_nothing_and_are_refused_under_the_kernel() {
+    for (cookie, expected) in [(7, Ok(())), (0xffff << 48 | 1, Err(crate::Error::HasWatchers(1)))] {
+        let (context, watchers) = (SnapContext { seq: 3, snaps: vec![3] }, vec![(OTHER, cookie)]);
+        let store = Store { features: features::EXCLUSIVE_LOCK, context, watchers, ..Store::new() };
+        let mut world = World::new(store, |disk| async move {
+            crate::operations::features::enable(&*disk.image().await?, features::OBJECT_MAP).await
+        });
+        assert_eq!(world.run().result, Some(expected.clone()));
+        let is_pending_map = |line: &&String| line.starts_with("create") && line.ends_with(" 2");
+        assert_eq!(
+            world.log().iter().filter(is_pending_map).count(),
+            2 * usize::from(expected.is_ok())
+        );
+    }
+}
+
+/// librbd's flatten would skip the object, and lose the parent's data.
+#[test]
+fn an_interrupted_change_of_a_clone_does_not_claim_that_the_object_exists() {
+    use crate::lock::forward::Run;
+    use crate::notify::messages::Operation;
+    for operation in [None, Some(Operation::Flatten), Some(Operation::RebuildObjectMap)] {
+        let mut store = Store { parent: true, ..Store::new() };
+        store.objects.insert("parent.0000000000000000".into(), vec![7; OBJECT]);
+        let is_flatten = operation == Some(Operation::Flatten);
+        let mut world = World::new(store, |disk| async move {
+            match operation {
+                None => drop(disk.write(0, "one".into()).await),
+                Some(Operation::Flatten) => drop(disk.copy_up(0).await),
+                Some(other) => drop(disk.run(&other, &|_, _| ()).await),
+            }
+        });
+        world.holds = match is_flatten {
+            true => |question| {
+                writes_data(question)
+                    && matches!(question, Question::Request(Request::Op(spec)) if spec.ops[0].code == OpCode::CALL)
+            },
+            false => writes_data,
+        };
+        assert_eq!((world.run().result, world.store.borrow().map[0]), (None, 2));
+        world.holds = |_| false;
+        assert!(world.run().result.is_some());
+        let store = world.store.borrow();
+        assert_eq!(store.map[0], u8::from(store.objects.contains_key("data.0000000000000000")));
+    }
 }
 
 #[test]

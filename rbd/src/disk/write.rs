@@ -96,17 +96,18 @@ impl<C: Cluster> Disk<C> {
         // Diffs attribute the data to the oldest snapshot.
         let is_clean = image.has(features::FAST_DIFF) && !image.snapshots.is_empty();
         let state = if is_clean { State::ExistsClean } else { State::Exists };
-        self.mark(image, object, state).await?;
-        Ok(copy_up_for_all(image, object, clones::copy_up_sparse(&extents, &data), None).await?)
+        self.mark(image, object, State::Pending).await?;
+        copy_up_for_all(image, object, clones::copy_up_sparse(&extents, &data), None).await?;
+        self.mark(image, object, state).await
     }
 
-    /// Marks `object` as absent in the object map, unless it exists.
-    pub(crate) async fn unmark_if_absent(&self, object: u64) -> Result<(), IoError> {
-        let unmark = async |image: &Image<C>| match exists(image, object).await? {
-            true => Ok(()),
-            false => self.mark(image, object, State::Absent).await,
+    /// Records in the object map whether `object` exists.
+    pub(crate) async fn look_up(&self, object: u64) -> Result<(), IoError> {
+        let mark = async |image: &Image<C>| {
+            let state = if exists(image, object).await? { State::Exists } else { State::Absent };
+            self.mark(image, object, state).await
         };
-        self.with_object(object, unmark).await
+        self.with_object(object, mark).await
     }
 
     /// Runs `work` under the lock while no other change of `object` is in flight.
@@ -258,12 +259,16 @@ impl<C: Cluster> Disk<C> {
             Change::Discard if is_entire => vec![Op::create(false), Op::truncate(0)],
             Change::Discard => runs.iter().map(|run| zero(*run, image.object_bytes())).collect(),
         };
-        self.mark(image, object, State::Exists).await?;
+        // If this is interrupted, librbd's flatten must still copy the parent's data.
+        let is_pending = !inherited.is_empty() && self.0.map.may_be_absent(object);
+        self.mark(image, object, if is_pending { State::Pending } else { State::Exists }).await?;
         if inherited.is_empty() || is_entire && !needs_old_data(image, &ops) {
             let name = image.data_object(object);
-            return Ok(submit(image, (&name, &image.context), ops, fence).await?);
+            submit(image, (&name, &image.context), ops, fence).await?;
+        } else {
+            Box::pin(write_over_parent(layers, (object, is_absent), inherited, ops, fence)).await?;
         }
-        Ok(Box::pin(write_over_parent(layers, (object, is_absent), inherited, ops, fence)).await?)
+        if is_pending { Box::pin(self.mark(image, object, State::Exists)).await } else { Ok(()) }
     }
 }
 
@@ -307,8 +312,9 @@ async fn copy_up_for_all<C: Cluster>(
     copy: Op,
     fence: Option<Fence<'_>>,
 ) -> Result<(), Failure> {
-    object_map::mark_in_snapshots(image, object).await?;
-    submit(image, (&image.data_object(object), &SnapContext::default()), vec![copy], fence).await
+    object_map::mark_in_snapshots(image, object, State::Pending).await?;
+    submit(image, (&image.data_object(object), &SnapContext::default()), vec![copy], fence).await?;
+    object_map::mark_in_snapshots(image, object, State::Exists).await
 }
 
 /// The operations that write these runs of `data` to one object.

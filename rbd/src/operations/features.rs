@@ -4,7 +4,7 @@ use crate::calls::features::*;
 use crate::calls::header;
 use crate::calls::object_map::{self, State};
 use crate::object_map::OBJECTS_MAX;
-use crate::{Cluster, Error, Image};
+use crate::{Cluster, Error, Image, notify};
 use types::SnapId;
 
 /// Each feature that depends on another, with that other one.
@@ -21,6 +21,8 @@ pub fn check_needs(features: u64) -> Result<(), Error> {
 /// The features that can be enabled and disabled on an existing image.
 const ENABLED_LATER: u64 = EXCLUSIVE_LOCK | OBJECT_MAP | FAST_DIFF;
 const DISABLED_LATER: u64 = ENABLED_LATER | DEEP_FLATTEN;
+/// Linux numbers its watches from here on. The cookies of librados are addresses in user space, and ours count from 1.
+const KERNEL_COOKIE_MIN: u64 = 0xffff << 48;
 
 /// The features that enabling `added` adds. As in librbd, object-map and fast-diff go together.
 pub fn check_enable<C: Cluster>(image: &Image<C>, mut added: u64) -> Result<u64, Error> {
@@ -60,16 +62,27 @@ pub fn check_disable<C: Cluster>(image: &Image<C>, mut removed: u64) -> Result<u
     }
 }
 
+/// Refuses to change the lock or the object map of an image that the kernel has mapped. Its driver reads the features only
+/// once, so it would write past a new map, and fail without an old one.
+pub async fn check_unmapped<C: Cluster>(image: &Image<C>, changed: u64) -> Result<(), Error> {
+    if changed & ENABLED_LATER == 0 {
+        return Ok(());
+    }
+    let watchers = notify::watchers(&image.pool, &image.id).await?;
+    match watchers.iter().filter(|watcher| watcher.cookie >= KERNEL_COOKIE_MIN).count() {
+        0 => Ok(()),
+        count => Err(Error::HasWatchers(count)),
+    }
+}
+
 pub async fn enable<C: Cluster>(image: &Image<C>, added: u64) -> Result<(), Error> {
     let added = check_enable(image, added)?;
-    if added & OBJECT_MAP != 0 {
-        for (at, size) in sizes(image) {
-            let object = object_map::object(&image.id, at);
-            // An interrupted `disable` may have left a map of another size.
-            image.pool.remove(&object).await?;
-            let op = object_map::resize(image.object_count(size), State::Absent);
-            image.pool.write(&object, vec![op]).await?;
-        }
+    check_unmapped(image, added).await?;
+    if added & OBJECT_MAP != 0
+        && let Err(error) = create_maps(image).await
+    {
+        let _ = remove_maps(image).await;
+        return Err(error);
     }
     let flags = invalid_flags(added);
     let mut ops = vec![header::set_features(added, added)];
@@ -81,14 +94,28 @@ pub async fn enable<C: Cluster>(image: &Image<C>, added: u64) -> Result<(), Erro
 
 pub async fn disable<C: Cluster>(image: &Image<C>, bits: u64) -> Result<(), Error> {
     let removed = check_disable(image, bits)?;
+    check_unmapped(image, removed).await?;
     let flags = invalid_flags(removed);
     let mut ops = vec![header::set_features(0, removed)];
     ops.extend(sizes(image).filter(|_| flags != 0).map(|(at, _)| header::set_flags(at, 0, flags)));
     image.pool.write(&image.header(), ops).await?;
-    if removed & OBJECT_MAP != 0 {
-        for (at, _) in sizes(image) {
-            image.pool.remove(&object_map::object(&image.id, at)).await?;
-        }
+    if removed & OBJECT_MAP != 0 { remove_maps(image).await } else { Ok(()) }
+}
+
+async fn create_maps<C: Cluster>(image: &Image<C>) -> Result<(), Error> {
+    for (at, size) in sizes(image) {
+        let object = object_map::object(&image.id, at);
+        // An interrupted `disable` may have left a map of another size.
+        image.pool.remove(&object).await?;
+        let op = object_map::resize(image.object_count(size), State::Pending);
+        image.pool.write(&object, vec![op]).await?;
+    }
+    Ok(())
+}
+
+async fn remove_maps<C: Cluster>(image: &Image<C>) -> Result<(), Error> {
+    for (at, _) in sizes(image) {
+        image.pool.remove(&object_map::object(&image.id, at)).await?;
     }
     Ok(())
 }

@@ -72,7 +72,7 @@ async fn resize_map<C: Cluster>(image: &Image<C>, size: u64) -> Result<(), Failu
     match resized.await {
         // The map is missing, damaged, or of another size than the image.
         Err(Failure::Errno(ENOENT | EINVAL | ERANGE | ESTALE)) => {
-            invalidate(image, SnapId::HEAD).await
+            invalidate(image, SnapId::HEAD, size).await
         }
         other => other,
     }

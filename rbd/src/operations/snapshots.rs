@@ -52,7 +52,7 @@ async fn add<C: Cluster>(image: &Image<C>, name: &str) -> Result<SnapId, Error> 
 async fn copy_map<C: Cluster>(image: &Image<C>, id: SnapId) -> Result<(), Failure> {
     let head = object_map::object(&image.id, SnapId::HEAD);
     let map = found(image.pool.read(&head, vec![Op::read(0, 0)]).await)?;
-    let Some(map) = map else { return invalidate(image, id).await };
+    let Some(map) = map else { return invalidate(image, id, image.size).await };
     let op = Op::write_full(map.output(0).to_bytes());
     image.pool.write(&object_map::object(&image.id, id), vec![op]).await?;
     if image.has(features::FAST_DIFF) {
@@ -114,7 +114,10 @@ async fn remove_map<C: Cluster>(image: &Image<C>, snapshot: &Snapshot) -> Result
             // An interrupted removal has merged the map already.
             Err(Failure::Errno(ENOENT)) if is_left_over(snapshot) => {}
             // Without a valid map, the next one would hide this snapshot's changes from diffs.
-            Ok(()) | Err(Failure::Errno(_)) => invalidate(image, next).await?,
+            Ok(()) | Err(Failure::Errno(_)) => {
+                let size = image.snapshot(next).map_or(image.size, |next| next.info.size);
+                invalidate(image, next, size).await?;
+            }
             Err(other) => return Err(other),
         }
     }
@@ -136,7 +139,7 @@ pub async fn rollback<C: Cluster>(
     }
     // Objects come back that the map does not list, so it must not be trusted if this is interrupted.
     if image.has(features::OBJECT_MAP) {
-        invalidate(image, SnapId::HEAD).await?;
+        invalidate(image, SnapId::HEAD, size).await?;
     }
     let count = image.object_count(size);
     trim::for_each(0..count, count, progress, |index| async move {
@@ -147,13 +150,21 @@ pub async fn rollback<C: Cluster>(
     })
     .await?;
     if image.has(features::OBJECT_MAP) {
-        restore_map(image, id, count).await?;
+        restore_map(image, snapshot, count).await?;
     }
     Ok(())
 }
 
-/// Gives the image the snapshot's object map, which is as valid for the one as it was for the other.
-async fn restore_map<C: Cluster>(image: &Image<C>, id: SnapId, count: u64) -> Result<(), Failure> {
+/// Gives the image the snapshot's object map, if that is valid.
+async fn restore_map<C: Cluster>(
+    image: &Image<C>,
+    snapshot: &Snapshot,
+    count: u64,
+) -> Result<(), Failure> {
+    if snapshot.flags & features::flag::OBJECT_MAP_INVALID != 0 {
+        return Ok(());
+    }
+    let id = snapshot.info.id;
     let old = object_map::object(&image.id, id);
     let Some(map) = found(image.pool.read(&old, vec![Op::read(0, 0)]).await)? else {
         return Ok(());

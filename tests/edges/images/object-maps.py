@@ -1,0 +1,69 @@
+"""The object maps that Kermes leaves are right for librbd, which trusts some that are flagged as invalid."""
+import os
+
+from _clients import Nbd, connect, kermes
+
+import rbd
+
+OBJECT, SIZE = 16 << 10, 80 << 10
+DATA = os.urandom(SIZE)
+LOCKED = rbd.RBD_FEATURE_LAYERING | rbd.RBD_FEATURE_EXCLUSIVE_LOCK | rbd.RBD_FEATURE_DEEP_FLATTEN
+MAPS = rbd.RBD_FEATURE_OBJECT_MAP | rbd.RBD_FEATURE_FAST_DIFF
+pool, images = connect().open_ioctx("rbd"), rbd.RBD()
+
+
+def create(name, data=DATA):
+    images.create(pool, name, SIZE, order=14, features=LOCKED)
+    with rbd.Image(pool, name) as image:
+        image.write(data, 0)
+        image.create_snap("old")
+
+
+def check_rollback(name, snapshot):
+    """librbd uses the map once it owns the lock."""
+    with rbd.Image(pool, name) as image:
+        image.rebuild_object_map()
+        image.rollback_to_snap(snapshot)
+        if image.overlap():
+            image.flatten()
+        image.write(DATA[:1], 0)
+        assert image.read(0, SIZE) == DATA, name
+
+
+# Kermes enables the feature. The map of a clone must not list the objects that only its parent has.
+create("ours")
+with rbd.Image(pool, "ours") as image:
+    image.protect_snap("old")
+images.clone(pool, "ours", "old", pool, "clone", features=LOCKED)
+kermes("snap", "create", "clone@old")
+for name in ("ours", "clone"):
+    kermes("feature", "enable", name, "object-map")
+    check_rollback(name, "old")
+
+# librbd enables the feature, and leaves empty maps as release 0.3.0 did. Kermes repairs them when it takes the lock.
+create("theirs")
+with rbd.Image(pool, "theirs") as image:
+    image.update_features(MAPS, True)
+kermes("snap", "create", "theirs@new")
+check_rollback("theirs", "old")
+check_rollback("theirs", "new")
+
+# Kermes writes while the map is invalid, and librbd copies that map for a snapshot.
+create("written", DATA[:OBJECT])
+with rbd.Image(pool, "written") as image:
+    image.update_features(MAPS, True)
+with Nbd("written") as disk:
+    disk.write(DATA, 0)
+with rbd.Image(pool, "written") as image:
+    image.create_snap("new")
+check_rollback("written", "new")
+
+# Kermes rebuilds the map of a clone for librbd, which then flattens it.
+images.clone(pool, "ours", "old", pool, "rebuilt", features=LOCKED | MAPS)
+with Nbd("rebuilt") as disk, rbd.Image(pool, "rebuilt") as image:
+    disk.write(DATA[:1], 0)
+    image.rebuild_object_map()
+with rbd.Image(pool, "rebuilt") as image:
+    assert image.flags() == 0
+    image.flatten()
+    assert image.read(0, SIZE) == DATA
