@@ -91,6 +91,25 @@ def file_system_through_faults(cluster, guest):
     guest.run(f"fstrim /tmp/disk; umount /tmp/disk; e2fsck -fn /dev/{name}; nvme disconnect-all")
 
 
+def replaced_namespace(cluster, guest):
+    """The host is away while its image is replaced by another, and has a write queued for the first."""
+    nqn, uuid = cluster.add_subsystem("replaced", "16M")
+    host = {"nqn": nqn, "host_nqn": HOSTS[0]}
+    cluster.nvmeof("host add", **host)
+    guest.run(f"nvme connect {options(cluster, 'a')} -n {nqn} --reconnect-delay 1 --ctrl-loss-tmo=-1")
+    name, (controller,) = disk(guest, uuid), controllers(guest, nqn)
+    cluster.signal("nvmeof.a", signal.SIGKILL)
+    guest.until(f"cat /sys/class/nvme/{controller}/state", "connecting")
+    write = f"dd if=/dev/urandom of=/dev/{name} bs=4k count=32 oflag=direct"
+    guest.run(f"(set +e; {write}; echo $? >/tmp/queued) >/dev/null 2>&1 &")
+    cluster.nvmeof("namespace del", nqn=nqn, nsid=1)
+    nsid = cluster.nvmeof("namespace add", nqn=nqn, rbd_image_name="precious", create_image=True, size="16M")["nsid"]
+    cluster.up()
+    guest.until("cat /tmp/queued", "1")
+    other = disk(guest, cluster.nvmeof("namespace get", nqn=nqn, nsid=nsid)["namespaces"][0]["uuid"])
+    guest.run(f"dd if=/dev/{other} bs=1M count=1 iflag=direct | cmp -n 1M - /dev/zero; nvme disconnect -n {nqn}")
+
+
 def digests(cluster, guest):
     nqn, uuid = cluster.add_subsystem("digests", "16M", block_size=4096)
     cluster.nvmeof("host add", nqn=nqn, host_nqn=HOSTS[0])

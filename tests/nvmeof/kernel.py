@@ -10,7 +10,8 @@ cluster = Cluster()
 with contextlib.closing(Guest(seconds=1700)) as guest, contextlib.ExitStack() as stack:
     stack.callback(cluster.client.shutdown)
     guest.run("modprobe -a nvme-tcp ext4 crc32c_generic")
-    checks = [_checks.digests, _checks.authentication, _checks.reservations, _checks.file_system_through_faults]
+    checks = [_checks.digests, _checks.authentication, _checks.reservations, _checks.replaced_namespace]
+    checks.append(_checks.file_system_through_faults)
     for check in checks + ([_checks.blktests] if "BLKTESTS" in os.environ else []):
         print(check.__name__, flush=True)
         check(cluster, guest)

@@ -6,6 +6,7 @@
 
 pub mod gateways;
 pub mod health;
+pub mod history;
 pub mod state;
 
 use crate::failure::Failure;
@@ -20,6 +21,10 @@ use types::{DecodeError, Instant, errno};
 /// The most tasks that the working gateway is given at once.
 const TASKS_MAX: usize = 16;
 const NAME_BYTES_MAX: usize = 64;
+/// The most namespace IDs that are skipped after the monitors have lost changes.
+const SKIPPED_IDS_MAX: u32 = 10_000;
+/// Monitors that were restored from a backup leave a key in this section when they have caught up with the OSDs.
+const GAPS: &str = "osdmap/gap";
 
 /// The end of the work on a namespace, with a remark for the operator or the reason why it has failed.
 pub type Ended = (NamespaceId, Result<String, Failure>);
@@ -28,6 +33,8 @@ pub type Ended = (NamespaceId, Result<String, Failure>);
 pub struct NvmeofService {
     committed: State,
     staged: Option<State>,
+    /// The highest number in [`GAPS`].
+    last_gap: u64,
     pub gateways: Gateways,
     /// The namespaces for whose tasks the current command waits.
     pub awaited: Vec<NamespaceId>,
@@ -39,7 +46,15 @@ impl NvmeofService {
         for (name, value) in kv::scan(store, SECTION) {
             service.committed.apply(name, Some(value))?;
         }
+        for (name, value) in kv::scan(store, history::SECTION) {
+            service.committed.history.apply(name, Some(value))?;
+        }
+        kv::scan(store, GAPS).for_each(|(name, _)| service.on_gap(name));
         Ok(service)
+    }
+
+    fn on_gap(&mut self, name: &str) {
+        self.last_gap = self.last_gap.max(name.parse().unwrap_or(0));
     }
 
     /// The state with the edits of this turn.
@@ -47,8 +62,20 @@ impl NvmeofService {
         self.staged.as_ref().unwrap_or(&self.committed)
     }
 
-    /// Stages an edited copy of [`NvmeofService::view`], if it differs.
+    /// A copy of [`NvmeofService::view`] with a complete history.
+    pub fn edit(&self) -> State {
+        let mut state = self.view().clone();
+        state.record_earlier_release();
+        let known = std::mem::replace(&mut state.history.extent.last_gap, self.last_gap);
+        if known < self.last_gap && state.epoch > 0 {
+            state.history.assume_more(SKIPPED_IDS_MAX);
+        }
+        state
+    }
+
+    /// Stages the result of [`NvmeofService::edit`], if it differs.
     pub fn set(&mut self, mut new: State) {
+        new.record();
         if new != *self.view() {
             new.epoch += u64::from(!new.serves_as(self.view()));
             self.staged = Some(new);
@@ -66,6 +93,10 @@ impl NvmeofService {
     }
 
     pub fn apply(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<(), DecodeError> {
+        kv::name_in(key, GAPS).into_iter().for_each(|name| self.on_gap(name));
+        if let Some(name) = kv::name_in(key, history::SECTION) {
+            return self.committed.history.apply(name, value);
+        }
         kv::name_in(key, SECTION).map_or(Ok(()), |name| self.committed.apply(name, value))
     }
 
@@ -85,7 +116,7 @@ impl NvmeofService {
             return Ok(());
         }
         check_gateway_name(name)?;
-        let mut state = self.view().clone();
+        let mut state = self.edit();
         let free = (0..GATEWAYS_MAX).find(|slot| !state.slots.values().any(|used| used == slot));
         let slot = free.ok_or_else(|| {
             let advice = "remove one with `ceph nvmeof gateway del`";
@@ -99,12 +130,15 @@ impl NvmeofService {
     /// Takes the beacon of a registered gateway, and returns the work that has ended with it.
     pub fn on_beacon(&mut self, now: Instant, beacon: Beacon) -> Vec<Ended> {
         let mut ended = Vec::new();
+        if let Some(epoch) = beacon.epoch {
+            self.skip_lost_changes(epoch);
+        }
         // Only one gateway is believed, because the others may see a change earlier or later.
         let has_changes = !beacon.changed_images.is_empty()
             && self.gateways.worker() == Some(&beacon.gateway)
             && beacon.epoch == Some(self.view().epoch);
         if has_changes || beacon.tasks.values().any(Option::is_some) {
-            let mut state = self.view().clone();
+            let mut state = self.edit();
             for (id, facts) in beacon.changed_images.iter().filter(|_| has_changes) {
                 if let Some(volume) = state.volumes.get_mut(id) {
                     volume.namespace.size_bytes = facts.size_bytes;
@@ -122,6 +156,18 @@ impl NvmeofService {
         self.gateways.on_beacon(now, beacon);
         self.review(now);
         ended
+    }
+
+    /// A gateway with a later epoch shows that the monitors were restored from a backup, or rebuilt. Each epoch that they
+    /// have lost may have handed out a namespace ID.
+    fn skip_lost_changes(&mut self, epoch: u64) {
+        let lost = epoch.saturating_sub(self.view().epoch);
+        if let Ok(lost @ 1..) = u32::try_from(lost) {
+            let mut state = self.edit();
+            state.history.assume_more(lost.min(SKIPPED_IDS_MAX));
+            state.epoch = epoch + 1;
+            self.set(state);
+        }
     }
 
     /// The tasks that a gateway should run, oldest first.

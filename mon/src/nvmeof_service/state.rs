@@ -1,8 +1,9 @@
 //! The replicated state of NVMe-oF, and its keys in the store (docs/formats.md#nvme-of-gateways).
 
+use super::history::History;
 use crate::kv;
 use nvmeof_config::beacon::{NamespaceId, Step};
-use nvmeof_config::{Config, Host, Listener, Namespace, Secret};
+use nvmeof_config::{Config, Host, Listener, NAMESPACES_MAX, Namespace, Secret};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,6 +25,7 @@ pub struct State {
     pub volumes: BTreeMap<NamespaceId, Volume>,
     /// Each belongs to the volume with the same key.
     pub tasks: BTreeMap<NamespaceId, Pending>,
+    pub history: History,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -81,7 +83,9 @@ impl State {
             Some(Step::Release { .. }) => {}
             Some(Step::Inspect { .. }) => self.forget(id),
             _ => {
-                let epoch = self.epoch + u64::from(self.served(id).is_some());
+                let uuid = self.served(id).map(|volume| volume.namespace.uuid);
+                uuid.into_iter().for_each(|uuid| self.history.add_uuid(uuid));
+                let epoch = self.epoch + u64::from(uuid.is_some());
                 self.start(id, Step::Release { features: self.volumes[id].features, epoch });
             }
         }
@@ -90,6 +94,38 @@ impl State {
     pub fn forget(&mut self, id: &NamespaceId) {
         self.volumes.remove(id);
         self.tasks.remove(id);
+    }
+
+    /// Enters what is served into the history.
+    pub fn record(&mut self) {
+        let mut history = std::mem::take(&mut self.history);
+        self.subsystems.iter().for_each(|(nqn, it)| history.add_serial(nqn, &it.serial));
+        self.all_served().for_each(|(id, _)| history.add_id(id));
+        history.extent.last_task = self.last_task;
+        self.history = history;
+    }
+
+    /// Enters into the history what leaders of release 0.3.0 may have served and removed. They hand out the lowest free
+    /// ID, which is at most the number of namespaces that are left plus the number of removals, and each removal is a task.
+    pub fn record_earlier_release(&mut self) {
+        let tasks = self.last_task.saturating_sub(self.history.extent.last_task);
+        let added = self.all_served().filter(|(id, _)| !self.history.has_id(id)).count();
+        // A new namespace takes two tasks. They may have been started before the history ends, if there is one.
+        let tasks_each = if self.history.extent.last_task == 0 { 2 } else { 0 };
+        let removals = tasks.saturating_sub(tasks_each * added as u64);
+        if removals > 0 {
+            let mut counts = BTreeMap::from_iter(self.subsystems.keys().map(|nqn| (nqn, 0)));
+            self.volumes.keys().for_each(|id| *counts.entry(&id.subsystem).or_default() += 1);
+            // A subsystem that was deleted has left no trace.
+            self.history.assume_ids_of_others(removals.min(NAMESPACES_MAX.into()) as u32);
+            for (nqn, count) in counts {
+                self.history.assume_ids(nqn, (count + removals).min(NAMESPACES_MAX.into()));
+            }
+            let released =
+                self.tasks.iter().filter(|(_, it)| matches!(it.step, Step::Release { .. }));
+            released.for_each(|(id, _)| self.history.add_id(id));
+        }
+        self.record();
     }
 
     /// Whether gateways would serve the same with both states.
@@ -127,13 +163,14 @@ impl State {
         for (name, old, new) in
             [("epoch", self.epoch, new.epoch), ("last-task", self.last_task, new.last_task)]
         {
-            changes.extend((old != new).then(|| put(name, &new)));
+            changes.extend((old != new).then(|| put(SECTION, name, &new)));
         }
         let of = |id: &NamespaceId| format!("{}/{}", id.number, id.subsystem);
-        diff(&self.slots, &new.slots, |name| format!("gateway/{name}"), changes);
-        diff(&self.subsystems, &new.subsystems, |nqn| format!("subsystem/{nqn}"), changes);
-        diff(&self.volumes, &new.volumes, |id| format!("namespace/{}", of(id)), changes);
-        diff(&self.tasks, &new.tasks, |id| format!("task/{}", of(id)), changes);
+        diff(SECTION, &self.slots, &new.slots, |name| format!("gateway/{name}"), changes);
+        diff(SECTION, &self.subsystems, &new.subsystems, |nqn| format!("subsystem/{nqn}"), changes);
+        diff(SECTION, &self.volumes, &new.volumes, |id| format!("namespace/{}", of(id)), changes);
+        diff(SECTION, &self.tasks, &new.tasks, |id| format!("task/{}", of(id)), changes);
+        self.history.diff(&new.history, changes);
     }
 
     /// Takes a committed change of the key `name` in [`SECTION`].
@@ -156,29 +193,31 @@ impl State {
     }
 }
 
-const MALFORMED: DecodeError = DecodeError::Invalid { what: "record of NVMe-oF", value: 0 };
+pub(super) const MALFORMED: DecodeError =
+    DecodeError::Invalid { what: "record of NVMe-oF", value: 0 };
 
-fn put(name: &str, value: &impl Serialize) -> KvChange {
-    kv::put(SECTION, name, serde_json::to_vec(value).expect("records have text as keys"))
+pub(super) fn put(section: &str, name: &str, value: &impl Serialize) -> KvChange {
+    kv::put(section, name, serde_json::to_vec(value).expect("records have text as keys"))
 }
 
-fn diff<K: Ord, V: PartialEq + Serialize>(
+pub(super) fn diff<K: Ord, V: PartialEq + Serialize>(
+    section: &str,
     old: &BTreeMap<K, V>,
     new: &BTreeMap<K, V>,
     name: impl Fn(&K) -> String,
     changes: &mut Vec<KvChange>,
 ) {
     let removed = old.keys().filter(|key| !new.contains_key(key));
-    changes.extend(removed.map(|key| kv::delete(SECTION, &name(key))));
+    changes.extend(removed.map(|key| kv::delete(section, &name(key))));
     let changed = new.iter().filter(|(key, value)| old.get(key) != Some(value));
-    changes.extend(changed.map(|(key, value)| put(&name(key), value)));
+    changes.extend(changed.map(|(key, value)| put(section, &name(key), value)));
 }
 
-fn decode<V: DeserializeOwned>(value: Option<&[u8]>) -> Result<Option<V>, DecodeError> {
+pub(super) fn decode<V: DeserializeOwned>(value: Option<&[u8]>) -> Result<Option<V>, DecodeError> {
     value.map(serde_json::from_slice).transpose().map_err(|_| MALFORMED)
 }
 
-fn set<K: Ord, V>(map: &mut BTreeMap<K, V>, key: K, value: Option<V>) {
+pub(super) fn set<K: Ord, V>(map: &mut BTreeMap<K, V>, key: K, value: Option<V>) {
     match value {
         Some(value) => map.insert(key, value),
         None => map.remove(&key),

@@ -5,6 +5,7 @@ use messenger::auth::Mode;
 use messenger::messages::TypedMessage;
 use messenger::messages::internal::{OsdBoot, Space};
 use messenger::mon_client::{MonEvent, MonRequestId};
+use mon::kv::KvMap;
 use nvmeof_config::beacon::{Beacon, Found, Orders, Step, TaskError, TaskResult};
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -96,7 +97,7 @@ fn found() -> TaskResult {
 
 fn ask(w: &mut World, words: &str, mut args: Value) -> (usize, MonRequestId) {
     args["prefix"] = format!("nvmeof {words}").into();
-    if !words.starts_with("gateway") {
+    if !words.starts_with("gateway") && args["nqn"].is_null() {
         args["nqn"] = NQN.into();
     }
     let peer = w.add_client();
@@ -216,6 +217,126 @@ fn a_namespace_is_added_and_removed_across_restarts_of_the_monitor() {
     b.obey(&mut w);
     assert_eq!(reply(&w, removed).unwrap().0, 0);
     assert!(w.monitor().services().nvmeof.view().volumes.is_empty());
+}
+
+/// Serves the image `name`, and returns its namespace ID and the command's status line.
+fn serve(w: &mut World, gateway: &mut Gateway, name: &str, mut args: Value) -> (u64, String) {
+    (args["rbd_image_name"], args["format"]) = (name.into(), "json".into());
+    let added = ask(w, "namespace add", args);
+    let image = || Ok(Found { image_id: name.into(), ..Found::default() });
+    gateway.finish(w, Step::Inspect { create: None }, image());
+    gateway.finish(w, Step::Prepare, image());
+    let (code, status, output) = reply(w, added).unwrap();
+    assert_eq!(code, 0, "{status}");
+    (serde_json::from_str::<Value>(&output).unwrap()["nsid"].as_u64().unwrap(), status)
+}
+
+/// Runs a command to its end, with all its tasks, and returns its status line.
+fn complete(w: &mut World, gateway: &mut Gateway, words: &str, args: Value) -> String {
+    let asked = ask(w, words, args);
+    while !gateway.steps(w).is_empty() {
+        gateway.beacon.tasks.values_mut().for_each(|result| *result = Some(Ok(Found::default())));
+        gateway.send(w);
+    }
+    let (code, status, _) = reply(w, asked).unwrap();
+    assert_eq!(code, 0, "{status}");
+    status
+}
+
+#[test]
+fn no_namespace_id_is_handed_out_twice_under_one_nqn() {
+    let mut w = world();
+    let a = &mut Gateway::start(&mut w, "a");
+    assert_eq!(serve(&mut w, a, "one", json!({})), (1, String::new()));
+    assert_eq!(serve(&mut w, a, "three", json!({"nsid": 3})), (3, String::new()));
+    complete(&mut w, a, "namespace del", json!({"nsid": 1}));
+    // No host has seen a namespace that was refused.
+    ask(&mut w, "namespace add", json!({"rbd_image_name": "missing"}));
+    a.finish(
+        &mut w,
+        Step::Inspect { create: None },
+        Err(TaskError { errno: -2, text: "no".into() }),
+    );
+    assert_eq!(serve(&mut w, a, "two", json!({})), (2, String::new()));
+
+    complete(&mut w, a, "subsystem del", json!({"force": true}));
+    restart_monitor(&mut w);
+    complete(&mut w, a, "subsystem add", json!({}));
+    assert_eq!(serve(&mut w, a, "four", json!({})), (4, String::new()));
+    assert_eq!(serve(&mut w, a, "high", json!({"nsid": 100_000})).0, 100_000);
+    complete(&mut w, a, "namespace del", json!({"nsid": 100_000}));
+    assert_eq!(serve(&mut w, a, "five", json!({})).0, 5);
+}
+
+#[test]
+fn an_operator_who_names_a_used_identifier_is_warned() {
+    let mut w = world();
+    let a = &mut Gateway::start(&mut w, "a");
+    let uuid = "00000000-0000-4000-8000-000000000001";
+    assert_eq!(serve(&mut w, a, "old", json!({"nsid": 1, "uuid": uuid})).1, "");
+    complete(&mut w, a, "namespace del", json!({"nsid": 1}));
+    let (_, status) = serve(&mut w, a, "same-id", json!({"nsid": 1}));
+    assert!(status.starts_with("warning: namespace 1 of") && !status.contains("UUID"), "{status}");
+    let (_, status) = serve(&mut w, a, "same-uuid", json!({"uuid": uuid}));
+    assert!(status.starts_with("warning:") && status.contains(uuid), "{status}");
+
+    let serial = w.monitor().services().nvmeof.view().subsystems[NQN].serial.clone();
+    complete(&mut w, a, "subsystem del", json!({"force": true}));
+    let other = json!({"nqn": format!("{NQN}2"), "serial_number": serial});
+    let status = complete(&mut w, a, "subsystem add", other);
+    assert!(status.starts_with("warning:") && status.contains(&serial), "{status}");
+}
+
+/// Puts back the history of `earlier`, as if a leader of release 0.3.0 had made all changes since.
+fn forget_history_since(w: &mut World, earlier: &KvMap) {
+    let is_history = |key: &[u8]| key.starts_with(b"nvmeof-history/");
+    w.store.retain(|key, _| !is_history(key));
+    w.store.extend(earlier.clone().into_iter().filter(|(key, _)| is_history(key)));
+    restart_monitor(w);
+}
+
+#[test]
+fn ids_that_an_earlier_release_may_have_used_are_skipped() {
+    let mut w = world();
+    let a = &mut Gateway::start(&mut w, "a");
+    serve(&mut w, a, "one", json!({}));
+    forget_history_since(&mut w, &KvMap::new());
+    assert_eq!(serve(&mut w, a, "two", json!({})).0, 2, "nothing has been removed");
+
+    let mut highest = 2;
+    for (earlier, words, args) in [
+        (w.store.clone(), "namespace del", json!({"nsid": 3})),
+        (KvMap::new(), "subsystem del", json!({"force": true})),
+    ] {
+        let (removed, _) = serve(&mut w, a, "removed", json!({"nsid": highest + 1}));
+        complete(&mut w, a, words, args);
+        forget_history_since(&mut w, &earlier);
+        complete(&mut w, a, "subsystem add", json!({}));
+        highest = serve(&mut w, a, "new", json!({})).0;
+        assert!(highest > removed, "{words}: {highest}");
+    }
+}
+
+#[test]
+fn ids_that_restored_monitors_have_forgotten_are_skipped() {
+    for has_gateway_stopped in [false, true] {
+        let mut w = world();
+        let mut a = Gateway::start(&mut w, "a");
+        let backup = w.store.clone();
+        let lost = ["one", "two", "three"].map(|name| serve(&mut w, &mut a, name, json!({})).0);
+        w.store = backup;
+        if has_gateway_stopped {
+            w.kill_peer(a.peer);
+            w.store.insert(b"osdmap/gap/0000000001".to_vec(), 0u32.to_le_bytes().into());
+        }
+        restart_monitor(&mut w);
+        if has_gateway_stopped {
+            a = Gateway::start(&mut w, "a");
+        }
+        let (first, _) = serve(&mut w, &mut a, "new", json!({}));
+        assert!(!lost.contains(&first), "{first}");
+        assert_eq!(serve(&mut w, &mut a, "next", json!({})).0, first + 1);
+    }
 }
 
 #[test]

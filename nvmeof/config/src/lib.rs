@@ -13,8 +13,10 @@ use std::net::SocketAddr;
 pub const DISCOVERY_NQN: &str = "nqn.2014-08.org.nvmexpress.discovery";
 /// The longest NVMe Qualified Name.
 pub const NQN_BYTES_MAX: usize = 223;
-/// The highest ID of a namespace.
+/// The most namespaces at one time. It is also the highest ID that release 0.3.0 knows.
 pub const NAMESPACES_MAX: u32 = 4096;
+/// The highest ID of a namespace. The two above it have other meanings in commands.
+pub const NAMESPACE_ID_MAX: u32 = u32::MAX - 2;
 /// Each gateway has a slot below this number, which gives it controller IDs of its own.
 pub const GATEWAYS_MAX: u16 = 16;
 
@@ -35,7 +37,7 @@ pub struct Subsystem {
     pub allow_any_host: bool,
     /// By NQN.
     pub hosts: BTreeMap<String, Host>,
-    /// By namespace ID, from 1 to [`NAMESPACES_MAX`].
+    /// By namespace ID, from 1 to [`NAMESPACE_ID_MAX`].
     pub namespaces: BTreeMap<u32, Namespace>,
     pub listeners: BTreeSet<Listener>,
 }

@@ -3,7 +3,7 @@
 use super::events::{self, Event};
 use crate::flow::{CAPSULE_DATA_MAX, QUEUE_ENTRIES_MAX, TRANSFER_BYTES_MAX};
 use crate::spec::{ALL_NAMESPACES, Command, Completion, Fields, Status};
-use nvmeof_config::{NAMESPACES_MAX, Namespace, Subsystem};
+use nvmeof_config::{NAMESPACE_ID_MAX, NAMESPACES_MAX, Namespace, Subsystem};
 
 const BYTES: usize = 4096;
 /// NVMe 1.4.
@@ -40,7 +40,7 @@ pub fn identify(
             page.set(4, DEALLOCATE_BLOCKS_MAX.to_le_bytes()); // DMRSL
             page.set(8, (16 * u64::from(DEALLOCATE_BLOCKS_MAX)).to_le_bytes()); // DMSL
         }
-        (0x00 | 0x02 | 0x03 | 0x05 | 0x08, Some(_)) if !(1..=NAMESPACES_MAX).contains(&wanted) => {
+        (0x00 | 0x02 | 0x03 | 0x05 | 0x08, Some(it)) if !(1..=highest_id(it)).contains(&wanted) => {
             return Err(Status::INVALID_NAMESPACE);
         }
         (0x00 | 0x03 | 0x08, Some(subsystem)) => match (kind, subsystem.namespaces.get(&wanted)) {
@@ -57,6 +57,13 @@ pub fn identify(
     Ok(page)
 }
 
+/// The highest valid ID. It leaves room for new namespaces, and is no larger because some hosts try every ID up to it.
+fn highest_id(subsystem: &Subsystem) -> u32 {
+    let last = subsystem.namespaces.last_key_value().map_or(0, |(id, _)| *id);
+    let steps = last.saturating_add(NAMESPACES_MAX / 2) / NAMESPACES_MAX + 1;
+    steps.saturating_mul(NAMESPACES_MAX).min(NAMESPACE_ID_MAX)
+}
+
 fn controller(page: &mut [u8], id: u16, nqn: &str, subsystem: Option<&Subsystem>) {
     page.set_text(4, 20, subsystem.map_or("discovery", |subsystem| &subsystem.serial)); // SN
     page.set_text(24, 40, "Kermes"); // MN
@@ -70,11 +77,11 @@ fn controller(page: &mut [u8], id: u16, nqn: &str, subsystem: Option<&Subsystem>
     page.set(514, (QUEUE_ENTRIES_MAX as u16).to_le_bytes()); // MAXCMD
     page.set(536, 0x30_0005u32.to_le_bytes()); // SGLS: keyed, in capsules, and of the transport
     page.set(768, nqn); // SUBNQN
-    if subsystem.is_none() {
+    let Some(subsystem) = subsystem else {
         page.set(92, Event::Discovery.bit().to_le_bytes()); // OAES
         page[111] = 2; // CNTRLTYPE
         return;
-    }
+    };
     page[76] = 0b1011; // CMIC: several ports, several controllers, ANA
     page.set(92, (Event::Namespaces.bit() | Event::Paths.bit()).to_le_bytes()); // OAES
     page[96] = 1; // CTRATT: host IDs of 128 bits
@@ -86,7 +93,7 @@ fn controller(page: &mut [u8], id: u16, nqn: &str, subsystem: Option<&Subsystem>
     page.set(344, PATH_GROUP.to_le_bytes()); // ANAGRPMAX
     page[348] = 1; // NANAGRPID
     page.set(512, [0x66, 0x44]); // SQES, CQES
-    page.set(516, NAMESPACES_MAX.to_le_bytes()); // NN
+    page.set(516, highest_id(subsystem).to_le_bytes()); // NN
     page[520] = 0b10_1101; // ONCS: Compare, Dataset Management, Write Zeroes, reservations
     page[522] = 1; // FUSES: Compare and Write
     page[525] = 0b110; // VWC: there is no cache, and Flush takes all namespaces

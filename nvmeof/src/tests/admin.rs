@@ -139,6 +139,25 @@ fn a_resize_is_announced_once_until_its_log_is_read() {
 }
 
 #[test]
+fn the_range_of_valid_ids_grows_with_the_namespaces() {
+    for (id, highest) in [(1, 4096), (4096, 8192), (u32::MAX - 2, u32::MAX - 2)] {
+        let mut served = served();
+        let namespaces = &mut subsystem(&mut served).namespaces;
+        *namespaces = [(id, namespaces[&1].clone())].into();
+        let mut world = World::new(&served);
+        let controller = world.connect(options()).unwrap();
+        assert_eq!((controller.u32_at(516), controller.u32_at(540)), (highest, 4096));
+        let mut identify = |id, kind| {
+            let command = Command::new(admin::IDENTIFY, id).with_dword(10, kind);
+            world.run(0, command.with_data(4096, false), &[])
+        };
+        assert_eq!(identify(id, 0).1.u64_at(0), (1 << 30) / 512);
+        assert_eq!((identify(0, 2).1.u32_at(0), identify(id, 2).1.u32_at(0)), (id, 0));
+        assert_eq!(identify(highest + 1, 0).0.status, Status::INVALID_NAMESPACE);
+    }
+}
+
+#[test]
 fn a_gateway_without_the_cluster_sends_its_hosts_elsewhere() {
     let read = Command::blocks(nvm::READ, 1, 0, 1).with_data(512, false);
     let cut_off = Served { is_cut_off: true, ..served() };

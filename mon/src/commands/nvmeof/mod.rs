@@ -87,7 +87,7 @@ fn change(
 ) -> Outcome {
     check_release(cx.services)?;
     check_declared(args)?;
-    let mut state = cx.services.nvmeof.view().clone();
+    let mut state = cx.services.nvmeof.edit();
     let Done { action, remark, field } = edit(cx, &mut state)?;
     cx.services.nvmeof.set(state);
     let json = || output(field.into_iter().collect());

@@ -5,7 +5,7 @@ use crate::commands::table::Spec;
 use crate::commands::{Args, Cx, Failure, Outcome, answer_json, errno};
 use crate::nvmeof_service::state::{State, Volume};
 use nvmeof_config::beacon::{Counters, NamespaceId, NewImage, Step};
-use nvmeof_config::{NAMESPACES_MAX, Namespace};
+use nvmeof_config::{NAMESPACE_ID_MAX, NAMESPACES_MAX, Namespace};
 use serde_json::json;
 use sha2::{Digest, Sha256};
 use types::{Fsid, PoolId};
@@ -36,7 +36,7 @@ pub const COMMANDS: &[Spec] = commands!("namespace", "ns");
 fn add(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     change(cx, args, |cx, state| {
         let (nqn, _) = subsystem(state, args)?;
-        let (asked_number, asked_uuid) = (number(args, "nsid", NAMESPACES_MAX)?, uuid(args)?);
+        let (asked_number, asked_uuid) = (number(args, "nsid", NAMESPACE_ID_MAX)?, uuid(args)?);
         let mut new = volume(cx, args)?;
         let create = new_image(cx, args, new.namespace.block_bytes)?;
         let place = |it: &Volume| {
@@ -81,9 +81,30 @@ fn add(cx: &mut Cx<'_>, args: &Args) -> Outcome {
         };
         let done = Done::new(format!("Adding namespace {} to {nqn}", id.number));
         let field = Some(("nsid", id.number.into()));
+        let remark = warnings(state, &id, asked_uuid);
         cx.services.nvmeof.awaited.push(id);
-        Ok(Done { field, ..done })
+        Ok(Done { field, remark, ..done })
     })
+}
+
+/// Warns of the identifiers of a new namespace under which hosts may know another image.
+fn warnings(state: &State, id: &NamespaceId, uuid: Option<[u8; 16]>) -> String {
+    if state.served(id).is_some() {
+        return String::new();
+    }
+    let of_id = state.history.has_id(id).then(|| {
+        format!(
+            "warning: {id} may have been another image before. A host that has been away since then sends its queued \
+             writes to this image when it reconnects; run `nvme disconnect` on it first, or delete this namespace and \
+             add it without --nsid"
+        )
+    });
+    let of_uuid = uuid.map(Fsid).filter(|uuid| state.history.may_have_uuid(*uuid)).map(|uuid| {
+        format!(
+            "warning: another image may have had the UUID {uuid}, and hosts take this one for it"
+        )
+    });
+    Vec::from_iter(of_id.into_iter().chain(of_uuid)).join("\n")
 }
 
 /// The volume that the arguments describe, without a UUID.
@@ -167,15 +188,22 @@ fn new_uuid(cx: &Cx<'_>, state: &State) -> [u8; 16] {
     bytes
 }
 
-/// The ID that was asked for, or the lowest one that is free.
+/// The ID that was asked for, or the lowest one that no host has seen.
 fn free_id(state: &State, nqn: &str, asked: Option<u32>) -> Result<NamespaceId, Failure> {
     check_room(state.volumes.len(), NAMESPACES_MAX as usize, "namespaces in all subsystems")?;
     let id = |number| NamespaceId { subsystem: nqn.to_owned(), number };
-    let used = || state.volumes.range(id(0)..=id(u32::MAX)).map(|(id, _)| id.number);
+    let count = state.volumes.range(id(0)..=id(u32::MAX)).count();
     let max = state.subsystems[nqn].namespaces_max as usize;
-    check_room(used().count(), max, "namespaces in this subsystem")?;
-    let lowest = used().zip(1..).take_while(|(used, next)| used == next).count() as u32 + 1;
+    check_room(count, max, "namespaces in this subsystem")?;
+    let mut lowest = state.history.first_unused(nqn, 1);
+    while state.volumes.contains_key(&id(lowest)) {
+        lowest = state.history.first_unused(nqn, lowest + 1);
+    }
     match id(asked.unwrap_or(lowest)) {
+        id if id.number > NAMESPACE_ID_MAX => {
+            let text = format!("{nqn} has used all namespace IDs; create another subsystem");
+            Err(Failure::new(errno::ENOSPC, text))
+        }
         id if state.volumes.contains_key(&id) => {
             Err(Failure::new(errno::EEXIST, format!("{id} exists")))
         }
@@ -191,7 +219,7 @@ fn check_gateway(cx: &Cx<'_>) -> Result<(), Failure> {
 
 fn id_of(state: &State, args: &Args) -> Result<NamespaceId, Failure> {
     args.need("nsid")?;
-    let number = number(args, "nsid", NAMESPACES_MAX)?.unwrap_or_default();
+    let number = number(args, "nsid", NAMESPACE_ID_MAX)?.unwrap_or_default();
     Ok(NamespaceId { subsystem: subsystem(state, args)?.0, number })
 }
 
@@ -265,7 +293,7 @@ fn get(cx: &mut Cx<'_>, args: &Args) -> Outcome {
 fn show(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let (state, map) = (cx.services.nvmeof.view(), cx.services.osd.map());
     let (nqn, uuid) = (chosen_subsystem(state, args)?, uuid(args)?);
-    let number = number(args, "nsid", NAMESPACES_MAX)?;
+    let number = number(args, "nsid", NAMESPACE_ID_MAX)?;
     let shown = state.volumes.iter().filter(|(id, volume)| {
         nqn.as_ref().is_none_or(|nqn| *nqn == id.subsystem)
             && number.is_none_or(|number| number == id.number)

@@ -49,6 +49,13 @@ fn add(cx: &mut Cx<'_>, args: &Args) -> Outcome {
         let namespaces_max =
             number(args, "max_namespaces", NAMESPACES_MAX)?.unwrap_or(NAMESPACES_MAX);
         let key = secret(args, "dhchap_key")?;
+        let earlier = state.history.other_with_serial(&nqn, &serial);
+        let remark = earlier.map_or(String::new(), |other| {
+            format!(
+                "warning: subsystem {other} has had the serial number {serial}. On its hosts, the names of its disks in \
+                 /dev/disk/by-id now lead to those of this one"
+            )
+        });
         let exists = |text| Err(Failure::new(errno::EEXIST, text));
         if let Some(old) = state.subsystems.get(&nqn) {
             if (&old.serial, old.namespaces_max, &old.key) != (&serial, namespaces_max, &key) {
@@ -63,7 +70,7 @@ fn add(cx: &mut Cx<'_>, args: &Args) -> Outcome {
             state.subsystems.insert(nqn.clone(), new);
         }
         let done = Done::new(format!("Adding subsystem {nqn}"));
-        Ok(Done { field: Some(("nqn", nqn.into())), ..done })
+        Ok(Done { field: Some(("nqn", nqn.into())), remark, ..done })
     })
 }
 
