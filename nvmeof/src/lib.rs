@@ -10,12 +10,14 @@
 //! queue.rs      Connect and authentication (auth/)
 //! controller/   admin commands, on the core of the admin queue
 //! volumes.rs    the open images, on which nvm.rs runs I/O commands
+//! discards.rs   the order and the pace of Dataset Management and Write Zeroes
 //! reservations/ which hosts may read and write a namespace
 //! presence.rs   whether the host still waits for a write, which the fence asks before each submission
 //! ```
 
 mod auth;
 mod controller;
+mod discards;
 pub mod flow;
 mod gateway;
 pub mod hop;

@@ -1,5 +1,6 @@
 //! The NVM command set: checks an I/O command against its namespace, and runs it on the image.
 
+use crate::discards;
 use crate::flow::Job;
 use crate::reservations::{self, Access};
 use crate::spec::{Command, Fields, Status, nvm};
@@ -11,8 +12,6 @@ use rbd::io::{CompareError, Disk, IoError};
 use std::ops::Range;
 use types::errno::{EACCES, EDQUOT, EIO, ENOSPC, ENOTCONN, EPERM};
 
-/// A long range is discarded in pieces of this size, which bounds the requests in flight.
-const DISCARD_BYTES_MAX: u64 = 128 << 20;
 const DEALLOCATE: u32 = 1 << 2;
 const RANGE_BYTES: usize = 16;
 
@@ -124,7 +123,7 @@ impl Action {
                     Err(CompareError::Io(error)) => return Err(error),
                 }
             }
-            Self::Discard(ranges) => Box::pin(discard(disk, ranges)).await?,
+            Self::Discard(ranges) => Box::pin(discards::run(disk, ranges)).await?,
         }
         Ok(Ok(Bytes::new()))
     }
@@ -153,17 +152,4 @@ fn bytes_of(namespace: &Namespace, first: u64, count: u32) -> Result<Range<u64>,
     let end = first.checked_add(count.into()).filter(|end| *end <= namespace.blocks());
     let (end, block) = (end.ok_or(Status::LBA_OUT_OF_RANGE)?, u64::from(namespace.block_bytes));
     Ok(first * block..end * block)
-}
-
-async fn discard<C: Cluster>(disk: &Disk<C>, ranges: &[Range<u64>]) -> Result<(), IoError> {
-    for Range { start, end } in ranges {
-        let mut at = *start;
-        while at < *end {
-            // Pieces end at multiples of their size, so that whole objects are removed.
-            let next = (at + 1).next_multiple_of(DISCARD_BYTES_MAX).min(*end);
-            disk.discard(at, next - at).await?;
-            at = next;
-        }
-    }
-    Ok(())
 }

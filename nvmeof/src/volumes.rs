@@ -3,6 +3,7 @@
 //! A core opens an image at its first command and closes it when it is idle, so that a namespace which is not used
 //! costs neither memory nor a watch. An image with registrants stays open, because they expect reservation notices.
 
+use crate::discards::Line;
 use crate::flow::{Job, Reply};
 use crate::hop::{Counters, NamespaceNotice, Report};
 use crate::nvm::Action;
@@ -57,14 +58,15 @@ struct OpenImage {
     /// The disk and the pool of its data.
     opened: OnceCell<Result<(Disk<EmbeddedClient>, PoolId), IoError>>,
     reservations: Rc<Replica>,
+    discards: Line,
     is_closing: Cell<bool>,
     waiting: RefCell<Vec<Waker>>,
 }
 
 impl OpenImage {
     fn new(reservations: Replica) -> Self {
-        let (opened, is_closing, waiting) = Default::default();
-        Self { opened, reservations: Rc::new(reservations), is_closing, waiting }
+        let (opened, discards, is_closing, waiting) = Default::default();
+        Self { opened, reservations: Rc::new(reservations), discards, is_closing, waiting }
     }
 
     fn begin_closing(&self) {
@@ -318,10 +320,16 @@ impl Context {
         if let Action::Reservation(request) = action {
             return Box::pin(reservations.execute(*request, host, &*permit)).await;
         }
+        let _turn = match action {
+            Action::Discard(ranges) => {
+                Some(Box::pin(image.discards.enter(disk, ranges, &self.pulse)).await?)
+            }
+            _ => None,
+        };
         if !reservations.admits(&host, access).await? {
             return Ok(Status::RESERVATION_CONFLICT.into());
         }
-        // The objecter would hold the write back until there is space, and the host would time out.
+        // The OSDs would still accept overwrites, and spend the space on them that discards need.
         if action.needs_space() && self.is_full(*pool) {
             return Ok(Status::CAPACITY_EXCEEDED.into());
         }

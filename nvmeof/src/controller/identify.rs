@@ -11,8 +11,9 @@ pub const VERSION: u32 = 0x0001_0400;
 pub const FIRMWARE: &str = env!("CARGO_PKG_VERSION");
 /// All namespaces are in this ANA group, because a gateway reaches all of them or none.
 pub const PATH_GROUP: u32 = 1;
-/// The most blocks that one deallocation should cover, so that it ends within a host's timeout.
-const DEALLOCATE_BLOCKS_MAX: u32 = 1 << 21;
+/// The most blocks that one deallocation should cover. They are at most 32 objects of the default size, and a host may
+/// send a whole queue of such commands at once.
+const DEALLOCATE_BLOCKS_MAX: u32 = 1 << 15;
 /// Persistence, all six types, and Ignore Existing Key as of NVMe 1.3.
 const RESERVATIONS: u8 = 0xff;
 
