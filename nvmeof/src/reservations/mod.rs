@@ -21,12 +21,26 @@ pub(crate) use replica::Replica;
 pub(crate) use state::Access;
 pub use state::{HostId, Notice, NoticeKind};
 
-use objecter::Failure;
+use messenger::messages::Op;
+use messenger::messages::osd_op::flag;
+use objecter::{Failure, OpReply, OpSpec};
 use rbd::{Cluster, Pool};
+
+/// Creates the empty state of an image unless it has one. Every I/O command needs it, also when there is no space later.
+pub async fn create<C: Cluster>(pool: &Pool<C>, image_id: &str) -> Result<(), Failure> {
+    send(pool, &object(image_id), vec![Op::create(false)]).await.map(drop)
+}
 
 /// Removes the registrations and the reservation of an image. Call it when no gateway has the image open any more.
 pub async fn remove<C: Cluster>(pool: &Pool<C>, image_id: &str) -> Result<(), Failure> {
     pool.remove(&object(image_id)).await
+}
+
+/// The object is small, and a host must be able to take a disk over also when its pool is full. Beyond the failsafe ratio
+/// a change fails, where it would otherwise wait.
+async fn send<C: Cluster>(pool: &Pool<C>, object: &str, ops: Vec<Op>) -> Result<OpReply, Failure> {
+    let flags = flag::FULL_FORCE | flag::FULL_TRY;
+    pool.cluster.op(OpSpec { flags, ..pool.spec(object, ops) }).await
 }
 
 fn object(image_id: &str) -> String {

@@ -11,9 +11,8 @@ use bytes::Bytes;
 use futures_util::future::select;
 use messenger::messages::Op;
 use messenger::messages::op::watch_op;
-use messenger::messages::osd_op::flag;
 use objecter::embedded::EmbeddedClient;
-use objecter::{Completion, Failure, Heard, OpReply, OpSpec, Request, WatchId};
+use objecter::{Completion, Failure, Heard, OpReply, Request, WatchId};
 use rbd::io::{IoError, Permit};
 use rbd::{Cluster, Pool};
 use std::cell::RefCell;
@@ -277,10 +276,8 @@ impl Replica {
         }
     }
 
-    /// The object is small, and a host must be able to take a disk over also when its pool is full.
     async fn send(&self, ops: Vec<Op>) -> Result<OpReply, Failure> {
-        let spec = OpSpec { flags: flag::FULL_FORCE, ..self.pool.spec(&self.object, ops) };
-        self.pool.cluster.op(spec).await
+        super::send(&self.pool, &self.object, ops).await
     }
 
     fn location(&self) -> (types::PoolId, String, String) {

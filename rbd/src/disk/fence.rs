@@ -8,7 +8,7 @@ use crate::lock::lease::TRANSIT;
 use crate::{Cluster, Image};
 use messenger::messages::Op;
 use messenger::messages::fence::REFUSED;
-use objecter::Failure;
+use objecter::{Failure, OpSpec};
 use std::future::poll_fn;
 use std::task::{Context, Poll};
 use types::{Instant, SnapContext};
@@ -33,6 +33,7 @@ pub struct Fence<'a> {
 }
 
 /// Changes a data object. The error [`REFUSED`] means that the change has to wait for its permit or its lease, and begin again.
+/// A fenced change fails if there is no space for it, because its host would not wait.
 pub async fn submit<C: Cluster>(
     image: &Image<C>,
     (name, snapshots): (&str, &SnapContext),
@@ -51,9 +52,10 @@ pub async fn submit<C: Cluster>(
         }
         let valid_for = until.min(permit.expires_at()).since(now);
         let fenced = std::iter::once(Op::fence(valid_for)).chain(ops.iter().cloned()).collect();
-        match image.data.write_under(name, snapshots.clone(), fenced).await {
+        let spec = OpSpec { snapc: snapshots.clone(), ..image.data.spec_when_full(name, fenced) };
+        match image.data.cluster.op(spec).await {
             Err(Failure::Errno(REFUSED)) => {}
-            result => return result,
+            result => return result.map(drop),
         }
     }
 }
