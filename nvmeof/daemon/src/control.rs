@@ -302,7 +302,7 @@ fn review_images(assignment: &Assignment, watches: &Watches, beacon: &mut Beacon
         for (number, namespace) in &mut subsystem.namespaces {
             let Some(seen) = watches.seen(namespace) else { continue };
             let id = || NamespaceId { subsystem: nqn.clone(), number: *number };
-            beacon.image_errors.extend(seen.error.map(|error| (id(), error)));
+            beacon.image_errors.extend(seen.error().map(|error| (id(), error)));
             if seen.facts.size_bytes != namespace.size_bytes
                 || seen.facts.name != assignment.image_name(nqn, *number)
             {

@@ -12,8 +12,10 @@
 //! tasks.rs      checks, prepares, grows and releases images for the monitors
 //! ```
 
+mod access;
 mod control;
 mod cores;
+mod full_try;
 mod listeners;
 mod probe;
 mod rdma;

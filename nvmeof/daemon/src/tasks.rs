@@ -1,22 +1,29 @@
 //! The work on images that the monitors give to one gateway. A task may be repeated, so each step accepts its own result.
 
+use crate::access;
+use crate::full_try::FullTry;
 use client::{Failure, LocalCluster};
 use nvmeof::config::beacon::{Found, NewImage, Step, Task, TaskError, TaskResult};
 use rbd::calls::lock;
 use rbd::features::{self, EXCLUSIVE_LOCK, FAST_DIFF, OBJECT_MAP};
 use rbd::io::Disk;
-use rbd::{At, Error, ImageRef, OpenError, Pool, create, guard, support};
+use rbd::{At, Cluster, Error, ImageRef, OpenError, Pool, create, guard, support};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
+use std::time::Duration;
 use tokio::sync::Notify;
 use types::PoolId;
-use types::errno::{EBUSY, EEXIST, EINVAL};
+use types::errno::{EBUSY, EDQUOT, EEXIST, EINVAL, ENOSPC};
 
 /// The features with which an image has one writer at a time.
 const SINGLE_WRITER: u64 = EXCLUSIVE_LOCK | OBJECT_MAP | FAST_DIFF;
 
-type Image = rbd::Image<LocalCluster>;
+/// How long a release waits for the image's watchers to leave. That of a dead gateway expires within this time.
+const WATCHER_PATIENCE: Duration = Duration::from_secs(12);
+const WATCHER_POLL: Duration = Duration::from_millis(250);
+
+type Image = rbd::Image<FullTry>;
 
 pub struct Tasks {
     cluster: LocalCluster,
@@ -65,8 +72,15 @@ impl<E: Into<Error>> From<E> for Refusal {
     }
 }
 
+impl From<access::Denial> for Refusal {
+    fn from(denial: access::Denial) -> Self {
+        Self(denial.errno, denial.text)
+    }
+}
+
 async fn run(cluster: LocalCluster, task: &Task) -> Result<Found, Refusal> {
-    let pool = Pool::new(cluster, PoolId(task.namespace.pool), &task.namespace.rados_namespace);
+    let pool =
+        Pool::new(FullTry(cluster), PoolId(task.namespace.pool), &task.namespace.rados_namespace);
     let open = || rbd::open(&pool, ImageRef::Id(&task.namespace.image_id), At::Head);
     let remark = match &task.step {
         Step::Inspect { create } => return inspect(&pool, task, create.as_ref()).await,
@@ -112,12 +126,15 @@ fn describe(image: &Image) -> Found {
 }
 
 async fn inspect(
-    pool: &Pool<LocalCluster>,
+    pool: &Pool<FullTry>,
     task: &Task,
     new: Option<&NewImage>,
 ) -> Result<Found, Refusal> {
     if let Some(new) = new {
         let data_pool = new.data_pool.map(PoolId);
+        if let Some(id) = data_pool {
+            access::check_pool(&Pool { id, ..pool.clone() }, "rbd_data", true).await?;
+        }
         let options = create::Options { data_pool, ..create::Options::new(new.size_bytes) };
         match create::create(pool, &task.image_name, &options).await {
             Ok(_) | Err(Error::ImageExists) => {}
@@ -133,12 +150,10 @@ async fn inspect(
     }
     support::check_maintenance(&image)?;
     support::check_not_mirrored(&image).await?;
-    // This also reads the image's parents, which may be in pools that the key does not open.
+    access::check(pool, &image.id, !task.namespace.read_only).await?;
+    // This also checks the features of the image's parents.
     Disk::open_read_only(pool, ImageRef::Id(&image.id), At::Head).await?;
-    if let Some(watcher) = guard::watchers(pool, &image.id).await?.first() {
-        let place = watcher.addr.sock.map(|sock| format!(" at {}", sock.ip())).unwrap_or_default();
-        return Err(Refusal(EBUSY, format!("it is in use by {}{place}", watcher.client)));
-    }
+    check_unused(&image).await?;
     let lock = pool.ask(&image.header(), lock::get_info(lock::NAME)).await?;
     match lock.holders.keys().next() {
         Some(holder) => {
@@ -148,7 +163,15 @@ async fn inspect(
     }
 }
 
+async fn check_unused(image: &Image) -> Result<(), Refusal> {
+    let watchers = guard::watchers(&image.pool, &image.id).await?;
+    let Some(watcher) = watchers.first() else { return Ok(()) };
+    let place = watcher.addr.sock.map(|sock| format!(" at {}", sock.ip())).unwrap_or_default();
+    Err(Refusal(EBUSY, format!("it is in use by {}{place}", watcher.client)))
+}
+
 async fn prepare(image: &Image) -> Result<String, Refusal> {
+    nvmeof::reservations::create(&image.pool, &image.id).await?;
     let bits = image.features & SINGLE_WRITER;
     if bits == 0 {
         return Ok(String::new());
@@ -160,22 +183,56 @@ async fn prepare(image: &Image) -> Result<String, Refusal> {
     ))
 }
 
+/// Gives an image the features `bits` back. One that is in use or has no space stays without them, which is always safe.
 async fn release(mut image: Image, bits: u64) -> Result<String, Refusal> {
+    if bits == 0 {
+        return Ok(String::new());
+    }
+    let result = restore(&mut image, bits).await;
+    let (name, names) = (&image.name, features::names(bits).join(", "));
+    let enabled = format!("enabled {names} on image {name} again");
+    match result {
+        Ok(()) if bits & OBJECT_MAP == 0 || image.snapshots.is_empty() => Ok(enabled),
+        Ok(()) => {
+            Ok(format!("{enabled}; diffs of its snapshots are slow until `rbd object-map rebuild`"))
+        }
+        Err(Refusal(EBUSY | ENOSPC | EDQUOT, why)) if bits & !image.features == 0 => {
+            Ok(format!("{enabled}; it needs `rbd object-map rebuild` later, because {why}"))
+        }
+        Err(Refusal(EBUSY | ENOSPC | EDQUOT, why)) => Ok(format!(
+            "left {names} disabled on image {name}, because {why}; `kermes rbd feature enable` enables them later"
+        )),
+        Err(refusal) => Err(refusal),
+    }
+}
+
+/// A client that has opened the image without the features may never notice them, as the kernel's driver does not. Its
+/// writes would be missing from a valid object map.
+async fn restore(image: &mut Image, bits: u64) -> Result<(), Refusal> {
     if bits & !image.features != 0 {
-        features::enable(&image, bits & !image.features).await?;
+        wait_until_unused(image).await?;
         image.refresh().await?;
     }
-    if image.has(OBJECT_MAP) && image.flags & features::flag::OBJECT_MAP_INVALID != 0 {
-        features::rebuild_object_map(&image, &|_, _| ()).await?;
+    if bits & !image.features != 0 {
+        features::enable(image, bits & !image.features).await?;
+        image.refresh().await?;
     }
-    let (name, names) = (&image.name, features::names(bits).join(", "));
-    Ok(match bits {
-        0 => String::new(),
-        _ if bits & OBJECT_MAP == 0 || image.snapshots.is_empty() => {
-            format!("enabled {names} on image {name} again")
+    if image.has(OBJECT_MAP) && image.flags != 0 {
+        // A client watches the header before it reads it, so this finds one that has come since the last check.
+        wait_until_unused(image).await?;
+        features::rebuild_object_map(image, &|_, _| ()).await?;
+    }
+    Ok(())
+}
+
+async fn wait_until_unused(image: &Image) -> Result<(), Refusal> {
+    let deadline = tokio::time::Instant::now() + WATCHER_PATIENCE;
+    loop {
+        match check_unused(image).await {
+            Err(Refusal(EBUSY, _)) if tokio::time::Instant::now() < deadline => {
+                image.pool.cluster.sleep(WATCHER_POLL).await;
+            }
+            result => return result,
         }
-        _ => format!(
-            "enabled {names} on image {name} again; its snapshots need `rbd object-map rebuild`"
-        ),
-    })
+    }
 }

@@ -1,6 +1,7 @@
 //! One watch on each served image. A core closes an image that is idle, so it is this watch that makes `rbd rm` refuse,
 //! and through which a gateway learns of a new size or name.
 
+use crate::access;
 use bytes::Bytes;
 use client::{Completion, Failure, Heard, LocalCluster, Request, WatchId};
 use nvmeof::config::Namespace;
@@ -37,8 +38,19 @@ fn key_of(namespace: &Namespace) -> ImageKey {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Seen {
     pub facts: ImageFacts,
-    /// Why it cannot be served well, if so.
-    pub error: Option<String>,
+    /// What is wrong with its header, if anything.
+    header_error: Option<String>,
+    /// Why this gateway cannot use its data, if so.
+    data_error: Option<String>,
+}
+
+impl Seen {
+    /// Why the image cannot be served well, if so.
+    pub fn error(&self) -> Option<String> {
+        const TRASHED: &str = "the image is in the trash, and can be purged while no gateway is up";
+        let error = self.header_error.as_deref().or(self.data_error.as_deref());
+        error.or(self.facts.name.is_empty().then_some(TRASHED)).map(str::to_owned)
+    }
 }
 
 struct Watch {
@@ -81,12 +93,14 @@ impl Watches {
             wanted.insert(key_of(namespace));
             let watch = self.all.entry(key_of(namespace)).or_insert_with(|| {
                 let facts = ImageFacts { name: name.to_owned(), size_bytes: namespace.size_bytes };
-                let seen = Rc::new(RefCell::new(Seen { facts, error: None }));
+                let seen =
+                    Rc::new(RefCell::new(Seen { facts, header_error: None, data_error: None }));
                 let (cluster, pool) = (self.shared.cluster.clone(), PoolId(namespace.pool));
                 let watcher = Watcher {
                     shared: self.shared.clone(),
                     pool: Pool::new(cluster, pool, &namespace.rados_namespace),
                     id: namespace.image_id.clone(),
+                    is_written: !namespace.read_only,
                     seen: seen.clone(),
                     starting: Some(starting.clone()),
                 };
@@ -139,6 +153,7 @@ struct Watcher {
     shared: Rc<Shared>,
     pool: Pool<LocalCluster>,
     id: String,
+    is_written: bool,
     seen: Rc<RefCell<Seen>>,
     /// It is dropped when the first attempt to watch has ended.
     starting: Option<mpsc::Sender<()>>,
@@ -157,6 +172,7 @@ impl Watcher {
                 Ok(Completion::Watching(watch)) => {
                     let failure = tokio::select! {
                         Err(failure) = self.attend(watch) => Some(failure),
+                        never = self.check_data() => match never {},
                         _ = &mut stopped => None,
                     };
                     let _ = self.pool.cluster.request(Request::Unwatch(watch)).await;
@@ -172,7 +188,7 @@ impl Watcher {
                 other => other.to_string(),
             };
             self.shared.is_blocklisted.update(|is| is || failure == Failure::Errno(EBLOCKLISTED));
-            self.update(|seen| seen.error = Some(error));
+            self.update(|seen| seen.header_error = Some(error));
             if tokio::time::timeout(RETRY, &mut stopped).await.is_ok() {
                 return;
             }
@@ -201,6 +217,16 @@ impl Watcher {
         }
     }
 
+    /// Keeps checking the pools of the image's data. Gateways may have different keys, and a pool may be removed.
+    async fn check_data(&self) -> std::convert::Infallible {
+        loop {
+            let denial = access::check(&self.pool, &self.id, self.is_written).await.err();
+            let pause = if denial.is_some() { RETRY } else { REFRESH };
+            self.update(|seen| seen.data_error = denial.map(|denial| denial.text));
+            tokio::time::sleep(pause).await;
+        }
+    }
+
     async fn read_header(&self) -> Result<(), Failure> {
         let (size, bits) = (header::get_size(SnapId::HEAD), header::get_features(true));
         let ops = vec![size.op.clone(), bits.op.clone()];
@@ -211,7 +237,7 @@ impl Watcher {
             let names = features::names(bits & harmful).join(", ");
             format!("the image has {names}, with which gateways cannot write at the same time")
         });
-        self.update(|seen| (seen.facts.size_bytes, seen.error) = (size_bytes, error));
+        self.update(|seen| (seen.facts.size_bytes, seen.header_error) = (size_bytes, error));
         Ok(())
     }
 
