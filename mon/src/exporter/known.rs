@@ -82,7 +82,7 @@ pub const KNOWN: &[Known] = &[
     known("NVMEOF_GATEWAY_DOWN", Warn,
         "An NVMe-oF gateway has stopped or does not reach the monitors. Start it, or remove it with `ceph nvmeof gateway del NAME`."),
     known("NVMEOF_IMAGE_UNUSABLE", Warn,
-        "The image of an NVMe-oF namespace is missing, is closed to the gateway's key, or has a feature for a single writer. `ceph health detail` says which. Ceph has no such check."),
+        "The image of an NVMe-oF namespace is missing or in the trash, has data that a gateway's key does not open, or has a feature for a single writer. `ceph health detail` says which. Ceph has no such check."),
     known("NVMEOF_LISTENER_FAILED", Warn,
         "An NVMe-oF gateway cannot open a listener, and keeps trying. Check that its host has the address and that the port is free. Ceph has no such check."),
     known("OBJECT_MISPLACED", Warn,
