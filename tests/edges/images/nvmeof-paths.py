@@ -3,58 +3,21 @@ import atexit
 import itertools
 import json
 import os
-import socket
 import struct
 import subprocess
 import threading
 
 from _clients import connect
-from harness import KERMES, PATIENCE, run, until
+from _nvme import NQN, Queue
+from harness import KERMES, run, until
 
 import rbd
 
-NQN = "nqn.2026-01.com.example:disks"
 PORTS = [int(os.environ["PORT"]), int(os.environ["PORT"]) + 1]
 BLOCK, OBJECT, OBJECTS = 512, 1 << 16, 5
 WRITE, READ, REGISTER, REPORT, ACQUIRE = 1, 2, 0x0D, 0x0E, 0x11
 LOG, IDENTIFY, SET, GET, EVENT, FABRICS = 2, 6, 9, 0x0A, 0x0C, 0x7F
-CONFLICT, PATH_ERROR = 0x83, 0x300
-
-
-class Queue:
-    """An NVMe/TCP queue with one command at a time."""
-
-    def __init__(self, port, host, number=0, controller=0xFFFF):
-        self.socket = socket.create_connection(("127.0.0.1", port), timeout=PATIENCE)
-        self.stream = self.socket.makefile("rb")
-        self.socket.sendall(struct.pack("<BxBxI120x", 0, 128, 128))
-        self.stream.read(128)
-        data = struct.pack("<16sH238x256s256s256x", bytes([host]), controller, NQN.encode(), f"{NQN}{host}".encode())
-        status, self.controller, _ = self.run(FABRICS, [number << 16, 31], data)
-        assert status == 0, status
-
-    def send(self, opcode, dwords=(), data=b"", length=0, nsid=1):
-        command = struct.pack("<BBxxI24xI3xB", opcode, 0x40, nsid, length or len(data), 1 if data else 0x5A)
-        command += struct.pack("<6I", *dwords, *[0] * (6 - len(dwords)))
-        self.socket.sendall(struct.pack("<BxBBI", 4, 72, 72 if data else 0, 72 + len(data)) + command + data)
-
-    def receive(self):
-        """Returns the status, the result and the data."""
-        data = b""
-        while True:
-            kind, offset, length = struct.unpack("<BxxBI", self.stream.read(8))
-            body = self.stream.read(length - 8)
-            if kind == 5:
-                result, status = struct.unpack("<I10xH", body)
-                return status >> 1 & 0x7FF, result, data
-            data += body[offset - 8:]
-
-    def run(self, *arguments, **options):
-        """This host sends no keep-alives, so on a busy machine it gets commands back, and repeats them."""
-        while True:
-            self.send(*arguments, **options)
-            if (reply := self.receive())[0] != PATH_ERROR:
-                return reply
+CONFLICT = 0x83
 
 
 class Path:

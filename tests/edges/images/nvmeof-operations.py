@@ -1,0 +1,76 @@
+"""What operators do to served images leads no host to other data, and leaves images that librbd reads correctly."""
+import contextlib
+
+from _clients import connect, kermes
+from _nvme import INVALID_NAMESPACE, MIB, OUT_OF_RANGE, Disk, Target
+from harness import until
+
+import rbd
+
+cluster = connect()
+pool, images, target = cluster.open_ioctx("rbd"), rbd.RBD(), Target(cluster)
+
+
+def create(name, **options):
+    images.create(pool, name, 16 * MIB, **options)
+    return name
+
+
+# A write that a host has queued for a removed namespace reaches no other image.
+old = target.serve(create("scratch"))
+target.remove(old)
+nsid = target.serve(create("disk"))
+assert nsid != old and Disk(old).write(0, b"scratch") == INVALID_NAMESPACE
+assert "warning" in target.nvmeof("namespace add", rbd_image_name="scratch", nsid=old)[1]
+
+# Hosts see a rollback at once, and a smaller size.
+disk = Disk(nsid)
+assert [disk.write(offset, b"good") for offset in (0, 12 * MIB)] == [0, 0]
+with rbd.Image(pool, "disk") as image:
+    image.create_snap("good")
+    for rollback in (lambda: image.rollback_to_snap("good"), lambda: kermes("snap", "rollback", "disk@good")):
+        assert disk.write(0, b"bad") == 0
+        image.resize(8 * MIB)
+        until("the host has the new size", lambda: disk.size() == 8 * MIB)
+        assert (disk.read(12 * MIB), disk.write(12 * MIB, b"bad")) == (OUT_OF_RANGE, OUT_OF_RANGE)
+        rollback()
+        until("the host has the old size", lambda: disk.size() == 16 * MIB)
+        assert (disk.read(0), disk.read(12 * MIB)) == (b"good", b"good")
+    image_id = image.id()
+
+# An image in the trash is still served, and is reported. Another one with its name is another namespace.
+images.trash_move(pool, "disk")
+assert disk.write(0, b"trashed") == 0 and disk.read(0) == b"trashed"
+assert "repeat the command" in target.refusal(create("disk"), block_size=4096)
+assert Disk(target.serve("disk")).read(0) == b"" and disk.read(0) == b"trashed"
+until("the trash is reported", lambda: "in the trash" in target.unusable())
+target.remove(nsid)
+images.trash_restore(pool, image_id, "restored")
+images.trash_move(pool, "scratch")
+[scratch] = images.trash_list(pool)
+with contextlib.suppress(rbd.ImageBusy):
+    images.trash_remove(pool, scratch["id"])
+images.trash_restore(pool, scratch["id"], "scratch")
+target.remove(old)
+
+# librbd's rollback copies the object map that the snapshot has got from `namespace del`.
+with rbd.Image(pool, "restored") as image:
+    assert image.features() & rbd.RBD_FEATURE_OBJECT_MAP and image.flags() == 0
+    image.rollback_to_snap("good")
+    image.write(b"g", 0)
+    assert (image.read(0, 4), image.read(12 * MIB, 4)) == (b"good", b"good")
+
+# The key must open the data pools of an image and of its parent.
+assert target.command("osd pool create", pool="data", pg_num=1)[0] == 0
+assert "pool data" in target.refusal("new", create_image=True, size="16M", rbd_data_pool="data")
+assert "new" not in images.list(pool)
+with rbd.Image(pool, create("parent", data_pool="data")) as image:
+    image.create_snap("base")
+    image.protect_snap("base")
+images.clone(pool, "parent", "base", pool, "clone")
+assert "write its data in pool data" in target.refusal("parent")
+assert "read its data in pool data" in target.refusal("clone")
+
+# A gateway with another key than the one that has added an image reports it.
+target.start("b", "profile rbd pool=other")
+until("the other gateway reports", lambda: "on gateway b" in target.unusable())
