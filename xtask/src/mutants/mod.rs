@@ -40,7 +40,7 @@ enum Of {
     Osd,
     /// The erasure back end of the OSD.
     Erasure,
-    /// The fence, the leases and the reservations of NVMe-oF gateways.
+    /// The fence, the leases, the reservations and the IDs of NVMe-oF gateways, and object maps.
     Nvmeof,
 }
 
@@ -70,7 +70,11 @@ impl Of {
             Self::Messenger => &[("--lib", ""), ("--test messenger-tests", "")],
             Self::Osd => &[("--lib", "pg::"), ("--lib", "shard::")],
             Self::Erasure => &[("--lib", "erasure::"), ("--test sim-tests", "erasure_coded_pools")],
-            Self::Nvmeof => &[("--test sim-tests", "gateways::")],
+            Self::Nvmeof => &[
+                ("--test sim-tests", "gateways::"),
+                ("--package kermes-rbd --lib", "disk::"),
+                ("--package kermes-mon --test whole", "nvmeof::"),
+            ],
         }
     }
 }

@@ -53,11 +53,14 @@ impl Workspace {
         result
     }
 
-    /// Builds the one test program that Cargo's options in `target` select.
+    /// Builds the one test program that Cargo's options in `target` select. They may begin with another package.
     pub fn build(&self, package: &str, target: &str) -> anyhow::Result<TestProgram> {
         let mut command = Command::new("cargo");
         command.args(["test", "--no-run", "--message-format=json-render-diagnostics"]);
-        command.args(["--package", package]).args(target.split(' '));
+        if !target.starts_with("--package ") {
+            command.args(["--package", package]);
+        }
+        command.args(target.split(' '));
         command.current_dir(&self.source).env("CARGO_TARGET_DIR", &self.target);
         // Each mutant changes a few lines. With these settings only their module is compiled again.
         command.env("CARGO_INCREMENTAL", "1").env("CARGO_PROFILE_DEV_LTO", "off");
