@@ -1,10 +1,13 @@
 """A small NVMe/TCP host, and a gateway for it."""
 import atexit
+import contextlib
 import json
 import os
 import socket
 import struct
 import subprocess
+import threading
+import time
 
 from harness import KERMES, PATIENCE, until
 
@@ -58,6 +61,18 @@ class Disk:
         self.nsid, self.admin = nsid, Queue(port, 1)
         assert self.admin.run(FABRICS, [0, 0x14, 0x460001], nsid=0)[0] == 0
         self.io = Queue(port, 1, 1, self.admin.controller)
+        self.admin_lock = threading.Lock()
+        threading.Thread(target=self.keep_alive, daemon=True).start()
+
+    def keep_alive(self):
+        """A gateway submits a write only while it hears the host."""
+        with contextlib.suppress(OSError, struct.error):
+            while self.ask(KEEP_ALIVE, nsid=0)[0] == 0:
+                time.sleep(0.25)
+
+    def ask(self, *arguments, **options):
+        with self.admin_lock:
+            return self.admin.run(*arguments, **options)
 
     def write(self, offset, data):
         return self.io.run(WRITE, [offset // BLOCK], data.ljust(BLOCK, b"\0"), nsid=self.nsid)[0]
@@ -78,7 +93,7 @@ class Disk:
         return self.io.receive()[0]
 
     def size(self):
-        return struct.unpack_from("<Q", self.admin.run(IDENTIFY, length=4096, nsid=self.nsid)[2])[0] * BLOCK
+        return struct.unpack_from("<Q", self.ask(IDENTIFY, length=4096, nsid=self.nsid)[2])[0] * BLOCK
 
 
 class Target:

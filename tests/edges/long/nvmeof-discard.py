@@ -7,7 +7,7 @@ import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "images"))
 from _clients import connect
-from _nvme import BLOCK, IDENTIFY, KEEP_ALIVE, PATH_ERROR, Disk, Target
+from _nvme import BLOCK, IDENTIFY, PATH_ERROR, Disk, Target
 from harness import run, until
 
 QUEUES, DEPTH, TIMEOUT = 8, 31, 30
@@ -17,7 +17,7 @@ other = Disk(target.serve("other", create_image=True, size="16M"))
 disks = [Disk(limited) for _ in range(QUEUES)]
 run("ceph", "osd", "qos", "set", "image", "rbd/limited", "iops=200")
 until("the limit is in force", lambda: disks[0].read(0) == b"" and "in force" in run("ceph", "osd", "qos", "ls"))
-step = struct.unpack_from("<I", disks[0].admin.run(IDENTIFY, [6], length=4096, nsid=0)[2], 4)[0] * BLOCK
+step = struct.unpack_from("<I", disks[0].ask(IDENTIFY, [6], length=4096, nsid=0)[2], 4)[0] * BLOCK
 statuses, begin = [], time.monotonic()
 
 
@@ -34,8 +34,6 @@ for disk in disks:
 writes = 0
 while len(statuses) < QUEUES * DEPTH:
     assert time.monotonic() - begin < TIMEOUT, f"only {len(statuses)} commands have ended"
-    for disk in disks:
-        disk.admin.run(KEEP_ALIVE, nsid=0)
     assert other.write(0, b"other") == 0
     writes += 1
     time.sleep(0.01)

@@ -5,7 +5,7 @@ import sys
 
 sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", area) for area in ("images", "full")]
 from _cluster import DIR, cluster
-from _nvme import BLOCK, CAPACITY_EXCEEDED, KEEP_ALIVE, MIB, PORT, WRITE, Disk, Target
+from _nvme import BLOCK, CAPACITY_EXCEEDED, MIB, PORT, WRITE, Disk, Target
 from harness import run, until
 
 import rbd
@@ -24,9 +24,10 @@ def fill_devices(_):
     for offset in range(0, 1024 * MIB, DEPTH * len(DATA)):
         for index in range(DEPTH):
             disk.io.send(WRITE, [(offset + index * len(DATA)) // BLOCK, 0, len(DATA) // BLOCK - 1], DATA, nsid=disk.nsid)
-        disk.admin.run(KEEP_ALIVE, nsid=0)
         if CAPACITY_EXCEEDED in [disk.io.receive()[0] for _ in range(DEPTH)]:
             break
+    # The OSDs are only just full, and may still free some space.
+    assert target.command("osd set-full-ratio", ratio=0.8)[0] == 0
     until("the pool is full", lambda: "POOL_FULL" in small.checks())
 
 
