@@ -6,6 +6,7 @@
 
 pub mod builder;
 pub mod codec;
+pub mod demands;
 pub mod hash;
 pub mod ln;
 pub mod map;

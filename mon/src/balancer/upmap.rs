@@ -94,7 +94,7 @@ impl Survey {
         self.left.is_empty()
     }
 
-    /// Exceptions that should be others, when all has been looked at: those that break a rule or do nothing, and those
+    /// Exceptions that should be others, when all has been looked at: those that do nothing, and those
     /// that even things out.
     pub fn even_out(mut self, limits: Limits) -> Changes {
         let mut changes = std::mem::take(&mut self.corrections);
@@ -156,7 +156,7 @@ impl Pool {
         }
         if let Some(items) = map.pg_upmap_items.get(&pg) {
             let raw = map.pg_to_raw(pg, scratch);
-            let needed = items_between(&raw, &wanted).filter(|_| self.may_replace(&raw, &wanted));
+            let needed = items_between(&raw, &wanted);
             if needed.is_none() {
                 wanted.clone_from(&raw);
             }
@@ -171,20 +171,6 @@ impl Pool {
         }
         self.wanted.push(wanted);
         correction
-    }
-
-    /// Members that an exception brings keep to the rule.
-    fn may_replace(&self, raw: &[i32], wanted: &[i32]) -> bool {
-        let place = |osd: &i32| self.places.get(osd);
-        let pairs = raw.iter().zip(wanted).filter(|(raw, wanted)| raw != wanted);
-        let in_group = pairs.clone().all(|(raw, wanted)| match (place(raw), place(wanted)) {
-            (Some(raw), Some(wanted)) => raw.group == wanted.group,
-            _ => false,
-        });
-        let domains = |osds: &[i32]| {
-            osds.iter().filter_map(place).map(|p| p.domain).collect::<BTreeSet<_>>().len()
-        };
-        in_group && domains(wanted) >= domains(raw)
     }
 
     /// Compares what OSDs have with their shares, when all PGs have been looked at.

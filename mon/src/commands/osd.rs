@@ -3,6 +3,7 @@
 use super::args::parse_osd;
 use super::table::{Spec, cmd};
 use super::{Args, Cx, Failure, Outcome, Reply, errno};
+use crate::osd_service::upmaps::Rules;
 use crate::text;
 use maps::{AFFINITY_DEFAULT, Release, WEIGHT_IN, WEIGHT_OUT, osd_state};
 use std::collections::BTreeMap;
@@ -396,7 +397,15 @@ fn pg_upmap(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let osds = replica_set(cx, args, pg)?;
     let status = format!("set {pg} pg_upmap mapping to {}", maps::text::list(&osds));
     cx.services.osd.edit().pg_upmap.insert(pg, osds);
-    Ok(Reply::status(status))
+    Ok(upmap_reply(cx, pg, status))
+}
+
+/// As in Ceph, an invalid upmap is no error: tools that set thousands of them rely on that. It never reaches a map.
+fn upmap_reply(cx: &Cx<'_>, pg: PgId, status: String) -> Reply {
+    Reply::status(match Rules::of(cx.services.osd.view()).upmap_fault(pg) {
+        Some(why) => format!("the upmaps of pg {pg} are dropped: {why}"),
+        None => status,
+    })
 }
 
 fn rm_pg_upmap(cx: &mut Cx<'_>, args: &Args) -> Outcome {
@@ -422,7 +431,7 @@ fn pg_upmap_items(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     }
     let shown: Vec<String> = pairs.iter().map(|(a, b)| format!("{a}->{b}")).collect();
     cx.services.osd.edit().pg_upmap_items.insert(pg, pairs);
-    Ok(Reply::status(format!("set {pg} pg_upmap_items mapping to [{}]", shown.join(","))))
+    Ok(upmap_reply(cx, pg, format!("set {pg} pg_upmap_items mapping to [{}]", shown.join(","))))
 }
 
 fn rm_pg_upmap_items(cx: &mut Cx<'_>, args: &Args) -> Outcome {

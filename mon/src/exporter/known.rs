@@ -153,6 +153,8 @@ pub const KNOWN: &[Known] = &[
         "Scrubs are overdue. Check the `noscrub` flags and the scrub hours, or run `ceph pg scrub PGID`."),
     known("PG_RECOVERY_FULL", Err,
         "Recovery waits, because it would fill an OSD. Add OSDs, or delete data."),
+    known("PG_RULE_VIOLATED", Warn,
+        "The data of a PG are on OSDs that its CRUSH rule does not allow, such as two of one host. This ends when they have moved. If they do not move, add the hosts that the rule needs. Ceph has no such check."),
     known("POOL_APP_NOT_ENABLED", Warn,
         "A pool holds objects but has no application tag. Set one with `ceph osd pool application enable POOL rbd`."),
     known("POOL_BACKFILLFULL", Warn,

@@ -1,12 +1,12 @@
 //! Health checks of the CRUSH hierarchy and of the flags and ratios in the OSDMap.
 
-use super::{Check, Severity, push};
+use super::{Check, PG_DETAIL_MAX, Severity, plural, push};
 use crate::services::Services;
 use crate::text::general;
 use crush::{CrushMap, Tunables};
 use maps::dump::state_names;
 use maps::{OsdMap, Release, osd_state};
-use types::OsdId;
+use types::{OsdId, PgId};
 
 /// The check for each of Ceph's default bucket types.
 const SUBTREE_CODES: [(&str, &str); 11] = [
@@ -27,6 +27,7 @@ pub fn checks(s: &Services, out: &mut Vec<Check>) {
     let (map, crush) = (s.osd.map(), s.osd.crush());
     group_flags(map, crush, out);
     orphans(map, crush, out);
+    broken_rules(s, out);
     ratio_order(map, out);
     tunables(s, &crush.tunables, out);
     if s.config.flag("mon_warn_on_osd_down_out_interval_zero")
@@ -97,6 +98,26 @@ fn orphans(map: &OsdMap, crush: &CrushMap, out: &mut Vec<Check>) {
         let summary = format!("{} osds exist in the crush map but not in the osdmap", detail.len());
         push(out, "OSD_ORPHAN", Severity::Warn, summary, detail);
     }
+}
+
+fn broken_rules(s: &Services, out: &mut Vec<Check>) {
+    let pgs = s.osd.pgs_against_rule();
+    if pgs.is_empty() {
+        return;
+    }
+    let line = |(pg, osds): &(PgId, Vec<i32>)| {
+        let pool = s.osd.map().pool_name(pg.pool).unwrap_or_default();
+        let osds = maps::text::list(osds);
+        format!("pg {pg} is on {osds}, which the CRUSH rule of pool '{pool}' does not allow")
+    };
+    let count = pgs.len() as u64;
+    out.push(Check {
+        code: "PG_RULE_VIOLATED",
+        severity: Severity::Warn,
+        summary: format!("{} placed against the CRUSH rule", plural(count, "pg", "pgs")),
+        count,
+        detail: pgs.iter().take(PG_DETAIL_MAX).map(line).collect(),
+    });
 }
 
 fn ratio_order(map: &OsdMap, out: &mut Vec<Check>) {

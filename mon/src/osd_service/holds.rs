@@ -79,7 +79,7 @@ fn spend(budget: &mut usize, pool: &PgPool, first: u32) -> u32 {
 }
 
 /// The pools of which any PG may have moved. The erasure-coded ones come first, because they lose more by waiting.
-fn moved_pools(last: &OsdMap, next: &OsdMap) -> Vec<PoolId> {
+pub(super) fn moved_pools(last: &OsdMap, next: &OsdMap) -> Vec<PoolId> {
     let shape = |pool: &PgPool| {
         let hashes_pool = pool.has_flag(pool_flags::HASHPSPOOL);
         (pool.pg_num, pool.pgp_num, pool.size, pool.crush_rule, hashes_pool)

@@ -127,9 +127,9 @@ impl OsdService {
     }
 
     /// Removes pg_temp entries of pools that are gone, of OSDs that are all down, and those that equal the
-    /// up set. Those of held PGs are kept up to date with each epoch, and a backlog of them gets one now.
+    /// up set. Those of held PGs are kept up to date with each epoch, and a backlog of them or of upmaps gets one now.
     pub(super) fn forget_useless_temps(&mut self) {
-        if self.holds.has_backlog() {
+        if self.holds.has_backlog() || self.upmaps.has_backlog(&self.map) {
             self.edit();
         }
         let map = self.view();

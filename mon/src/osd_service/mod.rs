@@ -2,7 +2,8 @@
 //!
 //! Handlers edit a copy ([`OsdService::edit`]); [`OsdService::stage`] turns what differs into one
 //! Incremental for the next log entry; [`OsdService::apply`] takes it when it is committed. [`liveness`] marks OSDs
-//! up and down, `lent` and `holds` set `pg_temp`, [`pg_num`] and [`merges`] change PG counts, and [`snaps`] has snapshots.
+//! up and down, `lent` and `holds` set `pg_temp`, [`upmaps`] drops invalid upmaps, [`pg_num`] and [`merges`] change PG counts,
+//! and [`snaps`] has snapshots.
 
 mod diff;
 pub mod erasure;
@@ -17,6 +18,7 @@ pub mod pg_num;
 pub mod release;
 pub mod snaps;
 mod subtree;
+pub mod upmaps;
 
 use crate::kv::{self, KvMap};
 use bytes::Bytes;
@@ -31,7 +33,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use types::enc::{Decode, Encode};
 use types::node::KvChange;
-use types::{DecodeError, Epoch, OsdId, UTime};
+use types::{DecodeError, Epoch, OsdId, PgId, UTime};
 
 pub use liveness::{Boot, BootRefused, Liveness};
 
@@ -55,6 +57,9 @@ pub struct OsdService {
     pub liveness: Liveness,
     joins: lent::Joins,
     holds: holds::Holds,
+    upmaps: upmaps::Upmaps,
+    /// See [`OsdService::pgs_against_rule`].
+    against_rule: OnceCell<Vec<(PgId, Vec<i32>)>>,
     purged: snaps::Purged,
 }
 
@@ -122,6 +127,8 @@ impl OsdService {
             liveness: Liveness::default(),
             joins: lent::Joins::default(),
             holds: holds::Holds::default(),
+            upmaps: upmaps::Upmaps::default(),
+            against_rule: OnceCell::new(),
             purged: snaps::Purged::load(store),
         })
     }
@@ -139,6 +146,10 @@ impl OsdService {
     /// The committed map, encoded.
     pub fn full(&self) -> &Bytes {
         self.full.get_or_init(|| self.map.encode().into())
+    }
+    /// The PGs that the committed map keeps on OSDs which their rule does not allow, each with those OSDs.
+    pub fn pgs_against_rule(&self) -> &[(PgId, Vec<i32>)] {
+        self.against_rule.get_or_init(|| upmaps::Rules::of(&self.map).broken_by_temps())
     }
     /// The oldest epoch from which a client can follow with incrementals alone.
     pub fn oldest(&self) -> Epoch {
@@ -218,6 +229,11 @@ impl OsdService {
             edited.map.crush_node_flags.retain(|id, _| edited.crush.bucket(*id).is_some());
             edited.map.crush = edited.crush;
         }
+        if let [first, others @ ..] = &self.upmaps.clean(&self.map, &mut edited.map)[..] {
+            let text =
+                format!("dropped the invalid upmaps of pg {first} and {} more", others.len());
+            self.liveness.remarks.push(text);
+        }
         self.holds.update(&self.map, &mut edited.map);
         let mut inc = diff::diff(&self.map, &edited.map, now);
         if edited.renews_crush {
@@ -245,7 +261,7 @@ impl OsdService {
                 return Ok(());
             };
             let crush_before = self.map.crush_raw.clone();
-            self.sent = None;
+            (self.sent, self.against_rule) = (None, OnceCell::new());
             // Another leader's entry may be there instead.
             match self.proposed.take().filter(|proposed| proposed.incremental == value) {
                 Some(Proposed { map, full, .. }) => {

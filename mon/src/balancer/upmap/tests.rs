@@ -120,20 +120,16 @@ fn shares_follow_weights_and_osds_that_are_out_get_nothing() {
 }
 
 #[test]
-fn exceptions_that_break_the_rule_or_do_nothing_go() {
+fn exceptions_that_do_nothing_go() {
     let mut map = map((0..32).map(|_| 1.0));
     add_pool(&mut map, 1, 64, 2, 0);
     settle(&mut map, ALL);
     let before = map.pg_upmap_items.clone();
     let pg = |seed| PgId { pool: PoolId(1), seed };
-    let plain: Vec<PgId> = (0..64).map(pg).filter(|pg| !before.contains_key(pg)).take(2).collect();
-    let up = map.pg_to_up_acting(plain[0]).up;
-    // To the host of the other member.
-    let neighbour = up[1] / 4 * 4 + (up[1] + 1) % 4;
-    map.pg_upmap_items.insert(plain[0], vec![(up[0], neighbour)]);
-    let other = map.pg_to_up_acting(plain[1]).up;
-    let stranger = (0..32).find(|osd| !other.contains(osd)).unwrap();
-    map.pg_upmap_items.insert(plain[1], vec![(stranger, stranger + 1)]);
+    let plain = (0..64).map(pg).find(|pg| !before.contains_key(pg)).unwrap();
+    let up = map.pg_to_up_acting(plain).up;
+    let stranger = (0..32).find(|osd| !up.contains(osd)).unwrap();
+    map.pg_upmap_items.insert(plain, vec![(stranger, stranger + 1)]);
     assert_eq!(settle(&mut map, ALL), 1);
     assert_eq!(map.pg_upmap_items, before);
 }
