@@ -1,10 +1,13 @@
 //! No epoch takes an OSD from a PG while that OSD is up, unless it gives the PG another or the pool has become smaller.
+//!
+//! No PG breaks its CRUSH rule without a health check: no epoch has such an up set, and health reports such an acting set.
 
 use crate::cluster::Cluster;
 use maps::map_flags::REQUIRE_0_3;
-use maps::{OSD_NONE, OsdMap};
+use maps::{Mapping, OSD_NONE, OsdMap};
 use osd::map::MapHistory;
-use types::OsdId;
+use std::collections::BTreeSet;
+use types::{OsdId, PgId};
 
 /// Follows the monitors' maps, epoch by epoch.
 #[derive(Debug, Default)]
@@ -21,9 +24,20 @@ impl Placements {
                     if let Some(last) = last.filter(|_| !step.gap) {
                         failures.extend(compare(&last, &step.map));
                     }
+                    let broken = against_rule(&step.map, |mapping| mapping.up);
+                    failures.extend(broken.map(|pg| format!("the up set of {pg}")));
                     last = Some(step.map);
                 }
             }
+            let is_reported = || {
+                let checks = mon::health::checks(mon.services());
+                checks.iter().any(|check| check.code == "PG_RULE_VIOLATED")
+            };
+            let broken = against_rule(mon.services().osd.map(), |mapping| mapping.acting);
+            let unreported = broken.filter(|_| !is_reported());
+            failures.extend(
+                unreported.map(|pg| format!("without a health check, the acting set of {pg}")),
+            );
         }
     }
 }
@@ -40,5 +54,27 @@ fn compare(last: &OsdMap, next: &OsdMap) -> Option<String> {
         let (from, to) = (before.home(), after.home());
         (count_up(to) < count_up(from).min(size.into()))
             .then(|| format!("epoch {} moves pg {pg} from {from:?} to {to:?}", next.epoch))
+    })
+}
+
+/// Describes the first PG whose `set` has an OSD outside of its rule's root, or two in one failure domain. The simulator's
+/// rules have one root and one level.
+fn against_rule(map: &OsdMap, set: fn(Mapping) -> Vec<i32>) -> Option<String> {
+    map.pools.iter().find_map(|(id, pool)| {
+        let steps = &map.crush.rule(pool.crush_rule.into())?.steps;
+        let [.., take, choose, _emit] = &steps[..] else { panic!("a rule has {steps:?}") };
+        let (allowed, kind) = (map.crush.devices_below(take.arg1), &map.crush.types[&choose.arg2]);
+        let domain = |osd: &i32| {
+            let bucket = map.crush.full_location(*osd).into_iter().find(|(of, _)| of == kind);
+            bucket.map_or(osd.to_string(), |(_, name)| name)
+        };
+        map.pgs_of_pool(*id).find_map(|pg: PgId| {
+            let mut osds = set(map.pg_to_up_acting(pg));
+            osds.retain(|osd| *osd != OSD_NONE);
+            let domains: BTreeSet<String> =
+                osds.iter().filter(|osd| allowed.contains(osd)).map(domain).collect();
+            (domains.len() < osds.len())
+                .then(|| format!("pg {pg} breaks its rule in epoch {}: {osds:?}", map.epoch))
+        })
     })
 }

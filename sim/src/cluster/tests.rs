@@ -2,6 +2,7 @@
 
 mod moves;
 mod reads;
+mod rules;
 
 use super::*;
 use crate::plan::plan_of;
