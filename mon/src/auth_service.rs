@@ -30,6 +30,8 @@ pub const SERVICES: [EntityKind; 5] =
 const GLOBAL_ID_BATCH: u64 = 1 << 20;
 /// Every start of a monitor takes a batch; this many are assumed for the time that a survivor has missed.
 const BATCHES_SKIPPED: u64 = 1 << 12;
+/// The IDs that each millisecond of a cluster's age stands for. Monitors take far fewer: a batch when they start.
+const IDS_PER_MILLISECOND: u64 = 1 << 12;
 /// In the place of a rotating secret's number: `mon.`'s key.
 const MON_KEY_ID: u64 = u64::MAX;
 /// A monitor's session with another one is opened again long before.
@@ -77,6 +79,8 @@ pub struct AuthService {
     tagged_at: u64,
     /// Ids below it are set aside, committed.
     global_id_end: u64,
+    /// The next batch begins here at the earliest.
+    global_id_floor: u64,
     /// Those that are set aside for this monitor's clients and not given yet.
     own_ids: Range<u64>,
     own_ids_wanted: bool,
@@ -134,6 +138,7 @@ impl AuthService {
             tagged_from: BTreeMap::new(),
             tagged_at: 0,
             global_id_end: GLOBAL_ID_FIRST,
+            global_id_floor: 0,
             own_ids: 0..0,
             own_ids_wanted: true,
             ids_for: BTreeSet::new(),
@@ -184,6 +189,12 @@ impl AuthService {
         self.ids_for.insert(mon.to_owned());
     }
 
+    /// Ties the next batch of IDs to the cluster's age. A store from a backup does not know which IDs were given since, and
+    /// OSDs would take the writes of a second client with one of them for repetitions.
+    pub fn set_cluster_age(&mut self, age: Duration) {
+        self.global_id_floor = age.as_millis() as u64 * IDS_PER_MILLISECOND;
+    }
+
     /// Takes one committed change.
     pub fn apply(&mut self, key: &[u8], value: Option<&[u8]>) -> DecodeResult<()> {
         if let Some(name) = kv::name_in(key, "auth/entity").and_then(AuthName::parse) {
@@ -232,7 +243,7 @@ impl AuthService {
         if mons.is_empty() {
             return;
         }
-        let mut end = self.global_id_end;
+        let mut end = self.global_id_end.max(self.global_id_floor);
         for mon in mons {
             let mut ids = end.to_vec();
             end += GLOBAL_ID_BATCH;

@@ -93,6 +93,8 @@ impl Services {
         self.nvmeof.stage(&mut changes);
         self.catch_up.stage(&mut changes);
         self.mon.stage(&mut changes);
+        let created = self.osd.map().created.to_duration();
+        self.auth.set_cluster_age(now.to_duration().saturating_sub(created));
         self.auth.stage(&mut changes);
         self.config.stage(now, &mut changes);
         self.log.stage(&mut changes);
