@@ -288,7 +288,8 @@ impl OsdNode {
         }
         let Ok(update) = OsdMapUpdate::from_message(&message) else { return };
         let before = self.core.history.epoch();
-        let follows = before > Epoch(0) && update.incrementals.contains_key(&before.next());
+        // Only a monitor can tell whether the stored map is of the same history as the peer's.
+        let follows = self.core.view.is_some() && update.incrementals.contains_key(&before.next());
         if !follows || update.fsid != self.core.config.superblock.cluster {
             return;
         }
