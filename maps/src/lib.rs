@@ -24,6 +24,7 @@ pub mod pool_options;
 pub mod release;
 pub mod replication;
 pub mod snaps;
+mod stamp;
 pub mod text;
 
 /// What placement computes in; kept by those who place many PGs.
@@ -41,6 +42,7 @@ pub use placement::{Mapping, PlacementError};
 pub use pool::{PgPool, PoolKind, pool_flags};
 pub use release::{CephVersion, Release};
 pub use snaps::SnapSet;
+pub use stamp::MapStamp;
 
 /// The feature bits on which the encoding of maps depends, all of which a Pacific quorum has.
 /// Encoding with other bits gives other checksums.

@@ -16,13 +16,13 @@ use crate::messages::{
     PoolOpReply, PoolStatsReply, Statfs, StatfsReply, Subscribe, SubscribeItem, TypedMessage,
 };
 use crate::table::{CloseCause, Event, Messenger, Policy};
-use maps::MonMap;
+use maps::{MapStamp, MonMap};
 use rand_chacha::ChaCha12Rng;
 use rand_chacha::rand_core::{RngCore, SeedableRng};
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 use tickets::{RENEW_SOONEST, Renewal};
-use types::enc::{Decode, DecodeError};
+use types::enc::{Decode, DecodeError, Encode};
 use types::errno::{EACCES, EAGAIN};
 use types::node::{ConnId, Effect, LogLevel};
 use types::time::Now;
@@ -161,6 +161,7 @@ pub struct MonClient {
     /// When to look at the tickets again.
     renewal_check: Instant,
     subscriptions: BTreeMap<String, SubscribeItem>,
+    map_stamp: Option<MapStamp>,
     requests: BTreeMap<MonRequestId, Request>,
     next_id: u64,
     refused: Vec<MonRequestId>,
@@ -190,6 +191,7 @@ impl MonClient {
             renewal: None,
             renewal_check: Instant::NEVER,
             subscriptions,
+            map_stamp: None,
             requests: BTreeMap::new(),
             next_id: 1,
             refused: Vec::new(),
@@ -476,8 +478,20 @@ impl MonClient {
         self.subscriptions.insert(what.to_owned(), item);
         if let State::Open { conn } = self.state {
             let what = BTreeMap::from([(what.to_owned(), item)]);
-            let msg = Subscribe { what, hostname: self.config.hostname.clone() };
-            m.send(now, conn, msg.into_message(0), fx);
+            m.send(now, conn, self.subscription(what), fx);
+        }
+    }
+
+    /// Names the newest OSDMap of an OSD in its subscriptions, so that a monitor can compare it with its own history.
+    pub fn set_map_stamp(&mut self, stamp: Option<MapStamp>) {
+        self.map_stamp = stamp;
+    }
+
+    fn subscription(&self, what: BTreeMap<String, SubscribeItem>) -> Message {
+        let middle = self.map_stamp.map(|stamp| stamp.to_vec()).unwrap_or_default().into();
+        Message {
+            middle,
+            ..Subscribe { what, hostname: self.config.hostname.clone() }.into_message(0)
         }
     }
 
@@ -497,9 +511,7 @@ impl MonClient {
 
     fn send_subscriptions<H>(&mut self, now: Now, m: &mut Messenger, fx: &mut Vec<Effect<H>>) {
         let State::Open { conn } = self.state else { return };
-        let msg =
-            Subscribe { what: self.subscriptions.clone(), hostname: self.config.hostname.clone() };
-        m.send(now, conn, msg.into_message(0), fx);
+        m.send(now, conn, self.subscription(self.subscriptions.clone()), fx);
     }
 
     // Requests. Each is answered by the event of its name, whatever happens to sessions between.

@@ -42,6 +42,7 @@ pub fn checks(s: &Services) -> Vec<Check> {
     out.extend(s.crashes.check());
     out.extend(crate::qos::check(s));
     out.extend(s.catch_up.check(map));
+    out.extend(s.catch_up.refusals(map));
     out.sort_by_key(|c| c.code);
     out
 }

@@ -9,6 +9,7 @@
 //! | `osdmap/inc/EPOCH`     | Incremental in Ceph's encoding                      |
 //! | `osdmap/unconfirmed`   | empty; OSDs may have newer maps than this store     |
 //! | `osdmap/gap/EPOCH`     | u32, the last epoch before those that were skipped  |
+//! | `osdmap/dropped/EPOCH` | stamps of the map before that gap, and of those lost |
 //! | `osdmeta/OSD`          | what the OSD said about itself, JSON                |
 //! | `fsmap/EPOCH`          | FSMap in Ceph's encoding, the last 100 epochs       |
 //! | `mdsmeta/GID`          | host and version of a metadata server               |

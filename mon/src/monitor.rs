@@ -5,6 +5,7 @@
 //! | `forwarder` | the requests of this monitor's sessions, until the leader has completed them |
 //! | `proposer` | the leader's queue, and the replies that wait for a commit |
 //! | `publisher` | subscriptions, and the pace at which OSDs get maps |
+//! | `osd_gate` | the OSDs whose maps are not known to be of this monitor's history |
 //! | `health` | when health is evaluated and logged |
 //! | `nvmeof` | the beacons of NVMe-oF gateways, and the commands that wait for them |
 //! | `peers` | sessions with the other monitors, and state transfers |
@@ -19,6 +20,7 @@ mod files;
 mod forwarder;
 mod health;
 mod nvmeof;
+mod osd_gate;
 mod osd_messages;
 mod pacer;
 mod peers;
@@ -42,7 +44,7 @@ use crate::log::{Entry, LogError, Proposal};
 use crate::log_service::priority;
 use crate::mon_service::HostMetadata;
 use crate::osd_service::pg_num;
-use crate::quorum::catch_up;
+use crate::quorum::history::Gaps;
 use crate::services::{Order, Services};
 use crate::{autoscaler, commands, disk_room};
 use callers::Request;
@@ -70,6 +72,9 @@ pub struct Monitor {
     forwarder: Forwarder,
     proposer: Proposer,
     publisher: publisher::Publisher,
+    gate: osd_gate::OsdGate,
+    /// An OSD at the gate may be able to pass.
+    is_gate_due: bool,
     health: health::HealthReporter,
     peers: peers::Peers,
     barriers: Barriers,
@@ -99,6 +104,8 @@ impl Monitor {
             forwarder: Default::default(),
             proposer: Default::default(),
             publisher: Default::default(),
+            gate: Default::default(),
+            is_gate_due: false,
             health: Default::default(),
             peers,
             barriers: Default::default(),
@@ -334,9 +341,17 @@ impl Monitor {
         for conn in tickets::sessions_with_void_tickets(&mut self.cx) {
             self.close_session(conn);
         }
+        // The leader may be new, or may not have asked for the map yet.
+        for conn in self.gate.waiting().collect::<Vec<_>>() {
+            self.send_claim(conn);
+        }
         let cx = &mut self.cx;
         if cx.leads() {
             cx.services.fs.on_leading(now.mono);
+            cx.services.catch_up.on_tick(now.mono, cx.services.osd.map());
+            let is_awaited =
+                self.proposer.queued().any(|request| stale_store::must_wait(cx, request));
+            cx.services.catch_up.witnesses.is_awaited = is_awaited;
         }
         if !cx.log.is_idle() || !cx.leads() {
             return;
@@ -374,6 +389,7 @@ impl Monitor {
         let has_committed = !entries.is_empty();
         entries.into_iter().for_each(|entry| self.on_entry(entry));
         if has_committed {
+            self.is_gate_due = true;
             self.publisher.publish(&mut self.cx, &self.barriers);
         }
         match self.cx.log.take_outcome() {
@@ -406,7 +422,7 @@ impl Monitor {
         if let Err(e) = self.cx.services.apply(&entry.changes) {
             return self.cx.fail(e.to_string());
         }
-        if catch_up::skips_ahead(&entry.changes) {
+        if Gaps::is_recorded_in(&entry.changes) {
             self.reload_services();
         }
         let cx = &mut self.cx;
@@ -426,6 +442,7 @@ impl Monitor {
     /// A state transfer has replaced the committed state.
     fn on_state_replaced(&mut self) {
         self.on_proposal_lost();
+        self.is_gate_due = true;
         let secrets = tickets::service_secrets(&self.cx);
         self.reload_services();
         tickets::push_secrets(&mut self.cx, secrets);
@@ -472,8 +489,8 @@ impl Monitor {
         let now = self.cx.now;
         match self.forwarder.review_role(&mut self.cx) {
             None => {
-                let (lag, subscribers) =
-                    (self.barriers.lag(now.mono), self.publisher.map_subscribers());
+                let lag = self.barriers.lag(now.mono);
+                let subscribers = self.publisher.map_subscribers().chain(self.gate.waiting());
                 for conn in self.forwarder.timed_out(now.mono, lag, subscribers) {
                     self.close_session(conn);
                 }
@@ -525,6 +542,7 @@ impl Monitor {
     fn on_end_of_turn(&mut self) {
         if self.has_started && !self.cx.has_exited() {
             self.review_role();
+            self.open_gate();
             self.serve_reads();
             self.forwarder.send_barrier(&mut self.cx, &mut self.barriers);
             self.forwarder.send_reports(&mut self.cx, &mut self.proposer);

@@ -127,7 +127,6 @@ pub fn rebuild(from: Rebuild) -> Result<Rebuilt, RebuildError> {
 
     let newest = map.epoch;
     let seen = found.iter().map(|found| found.newest).max().unwrap_or_default().max(newest);
-    let (epoch, new_map) = catch_up::skip_ahead(map.clone(), seen, now);
 
     let mut keys = keyring.entries;
     let mut take = |kind, id: &str| keys.remove(&AuthName::new(kind, id));
@@ -151,11 +150,16 @@ pub fn rebuild(from: Rebuild) -> Result<Rebuilt, RebuildError> {
         changes.iter().any(|change| matches!(change, KvChange::Put { key: k, .. } if *k == key))
     };
     let without_key = map.osds().filter(|osd| !key_of(osd)).collect();
-    let unseen = map.osds().filter(|osd| !found.iter().any(|found| found.osd == *osd)).collect();
+    let unseen: Vec<OsdId> =
+        map.osds().filter(|osd| !found.iter().any(|found| found.osd == *osd)).collect();
 
     let first = kv::number_key("osdmap/full", 1);
     changes.retain(|change| !matches!(change, KvChange::Put { key, .. } if *key == first));
-    changes.extend(new_map);
+    let mut next = map.clone();
+    catch_up::skip_ahead(&mut next, seen, unseen.is_empty(), now);
+    let epoch = next.epoch;
+    changes.extend(catch_up::store_after_gap(&next, seen));
+    changes.push(crate::fs_service::restore::store_after_gap(Default::default(), now, epoch));
     // OSDs remember requests by the id of their client, so that no id may come twice.
     let global_id = (now.max(map.modified).sec as u64) << 8;
     changes.push(kv::put("auth", "global_id", global_id.to_vec()));

@@ -10,6 +10,7 @@ mod beacons;
 pub mod counters;
 pub mod health;
 pub mod ranks;
+pub mod restore;
 
 use crate::kv::{self, KvMap};
 use crate::osd_service::OsdService;

@@ -123,7 +123,11 @@ pub fn run(cx: &mut Context, conn: ConnId, args: &Args, input: Bytes) -> Outcome
     let outcome = match args.prefix() {
         commands::mon::STATE => Ok(Reply::data(cx.log.snapshot().to_vec())),
         "osd down" if services.catch_up.is_waiting() => stale_store::give_up(services, args),
-        _ => {
+        prefix => {
+            if prefix == "osd down" {
+                // The command itself reports an invalid ID.
+                let _ = stale_store::give_up(services, args);
+            }
             let caller = &session.peer.auth_name;
             spec.execute(&mut Cx { now: cx.now, services, caller, input }, args)
         }

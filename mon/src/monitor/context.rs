@@ -90,6 +90,7 @@ impl Context {
         let mut new = load_services(&self.config, self.log.state(), &mut self.rng)?;
         let old = &mut self.services;
         new.auth.keep_ids(&old.auth);
+        new.catch_up.keep_confirmation(&old.catch_up);
         new.mon.sessions = std::mem::take(&mut old.mon.sessions);
         new.mon.rooms = std::mem::take(&mut old.mon.rooms);
         new.mon.levels = std::mem::take(&mut old.mon.levels);

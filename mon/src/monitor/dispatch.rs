@@ -3,7 +3,6 @@
 //! Every monitor serves authentication, subscriptions and the MonMap from its own state, behind a
 //! [read barrier](crate::barrier) if it does not lead. All other requests are for the leader.
 
-use super::callers::Request;
 use super::context::Context;
 use super::proposer::Held;
 use super::{
@@ -39,6 +38,7 @@ impl Monitor {
     pub(super) fn remove_session(&mut self, conn: ConnId) {
         self.cx.remove_session(conn);
         self.publisher.on_session_closed(conn);
+        self.gate.on_session_closed(conn);
         self.forwarder.on_session_closed(&mut self.cx, conn);
     }
 
@@ -57,6 +57,8 @@ impl Monitor {
                 return self.barriers.hold(cx.now.mono, barrier, conn, Read::Request(msg, charge));
             }
             self.serve(conn, &msg);
+        } else if self.gate.holds(cx, conn, &msg) {
+            self.is_gate_due |= msg.kind == kind::OSD_MAP;
         } else if msg.kind == internal::OSD_STATS
             && !cx.log.is_alone()
             && let Ok(stats) = OsdStats::from_message(&msg)
@@ -74,6 +76,22 @@ impl Monitor {
             return self.forwarder.submit(cx, &mut self.proposer, conn, msg, charge);
         }
         self.cx.release(conn, charge);
+    }
+
+    /// Serves the OSDs whose maps this monitor has come to know.
+    pub(super) fn open_gate(&mut self) {
+        if std::mem::take(&mut self.is_gate_due) {
+            for (conn, msg) in self.gate.release(&mut self.cx) {
+                self.on_request(conn, msg, 0);
+            }
+        }
+    }
+
+    /// Tells the leader which map an OSD has that waits at the gate.
+    pub(super) fn send_claim(&mut self, conn: ConnId) {
+        if let Some(claim) = self.gate.claim(&self.cx, conn) {
+            self.forwarder.submit(&mut self.cx, &mut self.proposer, conn, claim, 0);
+        }
     }
 
     /// Holds a client's proof of its key while the keys may be stale. Returns any other input.
@@ -134,8 +152,9 @@ impl Monitor {
 
     /// Runs the leader's queued requests.
     pub(super) fn run_queue(&mut self) {
-        while let Some(request) =
-            self.proposer.next_request(&self.cx, |request| !must_wait_for_osds(&self.cx, request))
+        while let Some(request) = self
+            .proposer
+            .next_request(&self.cx, |request| !stale_store::must_wait(&self.cx, request))
         {
             let (conn, msg) = (request.conn, &request.msg);
             let relayed = self.relay.offer(&mut self.cx, &request);
@@ -178,11 +197,12 @@ impl Monitor {
             other if !session.may_send(other) => return Ok(None),
             kind::MON_GET_MAP => publisher::mon_map_message(&cx.services),
             kind::MON_SUBSCRIBE => {
-                let request = messages::Subscribe::from_message(msg)?;
-                match stale_store::admit_osd(cx, conn, &request) {
-                    true => self.publisher.subscribe(cx, &mut self.barriers, conn, request),
-                    // The OSD keeps its connection, so that it neither boots nor reconnects in a loop.
-                    false => self.remove_session(conn),
+                let mut request = messages::Subscribe::from_message(msg)?;
+                let waits = self.gate.on_subscribe(cx, conn, &mut request, &msg.middle);
+                self.publisher.subscribe(cx, &mut self.barriers, conn, request);
+                if waits {
+                    self.is_gate_due = true;
+                    self.send_claim(conn);
                 }
                 return Ok(None);
             }
@@ -263,7 +283,7 @@ fn is_write(cx: &Context, conn: ConnId, msg: &Message) -> bool {
                 || volumes::is_for_relay(&args)
                 || nvmeof::is_for_dispatcher(&args)
         }),
-        kind::POOL_OP | kind::LOG => true,
+        kind::POOL_OP | kind::LOG | kind::OSD_MAP => true,
         kind::MDS_BEACON | kind::MDS_OFFLOAD_TARGETS | kind::REMOVE_SNAPS => true,
         internal::OSD_BOOT
         | internal::OSD_FAILURE
@@ -272,13 +292,6 @@ fn is_write(cx: &Context, conn: ConnId, msg: &Message) -> bool {
         | internal::PG_TEMP => true,
         _ => false,
     }
-}
-
-/// Whether a request may change the OSDMap, and so stays queued while the monitor catches up with its OSDs.
-fn must_wait_for_osds(cx: &Context, Request { conn, msg, .. }: &Request) -> bool {
-    cx.services.catch_up.is_waiting()
-        && (msg.kind == kind::POOL_OP
-            || command::args_of(cx, *conn, msg).is_some_and(stale_store::changes_map))
 }
 
 fn on_log(cx: &mut Context, conn: ConnId, msg: &Message) -> Result<Option<Held>, DecodeError> {

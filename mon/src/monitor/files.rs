@@ -168,7 +168,10 @@ pub fn review_daemons(cx: &mut Context, probes: &mut Probes) {
     for gid in probes.take_refused() {
         cx.services.fs.remove_daemon(gid, priority::WARN, "its process has ended");
     }
-    cx.services.fs.assign_ranks();
+    // An FSMap from a backup may give away a rank that has a holder, or create one that exists.
+    if cx.services.catch_up.witnesses.is_confirmed() {
+        cx.services.fs.assign_ranks();
+    }
     for (level, text) in cx.services.fs.take_remarks() {
         cx.note(level, text);
     }

@@ -32,13 +32,15 @@ pub fn on_message(
     msg: &Message,
 ) -> Result<Option<Held>, DecodeError> {
     let Some(sender) = cx.sessions[&conn].osd() else { return Ok(None) };
+    let is_frozen = cx.services.catch_up.is_waiting();
     match msg.kind {
-        messages::kind::OSD_MAP => stale_store::on_map_of_osd(cx, publisher, conn, sender, msg)?,
+        messages::kind::OSD_MAP => stale_store::on_map_of_osd(cx, conn, sender, msg)?,
         // OSDs repeat their requests, and these would change the map.
-        other if cx.services.catch_up.is_waiting() && other != kind::ROTATING_KEYS_REQUEST => {}
+        kind::OSD_FAILURE | kind::MARK_DOWN | kind::ALIVE_REQUEST | kind::PG_TEMP if is_frozen => {}
         kind::OSD_BOOT => {
             let boot = internal::OsdBoot::from_message(msg)?;
-            if boot.osd == sender {
+            stale_store::on_osd_epoch(cx, conn, sender, boot.epoch);
+            if boot.osd == sender && !is_frozen && boot.epoch <= cx.services.osd.epoch() {
                 let host = HostMetadata::from_slice(&msg.middle).unwrap_or_default();
                 on_boot(cx, conn, boot, host);
             }
@@ -51,7 +53,8 @@ pub fn on_message(
         }
         kind::OSD_STATS => {
             let stats = internal::OsdStats::from_message(msg)?;
-            if stats.osd == sender {
+            stale_store::on_osd_epoch(cx, conn, sender, stats.epoch);
+            if stats.osd == sender && !is_frozen {
                 on_stats(cx, publisher, conn, stats);
             }
         }
@@ -235,6 +238,9 @@ fn on_failure(cx: &mut Context, report: internal::OsdFailure) {
 
 /// OSDs that refuse connections go down once their own sessions are gone too.
 pub fn mark_exited_osds_down(cx: &mut Context) {
+    if cx.services.catch_up.is_waiting() {
+        return;
+    }
     let sessions = &cx.sessions;
     let is_here = |osd| sessions.of_osd(osd).is_some();
     for osd in cx.services.osd.bury(cx.now, is_here) {

@@ -53,6 +53,10 @@ impl Proposer {
         self.queue.push_back(request);
     }
 
+    pub fn queued(&self) -> impl Iterator<Item = &Request> {
+        self.queue.iter()
+    }
+
     /// The oldest request that `may_run`, if the log is idle and the next entry has space for its lines of the cluster log.
     pub fn next_request(
         &mut self,

@@ -75,11 +75,12 @@ pub fn load_services(
     let mut auth_seed = [0; 32];
     rng.fill_bytes(&mut auth_seed);
     let auth = AuthService::load(config.auth.clone(), store, &config.name, auth_seed);
+    let osd = OsdService::load(store).map_err(StartError::OsdMap)?;
     let mut services = Services {
-        osd: OsdService::load(store).map_err(StartError::OsdMap)?,
+        catch_up: CatchUp::load(store, osd.map()),
+        osd,
         fs: FsService::load(store).map_err(StartError::Decode)?,
         nvmeof: NvmeofService::load(store).map_err(StartError::Decode)?,
-        catch_up: CatchUp::load(store),
         clock: ClockJumps::load(store, &mon.term.leader).map_err(StartError::Decode)?,
         mon,
         auth: auth.map_err(StartError::Decode)?,

@@ -24,7 +24,7 @@ use crate::kv::{self, KvMap};
 use bytes::Bytes;
 use crush::CrushMap;
 use history::{FULLS, History, INCREMENTALS, epoch_of};
-use maps::{Incremental, OsdMap};
+use maps::{Incremental, MapStamp, OsdMap};
 use messenger::Message;
 use messenger::messages::{OsdMapUpdate, TypedMessage};
 use serde_json::Value;
@@ -294,6 +294,19 @@ impl OsdService {
             self.purged.apply(name, value);
         }
         Ok(())
+    }
+
+    /// The stamp of an epoch that is still kept.
+    pub fn stamp_at(&self, epoch: Epoch) -> Option<MapStamp> {
+        match self.history.incrementals.get(&epoch) {
+            Some(bytes) => MapStamp::of_incremental(bytes).ok(),
+            None => MapStamp::of_full(self.history.checkpoints.get(&epoch)?).ok(),
+        }
+    }
+
+    /// The incremental that made an epoch, if it is still kept.
+    pub fn incremental(&self, epoch: Epoch) -> Option<Incremental> {
+        Incremental::decode(self.history.incrementals.get(&epoch)?).ok()
     }
 
     /// The map of an epoch that is still kept.

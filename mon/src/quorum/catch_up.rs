@@ -1,39 +1,43 @@
-//! Catching up with the OSDs, for a monitor whose store may be older than their maps.
+//! Catching up with the OSDs, for monitors whose stores may be older than their maps.
 //!
 //! The survivor of a lost majority cannot know whether the others committed epochs without it, and
-//! neither can a monitor that was restored from a backup. If it made epochs of its own, two different maps
+//! neither can monitors that were restored from a backup. If they went on, two different maps
 //! would have the same number: pool and snapshot IDs would be given twice, and OSDs would remove the PGs
-//! that the old map lacks. So it makes none until it has heard every OSD that may hold data, takes the
+//! that the old map lacks. So the leader makes no epoch until it has heard every OSD that may hold data, takes the
 //! newest map that any of them has, and continues from there after a gap in the epoch numbers.
 //!
-//! The gap is recorded. An OSD that turns up later with an epoch inside it has seen changes that the
-//! cluster went on without, and gets no maps. docs/design/0011-quorum.md
+//! An OSD whose history cannot be taken any more gets no maps. docs/design/0011-quorum.md#a-store-that-is-out-of-date
 
+use super::history::{Branch, Claim, Gaps, Verdict};
+use super::witnesses::{Witnesses, may_hold_data, silence};
 use crate::health_check::{Check, Severity};
 use crate::kv::{self, KvMap};
-use maps::{OsdMap, osd_state, pool_flags};
+use crate::osd_service::OsdService;
+use maps::{OsdMap, osd_state};
 use std::collections::{BTreeMap, BTreeSet};
-use types::enc::{Decode, Encode};
 use types::node::KvChange;
-use types::{Epoch, OsdId, UTime};
+use types::{Epoch, Fsid, Instant, OsdId, UTime};
 
 /// The size of the gap. Clients and PG logs may know later epochs than any stored map, but only those
 /// of the last seconds.
-const EPOCHS_SKIPPED: u32 = 10_000;
-/// Self-managed snapshot IDs that are skipped in each pool, because those epochs may have given some out.
+pub const EPOCHS_SKIPPED: u32 = 10_000;
+/// Snapshot IDs that are skipped in each pool, because those epochs may have given some out.
 const SNAPS_SKIPPED: u64 = 10_000;
+/// Pool IDs that are skipped if an OSD's map is unknown. An OSD stores a map with a new pool at once.
+const POOLS_SKIPPED: i32 = 1000;
+/// The maps that the leader asks for in one tick. All OSDs may be ahead, and one map is enough.
+const REQUESTS_PER_TICK: u32 = 8;
 
 const UNCONFIRMED: &[u8] = b"osdmap/unconfirmed";
-const GAPS: &str = "osdmap/gap";
 
 /// The change that makes a store's monitor catch up when it starts.
 pub fn mark_unconfirmed() -> KvChange {
     KvChange::Put { key: UNCONFIRMED.to_vec(), value: Vec::new() }
 }
 
-/// Changes that make `map` current under an epoch far beyond `seen`, the newest one that is known to
-/// have existed, and that epoch. All OSDs are down in it, so that every PG begins a new interval.
-pub fn skip_ahead(mut map: OsdMap, seen: Epoch, now: UTime) -> (Epoch, [KvChange; 2]) {
+/// Gives `map` an epoch far beyond `seen`, the newest one that is known to have existed. All OSDs are down in it, so that
+/// every PG begins a new interval. `has_all` is whether the maps of all OSDs were considered.
+pub fn skip_ahead(map: &mut OsdMap, seen: Epoch, has_all: bool, now: UTime) {
     let epoch = Epoch(seen.0.saturating_add(EPOCHS_SKIPPED));
     (map.epoch, map.modified) = (epoch, now);
     // Peering must not conclude that the OSDs went down before a pool was created, even if this clock is behind.
@@ -43,81 +47,64 @@ pub fn skip_ahead(mut map: OsdMap, seen: Epoch, now: UTime) -> (Epoch, [KvChange
         map.info[osd.0 as usize].down_at = epoch;
         map.xinfo[osd.0 as usize].down_stamp = down_stamp;
     }
-    for pool in map.pools.values_mut() {
-        if pool.flags & pool_flags::SELFMANAGED_SNAPS != 0 {
-            pool.snap_seq += SNAPS_SKIPPED;
-        }
+    map.pools.values_mut().for_each(|pool| pool.snap_seq += SNAPS_SKIPPED);
+    if !has_all {
+        map.pool_max = map.pool_max.saturating_add(POOLS_SKIPPED);
     }
-    let full = kv::put_number("osdmap/full", epoch.0.into(), map.encode());
-    (epoch, [full, kv::put_number(GAPS, epoch.0.into(), seen.to_vec())])
 }
 
-/// Whether a log entry replaces the map history by [`skip_ahead`].
-pub fn skips_ahead(changes: &[KvChange]) -> bool {
-    let is_gap = |key: &[u8]| kv::name_in(key, GAPS).is_some();
-    changes.iter().any(|change| matches!(change, KvChange::Put { key, .. } if is_gap(key)))
+/// The changes that make a map of [`skip_ahead`] current. `last` is the epoch that it continues.
+pub fn store_after_gap(map: &OsdMap, last: Epoch) -> [KvChange; 2] {
+    [kv::put_number("osdmap/full", map.epoch.0.into(), map.encode()), Gaps::record(last, map.epoch)]
 }
 
-/// What a monitor does with an OSD that subscribes to maps.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Admission {
-    Serve,
-    /// The OSD has a newer map than the monitor, which asks for it.
+/// What the leader does about the map that an OSD has.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Reaction {
+    Nothing,
     AskForMap,
-    /// The OSD's map is from a history that the cluster left at `last_common`.
-    Refuse {
-        last_common: Epoch,
-    },
+    /// It logs this, once.
+    Refuse(String),
 }
 
+/// All but `gaps` is soft state of the leader: OSDs report again to the next one.
 #[derive(Debug, Default)]
 pub struct CatchUp {
-    /// By the first epoch after each gap, the last one before it.
-    gaps: BTreeMap<Epoch, Epoch>,
+    pub gaps: Gaps,
+    pub witnesses: Witnesses,
+    /// The OSDs that have reported, each with the epoch of its map if the monitors need that map.
+    heard: BTreeMap<OsdId, Option<Epoch>>,
+    /// The OSDs that get no maps, each with the UUID that the map has for it and the reason.
+    refused: BTreeMap<OsdId, (Option<Fsid>, String)>,
+    requests: u32,
     survey: Option<Survey>,
     staged: Vec<KvChange>,
 }
 
-/// What the OSDs have reported so far. It is soft state: they report again to a restarted monitor.
 #[derive(Debug, Default)]
 struct Survey {
-    epochs: BTreeMap<OsdId, Epoch>,
     /// OSDs that the operator has marked down.
     given_up: BTreeSet<OsdId>,
-    /// The newest map of any OSD, if that is newer than the monitor's.
+    /// The newest foreign map of any OSD.
     newest: Option<OsdMap>,
     /// The result is on its way through the log.
     is_finished: bool,
 }
 
-impl Survey {
-    /// OSDs that may hold data and have not reported, and those whose newer map has yet to arrive.
-    fn awaited(&self, own: &OsdMap) -> BTreeSet<OsdId> {
-        let map = self.newest.as_ref().unwrap_or(own);
-        let may_hold_data = |osd: &OsdId| {
-            let has_booted = map.info_of(*osd).is_some_and(|info| info.up_from > Epoch(0));
-            has_booted && !map.is_destroyed(*osd) && (map.is_up(*osd) || !map.is_out(*osd))
-        };
-        let is_silent =
-            |osd: &OsdId| !self.epochs.contains_key(osd) && !self.given_up.contains(osd);
-        let ahead = self.epochs.iter().filter(|(_, epoch)| **epoch > map.epoch);
-        map.osds()
-            .filter(may_hold_data)
-            .filter(is_silent)
-            .chain(ahead.map(|(osd, _)| *osd))
-            .collect()
-    }
-}
-
 impl CatchUp {
-    pub fn load(store: &KvMap) -> Self {
-        let gap = |(name, value): (&str, &[u8])| {
-            Some((Epoch(name.parse().ok()?), Epoch::from_slice(value).ok()?))
-        };
+    pub fn load(store: &KvMap, map: &OsdMap) -> Self {
         Self {
-            gaps: kv::scan(store, GAPS).filter_map(gap).collect(),
+            gaps: Gaps::load(store),
+            witnesses: Witnesses::of(map),
             survey: store.contains_key(UNCONFIRMED).then(Survey::default),
-            staged: Vec::new(),
+            ..Self::default()
+        }
+    }
+
+    /// Keeps the confirmation of the instance that this one replaces in the same process.
+    pub fn keep_confirmation(&mut self, before: &Self) {
+        if before.witnesses.is_confirmed() {
+            self.witnesses.confirm();
         }
     }
 
@@ -126,72 +113,127 @@ impl CatchUp {
         self.survey.is_some()
     }
 
-    /// An OSD subscribes and has `epoch`. A member of a quorum may lag behind OSDs for a moment; a monitor
-    /// that `is_alone` never does, unless its store is old.
-    pub fn on_osd_epoch(
-        &mut self,
-        own: &OsdMap,
-        is_alone: bool,
-        osd: OsdId,
-        epoch: Epoch,
-    ) -> Admission {
-        let gap = self.gaps.range(epoch.next()..).next().filter(|(_, last)| epoch > **last);
-        if let Some((_, last_common)) = gap {
-            let is_lost = own.info_of(osd).is_some_and(|info| info.lost_at > info.up_from);
-            return match is_lost {
-                true => Admission::Serve,
-                false => Admission::Refuse { last_common: *last_common },
-            };
-        }
-        if let Some(survey) = &mut self.survey {
-            survey.epochs.insert(osd, epoch);
-        }
-        if is_alone && epoch > own.epoch { Admission::AskForMap } else { Admission::Serve }
+    pub fn on_tick(&mut self, now: Instant, map: &OsdMap) {
+        self.requests = 0;
+        self.witnesses.on_tick(now, map);
     }
 
-    /// An OSD has sent its map. Returns true if the monitor learns from it that its store is old; the other
-    /// OSDs must then report their epochs again.
-    pub fn on_osd_map(&mut self, own: &OsdMap, osd: OsdId, map: OsdMap) -> bool {
-        if map.fsid != own.fsid || map.epoch <= own.epoch {
-            return false;
+    /// An OSD follows the monitors' history.
+    pub fn on_known(&mut self, now: Instant, osd: OsdId) {
+        self.heard.insert(osd, None);
+        self.refused.remove(&osd);
+        self.witnesses.on_osd(now, osd);
+    }
+
+    /// The leader learns which map an OSD has. It has every committed epoch, so a foreign map is no sign of lag.
+    pub fn on_claim(
+        &mut self,
+        now: Instant,
+        maps: &OsdService,
+        osd: OsdId,
+        claim: Claim,
+    ) -> Reaction {
+        let uuid = maps.map().uuid.get(osd.0 as usize).copied();
+        let why = match self.gaps.judge(maps, osd, claim) {
+            Verdict::Known => {
+                self.on_known(now, osd);
+                return Reaction::Nothing;
+            }
+            _ if self.refused.get(&osd).is_some_and(|(of, _)| *of == uuid) => {
+                return Reaction::Nothing;
+            }
+            Verdict::Foreign
+                if self.has_map(claim.epoch) || Branch::if_unused(maps, claim).is_some() =>
+            {
+                self.heard.insert(osd, Some(claim.epoch));
+                let asks = !self.has_map(claim.epoch) && self.requests < REQUESTS_PER_TICK;
+                self.requests += u32::from(asks);
+                return if asks { Reaction::AskForMap } else { Reaction::Nothing };
+            }
+            Verdict::Foreign => {
+                "the monitors have used another history since they were restored".into()
+            }
+            Verdict::Abandoned { last_common } => format!(
+                "the monitors were recovered from epoch {last_common}; `ceph osd lost {osd}` admits it, \
+                 and gives up what it stored under the later maps"
+            ),
+        };
+        let text = format!("osd.{osd} is refused: it has osdmap epoch {}, and {why}", claim.epoch);
+        self.heard.insert(osd, None);
+        self.refused.insert(osd, (uuid, text.clone()));
+        Reaction::Refuse(text)
+    }
+
+    /// Whether the leader has a foreign map of this epoch or a later one.
+    fn has_map(&self, epoch: Epoch) -> bool {
+        self.survey.iter().flat_map(|survey| &survey.newest).any(|map| map.epoch >= epoch)
+    }
+
+    /// Takes the map of an OSD, after its claim. If that is the newest foreign one, the leader begins to catch up.
+    pub fn on_map(&mut self, osd: OsdId, map: OsdMap) {
+        if self.heard.get(&osd) != Some(&Some(map.epoch)) || self.has_map(map.epoch) {
+            return;
         }
-        let is_news = self.survey.is_none();
-        if is_news {
+        if self.survey.is_none() {
             self.staged.push(mark_unconfirmed());
         }
-        let survey = self.survey.get_or_insert_default();
-        survey.epochs.insert(osd, map.epoch);
-        if survey.newest.as_ref().is_none_or(|newest| map.epoch > newest.epoch) {
-            survey.newest = Some(map);
-        }
-        is_news
+        self.survey.get_or_insert_default().newest = Some(map);
     }
 
     /// The operator says that `osd` will not report.
     pub fn give_up(&mut self, osd: OsdId) {
+        self.witnesses.give_up(osd);
         if let Some(survey) = &mut self.survey {
             survey.given_up.insert(osd);
         }
     }
 
-    /// Ends the wait if no OSD is awaited, and returns a line for the cluster log then. `state` is the
-    /// committed store, whose maps are all replaced.
-    pub fn finish(&mut self, now: UTime, own: &OsdMap, state: &KvMap) -> Option<String> {
+    /// The OSDs that may hold data and have not reported, and those whose foreign map has yet to arrive.
+    fn awaited(&self, survey: &Survey, own: &OsdMap) -> BTreeSet<OsdId> {
+        let map = survey.newest.as_ref().unwrap_or(own);
+        let is_silent =
+            |osd: &OsdId| !self.heard.contains_key(osd) && !survey.given_up.contains(osd);
+        let silent = map.osds().filter(|osd| may_hold_data(map, *osd)).filter(is_silent);
+        let ahead =
+            self.heard.iter().filter(|(_, epoch)| epoch.is_some_and(|at| !self.has_map(at)));
+        silent.chain(ahead.map(|(osd, _)| *osd)).collect()
+    }
+
+    /// Ends the wait if no OSD is awaited, and returns a line for the cluster log then. `state` is the committed store, whose
+    /// maps are all replaced. `amend` may edit the new map, and returns a change that goes with it.
+    pub fn finish(
+        &mut self,
+        now: UTime,
+        (maps, state): (&OsdService, &KvMap),
+        amend: impl FnOnce(&mut OsdMap) -> KvChange,
+    ) -> Option<String> {
+        let own: &OsdMap = maps.map();
         let survey =
-            self.survey.as_mut().filter(|s| !s.is_finished && s.awaited(own).is_empty())?;
-        survey.is_finished = true;
-        let map = survey.newest.as_ref().unwrap_or(own).clone();
-        let seen = map.epoch;
+            self.survey.as_ref().filter(|s| !s.is_finished && self.awaited(s, own).is_empty())?;
+        let mut map = survey.newest.as_ref().unwrap_or(own).clone();
+        let branch =
+            survey.newest.as_ref().and_then(|new| Branch::if_unused(maps, new.stamp().into()));
+        branch.iter().for_each(|branch| branch.keep_fences(&mut map));
+        let (last, has_all) =
+            (map.epoch, survey.given_up.iter().all(|osd| self.heard.contains_key(osd)));
+        let continued = map.stamp();
+        skip_ahead(&mut map, last.max(own.epoch), has_all, now);
         for section in ["osdmap/full", "osdmap/inc"] {
             self.staged.extend(kv::scan(state, section).map(|(name, _)| kv::delete(section, name)));
         }
-        let (epoch, changes) = skip_ahead(map, seen, now);
-        self.gaps.insert(epoch, seen);
-        self.staged.extend(changes);
+        self.staged.push(amend(&mut map));
+        self.staged.extend(store_after_gap(&map, last));
+        self.staged.push(Gaps::record_dropped(maps, continued, map.epoch));
         self.staged.push(KvChange::Delete { key: UNCONFIRMED.to_vec() });
+        self.survey.as_mut()?.is_finished = true;
+        self.witnesses.confirm();
+        let dropped = match branch.map_or(0, |branch| branch.epochs()) {
+            0 => String::new(),
+            count => format!("; the changes of the store's last {count} epochs are dropped"),
+        };
         Some(format!(
-            "caught up with the OSDs: the store had osdmap epoch {}, the newest was {seen}, which continues as {epoch}",
-            own.epoch
+            "caught up with the OSDs: the store had osdmap epoch {}, the newest was {last}, which continues as {}{dropped}",
+            own.epoch, map.epoch
         ))
     }
 
@@ -205,21 +247,39 @@ impl CatchUp {
 
     /// The health check that names the awaited OSDs.
     pub fn check(&self, own: &OsdMap) -> Option<Check> {
-        let survey = self.survey.as_ref()?;
-        let line = |osd: OsdId| match survey.epochs.get(&osd) {
+        let Some(survey) = &self.survey else { return self.witnesses.check() };
+        let line = |osd: &OsdId| match self.heard.get(osd).copied().flatten() {
             Some(epoch) => format!(
                 "osd.{osd} has epoch {epoch} and has not sent that map; an OSD of an earlier release must be upgraded first"
             ),
-            None => format!(
-                "osd.{osd} has not reported; start it, or continue without it by `ceph osd down {osd}`"
-            ),
+            None => silence(osd),
         };
-        let detail: Vec<String> = survey.awaited(own).into_iter().map(line).collect();
+        let detail: Vec<String> = self.awaited(survey, own).iter().map(line).collect();
         Some(Check {
             code: "MON_CATCHING_UP",
             severity: Severity::Err,
             summary: format!(
                 "the osdmap cannot change until {} more OSDs report theirs",
+                detail.len()
+            ),
+            count: detail.len() as u64,
+            detail,
+        })
+    }
+
+    /// The health check that names the refused OSDs, until they are admitted, destroyed or replaced.
+    pub fn refusals(&self, map: &OsdMap) -> Option<Check> {
+        let refused = self.refused.iter().filter(|(osd, (uuid, _))| {
+            map.exists(**osd)
+                && !map.is_destroyed(**osd)
+                && map.uuid.get(osd.0 as usize) == uuid.as_ref()
+        });
+        let detail: Vec<String> = refused.map(|(_, (_, why))| why.clone()).collect();
+        (!detail.is_empty()).then(|| Check {
+            code: "OSD_OTHER_HISTORY",
+            severity: Severity::Err,
+            summary: format!(
+                "{} OSDs have maps of another history than the monitors",
                 detail.len()
             ),
             count: detail.len() as u64,

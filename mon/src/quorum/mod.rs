@@ -9,11 +9,13 @@
 
 pub mod catch_up;
 mod entry;
+pub mod history;
 mod kept;
 mod lease;
 #[cfg(test)]
 mod tests;
 mod wire;
+mod witnesses;
 
 pub use crate::members::Members;
 pub use entry::Entry;

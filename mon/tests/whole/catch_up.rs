@@ -1,9 +1,10 @@
 //! A monitor whose store is older than the maps of its OSDs.
 
-use crate::guards::{boot, send_boot};
+use crate::guards::{boot, send_boot, send_boot_with};
 use crate::world::{World, apply};
 use maps::OsdMap;
 use messenger::auth::Mode;
+use messenger::messages::internal::RELEASE_0_3;
 use messenger::messages::{OsdMapUpdate, SubscribeItem, TypedMessage, kind};
 use messenger::mon_client::MonEvent;
 use std::collections::BTreeMap;
@@ -112,6 +113,9 @@ fn an_osd_from_the_abandoned_history_gets_no_map_until_it_is_declared_lost() {
     );
     let restarted = subscribe(&mut w, 1, newest.epoch);
     assert!(w.peers[restarted].map.is_some());
+    // Its PGs of the pool `missed` must not become those of a new pool.
+    assert_eq!(w.command(admin, CREATE).0, 0);
+    assert!(w.monitor().services().osd.map().pool_id("later") > newest.pool_id("missed"));
 }
 
 #[test]
@@ -132,4 +136,79 @@ fn a_survivor_skips_the_client_ids_that_lost_monitors_may_have_given() {
         u64::from_le_bytes(ids[..8].try_into().unwrap())
     };
     assert!(first_id(true) > first_id(false) + (1 << 30));
+}
+
+#[test]
+fn a_restored_monitor_gives_no_client_id_again() {
+    let mut w = World::new(0);
+    let backup = w.store.clone();
+    let ids = [(); 2].map(|()| {
+        w.crash_monitor();
+        w.after(Duration::from_secs(1));
+        w.store = backup.clone();
+        w.start_monitor();
+        let client = w.add_client();
+        w.kill_peer(client);
+        w.peers[client].mon.global_id()
+    });
+    assert!(ids[1] >= ids[0] + (1 << 20), "{ids:?}");
+}
+
+#[test]
+fn an_osd_of_release_0_3_is_judged_by_its_whole_map() {
+    for is_restored in [false, true] {
+        let mut w = World::new(1);
+        let (admin, osd) = (w.add_client(), w.add_as("osd.0", vec![Mode::Secure]));
+        send_boot_with(&mut w, osd, 0, RELEASE_0_3);
+        let backup = w.store.clone();
+        w.after(Duration::from_secs(1));
+        assert_eq!(
+            w.command(admin, r#"{"prefix":"osd pool create","pool":"missed","pg_num":4}"#).0,
+            0
+        );
+        let newest = (**w.monitor().services().osd.map()).clone();
+        [admin, osd].into_iter().for_each(|peer| w.kill_peer(peer));
+        w.crash_monitor();
+        w.after(Duration::from_secs(1));
+        if is_restored {
+            w.store = backup;
+        }
+        w.start_monitor();
+        let admin = w.add_client();
+        for flag in ["noout", "noin", "noscrub"] {
+            assert_eq!(w.command(admin, &format!(r#"{{"prefix":"osd set","key":"{flag}"}}"#)).0, 0);
+        }
+        let osd = w.add_as("osd.0", vec![Mode::Secure]);
+        w.peers[osd].map = Some(newest.clone());
+        w.subscribe(
+            osd,
+            "osdmap",
+            SubscribeItem { start: newest.epoch.next().0.into(), once: false },
+        );
+        assert_eq!(w.peers[osd].map.as_ref(), Some(&newest));
+        answer(&mut w, osd, &newest);
+        w.after(Duration::from_secs(2));
+        let map = w.peers[osd].map.as_ref().unwrap();
+        assert_eq!(
+            (map.stamp(), map.epoch.0 > 1000),
+            (w.monitor().services().osd.map().stamp(), is_restored)
+        );
+        assert!(map.pool_id("missed").is_some());
+    }
+}
+
+#[test]
+fn a_new_pool_waits_for_osds_until_the_operator_gives_them_up() {
+    let (mut w, ..) = stale(false);
+    let admin = w.add_client();
+    let create = w.ask(admin, CREATE);
+    w.after(Duration::from_secs(60));
+    assert!(
+        w.command(admin, r#"{"prefix":"health","detail":"detail"}"#)
+            .1
+            .contains("MON_MAP_UNCONFIRMED")
+    );
+    assert_eq!(w.position_of_answer(admin, create), None);
+    assert_eq!(w.command(admin, r#"{"prefix":"osd down","ids":["0","1"]}"#).0, 0);
+    assert!(w.position_of_answer(admin, create).is_some());
 }

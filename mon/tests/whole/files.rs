@@ -555,3 +555,27 @@ fn mutated_beacons_cause_no_panic_and_leave_a_readable_map() {
         files.world.start_monitor();
     }
 }
+
+#[test]
+fn a_recovered_monitor_repeats_no_epoch_and_fences_every_daemon() {
+    let mut files = Files::new(&["x", "y"]);
+    files.run(Duration::from_secs(5));
+    let backup = files.world.store.clone();
+    files.ok(json!({"prefix": "mds fail", "role_or_gid": "a:0"}));
+    files.run(Duration::from_secs(10));
+    let (seen, earlier) = (files.map().epoch, files.models.len());
+    files.world.crash_monitor();
+    let (changes, _) = mon::quorum::alone(&backup, "a", files.world.now.wall).unwrap();
+    files.world.store = backup;
+    crate::world::apply(&mut files.world.store, &changes);
+    files.world.start_monitor();
+    // The checks of each step assume monitors that forget nothing.
+    files.world.after(Duration::from_secs(2));
+    let osd_map = files.world.monitor().services().osd.map().clone();
+    let holder = files.models.iter().find(|model| !model.has_ended && model.rank().is_some());
+    assert!(osd_map.is_any_blocklisted(&holder.unwrap().addrs));
+    files.run(Duration::from_secs(20));
+    let holder = files.map().file_systems[&1].holders()[&0];
+    assert!(holder.state == MdsState::Active && holder.incarnation > seen);
+    assert!(holder.gid >= 1000 + files.models[earlier].peer as Gid);
+}

@@ -2,6 +2,7 @@
 
 mod moves;
 mod reads;
+mod restores;
 mod rules;
 
 use super::*;

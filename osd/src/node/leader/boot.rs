@@ -84,6 +84,7 @@ impl Leader {
     pub fn start(&mut self, core: &mut Core, now: Now, fx: &mut Fx) {
         let epoch = core.history.epoch();
         self.boot.stored = epoch;
+        self.mon.set_map_stamp(core.history.map().map(|map| map.stamp()));
         // From the stored map on; without one, the newest full map.
         let start = if epoch.0 == 0 { 0 } else { epoch.0 as u64 + 1 };
         let item = SubscribeItem { start, once: false };
@@ -143,6 +144,7 @@ impl Leader {
         let epoch = core.history.epoch();
         let booted = core.booted();
         self.boot.newest = self.boot.newest.max(newest);
+        self.mon.set_map_stamp(core.history.map().map(|map| map.stamp()));
         if whole {
             self.mon.got("osdmap", epoch.0 as u64);
         } else {
