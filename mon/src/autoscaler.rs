@@ -58,7 +58,6 @@ pub struct Target {
 /// OSDs under one root, and the pools on them.
 #[derive(Debug, Default)]
 struct Subtree {
-    osds: BTreeSet<i32>,
     capacity: u64,
     pools: usize,
     /// Sums over its pools.
@@ -107,7 +106,6 @@ fn subtrees(
             Subtree {
                 capacity: ids.map(|osd| capacity_of(OsdId(osd))).sum(),
                 pgs_left: (osds.len() as u64 * pgs_per_osd) as f64,
-                osds,
                 ..Subtree::default()
             }
         });
@@ -117,15 +115,40 @@ fn subtrees(
             ratio => tree.target_ratio += ratio,
         }
     }
-    // PGs of OSDs under two roots would be counted twice: pools there stay as they are.
-    let roots: Vec<i32> = all.keys().copied().collect();
-    let shares = |root: &i32| {
-        let others = all.iter().filter(|(other, _)| *other != root);
-        others.into_iter().any(|(_, other)| !other.osds.is_disjoint(&all[root].osds))
-    };
-    let shared: Vec<i32> = roots.into_iter().filter(shares).collect();
+    let shared = overlapping_roots(map, crush);
     all.retain(|root, tree| !shared.contains(root) && tree.capacity > 0);
     all
+}
+
+/// The roots of pools that share an OSD with another such root. Its PGs would be counted twice, so those pools stay as they are.
+fn overlapping_roots(map: &OsdMap, crush: &CrushMap) -> BTreeSet<i32> {
+    let roots: BTreeSet<i32> = map.pools.values().filter_map(|pool| root_of(crush, pool)).collect();
+    let (mut first_root, mut shared) = (BTreeMap::new(), BTreeSet::new());
+    for root in roots {
+        for osd in crush.devices_below(root) {
+            let first = *first_root.entry(osd).or_insert(root);
+            shared.extend((first != root).then_some([first, root]).into_iter().flatten());
+        }
+    }
+    shared
+}
+
+/// Says which pools are skipped because their roots overlap, of those that `counts`.
+pub fn skipped(map: &OsdMap, crush: &CrushMap, counts: impl Fn(&PgPool) -> bool) -> Option<String> {
+    let roots = overlapping_roots(map, crush);
+    let is_skipped =
+        |pool| counts(pool) && root_of(crush, pool).is_some_and(|root| roots.contains(&root));
+    let pools = map.pools.iter().filter(|(_, pool)| is_skipped(pool));
+    let pools: Vec<&str> = pools.filter_map(|(id, _)| map.pool_name(*id)).collect();
+    let roots: Vec<&str> = roots.iter().filter_map(|root| crush.item_name(*root)).collect();
+    (!pools.is_empty()).then(|| {
+        format!(
+            "the autoscaler skips the pools {}, because the CRUSH roots {} overlap; give every pool a rule with a \
+             device class, or none",
+            pools.join(", "),
+            roots.join(", ")
+        )
+    })
 }
 
 /// What every pool should have, but those on OSDs that are shared by several roots.
@@ -248,7 +271,9 @@ pub fn on_tick(now: Now, s: &mut Services) -> Vec<String> {
         return Vec::new();
     }
     s.autoscaler.next = now.mono + EVERY;
-    let mut lines = Vec::new();
+    let skipped = skipped(map, s.osd.crush(), |pool| pool.pg_autoscale_mode == ON);
+    let mut lines = Vec::from_iter(skipped.clone().filter(|_| skipped != s.autoscaler.skipped));
+    s.autoscaler.skipped = skipped;
     for target in targets_now(s).into_iter().filter(|t| t.is_far && t.mode == ON) {
         let Some(mut pool) = s.osd.view().pools.get(&target.pool).cloned() else { continue };
         let wanted = target.pg_num_final;

@@ -14,6 +14,8 @@ pub struct Autoscaler {
     pub(crate) staged: Vec<KvChange>,
     /// When a monitor that leads looks at pools next.
     pub(crate) next: Instant,
+    /// What the cluster log has said last about skipped pools.
+    pub(crate) skipped: Option<String>,
 }
 
 impl Autoscaler {

@@ -2,7 +2,7 @@
 
 use super::table::{Spec, cmd};
 use super::{Args, Cx, Outcome, Reply, answer};
-use crate::autoscaler::{NOAUTOSCALE, Target, targets_now};
+use crate::autoscaler::{NOAUTOSCALE, Target, skipped, targets_now};
 use crate::text::{Align, Table};
 use serde_json::{Value, json};
 
@@ -57,7 +57,7 @@ fn status(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let name = |target: &Target| map.pool_name(target.pool).unwrap_or_default().to_owned();
     let targets = targets_now(cx.services);
     let json = || targets.iter().map(|target| as_json(name(target), target)).collect();
-    answer(args, json, || {
+    let reply = answer(args, json, || {
         let mut table = Table::default().column("POOL", Align::Left, Align::Left);
         for heading in [
             "SIZE",
@@ -77,7 +77,8 @@ fn status(cx: &mut Cx<'_>, args: &Args) -> Outcome {
         table = table.column("BULK", Align::Left, Align::Left);
         targets.iter().for_each(|target| table.row(as_row(name(target), target)));
         table.render()
-    })
+    })?;
+    Ok(reply.with_status(skipped(&map, cx.services.osd.crush(), |_| true).unwrap_or_default()))
 }
 
 fn mode(target: &Target) -> &'static str {

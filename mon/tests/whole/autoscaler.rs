@@ -4,6 +4,7 @@ use crate::snaps::{boot, report};
 use crate::world::World;
 use maps::PgPool;
 use messenger::auth::Mode;
+use messenger::mon_client::MonEvent;
 use std::time::Duration;
 use types::node::KvChange;
 use types::{PoolId, features};
@@ -69,4 +70,25 @@ fn pools_of_earlier_releases_stay_as_they_are() {
     report(&mut w, osd, (9, 0), [&[], &[]]);
     w.after(Duration::from_secs(70));
     assert_eq!(pool(&w).pg_num_target, 32);
+}
+
+#[test]
+fn pools_with_overlapping_roots_are_named() {
+    let (mut w, peer, osd) = world();
+    for command in [
+        r#"{"prefix":"osd crush rule create-replicated","name":"r","root":"h","type":"osd"}"#,
+        r#"{"prefix":"osd pool create","pool":"q","pg_num":8,"pool_type":"replicated","rule":"r"}"#,
+    ] {
+        assert_eq!(w.command(peer, command).0, 0);
+    }
+    set_mode(&mut w, peer, "on");
+    for sequence in 2..15 {
+        report(&mut w, osd, (sequence, 0), [&[], &[]]);
+        w.after(Duration::from_secs(10));
+    }
+    w.command(peer, r#"{"prefix":"osd pool autoscale-status"}"#);
+    let Some((_, MonEvent::Command { status, .. })) = w.heard.last() else { panic!("no reply") };
+    assert!(status.starts_with("the autoscaler skips the pools p, q, because"), "{status}");
+    let (_, log) = w.command(peer, r#"{"prefix":"log last","num":100}"#);
+    assert_eq!(log.matches("the autoscaler skips the pools p, because").count(), 1, "{log}");
 }
