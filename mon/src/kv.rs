@@ -5,6 +5,7 @@
 //! |------------------------|-----------------------------------------------------|
 //! | `log/committed`        | u64, index of the last log entry                    |
 //! | `monmap/EPOCH`         | MonMap in Ceph's encoding                           |
+//! | `monmeta/NAME`         | what a monitor has reported about its host          |
 //! | `osdmap/full/EPOCH`    | OSDMap in Ceph's encoding, every 64 epochs          |
 //! | `osdmap/inc/EPOCH`     | Incremental in Ceph's encoding                      |
 //! | `osdmap/unconfirmed`   | empty; OSDs may have newer maps than this store     |

@@ -31,6 +31,8 @@ pub mod level {
 /// from daemons before 0.3.0.
 pub type HostMetadata = BTreeMap<String, String>;
 
+const HOSTS: &str = "monmeta";
+
 /// Names of the bits of the MonMap's features.
 const FEATURES: [&str; 8] = [
     "kraken",
@@ -92,6 +94,9 @@ pub struct MonService {
     pub levels: BTreeMap<String, u16>,
     /// Soft state: what each monitor, including this one, has reported about its host.
     pub hosts: BTreeMap<String, HostMetadata>,
+    /// The committed copy of that. An alert has to name the host of a monitor that is down, also after a restart of the others.
+    stored_hosts: BTreeMap<String, HostMetadata>,
+    staged_hosts: Vec<KvChange>,
     staged_map: Option<MonMap>,
     staged_term: Option<Term>,
     staged_members: Option<Members>,
@@ -129,6 +134,12 @@ impl MonService {
             versions: BTreeMap::new(),
             levels: BTreeMap::new(),
             hosts: BTreeMap::new(),
+            stored_hosts: kv::scan(store, HOSTS)
+                .filter_map(|(name, value)| {
+                    Some((name.to_owned(), Decode::from_slice(value).ok()?))
+                })
+                .collect(),
+            staged_hosts: Vec::new(),
             staged_map: None,
             staged_term: None,
             staged_members: None,
@@ -144,8 +155,29 @@ impl MonService {
 
     /// What a monitor has reported about its host, as fields of its metadata.
     pub fn host_of(&self, name: &str) -> impl Iterator<Item = (String, serde_json::Value)> {
-        let fields = self.hosts.get(name).into_iter().flatten();
+        let fields = self.host(name).into_iter().flatten();
         fields.map(|(key, value)| (key.clone(), value.as_str().into()))
+    }
+
+    fn host(&self, name: &str) -> Option<&HostMetadata> {
+        self.hosts.get(name).or_else(|| self.stored_hosts.get(name))
+    }
+
+    /// The name of a monitor's host, if it has ever reported one.
+    pub fn hostname_of(&self, name: &str) -> Option<&str> {
+        let own = Some(&self.hostname).filter(|own| name == self.name && !own.is_empty());
+        own.or_else(|| self.host(name)?.get("hostname")).map(String::as_str)
+    }
+
+    /// Stores what the monitors have reported about their hosts, if that is news. Runs at the leader while the log is idle.
+    pub fn review_hosts(&mut self) {
+        let is_member = |name: &String| self.map.mons.contains_key(name);
+        let news = self.hosts.iter().filter(|(name, host)| {
+            is_member(name) && !host.is_empty() && self.stored_hosts.get(*name) != Some(host)
+        });
+        let gone = self.stored_hosts.keys().filter(|name| !is_member(name));
+        let news = news.map(|(name, host)| kv::put(HOSTS, name, host.to_vec()));
+        self.staged_hosts = news.chain(gone.map(|name| kv::delete(HOSTS, name))).collect();
     }
 
     /// The version of a monitor; `unknown` if it has not reported to this one.
@@ -229,10 +261,14 @@ impl MonService {
     }
 
     pub fn has_staged(&self) -> bool {
-        self.staged_map.is_some() || self.staged_term.is_some() || self.staged_members.is_some()
+        self.staged_map.is_some()
+            || self.staged_term.is_some()
+            || self.staged_members.is_some()
+            || !self.staged_hosts.is_empty()
     }
 
     pub fn stage(&mut self, out: &mut Vec<KvChange>) {
+        out.append(&mut self.staged_hosts);
         if let Some(map) = self.staged_map.take() {
             out.push(kv::put_number("monmap", map.epoch.0 as u64, map.to_vec()));
         }
@@ -243,6 +279,14 @@ impl MonService {
 
     /// Takes one committed change.
     pub fn apply(&mut self, key: &[u8], value: Option<&[u8]>) -> DecodeResult<()> {
+        if let Some(name) = kv::name_in(key, HOSTS) {
+            match value {
+                Some(value) => {
+                    self.stored_hosts.insert(name.to_owned(), Decode::from_slice(value)?)
+                }
+                None => self.stored_hosts.remove(name),
+            };
+        }
         let Some(value) = value else { return Ok(()) };
         if kv::name_in(key, "monmap").is_some() {
             self.map = MonMap::from_slice(value)?;

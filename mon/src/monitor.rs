@@ -628,6 +628,7 @@ fn follow_clock(cx: &mut Context) -> bool {
 /// The periodic work of the leader's services, while the log is idle.
 fn tick_services(cx: &mut Context) {
     let (now, s) = (cx.now, &mut cx.services);
+    s.mon.review_hosts();
     s.stats.load_more(cx.log.state());
     s.stats.on_tick(now);
     crate::qos::on_tick(now.mono, s);

@@ -2,6 +2,7 @@
 
 mod find;
 mod listeners;
+mod metadata;
 mod networks;
 mod options;
 mod polling;
@@ -262,5 +263,7 @@ fn serve(args: &RunArgs) -> anyhow::Result<i32> {
     }
     // Removed when this returns.
     let _file = served.file();
-    run_cores(args, configs, listeners, &device, rdma, (cpu_latency, polling), served)
+    let mut metadata = crate::host::metadata();
+    metadata.extend(metadata::describe(path, listen.ip(), back.unwrap_or(listen).ip()));
+    run_cores(args, configs, listeners, (&device, &metadata), rdma, (cpu_latency, polling), served)
 }

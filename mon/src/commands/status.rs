@@ -578,7 +578,12 @@ fn versions(cx: &mut Cx<'_>, args: &Args) -> Outcome {
 }
 
 fn features(cx: &mut Cx<'_>, args: &Args) -> Outcome {
-    let entry = |features: u64, n: u32| json!({"features": format!("{features:#x}"), "release": "luminous", "num": n});
+    let entry = |features: u64, n: u32| {
+        // Feature bits tell no later releases apart, and an earlier one cannot connect.
+        let knows_upmaps = types::features::has(features, types::features::SERVER_LUMINOUS);
+        let release = if knows_upmaps { "luminous" } else { "kraken" };
+        json!({"features": format!("{features:#x}"), "release": release, "num": n})
+    };
     let mut out = Map::new();
     let own = cx.services.mon.map.mons.len() as u32;
     out.insert("mon".into(), vec![entry(types::features::PACIFIC, own)].into());
@@ -604,12 +609,9 @@ fn node_ls(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     }
     let mut mons = Map::new();
     for info in s.mon.map.mons.values() {
-        // Of other monitors only the address is known.
         let address = || info.addrs.0.first().and_then(|a| a.sock).map(|s| s.ip().to_string());
-        let host = match &s.mon.hostname {
-            own if info.name == s.mon.name && !own.is_empty() => own.clone(),
-            _ => address().unwrap_or_default(),
-        };
+        let host =
+            s.mon.hostname_of(&info.name).map(str::to_owned).or_else(address).unwrap_or_default();
         let list = mons.entry(host).or_insert_with(|| json!([]));
         list.as_array_mut().expect("made as a list").push(info.name.clone().into());
     }

@@ -63,14 +63,12 @@ fn ip(addrs: &EntityAddrVec) -> String {
 fn monitors(s: &Services, out: &mut Exposition) {
     let names = || s.mon.map.ranks.iter().enumerate();
     let daemon = |name: &str| format!("mon.{name}");
-    // Of other monitors the host's name is not known.
-    let host = |name: &str| if name == s.mon.name { s.mon.hostname.as_str() } else { "" };
     let mut metadata = out.metric("ceph_mon_metadata", "untyped", "Monitors.");
     for (rank, name) in names() {
         metadata.add(
             &[
                 ("ceph_daemon", &daemon(name)),
-                ("hostname", host(name)),
+                ("hostname", s.mon.hostname_of(name).unwrap_or_default()),
                 (
                     "public_addr",
                     &s.mon.map.mons.get(name).map(|m| ip(&m.addrs)).unwrap_or_default(),
@@ -116,11 +114,11 @@ fn osds(s: &Services, out: &mut Exposition) {
         let addrs = &map.addrs[osd.0 as usize];
         metadata.add(
             &[
-                ("back_iface", ""),
+                ("back_iface", text(*osd, "back_iface")),
                 ("ceph_daemon", daemon),
                 ("cluster_addr", &ip(&addrs.cluster)),
                 ("device_class", s.osd.crush().device_class(osd.0 as i32).unwrap_or_default()),
-                ("front_iface", ""),
+                ("front_iface", text(*osd, "front_iface")),
                 ("hostname", text(*osd, "hostname")),
                 ("objectstore", text(*osd, "osd_objectstore")),
                 ("public_addr", &ip(&addrs.client)),
@@ -143,7 +141,10 @@ fn osds(s: &Services, out: &mut Exposition) {
                 ("wal_device", ""),
                 ("instance", instance),
                 ("devices", text(*osd, "devices")),
-                ("device_ids", "N/A"),
+                (
+                    "device_ids",
+                    Some(text(*osd, "device_ids")).filter(|ids| !ids.is_empty()).unwrap_or("N/A"),
+                ),
             ],
             1.0,
         );

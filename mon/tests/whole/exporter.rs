@@ -199,3 +199,14 @@ fn tenants_are_shown_without_the_names_of_their_keys() {
     assert!(metrics.contains("kermes_tenant_reads_per_second{"));
     assert!(!metrics.contains("client.a") && !status.to_string().contains("client.a"));
 }
+
+#[test]
+fn a_monitor_that_is_down_keeps_its_hostname_over_a_restart_of_the_leader() {
+    let mut w = World::new(0);
+    let load =
+        |w: &World| mon::mon_service::MonService::load(&w.store, "b", w.now.wall).unwrap().unwrap();
+    assert_eq!(load(&w).hostname_of("a"), None);
+    w.monitor.as_mut().unwrap().describe_host(Default::default());
+    w.after(Duration::from_secs(2));
+    assert_eq!(load(&w).hostname_of("a"), Some("monhost"));
+}

@@ -13,6 +13,7 @@ use runtime::device::Device;
 use runtime::outside::Outside;
 use runtime::rdma::RdmaConfig;
 use runtime::uring::{Polling, Resources, Ring};
+use std::collections::BTreeMap;
 use types::node::{CoreId, LogLevel};
 
 /// Asks the cores what clients of the admin socket want to know, one question at a time. `rdma`: what
@@ -104,7 +105,7 @@ pub fn run_cores(
     args: &RunArgs,
     mut configs: Vec<OsdConfig>,
     networks: Vec<Listeners>,
-    device: &Device,
+    (device, metadata): (&Device, &BTreeMap<String, String>),
     rdma: Option<RdmaConfig>,
     (cpu_latency, polling): (Option<CpuLatency>, Polling),
     served: Served,
@@ -135,7 +136,7 @@ pub fn run_cores(
         }
         let (log, reactor, ended) = (args.log.into(), args.reactor, ended_tx.clone());
         let ring = rings.next().map(|ring| ring.with_polling(polling));
-        let (rdma, cpu_latency) = (rdma.clone(), cpu_latency.clone());
+        let (rdma, cpu_latency, metadata) = (rdma.clone(), cpu_latency.clone(), metadata.clone());
         let body = move || {
             let resources = Resources {
                 listeners,
@@ -147,7 +148,7 @@ pub fn run_cores(
                 log: daemon::logger(name.clone(), log),
             };
             let mut node = OsdNode::new(config);
-            node.describe_host(crate::host::metadata());
+            node.describe_host(metadata);
             let result = match (ring, reactor) {
                 (Some(ring), _) => ring.run(node, resources),
                 #[cfg(feature = "glommio")]

@@ -267,7 +267,7 @@ fn every_option_has_a_description_and_every_number_a_unit() {
 #[test]
 fn every_option_of_ceph_that_the_code_names_is_on_the_page() {
     // These are also names of fields in JSON output.
-    let fields = ["osd_objectstore", "osd_uuid"];
+    let fields = ["osd_data", "osd_objectstore", "osd_uuid"];
     for name in
         ["cli", "client", "client/objecter", "kermes", "librbd", "mon", "osd", "rbd", "runtime"]
     {
