@@ -247,6 +247,13 @@ impl OsdMap {
         }
     }
 
+    /// The removed snapshots of a pool that a PG has yet to trim, given those that it has `purged`.
+    pub fn snaps_to_trim(&self, pool: PoolId, purged: &SnapSet) -> SnapSet {
+        let mut queue = self.removed_snaps_queue.get(&pool).cloned().unwrap_or_default();
+        queue.subtract(purged);
+        queue
+    }
+
     /// Whether every OSD knows of members that join while a PG serves without them. One that was never
     /// up has no copy that could be behind.
     pub fn all_join(&self) -> bool {

@@ -21,6 +21,11 @@ impl SnapSet {
         self.ranges.iter().map(|(start, len)| (*start, *len))
     }
 
+    /// How many IDs it has.
+    pub fn id_count(&self) -> u64 {
+        self.ranges().map(|(_, count)| count).sum()
+    }
+
     pub fn range_count(&self) -> usize {
         self.ranges.len()
     }

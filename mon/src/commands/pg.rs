@@ -6,10 +6,12 @@ use super::{Args, Cx, Failure, Outcome, Reply, answer, answer_json};
 use crate::pg_stats::{PgStat, pg_state, present, state_name};
 use crate::services::Services;
 use crate::text::{Align, Table, bytes, stamp};
+use maps::OsdMap;
 use maps::text::list;
 use messenger::messages::ObjectStatSum;
 use serde_json::{Value, json};
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::time::Duration;
 use types::{OsdId, PgId, PoolId, UTime};
 
@@ -161,7 +163,13 @@ fn scrubs(p: &PgStat) -> [(String, String); 2] {
     })
 }
 
-pub(super) fn pg_json(p: &PgStat) -> Value {
+fn snaps_to_trim(map: &OsdMap, p: &PgStat) -> u64 {
+    map.snaps_to_trim(p.pgid.pool, &p.purged).id_count()
+}
+
+pub(super) fn pg_json(map: &OsdMap, p: &PgStat) -> Value {
+    let size = map.pool(p.pgid.pool).map_or(0, |pool| pool.size);
+    let sum = ObjectStatSum { num_object_copies: p.sum.num_objects * i64::from(size), ..p.sum };
     let at = since(p);
     let [light, deep] = scrubs(p);
     let up: Vec<u32> = p.up.iter().map(|o| o.0).collect();
@@ -180,10 +188,10 @@ pub(super) fn pg_json(p: &PgStat) -> Value {
     let tail = json!({
         "parent_split_bits": 0, "last_scrub": light.0, "last_scrub_stamp": light.1,
         "last_deep_scrub": deep.0, "last_deep_scrub_stamp": deep.1, "last_clean_scrub_stamp": light.1,
-        "log_size": p.log_entries, "ondisk_log_size": p.log_entries, "stats_invalid": false,
+        "log_size": p.log_entries, "ondisk_log_size": p.log_entries, "stats_invalid": p.uncounted,
         "dirty_stats_invalid": false, "omap_stats_invalid": false, "hitset_stats_invalid": false,
         "hitset_bytes_stats_invalid": false, "pin_stats_invalid": false,
-        "manifest_stats_invalid": false, "snaptrimq_len": 0, "stat_sum": sum_json(&p.sum),
+        "manifest_stats_invalid": false, "snaptrimq_len": snaps_to_trim(map, p), "stat_sum": sum_json(&sum),
         "up": up, "acting": acting, "avail_no_missing": [], "object_location_counts": [],
         "blocked_by": p.blocked_by.iter().map(|osd| osd.0).collect::<Vec<_>>(),
         "up_primary": primary(p.up_primary),
@@ -209,13 +217,27 @@ fn pools_json(s: &Services) -> Vec<Value> {
         .collect()
 }
 
+/// For each primary, how many of its PGs have snapshots to trim, and how many are trimming.
+fn trimming(s: &Services) -> BTreeMap<u32, (u64, u64)> {
+    let mut counts = BTreeMap::<u32, (u64, u64)>::new();
+    for pg in s.stats.all(s.osd.map()).filter_map(|(_, stat)| stat) {
+        let Some(primary) = pg.acting_primary else { continue };
+        let (queued, active) = counts.entry(primary.0).or_default();
+        *queued += u64::from(snaps_to_trim(s.osd.map(), &pg) > 0);
+        *active += u64::from(pg.state & pg_state::SNAPTRIM != 0);
+    }
+    counts
+}
+
 fn osds_json(s: &Services) -> Vec<Value> {
+    let trimming = trimming(s);
     let counts = s.stats.pgs_per_osd(s.osd.map());
     s.stats
         .osds
         .iter()
         .map(|(id, o)| {
             let peers: Vec<u32> = s.stats.osds.keys().filter(|p| *p != id).copied().collect();
+            let (queued, active) = trimming.get(id).copied().unwrap_or_default();
             json!({
                 "osd": id, "up_from": o.up_from.0, "seq": o.sequence,
                 "num_pgs": counts.get(id).copied().unwrap_or(0), "num_osds": 1,
@@ -223,7 +245,7 @@ fn osds_json(s: &Services) -> Vec<Value> {
                 "kb_used": o.used >> 10, "kb_used_data": o.used >> 10, "kb_used_omap": 0,
                 "kb_used_meta": 0, "kb_avail": o.available >> 10,
                 "statfs": store_json(o.total, o.available, o.used, o.used), "hb_peers": peers,
-                "snap_trim_queue_len": 0, "num_snap_trimming": 0, "num_shards_repaired": 0,
+                "snap_trim_queue_len": queued, "num_snap_trimming": active, "num_shards_repaired": 0,
                 "op_queue_age_hist": {"histogram": [], "upper_bound": 1},
                 "perf_stat": {
                     "commit_latency_ms": o.commit_latency_us / 1000,
@@ -253,12 +275,12 @@ fn pool_statfs_json(s: &Services) -> Vec<Value> {
 
 /// `what` as in `pg dump`, "all" if it is nothing else.
 pub fn dump_json(s: &Services, what: &str) -> Value {
-    let pgs = || all(s).iter().map(pg_json).collect::<Vec<_>>();
+    let pgs = || all(s).iter().map(|pg| pg_json(s.osd.map(), pg)).collect::<Vec<_>>();
     match what {
         "pgs" => json!({"pg_ready": true, "pg_stats": pgs()}),
         "pgs_brief" => {
             let brief = |p: &PgStat| {
-                let full = pg_json(p);
+                let full = pg_json(s.osd.map(), p);
                 let keys = ["pgid", "state", "up", "acting", "up_primary", "acting_primary"];
                 keys.iter()
                     .map(|k| ((*k).to_owned(), full[*k].clone()))
@@ -284,6 +306,7 @@ pub fn dump_json(s: &Services, what: &str) -> Value {
             let sum = s.stats.sum(s.osd.map(), None);
             let space = s.stats.space();
             let n = s.stats.osds.len();
+            let (queued, active) = trimming(s).values().fold((0, 0), |a, b| (a.0 + b.0, a.1 + b.1));
             json!({"pg_ready": true, "pg_map": {
                 "version": s.stats.version, "stamp": stamp(s.stats.stamp),
                 "last_osdmap_epoch": s.osd.epoch().0, "last_pg_scan": 0,
@@ -299,7 +322,7 @@ pub fn dump_json(s: &Services, what: &str) -> Value {
                     "kb_used": space.used >> 10, "kb_used_data": space.used >> 10,
                     "kb_used_omap": 0, "kb_used_meta": 0, "kb_avail": space.available >> 10,
                     "statfs": store_json(space.total, space.available, space.used, space.used),
-                    "hb_peers": [], "snap_trim_queue_len": 0, "num_snap_trimming": 0,
+                    "hb_peers": [], "snap_trim_queue_len": queued, "num_snap_trimming": active,
                     "num_shards_repaired": 0, "op_queue_age_hist": {"histogram": [], "upper_bound": 1},
                     "perf_stat": {"commit_latency_ms": 0, "apply_latency_ms": 0, "commit_latency_ns": 0, "apply_latency_ns": 0},
                     "alerts": [], "network_ping_times": [],
@@ -317,7 +340,7 @@ pub fn dump_json(s: &Services, what: &str) -> Value {
     }
 }
 
-fn pgs_table(pgs: &[PgStat]) -> String {
+fn pgs_table(map: &OsdMap, pgs: &[PgStat]) -> String {
     use Align::{Left, Right};
     let mut table = Table::default().column("PG_STAT", Left, Left);
     for heading in [
@@ -377,7 +400,7 @@ fn pgs_table(pgs: &[PgStat]) -> String {
             light.1,
             deep.0,
             deep.1,
-            "0".into(),
+            snaps_to_trim(map, p).to_string(),
         ]);
         table.row(row);
     }
@@ -558,7 +581,7 @@ fn dump_plain(s: &Services, what: &str) -> String {
     };
     match what {
         "pgs_brief" => brief_table(&all(s)),
-        "pgs" => pgs_table(&all(s)),
+        "pgs" => pgs_table(s.osd.map(), &all(s)),
         "osds" => osds_table(s),
         "pools" => pools_table(s, s.osd.map().pools.keys().copied().map(Some)),
         "sum" | "summary" => head() + &pools_table(s, [None]),

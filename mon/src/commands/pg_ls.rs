@@ -62,9 +62,12 @@ fn list(cx: &Cx<'_>, args: &Args, filter: impl Fn(&PgStat) -> bool) -> Outcome {
     let mut pgs = all(cx.services);
     pgs.retain(|pg| any || pg.state & wanted != 0 || unknown && pg.state == 0);
     pgs.retain(|pg| pool.is_none_or(|pool| pool == pg.pgid.pool) && filter(pg));
-    let json =
-        || json!({"pg_ready": true, "pg_stats": pgs.iter().map(pg_json).collect::<Vec<_>>()});
+    let json = || json!({"pg_ready": true, "pg_stats": list_json(cx, &pgs)});
     answer(args, json, || ls_table(&pgs, cx.now.wall))
+}
+
+fn list_json(cx: &Cx<'_>, pgs: &[PgStat]) -> Value {
+    pgs.iter().map(|pg| pg_json(cx.services.osd.map(), pg)).collect()
 }
 
 fn ls(cx: &mut Cx<'_>, args: &Args) -> Outcome {
@@ -110,8 +113,7 @@ fn dump_stuck(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let now = i64::from(cx.now.wall.sec);
     // A time in the future is from a clock that was ahead, and must not hide the PG.
     pgs.retain(|pg| is_bad(pg) && (now - i64::from(pg.state_since_sec)).abs() >= after);
-    let json =
-        || json!({"pg_ready": true, "stuck_pg_stats": pgs.iter().map(pg_json).collect::<Value>()});
+    let json = || json!({"pg_ready": true, "stuck_pg_stats": list_json(cx, &pgs)});
     let plain = || if pgs.is_empty() { String::new() } else { brief_table(&pgs) };
     Ok(answer(args, json, plain)?.with_status("ok"))
 }

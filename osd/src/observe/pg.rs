@@ -1,12 +1,12 @@
-//! `ceph pg N query` as JSON, in Ceph's shape. What a PG of ours does not have (snapshots, scrubs,
-//! hit sets) is there as Ceph shows it where nothing ever happened.
+//! `ceph pg N query` as JSON, in Ceph's shape. What a PG of ours does not have, such as hit sets,
+//! is there as Ceph shows it where nothing ever happened.
 
 use super::dump::time_text;
 use crate::pg::Progress;
 use crate::pg::info::CopyInfo;
 use messenger::messages::ObjectStatSum;
 use messenger::messages::internal::PgStat;
-use messenger::messages::internal::pg_state::state_name;
+use messenger::messages::internal::pg_state::{SCRUBBING, state_name};
 use serde_json::{Map, Value, json};
 use types::HObject;
 use types::{EVersion, Epoch, OsdId, UTime};
@@ -52,6 +52,22 @@ fn append(mut head: Value, tail: Value) -> Value {
     head
 }
 
+/// The fields about the last scrubs, which the statistics and the history both have.
+fn scrubs(stat: &PgStat) -> Value {
+    let [light, deep] = [stat.scrubbed.light, stat.scrubbed.deep]
+        .map(|(version, at)| (version.to_string(), time_text(at)));
+    json!({
+        "last_scrub": light.0, "last_scrub_stamp": light.1, "last_deep_scrub": deep.0,
+        "last_deep_scrub_stamp": deep.1, "last_clean_scrub_stamp": light.1,
+    })
+}
+
+fn purged_snaps(stat: &PgStat) -> Vec<Value> {
+    let range =
+        |(first, count)| json!({"start": format!("{first:x}"), "length": format!("{count:x}")});
+    stat.purged.ranges().map(range).collect()
+}
+
 fn stats(pg: &PgReport) -> Value {
     let stat = &pg.stat;
     let at = time_text(pg.state_since);
@@ -65,30 +81,32 @@ fn stats(pg: &PgReport) -> Value {
         "created": 0, "last_epoch_clean": stat.last_clean_epoch.0, "parent": "0.0",
         "parent_split_bits": 0,
     });
-    let never = time_text(UTime::default());
-    let scrubs = json!({
-        "last_scrub": NEVER.to_string(), "last_scrub_stamp": never,
-        "last_deep_scrub": NEVER.to_string(), "last_deep_scrub_stamp": never,
-        "last_clean_scrub_stamp": never, "dirty_stats_invalid": false, "omap_stats_invalid": false,
+    let validity = json!({
+        "dirty_stats_invalid": false, "omap_stats_invalid": false,
         "hitset_stats_invalid": false, "hitset_bytes_stats_invalid": false,
         "pin_stats_invalid": false, "manifest_stats_invalid": false,
     });
     let tail = json!({
         "log_size": stat.log_entries, "ondisk_log_size": stat.log_entries,
-        "stats_invalid": stat.uncounted, "snaptrimq_len": 0, "stat_sum": sum(&stat.sum),
+        "stats_invalid": stat.uncounted, "snaptrimq_len": pg.snaps_to_trim.id_count(), "stat_sum": sum(&stat.sum),
         "up": numbers(&stat.up), "acting": numbers(&stat.acting), "avail_no_missing": [],
         "object_location_counts": [], "blocked_by": numbers(&pg.progress.blocked_by),
         "up_primary": stat.up_primary.map_or(-1, |osd| i64::from(osd.0)),
         "acting_primary": stat.acting_primary.map_or(-1, |osd| i64::from(osd.0)),
-        "purged_snaps": [],
+        "purged_snaps": purged_snaps(stat),
     });
-    append(append(head, scrubs), tail)
+    [scrubs(stat), validity, tail].into_iter().fold(head, append)
 }
 
 fn info(pg: &PgReport, copy: &Copy) -> Value {
     let since = pg.stat.interval_first.0;
-    let never = time_text(UTime::default());
     let started = copy.last_started.0;
+    let epochs = json!({
+        "epoch_created": 0, "epoch_pool_created": 0, "last_epoch_started": started,
+        "last_interval_started": started, "last_epoch_clean": pg.stat.last_clean_epoch.0,
+        "last_interval_clean": started, "last_epoch_split": 0, "last_epoch_marked_full": 0,
+        "same_up_since": since, "same_interval_since": since, "same_primary_since": since,
+    });
     json!({
         "pgid": pg.stat.pgid.to_string(),
         "last_update": copy.head.to_string(),
@@ -96,16 +114,8 @@ fn info(pg: &PgReport, copy: &Copy) -> Value {
         "log_tail": copy.tail.to_string(),
         "last_user_version": copy.last_user_version,
         "last_backfill": if copy.complete { "MAX" } else { "MIN" },
-        "purged_snaps": [],
-        "history": {
-            "epoch_created": 0, "epoch_pool_created": 0, "last_epoch_started": started,
-            "last_interval_started": started, "last_epoch_clean": pg.stat.last_clean_epoch.0,
-            "last_interval_clean": started, "last_epoch_split": 0, "last_epoch_marked_full": 0,
-            "same_up_since": since, "same_interval_since": since, "same_primary_since": since,
-            "last_scrub": NEVER.to_string(), "last_scrub_stamp": never,
-            "last_deep_scrub": NEVER.to_string(), "last_deep_scrub_stamp": never,
-            "last_clean_scrub_stamp": never, "prior_readable_until_ub": 0,
-        },
+        "purged_snaps": purged_snaps(&pg.stat),
+        "history": append(append(epochs, scrubs(&pg.stat)), json!({"prior_readable_until_ub": 0})),
         "stats": stats(pg),
         "empty": i32::from(copy.head == NEVER),
         "dne": i32::from(!copy.exists),
@@ -214,8 +224,8 @@ pub fn query(pg: &PgReport) -> Value {
         osds.iter().map(u32::to_string).collect()
     };
     json!({
-        "snap_trimq": "[]",
-        "snap_trimq_len": 0,
+        "snap_trimq": maps::text::snaps(&pg.snaps_to_trim),
+        "snap_trimq_len": pg.snaps_to_trim.id_count(),
         "state": state_name(pg.stat.state),
         "epoch": pg.epoch.0,
         "up": numbers(&pg.stat.up),
@@ -224,7 +234,7 @@ pub fn query(pg: &PgReport) -> Value {
         "info": info(pg, &own),
         "peer_info": peers(pg, &own),
         "recovery_state": recovery_state(pg),
-        "scrubber": {"epoch_start": "0", "active": false},
+        "scrubber": {"epoch_start": "0", "active": pg.stat.state & SCRUBBING != 0},
         "agent_state": {},
     })
 }
@@ -240,6 +250,7 @@ pub struct PgReport {
     pub last_user_version: u64,
     pub last_started: Epoch,
     pub is_active: bool,
+    pub snaps_to_trim: maps::SnapSet,
     pub progress: Progress,
     /// The first unfound objects, if there are any.
     pub unfound: Option<Vec<HObject>>,

@@ -66,8 +66,10 @@ impl Shard {
     /// The reply to `ceph pg query`, if this OSD is the primary.
     pub fn query(&self, now: Now, view: &View, id: PgId) -> Option<PgReport> {
         let pg = self.shared.pgs.get(&id).filter(|slot| slot.is_primary())?;
+        let stat = self.parts.pg_stat(pg, pg.usage().latest(), now, view);
         let mut report = PgReport {
-            stat: self.parts.pg_stat(pg, pg.usage().latest(), now, view),
+            snaps_to_trim: view.map.snaps_to_trim(id.pool, &stat.purged),
+            stat,
             epoch: pg.epoch(),
             state_since: pg.state_since(),
             log_tail: pg.log().tail(),
