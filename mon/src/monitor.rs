@@ -341,6 +341,7 @@ impl Monitor {
         for conn in tickets::sessions_with_void_tickets(&mut self.cx) {
             self.close_session(conn);
         }
+        self.gate.on_tick(&mut self.cx);
         // The leader may be new, or may not have asked for the map yet.
         for conn in self.gate.waiting().collect::<Vec<_>>() {
             self.send_claim(conn);

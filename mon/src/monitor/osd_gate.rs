@@ -23,6 +23,7 @@ struct Waiting {
     stamp: Option<MapStamp>,
     /// Its subscription to OSDMaps, and then its requests.
     held: Vec<Message>,
+    ticks: u32,
 }
 
 #[derive(Default)]
@@ -44,8 +45,13 @@ impl OsdGate {
         let (Some(osd), Some(&item)) = (osd, request.what.get("osdmap")) else { return false };
         let stamp = MapStamp::from_slice(middle).ok();
         let epoch = Epoch(u32::try_from(item.start.saturating_sub(1)).unwrap_or(u32::MAX - 1));
-        let mut new =
-            Waiting { osd, epoch: stamp.map_or(epoch, |s| s.epoch), stamp, held: Vec::new() };
+        let mut new = Waiting {
+            osd,
+            epoch: stamp.map_or(epoch, |s| s.epoch),
+            stamp,
+            held: Vec::new(),
+            ticks: 0,
+        };
         if new.may_pass(cx) && !self.waiting.contains_key(&conn) {
             self.admitted.insert(conn);
             return false;
@@ -93,6 +99,17 @@ impl OsdGate {
         let is_ahead = waiting.epoch > cx.services.osd.epoch();
         (is_ahead || !waiting.owes_stamp(cx))
             .then(|| stale_store::claim(cx, waiting.epoch, waiting.stamp))
+    }
+
+    /// Asks again for the maps that are owed, at growing intervals. An OSD cannot answer before it has the MonMap, which a
+    /// follower sends only after a read barrier.
+    pub fn on_tick(&mut self, cx: &mut Context) {
+        for (conn, waiting) in &mut self.waiting {
+            waiting.ticks += 1;
+            if waiting.owes_stamp(cx) && waiting.ticks.is_power_of_two() {
+                stale_store::ask_for_map(cx, *conn);
+            }
+        }
     }
 
     pub fn waiting(&self) -> impl Iterator<Item = ConnId> {

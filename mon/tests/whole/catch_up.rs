@@ -185,6 +185,9 @@ fn an_osd_of_release_0_3_is_judged_by_its_whole_map() {
             "osdmap",
             SubscribeItem { start: newest.epoch.next().0.into(), once: false },
         );
+        // It may have been unable to answer the first request.
+        w.heard.clear();
+        w.after(Duration::from_secs(2));
         assert_eq!(w.peers[osd].map.as_ref(), Some(&newest));
         answer(&mut w, osd, &newest);
         w.after(Duration::from_secs(2));
