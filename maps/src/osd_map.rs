@@ -8,6 +8,7 @@ pub(crate) mod wire;
 use crate::pool::{PgPool, pool_flags};
 use crate::release::Release;
 use crate::snaps::SnapSet;
+use crate::stamp::MapStamp;
 use bytes::Bytes;
 use crush::CrushMap;
 use std::collections::BTreeMap;
@@ -245,6 +246,10 @@ impl OsdMap {
             device_class_flags: BTreeMap::new(),
             stretch: None,
         }
+    }
+
+    pub fn stamp(&self) -> MapStamp {
+        MapStamp { fsid: self.fsid, epoch: self.epoch, modified: self.modified }
     }
 
     /// The removed snapshots of a pool that a PG has yet to trim, given those that it has `purged`.

@@ -1,6 +1,5 @@
 //! What tells an OSDMap from another one with the same epoch.
 
-use crate::OsdMap;
 use types::enc::{Decode, Encode, Reader, Result};
 use types::{Epoch, Fsid, UTime};
 
@@ -11,12 +10,6 @@ pub struct MapStamp {
     pub fsid: Fsid,
     pub epoch: Epoch,
     pub modified: UTime,
-}
-
-impl OsdMap {
-    pub fn stamp(&self) -> MapStamp {
-        MapStamp { fsid: self.fsid, epoch: self.epoch, modified: self.modified }
-    }
 }
 
 impl MapStamp {
