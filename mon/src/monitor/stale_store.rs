@@ -18,8 +18,15 @@ use types::node::{ConnId, LogLevel};
 use types::{DecodeError, EntityKind, Epoch, OsdId};
 
 /// The commands that hand out an ID under which data are stored.
-const GIVE_IDS: [&str; 5] =
-    ["osd pool create", "osd pool mksnap", "osd pool rmsnap", "fs new", "fs volume create"];
+const GIVE_IDS: [&str; 7] = [
+    "osd pool create",
+    "osd pool mksnap",
+    "osd pool rmsnap",
+    "fs new",
+    "fs volume create",
+    "nvmeof namespace add",
+    "nvmeof ns add",
+];
 
 /// `osd down`: the leader stops waiting for the maps of these OSDs.
 pub fn give_up(services: &mut Services, args: &Args) -> Outcome {
