@@ -656,7 +656,7 @@ impl OsdNode {
     }
 }
 
-/// The broker of free segments runs on core 0, and serves the store shards of all cores. docs/design/0014-shared-segments.md
+/// The broker of free segments runs on core 0, and serves the store shards of all cores. docs/design/0003-seastore.md#shared-segments
 impl OsdNode {
     /// Passes on what this core's shards have for the broker. Returns whether one of them has got an
     /// answer at once, and so needs another end of turn.

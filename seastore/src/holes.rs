@@ -2,7 +2,7 @@
 //!
 //! A large overwrite or a removal leaves a hole of about its own size. In a segment of 64 MiB, the cleaner would have to
 //! copy many other objects to reclaim it. A later large write takes the hole instead, at the cost of one block for its
-//! [label](crate::journal::label). docs/design/0018-homes.md#holes
+//! [label](crate::journal::label). docs/design/0003-seastore.md#holes
 //!
 //! A place is *vacated* when no block is there and it is no block's home. Vacated places become a hole once a later
 //! record has confirmed the change that vacated them, because a mount could otherwise undo that change, or verify the

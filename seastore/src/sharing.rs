@@ -1,4 +1,4 @@
-//! Free segments move to the shard that needs them. docs/design/0014-shared-segments.md
+//! Free segments move to the shard that needs them. docs/design/0003-seastore.md#shared-segments
 //!
 //! Every segment has at most one owner, and each shard records in its own journal which segments it
 //! owns. One [`Broker`] per device learns how much space each shard has, asks those with a surplus to

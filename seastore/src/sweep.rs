@@ -3,7 +3,7 @@
 //! A small overwrite is acknowledged from the journal, like any other write. The place that the block had before is its
 //! *home*, which the LBA tree records. The sweep visits the overwritten objects in cycles, copies their blocks home, and
 //! gathers those that have no homes in a new place. After one cycle nothing is left in a journal segment, so it is
-//! freed without the cleaner. docs/design/0018-homes.md
+//! freed without the cleaner. docs/design/0003-seastore.md#the-sweep
 //!
 //! `agenda` knows what to visit and `policy` when. `walk` finds the blocks, `plan` decides where they go, and `batch`
 //! moves them. All of it is only an optimisation: what is left undone is the cleaner's, as on a zoned device.

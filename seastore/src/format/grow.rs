@@ -1,4 +1,4 @@
-//! Growth: a store takes the space that was added at the end of its device. docs/design/0014-shared-segments.md#growth
+//! Growth: a store takes the space that was added at the end of its device. docs/design/0003-seastore.md#growth
 //!
 //! The regions and their anchors stay where they are. The new space becomes *added segments*, which follow the last
 //! region and have no owner, so the broker hands them out at the next mount. Only the superblock is written, and no

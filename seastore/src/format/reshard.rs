@@ -1,5 +1,5 @@
 //! The superblock and the anchors of a store whose number of shards has changed since `mkfs`.
-//! docs/design/0016-resharding.md
+//! docs/design/0003-seastore.md#resharding
 //!
 //! `mkfs` makes one shard for each region. The regions never change, as they define the places on the device,
 //! but shards may be added and removed. Shard `i` counts its places from region `i` modulo the number of regions.

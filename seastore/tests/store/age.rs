@@ -417,7 +417,7 @@ fn full_is_where_the_store_says_again_and_again() {
 
 /// `SEASTORE_AGE=1024 cargo test --release -p kermes-seastore --test store age -- --ignored --nocapture`
 #[test]
-#[ignore = "prints the table of docs/design/0021-store-costs.md; the step store-long runs it"]
+#[ignore = "prints the table of docs/design/0003-seastore.md#costs; the step store-long runs it"]
 fn write_amplification() {
     let mib: u64 = setting("SEASTORE_AGE", 1024);
     let times: f64 = setting("SEASTORE_TIMES", 10.0);

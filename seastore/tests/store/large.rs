@@ -289,7 +289,7 @@ fn more_metadata_than_memory() {
 
 /// `SEASTORE_BLOCKS` blocks (100 million) with a cache of 256 MiB.
 #[test]
-#[ignore = "prints the figures of docs/design/0021-store-costs.md; the step store-long runs it"]
+#[ignore = "prints the figures of docs/design/0003-seastore.md#costs; the step store-long runs it"]
 fn a_hundred_million_blocks() {
     let blocks = std::env::var("SEASTORE_BLOCKS").map_or(100_000_000, |n| n.parse().unwrap());
     fill_and_read(blocks, 256 << 20, 200_000);

@@ -1,4 +1,4 @@
-//! Resharding changes the number of shards of a store in place. docs/design/0016-resharding.md
+//! Resharding changes the number of shards of a store in place. docs/design/0003-seastore.md#resharding
 //!
 //! 1. New shards get free segments and anchors. A superblock then names them, and marks the store as unfinished.
 //! 2. Each PG is copied to its new shard and removed from its old one.

@@ -1,6 +1,6 @@
 //! What small writes cost in a steady state, and how contiguous they leave the data.
 //!
-//! Every read is compared with what was written. The long form prints the table of docs/design/0021-store-costs.md.
+//! Every read is compared with what was written. The long form prints the table of docs/design/0003-seastore.md#costs.
 
 use super::*;
 use std::time::Duration;
@@ -211,7 +211,7 @@ fn check(case: Case) {
     assert_bounds(case, measure(case));
 }
 
-/// The bounds are those of docs/design/0018-homes.md.
+/// The bounds are those of docs/design/0003-seastore.md#the-sweep.
 fn assert_bounds(case: Case, counts: Counts) {
     let is_log = case.percent <= 70 && case.load != Load::Skewed;
     let is_good = match is_log {
@@ -290,7 +290,7 @@ fn a_full_and_scattered_store_becomes_contiguous_at_rest() {
 
 /// Labels and the ends of holes are reclaimed only by the cleaner, so the cost settles after many overwrites.
 #[test]
-#[ignore = "prints a table of docs/design/0021-store-costs.md; the step store-long runs it"]
+#[ignore = "prints a table of docs/design/0003-seastore.md#costs; the step store-long runs it"]
 fn long_large_overwrites() {
     let (mib, percent) = (setting("SEASTORE_AGE", 4096), setting("SEASTORE_PERCENT", 94));
     let case = Case { mib, segment_mib: 64, cache_kib: 64 << 10, percent, ..SHORT };
@@ -312,7 +312,7 @@ fn long_large_overwrites() {
 
 /// `SEASTORE_ONLY` selects the cases whose description contains it.
 #[test]
-#[ignore = "prints a table of docs/design/0021-store-costs.md; the step store-long runs it"]
+#[ignore = "prints a table of docs/design/0003-seastore.md#costs; the step store-long runs it"]
 fn long_steady_state() {
     let base = Case {
         mib: setting("SEASTORE_AGE", 1024),
