@@ -17,7 +17,7 @@
 //! 1. Data structures: `format`, `tree`, `meta`, `journal`, `segments`, `device`.
 //! 2. `core`, which holds one of each for a shard, with the space accounting and the fetching of pages.
 //! 3. The parts, each with state of its own and a step that takes the core: `mount`, `write_queue`, `reads`,
-//!    `checkpointer`, `relocator` (over `cleaner` and `in_place`), [`sharing`], `garbage`, `discard` and `check`.
+//!    `checkpointer`, `relocator` (over `cleaner` and `sweep`), [`sharing`], `garbage`, `discard` and `check`.
 //! 4. `store`, which owns the core and the parts, and calls them in order.
 
 mod blob;

@@ -305,5 +305,5 @@ pub const FOLLOWED: &[OptionInfo] = &[
     option("seastore_rewrite_in_place", Kind::Text, "idle|always|never", "idle", OSD, AnyTime,
         "when small overwrites are copied to their place in the object, which keeps large reads fast"),
     option("target_max_misplaced_ratio", Kind::Float, "0..1", "0.050000", MON, AnyTime,
-        "share of misplaced objects above which the balancer and changes of pgp_num wait (ratio)"),
+        "share of misplaced objects above which the balancer waits (ratio)"),
 ];
