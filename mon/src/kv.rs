@@ -28,6 +28,7 @@
 //! | `crash/ID`             | report of a daemon that crashed, JSON               |
 //! | `config-log/NUMBER`    | what a change of the configuration did, JSON        |
 //! | `nvmeof/...`           | gateways, subsystems and namespaces, JSON           |
+//! | `nvmeof-history/...`   | the IDs that NVMe-oF hosts have seen, JSON          |
 //! | `osdstats/OSD`         | its last report, kept now and then                  |
 //! | `snaps-purged/POOL/ID` | u64, how many snapshots from this one on are gone   |
 //! | `quorum/members`       | monitors with a vote                                |
