@@ -18,7 +18,16 @@ daemons = []
 
 
 def up():
-    layout = ["--mons", 3, "--osd-size", "256MiB", "--pool", "old:3:4", "--cpu-latency", "off"]
+    layout = [
+        "--mons",
+        3,
+        "--osd-size",
+        "256MiB",
+        "--pool",
+        "old:3:4",
+        "--cpu-latency",
+        "off",
+    ]
     run(KERMES, "dev", "up", "--dir", DIR, "--port", PORT, *layout)
 
 
@@ -52,13 +61,23 @@ try:
         assert cluster.get_instance_id() > earlier_client
         # The monitors pass the OSDs' epoch.
         for prefix in ["osd set", "osd unset"] * 20:
-            assert cluster.mon_command(f'{{"prefix": "{prefix}", "key": "noout"}}', b"")[0] == 0
+            assert (
+                cluster.mon_command(f'{{"prefix": "{prefix}", "key": "noout"}}', b"")[0]
+                == 0
+            )
         create = subprocess.Popen(["ceph", "osd", "pool", "create", "guests", "4"])
         daemons.append(create)
         until("the new pool waits", lambda: "MON_MAP_UNCONFIRMED" in checks())
         for index, osd in enumerate(sorted(glob.glob(f"{DIR}/osd.*"))):
             files = ["--device", f"{osd}/block", "--keyring", f"{osd}/keyring"]
-            start("osd", *files, "--listen", f"127.0.0.1:{PORT + 10 + index}", "--cpu-latency", "off")
+            start(
+                "osd",
+                *files,
+                "--listen",
+                f"127.0.0.1:{PORT + 10 + index}",
+                "--cpu-latency",
+                "off",
+            )
         assert create.wait() == 0
         assert ceph("osd", "pool", "ls") == ["old", "payroll", "guests"]
         cluster.wait_for_latest_osdmap()
