@@ -143,6 +143,10 @@ fn a_history_that_has_been_used_is_kept_and_a_second_restore_drops_it() {
     let map = leader(&r.c).unwrap().osd.map();
     assert_eq!(map.osds().filter(|osd| !map.is_up(*osd)).collect::<Vec<_>>(), [OsdId(0), OsdId(1)]);
     assert!(has_check(&r.c, "OSD_OTHER_HISTORY"));
+    r.order(
+        [0, 1].map(|id| json!({ "prefix": "osd destroy", "id": id, "yes_i_really_mean_it": true })),
+    );
+    assert!(!has_check(&r.c, "OSD_OTHER_HISTORY"));
 }
 
 #[test]
