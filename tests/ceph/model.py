@@ -41,7 +41,14 @@ PHASE_OPERATIONS = 150
 
 def wait_until_clean(running, starting):
     # `dev up` waits for a minute, and recovery on a busy machine can take longer.
-    if starting.wait() != 0 and all(running.start().wait() != 0 for _ in range(3)):
+    for _ in range(3):
+        if starting.wait() == 0:
+            return
+        # Another `dev up` would restart a daemon that has crashed.
+        if stopped := running.stopped_daemons():
+            sys.exit("\n".join(stopped))
+        starting = running.start()
+    if starting.wait() != 0:
         sys.exit("the PGs do not become clean")
 
 
