@@ -1,5 +1,5 @@
-//! The first half of peering: who has to be asked, whose log is authoritative, and who should serve. [`Survey`] only
-//! draws conclusions; `peering.rs` acts on them.
+//! The first half of peering: which OSDs to query, whose log is authoritative, and which OSDs should serve. [`Survey`] only
+//! draws conclusions, and `peering.rs` acts on them.
 
 use super::info::{CopyInfo, CopyState};
 use super::interval::{PastInterval, PastIntervals};
@@ -9,22 +9,22 @@ use super::{LEASE, LEASE_BEFORE, LocalCopy, MapView};
 use std::collections::BTreeSet;
 use types::{Epoch, Instant, OsdId};
 
-/// Versions by which a member may be behind and still be waited for.
+/// A replica that is at most this many versions behind stays in the acting set, because it catches up quickly.
 const BEHIND_MAX: u64 = 8;
 
-/// What the replies so far say about who else must be asked.
+/// The last activation that any reply reports, and the intervals since then.
 pub(super) struct Knowledge {
     pub started: Epoch,
     pub past: PastIntervals,
 }
 
-/// Whether the copy has all that was acknowledged up to the end of the interval that began with `started`.
+/// Whether the copy has every write that was acknowledged up to the end of the interval that began with `started`.
 fn is_whole_since(copy: &CopyInfo, started: Epoch) -> bool {
     copy.state == CopyState::Complete && copy.last_started == started
 }
 
-/// Whether the copy existed in an interval after the last start. One on a disk that was put in since did not,
-/// although its OSD has the number of a member.
+/// Whether the copy existed in an interval after the last activation. A copy on a replaced disk did not, although its OSD
+/// has the ID of a member.
 fn was_there(copy: &CopyInfo, interval: &PastInterval) -> bool {
     let overlaps = |seen: &PastInterval| seen.first <= interval.last && interval.first <= seen.last;
     copy.last_started > Epoch(0) || copy.past.intervals.iter().any(overlaps)
@@ -43,7 +43,7 @@ impl Survey<'_> {
         let others = self.peering.replies.values().flatten().map(|i| (&i.last_started, &i.past));
         let copies: Vec<_> = others.chain([own]).collect();
         let started = *copies.iter().map(|c| c.0).max().expect("there is our own");
-        // A copy that took part in the last start knows every interval since.
+        // A copy that took part in the last activation knows every interval since.
         let best = copies
             .iter()
             .filter(|c| *c.0 == started)
@@ -63,14 +63,14 @@ impl Survey<'_> {
         Knowledge { started, past }
     }
 
-    /// The copies that have been heard of, ours too.
+    /// Our copy, and those of the OSDs that have replied.
     pub(super) fn copies(self) -> Vec<(OsdId, CopyInfo)> {
         let others =
             self.peering.replies.iter().filter_map(|(osd, info)| Some((*osd, info.clone()?)));
         others.chain([(self.local.me, self.local.copy_info())]).collect()
     }
 
-    /// Other OSDs that have said that they have all that was acknowledged.
+    /// The other OSDs that have reported a copy with every acknowledged write.
     pub(super) fn whole_others(self) -> impl Iterator<Item = OsdId> {
         let started = self.knowledge().started;
         self.peering
@@ -84,7 +84,7 @@ impl Survey<'_> {
         let past = self.knowledge().past;
         let mut wanted: BTreeSet<OsdId> =
             past.intervals.iter().flat_map(|i| i.acting.clone()).collect();
-        // A member mostly knows who has served, and then the rest of the cluster is not asked.
+        // The acting set is queried first, because it usually knows the past intervals. Only otherwise are all OSDs queried.
         let mut members = self.local.info.mapping.acting.iter().filter(|m| m.osd != self.local.me);
         let is_unknown = past.unknown && members.all(|m| self.peering.replies.contains_key(&m.osd));
         if is_unknown {
@@ -97,7 +97,7 @@ impl Survey<'_> {
         wanted
     }
 
-    /// Intervals that may have acknowledged writes which no whole copy at hand has.
+    /// The intervals that may have acknowledged writes which no available complete copy has.
     pub(super) fn in_doubt(self) -> Vec<PastInterval> {
         let (Knowledge { started, mut past }, copies) = (self.knowledge(), self.copies());
         past.intervals.retain(|interval| {
@@ -132,13 +132,13 @@ impl Survey<'_> {
         self.in_doubt().into_iter().filter(left).flat_map(targets).collect()
     }
 
-    /// OSDs that are down, not given up, and may have acknowledged writes that no other has.
+    /// The OSDs that are down, are not marked lost, and may have the only copy of an acknowledged write.
     pub(super) fn blocked_by(self, view: &dyn MapView) -> BTreeSet<OsdId> {
         let known = self.knowledge();
         let mut down: BTreeSet<OsdId> =
             self.in_doubt().into_iter().flat_map(|i| i.acting).collect();
         if known.past.unknown {
-            // One that is down since before the last start that we know of has nothing newer.
+            // An OSD that went down before the last known activation has no newer writes.
             down.extend(view.osds().into_iter().filter(|osd| match known.started {
                 Epoch(0) => !view.died_before_pool(*osd, self.local.id.pool),
                 started => view.down_at(*osd) > started,
@@ -149,12 +149,12 @@ impl Survey<'_> {
         down
     }
 
-    /// The copy whose log counts. It is whole, unless all whole ones that served last are lost.
+    /// The copy with the authoritative log. It is complete, unless all complete copies of the last interval are lost.
     pub(super) fn best_copy(self, damaged: Option<OsdId>) -> (OsdId, CopyInfo) {
         let (Knowledge { started, past }, copies) = (self.knowledge(), self.copies());
         let whole = copies.iter().filter(|(_, copy)| is_whole_since(copy, started));
         let usual = whole.map(|(_, copy)| copy.head).max();
-        // Joiners have writes of intervals in which they were not activated.
+        // Recovery targets have writes of intervals in which they were not activated.
         let first_in_doubt = self.in_doubt().iter().map(|interval| interval.first).min();
         let lost_from = match started {
             Epoch(0) => Some(Epoch(1)),
@@ -170,10 +170,10 @@ impl Survey<'_> {
             is_whole_since(copy, started) || is_newer || usual.is_none()
         };
         let rank = |(osd, copy): &(OsdId, CopyInfo)| {
-            // A fill may have only just begun: an old copy is better, an empty one is not.
+            // An outdated copy ranks above an unfinished backfill, which may have few objects. An empty copy does not.
             let has_all = copy.state != CopyState::Incomplete && copy.head.version > 0;
             let is_whole = copy.state == CopyState::Complete;
-            // Where nothing is lost, each copy that counts has all that was acknowledged.
+            // If no interval is lost, each candidate has every acknowledged write, so a damaged one can be avoided.
             let is_enough = lost_from.is_none() && usual.is_some();
             let is_avoided = is_enough && damaged == Some(*osd);
             (
@@ -225,7 +225,7 @@ impl Survey<'_> {
         })
     }
 
-    /// When no member of an earlier interval serves reads any more that has not said so.
+    /// The time at which the read leases have expired of those members of earlier intervals that have not replied.
     pub(super) fn old_leases_end(self, view: &dyn MapView, interval_began: Instant) -> Instant {
         let lease = if self.local.info.mapping.announced { LEASE } else { LEASE_BEFORE };
         let known = self.knowledge();
@@ -235,25 +235,25 @@ impl Survey<'_> {
         let ends = known.past.intervals.iter().flat_map(|i| {
             let served = i.acting.iter().copied().filter(|osd| silent(*osd));
             served.map(|osd| match i.acting.contains(&self.local.me) {
-                // Each member has to confirm it: we did, by our last answer.
+                // Every member has to confirm a lease, so it began no later than our last answer.
                 true => view.answered_at(osd) + lease,
-                // Its members have confirmed it until they heard of this interval: at the latest when they
-                // answered.
+                // The members confirmed leases until they learned of this interval, which was no later than their
+                // replies.
                 false => interval_began.max(self.peering.heard_at) + lease,
             })
         });
         ends.max().unwrap_or(Instant::ZERO)
     }
 
-    /// Who should serve instead of the acting set, if members of that lack much: those that are nearly
-    /// whole, members of the acting set first. None if there is nothing to gain.
+    /// A better acting set, if members of the present one are far behind. It has the OSDs that are nearly up to date,
+    /// present members first. An empty one stands for the up set.
     pub(super) fn better_acting(
         &self,
         view: &dyn MapView,
         authority: &CopyInfo,
     ) -> Option<Vec<OsdId>> {
         let mapping = &self.local.info.mapping;
-        // Not every OSD knows how to join, or there is nothing to lack.
+        // OSDs of the first release cannot be recovery targets, and an empty PG needs no recovery.
         if !mapping.announced || authority.head.version == 0 {
             return None;
         }
@@ -267,8 +267,8 @@ impl Survey<'_> {
                 self.peering.replies.get(osd)?.as_ref()
             }?;
             let (head, newest) = (copy.head.version, authority.head.version);
-            // Who got writes of the last interval lacks what was under way at its end, however much that
-            // is: it would never be let in if it were asked to catch up once more.
+            // A copy that received writes in the last interval is missing only those that were in flight at its end. They
+            // may be many, but under load it would never be admitted if it had to catch up again.
             let followed = served.is_some_and(|first| copy.head.epoch >= first.0);
             let was_member = started > Epoch(0) && is_whole_since(copy, started);
             let near = head.abs_diff(newest) <= BEHIND_MAX || followed || was_member;

@@ -1,8 +1,8 @@
 //! The dirty set: objects of a copy that are being replaced by those of another. Start with [`Dirt`].
 //!
-//! While a PG peers, all members but the authority may be getting the writes that were under way. If the authority's
-//! disk died then, no whole copy would be left. So a member keeps a *spare* of each object that it gives up, a clone in
-//! the store, until it takes the new log over. If the interval ends before, the spares come back.
+//! While a PG peers, all members but the authority may be receiving the writes that were in flight. If the authority's
+//! disk failed then, no complete copy would be left. So a member keeps a *spare*, a rollback clone in the store, of each
+//! object that it replaces, until it adopts the new log. If the interval ends first, it restores the objects from them.
 //!
 //! A recovery target that counts towards `min_size` may have the only other copy of an object too. It has adopted the new log
 //! already, so it keeps a spare only until the object is complete.
@@ -14,12 +14,11 @@ use std::collections::BTreeMap;
 use types::enc::{Decode, Encode};
 use types::{HObject, PoolId};
 
-/// The dirty set is kept under this and each object. Under this alone is a list of them, as earlier releases have
-/// stored it.
+/// The key of a dirty object is this prefix followed by the object. Earlier releases stored one list under the bare prefix.
 pub const DIRTY_PREFIX: &[u8] = b"d";
 const DIRTY_END: &[u8] = b"e";
 
-/// Objects of one PG that get a spare, at most: more than the writes that a PG has under way.
+/// The most objects of one PG that get a spare. It exceeds the number of writes that a PG can have in flight.
 pub(super) const SPARES_MAX: usize = 1024;
 
 /// How a dirty object differs from what this copy's own log says of it. docs/formats.md#pg
@@ -29,11 +28,11 @@ pub enum Dirt {
     Lacking,
     /// Its old contents are gone, and the new ones may have holes.
     Torn,
-    /// Not at all yet.
+    /// It is about to be replaced, and has not changed yet.
     Untouched,
-    /// Its spare is what the log says.
+    /// Its spare has the contents that the log describes.
     Spared,
-    /// By the log it does not exist.
+    /// It has been created, and the log does not have it.
     Added,
     /// The new contents may have holes, and its spare is of another version.
     Replacing,
@@ -59,7 +58,7 @@ impl Dirt {
     }
 }
 
-/// Where the spare of an object lies: in a pool that no map has, so that no listing of a PG shows it.
+/// The name of an object's spare. Its pool is in no map, so that no listing of a PG shows it.
 pub fn spare_of(object: &HObject) -> HObject {
     HObject { pool: PoolId((-2_i64).wrapping_sub(object.pool.0)), ..object.clone() }
 }
@@ -83,7 +82,7 @@ fn discard(object: HObject) -> MetaChange {
     MetaChange::RemoveObject(Box::new(object))
 }
 
-/// Each change returns what has to be stored of it.
+/// The dirty set. Each method that changes it returns the changes to store.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Dirty(BTreeMap<HObject, Dirt>);
 
@@ -142,7 +141,7 @@ impl Dirty {
         self.0.clear();
         meta
     }
-    /// No object can be made what it was any more.
+    /// Discards all spares, after which no object can be rolled back.
     pub fn give_up_old(&mut self) -> Vec<MetaChange> {
         let mut meta = self.discard_spares();
         for (object, dirt) in
@@ -172,7 +171,7 @@ impl LocalCopy {
         self.dirty.0.get(object).copied()
     }
 
-    /// A copy that was exported and imported has come without its spares.
+    /// Marks the objects whose spare is missing as torn. An export does not contain spares.
     pub fn check_spares<E>(
         &mut self,
         exists: impl Fn(&HObject) -> Result<bool, E>,
@@ -185,7 +184,8 @@ impl LocalCopy {
         Ok(())
     }
 
-    /// The first chunk of `object` is stored next. `becomes`: what it is then, unless it can be undone already.
+    /// Call this before the first chunk of `object` is stored. `becomes` is its new state, unless an earlier transfer has
+    /// already changed it.
     pub fn on_first_chunk(
         &mut self,
         object: &HObject,
@@ -212,12 +212,12 @@ impl LocalCopy {
         }
     }
 
-    /// The transfer of `object` and this copy's log are not in step: at its end the object is of another version.
+    /// Records that the transfer of `object` will end with another version than this copy's log has.
     pub fn on_out_of_step(&mut self, object: &HObject) {
         self.arriving.remove(object);
     }
 
-    /// The last chunk of `object` is durable. A joiner does not need it again in a later interval.
+    /// The last chunk of `object` is durable. A recovery target does not need it again in a later interval.
     pub fn on_last_chunk(&mut self, object: &HObject, fx: &mut Vec<Effect>) {
         let dirt = self.dirt(object).filter(|_| self.info.state == CopyState::Recovering);
         let was_torn = matches!(dirt, Some(Dirt::Torn | Dirt::Replacing));
@@ -230,18 +230,18 @@ impl LocalCopy {
         fx.extend(meta.map(|meta| Effect::meta(meta, Token::Nothing)));
     }
 
-    /// Old contents of dirty objects have to make room. Returns what is to be stored before they do.
+    /// Discards the spares to free space, and returns the changes that must be stored first.
     pub fn give_up_old(&mut self) -> Vec<MetaChange> {
         self.dirty.give_up_old()
     }
 
-    /// Whether [`Self::undo_transfers`] leaves a whole copy.
+    /// Whether [`Self::undo_transfers`] leaves a complete copy.
     pub(super) fn can_undo(&self) -> bool {
         let is_gone = |dirt: &Dirt| matches!(dirt, Dirt::Lacking | Dirt::Torn | Dirt::Replacing);
         self.info.state != CopyState::Incomplete && !self.dirty.0.values().any(is_gone)
     }
 
-    /// Makes objects what this copy's log says, where that can be done: a transaction for each.
+    /// Rolls dirty objects back to this copy's log where that is possible, in one transaction each.
     pub(super) fn undo_transfers(&mut self, fx: &mut Vec<Effect>) {
         self.arriving.clear();
         if self.info.state != CopyState::Recovering {

@@ -1,4 +1,4 @@
-//! What a PG remembers of itself besides its log and objects, kept in its meta object.
+//! The persistent state of a PG apart from its log and objects. It is stored in the PG's meta object.
 
 use super::interval::{Mapping, PastIntervals};
 use messenger::messages::peer;
@@ -38,7 +38,7 @@ pub struct PgInfo {
     /// Start of the last interval in which this copy was activated; 0 if never.
     pub last_started: Epoch,
     pub log_tail: EVersion,
-    /// Highest version given or received; says more than the log only when that is empty.
+    /// The highest version that was assigned or received. It matters only while the log is empty.
     pub log_head: EVersion,
     /// Highest user version that any object was given.
     pub last_user_version: u64,
@@ -53,7 +53,7 @@ const FORMAT: u8 = 2;
 const FORMAT_POSITIONS: u8 = 3;
 /// As version 2, followed by the recovery targets of each past interval.
 const FORMAT_TARGETS: u8 = 4;
-/// As version 2, but that nothing follows the past intervals.
+/// As version 2, without the fields after the past intervals.
 const FORMAT_ALL_NEEDED: u8 = 1;
 
 fn copy_state(r: &mut Reader<'_>) -> Result<CopyState> {

@@ -37,10 +37,10 @@ pub struct Mapping {
     /// Replicas that the pool wants.
     pub size: u32,
     pub pg_num: u32,
-    /// The least size of the acting set that may serve: the pool's `min_size`, or its `size` while the
-    /// cluster has OSDs that count on every one of them.
+    /// The smallest acting set that may serve. It is the pool's `min_size`, or its `size` while the cluster has OSDs of
+    /// a release that needs every replica.
     pub needed: u32,
-    /// Primaries have the monitor note that they are alive (`up_thru`) before they serve.
+    /// Whether primaries record `up_thru` with the monitors before they serve.
     pub announced: bool,
     /// It is about to be merged: it peers, and takes no requests. This is not stored.
     pub sealed: bool,
@@ -104,7 +104,7 @@ impl Mapping {
         let is_spare = |member: &Member| self.up.contains(member) && !up.contains(&Some(*member));
         (0..self.acting.len()).filter(|at| is_spare(&self.acting[*at])).collect()
     }
-    /// Whether every OSD respects the marks of unfound objects. Those that count targets do, in replicated pools.
+    /// Whether every OSD respects the marks of unfound objects. In replicated pools, the releases that count targets do.
     pub fn keeps_marks(&self) -> bool {
         self.min_size > 0
     }
@@ -136,7 +136,7 @@ impl Mapping {
 
 /// True when `a` and `b` belong to one interval, unless the PG is split or merged between them.
 pub fn same_interval(a: &Mapping, b: &Mapping) -> bool {
-    // Another number of PGs concerns only those that are split or merged.
+    // A change of `pg_num` starts an interval only for the PGs that it splits or merges.
     let Mapping {
         up,
         acting,
@@ -156,7 +156,7 @@ pub fn same_interval(a: &Mapping, b: &Mapping) -> bool {
     served && (*size, *needed, *announced, *sealed) == (b.size, b.needed, b.announced, b.sealed)
 }
 
-/// Intervals since the PG was last known to serve, as far as they may have served themselves.
+/// The intervals since the PG's last known activation in which it may have served.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct PastIntervals {
     pub intervals: Vec<PastInterval>,
@@ -195,7 +195,7 @@ impl PastIntervals {
     }
 }
 
-/// Without the targets, which the info of a PG has at its end.
+/// This omits the targets, which [`super::info::PgInfo`] appends.
 impl Encode for PastIntervals {
     fn encode(&self, out: &mut Vec<u8>) {
         self.unknown.encode(out);
@@ -227,8 +227,7 @@ impl Decode for PastIntervals {
     }
 }
 
-/// Without `needed` and `announced`, which the info of a PG has behind all others; as it reads, each member
-/// is needed.
+/// This omits `needed` and `announced`, which [`super::info::PgInfo`] appends. Decoding assumes that every replica is needed.
 impl Encode for Mapping {
     fn encode(&self, out: &mut Vec<u8>) {
         for set in [&self.up, &self.acting] {

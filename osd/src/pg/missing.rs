@@ -4,7 +4,7 @@ use messenger::messages::peer::Body;
 use std::collections::BTreeSet;
 use types::HObject;
 
-/// Objects of one member that are copied at the same time.
+/// The most objects that are in flight to one replica.
 const COPIES_IN_FLIGHT_MAX: usize = 8;
 /// The same while clients wait for single objects, which queue behind these on the network and on the device.
 const COPIES_IN_FLIGHT_MAX_SHALLOW: usize = 2;
@@ -13,13 +13,13 @@ const COPIES_IN_FLIGHT_MAX_SHALLOW: usize = 2;
 #[derive(Debug, Clone, Default)]
 pub(super) struct Copying {
     pub prepared: bool,
-    /// What is there is removed first.
+    /// Whether the replica removes its objects first.
     pub wipe: bool,
-    /// The member has objects as they were in this version; 0: it is not known what it has.
+    /// The version of the PG at which the replica has its objects, or 0 if that is unknown.
     base: u64,
-    /// But not these.
+    /// The objects to which `base` does not apply.
     other: BTreeSet<HObject>,
-    /// Listing goes on after this object; `None` when all that is to be copied is in `queue`.
+    /// The listing continues after this object. It is `None` once all missing objects are in `queue`.
     pub cursor: Option<HObject>,
     pub listing: bool,
     pub queue: BTreeSet<HObject>,
@@ -28,25 +28,25 @@ pub(super) struct Copying {
     pub is_shallow: bool,
     /// Objects of `queue` that clients wait for.
     urgent: BTreeSet<HObject>,
-    /// Pages of the list of which other objects are still being removed.
+    /// The pages of the listing in whose range the replica is still removing surplus objects.
     pub sweeps: usize,
     /// Objects that have arrived.
     pub copied: u64,
 }
 
 impl Copying {
-    /// These `objects`, of a member that has them as they were in version `base`, but for those in `other`.
+    /// The recovery of `objects` on a replica that has them at version `base`, except for those in `other`.
     pub fn objects(objects: BTreeSet<HObject>, base: u64, other: BTreeSet<HObject>) -> Self {
         Self { queue: objects, base, other, ..Self::default() }
     }
     pub fn everything(after: HObject) -> Self {
         Self { cursor: Some(after), wipe: true, ..Self::default() }
     }
-    /// The version of which the member has this object.
+    /// The version at which the replica has this object, if that is known.
     pub fn base_of(&self, object: &HObject) -> Option<u64> {
         (self.base > 0 && !self.other.contains(object)).then_some(self.base)
     }
-    /// The request that comes before the first object. `keep`: what the member has is compared first.
+    /// The request that precedes the first object. With `keep`, the replica's objects are compared instead of removed.
     pub fn prepare(&self, keep: bool) -> Body {
         Body::Prepare { wipe: self.wipe, objects: self.queue.iter().cloned().collect(), keep }
     }
@@ -84,12 +84,12 @@ impl Copying {
             self.urgent.insert(object.clone());
         }
     }
-    /// Number of objects that it lacks, where the PG has `objects`.
+    /// The number of missing objects. During a backfill it is estimated from the PG's total, `objects`.
     pub fn lacking(&self, objects: u64) -> u64 {
         let known = (self.queue.len() + self.in_flight.len()) as u64;
         if self.cursor.is_some() { known.max(objects.saturating_sub(self.copied)) } else { known }
     }
-    /// An object to start now, and the version of which the member has it.
+    /// The next object to send, and the version at which the replica has it.
     pub fn next(&mut self) -> Option<(HObject, Option<u64>)> {
         if !self.prepared {
             return None;
