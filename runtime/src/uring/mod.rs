@@ -11,6 +11,7 @@ mod helper;
 mod lent;
 mod net;
 mod ops;
+mod outbox;
 mod polled_reads;
 mod polling;
 mod rdma;
@@ -116,7 +117,7 @@ fn run_on<N: Node>(
         for effect in effects.drain(..) {
             core.perform(effect);
         }
-        core.send_all();
+        core.send_due();
         core.flush_rdma();
         let companion_deadline = companion.perform(now, &mut node);
         core.port.flush();
@@ -458,6 +459,7 @@ impl<H> Core<H> {
             || self.polled_reads.as_ref().is_some_and(PolledReads::is_busy)
             || self.port.is_blocked()
             || self.net.has_failed()
+            || !self.net.outbox.conns.is_empty()
             || deadline <= now
             || !self.uring.completion().is_empty();
         let result = if busy || !self.port.sleep() {

@@ -2,6 +2,7 @@
 
 use super::lent;
 use super::ops::{Op, SendBatch};
+use super::outbox::Outbox;
 use super::{Core, LINGER};
 use crate::hang_ups::HangUps;
 use crate::limits;
@@ -23,8 +24,7 @@ pub struct Net {
     /// Closed connections that still send, by when they are cut off.
     lingering: BTreeMap<(Instant, ConnId), ()>,
     accepted_next: u64,
-    /// Connections that were given something to send in this turn.
-    pub to_send: Vec<ConnId>,
+    pub(super) outbox: Outbox,
     /// Connections for which there was no socket, or that were given up, and the error's number.
     failed: Vec<(ConnId, i32)>,
     /// Batches to use again, the last one first: it is still in the CPU's cache. The kernel knows a
@@ -74,7 +74,7 @@ impl Net {
             conns: FixedMap::default(),
             lingering: BTreeMap::new(),
             accepted_next: ConnId::ACCEPTED | (core.0 as u64) << 40,
-            to_send: Vec::new(),
+            outbox: Outbox::default(),
             failed: Vec::new(),
             spare: Vec::new(),
             hang_ups,
@@ -300,18 +300,28 @@ impl<H> Core<H> {
         if c.state != State::Open {
             return;
         }
+        if !c.sending {
+            self.net.outbox.add(conn, bufs.iter().map(Bytes::len).sum(), c.queue.is_empty());
+        }
         c.queue.extend(bufs.into_iter().filter(|b| !b.is_empty()));
-        if !c.sending && self.net.to_send.last() != Some(&conn) {
-            self.net.to_send.push(conn);
+    }
+
+    /// Submits the sends that are due at the end of a turn. The core must not sleep while others are left.
+    pub fn send_due(&mut self) {
+        let (uring, is_running) = (&mut self.uring, self.exit.is_none());
+        let is_behind =
+            || is_running && (!uring.completion().is_empty() || uring.submission().taskrun());
+        if self.net.outbox.end_turn(is_behind) {
+            self.send_all();
         }
     }
 
     /// Submits what the turn's effects send: all that goes to one connection together, so that
     /// neither end wakes up for the first of many messages.
     pub fn send_all(&mut self) {
-        let mut conns = std::mem::take(&mut self.net.to_send);
+        let mut conns = std::mem::take(&mut self.net.outbox.conns);
         conns.drain(..).for_each(|conn| self.send_next(conn));
-        self.net.to_send = conns;
+        self.net.outbox.conns = conns;
     }
 
     /// Submits the head of the queue unless a send is under way: order is kept by having one.
