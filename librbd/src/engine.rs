@@ -14,7 +14,7 @@
 use crate::completion::{Completion, Driver};
 use crate::error::{self, Errno, Result};
 use crate::fork::Process;
-use crate::notification::Notification;
+use crate::notification::{Notification, Queue};
 use crate::open_image::OpenImage;
 use client::{ClientConfig, LocalCluster};
 use executor::Executor;
@@ -40,6 +40,9 @@ const LARGE_BYTES: usize = 64 << 10;
 const BURST: usize = 3;
 /// A caller's queue is sent in this many batches, so that the caller, the OSD and its device each have one to work on.
 const BATCHES: u64 = 3;
+/// A caller that has waited long for its replies gains nothing from that, and each send costs both ends more than a request.
+/// While it has completions to reap, it may hold its requests back for this part of that wait.
+const SLACK_PART: u32 = 4;
 
 thread_local! {
     static IS_BACKGROUND: Cell<bool> = const { Cell::new(false) };
@@ -89,6 +92,8 @@ struct Core {
     /// Submissions since the last send, and since the last reply.
     unsent: usize,
     burst: usize,
+    /// Until then a caller that is reaping need not send.
+    slack_until: Instant,
     /// Counts the completions that the background thread has taken from `due`, and those that it is done with.
     taken: u64,
     delivered: u64,
@@ -155,6 +160,7 @@ impl Engine {
             has_callers: true,
             unsent: 0,
             burst: 0,
+            slack_until: Instant::ZERO,
             taken: 0,
             delivered: 0,
         };
@@ -219,7 +225,7 @@ impl Engine {
         let in_background = !is_reaped && (completion.has_callback() || notification.is_some());
         completion.bind(self.clone(), is_reaped)?;
         let (own, own_notification) = (local.clone(), notification.cloned());
-        let queue_depth = notification.and_then(|notification| notification.on_submit());
+        let queue = notification.and_then(|notification| notification.on_submit());
         local.in_flight.update(|count| count + 1);
         local.in_background.update(|count| count + usize::from(in_background));
         local.executor.start((), async move {
@@ -230,7 +236,7 @@ impl Engine {
         core.unsent += 1;
         core.burst += 1;
         core.has_callers |= !in_background;
-        if bytes >= LARGE_BYTES || !self.defer_send(&mut core, queue_depth) {
+        if bytes >= LARGE_BYTES || !self.defer_send(&mut core, queue) {
             core.send();
         }
         // After the send, this system call overlaps with the OSD's work.
@@ -240,10 +246,11 @@ impl Engine {
     }
 
     /// Whether a thread that is about to come will send the request with others. A caller that comes back to reap has a
-    /// `queue_depth`.
-    fn defer_send(&self, core: &mut Core, queue_depth: Option<u64>) -> bool {
-        if let Some(depth) = queue_depth {
-            return core.poller.is_none() && core.unsent as u64 * BATCHES < depth;
+    /// `queue`.
+    fn defer_send(&self, core: &mut Core, queue: Option<Queue>) -> bool {
+        if let Some(Queue { depth, has_ready }) = queue {
+            let has_slack = || has_ready && self.clock.mono() < core.slack_until;
+            return core.poller.is_none() && (core.unsent as u64 * BATCHES < depth || has_slack());
         }
         if core.background != Background::Running && core.burst < BURST {
             return false;
@@ -351,6 +358,8 @@ impl Engine {
         let mut core = self.relock();
         core.poller = None;
         core.burst = 0;
+        let woken = self.clock.mono();
+        core.slack_until = woken + woken.since(now) / SLACK_PART;
         if let Some(local) = &core.local {
             local.cluster.receive(&events);
             local.executor.run();

@@ -24,6 +24,15 @@ enum Kind {
     Ahead,
 }
 
+/// The requests of a caller that comes back to reap them.
+#[derive(Debug, Clone, Copy)]
+pub struct Queue {
+    /// Those that are not reaped yet.
+    pub depth: u64,
+    /// Whether one of them is complete.
+    pub has_ready: bool,
+}
+
 pub struct Notification {
     kind: Kind,
     state: Mutex<State>,
@@ -59,11 +68,11 @@ impl Notification {
         self.kind == Kind::Ahead
     }
 
-    /// If the descriptor is signalled ahead, returns the number of requests that are not reaped yet.
-    pub fn on_submit(&self) -> Option<u64> {
+    /// If the descriptor is signalled ahead, returns the caller's queue.
+    pub fn on_submit(&self) -> Option<Queue> {
         let mut state = self.signals_ahead().then(|| self.state())?;
         state.outstanding += 1;
-        Some(state.outstanding)
+        Some(Queue { depth: state.outstanding, has_ready: !state.ready.is_empty() })
     }
 
     pub fn signal_ahead(&self) {
