@@ -4,12 +4,14 @@
 //! drivers do: TCP streams arrive in pieces, connections break with their tails lost, disks answer
 //! late and out of order, clocks differ.
 
+mod hardware;
 mod network;
 mod process;
 
 use crate::chance::Chance;
 use crate::disk::Disk;
 use bytes::Bytes;
+pub use hardware::{Cpu, Flash};
 use network::{End, Link};
 use process::{Process, Wrap};
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque};
@@ -49,6 +51,10 @@ pub struct Host {
     /// If set, its disk also transfers data at this rate, one request after the other.
     pub disk_bytes_per_second: Option<u64>,
     disk_busy_until: Instant,
+    /// If set, this decides how long reads and writes take.
+    pub flash: Option<Flash>,
+    /// If set, turns take time, and a receive brings all bytes that have arrived.
+    pub cpu: Option<Cpu>,
     /// The time for each receive from the backlog of an accepted connection, as on a core that has many others.
     pub read_delay: Duration,
     pub exit: Option<i32>,
@@ -56,6 +62,8 @@ pub struct Host {
 
 enum Happening {
     Turn,
+    /// A turn that has taken time is over.
+    Perform(Vec<Effect<()>>),
     Connecting {
         conn: ConnId,
         addr: SocketAddr,
@@ -120,6 +128,8 @@ struct Scheduled {
     sequence: u64,
     process: ProcessId,
     life: u64,
+    /// It has waited for the end of a pause.
+    is_deferred: bool,
     what: Happening,
 }
 impl PartialEq for Scheduled {
@@ -255,6 +265,8 @@ impl World {
             slowness: 1,
             disk_bytes_per_second: None,
             disk_busy_until: Instant::ZERO,
+            flash: None,
+            cpu: None,
             read_delay: Duration::ZERO,
             exit: None,
         });
@@ -361,6 +373,9 @@ impl World {
 
     /// The time until the disk has read or written `bytes`.
     fn transfer_delay(&mut self, id: ProcessId, bytes: usize) -> Duration {
+        if let Some(flash) = &mut self.hosts[id.0 as usize].flash {
+            return flash.serve(self.now, bytes, &mut self.chance);
+        }
         let (now, delay, host) = (self.now, self.disk_delay(id), self.host(id));
         let Some(rate) = host.disk_bytes_per_second else { return delay };
         let takes = Duration::from_nanos(bytes as u64 * 1_000_000_000 / rate);
@@ -374,7 +389,14 @@ impl World {
     fn schedule_at(&mut self, process: ProcessId, at: Instant, what: Happening) {
         self.sequence += 1;
         let life = self.hosts[process.0 as usize].life;
-        self.queue.push(Scheduled { at, sequence: self.sequence, process, life, what });
+        self.queue.push(Scheduled {
+            at,
+            sequence: self.sequence,
+            process,
+            life,
+            is_deferred: false,
+            what,
+        });
     }
 
     pub fn now_of(&self, id: ProcessId) -> Now {
@@ -414,8 +436,11 @@ impl World {
         if next.life != host.life || host.process.is_none() {
             return;
         }
-        if host.paused_until > self.now {
+        // Bytes that arrive just as a pause ends must not overtake those that have waited for that.
+        let is_new_arrival = !next.is_deferred && matches!(next.what, Happening::Arrive { .. });
+        if host.paused_until > self.now || host.paused_until == self.now && is_new_arrival {
             self.sequence += 1;
+            next.is_deferred = true;
             next.at = host.paused_until;
             next.sequence = self.sequence;
             self.queue.push(next);
@@ -440,6 +465,7 @@ impl World {
                 self.fold(id, 0, 0);
                 return self.turn(id);
             }
+            Happening::Perform(effects) => return self.perform_all(id, effects),
             Happening::Deliver(input) => {
                 self.fold(id, 1, 0);
                 input
@@ -542,12 +568,13 @@ impl World {
         let now = self.now_of(id);
         let host = self.host(id);
         let Some(process) = host.process.as_mut() else { return };
+        host.cpu.iter_mut().for_each(|cpu| cpu.on_input(&input));
         process.handle(now, input, &mut host.fx);
         // Inputs that come at nearly the same time share a turn, as they do on a busy core.
         if !host.turn_scheduled {
             host.turn_scheduled = true;
-            let after = Duration::from_nanos(self.chance.within(1_000..20_000));
-            self.schedule(id, after, Happening::Turn);
+            let after_ns = if host.cpu.is_some() { 0 } else { self.chance.within(1_000..20_000) };
+            self.schedule(id, Duration::from_nanos(after_ns), Happening::Turn);
         }
     }
 
@@ -562,11 +589,12 @@ impl World {
         process.end_of_turn(now, &mut host.fx);
         let deadline = process.next_deadline();
         let effects = std::mem::take(&mut host.fx);
-        for effect in effects {
-            // What follows an exit in the same turn does not happen.
-            if self.is_running(id) {
-                self.perform(id, effect);
+        match host.cpu.as_mut().map(|cpu| cpu.end_turn(&effects)) {
+            Some(takes) => {
+                self.pause_at_least(id, takes);
+                self.schedule(id, takes, Happening::Perform(effects));
             }
+            None => self.perform_all(id, effects),
         }
         let host = self.host(id);
         if deadline != Instant::NEVER && host.process.is_some() && !host.turn_scheduled {
@@ -575,6 +603,15 @@ impl World {
             if at != host.deadline || host.deadline <= now.mono {
                 host.deadline = at;
                 self.schedule_at(id, at, Happening::Turn);
+            }
+        }
+    }
+
+    fn perform_all(&mut self, id: ProcessId, effects: Vec<Effect<()>>) {
+        for effect in effects {
+            // What follows an exit in the same turn does not happen.
+            if self.is_running(id) {
+                self.perform(id, effect);
             }
         }
     }

@@ -11,6 +11,8 @@ use types::time::Instant;
 
 /// What a connection between frames receives into.
 const RECEIVE_BYTES: usize = 4096;
+/// The same on a host whose turns take time, where it is what the real driver has.
+const RECEIVE_BYTES_MEASURED: usize = 128 << 10;
 
 /// One direction of a connection.
 #[derive(Default)]
@@ -220,20 +222,23 @@ impl World {
         if !bytes.is_empty() {
             stream.arrived.push_back(bytes);
         }
-        let room = stream.buf.as_ref().map_or(0, |b| b.capacity() - b.len());
-        if room == 0 {
+        let room = |buf: &BytesMut| buf.capacity() - buf.len();
+        if stream.buf.as_ref().is_none_or(|buf| room(buf) == 0) {
             return None;
         }
-        let Some(mut first) = stream.arrived.pop_front() else {
+        if stream.arrived.is_empty() {
             // Asked again after the peer had closed.
             return stream.fin.then(|| self.fin(number, side, CloseReason::Eof)).flatten();
-        };
-        let part = first.split_to(room.min(first.len()));
-        if !first.is_empty() {
-            stream.arrived.push_front(first);
         }
+        let takes_all = self.hosts[end.process.0 as usize].cpu.is_some();
         let mut buf = stream.buf.take().expect("there is room in it");
-        buf.extend_from_slice(&part);
+        while let Some(first) = stream.arrived.front_mut() {
+            buf.extend_from_slice(&first.split_to(room(&buf).min(first.len())));
+            stream.arrived.pop_front_if(|first| first.is_empty());
+            if !takes_all || room(&buf) == 0 {
+                break;
+            }
+        }
         Some(Input::Received { conn, buf })
     }
 
@@ -286,7 +291,9 @@ impl World {
         let link = self.links.get_mut(&number).expect("by_end points to links");
         let stream = &mut link.streams[side];
         assert!(stream.buf.is_none(), "{end:?}: one receive at a time");
-        stream.buf = Some(recv_room(buf, RECEIVE_BYTES));
+        let is_measured = self.hosts[id.0 as usize].cpu.is_some();
+        let bytes = if is_measured { RECEIVE_BYTES_MEASURED } else { RECEIVE_BYTES };
+        stream.buf = Some(recv_room(buf, bytes));
         if stream.arrived.is_empty() && !stream.fin {
             return;
         }
