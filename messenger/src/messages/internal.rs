@@ -239,6 +239,8 @@ pub const ERASURE_CODING: u64 = 1 << 53;
 pub const DATA_FIRST: u64 = 1 << 50;
 /// In [`OsdBoot::features`]: the OSD obeys weights and limits ([`super::qos`]).
 pub const FAIR_SHARES: u64 = 1 << 45;
+/// In [`OsdBoot::features`]: the OSD obeys latency targets.
+pub const LATENCY_TARGETS: u64 = 1 << 51;
 /// In [`OsdBoot::features`]: the OSD runs release 0.3.0 or later.
 pub const RELEASE_0_3: u64 = 1 << 38;
 

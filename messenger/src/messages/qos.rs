@@ -28,13 +28,16 @@ pub enum Setting {
     Bps,
     /// The seconds of its limits that a tenant can save up.
     Burst,
+    /// The latency at the OSDs that nine requests of ten should stay within, in microseconds.
+    Latency,
 }
 
 impl Setting {
-    pub const ALL: [Self; 4] = [Self::Weight, Self::Iops, Self::Bps, Self::Burst];
+    pub const ALL: [Self; 5] = [Self::Weight, Self::Iops, Self::Bps, Self::Burst, Self::Latency];
 
+    /// Its name in a stored rule, and in JSON.
     pub fn name(self) -> &'static str {
-        ["weight", "iops", "bps", "burst"][self as usize]
+        ["weight", "iops", "bps", "burst", "latency_us"][self as usize]
     }
 
     pub fn range(self) -> RangeInclusive<u64> {
@@ -43,11 +46,17 @@ impl Setting {
             Self::Iops => 1..=1_000_000_000,
             Self::Bps => 4096..=1 << 40,
             Self::Burst => 1..=3600,
+            Self::Latency => 10..=10_000_000,
         }
     }
 }
 
-/// The weight and the limits of a pool, of a namespace, or of an image.
+/// Whether a latency target is missed if `late` of `count` requests have taken longer.
+pub fn is_missed(late: u64, count: u64) -> bool {
+    late > count / 10
+}
+
+/// The weight, the limits and the latency target of a pool, of a namespace, or of an image.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Rule {
     pub pool: PoolId,
@@ -57,12 +66,12 @@ pub struct Rule {
     pub image: Option<String>,
     /// `None` while no OSD has reported an image of that name. Such a rule matches nothing.
     pub image_id: Option<String>,
-    values: [Option<u64>; 4],
+    values: [Option<u64>; Setting::ALL.len()],
 }
 
 impl Rule {
     pub fn new(pool: PoolId, namespace: Option<String>, image: Option<String>) -> Self {
-        Self { pool, namespace, image, image_id: None, values: [None; 4] }
+        Self { pool, namespace, image, image_id: None, values: Default::default() }
     }
 
     /// A value within [`Setting::range`].
@@ -76,7 +85,7 @@ impl Rule {
     }
 
     pub fn is_empty(&self) -> bool {
-        self.values == [None; 4]
+        self.values.iter().all(Option::is_none)
     }
 
     /// The value of the rule's option.
@@ -124,7 +133,7 @@ pub struct Limit {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Demand {
     pub limit: Limit,
-    /// The tokens that its first waiting request is short of. It gets them in any case, perhaps with a delay.
+    /// The tokens that its next instalment is short of. It gets them in any case, perhaps with a delay.
     pub needed: u64,
     /// The tokens that it takes if the bucket has them.
     pub wanted: u64,
@@ -190,6 +199,10 @@ pub struct TenantUse {
     pub tenant: Tenant,
     pub reads: Totals,
     pub writes: Totals,
+    /// Its latency target, or 0.
+    pub target_us: u64,
+    /// The requests that have taken longer than that, without their waits for limits.
+    pub late: u64,
 }
 
 /// The busiest tenants of one core since its last report.
@@ -247,7 +260,7 @@ impl Decode for Grant {
 
 impl Encode for TenantUse {
     fn encode(&self, out: &mut Vec<u8>) {
-        versioned(out, 1, 1, |out| {
+        versioned(out, 2, 1, |out| {
             self.tenant.pool.0.encode(out);
             self.tenant.namespace.encode(out);
             self.tenant.is_image.encode(out);
@@ -257,13 +270,14 @@ impl Encode for TenantUse {
                     number.encode(out);
                 }
             }
+            (self.target_us, self.late).encode(out);
         });
     }
 }
 
 impl Decode for TenantUse {
     fn decode(r: &mut Reader<'_>) -> Result<Self> {
-        let (_, mut r) = r.versioned("a tenant's statistics", 1)?;
+        let (version, mut r) = r.versioned("a tenant's statistics", 2)?;
         let pool = PoolId(r.i64()?);
         let tenant = Tenant { pool, namespace: r.get()?, is_image: r.bool()?, name: r.get()? };
         let mut totals = || -> Result<Totals> {
@@ -275,7 +289,9 @@ impl Decode for TenantUse {
                 limit_wait_ns: r.u64()?,
             })
         };
-        Ok(Self { tenant, reads: totals()?, writes: totals()? })
+        let (reads, writes) = (totals()?, totals()?);
+        let (target_us, late) = if version >= 2 { r.get()? } else { (0, 0) };
+        Ok(Self { tenant, reads, writes, target_us, late })
     }
 }
 

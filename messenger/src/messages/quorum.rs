@@ -251,7 +251,7 @@ impl TypedMessage for Standing {
     const KIND: u16 = kind::MON_STANDING;
     /// The encoding is that of version 1. The number tells other monitors which replicated state the sender
     /// understands (`mon_service::level`).
-    const VERSION: u16 = 4;
+    const VERSION: u16 = 5;
     const PRIORITY: u16 = priority::HIGH;
     fn encode_front(&self, out: &mut Vec<u8>) {
         let table = schema::MonStanding {

@@ -90,6 +90,8 @@ pub fn world() -> World {
         },
         reads: Totals { count: 50, latency_ns: 50_000_000, ..Totals::default() },
         writes: Totals::default(),
+        target_us: 0,
+        late: 0,
     });
     let tenants = TenantStats { core: 0, span: Duration::from_secs(5), used: used.into() };
     w.send(osd, tenants.into_message(0));

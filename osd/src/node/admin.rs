@@ -64,6 +64,7 @@ impl OsdNode {
         }
         let throttled_bytes = target / THROTTLED_MEMORY_PART / u64::from(self.core.config.cores);
         self.scheduler.configure(config::pace(&self.core.settings), throttled_bytes);
+        self.scheduler.set_fair_shares(self.core.settings.flag("osd_fair_shares"));
     }
 
     pub(super) fn on_ask(&mut self, now: Now, from: CoreId, id: u64, ask: Question, fx: &mut Fx) {

@@ -5,14 +5,20 @@
 //! its tokens from each of its limits (`buckets`), and then needs room in the `window`. A class of `background` work has a
 //! measured limit instead. Wherever tenants wait, a `fair_queue` orders them by their weights.
 //!
+//! The window is open unless a tenant needs protection. `sizing` decides that after each round.
+//!
 //! The window's queue charges a request its cost multiplied by the time for which it was in flight. So a tenant whose
 //! requests wait for something of its own, such as one hot object, does not hold the others down to its rate.
 
 mod background;
 mod buckets;
+mod demand;
 mod fair_queue;
+mod ladder;
 mod pace;
 mod rules;
+mod sizing;
+mod targets;
 mod tenants;
 #[cfg(test)]
 mod tests;
@@ -24,6 +30,7 @@ use buckets::{Backlog, Buckets};
 use fair_queue::FairQueue;
 use messenger::messages::qos::{Demand, Grant, Limit, TenantUse};
 pub use rules::{Rules, rules_in};
+use sizing::Sizing;
 use std::time::Duration;
 pub use tenants::{Name, TenantId};
 use tenants::{Tenant, Tenants, Waiting};
@@ -33,15 +40,9 @@ use window::{Slot, Window};
 
 /// What a request or a step costs beside its data, in bytes: messages and a transaction.
 const BASE_COST: u64 = 16 << 10;
-/// The window is in force for this long after requests of two tenants have followed each other.
-const CONTENDED_FOR: Duration = Duration::from_secs(1);
 /// A tenant that has had less than its share can save up this many windows, divided among the tenants that wait.
+/// Its requests start without waiting for room.
 const CREDIT_WINDOWS: i64 = 2;
-/// Such a tenant starts its requests beyond the window, up to this multiple of it.
-const OVERDRAFT_WINDOWS: u64 = 4;
-/// With this many in flight it is busy, and the window shrinks until it has its share. A tenant that sends one request at a time
-/// would get that only if the device were mostly idle.
-const BUSY_REQUESTS: u32 = 2;
 /// Requests that took longer than expected put a tenant at most this many windows behind.
 const DEBT_WINDOWS: i64 = 16;
 /// A read counts with its full length up to this, and otherwise with twice what the tenant's reads have returned.
@@ -89,7 +90,8 @@ pub struct Started<T> {
 struct Running {
     tenant: TenantId,
     request: Request,
-    slot: Slot,
+    /// `None` if its tenant was exempt from the window.
+    slot: Option<Slot>,
     started: Instant,
     /// What its tenant has been charged in advance.
     charged: i64,
@@ -106,8 +108,7 @@ pub struct Scheduler<T> {
     window: Window,
     /// The tenants whose first request waits only for the window.
     queue: FairQueue,
-    last_tenant: Option<TenantId>,
-    contended_until: Instant,
+    sizing: Sizing,
     /// The number of clients' requests that wait.
     waiting: usize,
     /// By ticket.
@@ -130,8 +131,7 @@ impl<T> Scheduler<T> {
             background: Background::default(),
             window: Window::default(),
             queue: FairQueue::default(),
-            last_tenant: None,
-            contended_until: Instant::ZERO,
+            sizing: Sizing::default(),
             waiting: 0,
             running: Vec::new(),
             free_tickets: Vec::new(),
@@ -144,6 +144,11 @@ impl<T> Scheduler<T> {
     /// `memory` is for the requests that wait for a limit, in bytes.
     pub fn configure(&mut self, profile: Profile, memory: u64) {
         (self.background.profile, self.memory) = (profile, memory);
+    }
+
+    /// Without fair shares the window stays open, so requests start in the order of their arrival unless a limit holds them.
+    pub fn set_fair_shares(&mut self, is_on: bool) {
+        self.sizing.is_off = !is_on;
     }
 
     /// The number of cores in the cluster, which share the limits and the monitor.
@@ -182,17 +187,10 @@ impl<T> Scheduler<T> {
         id
     }
 
-    #[inline]
-    fn note_tenant(&mut self, now: Instant, id: TenantId) {
-        if self.last_tenant.replace(id).is_some_and(|last| last != id) {
-            self.contended_until = now + CONTENDED_FOR;
-        }
-    }
-
     /// Starts a request unless it has to wait. In that case the caller continues with [`Self::push`] or [`Self::force`].
     #[inline]
     pub fn try_start(&mut self, now: Instant, id: TenantId, request: Request) -> Option<Ticket> {
-        self.note_tenant(now, id);
+        self.tenants.activate(now, id);
         let tenant = &self.tenants[id];
         let is_covered = |subject: &tenants::Subject| {
             let bucket = self.buckets.get(now, subject.limit);
@@ -202,11 +200,9 @@ impl<T> Scheduler<T> {
             return None;
         }
         let tag = self.catch_up(id);
-        if self.queue.is_empty() && self.has_room(now) {
+        if self.queue.is_empty() && self.window.has_room() {
             self.queue.advance(tag);
-        } else if tag < self.queue.time() && self.window.is_below(OVERDRAFT_WINDOWS) {
-            self.window.note_passed(request.cost(), self.tenants[id].running >= BUSY_REQUESTS);
-        } else {
+        } else if tag >= self.queue.time() && !self.tenants[id].is_exempt {
             return None;
         }
         Some(self.take_and_start(now, id, request))
@@ -230,23 +226,28 @@ impl<T> Scheduler<T> {
     /// charged in excess, or weights would not hold where latencies vary.
     #[inline]
     fn catch_up(&mut self, id: TenantId) -> fair_queue::Tag {
-        let credit = CREDIT_WINDOWS * self.window.round() / (1 + self.queue.len() as i64);
+        let credit = CREDIT_WINDOWS * self.window.charge() / (1 + self.queue.len() as i64);
         let tenant = &mut self.tenants[id];
         tenant.tag = tenant.tag.max(self.queue.time() - tenant.stride.times(credit));
         tenant.tag
     }
 
+    /// Whether the first tenant in the window's queue may start a request.
     #[inline]
-    fn has_room(&self, now: Instant) -> bool {
-        now >= self.contended_until || self.window.is_below(1)
+    fn is_first_due(&self) -> bool {
+        self.queue.first().is_some_and(|id| self.window.has_room() || self.tenants[id].is_exempt)
     }
 
     #[inline]
     fn start(&mut self, now: Instant, id: TenantId, request: Request, waits: (u64, u64)) -> Ticket {
-        let (tenant, slot) = (&mut self.tenants[id], self.window.enter(now, request.cost()));
+        let tenant = &mut self.tenants[id];
+        let slot = (!tenant.is_exempt).then(|| self.window.enter());
         let latency_us =
             if tenant.latency_us == 0 { self.window.latency_us() } else { tenant.latency_us };
-        let (charged, (share_wait_ns, limit_wait_ns)) = (slot.cost as i64 * latency_us, waits);
+        // What a tenant uses while the window is open is taken from no other, and must not become a debt.
+        let is_free = slot.is_none() || self.window.size == window::OPEN;
+        let charged = if is_free { 0 } else { (request.cost() * latency_us) as i64 };
+        let (share_wait_ns, limit_wait_ns) = waits;
         tenant.tag += tenant.stride.times(charged);
         tenant.running += 1;
         let ticket = self.free_tickets.pop().unwrap_or_else(|| {
@@ -323,7 +324,7 @@ impl<T> Scheduler<T> {
             self.buckets.take(now, limit, tokens as i64);
             tenant.paid += 1;
         }
-        self.queue.push(tenant.tag, id);
+        self.queue.push(if tenant.is_exempt { fair_queue::Tag::MIN } else { tenant.tag }, id);
     }
 
     /// Builds all queues again, after waiting requests were removed or the rules have changed.
@@ -363,16 +364,10 @@ impl<T> Scheduler<T> {
 
     fn next_request(&mut self, now: Instant) -> Option<Started<T>> {
         // One tenant at a time gets its tokens, so that its next request is in the limit's queue before the next choice.
-        while self.queue.is_empty() || !self.has_room(now) {
+        while !self.is_first_due() {
             let tenants = &self.tenants;
-            let covered =
-                self.buckets.next_covered(now, |id, limit| first_of(&tenants[id]).tokens(limit));
-            let Some(id) = covered else {
-                if !self.queue.is_empty() {
-                    self.window.note_full();
-                }
-                return None;
-            };
+            let id =
+                self.buckets.next_covered(now, |id, limit| first_of(&tenants[id]).tokens(limit))?;
             let tenant = &mut self.tenants[id];
             let request = *first_of(tenant);
             let subject = &mut tenant.limits[tenant.paid];
@@ -390,7 +385,7 @@ impl<T> Scheduler<T> {
         let waits = (share_wait.as_nanos() as u64, limit_wait.as_nanos() as u64);
         let ticket = self.start(now, id, request, waits);
         self.on_client(now);
-        self.note_tenant(now, id);
+        self.tenants.activate(now, id);
         self.enqueue(now, id);
         Some(Started { work, ticket: Some(ticket), limit_wait })
     }
@@ -418,7 +413,20 @@ impl<T> Scheduler<T> {
             self.free_tickets.push(ticket);
             self.account(now, running, out_bytes);
         }
-        self.window.on_time(now);
+        if now.mono >= self.window.round_ends() {
+            self.next_round(now);
+        }
+    }
+
+    #[cold]
+    fn next_round(&mut self, now: Now) {
+        let round = self.window.next_round(now.mono);
+        self.window.size = self.sizing.on_round(now, &round, &mut self.tenants);
+        if self.queue.tenants().any(|id| self.tenants[id].is_exempt) {
+            let queued: Vec<_> = self.queue.tenants().collect();
+            self.queue.clear();
+            queued.into_iter().for_each(|id| self.enqueue(now.mono, id));
+        }
     }
 
     /// Requests that have started and finished within this turn stay in the window until the next one, if others wait.
@@ -434,8 +442,11 @@ impl<T> Scheduler<T> {
         let Running { request, slot, share_wait_ns, limit_wait_ns, .. } = running;
         let tenant = &mut self.tenants[running.tenant];
         tenant.running -= 1;
-        self.window.leave(slot);
         let actual = out_bytes.map(|out_bytes| Request { out_bytes, ..request });
+        let latency_us = self.window.counted_us(running.started, now.mono);
+        if let Some(slot) = slot {
+            self.window.leave(slot, actual.map(|actual| (actual.cost(), latency_us)));
+        }
         for subject in &tenant.limits {
             let used = actual.map_or(0, |actual| actual.tokens(subject.limit));
             let more = used as i64 - request.tokens(subject.limit) as i64;
@@ -444,20 +455,21 @@ impl<T> Scheduler<T> {
             }
         }
         let Some(actual) = actual else { return };
-        tenant.latency_us = self.window.counted_us(running.started, now.mono);
-        if now.mono < self.contended_until {
-            self.window.sample(slot, tenant.latency_us);
-            let more = actual.cost() as i64 * tenant.latency_us - running.charged;
-            let most = self.queue.time() + tenant.stride.times(DEBT_WINDOWS * self.window.round());
+        tenant.latency_us = latency_us;
+        if running.charged > 0 {
+            let more = (actual.cost() * latency_us) as i64 - running.charged;
+            let most = self.queue.time() + tenant.stride.times(DEBT_WINDOWS * self.window.charge());
             tenant.tag = (tenant.tag + tenant.stride.times(more)).min(most.max(tenant.tag));
         }
+        let latency_ns = now.mono.0.saturating_sub(request.received.0);
+        self.sizing.on_reply(tenant, latency_ns.saturating_sub(limit_wait_ns));
         if request.out_bytes > 0 {
             tenant.read_bytes = (3 * tenant.read_bytes + actual.out_bytes) / 4;
         }
         let totals = &mut tenant.totals[usize::from(request.is_write)];
         totals.count += 1;
         totals.bytes += actual.bytes();
-        totals.latency_ns += now.mono.0.saturating_sub(request.received.0);
+        totals.latency_ns += latency_ns;
         totals.share_wait_ns += share_wait_ns;
         totals.limit_wait_ns += limit_wait_ns;
         self.background.on_replied(now, Instant(request.received.0 + limit_wait_ns));
@@ -467,7 +479,7 @@ impl<T> Scheduler<T> {
     pub fn next_deadline(&self) -> Instant {
         let window = match (self.queue.is_empty(), self.finished.is_empty()) {
             (true, _) => Instant::NEVER,
-            (false, true) => self.window.next_deadline(),
+            (false, true) => self.window.round_ends(),
             (false, false) => Instant::ZERO,
         };
         let buckets =

@@ -4,6 +4,7 @@ use messenger::messages::qos::{
     BURST_SECONDS_DEFAULT, Limit, Rule, Setting, Tenant, WEIGHT_DEFAULT,
 };
 use std::collections::BTreeMap;
+use std::time::Duration;
 use types::PoolId;
 
 /// A pool, and in it perhaps a namespace, and in that perhaps the ID of an image.
@@ -12,10 +13,11 @@ type Scope = (PoolId, Option<String>, Option<String>);
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Rules(BTreeMap<Scope, (u64, Rule)>);
 
-/// What applies to one tenant: the weight of its most specific rule, and the limits of all.
+/// What applies to one tenant: the weight and the latency target of its most specific rule that has one, and the limits of all.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Terms {
     pub weight: u64,
+    pub target: Option<Duration>,
     pub limits: Vec<Limit>,
 }
 
@@ -41,7 +43,7 @@ impl Rules {
     /// name of an object, and must not use up that pool's limit.
     pub(super) fn terms(&self, describe: impl FnOnce() -> Tenant) -> Terms {
         if self.0.is_empty() {
-            return Terms { weight: WEIGHT_DEFAULT, limits: Vec::new() };
+            return Terms { weight: WEIGHT_DEFAULT, target: None, limits: Vec::new() };
         }
         let tenant = describe();
         let namespace = || Some(tenant.namespace.clone());
@@ -49,9 +51,12 @@ impl Rules {
         let scopes = [(tenant.pool, namespace(), None), (tenant.pool, None, None)];
         let rules: Vec<_> =
             image.iter().chain(&scopes).filter_map(|scope| self.0.get(scope)).collect();
-        let weight = rules.iter().find_map(|(_, rule)| rule.get(Setting::Weight));
-        let limits = rules.into_iter().flat_map(limits_of).collect();
-        Terms { weight: weight.unwrap_or(WEIGHT_DEFAULT), limits }
+        let closest = |setting| rules.iter().find_map(|(_, rule)| rule.get(setting));
+        Terms {
+            weight: closest(Setting::Weight).unwrap_or(WEIGHT_DEFAULT),
+            target: closest(Setting::Latency).map(Duration::from_micros),
+            limits: rules.iter().copied().flat_map(limits_of).collect(),
+        }
     }
 }
 
@@ -82,7 +87,7 @@ mod tests {
         let terms = |pool, namespace: &str, name: &str| {
             let (pool, is_image) = (PoolId(pool), !name.starts_with("client"));
             let tenant = Tenant { pool, namespace: namespace.into(), is_image, name: name.into() };
-            let Terms { weight, limits } = rules.terms(|| tenant);
+            let Terms { weight, limits, .. } = rules.terms(|| tenant);
             (weight, limits.iter().map(|limit| limit.rate).collect::<Vec<_>>())
         };
         assert_eq!(terms(1, "a", "f1"), (20, vec![5, 65536, 1000]));

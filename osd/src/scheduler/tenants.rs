@@ -1,6 +1,7 @@
 //! The tenants that a core has seen recently, each with its waiting requests and its statistics.
 
 use super::Request;
+use super::demand::SHALLOW;
 use super::fair_queue::{Stride, Tag};
 use super::rules::{Rules, Terms};
 use messenger::messages::qos::{self, Limit, NAME_BYTES_MAX, TenantUse, Totals};
@@ -12,6 +13,10 @@ use types::{FixedMap, Instant, PoolId};
 /// With more tenants than this, those without a request are forgotten at once, and their statistics are lost. The others
 /// are bounded by the budgets of the connections.
 pub const TENANTS_MAX: usize = 32_768;
+/// A tenant is active for this long after its last request.
+const ACTIVE_FOR: Duration = Duration::from_secs(1);
+/// Its depth is a moving average over about this many rounds.
+const DEPTH_ROUNDS: f64 = 8.0;
 
 /// An index into [`Tenants`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -51,7 +56,19 @@ pub struct Tenant<T> {
     /// The namespace, and then the name.
     text: Box<[u8]>,
     namespace_len: usize,
+    pub weight: u64,
     pub stride: Stride,
+    pub target: Option<Duration>,
+    /// Whether its target counts. It does not if the tenant's own queue takes the core longer than that.
+    pub is_protected: bool,
+    /// Whether its requests pass the window, because its target is being enforced.
+    pub is_exempt: bool,
+    /// Its mean number of requests in the last rounds, without those that wait for a limit.
+    pub depth: f64,
+    /// The latencies of its requests in this round, without their waits for limits.
+    pub busy_ns: u64,
+    /// `None` if it is not among the active tenants.
+    active_until: Option<Instant>,
     pub tag: Tag,
     /// In the order of arrival. While there is one, the tenant is in exactly one fair queue.
     pub waiting: VecDeque<Waiting<T>>,
@@ -65,11 +82,13 @@ pub struct Tenant<T> {
     limited_since: Option<Instant>,
     limited_before: Duration,
     /// Of its last request; 0 before the first.
-    pub latency_us: i64,
+    pub latency_us: u64,
     /// The mean size of its recent reads.
     pub read_bytes: u64,
     /// Reads and writes since the last report.
     pub totals: [Totals; 2],
+    /// Those of them that have taken longer than its target.
+    pub late: u64,
 }
 
 impl<T> Tenant<T> {
@@ -79,7 +98,14 @@ impl<T> Tenant<T> {
             is_image: name.is_image,
             text: [name.namespace, name.name].concat().into(),
             namespace_len: name.namespace.len(),
+            weight,
             stride: Stride::of(weight),
+            target: None,
+            is_protected: false,
+            is_exempt: false,
+            depth: 0.0,
+            busy_ns: 0,
+            active_until: None,
             tag: Tag::MIN,
             waiting: VecDeque::new(),
             waiting_bytes: 0,
@@ -92,6 +118,7 @@ impl<T> Tenant<T> {
             latency_us: 0,
             read_bytes: 1 << 20,
             totals: Default::default(),
+            late: 0,
         }
     }
 
@@ -111,8 +138,9 @@ impl<T> Tenant<T> {
     }
 
     fn follow(&mut self, rules: &Rules) {
-        let Terms { weight, limits } = rules.terms(|| self.describe());
-        self.stride = Stride::of(weight);
+        let Terms { weight, target, limits } = rules.terms(|| self.describe());
+        (self.weight, self.stride, self.target) = (weight, Stride::of(weight), target);
+        (self.is_protected, self.is_exempt) = (false, false);
         self.limits = limits.into_iter().map(|limit| Subject { limit, tag: 0 }).collect();
         self.paid = 0;
     }
@@ -131,6 +159,22 @@ impl<T> Tenant<T> {
         self.limited_since = is_limited.then_some(now);
     }
 
+    /// Measures its depth in a round that has lasted for `span`, and returns whether it is still active.
+    fn end_round(&mut self, now: Instant, span: Duration) -> bool {
+        let waiting = if self.is_limited() { 0 } else { self.waiting.len() };
+        let mean = std::mem::take(&mut self.busy_ns) as f64 / span.as_nanos() as f64;
+        let present = f64::from(self.running) + waiting as f64;
+        // A deep queue that has just begun, or is stuck, is not in the mean yet.
+        let depth = if present > SHALLOW { mean.max(present) } else { mean };
+        // A client's queue moves to the core with the smallest window, so windows that followed it at once would oscillate.
+        let is_burst = depth > 2.0 * self.depth.max(SHALLOW);
+        self.depth += (depth - self.depth) / if is_burst { 1.0 } else { DEPTH_ROUNDS };
+        let until = if mean + present > 0.0 { Some(now + ACTIVE_FOR) } else { self.active_until };
+        self.active_until = until.filter(|until| now < *until);
+        self.is_exempt &= self.active_until.is_some();
+        self.active_until.is_some()
+    }
+
     fn is_idle(&self) -> bool {
         self.running == 0 && self.waiting.is_empty()
     }
@@ -146,6 +190,8 @@ pub struct Tenants<T> {
     slots: Vec<Tenant<T>>,
     permanent: usize,
     free: Vec<TenantId>,
+    /// Those with a recent request. A round looks only at these.
+    active: Vec<TenantId>,
     /// By a hash with a secret seed, because clients choose the names.
     by_hash: FixedMap<u64, Vec<TenantId>>,
     seed: u64,
@@ -161,6 +207,7 @@ impl<T> Tenants<T> {
             slots: weights.iter().map(|weight| Tenant::new(name, *weight)).collect(),
             permanent: weights.len(),
             free: Vec::new(),
+            active: Vec::new(),
             by_hash: FixedMap::default(),
             seed,
             last: None,
@@ -215,10 +262,33 @@ impl<T> Tenants<T> {
         });
         for id in &self.free {
             let tenant = &mut self.slots[id.0 as usize];
-            (tenant.waiting, tenant.totals) = Default::default();
+            (tenant.waiting, tenant.totals, tenant.active_until) = Default::default();
         }
+        self.active.retain(|id| self.slots[id.0 as usize].active_until.is_some());
         self.last = None;
         self.forget_at = TENANTS_MAX.max(2 * self.len());
+    }
+
+    /// A request of this tenant starts or waits.
+    #[inline]
+    pub fn activate(&mut self, now: Instant, id: TenantId) {
+        if self[id].active_until.is_none() {
+            self[id].active_until = Some(now + ACTIVE_FOR);
+            self.active.push(id);
+        }
+    }
+
+    /// Measures the depths of the active tenants, in a round that has lasted for `span`.
+    pub fn end_round(&mut self, now: Instant, span: Duration) {
+        self.active.retain(|id| self.slots[id.0 as usize].end_round(now, span));
+    }
+
+    pub fn active(&self) -> impl Iterator<Item = &Tenant<T>> + Clone {
+        self.active.iter().map(|id| &self[*id])
+    }
+
+    pub fn for_each_active(&mut self, mut change: impl FnMut(&mut Tenant<T>)) {
+        self.active.iter().for_each(|id| change(&mut self.slots[id.0 as usize]));
     }
 
     /// The tenants that have a name.
@@ -235,16 +305,19 @@ impl<T> Tenants<T> {
         self.slots[self.permanent..].iter_mut().for_each(|tenant| tenant.follow(rules));
     }
 
-    /// Returns the statistics of the `most` busiest tenants, resets all, and forgets the tenants that have done nothing.
+    /// Returns the statistics of `most` tenants: those with late requests, and then the busiest. Resets all, and forgets the
+    /// tenants that have done nothing.
     pub fn take_usage(&mut self, most: usize) -> Vec<TenantUse> {
         self.forget(|tenant| tenant.is_idle() && tenant.completed() == 0);
         let mut busy: Vec<_> = self.slots.iter_mut().filter(|t| t.completed() > 0).collect();
-        busy.sort_by_key(|tenant| std::cmp::Reverse(tenant.completed()));
+        busy.sort_by_key(|tenant| std::cmp::Reverse((tenant.late > 0, tenant.completed())));
         let mut used = Vec::new();
         for tenant in busy {
             let [reads, writes] = std::mem::take(&mut tenant.totals);
+            let late = std::mem::take(&mut tenant.late);
+            let target_us = tenant.target.map_or(0, |target| target.as_micros() as u64);
             if used.len() < most {
-                used.push(TenantUse { tenant: tenant.describe(), reads, writes });
+                used.push(TenantUse { tenant: tenant.describe(), reads, writes, target_us, late });
             }
         }
         used

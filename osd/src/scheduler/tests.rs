@@ -1,8 +1,10 @@
+mod rig;
+mod shares;
+
 use super::Class::{Backfill, Recovery, Removal, Scrub};
 use super::background::CLIENTS_STAY;
 use super::tenants::TENANTS_MAX;
 use super::*;
-use std::collections::BTreeMap;
 use types::{PoolId, UTime};
 
 const BYTES: u64 = 128 << 10;
@@ -33,128 +35,27 @@ fn rules(settings: &[&str]) -> Rules {
     Rules::new(rules_in(&settings.iter().enumerate().map(option).collect()))
 }
 
-/// A tenant that keeps `depth` writes in flight. With `serial`, they take that long each and follow one another, outside
-/// the device.
-#[derive(Clone, Copy)]
-struct Load {
-    depth: usize,
-    bytes: u64,
-    serial: Option<Duration>,
-}
-
-const fn load(depth: usize, kib: u64) -> Load {
-    Load { depth, bytes: kib << 10, serial: None }
-}
-
-/// Runs tenants for 6 s on a device that serves a cost of 1 GB/s in order, and replies after a further `delay`. Returns the
-/// IOPS and the mean latency in microseconds of each in the second half.
-fn share<const N: usize>(rules: Rules, delay: Duration, loads: [Load; N]) -> [(f64, f64); N] {
-    const HALF: Duration = Duration::from_secs(3);
-    let mut scheduler = Scheduler::<(usize, Duration)>::new(1);
-    scheduler.set_rules(Instant::ZERO, rules);
-    let (mut time, mut busy_until, mut serial_until) =
-        (Duration::ZERO, Duration::ZERO, Duration::ZERO);
-    let (mut replies, mut results) = (BTreeMap::new(), [(0.0, 0.0); N]);
-    let mut arrivals: Vec<_> = (0..N).flat_map(|index| vec![index; loads[index].depth]).collect();
-    while time < 2 * HALF {
-        let (now, mut started) = (at(time), Vec::new());
-        for index in arrivals.drain(..) {
-            let mut request = write(now, loads[index].bytes);
-            let id = scheduler.identify(image(&index.to_string()), &mut request);
-            match scheduler.try_start(now.mono, id, request) {
-                Some(ticket) => started.push(((index, time), ticket)),
-                None => scheduler.push(now.mono, id, request, 0, (index, time)),
-            }
-        }
-        scheduler.settle(now);
-        started.extend(
-            std::iter::from_fn(|| scheduler.next(now)).map(|s| (s.work, s.ticket.unwrap())),
-        );
-        for ((index, since), ticket) in started {
-            let Load { bytes, serial, .. } = loads[index];
-            let until = if serial.is_some() { &mut serial_until } else { &mut busy_until };
-            *until = time.max(*until) + serial.unwrap_or(Duration::from_nanos(BASE_COST + bytes));
-            replies.insert((*until + delay, ticket.0), (index, since));
-        }
-        let ((done, ticket), (index, since)) = replies.pop_first().unwrap();
-        time = done;
-        scheduler.finish(Ticket(ticket), Some(0));
-        arrivals.push(index);
-        if time >= HALF {
-            results[index].0 += 1.0;
-            results[index].1 += (time - since).as_secs_f64() * 1e6;
-        }
-    }
-    results.map(|(count, latency)| (count / HALF.as_secs_f64(), latency / count))
-}
-
-/// The part of the device that these IOPS use.
-fn use_of(iops: f64, kib: u64) -> f64 {
-    iops * (BASE_COST + (kib << 10)) as f64 / 1e9
-}
-
-const DELAY: Duration = Duration::from_micros(100);
-
-#[test]
-fn a_light_tenant_hardly_waits_and_the_heavy_one_has_the_rest() {
-    let [(light, latency), (heavy, _)] =
-        share(Rules::default(), DELAY, [load(1, 4), load(128, 64)]);
-    // In order of arrival it would wait for 10 ms.
-    assert!(latency < 400.0, "{latency} us");
-    assert!(use_of(light, 4) + use_of(heavy, 64) > 0.9, "{light} {heavy}");
-}
-
-#[test]
-fn busy_tenants_get_equal_costs_whatever_their_depths_and_sizes() {
-    let [(a, _), (b, _), (c, _)] =
-        share(Rules::default(), DELAY, [load(128, 4), load(16, 4), load(32, 64)]);
-    let parts = [use_of(a, 4), use_of(b, 4), use_of(c, 64)];
-    assert!((0.95..1.05).contains(&(parts[0] / parts[1])), "{parts:?}");
-    // Large requests are in flight for longer, and pay for that.
-    assert!((0.75..1.0).contains(&(parts[2] / parts[0])), "{parts:?}");
-}
-
-#[test]
-fn weights_divide_the_device() {
-    let rules = rules(&[r#""weight":600"#, r#""weight":300"#, r#""weight":1"#]);
-    let [(a, _), (b, _), (c, _), (d, _)] = share(rules, DELAY, [load(64, 4); 4]);
-    for (iops, weight) in [(a, 600.0), (b, 300.0)] {
-        assert!((0.95..1.05).contains(&(iops / d / (weight / 100.0))), "{a} {b} {c} {d}");
-    }
-    assert!(is_near(c, d / 100.0), "{c} {d}");
-}
-
-#[test]
-fn the_window_grows_to_fill_a_long_path() {
-    let [(a, _), (b, _)] = share(Rules::default(), Duration::from_millis(2), [load(256, 4); 2]);
-    assert!(use_of(a + b, 4) > 0.85, "{a} {b}");
-}
-
-#[test]
-fn a_tenant_with_a_bottleneck_of_its_own_takes_no_more_than_its_share() {
-    let hot = Load { serial: Some(Duration::from_millis(1)), ..load(128, 4) };
-    let [(hot, _), (other, _)] = share(Rules::default(), DELAY, [hot, load(64, 4)]);
-    // At equal rates the other would have 2% of the device.
-    assert!(hot > 900.0 && use_of(other, 4) > 0.5, "{hot} {other}");
-}
-
 #[test]
 fn requests_that_never_finish_leave_the_window() {
     let mut scheduler = Scheduler::new(1);
-    let now = at(Duration::ZERO);
-    for name in ["a", "b"].repeat(100) {
-        let mut request = write(now, 4096);
-        let id = scheduler.identify(image(name), &mut request);
-        if scheduler.try_start(now.mono, id, request).is_none() {
-            scheduler.push(now.mono, id, request, 0, ());
+    let mut turn = |ms, arrivals: &[&str]| {
+        let (now, mut started) = (at(Duration::from_millis(ms)), 0);
+        for name in arrivals {
+            let mut request = write(now, 4096);
+            let id = scheduler.identify(image(name), &mut request);
+            match scheduler.try_start(now.mono, id, request) {
+                Some(_) => started += 1,
+                None => scheduler.push(now.mono, id, request, 0, ()),
+            }
         }
-    }
-    let started = [0, 100, 200].map(|ms| {
-        let now = at(Duration::from_millis(ms));
         scheduler.settle(now);
-        std::iter::from_fn(|| scheduler.next(now)).count() > 0
-    });
-    assert_eq!(started, [false, true, false]);
+        started + std::iter::from_fn(|| scheduler.next(now)).count()
+    };
+    assert_eq!([turn(0, &["light"]), turn(0, &["deep"; 100])], [1, 100]);
+    (1..=6).for_each(|round| assert_eq!(turn(20 * round, &[]), 0));
+    let started = turn(121, &["deep"; 100]);
+    assert!(started < 50, "{started}");
+    assert!(turn(140, &[]) + turn(160, &[]) >= 32);
 }
 
 #[test]

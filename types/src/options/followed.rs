@@ -214,6 +214,8 @@ pub const FOLLOWED: &[OptionInfo] = &[
     option("osd_default_notify_timeout", Kind::Uint, "1..", "30", OSD, AnyTime,
         "timeout of a notify that specifies none (seconds)"),
     option("osd_enable_op_tracker", Kind::Bool, "", "true", OSD, AnyTime, "records the stages of operations"),
+    option("osd_fair_shares", Kind::Bool, "", "true", OSD, AnyTime,
+        "reorders the requests of tenants; without it only limits hold, and no weights or latency targets"),
     option("osd_heartbeat_grace", Kind::Int, "", "6", BOTH, AnyTime,
         "time without a heartbeat after which an OSD counts as failed (seconds)"),
     option("osd_max_attr_name_len", Kind::Uint, "", "100", OSD, AnyTime,
