@@ -6,7 +6,7 @@
 
 use super::fair_queue::FairQueue;
 use super::tenants::TenantId;
-use messenger::messages::qos::{Demand, Grant, Limit};
+use messenger::messages::qos::{Demand, Grant, Limit, WEIGHT_DEFAULT};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use types::Instant;
@@ -22,6 +22,18 @@ const PATIENCE: Duration = Duration::from_millis(250);
 const RETRY: Duration = Duration::from_secs(1);
 /// The seconds over which the rate of use is averaged.
 const RATE_SECONDS: f64 = 2.0;
+
+/// The bytes of an instalment are at least this, and grow with a weight up to the second.
+const INSTALMENT_MIN: u64 = 4096;
+const INSTALMENT_WEIGHT_MAX: u64 = 8 * WEIGHT_DEFAULT;
+
+/// The most tokens that a tenant takes from a limit in one turn. A large request pays in instalments, because small ones
+/// would otherwise wait for all of it. The monitor serves cores in turn, so a higher weight has larger instalments.
+pub fn instalment(limit: Limit, weight: u64) -> u64 {
+    let usual = limit.rate * ASK_EVERY_MIN.as_millis() as u64 / 1000;
+    let bytes = usual * weight.min(INSTALMENT_WEIGHT_MAX) / WEIGHT_DEFAULT;
+    if limit.counts_bytes { bytes.max(INSTALMENT_MIN) } else { 1 }
+}
 
 #[derive(Debug)]
 enum State {
@@ -90,7 +102,8 @@ impl Bucket {
 /// What the waiting requests of a bucket come to, in tokens.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Backlog {
-    pub first: u64,
+    /// The largest instalment of a waiting tenant.
+    pub instalment: u64,
     pub all: u64,
 }
 
@@ -159,7 +172,7 @@ impl Buckets {
         self.changed.insert(grant.limit);
     }
 
-    /// Removes a tenant from a queue whose first request has its tokens now, and returns it. The caller takes them.
+    /// Removes a tenant from a queue whose next instalment is covered now, and returns it. The caller takes them.
     pub fn next_covered(
         &mut self,
         now: Instant,
@@ -193,7 +206,7 @@ impl Buckets {
         rate.min(limit.rate as f64).max(even)
     }
 
-    /// Adds the tokens that are due. `needed` is what the first waiting request takes.
+    /// Adds the tokens that are due. `needed` is the next instalment.
     fn fill(&mut self, now: Instant, limit: Limit, needed: f64) {
         let rate = self.rate_alone(limit);
         let bucket = self.get(now, limit);
@@ -217,7 +230,7 @@ impl Buckets {
         }
     }
 
-    /// Decides what a bucket waits for. `needed` is what its first waiting request takes, which it does not have.
+    /// Decides what a bucket waits for. `needed` is the next instalment, which it does not have.
     fn review(&mut self, now: Instant, limit: Limit, needed: Option<u64>) {
         let rate = self.rate_alone(limit);
         let Self { buckets, low, timers, .. } = self;
@@ -270,10 +283,10 @@ impl Buckets {
             }
             bucket.measure(now, limit, even_rate, STOCK.max(every * 4));
             bucket.state = State::Asked { at: now };
-            let Backlog { first, all } = backlog_of(&bucket.queue, limit);
+            let Backlog { instalment, all } = backlog_of(&bucket.queue, limit);
             let short_of = |tokens: f64| (tokens - bucket.balance).ceil() as u64;
             // An empty bucket would be asked again at once if it could give nothing.
-            let needed = short_of(first as f64).max((bucket.stock / 16.0).ceil() as u64);
+            let needed = short_of(instalment as f64).max((bucket.stock / 16.0).ceil() as u64);
             Demand { limit, needed, wanted: short_of(all as f64 + bucket.stock) }
         };
         low.into_iter().map(demand).collect()

@@ -26,7 +26,7 @@ mod window;
 
 use background::Background;
 pub use background::{Class, Profile};
-use buckets::{Backlog, Buckets};
+use buckets::{Backlog, Buckets, instalment};
 use fair_queue::FairQueue;
 use messenger::messages::qos::{Demand, Grant, Limit, TenantUse};
 pub use rules::{Rules, rules_in};
@@ -313,7 +313,8 @@ impl<T> Scheduler<T> {
             return self.background.queue.push(tenant.tag, id);
         }
         while let Some(subject) = tenant.limits.get_mut(tenant.paid) {
-            let (limit, tokens) = (subject.limit, request.tokens(subject.limit));
+            let (limit, tokens) =
+                (subject.limit, request.tokens(subject.limit) - tenant.paid_in_part);
             let bucket = self.buckets.get(now, limit);
             if !bucket.queue.is_empty() || !bucket.covers(tokens) {
                 subject.tag = subject.tag.max(bucket.queue.time());
@@ -322,7 +323,7 @@ impl<T> Scheduler<T> {
                 return tenant.set_limited(now, true);
             }
             self.buckets.take(now, limit, tokens as i64);
-            tenant.paid += 1;
+            (tenant.paid, tenant.paid_in_part) = (tenant.paid + 1, 0);
         }
         self.queue.push(if tenant.is_exempt { fair_queue::Tag::MIN } else { tenant.tag }, id);
     }
@@ -340,7 +341,7 @@ impl<T> Scheduler<T> {
 
     fn pop_first(&mut self, id: TenantId) -> Waiting<T> {
         let first = self.tenants[id].waiting.pop_front().expect("a queued tenant has a request");
-        self.tenants[id].paid = 0;
+        self.tenants[id].forget_payments();
         self.note_left(id, &first);
         first
     }
@@ -367,14 +368,16 @@ impl<T> Scheduler<T> {
         while !self.is_first_due() {
             let tenants = &self.tenants;
             let id =
-                self.buckets.next_covered(now, |id, limit| first_of(&tenants[id]).tokens(limit))?;
+                self.buckets.next_covered(now, |id, limit| tenants[id].next_instalment(limit))?;
             let tenant = &mut self.tenants[id];
-            let request = *first_of(tenant);
-            let subject = &mut tenant.limits[tenant.paid];
-            let tokens = request.tokens(subject.limit) as i64;
-            subject.tag += tenant.stride.times(tokens);
-            self.buckets.take(now, subject.limit, tokens);
-            tenant.paid += 1;
+            let limit = tenant.limits[tenant.paid].limit;
+            let tokens = tenant.next_instalment(limit);
+            tenant.limits[tenant.paid].tag += tenant.stride.times(tokens as i64);
+            self.buckets.take(now, limit, tokens as i64);
+            tenant.paid_in_part += tokens;
+            if tenant.tokens_due(limit) == 0 {
+                (tenant.paid, tenant.paid_in_part) = (tenant.paid + 1, 0);
+            }
             tenant.set_limited(now, false);
             self.rejoin(now, id);
         }
@@ -492,12 +495,10 @@ impl<T> Scheduler<T> {
     pub fn take_demands(&mut self, now: Instant) -> Vec<Demand> {
         let tenants = &self.tenants;
         self.buckets.take_demands(now, |queue, limit| {
-            let all = |tenant: &Tenant<T>| match limit.counts_bytes {
-                true => tenant.waiting_bytes,
-                false => tenant.waiting.len() as u64,
-            };
-            let first = queue.first().map_or(0, |id| first_of(&tenants[id]).tokens(limit));
-            Backlog { first, all: queue.tenants().map(|id| all(&tenants[id])).sum() }
+            let waiting = || queue.tenants().map(|id| &tenants[id]);
+            let instalments = waiting().map(|t| t.backlog(limit).min(instalment(limit, t.weight)));
+            let all = waiting().map(|tenant| tenant.backlog(limit)).sum();
+            Backlog { instalment: instalments.max().unwrap_or(0), all }
         })
     }
 
@@ -556,7 +557,7 @@ impl<T> Scheduler<T> {
                     continue;
                 }
                 if index == 0 {
-                    self.tenants[id].paid = 0;
+                    self.tenants[id].forget_payments();
                 }
                 self.note_left(id, &waiting);
                 taken.push(waiting.work);

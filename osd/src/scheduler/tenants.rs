@@ -1,6 +1,7 @@
 //! The tenants that a core has seen recently, each with its waiting requests and its statistics.
 
 use super::Request;
+use super::buckets::instalment;
 use super::demand::SHALLOW;
 use super::fair_queue::{Stride, Tag};
 use super::rules::{Rules, Terms};
@@ -78,6 +79,8 @@ pub struct Tenant<T> {
     pub limits: Vec<Subject>,
     /// The first waiting request has its tokens from this many of the limits.
     pub paid: usize,
+    /// The tokens that it has from the next one.
+    pub paid_in_part: u64,
     /// Since when it is in the queue of a limit, and for how long it has been there before.
     limited_since: Option<Instant>,
     limited_before: Duration,
@@ -113,6 +116,7 @@ impl<T> Tenant<T> {
             running: 0,
             limits: Vec::new(),
             paid: 0,
+            paid_in_part: 0,
             limited_since: None,
             limited_before: Duration::ZERO,
             latency_us: 0,
@@ -142,7 +146,28 @@ impl<T> Tenant<T> {
         (self.weight, self.stride, self.target) = (weight, Stride::of(weight), target);
         (self.is_protected, self.is_exempt) = (false, false);
         self.limits = limits.into_iter().map(|limit| Subject { limit, tag: 0 }).collect();
-        self.paid = 0;
+        self.forget_payments();
+    }
+
+    /// Its first waiting request has left, or has other limits.
+    pub fn forget_payments(&mut self) {
+        (self.paid, self.paid_in_part) = (0, 0);
+    }
+
+    /// The tokens of its next limit that its first waiting request is still short of.
+    pub fn tokens_due(&self, limit: Limit) -> u64 {
+        self.waiting.front().map_or(0, |first| first.request.tokens(limit) - self.paid_in_part)
+    }
+
+    /// The part of them that it takes in one turn in the limit's queue.
+    pub fn next_instalment(&self, limit: Limit) -> u64 {
+        self.tokens_due(limit).min(instalment(limit, self.weight))
+    }
+
+    /// The tokens that all its waiting requests are short of.
+    pub fn backlog(&self, limit: Limit) -> u64 {
+        let all = if limit.counts_bytes { self.waiting_bytes } else { self.waiting.len() as u64 };
+        all - self.paid_in_part
     }
 
     /// The time that it has spent in the queues of limits, in total.
