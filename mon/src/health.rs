@@ -41,6 +41,7 @@ pub fn checks(s: &Services) -> Vec<Check> {
     crate::nvmeof_service::health::checks(&s.nvmeof.gateways, &mut out);
     out.extend(s.crashes.check());
     out.extend(crate::qos::check(s));
+    out.extend(crate::qos::check_targets(s));
     out.extend(s.catch_up.check(map));
     out.extend(s.catch_up.refusals(map));
     out.sort_by_key(|c| c.code);

@@ -25,6 +25,7 @@ pub mod level {
     /// The settings of file systems that Ceph has added since release 16.
     pub const FS_SETTINGS: u16 = 4;
     pub const NVMEOF: u16 = 4;
+    pub const LATENCY_TARGETS: u16 = 5;
 }
 
 /// What a daemon reports about its host. It travels as the middle segment of `OsdBoot` and `Standing`, which is empty

@@ -1,7 +1,8 @@
 //! `osd qos`: the weights and limits of pools, namespaces and images. `osd top`: what the tenants do.
 
 use super::table::{Spec, cmd};
-use super::{Args, Cx, Failure, Outcome, Reply, answer};
+use super::{Args, Cx, Failure, Outcome, Reply, answer, errno};
+use crate::mon_service::level;
 use crate::qos::{rules, usage};
 use crate::text::{self, Align, Table};
 use messenger::messages::qos::{NAME_BYTES_MAX, Rule, Setting};
@@ -12,10 +13,10 @@ use types::options::{self, Kind};
 #[rustfmt::skip]
 pub const COMMANDS: &[Spec] = &[
     cmd("osd qos set", "scope:Choices,strings=pool|namespace|image spec:String settings:String,n=N", "osd", "rw",
-        "set weight=N, iops=N, bps=SIZE or burst=SECONDS of a pool, namespace or image; the value none removes one", set),
+        "set weight=N, latency=TIME (such as 2ms), iops=N, bps=SIZE or burst=SECONDS of a pool, namespace or image; the value none removes one", set),
     cmd("osd qos rm", "scope:Choices,strings=pool|namespace|image spec:String", "osd", "rw",
-        "remove the weight and the limits of a pool, namespace or image", remove),
-    cmd("osd qos ls", "", "osd", "r", "list weights and limits", list),
+        "remove the weight, the latency target and the limits of a pool, namespace or image", remove),
+    cmd("osd qos ls", "", "osd", "r", "list weights, latency targets and limits", list),
     cmd("osd top", "id:OsdName,req=false count:Int,range=1,req=false", "osd", "r",
         "show the busiest tenants of the cluster or of one OSD", top),
 ];
@@ -59,16 +60,22 @@ fn has_subject(rule: &Rule, subject: &Rule) -> bool {
 /// Reads `NAME=VALUE`.
 fn setting(word: &str) -> Result<(Setting, Option<u64>), Failure> {
     let (name, text) = word.split_once('=').unwrap_or((word, ""));
-    let setting = Setting::ALL.into_iter().find(|setting| setting.name() == name);
+    let name_of =
+        |setting: Setting| if setting == Setting::Latency { "latency" } else { setting.name() };
+    let setting = Setting::ALL.into_iter().find(|setting| name_of(*setting) == name);
     let setting = setting.ok_or_else(|| {
-        Failure::invalid(format!("'{word}' does not set weight, iops, bps or burst"))
+        Failure::invalid(format!("'{word}' does not set weight, latency, iops, bps or burst"))
     })?;
     let value = match setting {
         _ if text == "none" => return Ok((setting, None)),
         Setting::Bps => options::size(text),
+        Setting::Latency => rules::read_latency(text),
         _ => Kind::Uint.normal(text).ok().and_then(|normal| normal.parse().ok()),
     };
-    let (least, most) = setting.range().into_inner();
+    let [least, most] = <[u64; 2]>::from(setting.range().into_inner()).map(|bound| match setting {
+        Setting::Latency => rules::latency_text(bound),
+        _ => bound.to_string(),
+    });
     match value.filter(|value| setting.range().contains(value)) {
         Some(value) => Ok((setting, Some(value))),
         None => Err(Failure::invalid(format!(
@@ -83,6 +90,15 @@ fn set(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let settings = settings.iter().map(|word| setting(word)).collect::<Result<Vec<_>, _>>()?;
     if settings.is_empty() {
         return Err(Failure::invalid("missing required parameter settings"));
+    }
+    // An earlier monitor would drop the target when it stores the rule again.
+    if settings.iter().any(|setting| matches!(setting, (Setting::Latency, Some(_))))
+        && let Some(old) = cx.services.mon.monitors_below(level::LATENCY_TARGETS).first()
+    {
+        let text = format!(
+            "latency targets need Kermes 0.4.0 on all monitors, and mon.{old} has not reported that"
+        );
+        return Err(Failure::new(errno::EPERM, text));
     }
     // A renamed image can have two.
     let mut own = all.iter().filter(|(_, rule)| has_subject(rule, &subject));
@@ -139,13 +155,15 @@ fn list(cx: &mut Cx<'_>, args: &Args) -> Outcome {
         all.iter().map(of).collect::<Value>()
     };
     answer(args, json, || {
-        let mut table = table(&["SCOPE", "SPEC", "STATE"], &["WEIGHT", "IOPS", "BPS", "BURST"]);
+        let mut table =
+            table(&["SCOPE", "SPEC", "STATE"], &["WEIGHT", "IOPS", "BPS", "BURST", "LATENCY"]);
         for (spec, rule) in &all {
             let state = if is_in_force(rule) { "in force" } else { "no such image yet" };
             let values = Setting::ALL.map(|setting| match (setting, rule.get(setting)) {
                 (_, None) => "-".to_owned(),
                 (Setting::Bps, Some(bytes)) => format!("{}/s", text::bytes(bytes)),
                 (Setting::Burst, Some(seconds)) => format!("{seconds}s"),
+                (Setting::Latency, Some(us)) => rules::latency_text(us),
                 (_, Some(value)) => value.to_string(),
             });
             table.row([scope(rule), spec, state].map(str::to_owned).into_iter().chain(values));
@@ -165,21 +183,33 @@ fn top(cx: &mut Cx<'_>, args: &Args) -> Outcome {
         args,
         || tenants.iter().map(usage::json).collect(),
         || {
-            let figures =
-                ["READS/S", "WRITES/S", "READ", "WRITE", "LATENCY", "SHARE WAIT", "LIMIT WAIT"];
+            let figures = [
+                "READS/S",
+                "WRITES/S",
+                "READ",
+                "WRITE",
+                "LATENCY",
+                "SHARE WAIT",
+                "LIMIT WAIT",
+                "TARGET",
+                "LATE",
+            ];
             let mut table = table(&["TENANT", "KEY"], &figures);
             for (label, rates) in &tenants {
-                let path = [label.pool, label.namespace, label.image].into_iter();
-                let path: Vec<_> = path.filter(|part| !part.is_empty()).collect();
-                // Clients choose these names, and a terminal would obey their control characters.
-                let names = [path.join("/"), label.key.into()]
-                    .map(|name| name.replace(char::is_control, "?"));
+                let names = [label.path(), label.key.replace(char::is_control, "?")];
                 let counts =
                     [rates.reads, rates.writes].map(|rate| text::count(rate.ceil() as u64));
                 let bytes = [rates.read_bytes, rates.write_bytes]
                     .map(|rate| text::bytes(rate as u64) + "/s");
                 let times = rates.means_us().map(|us| format!("{:.2} ms", us as f64 / 1e3));
-                table.row(names.into_iter().chain(counts).chain(bytes).chain(times));
+                let missed = if rates.is_target_missed() { " (missed)" } else { "" };
+                let target = match rates.target_us {
+                    0 => ["-".to_owned(), "-".to_owned()],
+                    us => {
+                        [rules::latency_text(us), format!("{:.0}%{missed}", rates.late_percent())]
+                    }
+                };
+                table.row(names.into_iter().chain(counts).chain(bytes).chain(times).chain(target));
             }
             table.render()
         },

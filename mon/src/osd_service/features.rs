@@ -17,6 +17,7 @@ pub const ERASURE_CODING: &str = "erasure-coding";
 pub const DATA_FIRST: &str = "data-first";
 /// The OSD obeys weights and limits.
 pub const FAIR_SHARES: &str = "fair-shares";
+pub const LATENCY_TARGETS: &str = "latency-targets";
 pub const RELEASE_0_3: &str = "release-0.3";
 
 /// The store shards of an OSD that does not report their number.
@@ -32,6 +33,7 @@ pub fn names(bits: u64) -> String {
         (internal::ERASURE_CODING, ERASURE_CODING),
         (internal::DATA_FIRST, DATA_FIRST),
         (internal::FAIR_SHARES, FAIR_SHARES),
+        (internal::LATENCY_TARGETS, LATENCY_TARGETS),
         (internal::RELEASE_0_3, RELEASE_0_3),
     ];
     let offered = all.into_iter().filter(|(bit, _)| features::has(bits, *bit));

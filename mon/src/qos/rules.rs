@@ -61,3 +61,16 @@ pub fn follow_images(s: &mut Services) {
         }
     }
 }
+
+/// A latency target as `ceph osd qos set` takes it.
+pub fn latency_text(us: u64) -> String {
+    if us < 1000 { format!("{us}us") } else { format!("{}ms", us as f64 / 1e3) }
+}
+
+/// Reads a latency such as `500us`, `1.5ms` or `2s`, in microseconds. A number without a unit is refused, as it could mean any.
+pub fn read_latency(text: &str) -> Option<u64> {
+    let units = [("us", 1.0), ("ms", 1e3), ("s", 1e6)];
+    let (number, us) =
+        units.into_iter().find_map(|(unit, us)| Some((text.strip_suffix(unit)?, us)))?;
+    Some((number.parse::<f64>().ok()? * us).round() as u64)
+}

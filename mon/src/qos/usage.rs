@@ -1,10 +1,13 @@
 //! What each tenant does, summed over the last reports of all cores of all OSDs.
 
 use crate::services::Services;
-use messenger::messages::qos::{Tenant, Totals};
+use messenger::messages::qos::{Tenant, TenantUse, is_missed};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use types::OsdId;
+
+/// A target counts as missed only with this many late requests in the last reports. Fewer may be one stall.
+const LATE_MIN: u64 = 10;
 
 /// A tenant's figures, each per second.
 #[derive(Debug, Clone, Default)]
@@ -16,10 +19,22 @@ pub struct Rates {
     latency_ns: f64,
     share_wait_ns: f64,
     limit_wait_ns: f64,
+    /// Its latency target, or 0.
+    pub target_us: u64,
+    /// The requests that had a target, and those of them that have taken longer. These two are counts.
+    with_target: u64,
+    late: u64,
 }
 
 impl Rates {
-    fn add(&mut self, reads: Totals, writes: Totals, span: Duration) {
+    fn add(&mut self, used: &TenantUse, span: Duration) {
+        let TenantUse { reads, writes, target_us, late, .. } = *used;
+        if target_us > 0 {
+            self.target_us = target_us;
+            self.with_target =
+                self.with_target.saturating_add(reads.count.saturating_add(writes.count));
+            self.late = self.late.saturating_add(late);
+        }
         let rate = |total: u64| total as f64 / span.as_secs_f64().max(0.001);
         self.reads += rate(reads.count);
         self.writes += rate(writes.count);
@@ -34,6 +49,15 @@ impl Rates {
 
     pub fn requests(&self) -> f64 {
         self.reads + self.writes
+    }
+
+    /// The part of its requests that have taken longer than its target.
+    pub fn late_percent(&self) -> f64 {
+        100.0 * self.late as f64 / self.with_target.max(1) as f64
+    }
+
+    pub fn is_target_missed(&self) -> bool {
+        self.late >= LATE_MIN && is_missed(self.late, self.with_target)
     }
 
     /// The mean latency, and the parts of it that were spent waiting for the share and for a limit, in microseconds.
@@ -54,6 +78,15 @@ pub struct Label<'a> {
     pub key: &'a str,
 }
 
+impl Label<'_> {
+    /// `pool[/namespace][/image]`. Clients choose these names, and a terminal would obey their control characters.
+    pub fn path(&self) -> String {
+        let parts = [self.pool, self.namespace, self.image].into_iter();
+        let parts: Vec<_> = parts.filter(|part| !part.is_empty()).collect();
+        parts.join("/").replace(char::is_control, "?")
+    }
+}
+
 fn label<'a>(s: &'a Services, tenant: &'a Tenant, shows_keys: bool) -> Option<Label<'a>> {
     let (pool, image, key) = match tenant.image() {
         Some((pool, id)) => {
@@ -68,11 +101,26 @@ fn label<'a>(s: &'a Services, tenant: &'a Tenant, shows_keys: bool) -> Option<La
 /// The tenants of one OSD or of all, the one with the most requests first. Without `shows_keys`, the keys of a
 /// namespace count as one tenant.
 pub fn busiest(s: &Services, osd: Option<OsdId>, shows_keys: bool) -> Vec<(Label<'_>, Rates)> {
+    sums(s, shows_keys, |of, _| osd.is_none_or(|osd| osd == of))
+}
+
+/// The tenants that miss their latency targets, the one with the most requests first.
+pub fn with_missed_targets(s: &Services) -> Vec<(Label<'_>, Rates)> {
+    let mut all = sums(s, false, |_, used| used.target_us > 0);
+    all.retain(|(_, rates)| rates.is_target_missed());
+    all
+}
+
+fn sums(
+    s: &Services,
+    shows_keys: bool,
+    counts: impl Fn(OsdId, &TenantUse) -> bool,
+) -> Vec<(Label<'_>, Rates)> {
     let mut sums = BTreeMap::<_, Rates>::new();
-    for (_, stats) in s.qos.reports().filter(|(of, _)| osd.is_none_or(|osd| osd == *of)) {
-        for used in &stats.used {
+    for (osd, stats) in s.qos.reports() {
+        for used in stats.used.iter().filter(|used| counts(osd, used)) {
             if let Some(label) = label(s, &used.tenant, shows_keys) {
-                sums.entry(label).or_default().add(used.reads, used.writes, stats.span);
+                sums.entry(label).or_default().add(used, stats.span);
             }
         }
     }
@@ -85,6 +133,7 @@ pub fn busiest(s: &Services, osd: Option<OsdId>, shows_keys: bool) -> Vec<(Label
 pub fn json((label, rates): &(Label<'_>, Rates)) -> serde_json::Value {
     let [latency_us, share_wait_us, limit_wait_us] = rates.means_us();
     let named = |name: &'_ str| Some(name.to_owned()).filter(|name| !name.is_empty());
+    let has_target = rates.target_us > 0;
     serde_json::json!({
         "pool": label.pool,
         "namespace": label.namespace,
@@ -97,5 +146,8 @@ pub fn json((label, rates): &(Label<'_>, Rates)) -> serde_json::Value {
         "latency_us": latency_us,
         "share_wait_us": share_wait_us,
         "limit_wait_us": limit_wait_us,
+        "latency_target_us": has_target.then_some(rates.target_us),
+        "late_percent": has_target.then(|| rates.late_percent().round() as u64),
+        "is_target_missed": rates.is_target_missed(),
     })
 }

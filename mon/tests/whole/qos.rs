@@ -3,10 +3,12 @@
 use crate::guards::{ask, send_boot, send_boot_with};
 use crate::world::World;
 use messenger::auth::Mode;
-use messenger::messages::internal::FAIR_SHARES;
+use messenger::messages::TypedMessage;
+use messenger::messages::internal::{FAIR_SHARES, LATENCY_TARGETS};
+use messenger::messages::qos::{Tenant, TenantStats, TenantUse, Totals};
 use serde_json::json;
 use std::time::Duration;
-use types::OsdId;
+use types::{OsdId, PoolId};
 
 #[test]
 fn a_rule_warns_of_osds_that_ignore_it_and_ends_with_its_pool() {
@@ -40,4 +42,48 @@ fn a_rule_warns_of_osds_that_ignore_it_and_ends_with_its_pool() {
     );
     w.after(Duration::from_secs(2));
     assert!(rules(&w).is_empty());
+}
+
+#[test]
+fn a_latency_target_warns_of_osds_that_ignore_it_and_while_it_is_missed() {
+    let mut w = World::new(1);
+    let (admin, osd) = (w.add_client(), w.add_as("osd.0", vec![Mode::Secure]));
+    send_boot_with(&mut w, osd, 0, FAIR_SHARES);
+    w.command(admin, &json!({"prefix": "osd pool create", "pool": "p", "pg_num": 1}).to_string());
+    let mut set = |setting: &str| {
+        let command =
+            json!({"prefix": "osd qos set", "scope": "pool", "spec": "p", "settings": [setting]});
+        w.command(admin, &command.to_string()).0
+    };
+    for wrong in [
+        "latency=2",
+        "latency=1us",
+        "latency=11s",
+        "latency=-1ms",
+        "latency=NaNms",
+        "latency_us=20",
+    ] {
+        assert_ne!(set(wrong), 0, "{wrong}");
+    }
+    assert_eq!(set("latency=1.5ms"), 0);
+    let rules = mon::qos::rules::all(&w.monitor().services().config);
+    assert_eq!(rules[&1].to_text(), r#"{"pool":1,"latency_us":1500}"#);
+    assert!(mon::qos::check(w.monitor().services()).is_some());
+    assert_eq!(ask(&mut w, admin, "down", OsdId(0)), 0);
+    send_boot_with(&mut w, osd, 0, FAIR_SHARES | LATENCY_TARGETS);
+    assert!(mon::qos::check(w.monitor().services()).is_none());
+
+    let mut report = |count, late| {
+        let tenant =
+            Tenant { pool: PoolId(1), namespace: String::new(), is_image: true, name: "id".into() };
+        let (reads, writes) = (Totals { count, ..Totals::default() }, Totals::default());
+        let used = vec![TenantUse { tenant, reads, writes, target_us: 1500, late }];
+        w.send(osd, TenantStats { core: 0, span: Duration::from_secs(5), used }.into_message(0));
+        w.run();
+        mon::qos::check_targets(w.monitor().services()).map(|check| check.detail)
+    };
+    assert_eq!([report(1000, 100), report(20, 9)], [None, None]);
+    assert_eq!(report(1000, 250).unwrap(), ["p/id: 25% of its requests take longer than 1.5ms"]);
+    w.after(Duration::from_secs(9));
+    assert!(mon::qos::check_targets(w.monitor().services()).is_none());
 }

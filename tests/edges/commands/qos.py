@@ -25,6 +25,7 @@ def wrong_values_are_refused():
         assert "from 1 to 1000000000" in refusal("pool", "rbd", setting)
     assert "from 1 to 10000" in refusal("pool", "rbd", "iops=5", "weight=10001")
     assert "from 4096" in refusal("pool", "rbd", "bps=0")
+    assert "from 10us to 10000ms" in refusal("pool", "rbd", "latency=2")
     assert "does not set" in refusal("pool", "rbd", "speed=1")
     assert "unrecognized pool" in refusal("image", "none/disk", "iops=1")
     assert "is not pool" in refusal("image", "rbd", "iops=1")
@@ -52,6 +53,21 @@ def a_limit_holds_and_stays_with_its_image(pool):
     assert rules() == {}
 
 
+def a_missed_target_is_reported(pool):
+    ceph("osd", "qos", "set", "image", "rbd/renamed", "latency=10us")
+    assert rules()["rbd/renamed"]["latency_us"] == 10
+    with rbd.Image(pool, "renamed") as image:
+
+        def write_and_look():
+            for _ in range(20):
+                image.write(b"x" * 4096, 0)
+            is_missed = any(row["is_target_missed"] for row in ceph("osd", "top"))
+            return is_missed and "rbd/renamed: " in run("ceph", "health", "detail")
+
+        until("`osd top` and the health show the target as missed", write_and_look)
+    ceph("osd", "qos", "rm", "image", "rbd/renamed")
+
+
 def waiting_writes_of_a_fenced_client_are_not_applied(pool, client):
     ceph("osd", "qos", "set", "namespace", "rbd/slow-one", "iops=1")
     pool.set_namespace("slow-one")
@@ -73,4 +89,5 @@ KEY = ceph("auth", "get-or-create", "client.tenant", "mon", "profile rbd", "osd"
 OPTIONS = {"key": KEY, "rbd_cache": "false"}
 with rados.Rados(conffile="", name="client.tenant", conf=OPTIONS) as tenant, tenant.open_ioctx("rbd") as ioctx:
     a_limit_holds_and_stays_with_its_image(ioctx)
+    a_missed_target_is_reported(ioctx)
     waiting_writes_of_a_fenced_client_are_not_applied(ioctx, tenant)
