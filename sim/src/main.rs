@@ -54,6 +54,9 @@ struct Args {
     /// Run worlds that measure fair shares and limits; `--log short` prints the figures.
     #[arg(long, conflicts_with_all = ["erasure", "full", "unfound", "sole_replica", "misdirect", "drain", "nvmeof"])]
     shares: bool,
+    /// Run worlds that measure the scheduler with many images; `--seeds 60` covers all mixes, and `--log short` prints the figures.
+    #[arg(long, conflicts_with_all = ["erasure", "full", "unfound", "sole_replica", "misdirect", "drain", "nvmeof", "shares"])]
+    fleet: bool,
     /// Print how many worlds have reached each rare state.
     #[arg(long)]
     coverage: bool,
@@ -112,6 +115,7 @@ fn main() -> ExitCode {
         Args { drain: true, .. } => sim::drain::run,
         Args { nvmeof: true, .. } => sim::gateways::run,
         Args { shares: true, .. } => sim::shares::run,
+        Args { fleet: true, .. } => sim::shares::fleet::run,
         _ => run,
     };
     let begin = Instant::now();

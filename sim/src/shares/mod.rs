@@ -4,8 +4,10 @@
 //! 1. Limits hold within 10% over ten seconds, while OSDs die, PGs move, split and merge, and monitors lose their quorum.
 //!    Throttled appends are applied once and in order.
 //! 2. A throttled image has more requests in flight than its connection's budget. It delays no other image on that
-//!    connection, no lock waits behind it, and it causes no slow operation.
+//!    connection, no lock waits behind it, and it causes no slow operation. In every other such world, two images
+//!    with requests of different sizes divide their pool's bytes by their weights instead.
 
+pub mod fleet;
 mod streams;
 
 use crate::cluster::{Cluster, HEAL_PATIENCE, Outcome, POOL};
@@ -19,7 +21,7 @@ use objecter::{Completion, OpSpec, Request};
 use serde_json::{Value, json};
 use std::ops::RangeInclusive;
 use std::time::Duration;
-use streams::Pattern::{Appends, Locks, Sequential, Spread, Stats, WholeReads};
+use streams::Pattern::{Appends, Locks, Sequential, Spread, Stats, WholeReads, Writes};
 use streams::{BLOCK, Stream, Streams};
 use types::enc::Encode;
 use types::node::LogLevel;
@@ -36,6 +38,8 @@ struct Shares {
     seed: u64,
     probe: Probe,
     streams: Streams,
+    /// What precedes each figure in the log.
+    subject: String,
     /// The figures that are outside their ranges.
     failures: Vec<String>,
 }
@@ -45,31 +49,68 @@ struct Shares {
 struct Rate {
     iops: f64,
     latency_ms: f64,
+    p90_ms: f64,
+    p99_ms: f64,
 }
 
-pub fn run(seed: u64, log: LogLevel) -> Outcome {
+impl Rate {
+    fn of(mut latencies: Vec<Duration>, span: Duration) -> Self {
+        latencies.sort_unstable();
+        let (count, ms) = (latencies.len(), |time: Duration| time.as_secs_f64() * 1e3);
+        let part =
+            |percent: usize| latencies.get(count * percent / 100).copied().map_or(f64::NAN, ms);
+        Self {
+            iops: count as f64 / span.as_secs_f64(),
+            latency_ms: ms(latencies.iter().sum()) / count as f64,
+            p90_ms: part(90),
+            p99_ms: part(99),
+        }
+    }
+}
+
+impl std::fmt::Display for Rate {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{:.0} IOPS, p90 {:.2} ms, p99 {:.2} ms", self.iops, self.p90_ms, self.p99_ms)
+    }
+}
+
+/// The plan of a world without faults.
+fn plan(seed: u64) -> Plan {
     let mut plan = Plan { faults: Vec::new(), scrubs: false, trims: false, ..plan_of(seed) };
     (plan.habits.full, plan.miss_one_in, plan.cache_bytes) = (false, 0, 64 << 20);
     (plan.disk_bytes, plan.zoned_one_in, plan.shards) = (256 << 20, u64::MAX, 2);
+    plan
+}
+
+pub fn run(seed: u64, log: LogLevel) -> Outcome {
+    let mut plan = plan(seed);
     type Story = fn(&mut Shares) -> Checked;
     let story: Story;
     (story, plan.mons, plan.osds, plan.size, plan.cores_max) = match seed % 3 {
         0 if seed.is_multiple_of(2) => (Shares::weights as Story, 1, 1, 1, 1),
         0 => (Shares::weights as Story, 1, 3, 3, 1),
         1 => (Shares::limits as Story, 3, 4, 3, 2),
+        _ if seed % 6 == 5 => (Shares::pool_limit as Story, 1, 3, 1, 1),
         _ => (Shares::neighbours as Story, 1, 1, 1, 2),
     };
-    let mut cluster = Cluster::new(seed, log, &plan, &[]);
-    // The windows of all cores change together, by clocks that NTP keeps within a millisecond.
-    cluster.world.hosts.iter_mut().for_each(|host| host.skew_ms %= 2);
-    let report = cluster.add_operator(&plan);
+    run_story(seed, log, &plan, story)
+}
+
+fn run_story(
+    seed: u64,
+    log: LogLevel,
+    plan: &Plan,
+    story: impl FnOnce(&mut Shares) -> Checked,
+) -> Outcome {
+    let mut cluster = Cluster::new(seed, log, plan, &[]);
+    let report = cluster.add_operator(plan);
     cluster.run_until(HEAL_PATIENCE, |_| report.borrow().clean);
     let probe = match Probe::start(&mut cluster) {
         Ok(probe) => probe,
         Err(failure) => return cluster.outcome(seed, 0, vec![failure]),
     };
-    let mut shares =
-        Shares { cluster, report, seed, probe, streams: Streams::default(), failures: Vec::new() };
+    let (streams, subject, failures) = Default::default();
+    let mut shares = Shares { cluster, report, seed, probe, streams, subject, failures };
     let ended = story(&mut shares).and_then(|()| shares.finish());
     shares.failures.extend(ended.err());
     let answered = shares.streams.borrow().iter().map(|stream| stream.completed).sum();
@@ -90,8 +131,9 @@ impl Shares {
         for osd in &self.cluster.osds {
             self.cluster.world.host(osd.host).disk_bytes_per_second = Some(DISK_BYTES_PER_SECOND);
         }
-        self.resume(3 * SECOND);
+        // A core takes about 20 latencies to find its window, and these disks are slow.
         let span = if self.cluster.osds.len() == 1 { 10 * SECOND } else { 30 * SECOND };
+        self.resume(span);
         let [gold, plain, least, light] = self.measure(span, |_| Ok(()))?;
         self.expect("the ratio of weights 200 and 100", gold.iops / plain.iops, 1.9..=2.1);
         self.expect("the IOPS of weight 1", least.iops, plain.iops / 200.0..=plain.iops / 20.0);
@@ -100,8 +142,8 @@ impl Shares {
         self.cluster.world.run_for(2 * SECOND);
         let [alone, ..] = self.measure::<4>(3 * SECOND, |_| Ok(()))?;
         let all = gold.iops + plain.iops + least.iops + light.iops;
-        // In a small window each write has a journal record of its own, whose header takes as long as its block.
-        self.expect("the total beside that of one tenant", all / alone.iops, 0.6..=f64::MAX);
+        // It can exceed 1, because the lone tenant's writes queue for its few objects.
+        self.expect("the total beside that of one tenant", all / alone.iops, 0.7..=f64::MAX);
         Ok(())
     }
 
@@ -176,6 +218,22 @@ impl Shares {
         Ok(())
     }
 
+    fn pool_limit(&mut self) -> Checked {
+        self.start(vec![
+            Stream::new("", "database", Writes(4), 16),
+            Stream::new("", "backup", Writes(256), 8),
+        ])?;
+        self.order(json!({ "prefix": "osd qos set", "scope": "pool", "spec": POOL, "settings": ["bps=5M"] }))?;
+        self.set("image", "database", &["weight=300"])?;
+        self.resume(5 * SECOND);
+        let [database, backup] = self.measure(20 * SECOND, |_| Ok(()))?;
+        let [database, backup] =
+            [4.0 * database.iops, 256.0 * backup.iops].map(|blocks| blocks / 256.0);
+        self.expect("the MiB/s of the pool", database + backup, 4.5..=5.5);
+        self.expect("the ratio of weights 300 and 100", database / backup, 2.0..=4.0);
+        Ok(())
+    }
+
     fn neighbours(&mut self) -> Checked {
         self.start(vec![
             Stream::new("", "flood", WholeReads, 5),
@@ -204,7 +262,7 @@ impl Shares {
         .map(drop)
     }
 
-    /// Enters the images in the directory of the pool, and keeps their streams for [`Self::resume`].
+    /// Makes the images, and keeps their streams for [`Self::connect`].
     fn start(&mut self, streams: Vec<Stream>) -> Checked {
         let entry = |stream: &Stream| {
             (Bytes::from(format!("id_{}", stream.image)), Bytes::from(stream.image.to_vec()))
@@ -212,14 +270,25 @@ impl Shares {
         let entries: Vec<_> = streams.iter().map(entry).collect();
         let spec =
             OpSpec::new(self.probe.pool, "", "rbd_directory", vec![Op::omap_set_vals(&entries)]);
-        self.probe.run(&mut self.cluster, [Request::Op(spec)])?;
+        let objects = streams.iter().flat_map(|stream| stream.prefill(self.probe.pool));
+        self.probe.run(&mut self.cluster, objects.chain([Request::Op(spec)]))?;
         self.streams = Streams::new(streams.into());
         Ok(())
     }
 
-    /// Starts the streams, and lets them reach their steady state.
+    /// Starts a client for each of `sizes`, which serves that many of the streams.
+    fn connect(&mut self, sizes: &[usize]) {
+        let mut first = 0;
+        for size in sizes {
+            streams::start(&mut self.cluster, self.probe.pool, &self.streams, first..first + size);
+            first += size;
+        }
+    }
+
+    /// Starts all streams on one client, and lets them reach their steady state.
     fn resume(&mut self, warm_up: Duration) {
-        self.streams = streams::start(&mut self.cluster, self.probe.pool, self.streams.take());
+        let count = self.streams.borrow().len();
+        self.connect(&[count]);
         self.cluster.world.run_for(warm_up);
     }
 
@@ -251,31 +320,38 @@ impl Shares {
         }
     }
 
-    /// Runs the world for `span`, with `event` after its first tenth.
+    /// Runs the world for `span`, with `event` after its first tenth. Returns what each stream did.
+    fn measure_all(
+        &mut self,
+        span: Duration,
+        event: impl FnOnce(&mut Self) -> Checked,
+    ) -> Checked<Vec<Rate>> {
+        self.streams.borrow_mut().iter_mut().for_each(|stream| stream.latencies.clear());
+        let end = self.cluster.world.now() + span;
+        self.cluster.world.run_for(span / 10);
+        event(self)?;
+        self.cluster.world.run_until(end.max(self.cluster.world.now()));
+        let rate = |stream: &Stream| Rate::of(stream.latencies.clone(), span);
+        Ok(self.streams.borrow().iter().map(rate).collect())
+    }
+
     fn measure<const N: usize>(
         &mut self,
         span: Duration,
         event: impl FnOnce(&mut Self) -> Checked,
     ) -> Checked<[Rate; N]> {
-        for stream in self.streams.borrow_mut().iter_mut() {
-            stream.latency = Duration::ZERO;
-        }
-        let before: Vec<_> = self.streams.borrow().iter().map(|stream| stream.completed).collect();
-        let end = self.cluster.world.now() + span;
-        self.cluster.world.run_for(span / 10);
-        event(self)?;
-        self.cluster.world.run_until(end.max(self.cluster.world.now()));
-        let streams = self.streams.borrow();
-        Ok(std::array::from_fn(|index| {
-            let count = (streams[index].completed - before[index]) as f64;
-            let latency_ms = streams[index].latency.as_secs_f64() * 1e3 / count;
-            Rate { iops: count / span.as_secs_f64(), latency_ms }
-        }))
+        let rates = self.measure_all(span, event)?;
+        Ok(std::array::from_fn(|index| rates[index]))
+    }
+
+    fn note(&mut self, what: &str) -> String {
+        let text = format!("measured: {}{what}", self.subject);
+        self.cluster.world.note(self.cluster.mons[0].host, LogLevel::Info, &text);
+        text
     }
 
     fn expect(&mut self, what: &str, found: f64, range: RangeInclusive<f64>) {
-        let text = format!("measured: {what} is {found:.3}");
-        self.cluster.world.note(self.cluster.mons[0].host, LogLevel::Info, &text);
+        let text = self.note(&format!("{what} is {found:.3}"));
         if !range.contains(&found) {
             self.failures.push(format!("{text}, and not within {range:?}"));
         }

@@ -1,12 +1,14 @@
-//! A client that keeps requests in flight for several images, all on the same connections.
+//! Clients that keep requests in flight for images. All images of one client use the same connections.
 
 use crate::chance::Chance;
 use crate::cluster::Cluster;
+use crate::world::Cpu;
 use bytes::Bytes;
 use messenger::messages::Op;
 use objecter::{ClientNode, Completion, OpSpec, Request, RequestId};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::rc::Rc;
 use std::time::Duration;
 use types::PoolId;
@@ -24,6 +26,10 @@ pub enum Pattern {
     /// Writes one block to each object in turn. The busiest core sets the stream's rate, so with random objects that rate
     /// would vary by some percent with the number of requests that happen to go there.
     Spread,
+    /// Reads the first block of a random object.
+    Reads,
+    /// Overwrites this many blocks of a random object.
+    Writes(u64),
     /// Writes four blocks at a time, and so uses one OSD after the other.
     Sequential,
     /// Appends the number of the request to a random object.
@@ -40,16 +46,18 @@ pub enum Pattern {
 pub struct Stream {
     pub namespace: &'static str,
     /// The image's ID, which is also its name.
-    pub image: &'static str,
+    pub image: String,
+    pub objects: u64,
     pub pattern: Pattern,
     pub depth: usize,
-    /// The pause after a reply.
+    /// The mean pause after a reply.
     pub rest: Duration,
-    next_at: Instant,
+    pub next_at: Instant,
     pub in_flight: usize,
-    submitted: u64,
+    pub submitted: u64,
     pub completed: u64,
-    pub latency: Duration,
+    /// Of the replies since a measurement began.
+    pub latencies: Vec<Duration>,
     /// What each object holds if its appends are applied once and in order.
     pub appended: BTreeMap<String, Vec<u8>>,
     pub errors: Vec<i32>,
@@ -58,13 +66,14 @@ pub struct Stream {
 impl Stream {
     pub fn new(
         namespace: &'static str,
-        image: &'static str,
+        image: impl Into<String>,
         pattern: Pattern,
         depth: usize,
     ) -> Self {
         Self {
             namespace,
-            image,
+            image: image.into(),
+            objects: OBJECTS,
             pattern,
             depth,
             rest: Duration::ZERO,
@@ -72,7 +81,7 @@ impl Stream {
             in_flight: 0,
             submitted: 0,
             completed: 0,
-            latency: Duration::ZERO,
+            latencies: Vec::new(),
             appended: BTreeMap::new(),
             errors: Vec::new(),
         }
@@ -83,11 +92,25 @@ impl Stream {
         Self { rest: Duration::from_millis(20), ..self }
     }
 
+    fn name(&self, object: u64) -> String {
+        format!("rbd_data.{}.{object:016x}", self.image)
+    }
+
+    /// The writes that make the objects which it reads.
+    pub fn prefill(&self, pool: PoolId) -> impl Iterator<Item = Request> {
+        let objects = if self.pattern == Pattern::Reads { self.objects } else { 0 };
+        (0..objects).map(move |object| {
+            let write = Op::write(0, blocks(1));
+            Request::Op(OpSpec::new(pool, self.namespace, &self.name(object), vec![write]))
+        })
+    }
+
     fn next(&mut self, pool: PoolId, chance: &mut Chance) -> OpSpec {
-        let (number, random) = (self.submitted, chance.within(0..OBJECTS));
-        let blocks = |count: u64| Bytes::from(vec![7; (count * BLOCK) as usize]);
+        let (number, random) = (self.submitted, chance.within(0..self.objects));
         let (object, op) = match self.pattern {
             Pattern::Spread => (number % OBJECTS, Op::write(0, blocks(1))),
+            Pattern::Reads => (random, Op::read(0, BLOCK)),
+            Pattern::Writes(count) => (random, Op::write(0, blocks(count))),
             Pattern::Sequential => {
                 let block = 4 * number;
                 (
@@ -100,7 +123,7 @@ impl Stream {
             Pattern::WholeReads => (random, Op::read(0, 0)),
             Pattern::Locks => (OBJECTS, Op::call("lock", "list_locks", &[])),
         };
-        let name = format!("rbd_data.{}.{object:016x}", self.image);
+        let name = self.name(object);
         if self.pattern == Pattern::Appends {
             self.appended.entry(name.clone()).or_default().extend(number.to_le_bytes());
         }
@@ -114,6 +137,10 @@ impl Stream {
     }
 }
 
+fn blocks(count: u64) -> Bytes {
+    Bytes::from(vec![7; (count * BLOCK) as usize])
+}
+
 pub type Streams = Rc<RefCell<Vec<Stream>>>;
 
 struct StreamsNode {
@@ -121,24 +148,26 @@ struct StreamsNode {
     pool: PoolId,
     is_connected: bool,
     streams: Streams,
+    /// Those that this client serves.
+    own: Range<usize>,
     in_flight: BTreeMap<RequestId, (usize, Instant)>,
     chance: Chance,
     next_poll: Instant,
 }
 
-pub(crate) fn start(c: &mut Cluster, pool: PoolId, streams: Vec<Stream>) -> Streams {
-    let streams = Rc::new(RefCell::new(streams));
+pub(crate) fn start(c: &mut Cluster, pool: PoolId, streams: &Streams, own: Range<usize>) {
     let node = StreamsNode {
         client: ClientNode::new(c.client_config("streams"), c.world.chance.seed()),
         pool,
         is_connected: false,
         streams: streams.clone(),
+        own,
         in_flight: BTreeMap::new(),
         chance: Chance::new(c.world.chance.word()),
         next_poll: Instant::NEVER,
     };
     c.add_node("streams", node);
-    streams
+    c.world.hosts.last_mut().expect("it has been added").cpu = Some(Cpu::default());
 }
 
 type Fx = Vec<Effect<<ClientNode as Node>::Hop>>;
@@ -156,7 +185,7 @@ impl Node for StreamsNode {
 
     fn end_of_turn(&mut self, now: Now, fx: &mut Fx) {
         self.client.end_of_turn(now, fx);
-        let mut streams = self.streams.borrow_mut();
+        let streams = &mut self.streams.borrow_mut()[self.own.clone()];
         for (id, completion) in self.client.take_completions() {
             self.is_connected = true;
             let Some((index, since)) = self.in_flight.remove(&id) else { continue };
@@ -167,8 +196,8 @@ impl Node for StreamsNode {
                 _ => stream.errors.push(0),
             }
             (stream.in_flight, stream.completed) = (stream.in_flight - 1, stream.completed + 1);
-            stream.latency += now.mono.since(since);
-            stream.next_at = now.mono + stream.rest;
+            stream.latencies.push(now.mono.since(since));
+            stream.next_at = now.mono + stream.rest * self.chance.within(0..200) as u32 / 100;
         }
         self.next_poll = now.mono + POLL;
         for (index, stream) in streams.iter_mut().enumerate().filter(|_| self.is_connected) {

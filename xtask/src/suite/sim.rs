@@ -15,6 +15,7 @@ const CAMPAIGN: &[(&str, u32)] = &[
     ("--drain", 700),
     ("--misdirect", 700),
     ("--sole-replica", 1500),
+    ("--fleet", 60),
     ("--shares", 100),
     ("--nvmeof", 1500),
 ];

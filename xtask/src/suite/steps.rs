@@ -299,7 +299,7 @@ pub const STEPS: &[Step] = &[
         .after(&["build"]),
     Step::cpu(
         "sim-long",
-        "10,000 worlds of all kinds, with the check of rare states",
+        "over 10,000 worlds of all kinds, with the check of rare states",
         sim::campaign,
     )
     .long(),
