@@ -2,9 +2,10 @@
 //!
 //! `system` describes a system, `started` starts Kermes and Ceph clusters, `load` has the fio jobs, `job` runs
 //! and measures one, `client_cpu` finds fio's CPU time, and `report` writes the results. This file interleaves the runs,
-//! and `neighbours` those of two loads at once.
+//! `neighbours` those of two loads at once, and `fleet` those of many images.
 
 mod client_cpu;
+mod fleet;
 mod job;
 mod load;
 mod neighbours;
@@ -40,6 +41,9 @@ pub struct SystemsArgs {
     /// Instead of the loads: run these pairs of loads, on two disks of each system at once, and print a table
     #[arg(long, value_name = "PAIR,..", value_delimiter = ',', conflicts_with_all = ["loads", "out", "fill"])]
     neighbours: Vec<neighbours::Pair>,
+    /// Instead of the loads: run these mixes of many images, and print a table
+    #[arg(long, value_name = "MIX,..", value_delimiter = ',', conflicts_with_all = ["loads", "out", "fill", "neighbours"])]
+    fleet: Vec<fleet::Mix>,
     /// How often each load runs on each system. `sustained` runs once
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..))]
     rounds: u32,
@@ -106,10 +110,23 @@ pub fn compare(args: &SystemsArgs) -> anyhow::Result<()> {
         let seconds = args.start.systems(&clusters, "neighbour", extent.mib)?;
         systems.iter_mut().zip(seconds).for_each(|(system, second)| system.neighbour = second.fio);
     }
+    args.start.set_rule(&clusters, "compare")?;
+    for number in (0..fleet::IMAGES).filter(|_| !args.fleet.is_empty()) {
+        let disks =
+            args.start.systems(&clusters, &format!("fleet{number}-"), fleet::small_mib(extent))?;
+        for (system, disk) in systems.iter_mut().zip(disks) {
+            let general = |option: &String| option.replace(&format!("fleet{number}-"), "fleet{}-");
+            system.fleet = disk.fio.iter().map(general).collect();
+        }
+    }
     systems.extend(described);
     ensure!(!systems.is_empty(), "there is no system to measure: name a file, or use --start");
+    let how = (extent, !args.no_prefill, args.rounds);
+    if !args.fleet.is_empty() {
+        print!("{}", fleet::compare(&systems, &args.fleet, how)?);
+        return Ok(());
+    }
     if !args.neighbours.is_empty() {
-        let how = (extent, !args.no_prefill, args.rounds);
         print!("{}", neighbours::compare(systems, &args.neighbours, how)?);
         return Ok(());
     }

@@ -43,6 +43,9 @@ pub struct StartArgs {
     /// Turn on zero-copy writes in Kermes's own library. The results name the systems that have them
     #[arg(long)]
     zero_copy: bool,
+    /// A setting of `ceph osd qos set` for the first disk of the system `kermes`, such as latency=1ms
+    #[arg(long, value_name = "NAME=VALUE")]
+    qos: Option<String>,
     /// The directory of the OSDs' files. The disk below it is what is measured [default: $TMPDIR]
     #[arg(long, value_name = "DIR")]
     dir: Option<PathBuf>,
@@ -147,6 +150,23 @@ impl StartArgs {
             });
         }
         Ok(systems)
+    }
+
+    /// Applies `--qos` to the image whose name begins with `stem`, and waits until the rule is in force.
+    pub fn set_rule(&self, clusters: &Clusters, stem: &str) -> anyhow::Result<()> {
+        let Some(setting) = &self.qos else { return Ok(()) };
+        let index = self.start.iter().position(|kind| *kind == Kind::Kermes);
+        let (index, cluster) =
+            index.zip(clusters.kermes.as_ref()).context("--qos needs --start kermes")?;
+        cluster.ok(&format!("ceph osd qos set image rbd/{stem}{index} {setting}"))?;
+        retry(|| {
+            ensure!(
+                cluster.ok("ceph osd qos ls")?.contains("in force"),
+                "the rule is not in force"
+            );
+            Ok(())
+        })
+        .map(drop)
     }
 
     fn start_kermes(&self, directory: &Path, port: u16) -> anyhow::Result<Cluster> {

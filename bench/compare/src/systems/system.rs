@@ -17,6 +17,9 @@ pub struct System {
     /// The same for a second disk, which `--neighbours` needs.
     #[serde(default)]
     pub neighbour: Vec<String>,
+    /// The same for the small disks of `--fleet`, with `{}` for their numbers.
+    #[serde(default)]
+    pub fleet: Vec<String>,
     /// A command that runs fio, such as `kermes run --`.
     #[serde(default)]
     pub prefix: Vec<String>,
@@ -75,14 +78,25 @@ pub fn read(file: &Path) -> anyhow::Result<Vec<System>> {
 }
 
 impl System {
-    /// Returns the command that runs one fio job on this system's disk.
-    pub fn fio(&self, job: &[String]) -> Command {
+    /// Returns the command that runs fio, without a job.
+    pub fn bare_fio(&self) -> Command {
         let mut words = self.prefix.iter().map(String::as_str).chain(["fio"]);
         let mut command = Command::new(words.next().unwrap_or("fio"));
-        command.args(words).envs(&self.env);
-        command.args(["--output-format=json", "--name=compare"]).args(client_cpu::fio_options());
+        command.args(words).envs(&self.env).arg("--output-format=json");
+        command
+    }
+
+    /// Returns the command that runs one fio job on this system's disk.
+    pub fn fio(&self, job: &[String]) -> Command {
+        let mut command = self.bare_fio();
+        command.arg("--name=compare").args(client_cpu::fio_options());
         command.args(job).args(&self.fio);
         command
+    }
+
+    /// Returns the options that choose one of the small disks.
+    pub fn small_disk(&self, number: u64) -> Vec<String> {
+        self.fleet.iter().map(|option| option.replace("{}", &number.to_string())).collect()
     }
 
     /// Returns what the daemons have used so far, or `None` if no daemon is named.

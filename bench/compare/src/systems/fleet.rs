@@ -1,0 +1,192 @@
+//! Loads of many images: one fio process with a job and a client for each, as a host of virtual machines has.
+
+use super::super::{Range, preamble_and_json_of};
+use super::job::Subject;
+use super::load::Extent;
+use super::system::System;
+use anyhow::{Context, ensure};
+use clap::ValueEnum;
+use serde_json::Value;
+
+/// The small disks of a system. Together they are as large as its first disk.
+pub const IMAGES: u64 = 16;
+/// The ramp covers the difference between the starts of the jobs.
+const RAMP_SECONDS: u32 = 1;
+
+/// Jobs of 4 KiB that are reported together.
+#[derive(Debug, Clone, Copy)]
+struct Group {
+    title: &'static str,
+    jobs: u64,
+    /// Whether each job has a small disk of its own. Otherwise all use the first disk.
+    has_own_disks: bool,
+    options: &'static str,
+}
+
+const READER: Group = Group {
+    title: "one image, reads at depth 128",
+    jobs: 1,
+    has_own_disks: false,
+    options: "--rw=randread --iodepth=128",
+};
+const WRITER: Group = Group {
+    title: "one image, writes at depth 128",
+    options: "--rw=randwrite --iodepth=128",
+    ..READER
+};
+const READERS: Group = Group {
+    title: "16 images, reads at depth 8",
+    jobs: IMAGES,
+    has_own_disks: true,
+    options: "--rw=randread --iodepth=8",
+};
+const SHARED: Group =
+    Group { title: "16 clients of one image, reads at depth 8", has_own_disks: false, ..READERS };
+const MIXED: Group = Group {
+    title: "16 images, 70% reads at depth 8",
+    options: "--rw=randrw --rwmixread=70 --iodepth=8",
+    ..READERS
+};
+const LIGHT: Group = Group {
+    title: "8 images of 100 IOPS, 70% reads",
+    jobs: 8,
+    has_own_disks: true,
+    options: "--rw=randrw --rwmixread=70 --iodepth=1 --rate_iops=70,30 --rate_process=poisson",
+};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub enum Mix {
+    /// One image, reads at queue depth 128
+    OneReader,
+    /// 16 images, reads at queue depth 8 each
+    Readers,
+    /// The same 16 clients on one image
+    SharedImage,
+    /// The one reader beside 8 images of 100 IOPS
+    ReaderAmongLight,
+    /// One image, writes at queue depth 128
+    OneWriter,
+    /// The one writer beside 8 images of 100 IOPS
+    WriterAmongLight,
+    /// 16 images, 70% reads at queue depth 8 each
+    Mixed,
+}
+
+impl Mix {
+    fn groups(self) -> &'static [Group] {
+        match self {
+            Self::OneReader => &[READER],
+            Self::Readers => &[READERS],
+            Self::SharedImage => &[SHARED],
+            Self::ReaderAmongLight => &[READER, LIGHT],
+            Self::OneWriter => &[WRITER],
+            Self::WriterAmongLight => &[WRITER, LIGHT],
+            Self::Mixed => &[MIXED],
+        }
+    }
+}
+
+/// The IOPS of a group, the p99 of its reads and of its writes in microseconds, and the daemons' CPU time per operation of all groups.
+type Figures = [Option<f64>; 4];
+
+/// Returns the size of a small disk.
+pub fn small_mib(extent: Extent) -> u64 {
+    (extent.mib / IMAGES / 4).max(1) * 4
+}
+
+/// Runs the mixes on all systems in interleaved rounds, and returns a table in Markdown.
+pub fn compare(
+    systems: &[System],
+    mixes: &[Mix],
+    (extent, prefill, rounds): (Extent, bool, u32),
+) -> anyhow::Result<String> {
+    let mut subjects = Vec::new();
+    for system in systems {
+        ensure!(!system.fleet.is_empty(), "{} has no small disks: add `fleet`", system.name);
+        eprintln!("preparing {}", system.name);
+        for number in 0..IMAGES {
+            let disk = System { fio: system.small_disk(number), ..system.clone() };
+            Subject::prepare(disk, Extent { mib: small_mib(extent), ..extent }, prefill)?;
+        }
+        subjects.push(Subject::prepare(system.clone(), extent, prefill)?);
+    }
+    let mut results = vec![vec![Vec::new(); systems.len()]; mixes.len()];
+    for round in 0..rounds as usize {
+        for (mix, results) in mixes.iter().zip(&mut results) {
+            for index in (0..systems.len()).map(|step| (step + round) % systems.len()) {
+                let system = &systems[index];
+                eprintln!("round {} {mix:?} {}", round + 1, system.name);
+                results[index].push(run(system, *mix, extent).context(system.name.clone())?);
+                subjects[index].wait_until_quiet()?;
+            }
+        }
+    }
+    let mut text = format!(
+        "| load | beside | system | IOPS | p99 of reads, us | p99 of writes, us | daemon CPU, us | IOPS of {} ÷ these |\n|{}\n",
+        systems[0].name,
+        " --- |".repeat(8)
+    );
+    for (mix, results) in mixes.iter().zip(&results) {
+        text += &rows(systems, mix.groups(), results);
+    }
+    Ok(text)
+}
+
+/// `results` are by system, round and group.
+fn rows(systems: &[System], groups: &[Group], results: &[Vec<Vec<Figures>>]) -> String {
+    let cell = |values: Vec<f64>| {
+        Range::from_values(values.into_iter()).map(Range::text).unwrap_or_default()
+    };
+    let mut text = String::new();
+    for (at, group) in groups.iter().enumerate() {
+        let beside = if groups.len() > 1 { groups[1 - at].title } else { "nothing" };
+        for (system, rounds) in systems.iter().zip(results) {
+            let column =
+                |column: usize| rounds.iter().filter_map(|round| round[at][column]).collect();
+            let cells = [0, 1, 2, 3].map(column).map(cell).join(" | ");
+            let ratio =
+                |(first, own): (&Vec<Figures>, &Vec<Figures>)| Some(first[at][0]? / own[at][0]?);
+            let ratio = cell(results[0].iter().zip(rounds).filter_map(ratio).collect());
+            text +=
+                &format!("| {} | {beside} | {} | {cells} | {ratio} |\n", group.title, system.name);
+        }
+    }
+    text
+}
+
+fn run(system: &System, mix: Mix, extent: Extent) -> anyhow::Result<Vec<Figures>> {
+    let mut command = system.bare_fio();
+    let common = format!(
+        "--thread --bs=4k --direct=1 --norandommap --randrepeat=0 --lat_percentiles=1 --group_reporting \
+         --time_based --ramp_time={RAMP_SECONDS} --runtime={}",
+        extent.seconds
+    );
+    command.args(common.split_whitespace());
+    for (at, group) in mix.groups().iter().enumerate() {
+        for number in 0..group.jobs {
+            let (disk, mib) = match group.has_own_disks {
+                true => (system.small_disk(number), small_mib(extent)),
+                false => (system.fio.clone(), extent.mib),
+            };
+            command.args([format!("--name={at}-{number}"), format!("--size={mib}M")]);
+            command.args((number == 0).then_some("--new_group"));
+            command.args(group.options.split(' ')).args(disk);
+        }
+    }
+    let before = system.usage()?;
+    let (_, report) = preamble_and_json_of(command)?;
+    let cpu_us = system.usage()?.zip(before).map(|(after, before)| after.since(before).cpu_us);
+    let groups = report["jobs"].as_array().filter(|groups| groups.len() == mix.groups().len());
+    let groups = groups.context("fio has not reported each group of jobs")?;
+    ensure!(groups.iter().all(|group| group["error"] == 0), "fio reports an error");
+    let iops = |group: &Value| {
+        ["read", "write"].iter().filter_map(|way| group[way]["iops"].as_f64()).sum::<f64>()
+    };
+    let operations =
+        groups.iter().map(iops).sum::<f64>() * f64::from(RAMP_SECONDS + extent.seconds);
+    let figures = |group: &Value| {
+        let p99 = |way: &str| Some(group[way]["lat_ns"]["percentile"]["99.000000"].as_f64()? / 1e3);
+        [Some(iops(group)), p99("read"), p99("write"), cpu_us.map(|us| us / operations)]
+    };
+    Ok(groups.iter().map(figures).collect())
+}
