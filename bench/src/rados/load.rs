@@ -48,6 +48,8 @@ pub struct Plan {
     /// Number of the first of them, and from one to the next.
     pub object_first: u64,
     pub object_step: u64,
+    /// Whether its objects are named as those of an image.
+    pub is_image: bool,
     /// One core shows its progress for all.
     pub shows_progress: bool,
     /// Rewrite the objects that exist, too.
@@ -185,9 +187,13 @@ pub struct Load {
 impl Load {
     pub fn new(plan: Plan, client: ClientNode, verdict: Verdict) -> Self {
         let number = |at: u64| plan.object_first + at * plan.object_step;
+        let name = |number: u64| match plan.is_image {
+            true => super::fleet::object_name(plan.object_first, number),
+            false => format!("{PREFIX}{number}"),
+        };
         let blocks = if plan.verify { plan.objects * (OBJECT_BYTES / plan.load.bs) } else { 0 };
         Self {
-            names: (0..plan.objects).map(|at| format!("{PREFIX}{}", number(at))).collect(),
+            names: (0..plan.objects).map(number).map(name).collect(),
             generations: Generations::new(plan.generation, blocks as usize),
             chooser: Chooser::new(plan.access, plan.seed),
             preconditioning: Preconditioning::new(&plan.age, plan.objects, plan.seed),

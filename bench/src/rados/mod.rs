@@ -1,6 +1,7 @@
 //! `kermes bench rados`: the whole path, from a client through OSDs to stable media and back.
 
 pub mod capacity;
+mod fleet;
 mod generations;
 mod load;
 pub mod osds;
@@ -21,6 +22,7 @@ use anyhow::{Context, anyhow, ensure};
 use clap::{Args, ValueEnum};
 use cli::connect::{ConnectArgs, client_config, human_bytes, parse_bytes};
 use client::{ClientConfig, ClientNode};
+use fleet::Fleet;
 use load::{Load, Outcome, Plan, Verdict};
 use runtime::uring::Resources;
 use serde_json::json;
@@ -77,6 +79,9 @@ pub struct RadosArgs {
     /// An earlier step of the suite has written the objects, so they are not looked for.
     #[arg(skip)]
     is_prepared: bool,
+    /// In the suite's loads of many images, each job has one.
+    #[arg(skip)]
+    fleet: Option<Fleet>,
     /// Send all operations to the addresses in the OSD map, as Ceph's clients do, instead of to each core's
     /// own port. This shows the cost of hops between cores
     #[arg(long)]
@@ -273,14 +278,17 @@ fn measure(args: &RadosArgs, hosts: &mut Hosts) -> anyhow::Result<Outcome> {
             let parts = parts as u64;
             all / parts + u64::from(core as u64 % parts < all % parts)
         };
+        let load = LoadArgs {
+            depth: share(args.load.depth as u64, cores) as usize,
+            rate: args.load.rate.map(|rate| rate / cores as f64),
+            ..args.load.clone()
+        };
+        let is_reported = args.fleet.is_none_or(|fleet| fleet.reports(core));
         let plan = Plan {
             pool: args.pool.clone(),
             access: args.workload,
-            load: LoadArgs {
-                depth: share(args.load.depth as u64, cores) as usize,
-                rate: args.load.rate.map(|rate| rate / cores as f64),
-                ..args.load.clone()
-            },
+            load: args.fleet.unwrap_or(Fleet::Equal).load_of(core, load),
+            is_image: args.fleet.is_some(),
             objects: share(args.objects(), clients),
             object_first: hosts.index() * args.objects() + core as u64,
             object_step: clients as u64,
@@ -300,7 +308,7 @@ fn measure(args: &RadosArgs, hosts: &mut Hosts) -> anyhow::Result<Outcome> {
         let (stopper, verbose) = (stopper.clone(), args.connect.verbose);
         let cpu_latency = cpu_latency.clone();
         let rdma = args.transport.config(&args.connect, &config)?;
-        // `None`: another core has failed, or a signal came.
+        // `None`: another core has failed, a signal came, or this one is not reported.
         let body = move || -> anyhow::Result<Option<Outcome>> {
             let verdict = Verdict::default();
             let log = Box::new(move |_, level, text: &str| {
@@ -324,7 +332,7 @@ fn measure(args: &RadosArgs, hosts: &mut Hosts) -> anyhow::Result<Outcome> {
                 stopper.stop();
             }
             result.context("io_uring")?;
-            outcome.transpose().map_err(|why| anyhow!(why))
+            Ok(outcome.transpose().map_err(|why| anyhow!(why))?.filter(|_| is_reported))
         };
         threads.push(std::thread::Builder::new().name(format!("core-{core}")).spawn(body)?);
     }

@@ -1,5 +1,7 @@
-//! The standard suite: the loads of docs/performance.md, first on a new pool and then on a full and overwritten one.
+//! The standard suite: the loads of docs/performance.md, first on a new pool, then with many images, and last on a full
+//! and overwritten pool.
 
+use super::fleet::{BUSY_IMAGES, Fleet, IMAGES};
 use super::load::Outcome;
 use super::osds::Osds;
 use super::{RadosArgs, measure, report};
@@ -53,6 +55,8 @@ pub struct SuiteArgs {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Stage {
     New,
+    /// Many images on a new pool.
+    Fleet,
     Aged,
 }
 
@@ -77,14 +81,19 @@ pub struct Step {
     bs: u64,
     depth: usize,
     after: After,
+    fleet: Option<Fleet>,
 }
 
 const fn step(stage: Stage, access: Access, bs: u64, depth: usize, after: After) -> Step {
-    Step { stage, access, bs, depth, after }
+    Step { stage, access, bs, depth, after, fleet: None }
+}
+
+const fn fleet(fleet: Fleet, access: Access, depth: usize, after: After) -> Step {
+    Step { fleet: Some(fleet), ..step(Stage::Fleet, access, 4 * KIB, depth, after) }
 }
 
 /// Small writes come last in the new stage because they age it, and large writes in the aged one because they undo that.
-pub const STEPS: [Step; 15] = [
+pub const STEPS: [Step; 19] = [
     step(Stage::New, Access::Seqread, 4 * MIB, 4, After::Preparation),
     step(Stage::New, Access::Randread, 64 * KIB, 16, After::Anything),
     step(Stage::New, Access::Randread, 4 * KIB, 32, After::Anything),
@@ -92,6 +101,10 @@ pub const STEPS: [Step; 15] = [
     step(Stage::New, Access::Randwrite, 4 * MIB, 4, After::Anything),
     step(Stage::New, Access::Randwrite, 4 * KIB, 1, After::Anything),
     step(Stage::New, Access::Randwrite, 4 * KIB, 32, After::Anything),
+    fleet(Fleet::Equal, Access::Randread, 8, After::Preparation),
+    fleet(Fleet::Equal, Access::Mixed, 8, After::Anything),
+    fleet(Fleet::BusyAmongLight, Access::Mixed, 128, After::Anything),
+    fleet(Fleet::LightBesideBusy, Access::Mixed, 128, After::Anything),
     step(Stage::Aged, Access::Randwrite, 4 * KIB, 32, After::Preparation),
     step(Stage::Aged, Access::Randread, 64 * KIB, 16, After::RandomWrites),
     step(Stage::Aged, Access::Randwrite, 4 * KIB, 32, After::Anything),
@@ -118,7 +131,17 @@ impl Step {
             After::RandomWrites => ", at once after random writes",
             After::Rest => ", after a rest",
         };
-        format!("{size} {access}, depth {}{after}", self.depth)
+        let (depth, light) = (self.depth, usize::from(IMAGES) - BUSY_IMAGES);
+        match self.fleet {
+            None => format!("{size} {access}, depth {depth}{after}"),
+            Some(Fleet::Equal) => format!("{size} {access}, {IMAGES} images at depth {depth}"),
+            Some(Fleet::BusyAmongLight) => {
+                format!("{size} {access}, {BUSY_IMAGES} images at depth {depth}")
+            }
+            Some(Fleet::LightBesideBusy) => {
+                format!("{size} {access}, {light} light images beside them")
+            }
+        }
     }
 }
 
@@ -187,12 +210,17 @@ impl<'a> Suite<'a> {
 
     /// Returns the bytes of each client host in a stage.
     pub fn bytes(&self, stage: Stage) -> u64 {
-        self.objects / if stage == Stage::New { NEW_DIVISOR } else { 1 } * OBJECT_BYTES
+        let objects = match stage {
+            Stage::New => self.objects / NEW_DIVISOR,
+            Stage::Fleet => (self.objects / NEW_DIVISOR).max(IMAGES.into()),
+            Stage::Aged => self.objects,
+        };
+        objects * OBJECT_BYTES
     }
 
     /// Returns the options of `kermes bench rados` that run a step. The last step of a stage removes its objects.
     fn options(&self, index: usize) -> RadosArgs {
-        let Step { stage, access, bs, depth, after } = STEPS[index];
+        let Step { stage, access, bs, depth, after, fleet } = STEPS[index];
         let is_first = after == After::Preparation;
         let precondition = (is_first && stage == Stage::Aged).then_some(self.args.precondition);
         RadosArgs {
@@ -214,7 +242,8 @@ impl<'a> Suite<'a> {
             size: None,
             age: AgeArgs { fill: None, precondition },
             cores: CoresArgs { cores: 1, cpu_first: None },
-            jobs: if depth == 1 { 1 } else { self.args.jobs },
+            jobs: fleet.map_or(if depth == 1 { 1 } else { self.args.jobs }, |_| IMAGES),
+            fleet,
             prefill: false,
             is_prepared: !is_first,
             map_addresses: false,
@@ -237,7 +266,8 @@ impl<'a> Suite<'a> {
         hosts.merge(&mut outcome.measured)?;
         let osd_cpu = total_osd_cpu(hosts, &outcome.osds, outcome.osd_cpu)?;
         // The OSDs work for all hosts, whose operations only the leader has counted.
-        let outcome = Outcome { osd_cpu: osd_cpu.filter(|_| hosts.index() == 0), ..outcome };
+        let has_all = hosts.index() == 0 && step.fleet.is_none_or(|fleet| fleet == Fleet::Equal);
+        let outcome = Outcome { osd_cpu: osd_cpu.filter(|_| has_all), ..outcome };
         let (title, report) = (step.title(), report(&options, &outcome));
         let image = Image { title: &title, ..report.image() }.draw()?;
         Ok(Row { stage: step.stage, figures: report.summary(), title, image })

@@ -181,5 +181,5 @@ fn print_row(row: &Row, is_first: bool) {
     if is_first {
         line("", "", |(heading, _)| heading);
     }
-    line(if row.stage == Stage::New { "new" } else { "aged" }, &row.title, |(_, value)| value);
+    line(if row.stage == Stage::Aged { "aged" } else { "new" }, &row.title, |(_, value)| value);
 }

@@ -17,7 +17,7 @@ PORT = int(os.environ["PORT"])
 # Addresses for benchmarks of networks (RFC 2544).
 NETWORK = "198.18.79"
 POOL = "secretpool"
-LOADS = 15
+LOADS = 19
 RIG = [KERMES, "bench", "rig", "--pool", POOL, "--name", "client.rig", "--keyring", "rig.keyring"]
 RIG += ["--precondition", "0.1", "--seconds", "1", "--rest", "1", "--jobs", "2"]
 
@@ -83,7 +83,10 @@ def check_report(html):
     assert len(rows) == LOADS == html.count("<svg"), rows
     table = [re.findall(r"<td>(.*?)</td>", cells) for _, cells in rows]
     # The OSDs' CPU time is a number only if each of the three hosts has contributed that of its OSD.
-    assert not any("-" in figures for figures in table), table
+    # It cannot be divided between the busy and the light images of one load.
+    unknown = [number for number, figures in enumerate(table) if "-" in figures]
+    assert unknown == [9, 10], table
+    table = table[:9] + table[11:]
     # On a busy machine a load may complete nothing within its second.
     assert all(any(float(figure) > 0 for figure in column) for column in zip(*table, strict=True)), table
     assert (html.count("OSDs: 1; a client"), html.count("OSDs: 1; no load")) == (2, 1)

@@ -1,0 +1,40 @@
+//! The clients of the suite's loads of many images. Each has an image of its own, so an OSD takes it for a tenant.
+
+use crate::options::LoadArgs;
+
+/// The images of each host.
+pub const IMAGES: u16 = 16;
+/// So many of them are busy if the others are light.
+pub const BUSY_IMAGES: usize = 2;
+const LIGHT_IOPS: f64 = 100.0;
+
+/// Which clients are busy, and whose figures are reported.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Fleet {
+    Equal,
+    BusyAmongLight,
+    LightBesideBusy,
+}
+
+impl Fleet {
+    fn is_light(self, client: usize) -> bool {
+        self != Self::Equal && client >= BUSY_IMAGES
+    }
+
+    /// Returns the load of one client, given that of a busy one.
+    pub fn load_of(self, client: usize, busy: LoadArgs) -> LoadArgs {
+        match self.is_light(client) {
+            true => LoadArgs { depth: 1, rate: Some(LIGHT_IOPS), ..busy },
+            false => busy,
+        }
+    }
+
+    pub fn reports(self, client: usize) -> bool {
+        self.is_light(client) == (self == Self::LightBesideBusy)
+    }
+}
+
+/// Returns the name of an object of an image, in the form in which RBD names them.
+pub fn object_name(image: u64, number: u64) -> String {
+    format!("rbd_data.kermes_bench_{image}.{number:016x}")
+}
