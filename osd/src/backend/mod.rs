@@ -20,7 +20,7 @@ use messenger::messages::internal::PgStat;
 use messenger::messages::peer::chunks::ChunkMessage;
 use replicated::Replicated;
 use seastore::Miss;
-use types::{Instant, OsdId, PgId};
+use types::{OsdId, PgId};
 
 /// The methods that take a request return it if it can continue now. Otherwise the back end has kept it or replied to it.
 pub(crate) trait Backend {
@@ -84,13 +84,6 @@ pub(crate) trait Backend {
 #[derive(Debug)]
 pub(crate) enum Event {
     Message(PgId, OsdId, ChunkMessage),
-    /// The transaction with this token is durable, or the scheduler allows the step.
-    Done(u64),
-    /// The store has dropped the transaction with this token.
-    Refused(u64),
-    Read(u64, ReadResult),
-    /// Work is ready to run, or [`Backends::wake_at`] has passed.
-    Wake,
     Tick,
     PeerReset(OsdId),
     /// The shard's PGs have seen a new map.
@@ -119,8 +112,19 @@ impl Backends {
         self.erasure.handle(cx, event);
     }
 
-    pub fn wake_at(&self) -> Instant {
-        self.erasure.wake_at()
+    /// Takes the result of a read, if a back end waits for it without a task. Returns any other.
+    pub fn on_read(
+        &mut self,
+        cx: &mut Context<'_>,
+        token: u64,
+        result: ReadResult,
+    ) -> Option<ReadResult> {
+        self.erasure.on_read(cx, token, result)
+    }
+
+    /// All tasks of the shard wait.
+    pub fn on_tasks_idle(&mut self, cx: &mut Context<'_>) {
+        self.erasure.resume_parked(cx);
     }
 
     pub fn tune(&mut self, tuning: Tuning) {

@@ -90,8 +90,8 @@ pub enum Step {
     Scrub(PgId, u32),
     Wipe(PgId),
     Trim,
-    /// Resumes the work of a back end that waits for this token.
-    Backend(u64),
+    /// Resumes the task that waits for this token.
+    Call(u64),
 }
 
 /// The last step of a scrub, in which the PG's back end checks what it stores outside the replicas.
@@ -213,7 +213,7 @@ pub enum ScrubAction {
 /// Work of all PGs that waits in one queue of a part.
 #[derive(Debug, Clone, Copy)]
 pub enum Queue {
-    Backend,
+    Tasks,
     Copies,
     Pushes,
     Reservations,

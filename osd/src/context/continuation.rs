@@ -22,8 +22,8 @@ pub enum OnDurable {
     Wiped(PgId),
     Swept(Box<Sweeping>),
     Benched,
-    /// The token of a call of a back end.
-    Backend(u64),
+    /// The token of a call of a task.
+    Call(u64),
     ChunkStored {
         chunk: ChunkId,
         since: Epoch,
@@ -58,8 +58,8 @@ pub enum ReadTarget {
         index: usize,
     },
     Task(Task),
-    /// The token of a call of a back end.
-    Backend(u64),
+    /// The token of a call of a task.
+    Call(u64),
     /// Nothing waits, and a later access finds them in memory.
     Cache,
     /// The page with this number could not be read, and is tried again.

@@ -15,6 +15,7 @@ mod lost_pages;
 mod range;
 mod slot;
 mod store;
+pub mod task;
 mod usage;
 
 use crate::client_op::{ClientOp, ReplyVersions};
@@ -36,6 +37,7 @@ use seastore::StoreConfig;
 pub use slot::PgSlot;
 use std::collections::BTreeMap;
 pub use store::{LocalStore, ReadResult, Refusal, add_meta_ops};
+use task::Io;
 use types::time::Now;
 use types::{Epoch, Instant, OsdId, PgId};
 
@@ -96,7 +98,14 @@ pub struct Shared {
     pub recorder: Recorder,
     pub images: Images,
     pub hints: Hints,
+    pub tasks: Io,
     pending: Pending,
+}
+
+impl Drop for Shared {
+    fn drop(&mut self) {
+        self.tasks.shut_down();
+    }
 }
 
 /// Work that is left for later in the same turn. The buffers are reused, so a request allocates none of them.
@@ -129,6 +138,7 @@ impl Shared {
             recorder,
             images: Images::default(),
             hints: Hints::default(),
+            tasks: Io::default(),
             pending: Pending::default(),
         }
     }
@@ -139,7 +149,8 @@ impl Shared {
         view: &'a View,
         out: &'a mut Vec<Out>,
     ) -> Context<'a> {
-        let Self { me, store, pgs, settings, lease, recorder, images, hints, pending } = self;
+        let Self { me, store, pgs, settings, lease, recorder, images, hints, tasks, pending } =
+            self;
         let (me, pg) = (*me, ());
         Context {
             now,
@@ -153,6 +164,7 @@ impl Shared {
             recorder,
             images,
             hints,
+            tasks,
             out,
             pending,
         }
@@ -172,6 +184,7 @@ pub struct Context<'a, All = &'a mut Pgs, One = ()> {
     pub recorder: &'a mut Recorder,
     pub images: &'a mut Images,
     pub hints: &'a mut Hints,
+    pub tasks: &'a Io,
     pub out: &'a mut Vec<Out>,
     pending: &'a mut Pending,
 }
@@ -183,7 +196,7 @@ impl Context<'_> {
     /// The context of a PG, if that PG is loaded.
     #[inline]
     pub fn resolve(&mut self, id: PgId) -> Option<PgContext<'_>> {
-        let Self { now, view, me, settings, lease, .. } = *self;
+        let Self { now, view, me, settings, lease, tasks, .. } = *self;
         let Self { store, pgs, recorder, images, hints, out, pending, .. } = self;
         let (pgs, pg) = ((), pgs.get_mut(&id)?);
         Some(Context {
@@ -198,6 +211,7 @@ impl Context<'_> {
             recorder,
             images,
             hints,
+            tasks,
             out,
             pending,
         })

@@ -218,7 +218,7 @@ impl LocalStore {
     pub fn discard_refused(&mut self) {
         let Some(Refusal { token, .. }) = self.refusal.take() else { return };
         while let Some((_, next)) = self.submitted.pop_back_if(|(later, _)| *later >= token) {
-            if matches!(next, OnDurable::Backend(_) | OnDurable::Benched) {
+            if matches!(next, OnDurable::Call(_) | OnDurable::Benched) {
                 self.dropped.push_front(next);
             }
         }

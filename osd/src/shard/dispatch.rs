@@ -5,6 +5,7 @@ use super::loader::Loader;
 use super::reshape;
 use crate::backend::{Backends, Event};
 use crate::client_op::ClientOp;
+use crate::context::task::{Answer, Call};
 use crate::context::{
     Action, ChunkId, Context, DAMAGE_REPORT, Next, OnDurable, Out, Page, PgContext, Progress,
     Queue, ReadResult, ReadTarget, RecoveryAction, ScrubAction, Step, Task, Work, drop_all,
@@ -46,7 +47,7 @@ impl Parts {
                             self.receiver.on_chunk_dropped(cx, chunk)
                         })
                     }
-                    OnDurable::Backend(token) => self.backends.handle(cx, Event::Refused(token)),
+                    OnDurable::Call(token) => self.answer(cx, token, Answer::Refused),
                     OnDurable::Benched => self.bench.iter_mut().for_each(Bench::on_durable),
                     other => unreachable!("nothing follows when {other:?} is dropped"),
                 }
@@ -71,6 +72,7 @@ impl Parts {
         match action {
             Action::PgEffect(pg, effect) if matches!(*effect, PgEffect::Gone) => {
                 self.scrubber.forget(pg);
+                cx.tasks.cancel(pg);
                 reshape::remove(cx, pg)
             }
             Action::PgEffect(pg, effect) => cx.with_pg(pg, |cx| self.on_pg_effect(cx, *effect)),
@@ -89,16 +91,54 @@ impl Parts {
             }
             Action::Step(Step::Scrub(pg, number)) => self.scrubber.on_step(cx.now.mono, pg, number),
             Action::Step(Step::Wipe(pg)) => cx.with_pg(pg, |cx| scan::wipe_step(cx, false)),
-            Action::Step(Step::Backend(token)) => self.backends.handle(cx, Event::Done(token)),
+            Action::Step(Step::Call(token)) => self.answer(cx, token, Answer::Done),
             Action::Step(Step::Trim) => self.trimmer.on_step(cx.now.mono),
 
-            Action::Resume(Queue::Backend) => self.backends.handle(cx, Event::Wake),
+            Action::Resume(Queue::Tasks) => self.run_tasks(cx),
             Action::Resume(Queue::Copies) => self.requests.copies.send_copies(cx),
             Action::Resume(Queue::Pushes) => self.pushes.start_queued(cx),
             Action::Resume(Queue::Reservations) => self.receiver.grant_reservations(cx),
             Action::Resume(Queue::Repairs) => self.repairs.start_next(cx),
             Action::Resume(Queue::Trims) => self.trimmer.on_admitted(cx),
         }
+    }
+
+    /// Runs the tasks until all of them wait.
+    pub fn run_tasks(&mut self, cx: &mut Context<'_>) {
+        cx.tasks.advance(cx.now.mono, cx.view.map.epoch);
+        while let Some(call) = cx.tasks.next_call() {
+            match call {
+                Call::Run(token, job) => {
+                    job(cx);
+                    cx.tasks.answer(token, Answer::Done);
+                }
+                Call::Send { pg, to, message } if to == cx.me => {
+                    self.backends.handle(cx, Event::Message(pg, to, message))
+                }
+                Call::Send { pg, to, message } => {
+                    cx.send_as_of(cx.view.map.epoch, pg, to, Body::Chunks(message))
+                }
+            }
+        }
+        self.backends.on_tasks_idle(cx);
+    }
+
+    fn answer(&mut self, cx: &mut Context<'_>, token: u64, answer: Answer) {
+        cx.tasks.answer(token, answer);
+        self.run_tasks(cx);
+    }
+
+    fn on_task_read(&mut self, cx: &mut Context<'_>, token: u64, result: ReadResult) {
+        if let Some(result) = self.backends.on_read(cx, token, result) {
+            cx.tasks.answer(token, Answer::Read(result));
+        }
+        self.run_tasks(cx);
+    }
+
+    /// Passes an event to the back ends, and runs the tasks that it has woken.
+    pub fn on_backend_event(&mut self, cx: &mut Context<'_>, event: Event) {
+        self.backends.handle(cx, event);
+        self.run_tasks(cx);
     }
 
     /// Takes a request to its next stage. If its PG is gone, its client is made to resend it.
@@ -208,6 +248,7 @@ impl Parts {
             self.requests.watchers.forget(pg);
         }
         self.requests.end_interval(pg, self.backends.of_mut(cx.pg), &mut origins);
+        cx.tasks.cancel(pg);
         self.pushes.end_interval(pg);
         self.receiver.end_interval(pg);
         self.scrubber.end_interval(pg);
@@ -222,7 +263,7 @@ impl Parts {
     pub fn on_peer(&mut self, cx: &mut Context<'_>, from: OsdId, message: PeerMessage) {
         let PeerMessage { pg, epoch, body } = message;
         if let Body::Chunks(message) = body {
-            return self.backends.handle(cx, Event::Message(pg, from, message));
+            return self.on_backend_event(cx, Event::Message(pg, from, message));
         }
         if self.rebuild.note_superseded(cx, pg, (from, epoch), &body) {
             return;
@@ -292,7 +333,7 @@ impl Parts {
                 }
                 OnDurable::Wiped(pg) => cx.with_pg(pg, scan::on_wipe_step),
                 OnDurable::Swept(sweeping) => self.resume(cx, Work::Sweep(sweeping).into()),
-                OnDurable::Backend(token) => self.backends.handle(cx, Event::Done(token)),
+                OnDurable::Call(token) => self.answer(cx, token, Answer::Done),
                 OnDurable::Benched => self.bench.iter_mut().for_each(Bench::on_durable),
                 OnDurable::ChunkStored { chunk, since, last } => {
                     cx.with_interval(chunk.pg, since, |cx| {
@@ -324,9 +365,7 @@ impl Parts {
                 })
             }
             Some(ReadTarget::Scan { id, index }) => self.scanner.on_read(cx, (id, index), result),
-            Some(ReadTarget::Backend(token)) => {
-                self.backends.handle(cx, Event::Read(token, result))
-            }
+            Some(ReadTarget::Call(token)) => self.on_task_read(cx, token, result),
             Some(ReadTarget::Task(_) | ReadTarget::Cache | ReadTarget::Probe(_)) | None => {}
         }
     }
@@ -351,9 +390,7 @@ impl Parts {
             ReadTarget::Transfer(key) => {
                 cx.with_pg(key.0, |cx| self.pushes.on_metadata(cx, key, token, result))
             }
-            ReadTarget::Backend(token) => {
-                self.backends.handle(cx, Event::Read(token, result.map(no_data)))
-            }
+            ReadTarget::Call(token) => self.on_task_read(cx, token, result.map(no_data)),
             // These read only data, or nothing waits for them.
             _ => {}
         }

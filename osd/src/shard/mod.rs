@@ -147,7 +147,7 @@ impl Shard {
                 parts.with_pg(cx, id, |_, cx| cx.input(PgInput::PeerReset(osd)));
             }
             cx.ack_again(osd);
-            parts.backends.handle(cx, Event::PeerReset(osd));
+            parts.on_backend_event(cx, Event::PeerReset(osd));
         });
     }
 
@@ -292,7 +292,7 @@ impl Shard {
         }
         self.on_lease(now, view, out);
         self.with(now, view, out, |parts, cx| parts.requests.on_tick(cx));
-        self.with(now, view, out, |parts, cx| parts.backends.handle(cx, Event::Tick));
+        self.with(now, view, out, |parts, cx| parts.on_backend_event(cx, Event::Tick));
         self.with(now, view, out, |parts, cx| parts.pulls.on_tick(cx, &parts.repairs));
         self.with(now, view, out, |parts, cx| parts.repairs.on_tick(cx));
         self.with(now, view, out, |parts, cx| parts.scrubber.report_suspects(cx));
@@ -306,18 +306,19 @@ impl Shard {
 
     /// When [`Self::on_wake`] has something to do.
     pub fn wake_at(&self) -> Instant {
-        let Parts { scrubber, requests, trimmer, backends, .. } = &self.parts;
+        let Parts { scrubber, requests, trimmer, .. } = &self.parts;
         let others = scrubber.next_deadline().min(requests.watchers.next_deadline());
         let others = others.min(self.shared.store.wake_at());
-        others.min(trimmer.next_deadline()).min(backends.wake_at())
+        others.min(trimmer.next_deadline()).min(self.shared.tasks.wake_at())
     }
 
     pub fn on_wake(&mut self, now: Now, view: &View, out: &mut Vec<Out>) {
         if now.mono >= self.parts.requests.watchers.next_deadline() {
             self.with(now, view, out, |parts, cx| parts.requests.watchers.expire(cx));
         }
-        if now.mono >= self.parts.backends.wake_at() {
-            self.with(now, view, out, |parts, cx| parts.backends.handle(cx, Event::Wake));
+        if now.mono >= self.shared.tasks.wake_at() {
+            self.shared.tasks.give_turn();
+            self.with(now, view, out, |parts, cx| parts.run_tasks(cx));
         }
         if now.mono >= self.parts.trimmer.next_deadline() {
             self.with(now, view, out, |parts, cx| parts.trimmer.poll(cx));

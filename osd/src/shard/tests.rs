@@ -217,12 +217,16 @@ impl World {
         panic!("the device is asked without end");
     }
 
-    /// Ends the turn and completes one device request. False if there is none.
+    /// Ends the turn and completes one device request. False if there is none, and no task has waited for a turn.
     pub(crate) fn step(&mut self) -> bool {
+        let has_run_task = self.shard.shared.tasks.give_turn();
+        if has_run_task {
+            self.with(NOW, |parts, cx| parts.run_tasks(cx));
+        }
         let mut out = Vec::new();
         self.shard.end_of_turn(NOW, Some(&self.view), &mut out);
         self.take(out);
-        self.one()
+        self.one() || has_run_task
     }
 
     /// Completes the oldest device request, if there is one.

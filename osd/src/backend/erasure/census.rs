@@ -4,7 +4,7 @@
 //! to the PG's primary until that has moved or removed them. Chunks of deleted pools are removed.
 
 use super::holder::{CHUNK_POOLS, bound_after, chunk_of, chunk_pool, position_of};
-use super::task::Io;
+use crate::context::task::Io;
 use crate::context::{Context, OBJECT_BYTES, REMOVALS_MAX};
 use crate::scheduler::Class;
 use maps::pool::reversed_hash_range;
@@ -35,7 +35,7 @@ enum Found {
         next: HObject,
     },
     /// Chunks of a deleted pool. They are being removed.
-    Deleted(super::task::Pending),
+    Deleted(crate::context::task::Pending),
 }
 
 impl Census {
@@ -72,7 +72,7 @@ async fn count(io: &Io) -> bool {
             Ok(Found::Nothing) => return has_strays,
             Ok(Found::Pg { is_stray, next }) => (from, has_strays) = (next, has_strays || is_stray),
             Ok(Found::Deleted(removal)) => {
-                if !matches!(removal.await, super::task::Answer::Done) {
+                if !matches!(removal.await, crate::context::task::Answer::Done) {
                     return true;
                 }
                 io.take_turn(Class::Removal, REMOVALS_MAX as u64 * OBJECT_BYTES).await;

@@ -10,8 +10,8 @@
 
 use super::holder::{REMOVED_MAX, bound_after};
 use super::primary::Primary;
-use super::task::join;
 use crate::context::Context;
+use crate::context::task::join;
 use messenger::messages::peer::chunks::{ChunkId, Reply, Request, StripeId, Tag};
 use seastore::Miss;
 use std::collections::{BTreeMap, BTreeSet};

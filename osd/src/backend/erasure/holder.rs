@@ -5,7 +5,7 @@
 //! never changes, so a holder has no state to agree on and takes no part in peering.
 
 use super::stripe::{Positions, bit};
-use super::task::{Answer, Io, Token, join, race};
+use crate::context::task::{Answer, Io, Token, join, race};
 use crate::context::{Context, REMOVALS_MAX, ReadResult, ReadTarget};
 use crate::ops::layout::{BLOCK, STRIPE_BYTES_MAX};
 use crate::ops::{sparse_write, txn_op};
@@ -152,8 +152,7 @@ impl Holder {
 
     fn get(&mut self, cx: &mut Context<'_>, io: &Io, get: Get, (offset, len): (u32, u32)) {
         let (object, token) = (object_of(get.pg.pool, get.chunk), io.next_number());
-        match cx.store.read(&object, offset.into(), len.into(), ReadTarget::Backend(token), cx.out)
-        {
+        match cx.store.read(&object, offset.into(), len.into(), ReadTarget::Call(token), cx.out) {
             Some(result) => get.reply(io, result),
             None => drop(self.gets.insert(token, get)),
         }

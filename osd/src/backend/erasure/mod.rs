@@ -10,7 +10,7 @@
 //!
 //! Reading order: `stripe` and `holder` (chunks), `primary` (what its tasks share), `read`,
 //! `shortcut` and `replica_read`, `write`, `fold`, `ripeness` and `pressure`, `policy` and `backlog`,
-//! `garbage`, `survey`, `rebuild` and `moves`, `census`. `task` runs them all.
+//! `garbage`, `survey`, `rebuild` and `moves`, `census`. They run as tasks of the shard (`context::task`).
 
 mod backlog;
 mod census;
@@ -32,15 +32,12 @@ mod ripeness;
 mod shortcut;
 mod stripe;
 mod survey;
-mod task;
 mod write;
 
 use super::replicated::Replicated;
 use super::{Backend, Event};
 use crate::client_op::{ClientOp, Origin};
-use crate::context::{
-    Action, BackendScrub, Context, PgContext, Queue, ReadId, ReadResult, drop_all,
-};
+use crate::context::{BackendScrub, Context, PgContext, ReadId, ReadResult, drop_all};
 use crate::map::View;
 use crate::observe::PgReport;
 use crate::ops::layout::{BLOCK, Layout, STRIPE_BYTES_MAX};
@@ -69,9 +66,8 @@ use std::fmt;
 use std::rc::Rc;
 use std::time::Duration;
 pub use stripe::Encoded;
-use task::{Answer, Call, Io};
 use types::shard::shard_of;
-use types::{Instant, OsdId, PgId, SnapId};
+use types::{OsdId, PgId, SnapId};
 
 /// The sizes and times of encoding. Only the simulator changes them, to have small objects encoded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -105,7 +101,6 @@ impl Tuning {
 #[derive(Default)]
 pub(super) struct Erasure {
     pub tuning: Tuning,
-    io: Io,
     primaries: BTreeMap<PgId, Rc<Primary>>,
     shortcuts: Shortcuts,
     parked: Parked,
@@ -127,22 +122,16 @@ impl fmt::Debug for Erasure {
     }
 }
 
-impl Drop for Erasure {
-    fn drop(&mut self) {
-        self.io.shut_down();
-    }
-}
-
 fn code_of(pool: &maps::PgPool) -> Option<Code> {
     let (k, m) = pool.erasure_shape()?;
     let order = if pool.has_data_first() { Order::DataFirst } else { Order::ParityFirst };
     Some(Code::new(k, m).ok()?.with_order(order))
 }
 
-/// Has the tasks run when the request path has returned. In the middle of a request they would see a
-/// write that is only partly logged.
-fn run_soon<A, O>(cx: &mut Context<'_, A, O>) {
-    cx.defer(Action::Resume(Queue::Backend));
+fn run_if_ready<A, O>(cx: &mut Context<'_, A, O>) {
+    if cx.tasks.has_ready_tasks() {
+        cx.run_tasks_soon();
+    }
 }
 
 fn send<A, O>(cx: &mut Context<'_, A, O>, pg: PgId, to: OsdId, message: ChunkMessage) {
@@ -189,7 +178,7 @@ impl Backend for Erasure {
         let primary = self.primary(cx)?;
         let read = Read::start(cx, &primary, (&op.request.object, layout), bytes);
         let data = self.shortcuts.start(cx, ClientRead { primary, read, id });
-        self.run_if_ready(cx);
+        run_if_ready(cx);
         data.map(Ok)
     }
 
@@ -204,7 +193,7 @@ impl Backend for Erasure {
             return None;
         };
         let prepared = write::prepare(cx, (&primary, &mut self.parked), op, execution);
-        self.run_if_ready(cx);
+        run_if_ready(cx);
         prepared
     }
 
@@ -220,7 +209,7 @@ impl Backend for Erasure {
             if primary.staged.borrow_mut().on_logged(write.object.hash, write.reqid) {
                 cx.release(write.object.hash);
             }
-            self.run_if_ready(cx);
+            run_if_ready(cx);
         }
         Replicated.submit(cx, write);
     }
@@ -228,7 +217,7 @@ impl Backend for Erasure {
     fn scrub(&mut self, cx: &mut PgContext<'_>, order: BackendScrub) {
         if let Some(primary) = self.primary(cx) {
             survey::request_scrub(&primary, order);
-            run_soon(cx);
+            cx.run_tasks_soon();
         }
     }
 
@@ -237,7 +226,7 @@ impl Backend for Erasure {
             primary.began_empty.set(primary.serves(cx.pg) && cx.pg.log().head().version == 0);
             policy::on_map(&cx.view.map, cx.pg, &primary);
             survey::request(&primary);
-            run_soon(cx);
+            cx.run_tasks_soon();
         }
     }
 
@@ -248,7 +237,7 @@ impl Backend for Erasure {
             && possible_holders(cx.view).is_empty()
         {
             survey::request_giving_up(primary);
-            run_soon(cx);
+            cx.run_tasks_soon();
         }
     }
 
@@ -257,7 +246,6 @@ impl Backend for Erasure {
             origins.extend(primary.staged.borrow().origins());
             self.parked.end_interval(pg, origins);
             self.shortcuts.end_interval(pg);
-            self.io.cancel(pg);
         }
     }
 
@@ -279,22 +267,11 @@ impl Erasure {
     pub fn handle(&mut self, cx: &mut Context<'_>, event: Event) {
         match event {
             Event::Message(pg, from, message) => self.receive(cx, (pg, from), message),
-            Event::Done(token) => self.io.answer(token, Answer::Done),
-            Event::Refused(token) => self.io.answer(token, Answer::Refused),
-            Event::Read(token, result) => {
-                if let Some(result) = self.shortcuts.on_read(cx, token, result)
-                    && let Some(result) = self.holder.on_read(&self.io, token, result)
-                {
-                    self.io.answer(token, Answer::Read(result));
-                }
-            }
-            Event::Wake => {}
             Event::Tick => self.fail_requests(cx, None),
             Event::PeerReset(osd) => self.fail_requests(cx, Some(osd)),
-            Event::Map => return self.on_map(cx),
-            Event::PagesDropped => return self.on_pages_dropped(cx),
+            Event::Map => self.on_map(cx),
+            Event::PagesDropped => self.on_pages_dropped(cx),
         }
-        self.run(cx);
     }
 
     /// The state of the PG in this interval, if this OSD is its primary.
@@ -305,8 +282,12 @@ impl Erasure {
         }
         let code = code_of(cx.view.map.pool(pg.pool)?)?;
         let reservations = (self.fold_reservations.clone(), self.rebuild_reservations.clone());
-        let primary =
-            Primary::new(self.io.clone(), (cx.pg, &cx.view.map), (code, self.tuning), reservations);
+        let primary = Primary::new(
+            cx.tasks.clone(),
+            (cx.pg, &cx.view.map),
+            (code, self.tuning),
+            reservations,
+        );
         Some(self.primaries.entry(pg).or_insert(Rc::new(primary)).clone())
     }
 
@@ -315,28 +296,18 @@ impl Erasure {
         self.parked.ops().map(|op| &**op)
     }
 
-    fn run_if_ready(&self, cx: &mut PgContext<'_>) {
-        if self.io.has_ready_tasks() {
-            run_soon(cx);
-        }
+    pub fn resume_parked(&mut self, cx: &mut Context<'_>) {
+        self.parked.resume(cx);
     }
 
-    /// Runs the tasks until all of them wait.
-    fn run(&mut self, cx: &mut Context<'_>) {
-        self.io.advance(cx.now.mono, cx.view.map.epoch);
-        while let Some(call) = self.io.next_call() {
-            match call {
-                Call::Run(token, job) => {
-                    job(cx);
-                    self.io.answer(token, Answer::Done);
-                }
-                Call::Send { pg, to, message } if to == cx.me => {
-                    self.receive(cx, (pg, to), message)
-                }
-                Call::Send { pg, to, message } => send(cx, pg, to, message),
-            }
-        }
-        self.parked.resume(cx);
+    pub fn on_read(
+        &mut self,
+        cx: &mut Context<'_>,
+        token: u64,
+        result: ReadResult,
+    ) -> Option<ReadResult> {
+        let result = self.shortcuts.on_read(cx, token, result)?;
+        self.holder.on_read(cx.tasks, token, result)
     }
 
     fn receive(&mut self, cx: &mut Context<'_>, (pg, from): (PgId, OsdId), message: ChunkMessage) {
@@ -344,13 +315,13 @@ impl Erasure {
             ChunkMessage::Request(id, request) => {
                 // By the newer map this OSD may have no position for the chunk.
                 if matches!(request, Request::Put { .. }) && id.epoch < cx.view.map.epoch {
-                    self.census.request(&self.io);
+                    self.census.request(cx.tasks);
                 }
-                self.holder.serve(cx, &self.io, (pg, from), id, request);
+                self.holder.serve(cx, cx.tasks, (pg, from), id, request);
             }
             ChunkMessage::Reply(id, reply) => {
                 if let Some(reply) = self.shortcuts.on_reply(cx, (from, id), reply) {
-                    self.io.on_reply(from, id, reply);
+                    cx.tasks.on_reply(from, id, reply);
                 }
             }
             ChunkMessage::Notice => {
@@ -387,8 +358,8 @@ impl Erasure {
             primary.strays.borrow_mut().retain(|osd| map.is_up(*osd));
             policy::on_map(map, &cx.pgs[&primary.pg], primary);
         }
-        self.census.request(&self.io);
-        run_soon(cx);
+        self.census.request(cx.tasks);
+        cx.run_tasks_soon();
     }
 
     /// Chunks may have been lost with a page of the store. Has their primaries look for them.
@@ -398,22 +369,18 @@ impl Erasure {
         for pg in pools.flat_map(|(id, _)| map.pgs_of_pool(*id)) {
             let is_here = shard_of(map.home_of(pg), cx.store.shards) == cx.store.index;
             if is_here && holder::position_of(map, pg, cx.me).is_some() {
-                census::notify_primary(cx, &self.io, pg);
+                census::notify_primary(cx, cx.tasks, pg);
             }
         }
-        run_soon(cx);
+        cx.run_tasks_soon();
     }
 
     /// Fails the requests that will get no reply: those whose time is up, and those to `lost`, whose session has ended.
     fn fail_requests(&mut self, cx: &Context<'_>, lost: Option<OsdId>) {
-        self.io.fail_requests(cx.now.mono, lost);
+        cx.tasks.fail_requests(cx.now.mono, lost);
         self.shortcuts.fail_requests(cx.now.mono, lost);
         let limit = STRIPES_IN_FLIGHT.saturating_mul(cx.settings.backfills.max(1));
-        self.rebuild_reservations.set_limit(&self.io, limit);
-    }
-
-    pub fn wake_at(&self) -> Instant {
-        self.io.wake_at()
+        self.rebuild_reservations.set_limit(cx.tasks, limit);
     }
 
     /// About how many bytes of overlay are waiting to be folded into chunks.

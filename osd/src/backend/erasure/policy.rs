@@ -7,7 +7,7 @@ use super::pressure::Pressure;
 use super::primary::Primary;
 use super::ripeness::ripe_stripes;
 use super::survey;
-use super::task::join;
+use crate::context::task::join;
 use crate::context::{Context, PgContext, PgSlot};
 use crate::scheduler::Class;
 use seastore::Miss;

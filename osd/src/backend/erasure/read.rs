@@ -8,8 +8,8 @@
 use super::primary::{Pin, Primary, encoded};
 use super::stripe::{ALL_POSITIONS, Encoded, Positions, bit, decode};
 use super::survey;
-use super::task::{Pending, for_each, join};
 use crate::context::Context;
+use crate::context::task::{Pending, for_each, join};
 use crate::ops::layout::{Layout, relative};
 use bytes::Bytes;
 use messenger::messages::peer::chunks::{ChunkId, Reply, Request};

@@ -6,8 +6,8 @@
 use super::primary::Primary;
 use super::read::Gathered;
 use super::stripe::{Encoded, Positions, bit, decode};
-use super::task::join;
 use crate::context::Context;
+use crate::context::task::join;
 use crate::scheduler::Class;
 use kermes_erasure::Verdict;
 use maps::map_flags;

@@ -1,7 +1,7 @@
 //! Limits how many stripes all PGs of a shard fold or rebuild at a time. Each such stripe is in
 //! memory, and its chunks are queued on the network and the devices ahead of clients' requests.
 
-use super::task::{Answer, Io, Token};
+use crate::context::task::{Answer, Io, Token};
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::rc::Rc;

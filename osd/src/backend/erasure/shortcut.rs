@@ -7,7 +7,7 @@ use super::holder::object_of;
 use super::primary::Primary;
 use super::read::Read;
 use super::stripe::bit;
-use super::task::{READ_TIMEOUT, Token};
+use crate::context::task::{READ_TIMEOUT, Token};
 use crate::context::{Action, Context, PgContext, Progress, ReadId, ReadResult, ReadTarget};
 use messenger::messages::peer::chunks::{ChunkMessage, Reply, Request, RequestId};
 use seastore::{Piece, ReadData};
@@ -61,7 +61,7 @@ impl Shortcuts {
             (read.primary.pg, read.primary.io.next_number(), cx.view.map.epoch);
         let (offset, len, position) = (range.start, range.end - range.start, chunk.position);
         if osd == cx.me {
-            let (object, target) = (object_of(pg.pool, chunk), ReadTarget::Backend(token));
+            let (object, target) = (object_of(pg.pool, chunk), ReadTarget::Call(token));
             match cx.store.read(&object, offset.into(), len.into(), target, cx.out) {
                 Some(Ok(data)) if data.len() == u64::from(len) => return Some(data),
                 Some(_) => {

@@ -7,9 +7,9 @@
 
 use super::parked::Parked;
 use super::primary::{Pin, Primary, encoded};
-use super::task::join;
 use super::{garbage, policy, ripeness};
 use crate::client_op::{ClientOp, Origin};
+use crate::context::task::join;
 use crate::context::{Context, Next, PgContext};
 use crate::ops::layout::{Layout, LayoutError, Stripe, replaced_by};
 use crate::ops::usage::Usage;

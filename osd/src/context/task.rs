@@ -1,11 +1,12 @@
-//! Runs the back end's work as `async fn`s, without threads, clocks or I/O of their own.
+//! Runs a shard's background work as `async fn`s, without threads, clocks or I/O of their own.
 //!
-//! Reading, folding and rebuilding each take several rounds of requests, which as explicit states
+//! Trimming, counting and encoding each take several rounds of requests, which as explicit states
 //! would hide the order that makes them safe. A task acts only through its [`Io`]: a call is queued,
 //! performed with the shard's [`Context`], and answered under a [`Token`]. Tasks run in the order in
-//! which their answers arrive, so a run in the simulator is repeatable. Dropping a task cancels it.
+//! which their answers arrive, so a run in the simulator is repeatable. Dropping a task cancels it,
+//! and the shard drops the tasks of a PG at the end of its interval.
 
-use crate::context::{Context, OnDurable, ReadTarget, Step};
+use super::{Action, Context, OnDurable, Out, Queue, ReadTarget, Step};
 use crate::scheduler::Class;
 pub use executor::Token;
 use executor::{Calls, Executor};
@@ -61,9 +62,11 @@ struct State {
     calls: VecDeque<Call>,
     requests: BTreeMap<Token, Sent>,
     timers: BTreeSet<(Instant, Token)>,
+    /// The calls that wait for a turn of their own, and since when.
+    yielded: VecDeque<(Instant, Token)>,
 }
 
-/// The handle by which tasks act, and by which the back end answers them.
+/// The handle by which tasks act, and by which the shard answers them.
 #[derive(Clone, Default)]
 pub struct Io(Rc<Shared>);
 
@@ -156,7 +159,7 @@ impl Io {
 
     fn fetch(&self, cx: &mut Context<'_>, miss: &Miss) -> Pending {
         let pending = self.pending();
-        cx.store.fetch(miss, ReadTarget::Backend(pending.token()), cx.out);
+        cx.store.fetch(miss, ReadTarget::Call(pending.token()), cx.out);
         pending
     }
 
@@ -168,24 +171,29 @@ impl Io {
         range: Range<u64>,
     ) -> Pending {
         let pending = self.pending();
-        let (len, target) = (range.end - range.start, ReadTarget::Backend(pending.token()));
+        let (len, target) = (range.end - range.start, ReadTarget::Call(pending.token()));
         if let Some(result) = cx.store.read(object, range.start, len, target, cx.out) {
             self.answer(pending.token(), Answer::Read(result));
         }
         pending
     }
 
-    pub fn submit(&self, cx: &mut Context<'_>, txn: Transaction) -> Pending {
+    pub fn submit<A, O>(&self, cx: &mut Context<'_, A, O>, txn: Transaction) -> Pending {
         let pending = self.pending();
-        cx.store.submit(txn, OnDurable::Backend(pending.token()));
+        cx.store.submit(txn, OnDurable::Call(pending.token()));
         pending
     }
 
-    /// Waits until the scheduler allows a step of background work that moves about `bytes`.
+    /// Waits until the scheduler allows a step of background work that moves about `bytes`. Without clients that is a
+    /// later turn, so that a long job with cached metadata does not occupy the core.
     pub async fn take_turn(&self, class: Class, bytes: u64) {
         let pending = self.pending();
-        let step = Step::Backend(pending.token());
-        self.with(move |cx| cx.schedule(class, bytes, step)).await;
+        let token = pending.token();
+        let ask = move |cx: &mut Context<'_>| match cx.has_clients() {
+            true => cx.out.push(Out::Background { class, bytes, step: Step::Call(token) }),
+            false => cx.tasks.0.state.borrow_mut().yielded.push_back((cx.now.mono, token)),
+        };
+        self.with(ask).await;
         pending.await;
     }
 
@@ -215,7 +223,7 @@ impl Io {
     }
 }
 
-/// The back end's side.
+/// The shard's side.
 impl Io {
     /// Completes a call, unless its task has ended.
     pub fn answer(&self, token: Token, answer: Answer) {
@@ -244,10 +252,17 @@ impl Io {
         let mut state = self.0.state.borrow_mut();
         (state.now, state.epoch) = (now, epoch);
         drop(state);
-        while self.wake_at() <= now {
+        let is_over = |(at, _): &(Instant, Token)| *at <= now;
+        while self.0.state.borrow().timers.first().is_some_and(is_over) {
             let Some((_, token)) = self.0.state.borrow_mut().timers.pop_first() else { break };
             self.answer(token, Answer::Done);
         }
+    }
+
+    /// Gives this turn to the task that has waited longest for one. Returns false if none waits.
+    pub fn give_turn(&self) -> bool {
+        let next = self.0.state.borrow_mut().yielded.pop_front();
+        next.inspect(|(_, token)| self.answer(*token, Answer::Done)).is_some()
     }
 
     pub fn has_ready_tasks(&self) -> bool {
@@ -255,7 +270,9 @@ impl Io {
     }
 
     pub fn wake_at(&self) -> Instant {
-        self.0.state.borrow().timers.first().map_or(Instant::NEVER, |(at, _)| *at)
+        let state = self.0.state.borrow();
+        let firsts = state.timers.first().into_iter().chain(state.yielded.front());
+        firsts.map(|(at, _)| *at).min().unwrap_or(Instant::NEVER)
     }
 
     /// Runs tasks until one makes a call. Returns `None` when all of them wait.
@@ -280,6 +297,14 @@ impl Io {
     pub fn shut_down(&self) {
         self.0.tasks.cancel(|_| true);
         drop(self.0.state.take());
+    }
+}
+
+impl<All, One> Context<'_, All, One> {
+    /// Has the tasks run when the calling part has returned. In the middle of a request they would see a write that is
+    /// only partly logged.
+    pub fn run_tasks_soon(&mut self) {
+        self.defer(Action::Resume(Queue::Tasks));
     }
 }
 
