@@ -1,4 +1,5 @@
-//! How many objects and bytes a PG has. They are counted once, and then adjusted by every write.
+//! How many objects and bytes a PG has. Every write adjusts them and records them in the log, so
+//! they are counted only if the log does not have them.
 
 use crate::ops::usage::{self, Usage, UsageChange};
 use seastore::{Miss, ObjectName, Store};
@@ -35,10 +36,15 @@ impl UsageCount {
         self.exact.unwrap_or(self.last)
     }
 
-    /// The same, to be reported to the monitor.
-    pub fn report(&mut self) -> Usage {
-        self.last = self.latest();
+    /// Remembers what is reported to the monitor.
+    pub fn report(&mut self, known: Option<Usage>) -> Usage {
+        self.last = known.unwrap_or(self.last);
         self.last
+    }
+
+    /// Replaces the count, and ends any scan.
+    pub fn start_from(&mut self, known: Option<Usage>) {
+        (self.exact, self.scan) = (known, None);
     }
 
     /// Adjusts the count for a change of `object`.
@@ -54,7 +60,7 @@ impl UsageCount {
 
     /// The PG changes in a way that is not counted.
     pub fn forget(&mut self) {
-        (self.exact, self.scan) = (None, None);
+        self.start_from(None);
     }
 
     pub fn needs_scan(&self) -> bool {

@@ -33,6 +33,7 @@ mod store;
 pub(crate) mod tests;
 mod tmap;
 pub mod usage;
+mod varint;
 pub mod watch;
 
 use bytes::Bytes;

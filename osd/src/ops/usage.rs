@@ -5,6 +5,7 @@
 //! a [`Record`]. An object that an earlier release wrote last has an estimate until its next write.
 
 mod omap;
+mod totals;
 
 use super::engine::Context;
 use super::info::INFO_XATTR;
@@ -14,6 +15,7 @@ use super::{Change, DataRange, Mutation, ObjectInfo, ObjectReader};
 use bytes::Bytes;
 use omap::OmapUsage;
 use seastore::{Miss, Store};
+pub use totals::Totals;
 use types::enc::{self, versioned};
 use types::{Decode, Encode, HObject, Reader, SnapId};
 

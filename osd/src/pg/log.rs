@@ -6,8 +6,10 @@
 
 use super::changed::Changed;
 use super::marks::{Mark, Marks, Need};
+use crate::ops::usage::Totals;
 use bytes::Bytes;
 use std::collections::{BTreeSet, VecDeque};
+use std::ops::Range;
 use types::enc::{DecodeError, Encode, Reader, Result};
 use types::{EVersion, FixedMap, HObject, ReqId};
 
@@ -60,7 +62,7 @@ pub struct EntryFields<'a> {
 /// |    8 | user_version                                               |
 /// |    4 | result, i32                                                |
 /// |   21 | reqid: u8 kind, i64 number, u64 tid, i32 incarnation       |
-/// |   .. | object (Ceph's hobject_t)                                  |
+/// |   .. | object (Ceph's hobject_t), which may end with [`Totals`]    |
 /// |    4 | count of outcomes, each i32 rval, u32 length, bytes        |
 /// ```
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -75,12 +77,22 @@ pub struct Entry {
 }
 
 const OBJECT_OFFSET: usize = 1 + 1 + 12 + 12 + 8 + 4 + 21;
+/// Where the length of the object's structure lies, after its two version bytes.
+const OBJECT_LEN: Range<usize> = OBJECT_OFFSET + 2..OBJECT_OFFSET + 6;
+/// The bytes of an entry after its fixed fields, apart from the names: the object's other fields and typical totals.
+const USUAL_TAIL_BYTES: usize = 49 + 32;
 
 impl Entry {
     pub fn new(fields: &EntryFields<'_>) -> Self {
+        Self::with_totals(fields, None)
+    }
+
+    /// The totals go at the end of the object's structure, because that is the only place where earlier releases skip
+    /// bytes that they do not know.
+    pub fn with_totals(fields: &EntryFields<'_>, totals: Option<&Totals>) -> Self {
         let o = fields.object;
-        let mut out =
-            Vec::with_capacity(OBJECT_OFFSET + 49 + o.name.len() + o.key.len() + o.nspace.len());
+        let names = o.name.len() + o.key.len() + o.nspace.len();
+        let mut out = Vec::with_capacity(OBJECT_OFFSET + USUAL_TAIL_BYTES + names);
         FORMAT.encode(&mut out);
         (fields.kind as u8).encode(&mut out);
         fields.version.encode(&mut out);
@@ -92,6 +104,11 @@ impl Entry {
         fields.reqid.inc.encode(&mut out);
         debug_assert_eq!(out.len(), OBJECT_OFFSET);
         o.encode(&mut out);
+        if let Some(totals) = totals {
+            totals.encode(&mut out);
+            let len = (out.len() - OBJECT_LEN.end) as u32;
+            out[OBJECT_LEN].copy_from_slice(&len.to_le_bytes());
+        }
         fields.outcomes.encode(&mut out);
         Self {
             kind: fields.kind,
@@ -177,6 +194,12 @@ impl Entry {
     pub fn object(&self) -> HObject {
         let mut r = Reader::new(&self.bytes[OBJECT_OFFSET..]);
         r.get().expect("entries are checked when they are parsed")
+    }
+    /// The usage of the PG after this entry, if its primary knew it.
+    pub fn totals(&self) -> Option<Totals> {
+        let len: u32 = Reader::new(&self.bytes[OBJECT_LEN]).get().ok()?;
+        let start = OBJECT_OFFSET + self.object().to_vec().len();
+        Reader::new(self.bytes.get(start..OBJECT_LEN.end + len as usize)?).get().ok()
     }
     pub fn outcomes(&self) -> Vec<StoredOutcome> {
         let mut r = Reader::new(&self.bytes[OBJECT_OFFSET..]);

@@ -3,6 +3,7 @@
 
 use super::log::{Entry, EntryFields, EntryKind, StoredOutcome};
 use super::{Effect, MetaChange, Pg, PgTxn, Primary, Role, Token, log_key, scheme};
+use crate::ops::usage::Totals;
 use messenger::messages::peer::Change;
 use messenger::messages::peer::{Body, PgHead, RepOp, RepOpHead, rep_op_message};
 use types::{EVersion, HObject, OsdId, ReqId};
@@ -43,6 +44,8 @@ pub struct NewWrite {
     pub write_id: Option<WriteId>,
     /// The client accepts a reply from the tail, and the log entry contains all of that reply.
     pub tail_replies: bool,
+    /// The usage of the PG after the write, if it is known.
+    pub totals: Option<Totals>,
 }
 
 impl NewWrite {
@@ -66,6 +69,7 @@ impl NewWrite {
             outcomes: Vec::new(),
             write_id: None,
             tail_replies: false,
+            totals: None,
         }
     }
 }
@@ -116,7 +120,7 @@ impl Pg {
     pub fn submit(&mut self, mut write: NewWrite, fx: &mut Vec<Effect>) {
         assert!(self.is_active(), "only an active primary takes writes");
 
-        let entry = Entry::new(&EntryFields {
+        let fields = EntryFields {
             kind: write.kind,
             version: write.version,
             prior: write.prior,
@@ -125,7 +129,8 @@ impl Pg {
             reqid: write.reqid,
             object: &write.object,
             outcomes: std::mem::take(&mut write.outcomes),
-        });
+        };
+        let entry = Entry::with_totals(&fields, write.totals.as_ref());
         // The tail hears nothing from recovery targets, for which a reply may have to wait.
         let mapping = &self.local.info.mapping;
         write.tail_replies &= self.targets.is_empty()

@@ -459,6 +459,7 @@ impl World {
             outcomes: Vec::new(),
             write_id: Some(WriteId(write_id)),
             tail_replies: write_id.is_multiple_of(2),
+            totals: None,
         };
         pg.submit(write, &mut fx);
         self.perform(primary, fx);

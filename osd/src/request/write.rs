@@ -153,6 +153,7 @@ impl Writes {
             outcomes: if is_logged { outcomes.clone() } else { Vec::new() },
             write_id: Some(self.next_id()),
             tail_replies,
+            totals: None,
         };
         // The request's data is in the transaction now.
         op.request.ops.iter_mut().for_each(|o| o.input = Bytes::new());
@@ -163,10 +164,6 @@ impl Writes {
         cx.pg.check_target_space(bytes);
         self.add(cx, op, Some(Reply { result, versions, outcomes, events }));
         backend.submit(cx, write);
-        if !cx.store.is_current() {
-            // A running count would not see the change in the store.
-            cx.pg.usage_mut().cancel_scan();
-        }
     }
 
     /// Records the times of a PG's transaction that was submitted at `since` and is durable on this OSD.

@@ -66,7 +66,8 @@ impl Shard {
     /// The reply to `ceph pg query`, if this OSD is the primary.
     pub fn query(&self, now: Now, view: &View, id: PgId) -> Option<PgReport> {
         let pg = self.shared.pgs.get(&id).filter(|slot| slot.is_primary())?;
-        let stat = self.parts.pg_stat(pg, pg.usage().latest(), now, view);
+        let stat =
+            self.parts.pg_stat(pg, pg.known_usage().unwrap_or(pg.usage().latest()), now, view);
         let mut report = PgReport {
             snaps_to_trim: view.map.snaps_to_trim(id.pool, &stat.purged),
             stat,
@@ -205,15 +206,16 @@ impl Parts {
     }
 }
 
-/// The objects and bytes of a PG. They are scanned only after a recovery, a wipe or a new interval. During the scan this
+/// The objects and bytes of a PG. They are scanned only if the log does not have them. During the scan this
 /// returns the previous count, and [`Out::StateChanged`] follows.
 pub(super) fn count(cx: &mut PgContext<'_>) -> Usage {
-    if cx.pg.usage().needs_scan() && cx.store.is_current() {
+    if cx.pg.known_usage().is_none() && cx.pg.usage().needs_scan() && cx.store.is_current() {
         let Some((start, _)) = pg_range(cx.view, cx.pg.id()) else { return Usage::default() };
         cx.pg.usage_mut().start_scan(start);
         continue_count(cx);
     }
-    cx.pg.usage_mut().report()
+    let known = cx.pg.known_usage();
+    cx.pg.usage_mut().report(known)
 }
 
 fn osds(set: &[Member]) -> Vec<OsdId> {
@@ -318,7 +320,7 @@ fn pg_stat(pg: &PgSlot, usage: Usage, scrubbing: u64, now: Now, view: &View) -> 
         },
         stored_bytes: 0,
         blocked_by: pg.progress(view).blocked_by,
-        uncounted: pg.usage().exact().is_none(),
+        uncounted: pg.known_usage().is_none(),
         scrubbed: record.times(),
         purged: Default::default(),
     }

@@ -237,10 +237,10 @@ impl Folded {
         changes.push(Change::SetXattr { name: Bytes::from_static(INFO_XATTR), value });
         let write =
             NewWrite::internal(EntryKind::Modify, object.clone(), (prior, version), changes);
-        Replicated.submit(cx, NewWrite { user_version, ..write });
         if object.snap == SnapId::HEAD {
             cx.count_write(object, UsageChange { before, after });
         }
+        Replicated.submit(cx, NewWrite { user_version, ..write });
         garbage::suspect(primary, old);
         Ok(Outcome::Ended)
     }

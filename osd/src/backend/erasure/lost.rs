@@ -87,8 +87,8 @@ fn remove(cx: &mut Context<'_>, primary: &Primary, object: &HObject) -> Result<(
     }
     let write = NewWrite::internal(kind, object.clone(), (prior, version), changes);
     super::fold::on_write(primary, &write);
-    Replicated.submit(cx, write);
     cx.count_write(object, UsageChange { before, after });
+    Replicated.submit(cx, write);
 
     cx.alarm(format!("pg {}: {object} has too few chunks, and is deleted as ordered", primary.pg));
     Ok(())

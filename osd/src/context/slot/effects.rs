@@ -6,7 +6,7 @@ use crate::context::{
     add_meta_ops,
 };
 use crate::ops::txn_op;
-use crate::ops::usage::UsageChange;
+use crate::ops::usage::{Totals, UsageChange};
 use crate::pg::info::CopyState;
 use crate::pg::replicate::{NewWrite, WriteId};
 use crate::pg::{Effect, Input, MapView, Pg, PgState, PgTxn, Token};
@@ -67,14 +67,10 @@ impl PgContext<'_> {
         self.defer(Action::Progress(self.pg.id(), Progress::ObjectFree(hash)));
     }
 
-    /// Adjusts the PG's usage for a write that its back end has just submitted by itself.
+    /// Adjusts the PG's usage for a write that its back end is about to submit by itself.
     pub fn count_write(&mut self, object: &HObject, change: UsageChange) {
         self.pg.usage.note(object, change);
         self.pg.mark_changed();
-        if !self.store.is_current() {
-            // A count in progress would not see the change in the store.
-            self.pg.usage.cancel_scan();
-        }
     }
 
     /// Gives an input to the state machine.
@@ -94,11 +90,16 @@ impl PgContext<'_> {
         self.pending.touched.push(self.pg.id());
     }
 
-    /// Logs, stores and replicates a write of an active primary.
-    pub fn submit(&mut self, write: NewWrite) {
+    /// Logs, stores and replicates a write of an active primary. The PG's usage has been adjusted for it.
+    pub fn submit(&mut self, mut write: NewWrite) {
+        write.totals = self.pg.usage.exact().map(|usage| Totals { bits: self.pg.bits(), usage });
         let (mut fx, write_id) = (std::mem::take(&mut self.pending.pg_effects), write.write_id);
         self.pg.submit(write, &mut fx);
         self.perform(fx, write_id);
+        if !self.store.is_current() {
+            // A count in progress would not see the change in the store.
+            self.pg.usage.cancel_scan();
+        }
     }
 
     /// Calls a method of the state machine that has effects.

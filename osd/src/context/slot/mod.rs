@@ -7,13 +7,14 @@ mod effects;
 
 use super::usage::UsageCount;
 use crate::client_op::{ClientOp, Origin};
+use crate::ops::usage::Usage;
 use crate::pg::fence::RecentWrites;
 use crate::pg::queue::ObjectQueues;
 use crate::pg::scrub_record::{RECORD_KEY, Record};
 use crate::pg::{Pg, PgState, meta_object};
 use crate::space::ROOM_CAP;
 use bytes::Bytes;
-
+use maps::pool::split_bits;
 use messenger::messages::peer::SpaceReport;
 use seastore::{ObjectName, TxnOp};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -208,6 +209,24 @@ impl PgSlot {
     pub fn usage_mut(&mut self) -> &mut UsageCount {
         &mut self.usage
     }
+    /// The hash bits that the PG fixes.
+    pub fn bits(&self) -> u8 {
+        split_bits(self.id().seed, self.mapping().pg_num) as u8
+    }
+    /// The usage that the last log entry records, unless the PG has been split since.
+    pub fn logged_usage(&self) -> Option<Usage> {
+        let totals = self.log().get(self.log().head().version)?.totals()?;
+        (totals.bits == self.bits()).then_some(totals.usage)
+    }
+    /// The usage, if it is known without reading objects.
+    pub fn known_usage(&self) -> Option<Usage> {
+        self.usage.exact().or_else(|| self.logged_usage().filter(|_| !self.is_active()))
+    }
+    /// The PG has become active, so its objects are as its log says.
+    pub fn adopt_logged_usage(&mut self) {
+        let logged = self.logged_usage();
+        self.usage.start_from(logged);
+    }
     pub fn counters(&self) -> &Counters {
         &self.counters
     }
@@ -232,7 +251,7 @@ impl PgSlot {
     }
     /// The statistics have been reported. They are due again if the usage was not exact.
     pub fn mark_reported(&mut self) {
-        self.reads_reported = self.usage.exact().map(|_| self.counters.reads);
+        self.reads_reported = self.known_usage().map(|_| self.counters.reads);
     }
 
     pub fn forced(&self) -> u64 {

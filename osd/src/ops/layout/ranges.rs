@@ -1,5 +1,6 @@
 //! A set of byte ranges within one stripe.
 
+use crate::ops::varint::{self, put_varint};
 use std::ops::Range;
 use types::enc::{Decode, DecodeError, Encode, Reader, Result};
 
@@ -111,25 +112,9 @@ impl Decode for Ranges {
     }
 }
 
-/// LEB128: seven bits in each byte, the lowest first, and the top bit set in all bytes but the last.
-fn put_varint(mut value: u32, out: &mut Vec<u8>) {
-    while value >= 0x80 {
-        out.push(value as u8 | 0x80);
-        value >>= 7;
-    }
-    out.push(value as u8);
-}
-
 fn varint(r: &mut Reader<'_>) -> Result<u32> {
-    let mut value = 0;
-    for shift in (0..u32::BITS).step_by(7) {
-        let byte = r.u8()?;
-        value |= u32::from(byte & 0x7f) << shift;
-        if byte < 0x80 {
-            return Ok(value);
-        }
-    }
-    Err(DecodeError::Invalid { what: "variable-length number", value: value.into() })
+    let value = varint::varint(r)?;
+    u32::try_from(value).map_err(|_| DecodeError::Invalid { what: "number in a layout", value })
 }
 
 #[cfg(test)]
