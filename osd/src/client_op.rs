@@ -109,8 +109,8 @@ pub struct ClientOp {
     /// Checksum of the message's data ([`messenger::message::Data::crc`]), verified, where all of it is one op's input.
     pub input_crc: Option<u32>,
     pub damage: Damage,
-    /// The request trims its object, of which these clones were found.
-    pub trims: Option<Vec<u64>>,
+    /// The request trims its object.
+    pub trims: Option<Box<Trim>>,
     /// In an erasure-coded pool, the object's layout as of the request's last execution.
     pub layout: Option<Box<Layout>>,
     /// Its chunks could not be stored, so its data go to the overlay.
@@ -157,6 +157,15 @@ pub struct ReplyVersions {
     pub replay: EVersion,
     pub bad_replay: EVersion,
     pub user: u64,
+}
+
+/// What an internal request needs to trim its object.
+#[derive(Debug, Clone)]
+pub struct Trim {
+    /// The IDs of the object's clones that were found and are those of removed snapshots.
+    pub seen: Vec<u64>,
+    /// The call of the task that waits for the result.
+    pub token: u64,
 }
 
 impl ClientOp {
@@ -215,8 +224,8 @@ impl ClientOp {
     }
 
     /// An internal request that trims the removed snapshots of an object.
-    pub fn to_trim(pg: PgId, object: HObject, seen: Vec<u64>, now: Instant) -> Self {
-        Self { trims: Some(seen), ..Self::own(pg, object, now) }
+    pub fn to_trim(pg: PgId, object: HObject, trim: Trim, now: Instant) -> Self {
+        Self { trims: Some(Box::new(trim)), ..Self::own(pg, object, now) }
     }
 
     /// An internal request without operations. No reply is sent for it.

@@ -2,8 +2,9 @@
 //!
 //! Start with [`node::OsdNode`], which owns the sessions and the store shards of one core. [`pg`] decides peering and
 //! replication, and [`ops`] what a request does to an object. `shard` passes each input to the part that handles it:
-//! `request`, `backend`, `recovery`, `scrub` or `snaps`. `context` has what those parts share.
+//! `request`, `backend`, `recovery`, `scrub`, `snaps` or `audit`. `context` has what those parts share.
 
+mod audit;
 pub mod auth;
 pub mod backend;
 pub mod client_op;

@@ -89,7 +89,6 @@ pub enum Step {
     /// Sends the scrub request that follows the one with this number.
     Scrub(PgId, u32),
     Wipe(PgId),
-    Trim,
     /// Resumes the task that waits for this token.
     Call(u64),
 }
@@ -118,8 +117,6 @@ pub enum Action {
     Recovery(PgId, RecoveryAction),
     Scrub(PgId, ScrubAction),
     Backend(PgId, BackendScrub),
-    /// The trim of one object has ended with this result.
-    Trimmed(PgId, i32),
     Step(Step),
     Resume(Queue),
 }
@@ -218,7 +215,6 @@ pub enum Queue {
     Pushes,
     Reservations,
     Repairs,
-    Trims,
 }
 
 /// Drops requests so that their clients send them again.

@@ -100,17 +100,11 @@ pub enum Work {
         at: HObject,
     },
     Wipe(PgId),
-    Count(PgId),
     /// The search for objects that depend on a lost page.
     SearchDamaged,
     Sweep(Box<Sweeping>),
     /// Stores a chunk that arrived in this interval.
     Chunk(Box<(ChunkId, Chunk, Epoch)>),
-    /// Searches for clones of removed snapshots, if this is still the PG's interval.
-    Trim {
-        pg: PgId,
-        since: Epoch,
-    },
     Scan(Box<ScanRequest>),
     /// The running scrub, if it still has this number.
     Scrub {

@@ -11,12 +11,12 @@ mod action;
 mod continuation;
 mod hints;
 mod images;
+mod inventory;
 mod lost_pages;
 mod range;
 mod slot;
 mod store;
 pub mod task;
-mod usage;
 
 use crate::client_op::{ClientOp, ReplyVersions};
 use crate::map::View;
@@ -37,7 +37,7 @@ use seastore::StoreConfig;
 pub use slot::PgSlot;
 use std::collections::BTreeMap;
 pub use store::{LocalStore, ReadResult, Refusal, add_meta_ops};
-use task::Io;
+use task::{Answer, Io};
 use types::time::Now;
 use types::{Epoch, Instant, OsdId, PgId};
 
@@ -286,8 +286,10 @@ impl<All, One> Context<'_, All, One> {
     /// Replies with the result and output of each operation, and records where the time went.
     pub fn reply_with(&mut self, mut op: Box<ClientOp>, status: Status, outcomes: Vec<Outcome>) {
         let Status { result, executed, versions } = status;
-        if op.trims.is_some() {
-            self.defer(Action::Trimmed(op.pg, result));
+        if let Some(trim) = &op.trims {
+            let has_failed = matches!(result, errno::EIO | errno::ENOSPC);
+            self.tasks.answer(trim.token, if has_failed { Answer::Refused } else { Answer::Done });
+            self.run_tasks_soon();
         }
         let out_bytes = outcomes.iter().map(|outcome| outcome.output.len() as u64).sum();
         self.images.note(&op);

@@ -6,7 +6,7 @@
 //! which their answers arrive, so a run in the simulator is repeatable. Dropping a task cancels it,
 //! and the shard drops the tasks of a PG at the end of its interval.
 
-use super::{Action, Context, OnDurable, Out, Queue, ReadTarget, Step};
+use super::{Action, Context, OnDurable, Out, PgContext, Queue, ReadTarget, Step};
 use crate::scheduler::Class;
 pub use executor::Token;
 use executor::{Calls, Executor};
@@ -31,11 +31,14 @@ pub const READ_TIMEOUT: Duration = Duration::from_secs(3);
 /// Any other request counts as failed after this long.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
+/// The pause of a task that waits until the store has accepted all delayed transactions.
+const DELAYED_PAUSE: Duration = Duration::from_millis(50);
+
 #[derive(Debug)]
 pub enum Answer {
     /// A job has run, a timer has expired, the scheduler allows a step, or a transaction is durable.
     Done,
-    /// The store has not taken a transaction.
+    /// The store has not taken a transaction, or an internal request has failed.
     Refused,
     /// Data, or nothing for metadata that were fetched.
     Read(Result<ReadData, ReadError>),
@@ -103,6 +106,11 @@ impl Pending {
         self.answer.token()
     }
 
+    /// Waits for a transaction or an internal request, and returns whether it has succeeded.
+    pub async fn is_done(self) -> bool {
+        matches!(self.await, Answer::Done)
+    }
+
     pub async fn data(self) -> Result<ReadData, ReadError> {
         match self.await {
             Answer::Read(result) => result,
@@ -154,6 +162,27 @@ impl Io {
                 Ok(found) => return Ok(found),
                 Err(fetch) => fetch.data().await?,
             };
+        }
+    }
+
+    /// As [`Io::look_up`], with the context of the task's PG and only while reads see every submitted transaction.
+    /// `look` may keep its progress across misses.
+    pub async fn look_up_in<T: 'static>(
+        &self,
+        pg: PgId,
+        look: impl FnMut(&mut PgContext<'_>) -> Result<T, Miss> + 'static,
+    ) -> Result<T, ReadError> {
+        let look = Rc::new(RefCell::new(look));
+        loop {
+            let look = look.clone();
+            let attempt = self.look_up(move |cx| {
+                let cx = cx.resolve(pg).filter(|cx| cx.store.is_current());
+                cx.map(|mut cx| look.borrow_mut()(&mut cx)).transpose()
+            });
+            match attempt.await? {
+                Some(found) => return Ok(found),
+                None => self.sleep(DELAYED_PAUSE).await,
+            }
         }
     }
 

@@ -269,9 +269,7 @@ impl OsdNode {
     pub(super) fn report_stats(&mut self, now: Now, fx: &mut Fx) {
         let Some(all) = self.stats.take_due(now.mono, self.core.booted()) else { return };
         let mut pgs = Vec::new();
-        self.each_shard(now, fx, |shard, _, view, out| {
-            shard.pg_stats(now, view, all, &mut pgs, out)
-        });
+        self.each_shard(now, fx, |shard, _, view, _| shard.pg_stats(now, view, all, &mut pgs));
         let mut slow = self.clients.slow_parked(&self.core, now.mono);
         let complaint = config::tracking(&self.core.settings).complaint;
         slow.merge(SlowOps::among(self.scheduler.share_waits(now.mono), complaint));

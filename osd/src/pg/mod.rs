@@ -12,11 +12,13 @@
 
 mod authority;
 pub mod changed;
+pub mod clone_index;
 mod dirty;
 pub mod fence;
 mod in_flight;
 pub mod info;
 pub mod interval;
+pub mod inventory_check;
 mod local;
 pub mod log;
 mod marks;
@@ -29,7 +31,7 @@ pub mod replicate;
 pub mod scheme;
 pub mod scrub_record;
 mod split;
-
+pub mod tally;
 mod targets;
 mod unfound;
 

@@ -246,10 +246,11 @@ impl Receiver {
         let begun = if seq & 0xffff == 0 { cx.pg.local.begin_object(&key.1) } else { None };
         let ended = if last { cx.pg.local.end_change(&key.1) } else { None };
         let mut ops = txn.ops;
+        cx.index_received(&key.1, seq & 0xffff == 0, &mut ops);
         ops.extend(
             begun.into_iter().chain(ended).map(|change| change.into_op(cx.pg.meta().clone())),
         );
-        cx.pg.usage_mut().forget();
+        cx.pg.inventory.forget();
         let stored = if seq & 0xffff == 0 { seq } else { stored };
         let receiving = Receiving {
             next: seq + 1,
@@ -433,7 +434,7 @@ impl Receiver {
         }
         if !old.is_empty() {
             old.iter().for_each(|object| cx.pg.begin_replacing(object.clone()));
-            cx.pg.usage_mut().forget();
+            cx.pg.inventory.forget();
             cx.store.submit_all(old.into_iter().map(|o| TxnOp::Remove { o: Rc::new(o) }));
         }
     }

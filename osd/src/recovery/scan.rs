@@ -55,7 +55,7 @@ pub fn wipe_step(cx: &mut PgContext<'_>, is_logged: bool) {
         return;
     }
     let id = cx.pg.id();
-    cx.pg.usage_mut().forget();
+    cx.pg.inventory.forget();
     let (start, end) = range_of(id, cx.pg.mapping().pg_num);
     let found = match cx.store.list(&start, &end, REMOVALS_MAX + 1) {
         Ok(found) => found,
@@ -115,7 +115,7 @@ pub fn continue_sweep(cx: &mut PgContext<'_>, mut s: Sweeping) {
         return cx.store.retry_later(Work::Sweep(Box::new(s)).into());
     }
     let upto = if s.page.done { None } else { s.page.objects.last().cloned() };
-    cx.pg.usage_mut().forget();
+    cx.pg.inventory.forget();
     let (surplus, more) = match surplus(cx, &s, upto.as_ref().unwrap_or(&pg_end)) {
         Ok(found) => found,
         Err(miss) => return cx.store.wait_task(&miss, Work::Sweep(Box::new(s)).into(), cx.out),

@@ -280,7 +280,7 @@ impl Requests {
         if !cx.pg.is_active() {
             return cx.input(PgInput::Verdict(verdict));
         }
-        cx.pg.usage_mut().forget();
+        cx.pg.inventory.forget();
         for write in verdict_writes(cx.pg.log(), cx.pg.next_version(), verdict) {
             backend.submit(cx, write);
         }

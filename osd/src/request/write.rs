@@ -104,7 +104,7 @@ impl Writes {
         for clone in &execution.clones {
             let object = HObject { snap: clone.snap, ..op.request.object.clone() };
             let version = cx.pg.next_version();
-            cx.pg.usage_mut().note(&object, clone.usage);
+            cx.pg.inventory.note(&object, clone.usage);
             let changes = clone.changes(version);
             backend.submit(
                 cx,
@@ -160,7 +160,7 @@ impl Writes {
 
         cx.pg.counters_mut().writes += 1;
         cx.pg.counters_mut().write_bytes += bytes;
-        cx.pg.usage_mut().note(&write.object, usage);
+        cx.pg.inventory.note(&write.object, usage);
         cx.pg.check_target_space(bytes);
         self.add(cx, op, Some(Reply { result, versions, outcomes, events }));
         backend.submit(cx, write);

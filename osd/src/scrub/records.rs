@@ -12,6 +12,7 @@ use types::enc::{Decode, Encode};
 /// Stores the record of a scrub that has just ended, here and on every replica.
 pub fn publish(cx: &mut PgContext<'_>, record: Record) {
     store(cx, record);
+    cx.pg.inventory.is_audit_due = true;
     send_to_all(cx, false);
     cx.report_soon();
 }
@@ -29,6 +30,7 @@ pub fn offer_to_replicas(cx: &mut PgContext<'_>) {
 
 pub fn on_record(cx: &mut PgContext<'_>, record: &[u8], is_offer: bool) {
     let Ok(record) = Record::from_slice(record) else { return };
+    cx.pg.inventory.is_audit_due |= !is_offer;
     if !is_offer || record.supersedes(cx.pg.record()) {
         store(cx, record);
     }

@@ -3,19 +3,20 @@
 use super::bench::Bench;
 use super::loader::Loader;
 use super::reshape;
+use crate::audit;
 use crate::backend::{Backends, Event};
 use crate::client_op::ClientOp;
 use crate::context::task::{Answer, Call};
 use crate::context::{
     Action, ChunkId, Context, DAMAGE_REPORT, Next, OnDurable, Out, Page, PgContext, Progress,
     Queue, ReadResult, ReadTarget, RecoveryAction, ScrubAction, Step, Task, Work, drop_all,
-    pg_range,
 };
 use crate::pg::{Effect as PgEffect, Input as PgInput};
 use crate::recovery::{Pushes, Rebuild, Receiver, scan};
 use crate::request::Requests;
 use crate::scrub::{Pulls, Repairs, Scanner, Scrubber, records};
-use crate::snaps::Trimmer;
+use crate::snaps::pruner::{self, RemovalQueues};
+use crate::snaps::trimmer;
 use messenger::messages::peer::{Body, PeerMessage, RepAck, Seen};
 use seastore::{ReadData, ReadError};
 use types::{Epoch, OsdId, PgId};
@@ -32,7 +33,7 @@ pub struct Parts {
     pub scanner: Scanner,
     pub repairs: Repairs,
     pub pulls: Pulls,
-    pub trimmer: Trimmer,
+    pub removal_queues: RemovalQueues,
     pub bench: Option<Bench>,
 }
 
@@ -84,7 +85,6 @@ impl Parts {
             Action::Backend(pg, order) => {
                 cx.with_pg(pg, |cx| self.backends.of_mut(cx.pg).scrub(cx, order))
             }
-            Action::Trimmed(pg, result) => self.trimmer.on_trimmed(pg, result),
 
             Action::Step(Step::Chunk(key, seq)) => {
                 cx.with_pg(key.0, |cx| self.pushes.on_step(cx, *key, seq))
@@ -92,14 +92,12 @@ impl Parts {
             Action::Step(Step::Scrub(pg, number)) => self.scrubber.on_step(cx.now.mono, pg, number),
             Action::Step(Step::Wipe(pg)) => cx.with_pg(pg, |cx| scan::wipe_step(cx, false)),
             Action::Step(Step::Call(token)) => self.answer(cx, token, Answer::Done),
-            Action::Step(Step::Trim) => self.trimmer.on_step(cx.now.mono),
 
             Action::Resume(Queue::Tasks) => self.run_tasks(cx),
             Action::Resume(Queue::Copies) => self.requests.copies.send_copies(cx),
             Action::Resume(Queue::Pushes) => self.pushes.start_queued(cx),
             Action::Resume(Queue::Reservations) => self.receiver.grant_reservations(cx),
             Action::Resume(Queue::Repairs) => self.repairs.start_next(cx),
-            Action::Resume(Queue::Trims) => self.trimmer.on_admitted(cx),
         }
     }
 
@@ -165,7 +163,7 @@ impl Parts {
             Next::Pull => self.pulls.start(cx, &self.repairs, op),
             Next::Repair => self.repairs.step(cx, op),
             Next::RepairFailed => self.repairs.finish(cx, op, false),
-            Next::Trim => self.trimmer.trim_object(cx, op),
+            Next::Trim => trimmer::trim_object(cx, op),
         }
     }
 
@@ -231,6 +229,7 @@ impl Parts {
                 cx.pg.adopt_logged_usage();
                 records::offer_to_replicas(cx);
                 self.backends.of_mut(cx.pg).on_active(cx);
+                start_chores(cx);
                 Requests::unblock(cx)
             }
             PgEffect::Recovered { hash } => Requests::on_recovered(cx, hash),
@@ -253,7 +252,6 @@ impl Parts {
         self.pushes.end_interval(pg);
         self.receiver.end_interval(pg);
         self.scrubber.end_interval(pg);
-        self.trimmer.end_interval(pg);
         self.pulls.end_interval(pg, &mut origins);
         self.repairs.end_interval(pg, &mut origins);
         drop_all(origins, cx.out);
@@ -419,13 +417,7 @@ impl Parts {
             Work::Scrub { pg, number } if self.scrubber.is_scrubbing(pg, number) => {
                 cx.with_pg(pg, |cx| self.scrubber.ask_replicas(cx))
             }
-            Work::Trim { pg, since } => self.trimmer.on_metadata(cx.now.mono, pg, since, true),
             Work::Wipe(pg) => cx.with_pg(pg, |cx| scan::wipe_step(cx, is_logged)),
-            Work::Count(pg) => cx.with_pg(pg, |cx| {
-                if continue_count(cx) {
-                    cx.report_soon();
-                }
-            }),
             // The scrub has ended. `Shard` resumes the others itself, because they run before there is a map.
             Work::Scrub { .. } | Work::LoadMap | Work::LoadPg(_) => {}
         }
@@ -451,10 +443,6 @@ impl Parts {
             // The refusal of the chunk has been logged.
             Work::FreeOld { pg, since, at, .. } => {
                 return cx.with_interval(pg, since, |cx| self.receiver.free_old(cx, Some(at)));
-            }
-            Work::Trim { pg, since } => {
-                self.trimmer.on_metadata(cx.now.mono, pg, since, false);
-                format!("pg {pg} cannot be searched for clones")
             }
             Work::Wipe(pg) => {
                 cx.store.retry_later(Task { work: Work::Wipe(pg), is_logged: true });
@@ -483,10 +471,6 @@ impl Parts {
                 }
                 format!("pg {pg} cannot be scrubbed")
             }
-            Work::Count(pg) => {
-                cx.with_pg(pg, |cx| _ = cx.pg.usage_mut().end_scan());
-                format!("pg {pg} cannot be counted")
-            }
         };
         if !is_logged {
             cx.alarm(format!("{failure}: {error}"));
@@ -494,12 +478,9 @@ impl Parts {
     }
 }
 
-/// Continues to count the objects of a PG. Returns true if the count has ended now.
-pub fn continue_count(cx: &mut PgContext<'_>) -> bool {
-    let pg = cx.pg.id();
-    let Some((_, end)) = pg_range(cx.view, pg) else { return false };
-    cx.pg.usage_mut().scan(cx.store, &end).unwrap_or_else(|miss| {
-        cx.store.wait_task(&miss, Work::Count(pg).into(), cx.out);
-        false
-    })
+/// Starts the background tasks that a PG needs and does not have.
+pub fn start_chores(cx: &mut PgContext<'_>) {
+    audit::start_if_needed(cx);
+    trimmer::start_if_needed(cx);
+    pruner::start_if_needed(cx);
 }

@@ -1,7 +1,7 @@
 //! The order in which a shard creates, splits, merges and rebuilds its PGs. Each step is settled before the next one,
 //! because it may change which PGs exist.
 
-use super::dispatch::Parts;
+use super::dispatch::{Parts, start_chores};
 use super::loader::Late;
 use super::reshape::{self, target_of};
 use crate::backend::Event;
@@ -17,7 +17,7 @@ impl Parts {
     pub fn on_map(&mut self, cx: &mut Context<'_>, gap: bool, new_pools: &[PoolId], mine: &[PgId]) {
         cx.store.ratios = FullRatios::of(&cx.view.map);
         cx.hints.on_map(cx.store, &cx.view.map);
-        self.trimmer.on_map(cx);
+        self.removal_queues.on_map(cx);
         if !cx.view.booted {
             // A primary abandons what it receives from an OSD that is down, even within an interval.
             self.pushes.cancel_where(|_| true);
@@ -40,6 +40,13 @@ impl Parts {
         self.backends.handle(cx, Event::Map);
         self.settle(cx);
         cx.report_space(false);
+    }
+
+    /// Starts the background tasks that the PGs need.
+    pub fn start_chores(&mut self, cx: &mut Context<'_>) {
+        for id in cx.pgs.keys().copied().collect::<Vec<_>>() {
+            cx.with_pg(id, start_chores);
+        }
     }
 
     /// Brings a PG that was loaded late to the current map, together with those that waited for it.

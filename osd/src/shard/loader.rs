@@ -4,6 +4,7 @@ use super::bench::bench_object;
 use super::reshape::target_of;
 use crate::client_op::{ClientOp, Origin};
 use crate::context::{Context, Hints, Loading, Out, PgSlot, Shared, Task, Work};
+use crate::pg::clone_index::COMPLETE_KEY;
 use crate::pg::scrub_record::{RECORD_KEY, Record};
 use crate::pg::{self, MapView, Pg, meta_object};
 use bytes::Bytes;
@@ -24,8 +25,12 @@ pub(crate) fn osd_object() -> HObject {
 
 /// What the store has of a PG.
 enum Loaded {
-    /// The PG, with its encoded scrub record.
-    Whole(Box<Pg>, Option<Bytes>),
+    Whole {
+        pg: Box<Pg>,
+        /// Its encoded scrub record.
+        record: Option<Bytes>,
+        is_indexed: bool,
+    },
     Damaged(DecodeError),
     Nothing,
 }
@@ -140,11 +145,12 @@ impl Loader {
                 shared.store.wait_task(&miss, Task { work: Work::LoadPg(loading), is_logged }, out);
                 return None;
             }
-            Ok(Loaded::Whole(pg, record)) => {
+            Ok(Loaded::Whole { pg, record, is_indexed }) => {
                 let stored = record.and_then(|record| Record::from_slice(&record).ok());
                 // A PG that was never scrubbed becomes due from now on.
                 let record = stored.unwrap_or(Record::new(now.wall));
                 let mut slot = PgSlot::new(*pg, record, now.wall);
+                slot.inventory.is_indexed = is_indexed;
                 if stored.is_none() {
                     shared.store.submit_all([slot.set_record(record)]);
                 }
@@ -259,5 +265,10 @@ fn try_load(shared: &Shared, loading: &mut Loading) -> Result<Loaded, Miss> {
         };
     pg.local.check_spares(|spare| shared.store.exists(spare))?;
     pg.local.set_kept(shared.store.omap_get(&meta, pg::KEPT_KEY)?);
-    Ok(Loaded::Whole(pg, shared.store.omap_get(&meta, RECORD_KEY)?.map(copy)))
+    let is_indexed = shared.store.omap_get(&meta, COMPLETE_KEY)?.is_some();
+    Ok(Loaded::Whole {
+        pg,
+        record: shared.store.omap_get(&meta, RECORD_KEY)?.map(copy),
+        is_indexed,
+    })
 }

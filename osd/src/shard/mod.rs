@@ -297,7 +297,7 @@ impl Shard {
         self.with(now, view, out, |parts, cx| parts.repairs.on_tick(cx));
         self.with(now, view, out, |parts, cx| parts.scrubber.report_suspects(cx));
         self.with(now, view, out, |parts, cx| parts.rebuild_tick(cx));
-        self.with(now, view, out, |parts, cx| parts.trimmer.poll(cx));
+        self.with(now, view, out, |parts, cx| parts.start_chores(cx));
         self.on_scrub_time(now, view, out);
         if self.is_mounted() {
             self.with(now, view, out, |_, cx| cx.report_space(true));
@@ -306,10 +306,10 @@ impl Shard {
 
     /// When [`Self::on_wake`] has something to do.
     pub fn wake_at(&self) -> Instant {
-        let Parts { scrubber, requests, trimmer, .. } = &self.parts;
+        let Parts { scrubber, requests, .. } = &self.parts;
         let others = scrubber.next_deadline().min(requests.watchers.next_deadline());
         let others = others.min(self.shared.store.wake_at());
-        others.min(trimmer.next_deadline()).min(self.shared.tasks.wake_at())
+        others.min(self.shared.tasks.wake_at())
     }
 
     pub fn on_wake(&mut self, now: Now, view: &View, out: &mut Vec<Out>) {
@@ -319,9 +319,6 @@ impl Shard {
         if now.mono >= self.shared.tasks.wake_at() {
             self.shared.tasks.give_turn();
             self.with(now, view, out, |parts, cx| parts.run_tasks(cx));
-        }
-        if now.mono >= self.parts.trimmer.next_deadline() {
-            self.with(now, view, out, |parts, cx| parts.trimmer.poll(cx));
         }
         self.on_scrub_time(now, view, out);
     }

@@ -2,10 +2,10 @@
 //! are found where they wait, so tracking them costs nothing.
 
 use super::Shard;
-use super::dispatch::{Parts, continue_count};
+use super::dispatch::Parts;
 
 use crate::client_op::ClientOp;
-use crate::context::{Out, PgContext, PgSlot, Shared, pg_range};
+use crate::context::{Out, PgSlot, Shared};
 use crate::map::View;
 use crate::observe::{Average, Kept, Kind, Level, OPS_LISTED_MAX, PgReport, ShardPart, Stage};
 use crate::ops::usage::Usage;
@@ -23,22 +23,14 @@ const UNFOUND_LISTED_MAX: usize = 1000;
 
 impl Shard {
     /// Adds the statistics of the PGs that this shard leads to `stats`: of `all`, or of those that have changed.
-    pub fn pg_stats(
-        &mut self,
-        now: Now,
-        view: &View,
-        all: bool,
-        stats: &mut Vec<PgStat>,
-        out: &mut Vec<Out>,
-    ) {
-        let is_due = |slot: &PgSlot| slot.is_primary() && (all || !slot.is_reported());
-        let due = self.shared.pgs.iter().filter(|(_, slot)| is_due(slot));
-        for id in due.map(|(id, _)| *id).collect::<Vec<_>>() {
-            self.shared.context(now, view, out).with_pg(id, |cx| {
-                let usage = count(cx);
-                cx.pg.mark_reported();
-                stats.push(self.parts.pg_stat(cx.pg, usage, now, view));
-            });
+    pub fn pg_stats(&mut self, now: Now, view: &View, all: bool, stats: &mut Vec<PgStat>) {
+        let is_due = |slot: &&mut PgSlot| slot.is_primary() && (all || !slot.is_reported());
+        for slot in self.shared.pgs.values_mut().filter(is_due) {
+            // While the PG is counted this is the previous count, and `Out::StateChanged` follows.
+            let known = slot.known_usage();
+            let usage = slot.inventory.report(known);
+            slot.mark_reported();
+            stats.push(self.parts.pg_stat(slot, usage, now, view));
         }
     }
 
@@ -67,7 +59,7 @@ impl Shard {
     pub fn query(&self, now: Now, view: &View, id: PgId) -> Option<PgReport> {
         let pg = self.shared.pgs.get(&id).filter(|slot| slot.is_primary())?;
         let stat =
-            self.parts.pg_stat(pg, pg.known_usage().unwrap_or(pg.usage().latest()), now, view);
+            self.parts.pg_stat(pg, pg.known_usage().unwrap_or(pg.inventory.latest()), now, view);
         let mut report = PgReport {
             snaps_to_trim: view.map.snaps_to_trim(id.pool, &stat.purged),
             stat,
@@ -200,22 +192,10 @@ impl Parts {
     fn pg_stat(&self, slot: &PgSlot, usage: Usage, now: Now, view: &View) -> PgStat {
         let id = slot.id();
         let mut stat = pg_stat(slot, usage, self.scrubber.state(id), now, view);
-        stat.purged = self.trimmer.purged(id).cloned().unwrap_or_default();
+        stat.purged = slot.chores().purged.clone();
         self.backends.of(slot).complete_stat(slot, view, usage, &mut stat);
         stat
     }
-}
-
-/// The objects and bytes of a PG. They are scanned only if the log does not have them. During the scan this
-/// returns the previous count, and [`Out::StateChanged`] follows.
-pub(super) fn count(cx: &mut PgContext<'_>) -> Usage {
-    if cx.pg.known_usage().is_none() && cx.pg.usage().needs_scan() && cx.store.is_current() {
-        let Some((start, _)) = pg_range(cx.view, cx.pg.id()) else { return Usage::default() };
-        cx.pg.usage_mut().start_scan(start);
-        continue_count(cx);
-    }
-    let known = cx.pg.known_usage();
-    cx.pg.usage_mut().report(known)
 }
 
 fn osds(set: &[Member]) -> Vec<OsdId> {

@@ -4,6 +4,7 @@
 
 use crate::context::{Context, Out, PgSlot, add_meta_ops};
 use crate::map::View;
+use crate::pg::clone_index::COMPLETE_KEY;
 use crate::pg::scrub_record::Record;
 use crate::pg::{Child, MapView, Pg, meta_object};
 use crate::request::Watchers;
@@ -108,6 +109,9 @@ pub fn merge(cx: &mut Context<'_>, watchers: &mut Watchers, id: PgId, sources: V
     }
     let meta = slot.merge(sources.into_iter().map(PgSlot::into_pg).collect(), epoch, pool);
     add_meta_ops(slot.meta(), meta, &mut ops);
+    // The clone indexes of the sources go with their meta objects.
+    slot.inventory.is_indexed = false;
+    ops.push(TxnOp::OmapRemove { o: slot.meta().clone(), keys: vec![COMPLETE_KEY.into()] });
     ops.push(TxnOp::CreateCollection { pg: id, bits: pool.split_bits(id.seed) as u8 });
     cx.store.submit_all(ops);
     cx.store.submit_all([slot.set_record(record)]);

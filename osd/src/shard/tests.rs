@@ -2,6 +2,7 @@
 
 mod degraded;
 mod force;
+mod inventory;
 mod miss;
 mod rebuild;
 mod receiving;
@@ -76,12 +77,6 @@ pub(crate) struct World {
     pub(crate) snap_context: SnapContext,
     /// Requests for sources that have no answer yet.
     pub(crate) fetches: VecDeque<(u64, CopySource, Vec<Op>)>,
-}
-
-impl Shard {
-    fn count(&mut self, now: Now, view: &View, pg: PgId, out: &mut Vec<Out>) -> Usage {
-        report::count(&mut self.shared.context(now, view, out).resolve(pg).unwrap())
-    }
 }
 
 impl World {
@@ -281,6 +276,21 @@ impl World {
         let result = self.shard.with(now, &self.view, &mut out, f);
         self.take(out);
         result
+    }
+
+    /// Starts the background tasks that a tick would start, and runs until they have ended or sleep.
+    pub(crate) fn do_chores(&mut self, now: Now) {
+        self.with(now, |parts, cx| {
+            parts.start_chores(cx);
+            parts.run_tasks(cx);
+        });
+        self.settle();
+    }
+
+    /// The usage of a PG, once any count has ended.
+    pub(crate) fn usage_of(&mut self, pg: PgId) -> Usage {
+        self.do_chores(NOW);
+        self.shard.shared.pgs[&pg].known_usage().expect("the device is idle")
     }
 
     pub(crate) fn end_interval(&mut self) {

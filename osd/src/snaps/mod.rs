@@ -1,9 +1,10 @@
 //! Snapshots in the request path: which ones a write has to preserve, and which clone a read finds. `trimmer.rs` removes
-//! the clones of removed snapshots.
+//! the clones of removed snapshots, and `pruner.rs` their keys in the clone index.
 
+pub mod pruner;
 #[cfg(test)]
 mod tests;
-mod trimmer;
+pub mod trimmer;
 
 use crate::client_op::ClientOp;
 use crate::context::{Hints, Next, PgContext};
@@ -11,7 +12,6 @@ use crate::ops::errno;
 use crate::ops::snaps::{At, find};
 use maps::pool::pool_flags;
 use messenger::messages::osd_op::flag;
-pub use trimmer::Trimmer;
 use types::SnapId;
 
 /// Whether `snap` names a snapshot, and not an object's head.

@@ -25,14 +25,14 @@ fn with_removed_snapshot() -> (World, HObject) {
     (w, HObject::head(PG.pool, "", "", "o"))
 }
 
-/// Trims in these seconds. Returns whether the PG says then that nothing is left of the snapshot.
-fn trim_in(w: &mut World, seconds: std::ops::Range<u64>) -> bool {
-    for second in seconds {
-        let now = Now { mono: NOW.mono + Duration::from_secs(second), ..NOW };
-        w.with(now, |parts, cx| parts.trimmer.poll(cx));
-        w.settle();
-    }
-    w.with(NOW, |parts, _| parts.trimmer.purged(PG).is_some_and(|purged| purged.contains(SNAP)))
+/// Trims at this second. Returns whether the PG says then that nothing is left of the snapshot.
+fn trim_at(w: &mut World, second: u64) -> bool {
+    w.do_chores(Now { mono: NOW.mono + Duration::from_secs(second), ..NOW });
+    is_purged(w)
+}
+
+fn is_purged(w: &World) -> bool {
+    w.shard.shared.pgs[&PG].chores().purged.contains(SNAP)
 }
 
 fn write(w: &mut World, tid: u64, name: &str, text: &'static str, snaps: &[u64]) {
@@ -93,19 +93,26 @@ fn many_clones_are_trimmed_in_batches_when_the_flag_allows_it() {
     };
     remove_snapshot(&mut w);
     Rc::make_mut(&mut w.view.map).flags |= maps::map_flags::NOSNAPTRIM;
-    assert_eq!((trim_in(&mut w, 0..8), clones(&w)), (false, 40));
+    assert_eq!((trim_at(&mut w, 0), clones(&w)), (false, 40));
     Rc::make_mut(&mut w.view.map).flags &= !maps::map_flags::NOSNAPTRIM;
-    assert_eq!((trim_in(&mut w, 8..10), clones(&w)), (false, 24));
-    assert_eq!((trim_in(&mut w, 10..16), clones(&w)), (true, 0));
+    w.with(NOW, |parts, cx| parts.start_chores(cx));
+    while clones(&w) == 40 {
+        assert!(w.step());
+    }
+    Rc::make_mut(&mut w.view.map).flags |= maps::map_flags::NOSNAPTRIM;
+    w.settle();
+    assert!(!is_purged(&w) && clones(&w) >= 24, "{} clones are left", clones(&w));
+    Rc::make_mut(&mut w.view.map).flags &= !maps::map_flags::NOSNAPTRIM;
+    assert_eq!((trim_at(&mut w, 10), clones(&w)), (true, 0));
 }
 
 /// Peering may bring back a clone whose removal was not durable everywhere.
 #[test]
 fn a_new_interval_forgets_what_was_purged() {
     let (mut w, _) = with_removed_snapshot();
-    assert!(trim_in(&mut w, 0..4));
+    assert!(trim_at(&mut w, 0));
     w.end_interval();
-    assert!(!trim_in(&mut w, 4..5));
+    assert!(!is_purged(&w));
 }
 
 #[test]
@@ -115,17 +122,26 @@ fn a_head_forgets_a_clone_that_an_interrupted_trim_has_removed() {
     w.shard.submit_raw(vec![TxnOp::Remove { o }].into());
     w.settle();
     assert_eq!(w.shard.shared.store.exists(&head), Ok(true));
-    assert!(trim_in(&mut w, 0..3));
+    assert!(trim_at(&mut w, 0));
     assert_eq!(w.shard.shared.store.exists(&head), Ok(false));
 }
 
 #[test]
 fn a_snapshot_is_not_purged_by_a_pass_in_which_an_object_has_failed() {
-    let (mut w, _) = with_removed_snapshot();
-    trim_in(&mut w, 0..2);
-    w.with(NOW, |parts, _| parts.trimmer.on_trimmed(PG, errno::ENOSPC));
-    assert!(!trim_in(&mut w, 2..4));
-    assert!(trim_in(&mut w, 4..10));
+    let (mut w, head) = with_removed_snapshot();
+    w.with(NOW, |parts, cx| parts.start_chores(cx));
+    // The trim waits for its object, and fails there.
+    w.with(NOW, |_, cx| cx.with_pg(PG, |cx| cx.pg.queues().hold(head.hash)));
+    w.settle();
+    w.with(NOW, |_, cx| {
+        cx.with_pg(PG, |cx| {
+            let waiting = cx.pg.queues().drain();
+            assert_eq!(waiting.len(), 1);
+            waiting.into_iter().for_each(|op| cx.reply(op, errno::ENOSPC));
+        })
+    });
+    assert!(!trim_at(&mut w, 2));
+    assert!(trim_at(&mut w, 4));
 }
 
 #[test]
@@ -167,7 +183,7 @@ fn a_snapshot_id_that_is_used_and_removed_again_is_trimmed_again() {
     let (mut w, head) = with_removed_snapshot();
     let map = Rc::make_mut(&mut w.view.map);
     map.pools.get_mut(&PG.pool).unwrap().applications.entry("cephfs".into()).or_default();
-    assert!(trim_in(&mut w, 0..4));
+    assert!(trim_at(&mut w, 0));
     let queue = std::mem::take(&mut Rc::make_mut(&mut w.view.map).removed_snaps_queue);
     w.map();
     w.snap_context = SnapContext::default();
@@ -177,6 +193,6 @@ fn a_snapshot_id_that_is_used_and_removed_again_is_trimmed_again() {
     w.settle();
     assert_eq!(w.shard.store().exists(&head), Ok(true));
     Rc::make_mut(&mut w.view.map).removed_snaps_queue = queue;
-    assert!(trim_in(&mut w, 4..8));
+    assert!(trim_at(&mut w, 4));
     assert_eq!(w.shard.store().exists(&head), Ok(false));
 }

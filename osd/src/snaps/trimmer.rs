@@ -1,249 +1,228 @@
 //! Removal of the clones that only removed snapshots needed.
 //!
-//! A primary searches its PG for clones whose snapshots are in the map's queue of removed ones, and trims them object by
-//! object in the background. It reports the end to the monitor, which takes a snapshot off the queue when all PGs have.
+//! Each primary has a task that looks up the map's queue of removed snapshots in its clone index, and trims the objects
+//! that it finds. It reports the end to the monitor, which takes a snapshot off the queue when all PGs have. Until the
+//! index is complete the task searches the whole PG, because a full OSD has to trim in order to get space.
 
-use super::is_snapshot;
-use crate::client_op::ClientOp;
-use crate::context::{Action, Context, Next, OBJECT_BYTES, PgContext, Queue, Step, Work, pg_range};
-use crate::ops::snaps::{CLONES_XATTR, Clones, trim};
-use crate::ops::{Disposition, errno};
+use crate::client_op::{ClientOp, Trim};
+use crate::context::task::{Io, Pending, join};
+use crate::context::{Next, OBJECT_BYTES, PgContext, range_of};
+use crate::ops::Disposition;
+use crate::ops::snaps::trim;
+use crate::pg::clone_index::{self, IndexKey};
 use crate::scheduler::Class;
 use maps::map_flags;
 use maps::snaps::SnapSet;
-use seastore::Miss;
-use std::collections::BTreeMap;
+use seastore::{Miss, ReadError};
+use std::ops::Range;
 use std::time::Duration;
-use types::{Decode, Epoch, HObject, Instant, PgId, SnapId};
+use types::{HObject, PgId, PoolId, SnapId};
 
-/// Objects that are listed at once to find clones.
-const PAGE: usize = 256;
-/// Objects that are trimmed before the next rest.
-const AT_ONCE: usize = 16;
-/// The pause while the store has delayed transactions.
-const REST_WHILE_DELAYED: Duration = Duration::from_millis(50);
-/// The pause while objects are being trimmed.
-const REST: Duration = Duration::from_millis(2);
+/// The objects that are listed, and the index keys that are followed, in one step.
+const STEP_OBJECTS: usize = 16;
 
-/// The pause before a PG is searched again in which an object could not be trimmed.
+/// The pause after a pass in which an object could not be read or trimmed.
 const AGAIN_AFTER: Duration = Duration::from_secs(3);
 
-/// A PG that is being searched for clones of removed snapshots.
-#[derive(Debug)]
-struct Trimming {
+/// Why a pass has ended before it had purged its snapshots.
+enum Stop {
+    /// The PG may not trim now, or an object could not be trimmed.
+    Later,
+    Unreadable(ReadError),
+}
+
+impl From<ReadError> for Stop {
+    fn from(error: ReadError) -> Self {
+        Self::Unreadable(error)
+    }
+}
+
+/// Starts the PG's task if there is something to trim.
+pub fn start_if_needed(cx: &mut PgContext<'_>) {
+    let has_work = |removed| !cx.pg.chores().purged.contains_all(removed);
+    if !cx.pg.chores().is_trimming && trimmable(cx).is_some_and(has_work) {
+        cx.pg.chores_mut().is_trimming = true;
+        cx.tasks.spawn(Some(cx.pg.id()), run(cx.tasks.clone(), cx.pg.id()));
+        cx.run_tasks_soon();
+    }
+}
+
+/// Trims the object of an internal request that the object's queue has let through.
+pub fn trim_object(cx: &mut PgContext<'_>, op: Box<ClientOp>) {
+    let (Some(removed), Some(Trim { seen, .. })) = (removed(cx), op.trims.as_deref()) else {
+        return cx.reply(op, 0);
+    };
+    match trim(&op.reader(cx.store, 0), removed, seen) {
+        Ok(done) if matches!(done.disposition, Disposition::Read) => cx.reply(op, 0),
+        Ok(done) => cx.pass_on(op, Next::Write(Box::new(done))),
+        Err(miss) => cx.pass_on(op, Next::AwaitMetadata(miss)),
+    }
+}
+
+fn removed<'a>(cx: &PgContext<'a>) -> Option<&'a SnapSet> {
+    cx.view.map.removed_snaps_queue.get(&cx.pg.id().pool)
+}
+
+/// The removed snapshots, if the PG may trim now. An unfound object may have clones that this copy does not know.
+fn trimmable<'a>(cx: &PgContext<'a>) -> Option<&'a SnapSet> {
+    let is_allowed = cx.view.map.flags & map_flags::NOSNAPTRIM == 0;
+    removed(cx).filter(|_| is_allowed && cx.pg.is_active() && cx.pg.log().marks().is_empty())
+}
+
+/// Takes passes until no removed snapshot is left. Snapshots that are removed during a pass wait for the next one.
+async fn run(io: Io, pg: PgId) {
+    let mut is_logged = false;
+    while let Ok(Some(pass)) = io.look_up_in(pg, |cx| Ok(Pass::begin(cx))).await {
+        match pass.run().await {
+            Ok(()) => continue,
+            Err(Stop::Unreadable(error)) if !std::mem::replace(&mut is_logged, true) => {
+                let text = format!("pg {pg} cannot be searched for clones: {error}");
+                io.with(|cx| cx.alarm(text)).await;
+            }
+            Err(_) => {}
+        }
+        io.sleep(AGAIN_AFTER).await;
+    }
+}
+
+/// One search of a PG for the clones of some removed snapshots.
+struct Pass {
+    io: Io,
     pg: PgId,
-    since: Epoch,
-    removed: SnapSet,
-    /// The search has reached this object, or has ended if this is `None`.
-    after: Option<HObject>,
-    /// Objects that are being trimmed.
-    pending: u32,
-    /// An object could not be read, or had no free space.
-    has_failed: bool,
-    /// The search continues at this time.
-    rests_until: Instant,
+    snaps: SnapSet,
+    /// All objects of the PG.
+    objects: Range<HObject>,
+    is_indexed: bool,
 }
 
-/// Trims one PG of a shard at a time.
-#[derive(Debug, Default)]
-pub struct Trimmer {
-    trimming: Option<Trimming>,
-    /// PGs in which an object could not be trimmed, and when each is searched again.
-    retry_at: BTreeMap<PgId, Instant>,
-    /// The removed snapshots of which a PG has no clone left, as far as that was checked in its current interval.
-    purged: BTreeMap<PgId, SnapSet>,
-}
-
-impl Trimmer {
-    /// Trims the object of an internal request that the object's queue has let through.
-    pub fn trim_object(&mut self, cx: &mut PgContext<'_>, op: Box<ClientOp>) {
-        let seen = op.trims.as_deref().unwrap_or_default();
-        let Some(removed) = self.trimming.as_ref().map(|trimming| &trimming.removed) else {
-            return cx.reply(op, 0);
-        };
-        match trim(&op.reader(cx.store, 0), removed, seen) {
-            Ok(done) if matches!(done.disposition, Disposition::Read) => cx.reply(op, 0),
-            Ok(done) => cx.pass_on(op, Next::Write(Box::new(done))),
-            Err(miss) => cx.pass_on(op, Next::AwaitMetadata(miss)),
-        }
-    }
-
-    /// The trim of an object is durable, or has failed with `result`.
-    pub fn on_trimmed(&mut self, pg: PgId, result: i32) {
-        if let Some(trimming) = self.trimming.as_mut().filter(|trimming| trimming.pg == pg) {
-            trimming.pending = trimming.pending.saturating_sub(1);
-            trimming.has_failed |= matches!(result, errno::EIO | errno::ENOSPC);
-        }
-    }
-
-    /// Forgets the snapshots that have left the map's queue. Another file system on the same pool may use their IDs again:
-    /// its clones must then be kept until it removes them, and trimmed when it does.
-    pub fn on_map(&mut self, cx: &mut Context<'_>) {
-        let (map, none) = (&cx.view.map, SnapSet::default());
-        let queue_of = |pg: PgId| map.removed_snaps_queue.get(&pg.pool).unwrap_or(&none);
-        if let Some(trimming) = &mut self.trimming {
-            trimming.removed.intersect(queue_of(trimming.pg));
-        }
-        for (pg, purged) in &mut self.purged {
-            if !queue_of(*pg).contains_all(purged) {
-                purged.intersect(queue_of(*pg));
-                cx.with_pg(*pg, |cx| cx.pg.mark_changed());
-            }
-        }
-    }
-
-    pub fn purged(&self, pg: PgId) -> Option<&SnapSet> {
-        self.purged.get(&pg)
-    }
-
-    pub fn end_interval(&mut self, pg: PgId) {
-        self.purged.remove(&pg);
-    }
-
-    /// When this shard has to be woken to trim.
-    pub fn next_deadline(&self) -> Instant {
-        self.trimming.as_ref().map_or(Instant::NEVER, |trimming| trimming.rests_until)
-    }
-
-    /// Continues to trim, or begins with the next PG that has something to trim.
-    pub fn poll(&mut self, cx: &mut Context<'_>) {
-        // A delayed transaction is not in the store yet, and may create a clone.
-        if !cx.store.is_current() {
-            if let Some(trimming) = &mut self.trimming {
-                trimming.rests_until = cx.now.mono + REST_WHILE_DELAYED;
-            }
-            return;
-        }
-        let Some(trimming) = &mut self.trimming else { return self.start_trimming(cx) };
-        let now = cx.now.mono;
-        if now < trimming.rests_until {
-            return;
-        }
-        let slot = cx.pgs.get(&trimming.pg);
-        let serves = slot.is_some_and(|s| s.is_active() && s.since() == trimming.since);
-        if !serves {
-            self.trimming = None;
-            return;
-        }
-        trimming.rests_until = now + REST;
-        if trimming.pending > 0 {
-            return;
-        }
-        let (pg, since) = (trimming.pg, trimming.since);
-        let Some(after) = trimming.after.clone() else {
-            match trimming.has_failed {
-                true => drop(self.retry_at.insert(pg, now + AGAIN_AFTER)),
-                false => drop(self.purged.insert(pg, std::mem::take(&mut trimming.removed))),
-            }
-            self.trimming = None;
-            cx.with_pg(pg, |cx| cx.report_soon());
-            // The next PG does not wait for the next tick.
-            return self.start_trimming(cx);
-        };
-        trimming.rests_until = Instant::NEVER;
-        match self.trim_after(cx, pg, &after) {
-            Ok(()) => cx.defer(Action::Resume(Queue::Trims)),
-            Err(miss) => cx.store.wait_task(&miss, Work::Trim { pg, since }.into(), cx.out),
-        }
-    }
-
-    pub fn on_step(&mut self, now: Instant) {
-        if let Some(trimming) = &mut self.trimming {
-            trimming.rests_until = now + REST;
-        }
-    }
-
-    /// The metadata that the search missed are in memory. If they cannot be read, it restarts later.
-    pub fn on_metadata(&mut self, now: Instant, pg: PgId, since: Epoch, found: bool) {
-        let of = |trimming: &Trimming| trimming.pg == pg && trimming.since == since;
-        match &mut self.trimming {
-            Some(trimming) if of(trimming) && found => trimming.rests_until = now,
-            Some(trimming) if of(trimming) => self.trimming = None,
-            _ => {}
-        }
-    }
-
-    fn start_trimming(&mut self, cx: &mut Context<'_>) {
-        let map = &cx.view.map;
-        if map.removed_snaps_queue.is_empty() || map.flags & map_flags::NOSNAPTRIM != 0 {
-            return;
-        }
-        self.retry_at.retain(|_, at| cx.now.mono < *at);
-        let next = cx.pgs.iter().find_map(|(id, slot)| {
-            let removed = map.removed_snaps_queue.get(&id.pool)?;
-            // The trim of an unfound object would wait, and with it those of all other PGs.
-            let can_trim = slot.is_active() && slot.log().marks().is_empty();
-            let is_purged = self.purged(*id).unwrap_or(&SnapSet::default()).contains_all(removed);
-            (can_trim && !is_purged && !self.retry_at.contains_key(id))
-                .then(|| (*id, slot.since(), removed.clone()))
-        });
-        let Some((pg, since, removed)) = next else { return };
-        let after = pg_range(cx.view, pg).map(|(start, _)| start);
-        let rests_until = cx.now.mono;
-        self.trimming = Some(Trimming {
+impl Pass {
+    /// Returns `None` if there is nothing to do. The task ends then.
+    fn begin(cx: &mut PgContext<'_>) -> Option<Self> {
+        let mut snaps = trimmable(cx).cloned().unwrap_or_default();
+        let chores = cx.pg.chores_mut();
+        snaps.subtract(&chores.purged);
+        (chores.is_trimming, chores.trimming) = (!snaps.is_empty(), snaps.clone());
+        let (pg, is_indexed) = (cx.pg.id(), cx.pg.inventory.is_indexed);
+        let (start, end) = range_of(pg, cx.pg.mapping().pg_num);
+        (!snaps.is_empty()).then(|| Self {
+            io: cx.tasks.clone(),
             pg,
-            since,
-            removed,
-            after,
-            pending: 0,
-            has_failed: false,
-            rests_until,
-        });
+            snaps,
+            objects: start..end,
+            is_indexed,
+        })
     }
 
-    /// A head may name a clone that is gone: each has a log entry of its own, and an interval can end between them.
-    fn names_clones(&self, cx: &Context<'_>, head: &HObject) -> Result<bool, Miss> {
-        let stored = cx.store.xattr(head, CLONES_XATTR)?;
-        Ok(stored
-            .and_then(|bytes| Clones::from_slice(bytes).ok())
-            .is_some_and(|has| !has.clones.is_empty()))
+    async fn run(&self) -> Result<(), Stop> {
+        let mut is_whole = true;
+        if self.is_indexed {
+            for (first, count) in self.snaps.ranges() {
+                is_whole &= self.follow_index(first..first.saturating_add(count)).await?;
+            }
+        } else {
+            is_whole = self.search(self.objects.clone()).await?;
+        }
+        is_whole.then_some(()).ok_or(Stop::Later)?;
+        let purge = |cx: &mut PgContext<'_>| {
+            let chores = cx.pg.chores_mut();
+            chores.purged.union(&std::mem::take(&mut chores.trimming));
+            cx.report_soon();
+            Ok(())
+        };
+        Ok(self.io.look_up_in(self.pg, purge).await?)
     }
 
-    /// Trims the next objects that have clones.
-    fn trim_after(&mut self, cx: &mut Context<'_>, pg: PgId, after: &HObject) -> Result<(), Miss> {
-        let Some((_, end)) = pg_range(cx.view, pg) else { return Ok(()) };
-        let found = cx.store.list(after, &end, PAGE)?;
-        let mut next = (found.len() == PAGE).then(|| found.last().map(|o| (**o).clone())).flatten();
-        let mut objects: Vec<(HObject, Vec<u64>)> = Vec::new();
-        for (index, object) in found.iter().filter(|o| !o.name.is_empty()).enumerate() {
-            let head = HObject { snap: SnapId::HEAD, ..(**object).clone() };
-            let clone = is_snapshot(object.snap).then_some(object.snap.0);
-            if let Some((last, seen)) = objects.last_mut()
-                && *last == head
-            {
-                seen.extend(clone);
-                continue;
+    /// Trims the objects that are indexed under `snaps`. Returns false if one could not be trimmed.
+    async fn follow_index(&self, snaps: Range<u64>) -> Result<bool, Stop> {
+        let (mut after, mut is_whole) = (None, true);
+        loop {
+            self.io.take_turn(Class::Removal, OBJECT_BYTES).await;
+            let snaps = snaps.clone();
+            let scan = move |cx: &mut PgContext<'_>| {
+                clone_index::scan(cx.store, cx.pg.meta(), snaps.clone(), after, STEP_OBJECTS)
+            };
+            let keys = self.io.look_up_in(self.pg, scan).await?;
+            let ranges = keys.iter().map(|key| objects_of(self.pg.pool, *key));
+            // A PG that has been split keeps the keys of the objects that it gave away.
+            let own = ranges.filter(|range| self.objects.contains(&range.start));
+            for result in join(own.map(|range| self.search(range)), STEP_OBJECTS).await {
+                is_whole &= result?;
             }
-            match clone.map_or_else(|| self.names_clones(cx, &head), |_| Ok(true)) {
-                Ok(true) => {}
-                Ok(false) => continue,
-                Err(miss) if index == 0 => return Err(miss),
-                Err(_) => {
-                    next = Some(head);
-                    break;
-                }
-            }
-            if objects.len() < AT_ONCE {
-                objects.push((head, Vec::from_iter(clone)));
-            } else {
-                // The clones of one object follow each other, and the head is behind them.
-                next = objects.last().map(|(last, _)| last.clone());
-                break;
+            match keys.get(STEP_OBJECTS - 1) {
+                Some(last) => after = Some(*last),
+                None => return Ok(is_whole),
             }
         }
-        let Some(trimming) = &mut self.trimming else { return Ok(()) };
-        trimming.after = next;
-        trimming.pending = objects.len() as u32;
-        for (head, seen) in objects {
-            let op = Box::new(ClientOp::to_trim(pg, head, seen, cx.now.mono));
-            cx.pass_on(op, Next::Admit);
-        }
-        Ok(())
     }
 
-    /// Charges the batch that was just admitted to the scheduler, which decides when the next one starts.
-    pub fn on_admitted(&mut self, cx: &mut Context<'_>) {
-        let objects = self.trimming.as_ref().map_or(0, |trimming| trimming.pending);
-        cx.schedule(Class::Removal, u64::from(objects) * OBJECT_BYTES, Step::Trim)
+    /// Trims the objects in a range. Returns false if one could not be trimmed.
+    async fn search(&self, mut objects: Range<HObject>) -> Result<bool, Stop> {
+        let (mut is_whole, mut started) = (true, 1);
+        loop {
+            self.io.take_turn(Class::Removal, started.max(1) * OBJECT_BYTES).await;
+            let range = objects.clone();
+            let step = self.io.look_up_in(self.pg, move |cx| start_trims(cx, &range));
+            let Started { trims, next } = step.await?.ok_or(Stop::Later)?;
+            started = trims.len() as u64;
+            for trim in trims {
+                is_whole &= trim.is_done().await;
+            }
+            match next {
+                Some(next) => objects.start = next,
+                None => return Ok(is_whole),
+            }
+        }
     }
+}
+
+/// The objects that have the placement hash of `key`.
+fn objects_of(pool: PoolId, key: IndexKey) -> Range<HObject> {
+    let end = match key.hash.reverse_bits().checked_add(1) {
+        Some(next) => HObject::lower_bound(pool, next.reverse_bits()),
+        None => HObject::lower_bound(PoolId(pool.0 + 1), 0),
+    };
+    HObject::lower_bound(pool, key.hash)..end
+}
+
+/// The result of one step of a search.
+struct Started {
+    trims: Vec<Pending>,
+    /// Where the search continues, unless it has ended.
+    next: Option<HObject>,
+}
+
+/// Starts to trim those of the first objects in a range that need it. Returns `None` if the PG may not trim now.
+fn start_trims(cx: &mut PgContext<'_>, objects: &Range<HObject>) -> Result<Option<Started>, Miss> {
+    let Some(removed) = trimmable(cx) else { return Ok(None) };
+    let found = cx.store.list(&objects.start, &objects.end, STEP_OBJECTS)?;
+    let mut heads: Vec<(HObject, Vec<u64>)> = Vec::new();
+    for object in found.iter().filter(|object| !object.name.is_empty()) {
+        if !clone_index::snaps_of(cx.store, object)?.iter().any(|snap| removed.contains(*snap)) {
+            continue;
+        }
+        // The clones of one object follow each other, and the head is behind them.
+        let head = HObject { snap: SnapId::HEAD, ..(**object).clone() };
+        let clone = (object.snap != SnapId::HEAD).then_some(object.snap.0);
+        match heads.last_mut() {
+            Some((last, seen)) if *last == head => seen.extend(clone),
+            _ => heads.push((head, Vec::from_iter(clone))),
+        }
+    }
+    let next = found.get(STEP_OBJECTS - 1).map(|last| next_candidate(last, removed));
+    let start = |(head, seen)| {
+        let pending = cx.tasks.pending();
+        let trim = Trim { seen, token: pending.token() };
+        cx.pass_on(Box::new(ClientOp::to_trim(cx.pg.id(), head, trim, cx.now.mono)), Next::Admit);
+        pending
+    };
+    Ok(Some(Started { trims: heads.into_iter().map(start).collect(), next }))
+}
+
+/// The first name after `last` that may need trimming. It skips the clones whose IDs have not been removed, because their
+/// head tells whether they are needed.
+fn next_candidate(last: &HObject, removed: &SnapSet) -> HObject {
+    let after = last.snap.0.saturating_add(1);
+    let range = removed.ranges().find(|(first, count)| first.saturating_add(*count) > after);
+    let snap = range.map_or(SnapId::HEAD.0, |(first, _)| first.min(SnapId::HEAD.0)).max(after);
+    HObject { snap: SnapId(snap), ..last.clone() }
 }

@@ -11,6 +11,7 @@ use osd::ops::layout::STRIPE_BYTES_MAX;
 use osd::ops::snaps::{CLONES_XATTR, Clones};
 use osd::pg::info::{CopyState, PgInfo};
 use osd::pg::interval::same_interval;
+use osd::pg::inventory_check::InventoryCheck;
 use osd::pg::log::Entry;
 use osd::pg::{INFO_KEY, meta_object};
 use seastore::sharing::Owners;
@@ -90,7 +91,7 @@ impl Mounted {
     }
 
     /// Looks at metadata, as often as something is missed.
-    fn look<T>(&mut self, look: impl Fn(&Store) -> Result<T, Miss>) -> Result<T, String> {
+    fn look<T>(&mut self, mut look: impl FnMut(&Store) -> Result<T, Miss>) -> Result<T, String> {
         const TOKEN: u64 = u64::MAX;
         loop {
             let miss = match look(&self.store) {
@@ -259,6 +260,21 @@ fn load_shard(
     Ok(())
 }
 
+/// Compares the usage in each PG's log, and its clone index, with its objects.
+fn check_inventories(m: &mut Mounted) -> Result<Vec<String>, String> {
+    let mut findings = Vec::new();
+    for (pg, _) in Vec::from_iter(m.store.collections()) {
+        let Some(mut check) = m.look(|store| InventoryCheck::begin(store, pg))? else { continue };
+        while !m.look(|store| check.step(store))? {}
+        findings.extend(check.findings().iter().map(|finding| format!("pg {pg}: {finding}")));
+        if let Some(logged) = check.logged.filter(|logged| *logged != check.counted()) {
+            findings
+                .push(format!("pg {pg} has {:?}, and its log says {logged:?}", check.counted()));
+        }
+    }
+    Ok(findings)
+}
+
 /// Checks what the OSDs' disks hold. `removed`: all PGs were clean and quiet, so their copies agree, and have nothing
 /// of these snapshots.
 pub fn check(disks: &[(OsdId, &Disk)], removed: Option<&BTreeSet<u64>>) -> Vec<String> {
@@ -290,6 +306,10 @@ pub fn check(disks: &[(OsdId, &Disk)], removed: Option<&BTreeSet<u64>>) -> Vec<S
                 load_shard(*osd, &mut mounted, (&mut copies, &mut chunks), &mut findings)
             {
                 findings.push(format!("{at}: {e}"));
+            }
+            if removed.is_some() {
+                let found = check_inventories(&mut mounted).unwrap_or_else(|e| vec![e]);
+                findings.extend(found.iter().map(|f| format!("{at}: {f}")));
             }
             if let Err(e) = mounted.take_a_write() {
                 findings.push(format!("{at}: {e}"));

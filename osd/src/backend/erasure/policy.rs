@@ -58,7 +58,7 @@ pub fn waiting_bytes(primary: &Primary) -> u64 {
 pub fn on_write(cx: &PgContext<'_>, primary: &Rc<Primary>, object: &HObject, bytes: u64) {
     let (cold_at, pressure) = (cx.now.mono + primary.tuning.fold_delay, primary.pressure.get());
     enqueue(primary, object, (cold_at, Instant::ZERO), bytes, pressure);
-    let data_bytes = cx.pg.usage().latest().allocated_bytes;
+    let data_bytes = cx.pg.inventory.latest().allocated_bytes;
     let mut policy = primary.policy.borrow_mut();
     policy.backlog.charge(bytes, pressure.budget(data_bytes, primary.tuning.burst_bytes));
     if policy.backlog.owed_bytes() > policy.urgent_bytes && policy.urgent_tasks < IN_FLIGHT_MAX {

@@ -69,7 +69,7 @@ impl PgContext<'_> {
 
     /// Adjusts the PG's usage for a write that its back end is about to submit by itself.
     pub fn count_write(&mut self, object: &HObject, change: UsageChange) {
-        self.pg.usage.note(object, change);
+        self.pg.inventory.note(object, change);
         self.pg.mark_changed();
     }
 
@@ -92,14 +92,11 @@ impl PgContext<'_> {
 
     /// Logs, stores and replicates a write of an active primary. The PG's usage has been adjusted for it.
     pub fn submit(&mut self, mut write: NewWrite) {
-        write.totals = self.pg.usage.exact().map(|usage| Totals { bits: self.pg.bits(), usage });
+        write.totals =
+            self.pg.inventory.exact().map(|usage| Totals { bits: self.pg.bits(), usage });
         let (mut fx, write_id) = (std::mem::take(&mut self.pending.pg_effects), write.write_id);
         self.pg.submit(write, &mut fx);
         self.perform(fx, write_id);
-        if !self.store.is_current() {
-            // A count in progress would not see the change in the store.
-            self.pg.usage.cancel_scan();
-        }
     }
 
     /// Calls a method of the state machine that has effects.
@@ -156,6 +153,9 @@ impl PgContext<'_> {
         let mut ops = Vec::with_capacity(txn.changes.len() + txn.meta.len());
         if let Some(object) = txn.object.map(ObjectName::new) {
             ops.extend(txn.changes.into_iter().map(|change| txn_op(change, object.clone())));
+            if let Token::Entry(version) = token {
+                self.index_write(&object, version, &mut ops);
+            }
         }
         add_meta_ops(&self.pg.meta, txn.meta, &mut ops);
         let (pg, since) = (self.pg.id(), self.recorder.now.mono);

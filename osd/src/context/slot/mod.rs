@@ -1,11 +1,13 @@
 //! The slot of a PG: its state machine, and the state that several parts of a shard need of that PG.
 //!
-//! `effects.rs` performs the state machine's effects, and `acks.rs` sends a replica's acknowledgements.
+//! `effects.rs` performs the state machine's effects, `acks.rs` sends a replica's acknowledgements, and `index.rs`
+//! adds to the clone index.
 
 mod acks;
 mod effects;
+mod index;
 
-use super::usage::UsageCount;
+use super::inventory::Inventory;
 use crate::client_op::{ClientOp, Origin};
 use crate::ops::usage::Usage;
 use crate::pg::fence::RecentWrites;
@@ -15,6 +17,7 @@ use crate::pg::{Pg, PgState, meta_object};
 use crate::space::ROOM_CAP;
 use bytes::Bytes;
 use maps::pool::split_bits;
+use maps::snaps::SnapSet;
 use messenger::messages::peer::SpaceReport;
 use seastore::{ObjectName, TxnOp};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -30,7 +33,7 @@ pub struct PgSlot {
     pg: Pg,
     /// The object that holds the PG's info and log.
     meta: ObjectName,
-    usage: UsageCount,
+    pub inventory: Inventory,
     record: Record,
     counters: Counters,
     /// The value of `counters.reads` that the monitor has, or `None` if other statistics have changed.
@@ -65,6 +68,20 @@ struct IntervalState {
     refuses_transfers: bool,
     refusal_logged: bool,
     list_failure_logged: bool,
+    chores: Chores,
+}
+
+/// The background tasks that a PG has in one interval, and how far trimming has come.
+#[derive(Debug, Default)]
+pub struct Chores {
+    pub is_auditing: bool,
+    /// A task removes stale keys from the clone index.
+    pub is_pruning: bool,
+    pub is_trimming: bool,
+    /// The removed snapshots that the current pass of the trimmer will have purged.
+    pub trimming: SnapSet,
+    /// The removed snapshots of which the PG has no clone left. Peering may bring clones back, so this holds for one interval.
+    pub purged: SnapSet,
 }
 
 /// What a primary has done since the PG was loaded.
@@ -98,7 +115,7 @@ impl PgSlot {
         Self {
             meta: Rc::new(meta_object(pg.id())),
             pg,
-            usage: UsageCount::default(),
+            inventory: Inventory::default(),
             record,
             counters: Counters::default(),
             reads_reported: None,
@@ -118,7 +135,7 @@ impl PgSlot {
 
     /// Forgets what holds for one interval only. Returns the origins of the requests that waited here.
     pub fn end_interval(&mut self) -> Vec<Origin> {
-        self.usage.forget();
+        self.inventory.forget();
         let IntervalState { mut queues, blocked, no_lease, degraded, .. } =
             std::mem::take(&mut self.interval);
         let waiting = queues.drain().into_iter().chain(blocked).chain(no_lease).chain(degraded);
@@ -128,6 +145,13 @@ impl PgSlot {
     /// Returns true for the first failure to list the PG in this interval, which is the one to log.
     pub fn note_list_failure(&mut self) -> bool {
         !std::mem::replace(&mut self.interval.list_failure_logged, true)
+    }
+
+    pub fn chores(&self) -> &Chores {
+        &self.interval.chores
+    }
+    pub fn chores_mut(&mut self) -> &mut Chores {
+        &mut self.interval.chores
     }
 
     pub fn recent_writes(&mut self) -> &mut Option<Box<RecentWrites>> {
@@ -203,12 +227,6 @@ impl PgSlot {
 
 /// Statistics.
 impl PgSlot {
-    pub fn usage(&self) -> &UsageCount {
-        &self.usage
-    }
-    pub fn usage_mut(&mut self) -> &mut UsageCount {
-        &mut self.usage
-    }
     /// The hash bits that the PG fixes.
     pub fn bits(&self) -> u8 {
         split_bits(self.id().seed, self.mapping().pg_num) as u8
@@ -220,12 +238,12 @@ impl PgSlot {
     }
     /// The usage, if it is known without reading objects.
     pub fn known_usage(&self) -> Option<Usage> {
-        self.usage.exact().or_else(|| self.logged_usage().filter(|_| !self.is_active()))
+        self.inventory.exact().or_else(|| self.logged_usage().filter(|_| !self.is_active()))
     }
     /// The PG has become active, so its objects are as its log says.
     pub fn adopt_logged_usage(&mut self) {
         let logged = self.logged_usage();
-        self.usage.start_from(logged);
+        self.inventory.start_from(logged);
     }
     pub fn counters(&self) -> &Counters {
         &self.counters

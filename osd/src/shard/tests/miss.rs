@@ -224,10 +224,9 @@ fn a_count_is_right_whatever_is_written_meanwhile() {
             w.send(tid as u64, name, Op::write_full(Bytes::from_static(b"12345")));
             w.settle();
         }
-        w.shard.shared.pgs.get_mut(&PG).unwrap().usage_mut().forget();
-        let mut out = Vec::new();
-        w.shard.count(NOW, &view, PG, &mut out);
-        w.take(out);
+        w.shard.shared.pgs.get_mut(&PG).unwrap().inventory.forget();
+        w.with(NOW, |parts, cx| parts.start_chores(cx));
+        w.step();
         for (tid, name) in names(80).iter().enumerate().skip(20) {
             let op = if tid < 30 { Op::delete() } else { Op::append(Bytes::from_static(b"12")) };
             w.send(1000 + tid as u64, name, op);
@@ -240,8 +239,7 @@ fn a_count_is_right_whatever_is_written_meanwhile() {
             }
         }
         w.settle();
-        let counted = w.shard.count(NOW, &view, PG, &mut Vec::new());
-        assert!(w.shard.shared.pgs[&PG].usage().exact().is_some());
+        let counted = w.shard.shared.pgs[&PG].inventory.exact().expect("the count has ended");
         assert_eq!(
             (counted.objects, counted.data_bytes),
             (70, 20 * 5 + 10 * 7 + 40 * 2),
@@ -341,7 +339,8 @@ fn a_pg_is_listed_and_wiped() {
 fn a_new_interval_drops_what_waits_for_metadata() {
     let mut w = World::missing(&[0], 1);
     w.send(1, "a", Op::append(Bytes::from_static(b"x")));
-    w.send(2, "", Op::pgnls(10, 3, &HObject::min()));
+    // The first audit has listed the PG from its beginning, so that listing would not miss.
+    w.send(2, "", Op::pgnls(10, 3, &HObject::head(PG.pool, "", "", "b")));
     assert_eq!(w.shard.parts.requests.executing().count(), 2);
     let mut out = Vec::new();
     w.shard.with(NOW, &w.view, &mut out, |parts, cx| cx.with_pg(PG, |cx| parts.end_interval(cx)));

@@ -20,6 +20,7 @@ impl World {
     fn with_lost_page(kind: u8) -> Self {
         let mut w = Self::with_features(&[1, 0], 0, types::features::JOINS);
         w.told(activate(&[]));
+        w.do_chores(NOW);
         let value = Bytes::from(vec![7; 300]);
         for o in (0..OBJECTS).map(object).map(Rc::new) {
             let ops = vec![

@@ -80,7 +80,7 @@ impl World {
 
     fn state(&mut self) -> u64 {
         let mut stats = Vec::new();
-        self.shard.pg_stats(NOW, &self.view, true, &mut stats, &mut Vec::new());
+        self.shard.pg_stats(NOW, &self.view, true, &mut stats);
         stats[0].state
     }
 }

@@ -45,12 +45,8 @@ fn only_a_file_system_may_use_the_id_of_a_removed_snapshot_again() {
 fn a_new_interval_does_not_trust_the_trims_of_the_one_before() {
     let mut w = World::new();
     next_map(&mut w, |map| drop(map.removed_snaps_queue.insert(PG.pool, removed())));
-    for seconds in 1..5 {
-        let now = Now { mono: NOW.mono + Duration::from_secs(seconds), ..NOW };
-        w.with(now, |parts, cx| parts.trimmer.poll(cx));
-        w.settle();
-    }
-    assert_eq!(w.shard.parts.trimmer.purged(PG), Some(&removed()));
+    w.do_chores(NOW);
+    assert_eq!(w.shard.shared.pgs[&PG].chores().purged, removed());
     w.end_interval();
-    assert_eq!(w.shard.parts.trimmer.purged(PG), None);
+    assert!(w.shard.shared.pgs[&PG].chores().purged.is_empty());
 }

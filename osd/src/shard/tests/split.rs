@@ -55,14 +55,7 @@ impl World {
         let view = self.view.clone();
         let ids: Vec<PgId> = self.shard.shared.pgs.keys().copied().collect();
         assert!(ids.iter().copied().eq(view.map.pgs_of_pool(PG.pool)), "{ids:?}");
-        for pg in &ids {
-            let mut out = Vec::new();
-            self.shard.count(NOW, &view, *pg, &mut out);
-            self.take(out);
-        }
-        self.settle();
-        let counts =
-            ids.iter().map(|pg| self.shard.count(NOW, &view, *pg, &mut Vec::new()).objects);
+        let counts = ids.iter().map(|pg| self.usage_of(*pg).objects);
         assert_eq!(counts.sum::<u64>(), objects);
         assert!(self.shard.shared.pgs.values().all(|slot| slot.state() == PgState::ActiveClean));
     }
@@ -190,4 +183,36 @@ fn maps_from_before_a_merge_do_not_undo_it() {
     assert_eq!(again.shard.shared.pgs.len(), 4);
     again.shrink(4);
     again.check(15);
+}
+
+#[test]
+fn the_clones_of_split_and_merged_pgs_are_trimmed() {
+    let clones = |w: &World| {
+        let all = w.shard.store().list(&HObject::min(), &HObject::max(), usize::MAX).unwrap();
+        all.iter().filter(|object| object.snap != SnapId::HEAD && object.snap.0 > 0).count()
+    };
+    let mut w = World::new();
+    for snap in 0..3 {
+        w.snap_context =
+            SnapContext { seq: snap, snaps: Vec::from_iter((snap > 0).then_some(snap)) };
+        for n in 0..20 {
+            w.send(100 * snap + n, &format!("o{n}"), Op::append(Bytes::from_static(b"x")));
+        }
+        w.settle();
+        match snap {
+            0 => continue,
+            1 => w.grow(2),
+            _ => w.shrink(1),
+        }
+        w = w.restarted();
+        w.map_all();
+        assert_eq!(clones(&w), 20);
+        Rc::make_mut(&mut w.view.map)
+            .removed_snaps_queue
+            .entry(PG.pool)
+            .or_default()
+            .insert(snap, 1);
+        w.do_chores(NOW);
+        assert_eq!(clones(&w), 0, "snapshot {snap}");
+    }
 }

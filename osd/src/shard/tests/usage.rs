@@ -18,19 +18,15 @@ impl World {
         self.count();
         self.send_ops(7, self.replies.len() as u64 + 1, name, ops);
         self.settle();
-        let carried = self.shard.shared.pgs[&PG].usage().exact();
+        let carried = self.shard.shared.pgs[&PG].inventory.exact();
         let counted = self.count();
         assert_eq!(carried, Some(counted));
         counted
     }
 
     fn count(&mut self) -> Usage {
-        self.shard.shared.pgs.get_mut(&PG).unwrap().usage_mut().forget();
-        let mut out = Vec::new();
-        self.shard.count(NOW, &self.view, PG, &mut out);
-        self.take(out);
-        self.settle();
-        self.shard.shared.pgs[&PG].usage().exact().expect("the device is idle")
+        self.shard.shared.pgs.get_mut(&PG).unwrap().inventory.forget();
+        self.usage_of(PG)
     }
 }
 

@@ -1,0 +1,70 @@
+//! What a copy of a PG knows about its objects without reading them: their usage, and the state of its clone index.
+//!
+//! Every write keeps both up to date. `crate::audit` establishes them where they are unknown, and checks them after scrubs.
+
+use crate::ops::usage::{Usage, UsageChange};
+use crate::pg::tally::Tally;
+use maps::snaps::SnapSet;
+use types::HObject;
+
+#[derive(Debug, Default)]
+pub struct Inventory {
+    /// The usage, if it is known to be true now. Only a primary follows it.
+    exact: Option<Usage>,
+    /// The usage that was last reported, which may be outdated.
+    reported: Usage,
+    /// The clone index covers all objects.
+    pub is_indexed: bool,
+    /// The snapshots whose keys are to be removed from the index.
+    pub stale: SnapSet,
+    /// A scrub has ended since the last audit began.
+    pub is_audit_due: bool,
+    /// The audit in progress. It is dropped, and begins again, when objects change in a way that it cannot follow.
+    pub tally: Option<Box<Tally>>,
+}
+
+impl Inventory {
+    pub fn exact(&self) -> Option<Usage> {
+        self.exact
+    }
+
+    /// The usage, or the last one that was reported while the PG is counted again.
+    pub fn latest(&self) -> Usage {
+        self.exact.unwrap_or(self.reported)
+    }
+
+    /// Returns the usage to report to the monitor: `known`, or else the last one.
+    pub fn report(&mut self, known: Option<Usage>) -> Usage {
+        self.reported = known.unwrap_or(self.reported);
+        self.reported
+    }
+
+    /// Replaces the usage, and drops any audit in progress.
+    pub fn start_from(&mut self, known: Option<Usage>) {
+        self.is_audit_due |= self.tally.take().is_some();
+        self.exact = known;
+    }
+
+    /// Objects change in a way that is not counted.
+    pub fn forget(&mut self) {
+        self.start_from(None);
+    }
+
+    /// Adjusts the usage for a change of `object`.
+    pub fn note(&mut self, object: &HObject, change: UsageChange) {
+        if let Some(usage) = &mut self.exact {
+            *usage = usage.plus(change.after).minus(change.before);
+        }
+        if let Some(tally) = &mut self.tally {
+            tally.note(object, change);
+        }
+    }
+
+    /// A key of this snapshot is added to the index, so the snapshot's keys have to stay.
+    pub fn note_indexed(&mut self, snap: u64) {
+        self.stale.remove(snap, 1);
+        if let Some(tally) = &mut self.tally {
+            tally.unused.remove(snap, 1);
+        }
+    }
+}
