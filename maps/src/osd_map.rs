@@ -54,6 +54,8 @@ pub mod map_flags {
     /// Not of Ceph: every OSD runs Kermes 0.3.0 or later, and none of an earlier release may boot. It is never cleared.
     /// Bit 31 cannot be a flag, because negative flags in an incremental mean that they do not change.
     pub const REQUIRE_0_3: u32 = 1 << 30;
+    /// The same for Kermes 0.4.0.
+    pub const REQUIRE_0_4: u32 = 1 << 29;
     pub const PAUSE: u32 = PAUSERD | PAUSEWR;
     /// Older ways to say [`super::OsdMap::require_osd_release`].
     pub const LEGACY_REQUIRE: u32 = REQUIRE_JEWEL | REQUIRE_KRAKEN | REQUIRE_LUMINOUS;

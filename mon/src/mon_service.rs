@@ -26,6 +26,8 @@ pub mod level {
     pub const FS_SETTINGS: u16 = 4;
     pub const NVMEOF: u16 = 4;
     pub const LATENCY_TARGETS: u16 = 5;
+    /// It refuses OSDs of earlier releases when the map says so.
+    pub const RELEASE_0_4: u16 = 5;
 }
 
 /// What a daemon reports about its host. It travels as the middle segment of `OsdBoot` and `Standing`, which is empty

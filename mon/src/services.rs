@@ -11,8 +11,10 @@ use crate::health_log::HealthLog;
 use crate::health_mutes::Mutes;
 use crate::log_service::LogService;
 use crate::mon_service::MonService;
+use crate::mon_service::level;
 use crate::nvmeof_service::NvmeofService;
 use crate::osd_service::merges::Merges;
+use crate::osd_service::release;
 use crate::osd_service::{OsdService, OsdStoreError};
 use crate::pg_stats::PgStats;
 use crate::quorum::catch_up::CatchUp;
@@ -84,6 +86,9 @@ impl Services {
     pub fn stage(&mut self, now: UTime) -> Result<Vec<KvChange>, OsdStoreError> {
         let mut changes = Vec::new();
         self.fs.stage(now, &mut self.osd, &mut changes);
+        if self.mon.monitors_below(level::RELEASE_0_4).is_empty() {
+            release::require_0_4_when_upgraded(&mut self.osd);
+        }
         self.osd.order_stamps(now);
         if self.osd.has_edits() {
             let map = self.osd.map().clone();

@@ -243,6 +243,8 @@ pub const FAIR_SHARES: u64 = 1 << 45;
 pub const LATENCY_TARGETS: u64 = 1 << 51;
 /// In [`OsdBoot::features`]: the OSD runs release 0.3.0 or later.
 pub const RELEASE_0_3: u64 = 1 << 38;
+/// In [`OsdBoot::features`]: the OSD runs release 0.4.0 or later.
+pub const RELEASE_0_4: u64 = 1 << 37;
 
 /// OSD to monitor: I am up. Answered by the map in which it is.
 #[derive(Debug, Clone, PartialEq)]

@@ -109,8 +109,8 @@ pub fn on_message(
 /// Why an OSD with these features cannot serve this cluster.
 fn missing_feature(service: &OsdService, offered: u64) -> Option<&'static str> {
     let lacks = |feature| !features::has(offered, feature);
-    if !release::admits(service.view(), offered) {
-        Some("this cluster requires release 0.3.0")
+    if let Some(reason) = release::refusal(service.view(), offered) {
+        Some(reason)
     } else if !service.view().range_blocklist.is_empty() && lacks(internal::FENCES_RANGES) {
         Some("its release ignores blocklisted ranges")
     } else if has_erasure_coded_pools(service.view()) && lacks(internal::ERASURE_CODING) {

@@ -19,6 +19,7 @@ pub const DATA_FIRST: &str = "data-first";
 pub const FAIR_SHARES: &str = "fair-shares";
 pub const LATENCY_TARGETS: &str = "latency-targets";
 pub const RELEASE_0_3: &str = "release-0.3";
+pub const RELEASE_0_4: &str = "release-0.4";
 
 /// The store shards of an OSD that does not report their number.
 const STORE_SHARDS: u32 = 8;
@@ -35,6 +36,7 @@ pub fn names(bits: u64) -> String {
         (internal::FAIR_SHARES, FAIR_SHARES),
         (internal::LATENCY_TARGETS, LATENCY_TARGETS),
         (internal::RELEASE_0_3, RELEASE_0_3),
+        (internal::RELEASE_0_4, RELEASE_0_4),
     ];
     let offered = all.into_iter().filter(|(bit, _)| features::has(bits, *bit));
     offered.map(|(_, name)| name).collect::<Vec<_>>().join(" ")

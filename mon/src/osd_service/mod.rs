@@ -215,7 +215,7 @@ impl OsdService {
 
     /// Changes for the next log entry: one incremental, or nothing if the edits cancel out.
     pub fn stage(&mut self, now: UTime, out: &mut Vec<KvChange>) -> Result<(), OsdStoreError> {
-        release::require_when_upgraded(self);
+        release::require_0_3_when_upgraded(self);
         for (osd, value) in std::mem::take(&mut self.staged_metadata) {
             out.push(match value {
                 Some(value) => kv::put("osdmeta", &osd.to_string(), value.to_string().into_bytes()),

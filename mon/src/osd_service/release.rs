@@ -1,18 +1,24 @@
-//! The oldest release that an OSD may run, which the map's flag [`REQUIRE_0_3`] records.
+//! The oldest release that an OSD may run, which the map's flags [`REQUIRE_0_3`] and [`REQUIRE_0_4`] record.
 //!
-//! OSDs before 0.3.0 cannot store a value above 512 KiB, and never forget a pool's removed snapshots. The flag is set when
-//! the last of them has been upgraded or removed. Primaries accept larger values from then on, so it keeps such OSDs out.
+//! OSDs before 0.3.0 cannot store a value above 512 KiB, and never forget a pool's removed snapshots. OSDs before 0.4.0
+//! cannot read a packed list of clones. A flag is set when the last such OSD has been upgraded or removed. Primaries use
+//! the new formats from then on, so the flag keeps such OSDs out.
 
 use super::OsdService;
-use super::features::RELEASE_0_3 as FEATURE;
+use super::features::{self as names, RELEASE_0_3 as FEATURE};
 use maps::OsdMap;
-use maps::map_flags::REQUIRE_0_3;
-use messenger::messages::internal::RELEASE_0_3;
+use maps::map_flags::{REQUIRE_0_3, REQUIRE_0_4};
+use messenger::messages::internal::{RELEASE_0_3, RELEASE_0_4};
 use types::{Epoch, OsdId, features};
 
-/// Whether an OSD that boots with these features may join the cluster.
-pub fn admits(map: &OsdMap, boot_features: u64) -> bool {
-    map.flags & REQUIRE_0_3 == 0 || features::has(boot_features, RELEASE_0_3)
+/// Why an OSD that boots with these features is too old to join the cluster.
+pub fn refusal(map: &OsdMap, boot_features: u64) -> Option<&'static str> {
+    let releases = [
+        (REQUIRE_0_4, RELEASE_0_4, "this cluster requires release 0.4.0"),
+        (REQUIRE_0_3, RELEASE_0_3, "this cluster requires release 0.3.0"),
+    ];
+    let is_unmet = |flag, feature| map.has_flag(flag) && !features::has(boot_features, feature);
+    releases.into_iter().find_map(|(flag, feature, text)| is_unmet(flag, feature).then_some(text))
 }
 
 /// The OSDs that may have data, including those that are down.
@@ -30,11 +36,24 @@ pub fn first_old_osd(service: &OsdService) -> Option<OsdId> {
     }
 }
 
-/// Sets the flag in the next map if the upgrade is complete.
-pub(super) fn require_when_upgraded(service: &mut OsdService) {
-    let is_open = service.view().flags & REQUIRE_0_3 == 0;
-    if is_open && booted(service.view()).next().is_some() && first_old_osd(service).is_none() {
-        service.edit().flags |= REQUIRE_0_3;
+/// Sets `flag` in the next map if every OSD has booted with `feature`.
+fn require(service: &mut OsdService, flag: u32, feature: &str) {
+    let map = service.view();
+    let is_upgraded = || booted(map).all(|osd| service.has_feature(osd, feature));
+    if !map.has_flag(flag) && booted(map).next().is_some() && is_upgraded() {
+        service.edit().flags |= flag;
+    }
+}
+
+pub(super) fn require_0_3_when_upgraded(service: &mut OsdService) {
+    require(service, REQUIRE_0_3, FEATURE);
+}
+
+/// The caller knows that all monitors obey the flag. It makes no epoch of its own, because an OSD's boot is what completes
+/// an upgrade.
+pub fn require_0_4_when_upgraded(service: &mut OsdService) {
+    if service.has_edits() {
+        require(service, REQUIRE_0_4, names::RELEASE_0_4);
     }
 }
 
@@ -52,12 +71,28 @@ mod tests {
         w.osd.edit().state[2] = maps::osd_state::EXISTS;
         w.commit(at(1));
         assert_eq!(first_old_osd(&w.osd), Some(OsdId(2)));
-        assert!(admits(w.osd.map(), 0));
+        assert_eq!(refusal(w.osd.map(), 0), None);
 
         w.osd.edit().state[2] |= maps::osd_state::DESTROYED;
         w.commit(at(2));
         w.osd = OsdService::load(&w.store).expect("a complete store");
         assert_eq!(first_old_osd(&w.osd), None);
-        assert!(!admits(w.osd.map(), 0) && admits(w.osd.map(), RELEASE_0_3));
+        assert_eq!(refusal(w.osd.map(), 0), Some("this cluster requires release 0.3.0"));
+        assert_eq!(refusal(w.osd.map(), RELEASE_0_3), None);
+    }
+
+    #[test]
+    fn release_0_4_is_required_with_the_boot_of_the_last_osd() {
+        let mut w = World::up(2);
+        for osd in 0..2 {
+            assert_eq!(refusal(w.osd.map(), RELEASE_0_3), None);
+            let features = names::names(RELEASE_0_3 | RELEASE_0_4);
+            w.osd.set_metadata(osd, Some(serde_json::json!({ (FEATURES): features })));
+            w.osd.edit().info[osd as usize].up_thru = Epoch(1);
+            require_0_4_when_upgraded(&mut w.osd);
+            w.commit(at(1));
+        }
+        assert_eq!(refusal(w.osd.map(), RELEASE_0_3), Some("this cluster requires release 0.4.0"));
+        assert_eq!(refusal(w.osd.map(), RELEASE_0_3 | RELEASE_0_4), None);
     }
 }

@@ -11,7 +11,9 @@ use crate::shard::{MAP_KEY, Shard, osd_object};
 use bytes::Bytes;
 use maps::OsdMap;
 use messenger::message::Message;
-use messenger::messages::internal::{MarkDown, OsdBoot, RotatingKeysReply, RotatingKeysRequest};
+use messenger::messages::internal::{
+    MarkDown, OsdBoot, RELEASE_0_3, RELEASE_0_4, RotatingKeysReply, RotatingKeysRequest,
+};
 use messenger::messages::{SubscribeItem, TypedMessage};
 use seastore::{Miss, Store, Transaction, TxnOp};
 use std::rc::Rc;
@@ -37,7 +39,7 @@ const KEYS_RETRY: Duration = Duration::from_secs(2);
 /// A zoned store whose format could not be raised refuses large values, so its OSD must count as one of an earlier release.
 fn release_feature(superblock: &seastore::Superblock) -> u64 {
     let is_old = superblock.zones.is_some() && !superblock.is_extended;
-    if is_old { 0 } else { messenger::messages::internal::RELEASE_0_3 }
+    if is_old { 0 } else { RELEASE_0_3 | RELEASE_0_4 }
 }
 
 #[derive(Debug, Default)]
