@@ -94,7 +94,7 @@ pub(crate) struct Context<'a> {
     pub events: Vec<WatchEvent>,
     /// Bytes that a rollback has changed.
     pub rolled_back: SnapSet,
-    /// [`snaps::Clones::unshared_bytes`] after the message.
+    /// [`clones::Clones::unshared_bytes`] after the message.
     pub unshared_bytes: u64,
     /// How many unique names the message's class methods have made.
     pub names_made: u32,

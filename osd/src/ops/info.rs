@@ -59,7 +59,7 @@ pub struct ObjectInfo {
     pub has_omap: bool,
     /// Changed since the last undirty (isdirty).
     pub dirty: bool,
-    /// It keeps something of snapshots ([`super::snaps::Clones`]).
+    /// It keeps something of snapshots ([`super::clones::Clones`]).
     pub has_clones: bool,
     /// Deleted; only its clones are left.
     pub is_whiteout: bool,

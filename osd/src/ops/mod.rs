@@ -12,6 +12,7 @@ mod call;
 #[cfg(test)]
 mod call_tests;
 mod checksum;
+pub mod clones;
 pub mod copy;
 mod data;
 mod engine;
@@ -113,6 +114,8 @@ pub struct Limits {
     /// Of watches and notifications whose clients name none.
     pub watch_timeout: Duration,
     pub notify_timeout: Duration,
+    /// Every OSD of the cluster can read a [packed](clones::Clones::is_packed) list of clones.
+    pub packs_clones: bool,
 }
 
 impl Default for Limits {
@@ -130,6 +133,7 @@ impl Default for Limits {
             pgls_entries_max: 1024,
             watch_timeout: Duration::from_secs(30),
             notify_timeout: Duration::from_secs(30),
+            packs_clones: false,
         }
     }
 }
@@ -207,6 +211,11 @@ pub trait ObjectReader {
     fn data(&self, range: DataRange) -> Result<Bytes, NeedData>;
     /// The info of a clone of the object.
     fn clone_info(&self, snap: SnapId) -> Result<Option<ObjectInfo>, Miss> {
+        let _ = snap;
+        Ok(None)
+    }
+    /// The [`clones::OVERLAP_XATTR`] of a clone of the object.
+    fn clone_overlap(&self, snap: SnapId) -> Result<Option<Bytes>, Miss> {
         let _ = snap;
         Ok(None)
     }

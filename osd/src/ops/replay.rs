@@ -68,6 +68,9 @@ impl ObjectReader for Memory {
         let clone = self.clones.get(&snap.0);
         Ok(clone.map(|o| ObjectInfo::from_slice(&o.xattrs[info::INFO_XATTR]).unwrap()))
     }
+    fn clone_overlap(&self, snap: SnapId) -> Result<Option<Bytes>, Miss> {
+        Ok(self.clones.get(&snap.0).and_then(|o| o.xattrs.get(clones::OVERLAP_XATTR).cloned()))
+    }
     fn pg_version(&self) -> u64 {
         self.pg_version
     }
@@ -125,9 +128,9 @@ impl Memory {
     /// The object that a read at `snap` finds.
     fn at(&self, snap: u64) -> Self {
         let object = match snaps::find(self, SnapId(snap)).expect("memory has all") {
-            snaps::At::Head => self.object.clone(),
-            snaps::At::Clone(id) => Some(self.clones[&id].clone()),
-            snaps::At::Nothing => None,
+            clones::At::Head => self.object.clone(),
+            clones::At::Clone(id) => Some(self.clones[&id].clone()),
+            clones::At::Nothing => None,
         };
         Self { object, ..Self::default() }
     }
@@ -488,7 +491,8 @@ impl World {
         let memory = self.objects.entry(object.clone()).or_default();
         let shown = step["at"].as_u64().map(|snap| memory.at(snap));
         let memory = shown.as_ref().unwrap_or(memory);
-        let done = execute(&request, memory, &Limits::default()).expect("memory has all data");
+        let limits = Limits { packs_clones: true, ..Limits::default() };
+        let done = execute(&request, memory, &limits).expect("memory has all data");
         let outputs: Vec<_> = done.ops.iter().map(|op| bytes_of(op, memory)).collect();
 
         let answer = &step["answer"];

@@ -3,101 +3,14 @@
 //! which clones there are ([`Clones`]); one that is deleted while it has clones stays as a *whiteout*,
 //! which no client sees.
 
+use super::clones::{At, CLONES_XATTR, Clone, Clones, OVERLAP_XATTR, Overlap, Ranges};
 use super::engine::{Context, DONE, Fail, OpResult};
 use super::usage::{self, Usage, UsageChange};
 use super::*;
 use crate::pg::log::EntryKind;
 use maps::snaps::SnapSet;
-/// Ranges of bytes.
-use maps::snaps::SnapSet as Ranges;
-use types::enc::{self, versioned};
-use types::{Decode, Reader};
-
-/// Name of the head's xattr that holds its [`Clones`]. Clients' names begin with another letter.
-pub const CLONES_XATTR: &[u8] = b"clones";
-
-/// A clone, which shows the object at the snapshots `snaps`.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Clone {
-    /// The newest snapshot when it was made.
-    pub id: u64,
-    pub size: u64,
-    /// Descending. Empty: all of them are removed, and so is the clone.
-    pub snaps: Vec<u64>,
-    /// What it has in common with the next newer clone, or the head.
-    pub overlap: Ranges,
-}
-
-/// What an object keeps of its snapshots (Ceph's SnapSet).
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Clones {
-    /// The newest snapshot that a write came with.
-    pub seq: u64,
-    /// Ascending.
-    pub clones: Vec<Clone>,
-}
-
-/// The object at some snapshot.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum At {
-    /// Unchanged since.
-    Head,
-    Clone(u64),
-    /// There was no object.
-    Nothing,
-}
-
-impl Encode for Clones {
-    fn encode(&self, out: &mut Vec<u8>) {
-        versioned(out, 1, 1, |out| {
-            self.seq.encode(out);
-            (self.clones.len() as u32).encode(out);
-            for clone in &self.clones {
-                clone.id.encode(out);
-                clone.size.encode(out);
-                clone.snaps.encode(out);
-                clone.overlap.encode(out);
-            }
-        });
-    }
-}
-impl Decode for Clones {
-    fn decode(r: &mut Reader<'_>) -> enc::Result<Self> {
-        let (_, mut r) = r.versioned("clones of an object", 1)?;
-        let seq = r.u64()?;
-        let count = r.count("clones", 24)?;
-        let mut one =
-            || Ok(Clone { id: r.u64()?, size: r.u64()?, snaps: r.get()?, overlap: r.get()? });
-        Ok(Self { seq, clones: (0..count).map(|_| one()).collect::<enc::Result<_>>()? })
-    }
-}
-
-impl Clones {
-    pub fn at(&self, snap: u64) -> At {
-        if snap > self.seq {
-            return At::Head;
-        }
-        match self.clones.iter().find(|clone| clone.id >= snap) {
-            Some(clone) if clone.snaps.last().is_some_and(|first| *first <= snap) => {
-                At::Clone(clone.id)
-            }
-            _ => At::Nothing,
-        }
-    }
-
-    /// Bytes of the clones that the next newer clone, or the head, does not have too. Holes are included.
-    pub fn unshared_bytes(&self) -> u64 {
-        let shared = |clone: &Clone| clone.overlap.ranges().map(|(_, len)| len).sum();
-        self.clones.iter().map(|clone| clone.size.saturating_sub(shared(clone))).sum()
-    }
-
-    /// These bytes of the head are not what the newest clone has.
-    fn changed(&mut self, ranges: &Ranges) {
-        if let Some(newest) = self.clones.last_mut() {
-            newest.overlap.subtract(ranges);
-        }
-    }
-}
+use types::Decode;
+use types::enc::versioned;
 
 fn whole(size: u64) -> Ranges {
     Ranges::from_iter([(0, size)])
@@ -111,20 +24,32 @@ pub struct CloneChange {
     pub prior: EVersion,
     /// The clone's, without its version.
     info: Option<ObjectInfo>,
+    /// The new value of its [`OVERLAP_XATTR`].
+    overlap: Option<Bytes>,
     pub usage: UsageChange,
 }
 
 impl CloneChange {
     /// The object as it is becomes a clone.
-    fn made(id: u64, head: &ObjectInfo, after: Usage) -> Self {
-        let info = Some(ObjectInfo { has_clones: false, ..head.clone() });
-        let (kind, prior) = (EntryKind::Modify, EVersion::default());
+    fn made(id: u64, head: &ObjectInfo, overlap: Option<Vec<u8>>, after: Usage) -> Self {
         Self {
             snap: SnapId(id),
-            kind,
-            prior,
-            info,
+            kind: EntryKind::Modify,
+            prior: EVersion::default(),
+            info: Some(ObjectInfo { has_clones: false, ..head.clone() }),
+            overlap: overlap.map(Bytes::from),
             usage: UsageChange { after, ..UsageChange::default() },
+        }
+    }
+    /// A clone that has `info` follows another older clone than before, and has `overlap` in common with that.
+    fn relinked(id: u64, info: ObjectInfo, overlap: Vec<u8>) -> Self {
+        Self {
+            snap: SnapId(id),
+            kind: EntryKind::Modify,
+            prior: info.version,
+            info: Some(info),
+            overlap: Some(overlap.into()),
+            usage: UsageChange::default(),
         }
     }
     fn removed(object: &dyn ObjectReader, id: u64) -> Result<Self, Miss> {
@@ -138,24 +63,42 @@ impl CloneChange {
             kind,
             prior,
             info: None,
+            overlap: None,
             usage: UsageChange { before, ..UsageChange::default() },
         })
     }
-    pub fn size(&self) -> Option<u64> {
-        self.info.as_ref().map(|info| info.size)
+    /// Whether the clone is created, and not changed or removed.
+    pub fn is_new(&self) -> bool {
+        self.kind == EntryKind::Modify && self.prior == EVersion::default()
     }
     /// What the store is to do with the clone.
     pub fn changes(&self, version: EVersion) -> Vec<Change> {
         let Some(info) = &self.info else { return vec![Change::Remove] };
         let info = ObjectInfo { version, prior_version: info.version, ..info.clone() };
         let name = |name| Bytes::from_static(name);
-        vec![
-            Change::CopyOf { snap: SnapId::HEAD },
-            Change::SetXattr { name: name(info::INFO_XATTR), value: info.to_xattr() },
-            Change::RemoveXattr { name: name(CLONES_XATTR) },
-            Change::RemoveXattr { name: name(watch::WATCHERS_XATTR) },
-        ]
+        let info = Change::SetXattr { name: name(info::INFO_XATTR), value: info.to_xattr() };
+        let mut changes = match self.is_new() {
+            true => vec![
+                Change::CopyOf { snap: SnapId::HEAD },
+                info,
+                Change::RemoveXattr { name: name(CLONES_XATTR) },
+                Change::RemoveXattr { name: name(watch::WATCHERS_XATTR) },
+            ],
+            false => vec![info],
+        };
+        let set_overlap = |value| Change::SetXattr { name: name(OVERLAP_XATTR), value };
+        changes.extend(self.overlap.clone().map(set_overlap));
+        changes
     }
+}
+
+/// What `clone` has in common with `newer`, which follows it, or with the head.
+fn overlap_of(
+    object: &dyn ObjectReader,
+    clone: &Clone,
+    newer: Option<&Clone>,
+) -> Result<Ranges, Miss> {
+    clone.overlap(|| newer.map_or(Ok(None), |newer| object.clone_overlap(SnapId(newer.id))))
 }
 
 /// What `object` keeps of its snapshots.
@@ -200,27 +143,29 @@ pub(super) fn keep_snapshots(
     if context.seq == 0 && !has_clones {
         return Ok(None);
     }
-    let before = match stored {
+    let mut clones = match stored {
         Some(info) => clones_of(cx.object, info)?,
         None => Clones::default(),
     };
-    let mut clones = before.clone();
+    clones.is_packed |= cx.limits.packs_clones;
     let newer: Vec<u64> =
         context.snaps.iter().copied().take_while(|snap| *snap > clones.seq).collect();
     let mut made = None;
     if let Some(before) = cx.before.as_ref().filter(|_| !newer.is_empty()) {
         let (id, size) = (context.seq, before.size);
-        clones.clones.push(Clone { id, size, snaps: newer, overlap: whole(size) });
+        let overlap = Overlap::Here(whole(size));
+        let older_overlap = clones.add(Clone { id, size, snaps: newer, overlap });
         let usage = cx.object.usage(SnapId::HEAD, before)?.of_clone();
-        made = Some(CloneChange::made(id, before, usage));
+        made = Some(CloneChange::made(id, before, older_overlap, usage));
     }
+    let mut is_changed = made.is_some() || context.seq > clones.seq;
     clones.seq = clones.seq.max(context.seq);
     let size = cx.before.as_ref().map_or(0, |info| info.size);
-    clones.changed(&changed_ranges(cx, size));
+    is_changed |= clones.note_changed(&changed_ranges(cx, size));
     cx.unshared_bytes = clones.unshared_bytes();
     let is_new = |change: &Change| matches!(change, Change::Remove | Change::CopyOf { .. });
     let lost = !cx.exists || cx.changes.iter().any(is_new);
-    cx.info.has_clones = cx.exists || !clones.clones.is_empty();
+    cx.info.has_clones = cx.exists || !clones.is_empty();
     if !cx.info.has_clones {
         return Ok(made);
     }
@@ -228,7 +173,11 @@ pub(super) fn keep_snapshots(
         cx.changes.push(Change::Touch);
         cx.info = ObjectInfo { is_whiteout: true, has_clones: true, ..ObjectInfo::default() };
     }
-    if lost || clones != before {
+    if cx.exists && lost && clones.is_packed {
+        // A rollback has copied the xattrs of a clone.
+        cx.changes.push(Change::RemoveXattr { name: Bytes::from_static(OVERLAP_XATTR) });
+    }
+    if lost || is_changed {
         let name = Bytes::from_static(CLONES_XATTR);
         cx.changes.push(Change::SetXattr { name, value: clones.to_vec().into() });
     }
@@ -254,9 +203,11 @@ pub(super) fn rollback(cx: &mut Context<'_>, snap: SnapId) -> OpResult {
         At::Nothing => {}
         At::Clone(id) => {
             let info = cx.object.clone_info(SnapId(id))?.ok_or(errno::EIO)?;
-            let later = clones.clones.iter().filter(|clone| clone.id >= id);
+            let later = Vec::from_iter(clones.iter().filter(|clone| clone.id >= id));
             let mut same = whole(cx.info.size);
-            later.for_each(|clone| same.intersect(&clone.overlap));
+            for (at, clone) in later.iter().enumerate() {
+                same.intersect(&overlap_of(cx.object, clone, later.get(at + 1))?);
+            }
             let mut changed = whole(cx.info.size);
             changed.subtract(&same);
             cx.rolled_back.union(&changed);
@@ -278,6 +229,9 @@ pub(super) fn list_snaps(cx: &Context<'_>, out: &mut Vec<Piece>) -> OpResult {
         Some(info) => clones_of(cx.object, info)?,
         None => Clones::default(),
     };
+    let list = Vec::from_iter(clones.iter());
+    let overlap = |(at, clone)| overlap_of(cx.object, clone, list.get(at + 1));
+    let overlaps = list.iter().enumerate().map(overlap).collect::<Result<Vec<_>, _>>()?;
     let mut reply = Vec::new();
     let put = |out: &mut Vec<u8>, id: SnapId, snaps: &[u64], overlap: &Ranges, size: u64| {
         versioned(out, 1, 1, |out| {
@@ -288,10 +242,10 @@ pub(super) fn list_snaps(cx: &Context<'_>, out: &mut Vec<Piece>) -> OpResult {
         });
     };
     versioned(&mut reply, 2, 1, |reply| {
-        (clones.clones.len() as u32 + u32::from(cx.exists)).encode(reply);
-        for clone in &clones.clones {
+        (list.len() as u32 + u32::from(cx.exists)).encode(reply);
+        for (clone, overlap) in list.iter().zip(&overlaps) {
             let snaps: Vec<u64> = clone.snaps.iter().rev().copied().collect();
-            put(reply, SnapId(clone.id), &snaps, &clone.overlap, clone.size);
+            put(reply, SnapId(clone.id), &snaps, overlap, clone.size);
         }
         if cx.exists {
             put(reply, SnapId::HEAD, &[], &Ranges::default(), cx.info.size);
@@ -310,22 +264,16 @@ pub fn trim(object: &dyn ObjectReader, removed: &SnapSet, seen: &[u64]) -> Resul
         Some(info) => clones_of(object, info)?,
         None => Clones::default(),
     };
-    let mut clones = before.clone();
-    for clone in &mut clones.clones {
-        clone.snaps.retain(|snap| !removed.contains(*snap));
-    }
+    let mut list = Vec::from_iter(before.iter());
+    list.iter_mut().for_each(|clone| clone.snaps.retain(|snap| !removed.contains(*snap)));
+    let (kept, mut gone) = join_survivors(object, &list, before.is_packed)?;
+    let clones = before.with(kept);
     // A clone that its head does not know was made for a write that did not come.
-    let unknown = |id: &u64| before.clones.iter().all(|clone| clone.id != *id);
-    let lost = seen.iter().filter(|id| unknown(id) && removed.contains(**id));
-    let mut gone =
-        lost.map(|id| CloneChange::removed(object, *id)).collect::<Result<Vec<_>, _>>()?;
-    while let Some(at) = clones.clones.iter().position(|clone| clone.snaps.is_empty()) {
-        let clone = clones.clones.remove(at);
-        // The one before it is next to the one behind it now.
-        if let Some(older) = at.checked_sub(1).and_then(|older| clones.clones.get_mut(older)) {
-            older.overlap.intersect(&clone.overlap);
-        }
-        gone.push(CloneChange::removed(object, clone.id)?);
+    let unknown = |id: &&u64| list.iter().all(|clone| clone.id != **id);
+    let lost = seen.iter().filter(unknown).filter(|id| removed.contains(**id)).copied();
+    let unused = list.iter().filter(|clone| clone.snaps.is_empty()).map(|clone| clone.id);
+    for id in lost.chain(unused) {
+        gone.push(CloneChange::removed(object, id)?);
     }
     let user_version = stored.as_ref().map_or(0, |info| info.user_version);
     let mut usage = UsageChange::default();
@@ -349,10 +297,41 @@ pub fn trim(object: &dyn ObjectReader, removed: &SnapSet, seen: &[u64]) -> Resul
     })
 }
 
+/// Returns the clones of `list` that still show a snapshot, with the overlaps that hold once the others are gone, and
+/// the changes that store those overlaps. These come before the removals: an overlap only shrinks, so it is never too
+/// large if the interval ends between the log entries.
+fn join_survivors(
+    object: &dyn ObjectReader,
+    list: &[Clone],
+    is_packed: bool,
+) -> Result<(Vec<Clone>, Vec<CloneChange>), Miss> {
+    let (mut kept, mut changes, mut is_joined) = (Vec::<Clone>::new(), Vec::new(), false);
+    for (at, clone) in list.iter().enumerate() {
+        match kept.last_mut() {
+            Some(older) if clone.snaps.is_empty() => {
+                let mut common = overlap_of(object, older, Some(clone))?;
+                common.intersect(&overlap_of(object, clone, list.get(at + 1))?);
+                (older.overlap, is_joined) = (Overlap::Here(common), true);
+            }
+            Some(older) if std::mem::take(&mut is_joined) && is_packed => {
+                if let Some(info) = object.clone_info(SnapId(clone.id))?
+                    && info.version != EVersion::default()
+                    && let Some(overlap) = older.hand_over_overlap()
+                {
+                    changes.push(CloneChange::relinked(clone.id, info, overlap));
+                }
+            }
+            _ => {}
+        }
+        kept.extend((!clone.snaps.is_empty()).then(|| clone.clone()));
+    }
+    Ok((kept, changes))
+}
+
 /// The change of a head that has these clones left.
 fn trimmed(info: ObjectInfo, clones: &Clones) -> Mutation {
     let (prior_version, user_version) = (info.version, UserVersion::Keep(info.user_version));
-    let is_over = clones.clones.is_empty() && info.is_whiteout;
+    let is_over = clones.is_empty() && info.is_whiteout;
     let change = match is_over {
         true => Change::Remove,
         false => {

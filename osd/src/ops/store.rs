@@ -1,5 +1,6 @@
 //! [`ObjectReader`] over the store of this core.
 
+use super::clones::OVERLAP_XATTR;
 use super::copy::Copied;
 use super::layout::Layout;
 use super::{DataRange, NeedData, ObjectInfo, ObjectReader, ObjectState, info, usage};
@@ -89,6 +90,10 @@ impl ObjectReader for StoreReader<'_> {
         let clone = HObject { snap, ..self.object.clone() };
         let stored = self.store.xattr(&clone, info::INFO_XATTR)?;
         Ok(stored.and_then(|bytes| ObjectInfo::from_slice(bytes).ok()))
+    }
+    fn clone_overlap(&self, snap: SnapId) -> Result<Option<Bytes>, Miss> {
+        let clone = HObject { snap, ..self.object.clone() };
+        Ok(self.store.xattr(&clone, OVERLAP_XATTR)?.map(Bytes::copy_from_slice))
     }
     fn usage(&self, snap: SnapId, info: &ObjectInfo) -> Result<usage::Record, Miss> {
         match snap == self.object.snap {

@@ -7,10 +7,10 @@
 mod omap;
 mod totals;
 
+use super::clones::{CLONES_XATTR, Clones};
 use super::engine::Context;
 use super::info::INFO_XATTR;
 use super::layout::{LAYOUT_XATTR, Layout};
-use super::snaps::{CLONES_XATTR, Clones};
 use super::{Change, DataRange, Mutation, ObjectInfo, ObjectReader};
 use bytes::Bytes;
 use omap::OmapUsage;

@@ -4,7 +4,7 @@
 //! transactions that it stores, so the index needs no message and works under a primary of an earlier release. A key names
 //! only a placement hash, which keeps it small. A surplus key costs one lookup, and a missing one would leave a clone behind.
 
-use crate::ops::snaps::{CLONES_XATTR, Clones};
+use crate::ops::clones::{CLONES_XATTR, Clones};
 use bytes::Bytes;
 use seastore::{Miss, Store};
 use types::{Decode, HObject, SnapId};
@@ -66,14 +66,14 @@ pub fn snaps_of(store: &Store, object: &HObject) -> Result<Vec<u64>, Miss> {
 
 /// The snapshots that a head with this value of [`CLONES_XATTR`] has clones for, in ascending order.
 pub fn snaps_in(xattr: &[u8]) -> Vec<u64> {
-    let clones = Clones::from_slice(xattr).unwrap_or_default().clones;
-    let mut snaps: Vec<u64> = clones.into_iter().flat_map(|clone| clone.snaps).collect();
+    let clones = Clones::from_slice(xattr).unwrap_or_default();
+    let mut snaps: Vec<u64> = clones.iter().flat_map(|clone| clone.snaps).collect();
     snaps.sort_unstable();
     snaps
 }
 
 /// The snapshots of the newest clone in a value of [`CLONES_XATTR`].
 pub fn newest_snaps_in(xattr: &[u8]) -> Vec<u64> {
-    let newest = Clones::from_slice(xattr).ok().and_then(|mut clones| clones.clones.pop());
-    newest.map(|clone| clone.snaps).unwrap_or_default()
+    let clones = Clones::from_slice(xattr).unwrap_or_default();
+    clones.newest().map(|clone| clone.snaps.clone()).unwrap_or_default()
 }

@@ -7,8 +7,8 @@
 //!
 //! Members of earlier releases do not know of this, and get the whole object.
 
+use crate::ops::clones::{CLONES_XATTR, Clones};
 use crate::ops::info::{self, INFO_XATTR};
-use crate::ops::snaps::{CLONES_XATTR, Clones};
 use crate::pg::changed::Parts;
 use bytes::Bytes;
 use messenger::messages::peer::{Beginning, Chunk};
@@ -75,8 +75,8 @@ pub fn find(
 ) -> Result<Option<Offer>, Miss> {
     let head = HObject { snap: SnapId::HEAD, ..object.clone() };
     let clones = store.xattr(&head, CLONES_XATTR)?.and_then(|bytes| Clones::from_slice(bytes).ok());
-    let older = clones.iter().flat_map(|clones| clones.clones.iter().rev());
-    let older = older.map(|clone| SnapId(clone.id)).filter(|id| *id < object.snap);
+    let ids = Vec::from_iter(clones.iter().flat_map(Clones::iter).map(|clone| SnapId(clone.id)));
+    let older = ids.into_iter().rev().filter(|id| *id < object.snap);
     let whole = Offer::new(store, object, None)?;
     let (stored, mut best) = (whole.bytes, None);
     for snap in older.take(COMPARED_MAX) {

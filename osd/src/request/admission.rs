@@ -58,7 +58,7 @@ impl Admission {
                 return None;
             }
         }
-        let clones = execution.clones.iter().any(|change| change.size().is_some());
+        let clones = execution.clones.iter().any(|change| change.is_new());
         // A clone shares its data with the head, but its omap is a copy.
         let copied: u64 = execution.clones.iter().map(|change| change.usage.after.omap_bytes).sum();
         let bytes = mutation.written_bytes().max(execution.usage.omap_growth()) + copied + removed;

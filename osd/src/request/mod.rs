@@ -22,13 +22,14 @@ use crate::backend::Backend;
 use crate::client_op::{ClientOp, Damage, Origin, ReplyVersions};
 use crate::context::{Context, Next, Out, PgContext};
 use crate::observe::Stage;
-use crate::ops::{self, Disposition, Execution, Need, errno};
+use crate::ops::{self, Disposition, Execution, Limits, Need, errno};
 use crate::pg::replicate::WriteId;
 use crate::pg::{Input as PgInput, Verdict, verdict_writes};
 use crate::scrub::Findings;
 use crate::snaps;
 use admission::Admission;
 use copy_from::Copies;
+use maps::map_flags;
 use read::{Goal, Reads};
 use seastore::{Miss, SubmitError};
 use std::collections::VecDeque;
@@ -137,7 +138,9 @@ impl Requests {
     ) {
         cx.recorder.mark(&mut op.track, Stage::Started);
         let reader = op.reader(cx.store, cx.pg.log().last_user_version());
-        let execution = match ops::execute(&op.request, &reader, &cx.settings.limits) {
+        let packs_clones = cx.view.map.has_flag(map_flags::REQUIRE_0_4);
+        let limits = Limits { packs_clones, ..cx.settings.limits };
+        let execution = match ops::execute(&op.request, &reader, &limits) {
             Ok(execution) => execution,
             Err(Need::Data(need)) => {
                 cx.hold(&op);

@@ -1,5 +1,6 @@
 //! One shard with one PG of one copy, on a device that completes when the test says so.
 
+mod clones;
 mod degraded;
 mod force;
 mod inventory;

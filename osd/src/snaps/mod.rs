@@ -8,8 +8,9 @@ pub mod trimmer;
 
 use crate::client_op::ClientOp;
 use crate::context::{Hints, Next, PgContext};
+use crate::ops::clones::At;
 use crate::ops::errno;
-use crate::ops::snaps::{At, find};
+use crate::ops::snaps::find;
 use maps::pool::pool_flags;
 use messenger::messages::osd_op::flag;
 use types::SnapId;

@@ -7,8 +7,8 @@ use super::chunks::{self, Chunks};
 use crate::disk::Disk;
 use bytes::Bytes;
 use osd::backend::erasure::chunk_of;
+use osd::ops::clones::{CLONES_XATTR, Clones};
 use osd::ops::layout::STRIPE_BYTES_MAX;
-use osd::ops::snaps::{CLONES_XATTR, Clones};
 use osd::pg::info::{CopyState, PgInfo};
 use osd::pg::interval::same_interval;
 use osd::pg::inventory_check::InventoryCheck;
@@ -411,7 +411,7 @@ fn left_of(removed: &BTreeSet<u64>, copy: &PgCopy) -> Vec<String> {
     for (name, object) in copy.objects.iter().filter(|(name, _)| name.snap == SnapId::HEAD) {
         let stored = object.xattrs.iter().find(|(name, _)| name == CLONES_XATTR);
         let clones = stored.and_then(|(_, bytes)| Clones::from_slice(bytes).ok());
-        for clone in clones.into_iter().flat_map(|clones| clones.clones) {
+        for clone in clones.iter().flat_map(Clones::iter) {
             let left: Vec<&u64> = clone.snaps.iter().filter(|s| removed.contains(s)).collect();
             if !left.is_empty() {
                 findings.push(format!("{name}: clone {} is left for {left:?}", clone.id));

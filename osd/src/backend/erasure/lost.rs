@@ -8,8 +8,8 @@ use crate::backend::Backend;
 use crate::backend::replicated::Replicated;
 use crate::context::Context;
 use crate::map::View;
+use crate::ops::clones::{CLONES_XATTR, Clones, Ranges};
 use crate::ops::info::INFO_XATTR;
-use crate::ops::snaps::{CLONES_XATTR, Clones};
 use crate::ops::usage::{self, Usage, UsageChange};
 use crate::ops::{Change, ObjectInfo};
 use crate::pg::MapView;
@@ -68,10 +68,8 @@ fn remove(cx: &mut Context<'_>, primary: &Primary, object: &HObject) -> Result<(
     let version = cx.pg.next_version();
     let (mut kind, mut changes, mut after) =
         (EntryKind::Delete, vec![Change::Remove], Usage::default());
-    if let Some(mut clones) = clones
-        && let Some(newest) = clones.clones.last_mut()
-    {
-        newest.overlap = Default::default();
+    if let Some(mut clones) = clones.filter(|clones| !clones.is_empty()) {
+        clones.note_changed(&Ranges::from_iter([(0, u64::MAX)]));
         let info = ObjectInfo {
             version,
             prior_version: prior,

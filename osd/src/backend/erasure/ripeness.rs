@@ -8,8 +8,8 @@ use super::pressure::Pressure;
 use super::primary::{Primary, info_of};
 use super::stripe::Encoded;
 use crate::context::Context;
+use crate::ops::clones::{CLONES_XATTR, Clones, OVERLAP_XATTR};
 use crate::ops::layout::{BLOCK, Layout};
-use crate::ops::snaps::{CLONES_XATTR, Clones};
 use kermes_erasure::Code;
 use maps::snaps::SnapSet as ByteRanges;
 use messenger::messages::peer::chunks::StripeId;
@@ -143,12 +143,16 @@ fn siblings_of(
 ) -> Result<Vec<Sibling>, Miss> {
     let at = |snap| HObject { snap, ..object.clone() };
     let stored = cx.store.xattr(&at(SnapId::HEAD), CLONES_XATTR)?;
-    let clones = stored.and_then(|bytes| Clones::from_slice(bytes).ok()).unwrap_or_default().clones;
+    let clones = stored.and_then(|bytes| Clones::from_slice(bytes).ok()).unwrap_or_default();
+    let clones = Vec::from_iter(clones.iter());
     let snaps = Vec::from_iter(clones.iter().map(|clone| SnapId(clone.id)).chain([SnapId::HEAD]));
     let own = snaps.iter().position(|snap| *snap == object.snap);
     let sibling = |(other, snap): (usize, &SnapId)| {
         let older = own.filter(|own| own.abs_diff(other) == 1).map(|own| own.min(other));
-        let overlap = older.map(|older| clones[older].overlap.clone()).unwrap_or_default();
+        let overlap = |older: usize| {
+            clones[older].overlap(|| cx.store.xattr(&at(snaps[older + 1]), OVERLAP_XATTR))
+        };
+        let overlap = older.map(overlap).transpose()?.unwrap_or_default();
         Ok(Sibling { layout: primary.layout(cx, &at(*snap))?, overlap })
     };
     snaps.iter().enumerate().filter(|(other, _)| Some(*other) != own).map(sibling).collect()

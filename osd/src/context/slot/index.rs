@@ -1,7 +1,7 @@
 //! Adds the keys of the clone index to the transactions that store clones. See [`crate::pg::clone_index`].
 
 use crate::context::PgContext;
-use crate::ops::snaps::CLONES_XATTR;
+use crate::ops::clones::CLONES_XATTR;
 use crate::pg::clone_index::{self, IndexKey};
 use crate::pg::log::{Entry, EntryKind};
 use bytes::Bytes;

@@ -1,7 +1,7 @@
 //! The usage in a PG's log and its clone index: what events cost with them, and how they are built and corrected.
 
 use super::*;
-use crate::ops::snaps::{CLONES_XATTR, Clones};
+use crate::ops::clones::{CLONES_XATTR, Clones};
 use crate::pg::clone_index::{self, COMPLETE_KEY, IndexKey};
 use crate::pg::inventory_check::InventoryCheck;
 use crate::pg::tally::STEP_LOOKUPS;
@@ -183,7 +183,7 @@ fn a_replica_indexes_the_clones_that_are_pushed_to_it() {
     primary.write_object(0);
     let object = HObject::head(PG.pool, "", "", "o0");
     let clones = primary.look(|store| Ok(store.xattr(&object, CLONES_XATTR)?.unwrap().to_vec()));
-    assert!(!Clones::from_slice(&clones).unwrap().clones.is_empty());
+    assert!(!Clones::from_slice(&clones).unwrap().is_empty());
 
     let mut w = World::with_acting(&[1, 0]);
     w.told(Body::Prepare { wipe: false, objects: vec![object.clone()], keep: false });

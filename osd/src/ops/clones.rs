@@ -1,0 +1,268 @@
+//! A head's list of its clones, and how it is stored. docs/formats.md#clones
+//!
+//! Every write changes what the head has in common with its newest clone, and so stores the list again. The cost of that
+//! must not grow much with the number of snapshots. So the older clones stay encoded, in a few bytes each, and a long list
+//! of common ranges moves to the next newer clone, which is made at the moment when that list stops changing.
+
+use super::varint::{put_varint, varint};
+/// Ranges of bytes.
+pub use maps::snaps::SnapSet as Ranges;
+use types::enc::{self, DecodeError, versioned};
+use types::{Decode, Encode, Reader};
+
+/// Name of the head's xattr that holds its [`Clones`]. Clients' names begin with another letter.
+pub const CLONES_XATTR: &[u8] = b"clones";
+
+/// Name of a clone's xattr that holds what it has in common with the next older clone. See [`Overlap::InNewer`].
+pub const OVERLAP_XATTR: &[u8] = b"overlap";
+
+/// An overlap of up to this many ranges stays in the head. It is what one write leaves of an object.
+const INLINE_RANGES_MAX: usize = 2;
+
+const FORMAT_PLAIN: u8 = 1;
+const FORMAT_PACKED: u8 = 2;
+
+/// A clone, which shows the object at the snapshots `snaps`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Clone {
+    /// The newest snapshot when it was made.
+    pub id: u64,
+    pub size: u64,
+    /// Descending. Empty: all of them are removed, and so is the clone.
+    pub snaps: Vec<u64>,
+    pub overlap: Overlap,
+}
+
+/// What a clone has in common with the next newer clone, or the head.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Overlap {
+    Here(Ranges),
+    /// The ranges are in the [`OVERLAP_XATTR`] of the next newer clone. They leave this many bytes of the clone uncovered.
+    InNewer {
+        unshared_bytes: u64,
+    },
+}
+
+/// What an object keeps of its snapshots (Ceph's SnapSet).
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Clones {
+    /// The newest snapshot that a write came with.
+    pub seq: u64,
+    /// It is stored in the format that releases before 0.4.0 cannot read. Only that format has [`Overlap::InNewer`].
+    pub is_packed: bool,
+    /// The encoded clones before the newest, ascending.
+    older: Vec<u8>,
+    older_unshared_bytes: u64,
+    /// Its overlap is always here.
+    newest: Option<Clone>,
+}
+
+/// The object at some snapshot.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum At {
+    /// Unchanged since.
+    Head,
+    Clone(u64),
+    /// There was no object.
+    Nothing,
+}
+
+impl Clone {
+    /// The bytes that the next newer clone, or the head, does not have too. Holes are included.
+    fn unshared_bytes(&self) -> u64 {
+        match &self.overlap {
+            Overlap::Here(ranges) => self.size.saturating_sub(ranges.id_count()),
+            Overlap::InNewer { unshared_bytes } => *unshared_bytes,
+        }
+    }
+
+    /// The overlap, given the lookup of the next newer clone's [`OVERLAP_XATTR`]. If that clone is lost nothing counts as
+    /// common, which at worst makes a client copy more than it has to.
+    pub fn overlap<B: AsRef<[u8]>, E>(
+        &self,
+        of_newer: impl FnOnce() -> Result<Option<B>, E>,
+    ) -> Result<Ranges, E> {
+        if let Overlap::Here(ranges) = &self.overlap {
+            return Ok(ranges.clone());
+        }
+        let decode = |bytes: B| get_ranges(&mut Reader::new(bytes.as_ref())).ok().flatten();
+        Ok(of_newer()?.and_then(decode).unwrap_or_default())
+    }
+
+    /// Gives up a long overlap, and returns it as the value for the next newer clone's [`OVERLAP_XATTR`].
+    pub fn hand_over_overlap(&mut self) -> Option<Vec<u8>> {
+        let Overlap::Here(ranges) = &self.overlap else { return None };
+        if ranges.range_count() <= INLINE_RANGES_MAX {
+            return None;
+        }
+        let mut value = Vec::new();
+        put_ranges(ranges, &mut value);
+        self.overlap = Overlap::InNewer { unshared_bytes: self.unshared_bytes() };
+        Some(value)
+    }
+
+    fn pack(&self, out: &mut Vec<u8>) {
+        for number in [self.id, self.size, self.snaps.len() as u64] {
+            put_varint(number, out);
+        }
+        self.snaps.iter().for_each(|snap| put_varint(self.id.wrapping_sub(*snap), out));
+        match &self.overlap {
+            Overlap::Here(ranges) => put_ranges(ranges, out),
+            Overlap::InNewer { unshared_bytes } => {
+                out.push(0);
+                put_varint(*unshared_bytes, out);
+            }
+        }
+    }
+
+    fn unpack(r: &mut Reader<'_>) -> enc::Result<Self> {
+        let (id, size) = (varint(r)?, varint(r)?);
+        let snaps = (0..varint(r)?).map(|_| Ok(id.wrapping_sub(varint(r)?)));
+        let snaps = snaps.collect::<enc::Result<_>>()?;
+        let overlap = match get_ranges(r)? {
+            Some(ranges) => Overlap::Here(ranges),
+            None => Overlap::InNewer { unshared_bytes: varint(r)? },
+        };
+        Ok(Self { id, size, snaps, overlap })
+    }
+}
+
+/// Appends the number of ranges plus one, and for each its distance from the one before and its length.
+fn put_ranges(ranges: &Ranges, out: &mut Vec<u8>) {
+    put_varint(ranges.range_count() as u64 + 1, out);
+    let mut end = 0;
+    for (offset, len) in ranges.ranges() {
+        put_varint(offset - end, out);
+        put_varint(len, out);
+        end = offset + len;
+    }
+}
+
+/// Returns `None` for the count 0, which stands for ranges that are elsewhere.
+fn get_ranges(r: &mut Reader<'_>) -> enc::Result<Option<Ranges>> {
+    let Some(count) = varint(r)?.checked_sub(1) else { return Ok(None) };
+    let mut end = 0u64;
+    let mut next = || {
+        let (distance, len) = (varint(r)?, varint(r)?);
+        let invalid = DecodeError::Invalid { what: "length of a common range", value: len };
+        end =
+            end.checked_add(distance).and_then(|offset| offset.checked_add(len)).ok_or(invalid)?;
+        Ok((end - len, len))
+    };
+    (0..count).map(|_| next()).collect::<enc::Result<_>>().map(Some)
+}
+
+impl Clones {
+    /// The clones in ascending order.
+    pub fn iter(&self) -> impl Iterator<Item = Clone> {
+        let mut r = Reader::new(&self.older);
+        let older = std::iter::from_fn(move || Clone::unpack(&mut r).ok());
+        older.chain(self.newest.iter().cloned())
+    }
+
+    pub fn newest(&self) -> Option<&Clone> {
+        self.newest.as_ref()
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.newest.is_none()
+    }
+
+    /// Adds a clone that is made now, and returns the value of its [`OVERLAP_XATTR`] if it needs one.
+    pub fn add(&mut self, clone: Clone) -> Option<Vec<u8>> {
+        let previous = self.newest.as_mut().filter(|_| self.is_packed);
+        let overlap = previous.and_then(Clone::hand_over_overlap);
+        self.push(clone);
+        overlap
+    }
+
+    fn push(&mut self, clone: Clone) {
+        if let Some(previous) = self.newest.replace(clone) {
+            let unshared_bytes = previous.unshared_bytes();
+            self.older_unshared_bytes = self.older_unshared_bytes.saturating_add(unshared_bytes);
+            previous.pack(&mut self.older);
+        }
+    }
+
+    /// The same list with other clones, of which the last has its overlap here.
+    pub fn with(&self, clones: impl IntoIterator<Item = Clone>) -> Self {
+        let mut list = Self { seq: self.seq, is_packed: self.is_packed, ..Self::default() };
+        clones.into_iter().for_each(|clone| list.push(clone));
+        list
+    }
+
+    pub fn at(&self, snap: u64) -> At {
+        if snap > self.seq {
+            return At::Head;
+        }
+        match self.iter().find(|clone| clone.id >= snap) {
+            Some(clone) if clone.snaps.last().is_some_and(|first| *first <= snap) => {
+                At::Clone(clone.id)
+            }
+            _ => At::Nothing,
+        }
+    }
+
+    /// Bytes of the clones that the next newer clone, or the head, does not have too. Holes are included.
+    pub fn unshared_bytes(&self) -> u64 {
+        self.older_unshared_bytes
+            .saturating_add(self.newest.as_ref().map_or(0, Clone::unshared_bytes))
+    }
+
+    /// Notes that these bytes of the head are not what the newest clone has. Returns whether some of them were.
+    pub fn note_changed(&mut self, changed: &Ranges) -> bool {
+        let Some(Clone { overlap: Overlap::Here(ranges), .. }) = &mut self.newest else {
+            return false;
+        };
+        let before = ranges.id_count();
+        ranges.subtract(changed);
+        ranges.id_count() != before
+    }
+}
+
+impl Encode for Clones {
+    fn encode(&self, out: &mut Vec<u8>) {
+        if self.is_packed {
+            return versioned(out, FORMAT_PACKED, FORMAT_PACKED, |out| {
+                self.seq.encode(out);
+                if let Some(newest) = &self.newest {
+                    put_varint(self.older_unshared_bytes, out);
+                    newest.pack(out);
+                    out.extend_from_slice(&self.older);
+                }
+            });
+        }
+        let clones = Vec::from_iter(self.iter());
+        versioned(out, FORMAT_PLAIN, FORMAT_PLAIN, |out| {
+            self.seq.encode(out);
+            (clones.len() as u32).encode(out);
+            for Clone { id, size, snaps, overlap } in &clones {
+                (*id, *size).encode(out);
+                snaps.encode(out);
+                match overlap {
+                    Overlap::Here(ranges) => ranges.encode(out),
+                    Overlap::InNewer { .. } => Ranges::default().encode(out),
+                }
+            }
+        });
+    }
+}
+
+impl Decode for Clones {
+    fn decode(r: &mut Reader<'_>) -> enc::Result<Self> {
+        let (format, mut r) = r.versioned("clones of an object", FORMAT_PACKED)?;
+        let is_packed = format >= FORMAT_PACKED;
+        let mut list = Self { seq: r.u64()?, is_packed, ..Self::default() };
+        if !is_packed {
+            for _ in 0..r.count("clones", 24)? {
+                let (id, size, snaps) = (r.u64()?, r.u64()?, r.get()?);
+                list.push(Clone { id, size, snaps, overlap: Overlap::Here(r.get()?) });
+            }
+        } else if !r.is_empty() {
+            list.older_unshared_bytes = varint(&mut r)?;
+            list.newest = Some(Clone::unpack(&mut r)?);
+            list.older = r.rest().to_vec();
+        }
+        Ok(list)
+    }
+}
