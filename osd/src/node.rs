@@ -29,7 +29,7 @@ use crate::client_op::{ClientOp, Origin};
 use crate::context::Out;
 use crate::core_stats::CoreStats;
 use crate::map::{Answered, MapHistory, View};
-use crate::observe::{HopCounts, Part, Question};
+use crate::observe::{HopCounts, Part, Question, Turns};
 use crate::scheduler::Scheduler;
 use crate::shard::Shard;
 use crate::watch::WatchMessage;
@@ -245,6 +245,7 @@ pub struct OsdNode {
     bench: Option<admin::Benching>,
     clients: Clients,
     hops: HopCounts,
+    turns: Turns,
     peers: Peers,
     /// Where the driver has more than TCP.
     transports: Option<Rc<dyn Transports>>,
@@ -310,6 +311,7 @@ impl OsdNode {
             bench: None,
             clients: Clients::default(),
             hops: HopCounts::default(),
+            turns: Turns::default(),
             peers: Peers::default(),
             transports: None,
             map_requests: MapRequests::default(),
@@ -714,6 +716,7 @@ impl OsdNode {
 
 impl Node for OsdNode {
     type Hop = OsdHop;
+    const MEASURES_TURNS: bool = true;
 
     fn use_memory(&mut self, memory: Rc<dyn WriteMemory>) {
         self.shards.iter_mut().for_each(|shard| shard.store_mut().use_memory(memory.clone()));
@@ -778,6 +781,10 @@ impl Node for OsdNode {
         if self.stats.end_of_turn(now.mono) {
             self.core.tick_at = self.core.tick_at.min(now.mono + TICK_BUSY);
         }
+    }
+
+    fn on_turn_measured(&mut self, cpu: Duration) {
+        self.turns.add(cpu);
     }
 
     fn next_deadline(&self) -> Instant {

@@ -13,6 +13,7 @@ use crate::hop::Port;
 use crate::limits::{self, Descriptors};
 use crate::rdma::Slabs;
 use crate::socket::{ReadRoom, SHARED_LISTENER, advance};
+use crate::turns::TurnMeter;
 use crate::uring::Refused;
 use bytes::{Bytes, BytesMut};
 use futures_lite::io::{AsyncReadExt, AsyncWriteExt, ReadHalf, WriteHalf};
@@ -198,6 +199,8 @@ async fn drive<N: Node>(mut node: N, resources: Resources<N::Hop>) -> io::Result
     let mut free_memory = GiveBack::new(driver.clock.now().mono);
     node.use_receive_memory(slabs.clone());
     node.use_probes(Rc::new(crate::probes::Usdt));
+    let mut turns = TurnMeter::new();
+    turns.begin::<N>();
     node.handle(driver.clock.now(), Input::Start, &mut effects);
     loop {
         node.end_of_turn(driver.clock.now(), &mut effects);
@@ -209,7 +212,10 @@ async fn drive<N: Node>(mut node: N, resources: Resources<N::Hop>) -> io::Result
             driver.finish().await;
             return Ok(code);
         }
-        driver.wait(node.next_deadline().min(slabs.deadline()).min(cpu_latency.deadline())).await;
+        let deadline = node.next_deadline().min(slabs.deadline()).min(cpu_latency.deadline());
+        turns.end(&mut node);
+        driver.wait(deadline).await;
+        turns.begin::<N>();
         let mut events = 0;
         for _ in 0..INPUTS_PER_TURN_MAX {
             let Some(report) = driver.reports.borrow_mut().reports.pop_front() else { break };

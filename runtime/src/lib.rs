@@ -38,6 +38,7 @@ pub mod socket;
 pub mod sockets;
 pub mod stderr;
 pub mod tokio_driver;
+mod turns;
 pub mod ublk;
 pub mod unix;
 pub mod uring;

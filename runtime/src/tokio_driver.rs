@@ -11,6 +11,7 @@ use crate::hop::Port;
 use crate::kv::Kv;
 use crate::limits::{self, Descriptors};
 use crate::socket::{ReadRoom, SHARED_LISTENER, advance};
+use crate::turns::TurnMeter;
 use crate::uring;
 use bytes::{Bytes, BytesMut};
 use std::collections::{BTreeMap, VecDeque};
@@ -251,8 +252,11 @@ async fn drive<N: Node>(
     let mut interrupt = signal(tokio::signal::unix::SignalKind::interrupt(), signals)?;
     let mut calls_open = true;
     let mut effects = Vec::new();
+    let mut turns = TurnMeter::new();
+    turns.begin::<N>();
     node.handle(driver.clock.now(), Input::Start, &mut effects);
     loop {
+        turns.begin::<N>();
         // One turn: what is at hand, then the batch boundary, then the effects, until the node asks
         // for nothing more.
         for _ in 0..INPUTS_PER_TURN_MAX {
@@ -272,6 +276,7 @@ async fn drive<N: Node>(
         for effect in effects.drain(..) {
             driver.perform(effect);
         }
+        turns.end(&mut node);
         if let Some(port) = &mut driver.port {
             port.flush();
             if port.is_blocked() {
@@ -291,6 +296,7 @@ async fn drive<N: Node>(
             _ = wait(&mut interrupt) => node.handle(driver.clock.now(), Input::Stop, &mut effects),
             report = inbox.recv() => {
                 let report = report.expect("the driver holds a sender");
+                turns.begin::<N>();
                 driver.deliver(&mut node, report, &mut effects);
             }
             command = calls.0.recv(), if calls_open => match command {

@@ -10,6 +10,7 @@ use crate::zone::{Zone, ZoneOp};
 use bytes::{Bytes, BytesMut};
 use std::net::SocketAddr;
 use std::rc::Rc;
+use std::time::Duration;
 
 /// A TCP (or RDMA) connection. Ids of accepted connections are chosen by the driver and have the top
 /// bit set; ids of connections that the node opens are chosen by the node and have it clear.
@@ -234,6 +235,9 @@ pub trait Node {
     /// Whether the node needs [`Node::on_hang_up`], which costs a system call in each turn.
     const NEEDS_HANG_UPS: bool = false;
 
+    /// Whether the node needs [`Node::on_turn_measured`].
+    const MEASURES_TURNS: bool = false;
+
     /// Called before the first input by a driver that has memory for what the node writes to the
     /// device. A node that writes nothing has no use for it.
     fn use_memory(&mut self, _memory: Rc<dyn WriteMemory>) {}
@@ -255,6 +259,9 @@ pub trait Node {
 
     /// The driver has no further input at hand: the moment to write a batch and to send what waits.
     fn end_of_turn(&mut self, now: Now, effects: &mut Vec<Effect<Self::Hop>>);
+
+    /// The CPU time of the turn whose effects have just been performed. It is only for statistics, and a simulator does not report it.
+    fn on_turn_measured(&mut self, _cpu: Duration) {}
 
     /// When the node wants an [`Input::Tick`]; [`Instant::NEVER`] for not at all.
     fn next_deadline(&self) -> Instant;

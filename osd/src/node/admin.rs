@@ -179,6 +179,7 @@ impl OsdNode {
             parked: self.clients.counts().1 as u64,
             messenger: *self.core.messenger.counters(),
             hops: self.hops,
+            turns: self.turns,
             settings: self.core.settings.clone(),
             tracking: config::tracking(&self.core.settings),
             shards,
@@ -191,6 +192,7 @@ impl OsdNode {
         match change {
             Change::Reset => {
                 self.hops = Default::default();
+                self.turns = Default::default();
                 self.shards.iter_mut().for_each(|shard| shard.shared.recorder.reset());
             }
             Change::Set(pairs) => {

@@ -671,3 +671,16 @@ fn the_central_configuration_says_where_an_osd_belongs_before_it_boots() {
         assert_eq!(w.told_place, (told.0.to_owned(), told.1), "{name} = {value}");
     }
 }
+
+#[test]
+fn long_turns_are_counted_until_a_reset() {
+    use crate::observe::{Change, Level};
+    let mut w = World::new(1);
+    [2, 9, 5, 6]
+        .map(Duration::from_millis)
+        .into_iter()
+        .for_each(|cpu| w.nodes[0].on_turn_measured(cpu));
+    let mut turns = |change| w.nodes[0].tell(w.now, Question { level: Level::State, change }).turns;
+    assert_eq!(turns(None), Turns { longest: Duration::from_millis(9), over_5ms: 2 });
+    assert_eq!(turns(Some(Change::Reset)), Turns::default());
+}

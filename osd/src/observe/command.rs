@@ -333,7 +333,8 @@ impl Request {
             Command::PerfReset => {
                 let what = self.need("var")?;
                 if !perf::is_reset_by(&what) {
-                    let text = format!("{what} cannot be reset; all, osd and stages can, together");
+                    let text =
+                        format!("{what} cannot be reset; all, osd, stages and turns can, together");
                     return Err(Reply::refused(EINVAL, text));
                 }
                 Some(Change::Reset)

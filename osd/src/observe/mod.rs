@@ -23,7 +23,9 @@ mod tests;
 pub use bench::Load;
 pub use command::{Reply, Request, descriptions};
 pub use gather::Gather;
-pub use part::{BenchReport, Change, HopCounts, Level, OPS_LISTED_MAX, Part, Question, ShardPart};
+pub use part::{
+    BenchReport, Change, HopCounts, Level, OPS_LISTED_MAX, Part, Question, ShardPart, Turns,
+};
 pub use pg::PgReport;
 pub use prometheus::exposition;
 pub use recorder::{Average, Kept, Recorder, Stats, Tracking};

@@ -71,6 +71,20 @@ pub struct HopCounts {
     pub peers: u64,
 }
 
+/// The CPU time of a core's turns. The core serves nobody else during one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct Turns {
+    pub longest: Duration,
+    pub over_5ms: u64,
+}
+
+impl Turns {
+    pub fn add(&mut self, cpu: Duration) {
+        self.longest = self.longest.max(cpu);
+        self.over_5ms += u64::from(cpu > Duration::from_millis(5));
+    }
+}
+
 /// One core's answer.
 #[derive(Debug, Clone)]
 pub struct Part {
@@ -95,6 +109,7 @@ pub struct Part {
     pub parked: u64,
     pub messenger: messenger::table::Counters,
     pub hops: HopCounts,
+    pub turns: Turns,
     pub settings: Settings,
     pub tracking: Tracking,
     pub shards: Vec<ShardPart>,

@@ -1,6 +1,6 @@
 //! Counters by section and name, as `perf dump` and `perf schema` show them, and histograms.
 
-use super::part::Part;
+use super::part::{Part, Turns};
 use super::recorder::{Average, GRID, GRID_LATENCY_NS, GRID_SIZE_BYTES, Grid, Stats};
 use super::stage::{Kind, Stage};
 use serde_json::{Map, Value, json};
@@ -16,6 +16,7 @@ pub enum Reading {
     Gauge(u64),
     GaugeBytes(u64),
     Time(Average),
+    GaugeTime(Duration),
 }
 
 #[derive(Debug, Clone)]
@@ -37,7 +38,7 @@ pub struct Section {
 /// Whether the counters of operations are reset by this name: they are all one. Those of the store
 /// and the messenger count from the daemon's start.
 pub fn is_reset_by(name: &str) -> bool {
-    matches!(name, "all" | "osd" | "stages")
+    matches!(name, "all" | "osd" | "stages" | "turns")
 }
 
 fn counter(name: impl Into<String>, reading: Reading, help: &'static str) -> Counter {
@@ -54,6 +55,7 @@ impl Counter {
             Reading::Count(n) | Reading::Bytes(n) | Reading::Gauge(n) | Reading::GaugeBytes(n) => {
                 json!(n)
             }
+            Reading::GaugeTime(time) => json!(time.as_secs_f64()),
             Reading::Time(Average { count, sum_ns }) => json!({
                 "avgcount": count,
                 "sum": sum_ns as f64 / 1e9,
@@ -68,6 +70,7 @@ impl Counter {
             Reading::Bytes(_) => (10, "counter", "integer", "bytes"),
             Reading::Gauge(_) => (2, "gauge", "integer", "none"),
             Reading::GaugeBytes(_) => (2, "gauge", "integer", "bytes"),
+            Reading::GaugeTime(_) => (1, "gauge", "real", "none"),
             Reading::Time(_) => (5, "gauge", "real-integer-pair", "none"),
         };
         json!({
@@ -109,6 +112,8 @@ pub fn sections(parts: &[Part]) -> Vec<Section> {
     for part in parts {
         let name = format!("messenger-core-{}", part.core);
         sections.push(Section { name, counters: messenger(part) });
+        let name = format!("turns-core-{}", part.core);
+        sections.push(Section { name, counters: turns(part.turns) });
     }
     sections
 }
@@ -269,6 +274,13 @@ fn store(c: &seastore::StoreCounters, displaced_bytes: u64) -> Vec<Counter> {
             Reading::Count(c.reads_tried_again),
             "device reads that were retried",
         ),
+    ]
+}
+
+fn turns(Turns { longest, over_5ms }: Turns) -> Vec<Counter> {
+    vec![
+        counter("longest_seconds", Reading::GaugeTime(longest), "CPU time of the longest turn"),
+        counter("over_5ms", Reading::Count(over_5ms), "turns of more than 5 ms of CPU time"),
     ]
 }
 

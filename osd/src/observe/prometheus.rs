@@ -47,6 +47,7 @@ impl Metrics {
         match counter.reading {
             Reading::Count(n) | Reading::Bytes(n) => add(&name, "counter", n.to_string()),
             Reading::Gauge(n) | Reading::GaugeBytes(n) => add(&name, "gauge", n.to_string()),
+            Reading::GaugeTime(time) => add(&name, "gauge", time.as_secs_f64().to_string()),
             Reading::Time(average) => {
                 let sum = average.sum_ns as f64 / 1e9;
                 add(&format!("{name}_sum"), "counter", sum.to_string());
@@ -125,6 +126,8 @@ pub fn exposition(parts: &[Part]) -> String {
             ("kermes_store", format!("{daemon},shard=\"{shard}\""))
         } else if let Some(core) = numbered("messenger-core-") {
             ("kermes_messenger", format!("{daemon},core=\"{core}\""))
+        } else if let Some(core) = numbered("turns-core-") {
+            ("kermes_turns", format!("{daemon},core=\"{core}\""))
         } else if section.name == "osd" {
             ("ceph_osd", daemon.clone())
         } else {

@@ -68,6 +68,7 @@ fn part(core: u16) -> Part {
         parked: 0,
         messenger: Default::default(),
         hops: HopCounts { ops: 5, peers: 2 },
+        turns: Turns { longest: Duration::from_millis(7), over_5ms: core.into() },
         settings: Settings::new(By::OSD, &Default::default()),
         tracking: Tracking::default(),
         shards: vec![shard],
@@ -273,4 +274,12 @@ fn the_list_of_metrics_is_up_to_date() {
         list == stored,
         "{path} is out of date: run this test, then the monitor's `reference`, with UPDATE_EXPECT=1"
     );
+}
+
+#[test]
+fn the_longest_turn_of_each_core_is_shown() {
+    let turns = serde_json::json!({"longest_seconds": 0.007, "over_5ms": 1});
+    assert_eq!(json(r#"{"prefix": "perf dump"}"#)["turns-core-1"], turns);
+    let sample = r#"kermes_turns_longest_seconds{ceph_daemon="osd.3",core="1"} 0.007"#;
+    assert!(ask("metrics").output.lines().any(|line| line == sample));
 }

@@ -33,6 +33,7 @@ use crate::pool::{Pool, ReadBuf};
 use crate::rdma::Slabs;
 use crate::rdma::{Rdma, RdmaConfig};
 use crate::socket::SHARED_LISTENER;
+use crate::turns::TurnMeter;
 use doors::Doors;
 use helper::{Helper, Request};
 use io_uring::{IoUring, cqueue, opcode, squeue, types as ring};
@@ -109,6 +110,8 @@ fn run_on<N: Node>(
     if let Some(transports) = core.transports() {
         node.use_transports(transports);
     }
+    let mut turns = TurnMeter::new();
+    turns.begin::<N>();
     let mut now = core.clock.now();
     node.handle(now, Input::Start, &mut effects);
     loop {
@@ -132,7 +135,10 @@ fn run_on<N: Node>(
                 opcode::PollAdd::new(ring::Fd(fd), libc::POLLIN as u32).build(),
             );
         }
-        core.enter(node.next_deadline().min(companion_deadline))?;
+        let deadline = node.next_deadline().min(companion_deadline);
+        turns.end(&mut node);
+        core.enter(deadline)?;
+        turns.begin::<N>();
         let mut events = core.reap(&mut node, &mut effects);
         events += core.turn_rdma(&mut node, &mut effects);
         for _ in 0..HOPS_PER_TURN_MAX {
