@@ -46,6 +46,10 @@ pub fn scrubs(settings: &Settings) -> Policy {
     }
 }
 
+pub fn scrub_slots(settings: &Settings) -> usize {
+    settings.number("osd_max_scrubs").max(1) as usize
+}
+
 pub fn pace(settings: &Settings) -> Profile {
     Profile::named(settings.get("osd_mclock_profile").unwrap_or_default())
 }

@@ -45,7 +45,7 @@ use messenger::messages::image_stats::ImageStats;
 use messenger::messages::internal::{PgStat, RotatingKeysReply, Space};
 use messenger::messages::peer::Heartbeat;
 use messenger::messages::qos::Grant;
-use messenger::messages::scrub::ScrubOrder;
+use messenger::messages::scrub::{ScrubOrder, ScrubSlot};
 use messenger::messages::{OsdOpReply, WatchNotify};
 use messenger::table::{Event, Limits, Messenger, MessengerConfig};
 use peers::Peers;
@@ -151,6 +151,12 @@ pub enum OsdHop {
     Lease(BTreeMap<OsdId, Instant>),
     /// From core 0: these PGs are to be scrubbed.
     Scrub(ScrubOrder),
+    /// To core 0, or as a reply to the core of its PG.
+    ScrubSlot {
+        from: OsdId,
+        to: OsdId,
+        message: ScrubSlot,
+    },
     /// From core 0: these PGs come first when members get what they lack.
     Force(ForceOrder),
     /// From core 0: options of the central configuration.
@@ -422,6 +428,9 @@ impl OsdNode {
                 Out::Peer { to, pg, message } => {
                     self.peers.send(&mut self.core, now, to, pg, message, fx)
                 }
+                Out::ScrubSlot { to, message } => {
+                    self.route_scrub_slot(now, self.core.me, to, message, fx)
+                }
                 Out::Fetch { request, source, ops } => {
                     self.fetch(now, slot, request, source, ops, fx)
                 }
@@ -571,6 +580,9 @@ impl OsdNode {
             }
             OsdHop::Options(options) => self.on_options(now, &options),
             OsdHop::Scrub(order) => self.order_scrubs(now, &order, fx),
+            OsdHop::ScrubSlot { from, to, message } => {
+                self.route_scrub_slot(now, from, to, message, fx)
+            }
             OsdHop::Force(order) => self.force_recovery(now, &order, fx),
             OsdHop::Lease(until) => self.on_lease(now, until, fx),
             OsdHop::Asked { conn, osd, beat } => {

@@ -4,7 +4,7 @@ use super::TypedMessage;
 use super::internal::{build, flat, kind};
 use crate::message::{Data, Message};
 use bytes::Bytes;
-use types::enc::{Reader, Result};
+use types::enc::{DecodeError, Encode, Reader, Result};
 use types::{HObject, PgId, PoolId};
 
 /// From the monitor: compare what the members of these PGs have. No PG: of all that the OSD leads.
@@ -28,6 +28,43 @@ impl TypedMessage for ScrubOrder {
         let pg = |pg: schema::ScrubPg| PgId { pool: PoolId(pg.pool), seed: pg.seed };
         let pgs = t.pgs.unwrap_or_default().into_iter().map(pg).collect();
         Ok(Self { pgs, deep: t.deep, repair: t.repair })
+    }
+}
+
+/// A step in the reservation of one of an OSD's `osd_max_scrubs` slots, between that OSD and the primary of a PG.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ScrubSlot {
+    pub pg: PgId,
+    /// Tells the primary's reservations apart.
+    pub number: u32,
+    pub step: SlotStep,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SlotStep {
+    /// For a scrub that is due.
+    Request = 1,
+    /// For a scrub that a command or a repair has ordered.
+    OrderedRequest = 2,
+    Release = 3,
+    Queued = 4,
+    Granted = 5,
+}
+
+impl TypedMessage for ScrubSlot {
+    const KIND: u16 = kind::SCRUB_SLOT;
+    fn encode_front(&self, out: &mut Vec<u8>) {
+        self.pg.encode(out);
+        self.number.encode(out);
+        (self.step as u8).encode(out);
+    }
+    fn decode_front(r: &mut Reader<'_>, _: &Message, _: Data) -> Result<Self> {
+        use SlotStep::*;
+        let (pg, number, value) = (r.get()?, r.u32()?, r.u8()?);
+        let steps = [Request, OrderedRequest, Release, Queued, Granted];
+        let step = steps.into_iter().find(|step| *step as u8 == value);
+        let step = step.ok_or(DecodeError::Invalid { what: "scrub slot", value: value.into() })?;
+        Ok(Self { pg, number, step })
     }
 }
 

@@ -4,7 +4,7 @@ use super::force::ForceOrder;
 use super::internal::{self, OsdBoot, OsdFailure, OsdStats, PgStat, Space};
 use super::op::{ListReply, OP_SIZE, OpRequest};
 use super::op_totals::{OpTotals, OpsDone};
-use super::scrub::ScrubOrder;
+use super::scrub::{ScrubOrder, ScrubSlot, SlotStep};
 use super::*;
 use proptest::prelude::*;
 use std::collections::BTreeMap;
@@ -407,6 +407,7 @@ fn our_own_messages_round_trip() {
         purged: maps::snaps::SnapSet::from_iter([(2, 3), (7, 1)]),
     };
     round_trip(ScrubOrder { pgs: vec![pg()], deep: true, repair: false });
+    round_trip(ScrubSlot { pg: pg(), number: 7, step: SlotStep::Granted });
     round_trip(ForceOrder { pgs: vec![pg()], backfill: true, cancel: false });
     round_trip(OsdStats {
         osd: OsdId(1),
@@ -496,6 +497,7 @@ fn decode_all(msg: &Message) {
         internal::RotatingKeysReply,
         internal::PgTemp,
         ScrubOrder,
+        ScrubSlot,
         ForceOrder,
         peer::Heartbeat,
         peer::OsdCores

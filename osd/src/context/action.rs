@@ -10,6 +10,7 @@ use crate::watch::WatchMessage;
 use messenger::message::Message;
 use messenger::messages::OsdOpReply;
 use messenger::messages::peer::Seen;
+use messenger::messages::scrub::ScrubSlot;
 use seastore::{Miss, MountReport, ReadData, ReadError, StoreEffect, StoreError};
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -46,6 +47,11 @@ pub enum Out {
         to: OsdId,
         pg: PgId,
         message: Message,
+    },
+    /// A request or release of a scrub slot, also of this OSD. Replies go to `Shard::on_scrub_slot`.
+    ScrubSlot {
+        to: OsdId,
+        message: ScrubSlot,
     },
     /// Sends `ops` to the primary of `source`. The reply goes to `Shard::on_fetched`.
     Fetch {

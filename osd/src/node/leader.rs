@@ -9,6 +9,7 @@ mod stats;
 use super::{Core, Fx, MapRequests, OsdConfig, Peers};
 use crate::core_stats::CoreStats;
 use crate::pg::MapView;
+use crate::scrub::Slots;
 use boot::Boot;
 use heartbeat::{Heartbeats, Links};
 use messenger::auth::AuthName;
@@ -37,6 +38,7 @@ pub(crate) struct Leader {
     boot: Boot,
     pub heartbeats: Heartbeats,
     pub lag: relay::Lag,
+    pub scrub_slots: Slots,
     cores_mounted: u16,
     /// What each core said last, this one too.
     core_stats: BTreeMap<CoreId, CoreStats>,
@@ -62,6 +64,7 @@ impl Leader {
             boot: Boot::default(),
             heartbeats: Heartbeats::default(),
             lag: Default::default(),
+            scrub_slots: Slots::default(),
             cores_mounted: 0,
             core_stats: BTreeMap::new(),
             stats_sequence: 0,

@@ -6,6 +6,7 @@ use super::shares::{
 };
 use super::{Fx, OsdHop, OsdNode, fetch, peers, transports};
 use crate::client_op::{Arrival, ClientOp, INTERNAL, KeyName, Origin};
+use crate::config;
 use crate::context::drop_all;
 use crate::map::View;
 use crate::observe::{Kept, OPS_LISTED_MAX};
@@ -17,6 +18,7 @@ use messenger::message::Message;
 use messenger::messages::internal::kind as internal;
 use messenger::messages::peer::{Heartbeat, OsdCores, PeerMessage};
 use messenger::messages::qos::TokenRequest;
+use messenger::messages::scrub::{ScrubSlot, SlotStep};
 use messenger::messages::{OsdOpReply, TypedMessage, kind};
 use messenger::table::PeerInfo;
 use std::collections::BTreeMap;
@@ -68,15 +70,52 @@ impl OsdNode {
                     self.peers.on_cores(&mut self.core, now, conn, said, fx);
                 }
             }
-            kind if PeerMessage::is_kind(kind) => {
-                let Some(session) = self.clients.session(conn) else { return };
-                if session.name.kind != EntityKind::Osd as u8 || session.name.num < 0 {
-                    return;
+            internal::SCRUB_SLOT => {
+                if let Some(from) = self.accepted_osd(conn)
+                    && let Ok(message) = ScrubSlot::from_message(&message)
+                {
+                    self.route_scrub_slot(now, from, self.core.me, message, fx);
                 }
-                let from = OsdId(session.name.num as u32);
-                self.on_peer_message(now, from, message, fx);
+            }
+            kind if PeerMessage::is_kind(kind) => {
+                if let Some(from) = self.accepted_osd(conn) {
+                    self.on_peer_message(now, from, message, fx);
+                }
             }
             _ => {}
+        }
+    }
+
+    /// The OSD that has dialled this connection.
+    fn accepted_osd(&self, conn: ConnId) -> Option<OsdId> {
+        let name = self.clients.session(conn)?.name;
+        (name.kind == EntityKind::Osd as u8 && name.num >= 0).then_some(OsdId(name.num as u32))
+    }
+
+    /// Core 0 has this OSD's scrub slots, and sends to other OSDs. A reply for this OSD goes to the shard of its PG.
+    pub(super) fn route_scrub_slot(
+        &mut self,
+        now: Now,
+        from: OsdId,
+        to: OsdId,
+        message: ScrubSlot,
+        fx: &mut Fx,
+    ) {
+        let me = self.core.me;
+        let is_for_shard = to == me && matches!(message.step, SlotStep::Queued | SlotStep::Granted);
+        let (core, slot) =
+            if is_for_shard { self.core.place_of(message.pg) } else { (CoreId(0), 0) };
+        if !self.core.is_core(core) {
+            fx.push(Effect::Hop { to: core, msg: OsdHop::ScrubSlot { from, to, message } });
+        } else if is_for_shard {
+            self.shards[slot].on_scrub_slot(now.mono, from, message);
+        } else if to != me {
+            self.peers.send_to_osd(&mut self.core, now, to, message.into_message(0), fx);
+        } else if let Some(leader) = &mut self.leader {
+            let limit = config::scrub_slots(&self.core.settings);
+            for (to, reply) in leader.scrub_slots.on_message(now.mono, limit, from, message) {
+                self.route_scrub_slot(now, me, to, reply, fx);
+            }
         }
     }
 
@@ -95,9 +134,8 @@ impl OsdNode {
             leader.lag.on_peer_epoch(&mut self.core, now, CoreId(0), conn, beat.epoch, fx);
         }
         if !beat.reply {
-            let Some(session) = self.clients.session(conn) else { return };
-            if session.name.kind == EntityKind::Osd as u8 && session.name.num >= 0 {
-                self.on_asked(now, conn, OsdId(session.name.num as u32), beat, fx);
+            if let Some(osd) = self.accepted_osd(conn) {
+                self.on_asked(now, conn, osd, beat, fx);
             }
         } else if let Some(osd) = self.peers.osd_of(conn) {
             self.on_heartbeat_reply(now, osd, beat, fx);

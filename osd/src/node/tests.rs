@@ -684,3 +684,28 @@ fn long_turns_are_counted_until_a_reset() {
     assert_eq!(turns(None), Turns { longest: Duration::from_millis(9), over_5ms: 2 });
     assert_eq!(turns(Some(Change::Reset)), Turns::default());
 }
+
+#[test]
+fn the_scrubs_of_all_cores_are_limited_together() {
+    for (limit, most) in [("1", 1), ("2", 2)] {
+        let mut w = World::new(2);
+        let options = BTreeMap::from([("osd_max_scrubs".to_owned(), limit.to_owned())]);
+        w.nodes.iter_mut().for_each(|node| node.on_options(w.now, &options));
+        (0..PGS).for_each(|pg| w.send(pg.into(), pg, Op::write_full(vec![7; 2 << 20].into())));
+        w.settle();
+        let order = ScrubOrder { pgs: Vec::new(), deep: true, repair: false };
+        for core in 0..2 {
+            w.input(core, Input::Hop { from: ELSEWHERE, msg: OsdHop::Scrub(order.clone()) });
+        }
+        let mut counts = Vec::new();
+        for _ in 0..400 {
+            w.pass(Duration::from_millis(50));
+            let shards = w.nodes.iter().flat_map(|node| &node.shards);
+            counts.push(shards.filter(|shard| shard.is_scrubbing()).count());
+        }
+        assert_eq!(counts.iter().max(), Some(&most));
+        let shards = w.nodes.iter().flat_map(|node| &node.shards);
+        let mut pgs = shards.flat_map(|shard| shard.shared.pgs.values());
+        assert!(pgs.all(|pg| pg.record().deep.0.version == 1), "all PGs are scrubbed");
+    }
+}

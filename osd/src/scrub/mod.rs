@@ -1,6 +1,7 @@
 //! Scrub and repair: whether all replicas of a PG have the same contents, and what is done if they do not.
 //!
 //! * [`Scrubber`] leads a scrub on the primary, and [`Scanner`] reads each replica for it.
+//! * [`Slots`] limits the scrubs of an OSD, and [`reserver`] gets the slots for one.
 //! * [`Repairs`] has wrong copies replaced, and [`Pulls`] fetches the primary's own copy of an object.
 //!
 //! The replicas scan a few objects at a time, and no client waits for that. The primary's request follows the writes that
@@ -12,8 +13,10 @@ mod large_omap;
 mod pulls;
 pub mod records;
 mod repairs;
+mod reserver;
 mod scanner;
 mod scrubber;
+mod slots;
 
 pub use compare::{Finding, Shown, compare};
 pub use large_omap::LargeOmaps;
@@ -23,6 +26,7 @@ pub use scanner::Scanner;
 #[cfg(test)]
 pub(crate) use scanner::{LOOK_BYTES, look_at};
 pub use scrubber::Scrubber;
+pub use slots::Slots;
 use std::collections::BTreeMap;
 use types::HObject;
 

@@ -1,12 +1,13 @@
 //! The primary's part of a scrub: it asks every replica about a few objects at a time, and compares the replies.
 //!
-//! A shard scrubs one PG at a time, and as a rule only a clean one. No client waits for a scrub, and the scheduler paces it.
-//! A request whose replies are not all of the same version is repeated.
+//! A shard scrubs one PG at a time, as a rule only a clean one, and once it has a slot on each of its OSDs. No client waits
+//! for a scrub, and the scheduler paces it. A request whose replies are not all of the same version is repeated.
 
+use super::reserver::Reserver;
 use super::scanner::{LOOK_BYTES, LOOK_PAIRS, pairs_left_after};
 use super::{Findings, LargeOmaps, compare, records};
 use crate::context::{
-    Action, BackendScrub, Context, DAMAGE_REPORT, OBJECT_BYTES, PgContext, PgSlot, Pgs,
+    Action, BackendScrub, Context, DAMAGE_REPORT, OBJECT_BYTES, Out, PgContext, PgSlot, Pgs,
     ScanRequest, ScrubAction, ScrubLevel, Step, Work, pg_range,
 };
 use crate::pg::scrub_record::Kind;
@@ -17,7 +18,7 @@ use maps::pool::pool_flags;
 use maps::{OsdMap, map_flags};
 use messenger::messages::internal::pg_state;
 use messenger::messages::peer::{Body, Look, Place, Seen, SeenObject};
-use messenger::messages::scrub::ScrubOrder;
+use messenger::messages::scrub::{ScrubOrder, ScrubSlot};
 use seastore::{Miss, ObjectInfo, Store};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -113,6 +114,8 @@ fn behind(
 #[derive(Debug, Default)]
 pub struct Scrubber {
     scrub: Option<Scrub>,
+    /// The slots of the running scrub, or of the next one.
+    reserver: Reserver,
     /// The number of the last request.
     last_number: u32,
     /// The PGs that are to be scrubbed even if that is not due.
@@ -129,9 +132,21 @@ impl Scrubber {
         if let Some(scrub) = self.scrub.as_ref().filter(|scrub| cx.now.mono >= scrub.resume_at) {
             match &mut cx.resolve(scrub.pg) {
                 Some(cx) => self.ask_replicas(cx),
-                None => self.scrub = None,
+                None => drop(self.take_scrub(cx.out)),
             }
         }
+        self.reserver.poll(cx.now.mono, cx.out);
+    }
+
+    /// Ends the running scrub, and releases its slots.
+    fn take_scrub(&mut self, out: &mut Vec<Out>) -> Option<Scrub> {
+        let scrub = self.scrub.take()?;
+        self.reserver.release(out);
+        Some(scrub)
+    }
+
+    pub fn on_slot(&mut self, now: Instant, from: OsdId, reply: ScrubSlot) {
+        self.reserver.on_reply(now, from, reply);
     }
 
     /// Queues a scrub. One scrub serves all requests for a PG, so it has the highest of their levels.
@@ -177,34 +192,51 @@ impl Scrubber {
     }
 
     pub fn next_deadline(&self) -> Instant {
-        self.scrub.as_ref().map_or(Instant::NEVER, |scrub| scrub.resume_at)
+        let resume_at = self.scrub.as_ref().map_or(Instant::NEVER, |scrub| scrub.resume_at);
+        resume_at.min(self.reserver.next_deadline())
     }
 
-    /// Starts to scrub the next PG. Requested scrubs come before those that are only due.
-    pub fn start_next(&mut self, cx: &mut Context<'_>) {
-        if self.scrub.is_some() {
-            return;
-        }
+    /// The next scrub. Requested scrubs come before those that are only due, and among those the PG that has waited longest.
+    /// A PG that waits for its slots keeps its place.
+    fn choose(&self, cx: &Context<'_>) -> Option<(PgId, ScrubLevel)> {
         let is_ready = |slot: &PgSlot, request: Option<ScrubLevel>| {
             allows_scrub(slot, request)
                 && self.pauses.get(&slot.id()).is_none_or(|(until, _)| cx.now.mono >= *until)
         };
-        let mut queue = self.queue.iter().map(|(id, level)| (*id, *level));
+        let is_other = |id: &PgId| self.reserver.pg() != Some(*id);
+        let queue = self.queue.iter().map(|(id, level)| (*id, *level));
         let ordered = queue
-            .find(|(id, level)| cx.pgs.get(id).is_some_and(|slot| is_ready(slot, Some(*level))));
-        let due = || {
-            let map = &cx.view.map;
-            cx.pgs.iter().filter(|(_, slot)| is_ready(slot, None)).find_map(|(id, slot)| {
+            .filter(|(id, level)| cx.pgs.get(id).is_some_and(|slot| is_ready(slot, Some(*level))));
+        let map = &cx.view.map;
+        let due =
+            cx.pgs.iter().filter(|(_, slot)| is_ready(slot, None)).filter_map(|(id, slot)| {
                 let policy = cx.settings.scrub.for_pool(map.pool(id.pool)?);
                 let kind = slot.record().due(*id, &policy, cx.now.wall)?;
                 let level = if kind == Kind::Deep { ScrubLevel::Deep } else { ScrubLevel::Light };
                 may_begin(map, *id, kind).then_some((*id, level))
-            })
-        };
-        let Some((pg, level)) = ordered.or_else(due) else { return };
-        let is_ordered = self.queue.remove(&pg).is_some();
+            });
+        ordered
+            .min_by_key(|(id, _)| is_other(id))
+            .or_else(|| due.min_by_key(|(id, _)| (is_other(id), cx.pgs[id].record().light.1)))
+    }
+
+    /// Reserves the slots for the next scrub, and starts it when it has them.
+    pub fn start_next(&mut self, cx: &mut Context<'_>) {
+        if self.scrub.is_some() {
+            return;
+        }
+        let Some((pg, level)) = self.choose(cx) else { return self.reserver.release(cx.out) };
         let cx = &mut cx.resolve(pg).expect("the PG was just found");
-        let Some((start, _)) = pg_range(cx.view, pg) else { return };
+        let Some((start, _)) = pg_range(cx.view, pg) else { return self.reserver.release(cx.out) };
+        let (mapping, is_ordered) = (cx.pg.mapping(), self.queue.contains_key(&pg));
+        let members = mapping.acting.iter().chain(mapping.positions.iter().flatten());
+        let osds = members.map(|member| member.osd);
+        self.reserver.request((pg, cx.pg.since()), osds, is_ordered, cx.out);
+        self.reserver.poll(cx.now.mono, cx.out);
+        if !self.reserver.is_granted() {
+            return;
+        }
+        self.queue.remove(&pg);
         cx.report_soon();
         self.last_number = self.last_number.wrapping_add(1);
         self.scrub = Some(Scrub {
@@ -232,7 +264,7 @@ impl Scrubber {
 
     /// Abandons a scrub that cannot continue, and that a restart would not help.
     pub fn drop_scrub(&mut self, cx: &mut PgContext<'_>) {
-        let Some(scrub) = self.scrub.take() else { return };
+        let Some(scrub) = self.take_scrub(cx.out) else { return };
         let last = self.pauses.get(&scrub.pg).map_or(Duration::ZERO, |(_, pause)| *pause);
         let pause = (last * 2).clamp(PAUSE_MIN, PAUSE_MAX);
         self.pauses.insert(scrub.pg, (cx.now.mono + pause, pause));
@@ -244,7 +276,7 @@ impl Scrubber {
 
     /// Stops a scrub whose PG has changed since it began. It restarts when all replicas are present.
     fn give_up_scrub(&mut self, cx: &mut PgContext<'_>) {
-        let Some(scrub) = self.scrub.take() else { return };
+        let Some(scrub) = self.take_scrub(cx.out) else { return };
         cx.report_soon();
         if cx.pg.is_primary() {
             self.request(scrub.pg, scrub.level);
@@ -360,7 +392,7 @@ impl Scrubber {
 
     /// Everything has been compared. `backend_errors` were found by the back end, and not repaired.
     fn end_scrub(&mut self, cx: &mut PgContext<'_>, backend_errors: u64) {
-        let Some(scrub) = self.scrub.take() else { return };
+        let Some(scrub) = self.take_scrub(cx.out) else { return };
         self.pauses.remove(&scrub.pg);
         let (all, deep) = scrub.findings.errors();
         let now = (cx.pg.log().head(), cx.now.wall);

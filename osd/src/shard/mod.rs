@@ -26,7 +26,7 @@ use messenger::messages::OsdOpReply;
 use messenger::messages::force::ForceOrder;
 use messenger::messages::internal::pg_state;
 use messenger::messages::peer::PeerMessage;
-use messenger::messages::scrub::ScrubOrder;
+use messenger::messages::scrub::{ScrubOrder, ScrubSlot};
 use reload::{HeldMap, Reload};
 use seastore::{IoCompletion, ReadError, Store, StoreConfig, StoreError, StoreEvent, Transaction};
 use std::time::Duration;
@@ -221,6 +221,10 @@ impl Shard {
     /// Queues the scrubs that the monitor has ordered.
     pub fn order_scrubs(&mut self, order: &ScrubOrder) {
         self.parts.scrubber.order(&self.shared.pgs, order);
+    }
+
+    pub fn on_scrub_slot(&mut self, now: Instant, from: OsdId, reply: ScrubSlot) {
+        self.parts.scrubber.on_slot(now, from, reply);
     }
 
     /// Moves the recovery of some PGs to the front of the queue until they are clean, or cancels that.

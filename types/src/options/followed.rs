@@ -231,6 +231,8 @@ pub const FOLLOWED: &[OptionInfo] = &[
         "limit of one omap read (bytes)"),
     option("osd_max_omap_entries_per_request", Kind::Uint, "", "1024", OSD, AnyTime,
         "limit of one omap read (keys)"),
+    option("osd_max_scrubs", Kind::Int, "", "3", OSD, AnyTime,
+        "how many scrubs an OSD takes part in at once, as primary or replica; 0 counts as 1 (PGs)"),
     option("osd_max_write_size", Kind::Size, "4..", "90", OSD.and(CLIENTS), AnyTime, "largest write (MiB)"),
     option("osd_mclock_profile", Kind::Text, "balanced|high_recovery_ops|high_client_ops|custom",
         "high_client_ops", OSD, AnyTime,

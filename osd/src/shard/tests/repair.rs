@@ -109,6 +109,7 @@ fn a_write_that_meets_a_rotten_block_brings_a_scrub_with_repair() {
             w.told(Body::Repair { object: HObject::min(), number: 0 });
         }
         w.shard.on_tick(NOW, &w.view, &mut Vec::new());
+        w.go_on(1000);
         assert!(w.shard.parts.scrubber.repairs() == Some(true), "{:?}", w.alarms);
         assert!(w.shard.shared.hints.suspects().next().is_none(), "it has been looked at");
     }

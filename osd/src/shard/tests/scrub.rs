@@ -1,14 +1,20 @@
 //! A primary with one other member, which says what the test wants it to.
 
 use super::{NOW, PG, PRIMARY as REPLICA, World};
-use crate::context::ScanRequest;
+use crate::context::{Out, ScanRequest};
 use bytes::Bytes;
 use messenger::messages::internal::pg_state;
 use messenger::messages::op::Op;
 use messenger::messages::peer::{Body, Look, RepAck, Seen, SeenObject};
-use messenger::messages::scrub::ScrubOrder;
+use messenger::messages::scrub::{ScrubOrder, ScrubSlot, SlotStep};
 use std::time::Duration;
 use types::time::Now;
+
+impl super::Shard {
+    pub(crate) fn is_scrubbing(&self) -> bool {
+        self.parts.scrubber.repairs().is_some()
+    }
+}
 
 impl World {
     fn with_objects(objects: &[(&str, usize)]) -> Self {
@@ -33,10 +39,19 @@ impl World {
 
     /// `ms` milliseconds after the start.
     pub(super) fn go_on(&mut self, ms: u64) {
-        let (mut out, view) = (Vec::new(), self.view.clone());
         let now = Now { mono: NOW.mono + Duration::from_millis(ms), ..NOW };
-        self.shard.on_scrub_time(now, &view, &mut out);
-        self.take(out);
+        // Each OSD grants its slot at once.
+        for _ in 0..=self.view.map.osds().count() {
+            let mut out = Vec::new();
+            self.shard.on_scrub_time(now, &self.view, &mut out);
+            for out in &out {
+                if let Out::ScrubSlot { to, message } = *out {
+                    let reply = ScrubSlot { step: SlotStep::Granted, ..message };
+                    self.shard.on_scrub_slot(now.mono, to, reply);
+                }
+            }
+            self.take(out);
+        }
         self.settle();
     }
 
