@@ -9,7 +9,7 @@ use crate::scheduler::Class;
 use crate::watch::WatchMessage;
 use messenger::message::Message;
 use messenger::messages::OsdOpReply;
-use messenger::messages::peer::Seen;
+use messenger::messages::peer::{Place, Seen};
 use messenger::messages::scrub::ScrubSlot;
 use seastore::{Miss, MountReport, ReadData, ReadError, StoreEffect, StoreError};
 use std::collections::BTreeSet;
@@ -189,8 +189,8 @@ pub enum ScrubAction {
     Queue(ScrubLevel),
     /// Scans some objects of the primary's own replica.
     Scan(Box<ScanRequest>),
-    /// The result of the scan with this number.
-    Scanned(u32, Box<Seen>),
+    /// The result of the scan with this number, and where the unscanned part of its last object begins.
+    Scanned(u32, Box<(Seen, Option<Place>)>),
     /// The result of a [`BackendScrub`]. `errors` counts the damage that is left, unless some data could not be checked.
     BackendScrubbed {
         number: u32,

@@ -150,8 +150,11 @@ pub struct ScanRequest {
     pub from: OsdId,
     pub number: u32,
     pub look: Look,
-    /// What had been seen before metadata had to be fetched.
+    /// What has been seen so far. It still holds at this version of the PG, which is `None` before the scan begins.
     pub begun: Seen,
+    pub holds_at: Option<u64>,
+    /// The position in the omap of the last of those objects, unless its end was reached.
+    pub omap: Option<OmapCursor>,
     /// The object whose xattrs or omap the scan waits for.
     pub awaited: Option<HObject>,
     /// Objects with a large value that could not be read.
@@ -160,9 +163,17 @@ pub struct ScanRequest {
 
 impl ScanRequest {
     pub fn new(pg: PgId, since: Epoch, from: OsdId, number: u32, look: Look) -> Self {
-        let begun = Seen::default();
-        Self { pg, since, from, number, look, begun, awaited: None, unreadable: Vec::new() }
+        let (begun, holds_at, omap, unreadable) = (Seen::default(), None, None, Vec::new());
+        Self { pg, since, from, number, look, begun, holds_at, omap, awaited: None, unreadable }
     }
+}
+
+#[derive(Debug, Clone)]
+pub struct OmapCursor {
+    /// The last key that was scanned.
+    pub after: Option<Vec<u8>>,
+    /// How many more pairs the request covers.
+    pub left: usize,
 }
 
 /// One page of the primary's listing, for a backfill target.

@@ -1,22 +1,25 @@
 //! The scanner, which is a replica's part of a scrub: it computes the checksums of some objects.
 //!
-//! The objects are scanned as they are when the request arrives. Their data is read afterwards, but as of that moment. If
-//! metadata has to be fetched first, the scan resumes unless the PG has changed meanwhile, and otherwise starts again.
+//! The objects are scanned as they are when the request arrives. Their data is read afterwards, but as of that moment. A scan
+//! pauses for metadata that is not in memory, and for other work. It then resumes at the same key, unless the log shows a
+//! change of one of its objects.
 //!
 //! A write to part of an unreadable block succeeds, and makes its object a *suspect*. No client reads a replica's copy, so
 //! the replica asks for a deep scrub with repair until one has scanned the object. It does not just pull the primary's copy,
 //! which may have a bad block of its own.
 
 use crate::context::{
-    Context, PgContext, ReadResult, ReadTarget, ScanRequest, ScrubAction, Work, pg_range,
+    Context, OmapCursor, PgContext, ReadResult, ReadTarget, ScanRequest, ScrubAction, Work,
+    objects_in, pg_range,
 };
 use crate::ops::info::INFO_XATTR;
 use crate::pg::scheme;
 use bytes::Bytes;
-use messenger::messages::peer::{Body, Look, Seen, SeenObject};
+use messenger::messages::peer::{Body, Look, Place, Seen, SeenObject};
 use seastore::{Miss, Piece, ReadData};
+use std::collections::BTreeMap;
 use types::hash::crc32c;
-use types::{FixedMap, HObject};
+use types::{FixedMap, HObject, Instant, PgId};
 
 /// The bytes of one object that one scan reads.
 pub const LOOK_BYTES: u64 = 512 << 10;
@@ -24,10 +27,25 @@ pub const LOOK_BYTES: u64 = 512 << 10;
 pub const LOOK_PAIRS: usize = 4096;
 /// The most objects in one reply. The primary asks for fewer, but another replica may have more.
 const LOOK_OBJECTS: usize = 1024;
+/// The bytes of xattrs and omap after which a scan ends its turn.
+const TURN_BYTES: usize = 2 << 20;
 
 /// How many more omap pairs a request covers after a value of `len` bytes. A large value ends it, which bounds its memory.
-pub fn pairs_left_after(left: usize, len: usize) -> usize {
+fn pairs_left_after(left: usize, len: usize) -> usize {
     if len > seastore::VALUE_BYTES_MAX { 0 } else { left - 1 }
+}
+
+/// Why a scan has stopped before its end.
+#[derive(Debug)]
+pub enum Pause {
+    Miss(Miss),
+    TurnIsOver,
+}
+
+impl From<Miss> for Pause {
+    fn from(miss: Miss) -> Self {
+        Self::Miss(miss)
+    }
 }
 
 /// A scan whose data are being read.
@@ -56,14 +74,18 @@ fn checksum(sum: u32, data: &ReadData) -> u32 {
 
 /// Names and values with their lengths, so that no two lists have the same sum by moving a byte.
 fn pair(sum: u32, name: &[u8], value: &[u8]) -> u32 {
-    let lengths = [name.len() as u32, value.len() as u32].map(u32::to_le_bytes).concat();
-    crc32c(crc32c(crc32c(sum, &lengths), name), value)
+    let lengths = [name.len() as u32, value.len() as u32].map(u32::to_le_bytes);
+    crc32c(crc32c(crc32c(sum, lengths.as_flattened()), name), value)
 }
 
 #[derive(Debug, Default)]
 pub struct Scanner {
     /// Replies whose data is being read.
     scans: FixedMap<u64, Scan>,
+    /// Scans that continue in the next turn, each with the time of its pause.
+    paused: Vec<(Instant, ScanRequest)>,
+    /// The last request of a PG, if a write has overtaken its scan. A repetition is scanned in one turn, or it might never end.
+    overtaken: BTreeMap<PgId, Look>,
 }
 
 impl Scanner {
@@ -76,6 +98,18 @@ impl Scanner {
         self.scan(cx, ScanRequest::new(cx.pg.id(), cx.pg.since(), from, number, look));
     }
 
+    pub fn next_deadline(&self) -> Instant {
+        self.paused.first().map_or(Instant::NEVER, |(at, _)| *at)
+    }
+
+    /// Continues the scan that has paused first.
+    pub fn poll(&mut self, cx: &mut Context<'_>) {
+        if !self.paused.is_empty() {
+            let (_, request) = self.paused.remove(0);
+            cx.with_interval(request.pg, request.since, |cx| self.scan(cx, request));
+        }
+    }
+
     /// Scans the objects of a request, and replies when their data have been read.
     pub fn scan(&mut self, cx: &mut PgContext<'_>, mut request: ScanRequest) {
         // Delayed transactions are not in the store yet, and objects that are being replaced are incomplete.
@@ -83,15 +117,24 @@ impl Scanner {
             let seen = Seen { as_of: Seen::NOT_NOW, ..Seen::default() };
             return Self::reply(cx, request, seen);
         }
-        let as_of = cx.pg.log().head().version;
-        let mut seen = std::mem::take(&mut request.begun);
-        if seen.as_of != as_of {
-            seen = Seen { as_of, ..Seen::default() };
+        let head = cx.pg.log().head().version;
+        let held_at = request.holds_at.replace(head);
+        if held_at.is_none_or(|version| has_changed(cx, &request.look, version)) {
+            (request.begun, request.omap) = (Seen { as_of: head, ..Seen::default() }, None);
+            if held_at.is_some() {
+                self.overtaken.insert(request.pg, request.look.clone());
+            }
         }
-        if let Err(miss) = look_at(cx, &mut request, &mut seen.objects) {
-            request.begun = seen;
-            return cx.store.wait_task(&miss, Work::Scan(Box::new(request)).into(), cx.out);
+        self.overtaken.retain(|pg, look| *pg != request.pg || *look == request.look);
+        let budget = if self.overtaken.contains_key(&request.pg) { usize::MAX } else { TURN_BYTES };
+        match look_at(cx, &mut request, budget) {
+            Ok(()) => {}
+            Err(Pause::TurnIsOver) => return self.paused.push((cx.now.mono, request)),
+            Err(Pause::Miss(miss)) => {
+                return cx.store.wait_task(&miss, Work::Scan(Box::new(request)).into(), cx.out);
+            }
         }
+        let seen = std::mem::take(&mut request.begun);
         let id = cx.store.take_token();
         let deep = request.look.deep;
         let alone = request.look.after == request.look.upto;
@@ -141,67 +184,148 @@ impl Scanner {
             return;
         }
         if from == cx.me {
-            cx.defer_scrub(ScrubAction::Scanned(number, Box::new(seen)));
+            let rest = rest_after(request, &seen);
+            cx.defer_scrub(ScrubAction::Scanned(number, Box::new((seen, rest))));
         } else {
             cx.send(from, Body::Seen { number, seen });
         }
     }
 }
 
-/// Scans the metadata of the objects that `request` names, after those that are in `seen` already.
+/// Whether an object of `look` may have changed after `version`. A write may also change the clones of its object.
+fn has_changed(cx: &PgContext<'_>, Look { after, upto, .. }: &Look, version: u64) -> bool {
+    let is_asked =
+        |o: HObject| o.hash == after.hash || o.hash == upto.hash || *after < o && o < *upto;
+    let log = cx.pg.log();
+    version < log.tail().version || log.after(version).any(|entry| is_asked(entry.object()))
+}
+
+/// Where the part of the last object begins that `request` has not covered.
+fn rest_after(ScanRequest { look, omap, .. }: ScanRequest, seen: &Seen) -> Option<Place> {
+    let size = seen.objects.last().filter(|last| look.deep && last.object == look.upto)?.size;
+    let offset = look.from.offset.saturating_add(LOOK_BYTES).min(size.max(look.from.offset));
+    // In a request the empty key stands for the beginning, so the least other key takes its place.
+    let key = omap.and_then(|cursor| cursor.after).map(|key| key.max(vec![0]));
+    let no_omap = key.is_none();
+    let key = key.unwrap_or_default().into();
+    (offset < size || !no_omap).then_some(Place { key, no_omap, offset })
+}
+
+/// Continues to scan the metadata of the objects that `request` names, for about `budget` bytes.
 pub fn look_at(
     cx: &PgContext<'_>,
     request: &mut ScanRequest,
-    seen: &mut Vec<SeenObject>,
-) -> Result<(), Miss> {
-    let ScanRequest { pg, look, awaited, unreadable, .. } = request;
+    mut budget: usize,
+) -> Result<(), Pause> {
+    let Some((_, end)) = pg_range(cx.view, request.pg) else { return Ok(()) };
+    let ScanRequest { begun, unreadable, awaited, omap, .. } = request;
     *awaited = None;
-    let Some((_, end)) = pg_range(cx.view, *pg) else { return Ok(()) };
+    if begun.objects.pop_if(|last| !last.unreadable && unreadable.contains(&last.object)).is_some()
+    {
+        *omap = None;
+    }
+    scan_omap(cx, request, &mut budget)?;
+    let Look { after, upto, .. } = request.look.clone();
+    let last = request.begun.objects.last().map(|last| last.object.clone());
+    let done = last.or_else(|| (after != upto).then_some(after));
+    if done.as_ref().is_some_and(|done| *done >= upto) {
+        return Ok(());
+    }
+    if let Some(done) = &done {
+        for object in objects_in(cx.store, done, (&upto).min(&end)) {
+            let object = object?;
+            if request.begun.objects.len() == LOOK_OBJECTS {
+                return Ok(());
+            } else if *object > *done {
+                scan_object(cx, request, &object, &mut budget)?;
+            }
+        }
+    }
+    match upto < end && !upto.name.is_empty() {
+        true => scan_object(cx, request, &upto, &mut budget),
+        false => Ok(()),
+    }
+}
+
+/// Adds an object to those that have been seen, if it exists.
+fn scan_object(
+    cx: &PgContext<'_>,
+    request: &mut ScanRequest,
+    object: &HObject,
+    budget: &mut usize,
+) -> Result<(), Pause> {
+    if *budget == 0 {
+        return Err(Pause::TurnIsOver);
+    }
+    let Some(stat) = cx.store.stat(object)? else { return Ok(()) };
+    let (look, unreadable) = (&request.look, request.unreadable.contains(object));
     let alone = look.after == look.upto;
-    let found = match alone {
-        true => cx.store.list(&look.upto, &end, 1)?,
-        false => cx.store.list(&look.after, &end, LOOK_OBJECTS)?,
-    };
-    let is_asked =
-        |o: &HObject| !o.name.is_empty() && (alone || *o > look.after) && *o <= look.upto;
-    let last = seen.last().map(|last| last.object.clone());
-    let is_new = |o: &HObject| last.as_ref().is_none_or(|last| o > last);
-    for object in found.iter().filter(|o| is_asked(o) && is_new(o)) {
-        let Some(stat) = cx.store.stat(object)? else { continue };
-        let (mut info, mut xattrs, mut omap) = (Bytes::new(), !0, !0);
-        let is_unreadable = unreadable.contains(object);
-        if is_unreadable {
-            info =
-                cx.store.xattr(object, INFO_XATTR)?.map(Bytes::copy_from_slice).unwrap_or_default();
-        } else {
-            *awaited = Some((**object).clone());
-            cx.store.xattrs(object, &mut |name, value| match name {
+    // The primary's scan also finds the key at which the next request continues, even in an unreadable object.
+    let has_omap =
+        look.deep && !(alone && look.from.no_omap) && (!unreadable || request.from == cx.me);
+    let after = (alone && !look.from.key.is_empty()).then(|| look.from.key.to_vec());
+    let (mut info, mut xattrs, mut omap) = (Bytes::new(), !0, !0);
+    if unreadable {
+        info = cx.store.xattr(object, INFO_XATTR)?.map(Bytes::copy_from_slice).unwrap_or_default();
+    } else {
+        request.awaited = Some(object.clone());
+        cx.store.xattrs(object, &mut |name, value| {
+            *budget = budget.saturating_sub(name.len() + value.len());
+            match name {
                 INFO_XATTR => info = Bytes::copy_from_slice(value),
                 name => xattrs = pair(xattrs, name, value),
-            })?;
-        }
-        if look.deep && !is_unreadable && !(alone && look.from.no_omap) {
-            let after = Some(&look.from.key[..]).filter(|key| alone && !key.is_empty());
-            if after.is_none() {
-                omap = crc32c(omap, cx.store.omap_header(object)?);
             }
-            let mut left = LOOK_PAIRS;
-            cx.store.omap_scan(object, after, b"", &mut |key, value| {
-                omap = pair(omap, key, value);
-                left = pairs_left_after(left, value.len());
-                left > 0
-            })?;
+        })?;
+        if has_omap && after.is_none() {
+            let header = cx.store.omap_header(object)?;
+            *budget = budget.saturating_sub(header.len());
+            omap = crc32c(omap, header);
         }
-        *awaited = None;
-        seen.push(SeenObject {
-            object: (**object).clone(),
-            info,
-            size: stat.size,
-            xattrs,
-            omap,
-            data: !0,
-            unreadable: is_unreadable,
+        request.awaited = None;
+    }
+    let (object, size) = (object.clone(), stat.size);
+    request.begun.objects.push(SeenObject {
+        object,
+        info,
+        size,
+        xattrs,
+        omap,
+        data: !0,
+        unreadable,
+    });
+    request.omap = has_omap.then_some(OmapCursor { after, left: LOOK_PAIRS });
+    scan_omap(cx, request, budget)
+}
+
+/// Continues in the omap of the last object that has been seen. This takes at least one pair, whatever the budget.
+fn scan_omap(
+    cx: &PgContext<'_>,
+    request: &mut ScanRequest,
+    budget: &mut usize,
+) -> Result<(), Pause> {
+    let cursor = request.omap.as_mut().filter(|cursor| cursor.left > 0);
+    let Some((cursor, seen)) = cursor.zip(request.begun.objects.last_mut()) else { return Ok(()) };
+    let (after, mut has_ended) = (cursor.after.clone(), true);
+    let mut advance = |key: &[u8], len: usize| {
+        key.clone_into(cursor.after.get_or_insert_default());
+        cursor.left = pairs_left_after(cursor.left, len);
+        *budget = budget.saturating_sub(key.len() + len);
+        has_ended = cursor.left > 0 && *budget > 0;
+        has_ended
+    };
+    if seen.unreadable {
+        cx.store.omap_scan_lengths(&seen.object, after.as_deref(), b"", &mut advance)?;
+    } else {
+        let scanned = cx.store.omap_scan(&seen.object, after.as_deref(), b"", &mut |key, value| {
+            seen.omap = pair(seen.omap, key, value);
+            advance(key, value.len())
         });
+        scanned.inspect_err(|_| request.awaited = Some(seen.object.clone()))?;
+    }
+    if has_ended {
+        request.omap = None;
+    } else if cursor.left > 0 {
+        return Err(Pause::TurnIsOver);
     }
     Ok(())
 }

@@ -4,22 +4,21 @@
 //! for a scrub, and the scheduler paces it. A request whose replies are not all of the same version is repeated.
 
 use super::reserver::Reserver;
-use super::scanner::{LOOK_BYTES, LOOK_PAIRS, pairs_left_after};
+use super::scanner::{LOOK_BYTES, LOOK_PAIRS};
 use super::{Findings, LargeOmaps, compare, records};
 use crate::context::{
-    Action, BackendScrub, Context, DAMAGE_REPORT, OBJECT_BYTES, Out, PgContext, PgSlot, Pgs,
-    ScanRequest, ScrubAction, ScrubLevel, Step, Work, pg_range,
+    Action, BackendScrub, Context, DAMAGE_REPORT, OBJECT_BYTES, OBJECTS_AT_HAND, Out, PgContext,
+    PgSlot, Pgs, ScanRequest, ScrubAction, ScrubLevel, Step, Work, objects_in, pg_range,
 };
 use crate::pg::scrub_record::Kind;
 use crate::pg::{PgState, scheme};
 use crate::scheduler::Class;
-use bytes::Bytes;
 use maps::pool::pool_flags;
 use maps::{OsdMap, map_flags};
 use messenger::messages::internal::pg_state;
 use messenger::messages::peer::{Body, Look, Place, Seen, SeenObject};
 use messenger::messages::scrub::{ScrubOrder, ScrubSlot};
-use seastore::{Miss, ObjectInfo, Store};
+use seastore::Miss;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use types::{Epoch, HObject, Instant, OsdId, PgId};
@@ -27,9 +26,6 @@ use types::{Epoch, HObject, Instant, OsdId, PgId};
 /// The objects of one request in a deep scrub, and in a light one.
 const OBJECTS_DEEP: usize = 64;
 const OBJECTS_LIGHT: usize = 256;
-/// After this many, a request ends at an object whose metadata are not in memory. A plan restarts when they have
-/// been fetched, and a small cache may never hold those of a whole request.
-const OBJECTS_AT_HAND: usize = 16;
 
 /// Silence after which replicas are asked again.
 const PATIENCE: Duration = Duration::from_secs(3);
@@ -57,6 +53,8 @@ struct Scrub {
     number: u32,
     next: Option<(HObject, Option<Place>)>,
     replies: BTreeMap<OsdId, Seen>,
+    /// The primary's own scan has not ended, so the others may need more time as well.
+    is_scanning: bool,
     tries: u32,
     resume_at: Instant,
     findings: Findings,
@@ -80,35 +78,6 @@ impl Scrub {
             cx.defer(Action::Backend(self.pg, order));
         }
     }
-}
-
-/// The next request of a scrub, and where to continue after it. It is `None` at the end of the PG.
-type Plan = Option<(Look, (HObject, Option<Place>))>;
-
-/// The position in an object after the part that one request covers.
-fn behind(
-    store: &Store,
-    object: &HObject,
-    stat: ObjectInfo,
-    from: &Place,
-) -> Result<Option<Place>, Miss> {
-    let size = stat.size;
-    let offset = from.offset.saturating_add(LOOK_BYTES).min(size.max(from.offset));
-    let mut key = None;
-    if !from.no_omap && (stat.omap_count > LOOK_PAIRS || stat.large_value_bytes > 0) {
-        let mut left = LOOK_PAIRS;
-        let after = Some(&from.key[..]).filter(|key| !key.is_empty());
-        store.omap_scan_lengths(object, after, b"", &mut |found, len| {
-            left = pairs_left_after(left, len);
-            if left == 0 {
-                key = Some(Bytes::copy_from_slice(found));
-            }
-            left > 0
-        })?;
-    }
-    let no_omap = key.is_none();
-    let next = Place { key: key.unwrap_or_default(), no_omap, offset };
-    Ok((offset < size || !no_omap).then_some(next))
 }
 
 #[derive(Debug, Default)]
@@ -249,6 +218,7 @@ impl Scrubber {
             number: self.last_number,
             next: None,
             replies: BTreeMap::new(),
+            is_scanning: false,
             tries: 0,
             resume_at: cx.now.mono,
             findings: Findings::default(),
@@ -291,6 +261,10 @@ impl Scrubber {
         if !allows_scrub(cx.pg, Some(scrub.level)) || cx.pg.since() != since {
             return self.give_up_scrub(cx);
         }
+        if scrub.is_scanning {
+            scrub.resume_at = cx.now.mono + PATIENCE;
+            return;
+        }
         if scrub.tries > TRIES_MAX {
             let text = format!("pg {id} is not scrubbed: some of its replicas do not respond");
             cx.alarm(text);
@@ -305,7 +279,7 @@ impl Scrubber {
                 return cx.store.wait_task(&miss, Work::Scrub { pg: id, number }.into(), cx.out);
             }
         };
-        let Some((look, next)) = step else { return scrub.pass_to_backend(cx) };
+        let Some(look) = step else { return scrub.pass_to_backend(cx) };
         self.last_number = self.last_number.wrapping_add(1);
         let number = self.last_number;
         // The request has to follow the writes before it, so it takes their route.
@@ -317,7 +291,8 @@ impl Scrubber {
         let is_silent = scrub.next.is_some() && !scrub.replies.is_empty();
         scrub.tries += if is_silent { TRIES_OF_SILENCE } else { 1 };
         scrub.number = number;
-        scrub.next = Some(next);
+        scrub.next = Some((look.upto.clone(), None));
+        scrub.is_scanning = true;
         scrub.replies.clear();
         scrub.resume_at = cx.now.mono + PATIENCE;
         for osd in next_hops {
@@ -325,6 +300,23 @@ impl Scrubber {
         }
         let request = ScanRequest::new(id, since, cx.me, number, look);
         cx.defer_scrub(ScrubAction::Scan(Box::new(request)));
+    }
+
+    /// Takes the result of the primary's own scan. `rest` is where the next request continues in its last object.
+    pub fn on_scanned(
+        &mut self,
+        cx: &mut PgContext<'_>,
+        number: u32,
+        (seen, rest): (Seen, Option<Place>),
+    ) {
+        if self.is_scrubbing(cx.pg.id(), number)
+            && let Some(scrub) = &mut self.scrub
+            && let Some((_, from)) = &mut scrub.next
+        {
+            *from = rest;
+            (scrub.is_scanning, scrub.resume_at) = (false, cx.now.mono + PATIENCE);
+            self.on_seen(cx, cx.me, number, seen);
+        }
     }
 
     /// Takes the result of a replica's scan.
@@ -459,64 +451,53 @@ fn allows_scrub(slot: &PgSlot, request: Option<ScrubLevel>) -> bool {
         && slot.record().light_errors == 0
 }
 
-/// What the scrub asks next. `large` gets the objects with too many omap keys, and their counts.
+/// What the scrub asks next, or `None` at the end of the PG. `large` gets the objects with too many omap keys, and their counts.
 fn plan(
     cx: &PgContext<'_>,
     scrub: &Scrub,
     large: &mut Vec<(HObject, usize)>,
-) -> Result<Plan, Miss> {
-    let deep = scrub.level >= ScrubLevel::Deep;
+) -> Result<Option<Look>, Miss> {
+    let (after, deep) = (&scrub.after, scrub.level >= ScrubLevel::Deep);
     let Some((_, end)) = pg_range(cx.view, scrub.pg) else { return Ok(None) };
+    let look =
+        |upto: &HObject, from| Some(Look { after: after.clone(), upto: upto.clone(), deep, from });
     if let Some(from) = &scrub.from {
-        let object = scrub.after.clone();
-        let stat = cx.store.stat(&object)?.unwrap_or_default();
-        let next = behind(cx.store, &object, stat, from)?;
-        let look = Look { after: object.clone(), upto: object.clone(), deep, from: from.clone() };
-        return Ok(Some((look, (object, next))));
+        return Ok(look(after, from.clone()));
     }
-    if scrub.after >= end {
+    if *after >= end {
         return Ok(None);
     }
     let most = if deep { OBJECTS_DEEP } else { OBJECTS_LIGHT };
-    let found = cx.store.list(&scrub.after, &end, most + 1)?;
-    let (mut upto, mut rest) = (None, None);
-    let (mut bytes, mut pairs) = (0, 0);
-    let is_new = |o: &&seastore::ObjectName| ***o > scrub.after && !o.name.is_empty();
-    for (index, object) in found.iter().filter(is_new).enumerate() {
+    let (mut last, mut bytes, mut pairs) = (None::<seastore::ObjectName>, 0, 0);
+    let objects =
+        objects_in(cx.store, after, &end).filter(|o| !o.as_ref().is_ok_and(|o| **o == *after));
+    for (index, object) in objects.enumerate() {
+        let ended = || Ok(look(last.as_deref().unwrap_or(&end), Place::default()));
+        // Only the memory that a light scrub takes depends on the sizes, so it does without them.
+        let found = object.and_then(|object| match cx.store.stat(&object) {
+            Err(miss) if deep => Err(miss),
+            stat => Ok((stat.ok().flatten().unwrap_or_default(), object)),
+        });
+        let (stat, object) = match found {
+            _ if index == most => return ended(),
+            Err(_) if index >= OBJECTS_AT_HAND => return ended(),
+            found => found?,
+        };
+        bytes += stat.large_value_bytes;
         if deep {
-            let stat = match cx.store.stat(object) {
-                Err(_) if index >= OBJECTS_AT_HAND => break,
-                stat => stat?.unwrap_or_default(),
-            };
             if stat.omap_count as u64 > cx.settings.scrub.large_omap_keys {
-                large.push(((**object).clone(), stat.omap_count));
+                large.push(((*object).clone(), stat.omap_count));
             }
-            bytes += stat.size + stat.large_value_bytes;
-            pairs += stat.omap_count;
-            let fits = bytes <= LOOK_BYTES && pairs <= LOOK_PAIRS;
-            if !fits && upto.is_some() {
-                break;
-            }
-            upto = Some((**object).clone());
-            if !fits {
-                rest = behind(cx.store, object, stat, &Place::default())?;
-                break;
-            }
-        } else {
-            upto = Some((**object).clone());
-            // Large xattrs are read from the device. Only the memory of the request depends on a miss here.
-            bytes += cx.store.stat(object).ok().flatten().map_or(0, |stat| stat.large_value_bytes);
-            if bytes > LOOK_BYTES {
-                break;
-            }
+            (bytes, pairs) = (bytes + stat.size, pairs + stat.omap_count);
         }
+        // An object that does not fit begins a request, and is continued by further ones.
+        if bytes > LOOK_BYTES || pairs > LOOK_PAIRS {
+            return Ok(look(last.as_ref().unwrap_or(&object), Place::default()));
+        }
+        last = Some(object);
     }
-    // The last request goes to the end of the PG: another replica may have more there.
-    let is_last = found.len() <= most && upto.as_ref() == found.last().map(|last| &**last);
-    let upto = if is_last && rest.is_none() || upto.is_none() { end } else { upto.unwrap_or(end) };
-    let look =
-        Look { after: scrub.after.clone(), upto: upto.clone(), deep, from: Place::default() };
-    Ok(Some((look, (upto, rest))))
+    // The last request goes to the end of the PG, because another replica may have more objects there.
+    Ok(look(&end, Place::default()))
 }
 
 /// The objects on which the replies differ.

@@ -196,7 +196,7 @@ impl Parts {
         match action {
             ScrubAction::Queue(level) => self.scrubber.request(pg, level),
             ScrubAction::Scan(request) => self.scanner.scan(cx, *request),
-            ScrubAction::Scanned(number, seen) => self.scrubber.on_seen(cx, cx.me, number, *seen),
+            ScrubAction::Scanned(number, own) => self.scrubber.on_scanned(cx, number, *own),
             ScrubAction::BackendScrubbed { number, errors, repaired } => {
                 self.scrubber.on_backend_scrubbed(cx, number, errors, repaired)
             }

@@ -313,6 +313,7 @@ impl Shard {
         let Parts { scrubber, requests, .. } = &self.parts;
         let others = scrubber.next_deadline().min(requests.watchers.next_deadline());
         let others = others.min(self.shared.store.wake_at());
+        let others = others.min(self.parts.scanner.next_deadline());
         others.min(self.shared.tasks.wake_at())
     }
 
@@ -329,6 +330,7 @@ impl Shard {
 
     /// Continues the running scrub, or starts the next one.
     pub fn on_scrub_time(&mut self, now: Now, view: &View, out: &mut Vec<Out>) {
+        self.with(now, view, out, |parts, cx| parts.scanner.poll(cx));
         self.with(now, view, out, |parts, cx| parts.scrubber.poll(cx));
         self.with(now, view, out, |parts, cx| parts.scrubber.start_next(cx));
     }

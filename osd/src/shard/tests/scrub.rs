@@ -1,14 +1,18 @@
 //! A primary with one other member, which says what the test wants it to.
 
-use super::{NOW, PG, PRIMARY as REPLICA, World};
+use super::{NOW, PG, PRIMARY as REPLICA, World, activate, entry, rep_op};
 use crate::context::{Out, ScanRequest};
 use bytes::Bytes;
 use messenger::messages::internal::pg_state;
 use messenger::messages::op::Op;
-use messenger::messages::peer::{Body, Look, RepAck, Seen, SeenObject};
+use messenger::messages::peer::{
+    Body, Change, Look, PeerMessage, Place, RepAck, RepOp, Seen, SeenObject,
+};
 use messenger::messages::scrub::{ScrubOrder, ScrubSlot, SlotStep};
 use std::time::Duration;
+use types::hash::crc32c;
 use types::time::Now;
+use types::{Epoch, HObject};
 
 impl super::Shard {
     pub(crate) fn is_scrubbing(&self) -> bool {
@@ -62,14 +66,13 @@ impl World {
             _ => None,
         })?;
         let view = self.view.clone();
-        let mut objects = Vec::new();
+        let mut request = ScanRequest::new(PG, view.map.epoch, REPLICA, number, look.clone());
         self.shard
             .with(NOW, &view, &mut Vec::new(), |_, cx| {
-                let mut request =
-                    ScanRequest::new(PG, view.map.epoch, REPLICA, number, look.clone());
-                crate::scrub::look_at(&cx.resolve(PG).unwrap(), &mut request, &mut objects)
+                crate::scrub::look_at(&cx.resolve(PG).unwrap(), &mut request, usize::MAX)
             })
             .unwrap();
+        let mut objects = request.begun.objects;
         let data = vec![7; 1 << 20];
         for object in &mut objects {
             let from = (look.after == look.upto) as u64 * look.from.offset;
@@ -193,4 +196,107 @@ fn a_deep_scrub_ends_although_memory_holds_fewer_objects_than_a_question() {
     w.order(false);
     (1..20).for_each(|ms| w.go_on(ms));
     assert_eq!(w.shard.shared.pgs[&PG].record().deep.0.version, 99);
+}
+
+fn omap(keys: std::ops::Range<u32>, len: usize) -> Vec<(Bytes, Bytes)> {
+    keys.map(|key| (format!("{key:06}").into(), vec![key as u8; len].into())).collect()
+}
+
+#[test]
+fn a_deep_scrub_with_a_small_cache_reads_each_page_about_once() {
+    for count in [500, 5000] {
+        let mut w = World::new();
+        w.shard.store_mut().set_cache_bytes(0);
+        for n in 0..count {
+            let name = format!("o{n}");
+            w.send(n.into(), &name, Op::set_xattr(b"a", &[1; 300]));
+            if n % 100 == 0 {
+                w.send((count + n).into(), "index", Op::omap_set_vals(&omap(n..n + 100, 300)));
+                w.settle();
+            }
+        }
+        w.settle();
+        let before = w.shard.store().counters().page_reads;
+        w.order(false);
+        (1..1000).for_each(|ms| w.go_on(ms));
+        assert_eq!(w.shard.shared.pgs[&PG].record().deep.0.version, u64::from(count + count / 100));
+        let pages = w.shard.store().counters().page_reads - before;
+        assert!(pages > 0 && pages <= u64::from(count) / 2, "{pages} pages for {count}");
+    }
+}
+
+impl World {
+    /// A replica whose object `x` has these pairs in version 1.
+    fn replica_with(pairs: &[(Bytes, Bytes)], miss_one_in: u32) -> Self {
+        let mut w = Self::missing(&[1, 0], miss_one_in);
+        w.told(activate(&[]));
+        let changes = vec![Change::Touch, Change::OmapSet { pairs: pairs.to_vec() }];
+        let entry = entry(3, 1).bytes().clone();
+        w.told(Body::RepOp(RepOp { tail_replies: false, entry, changes, complete: 0 }));
+        w
+    }
+
+    /// Delivers a message, and completes no I/O.
+    fn deliver(&mut self, body: Body) {
+        let (message, mut out) = (PeerMessage { pg: PG, epoch: Epoch(3), body }, Vec::new());
+        self.shard.on_peer(NOW, &self.view, REPLICA, message, &mut out);
+        self.take(out);
+    }
+
+    /// Returns the reply to a scan, and how often that has ended its turn.
+    fn seen(&mut self) -> (Seen, usize) {
+        for turns in 0..100 {
+            self.settle();
+            if let Some((_, Body::Seen { seen, .. })) =
+                self.sent.drain(..).find(|(_, body)| matches!(body, Body::Seen { .. }))
+            {
+                return (seen, turns);
+            }
+            assert!(self.shard.wake_at() <= NOW.mono);
+            self.with(NOW, |parts, cx| parts.scanner.poll(cx));
+        }
+        panic!("the scan does not end");
+    }
+}
+
+fn look_at_object(name: &str) -> Body {
+    let object = HObject::head(PG.pool, "", "", name);
+    let look = Look { after: object.clone(), upto: object, deep: true, from: Place::default() };
+    Body::Look { number: 1, look }
+}
+
+#[test]
+fn a_scan_that_pauses_has_the_checksum_of_earlier_releases() {
+    let pairs = omap(0..4200, 1200);
+    let expected = pairs[..4096].iter().fold(crc32c(!0, b""), |sum, (key, value)| {
+        let lengths = [key.len() as u32, value.len() as u32].map(u32::to_le_bytes).concat();
+        crc32c(sum, &[&lengths, &key[..], value].concat())
+    });
+    for miss_one_in in [0, 1] {
+        let mut w = World::replica_with(&pairs, miss_one_in);
+        w.deliver(look_at_object("x"));
+        let (seen, turns) = w.seen();
+        assert_eq!((seen.objects[0].omap, turns), (expected, 2), "{miss_one_in}");
+    }
+}
+
+#[test]
+fn only_a_write_to_its_own_objects_restarts_a_scan() {
+    for (name, version) in [("x", 2), ("y", 1)] {
+        let mut w = World::replica_with(&omap(0..1, 1), 1);
+        w.deliver(look_at_object(name));
+        assert!(w.sent.is_empty(), "it waits for metadata");
+        w.deliver(rep_op(&entry(3, 2)));
+        assert_eq!(w.seen().0.as_of, version, "{name}");
+    }
+}
+
+#[test]
+fn a_scan_that_a_write_has_overtaken_is_repeated_in_one_turn() {
+    let mut w = World::replica_with(&omap(0..4096, 1200), 0);
+    w.deliver(look_at_object("x"));
+    w.deliver(rep_op(&entry(3, 2)));
+    assert_eq!(w.seen().0.as_of, 2);
+    w.deliver(look_at_object("x"));
+    assert_eq!(w.seen().1, 0);
 }

@@ -157,7 +157,8 @@ fn a_read_repairs_a_damaged_large_value_from_a_replica() {
 #[test]
 fn a_deep_scrub_reads_every_large_omap_value() {
     let mut w = World::upgraded();
-    let pairs = [1, 2, 3].map(|byte| (vec![byte].into(), vec![byte; LARGE].into()));
+    let pairs =
+        [1, 2, 3].map(|byte| (vec![b'k'; byte as usize - 1].into(), vec![byte; LARGE].into()));
     assert_eq!(w.result_of("o", vec![Op::omap_set_vals(&pairs)]), 0);
     let mut w = w.with_rotten(3);
     w.order(false);
