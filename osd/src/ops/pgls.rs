@@ -27,6 +27,9 @@ pub trait Lister {
     fn end(&self) -> HObject;
 }
 
+/// A listing starts again after a miss unless it has seen more objects than this.
+const OBJECTS_BEFORE_MISS: u64 = 32;
+
 /// Namespace that stands for all of them (`LIBRADOS_ALL_NSPACES`).
 pub const ALL_NSPACES: &str = "\u{1}";
 
@@ -72,8 +75,8 @@ impl Filter {
 
 /// Executes one PG op for a client whose locator names `nspace`. Result 1: the PG is exhausted.
 ///
-/// Looks at no more than [`Limits::pgls_entries_max`] objects, so an answer may hold few or none of
-/// a namespace and yet not be the last. After a miss it runs again from the start.
+/// Looks at no more than [`Limits::pgls_entries_max`] objects, and ends at a cache miss after the first few. So an answer
+/// may hold few or none of a namespace and yet not be the last.
 pub fn execute(
     op: &Op,
     nspace: &str,
@@ -106,12 +109,14 @@ pub fn execute(
 
     let mut entries: Vec<HObject> = Vec::new();
     let (mut seen, mut next, mut missed) = (0, None, None);
+    let mut last = HObject::min();
     let mut visit = |object: &HObject| {
         if entries.len() == count_max || seen == limits.pgls_entries_max {
             next = Some(object.clone());
             return false;
         }
         seen += 1;
+        last.clone_from(object);
         let ours = object.nspace == nspace || (with_nspace && nspace == ALL_NSPACES);
         if object.snap == SnapId::HEAD && ours {
             let passes = || filter.as_ref().map_or(Ok(true), |f| f.passes(object, lister));
@@ -123,11 +128,14 @@ pub fn execute(
         }
         missed.is_none()
     };
-    if !from.max {
-        lister.scan(&from, &mut visit)?;
-    }
-    if let Some(miss) = missed {
-        return Err(miss);
+    let scanned = if from.max { Ok(()) } else { lister.scan(&from, &mut visit) };
+    if let Some(miss) = scanned.err().or(missed) {
+        if seen <= OBJECTS_BEFORE_MISS {
+            return Err(miss);
+        }
+        // The next request begins with the object that the cursor names.
+        entries.pop_if(|entry| *entry == last);
+        next = Some(last);
     }
     let exhausted = next.is_none();
     let mut out = Vec::new();
@@ -211,6 +219,63 @@ mod tests {
             }
             let limits = Limits { pgls_entries_max: 4, ..Limits::default() };
             assert_eq!(walk(&objects, nspace, 1000, &limits), whole);
+        }
+    }
+
+    /// A cache of three pages of 20 objects each, which counts the objects that are visited.
+    struct Cached {
+        objects: Vec<HObject>,
+        pages: std::collections::VecDeque<usize>,
+        visits: std::cell::Cell<usize>,
+    }
+    impl Lister for Cached {
+        fn scan(
+            &self,
+            from: &HObject,
+            visit: &mut dyn FnMut(&HObject) -> bool,
+        ) -> Result<(), Miss> {
+            for index in self.objects.partition_point(|o| o < from)..self.objects.len() {
+                if !self.pages.contains(&(index / 20)) {
+                    return Err(Miss::for_tests(index as u64 / 20));
+                }
+                self.visits.set(self.visits.get() + 1);
+                if !visit(&self.objects[index]) {
+                    break;
+                }
+            }
+            Ok(())
+        }
+        fn end(&self) -> HObject {
+            HObject::max()
+        }
+        fn xattr(&self, _: &HObject, _: &[u8]) -> Result<Option<Bytes>, Miss> {
+            Ok(None)
+        }
+    }
+
+    #[test]
+    fn a_listing_with_a_small_cache_visits_each_object_a_few_times() {
+        for count in [300, 3000] {
+            let all = (0..count).map(|i| HObject::head(PoolId(1), "", "", &format!("o{i}")));
+            let objects = BTreeSet::from_iter(all).into_iter().collect();
+            let mut cached = Cached { objects, pages: Default::default(), visits: 0.into() };
+            let (mut cursor, mut names) = (HObject::min(), Vec::new());
+            while !cursor.max {
+                match execute(&Op::pgnls(1024, 1, &cursor), "", &cached, &Limits::default()) {
+                    Ok(outcome) => {
+                        let page = reply(&outcome);
+                        names.extend(page.entries.into_iter().map(|entry| entry.name));
+                        cursor = page.next;
+                    }
+                    Err(miss) => {
+                        let page = (0..count).find(|page| miss == Miss::for_tests(*page as u64));
+                        cached.pages.push_front(page.unwrap());
+                        cached.pages.truncate(3);
+                    }
+                }
+                assert!(cached.visits.get() <= 3 * count);
+            }
+            assert!(names.iter().eq(cached.objects.iter().map(|object| &object.name)));
         }
     }
 

@@ -2,7 +2,7 @@
 
 use super::write::bytes_of;
 use crate::client_op::ClientOp;
-use crate::context::{Out, PgContext, Status, pg_range};
+use crate::context::{Out, PgContext, Status, objects_in, pg_range};
 use crate::ops::info::{INFO_XATTR, ObjectInfo};
 use crate::ops::pgls;
 use crate::scrub::{Findings, inconsistent};
@@ -26,7 +26,7 @@ pub fn run(
     };
     let pool = cx.view.map.pools.get(&op.pg.pool);
     let has_snapshots = pool.is_some_and(|pool| pool.snap_seq > 0);
-    let unfound = cx.pg.unfound().into_iter().flatten().cloned().collect();
+    let unfound = cx.pg.unfound().into_iter().flatten().collect();
     let lister = StoreLister { store: cx.store, start, end, has_snapshots, unfound };
     let (mut result, mut outcomes) = (0, Vec::with_capacity(op.request.ops.len()));
     for o in &op.request.ops {
@@ -54,36 +54,23 @@ struct StoreLister<'a> {
     end: HObject,
     has_snapshots: bool,
     /// These are listed too, although the store may have no version of them.
-    unfound: BTreeSet<HObject>,
+    unfound: BTreeSet<&'a HObject>,
 }
 
 impl pgls::Lister for StoreLister<'_> {
     fn scan(&self, from: &HObject, visit: &mut dyn FnMut(&HObject) -> bool) -> Result<(), Miss> {
-        const PAGE: usize = 256;
-        let mut from = from.max(&self.start).clone();
-        let mut again = false;
-        let mut unfound = self.unfound.range(from.clone()..).peekable();
-        loop {
-            let found = self.store.list(&from, &self.end, PAGE)?;
-            let full = found.len() == PAGE;
-            for o in &found {
-                if (again && **o == from) || o.name.is_empty() {
-                    continue;
-                }
-                while let Some(before) = unfound.next_if(|before| *before <= &**o) {
-                    if before != &**o && !visit(before) {
-                        return Ok(());
-                    }
-                }
-                if !visit(o) {
+        let from = from.max(&self.start);
+        let mut unfound = self.unfound.range::<HObject, _>(from..).copied().peekable();
+        for object in objects_in(self.store, from, &self.end) {
+            let object = &*object?;
+            while let Some(before) = unfound.next_if(|before| *before <= object) {
+                if before != object && !visit(before) {
                     return Ok(());
                 }
             }
-            match found.last() {
-                Some(last) if full => from = (**last).clone(),
-                _ => break,
+            if !visit(object) {
+                return Ok(());
             }
-            again = true;
         }
         unfound.all(visit);
         Ok(())
