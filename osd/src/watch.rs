@@ -5,24 +5,29 @@
 //! A watcher that is silent for its timeout is gone. A notification ends when all watchers have answered,
 //! or when its time is over; then its client hears who answered what and who did not.
 
+mod index;
 #[cfg(test)]
 mod tests;
 
-use crate::ops::watch::{WatchEvent, Watcher};
+use crate::ops::watch::{Hint, WatchEvent, Watcher, WatcherId};
 use bytes::Bytes;
+use index::{Index, Timer};
 use messenger::message::Data;
 use messenger::messages::WatchNotify;
 use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
 use types::enc::put_blob;
 use types::errno::ETIMEDOUT;
 use types::node::{ConnId, CoreId};
-use types::{Encode, EntityAddr, EntityName, HObject, Instant, PgId};
+use types::{EVersion, Encode, EntityAddr, EntityName, HObject, Instant, PgId};
 
 /// Payloads and answers of notifications that a shard keeps, bytes. Above it clients have to try again.
 const NOTIFIED_BYTES_MAX: usize = 64 << 20;
+/// The timers that one turn handles. Each may cause a write.
+const TIMERS_PER_TURN: usize = 64;
 
 /// A client's connection, and the core that has it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Link {
     pub core: CoreId,
     pub conn: ConnId,
@@ -45,8 +50,6 @@ pub struct Sender {
 }
 
 type ObjectId = (PgId, HObject);
-/// One client may watch an object under several cookies.
-type WatcherId = (EntityName, u64);
 
 #[derive(Debug)]
 struct Listener {
@@ -54,6 +57,8 @@ struct Listener {
     /// `None` after a change of primary, until the client comes again.
     link: Option<Link>,
     gone_at: Instant,
+    /// A version of the object that is known to name this watcher.
+    stored_in: Option<EVersion>,
 }
 
 #[derive(Debug)]
@@ -66,17 +71,17 @@ struct Notification {
     answers: Vec<(WatcherId, Bytes)>,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct Watched {
+    object: Rc<ObjectId>,
     listeners: BTreeMap<WatcherId, Listener>,
     notifications: BTreeMap<u64, Notification>,
 }
 
 #[derive(Debug)]
 pub struct Watches {
-    objects: BTreeMap<ObjectId, Watched>,
-    /// Nothing is due before.
-    due: Instant,
+    objects: BTreeMap<Rc<ObjectId>, Watched>,
+    index: Index,
     notified_bytes: usize,
     /// Number of the next notification.
     notifications: u32,
@@ -84,7 +89,8 @@ pub struct Watches {
 
 impl Default for Watches {
     fn default() -> Self {
-        Self { objects: BTreeMap::new(), due: Instant::NEVER, notified_bytes: 0, notifications: 1 }
+        let (objects, index) = Default::default();
+        Self { objects, index, notified_bytes: 0, notifications: 1 }
     }
 }
 
@@ -150,30 +156,30 @@ impl Listener {
 }
 
 impl Watched {
-    fn drop_listener(&mut self, id: &WatcherId) -> Option<Listener> {
-        for notification in self.notifications.values_mut() {
-            notification.silent.remove(id);
-        }
-        self.listeners.remove(id)
+    fn new(object: Rc<ObjectId>) -> Self {
+        Self { object, listeners: BTreeMap::new(), notifications: BTreeMap::new() }
     }
 
-    /// Notifications that all have answered, or whose time is over, are told to their clients. Returns
-    /// the bytes that they held.
-    fn finish(&mut self, now: Instant, out: &mut Vec<WatchMessage>) -> usize {
-        let mut freed = 0;
-        self.notifications.retain(|id, notification| {
-            let ended = notification.silent.is_empty() || notification.ends_at <= now;
-            if ended {
-                out.push(notification.result(*id));
-                freed += notification.bytes();
-            }
-            !ended
-        });
-        freed
+    /// The listener of `watcher`, which is added without a connection if it is unknown.
+    fn listener(&mut self, index: &mut Index, now: Instant, watcher: Watcher) -> &mut Listener {
+        self.listeners.entry(watcher.id()).or_insert_with(|| {
+            let gone_at = now + watcher.timeout;
+            let listener = Listener { watcher, link: None, gone_at, stored_in: None };
+            index.add_listener(&self.object, &listener);
+            listener
+        })
     }
 
-    fn is_idle(&self) -> bool {
-        self.listeners.is_empty() && self.notifications.is_empty()
+    fn change_listener(
+        &mut self,
+        index: &mut Index,
+        id: &WatcherId,
+        f: impl FnOnce(&mut Listener),
+    ) {
+        let Some(listener) = self.listeners.get_mut(id) else { return };
+        index.remove_listener(&self.object, listener);
+        f(listener);
+        index.add_listener(&self.object, listener);
     }
 }
 
@@ -189,7 +195,7 @@ impl Watches {
         first
     }
     pub fn next_deadline(&self) -> Instant {
-        self.due
+        self.index.next_deadline()
     }
 
     /// A message about `object` has been executed, and what it changed is durable.
@@ -201,135 +207,206 @@ impl Watches {
         events: Vec<WatchEvent>,
         out: &mut Vec<WatchMessage>,
     ) {
-        let mut watched = self.objects.remove(&object).unwrap_or_default();
-        for event in events {
-            match event {
-                WatchEvent::Known(watchers) => {
-                    for watcher in watchers {
-                        let gone_at = now + watcher.timeout;
-                        let new = || Listener { watcher, link: None, gone_at };
-                        let id = (watcher.client.name, watcher.cookie);
-                        watched.listeners.entry(id).or_insert_with(new);
-                        self.due = self.due.min(gone_at);
-                    }
+        self.with(Rc::new(object), |this, watched| {
+            events.into_iter().for_each(|event| this.on_event(now, watched, sender, event, out));
+        });
+    }
+
+    /// Calls `f` for one object, which is kept only while it has watchers or notifications.
+    fn with(&mut self, object: Rc<ObjectId>, f: impl FnOnce(&mut Self, &mut Watched)) {
+        let mut watched = self.objects.remove(&object).unwrap_or_else(|| Watched::new(object));
+        f(self, &mut watched);
+        if !watched.listeners.is_empty() || !watched.notifications.is_empty() {
+            self.objects.insert(watched.object.clone(), watched);
+        }
+    }
+
+    fn on_event(
+        &mut self,
+        now: Instant,
+        watched: &mut Watched,
+        sender: Sender,
+        event: WatchEvent,
+        out: &mut Vec<WatchMessage>,
+    ) {
+        match event {
+            WatchEvent::Known(version, watchers) => {
+                for watcher in watchers {
+                    watched.listener(&mut self.index, now, watcher).stored_in = Some(version);
                 }
-                WatchEvent::Connected { watcher, pings } => {
-                    let id = (watcher.client.name, watcher.cookie);
-                    let watcher = watched.listeners.get(&id).map_or(watcher, |l| l.watcher);
-                    let gone_at = if pings { now + watcher.timeout } else { Instant::NEVER };
-                    let link = Some(sender.link);
-                    let before = watched.listeners.insert(id, Listener { watcher, link, gone_at });
-                    self.due = self.due.min(gone_at);
-                    if before.is_none_or(|before| before.link != link) {
-                        // What was said to it on another connection may not have arrived.
-                        let missed = watched.notifications.iter();
-                        let missed = missed.filter(|(_, n)| n.silent.contains(&id));
-                        out.extend(missed.map(|(notification, n)| WatchMessage {
-                            to: sender.link,
-                            message: n.message(*notification, &watcher),
-                        }));
-                    }
+            }
+            WatchEvent::Connected { watcher, pings } => {
+                let Listener { watcher, link, .. } =
+                    *watched.listener(&mut self.index, now, watcher);
+                watched.change_listener(&mut self.index, &watcher.id(), |listener| {
+                    listener.link = Some(sender.link);
+                    listener.gone_at = if pings { now + watcher.timeout } else { Instant::NEVER };
+                });
+                if link != Some(sender.link) {
+                    // What was sent on another connection may not have arrived.
+                    let missed = watched.notifications.iter();
+                    let missed = missed.filter(|(_, n)| n.silent.contains(&watcher.id()));
+                    out.extend(missed.map(|(id, notification)| WatchMessage {
+                        to: sender.link,
+                        message: notification.message(*id, &watcher),
+                    }));
                 }
-                WatchEvent::Left { cookie } => {
-                    watched.drop_listener(&(sender.client, cookie));
+            }
+            WatchEvent::Left(ids) => ids.iter().for_each(|id| _ = self.remove(watched, id, out)),
+            WatchEvent::Deleted => {
+                out.extend(watched.listeners.values().filter_map(Listener::goodbye));
+                for id in Vec::from_iter(watched.listeners.keys().copied()) {
+                    self.remove(watched, &id, out);
                 }
-                WatchEvent::Deleted => {
-                    let ids: Vec<WatcherId> = watched.listeners.keys().copied().collect();
-                    let gone = ids.iter().filter_map(|id| watched.drop_listener(id));
-                    out.extend(gone.filter_map(|listener| listener.goodbye()));
+            }
+            WatchEvent::Notify { id, cookie, timeout, payload } => {
+                let notification = Notification {
+                    sender,
+                    cookie,
+                    payload,
+                    ends_at: now + timeout,
+                    silent: watched.listeners.keys().copied().collect(),
+                    answers: Vec::new(),
+                };
+                for listener in watched.listeners.values() {
+                    let message = notification.message(id, &listener.watcher);
+                    out.extend(listener.link.map(|to| WatchMessage { to, message }));
                 }
-                WatchEvent::Notify { id, cookie, timeout, payload } => {
-                    let notification = Notification {
-                        sender,
-                        cookie,
-                        payload,
-                        ends_at: now + timeout,
-                        silent: watched.listeners.keys().copied().collect(),
-                        answers: Vec::new(),
-                    };
-                    for listener in watched.listeners.values() {
-                        let message = notification.message(id, &listener.watcher);
-                        out.extend(listener.link.map(|to| WatchMessage { to, message }));
-                    }
-                    self.notified_bytes += notification.bytes();
-                    self.due = self.due.min(notification.ends_at);
-                    watched.notifications.insert(id, notification);
+                self.notified_bytes += notification.bytes();
+                self.index.add_notification(&watched.object, id, notification.ends_at);
+                watched.notifications.insert(id, notification);
+                if watched.listeners.is_empty() {
+                    self.finish(watched, id, out);
                 }
-                WatchEvent::Answered { id, cookie, reply } => {
-                    let watcher = (sender.client, cookie);
-                    if let Some(notification) = watched.notifications.get_mut(&id)
-                        && notification.silent.remove(&watcher)
-                    {
-                        self.notified_bytes += reply.len();
-                        notification.answers.push((watcher, reply));
+            }
+            WatchEvent::Answered { id, cookie, reply } => {
+                let watcher = (sender.client, cookie);
+                if let Some(notification) = watched.notifications.get_mut(&id)
+                    && notification.silent.remove(&watcher)
+                {
+                    self.notified_bytes += reply.len();
+                    notification.answers.push((watcher, reply));
+                    if notification.silent.is_empty() {
+                        self.finish(watched, id, out);
                     }
                 }
             }
         }
-        self.notified_bytes -= watched.finish(now, out);
-        if !watched.is_idle() {
-            self.objects.insert(object, watched);
-        }
+    }
+
+    /// Removes a watcher, and ends the notifications that waited only for it.
+    fn remove(
+        &mut self,
+        watched: &mut Watched,
+        id: &WatcherId,
+        out: &mut Vec<WatchMessage>,
+    ) -> Option<Listener> {
+        let listener = watched.listeners.remove(id)?;
+        self.index.remove_listener(&watched.object, &listener);
+        let ended = watched.notifications.iter_mut().filter_map(|(number, notification)| {
+            (notification.silent.remove(id) && notification.silent.is_empty()).then_some(*number)
+        });
+        Vec::from_iter(ended).into_iter().for_each(|number| self.finish(watched, number, out));
+        Some(listener)
+    }
+
+    /// Ends a notification, and sends the result to its client.
+    fn finish(&mut self, watched: &mut Watched, id: u64, out: &mut Vec<WatchMessage>) {
+        let Some(notification) = watched.notifications.remove(&id) else { return };
+        self.index.remove_notification(&watched.object, id, notification.ends_at);
+        self.notified_bytes -= notification.bytes();
+        out.push(notification.result(id));
+    }
+
+    fn find(&self, object: &ObjectId, watcher: &WatcherId) -> Option<&Listener> {
+        self.objects.get(object)?.listeners.get(watcher)
     }
 
     pub fn is_connected(&self, object: &ObjectId, watcher: &WatcherId) -> bool {
-        let listener = self.objects.get(object).and_then(|watched| watched.listeners.get(watcher));
-        listener.is_some_and(|listener| listener.link.is_some())
+        self.find(object, watcher).is_some_and(|listener| listener.link.is_some())
     }
 
-    /// The connection is gone. Who watches by it may come again until its time is over.
+    /// What spares a request of this watcher from reading the list of all.
+    pub fn hint(&self, object: &ObjectId, watcher: &WatcherId) -> Option<Hint> {
+        let listener = self.find(object, watcher)?;
+        Some(Hint::Stored(listener.stored_in?, listener.watcher))
+    }
+
+    /// The connection is gone. Its watchers may reconnect until their timeouts.
     pub fn on_closed(&mut self, now: Instant, link: Link) {
-        for watched in self.objects.values_mut() {
-            for listener in watched.listeners.values_mut().filter(|l| l.link == Some(link)) {
+        for (id, object) in self.index.watchers_of(link) {
+            let Some(watched) = self.objects.get_mut(&object) else { continue };
+            watched.change_listener(&mut self.index, &id, |listener| {
                 listener.link = None;
                 listener.gone_at = listener.gone_at.min(now + listener.watcher.timeout);
-                self.due = self.due.min(listener.gone_at);
+            });
+        }
+    }
+
+    /// Makes the watchers at a `banned` address expire now.
+    pub fn ban(&mut self, now: Instant, banned: impl Fn(&EntityAddr) -> bool) {
+        for watched in self.objects.values_mut() {
+            let gone = watched.listeners.iter().filter(|(_, l)| banned(&l.watcher.client.addr));
+            for id in Vec::from_iter(gone.map(|(id, _)| *id)) {
+                watched.change_listener(&mut self.index, &id, |listener| listener.gone_at = now);
             }
         }
     }
 
-    /// Ends what is over by now. Returns watchers that are gone, which their objects are to forget:
-    /// those that were silent for too long, and those at an address that is `banned`.
+    /// Ends some of the notifications and watches whose time is over. Returns the watchers that each object has to forget.
     pub fn expire(
         &mut self,
         now: Instant,
-        banned: impl Fn(&EntityAddr) -> bool,
         out: &mut Vec<WatchMessage>,
-    ) -> Vec<(ObjectId, Watcher)> {
-        let mut gone = Vec::new();
-        self.due = Instant::NEVER;
-        for (object, watched) in &mut self.objects {
-            let is_gone = |l: &Listener| l.gone_at <= now || banned(&l.watcher.client.addr);
-            let over = watched.listeners.iter().filter(|(_, listener)| is_gone(listener));
-            for id in over.map(|(id, _)| *id).collect::<Vec<_>>() {
-                let Some(listener) = watched.drop_listener(&id) else { continue };
-                out.extend(listener.goodbye());
-                gone.push((object.clone(), listener.watcher));
-            }
-            self.notified_bytes -= watched.finish(now, out);
-            let silences = watched.listeners.values().map(|listener| listener.gone_at);
-            let ends = watched.notifications.values().map(|notification| notification.ends_at);
-            self.due = silences.chain(ends).fold(self.due, Instant::min);
+    ) -> BTreeMap<Rc<ObjectId>, Vec<Watcher>> {
+        let mut gone = BTreeMap::<_, Vec<_>>::new();
+        for _ in 0..TIMERS_PER_TURN {
+            let Some((timer, object)) = self.index.take_due(now) else { break };
+            self.with(object, |this, watched| match timer {
+                Timer::Notification(id) => this.finish(watched, id, out),
+                Timer::Watcher(id) => {
+                    let Some(listener) = this.remove(watched, &id, out) else { return };
+                    out.extend(listener.goodbye());
+                    gone.entry(watched.object.clone()).or_default().push(listener.watcher);
+                }
+            });
         }
-        self.objects.retain(|_, watched| !watched.is_idle());
         gone
+    }
+
+    /// Takes the objects of a PG whose hash passes `test` out of the table and the index.
+    fn take(&mut self, pg: PgId, test: impl Fn(u32) -> bool) -> Vec<Watched> {
+        let range = Rc::new((pg, HObject::min()))..=Rc::new((pg, HObject::max()));
+        let taken = self.objects.extract_if(range, |object, _| test(object.1.hash));
+        let taken: Vec<Watched> = taken.map(|(_, watched)| watched).collect();
+        for Watched { object, listeners, notifications } in &taken {
+            listeners.values().for_each(|listener| self.index.remove_listener(object, listener));
+            for (id, notification) in notifications {
+                self.index.remove_notification(object, *id, notification.ends_at);
+            }
+        }
+        taken
     }
 
     /// Objects with a hash that `child` holds belong to that from now on.
     pub fn split(&mut self, parent: PgId, child: PgId, is_theirs: impl Fn(u32) -> bool) {
-        let goes = |(pg, object): &ObjectId| *pg == parent && is_theirs(object.hash);
-        let all = std::mem::take(&mut self.objects).into_iter();
-        self.objects = all
-            .map(|(id, watched)| if goes(&id) { ((child, id.1), watched) } else { (id, watched) })
-            .collect();
+        for watched in self.take(parent, is_theirs) {
+            let object = Rc::new((child, watched.object.1.clone()));
+            for listener in watched.listeners.values() {
+                self.index.add_listener(&object, listener);
+            }
+            for (id, notification) in &watched.notifications {
+                self.index.add_notification(&object, *id, notification.ends_at);
+            }
+            self.objects.insert(object.clone(), Watched { object, ..watched });
+        }
     }
 
     /// Another OSD is the PG's primary now; clients go there.
     pub fn forget(&mut self, pg: PgId) {
-        let gone = |(id, _): &ObjectId| *id == pg;
-        let notifications = self.objects.iter().filter(|(object, _)| gone(object));
-        let notifications = notifications.flat_map(|(_, watched)| watched.notifications.values());
-        self.notified_bytes -= notifications.map(Notification::bytes).sum::<usize>();
-        self.objects.retain(|object, _| !gone(object));
+        for watched in self.take(pg, |_| true) {
+            self.notified_bytes -=
+                watched.notifications.values().map(Notification::bytes).sum::<usize>();
+        }
     }
 }

@@ -91,6 +91,7 @@ pub(crate) struct Context<'a> {
     pub mtime: UTime,
     /// Once an op has looked at them.
     pub watchers: Option<Vec<watch::Watcher>>,
+    pub hint: Option<&'a watch::Hint>,
     pub events: Vec<WatchEvent>,
     /// Bytes that a rollback has changed.
     pub rolled_back: SnapSet,
@@ -370,6 +371,7 @@ pub(super) fn run(
     request: &OpRequest,
     object: &dyn ObjectReader,
     limits: &Limits,
+    hint: Option<&watch::Hint>,
 ) -> Result<Execution, Need> {
     if let Err(errno) = check_request(request, limits) {
         return Ok(refused(request, errno));
@@ -404,6 +406,7 @@ pub(super) fn run(
         copied_user_version: None,
         mtime: request.mtime,
         watchers: None,
+        hint,
         events: Vec::new(),
         rolled_back: SnapSet::default(),
         unshared_bytes: 0,

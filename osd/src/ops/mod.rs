@@ -463,5 +463,5 @@ pub fn execute(
     object: &dyn ObjectReader,
     limits: &Limits,
 ) -> Result<Execution, Need> {
-    engine::run(request, object, limits)
+    engine::run(request, object, limits, None)
 }

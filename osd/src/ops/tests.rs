@@ -565,13 +565,17 @@ fn watchers_stay_with_the_object() {
     assert!(object.run(vec![Op::get_xattrs()]).ops[0].output_len() == 4);
     let ping = object.run(watch(PING));
     assert!(matches!(ping.disposition, Disposition::Read));
-    let known = WatchEvent::Known(vec![watcher]);
-    assert_eq!(ping.events, [known.clone(), WatchEvent::Connected { watcher, pings: true }]);
+    let known = |done: &Execution| match &done.events[0] {
+        WatchEvent::Known(version, _) => WatchEvent::Known(*version, vec![watcher]),
+        other => panic!("{other:?}"),
+    };
+    assert_eq!(ping.events, [known(&ping), WatchEvent::Connected { watcher, pings: true }]);
     let gone = object.run(vec![Op::delete()]);
-    assert_eq!(gone.events, [known.clone(), WatchEvent::Deleted]);
+    assert_eq!(gone.events, [known(&ping), WatchEvent::Deleted]);
     object.run(vec![Op::write_full("abc".into())]);
     object.run(watch(WATCH));
-    assert_eq!(object.run(watch(UNWATCH)).events, [known, WatchEvent::Left { cookie: 7 }]);
+    let left = object.run(watch(UNWATCH));
+    assert_eq!(left.events, [known(&left), WatchEvent::Left(vec![watcher.id()])]);
     assert_eq!(object.run(watch(PING)).result, errno::ENOTCONN);
 }
 

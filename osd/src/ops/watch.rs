@@ -7,7 +7,7 @@ use super::*;
 use messenger::messages::op::watch_op;
 use std::time::Duration;
 use types::enc::{self, versioned};
-use types::{Decode, Reader};
+use types::{Decode, EVersion, EntityName, Reader};
 
 /// Name of the xattr that holds an object's watchers. Clients' names begin with another letter.
 pub const WATCHERS_XATTR: &[u8] = b"watchers";
@@ -19,6 +19,24 @@ pub struct Watcher {
     pub cookie: u64,
     /// It is gone when nothing was heard of it for so long.
     pub timeout: Duration,
+}
+
+/// One client may watch an object under several cookies.
+pub type WatcherId = (EntityName, u64);
+
+impl Watcher {
+    pub fn id(&self) -> WatcherId {
+        (self.client.name, self.cookie)
+    }
+}
+
+/// What the primary adds to a request about watchers.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Hint {
+    /// This version of the object names the watcher, so its ping need not read the others.
+    Stored(EVersion, Watcher),
+    /// The request's unwatch removes these watchers, which have expired.
+    Expired(Vec<WatcherId>),
 }
 
 impl Encode for Watcher {
@@ -43,18 +61,16 @@ impl Decode for Watcher {
 /// What an executed message means for the watchers of its object.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum WatchEvent {
-    /// These watched it before: one of them may be unknown here, after a change of primary.
-    Known(Vec<Watcher>),
+    /// The watchers of this version of the object. Some may be unknown here, after a change of primary.
+    Known(EVersion, Vec<Watcher>),
     /// It listens on the connection that the message came by. Without `pings` only the end of that
     /// connection says that it is gone.
     Connected {
         watcher: Watcher,
         pings: bool,
     },
-    /// It wants to hear no more.
-    Left {
-        cookie: u64,
-    },
+    /// These have unwatched or expired.
+    Left(Vec<WatcherId>),
     /// There is no object any more.
     Deleted,
     Notify {
@@ -90,6 +106,16 @@ pub fn connected_again(request: &OpRequest, limits: &Limits) -> Vec<WatchEvent> 
     request.ops.iter().filter_map(connected).collect()
 }
 
+/// As [`super::execute`], with what the primary knows about the request's watchers.
+pub fn execute(
+    request: &OpRequest,
+    object: &dyn ObjectReader,
+    limits: &Limits,
+    hint: Option<&Hint>,
+) -> Result<Execution, Need> {
+    engine::run(request, object, limits, hint)
+}
+
 /// Those who watch the object as the ops so far leave it.
 pub(super) fn watchers(cx: &mut Context<'_>) -> Result<Vec<Watcher>, engine::Fail> {
     if let Some(watchers) = &cx.watchers {
@@ -102,8 +128,8 @@ pub(super) fn watchers(cx: &mut Context<'_>) -> Result<Vec<Watcher>, engine::Fai
     // Who cannot be read is not told, and comes again when it hears nothing.
     let watchers: Vec<Watcher> =
         stored.and_then(|bytes| Vec::from_slice(&bytes).ok()).unwrap_or_default();
-    if !watchers.is_empty() {
-        cx.events.push(WatchEvent::Known(watchers.clone()));
+    if let Some(before) = cx.before.as_ref().filter(|_| !watchers.is_empty()) {
+        cx.events.push(WatchEvent::Known(before.version, watchers.clone()));
     }
     cx.watchers = Some(watchers.clone());
     Ok(watchers)
@@ -134,29 +160,45 @@ pub(super) fn watch(cx: &mut Context<'_>, cookie: u64, op: u8, timeout: u32) -> 
     let client = cx.request.caller;
     let timeout = seconds(timeout, cx.limits.watch_timeout);
     let watcher = Watcher { client, cookie, timeout };
-    let mut watchers = watchers(cx)?;
-    let is_it = |w: &Watcher| w.cookie == cookie && w.client.name == client.name;
-    let known = watchers.iter().position(is_it);
-    match (op, known) {
-        (watch_op::UNWATCH, Some(index)) => {
-            watchers.remove(index);
-            set_watchers(cx, watchers)?;
-            cx.events.push(WatchEvent::Left { cookie });
+    if op == watch_op::UNWATCH {
+        return match cx.hint {
+            Some(Hint::Expired(ids)) => unwatch(cx, ids.clone()),
+            _ => unwatch(cx, vec![watcher.id()]),
+        };
+    }
+    let unchanged = cx.before.as_ref().filter(|_| cx.watchers.is_none()).map(|info| info.version);
+    let stored = match cx.hint {
+        Some(Hint::Stored(version, stored))
+            if unchanged == Some(*version) && stored.id() == watcher.id() =>
+        {
+            Some(*stored)
         }
+        _ => watchers(cx)?.into_iter().find(|stored| stored.id() == watcher.id()),
+    };
+    let watcher = match (op, stored) {
+        // A client that reconnects does not repeat its timeout.
+        (_, Some(stored)) => stored,
         (watch_op::WATCH | watch_op::LEGACY_WATCH, None) => {
+            let mut watchers = watchers(cx)?;
             watchers.push(watcher);
             set_watchers(cx, watchers)?;
-            let pings = op == watch_op::WATCH;
-            cx.events.push(WatchEvent::Connected { watcher, pings });
+            watcher
         }
         (watch_op::RECONNECT | watch_op::PING, None) => return Err(errno::ENOTCONN.into()),
-        (watch_op::UNWATCH, None) => {}
-        // Who comes again does not say its timeout again.
-        (op, Some(index)) => {
-            let (watcher, pings) = (watchers[index], op != watch_op::LEGACY_WATCH);
-            cx.events.push(WatchEvent::Connected { watcher, pings });
-        }
         _ => return Err(errno::EINVAL.into()),
+    };
+    cx.events.push(WatchEvent::Connected { watcher, pings: op != watch_op::LEGACY_WATCH });
+    DONE
+}
+
+fn unwatch(cx: &mut Context<'_>, mut ids: Vec<WatcherId>) -> OpResult {
+    ids.sort_unstable();
+    let mut watchers = watchers(cx)?;
+    let count = watchers.len();
+    watchers.retain(|watcher| ids.binary_search(&watcher.id()).is_err());
+    if watchers.len() < count {
+        set_watchers(cx, watchers)?;
+        cx.events.push(WatchEvent::Left(ids));
     }
     DONE
 }

@@ -140,7 +140,7 @@ impl Requests {
         let reader = op.reader(cx.store, cx.pg.log().last_user_version());
         let packs_clones = cx.view.map.has_flag(map_flags::REQUIRE_0_4);
         let limits = Limits { packs_clones, ..cx.settings.limits };
-        let execution = match ops::execute(&op.request, &reader, &limits) {
+        let execution = match self.watchers.execute(&op, &reader, &limits) {
             Ok(execution) => execution,
             Err(Need::Data(need)) => {
                 cx.hold(&op);

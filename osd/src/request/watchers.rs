@@ -2,16 +2,23 @@
 
 use crate::client_op::{ClientOp, INTERNAL};
 use crate::context::{Context, Next, Out, PgContext};
-use crate::ops::Op;
 use crate::ops::op::{OpCode, OpRequest, watch_op};
-use crate::ops::watch::WatchEvent;
-use crate::watch::{Link, Sender, Watches};
+use crate::ops::watch::{self, Hint, WatchEvent, Watcher};
+use crate::ops::{Execution, Limits, Need, ObjectReader, Op};
+use crate::watch::{Link, Sender, WatchMessage, Watches};
+use std::collections::VecDeque;
 use types::time::Now;
-use types::{EntityName, Instant, PgId, ReqId};
+use types::{Decode, Encode, EntityName, Epoch, Instant, PgId, ReqId};
+
+/// The messages to watchers that are sent at a time. The others follow in later turns.
+const MESSAGES_PER_TURN: usize = 128;
 
 #[derive(Debug, Default)]
 pub struct Watchers {
     watches: Watches,
+    outbox: VecDeque<WatchMessage>,
+    /// The map whose blocklist has been applied.
+    epoch: Epoch,
 }
 
 impl Watchers {
@@ -23,6 +30,32 @@ impl Watchers {
             op.request.notify_id = u64::from(cx.view.map.epoch.0) << 32 | u64::from(first);
         }
         count == 0 || !self.watches.is_full()
+    }
+
+    /// Executes any request on the primary.
+    pub fn execute(
+        &self,
+        op: &ClientOp,
+        reader: &dyn ObjectReader,
+        limits: &Limits,
+    ) -> Result<Execution, Need> {
+        watch::execute(&op.request, reader, limits, self.hint(op).as_ref())
+    }
+
+    fn hint(&self, op: &ClientOp) -> Option<Hint> {
+        let watch = op.request.ops.iter().find(|op| op.code == OpCode::WATCH)?;
+        let object = (op.pg, op.request.object.clone());
+        if op.origin.conn == INTERNAL {
+            // A ping may have been ahead in the object's queue. Its reply has promised the client notifications for
+            // another timeout, and the client's leases rely on that.
+            let expired = Vec::<Watcher>::from_slice(&watch.input).ok()?;
+            let ids = expired.iter().map(Watcher::id);
+            return Some(Hint::Expired(
+                ids.filter(|id| !self.watches.is_connected(&object, id)).collect(),
+            ));
+        }
+        let Ok(OpRequest::Watch { cookie, .. }) = watch.request() else { return None };
+        self.watches.hint(&object, &(op.request.caller.name, cookie))
     }
 
     /// Applies the watch events of a request whose changes are durable.
@@ -41,7 +74,15 @@ impl Watchers {
         let object = (op.pg, op.request.object.clone());
         let mut messages = Vec::new();
         self.watches.apply(cx.now.mono, object, sender, events, &mut messages);
-        cx.out.extend(messages.into_iter().map(Out::Watch));
+        let is_first = self.outbox.is_empty();
+        self.outbox.extend(messages);
+        if is_first {
+            self.send(cx.out);
+        }
+    }
+
+    fn send(&mut self, out: &mut Vec<Out>) {
+        out.extend(self.outbox.drain(..self.outbox.len().min(MESSAGES_PER_TURN)).map(Out::Watch));
     }
 
     /// A connection by which a client watched objects is gone.
@@ -49,37 +90,37 @@ impl Watchers {
         self.watches.on_closed(now.mono, link);
     }
 
-    /// Removes the watchers that have timed out or are blocklisted. An internal unwatch removes each from its object.
+    /// Sends waiting messages, and removes watchers that have timed out or are blocklisted. One internal unwatch, whose input
+    /// lists them, removes them from their object.
     pub fn expire(&mut self, cx: &mut Context<'_>) {
-        let mut messages = Vec::new();
         let map = &cx.view.map;
-        let banned = |addr: &_| map.is_blocklisted(addr);
-        let gone = self.watches.expire(cx.now.mono, banned, &mut messages);
-        cx.out.extend(messages.into_iter().map(Out::Watch));
-        for ((pg, object), watcher) in gone {
+        let is_new_map = std::mem::replace(&mut self.epoch, map.epoch) != map.epoch;
+        if is_new_map && !(map.blocklist.is_empty() && map.range_blocklist.is_empty()) {
+            self.watches.ban(cx.now.mono, |addr| map.is_blocklisted(addr));
+        }
+        let mut messages = Vec::new();
+        let gone = self.watches.expire(cx.now.mono, &mut messages);
+        self.outbox.extend(messages);
+        self.send(cx.out);
+        for (object, watchers) in gone {
             let (name, tid) = (EntityName::osd(cx.me), cx.store.take_token());
-            let mut op = Box::new(ClientOp::own(pg, object, cx.now.mono));
-            op.request.ops = vec![Op::watch(watcher.cookie, watch_op::UNWATCH, 0, 0)];
+            let mut op = Box::new(ClientOp::own(object.0, object.1.clone(), cx.now.mono));
+            let unwatch = Op::watch(watchers[0].cookie, watch_op::UNWATCH, 0, 0);
+            op.request.ops = vec![Op { input: watchers.to_vec().into(), ..unwatch }];
             op.request.reqid = ReqId { name, tid, inc: cx.now.wall.sec as i32 };
-            op.request.caller = watcher.client;
+            op.request.caller = watchers[0].client;
             cx.pass_on(op, Next::Admit);
         }
     }
 
-    /// Whether `op` removes an expired watcher whose ping was ahead of it in the object's queue. The reply to that ping has
-    /// promised the client notifications for another timeout, and its leases rely on that.
+    /// Whether `op` removes expired watchers that have all come back.
     pub fn is_obsolete_expiry(&self, op: &ClientOp) -> bool {
-        let internal = op.request.ops.first().filter(|_| op.origin.conn == INTERNAL);
-        let Some(Ok(OpRequest::Watch { cookie, .. })) = internal.map(Op::request) else {
-            return false;
-        };
-        let (object, watcher) = (op.request.object.clone(), op.request.caller.name);
-        self.watches.is_connected(&(op.pg, object), &(watcher, cookie))
+        op.origin.conn == INTERNAL && self.hint(op) == Some(Hint::Expired(Vec::new()))
     }
 
     /// When [`Self::expire`] has something to do.
     pub fn next_deadline(&self) -> Instant {
-        self.watches.next_deadline()
+        if self.outbox.is_empty() { self.watches.next_deadline() } else { Instant::ZERO }
     }
 
     /// Moves the watches of objects whose hash passes `moves` to another PG, after a split or a merge.
@@ -90,5 +131,85 @@ impl Watchers {
     /// Forgets the watches of a PG that has another primary now.
     pub fn forget(&mut self, pg: PgId) {
         self.watches.forget(pg);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ops::errno::ENOTCONN;
+    use crate::shard::tests::{NOW, PG, World};
+    use std::time::Duration;
+    use watch_op::{PING, UNWATCH, WATCH};
+
+    fn watched(count: u64) -> World {
+        let mut w = World::new();
+        let watches = (0..count).map(|cookie| Op::watch(cookie, WATCH, 0, 1));
+        w.send_ops(7, 1, "x", [Op::create(false)].into_iter().chain(watches).collect());
+        w.settle();
+        w
+    }
+
+    /// Executes a ping without applying it. Returns its result, and how many watchers it has read.
+    fn try_ping(w: &mut World, cookie: u64) -> (i32, usize) {
+        let op = w.request(7, 9, "x", vec![Op::watch(cookie, PING, 0, 0)]);
+        let done = w.with(NOW, |parts, cx| {
+            parts.requests.watchers.execute(&op, &op.reader(cx.store, 0), &cx.settings.limits)
+        });
+        let Execution { result, events, .. } = done.unwrap();
+        let read = |event| if let WatchEvent::Known(_, all) = event { all.len() } else { 0 };
+        (result, events.into_iter().map(read).sum())
+    }
+
+    #[test]
+    fn only_the_first_ping_after_a_change_reads_the_watchers() {
+        for count in [20, 200] {
+            let mut w = watched(count);
+            assert_eq!(try_ping(&mut w, 0), (0, count as usize));
+            w.send(2, "x", Op::watch(0, PING, 0, 0));
+            w.settle();
+            assert!((0..count).all(|cookie| try_ping(&mut w, cookie) == (0, 0)));
+            // The unwatch is in the store, but not durable, so the watcher is still in memory.
+            w.send(3, "x", Op::watch(1, UNWATCH, 0, 0));
+            assert_eq!(try_ping(&mut w, 1).0, ENOTCONN);
+        }
+    }
+
+    #[test]
+    fn watchers_that_expire_together_share_a_write() {
+        let mut w = watched(200);
+        let (later, mut turns) = (Now { mono: NOW.mono + Duration::from_secs(1), ..NOW }, 0);
+        while w.with(later, |parts, _| parts.requests.watchers.next_deadline()) <= later.mono {
+            w.with(later, |parts, cx| parts.requests.watchers.expire(cx));
+            w.settle();
+            turns += 1;
+        }
+        assert_eq!((turns, w.shard.shared.pgs[&PG].log().head().version), (4, 5));
+        assert!((0..200).all(|cookie| try_ping(&mut w, cookie).0 == ENOTCONN));
+    }
+
+    #[test]
+    fn a_client_cannot_remove_the_watchers_of_others() {
+        let mut w = watched(2);
+        let other = Watcher { client: Default::default(), cookie: 1, timeout: Duration::ZERO };
+        w.send(
+            2,
+            "x",
+            Op { input: Encode::to_vec(&vec![other]).into(), ..Op::watch(0, UNWATCH, 0, 0) },
+        );
+        w.settle();
+        assert_eq!([0, 1].map(|cookie| try_ping(&mut w, cookie).0), [ENOTCONN, 0]);
+    }
+
+    #[test]
+    fn a_notification_to_many_watchers_takes_several_turns() {
+        let mut w = watched(200);
+        w.send(2, "x", Op::notify(1, 5, b"news"));
+        let sent = w.with(NOW, |parts, cx| {
+            assert_eq!(parts.requests.watchers.next_deadline(), Instant::ZERO);
+            parts.requests.watchers.expire(cx);
+            cx.out.iter().filter(|out| matches!(out, Out::Watch(_))).count()
+        });
+        assert_eq!(sent, 200 - MESSAGES_PER_TURN);
     }
 }

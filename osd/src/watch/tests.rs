@@ -53,8 +53,8 @@ impl World {
     /// Numbers of the watchers that are gone.
     fn pass(&mut self, time: Duration) -> Vec<i64> {
         self.now = self.now + time;
-        let gone = self.watches.expire(self.now, |_| false, &mut self.told);
-        gone.iter().map(|(_, watcher)| watcher.client.name.num).collect()
+        let gone = self.watches.expire(self.now, &mut self.told);
+        gone.values().flatten().map(|watcher| watcher.client.name.num).collect()
     }
     /// What clients have heard since: connection, opcode, result.
     fn heard(&mut self) -> Vec<(u64, u8, i32)> {
@@ -141,7 +141,7 @@ fn a_watcher_without_pings_is_gone_after_its_connection() {
 #[test]
 fn a_notification_waits_for_watchers_that_are_still_to_come() {
     let mut w = World::new();
-    let known = || WatchEvent::Known(vec![watcher(1), watcher(2)]);
+    let known = || WatchEvent::Known(EVersion::default(), vec![watcher(1), watcher(2)]);
     w.send_by(9, 9, vec![known(), notify(1)]);
     assert_eq!(w.heard(), []);
     w.send_by(21, 1, vec![known(), connected(1)]);
@@ -164,11 +164,11 @@ fn nothing_waits_for_a_watcher_that_has_left() {
     w.send(9, notify(1));
     w.send(1, answer(1, 1));
     w.heard();
-    w.send(2, WatchEvent::Left { cookie: watcher(2).cookie });
+    w.send(2, WatchEvent::Left(vec![watcher(2).id()]));
     assert_eq!(w.heard(), [(9, COMPLETE, 0)]);
     w.send(1, WatchEvent::Deleted);
     assert_eq!(w.heard(), [(1, DISCONNECT, 0)]);
-    assert!(w.watches.objects.is_empty());
+    assert!(w.watches.objects.is_empty() && w.watches.index.is_empty());
 }
 
 #[test]
@@ -176,11 +176,8 @@ fn a_blocklisted_watcher_is_gone_at_once() {
     let mut w = World::new();
     w.send(1, connected(1));
     w.send(2, connected(2));
-    let gone = w.watches.expire(w.now, |at| *at == addr(2), &mut w.told);
-    assert_eq!(
-        gone.iter().map(|(_, watcher)| watcher.client.name).collect::<Vec<_>>(),
-        [client(2)]
-    );
+    w.watches.ban(w.now, |at| *at == addr(2));
+    assert_eq!(w.pass(Duration::ZERO), [2]);
     assert_eq!(w.heard(), [(2, DISCONNECT, 0)]);
 }
 
@@ -194,4 +191,20 @@ fn what_another_primary_has_is_forgotten() {
     assert_eq!(w.watches.objects.len(), 1);
     w.watches.forget(PG);
     assert!(w.watches.objects.is_empty() && w.watches.notified_bytes == 0);
+    assert!(w.watches.index.is_empty());
+}
+
+#[test]
+fn timers_and_connections_follow_their_object_into_another_pg() {
+    let mut w = World::new();
+    w.send(1, WatchEvent::Connected { watcher: watcher(1), pings: false });
+    w.send(9, notify(1));
+    w.heard();
+    let child = PgId { seed: 1, ..PG };
+    w.watches.split(PG, child, |_| true);
+    w.watches.on_closed(w.now, Link { core: CoreId(0), conn: ConnId(1) });
+    let gone = w.watches.expire(w.now + TIMEOUT, &mut w.told);
+    assert!(gone.keys().map(|object| object.0).eq([child]));
+    assert_eq!(w.heard(), [(9, COMPLETE, ETIMEDOUT)]);
+    assert!(w.watches.objects.is_empty() && w.watches.index.is_empty());
 }
