@@ -151,6 +151,7 @@ pub fn run_alone(program: &str, args: &[&str]) -> anyhow::Result<Outcome> {
         .args(args)
         .env("KERMES", kermes())
         .env("PORT", ports::at(ports::SECOND).to_string())
+        .env("PYTHONPATH", Path::new("tests/harness").canonicalize()?)
         .env("PYTHONDONTWRITEBYTECODE", "1")
         .status()?;
     ensure!(status.success(), "{program}: {status}");

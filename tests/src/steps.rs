@@ -5,8 +5,8 @@
 use crate::outcome::Outcome;
 use crate::{
     acceptance, block, chaos, cpu_latency, crash, failover, hostile, images, inputs, library,
-    losses, mirroring, nvmeof, observe, package, page, pg_num, ports, quorum, rdma, rdma_two,
-    real_ceph, released, scripts, strangers,
+    losses, mirroring, nvmeof, observe, package, page, pg_num, ports, program, quorum, rdma,
+    rdma_two, real_ceph, released, scripts, strangers,
 };
 use anyhow::Context;
 use clap::Args;
@@ -76,6 +76,10 @@ const SCENARIOS: &[(&str, Scenario)] = &[
     ("s3", |_| scripts::run(&["tests/s3".into()])),
     ("s3-long", |_| scripts::run(&["tests/s3/long".into()])),
     ("strangers", |args| strangers::run(args.stranger_seconds)),
+    ("turns", |_| {
+        program::choose(&program::target().join("release/kermes"))?;
+        scripts::run_alone("tests/scale/turns.py", &[])
+    }),
 ];
 const _: () = assert!(SCENARIOS.len() < ports::RANGES as usize);
 

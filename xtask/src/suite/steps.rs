@@ -259,6 +259,14 @@ pub const STEPS: &[Step] = &[
             DAEMONS_18,
             DAEMONS_20,
         ]),
+    Step::cpu("build-release", "the optimised program", |job| {
+        job.run("cargo", &["build", "--release", "--package", "kermes"])?;
+        Ok(Outcome::Passed(String::new()))
+    })
+    .long(),
+    Step::cluster("turns", "no event takes more than 5 ms of a core at a time, with small caches")
+        .long()
+        .after(&["build", "build-release"]),
     Step::cluster("disks-zfs", "mkfs refuses a disk of a ZFS pool")
         .long()
         .needs(&[Root, Programs("zfs-fuse zpool")]),
