@@ -54,6 +54,13 @@ pub fn pace(settings: &Settings) -> Profile {
     Profile::named(settings.get("osd_mclock_profile").unwrap_or_default())
 }
 
+pub fn cache_bytes_max(settings: &Settings) -> usize {
+    match settings.number("seastore_max_cache_size") {
+        0 => usize::MAX,
+        bytes => bytes as usize,
+    }
+}
+
 pub fn rewrite_in_place(settings: &Settings) -> RewriteInPlace {
     match settings.get("seastore_rewrite_in_place") {
         Some("always") => RewriteInPlace::Always,
@@ -96,6 +103,14 @@ mod tests {
         assert_eq!(own.write_bytes_max, default.write_bytes_max);
         assert_eq!(own.omap_entries_per_get_max, default.omap_entries_per_get_max);
         assert_eq!(own.omap_bytes_per_get_max, default.omap_bytes_per_get_max);
+    }
+
+    #[test]
+    fn the_cache_has_no_cap_by_default() {
+        let mut settings = Settings::new(By::OSD, &BTreeMap::new());
+        assert_eq!(cache_bytes_max(&settings), usize::MAX);
+        settings.follow(&options(&[("seastore_max_cache_size", "4M")]));
+        assert_eq!(cache_bytes_max(&settings), 4 << 20);
     }
 
     #[test]

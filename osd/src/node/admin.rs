@@ -52,7 +52,8 @@ impl OsdNode {
         let (target, superblock) =
             (self.core.settings.number("osd_memory_target"), &self.core.config.superblock);
         let cache_bytes =
-            crate::memory::shard_cache_bytes(target, superblock, self.core.config.cores);
+            crate::memory::shard_cache_bytes(target, superblock, self.core.config.cores)
+                .min(config::cache_bytes_max(&self.core.settings));
         for shard in &mut self.shards {
             shard.store_mut().set_cache_bytes(cache_bytes.min(self.core.config.store_cache_bytes));
             shard.store_mut().set_rewrite_in_place(config::rewrite_in_place(&self.core.settings));

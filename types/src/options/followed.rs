@@ -306,6 +306,8 @@ pub const FOLLOWED: &[OptionInfo] = &[
     option("rbd_move_to_trash_on_remove_expire_seconds", Kind::Uint, "", "0", CLIENTS, AnyTime,
         "how long such an image is protected in the trash (seconds)"),
     option("run_dir", Kind::Text, "", "/var/run/ceph", ALL, Early, "directory of admin sockets"),
+    option("seastore_max_cache_size", Kind::Size, "", "0", OSD, AnyTime,
+        "caps the cache of each store shard below what osd_memory_target allows, for tests; 0: no cap (bytes)"),
     option("seastore_rewrite_in_place", Kind::Text, "idle|always|never", "idle", OSD, AnyTime,
         "when small overwrites are copied to their place in the object, which keeps large reads fast"),
     option("target_max_misplaced_ratio", Kind::Float, "0..1", "0.050000", MON, AnyTime,
