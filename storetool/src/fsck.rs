@@ -6,12 +6,13 @@ use anyhow::Result;
 use cli::connect::{Format, human_bytes};
 use cli::out::Lines;
 use cli::progress::Progress;
+use osd::pg::inventory_check::InventoryCheck;
 use seastore::sharing::Owners;
 use seastore::{Check, CheckStep, Finding, ObjectName, ObjectScan, ReadError, Superblock};
 use serde_json::json;
 use std::collections::BTreeMap;
-use types::HObject;
 use types::node::BLOCK_SIZE;
+use types::{HObject, PgId};
 
 /// Bytes of one read of data.
 const READ_BYTES: u64 = 1 << 20;
@@ -22,6 +23,8 @@ struct Fsck {
     args_format: Format,
     out: Lines,
     found: Vec<(Option<u16>, Finding)>,
+    /// What is wrong without being damage, because the OSD corrects it by itself.
+    notes: Vec<String>,
     owners: Owners,
     objects: u64,
     data_bytes: u64,
@@ -34,6 +37,7 @@ pub fn fsck(args: &DeviceArgs, deep: bool) -> Result<i32> {
         args_format: args.format,
         out: Lines::new(),
         found: Vec::new(),
+        notes: Vec::new(),
         owners: Owners::new(superblock),
         objects: 0,
         data_bytes: 0,
@@ -110,7 +114,26 @@ impl Fsck {
             self.progress.bar(&format!("{of}: metadata"), done, pages);
         }
         self.objects += check.progress().0;
+        self.inventories(&mut shard, &of)?;
         if deep { self.data(&mut shard, &of) } else { Ok(()) }
+    }
+
+    /// Compares each PG's count of objects and its index of clones with its objects.
+    fn inventories(&mut self, shard: &mut Shard<'_>, of: &str) -> Result<()> {
+        let pgs = Vec::from_iter(shard.store.collections().map(|(pg, _)| pg));
+        for (done, pg) in pgs.iter().enumerate() {
+            self.progress.bar(&format!("{of}: PGs"), done as u64, pgs.len() as u64);
+            // Metadata that cannot be read have been reported as faults.
+            for finding in inventory_findings(shard, *pg).unwrap_or_default() {
+                let note = format!("pg {pg}: {finding}; its next scrub corrects that");
+                if self.args_format == Format::Plain {
+                    self.progress.hide();
+                    self.out.line(format_args!("note: {note}"))?;
+                }
+                self.notes.push(note);
+            }
+        }
+        Ok(())
     }
 
     /// Reads every byte of every object.
@@ -247,12 +270,22 @@ impl Fsck {
                     .collect();
                 print_json(&json!({
                     "shards": sb.shards, "objects": self.objects, "deep": deep,
-                    "data_bytes_read": self.data_bytes, "faults": faults,
+                    "data_bytes_read": self.data_bytes, "faults": faults, "notes": self.notes,
                 }));
             }
         }
         Ok((count > 0) as i32)
     }
+}
+
+fn inventory_findings(shard: &mut Shard<'_>, pg: PgId) -> Result<Vec<String>> {
+    let Some(mut check) = shard.look(|store| InventoryCheck::begin(store, pg))? else {
+        return Ok(Vec::new());
+    };
+    while !shard.look(|store| check.step(store))? {
+        shard.store.trim_cache();
+    }
+    Ok(check.findings())
 }
 
 /// What the error of a read of one block at `offset` of an object means.

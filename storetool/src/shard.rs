@@ -320,7 +320,7 @@ impl<'a> Shard<'a> {
     }
 
     /// Looks at metadata, and has fetched what is missing.
-    pub fn look<T>(&mut self, look: impl Fn(&Store) -> Result<T, Miss>) -> Result<T> {
+    pub fn look<T>(&mut self, mut look: impl FnMut(&Store) -> Result<T, Miss>) -> Result<T> {
         loop {
             let miss = match look(&self.store) {
                 Ok(seen) => return Ok(seen),
