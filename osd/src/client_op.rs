@@ -270,6 +270,7 @@ impl ClientOp {
             copied: &self.copied,
             layout: self.layout.as_deref(),
             pg_version,
+            is_removed: &|_| false,
         }
     }
 

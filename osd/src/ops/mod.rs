@@ -214,6 +214,11 @@ pub trait ObjectReader {
         let _ = snap;
         Ok(None)
     }
+    /// Whether a snapshot that a write names has been removed, so that nothing is preserved for it.
+    fn is_removed(&self, snap: u64) -> bool {
+        let _ = snap;
+        false
+    }
     /// The [`clones::OVERLAP_XATTR`] of a clone of the object.
     fn clone_overlap(&self, snap: SnapId) -> Result<Option<Bytes>, Miss> {
         let _ = snap;

@@ -148,8 +148,8 @@ pub(super) fn keep_snapshots(
         None => Clones::default(),
     };
     clones.is_packed |= cx.limits.packs_clones;
-    let newer: Vec<u64> =
-        context.snaps.iter().copied().take_while(|snap| *snap > clones.seq).collect();
+    let newer = context.snaps.iter().copied().take_while(|snap| *snap > clones.seq);
+    let newer: Vec<u64> = newer.filter(|snap| !cx.object.is_removed(*snap)).collect();
     let mut made = None;
     if let Some(before) = cx.before.as_ref().filter(|_| !newer.is_empty()) {
         let (id, size) = (context.seq, before.size);

@@ -21,6 +21,8 @@ pub struct StoreReader<'a> {
     pub layout: Option<&'a Layout>,
     /// See [`ObjectReader::pg_version`].
     pub pg_version: u64,
+    /// See [`ObjectReader::is_removed`].
+    pub is_removed: &'a dyn Fn(u64) -> bool,
 }
 
 impl ObjectReader for StoreReader<'_> {
@@ -115,6 +117,9 @@ impl ObjectReader for StoreReader<'_> {
     }
     fn pg_version(&self) -> u64 {
         self.pg_version
+    }
+    fn is_removed(&self, snap: u64) -> bool {
+        (self.is_removed)(snap)
     }
     fn copied(&self, op_index: usize) -> Option<&Copied> {
         self.copied.get(&op_index)

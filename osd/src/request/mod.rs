@@ -22,7 +22,7 @@ use crate::backend::Backend;
 use crate::client_op::{ClientOp, Damage, Origin, ReplyVersions};
 use crate::context::{Context, Next, Out, PgContext};
 use crate::observe::Stage;
-use crate::ops::{self, Disposition, Execution, Limits, Need, errno};
+use crate::ops::{self, Disposition, Execution, Limits, Need, StoreReader, errno};
 use crate::pg::replicate::WriteId;
 use crate::pg::{Input as PgInput, Verdict, verdict_writes};
 use crate::scrub::Findings;
@@ -118,7 +118,7 @@ impl Requests {
             if op.trims.is_some() {
                 return cx.pass_on(op, Next::Trim);
             }
-            snaps::set_context(&cx.view.map, cx.hints, &mut op);
+            snaps::set_context(&cx.view.map, &mut op);
         } else if !cx.lease.holds(cx.now.mono, cx.me, cx.pg) {
             return cx.pg.await_lease(op);
         }
@@ -137,7 +137,9 @@ impl Requests {
         mut op: Box<ClientOp>,
     ) {
         cx.recorder.mark(&mut op.track, Stage::Started);
-        let reader = op.reader(cx.store, cx.pg.log().last_user_version());
+        let is_removed = &|snap| snaps::is_removed(cx, &op, snap);
+        let reader =
+            StoreReader { is_removed, ..op.reader(cx.store, cx.pg.log().last_user_version()) };
         let packs_clones = cx.view.map.has_flag(map_flags::REQUIRE_0_4);
         let limits = Limits { packs_clones, ..cx.settings.limits };
         let execution = match self.watchers.execute(&op, &reader, &limits) {

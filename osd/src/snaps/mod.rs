@@ -7,11 +7,12 @@ mod tests;
 pub mod trimmer;
 
 use crate::client_op::ClientOp;
-use crate::context::{Hints, Next, PgContext};
+use crate::context::{Next, PgContext};
 use crate::ops::clones::At;
 use crate::ops::errno;
 use crate::ops::snaps::find;
 use maps::pool::pool_flags;
+use maps::{OsdMap, PgPool};
 use messenger::messages::osd_op::flag;
 use types::SnapId;
 
@@ -20,22 +21,27 @@ fn is_snapshot(snap: SnapId) -> bool {
     !matches!(snap, SnapId::HEAD | SnapId::DIR)
 }
 
-/// Sets the snapshots that a write has to preserve: those of the pool if it has pool snapshots, and otherwise those that
-/// the client names and that have not been removed.
-pub fn set_context(map: &maps::OsdMap, hints: &Hints, op: &mut ClientOp) {
-    let Some(pool) = map.pools.get(&op.pg.pool) else { return };
-    let context = &mut op.request.snap_context;
-    let of_pool = pool.flags & pool_flags::POOL_SNAPS != 0;
-    if of_pool && op.request.flags & flag::ENFORCE_SNAPC == 0 {
+/// The pool of a write, if the write has to preserve the pool's snapshots and not those that its client names.
+fn pool_with_snapshots<'a>(map: &'a OsdMap, op: &ClientOp) -> Option<&'a PgPool> {
+    let is_enforced = op.request.flags & flag::ENFORCE_SNAPC != 0;
+    map.pool(op.pg.pool).filter(|pool| pool.has_flag(pool_flags::POOL_SNAPS) && !is_enforced)
+}
+
+/// Gives a write the snapshots of its pool, if it has to preserve those.
+pub fn set_context(map: &OsdMap, op: &mut ClientOp) {
+    if let Some(pool) = pool_with_snapshots(map, op) {
+        let context = &mut op.request.snap_context;
         context.seq = pool.snap_seq;
         context.snaps = pool.snaps.keys().rev().copied().collect();
-    } else {
-        let queued = map.removed_snaps_queue.get(&op.pg.pool);
-        let is_removed = |snap| {
-            queued.is_some_and(|queued| queued.contains(snap)) || hints.is_removed(op.pg.pool, snap)
-        };
-        context.snaps.retain(|snap| !is_removed(*snap));
     }
+}
+
+/// Whether a snapshot that the client of a write names is known to have been removed.
+pub fn is_removed(cx: &PgContext<'_>, op: &ClientOp, snap: u64) -> bool {
+    let queued = cx.view.map.removed_snaps_queue.get(&op.pg.pool);
+    let is_queued = queued.is_some_and(|queued| queued.contains(snap));
+    (is_queued || cx.hints.is_removed(op.pg.pool, snap))
+        && pool_with_snapshots(&cx.view.map, op).is_none()
 }
 
 /// Directs a read at a snapshot to the clone or head that has its data. Returns `None` if the read has failed or waits.
