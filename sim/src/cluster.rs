@@ -226,7 +226,7 @@ impl Cluster {
             erasure: plan.erasure,
             withheld_features: plan::withheld_features(seed),
             miss_one_in: plan.miss_one_in,
-            refusals: plan.refuses_writes.then(|| Chance::new(seed ^ 0x7265_6675_7365)),
+            refusals: plan.habits.refusals.then(|| Chance::new(seed ^ 0x7265_6675_7365)),
             cache_bytes: plan.cache_bytes,
             cores_max: plan.cores_max,
             to_cores: plan.to_cores,

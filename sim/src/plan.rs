@@ -113,8 +113,6 @@ pub struct Plan {
     pub keeps_faults: bool,
     /// The pool has a limit of so few IOPS that requests wait for it.
     pub iops_limit: Option<u64>,
-    /// Stores refuse some transactions that PGs have acted on, as if they were full.
-    pub refuses_writes: bool,
 }
 
 impl Plan {
@@ -151,6 +149,7 @@ impl Plan {
                 rest_max: Duration::from_millis(60),
                 read_errors,
                 full,
+                refusals: false,
             }
         } else {
             Habits {
@@ -159,6 +158,7 @@ impl Plan {
                 rest_max: Duration::from_millis(*chance.pick(&[60, 200, 400, 600])),
                 read_errors,
                 full,
+                refusals: false,
             }
         };
         // Zones hold less than their size, and no power of two of blocks.
@@ -200,7 +200,6 @@ impl Plan {
             mixes_releases: false,
             keeps_faults: false,
             iops_limit: None,
-            refuses_writes: false,
         }
     }
 

@@ -31,7 +31,7 @@ pub fn run(seed: u64, log: LogLevel) -> Outcome {
         // Writes to full devices wait for the removals of the last look.
         plan.keeps_faults = chance.once_in(3) && !plan.habits.full;
         plan.iops_limit = (chance.once_in(4) && !plan.habits.full).then(|| chance.within(10..60));
-        plan.refuses_writes = chance.once_in(3);
+        plan.habits.refusals = chance.once_in(3);
     })
 }
 
@@ -39,7 +39,7 @@ pub fn run(seed: u64, log: LogLevel) -> Outcome {
 pub fn run_erasure(seed: u64, log: LogLevel) -> Outcome {
     run_plan(seed, log, chaos_of(seed), |plan| {
         erasure::encode(plan, seed);
-        plan.refuses_writes = seed % 4 == 3;
+        plan.habits.refusals = seed % 4 == 3;
     })
 }
 

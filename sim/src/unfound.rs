@@ -51,8 +51,14 @@ type Telling = fn(&mut Story, u64) -> Result<SharedHistory, String>;
 fn run_story(seed: u64, log: LogLevel, tell: Telling) -> Outcome {
     let usual = plan_of(seed);
     let rest_max = Duration::from_millis(200);
-    let habits =
-        Habits { objects: 8, bytes_max: 20_000, rest_max, read_errors: false, full: false };
+    let habits = Habits {
+        objects: 8,
+        bytes_max: 20_000,
+        rest_max,
+        read_errors: false,
+        full: false,
+        refusals: false,
+    };
     let faults = vec![Fault::OsdCrashes, Fault::PowerCut, Fault::Burst, Fault::LinksBreak];
     let (disk_bytes, zoned_one_in) = (256 << 20, u64::MAX);
     let plan =

@@ -44,6 +44,9 @@ pub struct Habits {
     pub read_errors: bool,
     /// The devices may be full: writes may wait, or fail with ENOSPC if they have the flag FULL_TRY.
     pub full: bool,
+    /// Stores sometimes refuse a logged write as if they had no space left at all. A removal then fails with ENOSPC,
+    /// because it always has the flag FULL_TRY.
+    pub refusals: bool,
 }
 
 /// How far the last look at everything has come, once the world is whole again.

@@ -106,6 +106,7 @@ pub(super) fn understand(
         (Action::Write(_) | Action::Append(_) | Action::Swap { .. }, ENOSPC) if habits.full => {
             Ok(None)
         }
+        (Action::Remove, ENOSPC) if habits.refusals => Ok(None),
         (action, result) => Err(format!("{action:?} was answered with {result}")),
     }
 }
