@@ -245,7 +245,14 @@ pub const LATENCY_TARGETS: u64 = 1 << 51;
 /// In [`OsdBoot::features`]: the OSD runs release 0.3.0 or later.
 pub const RELEASE_0_3: u64 = 1 << 38;
 /// In [`OsdBoot::features`]: the OSD runs release 0.4.0 or later.
-pub const RELEASE_0_4: u64 = 1 << 37;
+pub const RELEASE_0_4: u64 = 1 << 44;
+
+// Every OSD also offers Ceph's features, so a bit among those would be set by all earlier releases.
+const _: () = {
+    let erasure = ERASURE_CODING | DATA_FIRST;
+    let own = FENCES_RANGES | erasure | FAIR_SHARES | LATENCY_TARGETS | RELEASE_0_3 | RELEASE_0_4;
+    assert!(own & types::features::PACIFIC == 0);
+};
 
 /// OSD to monitor: I am up. Answered by the map in which it is.
 #[derive(Debug, Clone, PartialEq)]
