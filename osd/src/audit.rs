@@ -5,10 +5,10 @@
 
 use crate::context::task::{Answer, Io, Pending};
 use crate::context::{OBJECT_BYTES, PgContext};
-use crate::pg::clone_index::COMPLETE_KEY;
+use crate::inventory::clone_index::COMPLETE_KEY;
+use crate::inventory::tally::{STEP_LOOKUPS, Tally};
 use crate::pg::log::EntryKind;
 use crate::pg::replicate::NewWrite;
-use crate::pg::tally::{STEP_LOOKUPS, Tally};
 use crate::scheduler::Class;
 use crate::space::{Transfer, added_bytes};
 use bytes::Bytes;

@@ -12,6 +12,7 @@ pub mod config;
 mod context;
 pub mod core_stats;
 pub mod crush_place;
+pub mod inventory;
 pub mod map;
 pub mod memory;
 pub mod node;
@@ -25,6 +26,7 @@ mod scrub;
 mod shard;
 mod snaps;
 mod space;
+mod varint;
 pub mod watch;
 
 pub use node::leader::{boot, heartbeat};

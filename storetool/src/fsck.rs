@@ -6,7 +6,7 @@ use anyhow::Result;
 use cli::connect::{Format, human_bytes};
 use cli::out::Lines;
 use cli::progress::Progress;
-use osd::pg::inventory_check::InventoryCheck;
+use osd::inventory::check::InventoryCheck;
 use seastore::sharing::Owners;
 use seastore::{Check, CheckStep, Finding, ObjectName, ObjectScan, ReadError, Superblock};
 use serde_json::json;

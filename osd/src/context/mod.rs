@@ -11,7 +11,6 @@ mod action;
 mod continuation;
 mod hints;
 mod images;
-mod inventory;
 mod lost_pages;
 mod objects;
 mod range;

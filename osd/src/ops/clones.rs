@@ -4,7 +4,7 @@
 //! must not grow much with the number of snapshots. So the older clones stay encoded, in a few bytes each, and a long list
 //! of common ranges moves to the next newer clone, which is made at the moment when that list stops changing.
 
-use super::varint::{put_varint, varint};
+use crate::varint::{put_varint, varint};
 /// Ranges of bytes.
 pub use maps::snaps::SnapSet as Ranges;
 use types::enc::{self, DecodeError, versioned};

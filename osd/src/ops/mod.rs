@@ -34,7 +34,6 @@ mod store;
 pub(crate) mod tests;
 mod tmap;
 pub mod usage;
-mod varint;
 pub mod watch;
 
 use bytes::Bytes;

@@ -5,17 +5,16 @@
 //! a [`Record`]. An object that an earlier release wrote last has an estimate until its next write.
 
 mod omap;
-mod totals;
 
 use super::clones::{CLONES_XATTR, Clones};
 use super::engine::Context;
 use super::info::INFO_XATTR;
 use super::layout::{LAYOUT_XATTR, Layout};
 use super::{Change, DataRange, Mutation, ObjectInfo, ObjectReader};
+use crate::pg::totals::Totals;
 use bytes::Bytes;
 use omap::OmapUsage;
 use seastore::{Miss, Store};
-pub use totals::Totals;
 use types::enc::{self, versioned};
 use types::{Decode, Encode, HObject, Reader, SnapId};
 
@@ -80,6 +79,45 @@ impl Usage {
             clone_bytes: f(self.clone_bytes, other.clone_bytes),
             encoded_bytes: f(self.encoded_bytes, other.encoded_bytes),
             dead_bytes: f(self.dead_bytes, other.dead_bytes),
+        }
+    }
+
+    /// The form for the log of a PG that fixes `bits` bits of the hash.
+    pub fn to_totals(self, bits: u8) -> Totals {
+        Totals {
+            bits,
+            numbers: [
+                self.objects,
+                self.data_bytes,
+                self.allocated_bytes,
+                self.omap_bytes,
+                self.omap_keys,
+                self.clone_bytes,
+                self.encoded_bytes,
+                self.dead_bytes,
+            ],
+        }
+    }
+    pub fn from_totals(totals: &Totals) -> Self {
+        let [
+            objects,
+            data_bytes,
+            allocated_bytes,
+            omap_bytes,
+            omap_keys,
+            clone_bytes,
+            encoded_bytes,
+            dead_bytes,
+        ] = totals.numbers;
+        Self {
+            objects,
+            data_bytes,
+            allocated_bytes,
+            omap_bytes,
+            omap_keys,
+            clone_bytes,
+            encoded_bytes,
+            dead_bytes,
         }
     }
 

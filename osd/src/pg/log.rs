@@ -6,7 +6,7 @@
 
 use super::changed::Changed;
 use super::marks::{Mark, Marks, Need};
-use crate::ops::usage::Totals;
+use super::totals::Totals;
 use bytes::Bytes;
 use std::collections::{BTreeSet, VecDeque};
 use std::ops::Range;

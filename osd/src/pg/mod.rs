@@ -12,16 +12,14 @@
 
 mod authority;
 pub mod changed;
-pub mod clone_index;
 mod dirty;
 pub mod fence;
 mod in_flight;
 pub mod info;
 pub mod interval;
-pub mod inventory_check;
 mod local;
 pub mod log;
-mod marks;
+pub(crate) mod marks;
 mod member;
 mod merge;
 mod missing;
@@ -31,8 +29,8 @@ pub mod replicate;
 pub mod scheme;
 pub mod scrub_record;
 mod split;
-pub mod tally;
 mod targets;
+pub mod totals;
 mod unfound;
 
 #[cfg(test)]
@@ -74,7 +72,7 @@ const LEASE_BEFORE: Duration = Duration::from_secs(8);
 /// Key of the encoded [`PgInfo`] in the meta object's omap.
 pub const INFO_KEY: &[u8] = b"i";
 /// Log entries are kept under this byte and the big-endian version.
-const LOG_PREFIX: u8 = b'l';
+pub(crate) const LOG_PREFIX: u8 = b'l';
 
 pub fn log_key(version: u64) -> Bytes {
     let mut key = [LOG_PREFIX; 9];
@@ -86,6 +84,16 @@ pub fn log_key(version: u64) -> Bytes {
 /// sorts before every object of the PG.
 pub fn meta_object(pg: PgId) -> HObject {
     HObject { snap: SnapId(0), ..HObject::lower_bound(pg.pool, pg.seed) }
+}
+
+/// All objects of a PG: its meta object, and where the next PG begins.
+pub fn range_of(id: PgId, pg_num: u32) -> (HObject, HObject) {
+    let (_, last) = maps::pool::reversed_hash_range(id.seed, pg_num);
+    let end = match last.checked_add(1) {
+        Some(next) => HObject::lower_bound(id.pool, next.reverse_bits()),
+        None => HObject::lower_bound(PoolId(id.pool.0 + 1), 0),
+    };
+    (HObject::lower_bound(id.pool, id.seed), end)
 }
 
 /// What a PG looks up in the OSDMap.

@@ -2,8 +2,8 @@
 //! Each replica acknowledges to the primary, which replies to the client when the write is durable on all of them.
 
 use super::log::{Entry, EntryFields, EntryKind, StoredOutcome};
+use super::totals::Totals;
 use super::{Effect, MetaChange, Pg, PgTxn, Primary, Role, Token, log_key, scheme};
-use crate::ops::usage::Totals;
 use messenger::messages::peer::Change;
 use messenger::messages::peer::{Body, PgHead, RepOp, RepOpHead, rep_op_message};
 use types::{EVersion, HObject, OsdId, ReqId};

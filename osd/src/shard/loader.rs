@@ -4,7 +4,7 @@ use super::bench::bench_object;
 use super::reshape::target_of;
 use crate::client_op::{ClientOp, Origin};
 use crate::context::{Context, Hints, Loading, Out, PgSlot, Shared, Task, Work};
-use crate::pg::clone_index::COMPLETE_KEY;
+use crate::inventory::clone_index::COMPLETE_KEY;
 use crate::pg::scrub_record::{RECORD_KEY, Record};
 use crate::pg::{self, MapView, Pg, meta_object};
 use bytes::Bytes;

@@ -3,8 +3,8 @@
 //! The PGs of a split or a merge lie side by side in one store shard, so one transaction changes them and no object moves.
 
 use crate::context::{Context, Out, PgSlot, add_meta_ops};
+use crate::inventory::clone_index::COMPLETE_KEY;
 use crate::map::View;
-use crate::pg::clone_index::COMPLETE_KEY;
 use crate::pg::scrub_record::Record;
 use crate::pg::{Child, MapView, Pg, meta_object};
 use crate::request::Watchers;

@@ -2,7 +2,7 @@
 
 use crate::context::task::{Io, Pending};
 use crate::context::{Context, OBJECT_BYTES, PgContext};
-use crate::pg::clone_index;
+use crate::inventory::clone_index;
 use crate::scheduler::Class;
 use maps::snaps::SnapSet;
 use seastore::{Miss, TxnOp};

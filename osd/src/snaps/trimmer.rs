@@ -7,9 +7,9 @@
 use crate::client_op::{ClientOp, Trim};
 use crate::context::task::{Io, Pending, join};
 use crate::context::{Next, OBJECT_BYTES, PgContext, range_of};
+use crate::inventory::clone_index::{self, IndexKey};
 use crate::ops::Disposition;
 use crate::ops::snaps::trim;
-use crate::pg::clone_index::{self, IndexKey};
 use crate::scheduler::Class;
 use maps::map_flags;
 use maps::snaps::SnapSet;

@@ -6,7 +6,7 @@ use crate::context::{
     add_meta_ops,
 };
 use crate::ops::txn_op;
-use crate::ops::usage::{Totals, UsageChange};
+use crate::ops::usage::UsageChange;
 use crate::pg::info::CopyState;
 use crate::pg::replicate::{NewWrite, WriteId};
 use crate::pg::{Effect, Input, MapView, Pg, PgState, PgTxn, Token};
@@ -92,8 +92,7 @@ impl PgContext<'_> {
 
     /// Logs, stores and replicates a write of an active primary. The PG's usage has been adjusted for it.
     pub fn submit(&mut self, mut write: NewWrite) {
-        write.totals =
-            self.pg.inventory.exact().map(|usage| Totals { bits: self.pg.bits(), usage });
+        write.totals = self.pg.inventory.exact().map(|usage| usage.to_totals(self.pg.bits()));
         let (mut fx, write_id) = (std::mem::take(&mut self.pending.pg_effects), write.write_id);
         self.pg.submit(write, &mut fx);
         self.perform(fx, write_id);

@@ -1,8 +1,8 @@
-//! Adds the keys of the clone index to the transactions that store clones. See [`crate::pg::clone_index`].
+//! Adds the keys of the clone index to the transactions that store clones. See [`crate::inventory::clone_index`].
 
 use crate::context::PgContext;
+use crate::inventory::clone_index::{self, IndexKey};
 use crate::ops::clones::CLONES_XATTR;
-use crate::pg::clone_index::{self, IndexKey};
 use crate::pg::log::{Entry, EntryKind};
 use bytes::Bytes;
 use seastore::TxnOp;

@@ -7,8 +7,8 @@ mod acks;
 mod effects;
 mod index;
 
-use super::inventory::Inventory;
 use crate::client_op::{ClientOp, Origin};
+use crate::inventory::Inventory;
 use crate::ops::usage::Usage;
 use crate::pg::fence::RecentWrites;
 use crate::pg::queue::ObjectQueues;
@@ -234,7 +234,7 @@ impl PgSlot {
     /// The usage that the last log entry records, unless the PG has been split since.
     pub fn logged_usage(&self) -> Option<Usage> {
         let totals = self.log().get(self.log().head().version)?.totals()?;
-        (totals.bits == self.bits()).then_some(totals.usage)
+        (totals.bits == self.bits()).then(|| Usage::from_totals(&totals))
     }
     /// The usage, if it is known without reading objects.
     pub fn known_usage(&self) -> Option<Usage> {

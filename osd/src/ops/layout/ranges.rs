@@ -1,6 +1,6 @@
 //! A set of byte ranges within one stripe.
 
-use crate::ops::varint::{self, put_varint};
+use crate::varint::{self, put_varint};
 use std::ops::Range;
 use types::enc::{Decode, DecodeError, Encode, Reader, Result};
 

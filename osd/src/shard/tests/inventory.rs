@@ -1,10 +1,10 @@
 //! The usage in a PG's log and its clone index: what events cost with them, and how they are built and corrected.
 
 use super::*;
+use crate::inventory::check::InventoryCheck;
+use crate::inventory::clone_index::{self, COMPLETE_KEY, IndexKey};
+use crate::inventory::tally::STEP_LOOKUPS;
 use crate::ops::clones::{CLONES_XATTR, Clones};
-use crate::pg::clone_index::{self, COMPLETE_KEY, IndexKey};
-use crate::pg::inventory_check::InventoryCheck;
-use crate::pg::tally::STEP_LOOKUPS;
 use crate::scrub::records;
 use types::Decode;
 

@@ -1,12 +1,12 @@
 //! Compares the stored usage and clone index of a PG with its objects, in a store that nothing writes to.
 
 use super::clone_index::COMPLETE_KEY;
-use super::info::{CopyState, PgInfo};
-use super::log::Entry;
-use super::marks::Mark;
 use super::tally::Tally;
-use super::{INFO_KEY, LOG_PREFIX, meta_object};
 use crate::ops::usage::Usage;
+use crate::pg::info::{CopyState, PgInfo};
+use crate::pg::log::Entry;
+use crate::pg::marks::Mark;
+use crate::pg::{INFO_KEY, LOG_PREFIX, meta_object};
 use maps::pool::split_bits;
 use seastore::{Miss, Store};
 use types::{Decode, PgId};
@@ -38,7 +38,7 @@ impl InventoryCheck {
         Ok(Some(Self {
             tally: Tally::new(pg, info.mapping.pg_num),
             // Copies differ in what they have of unfound objects.
-            logged: totals.filter(|_| !has_marks).map(|totals| totals.usage),
+            logged: totals.filter(|_| !has_marks).map(|totals| Usage::from_totals(&totals)),
             is_indexed: store.omap_get(&meta, COMPLETE_KEY)?.is_some(),
         }))
     }

@@ -4,9 +4,8 @@
 //! `fsck` runs it on a store that is not in use.
 
 use super::clone_index::{self, IndexKey};
-use super::meta_object;
-use crate::context::range_of;
 use crate::ops::usage::{self, Usage, UsageChange};
+use crate::pg::{meta_object, range_of};
 use maps::snaps::SnapSet;
 use seastore::{Miss, ObjectName, Store};
 use std::rc::Rc;

@@ -2,9 +2,13 @@
 //!
 //! Every write keeps both up to date. `crate::audit` establishes them where they are unknown, and checks them after scrubs.
 
+pub mod check;
+pub mod clone_index;
+pub mod tally;
+
 use crate::ops::usage::{Usage, UsageChange};
-use crate::pg::tally::Tally;
 use maps::snaps::SnapSet;
+use tally::Tally;
 use types::HObject;
 
 #[derive(Debug, Default)]
