@@ -6,7 +6,7 @@ use crate::message::Data;
 use bytes::Bytes;
 use std::fmt;
 use types::enc::{Decode, DecodeError, Encode, Reader, Result};
-use types::{Epoch, PgId};
+use types::{EVersion, Epoch, PgId};
 
 /// The name of one stripe's contents. A primary never uses a tag twice, and no two primaries of an
 /// object have the same epoch, so chunks with the same tag always belong together.
@@ -45,6 +45,25 @@ pub enum Purpose {
     Move = 4,
 }
 
+/// A primary's statement that an OSD has exactly the chunks that the PG's objects name for its position, and that no object
+/// waits to be folded, except at the `pending` hashes. docs/design/0015-erasure-coding.md#receipts
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Receipt {
+    /// It orders the receipt among the others, and among the stripes.
+    pub tag: Tag,
+    /// The statement is about this version of the log, which is durable on the whole acting set.
+    pub version: EVersion,
+    /// `pending` includes the hash of every object that was written since the receipt with this tag.
+    pub base: Tag,
+    /// The space pressure under which objects were judged.
+    pub pressure: u8,
+    pub position: u8,
+    /// The last reversed hash of the PG, which a split or a merge changes.
+    pub last_hash: u32,
+    /// Reversed hashes.
+    pub pending: Vec<u32>,
+}
+
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Request {
     /// Store this chunk durably.
@@ -59,6 +78,17 @@ pub enum Request {
     Remove { chunks: Vec<ChunkId> },
     /// Remove a chunk that the OSD of its position has in `epoch`, unless there is a newer map.
     Release { chunk: ChunkId, epoch: Epoch },
+    /// Send the PG's receipt, and accept new ones from the interval that began at `since`. An OSD of 0.3.0 or earlier
+    /// takes this for an empty `List`. Only OSDs that reply with `Recalled` understand the requests below.
+    Recall { since: Epoch },
+    /// Store this receipt durably.
+    Keep(Box<Receipt>),
+    /// Remove the receipt, and accept none with an earlier tag.
+    Revoke { tag: Tag },
+    /// As `List`, for the chunks with these reversed hashes, which ascend.
+    ListOf { from: ChunkId, hashes: Vec<u32> },
+    /// To a replica of the log: confirm that no object with this reversed hash names any of the tags.
+    Disown { reversed_hash: u32, tags: Vec<Tag> },
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -78,6 +108,8 @@ pub enum Reply {
     Full,
     /// The request was not carried out, or it is not known whether it was.
     Failed,
+    /// The receipt, if there is a valid one. Its pending hashes include those of all chunks that were written since.
+    Recalled(Option<Box<Receipt>>),
 }
 
 /// Pairs a reply with its request. The epoch tells the requests of a restarted OSD from those of its
@@ -109,17 +141,27 @@ impl fmt::Display for StripeId {
     }
 }
 
+impl Encode for Tag {
+    fn encode(&self, out: &mut Vec<u8>) {
+        (self.epoch, self.number).encode(out);
+    }
+}
+
+impl Decode for Tag {
+    fn decode(r: &mut Reader<'_>) -> Result<Self> {
+        Ok(Self { epoch: r.get()?, number: r.u64()? })
+    }
+}
+
 impl Encode for StripeId {
     fn encode(&self, out: &mut Vec<u8>) {
-        self.reversed_hash.encode(out);
-        self.tag.epoch.encode(out);
-        self.tag.number.encode(out);
+        (self.reversed_hash, self.tag).encode(out);
     }
 }
 
 impl Decode for StripeId {
     fn decode(r: &mut Reader<'_>) -> Result<Self> {
-        Ok(Self { reversed_hash: r.u32()?, tag: Tag { epoch: r.get()?, number: r.u64()? } })
+        Ok(Self { reversed_hash: r.u32()?, tag: r.get()? })
     }
 }
 
@@ -136,6 +178,31 @@ impl Decode for ChunkId {
     }
 }
 
+impl Encode for Receipt {
+    fn encode(&self, out: &mut Vec<u8>) {
+        types::enc::versioned(out, 1, 1, |out| {
+            (self.tag, (self.version, self.base)).encode(out);
+            (self.pressure, (self.position, self.last_hash)).encode(out);
+            self.pending.encode(out);
+        });
+    }
+}
+
+impl Decode for Receipt {
+    fn decode(r: &mut Reader<'_>) -> Result<Self> {
+        let (_, mut r) = r.versioned("receipt", 1)?;
+        Ok(Self {
+            tag: r.get()?,
+            version: r.get()?,
+            base: r.get()?,
+            pressure: r.u8()?,
+            position: r.u8()?,
+            last_hash: r.u32()?,
+            pending: r.get()?,
+        })
+    }
+}
+
 /// The byte that says what a message is.
 mod code {
     pub const NOTICE: u8 = 0;
@@ -145,12 +212,17 @@ mod code {
     pub const LIST: u8 = 4;
     pub const REMOVE: u8 = 5;
     pub const RELEASE: u8 = 6;
+    pub const KEEP: u8 = 7;
+    pub const REVOKE: u8 = 8;
+    pub const LIST_OF: u8 = 9;
+    pub const DISOWN: u8 = 10;
     /// Codes from this one on are replies.
     pub const DONE: u8 = 128;
     pub const DATA: u8 = 129;
     pub const LISTED: u8 = 130;
     pub const FULL: u8 = 131;
     pub const FAILED: u8 = 132;
+    pub const RECALLED: u8 = 133;
 }
 
 /// Space for the front of every message without a list.
@@ -213,6 +285,24 @@ impl Request {
                 chunks.encode(out);
             }
             Self::Release { chunk, epoch } => (code::RELEASE, (*chunk, *epoch)).encode(out),
+            Self::Recall { since } => {
+                let stripe = StripeId { reversed_hash: u32::MAX, ..StripeId::default() };
+                Self::List { from: ChunkId { stripe, position: 0 }, last: 0 }.encode(out, segment);
+                since.encode(out);
+            }
+            Self::Keep(receipt) => {
+                out.push(code::KEEP);
+                receipt.encode(out);
+            }
+            Self::Revoke { tag } => (code::REVOKE, *tag).encode(out),
+            Self::ListOf { from, hashes } => {
+                (code::LIST_OF, *from).encode(out);
+                hashes.encode(out);
+            }
+            Self::Disown { reversed_hash, tags } => {
+                (code::DISOWN, *reversed_hash).encode(out);
+                tags.encode(out);
+            }
         }
     }
 
@@ -223,9 +313,16 @@ impl Request {
                 Self::Get { stripe: r.get()?, positions: r.u32()?, offset: r.u32()?, len: r.u32()? }
             }
             code::DIGEST => Self::Digest { chunk: r.get()? },
-            code::LIST => Self::List { from: r.get()?, last: r.u32()? },
+            code::LIST => {
+                let list = Self::List { from: r.get()?, last: r.u32()? };
+                if r.is_empty() { list } else { Self::Recall { since: r.get()? } }
+            }
             code::REMOVE => Self::Remove { chunks: r.get()? },
             code::RELEASE => Self::Release { chunk: r.get()?, epoch: r.get()? },
+            code::KEEP => Self::Keep(Box::new(r.get()?)),
+            code::REVOKE => Self::Revoke { tag: r.get()? },
+            code::LIST_OF => Self::ListOf { from: r.get()?, hashes: r.get()? },
+            code::DISOWN => Self::Disown { reversed_hash: r.u32()?, tags: r.get()? },
             _ => return Err(DecodeError::Invalid { what: "chunk request", value: code.into() }),
         })
     }
@@ -257,6 +354,10 @@ impl Reply {
             }
             Self::Full => out.push(code::FULL),
             Self::Failed => out.push(code::FAILED),
+            Self::Recalled(receipt) => {
+                (code::RECALLED, receipt.is_some()).encode(out);
+                receipt.iter().for_each(|receipt| receipt.encode(out));
+            }
         }
     }
 
@@ -279,6 +380,7 @@ impl Reply {
             code::LISTED => Self::Listed { is_last: r.bool()?, chunks: r.get()? },
             code::FULL => Self::Full,
             code::FAILED => Self::Failed,
+            code::RECALLED => Self::Recalled(r.get::<Option<Receipt>>()?.map(Box::new)),
             _ => return Err(DecodeError::Invalid { what: "chunk reply", value: code.into() }),
         })
     }
@@ -295,7 +397,20 @@ mod tests {
         let stripe = StripeId { reversed_hash: 7, tag: Tag { epoch: Epoch(8), number: 9 } };
         let chunk = ChunkId { stripe, position: 3 };
         let id = RequestId { epoch: Epoch(11), number: 12 };
+        let receipt = Box::new(Receipt {
+            tag: stripe.tag,
+            version: EVersion { epoch: 1, version: 2 },
+            base: Tag { epoch: Epoch(3), number: 4 },
+            pressure: 1,
+            position: 5,
+            last_hash: 6,
+            pending: vec![7, 8],
+        });
         let requests = [
+            Request::Keep(receipt.clone()),
+            Request::Revoke { tag: stripe.tag },
+            Request::ListOf { from: chunk, hashes: vec![7, 99] },
+            Request::Disown { reversed_hash: 7, tags: vec![stripe.tag] },
             Request::Put { chunk, purpose: Purpose::Fold, data: "data".into() },
             Request::Get { stripe, positions: 5, offset: 4096, len: 100 },
             Request::Digest { chunk },
@@ -312,6 +427,8 @@ mod tests {
             Reply::Listed { chunks: vec![chunk], is_last: true },
             Reply::Full,
             Reply::Failed,
+            Reply::Recalled(Some(receipt)),
+            Reply::Recalled(None),
         ];
         let requests = requests.map(|request| ChunkMessage::Request(id, request));
         let replies = replies.map(|reply| ChunkMessage::Reply(id, reply));
@@ -327,5 +444,23 @@ mod tests {
                 assert!(PeerMessage::decode(&wire).is_err());
             }
         }
+    }
+
+    /// Release 0.3.0 ignores what follows the fields that it knows, and does not reply to an unknown code.
+    #[test]
+    fn without_its_last_field_a_recall_is_a_listing_of_nothing() {
+        let id = RequestId { epoch: Epoch(11), number: 12 };
+        let recall = Body::Chunks(ChunkMessage::Request(id, Request::Recall { since: Epoch(9) }));
+        let sent =
+            PeerMessage { pg: PgId { pool: PoolId(2), seed: 5 }, epoch: id.epoch, body: recall };
+        let mut wire = sent.encode();
+        assert_eq!(PeerMessage::decode(&wire), Ok(sent));
+        wire.front.truncate(wire.front.len() - 4);
+        let Body::Chunks(ChunkMessage::Request(_, Request::List { from, last })) =
+            PeerMessage::decode(&wire).unwrap().body
+        else {
+            panic!("it is no listing");
+        };
+        assert!(from.stripe.reversed_hash > last);
     }
 }
