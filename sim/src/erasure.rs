@@ -1,9 +1,10 @@
 //! Worlds whose pool is erasure-coded. They have the faults and clients of any other world, stripes
-//! that are small enough for their objects, and three more checks:
+//! that are small enough for their objects, and four more checks:
 //!
 //! * An [`Editor`] changes parts of objects, and compares every byte that it reads with a model.
 //! * During the chaos, the disks are examined as a power cut would leave them: every stripe that a
 //!   log names has its chunks.
+//! * After healing, and before any scrub, a clean pool has all chunks: no receipt has hidden one that is missing.
 //! * In the end, m OSDs are lost permanently, and the editor reads everything once more.
 
 mod editor;
@@ -54,6 +55,7 @@ pub(crate) struct Inspector {
     edits: Option<SharedEdits>,
     chance: Chance,
     spot_checks_left: u32,
+    has_splits: bool,
     /// The fewest chunks that a stripe may have.
     chunks_min: usize,
 }
@@ -75,7 +77,7 @@ impl Inspector {
         // Under space pressure a degraded PG folds even if the stripe gets no spare chunk.
         let has_spare = !plan.habits.full && !plan.faults.contains(&Fault::DiskDies);
         let chunks_min = coding.k as usize + usize::from(has_spare);
-        Self { coding, edits, chance, spot_checks_left, chunks_min }
+        Self { coding, edits, chance, spot_checks_left, has_splits: plan.splits, chunks_min }
     }
 
     /// Examines the disks now and then.
@@ -90,6 +92,10 @@ impl Inspector {
     /// Has the editor read everything, and a scrub find the chunks that a lost request has left.
     pub fn settle(&self, cluster: &mut Cluster, report: &SharedReport, failures: &mut Vec<String>) {
         self.read_everything(cluster, "after healing", failures);
+        if report.borrow().clean && !self.has_splits {
+            let all = (self.coding.k + self.coding.m) as usize;
+            failures.extend(stores::check_redundancy(cluster.disks_after_crash(1), all));
+        }
         let scrub = |id: u32| json!({ "prefix": "osd deep-scrub", "who": id.to_string() });
         report.borrow_mut().orders.extend(cluster.osds.iter().map(|osd| scrub(osd.id)));
         cluster.world.run_for(Duration::from_secs(20) - STRAY_PATIENCE);

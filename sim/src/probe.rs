@@ -67,6 +67,12 @@ impl Probe {
         self.mailbox.borrow_mut().queued.extend(requests);
     }
 
+    /// Whether all submitted requests have left the queue.
+    #[cfg(test)]
+    pub fn has_sent(&self) -> bool {
+        self.mailbox.borrow().queued.is_empty()
+    }
+
     /// Runs the world until all submitted requests have completed.
     pub fn wait(&self, c: &mut Cluster) -> Result<Vec<Completion>, String> {
         let left = || {

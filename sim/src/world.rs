@@ -58,6 +58,8 @@ pub struct Host {
     /// The time for each receive from the backlog of an accepted connection, as on a core that has many others.
     pub read_delay: Duration,
     pub exit: Option<i32>,
+    /// The bytes that its processes have sent.
+    pub sent_bytes: u64,
 }
 
 enum Happening {
@@ -269,6 +271,7 @@ impl World {
             cpu: None,
             read_delay: Duration::ZERO,
             exit: None,
+            sent_bytes: 0,
         });
         id
     }

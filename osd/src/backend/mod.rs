@@ -127,6 +127,11 @@ impl Backends {
         self.erasure.resume_parked(cx);
     }
 
+    /// The OSD starts from this map.
+    pub fn on_stored_map(&mut self, view: &View, me: OsdId) {
+        self.erasure.on_stored_map(&view.map, me);
+    }
+
     pub fn tune(&mut self, tuning: Tuning) {
         self.erasure.tuning = tuning;
     }

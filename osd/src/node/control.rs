@@ -28,8 +28,7 @@ impl OsdNode {
         match OsdMap::decode(bytes) {
             Ok(map) => {
                 let view = View::new(map.clone().into(), false, self.answered.clone());
-                let pgs = self.shards.iter_mut().flat_map(|shard| shard.shared.pgs.values_mut());
-                pgs.for_each(|slot| slot.on_stored_map(&view));
+                self.shards.iter_mut().for_each(|shard| shard.on_stored_map(&view));
                 self.core.history.set(map)
             }
             Err(e) => {

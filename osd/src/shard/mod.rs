@@ -87,6 +87,12 @@ impl Shard {
         self.parts.backends.tune(tuning);
     }
 
+    /// The OSD starts from this map.
+    pub fn on_stored_map(&mut self, view: &View) {
+        self.shared.pgs.values_mut().for_each(|slot| slot.on_stored_map(view));
+        self.parts.backends.on_stored_map(view, self.shared.me);
+    }
+
     pub fn mount(&mut self, out: &mut Vec<Out>) {
         self.shared.store.mount(out);
     }

@@ -6,6 +6,7 @@ mod force;
 mod inventory;
 mod miss;
 mod rebuild;
+mod receipts;
 mod receiving;
 mod repair;
 mod resend;

@@ -394,6 +394,13 @@ pub(crate) fn lose_object(disk: Disk, object: HObject) -> Disk {
     apply(mount_chunks(disk).0, TxnOp::Remove { o: object.into() })
 }
 
+/// The same for the first chunk.
+#[cfg(test)]
+pub(crate) fn lose_chunk(disk: Disk) -> Disk {
+    let (mounted, mut chunks) = mount_chunks(disk);
+    apply(mounted, TxnOp::Remove { o: chunks.swap_remove(0) })
+}
+
 #[cfg(test)]
 fn apply(mut mounted: Mounted, op: TxnOp) -> Disk {
     mounted.store.submit(vec![op].into(), 1).unwrap();

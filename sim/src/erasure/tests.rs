@@ -5,6 +5,7 @@ mod losses;
 mod moves;
 mod pressure;
 mod reads;
+mod receipts;
 mod scripted;
 mod space;
 mod tell;

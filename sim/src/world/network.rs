@@ -168,6 +168,7 @@ impl World {
         let mut bytes = BytesMut::with_capacity(bufs.iter().map(Bytes::len).sum());
         bufs.iter().for_each(|b| bytes.extend_from_slice(b));
         let total = bytes.len();
+        self.host(id).sent_bytes += total as u64;
         if broken {
             // The tail is lost with the connection.
             let kept = self.chance.within(0..total as u64 + 1);

@@ -8,6 +8,7 @@
 
 use super::pressure::Pressure;
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
 use types::{HObject, Instant};
 
 /// The bytes that are owed for each byte written beyond the budget.
@@ -49,6 +50,15 @@ impl Backlog {
         self.objects.is_empty()
     }
 
+    pub fn objects(&self) -> impl ExactSizeIterator<Item = &HObject> {
+        self.objects.keys()
+    }
+
+    /// Whether objects were left out that no survey has been asked to find.
+    pub fn has_overflowed(&self) -> bool {
+        self.has_overflowed
+    }
+
     pub fn bytes(&self) -> u64 {
         self.bytes
     }
@@ -84,9 +94,11 @@ impl Backlog {
         }
     }
 
-    pub fn cold(&self, now: Instant) -> Vec<HObject> {
-        let cold = self.objects.iter().filter(|(_, entry)| entry.is_cold(now));
-        cold.map(|(object, _)| object.clone()).collect()
+    /// The cold objects after this one.
+    pub fn cold(&self, now: Instant, after: Option<&HObject>) -> impl Iterator<Item = &HObject> {
+        let rest =
+            self.objects.range((after.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded));
+        rest.filter(move |(_, entry)| entry.is_cold(now)).map(|(object, _)| object)
     }
 
     /// Takes an object off the queue. Its bytes count until they are retired.
@@ -187,8 +199,9 @@ mod tests {
         for number in [1, 2] {
             backlog.add(&object(number), Entry { cold_at: Instant(15), ..entry(0) });
         }
-        assert_eq!(backlog.cold(Instant(8)), []);
-        assert_eq!(backlog.cold(Instant(9)), [object(2)]);
+        assert_eq!(backlog.cold(Instant(8), None).next(), None);
+        assert_eq!(Vec::from_iter(backlog.cold(Instant(9), None)), [&object(2)]);
+        assert_eq!(backlog.cold(Instant(9), Some(&object(2))).next(), None);
         assert_eq!(take_fullest(&mut backlog, 19, &[]), None);
         assert_eq!(take_fullest(&mut backlog, 20, &[object(1)]), None);
         assert_eq!(take_fullest(&mut backlog, 20, &[]), Some((object(1), 70)));

@@ -4,21 +4,27 @@
 //! to the PG's primary until that has moved or removed them. Chunks of deleted pools are removed.
 
 use super::holder::{CHUNK_POOLS, bound_after, chunk_of, chunk_pool, position_of};
+use super::receipts;
 use crate::context::task::Io;
 use crate::context::{Context, OBJECT_BYTES, REMOVALS_MAX};
 use crate::scheduler::Class;
+use maps::OsdMap;
 use maps::pool::reversed_hash_range;
 use messenger::messages::peer::chunks::ChunkMessage;
 use seastore::{Miss, TxnOp};
 use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
+use types::shard::shard_of;
 use types::{HObject, PgId, PoolId};
 
 /// The pause after the first report. It doubles up to the maximum, which is also the longest that a
 /// new map waits for its census.
 const PAUSE_MIN: Duration = Duration::from_millis(250);
 const PAUSE_MAX: Duration = Duration::from_secs(4);
+
+/// The PGs whose placement is computed in one turn.
+const STEP_PGS: usize = 32;
 
 #[derive(Default)]
 pub struct Census {
@@ -53,6 +59,7 @@ impl Census {
                 pause = PAUSE_MIN;
             }
             has_strays = count(&io).await;
+            receipts::sweep(&io).await;
             let until = io.now() + pause;
             while has_strays && !self.is_wanted.get() && io.now() < until {
                 io.sleep(PAUSE_MIN).await;
@@ -70,7 +77,10 @@ async fn count(io: &Io) -> bool {
         let (job_io, start) = (io.clone(), from.clone());
         match io.look_up(move |cx| step(cx, &job_io, &start)).await {
             Ok(Found::Nothing) => return has_strays,
-            Ok(Found::Pg { is_stray, next }) => (from, has_strays) = (next, has_strays || is_stray),
+            Ok(Found::Pg { is_stray, next }) => {
+                (from, has_strays) = (next, has_strays || is_stray);
+                io.take_turn(Class::Removal, 0).await;
+            }
             Ok(Found::Deleted(removal)) => {
                 if !matches!(removal.await, crate::context::task::Answer::Done) {
                     return true;
@@ -108,8 +118,27 @@ fn step(cx: &mut Context<'_>, io: &Io, from: &HObject) -> Result<Found, Miss> {
     Ok(Found::Pg { is_stray, next: bound_after(chunk_pool(pool_id), last) })
 }
 
+/// Chunks may have been lost with a page of the store. Has the primaries of all PGs with a position here look for them.
+pub async fn notify_all(io: Io, map: Rc<OsdMap>) {
+    let pools = map.pools.iter().filter(|(_, pool)| !pool.is_replicated());
+    let pgs = pools.flat_map(|(id, _)| map.pgs_of_pool(*id));
+    for (count, pg) in (1usize..).zip(pgs) {
+        let notify = move |cx: &mut Context<'_>| {
+            let map = &cx.view.map;
+            let is_here = shard_of(map.home_of(pg), cx.store.shards) == cx.store.index;
+            if is_here && position_of(map, pg, cx.me).is_some() {
+                notify_primary(cx, cx.tasks, pg);
+            }
+        };
+        io.with(notify).await;
+        if count.is_multiple_of(STEP_PGS) {
+            io.take_turn(Class::Recovery, 0).await;
+        }
+    }
+}
+
 /// Asks the primary of a PG to look at this OSD's chunks.
-pub fn notify_primary(cx: &Context<'_>, io: &Io, pg: PgId) {
+fn notify_primary(cx: &Context<'_>, io: &Io, pg: PgId) {
     if let Some(primary) = cx.view.map.pg_to_up_acting(pg).primary() {
         io.send(pg, primary, ChunkMessage::Notice);
     }

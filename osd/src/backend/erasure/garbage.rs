@@ -8,16 +8,18 @@
 //! 2. at some version of the log it is neither pinned nor named by any object with its hash, and
 //! 3. that version is durable on the whole acting set, so that every later log continues it.
 
-use super::holder::{REMOVED_MAX, bound_after};
+use super::holder::REMOVED_MAX;
 use super::primary::Primary;
+use super::walk::{STEP_WORK, Search};
 use crate::context::Context;
 use crate::context::task::join;
-use messenger::messages::peer::chunks::{ChunkId, Reply, Request, StripeId, Tag};
+use messenger::messages::peer::chunks::{ChunkId, Reply, Request, StripeId};
 use seastore::Miss;
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
-use types::{HObject, OsdId};
+use types::OsdId;
 
 /// Suspects gather for this long, so that one request removes many chunks.
 const PAUSE: Duration = Duration::from_millis(200);
@@ -25,13 +27,41 @@ const PAUSE: Duration = Duration::from_millis(200);
 /// The requests that remove chunks of one PG at a time.
 const IN_FLIGHT_MAX: usize = 8;
 
+/// The suspects that are judged and removed together.
+const BATCH_MAX: usize = 256;
+
 /// Stripes that may be dead, each with the copies of its chunks that are not at their positions.
 type Suspects = BTreeMap<StripeId, BTreeSet<(OsdId, u8)>>;
 
 #[derive(Default)]
 pub struct Garbage {
     suspects: Suspects,
+    /// The suspects from before the last pause, until they are removed, acquitted or suspected again.
+    current: Suspects,
     is_running: bool,
+}
+
+impl Garbage {
+    pub fn unfinished_count(&self) -> usize {
+        self.suspects.len() + self.current.len()
+    }
+
+    pub fn unfinished_hashes(&self) -> impl Iterator<Item = u32> {
+        self.suspects.keys().chain(self.current.keys()).map(|stripe| stripe.reversed_hash)
+    }
+
+    fn begin_round(&mut self) {
+        self.current = std::mem::take(&mut self.suspects);
+    }
+
+    fn next_batch(&self) -> Option<Suspects> {
+        let batch = self.current.iter().take(BATCH_MAX).map(|(id, copies)| (*id, copies.clone()));
+        Some(Suspects::from_iter(batch)).filter(|batch| !batch.is_empty())
+    }
+
+    fn end_batch(&mut self) {
+        (0..BATCH_MAX).for_each(|_| _ = self.current.pop_first());
+    }
 }
 
 /// Has these stripes removed if they are dead, or as soon as their pins end.
@@ -71,13 +101,18 @@ pub fn is_remnant(primary: &Primary, copies: &[(OsdId, u8)], silent: &[OsdId]) -
 async fn run(primary: Rc<Primary>) {
     while !primary.garbage.borrow().suspects.is_empty() {
         primary.io.sleep(PAUSE).await;
-        let suspects = std::mem::take(&mut primary.garbage.borrow_mut().suspects);
-        let (dead, version) = judge(&primary, suspects).await;
-        let is_durable = move |primary: &Rc<Primary>, cx: &mut Context<'_>| {
-            Ok(primary.slot(cx).filter(|slot| slot.complete() >= version).map(drop))
-        };
-        if primary.wait_for(is_durable).await.is_ok() {
-            remove(&primary, dead).await;
+        primary.garbage.borrow_mut().begin_round();
+        let next_batch = || primary.garbage.borrow().next_batch();
+        while let Some(batch) = next_batch() {
+            let (dead, version) = judge(&primary, batch).await;
+            let is_durable = move |primary: &Rc<Primary>, cx: &mut Context<'_>| {
+                Ok(primary.slot(cx).filter(|slot| slot.complete() >= version).map(drop))
+            };
+            if primary.wait_for(is_durable).await.is_ok() {
+                remove(&primary, dead).await;
+            }
+            primary.garbage.borrow_mut().end_batch();
+            primary.end_turn().await;
         }
     }
     primary.garbage.borrow_mut().is_running = false;
@@ -87,8 +122,8 @@ async fn run(primary: Rc<Primary>) {
 enum Verdict {
     /// Nothing can be said now.
     Unsettled,
-    /// Nothing can be said: a layout cannot be decoded, or a scrub has found that the log positions
-    /// disagree about their objects. A later scrub finds the chunks again.
+    /// Nothing can be said, because a scrub has found that the log positions disagree about their objects.
+    /// A later scrub finds the chunks again.
     Unknown,
     Judged {
         version: u64,
@@ -99,14 +134,28 @@ enum Verdict {
 
 /// Returns the suspects that are dead, and a version of the log at which they all were.
 async fn judge(primary: &Rc<Primary>, mut suspects: Suspects) -> (Suspects, u64) {
-    let (mut all_dead, mut last_version) = (Suspects::new(), 0);
+    let (mut all_dead, mut last_version, mut work) = (Suspects::new(), 0, 0);
     while let Some(hash) = suspects.keys().next().map(|stripe| stripe.reversed_hash) {
         let mut group = Suspects::new();
         while let Some(entry) = suspects.first_entry().filter(|e| e.key().reversed_hash == hash) {
             group.extend([entry.remove_entry()]);
         }
-        let (owner, stripes) = (primary.clone(), Vec::from_iter(group.keys().copied()));
-        let later = match primary.io.look_up(move |cx| verdict(cx, &owner, hash, &stripes)).await {
+        let search = Search::new(primary.pg.pool, hash, group.keys().map(|stripe| stripe.tag));
+        let state = Rc::new(RefCell::new((search, work)));
+        let found = loop {
+            if state.borrow().1 >= STEP_WORK {
+                primary.end_turn().await;
+                state.borrow_mut().1 = 0;
+            }
+            let (owner, state) = (primary.clone(), state.clone());
+            let step =
+                move |cx: &mut Context<'_>| verdict(cx, &owner, hash, &mut state.borrow_mut());
+            if let Some(found) = primary.io.look_up(step).await.transpose() {
+                break found;
+            }
+        };
+        work = state.borrow().1;
+        let later = match found {
             Ok(Verdict::Judged { version, dead, pinned }) => {
                 last_version = last_version.max(version);
                 all_dead.extend(dead.iter().filter_map(|stripe| group.remove_entry(stripe)));
@@ -122,28 +171,26 @@ async fn judge(primary: &Rc<Primary>, mut suspects: Suspects) -> (Suspects, u64)
     (all_dead, last_version)
 }
 
+/// Takes a step of the search, and returns `None` if more are needed.
 fn verdict(
     cx: &Context<'_>,
     primary: &Primary,
     reversed_hash: u32,
-    stripes: &[StripeId],
-) -> Result<Verdict, Miss> {
-    let (pool, hash) = (primary.pg.pool, reversed_hash.reverse_bits());
-    let Some(slot) = primary.slot(cx).filter(|_| primary.is_settled(cx, hash)) else {
-        return Ok(Verdict::Unsettled);
+    (search, work): &mut (Search, usize),
+) -> Result<Option<Verdict>, Miss> {
+    let is_settled = primary.is_settled(cx, reversed_hash.reverse_bits());
+    let Some(slot) = primary.slot(cx).filter(|_| is_settled) else {
+        return Ok(Some(Verdict::Unsettled));
     };
     if slot.record().light_errors > 0 {
-        return Ok(Verdict::Unknown);
+        return Ok(Some(Verdict::Unknown));
     }
-    let mut named: BTreeSet<Tag> = BTreeSet::new();
-    let (start, end) = (HObject::lower_bound(pool, hash), bound_after(pool, reversed_hash));
-    for object in cx.store.list(&start, &end, usize::MAX)? {
-        let Some(layout) = primary.layout(cx, &object)? else { return Ok(Verdict::Unknown) };
-        named.extend(layout.stripes().iter().map(|stripe| stripe.tag));
+    if !search.step(cx.store, slot.log(), work)? {
+        return Ok(None);
     }
-    let unnamed = stripes.iter().copied().filter(|stripe| !named.contains(&stripe.tag));
+    let unnamed = search.unnamed.iter().map(|tag| StripeId { reversed_hash, tag: *tag });
     let (pinned, dead) = unnamed.partition(|stripe| primary.pins.contains(*stripe));
-    Ok(Verdict::Judged { version: slot.log().head().version, dead, pinned })
+    Ok(Some(Verdict::Judged { version: slot.log().head().version, dead, pinned }))
 }
 
 async fn remove(primary: &Rc<Primary>, dead: Suspects) {

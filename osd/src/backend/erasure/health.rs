@@ -30,7 +30,7 @@ pub fn stored_bytes(usage: Usage, (k, m): (usize, usize)) -> u64 {
 impl Health {
     /// The first objects that have a stripe with fewer than k chunks.
     pub fn unfound(&self) -> Vec<HObject> {
-        self.last.as_ref().map(|last| last.unfound_names.clone()).unwrap_or_default()
+        self.last.as_ref().map(|last| last.unfound_names.to_vec()).unwrap_or_default()
     }
 
     /// The stripes of a lost log whose chunks are kept.
@@ -46,7 +46,7 @@ impl Health {
             return self.last.as_ref().map(left).unwrap_or_default();
         };
         let ahead = |found: u64| {
-            let unseen = objects.saturating_sub(current.objects);
+            let unseen = current.hashes.unwrap_or(objects).saturating_sub(current.objects);
             found.saturating_mul(unseen).checked_div(current.objects).unwrap_or(0)
         };
         let lost = current.degraded_left + ahead(current.degraded);

@@ -4,7 +4,10 @@
 //! in the store shard of its PG, follows splits and merges, and is unknown to the PG's log. A chunk
 //! never changes, so a holder has no state to agree on and takes no part in peering.
 
+use super::primary::is_intact;
+use super::receipts::{self, Receipts};
 use super::stripe::{Positions, bit};
+use super::walk::Search;
 use crate::context::task::{Answer, Io, Token, join, race};
 use crate::context::{Context, REMOVALS_MAX, ReadResult, ReadTarget};
 use crate::ops::layout::{BLOCK, STRIPE_BYTES_MAX};
@@ -17,8 +20,10 @@ use messenger::messages::peer::chunks::{
     ChunkId, ChunkMessage, Purpose, Reply, Request, RequestId, StripeId, Tag,
 };
 use seastore::{Miss, ObjectName, ReadData, ReadError, Store, Transaction, TxnOp};
+use std::cell::RefCell;
 use std::collections::BTreeMap;
-use std::ops::Range;
+use std::ops::{Range, RangeInclusive};
+use std::rc::Rc;
 use std::time::Duration;
 use types::{Epoch, FixedMap, HObject, OsdId, PgId, PoolId, SnapId};
 
@@ -88,6 +93,7 @@ pub struct Holder {
     listed_in: BTreeMap<PgId, Epoch>,
     /// Requests for one chunk that wait for the device. They are the most frequent, and need no task.
     gets: FixedMap<Token, Get>,
+    pub receipts: Receipts,
 }
 
 #[derive(Debug)]
@@ -124,8 +130,17 @@ impl Holder {
         }
         let pacing = pacing(&request).filter(|_| from != cx.me && cx.has_clients());
         // A change is submitted at once, so that it keeps its order with later requests.
-        let txn = refusal.is_none().then(|| transaction(pg.pool, &request)).flatten();
-        let submitted = txn.map(|txn| io.submit(cx, txn));
+        let submitted =
+            refusal.is_none().then(|| changes(pg.pool, &request)).flatten().map(|mut ops| {
+                ops.extend(self.receipts.changes(cx, pg, &request));
+                io.submit(cx, ops.into())
+            });
+        let trusted_from = match request {
+            Request::Recall { since } if refusal.is_none() => {
+                self.receipts.on_recall(cx, pg, since)
+            }
+            _ => None,
+        };
         let task_io = io.clone();
         io.spawn(None, async move {
             let io = &task_io;
@@ -140,7 +155,22 @@ impl Holder {
                     get_any(io, pg.pool, stripe, positions, range).await
                 }
                 (.., Request::Digest { chunk }) => digest(io, pg.pool, chunk).await,
-                (.., Request::List { from, last }) => list_durable(io, pg.pool, from, last).await,
+                (.., Request::List { from, last }) => {
+                    list_durable(io, pg.pool, from, [from.stripe.reversed_hash..=last]).await
+                }
+                (.., Request::ListOf { from, hashes }) => {
+                    list_durable(io, pg.pool, from, hashes.into_iter().map(|hash| hash..=hash))
+                        .await
+                }
+                (.., Request::Recall { .. }) => Reply::Recalled(match trusted_from {
+                    Some(boot) if barrier(io).await => {
+                        receipts::load(io, pg, boot).await.map(Box::new)
+                    }
+                    _ => None,
+                }),
+                (.., Request::Disown { reversed_hash, tags }) => {
+                    disown(io, (pg, id.epoch), reversed_hash, tags).await
+                }
                 _ => Reply::Failed,
             };
             if let Some((class, bytes)) = pacing.filter(|_| reply == Reply::Done) {
@@ -177,7 +207,7 @@ impl Holder {
             return Some(Reply::Failed);
         }
         match request {
-            Request::List { .. } => {
+            Request::List { .. } | Request::Recall { .. } => {
                 let newest = self.listed_in.entry(pg).or_default();
                 *newest = epoch.max(*newest);
                 None
@@ -197,7 +227,21 @@ impl Holder {
             }
             // A later primary may have seen the chunk here, and have released the other copy.
             Request::Release { epoch, .. } => (*epoch != map.epoch).then_some(Reply::Failed),
-            Request::Get { .. } | Request::Digest { .. } | Request::Remove { .. } => None,
+            Request::Keep(receipt) => {
+                if !cx.store.space().takes(Transfer::Recovery, 4 * receipt.pending.len() as u64) {
+                    return Some(Reply::Full);
+                }
+                (!self.receipts.accept(pg, receipt.tag)).then_some(Reply::Failed)
+            }
+            Request::Revoke { tag } => {
+                self.receipts.accept(pg, *tag);
+                None
+            }
+            Request::Get { .. }
+            | Request::Digest { .. }
+            | Request::Remove { .. }
+            | Request::ListOf { .. }
+            | Request::Disown { .. } => None,
         }
     }
 
@@ -220,8 +264,8 @@ fn pacing(request: &Request) -> Option<(Class, u64)> {
     }
 }
 
-/// The transaction of a request that changes the store.
-fn transaction(pool: PoolId, request: &Request) -> Option<Transaction> {
+/// What a request does to chunks, if it changes the store.
+fn changes(pool: PoolId, request: &Request) -> Option<Vec<TxnOp>> {
     let name = |chunk: &ChunkId| ObjectName::new(object_of(pool, *chunk));
     let ops: Vec<TxnOp> = match request {
         Request::Put { chunk, data, .. } => {
@@ -235,9 +279,15 @@ fn transaction(pool: PoolId, request: &Request) -> Option<Transaction> {
         Request::Remove { chunks } => {
             chunks.iter().map(|chunk| TxnOp::Remove { o: name(chunk) }).collect()
         }
-        Request::Get { .. } | Request::Digest { .. } | Request::List { .. } => return None,
+        Request::Keep(_) | Request::Revoke { .. } => Vec::new(),
+        Request::Get { .. }
+        | Request::Digest { .. }
+        | Request::List { .. }
+        | Request::ListOf { .. }
+        | Request::Recall { .. }
+        | Request::Disown { .. } => return None,
     };
-    Some(ops.into())
+    Some(ops)
 }
 
 async fn read(
@@ -290,28 +340,62 @@ fn data_reply(results: impl IntoIterator<Item = (ChunkId, Result<Bytes, ReadErro
     Reply::Data { chunks, unreadable }
 }
 
-/// The primary releases other copies of what is listed, so the reply waits until all of it is durable.
-async fn list_durable(io: &Io, pool: PoolId, from: ChunkId, last: u32) -> Reply {
-    let (start, end) = (object_of(pool, from), bound_after(chunk_pool(pool), last));
-    let barrier = async || {
-        let job_io = io.clone();
-        let empty = move |cx: &mut Context<'_>| job_io.submit(cx, Transaction::new());
-        let pending = io.with(move |cx| (!cx.store.is_quiet()).then(|| empty(cx))).await;
-        match pending {
-            Some(pending) => matches!(pending.await, Answer::Done),
-            None => true,
-        }
-    };
+/// Waits until all that has been submitted is durable. Returns false if the store has refused that.
+async fn barrier(io: &Io) -> bool {
+    let job_io = io.clone();
+    let empty = move |cx: &mut Context<'_>| job_io.submit(cx, Transaction::new());
+    match io.with(move |cx| (!cx.store.is_quiet()).then(|| empty(cx))).await {
+        Some(pending) => matches!(pending.await, Answer::Done),
+        None => true,
+    }
+}
+
+/// Lists the chunks from `from` on that have these reversed hashes. The primary releases other copies of what is listed, so
+/// the reply waits until all of it is durable.
+async fn list_durable(
+    io: &Io,
+    pool: PoolId,
+    from: ChunkId,
+    ranges: impl IntoIterator<Item = RangeInclusive<u32>>,
+) -> Reply {
     // A listing does not show the effect of transactions that are still delayed.
-    if !barrier().await {
+    if !barrier(io).await {
         return Reply::Failed;
     }
-    match io.look_up(move |cx| list(cx.store, &start, &end, LISTED_MAX)).await {
-        Ok(chunks) if barrier().await => {
-            Reply::Listed { is_last: chunks.len() < LISTED_MAX, chunks }
+    let mut chunks = Vec::new();
+    for hashes in ranges {
+        let stripe = StripeId { reversed_hash: *hashes.start(), ..StripeId::default() };
+        let start = object_of(pool, from.max(ChunkId { stripe, position: 0 }));
+        let (end, most) = (bound_after(chunk_pool(pool), *hashes.end()), LISTED_MAX - chunks.len());
+        match io.look_up(move |cx| list(cx.store, &start, &end, most)).await {
+            Ok(found) => chunks.extend(found),
+            Err(_) => return Reply::Failed,
         }
-        _ => Reply::Failed,
     }
+    match barrier(io).await {
+        true => Reply::Listed { is_last: chunks.len() < LISTED_MAX, chunks },
+        false => Reply::Failed,
+    }
+}
+
+/// Replies [`Reply::Done`] if this is a replica of the log as of `epoch`, and no object with the hash names any of the tags.
+async fn disown(io: &Io, (pg, epoch): (PgId, Epoch), reversed_hash: u32, tags: Vec<Tag>) -> Reply {
+    let search = Search::new(pg.pool, reversed_hash, tags);
+    let (count, search) = (search.unnamed.len(), Rc::new(RefCell::new(search)));
+    while barrier(io).await {
+        let shared = search.clone();
+        let step = move |cx: &mut Context<'_>| {
+            let slot = cx.pgs.get(&pg).filter(|slot| slot.is_replica() && slot.since() <= epoch);
+            let slot = slot.filter(|slot| is_intact(cx, slot, reversed_hash.reverse_bits()));
+            slot.map(|slot| shared.borrow_mut().step(cx.store, slot.log(), &mut 0)).transpose()
+        };
+        match io.look_up(step).await {
+            Ok(Some(false)) => io.take_turn(Class::Recovery, 0).await,
+            Ok(Some(true)) if search.borrow().unnamed.len() == count => return Reply::Done,
+            _ => break,
+        }
+    }
+    Reply::Failed
 }
 
 #[cfg(test)]

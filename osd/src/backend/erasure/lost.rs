@@ -2,8 +2,8 @@
 //! fewer than k chunks.
 
 use super::garbage;
-use super::holder::bound_after;
 use super::primary::{Primary, encoded, info_of};
+use super::walk::Walk;
 use crate::backend::Backend;
 use crate::backend::replicated::Replicated;
 use crate::context::Context;
@@ -17,7 +17,8 @@ use crate::pg::log::EntryKind;
 use crate::pg::replicate::NewWrite;
 use bytes::Bytes;
 use messenger::messages::peer::chunks::StripeId;
-use seastore::Miss;
+use seastore::{Miss, ObjectName};
+use std::cell::RefCell;
 use std::rc::Rc;
 use types::{Decode, Encode, HObject, OsdId};
 
@@ -31,31 +32,47 @@ pub fn possible_holders(view: &View) -> Vec<OsdId> {
 pub async fn give_up(primary: &Rc<Primary>, stripe: StripeId) -> bool {
     // Reads that wait for the stripe fail from here on. One of them may hold its object.
     primary.given_up.borrow_mut().insert(stripe);
-    let remove_next = move |primary: &Rc<Primary>, cx: &mut Context<'_>| {
-        let hash = stripe.reversed_hash.reverse_bits();
-        if !primary.is_settled(cx, hash) || !cx.store.accepting() {
-            return Ok(None);
-        }
-        let pool = primary.pg.pool;
-        let (start, end) =
-            (HObject::lower_bound(pool, hash), bound_after(pool, stripe.reversed_hash));
-        for object in cx.store.list(&start, &end, usize::MAX)? {
-            let Some(layout) = primary.layout(cx, &object)? else { continue };
-            let stripes = layout.stripes().iter().map(|stripe| encoded(&object, stripe).id);
-            if stripes.clone().any(|id| id == stripe) {
-                remove(cx, primary, &object)?;
-                garbage::suspect(primary, stripes);
-                return Ok(Some(true));
-            }
-        }
-        Ok(Some(false))
-    };
+    let state =
+        Rc::new(RefCell::new((Walk::new(primary.pg.pool, stripe.reversed_hash), Vec::new())));
     loop {
-        match primary.wait_for(remove_next).await {
-            Ok(true) => {}
+        let state = state.clone();
+        let step = primary
+            .wait_for(move |primary, cx| remove_next(cx, primary, stripe, &mut state.borrow_mut()));
+        match step.await {
+            Ok(false) => primary.end_turn().await,
             result => return result.is_ok(),
         }
     }
+}
+
+/// Takes a step of the walk, and removes one of the objects that it has `found` to name the stripe. Returns whether none
+/// is left, or `None` if that has to wait.
+fn remove_next(
+    cx: &mut Context<'_>,
+    primary: &Rc<Primary>,
+    stripe: StripeId,
+    (walk, found): &mut (Walk, Vec<ObjectName>),
+) -> Result<Option<bool>, Miss> {
+    let is_ready =
+        primary.is_settled(cx, stripe.reversed_hash.reverse_bits()) && cx.store.accepting();
+    let Some(slot) = primary.slot(cx).filter(|_| is_ready) else { return Ok(None) };
+    let stripes_of = |object: &HObject| -> Result<Vec<StripeId>, Miss> {
+        let layout = primary.layout(cx, object)?;
+        Ok(layout.iter().flat_map(|of| of.stripes()).map(|of| encoded(object, of).id).collect())
+    };
+    let has_ended = walk.step((cx.store, slot.log()), &mut 0, |object| {
+        let stripes = stripes_of(object)?;
+        found.extend(stripes.contains(&stripe).then(|| object.clone()));
+        Ok(1 + stripes.len())
+    })?;
+    let Some(object) = found.last() else { return Ok(Some(has_ended)) };
+    let stripes = stripes_of(object)?;
+    if stripes.contains(&stripe) {
+        remove(cx, primary, object)?;
+        garbage::suspect(primary, stripes);
+    }
+    found.pop();
+    Ok(Some(false))
 }
 
 /// A head with clones stays as a whiteout, so that its other snapshots can still be read.

@@ -10,7 +10,8 @@
 //!
 //! Reading order: `stripe` and `holder` (chunks), `primary` (what its tasks share), `read`,
 //! `shortcut` and `replica_read`, `write`, `fold`, `ripeness` and `pressure`, `policy` and `backlog`,
-//! `garbage`, `survey`, `rebuild` and `moves`, `census`. They run as tasks of the shard (`context::task`).
+//! `garbage` and `walk`, `survey` and `page`, `ledger` and `receipts`, `rebuild` and `moves`, `census`.
+//! They run as tasks of the shard (`context::task`).
 
 mod backlog;
 mod census;
@@ -18,20 +19,24 @@ mod fold;
 mod garbage;
 mod health;
 mod holder;
+mod ledger;
 mod lost;
 mod moves;
+mod page;
 mod parked;
 mod policy;
 mod pressure;
 mod primary;
 mod read;
 mod rebuild;
+mod receipts;
 mod replica_read;
 mod reservations;
 mod ripeness;
 mod shortcut;
 mod stripe;
 mod survey;
+mod walk;
 mod write;
 
 use super::replicated::Replicated;
@@ -66,7 +71,6 @@ use std::fmt;
 use std::rc::Rc;
 use std::time::Duration;
 pub use stripe::Encoded;
-use types::shard::shard_of;
 use types::{OsdId, PgId, SnapId};
 
 /// The sizes and times of encoding. Only the simulator changes them, to have small objects encoded.
@@ -199,6 +203,7 @@ impl Backend for Erasure {
 
     fn submit(&mut self, cx: &mut PgContext<'_>, write: NewWrite) {
         if let Some(primary) = self.primaries.get(&cx.pg.id()) {
+            ledger::renew(primary, cx.pg, cx.now.mono);
             fold::on_write(primary, &write);
             if write.kind == EntryKind::Delete {
                 policy::on_removed(primary, &write.object);
@@ -224,8 +229,8 @@ impl Backend for Erasure {
     fn on_active(&mut self, cx: &mut PgContext<'_>) {
         if let Some(primary) = self.primary(cx) {
             primary.began_empty.set(primary.serves(cx.pg) && cx.pg.log().head().version == 0);
-            policy::on_map(&cx.view.map, cx.pg, &primary);
-            survey::request(&primary);
+            primary.pressure.set(policy::pressure_of(&cx.view.map, cx.pg, &primary));
+            survey::start(&primary);
             cx.run_tasks_soon();
         }
     }
@@ -246,6 +251,7 @@ impl Backend for Erasure {
             origins.extend(primary.staged.borrow().origins());
             self.parked.end_interval(pg, origins);
             self.shortcuts.end_interval(pg);
+            policy::end_interval(&primary);
         }
     }
 
@@ -267,7 +273,7 @@ impl Erasure {
     pub fn handle(&mut self, cx: &mut Context<'_>, event: Event) {
         match event {
             Event::Message(pg, from, message) => self.receive(cx, (pg, from), message),
-            Event::Tick => self.fail_requests(cx, None),
+            Event::Tick => self.on_tick(cx),
             Event::PeerReset(osd) => self.fail_requests(cx, Some(osd)),
             Event::Map => self.on_map(cx),
             Event::PagesDropped => self.on_pages_dropped(cx),
@@ -339,7 +345,7 @@ impl Erasure {
 
     fn on_map(&mut self, cx: &mut Context<'_>) {
         let map = &cx.view.map;
-
+        self.holder.receipts.on_map(map, cx.me, cx.view.booted);
         self.is_in_use |= map.pools.values().any(|pool| !pool.is_replicated());
         // A pool may have been deleted while this OSD was down.
         let is_first = cx.view.booted && !std::mem::replace(&mut self.has_counted, true);
@@ -353,7 +359,7 @@ impl Erasure {
             let is_incomplete =
                 primary.survey.borrow().last.as_ref().is_some_and(|last| last.is_incomplete);
             if has_cleared_flag && is_incomplete {
-                survey::request(primary);
+                survey::start(primary);
             }
             primary.strays.borrow_mut().retain(|osd| map.is_up(*osd));
             policy::on_map(map, &cx.pgs[&primary.pg], primary);
@@ -362,15 +368,25 @@ impl Erasure {
         cx.run_tasks_soon();
     }
 
-    /// Chunks may have been lost with a page of the store. Has their primaries look for them.
+    pub fn on_stored_map(&mut self, map: &maps::OsdMap, me: OsdId) {
+        self.holder.receipts.on_map(map, me, false);
+    }
+
     fn on_pages_dropped(&mut self, cx: &mut Context<'_>) {
-        let map = &cx.view.map;
-        let pools = map.pools.iter().filter(|(_, pool)| !pool.is_replicated());
-        for pg in pools.flat_map(|(id, _)| map.pgs_of_pool(*id)) {
-            let is_here = shard_of(map.home_of(pg), cx.store.shards) == cx.store.index;
-            if is_here && holder::position_of(map, pg, cx.me).is_some() {
-                census::notify_primary(cx, cx.tasks, pg);
-            }
+        if self.is_in_use {
+            self.holder.receipts.wipe(cx);
+            cx.tasks.spawn(None, census::notify_all(cx.tasks.clone(), cx.view.map.clone()));
+            cx.run_tasks_soon();
+        }
+    }
+
+    fn on_tick(&mut self, cx: &mut Context<'_>) {
+        self.fail_requests(cx, None);
+        if self.is_in_use {
+            self.holder.receipts.on_tick(cx);
+        }
+        for primary in self.primaries.values() {
+            ledger::on_tick(primary, &cx.pgs[&primary.pg], cx.now.mono);
         }
         cx.run_tasks_soon();
     }

@@ -25,14 +25,31 @@ const DELAYS_AFTER_FAILURE: u32 = 5;
 /// The objects of one PG that are folded at a time at each [`Urgency`].
 const IN_FLIGHT_MAX: usize = 4;
 
+/// The objects that a task takes from the backlog in one turn. Those that turn out not to be ripe wait for nothing.
+const STEP_OBJECTS: usize = 64;
+
 #[derive(Default)]
 pub struct FoldPolicy {
     backlog: Backlog,
+    /// The reversed hashes of the objects that have been taken from it and are being folded.
+    folding: Vec<u32>,
     is_running: bool,
     /// The tasks that fold what is owed, their objects, and the bytes that they have yet to retire.
     urgent_tasks: usize,
     urgent_objects: BTreeSet<HObject>,
     urgent_bytes: u64,
+}
+
+impl FoldPolicy {
+    /// The number of objects that may have ripe stripes. It is the maximum if they are not all known.
+    pub fn unfinished_count(&self) -> usize {
+        let count = self.backlog.objects().len() + self.folding.len();
+        if self.backlog.has_overflowed() { usize::MAX } else { count }
+    }
+
+    pub fn unfinished_hashes(&self) -> impl Iterator<Item = u32> {
+        self.backlog.objects().map(HObject::hash_reversed).chain(self.folding.iter().copied())
+    }
 }
 
 /// Also the rank with which a fold waits for a reservation.
@@ -79,12 +96,15 @@ pub fn on_surveyed(cx: &Context<'_>, primary: &Rc<Primary>, object: &HObject) ->
     Ok(())
 }
 
+pub fn pressure_of(map: &maps::OsdMap, slot: &PgSlot, primary: &Primary) -> Pressure {
+    let log = slot.mapping().acting.iter().map(|member| member.osd);
+    Pressure::of(map, primary.present().map(|(_, osd)| osd).chain(log))
+}
+
 /// Follows the fullness of the PG's OSDs. When the pressure rises, a survey finds the stripes that
 /// have become ripe.
 pub fn on_map(map: &maps::OsdMap, slot: &PgSlot, primary: &Rc<Primary>) {
-    let log = slot.mapping().acting.iter();
-    let osds = primary.present().map(|(_, osd)| osd).chain(log.map(|member| member.osd));
-    let pressure = Pressure::of(map, osds);
+    let pressure = pressure_of(map, slot, primary);
     if primary.pressure.replace(pressure) < pressure && primary.serves(slot) {
         survey::request(primary);
     }
@@ -94,6 +114,17 @@ pub fn on_removed(primary: &Primary, object: &HObject) {
     let backlog = &mut primary.policy.borrow_mut().backlog;
     let bytes = backlog.take(object).map_or(0, |entry| entry.bytes);
     backlog.retire(bytes);
+}
+
+/// Frees a long backlog in a turn of its own, because one map may end the intervals of all PGs.
+pub fn end_interval(primary: &Primary) {
+    if primary.policy.borrow().backlog.objects().len() > STEP_OBJECTS {
+        let (io, policy) = (primary.io.clone(), primary.policy.take());
+        primary.io.spawn(None, async move {
+            io.take_turn(Class::Removal, 0).await;
+            drop(policy);
+        });
+    }
 }
 
 fn enqueue(
@@ -115,7 +146,6 @@ async fn fold_cold(primary: Rc<Primary>) {
     let delay = primary.tuning.fold_delay;
     while !primary.policy.borrow().backlog.is_empty() {
         primary.io.sleep(delay / 4).await;
-        let cold = primary.policy.borrow().backlog.cold(primary.io.now());
         // A full OSD would refuse the other objects too, after their stripes were read and encoded.
         let is_full = Cell::new(false);
         let fold = async |object: &HObject| {
@@ -126,7 +156,16 @@ async fn fold_cold(primary: Rc<Primary>) {
                 is_full.set(true);
             }
         };
-        join(cold.iter().take_while(|_| !is_full.get()).map(fold), IN_FLIGHT_MAX).await;
+        let next = |after: Option<&HObject>| -> Vec<HObject> {
+            let backlog = &primary.policy.borrow().backlog;
+            backlog.cold(primary.io.now(), after).take(STEP_OBJECTS).cloned().collect()
+        };
+        let mut cold = next(None);
+        while !cold.is_empty() && !is_full.get() {
+            join(cold.iter().take_while(|_| !is_full.get()).map(fold), IN_FLIGHT_MAX).await;
+            primary.end_turn().await;
+            cold = next(cold.last());
+        }
         if is_full.get() {
             primary.io.sleep(delay * DELAYS_AFTER_FAILURE).await;
         }
@@ -150,7 +189,11 @@ async fn fold_owed(primary: Rc<Primary>) {
         policy.urgent_bytes += entry.bytes;
         Some((object, entry))
     };
-    while let Some((object, entry)) = take() {
+    for count in 1usize.. {
+        if count.is_multiple_of(STEP_OBJECTS) {
+            primary.end_turn().await;
+        }
+        let Some((object, entry)) = take() else { break };
         fold_object(&primary, &object, entry, Urgency::Owed).await;
         primary.policy.borrow_mut().urgent_objects.remove(&object);
     }
@@ -174,6 +217,7 @@ async fn fold_object(
         policy.backlog.retire(bytes);
         policy.urgent_bytes -= if urgency == Urgency::Owed { bytes } else { 0 };
     };
+    primary.policy.borrow_mut().folding.push(object.hash_reversed());
     let name = object.clone();
     let ripe = primary.wait_for(move |primary, cx| {
         let is_current = cx.store.is_current();
@@ -196,5 +240,9 @@ async fn fold_object(
         bytes -= share;
     }
     retire(bytes);
+    let folding = &mut primary.policy.borrow_mut().folding;
+    if let Some(at) = folding.iter().position(|hash| *hash == object.hash_reversed()) {
+        folding.swap_remove(at);
+    }
     outcome
 }

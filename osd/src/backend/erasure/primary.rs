@@ -6,6 +6,7 @@
 use super::Tuning;
 use super::fold::Watches;
 use super::garbage::Garbage;
+use super::ledger::Ledger;
 use super::moves::Moves;
 use super::policy::FoldPolicy;
 use super::pressure::Pressure;
@@ -22,10 +23,12 @@ use crate::ops::layout::{Layout, LayoutError, Stripe};
 use bytes::Bytes;
 use kermes_erasure::Code;
 use maps::OsdMap;
+use maps::pool::reversed_hash_range;
 use messenger::messages::peer::chunks::{Purpose, Reply, Request, StripeId, Tag};
 use seastore::{Miss, ReadError};
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 use std::rc::Rc;
 use std::time::Duration;
 use types::{Decode, Epoch, HObject, OsdId, PgId};
@@ -38,6 +41,8 @@ pub struct Primary {
     pub pg: PgId,
     /// First epoch of the interval.
     pub since: Epoch,
+    /// The reversed hashes of the PG's objects.
+    pub hashes: RangeInclusive<u32>,
     pub code: Code,
     pub tuning: Tuning,
     /// The OSD of each position, if it is up.
@@ -56,6 +61,9 @@ pub struct Primary {
     pub watches: RefCell<Watches>,
     pub garbage: RefCell<Garbage>,
     pub survey: RefCell<Survey>,
+    pub ledger: RefCell<Ledger>,
+    /// Counts the layouts and their stripes that are read, so that a task can tell how much work a call has taken.
+    pub layout_work: Cell<usize>,
     /// The log was empty when the interval began. Chunks from before that belong to a log that is lost.
     pub began_empty: Cell<bool>,
     /// The unfound stripes that the operator has given up.
@@ -107,6 +115,15 @@ pub fn info_of(cx: &Context<'_>, object: &HObject) -> Result<Option<ObjectInfo>,
     Ok(cx.store.xattr(object, INFO_XATTR)?.and_then(|bytes| ObjectInfo::from_slice(bytes).ok()))
 }
 
+/// Whether the store shows the objects with this hash as the head of the log has them.
+pub fn is_intact(cx: &Context<'_>, slot: &PgSlot, hash: u32) -> bool {
+    let mut missing = slot.local.dirty().chain(slot.replaced());
+    !slot.is_incomplete()
+        && missing.all(|object| object.hash != hash)
+        && cx.store.is_current()
+        && !cx.store.lost.damages(cx.view, slot.id())
+}
+
 /// An epoch from which on no write has reached the PG's holes. It outlasts the interval, so that a
 /// restart of another OSD does not strand the overlay. The map does not record which OSD has left
 /// which hole, so this is the last epoch in which any OSD may have left.
@@ -130,10 +147,12 @@ impl Primary {
         let members = &slot.mapping().positions;
         let osd_at =
             |position: usize| members.get(position).copied().flatten().map(|member| member.osd);
+        let (first, last) = reversed_hash_range(slot.id().seed, slot.mapping().pg_num);
         Self {
             io,
             pg: slot.id(),
             since: slot.since(),
+            hashes: first..=last,
             code,
             tuning,
             positions: (0..code.chunk_count()).map(osd_at).collect(),
@@ -148,6 +167,8 @@ impl Primary {
             watches: RefCell::default(),
             garbage: RefCell::default(),
             survey: RefCell::default(),
+            ledger: RefCell::default(),
+            layout_work: Cell::new(0),
             began_empty: Cell::new(false),
             given_up: RefCell::default(),
             fold_reservations,
@@ -161,6 +182,11 @@ impl Primary {
 
     pub async fn request(&self, to: OsdId, request: Request) -> Reply {
         self.io.request(self.pg, to, request).await
+    }
+
+    /// Continues in a later turn. The scheduler has no part in it, because clients may be waiting for the task.
+    pub async fn end_turn(&self) {
+        self.io.sleep(Duration::from_micros(100)).await
     }
 
     pub async fn alarm(&self, text: String) {
@@ -224,17 +250,10 @@ impl Primary {
         cx.resolve(self.pg).filter(|cx| self.serves(cx.pg))
     }
 
-    /// Whether the store shows the objects with this hash as the head of the log has them, and no
-    /// request has them to itself.
+    /// Whether the objects with this hash are intact, and no request has them to itself.
     pub fn is_settled(&self, cx: &Context<'_>, hash: u32) -> bool {
-        let is_intact = |slot: &PgSlot| {
-            let mut missing = slot.local.dirty().chain(slot.replaced());
-            !slot.is_incomplete() && missing.all(|object| object.hash != hash)
-        };
         let is_free = |slot: &PgSlot| !slot.is_held(hash) || self.parked.borrow().contains(&hash);
-        self.slot(cx).is_some_and(|slot| is_intact(slot) && is_free(slot))
-            && cx.store.is_current()
-            && !cx.store.lost.damages(cx.view, self.pg)
+        self.slot(cx).is_some_and(|slot| is_intact(cx, slot, hash) && is_free(slot))
     }
 
     /// Runs `look` until it returns something.
@@ -256,15 +275,23 @@ impl Primary {
     /// The layout of an object, or `None` if this release cannot decode it.
     pub fn layout(&self, cx: &Context<'_>, object: &HObject) -> Result<Option<Layout>, Miss> {
         match Layout::load(cx.store, object, self.tuning.stripe_bytes) {
-            Ok(layout) => Ok(Some(layout)),
+            Ok(layout) => {
+                self.layout_work.update(|work| work.wrapping_add(1 + layout.stripes().len()));
+                Ok(Some(layout))
+            }
             Err(LayoutError::Undecodable(_)) => Ok(None),
             Err(LayoutError::Miss(miss)) => Err(miss),
         }
     }
 
+    pub fn new_tag(&self) -> Tag {
+        Tag { epoch: self.since, number: self.io.next_number() }
+    }
+
     /// Gives a tag to `len` bytes of `object` that are about to be encoded.
     pub fn new_stripe(&self, object: &HObject, len: u32) -> Pin {
-        let tag = Tag { epoch: self.since, number: self.io.next_number() };
+        self.ledger.borrow_mut().on_new_stripe();
+        let tag = self.new_tag();
         self.pins.pin(Encoded { id: StripeId { reversed_hash: object.hash_reversed(), tag }, len })
     }
 

@@ -3,37 +3,37 @@
 //! It is the recovery, the backfill and the scrub of chunks in one. It runs beside clients at the
 //! start of each interval, when a stray reports itself, and with each scrub. It exchanges only names,
 //! and moves only the chunks that are not at their positions (`rebuild.rs`). It also finds garbage
-//! and unfolded objects that an earlier primary left behind.
+//! and unfolded objects that an earlier primary left behind. At the start of an interval, receipts may limit
+//! it to some hashes (`ledger.rs`). Every other reason for a survey covers the whole PG.
 //!
 //! Chunks that no object names are *orphans*. The primary's word is not enough to remove them, because
 //! it may be the one replica that has lost their object. They go only with a scrub that has found all
 //! log positions to agree, and a survey that meets one asks for such a scrub. The exception are the
 //! remnants on an OSD that returns: it may need their space before its PGs can be clean and scrubbed.
+//! A survey of some hashes asks the log positions itself, because a scrub would read all objects.
 //!
 //! Orphans of a PG whose log is empty belong to a log that was lost with all its OSDs. They are *kept*:
 //! their holders store a mark beside them, and only `mark_unfound_lost` removes a marked stripe.
 
-use super::holder::{KEPT_MARK, bound_after};
+use super::holder::KEPT_MARK;
+use super::page::{Page, Scope};
 use super::pressure::Pressure;
-use super::primary::{Pin, Primary, encoded};
+use super::primary::{Pin, Primary};
 use super::rebuild::{self, Copies, Outcome};
 use super::stripe::{Encoded, Positions};
-use super::{garbage, lost, moves, policy};
+use super::{garbage, ledger, lost, moves};
 use crate::context::task::join;
-use crate::context::{BackendScrub, Context, OBJECT_BYTES, PgContext, ScrubAction, ScrubLevel};
+use crate::context::{BackendScrub, OBJECT_BYTES, PgContext, ScrubAction, ScrubLevel};
 use crate::scheduler::Class;
 use bytes::Bytes;
-use maps::pool::reversed_hash_range;
 use messenger::messages::peer::chunks::{ChunkId, Purpose, Reply, Request, StripeId};
-use seastore::{Miss, ObjectName};
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::RangeInclusive;
 use std::rc::Rc;
 use std::time::Duration;
 use types::{HObject, OsdId};
 
-/// The objects that are compared at a time.
-const PAGE_OBJECTS: usize = 128;
+/// The stripes that are compared in one turn. A page has more if one object has many clones.
+const STEP_STRIPES: usize = 512;
 
 /// The stripes of one PG that are rebuilt or verified at a time.
 const IN_FLIGHT_MAX: usize = 4;
@@ -56,6 +56,8 @@ const REPAIRS_MAX: usize = 16;
 pub struct Findings {
     /// The objects that were looked at.
     pub objects: u64,
+    /// The number of hashes to look at, unless that is the whole PG.
+    pub hashes: Option<u64>,
     /// Objects of which a chunk was nowhere, or only on another OSD than that of its position.
     pub degraded: u64,
     pub misplaced: u64,
@@ -64,12 +66,14 @@ pub struct Findings {
     pub misplaced_left: u64,
     /// Objects with a stripe of which fewer than k chunks were found, and the first of their names.
     pub unfound: u64,
-    pub unfound_names: Vec<HObject>,
+    pub unfound_names: Rc<Vec<HObject>>,
     /// Stripes that a deep scrub has found damaged: those that it has repaired, and the others.
     pub repaired: u64,
     pub damaged: u64,
     /// Orphans were found that a scrub may remove.
     pub has_orphans: bool,
+    /// Orphans were found that have to wait for an interval with more log positions.
+    pub has_undecided_orphans: bool,
     /// A read still needs a stripe that no object names any more. Its chunks may be on strays.
     pub has_pinned_orphans: bool,
     /// The stripes of a lost log that are kept.
@@ -96,6 +100,9 @@ pub struct Survey {
     is_wanted: bool,
     /// For the next pass.
     orders: Orders,
+    /// `None` until the receipts have said what it is.
+    scope: Option<Scope>,
+    has_recalled: bool,
     /// A scrub was requested for orphans, and none has removed them since.
     has_requested_scrub: bool,
     /// Of the last pass that has ended.
@@ -106,8 +113,15 @@ pub struct Survey {
     repairing: BTreeSet<StripeId>,
 }
 
-/// Starts a pass, or has one more follow the pass in progress.
+/// Has the whole PG surveyed, because something is wrong that the receipts do not mention.
 pub fn request(primary: &Rc<Primary>) {
+    primary.ledger.borrow_mut().set_surveyed(false);
+    primary.survey.borrow_mut().scope = Some(Scope::Whole);
+    start(primary);
+}
+
+/// Starts a pass, or has one more follow the pass in progress.
+pub fn start(primary: &Rc<Primary>) {
     let mut survey = primary.survey.borrow_mut();
     survey.is_wanted = true;
     if !std::mem::replace(&mut survey.is_running, true) {
@@ -115,10 +129,11 @@ pub fn request(primary: &Rc<Primary>) {
     }
 }
 
-/// The same for a scrub. `ScrubAction::BackendScrubbed` follows.
+/// Has the whole PG surveyed for a scrub. `ScrubAction::BackendScrubbed` follows.
 pub fn request_scrub(primary: &Rc<Primary>, order: BackendScrub) {
     primary.survey.borrow_mut().orders.scrub = Some(order);
-    request(primary);
+    primary.survey.borrow_mut().scope = Some(Scope::Whole);
+    start(primary);
 }
 
 /// The same for `mark_unfound_lost`, if the last pass has found anything to give up.
@@ -144,6 +159,10 @@ pub fn repair_soon(primary: &Rc<Primary>, stripe: Encoded, unreadable: Positions
 
 async fn run(primary: Rc<Primary>) {
     let (pg, mut pause) = (primary.pg, RETRY_MIN);
+    if !std::mem::replace(&mut primary.survey.borrow_mut().has_recalled, true) {
+        let scope = ledger::recall(&primary).await;
+        primary.survey.borrow_mut().scope.get_or_insert(scope);
+    }
     while std::mem::take(&mut primary.survey.borrow_mut().is_wanted) {
         let orders = std::mem::take(&mut primary.survey.borrow_mut().orders);
         let findings = pass(&primary, orders).await;
@@ -158,8 +177,12 @@ async fn run(primary: Rc<Primary>) {
             primary.alarm(text).await;
         }
         let is_moved = primary.moves.positions() != 0 && !findings.is_unmoved;
-        let needs_scrub = primary.survey.borrow_mut().finish(findings);
+        if !findings.is_clean() || !primary.survey.borrow().is_wanted {
+            primary.ledger.borrow_mut().set_surveyed(findings.is_clean());
+        }
+        let (needs_scrub, owner) = (primary.survey.borrow_mut().finish(findings), primary.clone());
         let report = move |cx: &mut PgContext<'_>| {
+            ledger::renew(&owner, cx.pg, cx.now.mono);
             cx.report_soon();
             if needs_scrub {
                 cx.defer_scrub(ScrubAction::Queue(ScrubLevel::Light));
@@ -182,7 +205,11 @@ async fn run(primary: Rc<Primary>) {
             while !primary.survey.borrow().is_wanted && primary.io.now() < until {
                 primary.io.sleep(RETRY_MIN).await;
             }
-            primary.survey.borrow_mut().is_wanted = true;
+            let mut survey = primary.survey.borrow_mut();
+            survey.is_wanted = true;
+            if is_full {
+                survey.scope = Some(Scope::Whole);
+            }
             pause = (pause * 2).min(RETRY_MAX);
         }
     }
@@ -199,22 +226,24 @@ impl Survey {
 }
 
 async fn pass(primary: &Rc<Primary>, orders: Orders) -> Findings {
-    let mut findings = Findings::default();
+    let scope = primary.survey.borrow().scope.clone().unwrap_or_default();
+    let hashes = if let Scope::Pending(hashes) = &scope { Some(hashes.len() as u64) } else { None };
+    let mut findings = Findings { hashes, ..Findings::default() };
     primary.moves.take_gap();
-    let (strays, mut from) = (primary.strays.borrow().clone(), None);
+    let (strays, mut from) = (primary.strays.borrow().clone(), *primary.hashes.start());
+    let mut bytes = 0;
     loop {
-        let Ok(page) = primary.wait_for(move |primary, cx| Page::read(cx, primary, from)).await
-        else {
+        primary.io.take_turn(orders.class(), bytes).await;
+        let Ok(mut page) = Page::read(primary, (scope.clone(), from), orders.class()).await else {
             return Findings { is_incomplete: true, is_unmoved: true, ..findings };
         };
-        compare(primary, &page, orders, &mut findings).await;
+        let listed = list(primary, &mut page, orders.class()).await;
+        compare(primary, (&page, listed), orders, &mut findings).await;
         primary.survey.borrow_mut().current = Some(findings.clone());
-        if page.is_last {
+        if page.last == *primary.hashes.end() {
             break;
         }
-        from = Some(page.hashes.end() + 1);
-        let class = if orders.scrub.is_some() { Class::Scrub } else { Class::Recovery };
-        primary.io.take_turn(class, page.objects.len() as u64 * OBJECT_BYTES / 8).await;
+        (from, bytes) = (page.last + 1, page.objects.len() as u64 * OBJECT_BYTES / 8);
     }
     findings.is_unmoved |= primary.moves.take_gap();
     findings.is_incomplete |= findings.is_unmoved;
@@ -222,96 +251,67 @@ async fn pass(primary: &Rc<Primary>, orders: Orders) -> Findings {
         primary.began_empty.set(false);
     }
     // A stray may keep chunks for the positions that have no OSD, and then reads need it.
-    let is_done = !findings.is_incomplete
-        && !findings.has_orphans
-        && !findings.has_pinned_orphans
-        && findings.unfound + findings.kept == 0;
-    if is_done && primary.holes() == 0 {
+    if findings.is_clean() && primary.holes() == 0 {
         primary.strays.borrow_mut().retain(|osd| !strays.contains(osd));
     }
     findings
 }
 
-/// The objects with some consecutive hashes, and their stripes.
-struct Page {
-    hashes: RangeInclusive<u32>,
-    is_last: bool,
-    objects: Vec<ObjectName>,
-    /// With the index of an object that names each.
-    stripes: BTreeMap<StripeId, (Pin, usize)>,
-    /// The primary is missing objects, whose stripes cannot be known.
-    is_incomplete: bool,
-}
-
-impl Page {
-    /// Reads the page that begins at the reversed hash `from`, or at the start of the PG.
-    fn read(
-        cx: &Context<'_>,
-        primary: &Rc<Primary>,
-        from: Option<u32>,
-    ) -> Result<Option<Self>, Miss> {
-        let Some(slot) = primary.slot(cx).filter(|_| cx.store.is_current()) else {
-            return Ok(None);
-        };
-        let (first, last) = reversed_hash_range(primary.pg.seed, slot.mapping().pg_num);
-        let (pool, from) = (primary.pg.pool, from.unwrap_or(first));
-        let start = HObject::lower_bound(pool, from.reverse_bits());
-        let mut objects = cx.store.list(&start, &bound_after(pool, last), PAGE_OBJECTS)?;
-        let mut upto = last;
-        if let Some(object) = objects.get(PAGE_OBJECTS - 1) {
-            upto = object.hash_reversed();
-            objects = cx.store.list(&start, &bound_after(pool, upto), usize::MAX)?;
-        }
-        objects.retain(|object| !object.name.is_empty());
-        let mut stripes = BTreeMap::new();
-        let mut is_incomplete = slot.is_being_copied() || !slot.replaced().is_empty();
-        for (index, object) in objects.iter().enumerate() {
-            let queued = policy::on_surveyed(cx, primary, object);
-            let layout = match queued.and_then(|()| primary.layout(cx, object)) {
-                Ok(layout) => layout,
-                // A small cache may never hold the metadata of a whole page.
-                Err(_) if object.hash != objects[0].hash => {
-                    upto = object.hash_reversed() - 1;
-                    break;
-                }
-                Err(miss) => return Err(miss),
-            };
-            is_incomplete |= layout.is_none();
-            for stripe in layout.iter().flat_map(|layout| layout.stripes()) {
-                let stripe = encoded(object, stripe);
-                stripes.insert(stripe.id, (primary.pins.pin(stripe), index));
-            }
-        }
-        objects.retain(|object| object.hash_reversed() <= upto);
-        stripes.retain(|stripe, _| stripe.reversed_hash <= upto);
-        Ok(Some(Self {
-            hashes: from..=upto,
-            is_last: upto == last,
-            objects,
-            stripes,
-            is_incomplete,
-        }))
-    }
-}
-
-/// All chunks that an OSD has in a range of reversed hashes, or `None` if it does not say.
-async fn list(primary: &Primary, osd: OsdId, hashes: &RangeInclusive<u32>) -> Option<Vec<ChunkId>> {
-    let stripe = StripeId { reversed_hash: *hashes.start(), ..StripeId::default() };
-    let (mut all, mut from) = (Vec::new(), ChunkId { stripe, position: 0 });
-    loop {
-        let request = Request::List { from, last: *hashes.end() };
-        let Reply::Listed { chunks, is_last } = primary.request(osd, request).await else {
-            return None;
-        };
-        let last = chunks.last().copied().filter(|last| !is_last && *last >= from);
-        all.extend(chunks.into_iter().filter(|chunk| hashes.contains(&chunk.stripe.reversed_hash)));
-        let Some(last) = last else { return is_last.then_some(all) };
-        from = ChunkId { position: last.position.saturating_add(1), ..last };
-    }
-}
-
 /// The OSDs that have chunks of each stripe, with the positions of those chunks.
 type Held = BTreeMap<StripeId, Vec<(OsdId, u8)>>;
+
+/// Returns the chunks of a page, and the OSDs that have not listed theirs. The page is cut short if they have too many.
+async fn list(primary: &Primary, page: &mut Page, class: Class) -> (Held, Vec<OsdId>) {
+    let holders = primary.holders();
+    let lists = join(holders.iter().map(|osd| page.list(primary, *osd)), usize::MAX).await;
+    page.end_at(lists.iter().flatten().map(|(_, last)| *last).min().unwrap_or(page.last));
+    let (mut held, mut silent) = (Held::new(), Vec::new());
+    for (osd, listed) in holders.into_iter().zip(lists) {
+        silent.extend(listed.is_none().then_some(osd));
+        let chunks = listed.into_iter().flat_map(|(chunks, _)| chunks);
+        for (index, chunk) in chunks.filter(|c| c.stripe.reversed_hash <= page.last).enumerate() {
+            pace(primary, class, index).await;
+            held.entry(chunk.stripe).or_default().push((osd, chunk.position));
+        }
+    }
+    (held, silent)
+}
+
+/// Ends the turn before each further [`STEP_STRIPES`] of a loop.
+async fn pace(primary: &Primary, class: Class, index: usize) {
+    if index > 0 && index.is_multiple_of(STEP_STRIPES) {
+        primary.io.take_turn(class, 0).await;
+    }
+}
+
+/// Has the orphans removed that no other log position names either. It takes a majority of them, as a scrub does.
+async fn consult_replicas(primary: &Rc<Primary>, orphans: Held, findings: &mut Findings) {
+    let replicas = primary.wait_for(|primary, cx| {
+        Ok(primary.slot(cx).map(|slot| {
+            let is_majority = 2 * slot.mapping().acting.len() > slot.mapping().size as usize;
+            is_majority.then(|| Vec::from_iter(slot.others()))
+        }))
+    });
+    let Ok(Some(replicas)) = replicas.await else {
+        findings.has_undecided_orphans = true;
+        return;
+    };
+    let orphans = Vec::from_iter(orphans);
+    for group in orphans.chunk_by(|(a, _), (b, _)| a.reversed_hash == b.reversed_hash) {
+        let ask = |osd: &OsdId| {
+            let tags = group.iter().map(|(stripe, _)| stripe.tag).collect();
+            primary.request(*osd, Request::Disown { reversed_hash: group[0].0.reversed_hash, tags })
+        };
+        let replies = join(replicas.iter().map(ask), usize::MAX).await;
+        if replies.iter().any(|reply| *reply != Reply::Done) {
+            findings.has_orphans = true;
+            return;
+        }
+        for (stripe, copies) in group {
+            garbage::suspect_at(primary, *stripe, copies.iter().copied());
+        }
+    }
+}
 
 /// Has each orphan removed, or marks it as kept, or leaves it to a scrub.
 async fn handle_orphans(
@@ -320,8 +320,9 @@ async fn handle_orphans(
     orders: Orders,
     findings: &mut Findings,
 ) {
-    let mut unmarked = Vec::new();
-    for (stripe, copies) in orphans {
+    let (mut unmarked, mut doubted) = (Vec::new(), Held::new());
+    for (index, (stripe, copies)) in orphans.into_iter().enumerate() {
+        pace(primary, orders.class(), index).await;
         // The collector knows every stripe of this interval already.
         let is_old = stripe.tag.epoch < primary.since;
         let is_marked = copies.iter().any(|(_, position)| *position == KEPT_MARK);
@@ -338,9 +339,14 @@ async fn handle_orphans(
             || garbage::is_remnant(primary, &copies, silent)
         {
             garbage::suspect_at(primary, stripe, copies);
+        } else if is_old && findings.hashes.is_some() {
+            doubted.insert(stripe, copies);
         } else {
             findings.has_orphans |= is_old;
         }
+    }
+    if !doubted.is_empty() {
+        consult_replicas(primary, doubted, findings).await;
     }
     let mark = |(osd, chunk)| {
         primary.request(osd, Request::Put { chunk, purpose: Purpose::Fold, data: Bytes::new() })
@@ -362,17 +368,12 @@ async fn remove_marks(primary: &Primary, named: &Held) {
 /// The page's stripes are pinned and were complete before the OSDs are asked, so a chunk that they do
 /// not list is really missing. A chunk that they list beyond those may be of a newer stripe: the
 /// collector decides that.
-async fn compare(primary: &Rc<Primary>, page: &Page, orders: Orders, findings: &mut Findings) {
-    let holders = primary.holders();
-    let lists = join(holders.iter().map(|osd| list(primary, *osd, &page.hashes)), usize::MAX).await;
-    let mut held = Held::new();
-    let mut silent = Vec::new();
-    for (osd, chunks) in holders.into_iter().zip(lists) {
-        silent.extend(chunks.is_none().then_some(osd));
-        for chunk in chunks.into_iter().flatten() {
-            held.entry(chunk.stripe).or_default().push((osd, chunk.position));
-        }
-    }
+async fn compare(
+    primary: &Rc<Primary>,
+    (page, (mut held, silent)): (&Page, (Held, Vec<OsdId>)),
+    orders: Orders,
+    findings: &mut Findings,
+) {
     let orphans = held.extract_if(.., |stripe, _| !page.stripes.contains_key(stripe)).collect();
     handle_orphans(primary, (orphans, &silent), orders, findings).await;
     remove_marks(primary, &held).await;
@@ -386,19 +387,26 @@ async fn compare(primary: &Rc<Primary>, page: &Page, orders: Orders, findings: &
     findings.is_unmoved |= is_uncertain;
     findings.objects += page.objects.len() as u64;
     let mut needs = vec![Outcome::default(); page.objects.len()];
-    for (pin, index) in page.stripes.values() {
+    let stripes = Vec::from_iter(page.stripes.values());
+    for (number, (pin, index)) in stripes.iter().enumerate() {
+        pace(primary, orders.class(), number).await;
         needs[*index].merge(copies(pin.stripe).needs(primary));
     }
     findings.degraded += needs.iter().map(|of| u64::from(of.lost.count_ones())).sum::<u64>();
     findings.misplaced += needs.iter().map(|of| u64::from(of.misplaced.count_ones())).sum::<u64>();
-    if needs.iter().any(|of| *of != Outcome::default()) {
+    let has_needs = needs.iter().any(|of| *of != Outcome::default());
+    // The interval may end before this is repaired, and then the receipts must not hide it.
+    if findings.hashes.is_none() && (has_needs || findings.has_orphans || findings.kept > 0) {
+        findings.is_incomplete |= !ledger::revoke(primary).await;
+    }
+    if has_needs {
         let mut shown = findings.clone();
         needs.iter().zip(&page.objects).for_each(|(of, object)| shown.add_left(of, object));
         primary.survey.borrow_mut().current = Some(shown);
         let pg = primary.pg;
         primary.io.with(move |cx| cx.with_pg(pg, |cx| cx.report_soon())).await;
     }
-    let restore = async |(pin, index): &(Pin, usize)| {
+    let restore = async |(pin, index): &&(Pin, usize)| {
         let mut outcome = rebuild::restore(primary, copies(pin.stripe)).await;
         if outcome.is_unfound && orders.gives_up && lost::give_up(primary, pin.stripe.id).await {
             return (*index, Outcome::default());
@@ -412,8 +420,11 @@ async fn compare(primary: &Rc<Primary>, page: &Page, orders: Orders, findings: &
         (*index, outcome)
     };
     let mut left = vec![Outcome::default(); page.objects.len()];
-    for (index, outcome) in join(page.stripes.values().map(restore), IN_FLIGHT_MAX).await {
-        left[index].merge(outcome);
+    for (number, part) in stripes.chunks(STEP_STRIPES).enumerate() {
+        pace(primary, orders.class(), number * STEP_STRIPES).await;
+        for (index, outcome) in join(part.iter().map(restore), IN_FLIGHT_MAX).await {
+            left[index].merge(outcome);
+        }
     }
     left.iter().zip(&page.objects).for_each(|(of, object)| findings.add_left(of, object));
     let is_recovered =
@@ -424,7 +435,19 @@ async fn compare(primary: &Rc<Primary>, page: &Page, orders: Orders, findings: &
     }
 }
 
+impl Orders {
+    fn class(self) -> Class {
+        if self.scrub.is_some() { Class::Scrub } else { Class::Recovery }
+    }
+}
+
 impl Findings {
+    /// Whether the pass has left nothing for a later one.
+    fn is_clean(&self) -> bool {
+        let has_orphans = self.has_orphans || self.has_undecided_orphans || self.has_pinned_orphans;
+        !self.is_incomplete && !has_orphans && self.unfound + self.kept == 0
+    }
+
     fn add_left(&mut self, outcome: &Outcome, object: &HObject) {
         self.degraded_left += u64::from(outcome.lost.count_ones());
         self.misplaced_left += u64::from(outcome.misplaced.count_ones());
@@ -435,8 +458,9 @@ impl Findings {
         self.is_incomplete |= outcome.has_failed;
         if outcome.is_unfound {
             self.unfound += 1;
-            let is_named = self.unfound_names.len() < UNFOUND_NAMED_MAX;
-            self.unfound_names.extend(is_named.then(|| object.clone()));
+            if self.unfound_names.len() < UNFOUND_NAMED_MAX {
+                Rc::make_mut(&mut self.unfound_names).push(object.clone());
+            }
         }
     }
 }

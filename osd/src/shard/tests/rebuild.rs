@@ -17,7 +17,7 @@ fn object(n: usize) -> HObject {
 
 impl World {
     /// An active replica, one of whose leaves of this kind has a flipped bit.
-    fn with_lost_page(kind: u8) -> Self {
+    pub(super) fn with_lost_page(kind: u8) -> Self {
         let mut w = Self::with_features(&[1, 0], 0, types::features::JOINS);
         w.told(activate(&[]));
         w.do_chores(NOW);
@@ -46,7 +46,7 @@ impl World {
     }
 
     /// The primary scrubs the whole PG.
-    fn answer_scrub(&mut self) {
+    pub(super) fn answer_scrub(&mut self) {
         let look = Look {
             after: meta_object(PG),
             upto: HObject::max(),
