@@ -199,7 +199,7 @@ impl Check {
             lost: [false; 3],
             pages: Bits::new(meta.pager.id_end() as u64),
             places: Bits::new(core.segments.end() as u64),
-            live: vec![0; core.segments.all.len()],
+            live: vec![0; core.segments.count()],
             blocks: 0,
             objects: 0,
             shares: Vec::new(),
@@ -566,17 +566,17 @@ impl Check {
             let what = format!("{} blocks of data, not {}", self.blocks, core.meta.data_blocks);
             self.report(Finding::new(what));
         }
-        for (i, s) in core.segments.all.iter().enumerate() {
+        for (i, s) in core.segments.iter().enumerate() {
             let counted = self.live[i];
             let at = core.device_offset(core.segments.start(i as u32));
-            let meta = matches!(s.usage, Use::Meta | Use::MetaClosed);
-            if !meta && s.live != counted {
-                let what = format!("segment {i}: {counted} blocks live, not {}", s.live);
+            let meta = matches!(s.usage(), Use::Meta | Use::MetaClosed);
+            if !meta && s.live() != counted {
+                let what = format!("segment {i}: {counted} blocks live, not {}", s.live());
                 self.report(Finding::new(what).at(at));
             }
-            let holds_data = matches!(s.usage, Use::Journal | Use::Cold | Use::Closed);
+            let holds_data = matches!(s.usage(), Use::Journal | Use::Cold | Use::Closed);
             if counted > 0 && !holds_data {
-                let what = format!("segment {i}: live data in a {:?} segment", s.usage);
+                let what = format!("segment {i}: live data in a {:?} segment", s.usage());
                 self.report(Finding::new(what).at(at));
             }
         }
@@ -584,7 +584,7 @@ impl Check {
 
     fn check_segments(&mut self, core: &Core) {
         let mut findings = Vec::new();
-        let mut meta = vec![0u32; core.segments.all.len()];
+        let mut meta = vec![0u32; core.segments.count()];
         let mut add = |addr: u32, blocks: u32| {
             if let Some(count) = meta.get_mut(core.segments.of(addr) as usize) {
                 *count += blocks;
@@ -602,18 +602,21 @@ impl Check {
             if let Some(root) = &core.checkpoint.places.root {
                 root.addr.into_iter().for_each(|addr| add(addr, root.blocks));
             }
-            for (i, s) in core.segments.all.iter().enumerate() {
-                let holds = matches!(s.usage, Use::Meta | Use::MetaClosed);
-                if holds && s.live != meta[i] {
-                    findings
-                        .push(format!("segment {i}: {} blocks of pages, not {}", meta[i], s.live));
+            for (i, s) in core.segments.iter().enumerate() {
+                let holds = matches!(s.usage(), Use::Meta | Use::MetaClosed);
+                if holds && s.live() != meta[i] {
+                    findings.push(format!(
+                        "segment {i}: {} blocks of pages, not {}",
+                        meta[i],
+                        s.live()
+                    ));
                 }
                 if !holds && meta[i] > 0 {
-                    findings.push(format!("segment {i}: pages in a {:?} segment", s.usage));
+                    findings.push(format!("segment {i}: pages in a {:?} segment", s.usage()));
                 }
             }
         }
-        let count = |usage| core.segments.all.iter().filter(|s| s.usage == usage).count();
+        let count = |usage| core.segments.iter().filter(|s| s.usage() == usage).count();
         for (usage, wanted) in
             [(Use::Journal, 1), (Use::Next, 1), (Use::Free, core.segments.free_count() as usize)]
         {
@@ -622,7 +625,7 @@ impl Check {
                 findings.push(format!("{found} segments are {usage:?}, not {wanted}"));
             }
         }
-        for (i, _) in core.segments.usable().filter(|(_, s)| !s.owned) {
+        for (i, _) in core.segments.usable().filter(|(_, s)| !s.is_owned()) {
             findings.push(format!("segment {i} is in use although the shard has released it"));
         }
         if core.journal.durable + core.journal.in_flight.len() as u64 + 1
@@ -630,7 +633,7 @@ impl Check {
         {
             findings.push("sequences of records in flight have a gap".into());
         }
-        let held: u32 = core.segments.all.iter().map(|s| s.held).sum();
+        let held: u32 = core.segments.iter().map(|s| s.held()).sum();
         if core.is_idle() && held > 0 && core.segments.no_kills() {
             findings.push(format!("{held} blocks are held though all is durable"));
         }

@@ -10,8 +10,8 @@ use crate::device::{Completion, Io};
 use crate::event::StoreError;
 use crate::format::BLOCK;
 use crate::format::anchor::{Anchor, JournalPosition, RootPlace};
-use crate::root::{ChunkPlace, Root, SegmentState};
-use crate::segments::{Segment, Use};
+use crate::root::{ChunkPlace, Root};
+use crate::segments::Use;
 use crate::tree::page::Page;
 use crate::tree::pages::PageId;
 use crate::tree::table::Place;
@@ -402,12 +402,6 @@ impl Checkpoint {
 
 /// The root of the next checkpoint, without the page table.
 fn root_of(core: &Core) -> Root {
-    let state = |s: &Segment| SegmentState {
-        meta: matches!(s.usage, Use::Meta | Use::MetaClosed),
-        cold: s.cold,
-        live: s.live,
-        last_sequence: s.last_sequence,
-    };
     let meta = &core.meta;
     Root {
         checkpoint: core.checkpoint.number + 1,
@@ -422,7 +416,7 @@ fn root_of(core: &Core) -> Root {
         data_blocks: meta.data_blocks,
         collections: meta.collections.iter().map(|(pg, bits)| (*pg, *bits)).collect(),
         garbage: meta.garbage.iter().cloned().collect(),
-        segments: core.segments.owned().map(|(i, s)| (i, state(s))).collect(),
+        segments: core.segments.owned().map(|(i, s)| (i, s.state())).collect(),
         pages: 0,
         chunks: Vec::new(),
         chains: Default::default(),

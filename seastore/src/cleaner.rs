@@ -232,7 +232,7 @@ impl Cleaner {
         let blocks = core.segments.blocks() as u64;
         let segments =
             self.victims.iter().map(Victim::segment).chain(core.segments.dying(core.journal.start));
-        let gain: u64 = segments.map(|s| blocks - core.segments.all[s as usize].live as u64).sum();
+        let gain: u64 = segments.map(|s| blocks - core.segments.get(s).live() as u64).sum();
         gain > 0 && core.free_or_discarding() * blocks + gain >= core.free_target() * blocks
     }
 
@@ -241,8 +241,8 @@ impl Cleaner {
     fn has_output_for(&self, core: &Core, segment: u32) -> bool {
         let mut live = [0, 0];
         for segment in self.victims.iter().map(Victim::segment).chain([segment]) {
-            let s = &core.segments.all[segment as usize];
-            live[s.cold as usize] += s.live;
+            let s = core.segments.get(segment);
+            live[s.is_cold() as usize] += s.live();
         }
         let wanted = self.cold.segments_for(live, &core.segments);
         let reserve = RESERVE_CLEANER + RESERVE_FREEING;
@@ -310,7 +310,7 @@ impl Cleaner {
                 earn(core, victim.take_gain());
             }
         }
-        core.segments.reader_left(core.segments.of(record.to));
+        core.segments.unpin(core.segments.of(record.to));
     }
 
     /// A stream that others may append to while no segment is being cleaned.
@@ -383,12 +383,12 @@ mod tests {
         let (mut rig, mut cleaner) = (sparse_shard(), Cleaner::default());
         (0..10).for_each(|_| step(&mut cleaner, &mut rig));
         let segment = rig.core.segments.of(rig.locate(1, 0).1);
-        assert_eq!(rig.core.segments.get(segment).usage, Use::Cold);
+        assert_eq!(rig.core.segments.get(segment).usage(), Use::Cold);
         assert_eq!(rig.core.counters.cleaner_bytes, 5 * BLOCK);
-        assert_eq!(rig.core.segments.get(0).usage, Use::Closed);
+        assert_eq!(rig.core.segments.get(0).usage(), Use::Closed);
         rig.commit(vec![]);
         rig.core.reap_segments();
-        assert_eq!(rig.core.segments.get(0).usage, Use::Free);
+        assert_eq!(rig.core.segments.get(0).usage(), Use::Free);
         assert!(!rig.core.claims.cleaner.is_cleaning);
     }
 

@@ -123,9 +123,8 @@ impl ColdStream {
             core.counters.cleaner_bytes += buf.len() as u64;
             core.write(io(to), offset, buf, durable);
         }
-        let s = core.segments.get(segment);
-        s.readers += 1;
-        s.last_sequence = core.journal.newest();
+        core.segments.pin(segment);
+        core.segments.note_record(segment, core.journal.newest());
         Some(appended)
     }
 }

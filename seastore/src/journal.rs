@@ -229,7 +229,7 @@ impl Journal {
         };
         segments.seal(self.head.segment, Use::Closed, self.head.block);
         self.head.segment = self.head.next;
-        segments.get(self.head.segment).usage = Use::Journal;
+        segments.claim(self.head.segment, Use::Journal);
         self.head.next = next;
         self.head.block = 0;
     }
@@ -404,7 +404,7 @@ impl Journal {
         self.head.previous = crc;
         self.blocks += total as u64;
         self.appended += total as u64;
-        segments.get(self.head.segment).last_sequence = sequence;
+        segments.note_record(self.head.segment, sequence);
         self.deltas.clear();
         self.last = None;
         self.group_goes_on = more;

@@ -179,7 +179,7 @@ impl Mount {
         core.checkpoint.number = anchor.checkpoint;
         core.journal.start = anchor.journal.sequence;
         if let Some(owned) = anchor.first_segments {
-            (0..).zip(&mut core.segments.all).for_each(|(i, s)| s.owned = owned.contains(&i));
+            core.segments.mount_owned(owned);
         }
         let Some(root) = anchor.root else { return self.start_replay() };
         self.stage = Stage::Checkpoint(Box::new(CheckpointLoader::start(core, root)));
@@ -235,12 +235,7 @@ impl Mount {
         core.journal.head = head;
         core.journal.durable = head.sequence - 1;
         core.journal.blocks = self.report.journal_bytes / crate::format::BLOCK;
-        for s in &mut core.segments.all {
-            // The cleaner filled this segment after the checkpoint.
-            if matches!(s.usage, Use::Free | Use::Broken) && (s.live > 0 || s.fills > 0) {
-                (s.usage, s.cold, s.last_sequence) = (Use::Closed, true, head.sequence - 1);
-            }
-        }
+        core.segments.mount_cold(head.sequence - 1);
         core.segments.claim(head.segment, Use::Journal);
         core.segments.claim(head.next, Use::Next);
         core.segments.claimed(core.journal.start);

@@ -209,7 +209,7 @@ impl Reads {
                 error.get_or_insert(ReadError::Io { object, device_offset, error: io_error });
             }
         }
-        core.segments.reader_left(core.segments.of(place));
+        core.segments.unpin(core.segments.of(place));
         *in_flight -= 1;
         if *in_flight > 0 {
             return;
@@ -326,7 +326,7 @@ fn count_load(core: &mut Core, request: &ReadRequest) {
 fn submit(core: &mut Core, read: u64, plan: &Plan, first: usize, is_bulk: bool) {
     for index in first..plan.request_count() {
         let place = plan.place_of(index);
-        core.segments.get(core.segments.of(place)).readers += 1;
+        core.segments.pin(core.segments.of(place));
         core.read_blocks(Io::Read { read, index, is_bulk }, place, plan.blocks_of(index));
     }
 }
@@ -346,7 +346,7 @@ mod tests {
         let (mut rig, mut reads) = (Rig::new(), Reads::default());
         rig.commit(vec![write(1, 0, 2, 1), write(2, 0, 3, 2), write(1, 2, 2, 1)]);
         assert!(reads.start(&mut rig.core, request(Purpose::Gather)).is_none());
-        assert_eq!(rig.core.segments.get(0).readers, 1);
+        assert_eq!(rig.core.segments.get(0).pins(), 1);
         let Completion { io: Io::Read { read, index, .. }, result, .. } =
             rig.run_device().remove(0)
         else {
@@ -356,7 +356,7 @@ mod tests {
         reads.on_io(&mut rig.core, (read, index), result, |read| {
             offered = Some((read.requests, read.blocks))
         });
-        assert_eq!((offered, rig.core.segments.get(0).readers), (Some((1, 4)), 0));
+        assert_eq!((offered, rig.core.segments.get(0).pins()), (Some((1, 4)), 0));
         let Some(StoreEvent::ReadDone { token: 9, result: Ok(data) }) = rig.core.events.pop()
         else {
             panic!("the read has not succeeded");

@@ -39,13 +39,13 @@ impl SpaceReport {
             segments_cleaned: counters.segments_cleaned,
             ..Self::default()
         };
-        for s in &core.segments.all {
-            let histogram = match s.usage {
+        for s in core.segments.iter() {
+            let histogram = match s.usage() {
                 Use::Closed => &mut report.utilisation,
                 Use::MetaClosed => &mut report.utilisation_of_pages,
                 _ => continue,
             };
-            let step = s.live as usize * UTILISATION_STEPS / blocks;
+            let step = s.live() as usize * UTILISATION_STEPS / blocks;
             histogram[step.min(UTILISATION_STEPS - 1)] += 1;
         }
         report
@@ -123,7 +123,7 @@ pub(crate) fn statfs(core: &Core) -> StatFs {
 }
 
 pub(crate) fn space_line(core: &Core) -> String {
-    let count = |usage| core.segments.all.iter().filter(|s| s.usage == usage).count();
+    let count = |usage| core.segments.iter().filter(|s| s.usage() == usage).count();
     format!(
         "segments: {} free, {} journal and data, {} pages, of {}; {} blocks of data of {}; \
          journal {} of {} bytes; {} dirty bytes of {}; {} wanted free, {} for a checkpoint; \

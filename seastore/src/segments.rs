@@ -4,6 +4,7 @@
 //! has an entry for every segment of the shard's group; `layout` says where each lies.
 
 use crate::holes::Holes;
+use crate::root::SegmentState;
 use crate::tree::table::Place;
 use std::collections::{BTreeMap, VecDeque};
 
@@ -39,34 +40,64 @@ pub(crate) enum ZoneEvent {
     Ended { segment: u32, blocks: u32 },
 }
 
+/// Only [`Segments`] changes a segment, so all rules for reusing a place are in this file.
 #[derive(Debug, Clone)]
 pub(crate) struct Segment {
-    pub usage: Use,
+    usage: Use,
     /// Blocks that the state as of the last submitted transaction refers to.
-    pub live: u32,
+    live: u32,
     /// Blocks that died in transactions that are not durable yet, or in a checkpoint that is not.
-    pub held: u32,
+    held: u32,
     /// Of the last record in it; of data that the cleaner moved, of the journal at that time.
-    pub last_sequence: u64,
+    last_sequence: u64,
     /// The records in it are not part of the journal.
-    pub cold: bool,
-    /// Reads under way.
-    pub readers: u32,
+    cold: bool,
+    /// The number of pins; see [`Segments::pin`].
+    readers: u32,
     /// The cleaner has been here so often and found what it could not move.
-    pub visits: u8,
+    visits: u8,
     /// The cleaner is here.
-    pub cleaning: bool,
+    cleaning: bool,
     /// Never free again: its zone takes no writes.
-    pub broken: bool,
+    broken: bool,
     /// The shard owns it according to its journal, including records that are not durable yet.
-    pub owned: bool,
+    owned: bool,
     /// The journal's sequence when a block last returned to its home here, or filled a hole.
-    pub returned_at: u64,
+    returned_at: u64,
     /// Writes to its holes whose records are not confirmed. They may be in flight, and a mount would verify them.
-    pub fills: u32,
+    fills: u32,
 }
 
 impl Segment {
+    pub fn usage(&self) -> Use {
+        self.usage
+    }
+    pub fn live(&self) -> u32 {
+        self.live
+    }
+    pub fn held(&self) -> u32 {
+        self.held
+    }
+    pub fn is_cold(&self) -> bool {
+        self.cold
+    }
+    pub fn is_owned(&self) -> bool {
+        self.owned
+    }
+    #[cfg(test)]
+    pub fn pins(&self) -> u32 {
+        self.readers
+    }
+    /// Whether the cleaner gives the segment up if its present visit fails too.
+    pub fn is_last_visit(&self) -> bool {
+        self.visits + 1 >= VISITS_MAX
+    }
+    /// What a root records of it.
+    pub fn state(&self) -> SegmentState {
+        let meta = matches!(self.usage, Use::Meta | Use::MetaClosed);
+        SegmentState { meta, cold: self.cold, live: self.live, last_sequence: self.last_sequence }
+    }
+
     /// Nothing refers to it, durable or not, and no read of it is under way.
     fn is_dead(&self) -> bool {
         self.live == 0 && self.held == 0 && self.readers == 0 && self.fills == 0
@@ -88,10 +119,10 @@ pub(crate) fn segment_gain(segment_blocks: u32) -> i64 {
 }
 
 /// Tries to clean a segment with rotten data, or that the device refuses to read.
-pub(crate) const VISITS_MAX: u8 = 8;
+const VISITS_MAX: u8 = 8;
 
 pub(crate) struct Segments {
-    pub all: Vec<Segment>,
+    all: Vec<Segment>,
     /// Of a place, to its segment.
     shift: u32,
     /// Blocks of a segment, no more than lie between two starts.
@@ -176,14 +207,25 @@ impl Segments {
     pub fn free_count(&self) -> u64 {
         (self.free.len() + self.stale.len()) as u64
     }
-    pub fn get(&mut self, segment: u32) -> &mut Segment {
+    /// The number of segments in the shard's group.
+    pub fn count(&self) -> usize {
+        self.all.len()
+    }
+    /// All segments of the shard's group, in order.
+    pub fn iter(&self) -> impl Iterator<Item = &Segment> {
+        self.all.iter()
+    }
+    pub fn get(&self, segment: u32) -> &Segment {
+        &self.all[segment as usize]
+    }
+    fn get_mut(&mut self, segment: u32) -> &mut Segment {
         &mut self.all[segment as usize]
     }
 
     /// The segment that was freed first, rather one that the device knows to be free.
     pub fn allocate(&mut self, usage: Use) -> Option<u32> {
         let segment = self.free.pop_front().or_else(|| self.stale.pop_front())?;
-        let s = self.get(segment);
+        let s = self.get_mut(segment);
         s.usage = usage;
         s.cold = usage == Use::Cold;
         s.last_sequence = 0;
@@ -198,25 +240,58 @@ impl Segments {
     }
     /// Nothing is written any more behind its first `blocks` blocks.
     pub fn seal(&mut self, segment: u32, usage: Use, blocks: u32) {
-        self.get(segment).usage = usage;
+        self.get_mut(segment).usage = usage;
         self.changed();
         if self.zoned {
             self.zone_events.push(ZoneEvent::Ended { segment, blocks });
         }
     }
+    /// Records that a record was written there, or data that was moved while `sequence` was the newest record.
+    pub fn note_record(&mut self, segment: u32, sequence: u64) {
+        let s = self.get_mut(segment);
+        s.last_sequence = s.last_sequence.max(sequence);
+    }
     /// Never to be written again.
     pub fn set_broken(&mut self, segment: u32) {
         self.claim(segment, Use::Broken);
-        self.get(segment).broken = true;
+        self.get_mut(segment).broken = true;
         self.broken += 1;
     }
     /// Segments that are, or will be, of use.
     pub fn sound_count(&self) -> u64 {
         self.usable.len() as u64 - self.broken
     }
-    /// Takes one particular segment, at mount. None is allocated before [`Segments::claimed`].
+    /// Sets the use of one particular segment. In a mount, none is allocated before [`Segments::claimed`].
     pub fn claim(&mut self, segment: u32, usage: Use) {
-        self.get(segment).usage = usage;
+        self.get_mut(segment).usage = usage;
+    }
+    /// In a mount, makes these segments the only ones that the shard owns.
+    pub fn mount_owned(&mut self, owned: impl IntoIterator<Item = u32>) {
+        self.all.iter_mut().for_each(|s| s.owned = false);
+        owned.into_iter().for_each(|segment| self.get_mut(segment).owned = true);
+    }
+    /// In a mount, takes over the segments that a root lists.
+    pub fn mount_root(&mut self, states: &[(u32, SegmentState)]) {
+        self.mount_owned(states.iter().map(|(segment, _)| *segment));
+        // The live blocks of a metadata segment follow from the page table.
+        for (segment, state) in states.iter().filter(|(_, state)| !state.meta && state.live > 0) {
+            let s = self.get_mut(*segment);
+            s.usage = Use::Closed;
+            (s.live, s.cold, s.last_sequence) = (state.live, state.cold, state.last_sequence);
+        }
+    }
+    /// In a mount, records that the journal's record `sequence` is in the segment.
+    pub fn mount_record(&mut self, segment: u32, sequence: u64) {
+        let s = self.get_mut(segment);
+        (s.usage, s.cold, s.last_sequence) = (Use::Closed, false, sequence);
+    }
+    /// After a replay up to the record `sequence`, claims the segments that the cleaner filled after the checkpoint.
+    pub fn mount_cold(&mut self, sequence: u64) {
+        for s in &mut self.all {
+            if matches!(s.usage, Use::Free | Use::Broken) && (s.live > 0 || s.fills > 0) {
+                (s.usage, s.cold, s.last_sequence) = (Use::Closed, true, sequence);
+            }
+        }
     }
     /// Ends a mount: the free segments are those that the shard owns and nothing has claimed.
     ///
@@ -247,20 +322,20 @@ impl Segments {
     }
     /// Applies a change of ownership to the segments that begin at `starts`.
     pub fn record_owned(&mut self, starts: &[u32], owned: bool) {
-        starts.iter().for_each(|start| self.get(self.of(*start)).owned = owned);
+        starts.iter().for_each(|start| self.get_mut(self.of(*start)).owned = owned);
     }
     /// Takes up to `count` free segments out of use, to be released. Discarded ones go first.
     pub fn withdraw(&mut self, count: u64) -> Vec<u32> {
         let next = || self.free.pop_back().or_else(|| self.stale.pop_back());
         let segments: Vec<u32> = std::iter::from_fn(next).take(count as usize).collect();
-        segments.iter().for_each(|segment| self.get(*segment).usage = Use::Foreign);
+        segments.iter().for_each(|segment| self.get_mut(*segment).usage = Use::Foreign);
         self.usable.retain(|i| self.all[*i as usize].usage != Use::Foreign);
         segments
     }
     /// Makes segments free whose acquisition is durable.
     pub fn deposit(&mut self, segments: &[u32]) {
         for segment in segments {
-            let s = self.get(*segment);
+            let s = self.get_mut(*segment);
             assert!(s.owned && s.usage == Use::Foreign, "segment {segment} is acquired as {s:?}");
             s.usage = Use::Free;
         }
@@ -281,6 +356,10 @@ impl Segments {
         let s = &self.all[self.of(place) as usize];
         !s.cleaning && s.live > 0
     }
+    /// Records that blocks have returned to their homes at `place`, in the record `sequence`.
+    pub fn note_return(&mut self, place: u32, sequence: u64) {
+        self.get_mut(self.of(place)).returned_at = sequence;
+    }
     /// Records that no block is at `place`, and that it is no block's home.
     pub fn vacate(&mut self, place: u32) {
         if !self.replaying {
@@ -297,7 +376,7 @@ impl Segments {
     }
     /// Keeps a segment from being cleaned or freed until the record `sequence`, which has data there, is confirmed.
     pub fn add_fill(&mut self, segment: u32, sequence: u64) {
-        let s = self.get(segment);
+        let s = self.get_mut(segment);
         (s.fills, s.returned_at) = (s.fills + 1, sequence);
         self.fills.push_back((sequence, segment));
     }
@@ -308,7 +387,7 @@ impl Segments {
     pub fn confirm(&mut self, sequence: u64) {
         self.holes.confirm(sequence);
         while let Some((_, segment)) = self.fills.pop_front_if(|(record, _)| *record <= sequence) {
-            self.get(segment).fills -= 1;
+            self.get_mut(segment).fills -= 1;
             self.may_reap |= self.all[segment as usize].is_dead();
         }
     }
@@ -337,7 +416,7 @@ impl Segments {
     /// They are durable.
     pub fn release_kills(&mut self, kills: &[(u32, u32)]) {
         for (segment, blocks) in kills {
-            let s = self.get(*segment);
+            let s = self.get_mut(*segment);
             s.held -= blocks;
             self.may_reap |= self.all[*segment as usize].is_dead();
         }
@@ -361,7 +440,7 @@ impl Segments {
     /// replay. The count is set, because a root of an earlier release may count the pages as data too.
     pub fn reclassify_reused(&mut self) {
         for (segment, blocks) in std::mem::take(&mut self.reused) {
-            let s = self.get(segment);
+            let s = self.get_mut(segment);
             (s.usage, s.live, s.cold) = (Use::MetaClosed, blocks, false);
         }
     }
@@ -372,10 +451,28 @@ impl Segments {
         s.live -= blocks;
         self.may_reap |= s.is_dead();
     }
-    pub fn reader_left(&mut self, segment: u32) {
-        let s = self.get(segment);
+    /// Keeps the segment from being freed, and its holes from being filled, until [`Segments::unpin`]. It is for reads
+    /// in flight, and for moved blocks that the journal does not name yet.
+    pub fn pin(&mut self, segment: u32) {
+        self.get_mut(segment).readers += 1;
+    }
+    pub fn unpin(&mut self, segment: u32) {
+        let s = self.get_mut(segment);
         s.readers -= 1;
         self.may_reap |= self.all[segment as usize].is_dead();
+    }
+    /// Keeps the segment from being freed, and blocks from returning to it, until [`Segments::end_cleaning`].
+    pub fn begin_cleaning(&mut self, segment: u32) {
+        self.get_mut(segment).cleaning = true;
+    }
+    /// A segment that still has live blocks may be tried again, up to [`VISITS_MAX`] times.
+    pub fn end_cleaning(&mut self, segment: u32, has_failures: bool) {
+        let s = self.get_mut(segment);
+        s.cleaning = false;
+        if has_failures || s.live > 0 {
+            s.visits += 1;
+        }
+        self.changed();
     }
     /// A segment changed its use, or the journal's start moved.
     pub fn changed(&mut self) {
@@ -414,11 +511,11 @@ impl Segments {
     /// A free segment that the device may forget. It is not free until [`Segments::discarded`].
     pub fn take_stale(&mut self) -> Option<u32> {
         let segment = self.stale.pop_front()?;
-        self.get(segment).usage = Use::Discarding;
+        self.get_mut(segment).usage = Use::Discarding;
         Some(segment)
     }
     pub fn discarded(&mut self, segment: u32) {
-        self.get(segment).usage = Use::Free;
+        self.get_mut(segment).usage = Use::Free;
         self.free.push_back(segment);
     }
 

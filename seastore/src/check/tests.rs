@@ -75,5 +75,5 @@ fn each_account_is_checked() {
         },
         "omap 9 has no object",
     );
-    says(&|s| s.segments.get(7).live = 3, "segment 7: 0 blocks live, not 3");
+    says(&|s| s.segments.meta_birth(s.segments.start(7), 3), "segment 7: 0 blocks live, not 3");
 }

@@ -11,7 +11,6 @@ use crate::journal::label::Label;
 use crate::journal::record::{COLD, HEADER_BYTES, RAW, RecordHeader};
 use crate::meta::change::reader::ChangeReader;
 use crate::meta::change::{Change, Moved};
-use crate::segments::VISITS_MAX;
 use crate::tree::TreeError;
 use crate::tree::pages::{MissingPage, PageId};
 use bytes::Bytes;
@@ -60,16 +59,14 @@ pub(super) struct Victim {
 
 impl Victim {
     pub fn begin(core: &mut Core, segment: u32) -> Self {
-        let blocks = core.segments.blocks();
-        let s = core.segments.get(segment);
-        s.cleaning = true;
+        core.segments.begin_cleaning(segment);
         Self {
             segment,
             state: State::Idle,
             next: 0,
             next_read_min: 1,
             sequence: 0,
-            dead: blocks - s.live,
+            dead: core.segments.blocks() - core.segments.get(segment).live(),
             gain: 0,
             in_transit: 0,
             has_failures: false,
@@ -82,7 +79,7 @@ impl Victim {
 
     /// The cold stream for its blocks: the second one if they have been moved before.
     pub fn stream(&self, core: &Core) -> usize {
-        core.segments.all[self.segment as usize].cold.into()
+        core.segments.get(self.segment).is_cold().into()
     }
 
     pub fn dead_blocks(&self) -> u32 {
@@ -119,15 +116,9 @@ impl Victim {
         self.has_failures |= !all;
     }
 
-    /// Ends the cleaning. A segment that still has live blocks may be tried again, up to [`VISITS_MAX`] times.
     pub fn end(self, core: &mut Core) {
         core.counters.segments_cleaned += 1;
-        let s = core.segments.get(self.segment);
-        s.cleaning = false;
-        if self.has_failures || s.live > 0 {
-            s.visits += 1;
-        }
-        core.segments.changed();
+        core.segments.end_cleaning(self.segment, self.has_failures);
         core.reap_segments();
     }
 
@@ -143,7 +134,7 @@ impl Victim {
             return false;
         }
         let left = core.readable_blocks(self.segment).saturating_sub(self.next);
-        if left == 0 || core.segments.all[self.segment as usize].live == 0 {
+        if left == 0 || core.segments.get(self.segment).live() == 0 {
             self.gain += end - self.next;
             self.next = end;
             return true;
@@ -273,7 +264,7 @@ impl Victim {
                 core.events.push(StoreEvent::CorruptFound(corrupt));
                 // A later read may succeed. At the last visit the block is moved as it is, or it would pin its whole
                 // segment. The tree keeps the original checksum, so readers still get an error.
-                if core.segments.all[self.segment as usize].visits + 1 < VISITS_MAX {
+                if !core.segments.get(self.segment).is_last_visit() {
                     self.has_failures = true;
                     continue;
                 }

@@ -202,7 +202,7 @@ impl Core {
         }
         self.fetcher.waiters.insert(key, vec![waiter]);
         self.counters.page_reads += 1;
-        self.segments.get(self.segments.of(place)).readers += 1;
+        self.segments.pin(self.segments.of(place));
         self.read_extent(Io::Fetch { key }, place, blocks);
     }
 
@@ -236,7 +236,7 @@ impl Core {
         }
         if let Some(place) = place {
             self.fetcher.failed_rounds.remove(&place);
-            self.segments.reader_left(self.segments.of(place));
+            self.segments.unpin(self.segments.of(place));
         }
         if self.has_failed() {
             return None;

@@ -90,7 +90,7 @@ impl Core {
         let (pgs, garbage) = (self.meta.collections.len(), self.meta.garbage.len());
         // At worst there is a gap before each segment that the shard owns.
         let owned = self.segments.sound_count() + self.claims.handovers.arriving;
-        let entries = self.segments.all.len().min(2 * owned as usize);
+        let entries = self.segments.count().min(2 * owned as usize);
         root::blocks_of(chunks, entries, pgs, garbage, &self.checkpoint.chains)
     }
 

@@ -71,7 +71,7 @@ fn with_hole() -> (Rig, u32) {
     rig.run_device();
     rig.core.change(Change::Move { to, moves: blocks.iter().map(|block| block.moved).collect() });
     let segment = rig.core.segments.of(to);
-    rig.core.segments.reader_left(segment);
+    rig.core.segments.unpin(segment);
     rig.commit(vec![TxnOp::Remove { o: name(1) }]);
     rig.commit(vec![]);
     assert!(rig.core.segments.holes.contains(to) && !rig.core.segments.may_fill(to));
@@ -91,12 +91,12 @@ fn a_segment_is_not_freed_before_a_write_to_its_hole_is_confirmed() {
     assert_eq!(rig.core.counters.hole_bytes, 71 * 4096);
     for mut rig in [rig.remounted(), rig] {
         rig.core.reap_segments();
-        assert_eq!(rig.core.segments.get(segment).usage, Use::Closed);
+        assert_eq!(rig.core.segments.get(segment).usage(), Use::Closed);
         let place = rig.core.segments.start(segment) + 5;
         rig.core.fetcher.staged.insert(place, Staged { block: "stale".into(), error: None });
         rig.commit(vec![]);
         rig.core.reap_segments();
-        assert_eq!(rig.core.segments.get(segment).usage, Use::Free);
+        assert_eq!(rig.core.segments.get(segment).usage(), Use::Free);
         assert!(rig.core.fetcher.staged.is_empty());
         rig.commit(vec![]);
         assert!(!rig.core.segments.holes.contains(place));
@@ -108,9 +108,10 @@ fn a_segment_is_not_freed_before_a_write_to_its_hole_is_confirmed() {
 fn a_segment_is_not_cleaned_and_filled_at_the_same_time() {
     let (mut rig, segment) = with_hole();
     let place = rig.core.segments.start(segment) + 1;
-    rig.core.segments.get(segment).cleaning = true;
+    assert!(rig.core.segments.may_fill(place));
+    rig.core.segments.begin_cleaning(segment);
     assert!(!rig.core.segments.may_fill(place));
-    rig.core.segments.get(segment).cleaning = false;
+    let (mut rig, segment) = with_hole();
     rig.commit(vec![write(3, 0, 70, 3)]);
     assert_eq!(rig.core.segments.victim(0, 9), None);
     rig.relocator.step_before_commit(&mut rig.core, &Default::default());

@@ -69,7 +69,7 @@ impl AnchorReads {
         let region = Region {
             store: sb.store_uuid,
             shard: core.config.shard,
-            segments: core.segments.all.len() as u32,
+            segments: core.segments.count() as u32,
             segment_blocks: core.segments.blocks(),
             segment_stride: core.segments.start(1),
         };

@@ -112,7 +112,7 @@ impl Behind {
                 && h.sequence > self.last_of_journal
                 && h.header_blocks > 0
                 && block as u64 + h.total_blocks() <= core.readable_blocks(segment) as u64
-                && (h.next as usize) < core.segments.all.len()
+                && (h.next as usize) < core.segments.count()
         };
         let Some(header) = RecordHeader::decode(&first, &home).filter(fits) else {
             return Ok(Found::Nothing);

@@ -307,7 +307,7 @@ impl Chain {
             && header.flags & COLD == 0;
         let fits = block as u64 + header.total_blocks() <= readable as u64
             && header.header_blocks > 0
-            && (header.next as usize) < core.segments.all.len();
+            && (header.next as usize) < core.segments.count();
         if !is_successor || !fits {
             return Ok(Some(Found::Nothing));
         }
@@ -341,8 +341,7 @@ impl Chain {
     /// The first unconfirmed record counts. Its deltas go to the replay when its group is complete.
     fn accept_first(&mut self, core: &mut Core) {
         let Some(record) = self.unconfirmed.pop_front() else { return };
-        let s = core.segments.get(record.segment);
-        (s.usage, s.cold, s.last_sequence) = (Use::Closed, false, record.header.sequence);
+        core.segments.mount_record(record.segment, record.header.sequence);
         self.report.records += 1;
         self.report.journal_bytes += record.header.total_blocks() * BLOCK;
         self.settled = record.next_head();

@@ -138,7 +138,7 @@ fn decode_root(core: &Core, crc: u32, buf: &[u8]) -> Result<Root, Bad> {
     }
     let root = Root::decode(buf, &core.config.superblock.store_uuid, core.config.shard)
         .map_err(|_| None)?;
-    let (end, count) = (core.segments.end(), core.segments.all.len());
+    let (end, count) = (core.segments.end(), core.segments.count());
     let is_inside = |chunk: &ChunkPlace| chunk.addr.iter().all(|addr| *addr < end);
     let is_segment_start =
         |at: &u32| *at < end && core.segments.start(core.segments.of(*at)) == *at;
@@ -157,16 +157,7 @@ fn install_root(core: &mut Core, root: Root, place: RootPlace) {
     (meta.objects, meta.data_blocks) = (root.objects, root.data_blocks);
     meta.collections = root.collections.into_iter().collect();
     meta.garbage = root.garbage.into();
-    core.segments.all.iter_mut().for_each(|s| s.owned = false);
-    for (index, state) in root.segments {
-        let s = core.segments.get(index);
-        s.owned = true;
-        // The live blocks of a metadata segment follow from the page table.
-        if !state.meta && state.live > 0 {
-            s.usage = Use::Closed;
-            (s.live, s.cold, s.last_sequence) = (state.live, state.cold, state.last_sequence);
-        }
-    }
+    core.segments.mount_root(&root.segments);
     core.checkpoint.chains = root.chains;
     core.checkpoint.places = RootPlaces { chunks: root.chunks, root: Some(place) };
     place.addr.into_iter().for_each(|addr| claim_metadata(core, addr, place.blocks));
@@ -201,7 +192,7 @@ fn install_table(core: &mut Core, table: PageTable) -> Result<(), StoreError> {
 /// Counts blocks of the checkpoint as live, in a segment that thereby is a metadata segment.
 fn claim_metadata(core: &mut Core, place: u32, blocks: u32) {
     let segment = core.segments.of(place);
-    if matches!(core.segments.all[segment as usize].usage, Use::Free | Use::Broken) {
+    if matches!(core.segments.get(segment).usage(), Use::Free | Use::Broken) {
         core.segments.claim(segment, Use::MetaClosed);
     }
     core.segments.mount_pages(place, blocks);

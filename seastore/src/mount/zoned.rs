@@ -41,15 +41,14 @@ pub(super) fn resume_journal(core: &mut Core) -> Result<(), StoreError> {
     if zones.is_usable(zone(head.next)) {
         segments.begin(head.next);
     } else {
-        segments.get(head.next).usage = Use::Broken;
+        segments.claim(head.next, Use::Broken);
         head.next = segments.allocate(Use::Next).ok_or(StoreError::ReserveExhausted)?;
     }
     if !goes_on && !full {
-        let s = segments.get(head.segment);
-        s.last_sequence = s.last_sequence.max(head.sequence - 1);
-        s.usage = Use::Closed;
+        segments.note_record(head.segment, head.sequence - 1);
+        segments.claim(head.segment, Use::Closed);
         (head.segment, head.block) = (head.next, 0);
-        segments.get(head.segment).usage = Use::Journal;
+        segments.claim(head.segment, Use::Journal);
         head.next = segments.allocate(Use::Next).ok_or(StoreError::ReserveExhausted)?;
         journal.resumed = true;
     }
@@ -61,13 +60,13 @@ pub(super) fn resume_journal(core: &mut Core) -> Result<(), StoreError> {
 pub(super) fn settle(core: &mut Core, anchor_to_copy: Option<Anchor>) {
     let Some(zones) = &mut core.device.zones else { return };
     let head = core.journal.head;
-    for (segment, s) in (0..).zip(&core.segments.all) {
+    for (segment, s) in (0..).zip(core.segments.iter()) {
         if segment != head.segment && segment != head.next {
-            zones.deactivate(Zones::of_segment(segment), s.usage == Use::Free);
+            zones.deactivate(Zones::of_segment(segment), s.usage() == Use::Free);
         }
     }
     zones.deactivate(1 - zones.anchor_zone(), true);
-    let count = core.segments.all.len() as u32 + ANCHOR_ZONES as u32;
+    let count = core.segments.count() as u32 + ANCHOR_ZONES as u32;
     (0..count).for_each(|zone| core.device.run_zone(zone));
     core.update_zones();
     if let Some(anchor) = anchor_to_copy {

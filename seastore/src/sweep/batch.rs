@@ -76,7 +76,7 @@ impl Batch {
         let mut pinned: Vec<u32> = places.map(|place| core.segments.of(place)).collect();
         pinned.sort_unstable();
         pinned.dedup();
-        pinned.iter().for_each(|segment| core.segments.get(*segment).readers += 1);
+        pinned.iter().for_each(|segment| core.segments.pin(*segment));
         let mut by_source: Vec<usize> = (0..moves.len()).collect();
         by_source.sort_unstable_by_key(|index| moves[*index].from);
         let (sequence, stage) = (core.journal.newest(), Stage::Confirmation);
@@ -224,7 +224,7 @@ impl Batch {
 
     /// Unpins the segments.
     pub fn finish(self, core: &mut Core) {
-        self.pinned.iter().for_each(|segment| core.segments.reader_left(*segment));
+        self.pinned.iter().for_each(|segment| core.segments.unpin(*segment));
         core.reap_segments();
     }
 }
@@ -256,7 +256,7 @@ fn commit_group(mut moves: Vec<Move>, core: &mut Core, again: &mut Vec<Position>
         let to = run[0].place();
         if run[0].is_to_home {
             core.forget_blocks(to..to + run.len() as u32);
-            core.segments.get(core.segments.of(to)).returned_at = core.journal.newest();
+            core.segments.note_return(to, core.journal.newest());
         }
         core.change(Change::Move { to, moves: run.iter().map(Move::moved).collect() });
     }

@@ -77,8 +77,7 @@ impl Plan {
         }
         if moves_strays {
             // Each would keep a journal segment from becoming free, until the cleaner has read all of it.
-            let is_in_journal =
-                |block: &Block| !segments.all[segments.of(block.place) as usize].cold;
+            let is_in_journal = |block: &Block| !segments.get(segments.of(block.place)).is_cold();
             let is_stray = |run: &&[Block]| {
                 run.len() < STRAY_BLOCKS && run.iter().all(|b| b.home.is_none() && is_in_journal(b))
             };

@@ -48,7 +48,7 @@ impl PageRebuild {
         };
         let unread: Vec<_> = pager.places().filter(is_unread).collect();
         let held: BTreeSet<u32> = unread.iter().map(|(_, place)| segments.of(place.addr)).collect();
-        held.iter().for_each(|segment| segments.get(*segment).readers += 1);
+        held.iter().for_each(|segment| segments.pin(*segment));
         let root = meta.tree(kind).root;
         Some(Self { error, kind, root, shape, unread, in_flight: BTreeMap::new(), held })
     }
@@ -73,7 +73,7 @@ impl PageRebuild {
     }
 
     pub fn finish(self, segments: &mut Segments, lost: PageId) -> Option<Rebuilt> {
-        self.held.into_iter().for_each(|segment| segments.reader_left(segment));
+        self.held.into_iter().for_each(|segment| segments.unpin(segment));
         self.shape.rebuild(self.kind, self.root, lost)
     }
 }
