@@ -1,16 +1,21 @@
 //! Superblock, division of the device into regions, and what `mkfs` writes. docs/formats.md#seastore
 
 pub(crate) mod anchor;
+mod features;
 mod grow;
 pub(crate) mod layout;
 mod reshard;
 pub(crate) mod upgrade;
 
+pub use features::{
+    FORMAT_VERSION, FORMAT_VERSION_RESHARDED, FORMAT_VERSION_SHARED, FORMAT_VERSION_ZONED,
+};
 pub use grow::{Growth, GrowthLimit};
 pub use reshard::{FIRST_SEGMENTS, RESHARD_MAX, ReshardError, Resharded};
 
 use crate::format::anchor::Anchor;
 use bytes::Bytes;
+use features::{EXTENDED, GROWN, RESHARDED, SHARED, ZONED};
 use std::fmt;
 use types::hash::crc32c;
 use types::node::{BLOCK_SIZE, aligned_buf};
@@ -19,24 +24,6 @@ use types::{Fsid, OsdId};
 
 pub(crate) const BLOCK: u64 = BLOCK_SIZE as u64;
 const MAGIC: &[u8; 16] = b"kermes seastore\n";
-/// Version of every format in a region; a reader refuses others.
-pub const FORMAT_VERSION: u32 = 7;
-/// The same on a zoned device, where regions are laid out otherwise: unknown to programs that write
-/// in place.
-pub const FORMAT_VERSION_ZONED: u32 = 8;
-/// The format of a store whose shards exchange segments. It adds to version 7 and changes nothing in
-/// it, so [`Superblock::upgraded`] is the whole migration.
-pub const FORMAT_VERSION_SHARED: u32 = 9;
-/// The format of a store whose number of shards has been changed; see [`Resharded`].
-pub const FORMAT_VERSION_RESHARDED: u32 = 10;
-/// Added to the version of a store that may hold homes and large values; see [`Superblock::is_extended`].
-const EXTENDED_VERSION_STEP: u32 = 4;
-/// Version 13 with added segments; see [`Growth`].
-const FORMAT_VERSION_GROWN: u32 = 15;
-/// Version 14 with added segments.
-const FORMAT_VERSION_GROWN_RESHARDED: u32 = 16;
-/// The newest version.
-const FORMAT_VERSION_MAX: u32 = FORMAT_VERSION_GROWN_RESHARDED;
 /// No object reaches past this many bytes (1 TiB).
 pub const OBJECT_SIZE_MAX: u64 = 1 << 40;
 /// The longest xattr value, omap value and omap header, in bytes.
@@ -68,14 +55,12 @@ const ACTIVE_ZONES_MIN: u32 = 6;
 /// | offset | size | field                                          |
 /// |      0 |   16 | magic "kermes seastore\n"                      |
 /// |     16 |    4 | crc32c (seed !0) of bytes 20..128              |
-/// |     20 |    4 | format version: 7, 8 (zoned), 9 or 10;         |
-/// |        |      | 4 more with homes and large values;            |
-/// |        |      | 15 or 16 with added segments                   |
+/// |     20 |    4 | format version; see `features`                 |
 /// |     24 |   16 | cluster fsid                                   |
 /// |     40 |   16 | osd uuid                                       |
 /// |     56 |   16 | store uuid, new at every mkfs                  |
 /// |     72 |    4 | osd id                                         |
-/// |     76 |    4 | block size                                     |
+/// |     76 |    4 | block size; in version 17 a mask of features   |
 /// |     80 |    8 | device size, bytes                             |
 /// |     88 |    2 | region count, a power of two                   |
 /// |     90 |    2 | from version 9: regions of a group; or 0       |
@@ -214,6 +199,10 @@ pub enum ProbeError {
         found: u32,
         known: u32,
     },
+    /// The bits of the format's mask that only a later release knows.
+    UnknownFeatures {
+        bits: u32,
+    },
     /// The device is smaller than its store.
     Shrunk {
         device_bytes: u64,
@@ -241,6 +230,9 @@ impl fmt::Display for ProbeError {
             ),
             Self::WrongVersion { found, known } => {
                 write!(f, "the store has format version {found}, this program knows {known}")
+            }
+            Self::UnknownFeatures { bits } => {
+                write!(f, "the store's format has features that need a later release ({bits:#x})")
             }
             Self::TooSmall { device_bytes, needed } => {
                 write!(f, "the device has {device_bytes} bytes, at least {needed} are needed")
@@ -305,16 +297,19 @@ impl Superblock {
 
     /// The version of the format on the device.
     pub fn version(&self) -> u32 {
-        let layout = match (self.zones, self.group_shards) {
-            (Some(_), _) => FORMAT_VERSION_ZONED,
-            _ if self.added_segments > 0 => {
-                return FORMAT_VERSION_GROWN + u32::from(self.resharded.is_some());
-            }
-            _ if self.resharded.is_some() => FORMAT_VERSION_RESHARDED,
-            (None, 1) => FORMAT_VERSION,
-            (None, _) => FORMAT_VERSION_SHARED,
-        };
-        layout + EXTENDED_VERSION_STEP * u32::from(self.is_extended)
+        features::encode(self.features()).0
+    }
+
+    fn features(&self) -> u32 {
+        let bit = |is_set: bool, bit: u32| if is_set { bit } else { 0 };
+        let extended = bit(self.is_extended, EXTENDED);
+        if self.zones.is_some() {
+            return ZONED | extended;
+        }
+        extended
+            | bit(self.shares_segments(), SHARED)
+            | bit(self.resharded.is_some(), RESHARDED)
+            | bit(self.added_segments > 0, GROWN | EXTENDED)
     }
 
     /// The superblock of the same store in the newest format. Both copies on the device must be
@@ -408,12 +403,13 @@ impl Superblock {
     pub fn encode(&self) -> Bytes {
         let mut b = vec![0; SUPERBLOCK_BYTES];
         b[..16].copy_from_slice(MAGIC);
-        b[20..24].copy_from_slice(&self.version().to_le_bytes());
+        let (version, block_size_or_mask) = features::encode(self.features());
+        b[20..24].copy_from_slice(&version.to_le_bytes());
         b[24..40].copy_from_slice(&self.cluster.0);
         b[40..56].copy_from_slice(&self.osd_uuid.0);
         b[56..72].copy_from_slice(&self.store_uuid.0);
         b[72..76].copy_from_slice(&self.osd.0.to_le_bytes());
-        b[76..80].copy_from_slice(&(BLOCK as u32).to_le_bytes());
+        b[76..80].copy_from_slice(&block_size_or_mask.to_le_bytes());
         b[80..88].copy_from_slice(&self.device_bytes.to_le_bytes());
         b[88..90].copy_from_slice(&self.regions().to_le_bytes());
         if let Some(resharded) = &self.resharded {
@@ -454,20 +450,11 @@ impl Superblock {
         if expected != found {
             return Err(ProbeError::Corrupt { expected, found });
         }
-        let version = u32_at(20);
-        if !(FORMAT_VERSION..=FORMAT_VERSION_MAX).contains(&version) {
-            return Err(ProbeError::WrongVersion { found: version, known: FORMAT_VERSION_MAX });
-        }
-        let is_extended = version > FORMAT_VERSION_RESHARDED;
-        let is_grown = version >= FORMAT_VERSION_GROWN;
-        let layout = match version {
-            FORMAT_VERSION_GROWN => FORMAT_VERSION_SHARED,
-            FORMAT_VERSION_GROWN_RESHARDED => FORMAT_VERSION_RESHARDED,
-            _ => version - EXTENDED_VERSION_STEP * u32::from(is_extended),
-        };
-        let zoned = layout == FORMAT_VERSION_ZONED;
-        let resharded = (layout == FORMAT_VERSION_RESHARDED).then(|| Resharded::decode(block));
-        let shared = layout == FORMAT_VERSION_SHARED || resharded.is_some();
+        let corrupt = ProbeError::Corrupt { expected, found };
+        let features = features::decode(u32_at(20), u32_at(76))?.ok_or(corrupt)?;
+        let [zoned, shared, is_grown, is_extended] =
+            [ZONED, SHARED, GROWN, EXTENDED].map(|bit| features & bit != 0);
+        let resharded = (features & RESHARDED != 0).then(|| Resharded::decode(block));
         let sb = Self {
             cluster: uuid_at(24),
             osd_uuid: uuid_at(40),
@@ -501,7 +488,7 @@ impl Superblock {
                     && sb.region_bytes / BLOCK <= u32::MAX as u64
             }
         };
-        let sane = u32_at(76) as u64 == BLOCK
+        let sane = sb.features() == features
             && sb.regions().is_power_of_two()
             && sb.regions() <= SHARDS_MAX
             && segments_sane
@@ -511,13 +498,11 @@ impl Superblock {
                 .and_then(|all| all.checked_add(sb.around_regions()))
                 .is_some_and(|all| all <= sb.device_bytes)
             && sb.segment_count() >= SEGMENTS_MIN
-            && (!shared || sb.shares_segments() && sb.can_group(sb.group_shards))
-            && (!is_grown
-                || sb.added_segments > 0
-                    && sb.added_bytes() <= sb.device_bytes - BLOCK - sb.added_offset())
+            && (!shared || sb.can_group(sb.group_shards))
+            && (!is_grown || sb.added_bytes() <= sb.device_bytes - BLOCK - sb.added_offset())
             && (sb.resharded.is_none() || sb.is_reshard_sane());
         // A right checksum over a layout that cannot be: treat it as damage, never compute with it.
-        if sane { Ok(sb) } else { Err(ProbeError::Corrupt { expected, found }) }
+        if sane { Ok(sb) } else { Err(corrupt) }
     }
 
     /// Start of a shard's region, bytes from the start of the device.

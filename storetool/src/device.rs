@@ -162,7 +162,7 @@ pub fn repair_superblock(
     }
     for (offset, why) in damaged_copies(device, superblock)? {
         // A later release has begun to convert the store.
-        if matches!(why, ProbeError::WrongVersion { .. }) {
+        if matches!(why, ProbeError::WrongVersion { .. } | ProbeError::UnknownFeatures { .. }) {
             return Err(why.into());
         }
         write_copy(device, offset, superblock)
