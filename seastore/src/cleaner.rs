@@ -89,9 +89,9 @@ impl Cleaner {
         }
     }
 
-    /// Trims the page cache, unless a step of the cleaner or of the write queue is collecting its pages.
+    /// Trims the page cache, unless a step of the cleaner is collecting its pages.
     pub fn evict_pages(&self, core: &mut Core) {
-        if !core.claims.queue.pins_pages && self.pages.waiting.is_none() {
+        if self.pages.waiting.is_none() {
             core.meta.pager.evict();
         }
     }

@@ -61,6 +61,8 @@ pub(crate) enum Io {
     Injected {
         token: u64,
     },
+    /// A read whose only purpose is that another turn follows.
+    NextTurn,
     Relocation(RelocationIo),
     Discard {
         segment: u32,

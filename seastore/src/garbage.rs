@@ -5,11 +5,15 @@
 
 use crate::core::{Core, Waiter};
 use crate::meta::change::Change;
+use crate::meta::key;
 use crate::meta::touch::Toucher;
 use crate::root::Garbage;
+use crate::tree::pages::PageSet;
 
 /// The keys or blocks that one step removes.
 const COLLECT_STEPS: u32 = 512;
+/// The leaves of an omap that are fetched together.
+const LEAVES_AHEAD: usize = 32;
 
 /// Takes one step, or fetches the pages for it.
 pub(crate) fn step(core: &mut Core) {
@@ -31,17 +35,32 @@ pub(crate) fn step(core: &mut Core) {
     }
 }
 
-/// Removes the first entry or a part of it. Returns false if it fetches the pages for that instead.
+/// Removes the first entry or a part of it. Returns false if it waits for pages.
 fn collect_front(core: &mut Core) -> bool {
+    if core.fetcher.sets.has_waiter(Waiter::Garbage) {
+        return false;
+    }
     let needs_of = |steps| Toucher::pages(&core.meta, |toucher| toucher.collect(steps));
-    // A smaller step is taken if the cache does not hold the pages of a larger one.
+    // A smaller step is taken if the pages of a larger one are not in memory.
     let mut steps = (0..4).map(|i| COLLECT_STEPS >> (3 * i));
-    if let Some(steps) = steps.find(|steps| needs_of(*steps).is_empty()) {
+    let steps = steps.find(|steps| needs_of(*steps).is_empty());
+    if let Some(steps) = steps {
         core.change(Change::Collect { steps });
         core.meta.close();
-        return true;
     }
-    let pages = needs_of(COLLECT_STEPS).pages;
-    core.fetch_pages(pages, Waiter::Cleaner);
-    false
+    steps == Some(COLLECT_STEPS) || !fetch_ahead(core) && steps.is_some()
+}
+
+/// Fetches the pages of the next steps together. Returns false if none is missing.
+fn fetch_ahead(core: &mut Core) -> bool {
+    let (meta, mut missed) = (&core.meta, None);
+    let pages = meta.pager.record(|| {
+        missed =
+            Toucher::pages(meta, |toucher| toucher.collect(COLLECT_STEPS)).pages.first().copied();
+        if let Some(Garbage::Omap { id }) = meta.garbage.front() {
+            let ((first, last), mut leaves) = (key::omap_range(*id), 1..LEAVES_AHEAD);
+            meta.omap.range_pages(&meta.pager, &first, &last, &mut |_, _| leaves.next().is_some());
+        }
+    });
+    missed.map(|missed| core.fetch_set(PageSet { missed, pages }, Waiter::Garbage)).is_some()
 }

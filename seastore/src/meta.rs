@@ -299,6 +299,15 @@ impl Meta {
         Ok(())
     }
 
+    /// Asks for the pages that say where these blocks of an object are, and goes on past missing ones.
+    pub fn use_groups(&self, o: &HObject, blocks: Range<u32>) {
+        let Ok(Some(onode)) = self.onode_ref(o) else { return };
+        for run in onode.overlaps(blocks.start, blocks.end) {
+            let groups = run.laddr / GROUP..(run.laddr + u64::from(run.blocks)).div_ceil(GROUP);
+            groups.for_each(|group| _ = self.touch_group(group));
+        }
+    }
+
     /// Puts blocks, of which no other object has a share, at `place` and following.
     fn set_blocks(&mut self, laddr: u64, place: u32, crcs: &[u32], segments: &mut Segments) {
         let (mut laddr, mut place, mut crcs) = (laddr, place, crcs);

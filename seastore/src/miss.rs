@@ -1,14 +1,15 @@
 //! [`Miss`]: the answer to an access that needs something which is not in memory.
 
 use crate::tree::TreeError;
-use crate::tree::pages::{MissingPage, PageId};
+use crate::tree::pages::{MissingPage, PageId, PageSet};
 use types::HObject;
 
 /// Metadata that is not in memory. Pass it to [`crate::Store::fetch`], and repeat the access after
 /// [`crate::StoreEvent::Fetched`].
 ///
 /// A caller that makes several accesses repeats all of them. That ends, because what was fetched stays in memory at
-/// least until its event has been handled, and longer if the cache has space.
+/// least until its event has been handled, and longer if the cache has space. If the accesses together may need more
+/// than the cache holds, use [`crate::Store::widen_miss`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Miss(pub(crate) MissKind);
 
@@ -18,10 +19,15 @@ impl Miss {
         Self(MissKind::Page(PageId(n as u32)))
     }
 
+    pub(crate) fn of_set(missed: PageId, pages: Vec<PageId>) -> Self {
+        Self(MissKind::Pages(Box::new(PageSet { missed, pages })))
+    }
+
     /// The page that is missing or does not fit, if the miss is about one.
     pub(crate) fn page(&self) -> Option<PageId> {
         match self.0 {
             MissKind::Page(id) | MissKind::Corrupt(id) => Some(id),
+            MissKind::Pages(ref set) => Some(set.missed),
             _ => None,
         }
     }
@@ -30,6 +36,7 @@ impl Miss {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum MissKind {
     Page(PageId),
+    Pages(Box<PageSet>),
     Value(Box<MissingValue>),
     /// A transaction on the object is in the write queue.
     Queue,

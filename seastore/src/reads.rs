@@ -16,7 +16,7 @@ use crate::format::BLOCK;
 use crate::miss::{MissingValue, ValueId};
 use crate::slots::Slots;
 use crate::tree::TreeError;
-use crate::tree::pages::MissingPage;
+use crate::tree::pages::{MissingPage, PageSet};
 use crate::txn::{ObjectName, TxnOp};
 use bytes::Bytes;
 use plan::{Plan, REQUEST_BLOCKS_MAX};
@@ -166,7 +166,13 @@ impl Reads {
                 if let Some(error) = core.fetcher.page_error(page) {
                     return Some(Err(core.read_error(Some(request.object), &error)));
                 }
-                core.fetch(FetchKey::Page(page), Waiter::Read(id));
+                if plan.blocks.len() > 1 {
+                    let walk = || core.meta.use_groups(&request.object, plan.blocks);
+                    let set = PageSet { missed: page, pages: core.meta.pager.record(walk) };
+                    core.fetch_set(set, Waiter::Read(id));
+                } else {
+                    core.fetch(FetchKey::Page(page), Waiter::Read(id));
+                }
                 self.planning += 1;
                 State::Planning
             }

@@ -4,8 +4,10 @@
 //! call and each completion to the part concerned, and gives every part a step at the end of a loop iteration.
 
 mod inspect;
+mod many_pages;
 mod objects;
 
+pub use many_pages::OmapPart;
 pub use objects::{Apart, LargeValue};
 
 use crate::checkpointer::Checkpointer;
@@ -252,10 +254,13 @@ impl Store {
             MissKind::Page(id) if !core.meta.pager.is_resident(id) => {
                 core.fetch(FetchKey::Page(id), Waiter::Caller(token))
             }
+            MissKind::Pages(ref set) if !core.meta.pager.is_resident(set.missed) => {
+                core.fetch_set((**set).clone(), Waiter::Caller(token))
+            }
             MissKind::Value(ref value) if self.reads.value(value.id).is_none() => {
                 self.reads.fetch_value(core, value, token)
             }
-            MissKind::Queue if !self.queue.is_empty() => self.queue.wake_when_empty(token),
+            MissKind::Queue if !self.queue.is_empty() => self.queue.push_caller(core, token),
             MissKind::Injected(key) => self.injected_misses.fetch(core, key, token),
             MissKind::Corrupt(page) => {
                 let error = core.read_error(None, &FetchError::Misfit { page });
@@ -277,8 +282,14 @@ impl Store {
 
     fn step_parts(&mut self) {
         let core = self.phase.core_mut();
-        self.exchange.finish_handovers(core);
-        self.queue.step(core, &mut self.reads, &mut self.relocator);
+        if !self.queue.is_within_transaction() {
+            self.exchange.finish_handovers(core);
+            self.queue.step(core, &mut self.reads, &mut self.relocator);
+        }
+        // The other parts end the journal's group of records or evict pages, which they may do only between transactions.
+        if self.queue.is_within_transaction() {
+            return;
+        }
         self.relocator.step_before_commit(core, &self.reads);
         garbage::step(core);
         if may_close_record(core) {
@@ -297,6 +308,7 @@ impl Store {
         discard::step(core);
         core.update_zones();
         self.relocator.evict_pages(core);
+        core.release_sets();
         core.meta.fit_spots(core.config.cache_bytes / SPOTS_PART);
         debug_assert!(core.journal.writes.is_empty(), "a closed record was not submitted");
         if core.claims.queue.is_held && !core.device.has_requests() && !core.waits_for_space() {
@@ -364,6 +376,7 @@ impl Store {
                     .for_each(|arrival| self.resume(arrival));
             }
             Io::Injected { token } => self.injected_misses.on_read(core, token, done.result),
+            Io::NextTurn => self.queue.on_next_turn(core, &mut self.reads, &mut self.relocator),
             Io::Relocation(io) => self.relocator.on_io(core, io, done),
             Io::Discard { segment } => discard::on_done(core, segment, &done),
             // The mount has read ahead of what it needed.
@@ -375,7 +388,12 @@ impl Store {
     /// Resumes all that waited for a fetch.
     fn resume(&mut self, arrival: Arrival) {
         let core = self.phase.core_mut();
-        for waiter in arrival.waiters {
+        for waiter in &arrival.waiters {
+            let ended = match *waiter {
+                Waiter::Set(id) => core.on_set_page(id, &arrival),
+                waiter => Some((waiter, arrival.error)),
+            };
+            let Some((waiter, error)) = ended else { continue };
             match waiter {
                 Waiter::Queue => self.queue.drain(core, &mut self.reads, &mut self.relocator),
                 Waiter::Read(id) => {
@@ -384,13 +402,12 @@ impl Store {
                     self.queue.drain(core, &mut self.reads, &mut self.relocator);
                 }
                 Waiter::Caller(token) => {
-                    let result =
-                        arrival.error.map_or(Ok(()), |error| Err(core.read_error(None, &error)));
+                    let result = error.map_or(Ok(()), |error| Err(core.read_error(None, &error)));
                     core.events.push(StoreEvent::Fetched { token, result });
                 }
                 Waiter::Cleaner => self.relocator.on_fetched(core),
                 Waiter::Sweep => self.relocator.on_sweep_page(arrival.key, arrival.error.is_none()),
-                Waiter::Mount => {}
+                Waiter::Set(_) | Waiter::Garbage | Waiter::Mount => {}
             }
         }
         core.fetcher.end_arrival();
@@ -444,6 +461,11 @@ impl Store {
 
     pub fn counters(&self) -> StoreCounters {
         self.core().counters
+    }
+
+    /// How often a page of metadata has been looked up. It measures the store's work independently of the machine.
+    pub fn page_lookups(&self) -> u64 {
+        self.core().meta.pager.lookups()
     }
 
     /// The token of the last transaction whose records have all been submitted to the device, as have those of all

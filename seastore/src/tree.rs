@@ -17,6 +17,7 @@ pub(crate) mod orphans;
 pub(crate) mod page;
 pub(crate) mod pager;
 pub(crate) mod pages;
+pub(crate) mod range;
 pub(crate) mod s3fifo;
 #[cfg(test)]
 mod sound;
@@ -473,78 +474,11 @@ impl Tree {
         Cursor::new(*self, pages, first, Some(last))?.visit(visit)
     }
 
-    /// How many items [`Tree::remove_range`] can now remove from `first` on and before `last`: those
-    /// in the first `max_leaves` (at least 1) leaves that hold any. 0: there are none at all.
-    pub fn touch_range(
-        &self,
-        pages: &impl Pages,
-        first: &[u8],
-        last: &[u8],
-        max_leaves: usize,
-    ) -> Result<usize, TreeError> {
-        let mut cursor = Cursor::new(*self, pages, first, Some(last))?;
-        let (mut items, mut leaves) = (0, 0);
-        while let Some(leaf) = cursor.next_leaf()? {
-            let key = leaf.page.key(leaf.items.start);
-            let found = self.seek(pages, &Cell::default(), key, Way::Sound)?;
-            if found.is_none_or(|found| found.id != leaf.id) {
-                return Err(TreeError::Corrupt { page: leaf.id, what: Misfit::Bounds });
-            }
-            // The first leaf that goes needs an heir. Those that follow have the same one, or it.
-            if leaves == 0 && leaf.items.len() == leaf.page.len() {
-                self.heir(pages, &self.path(pages, key)?)?;
-            }
-            items += leaf.items.len();
-            leaves += 1;
-            if leaves >= max_leaves.max(1) {
-                break;
-            }
-        }
-        Ok(items)
-    }
-
-    /// Shows the pages with keys from `first` on and before `last` that are not in memory and whose parents are. An
-    /// operation on the whole range fetches them together, because it starts again after each miss.
-    pub fn missing_in_range(
-        &self,
-        pages: &impl Pages,
-        first: &[u8],
-        last: &[u8],
-        visit: &mut dyn FnMut(PageId),
-    ) {
-        let mut due = vec![(self.root, None)];
-        while let Some((id, above)) = due.pop().filter(|(id, _)| *id != PageId::NONE) {
-            match self.page(pages, id, above) {
-                Err(TreeError::Missing(_)) => visit(id),
-                Ok(page) if page.level() > 0 => {
-                    let children = page.child_for(first)..=page.child_for(last);
-                    due.extend(children.rev().map(|at| (page.child(at), Some(page.level()))));
-                }
-                _ => {}
-            }
-        }
-    }
-
-    /// Bytes of the leaves with keys from `first` on and before `last`.
-    pub fn range_bytes(
-        &self,
-        pages: &impl Pages,
-        first: &[u8],
-        last: &[u8],
-    ) -> Result<u64, TreeError> {
-        let mut cursor = Cursor::new(*self, pages, first, Some(last))?;
-        let mut bytes = 0;
-        while let Some(leaf) = cursor.next_leaf()? {
-            bytes += leaf.page.encoded_len() as u64;
-        }
-        Ok(bytes)
-    }
-
     /// Removes the first `max_items` items from `first` on and before `last`; says how many there
     /// were.
     ///
     /// # Panics
-    /// If `max_items` is more than [`Tree::touch_range`] answers.
+    /// If `max_items` reaches beyond what [`Tree::touch_range`] has covered.
     pub fn remove_range(
         &mut self,
         pages: &mut impl Pages,

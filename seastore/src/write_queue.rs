@@ -4,44 +4,63 @@
 //! and old blocks that it needs. If all are in memory it is applied at once (`apply`), which is the usual case. Otherwise
 //! it waits here for their fetch, and so does everything that is submitted after it. A read of an object with a waiting
 //! transaction takes its place in the queue too.
+//!
+//! A transaction that removes or copies much of an omap is applied over several turns (`omap_work`). It stays first in
+//! the queue meanwhile.
 
 mod admission;
 mod apply;
 mod class;
+mod omap_work;
+mod page_wait;
 
-use crate::core::{Core, FetchError, Status, Waiter};
-use crate::device::FetchKey;
+use crate::core::{Core, FetchError, Status};
+use crate::device::Io;
 use crate::event::{ReadError, StoreEvent, SubmitError};
+use crate::format::BLOCK;
 use crate::meta::touch::{Needs, Takes, Toucher};
 use crate::reads::Reads;
 use crate::relocator::Relocator;
-use crate::tree::pages::PageId;
-use crate::txn::{Transaction, TxnOp};
+use crate::txn::{ObjectName, Transaction, TxnOp};
 use admission::Admitted;
 use apply::{Applier, Scratch};
-use std::collections::VecDeque;
+use omap_work::{OmapWork, TURN_STEPS};
+use page_wait::PageWait;
+use std::collections::{BTreeMap, VecDeque};
 use types::HObject;
+use types::node::BLOCK_SIZE;
 
 /// The pages of this many waiting transactions are fetched together.
 const PREFETCH: usize = 64;
-/// A transaction that has missed so often may need more pages than the cache holds. Until it is applied, no page is
-/// evicted and none is prefetched for others.
-const TRIES_MAX: u32 = 8;
-/// A transaction that misses more pages than this is tried again when all have arrived, and not after each. Every try
-/// walks the whole transaction.
-const MANY_PAGES: usize = 32;
+/// The steps that a queued transaction counts as, so that a long queue is applied over several turns.
+const TRANSACTION_STEPS: u64 = 4;
+/// Staged blocks are dropped beyond this number, because a busy queue never runs empty.
+const STAGED_MAX: usize = 1024;
 
 enum Entry {
     Transaction(Queued),
     /// The ID of a read of an object that an earlier entry changes.
     Read(u64),
+    /// The token of a fetch that ends when the earlier entries are done.
+    Caller(u64),
 }
 
 struct Queued {
     token: u64,
+    /// The operations that have not been applied.
     ops: Vec<TxnOp>,
+    /// The objects of all its operations.
+    objects: Vec<ObjectName>,
     admitted: Admitted,
     is_prerequisite: bool,
+    wait: PageWait,
+}
+
+/// The first transaction has been applied in part.
+struct Begun {
+    /// What comes before its remaining operations.
+    work: Option<OmapWork>,
+    has_large_values: bool,
 }
 
 /// What the walk has found out about a transaction whose pages are in memory.
@@ -50,6 +69,8 @@ struct Touched {
     takes: Option<Takes>,
     /// It may write, replace or remove large values.
     has_large_values: bool,
+    /// It may take several turns.
+    is_long: bool,
     /// The most bytes, and the most large values, that one of its onodes has.
     onode_bytes: u64,
     large_values: u64,
@@ -58,12 +79,13 @@ struct Touched {
 #[derive(Default)]
 pub(crate) struct WriteQueue {
     entries: VecDeque<Entry>,
-    /// How often the first transaction has missed.
-    front_tries: u32,
-    /// The pages for which the first transaction waits, if they are more than [`MANY_PAGES`].
-    front_pages: Vec<PageId>,
-    /// The tokens of the fetches that end when the queue is empty.
-    callers: Vec<u64>,
+    /// How often the queued transactions name each object.
+    objects: BTreeMap<ObjectName, u32>,
+    begun: Option<Begun>,
+    /// The steps that have been taken in this turn.
+    steps: u64,
+    /// Those were all, and [`WriteQueue::on_next_turn`] continues.
+    is_paused: bool,
     /// A prerequisite has been refused, and the caller may not know that yet.
     is_halted: bool,
     scratch: Scratch,
@@ -94,20 +116,29 @@ impl WriteQueue {
             return Err(SubmitError::Busy);
         }
         let admitted = Admitted::new(core, txn)?;
+        let mut wait = PageWait::default();
         if self.entries.is_empty() && !reads.must_precede(&txn.ops) {
-            let (needs, touched) =
+            let (needs, mut touched) =
                 touch(core, &txn.ops, &admitted, admitted.needs_exact_count(core));
             if needs.is_empty() {
-                let has_large_values = prepare(core, &txn.ops, &admitted, touched)?;
-                let mut applier = Applier { core, relocator, scratch: &mut self.scratch };
-                applier.apply(std::mem::take(&mut txn.ops), has_large_values, token);
+                prepare(core, &txn.ops, &admitted, &mut touched)?;
+                // Until its last part is applied, all its objects count as changed by a queued transaction.
+                let objects = if touched.is_long { objects_of(&txn.ops) } else { Vec::new() };
+                let ops = std::mem::take(&mut txn.ops);
+                if let Some(ops) = self.begin(core, relocator, ops, &touched, token) {
+                    let is_prerequisite = txn.is_prerequisite;
+                    self.enqueue(
+                        core,
+                        Queued { token, ops, objects, admitted, is_prerequisite, wait },
+                    );
+                }
                 return Ok(());
             }
-            fetch(core, needs);
+            wait.fetch(core, needs, |core| drop(touch(core, &txn.ops, &admitted, false)));
         }
-        core.claims.queue.bytes += admitted.bytes();
         let (ops, is_prerequisite) = (std::mem::take(&mut txn.ops), txn.is_prerequisite);
-        self.push(core, Entry::Transaction(Queued { token, ops, admitted, is_prerequisite }));
+        let objects = objects_of(&ops);
+        self.enqueue(core, Queued { token, ops, objects, admitted, is_prerequisite, wait });
         Ok(())
     }
 
@@ -120,44 +151,97 @@ impl WriteQueue {
         self.push(core, Entry::Read(read));
     }
 
+    /// Makes [`StoreEvent::Fetched`] with `token` follow the present entries, of which there must be one.
+    pub fn push_caller(&mut self, core: &mut Core, token: u64) {
+        self.push(core, Entry::Caller(token));
+    }
+
     fn push(&mut self, core: &mut Core, entry: Entry) {
         self.entries.push_back(entry);
         core.claims.queue.len = self.entries.len();
+    }
+
+    fn enqueue(&mut self, core: &mut Core, queued: Queued) {
+        core.claims.queue.bytes += queued.admitted.bytes();
+        queued.objects.iter().for_each(|o| *self.objects.entry(o.clone()).or_default() += 1);
+        self.push(core, Entry::Transaction(queued));
+    }
+
+    /// Forgets a transaction that has left the queue.
+    fn end(&mut self, core: &mut Core, queued: Queued) {
+        core.claims.queue.bytes -= queued.admitted.bytes();
+        for o in &queued.objects {
+            match self.objects.get_mut(o) {
+                Some(count) if *count > 1 => *count -= 1,
+                _ => drop(self.objects.remove(o)),
+            }
+        }
+        queued.wait.end(core);
+        if core.fetcher.staged.len() > STAGED_MAX {
+            core.fetcher.staged.clear();
+        }
     }
 
     pub fn is_empty(&self) -> bool {
         self.entries.is_empty()
     }
 
+    /// Whether a transaction has been applied in part. No page may be evicted then, and the journal's group of records
+    /// must not end.
+    pub fn is_within_transaction(&self) -> bool {
+        self.begun.is_some()
+    }
+
     /// Whether a waiting transaction concerns the object.
     #[inline]
     pub fn has_changes_to(&self, o: &HObject) -> bool {
-        let concerns = |entry: &Entry| match entry {
-            Entry::Transaction(queued) => {
-                queued.ops.iter().any(|op| op.objects().any(|of| **of == *o))
-            }
-            Entry::Read(_) => false,
-        };
-        !self.is_empty() && self.entries.iter().any(concerns)
+        self.objects.contains_key(o)
     }
 
-    /// Makes [`StoreEvent::Fetched`] with `token` follow when the queue, which is not empty, has become so.
-    pub fn wake_when_empty(&mut self, token: u64) {
-        self.callers.push(token);
+    /// The operations that wait to be applied.
+    pub fn ops(&self) -> impl Iterator<Item = &TxnOp> {
+        self.entries.iter().flat_map(|entry| match entry {
+            Entry::Transaction(queued) => &queued.ops[..],
+            _ => &[],
+        })
     }
 
     pub fn has_caller(&self, token: u64) -> bool {
-        self.callers.contains(&token)
+        self.entries.iter().any(|entry| matches!(entry, Entry::Caller(of) if *of == token))
     }
 
     /// Forgets the callers that wait for the queue, and returns their tokens.
     pub fn take_callers(&mut self) -> Vec<u64> {
-        std::mem::take(&mut self.callers)
+        let mut tokens = Vec::new();
+        self.entries.retain(|entry| match entry {
+            Entry::Caller(token) => {
+                tokens.push(*token);
+                false
+            }
+            _ => true,
+        });
+        tokens
     }
 
-    /// Tries again if the first transaction waits for free space.
+    /// Ends a turn, and tries again if the first transaction waits for free space.
     pub fn step(&mut self, core: &mut Core, reads: &mut Reads, relocator: &mut Relocator) {
         if std::mem::take(&mut core.claims.queue.is_held) {
+            self.drain(core, reads, relocator);
+        }
+        self.steps = 0;
+    }
+
+    /// Stops until the next turn. The caller runs a turn only after an input, so a read of the superblock brings one.
+    fn pause(&mut self, core: &mut Core) {
+        if !std::mem::replace(&mut self.is_paused, true) {
+            core.device.read(Io::NextTurn, 0, BLOCK_SIZE);
+        }
+    }
+
+    /// Takes the completion of [`Io::NextTurn`].
+    pub fn on_next_turn(&mut self, core: &mut Core, reads: &mut Reads, relocator: &mut Relocator) {
+        (self.is_paused, self.steps) = (false, 0);
+        if core.is_ready() {
             self.drain(core, reads, relocator);
         }
     }
@@ -168,89 +252,145 @@ impl WriteQueue {
         core.claims.free_bytes_wanted.set(0);
         if let Some(Entry::Transaction(queued)) = self.entries.pop_front() {
             self.refuse(core, &queued, None);
+            self.end(core, queued);
         }
-        self.front_tries = 0;
-        self.front_pages.clear();
         self.drain(core, reads, relocator);
     }
 
-    /// Applies transactions and resumes reads, in order, until one has to wait.
+    /// Applies transactions and resumes reads and callers, in order, until one has to wait.
     pub fn drain(&mut self, core: &mut Core, reads: &mut Reads, relocator: &mut Relocator) {
         while let Some(entry) = self.entries.pop_front() {
             match entry {
                 Entry::Read(id) => reads.resume(core, id),
-                Entry::Transaction(queued) if self.is_halted => {
-                    core.claims.queue.bytes -= queued.admitted.bytes()
+                Entry::Caller(token) => {
+                    core.events.push(StoreEvent::Fetched { token, result: Ok(()) })
                 }
-                Entry::Transaction(queued) => {
-                    if !self.try_apply(core, reads, relocator, queued) {
+                Entry::Transaction(mut queued) => {
+                    if !self.is_halted && !self.try_apply(core, reads, relocator, &mut queued) {
+                        self.entries.push_front(Entry::Transaction(queued));
+                        self.prefetch(core);
                         break;
                     }
-                    self.front_tries = 0;
-                    self.front_pages.clear();
+                    self.end(core, queued);
                 }
             }
         }
         core.claims.queue.len = self.entries.len();
-        core.claims.queue.pins_pages = self.front_tries >= TRIES_MAX;
         if self.entries.is_empty() {
             core.fetcher.staged.clear();
-            let callers = self.take_callers().into_iter();
-            core.events.extend(callers.map(|token| StoreEvent::Fetched { token, result: Ok(()) }));
         }
     }
 
-    /// Applies or refuses the transaction that was first. Returns false if it has put it back instead.
+    /// Applies or refuses the first transaction. Returns false if it has to wait instead.
     fn try_apply(
         &mut self,
         core: &mut Core,
         reads: &Reads,
         relocator: &mut Relocator,
-        queued: Queued,
+        queued: &mut Queued,
     ) -> bool {
-        if reads.must_precede(&queued.ops) || self.awaits_many_pages(core) {
-            self.entries.push_front(Entry::Transaction(queued));
+        if self.steps >= TURN_STEPS {
+            self.pause(core);
+        }
+        if self.is_paused || queued.wait.is_waiting(core) {
+            return false;
+        }
+        if let Some(begun) = self.begun.take() {
+            return self.continue_begun(core, relocator, queued, begun);
+        }
+        if reads.must_precede(&queued.ops) {
             return false;
         }
         let counting = queued.admitted.needs_exact_count(core);
-        let (needs, touched) = touch(core, &queued.ops, &queued.admitted, counting);
+        let (needs, mut touched) = touch(core, &queued.ops, &queued.admitted, counting);
         if !needs.is_empty() {
             if let Some(error) = core.fetcher.error_of(&needs) {
-                self.refuse(core, &queued, Some(error));
+                self.refuse(core, queued, Some(error));
                 return true;
             }
-            if needs.pages.len() > MANY_PAGES {
-                self.front_pages.clone_from(&needs.pages);
-                self.front_tries = self.front_tries.max(TRIES_MAX);
-            }
-            fetch(core, needs);
-            self.entries.push_front(Entry::Transaction(queued));
-            self.front_tries = self.front_tries.saturating_add(1);
-            self.prefetch(core);
+            let walk = |core: &Core| drop(touch(core, &queued.ops, &queued.admitted, false));
+            queued.wait.fetch(core, needs, walk);
             return false;
         }
-        match prepare(core, &queued.ops, &queued.admitted, touched) {
-            Ok(has_large_values) => {
-                core.claims.queue.bytes -= queued.admitted.bytes();
-                Applier { core, relocator, scratch: &mut self.scratch }.apply(
-                    queued.ops,
-                    has_large_values,
-                    queued.token,
-                );
+        match prepare(core, &queued.ops, &queued.admitted, &mut touched) {
+            Ok(()) => {
+                let ops = std::mem::take(&mut queued.ops);
+                let rest = self.begin(core, relocator, ops, &touched, queued.token);
+                self.steps += TRANSACTION_STEPS;
+                rest.map(|ops| queued.ops = ops).is_none()
             }
             Err(SubmitError::Busy) => {
                 core.claims.queue.is_held = true;
-                self.entries.push_front(Entry::Transaction(queued));
-                return false;
+                false
             }
-            Err(_) => self.refuse(core, &queued, None),
+            Err(_) => {
+                self.refuse(core, queued, None);
+                true
+            }
         }
-        true
     }
 
-    /// Drops a queued transaction whose metadata cannot be read, or with `None` one that turned out not to fit.
+    /// Applies a transaction that has passed all checks. If it needs further turns, returns its remaining operations.
+    fn begin(
+        &mut self,
+        core: &mut Core,
+        relocator: &mut Relocator,
+        ops: Vec<TxnOp>,
+        &Touched { has_large_values, is_long, .. }: &Touched,
+        token: u64,
+    ) -> Option<Vec<TxnOp>> {
+        let data_bytes: u64 = ops.iter().map(TxnOp::data_bytes).sum();
+        core.count_operation(data_bytes / BLOCK);
+        core.counters.user_bytes += data_bytes;
+        // Earlier transactions would otherwise become durable only together with this one.
+        if is_long && core.journal.transactions() > 0 {
+            core.commit();
+        }
+        let steps = is_long.then(|| TURN_STEPS.saturating_sub(self.steps));
+        let mut applier = Applier { core, relocator, scratch: &mut self.scratch, steps };
+        let rest = applier.apply(ops, has_large_values, token);
+        self.steps = applier.steps.map_or(self.steps, |left| TURN_STEPS - left);
+        let (work, ops) = rest?;
+        self.begun = Some(Begun { work: Some(work), has_large_values });
+        self.pause(core);
+        Some(ops)
+    }
+
+    /// Applies the next part of the first transaction. Returns whether that was the last.
+    fn continue_begun(
+        &mut self,
+        core: &mut Core,
+        relocator: &mut Relocator,
+        queued: &mut Queued,
+        Begun { work, has_large_values }: Begun,
+    ) -> bool {
+        let steps = Some(TURN_STEPS - self.steps);
+        let mut applier = Applier { core, relocator, scratch: &mut self.scratch, steps };
+        let mut work = work.and_then(|work| applier.advance(work));
+        applier.end_part();
+        if work.is_none() {
+            // The pages are still in memory, but blocks that are written in part may have moved or become durable.
+            let blocks = touch(applier.core, &queued.ops, &queued.admitted, false).0.blocks;
+            if !blocks.is_empty() {
+                queued.wait.fetch(core, Needs { blocks, ..Needs::default() }, |_| ());
+                self.begun = Some(Begun { work, has_large_values });
+                return false;
+            }
+            let ops = std::mem::take(&mut queued.ops);
+            let Some(rest) = applier.apply(ops, has_large_values, queued.token) else {
+                // The other parts of the store get a turn before another long transaction can begin.
+                self.steps = TURN_STEPS;
+                return true;
+            };
+            (work, queued.ops) = (Some(rest.0), rest.1);
+        }
+        self.begun = Some(Begun { work, has_large_values });
+        self.pause(core);
+        false
+    }
+
+    /// Reports a queued transaction whose metadata cannot be read, or with `None` one that turned out not to fit.
     fn refuse(&mut self, core: &mut Core, queued: &Queued, error: Option<FetchError>) {
-        core.claims.queue.bytes -= queued.admitted.bytes();
         self.is_halted = queued.is_prerequisite;
         let object = queued.ops.iter().find_map(|op| op.object().cloned());
         let error = match error {
@@ -260,22 +400,20 @@ impl WriteQueue {
         core.events.push(StoreEvent::Refused { token: queued.token, error });
     }
 
-    /// Whether one of `front_pages` is still being read. A failed read has to be looked at now, as it is then forgotten.
-    fn awaits_many_pages(&mut self, core: &Core) -> bool {
-        while self.front_pages.pop_if(|page| !core.fetcher.is_reading_page(*page)).is_some() {}
-        !self.front_pages.is_empty() && !core.fetcher.has_failed()
-    }
-
     /// Fetches what the transactions behind the first one are likely to need.
-    fn prefetch(&self, core: &mut Core) {
-        let count = if self.front_tries < TRIES_MAX { PREFETCH } else { 0 };
-        for entry in self.entries.iter().take(count).skip(1) {
-            if let Entry::Transaction(queued) = entry {
-                let (needs, _) = touch(core, &queued.ops, &queued.admitted, false);
-                fetch(core, needs);
+    fn prefetch(&mut self, core: &mut Core) {
+        for entry in self.entries.iter_mut().take(PREFETCH).skip(1) {
+            if let Entry::Transaction(Queued { ops, admitted, wait, .. }) = entry {
+                wait.prefetch(core, |core| touch(core, ops, admitted, false).0);
             }
         }
     }
+}
+
+fn objects_of(ops: &[TxnOp]) -> Vec<ObjectName> {
+    let mut objects: Vec<_> = ops.iter().flat_map(TxnOp::objects).cloned().collect();
+    objects.dedup();
+    objects
 }
 
 /// Finds what the operations need that is not in memory. It also counts what they take, with `counting` or if they
@@ -296,32 +434,26 @@ fn touch(core: &Core, ops: &[TxnOp], admitted: &Admitted, counting: bool) -> (Ne
         toucher.new_blocks();
     }
     let is_scattered = toucher.leaf_blocks_max > core.segments.blocks() as u64;
+    let is_long = omap_work::is_long(toucher.ranges);
     let (needs, takes) = toucher.finish();
     if is_scattered && !counting && needs.is_empty() {
         return touch(core, ops, admitted, true);
     }
-    (needs, Touched { takes, has_large_values, onode_bytes, large_values })
+    (needs, Touched { takes, has_large_values, is_long, onode_bytes, large_values })
 }
 
-fn fetch(core: &mut Core, needs: Needs) {
-    core.fetch_pages(needs.pages, Waiter::Queue);
-    for (place, crc) in needs.blocks {
-        core.fetch(FetchKey::Block(place, crc), Waiter::Queue);
-    }
-}
-
-/// The last checks before a transaction is applied. Returns whether it may concern large values.
+/// The last checks before a transaction is applied.
 fn prepare(
     core: &mut Core,
     ops: &[TxnOp],
     admitted: &Admitted,
-    touched: Touched,
-) -> Result<bool, SubmitError> {
-    touched.takes.map_or(Ok(()), |takes| admitted.check_exact(core, takes))?;
+    touched: &mut Touched,
+) -> Result<(), SubmitError> {
+    touched.takes.take().map_or(Ok(()), |takes| admitted.check_exact(core, takes))?;
     admitted.check_onodes(ops, touched.onode_bytes, touched.large_values)?;
     let superblock = &core.config.superblock;
     if !admitted.has_large_values() || superblock.is_extended {
-        return Ok(touched.has_large_values);
+        return Ok(());
     }
     if superblock.zones.is_some() {
         let what = "a large value on a zoned device that has not been upgraded to format 12";
@@ -335,7 +467,7 @@ fn prepare(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::device::Io;
+    use crate::core::Waiter;
     use crate::testing::{Rig, name, write};
     use crate::tree::page::{Page, PageKind};
 
@@ -361,7 +493,7 @@ mod tests {
         submit(&mut queue, &mut rig, TxnOp::Write { o: name(1), offset: 1, data: "x".into() }, 1)
             .unwrap();
         submit(&mut queue, &mut rig, write(2, 0, 1, 2), 2).unwrap();
-        queue.wake_when_empty(3);
+        queue.push_caller(&mut rig.core, 3);
         assert_eq!([1, 2, 3].map(|n| queue.has_changes_to(&name(n))), [true, true, false]);
         assert!(rig.core.claims.queue.bytes > 2 * 4096 && rig.core.meta.objects == 1);
         let done = rig.run_device().remove(0);

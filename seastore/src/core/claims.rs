@@ -45,8 +45,6 @@ pub(crate) struct QueueClaim {
     pub bytes: u64,
     /// The first transaction has its pages, and waits for free space.
     pub is_held: bool,
-    /// The first transaction may need more pages than the cache holds, so none may be evicted.
-    pub pins_pages: bool,
 }
 
 /// Written by the cleaner.

@@ -5,6 +5,7 @@
 //! completion returns an [`Arrival`], and the store resumes the waiters.
 
 mod rebuild;
+mod sets;
 
 use super::{Core, Status};
 use crate::device::{FetchKey, Gather, Io};
@@ -18,6 +19,7 @@ use crate::tree::pages::{PageId, Pages};
 use crate::txn::ObjectName;
 use bytes::Bytes;
 use rebuild::PageRebuild;
+use sets::SetFetches;
 use std::collections::{BTreeMap, BTreeSet};
 use types::hash::crc32c;
 use types::node::{BLOCK_SIZE, IoError};
@@ -48,8 +50,10 @@ pub(crate) enum Waiter {
     Read(u64),
     /// The caller of [`crate::Store::fetch`] with this token.
     Caller(u64),
-    /// The cleaner, or other background work that its next step takes up.
+    /// The fetch of a set of pages with this ID, which has a waiter of its own.
+    Set(u64),
     Cleaner,
+    Garbage,
     Sweep,
     Mount,
 }
@@ -110,6 +114,7 @@ impl FetchError {
 pub(crate) struct Fetcher {
     /// Fetched data blocks by their places. The write queue drops them when it runs empty.
     pub staged: BTreeMap<u32, Staged>,
+    pub sets: SetFetches,
     waiters: BTreeMap<FetchKey, Vec<Waiter>>,
     /// The fetch that has failed, while its waiters are resumed. A later access reads the device again.
     failed: Option<(FetchKey, FetchError)>,
@@ -150,6 +155,11 @@ impl Fetcher {
         self.waiters.len()
     }
 
+    /// Whether `waiter` will be resumed for `key`. What it once asked for may be in flight again for another one.
+    pub fn is_reading_for(&self, key: FetchKey, waiter: Waiter) -> bool {
+        self.waiters.get(&key).is_some_and(|waiters| waiters.contains(&waiter))
+    }
+
     pub fn is_reading_page(&self, id: PageId) -> bool {
         self.waiters.contains_key(&FetchKey::Page(id))
     }
@@ -161,6 +171,7 @@ impl Fetcher {
 
     pub fn has_caller(&self, token: u64) -> bool {
         self.waiters.values().any(|waiters| waiters.contains(&Waiter::Caller(token)))
+            || self.sets.has_waiter(Waiter::Caller(token))
     }
 
     pub fn has_pages_to_rewrite(&self) -> bool {
@@ -169,7 +180,7 @@ impl Fetcher {
 
     /// Forgets all waiters, and returns the tokens of the callers among them.
     pub fn abort(&mut self) -> impl Iterator<Item = u64> + use<> {
-        std::mem::take(&mut self.waiters).into_values().flatten().filter_map(
+        std::mem::take(&mut self.waiters).into_values().flatten().chain(self.sets.abort()).filter_map(
             |waiter| match waiter {
                 Waiter::Caller(token) => Some(token),
                 _ => None,

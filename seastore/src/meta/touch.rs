@@ -8,6 +8,7 @@ use crate::meta::{CHUNK, GROUP, Meta, REMOVE_KEYS_MAX};
 use crate::root::Garbage;
 use crate::tree::TreeError;
 use crate::tree::pages::{MissingPage, PageId};
+use crate::tree::range::RangeSize;
 use crate::txn::{ObjectName, TxnOp, copies_bytes};
 use bytes::Bytes;
 use std::rc::Rc;
@@ -75,6 +76,8 @@ pub(crate) struct Toucher<'a> {
     pub large_values_max: usize,
     /// An upper bound on the blocks of the leaves that become dirty. It counts a leaf each time that it is touched.
     pub leaf_blocks_max: u64,
+    /// The sum of the ranges of omaps that are removed or copied.
+    pub ranges: RangeSize,
     /// Whether the data of the block at a place are at hand.
     at_hand: &'a dyn Fn(u32) -> bool,
     /// What the changes take of memory and journal, if that is asked for.
@@ -115,6 +118,7 @@ impl<'a> Toucher<'a> {
             onode_bytes_max: 0,
             large_values_max: 0,
             leaf_blocks_max: 0,
+            ranges: RangeSize::default(),
             at_hand,
             takes: None,
         }
@@ -252,17 +256,21 @@ impl<'a> Toucher<'a> {
             self.omap_range(&first, &last);
         }
     }
-    fn omap_range(&mut self, first: &[u8], last: &[u8]) {
+    fn omap_range(&mut self, first: &[u8], last: &[u8]) -> RangeSize {
         let meta = self.meta;
         let found = meta.omap.touch_range(&meta.pager, first, last, usize::MAX);
+        let size = self.needs.note(found).unwrap_or_default();
         if let Err(TreeError::Missing(MissingPage(missed))) = found {
-            meta.omap.missing_in_range(&meta.pager, first, last, &mut |id| {
-                self.needs.pages.extend((id != missed).then_some(id))
+            meta.omap.range_pages(&meta.pager, first, last, &mut |id, is_resident| {
+                self.needs.pages.extend((!is_resident && id != missed).then_some(id));
+                true
             });
         }
-        self.needs.note(found);
         // The first leaf and the last one; those between go.
         self.dirties(2);
+        self.ranges.items += size.items;
+        self.ranges.bytes += size.bytes;
+        size
     }
     /// The id of the object's omap, which may be one that is not there yet.
     fn omap(&mut self, o: &ObjectName) -> Option<u64> {
@@ -307,11 +315,10 @@ impl<'a> Toucher<'a> {
     fn whole_omap(&mut self, onode: OnodeRef<'a>) {
         if onode.omap_id() != 0 {
             let (first, last) = key::omap_range(onode.omap_id());
-            self.omap_range(&first, &last);
+            let size = self.omap_range(&first, &last);
             self.new_omap();
-            let meta = self.meta;
             if let Some(takes) = &mut self.takes {
-                takes.copied += meta.omap.range_bytes(&meta.pager, &first, &last).unwrap_or(0);
+                takes.copied += size.bytes;
             }
         }
     }
@@ -523,12 +530,7 @@ impl<'a> Toucher<'a> {
             Some(Garbage::Omap { id }) => {
                 let (first, last) = key::omap_range(*id);
                 let meta = self.meta;
-                let touch = |leaves| meta.omap.touch_range(&meta.pager, &first, &last, leaves);
-                // Leaves may be empty: then it takes more of them.
-                let found = self.needs.note(touch(steps as usize));
-                if found.is_some_and(|items| items < steps as usize) {
-                    self.needs.note(touch(usize::MAX));
-                }
+                self.needs.note(meta.omap.touch_range(&meta.pager, &first, &last, steps as usize));
             }
             Some(Garbage::Laddrs { first, blocks }) => {
                 self.laddrs(*first, (*blocks).min(steps as u64));

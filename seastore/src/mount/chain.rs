@@ -18,7 +18,6 @@ use crate::journal::digest::Digest;
 use crate::journal::record::{COLD, FILLS, FIRST, HEADER_BYTES, MORE, RAW, RESUMED, RecordHeader};
 use crate::meta::change::Change;
 use crate::meta::change::reader::ChangeReader;
-use crate::segments::Use;
 use bytes::{Bytes, BytesMut};
 use std::collections::VecDeque;
 use std::ops::Range;

@@ -12,6 +12,7 @@ use crate::segments::Segments;
 use crate::tree::TreeError;
 use bytes::Bytes;
 use std::collections::VecDeque;
+use std::ops::Range;
 use types::hash::crc32c;
 use types::node::BLOCK_SIZE;
 
@@ -56,6 +57,8 @@ struct Request {
 pub(super) struct Plan {
     /// The end of the result: that of the read, or of the object if that comes first.
     end: u64,
+    /// The blocks of the object that it covers.
+    pub blocks: Range<u32>,
     spans: Vec<Span>,
     requests: Vec<Request>,
     /// The indexes of the requests that were extended last.
@@ -67,6 +70,7 @@ pub(super) struct Plan {
 impl Plan {
     /// Fills an empty plan. Returns false if the object or the large value does not exist.
     pub fn make(&mut self, core: &Core, read: &ReadRequest) -> Result<bool, TreeError> {
+        self.blocks = 0..0;
         let Some(onode) = core.meta.onode_ref(&read.object)? else { return Ok(false) };
         let (base, size) = if read.purpose == Purpose::Value {
             let mut extents = onode.large_values().iter().map(|(_, _, extent)| extent);
@@ -83,6 +87,7 @@ impl Plan {
         }
         let (first, end) =
             (base + (read.offset / BLOCK) as u32, base + self.end.div_ceil(BLOCK) as u32);
+        self.blocks = first..end;
         let mut at = first;
         for run in onode.overlaps(first, end) {
             self.add_hole(run.block - at);

@@ -86,7 +86,10 @@ impl Store {
     /// Evicts what exceeds the cache, for callers that do not call [`Store::end_of_turn`].
     pub fn trim_cache(&mut self) {
         self.evict_values();
-        self.phase.core_mut().meta.pager.evict();
+        if !self.queue.is_within_transaction() {
+            self.phase.core_mut().meta.pager.evict();
+            self.phase.core_mut().release_sets();
+        }
     }
 
     /// The page that `error` is about. `None` for other errors, and if the pages above it have left the cache since it

@@ -12,7 +12,7 @@ use crate::meta::large::{ValueExtent, ValueKey, ValueKind};
 use crate::meta::onode::OnodeRef;
 use crate::miss::{Miss, MissKind, MissingValue, ValueId};
 use crate::onode_limits::attribute_cost;
-use crate::txn::ObjectName;
+use crate::txn::{ObjectName, TxnOp};
 use bytes::Bytes;
 use types::{HObject, PgId};
 
@@ -235,7 +235,8 @@ impl Store {
             _ => prefix,
         };
         let first = key::omap_key(onode.omap_id(), from);
-        self.core().meta.omap.scan(&self.core().meta.pager, &first, &mut |stored, value| {
+        let meta = &self.core().meta;
+        let scanned = meta.omap.scan(&meta.pager, &first, &mut |stored, value| {
             let Ok((id, Some(key))) = key::split_omap_key(stored) else { return false };
             if id != onode.omap_id() || !key.starts_with(prefix) {
                 return false;
@@ -249,8 +250,25 @@ impl Store {
             left -= 1;
             ended = !visit(key, Value::of(&onode, ValueKind::OmapValue, key, value));
             !ended
+        });
+        scanned.map_err(|error| {
+            let end = key::omap_range(onode.omap_id()).1;
+            self.widen_miss(self.scan_miss(meta.omap, &first, &end, error), || {
+                _ = meta.onode_ref(o)
+            })
         })?;
         if ended { Ok(()) } else { answer }
+    }
+
+    /// The number of keys with `first <= key < last`. It takes a constant time for each page.
+    pub fn omap_range_count(&self, o: &HObject, first: &[u8], last: &[u8]) -> Result<u64, Miss> {
+        let Some(onode) = self.omap_of(o)? else { return Ok(0) };
+        let [first, last] = [first, last].map(|key| key::omap_key(onode.omap_id(), key));
+        let meta = &self.core().meta;
+        let measured = meta.omap.measure_range(&meta.pager, &first, &last, usize::MAX);
+        let (size, _) =
+            measured.map_err(|error| self.scan_miss(meta.omap, &first, &last, error))?;
+        Ok(size.items as u64)
     }
 
     /// Objects with `start <= name < end` in order, at most `max`. A PG's meta object (empty name)
@@ -261,24 +279,35 @@ impl Store {
         end: &HObject,
         max: usize,
     ) -> Result<Vec<ObjectName>, Miss> {
-        if !self.queue.is_empty() {
-            return Err(Miss(MissKind::Queue));
-        }
         self.injected_misses.check(self.core(), start, Access::List)?;
-        let mut found = Vec::new();
+        let mut found: Vec<ObjectName> = Vec::new();
         if max == 0 {
             return Ok(found);
         }
-        let (start, end) = (key::encode_name(start), key::encode_name(end));
-        self.core().meta.onodes.scan(&self.core().meta.pager, &start, &mut |name, _| {
-            if name >= &end[..] {
+        let (first, last) = (key::encode_name(start), key::encode_name(end));
+        let meta = &self.core().meta;
+        let scanned = meta.onodes.scan(&meta.pager, &first, &mut |name, _| {
+            if name >= &last[..] {
                 return false;
             }
             if let Ok(o) = key::decode_name(name) {
                 found.push(o.into());
             }
             found.len() < max
-        })?;
+        });
+        scanned.map_err(|error| self.scan_miss(meta.onodes, &first, &last, error))?;
+        // A busy queue is never empty, so only the transactions that may alter the result are waited for.
+        let limit = found.last().filter(|_| found.len() == max);
+        let is_covered =
+            |o: &ObjectName| *start <= **o && limit.map_or(**o < *end, |last| o <= last);
+        let is_listed = |o: &ObjectName| found.binary_search(o).is_ok_and(|at| found[at] == *o);
+        let alters = |op: &TxnOp| {
+            let removes = matches!(op, TxnOp::Remove { .. });
+            op.objects().any(|o| is_covered(o) && (removes || !is_listed(o)))
+        };
+        if self.queue.ops().any(alters) {
+            return Err(Miss(MissKind::Queue));
+        }
         Ok(found)
     }
 
@@ -296,9 +325,13 @@ impl Store {
             return Ok(0);
         }
         let mut blocks = 0;
-        for run in onode.overlaps((offset / BLOCK) as u32, end.div_ceil(BLOCK) as u32) {
+        let (meta, range) =
+            (&self.core().meta, (offset / BLOCK) as u32..end.div_ceil(BLOCK) as u32);
+        for run in onode.overlaps(range.start, range.end) {
             let mut count = |block: Option<_>| blocks += block.is_some() as u64;
-            self.core().meta.blocks(run.laddr, run.blocks as u64, &mut count)?;
+            if let Err(error) = meta.blocks(run.laddr, run.blocks as u64, &mut count) {
+                return Err(self.widen_miss(error.into(), || meta.use_groups(o, range)));
+            }
         }
         Ok(blocks * BLOCK)
     }

@@ -5,11 +5,14 @@ use crate::tree::page::{BadPage, PAGE_BYTES, Page, PageKind};
 use crate::tree::pages::{MissingPage, PageId, Pages};
 use crate::tree::s3fifo::S3Fifo;
 use crate::tree::table::{PageTable, Place};
+use std::cell::{Cell, RefCell};
 use std::fmt;
 use std::rc::Rc;
 use types::hash::crc32c;
 
 const BLOCK: u64 = PAGE_BYTES as u64;
+/// The most pages that one call evicts, so that a cache which is far too large shrinks over several turns.
+const EVICTIONS_MAX: usize = 4096;
 
 /// What was read is not the page.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -42,6 +45,10 @@ struct Slot {
     dirty: bool,
     /// Part of the checkpoint under way, which has not placed it yet.
     frozen: bool,
+    /// It is in memory only because it is held, and the cache does not know it.
+    is_aside: bool,
+    /// How often it is held; see [`Pager::hold`].
+    holds: u32,
     /// What the accounts hold for it.
     bytes: u32,
     /// What it took before it became dirty; 0 if it is new.
@@ -97,6 +104,12 @@ pub(crate) struct Pager {
     /// Frozen pages not placed yet.
     unplaced: usize,
     generations: Generations,
+    /// The bytes of the pages that are aside. They do not count against the budget.
+    aside_bytes: usize,
+    /// The pages that have been asked for within [`Pager::record`].
+    recorded: RefCell<Vec<PageId>>,
+    is_recording: Cell<bool>,
+    lookups: Cell<u64>,
 }
 
 impl Pager {
@@ -134,6 +147,10 @@ impl Pager {
             has_replaced: false,
             unplaced: 0,
             generations: Generations::default(),
+            aside_bytes: 0,
+            recorded: RefCell::default(),
+            is_recording: Cell::new(false),
+            lookups: Cell::new(0),
         }
     }
     pub fn set_table(&mut self, table: PageTable) {
@@ -159,6 +176,7 @@ impl Pager {
     /// Forgets a clean page that turned out not to hold what it must.
     pub fn reject(&mut self, id: PageId) {
         self.settle();
+        self.admit(id);
         let slot = &mut self.slots[id.0 as usize];
         if !slot.dirty && !slot.frozen && slot.page.take().is_some() {
             self.generations.invalidate_all();
@@ -191,7 +209,7 @@ impl Pager {
     }
     /// Bytes of pages in memory, without those that only a [`Frozen`] still holds.
     pub fn bytes(&self) -> usize {
-        (self.cache.bytes() as isize + self.growth()) as usize
+        ((self.cache.bytes() + self.aside_bytes) as isize + self.growth()) as usize
     }
     pub fn dirty_bytes(&self) -> usize {
         (self.dirty_bytes as isize + self.growth()) as usize
@@ -291,9 +309,60 @@ impl Pager {
         slot.bytes = page.memory_bytes() as u32;
         slot.page = Some(Rc::new(page));
         slot.since = self.generations.advance();
-        self.cache.insert(id, slot.bytes as usize);
+        if slot.holds > 0 {
+            // So a large set of pages displaces nothing while it is being read.
+            self.set_aside(id);
+        } else {
+            self.cache.insert(id, slot.bytes as usize);
+        }
+    }
+    fn set_aside(&mut self, id: PageId) {
+        let slot = &mut self.slots[id.0 as usize];
+        slot.is_aside = true;
+        self.aside_bytes += slot.bytes as usize;
+        self.cache.reserve(id);
+    }
+    /// Puts the page into the cache if it is aside.
+    fn admit(&mut self, id: PageId) {
+        let slot = &mut self.slots[id.0 as usize];
+        if std::mem::take(&mut slot.is_aside) {
+            self.aside_bytes -= slot.bytes as usize;
+            self.cache.insert(id, slot.bytes as usize);
+        }
+    }
+    /// Keeps these pages in memory, if or once they are there, until [`Pager::release`]. They may exceed the budget.
+    pub fn hold(&mut self, pages: &[PageId]) {
+        for id in pages {
+            self.slots[id.0 as usize].holds += 1;
+        }
+    }
+    pub fn release(&mut self, pages: &[PageId]) {
+        for id in pages {
+            self.slots[id.0 as usize].holds -= 1;
+            if self.slots[id.0 as usize].holds == 0 {
+                self.admit(*id);
+            }
+        }
+    }
+    /// Returns the pages that `walk` asks for, whether they are in memory or not, in the order of their IDs. Leaf hints
+    /// skip no path meanwhile, so the same walk needs no other page.
+    pub fn record(&self, walk: impl FnOnce()) -> Vec<PageId> {
+        let (is_nested, start) = (self.is_recording.replace(true), self.recorded.borrow().len());
+        walk();
+        self.is_recording.set(is_nested);
+        let mut pages =
+            if is_nested { self.recorded.borrow()[start..].to_vec() } else { self.recorded.take() };
+        pages.sort_unstable();
+        pages.dedup();
+        pages.retain(|id| !self.is_unused(*id));
+        pages
+    }
+    /// How often a page has been asked for.
+    pub fn lookups(&self) -> u64 {
+        self.lookups.get()
     }
     fn make_dirty(&mut self, id: PageId) {
+        self.admit(id);
         let slot = &mut self.slots[id.0 as usize];
         if !std::mem::replace(&mut slot.dirty, true) {
             let placed = self.table.get(id).map_or(0, |place| place.blocks as u32 * BLOCK as u32);
@@ -376,17 +445,23 @@ impl Pager {
     pub fn set_budget(&mut self, budget: usize) {
         self.budget = budget;
     }
-    /// Gives up clean pages until the rest is within the budget or there are no more.
+    /// Gives up clean pages until the rest is within the budget or there are no more, but at most [`EVICTIONS_MAX`].
     pub fn evict(&mut self) {
         self.settle();
-        while self.cache.bytes() > self.budget && self.cache.bytes() > self.dirty_bytes {
+        for _ in 0..EVICTIONS_MAX {
+            if self.cache.bytes() <= self.budget.max(self.dirty_bytes) {
+                return;
+            }
             let slots = &self.slots;
             let pinned = |id: PageId| {
                 let slot = &slots[id.0 as usize];
                 slot.dirty || slot.frozen
             };
             let Some(id) = self.cache.evict_next(pinned) else { return };
-            if let Some(inner) = self.slots[id.0 as usize].page.take().filter(|p| p.level() > 0) {
+            let slot = &mut self.slots[id.0 as usize];
+            if slot.holds > 0 {
+                self.set_aside(id);
+            } else if let Some(inner) = slot.page.take().filter(|p| p.level() > 0) {
                 self.generations.invalidate_paths(inner.kind());
             }
         }
@@ -435,6 +510,10 @@ impl Pager {
 
 impl Pages for Pager {
     fn get(&self, id: PageId) -> Result<&Page, MissingPage> {
+        self.lookups.set(self.lookups.get() + 1);
+        if self.is_recording.get() {
+            self.recorded.borrow_mut().push(id);
+        }
         let page = self.slots.get(id.0 as usize).and_then(|slot| slot.page.as_deref());
         let page = page.ok_or(MissingPage(id))?;
         self.cache.touch(id);
@@ -461,6 +540,7 @@ impl Pages for Pager {
     }
     fn free(&mut self, id: PageId) {
         self.settle();
+        self.admit(id);
         let slot = &mut self.slots[id.0 as usize];
         let page = slot.page.take().unwrap_or_else(|| panic!("page {} is not in memory", id.0));
         if page.level() > 0 {
@@ -487,7 +567,8 @@ impl Pages for Pager {
         self.generations.now()
     }
     fn has_path_of(&self, kind: PageKind, leaf: PageId, generation: u64) -> bool {
-        self.generations.has_paths_of(kind, generation)
+        !self.is_recording.get()
+            && self.generations.has_paths_of(kind, generation)
             && self.slots[leaf.0 as usize].since <= generation
     }
 }

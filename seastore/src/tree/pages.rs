@@ -21,6 +21,16 @@ impl fmt::Display for MissingPage {
     }
 }
 
+/// The pages that one access needs in memory together, as far as they are known.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct PageSet {
+    /// A page that the access has missed. Only an error in reading this one is the access's error, because it may
+    /// turn out not to need the others.
+    pub missed: PageId,
+    /// From [`crate::tree::pager::Pager::record`].
+    pub pages: Vec<PageId>,
+}
+
 /// Pages by their ids.
 ///
 /// Walks that only look take `get`, and may end with a page that is missing. Walks that change

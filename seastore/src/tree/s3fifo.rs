@@ -89,6 +89,10 @@ impl S3Fifo {
         entry.frequency.set(0);
         self.put(id, if was == Queue::Ghost { Queue::Main } else { Queue::Small });
     }
+    /// Allows [`S3Fifo::touch`] of a page that has not been inserted.
+    pub fn reserve(&mut self, id: PageId) {
+        self.entry(id);
+    }
     /// The page is used.
     pub fn touch(&self, id: PageId) {
         let frequency = &self.entries[id.0 as usize].frequency;

@@ -250,10 +250,11 @@ fn apply(store: &mut Store, tree: &mut Tree, model: &mut Model, op: Op) {
                 model.insert(key, b"back".to_vec());
             }
         }
-        Op::RemoveRange(first, last, leaves, items) => {
+        Op::RemoveRange(first, last, touched, items) => {
             let there: Vec<_> =
                 model.keys().filter(|k| **k >= first && **k < last).cloned().collect();
-            let can = store.until_found(tree, |t, s| t.touch_range(s, &first, &last, leaves));
+            let can =
+                store.until_found(tree, |t, s| t.touch_range(s, &first, &last, touched)).items;
             assert!(can <= there.len() && (can == 0) == there.is_empty());
             let removed = tree.remove_range(store, &first, &last, items.min(can));
             assert_eq!(removed, items.min(can));
@@ -386,7 +387,7 @@ fn a_tree_shrinks_with_what_it_holds() {
     check(&mut store, &tree);
     assert!(store.pages().len() < full / 20, "{} of {full} pages", store.pages().len());
     assert_eq!(store.get(tree.root).unwrap().level(), 1);
-    assert_eq!(tree.touch_range(&store, &[], &[0xff], usize::MAX), Ok(200));
+    assert_eq!(tree.touch_range(&store, &[], &[0xff], usize::MAX).unwrap().items, 200);
     assert_eq!(tree.remove_range(&mut store, &[], &[0xff], 200), 200);
     assert_eq!((tree, store.pages().len()), (Tree::empty(PageKind::Onode), 0));
 }
@@ -399,7 +400,7 @@ fn a_large_range_goes_in_small_steps() {
     let (first, last) = (100u64.to_be_bytes(), 19_900u64.to_be_bytes());
     let mut steps = 0;
     loop {
-        let can = store.until_found(&tree, |t, s| t.touch_range(s, &first, &last, 4));
+        let can = store.until_found(&tree, |t, s| t.touch_range(s, &first, &last, 200)).items;
         if can == 0 {
             break;
         }
@@ -421,7 +422,7 @@ fn a_range_that_goes_leaf_by_leaf_leaves_no_empty_leaves() {
     let (first, last) = (root.key(5).to_vec(), root.key(root.len() - 5).to_vec());
     loop {
         store.evict(u16::MAX);
-        let can = store.until_found(&tree, |t, s| t.touch_range(s, &first, &last, 1));
+        let can = store.until_found(&tree, |t, s| t.touch_range(s, &first, &last, 1)).items;
         if can == 0 {
             break;
         }

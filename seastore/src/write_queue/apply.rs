@@ -4,6 +4,7 @@
 //! fail. If a block that is written in part cannot be read, the write still succeeds. The new block then gets a checksum
 //! that its contents do not have, so readers keep getting an error for it.
 
+use super::omap_work::OmapWork;
 use crate::core::{Core, Staged};
 use crate::event::{ReadError, StoreEvent};
 use crate::format::BLOCK;
@@ -36,22 +37,37 @@ pub(super) struct Applier<'a> {
     pub core: &'a mut Core,
     pub relocator: &'a mut Relocator,
     pub scratch: &'a mut Scratch,
+    /// The steps that are left for [`OmapWork`] in this turn; `None` if the transaction is applied at once.
+    pub steps: Option<u64>,
 }
 
 impl Applier<'_> {
-    /// Applies the operations of one transaction. `has_large_values` says that they may concern large values.
-    pub fn apply(&mut self, ops: Vec<TxnOp>, has_large_values: bool, token: u64) {
-        let data_bytes: u64 = ops.iter().map(TxnOp::data_bytes).sum();
-        self.core.count_operation(data_bytes / BLOCK);
-        self.core.counters.user_bytes += data_bytes;
-        for mut op in ops {
+    /// Applies the operations of one transaction, or those that are left of it. `has_large_values` says that they may
+    /// concern large values. If the steps run out, returns the rest of the current operation, and the later ones.
+    pub fn apply(
+        &mut self,
+        ops: Vec<TxnOp>,
+        has_large_values: bool,
+        token: u64,
+    ) -> Option<(OmapWork, Vec<TxnOp>)> {
+        let mut ops = ops.into_iter();
+        while let Some(mut op) = ops.next() {
             if has_large_values {
                 self.apply_large_values(&mut op);
             }
-            self.apply_op(op);
+            if let Some(rest) = self.apply_op(op).and_then(|work| self.advance(work)) {
+                self.end_part();
+                return Some((rest, ops.collect()));
+            }
         }
-        self.core.meta.close();
         self.core.journal.put_token(token, &mut self.core.segments);
+        self.end_part();
+        None
+    }
+
+    /// Lets others look at the trees, and submits the records that are full.
+    pub fn end_part(&mut self) {
+        self.core.meta.close();
         self.core.submit_records();
     }
 
@@ -117,7 +133,8 @@ impl Applier<'_> {
         self.core.change(Change::SetLargeValue { o: o.clone(), key, extent: Some(extent) });
     }
 
-    fn apply_op(&mut self, op: TxnOp) {
+    /// Applies `op`, except for the work that it returns.
+    fn apply_op(&mut self, op: TxnOp) -> Option<OmapWork> {
         match op {
             TxnOp::CreateCollection { pg, bits } => {
                 self.core.change(Change::CreateCollection { pg, bits })
@@ -143,17 +160,18 @@ impl Applier<'_> {
             TxnOp::OmapSet { o, pairs } => self.omap_set(&o, pairs),
             TxnOp::OmapRemove { o, keys } => self.core.change(Change::OmapRemove { o, keys }),
             TxnOp::OmapRemoveRange { o, first, last } => {
-                self.core.change(Change::OmapRemoveRange { o, first, last })
+                return Some(OmapWork::RemoveRange { o, first, last });
             }
             TxnOp::OmapClear { o } => self.core.change(Change::OmapClear { o }),
             TxnOp::OmapSetHeader { o, header } => {
                 self.core.change(Change::OmapSetHeader { o, header })
             }
-            TxnOp::Clone { o, to } => self.clone_object(o, to),
+            TxnOp::Clone { o, to } => return self.clone_object(o, to),
             TxnOp::CloneRange { o, to, from_offset, to_offset, len } => {
                 self.clone_range(&o, &to, from_offset, to_offset, len)
             }
         }
+        None
     }
 
     /// The contents of a block of the object, and whether they are intact; `None` for a hole.
@@ -353,7 +371,7 @@ impl Applier<'_> {
         self.core.change(Change::SetSize { o: o.clone(), size });
     }
 
-    fn omap_set(&mut self, o: &ObjectName, pairs: Vec<(Bytes, Bytes)>) {
+    pub fn omap_set(&mut self, o: &ObjectName, pairs: Vec<(Bytes, Bytes)>) {
         self.core.meta.ensured(o);
         for (key, value) in &pairs {
             self.core.meta.omap_set(key, value);
@@ -380,39 +398,15 @@ impl Applier<'_> {
         }
     }
 
-    fn clone_object(&mut self, from: ObjectName, to: ObjectName) {
-        let Some(source) = self.core.meta.opened(&from) else { return };
-        let (id, header_bytes) = (source.omap_id, source.omap_header_bytes);
-        if from == to {
-            return;
-        }
-        self.core.meta.close();
-        let mut pairs = Vec::new();
-        let mut header = Bytes::new();
-        if id != 0 {
-            let (first, last) = key::omap_range(id);
-            let meta = &self.core.meta;
-            meta.omap
-                .scan_range(&meta.pager, &first, &last, &mut |stored, value| {
-                    if let Ok((_, Some(key))) = key::split_omap_key(stored) {
-                        let pair = (Bytes::copy_from_slice(key), Bytes::copy_from_slice(value));
-                        pairs.push(pair);
-                    }
-                    true
-                })
-                .expect("touched");
-            if header_bytes > 0 {
-                let found = self.core.meta.omap_value(id, None).expect("touched");
-                header = Bytes::copy_from_slice(found.unwrap_or(&[]));
-            }
-        }
+    /// Clones all but the omap, whose copy it returns.
+    fn clone_object(&mut self, from: ObjectName, to: ObjectName) -> Option<OmapWork> {
+        let source = self.core.meta.opened(&from).filter(|_| from != to)?.omap_id;
         self.core.change(Change::Clone { from, to: to.clone() });
-        if !pairs.is_empty() {
-            self.omap_set(&to, pairs);
-        }
-        if !header.is_empty() {
-            self.core.change(Change::OmapSetHeader { o: to, header });
-        }
+        (source != 0).then(|| OmapWork::Copy {
+            source,
+            next: key::omap_range(source).0.to_vec(),
+            to,
+        })
     }
 
     fn clone_range(

@@ -81,7 +81,11 @@ fn workload(world: &mut World, first: Model, seed: u64) -> Outcome {
         // Zones are larger than segments.
         (true, true) => 300,
     };
-    for step in 0..steps {
+    let wants_hole = is_cleaning(seed) && !is_zoned(seed);
+    for step in 0..4 * steps {
+        if step >= steps && !(wants_hole && world.store.counters().hole_bytes == 0) {
+            break;
+        }
         let ops = if is_cleaning(seed) { aged_ops(&mut rng) } else { mixed_ops(&mut rng) };
         match world.submit(ops.clone(), step) {
             Ok(()) => accepted.push((step, ops)),

@@ -4,6 +4,7 @@ mod age;
 mod anchors;
 mod behind;
 mod bulk;
+mod cold;
 mod common;
 mod copies;
 mod crash;

@@ -1,0 +1,97 @@
+//! The operations whose work does not follow from their own size: removing a range of an omap, and copying an omap.
+//!
+//! They are applied in parts, each of which is an ordinary change in the journal. If a turn's steps are used up, the rest
+//! follows in later turns. All parts are in the transaction's group of records, so a mount finds all of them or none.
+
+use super::apply::Applier;
+use crate::meta::change::Change;
+use crate::meta::key;
+use crate::tree::range::RangeSize;
+use crate::txn::ObjectName;
+use bytes::Bytes;
+
+/// The steps that the write queue takes in one turn. A step is about a microsecond.
+pub(super) const TURN_STEPS: u64 = 1024;
+/// Copying a pair takes one step, and one more for this many bytes.
+const STEP_BYTES: u64 = 512;
+const LEAF_REMOVAL_STEPS: u64 = 4;
+
+/// Whether removing or copying these ranges may take more than one turn.
+pub(super) fn is_long(ranges: RangeSize) -> bool {
+    ranges.items as u64 + ranges.bytes / STEP_BYTES > TURN_STEPS
+}
+
+/// What is left of one such operation.
+pub(super) enum OmapWork {
+    RemoveRange {
+        o: ObjectName,
+        first: Bytes,
+        last: Bytes,
+    },
+    /// Copies the items of the omap with the ID `source`, from the tree's key `next` on.
+    Copy {
+        source: u64,
+        next: Vec<u8>,
+        to: ObjectName,
+    },
+}
+
+impl Applier<'_> {
+    /// Does as much of `work` as the steps allow, and returns the rest.
+    pub fn advance(&mut self, work: OmapWork) -> Option<OmapWork> {
+        match work {
+            work if self.steps == Some(0) => Some(work),
+            OmapWork::RemoveRange { o, first, last } => {
+                let cut = self.cut(&o, &first, &last);
+                let end = cut.clone().unwrap_or_else(|| last.clone());
+                self.core.change(Change::OmapRemoveRange { o: o.clone(), first, last: end });
+                cut.map(|first| OmapWork::RemoveRange { o, first, last })
+            }
+            OmapWork::Copy { source, next, to } => {
+                self.copy(source, &next, &to).map(|next| OmapWork::Copy { source, next, to })
+            }
+        }
+    }
+
+    /// Takes the steps for removing a range. If they do not suffice, returns the key before which it has to stop.
+    fn cut(&mut self, o: &ObjectName, first: &[u8], last: &[u8]) -> Option<Bytes> {
+        let (steps, meta) = (self.steps.as_mut()?, &mut self.core.meta);
+        let id = meta.opened(o).map(|onode| onode.omap_id).filter(|id| *id != 0)?;
+        let [prefix, first, last] = [&[], first, last].map(|key| key::omap_key(id, key));
+        let max_leaves = steps.div_ceil(LEAF_REMOVAL_STEPS);
+        let (leaves, cut) = meta.omap.cut_range(&meta.pager, &first, &last, max_leaves);
+        *steps = steps.saturating_sub(leaves * LEAF_REMOVAL_STEPS);
+        // A key between two others has their common prefix.
+        Some(Bytes::copy_from_slice(cut?.strip_prefix(&prefix[..])?))
+    }
+
+    /// Returns the tree's key of the first item that is not copied yet.
+    fn copy(&mut self, source: u64, from: &[u8], to: &ObjectName) -> Option<Vec<u8>> {
+        let (meta, steps) = (&self.core.meta, &mut self.steps);
+        let (mut pairs, mut header, mut next) = (Vec::new(), None, None);
+        let mut take = |stored: &[u8], value: &[u8]| {
+            if *steps == Some(0) {
+                next = Some(stored.to_vec());
+                return false;
+            }
+            let cost = 1 + (stored.len() + value.len()) as u64 / STEP_BYTES;
+            *steps = steps.map(|steps| steps.saturating_sub(cost));
+            let value = Bytes::copy_from_slice(value);
+            match key::split_omap_key(stored) {
+                Ok((_, Some(key))) => pairs.push((Bytes::copy_from_slice(key), value)),
+                Ok((_, None)) => header = Some(value),
+                Err(_) => {}
+            }
+            true
+        };
+        let end = key::omap_range(source).1;
+        meta.omap.scan_range(&meta.pager, from, &end, &mut take).expect("touched");
+        if !pairs.is_empty() {
+            self.omap_set(to, pairs);
+        }
+        if let Some(header) = header {
+            self.core.change(Change::OmapSetHeader { o: to.clone(), header });
+        }
+        next
+    }
+}
