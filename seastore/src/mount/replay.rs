@@ -38,10 +38,20 @@ struct Pending {
     change: Change,
     /// The pages that were requested for it.
     pages: u32,
+    /// How many of them are in flight. It is examined again only when all have arrived, because that walks all of it.
+    awaited: u32,
+    /// One that has arrived refers to other pages.
+    leads_further: bool,
     /// The bytes of deltas that are released when it has been applied.
     bytes: u32,
     /// It is a write that was left out, of which only the checksum is taken; see [`LeftOutWrites`].
     is_checksum_only: bool,
+}
+
+impl Pending {
+    fn new(change: Change, is_checksum_only: bool) -> Self {
+        Self { change, pages: 0, awaited: 0, leads_further: false, bytes: 0, is_checksum_only }
+    }
 }
 
 /// How far [`Replay::run`] came.
@@ -65,12 +75,10 @@ pub(super) struct Replay {
     bytes: usize,
     /// The pages in flight, with the numbers of the changes that requested them.
     requesters: BTreeMap<PageId, Vec<u64>>,
-    /// The changes to examine again, because a page has arrived that refers to others.
+    /// The changes to examine again, because their pages have arrived and refer to others.
     to_examine_again: Vec<u64>,
     /// How many more changes that have all their pages are examined; see [`HITS_MAX`].
     hits_left: usize,
-    /// The pages for which the first change waits.
-    blocked_by: Vec<PageId>,
     /// A change has been applied since the cache was last trimmed.
     is_eviction_due: bool,
     /// The objects with changes that were left out, and the device offset of the damage that caused it.
@@ -81,23 +89,23 @@ pub(super) struct Replay {
 impl Replay {
     /// Appends a change.
     pub fn push(&mut self, change: Change) {
-        self.changes.push_back(Pending { change, pages: 0, bytes: 0, is_checksum_only: false });
+        self.changes.push_back(Pending::new(change, false));
     }
 
     /// Records that the fetch of a page has ended, successfully or not.
     pub fn on_page(&mut self, core: &Core, id: PageId) {
         let requesters = self.requesters.remove(&id).unwrap_or_default();
         // An inner page refers to its children, and an onode to its blocks and its omap.
-        if core
-            .meta
-            .pager
-            .get(id)
-            .is_ok_and(|page| page.level() > 0 || page.kind() == PageKind::Onode)
-        {
-            self.to_examine_again.extend(requesters);
-        }
-        if self.blocked_by.contains(&id) {
-            self.blocked_by.clear();
+        let page = core.meta.pager.get(id);
+        let leads_further =
+            page.is_ok_and(|page| page.level() > 0 || page.kind() == PageKind::Onode);
+        for number in requesters.into_iter().filter(|number| *number >= self.first) {
+            let pending = &mut self.changes[(number - self.first) as usize];
+            pending.awaited -= 1;
+            pending.leads_further |= leads_further;
+            if pending.awaited == 0 && std::mem::take(&mut pending.leads_further) {
+                self.to_examine_again.push(number);
+            }
         }
     }
 
@@ -116,7 +124,7 @@ impl Replay {
             self.decode_ahead(core, chain)?;
             let requested = self.prefetch(core);
             for _ in 0..BATCH {
-                if !self.blocked_by.is_empty() || !self.apply_first(core)? {
+                if !self.apply_first(core)? {
                     return Ok(Replayed::Waits);
                 }
                 if self.changes.is_empty() {
@@ -179,23 +187,28 @@ impl Replay {
             let needs = needs_of(core, &self.changes[index].change);
             self.hits_left =
                 if needs.pages.is_empty() { self.hits_left.saturating_sub(1) } else { HITS_MAX };
-            self.request(core, index, &needs.pages);
+            self.request(core, index, needs.pages);
         }
         core.fetcher.in_flight() - before
     }
 
-    fn request(&mut self, core: &mut Core, index: usize, pages: &[PageId]) {
+    fn request(&mut self, core: &mut Core, index: usize, mut pages: Vec<PageId>) {
+        pages.sort_unstable();
+        pages.dedup();
         core.fetch_pages(pages.iter().copied(), Waiter::Mount);
-        for id in pages {
+        pages.retain(|id| core.fetcher.is_reading_page(*id));
+        for id in &pages {
             self.requesters.entry(*id).or_default().push(self.first + index as u64);
         }
         self.changes[index].pages += pages.len() as u32;
+        self.changes[index].awaited += pages.len() as u32;
         self.pages += pages.len();
     }
 
     /// Applies the first change, or leaves it out. Returns false if it waits for pages.
     fn apply_first(&mut self, core: &mut Core) -> Result<bool, StoreError> {
-        let Some(&Pending { ref change, is_checksum_only, .. }) = self.changes.front() else {
+        let Some(&Pending { ref change, is_checksum_only, awaited, .. }) = self.changes.front()
+        else {
             return Ok(true);
         };
         let damage_of = |o: Option<&ObjectName>| o.and_then(|o| self.outdated.get(o).copied());
@@ -208,6 +221,10 @@ impl Replay {
             self.leave_out(core, &change, device_offset);
             return Ok(true);
         }
+        // A failed read has to be looked at now, as it is then forgotten.
+        if awaited > 0 && !core.fetcher.has_failed() {
+            return Ok(false);
+        }
         let needs = needs_of(core, change);
         if needs.is_empty() {
             let change = self.take_first();
@@ -218,8 +235,7 @@ impl Replay {
                 _ => core.meta.apply(&change, &mut core.segments),
             }
             core.meta.close();
-            let checksum_only =
-                |change| Pending { change, pages: 0, bytes: 0, is_checksum_only: true };
+            let checksum_only = |change| Pending::new(change, true);
             self.changes
                 .extend(self.left_out.follow(&change, &core.meta).into_iter().map(checksum_only));
             self.is_eviction_due = true;
@@ -237,8 +253,7 @@ impl Replay {
         self.evict(core);
         self.examined = self.examined.max(1);
         self.hits_left = HITS_MAX;
-        self.request(core, 0, &needs.pages);
-        self.blocked_by = needs.pages;
+        self.request(core, 0, needs.pages);
         Ok(false)
     }
 

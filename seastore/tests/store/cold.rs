@@ -290,3 +290,22 @@ fn a_long_queue_is_applied_over_several_turns() {
         3000
     );
 }
+
+/// Each change of the journal has hundreds of keys, all over the tree.
+#[test]
+fn a_mount_is_linear_in_the_keys_that_it_replays() {
+    for keys in [10_000, 100_000] {
+        let world = cold(keys);
+        let roomy = StoreConfig { cache_bytes: 1 << 30, nonce: 8, ..world.config };
+        let mut world = World::opened(world.disk, roomy).mounted();
+        let mut rng = Rng(2);
+        for _ in 0..keys / 10_000 {
+            world.submit(vec![set(1, (0..100).map(|_| rng.below(keys)))], 0).unwrap();
+            world.run();
+        }
+        assert_eq!(world.store.counters().checkpoints, 0);
+        let lookups = world.remounted().store.page_lookups();
+        println!("{keys} keys: {lookups} lookups");
+        assert!(lookups < keys / 100 * 25, "{keys} keys: {lookups} lookups");
+    }
+}
