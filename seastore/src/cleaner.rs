@@ -38,6 +38,8 @@ enum Step {
 #[derive(Default)]
 struct PageWait {
     waiting: Option<Step>,
+    /// The pages that it has asked for, and that may still be in flight.
+    awaited: Vec<PageId>,
     /// A step has got its pages, and the cache has not been trimmed since.
     is_eviction_due: bool,
 }
@@ -49,12 +51,21 @@ impl PageWait {
             self.waiting = Some(step);
         }
         if self.waiting == Some(step) {
-            core.fetch_pages(pages, Waiter::Cleaner);
+            core.fetch_pages(pages.iter().copied(), Waiter::Cleaner);
+            self.awaited = pages;
         }
+    }
+
+    /// Whether steps wait for the rest of those pages. Each try looks up hundreds of blocks, so there is none after each
+    /// page. A failed read has to be looked at now, as it is then forgotten.
+    fn is_reading(&mut self, core: &Core) -> bool {
+        while self.awaited.pop_if(|id| !core.fetcher.is_reading_page(*id)).is_some() {}
+        !self.awaited.is_empty() && !core.fetcher.has_failed()
     }
 
     fn end(&mut self, step: Step) {
         if self.waiting.take_if(|waiting| *waiting == step).is_some() {
+            self.awaited.clear();
             self.is_eviction_due = true;
         }
     }
@@ -174,6 +185,9 @@ impl Cleaner {
     /// `victim` is not in `self.victims` meanwhile.
     fn step_victim(&mut self, core: &mut Core, victim: &mut Victim) -> bool {
         if victim.needs_lookup() {
+            if self.pages.is_reading(core) {
+                return false;
+            }
             let step = Step::Lookup { segment: victim.segment() };
             return match victim.take_live_blocks(core) {
                 Err(pages) => {
@@ -257,7 +271,7 @@ impl Cleaner {
         }
         let has_changes =
             |core: &Core| core.journal.blocks > 0 || core.meta.pager.dirty_bytes() > 0;
-        if !has_changes(core) && !core.fetcher.has_pages_to_rewrite() {
+        if !has_changes(core) && !core.evacuation.has_pages() {
             let sparse =
                 core.segments.sparse_meta((core.dirty_bytes_limit() as u64 / BLOCK) as u32);
             core.evacuate_meta_segments(&sparse);
@@ -268,7 +282,8 @@ impl Cleaner {
     /// Journals the moves of the cold records that are durable. Returns whether there were any that had their pages.
     fn apply_moves(&mut self, core: &mut Core) -> bool {
         let mut has_applied = false;
-        while let Some(record) = self.cold.first_durable() {
+        while let Some(record) = self.cold.first_durable().filter(|_| !self.pages.is_reading(core))
+        {
             let needs = needs_of(core, &record.moves);
             let has_pages = needs.is_empty();
             if !has_pages && core.fetcher.error_of(&needs).is_none() {
@@ -390,6 +405,39 @@ mod tests {
         rig.core.reap_segments();
         assert_eq!(rig.core.segments.get(0).usage(), Use::Free);
         assert!(!rig.core.claims.cleaner.is_cleaning);
+    }
+
+    #[test]
+    fn the_blocks_of_a_victim_are_not_looked_up_again_for_each_page() {
+        let mut rig = Rig::new();
+        for block in (0..3600).step_by(200) {
+            rig.commit(vec![write(1, block, 200, 1)]);
+            rig.checkpoint();
+        }
+        // The scattered blocks begin a segment.
+        while rig.core.journal.head.block > 20 {
+            rig.commit(vec![write(2, 0, 10, 3)]);
+        }
+        rig.commit((0..100).map(|n| write(1, n * 36, 1, 2)).chain([write(2, 0, 200, 3)]).collect());
+        rig.commit(vec![TxnOp::Remove { o: crate::testing::name(2) }]);
+        rig.checkpoint();
+        let (_, place) = rig.locate(1, 50 * 36);
+        let (mut rig, mut cleaner) = (rig.remounted(), Cleaner::default());
+        let segment = rig.core.segments.of(place);
+        cleaner.victims.push(Victim::begin(&mut rig.core, segment));
+        while rig.core.counters.segments_cleaned == 0 {
+            cleaner.step(&mut rig.core);
+            for done in rig.run_device() {
+                let Io::Fetch { key } = done.io else {
+                    complete(&mut cleaner, &mut rig, done);
+                    continue;
+                };
+                rig.core.on_fetched(key, done.result);
+                cleaner.on_fetched(&mut rig.core);
+            }
+        }
+        let (pages, lookups) = (rig.core.counters.page_reads, rig.core.meta.pager.lookups());
+        assert!(pages > 8 && lookups < 2500, "{lookups} lookups for {pages} pages");
     }
 
     #[test]

@@ -6,6 +6,7 @@
 
 mod checkpoint;
 mod claims;
+mod evacuation;
 mod fetch;
 mod space;
 
@@ -27,6 +28,7 @@ use crate::meta::change::{self, Change};
 use crate::segments::Segments;
 use crate::tree::pager::Pager;
 use bytes::Bytes;
+use evacuation::Evacuation;
 use fetch::Fetcher;
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -47,6 +49,7 @@ pub(crate) struct Core {
     pub journal: Journal,
     pub device: Device,
     pub fetcher: Fetcher,
+    pub evacuation: Evacuation,
     pub data_cache: DataCache,
     pub checkpoint: CheckpointState,
     pub claims: Claims,
@@ -80,6 +83,7 @@ impl Core {
             journal: Journal::new(sb.store_uuid, config.shard, config.nonce, layout, segment_bytes),
             device: Device::new(sb, config.shard),
             fetcher: Fetcher::default(),
+            evacuation: Evacuation::default(),
             data_cache: DataCache::new(config.cache_budget() / 2),
             checkpoint: CheckpointState::default(),
             claims: Claims::new(&config),

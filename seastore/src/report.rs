@@ -31,7 +31,6 @@ impl SpaceReport {
     pub(crate) fn of(core: &Core) -> Self {
         let (blocks, counters) = (core.segments.blocks() as usize, &core.counters);
         let mut report = Self {
-            segments: core.segments.usable().count() as u32,
             segments_free: core.segments.free_count() as u32,
             segments_free_wanted: core.free_target() as u32,
             write_amplification: (counters.user_bytes > 0)
@@ -39,7 +38,8 @@ impl SpaceReport {
             segments_cleaned: counters.segments_cleaned,
             ..Self::default()
         };
-        for s in core.segments.iter() {
+        for (_, s) in core.segments.usable() {
+            report.segments += 1;
             let histogram = match s.usage() {
                 Use::Closed => &mut report.utilisation,
                 Use::MetaClosed => &mut report.utilisation_of_pages,

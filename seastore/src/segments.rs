@@ -6,7 +6,7 @@
 use crate::holes::Holes;
 use crate::root::SegmentState;
 use crate::tree::table::Place;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Use {
@@ -98,6 +98,10 @@ impl Segment {
         SegmentState { meta, cold: self.cold, live: self.live, last_sequence: self.last_sequence }
     }
 
+    /// It is full, and has no live block.
+    fn is_empty(&self) -> bool {
+        self.live == 0 && matches!(self.usage, Use::Closed | Use::MetaClosed)
+    }
     /// Nothing refers to it, durable or not, and no read of it is under way.
     fn is_dead(&self) -> bool {
         self.live == 0 && self.held == 0 && self.readers == 0 && self.fills == 0
@@ -120,6 +124,9 @@ pub(crate) fn segment_gain(segment_blocks: u32) -> i64 {
 
 /// Tries to clean a segment with rotten data, or that the device refuses to read.
 const VISITS_MAX: u8 = 8;
+/// A choice of victim compares this many segments, and the best [`SHORTLIST`] of earlier choices.
+const VICTIM_WINDOW: usize = 4096;
+const SHORTLIST: usize = 64;
 
 pub(crate) struct Segments {
     all: Vec<Segment>,
@@ -129,6 +136,13 @@ pub(crate) struct Segments {
     blocks: u32,
     /// All that are not [`Use::Foreign`], in ascending order, so that searches skip the others.
     usable: Vec<u32>,
+    /// These include all full segments without a live block, and all full segments of pages. A shard may have 230,000
+    /// segments, so nothing that happens in every turn may look at them all.
+    empty: BTreeSet<u32>,
+    meta: BTreeSet<u32>,
+    /// The index in `usable` at which the next choice of victim begins, and the best of the earlier ones.
+    window: usize,
+    shortlist: Vec<u32>,
     free: VecDeque<u32>,
     /// Free as well; the device still keeps what they held.
     stale: VecDeque<u32>,
@@ -173,6 +187,10 @@ impl Segments {
             usable: (0..own).collect(),
             shift: (stride / crate::format::BLOCK).ilog2(),
             blocks: (bytes / crate::format::BLOCK) as u32,
+            empty: BTreeSet::new(),
+            meta: BTreeSet::new(),
+            window: 0,
+            shortlist: Vec::new(),
             free: VecDeque::new(),
             stale: VecDeque::new(),
             kills: Vec::new(),
@@ -240,7 +258,7 @@ impl Segments {
     }
     /// Nothing is written any more behind its first `blocks` blocks.
     pub fn seal(&mut self, segment: u32, usage: Use, blocks: u32) {
-        self.get_mut(segment).usage = usage;
+        self.claim(segment, usage);
         self.changed();
         if self.zoned {
             self.zone_events.push(ZoneEvent::Ended { segment, blocks });
@@ -264,6 +282,17 @@ impl Segments {
     /// Sets the use of one particular segment. In a mount, none is allocated before [`Segments::claimed`].
     pub fn claim(&mut self, segment: u32, usage: Use) {
         self.get_mut(segment).usage = usage;
+        self.index(segment);
+    }
+    /// Adds a segment to the sets that must include it.
+    fn index(&mut self, segment: u32) {
+        let s = &self.all[segment as usize];
+        if s.is_empty() {
+            self.empty.insert(segment);
+        }
+        if s.usage == Use::MetaClosed {
+            self.meta.insert(segment);
+        }
     }
     /// In a mount, makes these segments the only ones that the shard owns.
     pub fn mount_owned(&mut self, owned: impl IntoIterator<Item = u32>) {
@@ -310,6 +339,7 @@ impl Segments {
                 self.free.push_back(i);
             }
         }
+        (0..self.all.len() as u32).for_each(|segment| self.index(segment));
     }
 
     /// The segments that the shard may use, with their numbers.
@@ -401,6 +431,9 @@ impl Segments {
             return;
         }
         s.held += 1;
+        if s.live == 0 {
+            self.index(segment);
+        }
         match self.kills.last_mut() {
             Some((last, blocks)) if *last == segment => *blocks += 1,
             _ => self.kills.push((segment, 1)),
@@ -450,6 +483,9 @@ impl Segments {
         assert!(s.live >= blocks, "segment of place {place}: more pages die than live");
         s.live -= blocks;
         self.may_reap |= s.is_dead();
+        if s.live == 0 {
+            self.index(self.of(place));
+        }
     }
     /// Keeps the segment from being freed, and its holes from being filled, until [`Segments::unpin`]. It is for reads
     /// in flight, and for moved blocks that the journal does not name yet.
@@ -485,7 +521,7 @@ impl Segments {
         if !std::mem::take(&mut self.may_reap) {
             return;
         }
-        for &i in &self.usable {
+        for &i in &self.empty {
             let s = &mut self.all[i as usize];
             if s.is_reapable(journal_start) {
                 s.visits = 0;
@@ -495,9 +531,11 @@ impl Segments {
                     self.stale.push_back(i);
                 }
                 self.holes.forget(self.places(i));
+                self.meta.remove(&i);
                 freed(self.places(i));
             }
         }
+        self.empty.retain(|i| self.all[*i as usize].is_empty());
     }
 
     /// Segments of records that nothing refers to: they will be free once that is durable, or who
@@ -505,7 +543,7 @@ impl Segments {
     pub fn dying(&self, journal_start: u64) -> impl Iterator<Item = u32> + '_ {
         let passed = move |s: &Segment| s.cold || s.last_sequence < journal_start;
         let dying = move |s: &Segment| s.usage == Use::Closed && s.live == 0 && passed(s);
-        self.usable().filter(move |(_, s)| dying(s) && !s.cleaning).map(|(i, _)| i)
+        self.empty.iter().copied().filter(move |i| dying(self.get(*i)) && !self.get(*i).cleaning)
     }
 
     /// A free segment that the device may forget. It is not free until [`Segments::discarded`].
@@ -525,30 +563,50 @@ impl Segments {
     /// segment was filled, -ln(u) / age, it falls by `u -ln(u) / ((1 - u)^2 age)`. Where all blocks
     /// die alike, this takes the emptiest; a plain cost-benefit with age takes too many full ones.
     /// Only those that a durable checkpoint has passed, since others could not be reused.
-    pub fn victim(&self, journal_start: u64, sequence: u64) -> Option<u32> {
-        let blocks = self.blocks() as f64;
-        let mut best: Option<(f64, u32)> = None;
-        for (i, s) in self.usable() {
-            let passed = s.cold || s.last_sequence < journal_start;
-            let dead = s.live == 0;
-            // What is dead is freed without the cleaner, once that is durable.
-            if s.usage != Use::Closed || dead || !passed || s.visits >= VISITS_MAX || s.cleaning {
-                continue;
-            }
-            let u = s.live as f64 / blocks;
-            if u > 0.97 || s.fills > 0 {
-                continue;
-            }
-            // Holes that the sweep keeps filling are young, however old their segment is.
-            let age = sequence.saturating_sub(s.last_sequence.max(s.returned_at)) as f64 + 1.0;
-            // What died since it was filled tells how fast the rest dies.
-            let gone = 1.0 - u;
-            let score = gone * gone * age / (u * -u.ln());
-            if best.is_none_or(|b| score > b.0) {
-                best = Some((score, i));
-            }
+    ///
+    /// In a large shard, successive calls take turns over the segments and remember the best.
+    pub fn victim(&mut self, journal_start: u64, sequence: u64) -> Option<u32> {
+        let shortlist = std::mem::take(&mut self.shortlist);
+        let scored = |i: &u32| Some((self.score(*i, journal_start, sequence)?, *i));
+        let (mut found, mut seen, count) = (Vec::new(), 0, self.usable.len());
+        found.extend(shortlist.iter().filter_map(scored));
+        while seen < count && (seen == 0 || found.is_empty()) {
+            let start = (self.window + seen) % count;
+            let window = &self.usable[start..count.min(start + VICTIM_WINDOW)];
+            found.extend(window.iter().filter_map(scored));
+            seen += window.len();
         }
-        best.map(|(_, segment)| segment)
+        let best_first = |a: &(f64, u32), b: &(f64, u32)| b.0.total_cmp(&a.0).then(a.1.cmp(&b.1));
+        self.window = if count > VICTIM_WINDOW { (self.window + seen) % count } else { 0 };
+        // A segment of the shortlist may be in the window too.
+        if found.len() > 2 * SHORTLIST {
+            found.select_nth_unstable_by(2 * SHORTLIST, best_first);
+            found.truncate(2 * SHORTLIST);
+        }
+        found.sort_unstable_by(best_first);
+        found.dedup();
+        self.shortlist = found.iter().take(SHORTLIST).map(|(_, segment)| *segment).collect();
+        self.shortlist.first().copied()
+    }
+
+    /// How good a victim the segment is; `None` if it cannot be one.
+    fn score(&self, segment: u32, journal_start: u64, sequence: u64) -> Option<f64> {
+        let s = self.get(segment);
+        let passed = s.cold || s.last_sequence < journal_start;
+        let dead = s.live == 0;
+        // What is dead is freed without the cleaner, once that is durable.
+        if s.usage != Use::Closed || dead || !passed || s.visits >= VISITS_MAX || s.cleaning {
+            return None;
+        }
+        let u = s.live as f64 / self.blocks() as f64;
+        if u > 0.97 || s.fills > 0 {
+            return None;
+        }
+        // Holes that the sweep keeps filling are young, however old their segment is.
+        let age = sequence.saturating_sub(s.last_sequence.max(s.returned_at)) as f64 + 1.0;
+        // What died since it was filled tells how fast the rest dies.
+        let gone = 1.0 - u;
+        Some(gone * gone * age / (u * -u.ln()))
     }
 
     /// The segments of pages that are worth emptying, the sparsest first: those with at most
@@ -564,13 +622,14 @@ impl Segments {
     /// The segments of pages that are worth emptying when a checkpoint begins that leaves the places
     /// `left` anyway: those of which the rest is at most `blocks` together.
     pub fn sparse_meta_without(&self, left: impl Iterator<Item = Place>, blocks: u32) -> Vec<u32> {
-        let mut live: Vec<u32> = self.all.iter().map(|s| s.live).collect();
+        let mut live: BTreeMap<u32, u32> =
+            self.used_meta().into_iter().map(|(live, i)| (i, live)).collect();
         for place in left {
-            let live = &mut live[self.of(place.addr) as usize];
-            *live = live.saturating_sub(place.blocks as u32);
+            if let Some(live) = live.get_mut(&self.of(place.addr)) {
+                *live = live.saturating_sub(place.blocks as u32);
+            }
         }
-        let used = self.used_meta().into_iter();
-        let mut sparse: Vec<_> = used.map(|(_, i)| (live[i as usize], i)).collect();
+        let mut sparse: Vec<_> = live.into_iter().map(|(i, live)| (live, i)).collect();
         sparse.retain(|(live, _)| (1..self.blocks() / 4 * 3).contains(live));
         sparse.sort_unstable();
         Self::fill(sparse, blocks)
@@ -578,7 +637,8 @@ impl Segments {
 
     /// Full segments of pages: (live blocks, segment), the sparsest first.
     fn used_meta(&self) -> Vec<(u32, u32)> {
-        let used = self.usable().filter(|(_, s)| s.usage == Use::MetaClosed && s.live > 0);
+        let used = self.meta.iter().map(|i| (*i, self.get(*i)));
+        let used = used.filter(|(_, s)| s.usage == Use::MetaClosed && s.live > 0);
         let mut used: Vec<_> = used.map(|(i, s)| (s.live, i)).collect();
         used.sort_unstable();
         used
@@ -592,5 +652,52 @@ impl Segments {
             fits
         };
         sparse.into_iter().take_while(fits).map(|(_, segment)| segment).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Full segments of which half is live.
+    fn half_full(count: u32) -> Segments {
+        let mut segments = Segments::new(count, count, 1 << 20, 1 << 20);
+        segments.claimed(0);
+        while let Some(segment) = segments.allocate(Use::Cold) {
+            segments.meta_birth(segments.start(segment), 128);
+            segments.seal(segment, Use::Closed, 256);
+        }
+        segments
+    }
+
+    #[test]
+    fn choices_of_victim_take_turns_over_a_large_shard_and_remember_the_best() {
+        let mut segments = half_full(10 * VICTIM_WINDOW as u32);
+        let sparse = [40_000, 5_000, 20_000];
+        for (segment, dead) in sparse.into_iter().zip([120, 110, 100]) {
+            segments.meta_kill(segments.start(segment), dead);
+        }
+        let choices: Vec<_> = (0..10).map(|_| segments.victim(0, 9).unwrap()).collect();
+        assert_eq!(choices, [vec![0], vec![5_000; 8], vec![40_000]].concat());
+        for segment in sparse {
+            assert_eq!(segments.victim(0, 9), Some(segment));
+            segments.begin_cleaning(segment);
+        }
+        (0..39_999).for_each(|segment| segments.begin_cleaning(segment));
+        assert_eq!(segments.victim(0, 9), Some(39_999), "a window without a victim is passed");
+    }
+
+    #[test]
+    fn only_empty_segments_are_looked_at_for_freeing() {
+        let mut segments = half_full(1000);
+        segments.reap(0, |_| panic!("all have live blocks"));
+        assert!(segments.empty.is_empty());
+        segments.pin(7);
+        [5, 7].into_iter().for_each(|segment| segments.meta_kill(segments.start(segment), 128));
+        segments.reap(0, |places| assert_eq!(places.start, 5 * 256));
+        assert!(segments.dying(0).eq([7]) && segments.empty.iter().eq(&[7]));
+        segments.unpin(7);
+        segments.reap(0, |places| assert_eq!(places.start, 7 * 256));
+        assert!(segments.free_count() == 2 && segments.empty.is_empty());
     }
 }

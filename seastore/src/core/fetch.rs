@@ -12,7 +12,6 @@ use crate::device::{FetchKey, Gather, Io};
 use crate::event::{CheckpointPart, Corrupt, ReadError, StoreError, StoreEvent};
 use crate::meta::touch::Needs;
 use crate::meta::{is_group, is_onode};
-use crate::root::ChunkPlace;
 use crate::tree::page::PageKind;
 use crate::tree::pager::PageError;
 use crate::tree::pages::{PageId, Pages};
@@ -124,8 +123,6 @@ pub(crate) struct Fetcher {
     rebuilds: BTreeMap<PageId, PageRebuild>,
     /// The device offsets of corrupt pages that could not be rebuilt. Each attempt reads a whole tree.
     beyond_rebuild: BTreeSet<u64>,
-    /// Pages that are fetched only to be made dirty, so that the next checkpoint moves them.
-    to_rewrite: Vec<PageId>,
 }
 
 impl Fetcher {
@@ -174,18 +171,16 @@ impl Fetcher {
             || self.sets.has_waiter(Waiter::Caller(token))
     }
 
-    pub fn has_pages_to_rewrite(&self) -> bool {
-        !self.to_rewrite.is_empty()
-    }
-
     /// Forgets all waiters, and returns the tokens of the callers among them.
     pub fn abort(&mut self) -> impl Iterator<Item = u64> + use<> {
-        std::mem::take(&mut self.waiters).into_values().flatten().chain(self.sets.abort()).filter_map(
-            |waiter| match waiter {
+        std::mem::take(&mut self.waiters)
+            .into_values()
+            .flatten()
+            .chain(self.sets.abort())
+            .filter_map(|waiter| match waiter {
                 Waiter::Caller(token) => Some(token),
                 _ => None,
-            },
-        )
+            })
     }
 
     fn arrive(&mut self, key: FetchKey, error: Option<FetchError>) -> Option<Arrival> {
@@ -356,40 +351,6 @@ impl Core {
         self.checkpoint.is_requested = true;
         self.events.push(StoreEvent::PageRebuilt { page: lost.0, device_offset });
         self.fetcher.arrive(key, None)
-    }
-
-    /// Makes all pages in these metadata segments dirty, so that the next checkpoint writes them elsewhere. Pages that
-    /// are not in memory are fetched, and left to [`Core::rewrite_fetched_pages`].
-    pub fn evacuate_meta_segments(&mut self, segments: &[u32]) {
-        if segments.is_empty() {
-            return;
-        }
-        let all = &self.segments;
-        let is_inside = |place: u32| segments.contains(&all.of(place));
-        for (index, chunk) in self.checkpoint.places.chunks.iter().enumerate() {
-            if *chunk != ChunkPlace::NONE && chunk.addr.into_iter().any(is_inside) {
-                self.meta.pager.table().make_dirty(index as u32);
-            }
-        }
-        for id in self.meta.pager.pages_where(is_inside) {
-            if self.meta.pager.is_resident(id) {
-                self.meta.pager.rewrite(id);
-            } else {
-                self.fetcher.to_rewrite.push(id);
-                self.fetch(FetchKey::Page(id), Waiter::Cleaner);
-            }
-        }
-    }
-
-    /// Makes the pages dirty that have arrived for [`Core::evacuate_meta_segments`].
-    pub fn rewrite_fetched_pages(&mut self) {
-        for id in std::mem::take(&mut self.fetcher.to_rewrite) {
-            if self.meta.pager.is_resident(id) {
-                self.meta.pager.rewrite(id);
-            } else if self.meta.pager.place_of(id).is_some() {
-                self.fetcher.to_rewrite.push(id);
-            }
-        }
     }
 
     /// The error that a caller gets for a failed fetch on behalf of `object`.

@@ -7,6 +7,7 @@ use crate::tree::s3fifo::S3Fifo;
 use crate::tree::table::{PageTable, Place};
 use std::cell::{Cell, RefCell};
 use std::fmt;
+use std::ops::Range;
 use std::rc::Rc;
 use types::hash::crc32c;
 
@@ -466,13 +467,9 @@ impl Pager {
             }
         }
     }
-    /// Pages at places of which `is_here` says so, in order of their ids.
-    pub fn pages_where(&self, is_here: impl Fn(u32) -> bool) -> Vec<PageId> {
-        let here = self
-            .table
-            .iter()
-            .filter(|(id, place)| is_here(place.addr) && self.slots[id.0 as usize].allocated);
-        here.map(|(id, _)| id).collect()
+    /// The pages that begin at these places. One may come twice.
+    pub fn pages_at(&self, places: Range<u32>) -> impl Iterator<Item = PageId> {
+        self.table.pages_at(places).filter(|id| !self.is_unused(*id))
     }
 
     /// Places that a checkpoint which froze now would give up.
@@ -749,6 +746,27 @@ mod tests {
 
         assert!(!pager.has_path_of(kind, freed, verified), "the new leaf has other bounds");
         assert!(pager.has_path_of(kind, kept, verified));
+    }
+
+    #[test]
+    fn a_held_page_stays_until_its_last_release() {
+        let (mut pager, mut device) = (Pager::new(0), Device::default());
+        let id = pager.allocate(Page::new(PageKind::Lba, 0));
+        let place = device.write(id, &pager.freeze().pages[0].1);
+        pager.placed(id, place);
+        pager.thawed();
+        // It is in the cache when it is first held, and arrives while it is held the second time.
+        for _ in 0..2 {
+            pager.hold(&[id, id]);
+            pager.install(id, &device.blocks[&place.addr]).unwrap();
+            for _ in 0..2 {
+                pager.evict();
+                assert!(pager.is_resident(id) && pager.check().is_ok());
+                pager.release(&[id]);
+            }
+            pager.evict();
+            assert!(!pager.is_resident(id) && pager.bytes() == 0);
+        }
     }
 
     #[test]

@@ -5,6 +5,8 @@ use crate::tree::pages::PageId;
 use bytes::Bytes;
 use std::collections::BTreeSet;
 use std::fmt;
+use std::ops::Range;
+use types::FixedMap;
 use types::node::{BLOCK_SIZE, aligned_buf};
 
 const MAGIC: u32 = u32::from_le_bytes(*b"KSpt");
@@ -47,6 +49,15 @@ impl fmt::Display for BadChunk {
 }
 impl std::error::Error for BadChunk {}
 
+/// The pages that begin in one stretch of [`LONG_PAGE_BLOCKS`] places.
+#[derive(Default)]
+struct Stretch {
+    /// All that have been placed there since it was last empty.
+    pages: Vec<PageId>,
+    /// How many of them are still there.
+    count: u32,
+}
+
 /// Places by page id. Changes are written chunk by chunk. docs/formats.md#page-table-chunk
 #[derive(Default)]
 pub(crate) struct PageTable {
@@ -57,6 +68,12 @@ pub(crate) struct PageTable {
     blocks_squared: u64,
     /// The pages of more than [`LONG_PAGE_BLOCKS`], as (blocks, ID).
     long_pages: BTreeSet<(u64, u32)>,
+    /// By their numbers. They find the pages of a segment without a search of the whole table.
+    stretches: FixedMap<u32, Stretch>,
+}
+
+fn stretch_of(place: u32) -> u32 {
+    place / LONG_PAGE_BLOCKS as u32
 }
 
 impl PageTable {
@@ -87,7 +104,26 @@ impl PageTable {
         if added > LONG_PAGE_BLOCKS {
             self.long_pages.insert((added, i as u32));
         }
+        if let Some(number) = old.map(|old| stretch_of(old.addr))
+            && let Some(stretch) = self.stretches.get_mut(&number)
+        {
+            stretch.count -= 1;
+            if stretch.count == 0 {
+                self.stretches.remove(&number);
+            }
+        }
+        if let Some(place) = place {
+            let stretch = self.stretches.entry(stretch_of(place.addr)).or_default();
+            stretch.pages.push(PageId(i as u32));
+            stretch.count += 1;
+        }
         old
+    }
+    /// The pages that begin at these places. One may come twice.
+    pub fn pages_at(&self, places: Range<u32>) -> impl Iterator<Item = PageId> {
+        let numbers = stretch_of(places.start)..=stretch_of(places.end.saturating_sub(1));
+        let pages = numbers.filter_map(|number| self.stretches.get(&number)).flat_map(|s| &s.pages);
+        pages.copied().filter(move |id| self.get(*id).is_some_and(|at| places.contains(&at.addr)))
     }
     /// The pages that are larger than a segment, with their blocks.
     pub fn chained(&self, segment_blocks: u64) -> impl Iterator<Item = (PageId, u64)> {
@@ -214,6 +250,19 @@ mod tests {
         }
         assert!(back.iter().eq(table.iter()));
         assert!(back.take_dirty().is_empty());
+    }
+
+    #[test]
+    fn pages_are_found_by_their_places() {
+        let mut table = PageTable::default();
+        for (id, addr) in [(1, 255), (2, 256), (3, 300), (4, 600), (3, 900), (2, 257)] {
+            table.set(PageId(id), Some(place(addr)));
+        }
+        let at =
+            |table: &PageTable, places| BTreeSet::from_iter(table.pages_at(places).map(|id| id.0));
+        assert_eq!(at(&table, 256..768), [2, 4].into());
+        [1, 2, 4].into_iter().for_each(|id| _ = table.set(PageId(id), None));
+        assert_eq!((at(&table, 0..1024), table.stretches.len()), ([3].into(), 1));
     }
 
     #[test]
