@@ -60,6 +60,8 @@ pub enum ReadTarget {
     Task(Task),
     /// The token of a call of a task.
     Call(u64),
+    /// The messages from other OSDs for this PG.
+    HeldMessages(PgId),
     /// Nothing waits, and a later access finds them in memory.
     Cache,
     /// The page with this number could not be read, and is tried again.

@@ -24,6 +24,7 @@ pub mod info;
 pub mod kinds;
 pub mod layout;
 mod omap;
+pub mod paging;
 pub mod perm;
 pub mod pgls;
 #[cfg(test)]
@@ -196,6 +197,16 @@ pub trait ObjectReader {
         visit: &mut dyn FnMut(&[u8], usize) -> bool,
     ) -> Result<(), Miss> {
         self.omap_scan(after, prefix, &mut |key, value| visit(key, value.len()))
+    }
+    /// Succeeds if these keys can be looked up without a miss of a page. Otherwise one miss names the pages of all.
+    fn load_omap_keys(&self, keys: &[Bytes]) -> Result<(), Miss> {
+        let _ = keys;
+        Ok(())
+    }
+    /// The number of keys with `first <= key < last`, if that is known without visiting them.
+    fn omap_range_count(&self, first: &[u8], last: &[u8]) -> Option<u64> {
+        let _ = (first, last);
+        None
     }
     /// The length of a key's value. This reads no large value from the device.
     fn omap_value_len(&self, key: &[u8]) -> Result<Option<usize>, Miss> {

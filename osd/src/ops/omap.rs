@@ -4,8 +4,11 @@ use super::engine::{Context, DONE, Fail, OpResult, UNCHANGED};
 use super::*;
 use messenger::messages::op::cmp_op;
 use seastore::OMAP_KEY_BYTES_MAX;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use types::enc::put_blob;
+
+/// The keys whose pages the first miss of an op names.
+const KEYS_AHEAD: usize = 32;
 
 /// Lists up to `max` keys after `after` that start with `prefix`, and with `has_values` their values. The output is a
 /// count, the items, and whether more are left.
@@ -91,15 +94,27 @@ pub(super) fn omap_value(cx: &Context<'_>, key: &[u8]) -> Result<Option<Bytes>, 
     Ok(cx.object.omap_get(key)?)
 }
 
+/// The value of `keys[index]`, for an op that looks them up in order. A miss names the pages of twice as many keys as have
+/// been looked up, so the op starts again only a few times, and one that ends early has not read much in vain.
+fn nth_value(cx: &Context<'_>, keys: &[Bytes], index: usize) -> Result<Option<Bytes>, Fail> {
+    omap_value(cx, &keys[index]).or_else(|fail| {
+        if keys.len() > 1 {
+            cx.object.load_omap_keys(&keys[..keys.len().min(2 * index + KEYS_AHEAD)])?;
+        }
+        Err(fail)
+    })
+}
+
 pub(super) fn omap_values_by_keys(
     cx: &Context<'_>,
-    keys: Vec<Bytes>,
+    mut keys: Vec<Bytes>,
     out: &mut Vec<Piece>,
 ) -> OpResult {
-    let keys: BTreeSet<Bytes> = keys.into_iter().collect();
+    keys.sort_unstable();
+    keys.dedup();
     let (mut count, mut items) = (0u32, Vec::new());
-    for key in &keys {
-        if let Some(value) = omap_value(cx, key)? {
+    for (index, key) in keys.iter().enumerate() {
+        if let Some(value) = nth_value(cx, &keys, index)? {
             put_blob(&mut items, key);
             put_blob(&mut items, &value);
             count += 1;
@@ -125,8 +140,9 @@ pub(super) fn compare_omap(cx: &Context<'_>, assertions: Vec<(Bytes, Bytes, i32)
     for (key, value, op) in assertions {
         by_key.entry(key).or_insert((value, op));
     }
-    for (key, (given, op)) in by_key {
-        let stored = omap_value(cx, &key)?.unwrap_or_default();
+    let keys: Vec<Bytes> = by_key.keys().cloned().collect();
+    for (index, (given, op)) in by_key.into_values().enumerate() {
+        let stored = nth_value(cx, &keys, index)?.unwrap_or_default();
         let holds = match u8::try_from(op) {
             Ok(cmp_op::EQ) => stored == given,
             Ok(cmp_op::LT) => stored < given,

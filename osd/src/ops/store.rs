@@ -73,6 +73,12 @@ impl ObjectReader for StoreReader<'_> {
     ) -> Result<(), Miss> {
         self.store.omap_scan_lengths(self.object, after, prefix, visit)
     }
+    fn load_omap_keys(&self, keys: &[Bytes]) -> Result<(), Miss> {
+        self.store.load_omap(self.object, keys.iter().map(|key| seastore::OmapPart::Key(key)))
+    }
+    fn omap_range_count(&self, first: &[u8], last: &[u8]) -> Option<u64> {
+        self.store.omap_range_count(self.object, first, last).ok()
+    }
     fn omap_value_len(&self, key: &[u8]) -> Result<Option<usize>, Miss> {
         if let Ok(value) = self.store.omap_get(self.object, key) {
             return Ok(value.map(<[u8]>::len));

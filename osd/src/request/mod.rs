@@ -22,6 +22,7 @@ use crate::backend::Backend;
 use crate::client_op::{ClientOp, Damage, Origin, ReplyVersions};
 use crate::context::{Context, Next, Out, PgContext};
 use crate::observe::Stage;
+use crate::ops::paging::execute_paged;
 use crate::ops::{self, Disposition, Execution, Limits, Need, StoreReader, errno};
 use crate::pg::replicate::WriteId;
 use crate::pg::{Input as PgInput, Verdict, verdict_writes};
@@ -142,19 +143,20 @@ impl Requests {
             StoreReader { is_removed, ..op.reader(cx.store, cx.pg.log().last_user_version()) };
         let packs_clones = cx.view.map.has_flag(map_flags::REQUIRE_0_4);
         let limits = Limits { packs_clones, ..cx.settings.limits };
-        let execution = match self.watchers.execute(&op, &reader, &limits) {
-            Ok(execution) => execution,
-            Err(Need::Data(need)) => {
-                cx.hold(&op);
-                return self.reads.start(cx, backend, op, Goal::Again { ranges: need.ranges });
-            }
-            Err(Need::Metadata(miss)) => return self.await_metadata(cx, op, &miss),
-            Err(Need::Copy { op_index, source }) => {
-                // Other requests may change the object meanwhile.
-                op.fetched.clear();
-                return self.copies.start(cx, op, op_index, source);
-            }
-        };
+        let execution =
+            match execute_paged(&reader, || self.watchers.execute(&op, &reader, &limits)) {
+                Ok(execution) => execution,
+                Err(Need::Data(need)) => {
+                    cx.hold(&op);
+                    return self.reads.start(cx, backend, op, Goal::Again { ranges: need.ranges });
+                }
+                Err(Need::Metadata(miss)) => return self.await_metadata(cx, op, &miss),
+                Err(Need::Copy { op_index, source }) => {
+                    // Other requests may change the object meanwhile.
+                    op.fetched.clear();
+                    return self.copies.start(cx, op, op_index, source);
+                }
+            };
         if let Disposition::Write(mutation) = &execution.disposition {
             match value_limits::refusal(cx, &op.request.object, mutation.changes()) {
                 Ok(None) => {}
@@ -208,7 +210,8 @@ impl Requests {
         }
         let Some(mut op) = backend.load(cx, op) else { return };
         cx.recorder.mark(&mut op.track, Stage::Started);
-        match ops::execute(&op.request, &op.reader(cx.store, 0), &cx.settings.limits) {
+        let reader = op.reader(cx.store, 0);
+        match execute_paged(&reader, || ops::execute(&op.request, &reader, &cx.settings.limits)) {
             // Only the primary knows the watchers.
             Ok(mut done)
                 if matches!(done.disposition, Disposition::Read) && done.events.is_empty() =>

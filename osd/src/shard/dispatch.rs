@@ -1,6 +1,7 @@
 //! The parts of a shard, and which of them receives each action, completion and message. This is where a PG is resolved.
 
 use super::bench::Bench;
+use super::held::HeldMessages;
 use super::loader::Loader;
 use super::reshape;
 use crate::audit;
@@ -24,6 +25,7 @@ use types::{Epoch, OsdId, PgId};
 #[derive(Debug, Default)]
 pub struct Parts {
     pub loader: Loader,
+    pub held: HeldMessages,
     pub requests: Requests,
     pub backends: Backends,
     pub pushes: Pushes,
@@ -260,6 +262,23 @@ impl Parts {
 
     /// Routes a message from another OSD, whose epoch is not newer than this one's.
     pub fn on_peer(&mut self, cx: &mut Context<'_>, from: OsdId, message: PeerMessage) {
+        if let Some(message) = self.held.pass(cx, from, message) {
+            self.route_message(cx, from, message);
+        }
+    }
+
+    /// Routes the messages that have waited for a fetch. If that has failed, the store meets the error again.
+    fn on_held_messages(&mut self, cx: &mut Context<'_>, pg: PgId, has_failed: bool) {
+        for (index, (from, message)) in self.held.take(pg).into_iter().enumerate() {
+            match index == 0 && has_failed {
+                true => self.route_message(cx, from, message),
+                false => self.on_peer(cx, from, message),
+            }
+            self.settle(cx);
+        }
+    }
+
+    fn route_message(&mut self, cx: &mut Context<'_>, from: OsdId, message: PeerMessage) {
         let PeerMessage { pg, epoch, body } = message;
         if let Body::Chunks(message) = body {
             return self.on_backend_event(cx, Event::Message(pg, from, message));
@@ -366,6 +385,7 @@ impl Parts {
             Some(ReadTarget::Scan { id, index }) => self.scanner.on_read(cx, (id, index), result),
             Some(ReadTarget::Call(token)) => self.on_task_read(cx, token, result),
             Some(ReadTarget::Task(_) | ReadTarget::Cache | ReadTarget::Probe(_)) | None => {}
+            Some(ReadTarget::HeldMessages(_)) => {}
         }
     }
 
@@ -390,6 +410,7 @@ impl Parts {
                 cx.with_pg(key.0, |cx| self.pushes.on_metadata(cx, key, token, result))
             }
             ReadTarget::Call(token) => self.on_task_read(cx, token, result.map(no_data)),
+            ReadTarget::HeldMessages(pg) => self.on_held_messages(cx, pg, result.is_err()),
             // These read only data, or nothing waits for them.
             _ => {}
         }

@@ -3,6 +3,7 @@
 
 mod bench;
 mod dispatch;
+mod held;
 mod lifecycle;
 mod loader;
 mod reload;

@@ -1,6 +1,7 @@
 //! One shard with one PG of one copy, on a device that completes when the test says so.
 
 mod clones;
+mod cold_omap;
 mod degraded;
 mod force;
 mod inventory;

@@ -13,6 +13,8 @@ use types::{Decode, Encode, HObject, Reader};
 /// Single keys, and keys of removed ranges, for which a write waits for the device.
 const AWAITED_KEYS: usize = 8;
 const AWAITED_RANGE_KEYS: u64 = 256;
+/// The size of a longer range is estimated from this many keys, so that one turn does not visit millions.
+const VISITED_RANGE_KEYS: u64 = 4096;
 /// An omap that was never measured is estimated from this many pairs, or from those that make up this many bytes.
 const SAMPLE_KEYS: u64 = 32;
 const SAMPLE_BYTES: u64 = 16 << 10;
@@ -168,12 +170,20 @@ fn old_range(
     removed: &mut Pairs,
 ) -> Result<(), Miss> {
     let Some(object) = object else { return Ok(()) };
+    let (mut visited, mut sample, mut rest) = (0, Pairs::default(), 0);
     let scanned = object.omap_scan_lengths(Some(first), b"", &mut |key, len| {
+        if visited == VISITED_RANGE_KEYS {
+            rest = object.omap_range_count(key, last).unwrap_or(0);
+            return false;
+        }
+        visited += 1;
         if key < last && !decided.has(key) {
-            removed.add(pair_bytes(key, len));
+            sample.add(pair_bytes(key, len));
         }
         key < last
     });
+    let all = sample.scaled_to(scaled(sample.count, visited + rest, visited));
+    (removed.count, removed.bytes) = (removed.count + all.count, removed.bytes + all.bytes);
     let is_small = removed.count < AWAITED_RANGE_KEYS && removed.bytes < SAMPLE_BYTES;
     if is_small { scanned } else { Ok(()) }
 }

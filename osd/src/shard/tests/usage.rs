@@ -100,3 +100,13 @@ fn an_object_of_an_earlier_release_is_estimated_until_its_next_write() {
     let exact = w.usage_after("x", vec![write(0, 1)]);
     assert_eq!((exact.data_bytes, exact.omap_bytes), (68 * KIB, 10_000));
 }
+
+#[test]
+fn the_size_of_a_long_omap_range_follows_from_its_first_keys_and_their_number() {
+    let mut w = World::new();
+    let key = |n: u64| Bytes::from(format!("{n:08}"));
+    let pairs: Vec<_> = (0..20_000).map(|n| (key(n), key(n))).collect();
+    w.usage_after("x", vec![Op::omap_set_vals(&pairs)]);
+    let usage = w.usage_after("x", vec![cold_omap::remove_range(10, 19_995)]);
+    assert_eq!((usage.omap_keys, usage.omap_bytes), (15, 15 * 16));
+}

@@ -1,0 +1,50 @@
+//! Holds the messages for a PG while the store fetches the omap pages that a replicated write needs.
+//!
+//! In the store's queue that write would delay those of all PGs ([`crate::ops::paging`]). A replica has to apply a PG's
+//! writes in order, so the later messages for that PG wait too. To the PG this is the same as a slow network.
+
+use crate::context::{Context, ReadTarget};
+use crate::ops::paging::{load_omaps, needs_many_pages};
+use crate::pg::log::Entry;
+use messenger::messages::peer::{Body, PeerMessage};
+use seastore::Miss;
+use std::collections::BTreeMap;
+use types::{OsdId, PgId};
+
+#[derive(Debug, Default)]
+pub struct HeldMessages {
+    /// In the order of their arrival, with their senders. A fetch is in flight for the first of each PG.
+    by_pg: BTreeMap<PgId, Vec<(OsdId, PeerMessage)>>,
+}
+
+impl HeldMessages {
+    /// Returns the message unless it has to wait.
+    pub fn pass(
+        &mut self,
+        cx: &mut Context<'_>,
+        from: OsdId,
+        message: PeerMessage,
+    ) -> Option<PeerMessage> {
+        if !self.by_pg.contains_key(&message.pg) {
+            let Some(miss) = miss_of(cx, &message) else { return Some(message) };
+            cx.store.fetch(&miss, ReadTarget::HeldMessages(message.pg), cx.out);
+        }
+        self.by_pg.entry(message.pg).or_default().push((from, message));
+        None
+    }
+
+    /// Takes the messages of a PG whose fetch has ended.
+    pub fn take(&mut self, pg: PgId) -> Vec<(OsdId, PeerMessage)> {
+        self.by_pg.remove(&pg).unwrap_or_default()
+    }
+}
+
+fn miss_of(cx: &Context<'_>, message: &PeerMessage) -> Option<Miss> {
+    let Body::RepOp(op) = &message.body else { return None };
+    // The messages about chunks have an order of their own, which is left alone.
+    if !needs_many_pages(&op.changes) || cx.pgs.get(&message.pg)?.mapping().is_erasure_coded() {
+        return None;
+    }
+    let (_, object) = Entry::parse_with_object(&op.entry).ok()?;
+    load_omaps(cx.store, &object, &op.changes).err()
+}
