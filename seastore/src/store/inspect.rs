@@ -7,6 +7,7 @@ use crate::lost_page::{self, DependentSearch, LostPage};
 use crate::miss::Miss;
 use crate::report::{self, SpaceReport, Usage};
 use crate::scan::{ObjectScan, Scanned};
+use crate::segments::Use;
 use crate::sharing;
 use types::HObject;
 
@@ -90,6 +91,22 @@ impl Store {
             self.phase.core_mut().meta.pager.evict();
             self.phase.core_mut().release_sets();
         }
+    }
+
+    /// For tests of very large devices: fills all but `free` of the free segments with data that does not exist. A
+    /// check reports those segments from then on.
+    #[doc(hidden)]
+    pub fn add_ballast(&mut self, free: u64) {
+        let core = self.phase.core_mut();
+        let blocks = core.segments.blocks();
+        while core.segments.free_count() > free
+            && let Some(segment) = core.segments.allocate(Use::Cold)
+        {
+            core.segments.meta_birth(core.segments.start(segment), blocks);
+            core.segments.seal(segment, Use::Closed, blocks);
+            core.meta.data_blocks += core.segment_gain() as u64;
+        }
+        core.checkpoint.is_requested = true;
     }
 
     /// The page that `error` is about. `None` for other errors, and if the pages above it have left the cache since it

@@ -2,6 +2,8 @@
 //! follows from its number, which the disk notes for each run of blocks and makes again when it is
 //! read. All else is in a sparse file.
 
+mod full_device;
+
 use crate::common::{BLOCK, Rng, name, params};
 use bytes::{Bytes, BytesMut};
 use seastore::*;
@@ -39,9 +41,9 @@ struct Large {
 }
 
 impl Large {
-    fn new(blocks: u64, cache_bytes: usize) -> Self {
-        let device_bytes = (blocks * 4096 / 8 * 10 + (64 << 20)).next_multiple_of(1 << 20);
-        let path = std::env::temp_dir().join(format!("seastore-large-{}", std::process::id()));
+    fn new(device_bytes: u64, cache_bytes: usize) -> Self {
+        let file_name = format!("seastore-large-{}-{device_bytes}", std::process::id());
+        let path = std::env::temp_dir().join(file_name);
         let file = std::fs::File::options().read(true).write(true).create_new(true).open(&path);
         let file = file.unwrap();
         file.set_len(device_bytes).unwrap();
@@ -83,7 +85,22 @@ impl Large {
         self.events.clear();
     }
 
+    /// Forgets the numbers of blocks that are overwritten.
+    fn forget(&mut self, start: u64, end: u64) {
+        while let Some((&first, &(number, len))) = self.runs.range(..end).next_back()
+            && first + len > start
+        {
+            self.runs.remove(&first);
+            if first + len > end {
+                self.runs.insert(end, (number + end - first, first + len - end));
+            }
+            if first < start {
+                self.runs.insert(first, (number, start - first));
+            }
+        }
+    }
     fn write(&mut self, offset: u64, buf: &[u8]) {
+        self.forget(offset / BLOCK as u64, (offset + buf.len() as u64) / BLOCK as u64);
         let mut plain = 0;
         for (i, block) in buf.chunks(BLOCK).enumerate() {
             let at = offset / BLOCK as u64 + i as u64;
@@ -122,9 +139,8 @@ impl Large {
         self.read_bytes += len as u64;
         out.freeze()
     }
-    fn perform(&mut self) {
-        let Some(effect) = self.fx.pop_front() else { return };
-        let done = match effect {
+    fn complete(&mut self, effect: StoreEffect) -> IoCompletion {
+        match effect {
             StoreEffect::Read { io, offset, len } => {
                 IoCompletion::Read { io, result: Ok(self.read(offset, len)) }
             }
@@ -137,8 +153,11 @@ impl Large {
             StoreEffect::Zone { .. } | StoreEffect::ReportZones { .. } => {
                 panic!("not a zoned device")
             }
-        };
-        let mut fx = Vec::new();
+        }
+    }
+    fn perform(&mut self) {
+        let Some(effect) = self.fx.pop_front() else { return };
+        let (done, mut fx) = (self.complete(effect), Vec::new());
         self.store.on_io(done, &mut self.events, &mut fx);
         self.fx.extend(fx);
     }
@@ -230,7 +249,8 @@ fn resident() -> u64 {
 }
 
 fn fill_and_read(blocks: u64, cache_bytes: usize, reads: u64) -> f64 {
-    let mut large = Large::new(blocks, cache_bytes);
+    let device_bytes = (blocks * 4096 / 8 * 10 + (64 << 20)).next_multiple_of(1 << 20);
+    let mut large = Large::new(device_bytes, cache_bytes);
     let before = resident();
     for block in (0..blocks).step_by(OBJECT_BLOCKS as usize) {
         large.put(block, block, OBJECT_BLOCKS.min(blocks - block));
