@@ -95,6 +95,8 @@ impl TableWrite {
 struct Checkpoint {
     stage: Stage,
     root: Root,
+    /// The root as its first copy was written. It may have megabytes, so it is encoded once.
+    encoded_root: Option<Bytes>,
     /// Where the journal continues after the last record that the checkpoint includes.
     journal: JournalPosition,
     /// The frozen pages that have not been submitted.
@@ -141,6 +143,7 @@ impl Checkpoint {
         Some(Self {
             stage: Stage::Pages,
             root: root_of(core),
+            encoded_root: None,
             journal: JournalPosition {
                 sequence: head.sequence,
                 previous: head.previous,
@@ -357,15 +360,16 @@ impl Checkpoint {
             self.places.chunks[*index as usize].crc = crc32c(!0, &bytes);
             parts.push(bytes);
         }
-        if write.root > 0 {
+        if write.root > 0 && self.encoded_root.is_none() {
             self.root.pages = core.meta.pager.table().len() as u32;
             self.root.chunks = self.places.chunks.clone();
             let bytes = self.root.encode();
             if let Some(root) = &mut self.places.root {
                 root.crc = crc32c(!0, &bytes);
             }
-            parts.push(bytes.into());
+            self.encoded_root = Some(bytes.into());
         }
+        parts.extend(self.encoded_root.clone().filter(|_| write.root > 0));
         self.write(core, write.place, &parts);
     }
 
@@ -402,7 +406,9 @@ impl Checkpoint {
 
 /// The root of the next checkpoint, without the page table.
 fn root_of(core: &Core) -> Root {
-    let meta = &core.meta;
+    let (meta, mut segments) =
+        (&core.meta, Vec::with_capacity(core.segments.sound_count() as usize));
+    core.segments.owned().for_each(|(i, s)| segments.push((i, s.state())));
     Root {
         checkpoint: core.checkpoint.number + 1,
         store: core.config.superblock.store_uuid,
@@ -416,7 +422,7 @@ fn root_of(core: &Core) -> Root {
         data_blocks: meta.data_blocks,
         collections: meta.collections.iter().map(|(pg, bits)| (*pg, *bits)).collect(),
         garbage: meta.garbage.iter().cloned().collect(),
-        segments: core.segments.owned().map(|(i, s)| (i, s.state())).collect(),
+        segments,
         pages: 0,
         chunks: Vec::new(),
         chains: Default::default(),

@@ -100,22 +100,25 @@ impl Root {
     /// Blocks of what [`Root::encode`] makes with `chunks` chunks.
     pub fn blocks(&self, chunks: usize) -> u32 {
         let (collections, garbage) = (self.collections.len(), self.garbage.len());
-        blocks_of(chunks, self.segment_entries().count(), collections, garbage, &self.chains)
+        blocks_of(chunks, self.segment_entry_count(), collections, garbage, &self.chains)
     }
 
-    /// The list of segments as it is stored: flags, live blocks or the length of a gap, last sequence.
-    fn segment_entries(&self) -> impl Iterator<Item = (u8, u32, u64)> {
-        let mut next = 0;
-        self.segments.iter().flat_map(move |(number, s)| {
-            let gap = number - std::mem::replace(&mut next, number + 1);
-            let own = (s.meta as u8 | (s.cold as u8) << 1, s.live, s.last_sequence);
-            (gap > 0).then_some((GAP, gap, 0)).into_iter().chain([own])
-        })
+    /// The entries of the stored list of segments: one for each that the shard owns, and one for each gap before those.
+    fn segment_entry_count(&self) -> usize {
+        let Some(((first, _), (last, _))) = self.segments.first().zip(self.segments.last()) else {
+            return 0;
+        };
+        let mut gaps = usize::from(*first > 0);
+        if (last - first) as usize >= self.segments.len() {
+            gaps += self.segments.windows(2).filter(|pair| pair[0].0 + 1 < pair[1].0).count();
+        }
+        self.segments.len() + gaps
     }
 
     /// A multiple of the block size.
     pub fn encode(&self) -> Vec<u8> {
-        let mut out = vec![0; 12];
+        let mut out = Vec::with_capacity(self.blocks(self.chunks.len()) as usize * BLOCK_SIZE);
+        out.resize(12, 0);
         out.extend_from_slice(&self.store.0);
         out.extend_from_slice(&self.shard.to_le_bytes());
         out.extend_from_slice(&self.checkpoint.to_le_bytes());
@@ -133,11 +136,19 @@ impl Root {
             }
             out.extend_from_slice(&chunk.crc.to_le_bytes());
         }
-        out.extend_from_slice(&(self.segment_entries().count() as u32).to_le_bytes());
-        for (flags, count, last_sequence) in self.segment_entries() {
-            out.push(flags);
-            out.extend_from_slice(&count.to_le_bytes());
-            out.extend_from_slice(&last_sequence.to_le_bytes());
+        out.extend_from_slice(&(self.segment_entry_count() as u32).to_le_bytes());
+        let mut put = |flags: u8, count: u32, last_sequence: u64| {
+            let entry =
+                u128::from(last_sequence) << 40 | u128::from(count) << 8 | u128::from(flags);
+            out.extend_from_slice(&entry.to_le_bytes()[..SEGMENT]);
+        };
+        let mut next = 0;
+        for (number, s) in &self.segments {
+            if *number > next {
+                put(GAP, number - next, 0);
+            }
+            put(s.meta as u8 | (s.cold as u8) << 1, s.live, s.last_sequence);
+            next = number + 1;
         }
         out.extend_from_slice(&(self.collections.len() as u32).to_le_bytes());
         for (pg, bits) in &self.collections {
