@@ -173,6 +173,7 @@ pub fn bodies() -> Vec<Body> {
         )),
         Body::Scrubbed { record: b("record"), is_offer: true },
         Body::Info { info: Some(with_targets) },
+        Body::Kept { head: 7 },
     ]
 }
 

@@ -137,10 +137,23 @@ pub struct Chunk {
     pub omap_gone: Vec<(Bytes, Bytes)>,
 }
 
+impl Chunk {
+    /// If this is a first chunk after which the old contents stay, the ranges of them that become holes.
+    pub fn kept_holes(&self) -> Option<&[(u64, u64)]> {
+        let holes = match self.beginning.as_deref() {
+            None => &[][..],
+            Some(Beginning { clone: Some((SnapId::HEAD, _)), holes }) => holes,
+            Some(_) => return None,
+        };
+        (self.first && self.keep).then_some(holes)
+    }
+}
+
 /// Data that a member need not get, as it has them or as there are none. It says whether it has begun so.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Beginning {
-    /// A clone of the same object, and its info, which tells whether the member has the same one.
+    /// A clone of the same object, and its info, which tells whether the member has the same one. The head, with no info,
+    /// stands for outdated contents: with `keep` those of the object itself, and otherwise those of its head.
     pub clone: Option<(SnapId, Bytes)>,
     /// Offset and length of data of the clone that the object has not.
     pub holes: Vec<(u64, u64)>,
@@ -173,6 +186,11 @@ pub enum Body {
         keep: bool,
     },
     Prepared,
+    /// As `Prepared`, from a backfill target that has kept all its objects. Earlier releases read it as `Prepared`.
+    Kept {
+        /// The version at which its log ended, which is never 0.
+        head: u64,
+    },
     /// Send me this object. The receiver of a copy says it too, if old contents that were to stay are gone.
     Pull {
         object: HObject,
@@ -267,7 +285,7 @@ impl Body {
             Self::GetLog => kind::PG_GET_LOG,
             Self::Log { .. } => kind::PG_LOG,
             Self::Prepare { .. } => kind::PG_PREPARE,
-            Self::Prepared => kind::PG_PREPARED,
+            Self::Prepared | Self::Kept { .. } => kind::PG_PREPARED,
             Self::Pull { .. } => kind::PG_PULL,
             Self::Push { .. } => kind::PG_PUSH,
             Self::PushAck { .. } => kind::PG_PUSH_ACK,
@@ -435,8 +453,8 @@ fn encode_flat(head: PgHead, body: &Body) -> Vec<u8> {
             let root = schema::PgRequest::create(b, h);
             finish(b, root)
         }
-        Body::Whole { complete } => {
-            let root = schema::PgWhole::create(b, h, *complete);
+        Body::Whole { complete: version } | Body::Kept { head: version } => {
+            let root = schema::PgWhole::create(b, h, *version);
             finish(b, root)
         }
         Body::Info { info } => {
@@ -618,7 +636,11 @@ impl<'a> Front<'a> {
         let (head, body) = match kind {
             kind::PG_QUERY => (self.request()?, Body::Query),
             kind::PG_GET_LOG => (self.request()?, Body::GetLog),
-            kind::PG_PREPARED => (self.request()?, Body::Prepared),
+            kind::PG_PREPARED => {
+                let t: schema::PgWholeRef<'_> = self.root()?;
+                let head = self.value(t.complete())?;
+                (t.head(), if head == 0 { Body::Prepared } else { Body::Kept { head } })
+            }
             kind::PG_ACTIVATED => (self.request()?, Body::Activated),
             kind::PG_DROP => (self.request()?, Body::Drop),
             kind::PG_WHOLE => {

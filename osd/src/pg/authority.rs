@@ -260,12 +260,12 @@ impl Survey<'_> {
         let own = self.local.copy_info();
         let Knowledge { started, past } = self.knowledge();
         let served = past.intervals.iter().map(|i| i.first).max();
+        let copy_of = |osd: &OsdId| match *osd == self.local.me {
+            true => Some(&own),
+            false => self.peering.replies.get(osd)?.as_ref(),
+        };
         let near = |osd: &OsdId| {
-            let copy = if *osd == self.local.me {
-                Some(&own)
-            } else {
-                self.peering.replies.get(osd)?.as_ref()
-            }?;
+            let copy = copy_of(osd)?;
             let (head, newest) = (copy.head.version, authority.head.version);
             // A copy that received writes in the last interval is missing only those that were in flight at its end. They
             // may be many, but under load it would never be admitted if it had to catch up again.
@@ -286,6 +286,17 @@ impl Survey<'_> {
         chosen.truncate(mapping.size as usize);
         if !mapping.may_serve_with(&chosen) || chosen == acting {
             return None;
+        }
+        // The primary should know what a returning replica has missed, which it does not if it has restarted since.
+        let is_returning = |osd: &OsdId| {
+            let before = Epoch(1)..view.down_at(*osd);
+            let was_member = copy_of(osd).is_some_and(|copy| before.contains(&copy.last_started));
+            was_member && !chosen.contains(osd) && !mapping.is_erasure_coded()
+        };
+        let returning = mapping.up.iter().map(|m| m.osd).filter(is_returning);
+        let left_at = returning.map(|osd| view.down_at(osd)).min();
+        if let Some(left_at) = left_at {
+            chosen.sort_by_key(|osd| view.down_at(*osd) > left_at);
         }
         let is_up_set = chosen.iter().eq(mapping.up.iter().map(|m| &m.osd));
         Some(if is_up_set { Vec::new() } else { chosen })

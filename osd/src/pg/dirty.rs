@@ -244,6 +244,8 @@ impl LocalCopy {
     /// Rolls dirty objects back to this copy's log where that is possible, in one transaction each.
     pub(super) fn undo_transfers(&mut self, fx: &mut Vec<Effect>) {
         self.arriving.clear();
+        self.to_prepare = Vec::new();
+        self.kept_head = None;
         if self.info.state != CopyState::Recovering {
             return;
         }

@@ -6,10 +6,10 @@
 //! that a new interval interrupts continues where it was. Objects whose transfer has begun and not ended are in the dirty
 //! set. Primaries of earlier releases do not ask for this, and then everything is removed first.
 
-use super::changed::{Changed, Parts};
+use super::changed::{Changed, Pulled};
 use super::dirty::{Dirt, Dirty, SPARES_MAX, dirty_key};
 use super::info::{CopyInfo, CopyState, PgInfo};
-use super::log::{Entry, EntryKind, PgLog};
+use super::log::{Entry, PgLog};
 use super::{Effect, INFO_KEY, MetaChange, Token, log_key};
 use bytes::Bytes;
 use messenger::messages::peer::Body;
@@ -33,12 +33,16 @@ pub struct LocalCopy {
     pub(super) dirty: Dirty,
     /// On a recovery target, the objects whose transfer has begun and has missed no write.
     pub(super) arriving: BTreeSet<HObject>,
+    /// The objects that are about to be replaced and are not in the dirty set yet.
+    pub(super) to_prepare: Vec<HObject>,
     /// The version up to which everything is durable on the whole acting set.
     pub(super) complete: u64,
     /// The version up to which everything is durable here.
     pub(super) durable: u64,
     /// This copy is backfilled and keeps its objects, since this epoch.
     pub(super) kept: Option<Epoch>,
+    /// The head of its log when it was reset for this interval's backfill, if it has kept all objects of that log.
+    pub(super) kept_head: Option<u64>,
     /// It will keep them, once everything that was there is removed.
     pub(super) keeps_next: bool,
     /// The copy is being removed, because its PG has moved away.
@@ -61,6 +65,7 @@ impl LocalCopy {
             log,
             dirty,
             arriving: BTreeSet::new(),
+            to_prepare: Vec::new(),
             epoch: Epoch(0),
 
             complete: 0,
@@ -68,6 +73,7 @@ impl LocalCopy {
             durable: 0,
 
             kept: None,
+            kept_head: None,
             keeps_next: false,
 
             dropping: false,
@@ -120,9 +126,8 @@ impl LocalCopy {
         Ok(pg)
     }
 
-    /// What of `object` has changed after `version`; `None` if it has to be copied as a whole.
-    pub fn parts_changed(&self, object: &HObject, version: u64) -> Option<&Parts> {
-        self.changed.parts(object, version)
+    pub fn changed(&self) -> &Changed {
+        &self.changed
     }
 
     /// Objects that are being replaced, one by one.
@@ -171,39 +176,50 @@ impl LocalCopy {
         keep: bool,
         fx: &mut Vec<Effect>,
     ) {
-        if wipe && self.wiped_in == self.info.since {
+        if !wipe {
+            self.info.state = CopyState::Recovering;
+            // A recovery target needs no rollback clones: the PG serves with enough other replicas.
+            let spares = self.info.mapping.contains(self.me) && objects.len() <= SPARES_MAX;
+            self.to_prepare = objects;
+            self.to_prepare.retain(|object| !self.dirty.contains(object));
+            return self.prepare_some(if spares { Dirt::Untouched } else { Dirt::Lacking }, fx);
+        }
+        if self.wiped_in == self.info.since {
             // Asked again: what has come since must stay.
             if !self.wiping {
                 self.persist_info(Token::Prepared(self.info.since), fx);
             }
             return;
         }
-        let mut meta = Vec::new();
         // Of a copy without a log nothing is known: one that could not be read may have been there.
         let is_known = match self.info.state {
             CopyState::Incomplete => self.kept.is_some(),
             _ => self.log.head().version > 0,
         };
         let has_some = keep && is_known;
-        let empty = wipe && (!has_some || self.wiping);
-        if wipe {
-            self.wiped_in = self.info.since;
-            self.keeps_next = keep;
-            meta = self.forget_log(!empty);
-        } else {
-            self.info.state = CopyState::Recovering;
-            // A recovery target needs no rollback clones: the PG serves with enough other replicas.
-            let spares = self.info.mapping.contains(self.me) && objects.len() <= SPARES_MAX;
-            meta.extend(
-                self.dirty.add(objects, if spares { Dirt::Untouched } else { Dirt::Lacking }),
-            );
-        }
+        let empty = !has_some || self.wiping;
+        let has_all = !empty && self.info.state != CopyState::Incomplete;
+        let kept_head = has_all.then(|| self.log.head().version);
+        self.wiped_in = self.info.since;
+        self.keeps_next = keep;
+        let mut meta = self.forget_log(!empty);
+        self.kept_head = kept_head;
         meta.push(self.info_change());
         let token = if empty { Token::Nothing } else { Token::Prepared(self.info.since) };
         fx.push(Effect::meta(meta, token));
         if empty {
             self.wipe(fx);
         }
+    }
+
+    /// Adds the next objects of `to_prepare` to the dirty set. One transaction takes as many as may have rollback clones.
+    pub(super) fn prepare_some(&mut self, dirt: Dirt, fx: &mut Vec<Effect>) {
+        let left = self.to_prepare.len().saturating_sub(SPARES_MAX);
+        let mut meta = self.dirty.add(self.to_prepare.split_off(left), dirt);
+        self.to_prepare.shrink_to_fit();
+        meta.push(self.info_change());
+        let token = if left > 0 { Token::Preparing } else { Token::Prepared(self.info.since) };
+        fx.push(Effect::meta(meta, token));
     }
 
     /// From now on this copy is incomplete. `kept`: its objects stay, to be compared.
@@ -214,6 +230,8 @@ impl LocalCopy {
         self.info.past.unknown = true;
         self.log = PgLog::default();
         self.durable = 0;
+        self.kept_head = None;
+        self.to_prepare = Vec::new();
         let mut meta = if kept { self.dirty.give_up_old() } else { self.dirty.clear() };
         meta.push(self.keep_change(kept));
         meta.push(MetaChange::RemoveRange { first: log_key(0), last: log_key(u64::MAX) });
@@ -248,25 +266,25 @@ impl LocalCopy {
         keep: EVersion,
         reset: bool,
         entries: Vec<Entry>,
+        pulled: &Pulled,
     ) -> Vec<MetaChange> {
         let mut meta = Vec::with_capacity(entries.len() + 4);
         if reset {
             self.log = PgLog::new(keep);
-            self.changed = Changed::after_version(keep.version);
+            self.changed.restart(keep.version);
             meta.push(MetaChange::RemoveRange { first: log_key(0), last: log_key(u64::MAX) });
         } else if self.log.head().version > keep.version {
             self.log.rewind(keep.version);
+            self.changed.rewind(keep.version);
             let first = log_key(keep.version + 1);
             meta.push(MetaChange::RemoveRange { first, last: log_key(u64::MAX) });
         }
+        self.changed.note_adopted(&entries, pulled);
         for entry in entries {
             meta.push(MetaChange::Set {
                 key: log_key(entry.version.version),
                 value: entry.bytes().clone(),
             });
-            if entry.kind != EntryKind::Failed {
-                self.changed.note(entry.version.version, &entry.object(), None);
-            }
             self.log.append(entry);
         }
         meta
@@ -278,8 +296,9 @@ impl LocalCopy {
         keep: EVersion,
         reset: bool,
         entries: Vec<Entry>,
+        pulled: &Pulled,
     ) -> Vec<MetaChange> {
-        let mut meta = self.take_log(keep, reset, entries);
+        let mut meta = self.take_log(keep, reset, entries, pulled);
         meta.extend(self.dirty.clear());
         if self.kept.is_some() {
             meta.push(self.keep_change(false));

@@ -323,8 +323,8 @@ impl PgLog {
     }
 
     /// Forgets the oldest entries when [`TRIM_BATCH`] more than [`ENTRIES_KEPT`] have gathered, but
-    /// none above `complete` and no mark of an unfound object. Returns the range of versions forgotten.
-    pub fn trim(&mut self, complete: u64) -> Option<(u64, u64)> {
+    /// none above `complete` and no mark of an unfound object. Calls `trimmed` with each, and returns their versions.
+    pub fn trim(&mut self, complete: u64, mut trimmed: impl FnMut(&Entry)) -> Option<(u64, u64)> {
         if self.entries.len() < ENTRIES_KEPT + TRIM_BATCH {
             return None;
         }
@@ -335,6 +335,7 @@ impl PgLog {
         {
             let entry = self.entries.pop_front().expect("there is a first entry");
             self.tail = entry.version;
+            trimmed(&entry);
             self.forget(&entry);
         }
         (self.tail.version >= first).then_some((first, self.tail.version))
@@ -405,6 +406,8 @@ pub enum Repair {
     /// The logs share everything up to `common`. These objects may differ; of those in `other` the member does
     /// not have the contents of that version.
     Objects { common: EVersion, objects: BTreeSet<HObject>, other: BTreeSet<HObject> },
+    /// The same, but the authority knows the changes after `common` only by the hashes of their objects.
+    Unnamed { common: EVersion, other: BTreeSet<HObject> },
     /// It is not known what they share: copy the whole PG.
     Everything,
 }
@@ -422,14 +425,17 @@ pub fn compare(authority: &PgLog, changed: Option<&Changed>, member: &PgLog) -> 
         entries.filter(|e| e.kind != EntryKind::Failed).map(Entry::object).collect()
     };
     let other = named(&mut member.after(common.version));
-    let mut objects = if common.version >= authority.tail.version {
-        named(&mut authority.after(common.version))
-    } else {
-        match changed.and_then(|changed| changed.since(common.version)) {
-            Some(objects) => objects.cloned().collect(),
-            None => return Repair::Everything,
+    let mut objects = BTreeSet::new();
+    if common.version < authority.tail.version {
+        let Some(changed) = changed.filter(|changed| changed.reaches(common.version)) else {
+            return Repair::Everything;
+        };
+        match changed.trimmed_after(common.version) {
+            Some(trimmed) => objects = trimmed.cloned().collect(),
+            None => return Repair::Unnamed { common, other },
         }
-    };
+    }
+    objects.append(&mut named(&mut authority.after(common.version)));
     objects.extend(other.iter().cloned());
     Repair::Objects { common, objects, other }
 }
@@ -480,7 +486,7 @@ pub(crate) mod tests {
                 names.sort();
                 (common.version, names)
             }
-            Repair::Everything => (u64::MAX, Vec::new()),
+            _ => (u64::MAX, Vec::new()),
         }
     }
 
@@ -529,8 +535,8 @@ pub(crate) mod tests {
             authority.append(entry(1, v, "o"));
         }
         let half = TRIM_BATCH as u64 / 2;
-        assert_eq!(authority.trim(half), Some((1, half)));
-        assert_eq!(authority.trim(u64::MAX), None, "only whole batches");
+        assert_eq!(authority.trim(half, |_| ()), Some((1, half)));
+        assert_eq!(authority.trim(u64::MAX, |_| ()), None, "only whole batches");
         assert_eq!(compare(&authority, None, &log(&[(1, 1, "o")])), Repair::Everything);
         assert_eq!(authority.tail().version, half);
         assert_eq!(authority.get(half + 1).unwrap().version.version, half + 1);
@@ -546,7 +552,7 @@ pub(crate) mod tests {
             authority.append(entry);
         }
         let ahead = log(&[(1, 1, "o1"), (1, 2, "o2"), (1, 3, "other")]);
-        authority.trim(u64::MAX);
+        authority.trim(u64::MAX, |entry| changed.note_trimmed(entry));
         assert!(authority.tail().version > 2);
         assert!(authority.had(EVersion { epoch: 1, version: 2 }));
         assert!(!authority.had(EVersion { epoch: 1, version: 3 }));
@@ -557,7 +563,9 @@ pub(crate) mod tests {
         };
         assert_eq!(common.version, 2);
         assert_eq!(other.iter().map(|o| &o.name[..]).collect::<Vec<_>>(), ["other"]);
-        assert_eq!(objects.len(), changed.since(2).unwrap().count() + 1);
+        assert_eq!(objects.len(), ENTRIES_KEPT + TRIM_BATCH - 2 + 1);
+        changed.give_up_names();
+        assert_eq!(compare(&authority, Some(&changed), &ahead), Repair::Unnamed { common, other });
         authority.rewind(authority.tail().version);
         assert!(authority.had(EVersion { epoch: 1, version: 2 }));
     }

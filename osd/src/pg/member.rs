@@ -4,6 +4,7 @@
 //! reply comes behind all earlier writes, and objects that were made later stay. A primary that backfills its own copy
 //! before it serves does the same.
 
+use super::changed::Pulled;
 use super::info::CopyState;
 use super::log::{Entry, EntryKind};
 use super::{Dirt, Effect, MapView, Pg, Role, Token, meta_object};
@@ -61,7 +62,7 @@ impl Pg {
         self.local.info.last_started = self.local.info.since;
         self.local.info.past.clear();
         self.damaged = None;
-        let meta = self.local.become_whole(keep, reset, entries);
+        let meta = self.local.become_whole(keep, reset, entries, &Pulled::default());
         fx.push(Effect::meta(meta, Token::Activated(self.local.info.since)));
     }
 
@@ -88,7 +89,8 @@ impl Pg {
         let noted = match self.local.info.state {
             CopyState::Complete => !reset,
             CopyState::Recovering => true,
-            CopyState::Incomplete => reset,
+            // A copy that was given up after its reply to `Prepare` may have lost objects on which the primary counts.
+            CopyState::Incomplete => reset && self.local.wiped_in == self.local.info.since,
         };
         if !noted {
             return;
@@ -101,7 +103,7 @@ impl Pg {
             let changed: BTreeSet<HObject> = changed.map(Entry::object).collect();
             meta = self.local.dirty.add(changed, Dirt::Lacking);
         }
-        meta.extend(self.local.take_log(keep, reset, parsed));
+        meta.extend(self.local.take_log(keep, reset, parsed, &Pulled::default()));
         if !self.local.dirty.is_empty() && self.local.info.state != CopyState::Incomplete {
             self.local.info.state = CopyState::Recovering;
         }

@@ -1,8 +1,9 @@
 //! The objects that one OSD is missing, and the order in which they are sent to it.
 
+use super::changed::Changed;
 use messenger::messages::peer::Body;
 use std::collections::BTreeSet;
-use types::HObject;
+use types::{HObject, SnapId};
 
 /// The most objects that are in flight to one replica.
 const COPIES_IN_FLIGHT_MAX: usize = 8;
@@ -42,9 +43,21 @@ impl Copying {
     pub fn everything(after: HObject) -> Self {
         Self { cursor: Some(after), wipe: true, ..Self::default() }
     }
-    /// The version at which the replica has this object, if that is known.
+    /// The backfill of a replica that has all objects at version `base`, except for those in `other`.
+    pub fn since(after: HObject, base: u64, other: BTreeSet<HObject>) -> Self {
+        Self { base, other, ..Self::everything(after) }
+    }
+    /// The replica may not have kept its objects.
+    pub fn forget_base(&mut self) {
+        self.base = 0;
+    }
+    /// The version at which the replica has this object, if that is known. A clone may be made from its head, so that has
+    /// to be of this version too.
     pub fn base_of(&self, object: &HObject) -> Option<u64> {
-        (self.base > 0 && !self.other.contains(object)).then_some(self.base)
+        let head = || HObject { snap: SnapId::HEAD, ..object.clone() };
+        let differs = self.other.contains(object)
+            || object.snap != SnapId::HEAD && self.other.contains(&head());
+        (self.base > 0 && !differs).then_some(self.base)
     }
     /// The request that precedes the first object. With `keep`, the replica's objects are compared instead of removed.
     pub fn prepare(&self, keep: bool) -> Body {
@@ -62,13 +75,28 @@ impl Copying {
         self.listing = true;
         Some(cursor)
     }
-    pub fn on_listed(&mut self, after: &HObject, objects: Vec<HObject>, done: bool) {
+    /// Queues the objects of a page that the replica may not have. The last one is always sent, so that the listing waits
+    /// for the replica and does not pass through the whole PG in one turn.
+    pub fn on_listed(
+        &mut self,
+        after: &HObject,
+        objects: &[HObject],
+        done: bool,
+        changed: &Changed,
+    ) {
         if self.cursor.as_ref() != Some(after) || !self.listing {
             return;
         }
         self.listing = false;
         self.cursor = if done { None } else { objects.last().cloned() };
-        self.queue.extend(objects);
+        for object in objects {
+            let is_there = self.base_of(object).is_some_and(|base| changed.is_as_of(object, base));
+            if is_there && self.cursor.as_ref() != Some(object) {
+                self.copied += 1;
+            } else {
+                self.queue.insert(object.clone());
+            }
+        }
     }
     /// Whether the object has to be sent, and that has not started.
     pub fn is_pending(&self, object: &HObject) -> bool {
@@ -122,7 +150,7 @@ fn is_same_but_snap(one: &HObject, other: &HObject) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use types::{PoolId, SnapId};
+    use types::PoolId;
 
     #[test]
     fn an_object_that_a_client_waits_for_is_sent_first_and_once() {

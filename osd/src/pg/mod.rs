@@ -174,6 +174,8 @@ pub enum Token {
     Entry(u64),
     /// The info of this interval, activated.
     Activated(Epoch),
+    /// A part of the missing set.
+    Preparing,
     /// The missing set of this interval.
     Prepared(Epoch),
     /// Nothing waits.
@@ -608,6 +610,7 @@ impl Pg {
             self.local.wipe(fx);
             return;
         };
+        self.note_departed(view);
         let last = self.local.epoch;
         self.local.epoch = self.local.epoch.max(view.epoch());
         let is_reshaped = std::mem::take(&mut self.local.is_reshaped);
@@ -630,9 +633,6 @@ impl Pg {
             return;
         }
         if !goes_on {
-            if self.is_whole() {
-                self.local.changed.forget_now(self.local.complete);
-            }
             let old = std::mem::replace(&mut self.local.info.mapping, mapping);
             // A primary that the monitor did not see alive in an interval never served in it.
             let began = |primary| view.up_thru(primary) >= self.local.info.since;
@@ -646,6 +646,14 @@ impl Pg {
         self.start_interval(now, view, fx);
     }
 
+    /// Has changes recorded for the members that this map shows as down, also after they are marked out and replaced.
+    fn note_departed(&mut self, view: &dyn MapView) {
+        let (is_whole, mapping) = (self.is_whole(), &self.local.info.mapping);
+        let members = mapping.up.iter().chain(&mapping.acting).map(|member| member.osd);
+        let may_return = |osd| view.booted() && !view.is_up(osd) && !view.is_lost(osd);
+        self.local.changed.note_departed(members, may_return, is_whole);
+    }
+
     fn start_interval(&mut self, now: Instant, view: &dyn MapView, fx: &mut Vec<Effect>) {
         fx.push(Effect::Interval);
         self.local.undo_transfers(fx);
@@ -653,6 +661,7 @@ impl Pg {
         self.writes = Writes::default();
         self.tail_replies = TailReplies::default();
         self.targets = Targets::default();
+        self.local.changed.begin_interval(self.local.log.head().version, self.is_whole());
         self.search = Search::default();
         self.sweep = None;
         self.published = 0;
@@ -701,12 +710,18 @@ impl Pg {
                 Role::Primary(_) => self.on_activated(view, self.local.me, fx),
                 Role::Deleting => {}
             },
+            Token::Preparing if !self.local.to_prepare.is_empty() && !self.is_deleting() => {
+                self.local.prepare_some(Dirt::Lacking, fx)
+            }
             Token::Prepared(since) if since == self.local.info.since => match &mut self.role {
-                Role::Member { .. } => self.local.send_primary(Body::Prepared, fx),
+                Role::Member { .. } => {
+                    let kept = self.local.kept_head.map(|head| Body::Kept { head });
+                    self.local.send_primary(kept.unwrap_or(Body::Prepared), fx)
+                }
                 Role::Primary(_) => self.on_prepared_here(fx),
                 Role::Deleting => {}
             },
-            Token::Activated(_) | Token::Prepared(_) => {}
+            Token::Activated(_) | Token::Preparing | Token::Prepared(_) => {}
         }
     }
 
@@ -749,7 +764,8 @@ impl Pg {
             Body::Log { info, entries, dirty } => {
                 self.on_log(view, from, info.into(), entries, dirty, fx)
             }
-            Body::Prepared => self.on_prepared(from, fx),
+            Body::Prepared => self.on_prepared(from, None, fx),
+            Body::Kept { head } => self.on_prepared(from, Some(head), fx),
             Body::Listed { after, objects, done } if self.sweep.is_some() => {
                 self.on_sweep_listed(after, objects, done, fx)
             }

@@ -24,6 +24,7 @@
 //! missing are *unfound* (`unfound.rs`). A PG that has some does a `Search` for them between steps 4 and 5.
 
 use super::authority::Survey;
+use super::changed::Pulled;
 use super::info::{CopyInfo, CopyState};
 use super::log::{Entry, EntryFields, EntryKind, PgLog, Repair, compare};
 use super::missing::Copying;
@@ -33,7 +34,7 @@ use super::{
     meta_object,
 };
 use bytes::Bytes;
-use messenger::messages::peer::Body;
+use messenger::messages::peer::{Body, Chunk};
 use std::collections::{BTreeMap, BTreeSet};
 use types::{EVersion, HObject, Instant, OsdId, ReqId};
 
@@ -68,6 +69,7 @@ pub(super) enum Step {
         keep: EVersion,
         reset: bool,
         copy: Box<Copying>,
+        pulled: Pulled,
     },
     /// Other OSDs are asked for unfound objects.
     Search,
@@ -365,7 +367,7 @@ impl Pg {
             compare(&log, None, &self.local.log)
         };
         let (keep, reset, copy, objects) = match repair {
-            Repair::Everything => {
+            Repair::Everything | Repair::Unnamed { .. } => {
                 (log.tail(), true, Copying::everything(meta_object(self.local.id)), Vec::new())
             }
             Repair::Objects { common, mut objects, mut other } => {
@@ -378,7 +380,8 @@ impl Pg {
         };
         let nothing = copy.queue.is_empty() && !reset;
         let p = self.peering().expect("called while peering");
-        p.step = Step::Own { from, log, keep, reset, copy: Box::new(copy) };
+        let (copy, pulled) = (Box::new(copy), Pulled::default());
+        p.step = Step::Own { from, log, keep, reset, copy, pulled };
         if nothing {
             self.on_prepared_here(fx);
         } else {
@@ -390,6 +393,15 @@ impl Pg {
         if let Some(Peering { step: Step::Own { copy, .. }, .. }) = self.peering() {
             copy.prepared = true;
             self.step_own(fx);
+        }
+    }
+
+    /// Call this with each chunk that is stored.
+    pub fn note_chunk(&mut self, object: &HObject, chunk: &Chunk) {
+        if let Some(Peering { step: Step::Own { copy, pulled, .. }, .. }) = self.peering()
+            && copy.base_of(object).is_some()
+        {
+            pulled.note(object, chunk);
         }
     }
 
@@ -405,14 +417,15 @@ impl Pg {
         if !copy.done() {
             return;
         }
-        let Step::Own { log, keep, reset, .. } = std::mem::take(step) else { return };
+        let Step::Own { log, keep, reset, pulled, .. } = std::mem::take(step) else { return };
         let entries = log.after(keep.version).cloned().collect();
         // This copy is as good as the authority's now, and knows as much of who may have served.
         let Role::Primary(Primary::Peering(p)) = &self.role else { return };
         self.local.log.raise_user_version(log.last_user_version());
         let known = p.survey(&self.local).knowledge();
         (self.local.info.last_started, self.local.info.past) = (known.started, known.past);
-        fx.push(Effect::meta(self.local.become_whole(keep, reset, entries), Token::Nothing));
+        let meta = self.local.become_whole(keep, reset, entries, &pulled);
+        fx.push(Effect::meta(meta, Token::Nothing));
         self.step_search(fx);
     }
 
@@ -466,9 +479,9 @@ impl Pg {
         self.step_members(fx);
     }
 
-    pub(super) fn on_prepared(&mut self, from: OsdId, fx: &mut Vec<Effect>) {
+    pub(super) fn on_prepared(&mut self, from: OsdId, kept: Option<u64>, fx: &mut Vec<Effect>) {
         if self.is_active() {
-            return self.targets.on_prepared(&self.local, from, fx);
+            return self.targets.on_prepared(&self.local, from, kept, fx);
         }
         if let Some(copy) = self.member_copy(from) {
             copy.prepared = true;
@@ -547,7 +560,8 @@ impl Pg {
         fx: &mut Vec<Effect>,
     ) {
         let keeps = self.local.is_kept();
-        if let Some(Peering { step: Step::Own { from, copy, log, .. }, .. }) = self.peering()
+        if let Role::Primary(Primary::Peering(p)) = &mut self.role
+            && let Step::Own { from, copy, log, .. } = &mut p.step
             && *from == osd
         {
             if keeps && copy.listing && copy.cursor.as_ref() == Some(&after) {
@@ -555,7 +569,7 @@ impl Pg {
                 let (after, objects, as_of) = (after.clone(), objects.clone(), log.head().version);
                 fx.push(Effect::Sweep { after, objects, done, as_of });
             }
-            copy.on_listed(&after, objects, done);
+            copy.on_listed(&after, &objects, done, &self.local.changed);
             self.step_own(fx);
         }
     }
@@ -576,12 +590,14 @@ impl Pg {
         fx: &mut Vec<Effect>,
     ) {
         if self.is_active() {
-            return self.targets.on_listed(&after, &objects, done, fx);
+            return self.targets.on_listed(&self.local, &after, &objects, done, fx);
         }
-        if let Some(Peering { step: Step::Members(members), .. }) = self.peering() {
+        if let Role::Primary(Primary::Peering(p)) = &mut self.role
+            && let Step::Members(members) = &mut p.step
+        {
             for step in members.values_mut() {
                 if let MemberStep::Copy { copy, .. } = step {
-                    copy.on_listed(&after, objects.clone(), done);
+                    copy.on_listed(&after, &objects, done, &self.local.changed);
                 }
             }
             self.step_members(fx);
@@ -869,7 +885,7 @@ fn member_step(
     after: HObject,
 ) -> MemberStep {
     match repair {
-        Repair::Everything => MemberStep::Copy {
+        Repair::Everything | Repair::Unnamed { .. } => MemberStep::Copy {
             keep: log.tail(),
             reset: true,
             copy: Box::new(Copying::everything(after)),

@@ -159,13 +159,12 @@ impl Pg {
     ) {
         let version = entry.version.version;
         if entry.kind != EntryKind::Failed {
-            let is_change = entry.kind == EntryKind::Modify && entry.prior != EVersion::default();
-            let changes = Some(&changes[..]).filter(|changes| is_change && !changes.is_empty());
-            self.local.changed.note(version, &object, changes);
+            let is_copy = matches!(changes.first(), Some(Change::CopyOf { .. }));
+            let is_new = entry.prior == EVersion::default() && !is_copy;
+            let is_change = entry.kind == EntryKind::Modify && !is_new && !changes.is_empty();
+            self.local.changed.note(version, &object, is_change.then_some(&changes));
         }
-        if self.is_whole() {
-            self.local.changed.forget(complete);
-        }
+        self.local.changed.forget(complete);
         let mut meta = Vec::with_capacity(2);
         meta.push(MetaChange::Set { key: log_key(version), value: entry.bytes().clone() });
         self.local.log.append(entry);
@@ -173,7 +172,8 @@ impl Pg {
         // back to them would have those copies given up for a backfill.
         let is_short = self.local.info.mapping.shortfall() > 0;
         let forgettable = if is_short { 0 } else { complete.min(self.targets.forgettable()) };
-        if let Some((first, last)) = self.local.log.trim(forgettable) {
+        let trimmed = |entry: &Entry| self.local.changed.note_trimmed(entry);
+        if let Some((first, last)) = self.local.log.trim(forgettable, trimmed) {
             meta.push(MetaChange::RemoveRange { first: log_key(first), last: log_key(last + 1) });
             // The tail's epoch is needed to compare logs exactly.
             meta.push(self.local.info_change());

@@ -53,7 +53,8 @@ impl LocalCopy {
     /// The PG `seed` with its objects. What changes here is added to `meta`.
     fn give(&mut self, epoch: Epoch, seed: u32, meta: &mut Vec<MetaChange>) -> Child<Self> {
         let pg_num = self.info.mapping.pg_num;
-        let is_theirs = |object: &HObject| parent_seed(object.hash, pg_num) == seed;
+        let has_hash = |hash: u32| parent_seed(hash, pg_num) == seed;
+        let is_theirs = |object: &HObject| has_hash(object.hash);
         let (log, given) = self.log.split(is_theirs);
         meta.extend(given.iter().map(set_entry));
         let dirty = self.dirty.split(is_theirs);
@@ -61,7 +62,7 @@ impl LocalCopy {
         let mut pg = Self {
             epoch: self.epoch,
 
-            changed: self.changed.split(is_theirs),
+            changed: self.changed.split(has_hash),
             complete: self.complete,
             durable: self.durable,
             kept: self.kept,

@@ -2,7 +2,7 @@
 //!
 //! The map has them in its up set, and `pg_temp` leaves them out of the acting set. The primary requests a
 //! target's log and sends it the entries that it is missing (`Follow`). If the logs do not overlap, the target first
-//! records which objects will be replaced (`Prepare`): those changed since it left, or all if that is
+//! records which objects will be replaced (`Prepare`): those changed since it left, or all if their names are
 //! unknown. From then on it receives and acknowledges every write like an acting replica, so that its log cannot fall
 //! behind; for an object that it is missing, it receives only the log entry. Missing objects are pushed meanwhile; one that
 //! is written while its push is in flight gets the write too (`recovery/pushes.rs` keeps the order). When nothing is
@@ -54,6 +54,8 @@ enum Step {
         copy: Copying,
         /// Head of our log when that was found. What comes after it stays in the log until then.
         as_of: u64,
+        /// Head of its own log.
+        head: u64,
     },
     Following {
         /// What it was told, until it has acknowledged that.
@@ -232,6 +234,13 @@ impl Targets {
         self.targets.iter().any(|target| target.osd == osd && !target.lacks_nothing())
     }
 
+    /// Whether `osd` is a target that gets no changes to `object`, because its push has not started.
+    pub fn is_pending(&self, osd: OsdId, object: &HObject) -> bool {
+        let waits =
+            |step: &Step| matches!(step, Step::Following { copy, .. } if copy.is_pending(object));
+        self.targets.iter().any(|target| target.osd == osd && waits(&target.step))
+    }
+
     /// Whether clients are refused when this OSD has no room.
     pub fn needs_space_on(&self, osd: OsdId) -> bool {
         self.counted().any(|target| target.osd == osd) || !self.is_recovering(osd)
@@ -271,7 +280,7 @@ impl Targets {
     pub(super) fn forgettable(&self) -> u64 {
         // A backfill needs no entries, and its target may take long to answer.
         let as_of = self.targets.iter().filter_map(|target| match &target.step {
-            Step::Preparing { as_of, copy } if !copy.wipe => Some(*as_of),
+            Step::Preparing { as_of, copy, .. } if !copy.wipe => Some(*as_of),
             _ => None,
         });
         as_of.min().unwrap_or(u64::MAX)
@@ -302,12 +311,16 @@ impl Targets {
             CopyState::Incomplete => Repair::Everything,
             _ => compare(&local.log, Some(&local.changed), log),
         };
-        let as_of = local.log.head().version;
+        let (as_of, head) = (local.log.head().version, log.head().version);
         target.idle = 0;
         target.step = match repair {
             Repair::Everything => {
-                target.counts = false;
-                Step::Preparing { copy: Copying::everything(meta_object(local.id)), as_of }
+                Step::Preparing { copy: Copying::everything(meta_object(local.id)), as_of, head }
+            }
+            Repair::Unnamed { common, mut other } => {
+                other.extend(dirty);
+                let copy = Copying::since(meta_object(local.id), common.version, other);
+                Step::Preparing { copy, as_of, head }
             }
             Repair::Objects { common, mut objects, mut other } => {
                 objects.extend(dirty.iter().cloned());
@@ -315,20 +328,30 @@ impl Targets {
                 let mut copy = Copying::objects(objects, common.version, other);
                 copy.is_shallow = target.counts;
                 match local.log.follow_from(common) {
-                    (_, true) => Step::Preparing { copy, as_of },
+                    (_, true) => Step::Preparing { copy, as_of, head },
                     (keep, false) => Step::following(follow(&local.log, keep, false), copy),
                 }
             }
         };
+        if matches!(&target.step, Step::Preparing { copy, .. } if copy.wipe) {
+            target.counts = false;
+        }
         fx.extend(target.request().map(|body| Effect::Send { to: from, body }));
         fx.extend(self.are_needed().then_some(Effect::Recovered { hash: None }));
     }
 
-    /// It has noted what will be replaced.
-    pub(super) fn on_prepared(&mut self, local: &LocalCopy, from: OsdId, fx: &mut Vec<Effect>) {
+    /// It has noted what will be replaced. For a backfill, `kept` is the head of the log whose objects it has kept.
+    pub(super) fn on_prepared(
+        &mut self,
+        local: &LocalCopy,
+        from: OsdId,
+        kept: Option<u64>,
+        fx: &mut Vec<Effect>,
+    ) {
         let preparing = |t: &&mut Target| t.osd == from && matches!(t.step, Step::Preparing { .. });
         let Some(target) = self.targets.iter_mut().find(preparing) else { return };
-        let Step::Preparing { mut copy, as_of } = std::mem::replace(&mut target.step, Step::Log)
+        let Step::Preparing { mut copy, as_of, head } =
+            std::mem::replace(&mut target.step, Step::Log)
         else {
             return;
         };
@@ -336,6 +359,8 @@ impl Targets {
         if !copy.wipe {
             let later = local.log.after(as_of).filter(|e| e.kind != EntryKind::Failed);
             copy.queue.extend(later.map(Entry::object));
+        } else if kept != Some(head) {
+            copy.forget_base();
         }
         let told = follow(&local.log, tail, true);
         fx.push(Effect::Send { to: from, body: told.clone() });
@@ -372,6 +397,7 @@ impl Targets {
 
     pub(super) fn on_listed(
         &mut self,
+        local: &LocalCopy,
         after: &HObject,
         objects: &[HObject],
         done: bool,
@@ -379,7 +405,7 @@ impl Targets {
     ) {
         for target in &mut self.targets {
             if let Step::Following { copy, .. } = &mut target.step {
-                copy.on_listed(after, objects.to_vec(), done);
+                copy.on_listed(after, objects, done, &local.changed);
             }
         }
         self.step(fx);

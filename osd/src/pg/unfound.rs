@@ -10,6 +10,7 @@
 //! A copy may be too old to deliver an object, and still have a newer version than the PG. The search then takes that
 //! version and keeps the mark, so that [`Verdict::Revert`] gives up as little as possible.
 
+use super::changed::Pulled;
 use super::info::{CopyInfo, CopyState};
 use super::log::{ENTRIES_KEPT, Entry, EntryFields, EntryKind, PgLog};
 use super::marks::{Mark, Need};
@@ -77,7 +78,8 @@ pub(super) fn fork(local: &mut LocalCopy, history: History, fx: &mut Vec<Effect>
     }
     local.info.last_started = local.info.since;
     local.info.past.clear();
-    fx.push(Effect::meta(local.become_whole(fork, false, entries), Token::Nothing));
+    let meta = local.become_whole(fork, false, entries, &Pulled::default());
+    fx.push(Effect::meta(meta, Token::Nothing));
 }
 
 /// Whether a copy has every acknowledged write to an unfound object, as far as its info tells.

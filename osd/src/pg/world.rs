@@ -7,6 +7,7 @@
 
 mod every;
 mod orders;
+mod returns;
 mod schemes;
 
 use super::log::EntryKind;
@@ -119,6 +120,7 @@ struct World {
     map: Map,
     /// All maps.
     history: Vec<Map>,
+    size: u32,
     /// Members without which the PG does not serve.
     needed: u32,
     /// Recovery targets count towards `needed`.
@@ -137,6 +139,11 @@ struct World {
     tail_replies: Vec<u64>,
     /// Copies of objects that were not whole, because the member had the rest.
     parts_sent: usize,
+    /// Copies of whole objects, and the blocks of all copies.
+    wholes_sent: usize,
+    blocks_sent: usize,
+    /// Backfill targets that have reported to have kept their objects.
+    kept: usize,
     /// This OSD cannot read what it is to send.
     damaged: Option<usize>,
     random: u64,
@@ -191,13 +198,15 @@ impl World {
                     let found = self.visible(osd).objects.remove(&object);
                     let pg = self.pgs[osd].as_mut().unwrap();
                     pg.targets.on_begun(to, &object);
-                    let parts = base.and_then(|base| pg.local.parts_changed(&object, base));
-                    let is_sent = |at: &u64| parts.is_none_or(|p| p.next(*at, at + 1).is_some());
+                    let parts = base.and_then(|base| pg.local.changed.parts(&object, base));
+                    let is_sent = |at: &u64| parts.iter().all(|p| p.next(*at, at + 1).is_some());
                     let blocks = found.into_iter().flatten().filter(|(at, _)| is_sent(at));
                     let omap = blocks.map(|(at, data)| (at.to_le_bytes().to_vec().into(), data));
                     let keep = parts.is_some();
                     self.parts_sent += keep as usize;
+                    self.wholes_sent += !keep as usize;
                     let chunk = Chunk { omap: omap.collect(), keep, ..Chunk::default() };
+                    self.blocks_sent += chunk.omap.len();
                     self.post(osd, to, Body::Push { object, seq: 0, chunk });
                 }
                 Effect::Reply { write_id: WriteId(write_id) }
@@ -326,6 +335,7 @@ impl World {
     }
     fn deliver(&mut self, from: u32, to: usize, epoch: Epoch, body: Body) {
         let Some(since) = self.pgs[to].as_ref().map(Pg::since) else { return };
+        self.kept += matches!(body, Body::Kept { .. }) as usize;
         match body {
             Body::Push { .. } | Body::PushAck { .. } | Body::List { .. } if epoch < since => {}
             Body::List { after } => {
@@ -340,13 +350,15 @@ impl World {
                     Some(Dirt::Untouched) => Dirt::Added,
                     _ => Dirt::Lacking,
                 };
+                let offset = |(at, _): &(Bytes, _)| u64::from_le_bytes(at[..].try_into().unwrap());
+                let parts = chunk.omap.iter().map(|block| (offset(block), 8)).collect();
+                let whole = Chunk { first: true, last: true, size: 1 << 20, ..Chunk::default() };
+                pg.note_chunk(&object, &Chunk { keep: chunk.keep, parts, ..whole });
                 pg.local.on_first_chunk(&object, becomes, pg.is_recovery_target(), &mut fx);
                 self.perform(to, fx);
                 let mut changes = if chunk.keep { vec![] } else { vec![Change::Remove] };
-                changes.extend(chunk.omap.into_iter().map(|(at, data)| {
-                    let offset = u64::from_le_bytes(at[..].try_into().unwrap());
-                    Change::Write { offset, data }
-                }));
+                let write = |block| Change::Write { offset: offset(block), data: block.1.clone() };
+                changes.extend(chunk.omap.iter().map(write));
                 let txn = PgTxn { object: Some(object), changes, meta: Vec::new() };
                 self.pending[to].push_back((txn, Then::Received(from, since)));
             }
@@ -373,7 +385,7 @@ impl World {
             .filter(|o| self.pgs[*o].is_some())
             .map(|o| (o as u32, self.up_from[o]))
             .collect();
-        let mut mapping = interval::tests::mapping(&up, 3);
+        let mut mapping = interval::tests::mapping(&up, self.size);
         let of = |osd: &OsdId| mapping.up.iter().find(|m| m.osd == *osd).copied();
         let lent: Vec<interval::Member> = self.lent.iter().filter_map(of).collect();
         if !lent.is_empty() {
@@ -426,6 +438,10 @@ impl World {
         self.pgs[osd] = Pg::create(ID, me, Instant(1), &self.map, false, &mut fx);
         self.perform(osd, fx);
         self.remap();
+    }
+    /// Memory is short on this OSD, so that its record of changes loses its names.
+    fn lose_names(&mut self, osd: usize) {
+        self.pgs[osd].iter_mut().for_each(|pg| pg.local.changed.give_up_names());
     }
     fn tick(&mut self) {
         for osd in 0..3 {
@@ -504,6 +520,7 @@ impl World {
             up_from: [1; 3],
             map: Map(Epoch(1), mapping, [0; 3], [0; 3]),
             history: Vec::new(),
+            size: 3,
             needed,
             counts_targets: false,
             is_chain: false,
@@ -514,6 +531,9 @@ impl World {
             degraded: Vec::new(),
             tail_replies: Vec::new(),
             parts_sent: 0,
+            wholes_sent: 0,
+            blocks_sent: 0,
+            kept: 0,
             damaged: None,
             random: seed,
             order: None,
@@ -619,7 +639,10 @@ fn no_acknowledged_write_is_lost_when_members_come_and_go() {
                     w.replace(osd);
                 }
                 2 | 3 if w.pgs[osd].is_none() => w.restart(osd),
-                4 => w.tick(),
+                4 => {
+                    w.lose_names(osd);
+                    w.tick()
+                }
                 _ => {
                     for _ in 0..w.roll(12) {
                         write_id += 1;

@@ -17,9 +17,16 @@ mod transfer;
 pub mod unreadable;
 
 use crate::context::Context;
+use crate::pg::changed;
 pub use pushes::Pushes;
 pub use rebuild::Rebuild;
 pub use receiver::Receiver;
+
+/// Keeps the PGs' records of changes within this shard's part of their memory.
+pub fn limit_changes(cx: &mut Context<'_>) {
+    let bytes_max = changed::OSD_BYTES_MAX / usize::from(cx.store.shards);
+    changed::limit(cx.pgs.values_mut().map(|slot| &mut **slot), bytes_max);
+}
 
 /// How many objects a shard pushes to recovery targets at a time: 8 times `osd_max_backfills`, or only that number while
 /// the core has clients.

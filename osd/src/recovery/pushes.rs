@@ -146,7 +146,7 @@ impl Pushes {
         let Some(t) = self.transfers.get_mut(&key) else { return };
         let first = !t.begun;
 
-        let Some(made) = t.metadata_chunk(cx.store, cx.pg, &key.2) else {
+        let Some(made) = t.metadata_chunk(cx.store, cx.pg, (key.1, &key.2)) else {
             return self.read_chunk(cx, key);
         };
         match made {

@@ -23,7 +23,7 @@ use messenger::messages::peer::{Body, Chunk};
 use seastore::{Miss, ObjectName, ReadData, Transaction, TxnOp, VALUE_BYTES_MAX};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
-use types::{Decode, HObject, PgId};
+use types::{Decode, HObject, PgId, SnapId};
 
 /// A longer lost range is invalid, because a sender reports single blocks.
 const LOST_BYTES_MAX: u64 = 1 << 20;
@@ -146,7 +146,7 @@ impl Receiver {
                     in_place
                 } else {
                     sharing::begin_with(cx.store, &o, &chunk, |clone, info| {
-                        self.is_complete(cx, clone, info)
+                        self.is_usable(cx, clone, info)
                     })?
                 },
                 xattrs_gone(cx, &o, &chunk)?,
@@ -158,9 +158,13 @@ impl Receiver {
         };
         let Some(becomes) = becomes else { return cx.note_chunk_refused(&key.1, true) };
         let last = chunk.last;
+        let pulled = (cx.pg.source() == Some(from)).then(|| chunk.clone());
         let mut ops = Vec::new();
         let is_begun = match chunk.first {
-            true => beginning.is_some() && chunk.beginning.is_some() || chunk.keys_follow,
+            true => {
+                let is_taken = beginning.is_some() || chunk.kept_holes().is_some();
+                is_taken && chunk.beginning.is_some() || chunk.keys_follow
+            }
             false => self.receiving.get(&key).is_some_and(|r| r.begun),
         };
         if let Some(beginning) = beginning {
@@ -181,6 +185,9 @@ impl Receiver {
             if cx.pg.replaced().contains(&key.1) || cx.store.exists(&key.1) == Ok(false) {
                 let body = Body::Pull { object: key.1, base: None };
                 return cx.send(from, body);
+            }
+            for (offset, len) in chunk.kept_holes().unwrap_or_default().iter().copied() {
+                ops.push(TxnOp::Zero { o: o.clone(), offset, len });
             }
             ops.push(TxnOp::Truncate { o: o.clone(), size: chunk.size });
         } else if chunk.first {
@@ -234,6 +241,9 @@ impl Receiver {
         let txn = Transaction::from(ops);
         if !self.admit_chunk(cx, &key.1, &txn, last) {
             return;
+        }
+        if let Some(chunk) = pulled {
+            cx.pg.note_chunk(&key.1, &chunk);
         }
         if chunk.first {
             let is_target = cx.pg.is_recovery_target();
@@ -453,8 +463,11 @@ impl Receiver {
         }
     }
 
-    /// Whether a local object is as its info says, and not partly replaced.
-    fn is_complete(&self, cx: &PgContext<'_>, object: &HObject, info: &[u8]) -> bool {
+    /// Whether another object may be made from this one. A clone has to be as its info says. A head may be outdated.
+    fn is_usable(&self, cx: &PgContext<'_>, object: &HObject, info: &[u8]) -> bool {
+        if object.snap == SnapId::HEAD {
+            return !cx.pg.replaced().contains(object);
+        }
         let received = self
             .receiving
             .get(&(cx.pg.id(), object.clone()))
@@ -514,7 +527,7 @@ fn xattrs_gone(cx: &PgContext<'_>, object: &HObject, chunk: &Chunk) -> Result<Ve
 /// What becomes of the old contents of `object` when this chunk is stored. `None`: they have to be kept, and there is no
 /// space for that.
 fn becomes(cx: &PgContext<'_>, object: &HObject, chunk: &Chunk) -> Result<Option<Dirt>, Miss> {
-    let tears = !(chunk.last || chunk.keep && chunk.beginning.is_none());
+    let tears = !chunk.last && chunk.kept_holes().is_none();
     let unspared = if tears { Dirt::Torn } else { Dirt::Lacking };
     let is_needed = tears && chunk.first && keeps_old_contents(cx.pg);
     let spared = match cx.pg.local.dirt(object) {

@@ -5,16 +5,21 @@
 //! ([`begin_with`]); then only the rest is sent. A clone never changes, so it does not matter what is written
 //! meanwhile. Of an object without clones, what it has never had is not sent either.
 //!
+//! A member that was away has an outdated head. A clone that was made meanwhile begins as a copy of that head, which is
+//! sent after it. An object that keeps its old contents gets the changed blocks that are holes now as holes.
+//!
 //! Members of earlier releases do not know of this, and get the whole object.
 
+use super::unreadable::BLOCK;
 use crate::ops::clones::{CLONES_XATTR, Clones};
 use crate::ops::info::{self, INFO_XATTR};
+use crate::pg::Pg;
 use crate::pg::changed::Parts;
 use bytes::Bytes;
 use messenger::messages::peer::{Beginning, Chunk};
 use seastore::{Miss, ObjectInfo, ObjectName, Store, TxnOp};
 use std::rc::Rc;
-use types::{Decode, HObject, SnapId};
+use types::{Decode, HObject, OsdId, SnapId};
 
 /// Older clones that are compared with an object, the newest ones: after a rollback it may share more with one
 /// further back than with its neighbour.
@@ -26,6 +31,10 @@ const OMAP_HEADER_BYTES_MAX: usize = 4096;
 
 pub fn has_omap(stat: &ObjectInfo) -> bool {
     stat.omap_count + stat.omap_header_bytes > 0
+}
+
+fn is_costly(stat: &ObjectInfo) -> bool {
+    stat.omap_count > OMAP_KEYS_MAX || stat.omap_header_bytes > OMAP_HEADER_BYTES_MAX
 }
 
 /// What an object may begin with, and what has to be sent then.
@@ -52,6 +61,35 @@ impl Offer {
         Ok(offer)
     }
 
+    /// To begin with the member's outdated contents.
+    fn outdated(parts: Parts, holes: Vec<(u64, u64)>, size: u64) -> Self {
+        let beginning = Beginning { clone: Some((SnapId::HEAD, Bytes::new())), holes };
+        Self { beginning, bytes: parts.bytes(size), parts }
+    }
+
+    /// To keep the old contents, if some of the `changed` parts are holes now.
+    fn punched(
+        store: &Store,
+        object: &HObject,
+        changed: &Parts,
+        size: u64,
+    ) -> Result<Option<Self>, Miss> {
+        let (mut parts, mut holes) = (Parts::default(), Vec::new());
+        let mut ranges: Vec<(u64, u64)> = changed.ranges(size).collect();
+        while let Some((offset, end)) = ranges.pop() {
+            let len = end - offset;
+            match store.allocated_bytes(object, offset, len)? {
+                0 => holes.push((offset, len)),
+                allocated if allocated >= len => parts.insert(offset, len),
+                _ => {
+                    let middle = offset + (len / 2).next_multiple_of(BLOCK);
+                    ranges.extend([(offset, middle), (middle, end)]);
+                }
+            }
+        }
+        Ok((!holes.is_empty()).then(|| Self::outdated(parts, holes, size)))
+    }
+
     /// Names everything below `size` that is not sent as a hole, for a member that overwrites its old data in place.
     fn with_all_holes(mut self, size: u64) -> Self {
         let (mut holes, mut at) = (Vec::new(), 0);
@@ -65,32 +103,42 @@ impl Offer {
     }
 }
 
-/// The best offer for an object that has `size` bytes. `base`: the member has it as it was in this
-/// version, and would get what has changed since.
+/// The parts in which `clone` may differ from the head that `to` has had since version `base`, if those are known.
+pub fn from_head(pg: &Pg, to: OsdId, clone: &HObject, base: u64) -> Option<Parts> {
+    let parts = pg.local.changed().parts_apart_from_head(clone, base)?;
+    let head = HObject { snap: SnapId::HEAD, ..clone.clone() };
+    // A head that gets writes may have changed in other blocks when the first chunk is sent again.
+    (!pg.is_active() || pg.targets.is_pending(to, &head)).then_some(parts)
+}
+
+/// The best offer for an object. `kept`: the member has it as it was in this version, and would get these parts.
+/// `from_head` is the result of [`from_head`].
 pub fn find(
     store: &Store,
     object: &HObject,
-    size: u64,
-    base: Option<u64>,
+    stat: &ObjectInfo,
+    kept: Option<(u64, &Parts)>,
+    from_head: Option<Parts>,
 ) -> Result<Option<Offer>, Miss> {
+    let size = stat.size;
     let head = HObject { snap: SnapId::HEAD, ..object.clone() };
     let clones = store.xattr(&head, CLONES_XATTR)?.and_then(|bytes| Clones::from_slice(bytes).ok());
     let ids = Vec::from_iter(clones.iter().flat_map(Clones::iter).map(|clone| SnapId(clone.id)));
     let older = ids.into_iter().rev().filter(|id| *id < object.snap);
     let whole = Offer::new(store, object, None)?;
-    let (stored, mut best) = (whole.bytes, None);
+    let stored = whole.bytes;
+    let from_head = from_head.filter(|_| !is_costly(stat));
+    let from_head = from_head.map(|parts| Offer::outdated(parts, Vec::new(), size));
+    let mut best = from_head.filter(|offer| offer.bytes < stored);
     for snap in older.take(COMPARED_MAX) {
         let clone = HObject { snap, ..object.clone() };
         let Some(info) = store.xattr(&clone, INFO_XATTR)? else { continue };
         let version = info::ObjectInfo::from_slice(info).map_or(0, |info| info.version.version);
-        if base.is_some_and(|base| version <= base) {
+        if kept.is_some_and(|(base, _)| version <= base) {
             // The member's own contents share with this one already.
             break;
         }
-        let is_costly = |stat: ObjectInfo| {
-            stat.omap_count > OMAP_KEYS_MAX || stat.omap_header_bytes > OMAP_HEADER_BYTES_MAX
-        };
-        if store.stat(&clone)?.is_none_or(is_costly) {
+        if store.stat(&clone)?.is_none_or(|stat| is_costly(&stat)) {
             continue;
         }
         let info = Bytes::copy_from_slice(info);
@@ -100,26 +148,33 @@ pub fn find(
             best = Some(offer);
         }
     }
-    let has_holes = base.is_none() && stored < size;
-    Ok(best.or_else(|| has_holes.then(|| whole.with_all_holes(size))))
+    // A clone may have a new version for its xattrs alone, and differ in more than the member is missing.
+    best.take_if(|best| kept.is_some_and(|(_, changed)| best.bytes > changed.bytes(size)));
+    match kept {
+        _ if best.is_some() => Ok(best),
+        Some((_, changed)) => Offer::punched(store, object, changed, size),
+        None => Ok((stored < size).then(|| whole.with_all_holes(size))),
+    }
 }
 
 /// The changes that make the beginning of `object` as `chunk` offers it; `None` if it offers none or that
-/// cannot be. `is_complete` tells whether a local object is as this info of it says.
+/// cannot be. `is_usable` tells whether a local object with this info may be copied.
 pub fn begin_with(
     store: &Store,
     object: &ObjectName,
     chunk: &Chunk,
-    is_complete: impl Fn(&HObject, &[u8]) -> bool,
+    is_usable: impl Fn(&HObject, &[u8]) -> bool,
 ) -> Result<Option<Vec<TxnOp>>, Miss> {
-    let Some(beginning) = chunk.beginning.as_ref().filter(|_| chunk.first) else { return Ok(None) };
+    let is_offer = chunk.first && chunk.kept_holes().is_none();
+    let Some(beginning) = chunk.beginning.as_ref().filter(|_| is_offer) else { return Ok(None) };
     let o = || object.clone();
     let mut ops = Vec::new();
     if let Some((snap, theirs)) = &beginning.clone {
         let clone = HObject { snap: *snap, ..(**object).clone() };
 
-        let ours = store.xattr(&clone, INFO_XATTR)?;
-        if ours.is_none_or(|ours| ours != theirs) || !is_complete(&clone, theirs) {
+        let is_meant = |ours: &&[u8]| *snap == SnapId::HEAD || ours == theirs;
+        let ours = store.xattr(&clone, INFO_XATTR)?.filter(is_meant);
+        if !ours.is_some_and(|ours| is_usable(&clone, ours)) {
             return Ok(None);
         }
         let has_omap = store.stat(&clone)?.is_some_and(|stat| has_omap(&stat));

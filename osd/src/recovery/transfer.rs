@@ -11,7 +11,7 @@ use messenger::messages::peer::Chunk;
 use seastore::{Miss, Store};
 use std::collections::VecDeque;
 use std::ops::Range;
-use types::HObject;
+use types::{HObject, OsdId};
 
 /// Unchanged data that are read with what has changed on both sides of them, at most.
 const GAP_BYTES_MAX: u64 = 64 << 10;
@@ -72,11 +72,12 @@ impl Transfer {
         &mut self,
         store: &Store,
         pg: &Pg,
-        object: &HObject,
+        (to, object): (OsdId, &HObject),
     ) -> Option<Result<Chunk, Miss>> {
         if !self.begun {
-            self.parts = self.base.and_then(|base| pg.local.parts_changed(object, base)).cloned();
-            Some(first_chunk(store, object, self))
+            self.parts = self.base.and_then(|base| pg.local.changed().parts(object, base));
+            let from_head = self.base.and_then(|base| sharing::from_head(pg, to, object, base));
+            Some(first_chunk(store, object, self, from_head))
         } else if !self.xattrs_left.is_empty() {
             Some(xattrs_chunk(store, object, self))
         } else if self.keys.is_some() {
@@ -153,7 +154,12 @@ pub fn keep_parts(chunk: &mut Chunk, parts: &Parts) {
 
 /// Size, xattrs and omap header; all of an object that is missing or empty. Of one that the member has, what
 /// is not in the changed parts of its data stays.
-fn first_chunk(store: &Store, object: &HObject, t: &mut Transfer) -> Result<Chunk, Miss> {
+fn first_chunk(
+    store: &Store,
+    object: &HObject,
+    t: &mut Transfer,
+    from_head: Option<Parts>,
+) -> Result<Chunk, Miss> {
     let copy = Bytes::copy_from_slice;
     let mut chunk = Chunk { first: true, ..Chunk::default() };
     match store.stat(object)? {
@@ -178,7 +184,8 @@ fn first_chunk(store: &Store, object: &HObject, t: &mut Transfer) -> Result<Chun
                 t.omap_after = (stat.omap_count > 0).then(Bytes::new);
             }
             if stat.size > 0 && !chunk.keys_follow && !(t.keeps && sharing::has_omap(&stat)) {
-                t.offer = sharing::find(store, object, stat.size, t.base.filter(|_| t.keeps))?;
+                let kept = t.base.zip(t.parts.as_ref());
+                t.offer = sharing::find(store, object, &stat, kept, from_head)?;
                 chunk.beginning = t.offer.as_ref().map(|offer| Box::new(offer.beginning.clone()));
             }
             chunk.last = !t.has_metadata_left() && t.offer.is_none() && t.is_at_end();

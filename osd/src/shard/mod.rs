@@ -272,6 +272,7 @@ impl Shard {
         self.with(now, view, out, |parts, cx| {
             parts.pushes.start_queued(cx);
             parts.receiver.grant_reservations(cx);
+            crate::recovery::limit_changes(cx);
             let is_busy = |pg: &Pg| {
                 !pg.is_settled()
                     || pg.is_sweeping()
