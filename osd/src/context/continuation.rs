@@ -142,6 +142,8 @@ pub struct Loading {
     /// Log entries in order, and the key of the last one.
     pub entries: Vec<Bytes>,
     pub last: Option<Bytes>,
+    /// The keys and values of the missing set, in order.
+    pub dirty: Vec<(Bytes, Bytes)>,
 }
 
 /// A primary's request for what a replica has of some objects.

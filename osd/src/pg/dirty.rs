@@ -11,6 +11,7 @@ use super::info::CopyState;
 use super::{Effect, LocalCopy, MetaChange, Token};
 use bytes::Bytes;
 use std::collections::BTreeMap;
+use std::ops::Bound;
 use types::enc::{Decode, Encode};
 use types::{HObject, PoolId};
 
@@ -169,6 +170,12 @@ impl Dirty {
 impl LocalCopy {
     pub fn dirt(&self, object: &HObject) -> Option<Dirt> {
         self.dirty.0.get(object).copied()
+    }
+
+    /// The dirty objects after this one, or all.
+    pub fn dirty_after(&self, after: Option<&HObject>) -> impl Iterator<Item = &HObject> + use<'_> {
+        let start = after.map_or(Bound::Unbounded, Bound::Excluded);
+        self.dirty.0.range((start, Bound::Unbounded)).map(|(object, _)| object)
     }
 
     /// Marks the objects whose spare is missing as torn. An export does not contain spares.

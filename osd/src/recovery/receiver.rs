@@ -32,6 +32,9 @@ const LOST_BYTES_MAX: u64 = 1 << 20;
 /// would otherwise lose its contents.
 const ROLLBACK_OMAP_BYTES_MAX: u64 = 1 << 20;
 
+/// The most missing objects that one search for old contents looks up.
+const SEARCHED_MAX: usize = 1024;
+
 /// An object that this OSD is receiving.
 #[derive(Debug)]
 struct Receiving {
@@ -60,6 +63,8 @@ pub struct Receiver {
     reservations: Reservations,
     /// Blocks that senders have lost and that differ here, by their object and offset.
     differing: BTreeSet<(PgId, HObject, u64)>,
+    /// The missing object after which each PG's search for old contents continues.
+    searched: BTreeMap<PgId, HObject>,
 }
 
 impl Receiver {
@@ -405,7 +410,7 @@ impl Receiver {
         !refuses
     }
 
-    /// Removes old contents of some objects after this one.
+    /// Removes the old contents of some objects. The search continues where the last one ended, or after `after`.
     pub fn free_old(&mut self, cx: &mut PgContext<'_>, after: Option<HObject>) {
         if !cx.store.is_current() {
             return;
@@ -420,21 +425,25 @@ impl Receiver {
             return;
         }
         let (id, mut old, mut missed) = (cx.pg.id(), Vec::new(), None);
-        let untouched = |o: &&HObject| !self.receiving.contains_key(&(id, (*o).clone()));
-        let dirty = cx.pg.local.dirty().filter(|o| after.as_ref().is_none_or(|after| *o > after));
-        for o in dirty.filter(untouched) {
-            match cx.store.exists(o) {
-                Ok(true) => old.push(o.clone()),
-                Ok(false) => {}
-                Err(miss) => {
-                    missed = Some((miss, o.clone()));
-                    break;
-                }
-            }
-            if old.len() == REMOVALS_MAX {
+        let after = after.max(self.searched.remove(&id));
+        let (mut last, mut is_at_end) = (after.as_ref(), true);
+        for (count, o) in cx.pg.local.dirty_after(after.as_ref()).enumerate() {
+            if count == SEARCHED_MAX || old.len() == REMOVALS_MAX {
+                is_at_end = false;
                 break;
             }
+            if !self.receiving.contains_key(&(id, o.clone())) {
+                match cx.store.exists(o) {
+                    Ok(exists) => old.extend(exists.then(|| o.clone())),
+                    Err(miss) => {
+                        (missed, is_at_end) = (Some((miss, o.clone())), false);
+                        break;
+                    }
+                }
+            }
+            last = Some(o);
         }
+        self.searched.extend(last.filter(|_| !is_at_end).map(|last| (id, last.clone())));
         // The objects that were found before a miss already free some space.
         if old.is_empty()
             && let Some((miss, at)) = missed
@@ -484,6 +493,7 @@ impl Receiver {
     pub fn end_interval(&mut self, id: PgId) {
         self.receiving.retain(|(pg, _), _| *pg != id);
         self.differing.retain(|(pg, ..)| *pg != id);
+        self.searched.remove(&id);
         self.reservations.forget(id);
     }
 

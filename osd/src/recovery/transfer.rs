@@ -45,6 +45,8 @@ pub struct Transfer {
     xattrs_left: VecDeque<Bytes>,
     /// Last omap key that was sent; `None` when all were.
     omap_after: Option<Bytes>,
+    /// The pairs of the next chunk that were read before a miss, and the head of the log at that time.
+    omap_read: (Vec<(Bytes, Bytes)>, u64),
     /// Changed omap keys that are yet to be sent, to a member that keeps the others.
     keys: Option<Box<Keys>>,
     pub sent: Option<Chunk>,
@@ -83,7 +85,7 @@ impl Transfer {
         } else if self.keys.is_some() {
             Some(keys_chunk(store, object, self))
         } else {
-            self.omap_after.is_some().then(|| omap_chunk(store, object, self))
+            self.omap_after.is_some().then(|| omap_chunk(store, pg, object, self))
         }
     }
 
@@ -241,20 +243,29 @@ fn xattrs_chunk(store: &Store, object: &HObject, t: &mut Transfer) -> Result<Chu
     Ok(chunk)
 }
 
-/// The next omap pairs.
-fn omap_chunk(store: &Store, object: &HObject, t: &mut Transfer) -> Result<Chunk, Miss> {
-    let start = t.omap_after.as_deref().filter(|after| !after.is_empty());
-    let mut chunk = Chunk::default();
-    let (mut bytes, mut more) = (0, false);
-    store.omap_scan(object, start, b"", &mut |k, v| {
-        if chunk.omap.len() == CHUNK_PAIRS || bytes > CHUNK_OMAP_BYTES {
+/// The next omap pairs. After a miss it continues behind those that it has read, unless the object has changed since.
+fn omap_chunk(store: &Store, pg: &Pg, object: &HObject, t: &mut Transfer) -> Result<Chunk, Miss> {
+    let (mut omap, as_of) = std::mem::take(&mut t.omap_read);
+    if !pg.local.changed().is_as_of(object, as_of) {
+        omap.clear();
+    }
+    let start = omap.last().map(|(key, _)| key.clone());
+    let start = start.or_else(|| t.omap_after.clone().filter(|after| !after.is_empty()));
+    let (mut bytes, mut more) = (omap.iter().map(|(k, v)| k.len() + v.len()).sum::<usize>(), false);
+    let scanned = store.omap_scan(object, start.as_deref(), b"", &mut |k, v| {
+        if omap.len() == CHUNK_PAIRS || bytes > CHUNK_OMAP_BYTES {
             more = true;
             return false;
         }
         bytes += k.len() + v.len();
-        chunk.omap.push((Bytes::copy_from_slice(k), Bytes::copy_from_slice(v)));
+        omap.push((Bytes::copy_from_slice(k), Bytes::copy_from_slice(v)));
         true
-    })?;
+    });
+    if let Err(miss) = scanned {
+        t.omap_read = (omap, pg.log().head().version);
+        return Err(miss);
+    }
+    let mut chunk = Chunk { omap, ..Chunk::default() };
     t.omap_after = if more { chunk.omap.last().map(|(k, _)| k.clone()) } else { None };
     chunk.last = t.omap_after.is_none() && t.size == 0;
     Ok(chunk)
@@ -284,4 +295,33 @@ fn keys_chunk(store: &Store, object: &HObject, t: &mut Transfer) -> Result<Chunk
     t.keys.take_if(|keys| keys.single.is_empty());
     chunk.last = t.keys.is_none() && t.is_at_end();
     Ok(chunk)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::shard::tests::{PG, World};
+    use messenger::messages::op::Op;
+
+    /// Each scan of the omap misses after at most three keys.
+    #[test]
+    fn omap_pairs_that_were_read_before_a_miss_are_kept_until_the_object_changes() {
+        let (mut w, mut t) = (World::missing(&[0], 1), Transfer::default());
+        let object = HObject::head(PG.pool, "", "", "x");
+        for value in [1, 2] {
+            let pair = |key: u8| (Bytes::from(vec![key]), Bytes::from(vec![value]));
+            let pairs: Vec<_> = (1..20).map(pair).collect();
+            w.send(value.into(), "x", Op::omap_set_vals(&pairs));
+            w.settle();
+            // The write may have fetched the omap, which stays for a number of accesses. The read fetches only the onode.
+            (0..300).for_each(|_| _ = w.shard.shared.store.exists(&object));
+            w.send(10 + u64::from(value), "x", Op::stat());
+            w.settle();
+            let shared = &w.shard.shared;
+            for _ in 0..60 {
+                assert!(omap_chunk(&shared.store, &shared.pgs[&PG], &object, &mut t).is_err());
+            }
+            assert_eq!(t.omap_read.0, pairs);
+        }
+    }
 }

@@ -89,7 +89,7 @@ impl Loader {
     fn load_all(&mut self, shared: &mut Shared, now: Now, out: &mut Vec<Out>) {
         let all: Vec<PgId> = self.unloaded.keys().copied().collect();
         for pg in all {
-            let loading = Loading { pg, entries: Vec::new(), last: None };
+            let loading = Loading { pg, entries: Vec::new(), last: None, dirty: Vec::new() };
             self.load_pg(shared, now, loading, false, out);
         }
     }
@@ -243,7 +243,7 @@ impl Loader {
 fn try_load(shared: &Shared, loading: &mut Loading) -> Result<Loaded, Miss> {
     let meta = meta_object(loading.pg);
     let after = loading.last.clone();
-    let Loading { entries, last, .. } = loading;
+    let Loading { entries, last, dirty, .. } = loading;
     shared.store.omap_scan(&meta, after.as_deref(), b"l", &mut |key, value| {
         entries.push(Bytes::copy_from_slice(value));
         *last = Some(Bytes::copy_from_slice(key));
@@ -252,14 +252,15 @@ fn try_load(shared: &Shared, loading: &mut Loading) -> Result<Loaded, Miss> {
     let Some(info) = shared.store.omap_get(&meta, pg::INFO_KEY)? else {
         return Ok(Loaded::Nothing);
     };
-    let mut dirty = Vec::new();
     let copy = Bytes::copy_from_slice;
-    shared.store.omap_scan(&meta, None, pg::DIRTY_PREFIX, &mut |key, value| {
+    let after = dirty.last().map(|(key, _)| key.clone());
+    shared.store.omap_scan(&meta, after.as_deref(), pg::DIRTY_PREFIX, &mut |key, value| {
         dirty.push((copy(key), copy(value)));
         true
     })?;
     let mut pg =
-        match Pg::load(loading.pg, shared.me, info, dirty.into_iter(), entries.iter().cloned()) {
+        match Pg::load(loading.pg, shared.me, info, dirty.iter().cloned(), entries.iter().cloned())
+        {
             Ok(pg) => Box::new(pg),
             Err(e) => return Ok(Loaded::Damaged(e)),
         };

@@ -102,6 +102,20 @@ fn old_contents_make_room_when_their_metadata_have_been_fetched() {
 }
 
 #[test]
+fn the_search_for_old_contents_is_short_and_continues_where_it_has_ended() {
+    let mut w = World::with_acting(&[1, 0]);
+    let mut objects: Vec<HObject> = (0..2500).map(|n| named(&n.to_string())).collect();
+    objects.sort();
+    let last = objects[2499].name.clone();
+    w.put(&last, 4096);
+    w.told(Body::Prepare { wipe: false, objects, keep: false });
+    for stays in [true, true, false] {
+        w.with(NOW, |parts, cx| cx.with_pg(PG, |cx| parts.receiver.free_old(cx, None)));
+        assert_eq!(w.holds(&last), stays);
+    }
+}
+
+#[test]
 fn a_chunk_in_line_gives_way_when_the_store_is_full_at_its_turn() {
     let mut w = World::prepared();
     assert_eq!(w.told(push(1 << 16, first())), ack(1 << 16));
