@@ -54,7 +54,7 @@ async fn run(io: Io, pg: PgId) {
         io.take_turn(Class::Scrub, STEP_BYTES).await;
         match io.look_up_in(pg, move |cx| step(cx, has_failed)).await {
             Ok(Progress::Continues(None)) => {}
-            Ok(Progress::Continues(Some(stored))) => has_failed |= !stored.is_done().await,
+            Ok(Progress::Continues(Some(stored))) => has_failed |= !stored.succeeded().await,
             Ok(Progress::Ended) => break,
             Ok(Progress::NoSpace) => break io.sleep(AGAIN_AFTER).await,
             Err(error) => {

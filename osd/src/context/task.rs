@@ -107,7 +107,7 @@ impl Pending {
     }
 
     /// Waits for a transaction or an internal request, and returns whether it has succeeded.
-    pub async fn is_done(self) -> bool {
+    pub async fn succeeded(self) -> bool {
         matches!(self.await, Answer::Done)
     }
 

@@ -65,7 +65,7 @@ async fn run(io: Io, pg: PgId) {
     loop {
         io.take_turn(Class::Removal, OBJECT_BYTES).await;
         let has_failed = match io.look_up_in(pg, step).await {
-            Ok(Progress::Removes(removal)) => !removal.is_done().await,
+            Ok(Progress::Removes(removal)) => !removal.succeeded().await,
             Ok(Progress::Continues) => false,
             Ok(Progress::Ended) => return,
             // The page is reported as lost, and stale keys do no harm until it is repaired.

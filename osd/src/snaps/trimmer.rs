@@ -165,7 +165,7 @@ impl Pass {
             let Started { trims, next } = step.await?.ok_or(Stop::Later)?;
             started = trims.len() as u64;
             for trim in trims {
-                is_whole &= trim.is_done().await;
+                is_whole &= trim.succeeded().await;
             }
             match next {
                 Some(next) => objects.start = next,

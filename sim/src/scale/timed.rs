@@ -79,6 +79,10 @@ impl<N: Node> Node for Timed<N> {
         self.busy += self.cpu.time() - begin;
     }
 
+    fn on_turn_measured(&mut self, cpu: Duration) {
+        self.node.on_turn_measured(cpu);
+    }
+
     fn next_deadline(&self) -> Instant {
         self.node.next_deadline()
     }
