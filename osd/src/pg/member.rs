@@ -26,6 +26,30 @@ pub(super) struct Sweep {
 }
 
 impl Pg {
+    pub(super) fn on_prepare(
+        &mut self,
+        wipe: bool,
+        objects: Vec<HObject>,
+        keep: bool,
+        fx: &mut Vec<Effect>,
+    ) {
+        match self.role {
+            // After this copy has taken the log over, the order is a late one.
+            Role::Member { active: true, .. } => {}
+            _ if !wipe && self.is_incomplete() => self.ask_for_new_interval(fx),
+            _ => self.local.prepare(wipe, objects, keep, fx),
+        }
+    }
+
+    /// This copy was given up after it had sent its log, and the primary counts on objects that it may have lost. The
+    /// primary asks for the log again only in a new interval, which the removal of the PG's `pg_temp` begins.
+    fn ask_for_new_interval(&self, fx: &mut Vec<Effect>) {
+        let mapping = &self.local.info.mapping;
+        if mapping.up.len() >= mapping.copies_min() {
+            fx.push(Effect::PgTemp { acting: Vec::new() });
+        }
+    }
+
     pub(super) fn on_activate(
         &mut self,
         keep: EVersion,
@@ -93,6 +117,9 @@ impl Pg {
             CopyState::Incomplete => reset && self.local.wiped_in == self.local.info.since,
         };
         if !noted {
+            if self.is_incomplete() {
+                self.ask_for_new_interval(fx);
+            }
             return;
         }
         let Some(parsed) = self.local.continuation(keep, reset, entries) else { return };

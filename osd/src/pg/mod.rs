@@ -750,10 +750,7 @@ impl Pg {
                 fx.push(Effect::Send { to: from, body });
             }
             Body::Prepare { wipe, objects, keep } if !self.is_primary() => {
-                // After this copy has taken the log over, the order is a late one.
-                if !matches!(self.role, Role::Member { active: true, .. }) {
-                    self.local.prepare(wipe, objects, keep, fx)
-                }
+                self.on_prepare(wipe, objects, keep, fx)
             }
             Body::Pull { object, base } => fx.push(Effect::Push { to: from, object, base }),
             Body::Activate { keep, reset, entries } => self.on_activate(keep, reset, entries, fx),

@@ -148,6 +148,26 @@ fn a_damaged_copy_is_reported_and_given_up_only_when_its_pg_serves_without_it() 
     }
 }
 
+/// The primary had the copy's log before the damage was found, and names only the objects that have changed since.
+#[test]
+fn a_copy_that_is_given_up_is_not_recovered_by_its_old_log() {
+    let mut w = World::with_lost_page(3);
+    w.answer_scrub();
+    w.leave_acting_set();
+    let prepare = || Body::Prepare { wipe: false, objects: vec![object(0)], keep: false };
+    w.hears(prepare());
+    for _ in 0..3 {
+        w.tick();
+        w.settle();
+    }
+    assert!(w.shard.shared.store.lost.is_empty());
+    w.sent.clear();
+    assert_eq!(w.hears(prepare()), []);
+    w.hears(Body::Follow { keep: EVersion::default(), reset: true, entries: Vec::new() });
+    w.hears(Body::Whole { complete: 0 });
+    assert!(w.shard.shared.pgs[&PG].is_incomplete());
+}
+
 #[test]
 fn no_crash_in_a_repair_leaves_a_copy_that_looks_complete_without_the_page() {
     for requests in 0.. {
