@@ -1,8 +1,7 @@
 //! Empties metadata segments: makes their pages dirty, so that the next checkpoint writes them elsewhere.
 
-use super::{Core, Waiter};
-use crate::device::FetchKey;
-use crate::root::ChunkPlace;
+use super::fetch::Fetcher;
+use crate::tree::pager::Pager;
 use crate::tree::pages::{PageId, Pages};
 use std::collections::BTreeSet;
 
@@ -21,55 +20,37 @@ impl Evacuation {
     pub fn has_pages(&self) -> bool {
         !self.unread.is_empty() || !self.requested.is_empty()
     }
+
+    /// Makes those of `pages` dirty that are in memory, and keeps the others for [`Self::step`].
+    pub(super) fn add(&mut self, pager: &mut Pager, mut pages: Vec<PageId>) {
+        pages.retain(|id| !try_rewrite(pager, *id));
+        self.unread.append(&mut pages.into_iter().collect());
+    }
+
+    /// Makes the pages dirty that have arrived, and returns those to read next.
+    pub(super) fn step(&mut self, pager: &mut Pager, fetcher: &Fetcher) -> Vec<PageId> {
+        self.requested.retain(|id| !try_rewrite(pager, *id));
+        let reads = self.requested.iter().filter(|id| fetcher.is_reading_page(**id)).count();
+        let mut next = Vec::new();
+        while reads + next.len() < READS_MAX
+            && let Some(id) = self.unread.pop_first()
+        {
+            if !try_rewrite(pager, id) {
+                self.requested.extend((!self.requested.contains(&id)).then_some(id));
+                next.push(id);
+            }
+        }
+        next
+    }
 }
 
-impl Core {
-    /// Makes the pages in these segments dirty. Those that are not in memory are left to [`Core::rewrite_fetched_pages`].
-    pub fn evacuate_meta_segments(&mut self, segments: &[u32]) {
-        if segments.is_empty() {
-            return;
-        }
-        let (all, segments) = (&self.segments, BTreeSet::from_iter(segments));
-        let is_inside = |place: u32| segments.contains(&all.of(place));
-        for (index, chunk) in self.checkpoint.places.chunks.iter().enumerate() {
-            if *chunk != ChunkPlace::NONE && chunk.addr.into_iter().any(is_inside) {
-                self.meta.pager.table().make_dirty(index as u32);
-            }
-        }
-        let pages =
-            segments.iter().flat_map(|segment| self.meta.pager.pages_at(all.places(**segment)));
-        let (resident, unread): (Vec<_>, Vec<_>) =
-            pages.partition(|id| self.meta.pager.is_resident(*id));
-        resident.into_iter().for_each(|id| self.meta.pager.rewrite(id));
-        self.evacuation.unread.append(&mut unread.into_iter().collect());
-        self.rewrite_fetched_pages();
+/// Returns false if the page has to be read first.
+fn try_rewrite(pager: &mut Pager, id: PageId) -> bool {
+    if pager.is_resident(id) {
+        pager.rewrite(id);
+        return true;
     }
-
-    /// Makes the pages dirty that have arrived for [`Core::evacuate_meta_segments`], and reads the next ones.
-    pub fn rewrite_fetched_pages(&mut self) {
-        let mut requested = std::mem::take(&mut self.evacuation.requested);
-        requested.retain(|id| !self.try_rewrite(*id));
-        let mut reads = requested.iter().filter(|id| self.fetcher.is_reading_page(**id)).count();
-        while reads < READS_MAX
-            && let Some(id) = self.evacuation.unread.pop_first()
-        {
-            if !self.try_rewrite(id) {
-                self.fetch(FetchKey::Page(id), Waiter::Cleaner);
-                requested.extend((!requested.contains(&id)).then_some(id));
-                reads += 1;
-            }
-        }
-        self.evacuation.requested = requested;
-    }
-
-    /// Returns false if the page has to be read first.
-    fn try_rewrite(&mut self, id: PageId) -> bool {
-        if self.meta.pager.is_resident(id) {
-            self.meta.pager.rewrite(id);
-            return true;
-        }
-        self.meta.pager.place_of(id).is_none()
-    }
+    pager.place_of(id).is_none()
 }
 
 #[cfg(test)]

@@ -12,6 +12,7 @@ use crate::device::{FetchKey, Gather, Io};
 use crate::event::{CheckpointPart, Corrupt, ReadError, StoreError, StoreEvent};
 use crate::meta::touch::Needs;
 use crate::meta::{is_group, is_onode};
+use crate::root::ChunkPlace;
 use crate::tree::page::PageKind;
 use crate::tree::pager::PageError;
 use crate::tree::pages::{PageId, Pages};
@@ -380,6 +381,32 @@ impl Core {
                 let object = object.unwrap_or_else(no_object);
                 ReadError::Corrupt(Corrupt { object, device_offset, expected, found })
             }
+        }
+    }
+
+    /// Makes the pages in these segments dirty. Those that are not in memory are left to [`Core::rewrite_fetched_pages`].
+    pub fn evacuate_meta_segments(&mut self, segments: &[u32]) {
+        if segments.is_empty() {
+            return;
+        }
+        let (all, segments) = (&self.segments, BTreeSet::from_iter(segments));
+        let is_inside = |place: u32| segments.contains(&all.of(place));
+        for (index, chunk) in self.checkpoint.places.chunks.iter().enumerate() {
+            if *chunk != ChunkPlace::NONE && chunk.addr.into_iter().any(is_inside) {
+                self.meta.pager.table().make_dirty(index as u32);
+            }
+        }
+        let pager = &mut self.meta.pager;
+        let pages =
+            segments.iter().flat_map(|segment| pager.pages_at(all.places(**segment))).collect();
+        self.evacuation.add(pager, pages);
+        self.rewrite_fetched_pages();
+    }
+
+    /// Makes the pages dirty that have arrived for [`Core::evacuate_meta_segments`], and reads the next ones.
+    pub fn rewrite_fetched_pages(&mut self) {
+        for id in self.evacuation.step(&mut self.meta.pager, &self.fetcher) {
+            self.fetch(FetchKey::Page(id), Waiter::Cleaner);
         }
     }
 }
