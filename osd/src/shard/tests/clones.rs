@@ -94,15 +94,14 @@ impl Image {
 }
 
 fn events() -> impl Strategy<Value = Vec<Event>> {
-    let write = || (0..56u64).prop_map(Event::Write);
-    let round = prop_oneof![
-        10 => write().prop_map(|write| vec![Event::Snapshot, write]),
-        3 => write().prop_map(|write| vec![write]),
-        1 => Just(vec![Event::Snapshot]),
-        5 => any::<usize>().prop_map(|at| vec![Event::RemoveSnapshot(at)]),
-        1 => any::<usize>().prop_map(|at| vec![Event::Rollback(at)]),
-        1 => Just(vec![Event::Delete]),
-    ];
+    let round = (0..21, 0..56u64, any::<usize>()).prop_map(|(kind, block, at)| match kind {
+        0..10 => vec![Event::Snapshot, Event::Write(block)],
+        10..13 => vec![Event::Write(block)],
+        13 => vec![Event::Snapshot],
+        14..19 => vec![Event::RemoveSnapshot(at)],
+        19 => vec![Event::Rollback(at)],
+        _ => vec![Event::Delete],
+    });
     proptest::collection::vec(round, 30).prop_map(|rounds| rounds.concat())
 }
 

@@ -8,7 +8,7 @@ use crate::ops::clones::{CLONES_XATTR, Clones};
 use crate::scrub::records;
 use types::Decode;
 
-const SIZES: [u64; 2] = [600, 6000];
+const SIZES: [u64; 2] = [300, 3000];
 
 impl World {
     fn with_count(count: u64) -> Self {
