@@ -89,11 +89,15 @@ pub fn meta_object(pg: PgId) -> HObject {
 /// All objects of a PG: its meta object, and where the next PG begins.
 pub fn range_of(id: PgId, pg_num: u32) -> (HObject, HObject) {
     let (_, last) = maps::pool::reversed_hash_range(id.seed, pg_num);
-    let end = match last.checked_add(1) {
-        Some(next) => HObject::lower_bound(id.pool, next.reverse_bits()),
-        None => HObject::lower_bound(PoolId(id.pool.0 + 1), 0),
-    };
-    (HObject::lower_bound(id.pool, id.seed), end)
+    (HObject::lower_bound(id.pool, id.seed), bound_after(id.pool, last))
+}
+
+/// The first name after all objects of `pool` with the reversed hash `last`.
+pub fn bound_after(pool: PoolId, last: u32) -> HObject {
+    match last.checked_add(1) {
+        Some(next) => HObject::lower_bound(pool, next.reverse_bits()),
+        None => HObject::lower_bound(PoolId(pool.0.wrapping_add(1)), 0),
+    }
 }
 
 /// What a PG looks up in the OSDMap.

@@ -10,6 +10,7 @@ use crate::context::{Next, OBJECT_BYTES, PgContext, range_of};
 use crate::inventory::clone_index::{self, IndexKey};
 use crate::ops::Disposition;
 use crate::ops::snaps::trim;
+use crate::pg::bound_after;
 use crate::scheduler::Class;
 use maps::map_flags;
 use maps::snaps::SnapSet;
@@ -177,11 +178,7 @@ impl Pass {
 
 /// The objects that have the placement hash of `key`.
 fn objects_of(pool: PoolId, key: IndexKey) -> Range<HObject> {
-    let end = match key.hash.reverse_bits().checked_add(1) {
-        Some(next) => HObject::lower_bound(pool, next.reverse_bits()),
-        None => HObject::lower_bound(PoolId(pool.0 + 1), 0),
-    };
-    HObject::lower_bound(pool, key.hash)..end
+    HObject::lower_bound(pool, key.hash)..bound_after(pool, key.hash.reverse_bits())
 }
 
 /// The result of one step of a search.

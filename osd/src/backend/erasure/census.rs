@@ -3,10 +3,11 @@
 //! Such an OSD is a *stray*. No map or log records where chunks were placed before, so a stray reports itself
 //! to the PG's primary until that has moved or removed them. Chunks of deleted pools are removed.
 
-use super::holder::{CHUNK_POOLS, bound_after, chunk_of, chunk_pool, position_of};
+use super::holder::{CHUNK_POOLS, chunk_of, chunk_pool, position_of};
 use super::receipts;
 use crate::context::task::Io;
 use crate::context::{Context, OBJECT_BYTES, REMOVALS_MAX};
+use crate::pg::bound_after;
 use crate::scheduler::Class;
 use maps::OsdMap;
 use maps::pool::reversed_hash_range;
@@ -82,7 +83,7 @@ async fn count(io: &Io) -> bool {
                 io.take_turn(Class::Removal, 0).await;
             }
             Ok(Found::Deleted(removal)) => {
-                if !matches!(removal.await, crate::context::task::Answer::Done) {
+                if !removal.succeeded().await {
                     return true;
                 }
                 io.take_turn(Class::Removal, REMOVALS_MAX as u64 * OBJECT_BYTES).await;

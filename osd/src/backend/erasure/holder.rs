@@ -12,6 +12,7 @@ use crate::context::task::{Answer, Io, Token, join, race};
 use crate::context::{Context, REMOVALS_MAX, ReadResult, ReadTarget};
 use crate::ops::layout::{BLOCK, STRIPE_BYTES_MAX};
 use crate::ops::{sparse_write, txn_op};
+use crate::pg::bound_after;
 use crate::scheduler::Class;
 use crate::space::Transfer;
 use bytes::Bytes;
@@ -65,14 +66,6 @@ pub fn chunk_of(object: &HObject) -> Option<(PoolId, ChunkId)> {
     let tag = Tag { epoch: Epoch(next()?.try_into().ok()?), number: next()? };
     let position = next()?.try_into().ok()?;
     Some((PoolId(pool), ChunkId { stripe: StripeId { reversed_hash, tag }, position }))
-}
-
-/// The first name of `pool` after all objects with the reversed hash `last`.
-pub fn bound_after(pool: PoolId, last: u32) -> HObject {
-    match last.checked_add(1) {
-        Some(next) => HObject::lower_bound(pool, next.reverse_bits()),
-        None => HObject::lower_bound(PoolId(pool.0.wrapping_add(1)), 0),
-    }
 }
 
 fn list(store: &Store, start: &HObject, end: &HObject, most: usize) -> Result<Vec<ChunkId>, Miss> {
@@ -345,7 +338,7 @@ async fn barrier(io: &Io) -> bool {
     let job_io = io.clone();
     let empty = move |cx: &mut Context<'_>| job_io.submit(cx, Transaction::new());
     match io.with(move |cx| (!cx.store.is_quiet()).then(|| empty(cx))).await {
-        Some(pending) => matches!(pending.await, Answer::Done),
+        Some(pending) => pending.succeeded().await,
         None => true,
     }
 }

@@ -1,10 +1,10 @@
 //! The part of a PG that a survey compares at a time: the objects with some hashes, and their stripes.
 
-use super::holder::bound_after;
 use super::policy;
 use super::primary::{Pin, Primary, encoded};
 use super::walk::{STEP_WORK, Walk};
 use crate::context::Context;
+use crate::pg::bound_after;
 use crate::scheduler::Class;
 use messenger::messages::peer::chunks::{ChunkId, Reply, Request, StripeId};
 use seastore::{Miss, ObjectName, ReadError};

@@ -3,8 +3,8 @@
 //! Stripes pass between such objects, and writes continue between the steps. So an object that the log names meanwhile is
 //! visited again. When the walk ends, it has seen every object as the head of the log has it.
 
-use super::holder::bound_after;
 use crate::ops::layout::{Layout, LayoutError};
+use crate::pg::bound_after;
 use crate::pg::log::PgLog;
 use messenger::messages::peer::chunks::Tag;
 use seastore::{Miss, ObjectName, Store};
