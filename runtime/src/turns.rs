@@ -16,7 +16,7 @@ const UNREAD_TURNS_MAX: u32 = 32;
 #[derive(Debug, Default)]
 pub(crate) struct TurnMeter {
     began: Option<std::time::Instant>,
-    /// The last reading of the CPU clock, and the turns since then.
+    /// The latest reading of the CPU clock, and the turns that it does not cover.
     reading: Duration,
     unread_time: Duration,
     unread_turns: u32,

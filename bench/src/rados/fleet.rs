@@ -4,7 +4,7 @@ use crate::options::LoadArgs;
 
 /// The images of each host.
 pub const IMAGES: u16 = 16;
-/// So many of them are busy if the others are light.
+/// The number of busy images of a host whose other images are light.
 pub const BUSY_IMAGES: usize = 2;
 const LIGHT_IOPS: f64 = 100.0;
 

@@ -6,7 +6,7 @@ use types::HObject;
 /// The objects that are listed at a time. Their metadata have to be in memory together.
 const BATCH: usize = 16;
 
-/// Work that may end early does so at a miss once it has so many objects. Before that it starts again, which is cheap.
+/// The number of objects with which work may end early at a miss. With fewer it starts again, which is cheap.
 pub const OBJECTS_AT_HAND: usize = BATCH;
 
 /// The objects from `start` on and before `end`, without the meta objects of PGs. A miss is the last item.

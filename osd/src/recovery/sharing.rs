@@ -2,8 +2,8 @@
 //!
 //! They are sent one after the other, the oldest first. The first chunk of each names an older clone of which it has
 //! most of its data ([`find`]). A member that has the same clone makes the object from that and says so
-//! ([`begin_with`]); then only the rest is sent. A clone never changes, so it does not matter what is written
-//! meanwhile. Of an object without clones, what it has never had is not sent either.
+//! ([`begin_with`]); then only the rest is sent. A clone's data never change, so it does not matter what is
+//! written meanwhile. Of an object without clones, what it has never had is not sent either.
 //!
 //! A member that was away has an outdated head. A clone that was made meanwhile begins as a copy of that head, which is
 //! sent after it. An object that keeps its old contents gets the changed blocks that are holes now as holes.

@@ -45,7 +45,7 @@ pub struct Transfer {
     xattrs_left: VecDeque<Bytes>,
     /// Last omap key that was sent; `None` when all were.
     omap_after: Option<Bytes>,
-    /// The pairs of the next chunk that were read before a miss, and the head of the log at that time.
+    /// The pairs of the next chunk that are kept across a miss, and the head of the log at which they are valid.
     omap_read: (Vec<(Bytes, Bytes)>, u64),
     /// Changed omap keys that are yet to be sent, to a member that keeps the others.
     keys: Option<Box<Keys>>,

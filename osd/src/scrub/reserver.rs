@@ -145,7 +145,7 @@ mod tests {
             }
         }
 
-        /// Returns the primaries that may scrub after so many seconds.
+        /// Returns the primaries that may scrub after `seconds` have passed.
         fn pass(&mut self, seconds: u64) -> Vec<usize> {
             for _ in 0..=seconds * 10 + 4 {
                 let now = self.now;

@@ -7,7 +7,7 @@ use messenger::messages::scrub::{ScrubSlot, SlotStep};
 use std::time::Duration;
 use types::{Instant, OsdId, PgId};
 
-/// A request that has not been repeated for so long is forgotten.
+/// The time after which a request is forgotten unless it is repeated.
 pub const EXPIRY: Duration = Duration::from_secs(5);
 
 #[derive(Debug)]

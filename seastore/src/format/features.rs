@@ -5,7 +5,7 @@
 
 use super::{BLOCK, ProbeError};
 
-/// The first format, which has none of the features.
+/// The base format, which has none of the features.
 pub const FORMAT_VERSION: u32 = 7;
 pub const FORMAT_VERSION_ZONED: u32 = 8;
 pub const FORMAT_VERSION_SHARED: u32 = 9;

@@ -6,8 +6,9 @@ use crate::device::FetchKey;
 use crate::meta::touch::Needs;
 use crate::tree::pages::{PageId, PageSet};
 
-/// A transaction that has missed so often, or misses more than so many pages, may need more than the cache holds.
+/// A transaction with more attempts than this may need more pages than the cache holds.
 const TRIES_MAX: u32 = 8;
+/// The same is assumed of one that misses more pages than this at once.
 const MANY_PAGES: usize = 32;
 /// A transaction is prefetched for in at most this many rounds, each of which reaches one more level of a tree.
 const PREFETCHES_MAX: u32 = 6;

@@ -34,7 +34,7 @@ impl Walk {
     }
 
     /// Visits objects until `work` has reached [`STEP_WORK`], and returns whether the walk has ended. `visit` returns
-    /// its work, and may get an object that no longer exists. A miss loses no progress.
+    /// its work, and may get an object that has been removed. A miss loses no progress.
     pub fn step(
         &mut self,
         (store, log): (&Store, &PgLog),
