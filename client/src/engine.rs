@@ -4,6 +4,7 @@
 
 use crate::notices::Notices;
 use crate::post::{self, Post};
+use crate::transport::SOCKET_BUDGET;
 use objecter::{ClientConfig, ClientNode, Completion, Request, RequestId};
 use runtime::hop::{self, Port};
 use runtime::tokio_driver;
@@ -185,8 +186,10 @@ pub(crate) fn start(
     let body = move || {
         post::collect();
         let _end = End(own_line.clone(), post.clone());
+        let mut client = ClientNode::new(config, seed);
+        client.use_socket_budget(&SOCKET_BUDGET);
         let engine = Engine {
-            client: ClientNode::new(config, seed),
+            client,
             line: own_line,
             replies: BTreeMap::new(),
             notices: own_notices,

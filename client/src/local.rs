@@ -88,6 +88,7 @@ impl LocalCluster {
             local_options: BTreeMap::new(),
             driver: None,
         };
+        state.node.use_socket_budget(&crate::transport::SOCKET_BUDGET);
         state.node.use_receive_memory(state.network.receive_memory());
         state.handle(state.clock.now(), Input::Start);
         Ok(Self(Rc::new(RefCell::new(state))))

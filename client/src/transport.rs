@@ -1,15 +1,20 @@
-//! Whether a client reaches OSDs over RDMA (docs/rdma.md).
+//! How a client reaches OSDs: with how many sockets, and whether over RDMA (docs/rdma.md).
 
 use crate::SetupError;
-use objecter::ClientConfig;
+use objecter::{ClientConfig, SocketBudget};
 use runtime::rdma::{RdmaConfig, Settings};
 use std::collections::BTreeMap;
+use std::sync::LazyLock;
 use std::time::Duration;
 
 /// The option that chooses the transport. A device alone does not, because OSDs read the same name from `[global]`.
 pub const TRANSPORT: &str = "kermes_transport";
 /// Less than the objecter waits for a core of an OSD, so that TCP is still tried there.
 const PATIENCE: Duration = Duration::from_millis(700);
+
+/// The sessions with single cores of all clients in this process leave half of its descriptors to the program.
+pub(crate) static SOCKET_BUDGET: LazyLock<SocketBudget> =
+    LazyLock::new(|| SocketBudget::new(runtime::limits::descriptors_max() / 2));
 
 /// The RDMA settings of a client with these options, or `None` for TCP.
 ///

@@ -34,6 +34,11 @@ pub fn raise() {
     }
 }
 
+/// How many file descriptors this process may have.
+pub fn descriptors_max() -> u64 {
+    get(libc::RLIMIT_NOFILE).0
+}
+
 /// Bytes that may be locked; `None` without a bound. Processes that may lock anything have none
 /// either, which is not looked at here.
 pub fn locked_bytes_max() -> Option<u64> {
@@ -50,7 +55,7 @@ pub struct Descriptors {
 
 impl Descriptors {
     pub fn new() -> Self {
-        let max = get(libc::RLIMIT_NOFILE).0;
+        let max = descriptors_max();
         let end = max - (max / OWN_SHARE).min(OWN_MAX);
         Self { end: RawFd::try_from(end).unwrap_or(RawFd::MAX) }
     }
@@ -95,7 +100,7 @@ pub fn shortage(now: Instant) -> Option<String> {
     Some(format!(
         "file descriptors are short: new connections wait until others end; this process may have {} \
          (raise it with `ulimit -n`, or LimitNOFILE= of its systemd unit)",
-        get(libc::RLIMIT_NOFILE).0
+        descriptors_max()
     ))
 }
 

@@ -14,6 +14,7 @@ pub mod node;
 mod notice;
 pub mod objecter;
 pub mod op;
+mod sockets;
 pub mod waits;
 
 pub use node::{
@@ -22,3 +23,4 @@ pub use node::{
 pub use notice::{Heard, Notified, WatchId, Watcher, WatcherId, Watchers};
 pub use objecter::{Objecter, ObjecterEvent, Tid};
 pub use op::{OpFailure, OpReply, OpSpec};
+pub use sockets::SocketBudget;

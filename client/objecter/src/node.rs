@@ -3,6 +3,7 @@
 use crate::notice::{Heard, Notified, WatchId};
 use crate::objecter::{Objecter, ObjecterEvent, Tid};
 use crate::op::{OpFailure, OpReply, OpSpec};
+use crate::sockets::SocketBudget;
 use bytes::Bytes;
 use maps::OsdMap;
 use messenger::auth::crypto::CryptoKey;
@@ -14,13 +15,13 @@ use messenger::messages::op::{ListEntry, ListReply};
 use messenger::messages::pool::pool_op;
 use messenger::messages::{Op, PoolOpReply, PoolStatsReply, StatfsReply, SubscribeItem, kind};
 use messenger::mon_client::{CLIENT_SERVICES, MonClient, MonClientConfig, MonEvent, MonRequestId};
-use messenger::table::{Event, Messenger, MessengerConfig};
+use messenger::table::{CloseCause, Event, Messenger, MessengerConfig};
 use std::collections::{BTreeMap, VecDeque};
 use std::convert::Infallible;
 use std::rc::Rc;
 use std::time::Duration;
-use types::errno::ENOTCONN;
-use types::node::{ConnId, Effect, Input, Node, ReceiveMemory};
+use types::errno::{EMFILE, ENFILE, ENOTCONN};
+use types::node::{CloseReason, ConnId, Effect, Input, Node, ReceiveMemory};
 use types::time::Now;
 use types::{
     Decode, EntityAddrVec, EntityKind, EntityName, Epoch, FixedMap, HObject, Instant, OsdId,
@@ -338,6 +339,11 @@ impl ClientNode {
         self.messenger.set_nonce(address.0);
     }
 
+    /// See [`Objecter::use_socket_budget`].
+    pub fn use_socket_budget(&mut self, budget: &'static SocketBudget) {
+        self.objecter.use_socket_budget(budget);
+    }
+
     /// See [`Objecter::assume_stripe_bytes`].
     pub fn assume_stripe_bytes(&mut self, bytes: u64) {
         self.objecter.assume_stripe_bytes(bytes);
@@ -461,6 +467,11 @@ impl ClientNode {
         let mut events = std::mem::take(&mut self.events);
         let left = self.messenger.handle(now, input, &mut NoServer, &mut events, fx);
         for event in events.drain(..) {
+            if let Event::Closed { why: CloseCause::Transport(CloseReason::Os(errno)), .. } = event
+                && [EMFILE, ENFILE].contains(&-errno)
+            {
+                self.objecter.on_out_of_descriptors();
+            }
             let (m, out) = (&mut self.messenger, &mut self.mon_events);
             if let Some(event) = self.mon.on_event(now, m, event, out, fx) {
                 let out = &mut self.objecter_events;

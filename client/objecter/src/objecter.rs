@@ -17,6 +17,7 @@ mod watches;
 
 use crate::notice::{Heard, Notified, WatchId};
 use crate::op::{OpFailure, OpReply, OpSpec};
+use crate::sockets::SocketBudget;
 use cores::CoreBook;
 use maps::{Incremental, Mapping, OsdMap, map_flags, pool_flags};
 use messenger::Message;
@@ -177,6 +178,10 @@ pub struct Objecter {
     cores: Option<CoreBook>,
     sessions: BTreeMap<Door, Session>,
     conns: FixedMap<ConnId, Door>,
+    /// Limits the sessions with single cores; `None`: only the kernel does.
+    socket_budget: Option<&'static SocketBudget>,
+    /// A session could not be opened for lack of sockets, so the next tick closes others.
+    lacks_sockets: bool,
     /// False only if no session is waiting to become ready, which spares every turn a look at all of them.
     is_dialling: bool,
     deadlines: BTreeSet<(Instant, Tid)>,
@@ -208,6 +213,8 @@ impl Objecter {
             throttled: BTreeSet::new(),
             sessions: BTreeMap::new(),
             conns: FixedMap::default(),
+            socket_budget: None,
+            lacks_sockets: false,
             deadlines: BTreeSet::new(),
             standing: BTreeMap::new(),
             tokens: Tokens::default(),

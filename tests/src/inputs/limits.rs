@@ -25,6 +25,7 @@ const CROWD: &str = "import socket, sys\n\
 pub fn check(c: &Cluster) -> anyhow::Result<()> {
     c.ok("mkdir limits")?;
     few_descriptors(c)?;
+    few_descriptors_of_a_client(c)?;
     std::fs::write(c.dir.join("limits/refuse.py"), REFUSE)?;
     no_io_uring(c)?;
     another_user(c)?;
@@ -68,6 +69,19 @@ fn crowd(c: &Cluster) -> anyhow::Result<()> {
         ensure!(c.ok(&said)? == "1", "{name} says it {} times", c.ok(&said)?);
     }
     c.ok(&format!("{conf}; rados -p p1 get before - | cmp - /etc/services")).map(drop)
+}
+
+/// The OSDs have more cores than the client has descriptors.
+fn few_descriptors_of_a_client(c: &Cluster) -> anyhow::Result<()> {
+    c.ok(&format!(
+        "$KERMES dev up --dir limits/c --osds 2 --cores-per-osd 8 --osd-size 1GiB --pool p1:1:64 --port {}",
+        ports::at(ports::SECOND)
+    ))?;
+    let result = c.ok("export CEPH_CONF=$PWD/limits/c/ceph.conf; ulimit -n 16; \
+         timeout 60 $KERMES rados -p p1 bench 60 write -b 4096 --max-ops 500 --no-cleanup && \
+         test $(timeout 60 $KERMES rados -p p1 ls | wc -l) -ge 500");
+    c.ok("$KERMES dev down --dir limits/c --wipe")?;
+    result.map(drop)
 }
 
 /// An OSD that has to have io_uring says why there is none; any other does without.

@@ -2,9 +2,12 @@
 
 use super::cores::CoreBook;
 use super::{Objecter, ObjecterEvent, Tid, log};
+use crate::sockets::{SocketBudget, SocketClaim};
 use maps::OsdMap;
 use messenger::messages::Backoff;
 use messenger::table::{Event, Messenger, Policy};
+use std::collections::BTreeSet;
+use std::collections::btree_map::Entry;
 use std::time::Duration;
 use types::node::{ConnId, Effect};
 use types::time::Now;
@@ -38,10 +41,12 @@ pub(super) struct Session {
     is_ready: bool,
     /// It was reached, and does not let us in.
     is_refused: bool,
+    /// The place of a session with a core in the process's budget.
+    _claim: Option<SocketClaim>,
 }
 
 impl Session {
-    fn new(addrs: EntityAddrVec, up_from: Epoch) -> Self {
+    fn new(addrs: EntityAddrVec, up_from: Epoch, claim: Option<SocketClaim>) -> Self {
         Self {
             conn: None,
             addrs,
@@ -52,6 +57,7 @@ impl Session {
             ready_by: Instant::NEVER,
             is_ready: false,
             is_refused: false,
+            _claim: claim,
         }
     }
 
@@ -102,8 +108,18 @@ impl Objecter {
         let addrs = map.client_addrs(door.osd)?;
         let up_from = up_from(map, door.osd)?;
         let auth = self.auth.as_ref()?;
-        let session =
-            self.sessions.entry(door).or_insert_with(|| Session::new(addrs.clone(), up_from));
+        let session = match self.sessions.entry(door) {
+            Entry::Occupied(known) => known.into_mut(),
+            Entry::Vacant(new) => {
+                match door.core.and(self.socket_budget).map(SocketBudget::claim) {
+                    Some(None) => {
+                        self.lacks_sockets = true;
+                        return None;
+                    }
+                    claim => new.insert(Session::new(addrs.clone(), up_from, claim.flatten())),
+                }
+            }
+        };
         if let Some(conn) = session.conn {
             return Some((conn, false));
         }
@@ -158,6 +174,47 @@ impl Objecter {
             alive
         });
         dead.into_iter().for_each(|conn| self.close(conn, m, fx));
+    }
+
+    /// Takes the sessions with single cores from `budget`. When that is used up, this client changes to one session for
+    /// each OSD. Call it before the first operation.
+    pub fn use_socket_budget(&mut self, budget: &'static SocketBudget) {
+        self.socket_budget = Some(budget);
+    }
+
+    /// The kernel has refused a socket, because the process has no file descriptor left.
+    pub(crate) fn on_out_of_descriptors(&mut self) {
+        self.lacks_sockets = true;
+        if let Some(budget) = self.socket_budget {
+            budget.revoke();
+        }
+    }
+
+    fn must_free_sockets(&self) -> bool {
+        self.lacks_sockets
+            || self.cores.is_some() && self.socket_budget.is_some_and(SocketBudget::is_revoked)
+    }
+
+    /// Closes all sessions with single cores, and opens none again. Their operations are sent again in order, as after
+    /// a reset. Also closes the sessions that no operation or watch uses.
+    fn free_sockets<H>(&mut self, m: &mut Messenger, fx: &mut Vec<Effect<H>>) {
+        self.lacks_sockets = false;
+        if self.cores.take().is_some() {
+            let text = "file descriptors are short, so this client uses one connection for each OSD, which is slower \
+                        than one for each core (raise the limit with `ulimit -n`)";
+            log(fx, text.into());
+        }
+        let sent = self.ops.values().filter_map(|op| op.sent);
+        let used: BTreeSet<ConnId> = sent.chain(self.standing_conns()).collect();
+        let mut closed = Vec::new();
+        self.sessions.retain(|door, session| {
+            let stays = door.core.is_none() && session.conn.is_none_or(|conn| used.contains(&conn));
+            if !stays {
+                closed.extend(session.conn);
+            }
+            stays
+        });
+        closed.into_iter().for_each(|conn| self.close(conn, m, fx));
     }
 
     fn close<H>(&mut self, conn: ConnId, m: &mut Messenger, fx: &mut Vec<Effect<H>>) {
@@ -262,6 +319,9 @@ impl Objecter {
 
     /// When [`Objecter::sessions_tick`] is due.
     pub(super) fn sessions_deadline(&self) -> Instant {
+        if self.must_free_sockets() {
+            return Instant::ZERO;
+        }
         if self.homeless.is_empty() && !self.is_dialling {
             return Instant::NEVER;
         }
@@ -293,6 +353,10 @@ impl Objecter {
         fx: &mut Vec<Effect<H>>,
     ) {
         let mut go_on = self.cores.as_mut().is_some_and(|book| book.expire(now));
+        if self.must_free_sockets() {
+            self.free_sockets(m, fx);
+            go_on = true;
+        }
         let is_late = |s: &Session| !s.is_ready && s.ready_by <= now.mono;
         let late = self.sessions.iter().filter(|(_, session)| is_late(session));
         let late: Vec<(Door, ConnId)> = late.filter_map(|(d, s)| Some((*d, s.conn?))).collect();

@@ -248,6 +248,11 @@ impl Objecter {
         out.push(ObjecterEvent::Notified { id, result });
     }
 
+    /// The sessions on which OSDs know of a watch or a notification.
+    pub(super) fn standing_conns(&self) -> impl Iterator<Item = ConnId> {
+        self.standing.values().filter_map(|standing| Some(standing.known.as_ref()?.0))
+    }
+
     /// The session has ended, and with it what its OSD knew.
     pub(super) fn standing_lost(&mut self, conn: ConnId) {
         let on_it = |s: &&mut Standing| s.known.as_ref().is_some_and(|(at, _)| *at == conn);

@@ -306,3 +306,48 @@ fn after_a_restart_with_other_cores_everything_is_asked_and_sent_anew_in_order()
     assert!(ascending(&w.o.sends));
     assert!(old.iter().all(|conn| w.o.conns.get(conn).is_none_or(|door| door.osd != osd)));
 }
+
+#[test]
+fn a_client_beyond_the_socket_budget_changes_to_one_session_for_each_osd_in_order() {
+    static BUDGET: SocketBudget = SocketBudget::new(1);
+    let mut w = World::to_cores(true);
+    w.o.conns.clear();
+    w.o.sessions.clear();
+    w.o.use_socket_budget(&BUDGET);
+    let tids = w.write_many();
+    assert_eq!(w.o.conns.len(), 1);
+    assert!(w.o.next_deadline() <= w.now.mono);
+    w.o.sends.clear();
+    w.later(Duration::ZERO);
+    w.assert_sent(&tids, None);
+    assert_eq!(w.o.sends, tids);
+    assert!(w.o.conns.values().all(|door| door.core.is_none()));
+    assert!(BUDGET.claim().is_some(), "another client may use the socket");
+}
+
+#[test]
+fn all_clients_of_a_process_without_descriptors_close_what_they_do_not_need() {
+    static BUDGET: SocketBudget = SocketBudget::new(100);
+    let [mut starved, mut idle] = [(); 2].map(|()| World::to_cores(true));
+    for w in [&mut starved, &mut idle] {
+        w.o.use_socket_budget(&BUDGET);
+        let conns: Vec<ConnId> = w.o.conns.keys().copied().collect();
+        assert!(conns.len() > 1);
+        conns.into_iter().for_each(|conn| w.ready(conn));
+    }
+    let tid = starved.write_to("object1");
+    starved.o.on_out_of_descriptors();
+    starved.later(Duration::ZERO);
+    starved.assert_sent(&[tid], None);
+    idle.later(Duration::from_secs(10));
+    assert_eq!((starved.o.conns.len(), idle.o.conns.len()), (1, 0));
+    // A further shortage closes a session only after its last reply.
+    let conn = starved.sent(tid).0.unwrap();
+    starved.o.on_out_of_descriptors();
+    starved.later(Duration::ZERO);
+    assert_eq!(starved.sent(tid), (Some(conn), 2));
+    starved.reply(conn, tid, 1);
+    starved.o.on_out_of_descriptors();
+    starved.later(Duration::ZERO);
+    assert!(starved.o.conns.is_empty());
+}
