@@ -427,6 +427,9 @@ impl Pager {
     pub fn placed(&mut self, id: PageId, place: Place) -> Option<Place> {
         let slot = &mut self.slots[id.0 as usize];
         assert!(std::mem::take(&mut slot.frozen), "page {} is not frozen", id.0);
+        if !slot.dirty {
+            self.cache.unpin(id);
+        }
         self.unplaced -= 1;
         self.table.set(id, Some(place))
     }

@@ -3,6 +3,8 @@
 //! New pages pass through a small queue; those used there twice go on to the main one, the others
 //! leave, and are remembered for a while: who comes back goes straight to the main queue. So a scan
 //! passes through a tenth of the cache only. A use only counts up, hence needs no `&mut`.
+//!
+//! A pinned page that reaches the head of its queue is parked until it is unpinned, so no later search passes it again.
 
 use crate::tree::pages::PageId;
 use std::cell::Cell;
@@ -29,6 +31,8 @@ struct Entry {
     /// A queue's item with another stamp is out of date.
     stamp: u32,
     queue: Queue,
+    /// It counts towards the bytes of its queue, but has no place in it.
+    is_parked: bool,
     frequency: Cell<u8>,
 }
 
@@ -74,6 +78,7 @@ impl S3Fifo {
     }
     fn leave(&mut self, id: PageId) -> Queue {
         let entry = self.entry(id);
+        entry.is_parked = false;
         let (queue, weight) = (std::mem::take(&mut entry.queue), entry.weight as usize);
         if let Some(bytes) = self.bytes_of(queue) {
             *bytes -= weight;
@@ -106,6 +111,13 @@ impl S3Fifo {
             *bytes = *bytes - old as usize + weight;
         }
     }
+    /// The page is no longer pinned.
+    pub fn unpin(&mut self, id: PageId) {
+        if self.entry(id).is_parked {
+            let queue = self.leave(id);
+            self.put(id, queue);
+        }
+    }
     /// The page exists no more.
     pub fn remove(&mut self, id: PageId) {
         self.leave(id);
@@ -115,7 +127,8 @@ impl S3Fifo {
         self.small_bytes + self.main_bytes
     }
 
-    /// The page to give up, which is forgotten here; none if all are `pinned`.
+    /// The page to give up, which is forgotten here; none if all are `pinned`. A page that was pinned is not
+    /// considered again before [`S3Fifo::unpin`].
     pub fn evict_next(&mut self, pinned: impl Fn(PageId) -> bool) -> Option<PageId> {
         // Bounds: each of the small queue's once; of the main queue's until their counts are 0.
         let mut small = self.small.len();
@@ -134,7 +147,7 @@ impl S3Fifo {
                     self.leave(id);
                     self.put(id, Queue::Main);
                 } else if pinned(id) {
-                    self.small.push_back((id, stamp));
+                    entry.is_parked = true;
                 } else {
                     self.leave(id);
                     self.put(id, Queue::Ghost);
@@ -149,9 +162,11 @@ impl S3Fifo {
                     continue;
                 }
                 let frequency = entry.frequency.get();
-                if frequency > 0 || pinned(id) {
-                    entry.frequency.set(frequency.saturating_sub(1));
+                if frequency > 0 {
+                    entry.frequency.set(frequency - 1);
                     self.main.push_back((id, stamp));
+                } else if pinned(id) {
+                    entry.is_parked = true;
                 } else {
                     self.leave(id);
                     return Some(id);
@@ -242,11 +257,30 @@ mod tests {
             }
         }
         assert_eq!(s3.evict_next(|_| true), None);
+        s3.unpin(PageId(37));
         assert_eq!(s3.evict_next(|id| id.0 != 37), Some(PageId(37)));
+        s3.unpin(PageId(38));
         assert_eq!(s3.evict_next(|id| id.0 != 38), Some(PageId(38)));
         assert_eq!(s3.bytes(), 48 * 4096);
         s3.set_weight(PageId(1), 8192);
         s3.remove(PageId(2));
         assert_eq!(s3.bytes(), 48 * 4096);
+    }
+
+    #[test]
+    fn evictions_pass_each_pinned_page_once() {
+        for pinned in [300, 3000] {
+            let (mut s3, looks) = (S3Fifo::default(), Cell::new(0));
+            let is_pinned = |id: PageId| {
+                looks.update(|looks| looks + 1);
+                id.0 < pinned
+            };
+            (0..pinned).for_each(|id| s3.insert(PageId(id), 1));
+            for id in (pinned..2 * pinned).map(PageId) {
+                s3.insert(id, 1);
+                assert_eq!(s3.evict_next(is_pinned), Some(id));
+            }
+            assert_eq!(looks.get(), 2 * pinned);
+        }
     }
 }
