@@ -5,6 +5,7 @@ use crate::osd_map::{
     AFFINITY_DEFAULT, OSD_COUNT_MAX, OsdAddrs, OsdExtraInfo, OsdInfo, OsdMap, WEIGHT_OUT,
     map_flags, osd_state,
 };
+use crate::pool::PgPool;
 use crate::release::Release;
 use crush::CrushMap;
 use std::collections::BTreeMap;
@@ -95,6 +96,23 @@ impl OsdMap {
             self.stretch = stretch;
         }
         Ok(())
+    }
+
+    /// Whether `inc` may create, remove or move PGs, other than by `pg_temp` or by marking OSDs up or down.
+    pub fn is_moved_by(&self, inc: &Incremental) -> bool {
+        let keeps_shape = |(id, pool): (&PoolId, &PgPool)| {
+            self.pool(*id).is_some_and(|old| old.placement_shape() == pool.placement_shape())
+        };
+        !(inc.full_map.is_empty()
+            && inc.crush.is_empty()
+            && inc.new_weight.is_empty()
+            && inc.new_max_osd.is_none()
+            && inc.new_pools.iter().all(keeps_shape)
+            && inc.old_pools.is_empty()
+            && inc.new_pg_upmap.is_empty()
+            && inc.old_pg_upmap.is_empty()
+            && inc.new_pg_upmap_items.is_empty()
+            && inc.old_pg_upmap_items.is_empty())
     }
 
     fn check_identity(&self, inc: &Incremental) -> Result<(), ApplyError> {
@@ -373,7 +391,6 @@ impl OsdMap {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::pool::PgPool;
     use crate::snaps::SnapSet;
     use types::{PgId, UTime};
 

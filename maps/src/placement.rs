@@ -9,8 +9,8 @@
 use crate::osd_map::{AFFINITY_DEFAULT, OSD_NONE, OsdMap, WEIGHT_OUT};
 use crate::pg_temp::{PgTemp, SEPARATOR};
 use crate::pool::{PgPool, pool_flags};
-use crush::Scratch;
 use crush::hash::hash2;
+use crush::{Op, Scratch};
 use std::fmt;
 use types::hash::{pg_mask, stable_mod};
 use types::{ObjectLocator, OsdId, PgId, PoolId};
@@ -91,6 +91,13 @@ fn first_osd(osds: &[i32]) -> i32 {
 }
 
 impl PgPool {
+    /// Everything that CRUSH's choices for the pool's PGs depend on, apart from the CRUSH map and the weights.
+    pub fn placement_shape(&self) -> [u32; 6] {
+        let hashes_pool = self.has_flag(pool_flags::HASHPSPOOL).into();
+        let (size, rule) = (self.size.into(), self.crush_rule.into());
+        [self.pg_num, self.pgp_num, size, rule, self.kind as u32, hashes_pool]
+    }
+
     /// What CRUSH is asked to place for a PG: PGs with equal seed modulo pgp_num together, pools
     /// apart from each other.
     pub fn placement_seed(&self, pg: PgId) -> u32 {
@@ -169,7 +176,7 @@ impl OsdMap {
     /// What CRUSH alone says, without OSDs that do not exist.
     pub fn pg_to_raw(&self, pg: PgId, scratch: &mut Scratch) -> Vec<i32> {
         match self.pools.get(&pg.pool) {
-            Some(pool) => self.raw_set(pool, pg, pool.placement_seed(pg), scratch),
+            Some(pool) => self.raw_set(pool, pg, scratch),
             None => Vec::new(),
         }
     }
@@ -183,22 +190,40 @@ impl OsdMap {
 
     fn up_set(&self, pool: &PgPool, pg: PgId, scratch: &mut Scratch) -> (Vec<i32>, i32) {
         let placement_seed = pool.placement_seed(pg);
-        let mut osds = self.raw_set(pool, pg, placement_seed, scratch);
+        let mut osds = self.raw_set(pool, pg, scratch);
         self.apply_upmap(pg, &mut osds);
         self.drop_osds(pool, &mut osds, |osd| self.is_down(osd));
         let primary = self.apply_primary_affinity(pool, placement_seed, &mut osds);
         (osds, primary)
     }
 
-    fn raw_set(&self, pool: &PgPool, pg: PgId, seed: u32, scratch: &mut Scratch) -> Vec<i32> {
-        let size = pool.size as u32;
-        let rule = self.crush.find_rule(pool.crush_rule as u32, pool.kind as u32, size);
-        let Some(rule) = rule else { return Vec::new() };
-        let args = self.crush.choose_args_for(pg.pool.0);
-        let osds = self.crush.do_rule(rule, seed, size as usize, &self.weight, args, scratch);
-        let mut osds = osds.to_vec();
+    fn raw_set(&self, pool: &PgPool, pg: PgId, scratch: &mut Scratch) -> Vec<i32> {
+        let mut osds = self.run_crush(pool, pg, &self.weight, scratch).to_vec();
         self.drop_osds(pool, &mut osds, |osd| !self.exists(osd));
         osds
+    }
+
+    fn rule_of(&self, pool: &PgPool) -> Option<u32> {
+        self.crush.find_rule(pool.crush_rule as u32, pool.kind as u32, pool.size as u32)
+    }
+
+    /// The devices that CRUSH chooses for a PG of `pool`, with `weights` in place of [`OsdMap::weight`].
+    pub fn run_crush<'s>(
+        &self,
+        pool: &PgPool,
+        pg: PgId,
+        weights: &[u32],
+        scratch: &'s mut Scratch,
+    ) -> &'s [i32] {
+        let Some(rule) = self.rule_of(pool) else { return &[] };
+        let args = self.crush.choose_args_for(pg.pool.0);
+        self.crush.do_rule(rule, pool.placement_seed(pg), pool.size.into(), weights, args, scratch)
+    }
+
+    /// Whether the pool's rule may choose devices that its result has no room for. Their weights can affect the others.
+    pub fn may_discard_choices(&self, pool: &PgPool) -> bool {
+        let rule = self.rule_of(pool).and_then(|id| self.crush.rule(id));
+        rule.is_some_and(|rule| rule.steps.iter().filter(|step| step.op == Op::Emit).count() > 1)
     }
 
     /// Takes OSDs out: the others move up (replicated), or a hole stays (erasure).

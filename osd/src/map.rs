@@ -23,6 +23,15 @@ pub struct MapHistory {
     full: Option<(Epoch, Bytes)>,
 }
 
+/// An epoch that has been read, and is not the current one yet.
+#[derive(Debug)]
+pub enum Next {
+    /// It may move PGs, so its map is built beside the current one.
+    Beside { map: Rc<OsdMap>, incremental: Option<Box<(Incremental, Bytes)>> },
+    /// It moves none, and is applied to the current map without a copy.
+    InPlace(Box<(Incremental, Bytes)>),
+}
+
 /// One epoch forward.
 #[derive(Debug)]
 pub struct Step {
@@ -31,6 +40,8 @@ pub struct Step {
     pub gap: bool,
     /// Pools that this very epoch made.
     pub new_pools: Vec<PoolId>,
+    /// The PGs whose `pg_temp` an incremental has changed.
+    pub new_pg_temp: Vec<PgId>,
 }
 
 impl MapHistory {
@@ -46,46 +57,68 @@ impl MapHistory {
         self.map = Some(Rc::new(map));
     }
 
-    /// Epochs of `update` that follow what is known, in order; `None` when there is no more.
-    /// Errors name the epoch that cannot be read: a full map is needed.
+    /// Advances by the next epoch of `update`, if it has one. An error names the epoch that cannot be read.
     pub fn step(&mut self, update: &OsdMapUpdate) -> Result<Option<Step>, Epoch> {
-        let epoch = self.epoch();
-        let next = epoch.next();
-        if self.map.is_some()
-            && let Some(bytes) = update.incrementals.get(&next)
-        {
+        let Some(next) = self.read(update, false)? else { return Ok(None) };
+        self.advance(next).map(Some).map_err(|kept| kept.epoch.next())
+    }
+
+    /// Reads the next epoch of `update`, if it has one. `beside`: its map is built even if it moves no PG.
+    /// An error names the epoch that cannot be read: a full map is needed.
+    pub fn read(&mut self, update: &OsdMapUpdate, beside: bool) -> Result<Option<Next>, Epoch> {
+        let next = self.epoch().next();
+        if let Some((current, bytes)) = self.map.as_ref().zip(update.incrementals.get(&next)) {
             let inc = Incremental::decode(bytes).map_err(|_| next)?;
-            let mut map = self.map.take().expect("there is a map");
-            let applied = Rc::make_mut(&mut map).apply(&inc);
-            self.map = Some(map.clone());
-            if applied.is_err() {
+            // Own memory: the message's buffer is larger.
+            let incremental = Box::new((inc, Bytes::copy_from_slice(bytes)));
+            if !beside && !current.is_moved_by(&incremental.0) {
+                return Ok(Some(Next::InPlace(incremental)));
+            }
+            let mut map = OsdMap::clone(current);
+            if map.apply(&incremental.0).is_err() {
                 self.map = None;
                 return Err(next);
             }
-            // Own memory: the message's buffer is larger.
-            self.incrementals.insert(next, Bytes::copy_from_slice(bytes));
-            if self.incrementals.len() > HISTORY_MAX {
-                self.incrementals.pop_first();
-            }
-            let new_pools = inc
-                .new_pools
-                .keys()
-                .copied()
-                .filter(|id| map.pools.get(id).is_some_and(|p| p.last_change == next))
-                .filter(|id| inc.new_pool_names.contains_key(id))
-                .collect();
-            return Ok(Some(Step { map, gap: false, new_pools }));
+            return Ok(Some(Next::Beside { map: map.into(), incremental: Some(incremental) }));
         }
         // The oldest full map that leads further: fewest epochs are skipped.
         let Some((at, bytes)) = update.fulls.range(next..).next() else { return Ok(None) };
         let map = OsdMap::decode(bytes).map_err(|_| *at)?;
-        let gap = epoch != Epoch(0) && *at != next;
-        if gap {
-            self.incrementals.clear();
-        }
-        let map = Rc::new(map);
+        Ok(Some(Next::Beside { map: map.into(), incremental: None }))
+    }
+
+    /// Makes the epoch that was read last the current one. [`Next::InPlace`] copies the map only if it is still shared.
+    /// If the epoch does not apply, a full map is needed, and the error is the unchanged map.
+    pub fn advance(&mut self, next: Next) -> Result<Step, Rc<OsdMap>> {
+        let before = self.epoch();
+        let (map, incremental) = match next {
+            Next::Beside { map, incremental } => (map, incremental),
+            Next::InPlace(incremental) => {
+                let mut map = self.map.take().expect("the incremental was read for it");
+                if Rc::make_mut(&mut map).apply(&incremental.0).is_err() {
+                    return Err(map);
+                }
+                (map, Some(incremental))
+            }
+        };
         self.map = Some(map.clone());
-        Ok(Some(Step { map, gap, new_pools: Vec::new() }))
+        let Some((inc, bytes)) = incremental.map(|both| *both) else {
+            let gap = before != Epoch(0) && map.epoch != before.next();
+            if gap {
+                self.incrementals.clear();
+            }
+            return Ok(Step { map, gap, new_pools: Vec::new(), new_pg_temp: Vec::new() });
+        };
+        self.incrementals.insert(before.next(), bytes);
+        if self.incrementals.len() > HISTORY_MAX {
+            self.incrementals.pop_first();
+        }
+        let is_new = |id: &PoolId| {
+            map.pools.get(id).is_some_and(|pool| pool.last_change == before.next())
+                && inc.new_pool_names.contains_key(id)
+        };
+        let new_pools = inc.new_pools.keys().copied().filter(is_new).collect();
+        Ok(Step { map, gap: false, new_pools, new_pg_temp: inc.new_pg_temp.into_keys().collect() })
     }
 
     /// What brings a peer at `from` forward; `None` if it is up to date.

@@ -11,6 +11,7 @@ mod clients;
 mod control;
 mod core;
 mod fetch;
+mod intake;
 pub mod leader;
 mod map_requests;
 mod peers;
@@ -235,6 +236,7 @@ pub enum OsdHop {
 pub struct OsdNode {
     core: Core,
     leader: Option<Box<Leader>>,
+    intake: intake::Intake,
     placed: placed::Placed,
     answered: Answered,
     /// Epochs were skipped because a map could not be read.
@@ -304,7 +306,8 @@ impl OsdNode {
         let leader = (config.core.0 == 0).then(|| Box::new(Leader::new(&config)));
         let mut node = Self {
             leader,
-            placed: placed::Placed::default(),
+            intake: intake::Intake::default(),
+            placed: placed::Placed::new(me),
             answered: Answered::default(),
             gap_next: false,
             boot_from: Epoch(0),
@@ -647,6 +650,7 @@ impl OsdNode {
     }
 
     fn on_tick(&mut self, now: Now, fx: &mut Fx) {
+        self.apply_maps(now, fx);
         self.report_stats(now, fx);
         self.leader_tick(now, fx);
         if now.mono >= self.shards_wake_at() {
@@ -770,6 +774,7 @@ impl Node for OsdNode {
     }
 
     fn end_of_turn(&mut self, now: Now, fx: &mut Fx) {
+        self.intake.end_of_turn();
         if self.core.device_failed {
             return;
         }
@@ -809,6 +814,7 @@ impl Node for OsdNode {
             .messenger
             .next_deadline()
             .min(scheduler)
+            .min(self.intake.next_deadline())
             .min(leader)
             .min(self.core.tick_at)
             .min(self.stats.next_deadline())

@@ -2,7 +2,7 @@
 
 use super::leader::boot::{leave, pg_nums};
 use super::{Fx, OsdHop, OsdNode, log};
-use crate::map::{Step, View, shows_up};
+use crate::map::{Next, Step, View, shows_up};
 use crate::shard::Shard;
 use maps::OsdMap;
 use messenger::message::Message;
@@ -40,35 +40,82 @@ impl OsdNode {
 
     pub(super) fn on_maps_message(&mut self, now: Now, message: &Message, fx: &mut Fx) {
         if let Ok(update) = OsdMapUpdate::from_message(message) {
-            self.apply_maps(now, &update, fx);
+            self.intake.push(update);
+            self.apply_maps(now, fx);
         }
     }
 
-    /// Applies every epoch of `update` that is new. False if a full map is needed.
-    pub(super) fn apply_maps(&mut self, now: Now, update: &OsdMapUpdate, fx: &mut Fx) -> bool {
-        let before = self.core.history.epoch();
-        loop {
-            let previous = self.core.history.map().cloned();
-            match self.core.history.step(update) {
-                Ok(None) => break,
-                Ok(Some(step))
-                    if previous.is_some_and(|map| self.crosses_shards(&map, &step.map, fx)) =>
-                {
-                    self.on_device_failed(now, fx);
-                    return true;
-                }
-                Ok(Some(step)) => self.on_map(now, step, fx),
-                Err(epoch) => {
-                    log(fx, LogLevel::Error, format!("map {epoch} cannot be applied"));
-                    self.gap_next = true;
-                    return false;
-                }
+    /// Applies the epochs that have been received, as far as this turn allows.
+    pub(super) fn apply_maps(&mut self, now: Now, fx: &mut Fx) {
+        let newest = self.intake.updates.iter().map(|update| update.newest).max();
+        let Some(newest) = newest else { return };
+        let pgs_of = |node: &Self| node.core.history.map().map(|map| pg_nums(map));
+        let (before, pgs_before, mut whole) = (self.core.history.epoch(), pgs_of(self), true);
+        while !self.intake.is_empty() && self.intake.budget() > 0 && !self.core.device_failed {
+            if let Err(epoch) = self.step_maps(now, fx) {
+                log(fx, LogLevel::Error, format!("map {epoch} cannot be applied"));
+                (self.gap_next, whole) = (true, false);
+                self.intake.updates.pop_front();
             }
+        }
+        if self.core.device_failed {
+            return self.intake = Default::default();
         }
         if self.core.history.epoch() != before {
             self.run_parked(now, fx);
         }
-        true
+        self.apply_leases(now, fx);
+        let has_new_pgs = pgs_of(self) != pgs_before;
+        // The subscription must not move on to epoch 1 while the first map is being placed.
+        let awaits_first = whole && self.core.history.map().is_none() && !self.intake.is_empty();
+        let Some(leader) = self.leader.as_mut().filter(|_| !awaits_first) else { return };
+        if leader.on_maps(&mut self.core, now, newest, whole, fx) {
+            self.stats.request_soon();
+        }
+        self.leader_upkeep(now, has_new_pgs, fx);
+    }
+
+    /// Works on the next epoch of the first update. An error names an epoch that cannot be applied.
+    fn step_maps(&mut self, now: Now, fx: &mut Fx) -> Result<(), Epoch> {
+        let next = match self.intake.next.take() {
+            Some(next) => next,
+            None => {
+                let is_first = self.core.view.is_none();
+                let Some(next) = self.core.history.read(&self.intake.updates[0], is_first)? else {
+                    self.intake.updates.pop_front();
+                    return Ok(());
+                };
+                if let Next::Beside { map, .. } = &next {
+                    if self.core.history.map().is_some_and(|old| self.crosses_shards(old, map, fx))
+                    {
+                        self.on_device_failed(now, fx);
+                        return Ok(());
+                    }
+                    self.placed.begin(map, |pg| self.core.is_home_in(map, pg));
+                }
+                next
+            }
+        };
+        if let Next::Beside { map, .. } = &next {
+            let mut left = self.intake.budget();
+            let is_done = self.placed.scan(map, &mut left);
+            self.intake.spend(self.intake.budget() - left);
+            if !is_done {
+                self.intake.next = Some(next);
+                return Ok(());
+            }
+        }
+        // The view gives up its reference, so that the map can change without a copy.
+        let was_booted = self.core.view.take().is_some_and(|view| view.booted);
+        match self.core.history.advance(next) {
+            Ok(step) => self.on_map(now, step, fx),
+            Err(map) => {
+                let epoch = map.epoch.next();
+                self.core.view = Some(View::new(map, was_booted, self.answered.clone()));
+                return Err(epoch);
+            }
+        }
+        Ok(())
     }
 
     /// Returns whether `next` splits or merges PGs across this OSD's store shards, and logs what to do then.
@@ -108,6 +155,7 @@ impl OsdNode {
         self.core.view = Some(view.clone());
         let cores = view.map.up_osd_count() as u32 * u32::from(self.core.config.cores);
         self.scheduler.set_cluster_cores(cores);
+        self.placed.note_exceptions(&view.map, &step.new_pg_temp);
         let (mine, neighbours) = self.mine(&view);
         for slot in 0..self.shards.len() {
             let of_shard: Vec<PgId> =
@@ -143,11 +191,10 @@ impl OsdNode {
         let mut mine = Vec::new();
         let mut neighbours = BTreeSet::new();
 
-        for pg in self
-            .placed
-            .candidates(&view.map, self.core.me, |pg| self.core.is_core(self.core.place_of(pg).0))
-        {
+        for pg in self.placed.candidates(&view.map, |pg| self.core.is_home_in(&view.map, pg)) {
             let mapping = view.map.pg_to_up_acting_with(pg, &mut scratch);
+            // The PG computes its mapping once more.
+            self.intake.spend(2 * mapping.up.len());
             if mapping.named_osds().any(|osd| osd == self.core.me) {
                 neighbours.extend(mapping.named_osds().filter(|osd| *osd != self.core.me));
                 mine.push(pg);
@@ -270,14 +317,8 @@ impl OsdNode {
         }
         let message = update.clone().into_message(0);
         self.core.to_others(fx, || OsdHop::Maps(message.clone()));
-        let pgs_before = self.core.history.map().map(|map| pg_nums(map));
-        let whole = self.apply_maps(now, &update, fx);
-        let has_new_pgs = self.core.history.map().map(|map| pg_nums(map)) != pgs_before;
-        let Some(leader) = &mut self.leader else { return };
-        if leader.on_maps(&mut self.core, now, update.newest, whole, fx) {
-            self.stats.request_soon();
-        }
-        self.leader_upkeep(now, has_new_pgs, fx);
+        self.intake.push(update);
+        self.apply_maps(now, fx);
     }
 
     /// A peer sends maps. Core 0 takes them as it takes the monitor's, and tells the monitor not to send them too.
@@ -289,7 +330,8 @@ impl OsdNode {
         let before = self.core.history.epoch();
         // Only a monitor can tell whether the stored map is of the same history as the peer's.
         let follows = self.core.view.is_some() && update.incrementals.contains_key(&before.next());
-        if !follows || update.fsid != self.core.config.superblock.cluster {
+        if !follows || !self.intake.is_empty() || update.fsid != self.core.config.superblock.cluster
+        {
             return;
         }
         // Only the monitor says which epoch a boot has to wait for.
@@ -401,7 +443,9 @@ impl OsdNode {
         let at = now.mono;
         self.note_answered(osd, at);
         self.core.to_others(fx, || OsdHop::Answered { osd, at });
-        Heartbeat { reply: true, epoch: self.core.history.epoch(), ..beat }
+        // Another core may have begun an interval with a map that this one has not applied yet.
+        let epoch = self.core.history.epoch().max(self.intake.received());
+        Heartbeat { reply: true, epoch, ..beat }
     }
 
     pub(super) fn note_answered(&mut self, osd: OsdId, at: Instant) {
@@ -420,6 +464,12 @@ impl OsdNode {
     }
 
     pub(super) fn on_lease(&mut self, now: Now, until: BTreeMap<OsdId, Instant>, fx: &mut Fx) {
+        self.intake.add_leases(until);
+        self.apply_leases(now, fx);
+    }
+
+    fn apply_leases(&mut self, now: Now, fx: &mut Fx) {
+        let Some(until) = self.intake.take_leases() else { return };
         self.each_shard(now, fx, |shard, now, view, out| {
             shard.shared.lease.until.clone_from(&until);
             shard.on_lease(now, view, out);

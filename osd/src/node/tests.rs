@@ -1,6 +1,8 @@
 //! Whole OSDs of one and of several cores, on a device that fails when the test says so, with a
 //! monitor at the other end of a wire.
 
+mod new_maps;
+
 use super::*;
 use crate::client_op::Origin;
 use crate::observe::{Kind, Track};

@@ -1,0 +1,72 @@
+//! The maps that a core has received and not applied yet. docs/design/0008-failover.md#new-maps
+//!
+//! A PG needs every epoch from the one that creates it, so an epoch is applied only when the core knows its PGs in that
+//! epoch. Finding them can take several turns, during which the core serves with the map that it has.
+
+use crate::map::Next;
+use messenger::messages::OsdMapUpdate;
+use std::collections::{BTreeMap, VecDeque};
+use types::{Epoch, Instant, OsdId};
+
+/// The OSDs that CRUSH may choose in one turn. That takes about 5 ms in a cluster of 1,000 OSDs.
+pub(super) const CHOICES_PER_TURN: usize = 2048;
+/// With more messages than this in the queue, a turn applies as many as it takes to get below it.
+const UPDATES_MAX: usize = 1024;
+
+#[derive(Debug, Default)]
+pub(super) struct Intake {
+    pub updates: VecDeque<OsdMapUpdate>,
+    received: Epoch,
+    /// The epoch of the first update whose PGs are being placed.
+    pub next: Option<Next>,
+    /// The OSDs that CRUSH has chosen in this turn.
+    spent: usize,
+    /// Leases that core 0 has granted on the strength of maps that may still be in the queue.
+    leases: Option<BTreeMap<OsdId, Instant>>,
+}
+
+impl Intake {
+    pub fn is_empty(&self) -> bool {
+        self.updates.is_empty()
+    }
+
+    pub fn push(&mut self, update: OsdMapUpdate) {
+        let last = update.incrementals.keys().chain(update.fulls.keys()).max();
+        self.received = last.map_or(self.received, |last| self.received.max(*last));
+        self.updates.push_back(update);
+    }
+
+    /// The newest epoch that has been received. Other cores may have applied it already.
+    pub fn received(&self) -> Epoch {
+        self.received
+    }
+
+    /// How many OSDs CRUSH may still choose in this turn.
+    pub fn budget(&self) -> usize {
+        match self.updates.len() > UPDATES_MAX {
+            true => CHOICES_PER_TURN,
+            false => CHOICES_PER_TURN.saturating_sub(self.spent),
+        }
+    }
+
+    pub fn spend(&mut self, choices: usize) {
+        self.spent += choices;
+    }
+
+    pub fn end_of_turn(&mut self) {
+        self.spent = 0;
+    }
+
+    pub fn next_deadline(&self) -> Instant {
+        if self.is_empty() { Instant::NEVER } else { Instant::ZERO }
+    }
+
+    pub fn add_leases(&mut self, until: BTreeMap<OsdId, Instant>) {
+        self.leases = Some(until);
+    }
+
+    /// The leases that were added, once all maps before them have been applied.
+    pub fn take_leases(&mut self) -> Option<BTreeMap<OsdId, Instant>> {
+        self.leases.take_if(|_| self.updates.is_empty())
+    }
+}

@@ -1,0 +1,90 @@
+//! What an epoch costs a core, and what holds while a core has not applied one yet.
+
+use super::*;
+use crate::node::intake::CHOICES_PER_TURN;
+use maps::Incremental;
+use messenger::messages::peer::Heartbeat;
+
+const LARGE: PoolId = PoolId(2);
+
+/// Gives core 0 the next epoch.
+fn publish(w: &mut World, edit: impl FnOnce(&mut Incremental)) {
+    let mut inc = Incremental::new(w.map.fsid, w.map.epoch.next(), w.now.wall);
+    edit(&mut inc);
+    w.map.apply(&inc).unwrap();
+    let update = OsdMapUpdate {
+        fsid: inc.fsid,
+        incrementals: BTreeMap::from([(inc.epoch, inc.encode().into())]),
+        fulls: BTreeMap::new(),
+        oldest: inc.epoch,
+        newest: inc.epoch,
+    };
+    let mut fx = Vec::new();
+    w.nodes[0].on_osd_maps(w.now, update, &mut fx);
+    w.perform(0, fx);
+    w.settle();
+}
+
+/// Creates a pool whose placement takes each of two cores a little more than `turns` turns. Its last PG is on this OSD.
+fn create_pool(w: &mut World, turns: usize) -> PgId {
+    let pg_num = (2 * turns * CHOICES_PER_TURN / 8 + 2) as u32;
+    let last = PgId { pool: LARGE, seed: pg_num - 1 };
+    publish(w, |inc| {
+        inc.new_pools.insert(LARGE, PgPool::new_replicated(8, pg_num, 0, inc.epoch, inc.modified));
+        inc.new_pool_names.insert(LARGE, "large".into());
+        inc.new_pg_temp.insert(last, vec![0]);
+    });
+    last
+}
+
+/// Runs turns until all cores have the newest map, and returns their number.
+fn catch_up(w: &mut World) -> usize {
+    let mut turns = 0;
+    while w.nodes.iter().any(|node| node.next_deadline() == Instant::ZERO) {
+        w.pass(Duration::from_micros(1));
+        turns += 1;
+    }
+    assert!(w.nodes.iter().all(|node| node.epoch() == w.map.epoch));
+    turns
+}
+
+#[test]
+fn a_large_pool_is_placed_in_many_turns_and_its_pgs_miss_no_epoch() {
+    for turns in [2, 20] {
+        let mut w = World::new(2);
+        let last = create_pool(&mut w, turns);
+        let created = w.map.epoch;
+        publish(&mut w, |_| {});
+        assert!((turns - 1..=turns).contains(&catch_up(&mut w)));
+        let (core, slot) = w.nodes[0].core.place_of(last);
+        let pg = &w.nodes[core.0 as usize].shards[slot].shared.pgs[&last];
+        assert_eq!((pg.since(), pg.local.copy_info().past.unknown), (created, false));
+    }
+}
+
+#[test]
+fn an_epoch_that_moves_no_pg_does_not_copy_the_map() {
+    let mut w = World::new(2);
+    let addresses = |w: &World| -> Vec<*const OsdMap> {
+        w.nodes.iter().map(|node| Rc::as_ptr(node.core.history.map().unwrap())).collect()
+    };
+    let (before, mut pool) = (addresses(&w), w.map.pools[&POOL].clone());
+    pool.snap_seq += 1;
+    publish(&mut w, |inc| drop(inc.new_pools.insert(POOL, pool)));
+    assert_eq!((catch_up(&mut w), addresses(&w)), (0, before));
+}
+
+#[test]
+fn no_lease_is_granted_or_used_across_a_map_that_waits() {
+    let (mut w, peer) = (World::new(2), OsdId(1));
+    create_pool(&mut w, 4);
+    assert!(w.nodes.iter().all(|node| node.epoch() < w.map.epoch));
+    let beat = Heartbeat { reply: false, epoch: w.nodes[0].epoch(), stamp: 0 };
+    assert_eq!(w.nodes[0].confirm(w.now, peer, beat, &mut Vec::new()).epoch, w.map.epoch);
+    let msg = OsdHop::Lease([(peer, Instant::NEVER)].into());
+    w.input(1, Input::Hop { from: CoreId(0), msg });
+    let has_lease = |w: &World| w.nodes[1].shards[0].shared.lease.until.contains_key(&peer);
+    assert!(!has_lease(&w));
+    catch_up(&mut w);
+    assert!(has_lease(&w));
+}
