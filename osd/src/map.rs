@@ -152,6 +152,8 @@ impl MapHistory {
 #[derive(Debug, Clone)]
 pub struct View {
     pub map: Rc<OsdMap>,
+    /// The map before, while an epoch that may have moved PGs is being applied.
+    pub previous: Option<Rc<OsdMap>>,
     pub booted: bool,
     /// Every OSD that exists knows of members that join: pools serve with `min_size`.
     all_join: bool,
@@ -163,7 +165,7 @@ impl View {
     pub fn new(map: Rc<OsdMap>, booted: bool, answered: Answered) -> Self {
         let all_join = map.all_join();
         let all_forward = all_join && replication::osd_without_feature(&map).is_none();
-        Self { map, booted, all_join, all_forward, answered }
+        Self { map, previous: None, booted, all_join, all_forward, answered }
     }
     pub fn set_answered(&mut self, answered: &Answered) {
         self.answered.clone_from(answered);
@@ -257,6 +259,10 @@ impl MapView for View {
             mapping.count_targets();
         }
         Some(mapping)
+    }
+    fn former_osds(&self, pg: PgId) -> Vec<OsdId> {
+        let map = self.previous.as_ref().unwrap_or(&self.map);
+        map.pg_to_up_acting(map.fold_pg(pg)).named_osds().collect()
     }
     fn is_up(&self, osd: OsdId) -> bool {
         self.map.is_up(osd)

@@ -17,6 +17,7 @@ use messenger::mon_client::MonEvent;
 use messenger::table::Event;
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
+use std::rc::Rc;
 use types::node::ConnId;
 use types::node::{CoreId, Effect, LogLevel};
 use types::time::Now;
@@ -105,10 +106,12 @@ impl OsdNode {
                 return Ok(());
             }
         }
+        let is_beside = matches!(next, Next::Beside { .. });
+        let previous = self.core.history.map().filter(|_| is_beside).cloned();
         // The view gives up its reference, so that the map can change without a copy.
         let was_booted = self.core.view.take().is_some_and(|view| view.booted);
         match self.core.history.advance(next) {
-            Ok(step) => self.on_map(now, step, fx),
+            Ok(step) => self.on_map(now, step, previous, fx),
             Err(map) => {
                 let epoch = map.epoch.next();
                 self.core.view = Some(View::new(map, was_booted, self.answered.clone()));
@@ -140,7 +143,7 @@ impl OsdNode {
         true
     }
 
-    fn on_map(&mut self, now: Now, step: Step, fx: &mut Fx) {
+    fn on_map(&mut self, now: Now, step: Step, previous: Option<Rc<OsdMap>>, fx: &mut Fx) {
         let gap = step.gap || std::mem::take(&mut self.gap_next);
         if gap {
             self.boot_from = step.map.epoch;
@@ -151,8 +154,9 @@ impl OsdNode {
         let booted = is_new
             && self.shards.iter().all(Shard::is_mounted)
             && shows_up(&step.map, self.core.me, &self.core.config.addrs);
-        let view = View::new(step.map, booted, self.answered.clone());
+        let mut view = View::new(step.map, booted, self.answered.clone());
         self.core.view = Some(view.clone());
+        view.previous = previous;
         let cores = view.map.up_osd_count() as u32 * u32::from(self.core.config.cores);
         self.scheduler.set_cluster_cores(cores);
         self.placed.note_exceptions(&view.map, &step.new_pg_temp);

@@ -94,6 +94,8 @@ struct World {
     /// Requests to the device, with the core that waits.
     ios: VecDeque<(usize, Effect<OsdHop>)>,
     hops: VecDeque<(CoreId, CoreId, OsdHop)>,
+    /// What the cores do with their connections to other OSDs.
+    network: VecDeque<(usize, Effect<OsdHop>)>,
     fault: Option<Fault>,
     errors: Vec<String>,
     exits: Vec<(usize, i32)>,
@@ -187,10 +189,22 @@ impl World {
             disk,
             ios: VecDeque::new(),
             hops: VecDeque::new(),
+            network: VecDeque::new(),
             fault: None,
             errors: Vec::new(),
             exits: Vec::new(),
             replies: Vec::new(),
+        }
+    }
+
+    /// Adds OSDs that are up to the first map. osd.N has the port 7000 + 10 N.
+    fn add_osds(&mut self, count: u16) {
+        self.map.set_max_osd(u32::from(count) + 1);
+        for osd in 1..=count {
+            let (at, addrs) = (usize::from(osd), addr(7000 + 10 * osd));
+            self.map.state[at] = osd_state::EXISTS | osd_state::UP;
+            self.map.info[at].up_from = Epoch(1);
+            (self.map.addrs[at].client, self.map.addrs[at].cluster) = (addrs.clone(), addrs);
         }
     }
 
@@ -206,14 +220,18 @@ impl World {
                 Effect::Connect { conn, .. } if self.ends[0].conn.is_none() => {
                     self.ends[0].conn = Some(conn)
                 }
-                Effect::Recv { conn, buf } if self.ends[0].conn == Some(conn) => {
+                Effect::Recv { conn, buf } if core == 0 && self.ends[0].conn == Some(conn) => {
                     self.ends[0].recv = Some(recv_room(buf, 4096))
                 }
-                Effect::Send { conn, bufs } if self.ends[0].conn == Some(conn) => {
+                Effect::Send { conn, bufs } if core == 0 && self.ends[0].conn == Some(conn) => {
                     let bytes = bufs.iter().map(bytes::Bytes::len).sum();
                     bufs.iter().for_each(|b| self.ends[1].inbox.extend(b.iter()));
                     self.input(core, Input::Sent { conn, bytes });
                 }
+                Effect::Connect { .. }
+                | Effect::Recv { .. }
+                | Effect::Send { .. }
+                | Effect::Close { .. } => self.network.push_back((core, effect)),
                 Effect::Read { .. } | Effect::Write { .. } | Effect::Flush { .. } => {
                     self.ios.push_back((core, effect))
                 }

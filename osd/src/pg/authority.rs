@@ -84,11 +84,16 @@ impl Survey<'_> {
         let past = self.knowledge().past;
         let mut wanted: BTreeSet<OsdId> =
             past.intervals.iter().flat_map(|i| i.acting.clone()).collect();
-        // The acting set is queried first, because it usually knows the past intervals. Only otherwise are all OSDs queried.
-        let mut members = self.local.info.mapping.acting.iter().filter(|m| m.osd != self.local.me);
-        let is_unknown = past.unknown && members.all(|m| self.peering.replies.contains_key(&m.osd));
-        if is_unknown {
-            wanted.extend(view.osds());
+        // Any copy that knows the past intervals will do. The acting set is queried first, then the OSDs that had the PG
+        // before, and only then all OSDs.
+        let has_replied =
+            |osd: &OsdId| *osd == self.local.me || self.peering.replies.contains_key(osd);
+        if past.unknown && self.local.info.mapping.acting.iter().all(|m| has_replied(&m.osd)) {
+            let former = &self.local.former_osds;
+            wanted.extend(former);
+            if former.iter().all(|osd| has_replied(osd) || !view.is_up(*osd)) {
+                wanted.extend(view.osds());
+            }
         }
         wanted.extend(self.sole_holders(view));
         wanted.retain(|osd| view.is_up(*osd));
@@ -385,6 +390,30 @@ mod tests {
         assert_eq!(blocked_by(1, 125, &[2]), [], "writes did not wait for a target");
         assert_eq!(blocked_by(2, 125, &[]), [OsdId(2)], "the targets were not recorded");
         assert_eq!(blocked_by(2, 110, &[]), [], "it was down before that interval");
+    }
+
+    #[test]
+    fn a_new_copy_asks_all_osds_only_if_the_former_ones_do_not_know_the_past() {
+        let mut map = OsdMap::new(Fsid([1; 16]), UTime::default());
+        map.set_max_osd(8);
+        map.state.fill(osd_state::EXISTS | osd_state::UP);
+        map.state[5] = osd_state::EXISTS;
+        map.info.iter_mut().for_each(|info| info.up_from = Epoch(1));
+        let view = View::new(map.into(), true, Default::default());
+        let mut local = outdated_copy();
+        let mut known = local.copy_info();
+        known.past = PastIntervals { unknown: false, ..past(&[(105, 132, &[4, 6])]) };
+        (local.info.last_started, local.info.past) = (Epoch(0), past(&[]));
+        local.former_osds = vec![OsdId(4), OsdId(5)];
+        let wanted = |replies: &[(u32, Option<&CopyInfo>)]| -> Vec<u32> {
+            let replies = replies.iter().map(|(osd, copy)| (OsdId(*osd), copy.cloned())).collect();
+            let peering = Peering { replies, ..Peering::default() };
+            peering.survey(&local).wanted(&view).into_iter().map(|osd| osd.0).collect()
+        };
+        assert_eq!(wanted(&[]), [2]);
+        assert_eq!(wanted(&[(2, None)]), [2, 4]);
+        assert_eq!(wanted(&[(2, None), (4, Some(&known))]), [2, 4, 6]);
+        assert_eq!(wanted(&[(2, None), (4, None)]), [0, 2, 3, 4, 6, 7]);
     }
 
     #[test]

@@ -53,6 +53,8 @@ pub struct LocalCopy {
     pub(super) wiped_in: Epoch,
     /// It was split or merged since the last map, so the next one starts an interval.
     pub(super) is_reshaped: bool,
+    /// Where the PG was before this copy was created. This is not stored.
+    pub(super) former_osds: Vec<OsdId>,
 }
 
 impl LocalCopy {
@@ -66,6 +68,7 @@ impl LocalCopy {
             dirty,
             arriving: BTreeSet::new(),
             to_prepare: Vec::new(),
+            former_osds: Vec::new(),
             epoch: Epoch(0),
 
             complete: 0,

@@ -105,6 +105,8 @@ pub trait MapView {
     fn epoch(&self) -> Epoch;
     /// `None` when the pool or the PG is gone.
     fn mapping(&self, pg: PgId) -> Option<Mapping>;
+    /// The OSDs that are likely to have had the PG, or its parent, before this epoch. It is only a hint.
+    fn former_osds(&self, pg: PgId) -> Vec<OsdId>;
     fn is_up(&self, osd: OsdId) -> bool;
     /// Epoch at which it was last marked down.
     fn down_at(&self, osd: OsdId) -> Epoch;
@@ -384,6 +386,7 @@ impl Pg {
         };
         let mut pg = Self::of(LocalCopy::new(id, me, info, PgLog::default(), Dirty::default()));
         pg.local.epoch = view.epoch();
+        pg.local.former_osds = view.former_osds(id);
         pg.local.persist_info(Token::Nothing, fx);
         pg.start_interval(now, view, fx);
         Some(pg)

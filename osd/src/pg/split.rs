@@ -71,6 +71,7 @@ impl LocalCopy {
             wiping: self.wiping,
             wiped_in: self.wiped_in,
             is_reshaped: true,
+            former_osds: self.former_osds.clone(),
             ..Self::new(id, self.me, self.info.clone(), log, dirty)
         };
         let mut theirs: Vec<MetaChange> = pg.log.after(0).map(set_entry).collect();

@@ -33,6 +33,9 @@ impl MapView for Past<'_> {
     fn mapping(&self, pg: PgId) -> Option<Mapping> {
         self.0.mapping(pg)
     }
+    fn former_osds(&self, pg: PgId) -> Vec<OsdId> {
+        self.0.former_osds(pg)
+    }
     fn is_up(&self, osd: OsdId) -> bool {
         self.0.is_up(osd)
     }
@@ -67,6 +70,9 @@ impl MapView for Map {
     }
     fn mapping(&self, _: PgId) -> Option<Mapping> {
         Some(self.1.clone())
+    }
+    fn former_osds(&self, _: PgId) -> Vec<OsdId> {
+        Vec::new()
     }
     fn is_up(&self, osd: OsdId) -> bool {
         self.1.names(osd)

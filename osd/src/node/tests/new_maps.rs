@@ -75,6 +75,24 @@ fn an_epoch_that_moves_no_pg_does_not_copy_the_map() {
 }
 
 #[test]
+fn a_pg_that_moves_here_asks_the_osd_that_had_its_parent() {
+    let mut w = World::before_start(1);
+    let [parent, child] = [0, 1].map(|seed| PgId { pool: LARGE, seed });
+    w.add_osds(5);
+    w.map.pools.insert(LARGE, PgPool::new_replicated(1, 1, 0, Epoch(2), w.now.wall));
+    w.map.pg_temp.insert(parent, vec![3]);
+    w.start();
+    let pool = PgPool { pg_num: 2, pgp_num: 2, ..w.map.pools[&LARGE].clone() };
+    publish(&mut w, |inc| {
+        inc.new_pools.insert(LARGE, pool);
+        inc.new_pg_temp.insert(child, vec![0]);
+    });
+    let (node, slot) = (&w.nodes[0], w.nodes[0].core.place_of(child).1);
+    let progress = node.shards[slot].shared.pgs[&child].progress(node.core.view.as_ref().unwrap());
+    assert_eq!(progress.asked, [OsdId(3)]);
+}
+
+#[test]
 fn no_lease_is_granted_or_used_across_a_map_that_waits() {
     let (mut w, peer) = (World::new(2), OsdId(1));
     create_pool(&mut w, 4);
