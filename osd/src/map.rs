@@ -159,26 +159,24 @@ pub struct View {
     all_join: bool,
     /// Every OSD forwards along chains, and counts recovery targets towards `min_size`.
     all_forward: bool,
-    answered: Answered,
+    /// As of the arrival of this map. Later answers name its epoch, and so confirm no lease of an earlier interval.
+    answered: Rc<Answered>,
 }
 impl View {
     pub fn new(map: Rc<OsdMap>, booted: bool, answered: Answered) -> Self {
         let all_join = map.all_join();
         let all_forward = all_join && replication::osd_without_feature(&map).is_none();
-        Self { map, previous: None, booted, all_join, all_forward, answered }
-    }
-    pub fn set_answered(&mut self, answered: &Answered) {
-        self.answered.clone_from(answered);
+        Self { map, previous: None, booted, all_join, all_forward, answered: answered.into() }
     }
 }
 
 /// When other OSDs had their last answer to a heartbeat, which confirms their lease.
 #[derive(Debug, Clone, Default)]
 pub struct Answered {
-    by_osd: Rc<BTreeMap<OsdId, Instant>>,
+    by_osd: BTreeMap<OsdId, Instant>,
     /// The last answer to each OSD while the map showed it as down, and the epoch of its last boot then. Its lease counts
     /// only if it boots again: an OSD that cannot boot keeps asking, and its former PGs must not wait for that.
-    while_down: Rc<BTreeMap<OsdId, (Instant, Epoch)>>,
+    while_down: BTreeMap<OsdId, (Instant, Epoch)>,
     /// Before that an earlier process may have answered.
     started: Instant,
 }
@@ -187,12 +185,12 @@ impl Answered {
         Self { started, ..Self::default() }
     }
     pub fn note(&mut self, osd: OsdId, at: Instant) {
-        let last = Rc::make_mut(&mut self.by_osd).entry(osd).or_default();
+        let last = self.by_osd.entry(osd).or_default();
         *last = at.max(*last);
     }
     pub fn note_while_down(&mut self, osd: OsdId, at: Instant, boot: Epoch) {
         self.note(osd, self.last(osd, boot));
-        Rc::make_mut(&mut self.while_down).insert(osd, (at, boot));
+        self.while_down.insert(osd, (at, boot));
     }
     fn last(&self, osd: OsdId, boot: Epoch) -> Instant {
         let while_up = self.by_osd.get(&osd).copied().unwrap_or(self.started);

@@ -136,8 +136,8 @@ pub enum OsdHop {
     },
     /// From core 0: the map that was stored last.
     StoredMap(bytes::Bytes),
-    /// From core 0: an OSD_MAP message.
-    Maps(Message),
+    /// From core 0: an OSD_MAP message, and the leases that were confirmed before it.
+    Maps(Message, Box<Answered>),
     /// From core 0: the OSD at the other end has maps that we lack.
     AskForMaps {
         conn: ConnId,
@@ -148,7 +148,7 @@ pub enum OsdHop {
     Credentials(Box<ClientAuth>),
     /// From core 0: secrets of tickets.
     Secrets(Box<RotatingKeysReply>),
-    /// From core 0: until when each peer has confirmed the map.
+    /// From core 0: until when some peers have confirmed the map.
     Lease(BTreeMap<OsdId, Instant>),
     /// From core 0: these PGs are to be scrubbed.
     Scrub(ScrubOrder),
@@ -172,11 +172,6 @@ pub enum OsdHop {
     Answer {
         conn: ConnId,
         beat: Heartbeat,
-    },
-    /// From core 0: when this OSD had its last answer.
-    Answered {
-        osd: OsdId,
-        at: Instant,
     },
     /// To core 0: OSDs with which the sender shares PGs.
     Neighbours(Vec<OsdId>),
@@ -572,7 +567,10 @@ impl OsdNode {
             OsdHop::FromBroker { shard, message } => _ = self.route_to_shard(shard, message, fx),
             OsdHop::BootAgain(epoch) => self.boot_again(now, epoch, fx),
             OsdHop::StoredMap(bytes) => self.on_stored_map(&bytes, fx),
-            OsdHop::Maps(message) => self.on_maps_message(now, &message, fx),
+            OsdHop::Maps(message, answered) => {
+                self.answered = *answered;
+                self.on_maps_message(now, &message, fx)
+            }
             OsdHop::AskForMaps { conn } => {
                 leader::relay::ask_for_maps(&mut self.core, now, conn, fx)
             }
@@ -592,11 +590,10 @@ impl OsdNode {
                 if let Some(leader) = &mut self.leader {
                     leader.lag.on_peer_epoch(&mut self.core, now, from, conn, beat.epoch, fx);
                 }
-                let beat = self.confirm(now, osd, beat, fx);
+                let beat = self.confirm(now, osd, beat);
                 fx.push(Effect::Hop { to: from, msg: OsdHop::Answer { conn, beat } });
             }
             OsdHop::Answer { conn, beat } => self.answer(now, conn, beat, fx),
-            OsdHop::Answered { osd, at } => self.note_answered(osd, at),
             OsdHop::Neighbours(osds) => {
                 if let Some(leader) = &mut self.leader {
                     leader.heartbeats.set_neighbours(from, osds);
@@ -778,6 +775,7 @@ impl Node for OsdNode {
         if self.core.device_failed {
             return;
         }
+        self.pass_leases(now, fx);
         self.run_stalled(now, fx);
         self.send_closed(now, fx);
         self.run_scheduled(now, fx);

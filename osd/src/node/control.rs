@@ -2,7 +2,7 @@
 
 use super::leader::boot::{leave, pg_nums};
 use super::{Fx, OsdHop, OsdNode, log};
-use crate::map::{Next, Step, View, shows_up};
+use crate::map::{Next, Step, View, last_boot, shows_up};
 use crate::shard::Shard;
 use maps::OsdMap;
 use messenger::message::Message;
@@ -320,7 +320,7 @@ impl OsdNode {
             );
         }
         let message = update.clone().into_message(0);
-        self.core.to_others(fx, || OsdHop::Maps(message.clone()));
+        self.core.to_others(fx, || OsdHop::Maps(message.clone(), self.answered.clone().into()));
         self.intake.push(update);
         self.apply_maps(now, fx);
     }
@@ -412,9 +412,15 @@ impl OsdNode {
         else {
             return;
         };
-        if let Some(lease) = heartbeats.on_reply(&mut self.core, &mut links, now, osd, beat, fx) {
-            self.core.to_others(fx, || OsdHop::Lease(lease.clone()));
-            self.on_lease(now, lease, fx);
+        heartbeats.on_reply(&mut self.core, &mut links, now, osd, beat, fx);
+    }
+
+    /// Gives all cores the leases that replies to heartbeats have extended, if that is due.
+    pub(super) fn pass_leases(&mut self, now: Now, fx: &mut Fx) {
+        let due = self.leader.as_mut().and_then(|leader| leader.heartbeats.take_leases(now.mono));
+        if let Some(leases) = due {
+            self.core.to_others(fx, || OsdHop::Lease(leases.clone()));
+            self.on_lease(now, leases, fx);
         }
     }
 
@@ -428,39 +434,23 @@ impl OsdNode {
         fx: &mut Fx,
     ) {
         if self.core.is_leader() {
-            let beat = self.confirm(now, osd, beat, fx);
+            let beat = self.confirm(now, osd, beat);
             self.answer(now, conn, beat, fx);
         } else {
             fx.push(Effect::Hop { to: CoreId(0), msg: OsdHop::Asked { conn, osd, beat } });
         }
     }
 
-    /// Core 0 alone confirms leases: each core hears of that before it gets the next map, whose intervals
-    /// wait for leases that were confirmed before.
-    pub(super) fn confirm(
-        &mut self,
-        now: Now,
-        osd: OsdId,
-        beat: Heartbeat,
-        fx: &mut Fx,
-    ) -> Heartbeat {
-        let at = now.mono;
-        self.note_answered(osd, at);
-        self.core.to_others(fx, || OsdHop::Answered { osd, at });
+    /// Core 0 alone confirms leases. The other cores learn of that with the next map, whose intervals wait for them.
+    pub(super) fn confirm(&mut self, now: Now, osd: OsdId, beat: Heartbeat) -> Heartbeat {
+        let map = self.core.view.as_ref().map(|view| &view.map);
+        match map.filter(|map| !map.is_up(osd)) {
+            Some(map) => self.answered.note_while_down(osd, now.mono, last_boot(map, osd)),
+            None => self.answered.note(osd, now.mono),
+        }
         // Another core may have begun an interval with a map that this one has not applied yet.
         let epoch = self.core.history.epoch().max(self.intake.received());
         Heartbeat { reply: true, epoch, ..beat }
-    }
-
-    pub(super) fn note_answered(&mut self, osd: OsdId, at: Instant) {
-        let map = self.core.view.as_ref().map(|view| &view.map);
-        match map.filter(|map| !map.is_up(osd)) {
-            Some(map) => self.answered.note_while_down(osd, at, crate::map::last_boot(map, osd)),
-            None => self.answered.note(osd, at),
-        }
-        if let Some(view) = &mut self.core.view {
-            view.set_answered(&self.answered);
-        }
     }
 
     pub(super) fn answer(&mut self, now: Now, conn: ConnId, beat: Heartbeat, fx: &mut Fx) {
@@ -475,7 +465,7 @@ impl OsdNode {
     fn apply_leases(&mut self, now: Now, fx: &mut Fx) {
         let Some(until) = self.intake.take_leases() else { return };
         self.each_shard(now, fx, |shard, now, view, out| {
-            shard.shared.lease.until.clone_from(&until);
+            shard.shared.lease.until.extend(&until);
             shard.on_lease(now, view, out);
         });
     }

@@ -62,7 +62,7 @@ impl Intake {
     }
 
     pub fn add_leases(&mut self, until: BTreeMap<OsdId, Instant>) {
-        self.leases = Some(until);
+        self.leases.get_or_insert_default().extend(until);
     }
 
     /// The leases that were added, once all maps before them have been applied.

@@ -1,6 +1,7 @@
 //! Whole OSDs of one and of several cores, on a device that fails when the test says so, with a
 //! monitor at the other end of a wire.
 
+mod neighbours;
 mod new_maps;
 
 use super::*;
@@ -96,6 +97,7 @@ struct World {
     hops: VecDeque<(CoreId, CoreId, OsdHop)>,
     /// What the cores do with their connections to other OSDs.
     network: VecDeque<(usize, Effect<OsdHop>)>,
+    hops_delivered: usize,
     fault: Option<Fault>,
     errors: Vec<String>,
     exits: Vec<(usize, i32)>,
@@ -127,6 +129,10 @@ impl World {
     }
 
     fn before_start(cores: u16) -> Self {
+        Self::with_limits(cores, Limits::default())
+    }
+
+    fn with_limits(cores: u16, limits: Limits) -> Self {
         let params = MkfsParams {
             cluster: Fsid([1; 16]),
             osd: OsdId(0),
@@ -166,7 +172,7 @@ impl World {
                 version: "test".into(),
                 device_class: "ssd".into(),
                 device_node: String::new(),
-                limits: Limits::default(),
+                limits: limits.clone(),
                 store_cache_bytes: StoreConfig::CACHE_BYTES_DEFAULT,
                 store_miss_one_in: 0,
                 store_discard: false,
@@ -190,6 +196,7 @@ impl World {
             ios: VecDeque::new(),
             hops: VecDeque::new(),
             network: VecDeque::new(),
+            hops_delivered: 0,
             fault: None,
             errors: Vec::new(),
             exits: Vec::new(),
@@ -362,6 +369,7 @@ impl World {
                 self.mon_input(Input::Accepted { conn: WIRE, local: peer, peer: local });
                 self.input(0, Input::Connected { conn, local, peer });
             } else if let Some((from, to, msg)) = self.hops.pop_front() {
+                self.hops_delivered += 1;
                 self.input(to.0 as usize, Input::Hop { from, msg });
             } else if let Some((conn, buf)) = self.received(0) {
                 self.input(0, Input::Received { conn, buf });

@@ -35,6 +35,8 @@ struct Peer {
     late: Duration,
     reported_at: Instant,
     reported: bool,
+    /// The end of the lease that it has confirmed last.
+    lease: Instant,
 }
 
 /// The way to a peer's address for clients, where that is not the one for OSDs.
@@ -77,7 +79,8 @@ pub struct Heartbeats {
     peers: BTreeMap<OsdId, Peer>,
     next: Instant,
     look_at: Instant,
-    lease: BTreeMap<OsdId, Instant>,
+    /// The extensions of leases that the cores do not have yet, and when they are to get them.
+    leases: Option<(Instant, BTreeMap<OsdId, Instant>)>,
 }
 
 impl Heartbeats {
@@ -172,6 +175,7 @@ impl Heartbeats {
                 late: Duration::ZERO,
                 reported_at: Instant::ZERO,
                 reported: false,
+                lease: Instant::ZERO,
             };
             let peer = self.peers.entry(osd).or_insert_with(fresh);
             if !view.booted {
@@ -264,7 +268,7 @@ impl Heartbeats {
         report(core, links, now, osd, up_from, Heard::Refusal, fx);
     }
 
-    /// Takes the reply to a heartbeat. Returns the read lease if the reply extends it.
+    /// Takes the reply to a heartbeat. It may extend the read lease: [`Self::take_leases`].
     pub(crate) fn on_reply(
         &mut self,
         core: &mut Core,
@@ -273,22 +277,33 @@ impl Heartbeats {
         osd: OsdId,
         beat: Heartbeat,
         fx: &mut Fx,
-    ) -> Option<BTreeMap<OsdId, Instant>> {
+    ) {
         let epoch = core.history.epoch();
 
-        let peer = self.peers.get_mut(&osd)?;
+        let Some(peer) = self.peers.get_mut(&osd) else { return };
         peer.last_answer = now.mono;
         peer.late = now.mono.since(Instant(beat.stamp)).max(peer.late - peer.late / 16);
         let back = peer.heard_at() >= peer.reported_at && std::mem::take(&mut peer.reported);
         let up_from = peer.up_from;
+        let until = Instant(beat.stamp) + LEASE;
+        // A newer map there may have begun an interval of which we do not know.
+        if beat.epoch <= epoch && until > peer.lease {
+            // Extensions are passed on together, because that wakes every core. A lease that is about to end cannot wait.
+            let is_urgent = std::mem::replace(&mut peer.lease, until) < now.mono + INTERVAL;
+            let (due, leases) = self.leases.get_or_insert((self.look_at, BTreeMap::new()));
+            leases.insert(osd, until);
+            if is_urgent {
+                *due = now.mono;
+            }
+        }
         if back {
             report(core, links, now, osd, up_from, Heard::Answer, fx);
         }
-        // A newer map there may have begun an interval of which we do not know.
-        (beat.epoch <= epoch).then(|| {
-            self.lease.insert(osd, Instant(beat.stamp) + LEASE);
-            self.lease.clone()
-        })
+    }
+
+    /// Returns the leases that have been extended, when it is time to pass them to the cores.
+    pub fn take_leases(&mut self, now: Instant) -> Option<BTreeMap<OsdId, Instant>> {
+        self.leases.take_if(|(due, _)| *due <= now).map(|(_, leases)| leases)
     }
 }
 

@@ -8,7 +8,7 @@ use messenger::messages::peer::Heartbeat;
 const LARGE: PoolId = PoolId(2);
 
 /// Gives core 0 the next epoch.
-fn publish(w: &mut World, edit: impl FnOnce(&mut Incremental)) {
+pub(super) fn publish(w: &mut World, edit: impl FnOnce(&mut Incremental)) {
     let mut inc = Incremental::new(w.map.fsid, w.map.epoch.next(), w.now.wall);
     edit(&mut inc);
     w.map.apply(&inc).unwrap();
@@ -98,7 +98,7 @@ fn no_lease_is_granted_or_used_across_a_map_that_waits() {
     create_pool(&mut w, 4);
     assert!(w.nodes.iter().all(|node| node.epoch() < w.map.epoch));
     let beat = Heartbeat { reply: false, epoch: w.nodes[0].epoch(), stamp: 0 };
-    assert_eq!(w.nodes[0].confirm(w.now, peer, beat, &mut Vec::new()).epoch, w.map.epoch);
+    assert_eq!(w.nodes[0].confirm(w.now, peer, beat).epoch, w.map.epoch);
     let msg = OsdHop::Lease([(peer, Instant::NEVER)].into());
     w.input(1, Input::Hop { from: CoreId(0), msg });
     let has_lease = |w: &World| w.nodes[1].shards[0].shared.lease.until.contains_key(&peer);
