@@ -4,6 +4,8 @@
 //! its cores listens ([`OsdCores`]), and messages about a PG go to the core that serves it, so that nothing
 //! hops. What is sent before waits for that: the messages of a PG stay in order, as they never change to
 //! another session but by a loss, of which the PGs hear. docs/design/0006
+//!
+//! Heartbeats have a session of their own, so that they never wait behind data.
 
 use super::{Core, Fx, log};
 use messenger::auth::ClientAuth;
@@ -42,15 +44,17 @@ enum Line {
     /// At the map's address.
     Map,
     Core(u16),
+    Heartbeats,
 }
 
 #[derive(Debug)]
 struct Peer {
     /// In the map.
     addrs: EntityAddrVec,
-    /// The session at that address. Core 0 keeps it for heartbeats.
+    /// The session at that address. Core 0 keeps it for messages about the OSD.
     map: Option<ConnId>,
     cores: BTreeMap<u16, CoreConn>,
+    heartbeats: HeartbeatConn,
     way: Way,
     redial_at: Instant,
     lost_at: Instant,
@@ -66,6 +70,25 @@ struct CoreConn {
     conn: ConnId,
     /// [`Instant::NEVER`] once it is ready.
     ready_until: Instant,
+}
+
+/// The session for heartbeats. Until it is ready, they use the one at the map's address.
+#[derive(Debug, Clone, Copy)]
+enum HeartbeatConn {
+    Absent { dial_at: Instant },
+    Opening(ConnId),
+    Ready(ConnId),
+}
+
+impl HeartbeatConn {
+    const DUE: Self = Self::Absent { dial_at: Instant::ZERO };
+
+    fn conn(self) -> Option<ConnId> {
+        match self {
+            Self::Absent { .. } => None,
+            Self::Opening(conn) | Self::Ready(conn) => Some(conn),
+        }
+    }
 }
 
 /// By which sessions messages about PGs go.
@@ -118,7 +141,8 @@ impl Peers {
         avoided.retain(|_, until| now.mono < *until);
         let way = Way::Asked { until: Instant::NEVER, waiting: Vec::new(), bytes: 0 };
         let (map, cores, redial_at) = (Some(conn), BTreeMap::new(), Instant::ZERO);
-        let peer = Peer { addrs, map, cores, way, redial_at, lost_at, lost, avoided };
+        let heartbeats = HeartbeatConn::DUE;
+        let peer = Peer { addrs, map, cores, heartbeats, way, redial_at, lost_at, lost, avoided };
         self.by_osd.insert(osd, peer);
     }
 
@@ -134,6 +158,7 @@ impl Peers {
         match (line, &mut peer.way) {
             (Line::Map, Way::Asked { until, .. }) => *until = now.mono + SAYS_WITHIN,
             (Line::Map, _) => {}
+            (Line::Heartbeats, _) => peer.heartbeats = HeartbeatConn::Ready(conn),
             (Line::Core(core), _) => {
                 if let Some(core) = peer.cores.get_mut(&core) {
                     core.ready_until = Instant::NEVER;
@@ -148,7 +173,9 @@ impl Peers {
             let opens = matches!(peer.way, Way::Asked { until: Instant::NEVER, .. });
             let cores = peer.cores.values().filter(|core| core.ready_until == Instant::NEVER);
             let map = peer.map.filter(|_| !opens);
-            map.into_iter().chain(cores.map(|core| core.conn)).map(|conn| (*osd, conn))
+            let is_ready = matches!(peer.heartbeats, HeartbeatConn::Ready(_));
+            let all = map.into_iter().chain(peer.heartbeats.conn().filter(|_| is_ready));
+            all.chain(cores.map(|core| core.conn)).map(|conn| (*osd, conn))
         })
     }
 
@@ -245,7 +272,8 @@ impl Peers {
         let Some(peer) = self.by_osd.get_mut(&osd) else { return Vec::new() };
         peer.way = Way::Closed;
         let cores = std::mem::take(&mut peer.cores).into_values().map(|core| core.conn);
-        let conns: Vec<_> = peer.map.take().into_iter().chain(cores).collect();
+        let heartbeats = std::mem::replace(&mut peer.heartbeats, HeartbeatConn::DUE).conn();
+        let conns: Vec<_> = peer.map.take().into_iter().chain(cores).chain(heartbeats).collect();
         for conn in &conns {
             self.by_conn.remove(conn);
         }
@@ -314,6 +342,33 @@ impl Peers {
         {
             core.messenger.send(now, conn, message, fx);
         }
+    }
+
+    /// Sends a heartbeat, if possible to the peer's core 0, which replies to it. Core 0 only.
+    pub fn send_heartbeat(
+        &mut self,
+        core: &mut Core,
+        now: Now,
+        to: OsdId,
+        message: Message,
+        fx: &mut Fx,
+    ) {
+        if !self.reach(core, now, to, fx) {
+            return;
+        }
+        let peer = &self.by_osd[&to];
+        let addrs = match (peer.heartbeats, &peer.way) {
+            (HeartbeatConn::Ready(conn), _) => return core.messenger.send(now, conn, message, fx),
+            (HeartbeatConn::Absent { dial_at }, _) if now.mono < dial_at => None,
+            (HeartbeatConn::Absent { .. }, Way::Map) => Some(peer.addrs.clone()),
+            (HeartbeatConn::Absent { .. }, Way::Cores(cores)) => cores.addrs_of(0).cloned(),
+            _ => None,
+        };
+        if let Some(conn) = addrs.and_then(|addrs| self.dial(core, now, &addrs, fx)) {
+            self.by_conn.insert(conn, (to, Line::Heartbeats));
+            self.by_osd.entry(to).and_modify(|peer| peer.heartbeats = HeartbeatConn::Opening(conn));
+        }
+        self.send_to_osd(core, now, to, message, fx);
     }
 
     /// Whether there are sessions with an OSD that is up, the first one dialled if need be.
@@ -411,7 +466,13 @@ impl Peers {
         fx: &mut Fx,
     ) -> Option<OsdId> {
         let (osd, line) = self.by_conn.get(&conn).copied()?;
+        let heartbeats = &mut self.by_osd.get_mut(&osd)?.heartbeats;
         match line {
+            // It has carried nothing yet, so nothing is lost.
+            Line::Heartbeats if matches!(heartbeats, HeartbeatConn::Opening(_)) => {
+                *heartbeats = HeartbeatConn::Absent { dial_at: now.mono + AVOID };
+                self.by_conn.remove(&conn);
+            }
             Line::Core(index) if self.was_unreached(osd, index) => {
                 self.lose_core(core, now, osd, index, fx)
             }

@@ -204,7 +204,7 @@ impl Heartbeats {
 
     fn ask(&mut self, core: &mut Core, links: &mut Links<'_>, now: Now, osd: OsdId, fx: &mut Fx) {
         let beat = Heartbeat { reply: false, epoch: core.history.epoch(), stamp: now.mono.0 };
-        links.peers.send_to_osd(core, now, osd, beat.into_message(0), fx);
+        links.peers.send_heartbeat(core, now, osd, beat.into_message(0), fx);
         if let Some(conn) = self.reach_front(core, links, now, osd, fx) {
             core.messenger.send(now, conn, beat.into_message(0), fx);
         }

@@ -177,6 +177,21 @@ impl Cluster {
         }
     }
 
+    /// Has core 0 send osd.1 a replicated write of 16 KiB, which is a quarter of a send queue.
+    fn send_write(&mut self, tid: u64) {
+        let front = vec![0; 16 << 10].into();
+        let message = Message { kind: kind::REP_OP, tid, front, ..Message::default() };
+        let (node, mut fx) = (&mut self.w.nodes[0], Vec::new());
+        node.peers.send(&mut node.core, self.w.now, OsdId(1), pg_of(1), message, &mut fx);
+        self.w.perform(0, fx);
+    }
+
+    /// The writes that have arrived: the index of each one's wire, and its ID.
+    fn writes(&self) -> Vec<(usize, u64)> {
+        let writes = self.received.iter().filter(|(_, message)| message.kind == kind::REP_OP);
+        writes.map(|(wire, message)| (*wire, message.tid)).collect()
+    }
+
     /// Whether all shards have a lease from all other OSDs.
     fn has_leases(&self) -> bool {
         self.w.nodes.iter().flat_map(|node| &node.shards).all(|shard| {
@@ -213,5 +228,21 @@ fn every_core_gets_a_map_together_with_the_leases_that_were_confirmed_before() {
     publish(&mut c.w, |_| {});
     for node in &c.w.nodes {
         assert_eq!(node.core.view.as_ref().unwrap().answered_at(OsdId(1)), c.w.now.mono);
+    }
+}
+
+#[test]
+fn leases_do_not_wait_behind_data() {
+    for has_cores in [false, true] {
+        let mut c = Cluster::new(1, 1, has_cores);
+        c.send_write(0);
+        c.pass(1);
+        let data = c.writes()[0].0;
+        c.wire(data).is_stalled = true;
+        c.send_write(1);
+        c.pass(8);
+        assert!(c.has_leases() && c.writes().len() == 1);
+        let last = c.received.last().unwrap().0;
+        assert_eq!(c.wire(last).port, 7010 + u16::from(has_cores), "they go to core 0");
     }
 }
