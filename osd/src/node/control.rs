@@ -167,6 +167,7 @@ impl OsdNode {
             self.shards[slot].on_map(now, &view, gap, &step.new_pools, &of_shard, &mut self.outs);
             self.perform(now, slot, fx);
         }
+        self.peers.neighbours.clone_from(&neighbours);
         let core = self.core.config.core;
         if let Some(leader) = &mut self.leader {
             leader.heartbeats.set_neighbours(core, neighbours);

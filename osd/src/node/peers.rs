@@ -30,10 +30,14 @@ const SAYS_WITHIN: Duration = Duration::from_secs(2);
 const READY_WITHIN: Duration = Duration::from_secs(5);
 /// A core that was not reached is not dialled for so long, unless its OSD boots again.
 const AVOID: Duration = Duration::from_secs(600);
+/// The sessions with an OSD that shares no PG with this core are closed when nothing has been sent for this long.
+const IDLE: Duration = Duration::from_secs(20);
 
 #[derive(Debug, Default)]
 pub(crate) struct Peers {
     pub credentials: Option<ClientAuth>,
+    /// The OSDs that share PGs with this core, in order.
+    pub neighbours: Vec<OsdId>,
     by_osd: BTreeMap<OsdId, Peer>,
     by_conn: FixedMap<ConnId, (OsdId, Line)>,
 }
@@ -58,6 +62,8 @@ struct Peer {
     way: Way,
     redial_at: Instant,
     lost_at: Instant,
+    /// When there was last something to send.
+    used_at: Instant,
     /// What was sent may not have arrived; the PGs are to send it again.
     lost: bool,
     /// Cores that were not reached, each until when it is not dialled: what is for them goes to the map's
@@ -141,8 +147,9 @@ impl Peers {
         avoided.retain(|_, until| now.mono < *until);
         let way = Way::Asked { until: Instant::NEVER, waiting: Vec::new(), bytes: 0 };
         let (map, cores, redial_at) = (Some(conn), BTreeMap::new(), Instant::ZERO);
-        let heartbeats = HeartbeatConn::DUE;
-        let peer = Peer { addrs, map, cores, heartbeats, way, redial_at, lost_at, lost, avoided };
+        let (heartbeats, used_at) = (HeartbeatConn::DUE, now.mono);
+        let peer =
+            Peer { addrs, map, cores, heartbeats, way, redial_at, lost_at, used_at, lost, avoided };
         self.by_osd.insert(osd, peer);
     }
 
@@ -375,7 +382,8 @@ impl Peers {
     fn reach(&mut self, core: &mut Core, now: Now, osd: OsdId, fx: &mut Fx) -> bool {
         let addrs = core.view.as_ref().and_then(|view| view.map.cluster_addrs(osd));
         let Some(addrs) = addrs else { return false };
-        if let Some(peer) = self.by_osd.get(&osd) {
+        if let Some(peer) = self.by_osd.get_mut(&osd) {
+            peer.used_at = now.mono;
             let closed = matches!(peer.way, Way::Closed);
             if peer.addrs != *addrs {
                 close(&mut core.messenger, self.hang_up(osd), fx);
@@ -483,7 +491,7 @@ impl Peers {
             .then_some(osd)
     }
 
-    /// Gives up on sessions that do not become ready. Returns the OSDs for which messages may have been lost.
+    /// Closes the sessions that are idle or do not become ready. Returns the OSDs for which messages may have been lost.
     pub fn on_tick(&mut self, core: &mut Core, now: Now, fx: &mut Fx) -> Vec<OsdId> {
         let (silent, unreached) = self.late(now);
         for osd in silent {
@@ -495,7 +503,18 @@ impl Peers {
         for (osd, index) in unreached {
             self.lose_core(core, now, osd, index, fx);
         }
-        self.take_lost(now)
+        let is_idle = |(osd, peer): &(&OsdId, &Peer)| {
+            now.mono >= peer.used_at + IDLE && self.neighbours.binary_search(osd).is_err()
+        };
+        // These count as lost, because nothing proves that their last messages have arrived.
+        let mut lost: Vec<OsdId> =
+            self.by_osd.iter().filter(is_idle).map(|(osd, _)| *osd).collect();
+        for osd in &lost {
+            close(&mut core.messenger, self.hang_up(*osd), fx);
+            self.by_osd.remove(osd);
+        }
+        lost.extend(self.take_lost(now));
+        lost
     }
 }
 

@@ -41,6 +41,7 @@ impl Cluster {
         let mut w =
             World::with_limits(cores, Limits { send_queue_bytes: 1 << 16, ..Limits::default() });
         w.add_osds(osds);
+        w.map.pools.clear();
         w.map.pools.insert(SHARED, PgPool::new_replicated(2, osds.into(), 0, Epoch(2), w.now.wall));
         w.map.pg_temp.extend((1..=osds).map(|osd| (pg_of(osd), vec![osd.into(), 0])));
         w.start();
@@ -245,4 +246,22 @@ fn leases_do_not_wait_behind_data() {
         let last = c.received.last().unwrap().0;
         assert_eq!(c.wire(last).port, 7010 + u16::from(has_cores), "they go to core 0");
     }
+}
+
+#[test]
+fn sessions_remain_only_with_the_osds_that_share_pgs() {
+    let mut c = Cluster::new(1, 4, true);
+    let open =
+        |c: &Cluster| -> Vec<u16> { c.wires.iter().flatten().map(|wire| wire.port).collect() };
+    assert_eq!(open(&c).len(), 8);
+    publish(&mut c.w, |inc| {
+        inc.old_pools.insert(SHARED);
+        inc.new_pools.insert(POOL, PgPool::new_replicated(2, 1, 0, inc.epoch, inc.modified));
+        inc.new_pg_temp.insert(PgId { pool: POOL, seed: 0 }, vec![2, 0]);
+    });
+    c.pass(23);
+    assert_eq!(open(&c), [7020, 7021]);
+    c.send_write(7);
+    c.pass(1);
+    assert_eq!(c.writes().len(), 1, "a closed session is dialled again");
 }
