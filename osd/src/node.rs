@@ -789,6 +789,7 @@ impl Node for OsdNode {
                 break;
             }
         }
+        self.peers.send_backlogs(&mut self.core, now, fx);
         self.scheduler.end_of_turn(now);
         self.request_tokens(now, fx);
         self.send_map_requests(now, fx);

@@ -7,7 +7,10 @@
 //!
 //! Heartbeats have a session of their own, so that they never wait behind data.
 
+mod backlog;
+
 use super::{Core, Fx, log};
+use backlog::{Backlog, bytes_of};
 use messenger::auth::ClientAuth;
 use messenger::message::Message;
 use messenger::messages::peer::OsdCores;
@@ -39,6 +42,8 @@ pub(crate) struct Peers {
     /// The OSDs that share PGs with this core, in order.
     pub neighbours: Vec<OsdId>,
     by_osd: BTreeMap<OsdId, Peer>,
+    /// None of them is empty.
+    backlogs: BTreeMap<OsdId, Backlog>,
     by_conn: FixedMap<ConnId, (OsdId, Line)>,
 }
 
@@ -105,9 +110,6 @@ enum Way {
     /// The peer has yet to say where its cores listen: until then from a ready session on.
     Asked {
         until: Instant,
-        waiting: Vec<(PgId, Message)>,
-        /// Of those.
-        bytes: usize,
     },
     Map,
     Cores(CoreAddrs),
@@ -118,7 +120,7 @@ enum Way {
 enum Next {
     Session(ConnId),
     Dial(u16),
-    /// It waits until the way is known: [`Peers::keep`].
+    /// It waits until the way is known.
     Nowhere,
 }
 
@@ -145,7 +147,7 @@ impl Peers {
         let same = before.filter(|p| p.addrs == addrs);
         let mut avoided = same.map_or_else(BTreeMap::new, |p| p.avoided);
         avoided.retain(|_, until| now.mono < *until);
-        let way = Way::Asked { until: Instant::NEVER, waiting: Vec::new(), bytes: 0 };
+        let way = Way::Asked { until: Instant::NEVER };
         let (map, cores, redial_at) = (Some(conn), BTreeMap::new(), Instant::ZERO);
         let (heartbeats, used_at) = (HeartbeatConn::DUE, now.mono);
         let peer =
@@ -203,25 +205,9 @@ impl Peers {
         Some(conn.map_or(Next::Dial(core), Next::Session))
     }
 
-    /// Until the way is known. False if more than `bytes_max`, what a session may queue, would wait.
-    fn keep(&mut self, osd: OsdId, pg: PgId, message: Message, bytes_max: usize) -> bool {
-        let way = self.by_osd.get_mut(&osd).map(|peer| &mut peer.way);
-        let Some(Way::Asked { waiting, bytes, .. }) = way else { return true };
-        *bytes += message.front.len() + message.data.len();
-        let fits = *bytes <= bytes_max;
-        if fits {
-            waiting.push((pg, message));
-        }
-        fits
-    }
-
-    /// The way to a peer is known: what has waited for it.
-    fn decide(&mut self, osd: OsdId, way: Way) -> Vec<(PgId, Message)> {
-        let Some(peer) = self.by_osd.get_mut(&osd) else { return Vec::new() };
-        match std::mem::replace(&mut peer.way, way) {
-            Way::Asked { waiting, .. } => waiting,
-            _ => Vec::new(),
-        }
+    /// The way to a peer is known.
+    fn decide(&mut self, osd: OsdId, way: Way) {
+        self.by_osd.entry(osd).and_modify(|peer| peer.way = way);
     }
 
     /// Which peer has said on this session where its cores listen, and how messages go there from now on.
@@ -278,6 +264,7 @@ impl Peers {
     fn hang_up(&mut self, osd: OsdId) -> Vec<ConnId> {
         let Some(peer) = self.by_osd.get_mut(&osd) else { return Vec::new() };
         peer.way = Way::Closed;
+        self.backlogs.remove(&osd);
         let cores = std::mem::take(&mut peer.cores).into_values().map(|core| core.conn);
         let heartbeats = std::mem::replace(&mut peer.heartbeats, HeartbeatConn::DUE).conn();
         let conns: Vec<_> = peer.map.take().into_iter().chain(cores).chain(heartbeats).collect();
@@ -317,22 +304,53 @@ impl Peers {
         if !self.reach(core, now, to, fx) {
             return;
         }
-        let home = core.view.as_ref().map_or(pg, |view| view.map.home_of(pg));
-        let conn = match self.next(to, home) {
-            Some(Next::Session(conn)) => Some(conn),
-            Some(Next::Dial(index)) => self.dial_core(core, now, to, index, fx),
-            Some(Next::Nowhere) => {
-                let bytes_max = core.config.limits.send_queue_bytes;
-                if !self.keep(to, pg, message, bytes_max) {
-                    self.lose_peer(core, now, to, fx);
-                }
-                return;
-            }
-            None => None,
-        };
-        if let Some(conn) = conn {
-            core.messenger.send(now, conn, message, fx);
+        if !self.backlogs.contains_key(&to)
+            && let Some(conn) = self.session_for(core, now, (to, pg), bytes_of(&message), fx)
+        {
+            return core.messenger.send(now, conn, message, fx);
         }
+        let bytes_max = core.config.limits.send_queue_bytes;
+        if !self.backlogs.entry(to).or_default().push(pg, message, bytes_max) {
+            self.lose_peer(core, now, to, fx);
+        }
+    }
+
+    /// The session for a message of this size about a PG, unless the message has to wait.
+    fn session_for(
+        &mut self,
+        core: &mut Core,
+        now: Now,
+        (to, pg): (OsdId, PgId),
+        bytes: usize,
+        fx: &mut Fx,
+    ) -> Option<ConnId> {
+        let home = core.view.as_ref().map_or(pg, |view| view.map.home_of(pg));
+        let conn = match self.next(to, home)? {
+            Next::Session(conn) => conn,
+            Next::Dial(index) => self.dial_core(core, now, to, index, fx)?,
+            Next::Nowhere => return None,
+        };
+        // However large it is, a message goes into an empty queue.
+        let needed = bytes.min(core.config.limits.send_queue_bytes);
+        (core.messenger.send_room(conn) >= needed).then_some(conn)
+    }
+
+    /// Sends the messages that have waited, as far as their sessions have room now.
+    pub fn send_backlogs(&mut self, core: &mut Core, now: Now, fx: &mut Fx) {
+        if self.backlogs.is_empty() {
+            return;
+        }
+        let mut backlogs = std::mem::take(&mut self.backlogs);
+        backlogs.retain(|to, backlog| {
+            while let Some((pg, bytes)) = backlog.first() {
+                let Some(conn) = self.session_for(core, now, (*to, pg), bytes, fx) else {
+                    return true;
+                };
+                core.messenger.send(now, conn, backlog.pop().expect("it has a first one"), fx);
+            }
+            false
+        });
+        self.backlogs = backlogs;
     }
 
     /// About the OSD: to any of its cores. Core 0 only.
@@ -426,17 +444,10 @@ impl Peers {
     }
 
     /// An OSD has said where its cores listen.
-    pub fn on_cores(
-        &mut self,
-        core: &mut Core,
-        now: Now,
-        conn: ConnId,
-        said: OsdCores,
-        fx: &mut Fx,
-    ) {
+    pub fn on_cores(&mut self, core: &mut Core, conn: ConnId, said: OsdCores, fx: &mut Fx) {
         let Some((osd, way)) = self.told(conn, said) else { return };
         let to_cores = matches!(way, Way::Cores(_));
-        let waiting = self.decide(osd, way);
+        self.decide(osd, way);
         if to_cores
             && !core.is_leader()
             && let Some(peer) = self.by_osd.get_mut(&osd)
@@ -446,7 +457,6 @@ impl Peers {
             self.by_conn.remove(&conn);
             core.messenger.close(conn, fx);
         }
-        waiting.into_iter().for_each(|(pg, message)| self.send(core, now, osd, pg, message, fx));
     }
 
     fn lose_core(&mut self, core: &mut Core, now: Now, osd: OsdId, index: u16, fx: &mut Fx) {
@@ -494,12 +504,7 @@ impl Peers {
     /// Closes the sessions that are idle or do not become ready. Returns the OSDs for which messages may have been lost.
     pub fn on_tick(&mut self, core: &mut Core, now: Now, fx: &mut Fx) -> Vec<OsdId> {
         let (silent, unreached) = self.late(now);
-        for osd in silent {
-            let waiting = self.decide(osd, Way::Map);
-            waiting
-                .into_iter()
-                .for_each(|(pg, message)| self.send(core, now, osd, pg, message, fx));
-        }
+        silent.into_iter().for_each(|osd| self.decide(osd, Way::Map));
         for (osd, index) in unreached {
             self.lose_core(core, now, osd, index, fx);
         }
@@ -532,7 +537,6 @@ mod tests {
 
     const OSD: OsdId = OsdId(3);
     const MAP: ConnId = ConnId(1);
-    const ROOM: usize = 1 << 20;
 
     fn at(ms: u64) -> Now {
         Now { mono: Instant::ZERO + Duration::from_millis(ms), wall: UTime::default() }
@@ -546,14 +550,8 @@ mod tests {
     fn pg(seed: u32) -> PgId {
         PgId { pool: PoolId(1), seed }
     }
-    fn numbered(tid: u64) -> Message {
-        Message { tid, front: vec![0; 100].into(), ..Message::default() }
-    }
     fn next(peers: &Peers, seed: u32) -> Option<Next> {
         peers.next(OSD, pg(seed))
-    }
-    fn kept(peers: &mut Peers, seed: u32, tid: u64) -> bool {
-        next(peers, seed) == Some(Next::Nowhere) && peers.keep(OSD, pg(seed), numbered(tid), ROOM)
     }
     fn dialled() -> Peers {
         let mut peers = Peers::default();
@@ -575,17 +573,13 @@ mod tests {
     }
 
     #[test]
-    fn messages_wait_in_order_until_the_peer_has_said_where_its_cores_listen() {
+    fn messages_wait_until_the_peer_has_said_where_its_cores_listen() {
         let mut peers = dialled();
         assert_eq!(peers.ready().count(), 0);
-        for tid in 1..4 {
-            assert!(kept(&mut peers, tid as u32 % 2, tid));
-        }
+        assert_eq!(next(&peers, 0), Some(Next::Nowhere));
         peers.on_ready(at(5), MAP);
         let Some((OSD, way)) = peers.told(MAP, two_cores()) else { panic!("it was asked") };
-        let waited = peers.decide(OSD, way);
-        let waited: Vec<_> = waited.iter().map(|(pg, msg)| (pg.seed, msg.tid)).collect();
-        assert_eq!(waited, [(1, 1), (0, 2), (1, 3)]);
+        peers.decide(OSD, way);
         assert!(peers.told(MAP, two_cores()).is_none(), "it is asked once");
         let cores = CoreAddrs::new(8, two_cores().addrs).unwrap();
         for seed in 0..8 {
@@ -632,19 +626,16 @@ mod tests {
     }
 
     #[test]
-    fn a_peer_that_says_nothing_is_not_waited_for_and_too_much_does_not_wait() {
+    fn a_peer_that_says_nothing_is_not_waited_for() {
         let mut peers = dialled();
         assert_eq!(peers.late(at(60_000)), (vec![], vec![]), "it is not there yet");
         peers.on_ready(at(1000), MAP);
-        assert!(kept(&mut peers, 0, 1));
+        assert_eq!(next(&peers, 0), Some(Next::Nowhere));
         assert_eq!(peers.late(at(2999)), (vec![], vec![]));
         assert_eq!(peers.late(at(3000)), (vec![OSD], vec![]));
-        assert_eq!(peers.decide(OSD, Way::Map).len(), 1);
+        peers.decide(OSD, Way::Map);
         assert_eq!(next(&peers, 0), Some(Next::Session(MAP)));
         assert!(peers.told(MAP, two_cores()).is_none(), "what was sent would be overtaken");
-        let mut peers = dialled();
-        let mut keep = || peers.keep(OSD, pg(0), numbered(1), 250);
-        assert_eq!([keep(), keep(), keep()], [true, true, false]);
     }
 
     #[test]

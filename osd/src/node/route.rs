@@ -67,7 +67,7 @@ impl OsdNode {
             internal::HEARTBEAT => self.on_heartbeat(now, conn, &message, fx),
             internal::OSD_CORES => {
                 if let Ok(said) = OsdCores::from_message(&message) {
-                    self.peers.on_cores(&mut self.core, now, conn, said, fx);
+                    self.peers.on_cores(&mut self.core, conn, said, fx);
                 }
             }
             internal::SCRUB_SLOT => {

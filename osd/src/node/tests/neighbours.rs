@@ -265,3 +265,19 @@ fn sessions_remain_only_with_the_osds_that_share_pgs() {
     c.pass(1);
     assert_eq!(c.writes().len(), 1, "a closed session is dialled again");
 }
+
+#[test]
+fn more_writes_than_a_send_queue_holds_arrive_in_order() {
+    for is_session_lost in [false, true] {
+        let mut c = Cluster::new(1, 1, true);
+        if is_session_lost {
+            let conn = c.wire(0).ends[0].conn.unwrap();
+            let reason = types::node::CloseReason::Os(104);
+            c.w.input(0, Input::Closed { conn, reason });
+            c.wires[0] = None;
+        }
+        (0..20).for_each(|tid| c.send_write(tid));
+        c.pass(1);
+        assert!(c.writes().into_iter().map(|(_, tid)| tid).eq(0..20), "{:?}", c.writes());
+    }
+}
