@@ -13,6 +13,7 @@ mod core;
 mod fetch;
 mod intake;
 pub mod leader;
+mod log_queue;
 mod map_requests;
 mod peers;
 mod placed;
@@ -233,6 +234,7 @@ pub struct OsdNode {
     leader: Option<Box<Leader>>,
     intake: intake::Intake,
     placed: placed::Placed,
+    log_queue: log_queue::LogQueue,
     answered: Answered,
     /// Epochs were skipped because a map could not be read.
     gap_next: bool,
@@ -303,6 +305,7 @@ impl OsdNode {
             leader,
             intake: intake::Intake::default(),
             placed: placed::Placed::new(me),
+            log_queue: log_queue::LogQueue::default(),
             answered: Answered::default(),
             gap_next: false,
             boot_from: Epoch(0),
@@ -648,6 +651,7 @@ impl OsdNode {
 
     fn on_tick(&mut self, now: Now, fx: &mut Fx) {
         self.apply_maps(now, fx);
+        self.run_log_queue(now, fx);
         self.report_stats(now, fx);
         self.leader_tick(now, fx);
         if now.mono >= self.shards_wake_at() {
@@ -772,6 +776,7 @@ impl Node for OsdNode {
 
     fn end_of_turn(&mut self, now: Now, fx: &mut Fx) {
         self.intake.end_of_turn();
+        self.log_queue.end_of_turn();
         if self.core.device_failed {
             return;
         }
@@ -813,6 +818,7 @@ impl Node for OsdNode {
             .messenger
             .next_deadline()
             .min(scheduler)
+            .min(self.log_queue.next_deadline())
             .min(self.intake.next_deadline())
             .min(leader)
             .min(self.core.tick_at)

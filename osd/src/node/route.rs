@@ -225,8 +225,29 @@ impl OsdNode {
             fx.push(Effect::Hop { to: core, msg: OsdHop::Peer { from, message } });
             return;
         }
-        self.shards[slot].on_peer(now, &view, from, message, &mut self.outs);
-        self.perform(now, slot, fx);
+        // Messages about chunks keep their order across the PGs of a split.
+        let message = match view.map.pool(message.pg.pool).is_some_and(|pool| pool.is_replicated())
+        {
+            true => self.log_queue.pass(from, message),
+            false => Some(message),
+        };
+        if let Some(message) = message {
+            self.shards[slot].on_peer(now, &view, from, message, &mut self.outs);
+            self.perform(now, slot, fx);
+        }
+    }
+
+    /// Continues with the messages that earlier turns had no room for.
+    pub(super) fn run_log_queue(&mut self, now: Now, fx: &mut Fx) {
+        while let Some((from, message)) = self.log_queue.next() {
+            let (core, slot) = self.core.place_of(message.pg);
+            // Only a PG whose pool has been deleted meanwhile can belong to another core.
+            let is_served = self.core.is_core(core) && !self.core.device_failed;
+            if let Some(view) = self.core.view.as_ref().filter(|view| view.booted && is_served) {
+                self.shards[slot].on_peer(now, view, from, message, &mut self.outs);
+                self.perform(now, slot, fx);
+            }
+        }
     }
 
     /// The answer from another OSD.

@@ -281,3 +281,21 @@ fn more_writes_than_a_send_queue_holds_arrive_in_order() {
         assert!(c.writes().into_iter().map(|(_, tid)| tid).eq(0..20), "{:?}", c.writes());
     }
 }
+
+#[test]
+fn a_turn_sends_two_logs_however_many_are_requested() {
+    use messenger::messages::peer::{Body, PeerMessage};
+    let mut c = Cluster::new(1, 6, false);
+    for osd in 1..=6 {
+        let request = PeerMessage { pg: pg_of(osd), epoch: c.w.map.epoch, body: Body::GetLog };
+        let msg = OsdHop::Peer { from: OsdId(osd.into()), message: request.encode() };
+        c.w.input(0, Input::Hop { from: ELSEWHERE, msg });
+    }
+    c.w.settle();
+    for sent in [2, 4, 6] {
+        while c.take_effects() | c.deliver() {}
+        let logs = c.received.iter().filter(|(_, message)| PeerMessage::is_kind(message.kind));
+        assert_eq!(logs.count(), sent);
+        c.w.pass(Duration::from_micros(1));
+    }
+}

@@ -1,0 +1,97 @@
+//! Spreads the exchange of PG logs over turns, because a map makes many PGs peer at once.
+//!
+//! A message that waits is followed by the later ones for its PG. To the PG this is the same as a slow network.
+
+use messenger::messages::peer::{Body, PeerMessage};
+use std::collections::{BTreeMap, VecDeque};
+use types::{Instant, OsdId, PgId};
+
+/// A turn takes no further log once it has handled this many entries.
+const ENTRIES_PER_TURN: usize = 2000;
+/// What a request for a log counts as. It is the usual length of one.
+const REQUEST_ENTRIES: usize = 1000;
+/// With more messages than this in the queue, a turn takes as many as it needs to get below it.
+const WAITING_MAX: usize = 4096;
+
+#[derive(Debug, Default)]
+pub(super) struct LogQueue {
+    waiting: VecDeque<(OsdId, PeerMessage)>,
+    /// How many of those each PG has.
+    counts: BTreeMap<PgId, usize>,
+    /// The entries of this turn.
+    spent: usize,
+}
+
+fn entries_of(body: &Body) -> usize {
+    match body {
+        Body::GetLog => REQUEST_ENTRIES,
+        Body::Log { entries, .. }
+        | Body::Activate { entries, .. }
+        | Body::Follow { entries, .. } => entries.len(),
+        _ => 0,
+    }
+}
+
+impl LogQueue {
+    /// Returns the message unless it has to wait.
+    #[inline]
+    pub fn pass(&mut self, from: OsdId, message: PeerMessage) -> Option<PeerMessage> {
+        let entries = entries_of(&message.body);
+        let has_room = self.spent < ENTRIES_PER_TURN && self.waiting.is_empty();
+        if has_room || entries == 0 && !self.counts.contains_key(&message.pg) {
+            self.spent += entries;
+            return Some(message);
+        }
+        *self.counts.entry(message.pg).or_default() += 1;
+        self.waiting.push_back((from, message));
+        None
+    }
+
+    /// Takes the message that has waited longest, if this turn has room for it.
+    pub fn next(&mut self) -> Option<(OsdId, PeerMessage)> {
+        if self.spent >= ENTRIES_PER_TURN && self.waiting.len() <= WAITING_MAX {
+            return None;
+        }
+        let (from, message) = self.waiting.pop_front()?;
+        self.spent += entries_of(&message.body);
+        match self.counts.get_mut(&message.pg) {
+            Some(count @ 2..) => *count -= 1,
+            _ => _ = self.counts.remove(&message.pg),
+        }
+        Some((from, message))
+    }
+
+    pub fn end_of_turn(&mut self) {
+        self.spent = 0;
+    }
+
+    pub fn next_deadline(&self) -> Instant {
+        if self.waiting.is_empty() { Instant::NEVER } else { Instant::ZERO }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use types::{Epoch, PoolId};
+
+    #[test]
+    fn only_the_messages_of_its_own_pg_wait_behind_a_log() {
+        let mut queue = LogQueue::default();
+        let passes = |queue: &mut LogQueue, seed, body| {
+            let message = PeerMessage { pg: PgId { pool: PoolId(1), seed }, epoch: Epoch(1), body };
+            queue.pass(OsdId(1), message).is_some()
+        };
+        assert_eq!(
+            [0, 1, 2].map(|seed| passes(&mut queue, seed, Body::GetLog)),
+            [true, true, false]
+        );
+        assert_eq!([1, 2].map(|seed| passes(&mut queue, seed, Body::Query)), [true, false]);
+        assert!(queue.next().is_none());
+        queue.end_of_turn();
+        assert!(matches!(queue.next().unwrap().1.body, Body::GetLog));
+        assert!(!passes(&mut queue, 2, Body::Drop));
+        assert_eq!(std::iter::from_fn(|| queue.next()).count(), 2);
+        assert!(queue.counts.is_empty());
+    }
+}
