@@ -20,6 +20,8 @@ pub struct Scratch {
     leaves: Vec<i32>,
     result: Vec<i32>,
     work_max: u64,
+    work_done: u64,
+    tested: Vec<i32>,
 }
 
 impl Default for Scratch {
@@ -37,11 +39,23 @@ impl Scratch {
     /// otherwise than Ceph does where many tries are needed.
     pub fn with_work_max(work_max: u64) -> Self {
         let (working, output, leaves, result) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
-        Self { working, output, leaves, result, work_max }
+        Self { working, output, leaves, result, work_max, work_done: 0, tested: Vec::new() }
+    }
+
+    /// The number of items that the last call looked at.
+    pub fn work_done(&self) -> u64 {
+        self.work_done
+    }
+
+    /// The devices that the last call chose or rejected. Its result depends on the reweight of no other device.
+    pub fn examined(&self) -> impl Iterator<Item = i32> {
+        self.result.iter().chain(&self.tested).copied()
     }
 
     fn prepare(&mut self, result_max: usize) {
         self.result.clear();
+        self.tested.clear();
+        self.work_done = 0;
         // A take needs one place even when nothing is asked for.
         let size = result_max.max(1);
         for buffer in [&mut self.working, &mut self.output, &mut self.leaves] {
@@ -62,9 +76,10 @@ pub(crate) fn place<'s>(
 ) -> &'s [i32] {
     scratch.prepare(result_max);
     if let Some(rule) = rule {
-        let work_left = scratch.work_max;
-        let mut search = Search { map, weights, choose_args, x, work_left };
+        let (work_left, tested) = (scratch.work_max, std::mem::take(&mut scratch.tested));
+        let mut search = Search { map, weights, choose_args, x, work_left, tested };
         run_steps(&mut search, &rule.steps, result_max, scratch);
+        (scratch.work_done, scratch.tested) = (work_left - search.work_left, search.tested);
     }
     &scratch.result
 }
@@ -130,6 +145,8 @@ struct Search<'a> {
     choose_args: Option<&'a ChooseArgMap>,
     x: u32,
     work_left: u64,
+    /// The devices whose reweight has been read.
+    tested: Vec<i32>,
 }
 
 /// What a descent through the hierarchy came to.
@@ -453,7 +470,8 @@ impl<'a> Search<'a> {
         self.work_left = self.work_left.saturating_sub(items as u64);
     }
 
-    fn is_out(&self, device: i32) -> bool {
+    fn is_out(&mut self, device: i32) -> bool {
+        self.tested.push(device);
         let weight = usize::try_from(device).ok().and_then(|d| self.weights.get(d)).copied();
         match weight.unwrap_or(0) {
             0x10000.. => false,

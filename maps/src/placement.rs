@@ -151,11 +151,16 @@ impl OsdMap {
 
     /// As [`OsdMap::pg_to_up_acting`], with buffers that serve many calls.
     pub fn pg_to_up_acting_with(&self, pg: PgId, scratch: &mut Scratch) -> Mapping {
+        self.raw_to_up_acting(pg, self.pg_to_raw(pg, scratch))
+    }
+
+    /// As [`OsdMap::pg_to_up_acting`], for a caller that has the result of [`OsdMap::pg_to_raw`].
+    pub fn raw_to_up_acting(&self, pg: PgId, raw: Vec<i32>) -> Mapping {
         let Some(pool) = self.pools.get(&pg.pool) else { return Mapping::default() };
         if pg.seed >= pool.pg_num {
             return Mapping::default();
         }
-        let (up, up_primary) = self.up_set(pool, pg, scratch);
+        let (up, up_primary) = self.up_set(pool, pg, raw);
         let (mut acting, mut held) = self.temporary(pool, pg);
         let temp_primary = self.primary_temp.get(&pg).copied();
         let mut acting_primary = temp_primary.unwrap_or_else(|| first_osd(&acting));
@@ -188,9 +193,8 @@ impl OsdMap {
         osds
     }
 
-    fn up_set(&self, pool: &PgPool, pg: PgId, scratch: &mut Scratch) -> (Vec<i32>, i32) {
+    fn up_set(&self, pool: &PgPool, pg: PgId, mut osds: Vec<i32>) -> (Vec<i32>, i32) {
         let placement_seed = pool.placement_seed(pg);
-        let mut osds = self.raw_set(pool, pg, scratch);
         self.apply_upmap(pg, &mut osds);
         self.drop_osds(pool, &mut osds, |osd| self.is_down(osd));
         let primary = self.apply_primary_affinity(pool, placement_seed, &mut osds);
@@ -245,7 +249,8 @@ impl OsdMap {
         is_osd(osd) && self.weight.get(osd as usize) == Some(&WEIGHT_OUT)
     }
 
-    fn apply_upmap(&self, pg: PgId, osds: &mut Vec<i32>) {
+    /// Turns the result of [`OsdMap::pg_to_raw`] into that of [`OsdMap::pg_to_wanted`].
+    pub fn apply_upmap(&self, pg: PgId, osds: &mut Vec<i32>) {
         if let Some(explicit) = self.pg_upmap.get(&pg) {
             // With a target out, the whole exception counts for nothing, items included.
             if explicit.iter().any(|osd| self.is_marked_out(*osd)) {

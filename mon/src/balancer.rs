@@ -16,8 +16,8 @@ use types::time::Now;
 use types::{Epoch, Instant, PgId, PoolId, UTime};
 use upmap::{Changes, Limits, Survey};
 
-/// PGs that are looked at in one tick: some ten milliseconds of CRUSH.
-const PGS_PER_TICK: usize = 1000;
+/// The members of PGs that are surveyed in one tick. CRUSH takes up to ten milliseconds for them.
+const MEMBERS_PER_TICK: usize = 3000;
 
 pub const CREATED: &str = "Optimization plan created successfully";
 pub const NEEDLESS: &str = "Unable to find further optimization, or pool(s) pg_num is decreasing, or distribution is already perfect";
@@ -110,11 +110,15 @@ impl Balancer {
                 return self.note(now.wall, now.wall, NEEDLESS, true);
             }
             let map = osd.map().clone();
-            let survey = Survey::new(map.clone(), wanted_pools(&map, &settings.pools));
+            let survey = Survey::new(
+                map.clone(),
+                osd.placements().clone(),
+                wanted_pools(&map, &settings.pools),
+            );
             self.run = Some(Run { started: now.wall, map, survey });
         }
         let Some(mut run) = self.run.take() else { return };
-        if !run.survey.advance(PGS_PER_TICK) {
+        if !run.survey.advance(MEMBERS_PER_TICK) {
             self.run = Some(run);
             return;
         }
@@ -137,9 +141,9 @@ impl Balancer {
         now: UTime,
         name: &str,
         pools: Vec<(PoolId, String)>,
-        (map, stats, config): (&Rc<OsdMap>, &PgStats, &ConfigService),
+        (osd, stats, config): (&OsdService, &PgStats, &ConfigService),
     ) -> Result<(), Refused> {
-        let settings = Settings::of(config);
+        let (map, settings) = (osd.map(), Settings::of(config));
         if let Err(why) = may_move(map, stats, &settings) {
             self.note(now, now, why.clone(), false);
             return Err(Refused::Later(why));
@@ -148,7 +152,8 @@ impl Balancer {
             true => settings.pools.clone(),
             false => pools.iter().map(|(id, _)| *id).collect(),
         };
-        let mut survey = Survey::new(map.clone(), wanted_pools(map, &ids));
+        let mut survey =
+            Survey::new(map.clone(), osd.placements().clone(), wanted_pools(map, &ids));
         survey.advance(usize::MAX);
         let changes = survey.even_out(settings.limits);
         if changes.is_empty() {

@@ -11,6 +11,7 @@ pub mod autoscaler;
 mod autoscaler_state;
 pub mod balancer;
 mod barrier;
+pub mod budget;
 pub mod clock_jumps;
 pub mod clocks;
 pub mod commands;

@@ -91,6 +91,8 @@ pub struct Log {
     quorum: Option<Quorum>,
     /// What was proposed here and is not committed.
     proposed: Option<Vec<KvChange>>,
+    /// See [`Log::reserve`].
+    is_reserved: bool,
     writes: VecDeque<(u64, Write)>,
     next_write: u64,
     /// Committed changes that the disk does not have yet. They go with the next write, or with the next tick:
@@ -115,6 +117,7 @@ impl Log {
             committed,
             quorum: None,
             proposed: None,
+            is_reserved: false,
             writes: VecDeque::new(),
             next_write: committed + 1,
             later: Vec::new(),
@@ -201,7 +204,17 @@ impl Log {
 
     /// Nothing is in flight: a leader may propose.
     pub fn is_idle(&self) -> bool {
-        self.proposed.is_none()
+        self.proposed.is_none() && !self.is_reserved
+    }
+
+    /// Keeps the next place for an entry that takes several turns to make. It counts as in flight, and is
+    /// [lost](Proposal::Lost) if another entry is committed first.
+    pub fn reserve(&mut self) {
+        self.is_reserved = true;
+    }
+
+    pub fn end_reservation(&mut self) {
+        self.is_reserved = false;
     }
 
     /// Proposes one entry. This monitor leads, the log is idle, and `changes` are not empty unless there are
@@ -345,6 +358,9 @@ impl Log {
         if let Some(proposed) = self.proposed.take() {
             let is_mine = proposed == changes;
             self.outcome = Some(if is_mine { Proposal::Committed } else { Proposal::Lost });
+        }
+        if std::mem::take(&mut self.is_reserved) {
+            self.outcome = Some(Proposal::Lost);
         }
         if let Some(members) = Members::in_changes(&changes) {
             let members = members?;

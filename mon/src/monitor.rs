@@ -43,7 +43,7 @@ use crate::kv::KvMap;
 use crate::log::{Entry, LogError, Proposal};
 use crate::log_service::priority;
 use crate::mon_service::HostMetadata;
-use crate::osd_service::pg_num;
+use crate::osd_service::{OsdStoreError, pg_num};
 use crate::quorum::history::Gaps;
 use crate::services::{Order, Services};
 use crate::{autoscaler, commands, disk_room};
@@ -84,6 +84,8 @@ pub struct Monitor {
     pool_ops: pool_ops::PoolOps,
     /// Connections that were accepted before the monitor could authenticate them.
     early: Vec<Input<()>>,
+    /// The last turn has left work for the next one.
+    has_deferred: bool,
     has_started: bool,
     /// The driver has asked the monitor to stop. It commits at most one more entry.
     is_stopping: bool,
@@ -114,6 +116,7 @@ impl Monitor {
             nvmeof: Default::default(),
             pool_ops: Default::default(),
             early: Vec::new(),
+            has_deferred: false,
             has_started: false,
             is_stopping: false,
             exit_at: None,
@@ -160,6 +163,11 @@ impl Monitor {
     /// Where the driver reports its work on the tasks of `ceph rbd task`.
     pub fn rbd_tasks(&mut self) -> &mut crate::rbd_tasks::Queue {
         &mut self.cx.services.rbd_tasks
+    }
+
+    /// Whether the last turn has left work for the next one, which is then due at once.
+    pub fn has_deferred_work(&self) -> bool {
+        self.has_deferred && !self.cx.has_exited()
     }
 
     /// The state, for tests and tools.
@@ -442,10 +450,10 @@ impl Monitor {
 
     /// A state transfer has replaced the committed state.
     fn on_state_replaced(&mut self) {
-        self.on_proposal_lost();
         self.is_gate_due = true;
         let secrets = tickets::service_secrets(&self.cx);
         self.reload_services();
+        self.on_proposal_lost();
         tickets::push_secrets(&mut self.cx, secrets);
         self.review_mon_map();
         self.publisher.publish(&mut self.cx, &self.barriers);
@@ -453,6 +461,7 @@ impl Monitor {
     }
 
     fn reload_services(&mut self) {
+        self.proposer.drop_staged();
         match self.cx.reload_services() {
             Ok(()) => self.health.restart(self.cx.now.mono),
             Err(StartError::NotInMonMap { .. }) => self.on_removed(),
@@ -508,6 +517,10 @@ impl Monitor {
             }
             Some(Role::Follower(leader, _)) => {
                 self.proposer.drop_staged();
+                if self.proposer.is_unfinished() {
+                    self.cx.log.end_reservation();
+                    self.on_proposal_lost();
+                }
                 self.forget_callers();
                 self.resend_to(&leader);
                 self.peers.send_wish(&mut self.cx);
@@ -549,6 +562,9 @@ impl Monitor {
             self.forwarder.send_reports(&mut self.cx, &mut self.proposer);
             files::probe_daemons(&mut self.cx, &mut self.probes);
         }
+        if self.proposer.is_unfinished() && self.cx.leads() && !self.cx.has_exited() {
+            self.propose(Proposer::resume);
+        }
         let cx = &mut self.cx;
         self.publisher.send_osd_maps(cx);
         osd_messages::send_orders(cx);
@@ -573,6 +589,10 @@ impl Monitor {
         if !self.is_stopping && self.cx.services.mon.leads() {
             self.queue_forwarded();
             self.run_queue();
+            if self.proposer.is_in_batch() {
+                return;
+            }
+            self.cx.services.osd.continue_placing();
             osd_messages::mark_exited_osds_down(&mut self.cx);
             files::review_daemons(&mut self.cx, &mut self.probes);
             let mut finished = self.relay.run(&self.cx);
@@ -580,13 +600,18 @@ impl Monitor {
             self.complete(finished);
         }
         if self.cx.services.has_staged() {
-            match self.proposer.propose(&mut self.cx) {
-                Ok(Staged::Proposed(result)) => self.after_log(result),
-                Ok(Staged::Nothing(replies)) => {
-                    replies.into_iter().for_each(|(conn, reply)| self.deliver(conn, reply));
-                }
-                Err(e) => self.cx.fail(e.to_string()),
+            self.propose(Proposer::propose);
+        }
+    }
+
+    fn propose(&mut self, step: fn(&mut Proposer, &mut Context) -> Result<Staged, OsdStoreError>) {
+        match step(&mut self.proposer, &mut self.cx) {
+            Ok(Staged::Unfinished) => {}
+            Ok(Staged::Proposed(result)) => self.after_log(result),
+            Ok(Staged::Nothing(replies)) => {
+                replies.into_iter().for_each(|(conn, reply)| self.deliver(conn, reply));
             }
+            Err(e) => self.cx.fail(e.to_string()),
         }
     }
 }
@@ -603,10 +628,14 @@ impl Node for Monitor {
 
     fn end_of_turn(&mut self, now: Now, fx: &mut Effects) {
         self.step(now, fx, Self::on_end_of_turn);
+        self.has_deferred = self.cx.services.budget.take_deferred();
     }
 
     fn next_deadline(&self) -> Instant {
         let cx = &self.cx;
+        if self.has_deferred_work() {
+            return cx.now.mono;
+        }
         if cx.has_exited() || self.is_stopping {
             return Instant::NEVER;
         }
@@ -636,6 +665,7 @@ fn tick_services(cx: &mut Context) {
     s.fs.on_tick(now);
     s.rbd_tasks.on_tick(&mut s.config);
     let mut lines = s.osd.on_tick(now);
+    s.budget.renew();
     s.snap_purge.on_tick(now.mono, &mut s.osd, &s.stats);
     let repeated = s.scrub_orders.on_tick(s.osd.map(), &s.stats);
     s.orders.extend(repeated.into_iter().map(|(osd, order)| (osd, Order::Scrub(order))));

@@ -3,6 +3,7 @@
 use crate::auth_service::AuthService;
 use crate::autoscaler_state::Autoscaler;
 use crate::balancer::Balancer;
+use crate::budget::Budget;
 use crate::clock_jumps::{ClockJumps, Jump};
 use crate::config_service::ConfigService;
 use crate::crashes::Crashes;
@@ -15,7 +16,7 @@ use crate::mon_service::level;
 use crate::nvmeof_service::NvmeofService;
 use crate::osd_service::merges::Merges;
 use crate::osd_service::release;
-use crate::osd_service::{OsdService, OsdStoreError};
+use crate::osd_service::{Drafting, OsdService, OsdStoreError};
 use crate::pg_stats::PgStats;
 use crate::quorum::catch_up::CatchUp;
 use crate::rbd_tasks;
@@ -30,6 +31,7 @@ use types::time::Now;
 use types::{OsdId, UTime};
 
 pub struct Services {
+    pub budget: Budget,
     pub osd: OsdService,
     pub fs: FsService,
     pub nvmeof: NvmeofService,
@@ -82,8 +84,8 @@ impl Services {
             || self.clock.has_staged()
     }
 
-    /// Everything that was edited since the last entry, as one entry; empty if it cancels out.
-    pub fn stage(&mut self, now: UTime) -> Result<Vec<KvChange>, OsdStoreError> {
+    /// Everything that was edited since the last entry, as the changes of one entry and the work on its OSDMap.
+    pub fn stage(&mut self, now: UTime) -> (Vec<KvChange>, Option<Drafting>) {
         let mut changes = Vec::new();
         self.fs.stage(now, &mut self.osd, &mut changes);
         if self.mon.monitors_below(level::RELEASE_0_4).is_empty() {
@@ -94,7 +96,7 @@ impl Services {
             let map = self.osd.map().clone();
             self.osd.history.review(&map, &self.stats);
         }
-        self.osd.stage(now, &mut changes)?;
+        let drafting = self.osd.stage(now, &mut changes);
         self.nvmeof.stage(&mut changes);
         self.catch_up.stage(&mut changes);
         self.mon.stage(&mut changes);
@@ -109,7 +111,7 @@ impl Services {
         self.stats.stage(&mut changes);
         self.autoscaler.stage(&mut changes);
         self.clock.stage(&self.mon.name, &mut changes);
-        Ok(changes)
+        (changes, drafting)
     }
 
     /// Moves all deadlines if the wall clock has jumped, and rotates secrets. The leader calls this before it sets or checks

@@ -2,7 +2,6 @@
 
 use crate::osd_service::OsdService;
 use crate::pg_stats::PgStats;
-use maps::OsdMap;
 use maps::snaps::SnapSet;
 use std::time::Duration;
 use types::{Instant, PoolId};
@@ -25,16 +24,16 @@ impl SnapPurge {
         self.next = now + PURGE_EVERY;
         let map = osd.map().clone();
         let trimmed =
-            map.removed_snaps_queue.iter().map(|(pool, q)| (*pool, trimmed(stats, &map, *pool, q)));
-        for (pool, trimmed) in trimmed.filter(|(_, set)| !set.is_empty()) {
+            map.removed_snaps_queue.iter().map(|(pool, q)| (*pool, trimmed(stats, osd, *pool, q)));
+        for (pool, trimmed) in trimmed.filter(|(_, set)| !set.is_empty()).collect::<Vec<_>>() {
             osd.purge_snaps(pool, &trimmed);
         }
     }
 }
 
 /// What is gone from every PG of the pool, of those in `queue`.
-fn trimmed(stats: &PgStats, map: &OsdMap, pool: PoolId, queue: &SnapSet) -> SnapSet {
-    let mut left = queue.clone();
+fn trimmed(stats: &PgStats, osd: &OsdService, pool: PoolId, queue: &SnapSet) -> SnapSet {
+    let (map, mut left) = (osd.map(), queue.clone());
     for pg in map.pgs_of_pool(pool) {
         let Some(stat) = stats.reported(pg) else { return SnapSet::default() };
         left.intersect(&stat.purged);
@@ -43,7 +42,13 @@ fn trimmed(stats: &PgStats, map: &OsdMap, pool: PoolId, queue: &SnapSet) -> Snap
         }
     }
     // Who leads a PG takes a while to find out, so this comes last. What another one said does not count.
-    let is_told =
-        |pg| stats.reported(pg).and_then(|s| s.acting_primary) == map.pg_to_up_acting(pg).primary();
-    if map.pgs_of_pool(pool).all(is_told) { left } else { SnapSet::default() }
+    let is_told = |pg| {
+        stats.reported(pg).and_then(|s| s.acting_primary)
+            == osd.placements().mapping(map, pg).primary()
+    };
+    if osd.place_all_pgs() && map.pgs_of_pool(pool).all(is_told) {
+        left
+    } else {
+        SnapSet::default()
+    }
 }

@@ -5,9 +5,10 @@
 //! more than one PG apart; then among OSDs that have a pool's PGs evenly, so that their sums over all pools are even
 //! too. The rule holds: members stay in different failure domains (`super::places`).
 
+use crate::osd_service::placements::Placements;
 use crush::places::{Place, places};
+use maps::OsdMap;
 use maps::osd_map::UpmapItems;
-use maps::{OsdMap, Scratch};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use types::{OsdId, PgId, PoolId};
@@ -34,7 +35,7 @@ pub struct Survey {
     /// Pools that have yet to be looked at, the next one last.
     left: Vec<PoolId>,
     pools: Vec<Pool>,
-    scratch: Scratch,
+    placements: Placements,
     corrections: Changes,
 }
 
@@ -60,16 +61,21 @@ struct Move {
 }
 
 impl Survey {
-    pub fn new(map: Rc<OsdMap>, pools: impl IntoIterator<Item = PoolId>) -> Self {
+    pub fn new(
+        map: Rc<OsdMap>,
+        mut placements: Placements,
+        pools: impl IntoIterator<Item = PoolId>,
+    ) -> Self {
         let mut left: Vec<PoolId> = pools.into_iter().collect();
         left.reverse();
+        placements.follow(&map);
         let (pools, corrections) = (Vec::new(), Changes::new());
-        Self { map, left, pools, scratch: Scratch::new(), corrections }
+        Self { map, left, pools, placements, corrections }
     }
 
-    /// Looks at `pgs` more PGs. True: there are no more.
-    pub fn advance(&mut self, mut pgs: usize) -> bool {
-        while pgs > 0 {
+    /// Looks at about this many members of PGs and OSDs of pools. Returns true if no PG is left.
+    pub fn advance(&mut self, mut members: usize) -> bool {
+        while members > 0 {
             let Some(id) = self.left.last().copied() else { return true };
             let Some(settings) = self.map.pools.get(&id) else {
                 self.left.pop();
@@ -82,12 +88,13 @@ impl Survey {
             let seed = pool.wanted.len() as u32;
             if seed >= settings.pg_num {
                 pool.weigh(&self.map);
+                members = members.saturating_sub(pool.places.len());
                 self.left.pop();
                 continue;
             }
-            pgs -= 1;
+            members = members.saturating_sub(settings.size.max(1).into());
             let pg = PgId { pool: id, seed };
-            if let Some(items) = pool.look(&self.map, pg, &mut self.scratch) {
+            if let Some(items) = pool.look(&self.map, pg, &self.placements) {
                 self.corrections.insert(pg, items);
             }
         }
@@ -147,15 +154,15 @@ impl Pool {
     }
 
     /// Takes the next PG. Returns its exceptions as they should be if they are not so.
-    fn look(&mut self, map: &OsdMap, pg: PgId, scratch: &mut Scratch) -> Option<UpmapItems> {
-        let mut wanted = map.pg_to_wanted(pg, scratch);
+    fn look(&mut self, map: &OsdMap, pg: PgId, placements: &Placements) -> Option<UpmapItems> {
+        let mut wanted = placements.wanted(map, pg);
         let mut correction = None;
         if map.pg_upmap.contains_key(&pg) {
             self.wanted.push(wanted);
             return None;
         }
         if let Some(items) = map.pg_upmap_items.get(&pg) {
-            let raw = map.pg_to_raw(pg, scratch);
+            let raw = placements.raw(map, pg);
             let needed = items_between(&raw, &wanted);
             if needed.is_none() {
                 wanted.clone_from(&raw);

@@ -196,7 +196,7 @@ fn optimize(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     }
     let pools = pools(cx, args)?;
     let s = &mut *cx.services;
-    let of = (s.osd.map(), &s.stats, &s.config);
+    let of = (&s.osd, &s.stats, &s.config);
     match s.balancer.plan(cx.now.wall, &name, pools, of) {
         Ok(()) => Ok(Reply::default()),
         Err(Refused::Later(why)) => Err(Failure::new(errno::EAGAIN, why)),

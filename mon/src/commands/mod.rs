@@ -103,6 +103,16 @@ pub struct Cx<'a> {
 
 pub type Handler = fn(&mut Cx<'_>, &Args) -> Outcome;
 
+/// Whether a command maps every PG. It then waits for [`OsdService::place_all_pgs`](crate::osd_service::OsdService).
+pub fn maps_all_pgs(args: &Args) -> bool {
+    let prefix = args.prefix();
+    matches!(prefix, "osd ok-to-stop" | "osd safe-to-destroy" | "balancer optimize")
+        || matches!(prefix, "osd destroy" | "osd purge")
+            && !args.flag("yes_i_really_mean_it")
+            && !args.flag("force")
+        || prefix.contains("reweight-by-")
+}
+
 /// Answers with JSON if the caller asked for it, else with the plain text and a newline at its end.
 pub fn answer(
     args: &Args,

@@ -402,7 +402,8 @@ fn pg_upmap(cx: &mut Cx<'_>, args: &Args) -> Outcome {
 
 /// As in Ceph, an invalid upmap is no error: tools that set thousands of them rely on that. It never reaches a map.
 fn upmap_reply(cx: &Cx<'_>, pg: PgId, status: String) -> Reply {
-    Reply::status(match Rules::of(cx.services.osd.view()).upmap_fault(pg) {
+    let placer = cx.services.osd.placer();
+    Reply::status(match Rules::of(placer.map).upmap_fault(pg, placer.placements()) {
         Some(why) => format!("the upmaps of pg {pg} are dropped: {why}"),
         None => status,
     })

@@ -5,9 +5,10 @@
 
 use super::table::{Spec, cmd};
 use super::{Args, Cx, Failure, Format, Outcome, Reply, answer, errno};
+use crate::osd_service::placements::Placements;
 use crate::pg_stats::{PgStat, is_placed_as, pg_state, present};
 use crate::services::Services;
-use maps::OsdMap;
+use maps::{Mapping, OsdMap};
 use serde_json::{Value, json};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -47,14 +48,14 @@ pub fn osd_args(cx: &Cx<'_>, args: &Args) -> Result<BTreeSet<OsdId>, Failure> {
     Ok(osds)
 }
 
-/// The most epochs by which a primary's last report may lag. Each costs a CRUSH computation for its PGs.
+/// The most epochs by which a primary's last report may lag. Each costs a copy of the map.
 const LAG_EPOCHS_MAX: u32 = 16;
 
 /// Decides whether PG reports still hold.
 struct Reports<'a> {
     services: &'a Services,
     /// The past maps that have been needed so far.
-    past: RefCell<BTreeMap<Epoch, Option<OsdMap>>>,
+    past: RefCell<BTreeMap<Epoch, Option<(OsdMap, Placements)>>>,
 }
 
 impl<'a> Reports<'a> {
@@ -62,13 +63,13 @@ impl<'a> Reports<'a> {
         Self { services, past: RefCell::default() }
     }
 
-    /// Whether a report shows its PG in `state`, on the OSDs where the newest map places it, and since their last boots.
-    fn show(&self, stat: &PgStat, state: u64) -> bool {
+    /// Whether a report shows its PG in `state`, on the OSDs of its newest `mapping`, and since their last boots.
+    fn show(&self, stat: &PgStat, mapping: &Mapping, state: u64) -> bool {
         let map = self.services.osd.view();
         let knows_boot =
             |osd: OsdId| map.info_of(osd).is_some_and(|i| i.up_from <= stat.reported_epoch);
         stat.state & (state | pg_state::STALE) == state
-            && is_placed_as(stat, &map.pg_to_up_acting(stat.pgid))
+            && is_placed_as(stat, mapping)
             && present(&stat.acting).all(knows_boot)
             && self.has_stayed(stat)
     }
@@ -82,8 +83,12 @@ impl<'a> Reports<'a> {
         let known = primary.map_or(Epoch(0), |primary| primary.epoch).max(stat.reported_epoch);
         let is_same_at = |epoch: Epoch| {
             let mut past = self.past.borrow_mut();
-            let map = past.entry(epoch).or_insert_with(|| maps.map_at(epoch)).as_ref();
-            map.is_some_and(|map| is_placed_as(stat, &map.pg_to_up_acting(stat.pgid)))
+            let then = past.entry(epoch).or_insert_with(|| {
+                let (map, mut placements) = (maps.map_at(epoch)?, maps.placements().clone());
+                placements.follow(&map);
+                Some((map, placements))
+            });
+            then.as_ref().is_some_and(|(map, at)| is_placed_as(stat, &at.mapping(map, stat.pgid)))
         };
         let last = maps.epoch().0.saturating_sub(u32::from(!maps.has_edits()));
         last <= known.0.saturating_add(LAG_EPOCHS_MAX)
@@ -102,20 +107,21 @@ struct Without {
 
 impl Without {
     fn new(services: &Services, osds: &BTreeSet<OsdId>) -> Self {
-        let map = services.osd.view();
+        let (map, placer) = (services.osd.view(), services.osd.placer());
         let (mut without, reports) = (Self::default(), Reports::new(services));
         let stops_any = osds.iter().any(|osd| map.is_up(*osd));
         for (pg, stat) in services.stats.all(map) {
-            let acting: Vec<OsdId> = map.pg_to_up_acting(pg).acting_osds().collect();
-            let left = acting.iter().filter(|osd| !osds.contains(osd)).count();
+            let mapping = placer.mapping(pg);
+            let acting = mapping.acting_osds().count();
+            let left = mapping.acting_osds().filter(|osd| !osds.contains(osd)).count();
             let needed = map.members_needed(&map.pools[&pg.pool]) as usize;
             // Until an erasure-coded PG is clean, a position may be missing chunks, and any OSD outside its acting
             // set may hold their only copy. Counting OSDs then says nothing of what can be read.
             let must_be_clean = stops_any && map.erasure_shape(pg.pool).is_some();
             let state = pg_state::ACTIVE | if must_be_clean { pg_state::CLEAN } else { 0 };
-            let is_active = stat.is_some_and(|stat| reports.show(&stat, state));
-            let group = match (left < acting.len(), left < needed) {
-                _ if !is_active || acting.len() < needed => &mut without.inactive_already,
+            let is_active = stat.is_some_and(|stat| reports.show(&stat, &mapping, state));
+            let group = match (left < acting, left < needed) {
+                _ if !is_active || acting < needed => &mut without.inactive_already,
                 (false, _) => continue,
                 (true, false) => &mut without.degraded,
                 (true, true) => &mut without.inactive,
@@ -186,18 +192,24 @@ impl Needs {
     fn new(services: &Services, osds: &BTreeSet<OsdId>) -> Self {
         let (map, stats) = (services.osd.view(), &services.stats);
         let reports = Reports::new(services);
-        let is_clean = |stat: &PgStat| {
-            reports.show(stat, pg_state::ACTIVE | pg_state::CLEAN)
+        let is_clean = |stat: &PgStat, mapping: &Mapping| {
+            reports.show(stat, mapping, pg_state::ACTIVE | pg_state::CLEAN)
                 && present(&stat.acting).count() >= map.pools[&stat.pgid.pool].size as usize
         };
         // The map of a monitor that is catching up may lack whole pools.
-        let all_clean = !services.catch_up.is_waiting()
-            && stats.all(map).all(|(_, stat)| stat.is_some_and(|stat| is_clean(&stat)));
+        let mut all_clean = !services.catch_up.is_waiting();
+        let (placer, mut counts) = (services.osd.placer(), BTreeMap::<OsdId, usize>::new());
+        for (pg, stat) in stats.all(map) {
+            let mapping = placer.mapping(pg);
+            all_clean = all_clean && stat.is_some_and(|stat| is_clean(&stat, &mapping));
+            let named = mapping.named_osds().filter(|osd| osds.contains(osd));
+            for osd in named.collect::<BTreeSet<_>>() {
+                *counts.entry(osd).or_default() += 1;
+            }
+        }
         let mut needs = Self::default();
         for osd in osds {
-            let pgs = map.pools.keys().flat_map(|pool| map.pgs_of_pool(*pool));
-            let sets = pgs.map(|pg| map.pg_to_up_acting(pg));
-            let mapped = sets.filter(|sets| sets.named_osds().any(|named| named == *osd)).count();
+            let mapped = counts.get(osd).copied().unwrap_or(0);
             needs.mapped += mapped;
             let group = match map.exists(*osd) {
                 true if mapped > 0 => &mut needs.active,

@@ -3,10 +3,11 @@
 
 use super::table::{Spec, cmd};
 use super::{Args, Cx, Failure, Outcome, Reply, answer, errno};
+use crate::osd_service::placements::Placer;
 use crate::placement::rule_weights;
 use crate::services::Services;
 use crate::text::{general, number};
-use maps::{OsdMap, Scratch};
+use maps::OsdMap;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use types::{OsdId, PoolId};
@@ -109,10 +110,10 @@ fn new_weights(map: &OsdMap, loads: &Loads, limits: &Limits) -> Vec<(OsdId, f64,
 }
 
 /// PGs of the pools on each OSD, and where each is.
-fn survey(map: &OsdMap, pools: &[PoolId]) -> (BTreeMap<OsdId, u64>, Vec<Vec<i32>>) {
-    let mut scratch = Scratch::new();
+fn survey(s: &Services, map: &OsdMap, pools: &[PoolId]) -> (BTreeMap<OsdId, u64>, Vec<Vec<i32>>) {
+    let placer = Placer::new(map, s.osd.placements());
     let pgs = pools.iter().flat_map(|pool| map.pgs_of_pool(*pool));
-    let up: Vec<Vec<i32>> = pgs.map(|pg| map.pg_to_up_acting_with(pg, &mut scratch).up).collect();
+    let up: Vec<Vec<i32>> = pgs.map(|pg| placer.mapping(pg).up).collect();
     let mut counts: BTreeMap<OsdId, u64> =
         map.osds().filter(|osd| map.is_in(*osd)).map(|osd| (osd, 0)).collect();
     let present = up.iter().flatten().filter(|osd| **osd != maps::OSD_NONE);
@@ -202,7 +203,7 @@ fn run(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     if pools.is_empty() {
         pools = map.pools.keys().copied().collect();
     }
-    let (counts, up) = survey(&map, &pools);
+    let (counts, up) = survey(s, &map, &pools);
     let is_by_pg = args.prefix().ends_with("by-pg");
     check_sample(s, is_by_pg, &counts)?;
     let loads = if is_by_pg { by_pg(&map, &pools, &counts) } else { by_space(s) };
@@ -211,7 +212,7 @@ fn run(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     for (osd, _, new) in &weights {
         then.weight[osd.0 as usize] = (new * 65536.0) as u32;
     }
-    let (new_counts, new_up) = survey(&then, &pools);
+    let (new_counts, new_up) = survey(s, &then, &pools);
     let (utilization, text) = compare((&counts, &up), (&new_counts, &new_up));
     let overload = loads.average * limits.overload as f64 / 100.0;
     let json = || {

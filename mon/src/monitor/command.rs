@@ -32,10 +32,14 @@ pub fn args_of(cx: &Context, conn: ConnId, msg: &Message) -> Option<Args> {
     Args::parse(&cmd)
 }
 
-pub fn on_mon_command(cx: &mut Context, conn: ConnId, msg: &Message) -> Result<Held, DecodeError> {
+pub fn on_mon_command(
+    cx: &mut Context,
+    conn: ConnId,
+    msg: &Message,
+) -> Result<Message, DecodeError> {
     let command = messages::MonCommand::from_message(msg)?;
     let outcome = parse_and_run(cx, conn, &command.cmd, command.input.to_bytes());
-    Ok(Held::Message(mon_reply(outcome, command.cmd, cx.services.osd.epoch().0.into(), msg.tid)))
+    Ok(mon_reply(outcome, command.cmd, cx.services.osd.epoch().0.into(), msg.tid))
 }
 
 /// Takes a message of a session with the manager.

@@ -57,7 +57,7 @@ impl Context {
         let mut renewal_seed = seed;
         renewal_seed[0] ^= 0xa5;
         let mut rng = ChaCha12Rng::from_seed(renewal_seed);
-        let services = load_services(&config, &store, &mut rng)?;
+        let services = load_services(&config, &store, &mut rng, Default::default())?;
         let name = EntityName::new(EntityKind::Mon, services.mon.rank() as i64);
         let mut messenger_config = MessengerConfig::new(name, config.addrs.clone());
         messenger_config.features_required_of_clients = types::features::REQUIRED_OF_CLIENTS;
@@ -87,7 +87,8 @@ impl Context {
 
     /// Loads the services from the committed state again. Staged edits and the leader's soft state are dropped.
     pub fn reload_services(&mut self) -> Result<(), StartError> {
-        let mut new = load_services(&self.config, self.log.state(), &mut self.rng)?;
+        let budget = self.services.budget.clone();
+        let mut new = load_services(&self.config, self.log.state(), &mut self.rng, budget)?;
         let old = &mut self.services;
         new.auth.keep_ids(&old.auth);
         new.catch_up.keep_confirmation(&old.catch_up);
@@ -258,7 +259,10 @@ pub mod tests {
     }
 
     fn commit(cx: &mut Context) {
-        let changes = cx.services.stage(cx.now.wall).unwrap();
+        let (mut changes, drafting) = cx.services.stage(cx.now.wall);
+        if let Some(drafting) = drafting {
+            cx.services.osd.stage_draft(drafting.finish().unwrap(), &mut changes);
+        }
         cx.services.apply(&changes).unwrap();
     }
 }

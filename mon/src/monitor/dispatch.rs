@@ -3,21 +3,27 @@
 //! Every monitor serves authentication, subscriptions and the MonMap from its own state, behind a
 //! [read barrier](crate::barrier) if it does not lead. All other requests are for the leader.
 
+use super::callers::Request;
 use super::context::Context;
 use super::proposer::Held;
 use super::{
     Monitor, command, files, nvmeof, osd_messages, peers, publisher, stale_store, tickets, usage,
     volumes,
 };
-use crate::audit;
 use crate::barrier::Read;
 use crate::session::Session;
+use crate::{audit, commands};
 use messenger::Message;
 use messenger::messages::internal::{OsdStats, kind as internal};
 use messenger::messages::{self, TypedMessage, kind};
 use messenger::table::PeerInfo;
+use std::time::Duration;
 use types::DecodeError;
 use types::node::{ConnId, Input, LogLevel};
+
+/// The time that the leader takes for a request, and for each byte of it.
+const PER_REQUEST: Duration = Duration::from_micros(20);
+const PER_BYTE: Duration = Duration::from_nanos(10);
 
 impl Monitor {
     pub(super) fn open_session(&mut self, conn: ConnId, peer: PeerInfo) {
@@ -68,7 +74,7 @@ impl Monitor {
         } else if cx.leads()
             && cx.services.mon.leads()
             && !cx.is_editing()
-            && !is_write(cx, conn, &msg)
+            && !is_queued(cx, conn, &msg)
         {
             // With staged edits the reply would be held, and lost if the leader changed. Such a read is submitted instead.
             self.serve(conn, &msg);
@@ -150,13 +156,17 @@ impl Monitor {
         }
     }
 
-    /// Runs the leader's queued requests.
+    /// Runs the leader's queued requests, as far as the budget allows.
     pub(super) fn run_queue(&mut self) {
-        while let Some(request) = self
-            .proposer
-            .next_request(&self.cx, |request| !stale_store::must_wait(&self.cx, request))
-        {
+        let budget = self.cx.services.budget.clone();
+        budget.renew();
+        self.proposer.begin_batch();
+        while !budget.must_defer() {
+            let next = self.proposer.next_request(&self.cx, |request| may_run(&self.cx, request));
+            let Some(request) = next else { return self.proposer.end_batch() };
             let (conn, msg) = (request.conn, &request.msg);
+            budget.charge(PER_REQUEST, 1);
+            budget.charge(PER_BYTE, msg.front.len());
             let relayed = self.relay.offer(&mut self.cx, &request);
             if let Some(finished) = relayed.or_else(|| self.nvmeof.offer(&mut self.cx, &request)) {
                 self.complete(finished);
@@ -216,7 +226,13 @@ impl Monitor {
             kind::AUTH => tickets::renew(cx, conn, msg)?,
             kind::PING => command::pong(cx, msg.tid),
             kind::COMMAND => command::tell(cx, conn, msg)?,
-            kind::MON_COMMAND => return command::on_mon_command(cx, conn, msg).map(Some),
+            // No monitor would repeat this request if its reply were held for an entry that is lost.
+            kind::MON_COMMAND if !is_for_leader(cx, conn, msg) => {
+                command::on_mon_command(cx, conn, msg)?
+            }
+            kind::MON_COMMAND => {
+                return Ok(Some(Held::Message(command::on_mon_command(cx, conn, msg)?)));
+            }
             kind::POOL_OP => return self.pool_ops.on_message(cx, conn, msg).map(Some),
             kind::LOG => return on_log(cx, conn, msg),
             kind::MDS_BEACON | kind::MDS_OFFLOAD_TARGETS | kind::REMOVE_SNAPS => {
@@ -275,11 +291,19 @@ fn is_for_leader(cx: &Context, conn: ConnId, msg: &Message) -> bool {
     }
 }
 
-/// Whether a request may edit state, and so waits for an idle log.
-fn is_write(cx: &Context, conn: ConnId, msg: &Message) -> bool {
+/// Whether the leader has all that a queued request needs.
+fn may_run(cx: &Context, request: &Request) -> bool {
+    let args = command::args_of(cx, request.conn, &request.msg);
+    let needs_all_pgs = args.is_some_and(|args| commands::maps_all_pgs(&args));
+    !stale_store::must_wait(cx, request) && (!needs_all_pgs || cx.services.osd.place_all_pgs())
+}
+
+/// Whether a request waits in the leader's queue, because it may edit state or has to be prepared.
+fn is_queued(cx: &Context, conn: ConnId, msg: &Message) -> bool {
     match msg.kind {
         kind::MON_COMMAND | kind::COMMAND => command::args_of(cx, conn, msg).is_some_and(|args| {
             audit::is_logged(&cx.sessions[&conn], &args)
+                || commands::maps_all_pgs(&args)
                 || volumes::is_for_relay(&args)
                 || nvmeof::is_for_dispatcher(&args)
         }),

@@ -3,15 +3,18 @@
 //! Requests that may change state are queued while an entry is in flight. At the end of a turn with an idle log they
 //! run, and all their edits become one entry. Their replies are held until that entry is committed and its maps are
 //! published, so that a client never sees an epoch before its map.
+//!
+//! Both the requests and the new OSDMap may take several turns. An entry counts as in flight while its map is drafted.
 
 use super::callers::{Request, is_remote};
 use super::context::Context;
 use crate::log::LogError;
-use crate::osd_service::OsdStoreError;
+use crate::members::Members;
+use crate::osd_service::{Drafting, OsdStoreError};
 use messenger::Message;
 use std::collections::VecDeque;
 use types::OsdId;
-use types::node::ConnId;
+use types::node::{ConnId, KvChange};
 
 /// A reply that must not leave before the edits of its request are committed.
 pub enum Held {
@@ -36,7 +39,16 @@ pub type Replies = Vec<(ConnId, Held)>;
 pub enum Staged {
     /// They cancel out, and these replies may leave at once.
     Nothing(Replies),
+    /// The entry needs more turns.
+    Unfinished,
     Proposed(Result<(), LogError>),
+}
+
+/// An entry that has not been proposed yet.
+struct Unfinished {
+    changes: Vec<KvChange>,
+    members: Option<Members>,
+    map: Option<Drafting>,
 }
 
 #[derive(Default)]
@@ -46,6 +58,9 @@ pub struct Proposer {
     staged: Replies,
     /// Replies that wait for the entry in flight.
     in_flight: Replies,
+    unfinished: Option<Unfinished>,
+    /// How many more requests the next entry waits for. Later arrivals cannot postpone it.
+    batch: usize,
 }
 
 impl Proposer {
@@ -66,7 +81,24 @@ impl Proposer {
         if !cx.log.is_idle() || cx.services.log.is_crowded() {
             return None;
         }
-        self.queue.remove(self.queue.iter().position(may_run)?)
+        let request = self.queue.remove(self.queue.iter().position(may_run)?);
+        self.batch = self.batch.saturating_sub(1);
+        request
+    }
+
+    /// Has the next entry wait for the requests that are queued now, unless it waits for earlier ones.
+    pub fn begin_batch(&mut self) {
+        if self.batch == 0 {
+            self.batch = self.queue.len();
+        }
+    }
+
+    pub fn is_in_batch(&self) -> bool {
+        self.batch > 0
+    }
+
+    pub fn end_batch(&mut self) {
+        self.batch = 0;
     }
 
     /// Holds a reply if there are uncommitted edits, which it may reflect. Otherwise returns it.
@@ -78,24 +110,47 @@ impl Proposer {
         None
     }
 
-    /// Proposes all staged edits as one entry. This monitor leads, and the log is idle.
+    /// Makes one entry of all staged edits, and proposes it if it is finished. This monitor leads, and the log is idle.
     pub fn propose(&mut self, cx: &mut Context) -> Result<Staged, OsdStoreError> {
         let members = cx.services.mon.take_members(cx.log.members());
-        let changes = cx.services.stage(cx.now.wall)?;
-        let replies = std::mem::take(&mut self.staged);
-        if changes.is_empty() && members.is_none() {
-            return Ok(Staged::Nothing(replies));
+        let (changes, map) = cx.services.stage(cx.now.wall);
+        self.in_flight = std::mem::take(&mut self.staged);
+        self.unfinished = Some(Unfinished { changes, members, map });
+        cx.log.reserve();
+        self.resume(cx)
+    }
+
+    pub fn is_unfinished(&self) -> bool {
+        self.unfinished.is_some()
+    }
+
+    /// Works on the unfinished entry for one slice. This monitor leads.
+    pub fn resume(&mut self, cx: &mut Context) -> Result<Staged, OsdStoreError> {
+        let Some(mut entry) = self.unfinished.take() else {
+            return Ok(Staged::Nothing(Vec::new()));
+        };
+        if let Some(map) = &mut entry.map {
+            let Some(draft) = map.advance() else {
+                self.unfinished = Some(entry);
+                return Ok(Staged::Unfinished);
+            };
+            cx.services.osd.stage_draft(draft?, &mut entry.changes);
         }
-        self.in_flight = replies;
+        cx.log.end_reservation();
+        let Unfinished { changes, members, .. } = entry;
+        if changes.is_empty() && members.is_none() {
+            return Ok(Staged::Nothing(self.take_in_flight()));
+        }
         Ok(Staged::Proposed(cx.log.propose(cx.now.mono, changes, members, &mut cx.fx)))
     }
 
     /// Returns the replies of the entry in flight, which has been committed or lost.
     pub fn take_in_flight(&mut self) -> Replies {
+        self.unfinished = None;
         std::mem::take(&mut self.in_flight)
     }
 
-    /// Drops the replies for an entry that will not be proposed, because another monitor leads.
+    /// Drops the replies for an entry that will not be proposed, because another monitor leads or has led.
     pub fn drop_staged(&mut self) {
         self.staged.clear();
     }
@@ -105,10 +160,10 @@ impl Proposer {
         self.queue.retain(|request| !is_remote(request.conn));
     }
 
-    /// Drops the queued requests of this monitor's own sessions. Returns the numbers of those that are in the entry in flight.
+    /// Drops the queued requests of this monitor's own sessions. Returns the numbers of those that have run, and wait for an entry.
     pub fn drop_local_requests(&mut self) -> impl Iterator<Item = u64> {
         self.queue.retain(|request| is_remote(request.conn));
-        self.in_flight.iter().filter_map(|(conn, reply)| match reply {
+        self.in_flight.iter().chain(&self.staged).filter_map(|(conn, reply)| match reply {
             Held::Done(number) if !is_remote(*conn) => Some(*number),
             _ => None,
         })

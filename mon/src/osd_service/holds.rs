@@ -7,26 +7,32 @@
 //! * An erasure-coded PG is held on its earlier positions, until its primary has copied their chunks ([`hand_over`]).
 
 use super::diff::{changed, removed};
+use super::placements::Placements;
 use maps::map_flags::REQUIRE_0_3;
-use maps::{OSD_NONE, OsdMap, PgPool, PgTemp, Scratch, pool_flags};
+use maps::{OSD_NONE, OsdMap, PgPool, PgTemp, pool_flags};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
+use std::time::Duration;
 use types::{OsdId, PgId, PoolId};
 
-/// The most OSDs that CRUSH chooses for one epoch. That takes a fraction of the leader's lease.
+/// The most OSDs that CRUSH chooses for one epoch. That takes about half a second, in which nothing is committed.
 const CHOICES_MAX: usize = 200_000;
+/// The time to examine one member of a PG, without CRUSH.
+const PER_MEMBER: Duration = Duration::from_nanos(400);
+
+/// An earlier map with its placements.
+pub(super) type Earlier = (Rc<OsdMap>, Placements);
 
 /// The PGs that have not been examined since their placement may have changed.
-#[derive(Debug, Default)]
+#[derive(Clone, Default)]
 pub(super) struct Holds {
     /// For each pool, the map before that change and the first of those PGs.
-    backlog: BTreeMap<PoolId, (Rc<OsdMap>, u32)>,
+    backlog: BTreeMap<PoolId, (Earlier, u32)>,
 }
 
 /// What the PGs of one epoch share.
-#[derive(Default)]
-struct Cache {
-    scratch: Scratch,
+struct Cache<'a> {
+    placements: &'a Placements,
     domains: BTreeMap<PoolId, Box<Domains>>,
 }
 
@@ -39,42 +45,77 @@ impl Holds {
     }
 
     /// Sets and removes the held sets in `next`, which is to follow `last`.
-    pub fn update(&mut self, last: &Rc<OsdMap>, next: &mut OsdMap) {
-        self.update_within(CHOICES_MAX, last, next);
+    pub async fn update(&mut self, last: &Earlier, next: &mut OsdMap, placements: &Placements) {
+        self.update_within(CHOICES_MAX, last, next, placements).await;
     }
 
-    fn update_within(&mut self, mut budget: usize, last: &Rc<OsdMap>, next: &mut OsdMap) {
+    async fn update_within(
+        &mut self,
+        mut choices: usize,
+        last: &Earlier,
+        next: &mut OsdMap,
+        placements: &Placements,
+    ) {
         // OSDs of earlier releases would take a held set for a part of the acting set.
         if next.flags & REQUIRE_0_3 == 0 {
             return;
         }
-        let (moved, mut cache) = (moved_pools(last, next), Cache::default());
-        let mut pgs = exceptions(last, next, !moved.is_empty());
-        for id in moved {
-            let end = spend(&mut budget, &next.pools[&id], 0);
-            pgs.extend((0..end).map(|seed| PgId { pool: id, seed }));
+        let mut cache = Cache { placements, domains: BTreeMap::new() };
+        let mut ends = BTreeMap::new();
+        for id in moved_pools(&last.0, next) {
+            let end = spend(&mut choices, &next.pools[&id], 0);
+            ends.insert(id, end);
             if end < next.pools[&id].pg_num {
                 let (_, first) = self.backlog.entry(id).or_insert((last.clone(), end));
                 *first = end.min(*first);
             }
         }
-        pgs.into_iter().for_each(|pg| settle(last, None, next, pg, &mut cache));
-        self.backlog.retain(|id, (origin, first)| {
-            let Some(pool) = next.pool(*id) else { return false };
-            let (end, pg_num) = (spend(&mut budget, pool, *first), pool.pg_num);
-            for seed in std::mem::replace(first, end)..end {
-                settle(last, Some(origin), next, PgId { pool: *id, seed }, &mut cache);
+        let others = exceptions(&last.0, next, !ends.is_empty()).into_iter();
+        let others = others.filter(|pg| ends.get(&pg.pool).is_none_or(|end| pg.seed >= *end));
+        for pg in ends.iter().flat_map(|(id, end)| pgs_in(*id, 0..*end)).chain(others) {
+            cache.step(next, pg).await;
+            settle(last, None, next, pg, &mut cache);
+        }
+        for (id, (origin, first)) in std::mem::take(&mut self.backlog) {
+            let Some(pool) = next.pool(id) else { continue };
+            let (end, pg_num) = (spend(&mut choices, pool, first), pool.pg_num);
+            for pg in pgs_in(id, first..end) {
+                cache.step(next, pg).await;
+                settle(last, Some(&origin), next, pg, &mut cache);
             }
-            end < pg_num
-        });
+            if end < pg_num {
+                self.backlog.insert(id, (origin, end));
+            }
+        }
     }
 }
 
-/// Takes the cost of examining a pool's PGs from `first` on out of `budget`. Returns the end of those that it covers.
-fn spend(budget: &mut usize, pool: &PgPool, first: u32) -> u32 {
+impl Cache<'_> {
+    async fn step(&self, map: &OsdMap, pg: PgId) {
+        let size = map.pool(pg.pool).map_or(1, |pool| pool.size);
+        self.placements.budget().step(PER_MEMBER * size.into()).await;
+    }
+}
+
+fn pgs_in(pool: PoolId, seeds: std::ops::Range<u32>) -> impl Iterator<Item = PgId> {
+    seeds.map(move |seed| PgId { pool, seed })
+}
+
+/// Completes the placements of `last` if `next` changes only reweights. Most of them then serve both maps.
+pub(super) async fn prepare(last: &OsdMap, placements: &Placements, next: &OsdMap) {
+    if next.has_flag(REQUIRE_0_3) && last.crush_raw == next.crush_raw && last.weight != next.weight
+    {
+        while !placements.fill(last, CHOICES_MAX) {
+            placements.budget().step(Duration::ZERO).await;
+        }
+    }
+}
+
+/// Takes the cost of examining a pool's PGs from `first` on out of `choices`. Returns the end of those that it covers.
+fn spend(choices: &mut usize, pool: &PgPool, first: u32) -> u32 {
     let cost = usize::from(pool.size.max(1)) * if pool.is_replicated() { 1 } else { 2 };
-    let count = (*budget / cost).min(pool.pg_num.saturating_sub(first) as usize);
-    *budget -= count * cost;
+    let count = (*choices / cost).min(pool.pg_num.saturating_sub(first) as usize);
+    *choices -= count * cost;
     first + count as u32
 }
 
@@ -109,32 +150,39 @@ fn exceptions(last: &OsdMap, next: &OsdMap, has_moved_pools: bool) -> BTreeSet<P
 }
 
 /// Gives one PG the held set that it needs, if any. `origin` is the map before the change if that is not `last`.
-fn settle(last: &OsdMap, origin: Option<&OsdMap>, next: &mut OsdMap, pg: PgId, cache: &mut Cache) {
+fn settle(
+    last: &Earlier,
+    origin: Option<&Earlier>,
+    next: &mut OsdMap,
+    pg: PgId,
+    cache: &mut Cache<'_>,
+) {
     let Some(pool) = next.pool(pg.pool).filter(|pool| pg.seed < pool.pg_num) else { return };
-    let Cache { scratch, domains } = cache;
+    let Cache { placements, domains } = cache;
     let domain = &**domains.entry(pg.pool).or_insert_with(|| Box::new(next.failure_domains(pool)));
-    let (temp, before) = (next.pg_temp_of(pg), origin.unwrap_or(last));
+    let ((before, placed_before), (last, placed_last)) = (origin.unwrap_or(last), last);
+    let temp = next.pg_temp_of(pg);
     // An edit of the serving set alone may have replaced the whole entry. A new PG lies where its parent did.
-    let earlier = |scratch: &mut Scratch| match (temp.held, last.pg_temp_of(pg).held) {
-        ([], []) => before.pg_to_home(before.fold_pg(pg), scratch),
+    let earlier = || match (temp.held, last.pg_temp_of(pg).held) {
+        ([], []) => placed_before.home(before, before.fold_pg(pg)),
         ([], held) | (held, _) => held.to_vec(),
     };
     let held = if pool.is_replicated() {
-        let up = next.pg_to_up_acting_with(pg, scratch).up;
+        let up = placements.mapping(next, pg).up;
         if up.len() < pool.size.into() {
-            let wanted = next.pg_to_wanted(pg, scratch);
-            let mut spares = earlier(scratch);
-            spares.extend(temp.serving.iter().chain(&last.pg_to_wanted(pg, scratch)));
+            let wanted = placements.wanted(next, pg);
+            let mut spares = earlier();
+            spares.extend(temp.serving.iter().chain(&placed_last.wanted(last, pg)));
             spares.retain(|osd| has_disk(next, *osd) && !wanted.contains(osd));
             fill_replicas((next, pool, domain), up, spares)
         } else {
             Vec::new()
         }
     } else {
-        let wanted = next.pg_to_wanted(pg, scratch);
+        let wanted = placements.wanted(next, pg);
         // A PG that is examined late has begun to move, and is taken back only if it has lost OSDs.
         let is_late = origin.is_some() && temp.held.is_empty();
-        let held = fill_positions((next, pool, domain), earlier(scratch), &wanted);
+        let held = fill_positions((next, pool, domain), earlier(), &wanted);
         if is_late && count_up(next, &held) <= count_up(next, &wanted) { Vec::new() } else { held }
     };
     if held.is_empty() && temp.held.is_empty() {
@@ -236,6 +284,7 @@ pub(super) fn hand_over(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::budget::{Budget, finish};
     use maps::{WEIGHT_IN, osd_state};
     use types::{Epoch, Fsid, UTime};
 
@@ -264,10 +313,17 @@ mod tests {
         Rc::new(map)
     }
 
+    fn update(holds: &mut Holds, choices: usize, last: &Rc<OsdMap>, next: &mut OsdMap) {
+        let budget = Budget::default();
+        let last = (last.clone(), Placements::new(&budget, last));
+        let placements = Placements::new(&budget, next);
+        finish(&budget, holds.update_within(choices, &last, next, &placements));
+    }
+
     fn after(last: &Rc<OsdMap>, edit: impl FnOnce(&mut OsdMap)) -> Rc<OsdMap> {
         let mut next = (**last).clone();
         edit(&mut next);
-        Holds::default().update(last, &mut next);
+        update(&mut Holds::default(), CHOICES_MAX, last, &mut next);
         Rc::new(next)
     }
 
@@ -321,7 +377,7 @@ mod tests {
         while epochs == 0 || holds.has_backlog() {
             let mut next = (*last).clone();
             next.weight[..2].fill(0);
-            holds.update_within(48, &last, &mut next);
+            update(&mut holds, 48, &last, &mut next);
             (last, epochs) = (Rc::new(next), epochs + 1);
         }
         assert_eq!((epochs, hosts(&last)), (3, [3].into()));

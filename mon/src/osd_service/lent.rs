@@ -13,6 +13,8 @@ use types::{Instant, OsdId, PgId};
 
 /// How long members that could join wait for those of other PGs.
 const WAIT: Duration = Duration::from_secs(8);
+/// The time that the request for one PG takes.
+const PER_PG: Duration = Duration::from_micros(15);
 
 /// PGs that members could join now, with who serves then; an empty list stands for those whom the map
 /// names. Their primaries ask again all the time, so that a monitor may forget it.
@@ -30,6 +32,7 @@ impl OsdService {
         if !self.view().is_up(from) {
             return;
         }
+        self.placements.budget().charge(PER_PG, wanted.len());
         let mut urgent = BTreeMap::new();
         for (pg, osds) in wanted {
             if self.view().erasure_shape(pg.pool).is_some_and(|(_, m)| osds.len() > m + 1) {
@@ -64,7 +67,7 @@ impl OsdService {
         let Some(pool) = map.pools.get(&pg.pool).filter(|pool| pg.seed < pool.pg_num) else {
             return false;
         };
-        let now = map.pg_to_up_acting(pg);
+        let now = self.placer().mapping(pg);
         let home: Vec<i32> = pool.log_osds(now.home()).collect();
         let then = if osds.is_empty() { &home } else { osds };
         // The serving set of an erasure-coded PG has only the OSDs of its log.
@@ -90,7 +93,7 @@ impl OsdService {
     }
 
     fn lend(&mut self, wanted: BTreeMap<PgId, Vec<i32>>) {
-        let map = self.view();
+        let (map, placer) = (self.view(), self.placer());
         let is_up = |o: &i32| u32::try_from(*o).is_ok_and(|o| map.is_up(OsdId(o)));
         let change: Vec<_> = wanted
             .into_iter()
@@ -99,7 +102,7 @@ impl OsdService {
                 pool.is_some_and(|pool| pg.seed < pool.pg_num && osds.len() <= pool.size as usize)
                     && osds.iter().all(is_up)
             })
-            .map(|(pg, osds)| match map.pg_to_up_acting(pg).home() == osds {
+            .map(|(pg, osds)| match placer.mapping(pg).home() == osds {
                 true => (pg, Vec::new()),
                 false => (pg, osds),
             })
@@ -116,11 +119,11 @@ impl OsdService {
 
     fn set_pg_temp(&mut self, pg: PgId, temp: PgTemp<'_>) {
         let epoch = self.next_epoch();
-        let map = self.edit();
-        map.set_pg_temp(pg, temp);
+        self.edit().set_pg_temp(pg, temp);
         // The new primary would ask for this first, and its clients would wait meanwhile. If it never
         // serves, a later primary may wait for one of these OSDs without need, and forgets none that counts.
-        let primary = map.pg_to_up_acting(pg).acting_primary;
+        let primary = self.placer().mapping(pg).acting_primary;
+        let map = self.edit();
         if let Some(info) = usize::try_from(primary).ok().and_then(|o| map.info.get_mut(o)) {
             info.up_thru = info.up_thru.max(epoch);
         }
@@ -132,7 +135,7 @@ impl OsdService {
         if self.holds.has_backlog() || self.upmaps.has_backlog(&self.map) {
             self.edit();
         }
-        let map = self.view();
+        let (map, placer) = (self.view(), self.placer());
         let alive = |o: &i32| u32::try_from(*o).is_ok_and(|o| map.is_up(OsdId(o)));
         let useless: BTreeSet<PgId> = map
             .pg_temp
@@ -141,7 +144,7 @@ impl OsdService {
             .filter(|(pg, osds)| {
                 !map.pools.contains_key(&pg.pool)
                     || !osds.iter().any(alive)
-                    || map.pg_to_up_acting(**pg).up == **osds
+                    || placer.mapping(**pg).up == **osds
             })
             .map(|(pg, _)| *pg)
             .collect();

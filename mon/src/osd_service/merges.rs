@@ -73,7 +73,7 @@ impl Merges {
         mut pool: PgPool,
     ) -> Option<PgPool> {
         let next = next_pg_num(osd, &pool).filter(|_| now >= self.paused_until)?;
-        if !are_all(osd.view(), stats, id, pg_state::ACTIVE | pg_state::CLEAN) {
+        if !are_all(osd, stats, id, pg_state::ACTIVE | pg_state::CLEAN) {
             return None;
         }
         let pairs = pairs(id, &pool, next);

@@ -1,11 +1,12 @@
 //! The OSDMap service: the current map, recent epochs for daemons and clients that lag, and the edits for the next epoch.
 //!
-//! Handlers edit a copy ([`OsdService::edit`]); [`OsdService::stage`] turns what differs into one
+//! Handlers edit a copy ([`OsdService::edit`]); a [`Draft`] turns what differs into one
 //! Incremental for the next log entry; [`OsdService::apply`] takes it when it is committed. [`liveness`] marks OSDs
 //! up and down, `lent` and `holds` set `pg_temp`, [`upmaps`] drops invalid upmaps, [`pg_num`] and [`merges`] change PG counts,
 //! and [`snaps`] has snapshots.
 
 mod diff;
+mod draft;
 pub mod erasure;
 pub mod features;
 mod group_flags;
@@ -15,11 +16,13 @@ mod lent;
 pub mod liveness;
 pub mod merges;
 pub mod pg_num;
+pub mod placements;
 pub mod release;
 pub mod snaps;
 mod subtree;
 pub mod upmaps;
 
+use crate::budget::{Budget, Job};
 use crate::kv::{self, KvMap};
 use bytes::Bytes;
 use crush::CrushMap;
@@ -27,22 +30,30 @@ use history::{FULLS, History, INCREMENTALS, epoch_of};
 use maps::{Incremental, MapStamp, OsdMap};
 use messenger::Message;
 use messenger::messages::{OsdMapUpdate, TypedMessage};
+use placements::{Placements, Placer};
 use serde_json::Value;
-use std::cell::OnceCell;
+use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
+use std::time::Duration;
 use types::enc::{Decode, Encode};
 use types::node::KvChange;
 use types::{DecodeError, Epoch, OsdId, PgId, UTime};
 
+pub use draft::Draft;
 pub use liveness::{Boot, BootRefused, Liveness};
 
 /// Maps in one message.
 const MAPS_PER_MESSAGE: usize = 40;
+/// The time of an edit of the CRUSH map, for each of its items.
+const CRUSH_EDIT_PER_ITEM: Duration = Duration::from_nanos(500);
 
 pub struct OsdService {
     map: Rc<OsdMap>,
     crush: Rc<CrushMap>,
+    placements: Placements,
+    /// [`OsdService::place_all_pgs`] has not finished.
+    is_placing: Cell<bool>,
     /// `map` as it is encoded, once it is asked for.
     full: OnceCell<Bytes>,
     /// What the last proposal makes, so that it is not made again when it is committed.
@@ -63,10 +74,13 @@ pub struct OsdService {
     purged: snaps::Purged,
 }
 
+pub type Drafting = Job<Result<Draft, OsdStoreError>>;
+
 struct Proposed {
     incremental: Vec<u8>,
     map: OsdMap,
     full: Bytes,
+    placements: Placements,
 }
 
 struct Edited {
@@ -74,6 +88,7 @@ struct Edited {
     crush: CrushMap,
     /// The incremental carries the CRUSH map even if that is unchanged.
     renews_crush: bool,
+    placements: RefCell<Placements>,
 }
 
 /// Why a stored or committed map cannot be used.
@@ -104,7 +119,7 @@ impl std::fmt::Display for OsdStoreError {
 impl std::error::Error for OsdStoreError {}
 
 impl OsdService {
-    pub fn load(store: &KvMap) -> Result<Self, OsdStoreError> {
+    pub fn load(store: &KvMap, budget: &Budget) -> Result<Self, OsdStoreError> {
         let history = History::load(store);
         let (_, newest) = history.checkpoints.last_key_value().ok_or(OsdStoreError::NoMap)?;
         let mut map = OsdMap::decode(newest)?;
@@ -116,6 +131,8 @@ impl OsdService {
             .collect();
         Ok(Self {
             crush: Rc::new(CrushMap::from_slice(&map.crush_raw)?),
+            placements: Placements::new(budget, &map),
+            is_placing: Cell::new(false),
             full: OnceCell::new(),
             proposed: None,
             sent: None,
@@ -169,12 +186,34 @@ impl OsdService {
         self.edited.as_ref().map_or(&self.crush, |e| &e.crush)
     }
 
+    /// The placements of the committed map.
+    pub fn placements(&self) -> &Placements {
+        &self.placements
+    }
+    /// [`OsdService::view`] with its placements.
+    pub fn placer(&self) -> Placer<'_> {
+        let Some(edited) = &self.edited else { return Placer::new(&self.map, &self.placements) };
+        edited.placements.borrow_mut().follow(&edited.map);
+        Placer::new(&edited.map, &edited.placements.borrow())
+    }
+    /// Whether CRUSH's results for all PGs of the committed map are known. If not, they are computed over the next turns.
+    pub fn place_all_pgs(&self) -> bool {
+        self.is_placing.set(!self.placements.fill(&self.map, usize::MAX));
+        !self.is_placing.get()
+    }
+    pub fn continue_placing(&self) {
+        if self.is_placing.get() {
+            self.place_all_pgs();
+        }
+    }
+
     /// The copy that becomes the next epoch.
     pub fn edit(&mut self) -> &mut OsdMap {
         &mut self.edited().map
     }
     /// The copy of the CRUSH map that becomes the next epoch's.
     pub fn edit_crush(&mut self) -> &mut CrushMap {
+        self.placements.budget().charge(CRUSH_EDIT_PER_ITEM, self.crush_view().names.len());
         &mut self.edited().crush
     }
     /// Gives the CRUSH map a new version in the next epoch, even if it is unchanged.
@@ -186,6 +225,7 @@ impl OsdService {
             map: (*self.map).clone(),
             crush: (*self.crush).clone(),
             renews_crush: false,
+            placements: RefCell::new(self.placements.clone()),
         })
     }
 
@@ -213,8 +253,8 @@ impl OsdService {
         self.staged_metadata.insert(osd, value);
     }
 
-    /// Changes for the next log entry: one incremental, or nothing if the edits cancel out.
-    pub fn stage(&mut self, now: UTime, out: &mut Vec<KvChange>) -> Result<(), OsdStoreError> {
+    /// Takes the edits for the next log entry. If the map is among them, the entry also needs [`OsdService::stage_draft`].
+    pub fn stage(&mut self, now: UTime, out: &mut Vec<KvChange>) -> Option<Drafting> {
         release::require_0_3_when_upgraded(self);
         for (osd, value) in std::mem::take(&mut self.staged_metadata) {
             out.push(match value {
@@ -222,35 +262,38 @@ impl OsdService {
                 None => kv::delete("osdmeta", &osd.to_string()),
             });
         }
-        let Some(mut edited) = self.edited.take() else { return Ok(()) };
+        let mut edited = self.edited.take()?;
         if edited.crush != *self.crush {
             edited.map.crush_raw = edited.crush.to_vec().into();
             // Ids are reused, so a later bucket must not inherit the flags of one that was removed.
             edited.map.crush_node_flags.retain(|id, _| edited.crush.bucket(*id).is_some());
             edited.map.crush = edited.crush;
         }
-        if let [first, others @ ..] = &self.upmaps.clean(&self.map, &mut edited.map)[..] {
+        let draft = Draft {
+            holds: self.holds.clone(),
+            upmaps: self.upmaps.clone(),
+            placements: self.placements.clone(),
+            dropped_upmaps: Vec::new(),
+            epoch: None,
+        };
+        let work = draft.make(self.map.clone(), edited.map, edited.renews_crush, now);
+        Some(Job::new(self.placements.budget(), work))
+    }
+
+    /// Adds one incremental to the entry, or nothing if the edits cancel out.
+    pub fn stage_draft(&mut self, draft: Draft, out: &mut Vec<KvChange>) {
+        let Draft { holds, upmaps, placements, dropped_upmaps, epoch } = draft;
+        (self.holds, self.upmaps) = (holds, upmaps);
+        if let [first, others @ ..] = &dropped_upmaps[..] {
             let text =
                 format!("dropped the invalid upmaps of pg {first} and {} more", others.len());
             self.liveness.remarks.push(text);
         }
-        self.holds.update(&self.map, &mut edited.map);
-        let mut inc = diff::diff(&self.map, &edited.map, now);
-        if edited.renews_crush {
-            let empty = || Incremental::new(self.map.fsid, self.next_epoch(), now);
-            inc.get_or_insert_with(empty).crush = edited.map.crush_raw.clone();
-        }
-        let Some(mut inc) = inc else { return Ok(()) };
-        let mut next = (*self.map).clone();
-        next.apply(&inc).map_err(|_| OsdStoreError::Broken { epoch: inc.epoch })?;
-        erasure::keep_primaries_on_log_positions(&mut next, &mut inc);
-        let (full, crc) = next.encode_with_crc();
-        inc.full_crc = crc;
-        self.purged.stage(&inc, &next, out);
+        let Some(draft::NewEpoch { inc, map, full }) = epoch else { return };
+        self.purged.stage(&inc, &map, out);
         let incremental = inc.encode();
         self.history.stage(inc.epoch, &incremental, &full, out);
-        self.proposed = Some(Proposed { incremental, map: next, full: full.into() });
-        Ok(())
+        self.proposed = Some(Proposed { incremental, map, full, placements });
     }
 
     /// Takes one committed change.
@@ -264,7 +307,8 @@ impl OsdService {
             (self.sent, self.against_rule) = (None, OnceCell::new());
             // Another leader's entry may be there instead.
             match self.proposed.take().filter(|proposed| proposed.incremental == value) {
-                Some(Proposed { map, full, .. }) => {
+                Some(Proposed { map, full, placements, .. }) => {
+                    self.placements = placements;
                     (self.map, self.full) = (Rc::new(map), OnceCell::from(full));
                 }
                 None => {
@@ -272,6 +316,7 @@ impl OsdService {
                     self.full = OnceCell::new();
                 }
             }
+            self.placements.follow(&self.map);
             if self.map.crush_raw != crush_before {
                 self.crush = Rc::new(CrushMap::from_slice(&self.map.crush_raw)?);
             }

@@ -9,8 +9,8 @@
 use super::OsdService;
 use super::features::{SPLITS, osds_without, store_shards_max};
 use crate::pg_stats::{PgStats, is_placed_as, pg_state};
+use maps::PgPool;
 use maps::pool::is_merged;
-use maps::{OsdMap, PgPool};
 use types::PoolId;
 
 /// One step moves at most one in this many of a pool's PGs.
@@ -33,16 +33,22 @@ fn step(pool: &PgPool, store_shards: u32) -> Option<PgPool> {
     (next.pgp_num != now).then_some(next)
 }
 
-/// Whether every PG of the pool is in this state where the map has it.
-pub(super) fn are_all(map: &OsdMap, stats: &PgStats, pool: PoolId, state: u64) -> bool {
+/// Whether every PG of the pool is known to be in this state where the map has it.
+pub(super) fn are_all(service: &OsdService, stats: &PgStats, pool: PoolId, state: u64) -> bool {
+    let map = service.view();
+    let is_other = |reported: u64| reported & (state | pg_state::STALE) != state;
+    if stats.with_state(map, is_other).any(|pg| pg.pool == pool) || !service.place_all_pgs() {
+        return false;
+    }
+    let placer = service.placer();
     let PgPool { last_pg_merge: merge, pg_num, .. } = &map.pools[&pool];
     map.pgs_of_pool(pool).all(|pg| {
-        let Some(stat) = stats.pg(map, pg) else { return false };
-        let is_there = is_placed_as(&stat, &map.pg_to_up_acting(pg));
+        let Some(stat) = stats.reported(pg) else { return false };
+        let is_there = is_placed_as(stat, &placer.mapping(pg));
         // OSDs need what the map says of the last merge until its PGs have served.
         let is_old = stat.interval_first < merge.ready_epoch
             && is_merged(pg.seed, merge.source.seed + 1, *pg_num);
-        stat.state & (state | pg_state::STALE) == state && is_there && !is_old
+        is_there && !is_old
     })
 }
 
@@ -56,10 +62,10 @@ pub fn follow_pg_targets(service: &mut OsdService, stats: &PgStats) {
         .filter_map(|(id, pool)| Some((*id, step(pool, store_shards)?)))
         .filter(|(id, next)| match next.pg_num > map.pools[id].pg_num {
             true => {
-                are_all(map, stats, *id, pg_state::ACTIVE)
+                are_all(service, stats, *id, pg_state::ACTIVE)
                     && osds_without(service, SPLITS).next().is_none()
             }
-            false => are_all(map, stats, *id, pg_state::ACTIVE | pg_state::CLEAN),
+            false => are_all(service, stats, *id, pg_state::ACTIVE | pg_state::CLEAN),
         })
         .collect();
     let epoch = service.next_epoch();

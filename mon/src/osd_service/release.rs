@@ -75,7 +75,7 @@ mod tests {
 
         w.osd.edit().state[2] |= maps::osd_state::DESTROYED;
         w.commit(at(2));
-        w.osd = OsdService::load(&w.store).expect("a complete store");
+        w.osd = OsdService::load(&w.store, &Default::default()).expect("a complete store");
         assert_eq!(first_old_osd(&w.osd), None);
         assert_eq!(refusal(w.osd.map(), 0), Some("this cluster requires release 0.3.0"));
         assert_eq!(refusal(w.osd.map(), RELEASE_0_3), None);

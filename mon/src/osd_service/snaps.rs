@@ -285,7 +285,7 @@ mod tests {
             }
             assert!(!w.osd.has_edits());
             assert_eq!(state(&w), (vec![], 6));
-            w.osd = OsdService::load(&w.store).expect("a whole store");
+            w.osd = OsdService::load(&w.store, &Default::default()).expect("a whole store");
         }
         assert_eq!(w.osd.remove_managed_snap(POOL, 4), Ok(()));
         w.commit(at(4));

@@ -53,11 +53,13 @@ pub(super) struct World {
 impl World {
     pub fn new(osds: u32) -> Self {
         let store = store(osds);
-        Self { osd: OsdService::load(&store).unwrap(), store }
+        Self { osd: OsdService::load(&store, &Default::default()).unwrap(), store }
     }
     pub fn commit(&mut self, now: Now) {
         let mut changes = Vec::new();
-        self.osd.stage(now.wall, &mut changes).unwrap();
+        if let Some(drafting) = self.osd.stage(now.wall, &mut changes) {
+            self.osd.stage_draft(drafting.finish().unwrap(), &mut changes);
+        }
         write(&mut self.store, &changes);
         for change in &changes {
             match change {
@@ -194,7 +196,7 @@ fn a_restart_finds_the_same_map_and_history() {
         world.osd.edit().flags ^= maps::map_flags::NOOUT;
         world.commit(at(epoch));
     }
-    let again = OsdService::load(&world.store).unwrap();
+    let again = OsdService::load(&world.store, &Default::default()).unwrap();
     assert_eq!(again.map(), world.osd.map());
     assert_eq!(again.full(), world.osd.full());
     assert_eq!(again.map_at(Epoch(70)).unwrap(), world.osd.map_at(Epoch(70)).unwrap());

@@ -7,16 +7,20 @@
 
 use super::diff::changed;
 use super::holds::moved_pools;
+use super::placements::Placements;
 use crush::demands::Demands;
-use maps::{OSD_NONE, OsdMap, Scratch, osd_state};
+use maps::{OSD_NONE, OsdMap, osd_state};
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 use types::{OsdId, PgId, PoolId};
 
-/// The most OSDs that CRUSH chooses for the upmaps of one epoch. That takes a fraction of the leader's lease.
+/// The most OSDs that CRUSH chooses for the upmaps of one epoch. Nothing is committed meanwhile.
 const CHOICES_MAX: usize = 100_000;
+/// The time to check one PG, without CRUSH.
+const PER_PG: Duration = Duration::from_micros(2);
 
 /// The upmaps that have not been checked since they may have become invalid.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct Upmaps {
     /// It is `None` until the first check, which covers all: an earlier release may have left invalid ones.
     backlog: Option<BTreeSet<PgId>>,
@@ -30,11 +34,22 @@ impl Upmaps {
     }
 
     /// Drops the invalid upmaps of `next`, which is to follow `last`. Returns their PGs.
-    pub fn clean(&mut self, last: &OsdMap, next: &mut OsdMap) -> Vec<PgId> {
-        self.clean_within(CHOICES_MAX, last, next)
+    pub async fn clean(
+        &mut self,
+        last: &OsdMap,
+        next: &mut OsdMap,
+        placements: &Placements,
+    ) -> Vec<PgId> {
+        self.clean_within(CHOICES_MAX, last, next, placements).await
     }
 
-    fn clean_within(&mut self, mut budget: usize, last: &OsdMap, next: &mut OsdMap) -> Vec<PgId> {
+    async fn clean_within(
+        &mut self,
+        mut choices: usize,
+        last: &OsdMap,
+        next: &mut OsdMap,
+        placements: &Placements,
+    ) -> Vec<PgId> {
         let backlog = self.backlog.get_or_insert_with(|| upmapped(next).collect());
         let exists = |state: &u32| state & osd_state::EXISTS;
         let has_other_osds = last.state.iter().map(exists).ne(next.state.iter().map(exists));
@@ -45,23 +60,29 @@ impl Upmaps {
         // A new upmap never waits, so that no map has one that was invalid from the start.
         let mut due: Vec<PgId> = changed(&last.pg_upmap, &next.pg_upmap).into_keys().collect();
         due.extend(changed(&last.pg_upmap_items, &next.pg_upmap_items).into_keys());
-        while budget > 0 {
+        while choices > 0 {
             let later = self.resume_at.and_then(|at| backlog.range(at..).next());
             let Some(pg) = later.or(backlog.first()).copied() else { break };
             backlog.remove(&pg);
             self.resume_at = Some(pg);
-            budget = budget.saturating_sub(next.pool(pg.pool).map_or(1, |pool| pool.size.into()));
+            choices = choices.saturating_sub(next.pool(pg.pool).map_or(1, |pool| pool.size.into()));
             due.push(pg);
         }
         due.sort_unstable();
         due.dedup();
         let mut rules = Rules::of(next);
-        due.retain(|pg| rules.upmap_fault(*pg).is_some());
-        for pg in &due {
+        let mut invalid = Vec::new();
+        for pg in due {
+            placements.budget().step(PER_PG).await;
+            if rules.upmap_fault(pg, placements).is_some() {
+                invalid.push(pg);
+            }
+        }
+        for pg in &invalid {
             next.pg_upmap.remove(pg);
             next.pg_upmap_items.remove(pg);
         }
-        due
+        invalid
     }
 }
 
@@ -75,16 +96,15 @@ pub struct Rules<'a> {
     demands: BTreeMap<PoolId, Demands>,
     /// The OSDs that have a CRUSH weight above zero, once an upmap needs them.
     weighted: Option<BTreeSet<i32>>,
-    scratch: Scratch,
 }
 
 impl<'a> Rules<'a> {
     pub fn of(map: &'a OsdMap) -> Self {
-        Self { map, demands: BTreeMap::new(), weighted: None, scratch: Scratch::new() }
+        Self { map, demands: BTreeMap::new(), weighted: None }
     }
 
     /// Why the upmaps of a PG are invalid, if they are.
-    pub fn upmap_fault(&mut self, pg: PgId) -> Option<String> {
+    pub fn upmap_fault(&mut self, pg: PgId, placements: &Placements) -> Option<String> {
         let map = self.map;
         let Some(pool) = map.pool(pg.pool).filter(|pool| pg.seed < pool.pg_num) else {
             return Some(format!("pg {pg} does not exist"));
@@ -106,12 +126,12 @@ impl<'a> Rules<'a> {
         if let Some(osd) = targets.find(|osd| !is_usable(osd)) {
             return Some(format!("osd.{osd} has no CRUSH weight"));
         }
-        let wanted = map.pg_to_wanted(pg, &mut self.scratch);
+        let wanted = placements.wanted(map, pg);
         if self.allows(pg.pool, &wanted) {
             return None;
         }
         // What CRUSH chooses is right by definition, also in a hierarchy that `Demands` does not understand.
-        let raw = map.pg_to_raw(pg, &mut self.scratch);
+        let raw = placements.raw(map, pg);
         let why = format!("the pool's CRUSH rule does not allow {}", maps::text::list(&wanted));
         self.allows(pg.pool, &raw).then_some(why)
     }
@@ -155,6 +175,7 @@ fn weighted_osds(map: &OsdMap) -> BTreeSet<i32> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::budget::{Budget, finish};
     use crate::placement::{initial, of_machine};
     use maps::{PgPool, WEIGHT_IN};
     use types::{Epoch, Fsid, UTime};
@@ -190,12 +211,17 @@ mod tests {
         map.set_crush(crush);
     }
 
+    fn clean(upmaps: &mut Upmaps, choices: usize, last: &OsdMap, next: &mut OsdMap) -> Vec<PgId> {
+        let placements = Placements::new(&Budget::default(), next);
+        finish(placements.budget(), upmaps.clean_within(choices, last, next, &placements))
+    }
+
     /// The PGs whose upmaps `edit` invalidates. All are valid before.
     fn dropped_by(map: &OsdMap, edit: impl FnOnce(&mut OsdMap)) -> Vec<PgId> {
         let (mut upmaps, mut next) = (Upmaps::default(), map.clone());
-        assert_eq!(upmaps.clean(map, &mut next), []);
+        assert_eq!(clean(&mut upmaps, CHOICES_MAX, map, &mut next), []);
         edit(&mut next);
-        upmaps.clean(map, &mut next)
+        clean(&mut upmaps, CHOICES_MAX, map, &mut next)
     }
 
     #[test]
@@ -252,11 +278,15 @@ mod tests {
         map.pg_upmap = map.pgs_of_pool(POOL).map(|pg| (pg, vec![0, 1])).collect();
         let mut counts = Vec::new();
         while upmaps.has_backlog(&map) {
-            counts.push(upmaps.clean_within(60, &map.clone(), &mut map).len());
+            counts.push(clean(&mut upmaps, 60, &map.clone(), &mut map).len());
         }
         assert_eq!(counts, [30, 30, 4]);
         map.pg_upmap.insert(PG, vec![0, 1]);
-        assert_eq!(upmaps.clean(&map.clone(), &mut map), [], "an unchanged map is not examined");
+        assert_eq!(
+            clean(&mut upmaps, CHOICES_MAX, &map.clone(), &mut map),
+            [],
+            "an unchanged map is not examined"
+        );
     }
 
     #[test]

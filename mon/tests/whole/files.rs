@@ -228,7 +228,9 @@ impl Files {
             let newest = holders.pop().unwrap();
             let key = (newest.gid(), holders.len());
             if self.checked.insert(key) {
-                let stored = mon::osd_service::OsdService::load(&self.world.store).unwrap();
+                let stored =
+                    mon::osd_service::OsdService::load(&self.world.store, &Default::default())
+                        .unwrap();
                 let awaited =
                     stored.map_at(newest.map.last_failure_osd_epoch).expect("a stored OSDMap");
                 for old in holders {

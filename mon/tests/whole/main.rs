@@ -19,6 +19,7 @@ mod pg_num;
 mod qos;
 mod rebuild;
 mod repeats;
+mod scale;
 mod snaps;
 mod tickets;
 mod world;

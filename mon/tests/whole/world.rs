@@ -99,6 +99,9 @@ pub struct World {
     /// What the peers heard, in order.
     pub heard: Vec<(usize, MonEvent)>,
     pub mon_log: Vec<(LogLevel, String)>,
+    /// How often CRUSH has run in each turn of the monitor, and in all.
+    pub crush_runs_per_turn: Vec<u64>,
+    crush_runs: u64,
     pipes: Vec<Pipe>,
     tokens: VecDeque<Token>,
     starts: u8,
@@ -148,6 +151,8 @@ impl World {
             peers: Vec::new(),
             heard: Vec::new(),
             mon_log: Vec::new(),
+            crush_runs_per_turn: Vec::new(),
+            crush_runs: 0,
             pipes: Vec::new(),
             tokens: VecDeque::new(),
             starts: 0,
@@ -371,6 +376,14 @@ impl World {
 
     /// Until nothing happens without time.
     pub fn run(&mut self) {
+        self.run_tokens();
+        while self.monitor.as_ref().is_some_and(Monitor::has_deferred_work) {
+            self.end_monitor_turn();
+            self.run_tokens();
+        }
+    }
+
+    fn run_tokens(&mut self) {
         while let Some(token) = self.tokens.pop_front() {
             self.happen(token);
             // A turn of the monitor takes all input at hand.
@@ -458,6 +471,9 @@ impl World {
         let Some(monitor) = &mut self.monitor else { return };
         let mut fx = Vec::new();
         monitor.end_of_turn(now, &mut fx);
+        let total = monitor.services().osd.placements().computed();
+        let in_turn = total.saturating_sub(std::mem::replace(&mut self.crush_runs, total));
+        self.crush_runs_per_turn.push(in_turn);
         self.perform(None, fx);
     }
 

@@ -34,7 +34,8 @@ fn add_pool(map: &mut OsdMap, id: i64, pg_num: u32, size: u8, rule: u8) {
 /// Carries out steps until there is nothing to do, and returns how many.
 fn settle(map: &mut OsdMap, limits: Limits) -> usize {
     for step in 0..200 {
-        let mut survey = Survey::new(Rc::new(map.clone()), map.pools.keys().copied());
+        let mut survey =
+            Survey::new(Rc::new(map.clone()), Default::default(), map.pools.keys().copied());
         while !survey.advance(1000) {}
         let changes = survey.even_out(limits);
         if changes.is_empty() {

@@ -1,0 +1,78 @@
+//! The leader's work at two sizes of a cluster, as counts.
+
+use crate::guards::send_boot_with;
+use crate::world::World;
+use messenger::auth::Mode;
+use messenger::messages::internal::{DATA_FIRST, ERASURE_CODING, RELEASE_0_3};
+use serde_json::{Value, json};
+use types::PoolId;
+
+const POOL: PoolId = PoolId(1);
+const PGS_PER_OSD: u32 = 16;
+
+/// A cluster of running OSDs with one pool of 2+1. The administrator is the peer after the OSDs.
+struct Cluster {
+    w: World,
+    admin: usize,
+}
+
+impl Cluster {
+    fn new(osds: u32) -> Self {
+        let mut w = World::new(osds);
+        for id in 0..osds {
+            let peer = w.add_as(&format!("osd.{id}"), vec![Mode::Crc]);
+            send_boot_with(&mut w, peer, id, RELEASE_0_3 | ERASURE_CODING | DATA_FIRST);
+        }
+        let mut cluster = Self { admin: w.add_client(), w };
+        let profile = ["k=2", "m=1", "crush-failure-domain=osd"];
+        cluster
+            .ok(json!({"prefix": "osd erasure-code-profile set", "name": "e", "profile": profile}));
+        cluster.ok(json!({
+            "prefix": "osd pool create", "pool": "p", "pg_num": osds * PGS_PER_OSD,
+            "pool_type": "erasure", "erasure_code_profile": "e",
+        }));
+        cluster
+    }
+
+    fn ok(&mut self, command: Value) -> String {
+        let (code, text) = self.w.command(self.admin, &command.to_string());
+        assert_eq!(code, 0, "{command}: {text}");
+        text
+    }
+
+    /// How often CRUSH runs for a command: in all, and in its busiest turn.
+    fn crush_runs(&mut self, command: Value) -> (u64, u64) {
+        self.w.crush_runs_per_turn.clear();
+        self.w.command(self.admin, &command.to_string());
+        let turns = self.w.crush_runs_per_turn.iter().copied();
+        (turns.clone().sum(), turns.max().unwrap())
+    }
+}
+
+#[test]
+fn crush_runs_only_for_the_pgs_that_may_have_moved_and_a_few_at_a_time() {
+    for osds in [8, 80] {
+        let (mut cluster, pgs) = (Cluster::new(osds), u64::from(osds * PGS_PER_OSD));
+        let stop = json!({"prefix": "osd ok-to-stop", "ids": ["0"]});
+        let (all, busiest) = cluster.crush_runs(stop.clone());
+        assert!(all == pgs && busiest < 700, "{osds} OSDs: {all}, {busiest}");
+        for command in [stop, json!({"prefix": "osd safe-to-destroy", "ids": ["all"]})] {
+            assert_eq!(cluster.crush_runs(command).0, 0);
+        }
+        for prefix in ["osd out", "osd in"] {
+            let (all, _) = cluster.crush_runs(json!({"prefix": prefix, "ids": ["1"]}));
+            assert!((24..96).contains(&all), "{prefix} with {osds} OSDs: {all}");
+        }
+
+        let before = cluster.w.monitor().services().osd.map().clone();
+        let reweight = json!({"prefix": "osd crush reweight", "name": "osd.2", "weight": 9.0});
+        let (all, busiest) = cluster.crush_runs(reweight);
+        assert!(all == pgs && busiest < 700, "{osds} OSDs: {all}, {busiest}");
+        let after = cluster.w.monitor().services().osd.map();
+        assert_eq!(after.epoch, before.epoch.next());
+        assert!(!after.pg_temp.is_empty());
+        for pg in after.pgs_of_pool(POOL) {
+            assert_eq!(after.pg_to_up_acting(pg).acting, before.pg_to_up_acting(pg).acting);
+        }
+    }
+}
