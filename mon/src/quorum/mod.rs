@@ -12,6 +12,7 @@ mod entry;
 pub mod history;
 mod kept;
 mod lease;
+mod patience;
 #[cfg(test)]
 mod tests;
 mod wire;
@@ -29,6 +30,7 @@ use lease::Leases;
 use messenger::messages::quorum::{Ballot, LogBody, LogMessage};
 use omnipaxos::messages::Message;
 use omnipaxos::{ClusterConfig, OmniPaxos, OmniPaxosConfig, ServerConfig};
+use patience::Patience;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 use types::node::KvChange;
@@ -109,6 +111,7 @@ pub struct Quorum {
     /// The other members.
     others: Vec<u64>,
     leases: Leases,
+    patience: Patience,
     /// Decided entries that were handed out.
     taken: usize,
     /// What was heard while the disk was writing.
@@ -161,6 +164,7 @@ impl Quorum {
             me,
             others: members.names.keys().copied().filter(|member| *member != me).collect(),
             leases: if restarted { Leases::after_restart(now) } else { Leases::default() },
+            patience: Patience::default(),
             taken: decided as usize,
             inbox: VecDeque::new(),
             held: Vec::new(),
@@ -227,20 +231,30 @@ impl Quorum {
     }
 
     /// A member's message. One of another configuration, or for another member, is not taken.
-    pub fn handle(&mut self, now: Instant, message: LogMessage) -> Result<(), DecodeError> {
+    pub fn handle(&mut self, now: Instant, mut message: LogMessage) -> Result<(), DecodeError> {
         let known = message.config == self.config
             && message.to == self.me
             && self.others.contains(&message.from);
         if !known {
             return Ok(());
         }
+        let leader = self.promise().member;
+        self.patience.on_message(now, message.from, [message.from, self.me].contains(&leader));
         match message.body {
-            LogBody::HeartbeatRequest { .. } | LogBody::HeartbeatReply { .. } => {
+            LogBody::HeartbeatRequest { .. } => self.take(message)?,
+            LogBody::HeartbeatReply { ref mut happy, .. } => {
+                if message.from == leader {
+                    self.patience.on_leader_heartbeat(*happy);
+                } else if leader != self.me {
+                    // OmniPaxos stands for election at the end of a round in which no other member is happy.
+                    *happy |= self.patience.waits(self.next_round);
+                }
                 self.take(message)?;
             }
             LogBody::LeaseRequest { ballot, time } => {
                 if ballot == self.promise() && ballot.member == message.from {
                     self.leases.grant(now, ballot);
+                    self.patience.on_lease_granted(now);
                     self.say(message.from, LogBody::Lease { ballot, time });
                 } else if ballot < self.promise() {
                     self.say(message.from, LogBody::NotAccepted { ballot: self.promise() });
@@ -326,6 +340,7 @@ impl Quorum {
     /// A member's process is another one, or what was sent to it is lost.
     pub fn reconnected(&mut self, now: Instant, member: u64) {
         if self.others.contains(&member) {
+            self.patience.on_reconnected(member);
             self.paxos.reconnected(member);
             self.collect(now);
         }

@@ -21,5 +21,6 @@ mod rebuild;
 mod repeats;
 mod scale;
 mod snaps;
+mod stalls;
 mod tickets;
 mod world;

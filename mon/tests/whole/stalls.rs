@@ -1,0 +1,261 @@
+//! Three whole monitors whose turns take long, each with one client. A node reads nothing during a turn, and the effects
+//! of the turn happen at its end.
+
+use crate::world::{apply, key};
+use bytes::BytesMut;
+use messenger::auth::{AuthName, Mode, NoServer};
+use messenger::mon_client::{CLIENT_SERVICES, MonClient, MonClientConfig, MonEvent};
+use messenger::table::{Messenger, MessengerConfig};
+use mon::kv::KvMap;
+use mon::{Config, MkfsParams, Monitor, mkfs};
+use std::collections::{BTreeMap, VecDeque};
+use std::net::SocketAddr;
+use std::time::Duration;
+use types::node::{CloseReason, ConnId, Effect, Input, KvChange, Node, recv_room};
+use types::time::Now;
+use types::{EntityAddr, EntityAddrVec, EntityKind, EntityName, Fsid, Instant, UTime};
+
+const NAMES: [&str; 3] = ["a", "b", "c"];
+const EPOCH: &str = "osdmap/inc";
+const STEP: Duration = Duration::from_millis(20);
+const START: UTime = UTime { sec: 1_000_000, nsec: 0 };
+
+type Effects = Vec<Effect<()>>;
+/// A node and one of its connections. The monitors are the first three nodes.
+type End = (usize, ConnId);
+
+struct Client {
+    messenger: Messenger,
+    mon: MonClient,
+    unanswered: usize,
+}
+
+impl Client {
+    fn handle(&mut self, now: Now, input: Input<()>, fx: &mut Effects) {
+        let (mut events, mut heard) = (Vec::new(), Vec::new());
+        let left = self.messenger.handle(now, input, &mut NoServer, &mut events, fx);
+        if matches!(left, Some(Input::Tick)) && self.mon.next_deadline() <= now.mono {
+            self.mon.on_tick(now, &mut self.messenger, &mut heard, fx);
+        }
+        for event in events {
+            self.mon.on_event(now, &mut self.messenger, event, &mut heard, fx);
+        }
+        self.unanswered -= heard.iter().filter(|e| matches!(e, MonEvent::Command { .. })).count();
+    }
+}
+
+#[derive(Default)]
+struct Host {
+    inputs: VecDeque<Input<()>>,
+    effects: Effects,
+    busy_until: Instant,
+}
+
+struct Socket {
+    other: End,
+    bytes: Vec<u8>,
+    lent: Option<BytesMut>,
+}
+
+struct Quorum {
+    now: Now,
+    monitors: Vec<Monitor>,
+    clients: Vec<Client>,
+    hosts: [Host; 6],
+    sockets: BTreeMap<End, Socket>,
+    accepted: u64,
+    /// The next long turns, each with a part of a key that it proposes, and its milliseconds.
+    stalls: VecDeque<(&'static str, u64)>,
+    commands: u32,
+}
+
+fn socket_of(node: usize) -> SocketAddr {
+    SocketAddr::from(([10, 0, 0, 1 + node as u8], 3300))
+}
+
+fn addrs_of(node: usize) -> EntityAddrVec {
+    EntityAddrVec::one(EntityAddr::msgr2(socket_of(node), 0))
+}
+
+impl Quorum {
+    fn new() -> Self {
+        let params = MkfsParams {
+            fsid: Fsid([9; 16]),
+            now: START,
+            mons: (0..3).map(|at| (NAMES[at].into(), addrs_of(at))).collect(),
+            admin_key: key(),
+            mon_key: key(),
+            osds: Vec::new(),
+            entities: Vec::new(),
+            chooseleaf_type: 0,
+            config: Vec::new(),
+        };
+        let mut store = KvMap::new();
+        apply(&mut store, &mkfs(&params).unwrap());
+        let monitor = |at: usize| {
+            let (name, addrs) = (NAMES[at].into(), addrs_of(at));
+            let (auth, hostname, options) = Default::default();
+            let config = Config { name, addrs, auth, hostname, options };
+            Monitor::new(config, store.clone(), [at as u8; 32]).unwrap()
+        };
+        let client = |at: usize| {
+            let name = EntityName::new(EntityKind::Client, -1);
+            let mut config = MessengerConfig::new(name, EntityAddrVec::default());
+            config.modes_to_mon = vec![Mode::Crc];
+            let mon = MonClientConfig {
+                key: Some(key()),
+                name: AuthName::parse("client.admin").unwrap(),
+                monitors: vec![addrs_of(at)],
+                services: CLIENT_SERVICES,
+                hostname: "host".into(),
+            };
+            let seed = [0x80 | at as u8; 32];
+            let (messenger, mon) = (Messenger::new(config, seed), MonClient::new(mon, seed));
+            Client { messenger, mon, unanswered: 0 }
+        };
+        let mut quorum = Self {
+            now: Now { mono: Instant(1_000_000_000), wall: START },
+            monitors: (0..3).map(monitor).collect(),
+            clients: (0..3).map(client).collect(),
+            hosts: Default::default(),
+            sockets: BTreeMap::new(),
+            accepted: ConnId::ACCEPTED,
+            stalls: VecDeque::new(),
+            commands: 0,
+        };
+        quorum.hosts[..3].iter_mut().for_each(|host| host.inputs.push_back(Input::Start));
+        quorum.run(Duration::from_secs(4));
+        for (client, host) in quorum.clients.iter_mut().zip(&mut quorum.hosts[3..]) {
+            client.mon.start(quorum.now, &mut client.messenger, &mut host.effects);
+        }
+        quorum.run(Duration::from_secs(2));
+        quorum
+    }
+
+    /// A client sends a command that makes an epoch.
+    fn ask(&mut self, at: usize) {
+        self.commands += 1;
+        let text = format!(r#"{{"prefix":"osd setmaxosd","newmax":{}}}"#, self.commands);
+        let (client, fx) = (&mut self.clients[at], &mut self.hosts[3 + at].effects);
+        client.mon.command(self.now, &mut client.messenger, text, Default::default(), fx);
+        client.unanswered += 1;
+    }
+
+    fn unanswered(&self) -> usize {
+        self.clients.iter().map(|client| client.unanswered).sum()
+    }
+
+    fn term(&self) -> u32 {
+        self.monitors.iter().map(|monitor| monitor.services().mon.term.number).max().unwrap()
+    }
+
+    fn run(&mut self, time: Duration) {
+        let end = self.now.mono + time;
+        while self.now.mono < end {
+            self.now = Now { mono: self.now.mono + STEP, wall: self.now.wall + STEP };
+            for node in 0..self.hosts.len() {
+                if self.hosts[node].busy_until <= self.now.mono {
+                    self.turn(node);
+                }
+            }
+        }
+    }
+
+    fn turn(&mut self, node: usize) {
+        for effect in std::mem::take(&mut self.hosts[node].effects) {
+            self.perform(node, effect);
+        }
+        let (now, host) = (self.now, &mut self.hosts[node]);
+        for (&(_, conn), socket) in self.sockets.iter_mut().filter(|((of, _), _)| *of == node) {
+            if let Some(mut buf) = socket.lent.take_if(|_| !socket.bytes.is_empty()) {
+                let count = socket.bytes.len().min(buf.capacity() - buf.len());
+                buf.extend_from_slice(socket.bytes.drain(..count).as_slice());
+                host.inputs.push_back(Input::Received { conn, buf });
+            }
+        }
+        let (inputs, fx) = (std::mem::take(&mut host.inputs), &mut host.effects);
+        let Some(monitor) = self.monitors.get_mut(node) else {
+            let client = &mut self.clients[node - 3];
+            return inputs.into_iter().chain([Input::Tick]).for_each(|i| client.handle(now, i, fx));
+        };
+        if inputs.is_empty() && now.mono < monitor.next_deadline() {
+            return;
+        }
+        inputs.into_iter().for_each(|input| monitor.handle(now, input, fx));
+        if monitor.next_deadline() <= now.mono {
+            monitor.handle(now, Input::Tick, fx);
+        }
+        let before = fx.len();
+        monitor.end_of_turn(now, fx);
+        let is_due = |(key, _): &mut (&str, u64)| fx[before..].iter().any(|e| proposes(e, key));
+        if let Some((_, milliseconds)) = self.stalls.pop_front_if(is_due) {
+            host.busy_until = now.mono + Duration::from_millis(milliseconds);
+        }
+    }
+
+    fn perform(&mut self, node: usize, effect: Effect<()>) {
+        match effect {
+            Effect::Connect { conn, addr } => {
+                let to = (0..3).find(|at| socket_of(*at) == addr).unwrap();
+                self.accepted += 1;
+                let (local, accepted) = (socket_of(node), ConnId(self.accepted));
+                for (end, other) in [((node, conn), (to, accepted)), ((to, accepted), (node, conn))]
+                {
+                    self.sockets.insert(end, Socket { other, bytes: Vec::new(), lent: None });
+                }
+                self.hosts[node].inputs.push_back(Input::Connected { conn, local, peer: addr });
+                let input = Input::Accepted { conn: accepted, local: addr, peer: local };
+                self.hosts[to].inputs.push_back(input);
+            }
+            Effect::Recv { conn, buf } => {
+                if let Some(socket) = self.sockets.get_mut(&(node, conn)) {
+                    socket.lent = Some(recv_room(buf, 1 << 16));
+                }
+            }
+            Effect::Send { conn, bufs } => {
+                let other = self.sockets.get(&(node, conn)).map(|socket| socket.other);
+                if let Some(socket) = other.and_then(|other| self.sockets.get_mut(&other)) {
+                    let bytes = bufs.concat();
+                    socket.bytes.extend_from_slice(&bytes);
+                    self.hosts[node].inputs.push_back(Input::Sent { conn, bytes: bytes.len() });
+                }
+            }
+            Effect::Close { conn } => {
+                if let Some(Socket { other, .. }) = self.sockets.remove(&(node, conn)) {
+                    self.sockets.remove(&other);
+                    let closed = Input::Closed { conn: other.1, reason: CloseReason::Eof };
+                    self.hosts[other.0].inputs.push_back(closed);
+                }
+            }
+            Effect::Persist { id, .. } => {
+                self.hosts[node].inputs.push_back(Input::Persisted { id, result: Ok(()) });
+            }
+            Effect::Log { .. } => {}
+            other => panic!("{other:?}"),
+        }
+    }
+}
+
+/// Whether an effect stores a log entry that changes such a key.
+fn proposes(effect: &Effect<()>, part: &str) -> bool {
+    let has_part = |change: &KvChange| {
+        matches!(change, KvChange::Put { key, value }
+            if key.starts_with(b"paxos/entry") && value.windows(part.len()).any(|at| at == part.as_bytes()))
+    };
+    matches!(effect, Effect::Persist { changes, .. } if changes.iter().any(has_part))
+}
+
+#[test]
+fn a_command_that_stalls_every_leader_causes_at_most_two_elections() {
+    let elections = |milliseconds| {
+        let mut quorum = Quorum::new();
+        let before = quorum.term();
+        quorum.stalls = [(EPOCH, milliseconds); 100].into();
+        for client in 0..3 {
+            quorum.ask(client);
+            quorum.run(Duration::from_millis(1070 + 4 * milliseconds));
+        }
+        (quorum.unanswered(), quorum.term() - before)
+    };
+    assert_eq!([500, 2000].map(elections), [(0, 0), (0, 2)]);
+}
