@@ -217,6 +217,13 @@ impl MonService {
         self.term.leader == self.name
     }
 
+    /// Makes the next [`MonService::review_term`] begin a new term, even if the last one is this monitor's.
+    pub fn end_term(&mut self) {
+        if self.leads() {
+            self.term.leader.clear();
+        }
+    }
+
     /// The leader has looked around: `present` are those that answer.
     pub fn review_term(&mut self, now: UTime, present: &[String]) {
         let ranks = self.map.ranks.iter();

@@ -86,6 +86,8 @@ pub struct Monitor {
     early: Vec<Input<()>>,
     /// The last turn has left work for the next one.
     has_deferred: bool,
+    /// This monitor has dropped requests of others. They repeat those, and it takes them again, only in a new term.
+    needs_new_term: bool,
     has_started: bool,
     /// The driver has asked the monitor to stop. It commits at most one more entry.
     is_stopping: bool,
@@ -117,6 +119,7 @@ impl Monitor {
             pool_ops: Default::default(),
             early: Vec::new(),
             has_deferred: false,
+            needs_new_term: false,
             has_started: false,
             is_stopping: false,
             exit_at: None,
@@ -444,6 +447,7 @@ impl Monitor {
 
     /// Another leader's entry has replaced this monitor's, so the requests in it have to run again.
     fn on_proposal_lost(&mut self) {
+        self.needs_new_term = true;
         self.proposer.take_in_flight();
         self.forwarder.retry(&mut self.proposer);
     }
@@ -508,14 +512,13 @@ impl Monitor {
             Some(Role::Electing) => {}
             Some(Role::Leader) => {
                 if !self.cx.services.mon.leads() {
-                    self.reload_services();
-                    self.forget_callers();
-                    self.cx.services.mon.review_term(now.wall, &self.cx.log.present(now.mono));
+                    self.begin_term();
                 }
                 self.cx.services.osd.forget_beacons();
                 self.forwarder.retry(&mut self.proposer);
             }
             Some(Role::Follower(leader, _)) => {
+                self.needs_new_term = true;
                 self.proposer.drop_staged();
                 if self.proposer.is_unfinished() {
                     self.cx.log.end_reservation();
@@ -526,7 +529,21 @@ impl Monitor {
                 self.peers.send_wish(&mut self.cx);
             }
         }
+        if self.needs_new_term && self.cx.leads() && self.cx.log.is_idle() {
+            self.begin_term();
+            self.forwarder.retry(&mut self.proposer);
+        }
         self.forwarder.send_requests(&mut self.cx, &mut self.proposer);
+    }
+
+    /// Stages a new term, and starts from the committed state.
+    fn begin_term(&mut self) {
+        self.reload_services();
+        self.forget_callers();
+        let Context { now, log, services, .. } = &mut self.cx;
+        services.mon.end_term();
+        services.mon.review_term(now.wall, &log.present(now.mono));
+        self.needs_new_term &= !log.is_idle();
     }
 
     fn resend_to(&mut self, name: &str) {

@@ -259,3 +259,13 @@ fn a_command_that_stalls_every_leader_causes_at_most_two_elections() {
     };
     assert_eq!([500, 2000].map(elections), [(0, 0), (0, 2)]);
 }
+
+#[test]
+fn a_forwarded_request_runs_again_when_its_leader_returns_without_its_entry() {
+    let mut quorum = Quorum::new();
+    // The second leader drops the entry, and is replaced before it commits its term.
+    quorum.stalls = [(EPOCH, 1200), ("quorum/term", 5000)].into();
+    (0..3).for_each(|client| quorum.ask(client));
+    quorum.run(Duration::from_secs(10));
+    assert_eq!((quorum.stalls.len(), quorum.unanswered()), (0, 0));
+}
