@@ -435,6 +435,17 @@ impl CrushMap {
         Some(parent.item_weight(parent.position(item)?))
     }
 
+    /// [`CrushMap::item_weight`] of every item that some bucket holds.
+    pub fn item_weights(&self) -> BTreeMap<i32, u32> {
+        let mut weights = BTreeMap::new();
+        for bucket in self.all_buckets() {
+            for (at, item) in bucket.items.iter().enumerate() {
+                weights.entry(*item).or_insert(bucket.item_weight(at));
+            }
+        }
+        weights
+    }
+
     /// Whether `item` is `root` or somewhere below it.
     pub fn subtree_contains(&self, root: i32, item: i32) -> bool {
         let mut open = vec![root];

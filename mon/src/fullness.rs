@@ -176,22 +176,37 @@ fn reached_quota(pool: &PgPool, has: &ObjectStatSum) -> Option<String> {
 ///
 /// An OSD's share of new data follows from its weight only if the pool has very many PGs. So the share of the PGs that
 /// it really has is taken into account too. An erasure-coded pool leaves space for the overlay of the new data.
-pub fn pool_available(s: &Services, pool: PoolId) -> u64 {
-    let map = s.osd.map();
-    let Some(settings) = map.pool(pool) else { return 0 };
-    let weights = placement::rule_weights(s.osd.crush(), settings.crush_rule as u32, |osd| {
-        if map.is_in(osd) { map.weight_of(osd) } else { 0 }
-    });
-    let (total, rate) = (weights.values().sum::<f64>(), settings.raw_used_rate());
-    let by_weight = weights.iter().map(|(osd, weight)| (*osd, weight * rate / total));
-    let data_chunks = f64::from(settings.pg_num) * settings.data_chunk_count() as f64;
-    let share = |(osd, pgs)| (osd, f64::from(pgs) / data_chunks);
-    let by_pgs = s.stats.shares.of(pool).map(share);
-    let (full, with_overlay) = (FullRatios::of(map).full, settings.planned_used_rate() / rate);
-    let available = |(osd, share): (OsdId, f64)| {
-        let stat = s.stats.space_of(osd).filter(|stat| stat.total > 0 && share > 0.0)?;
-        let free = stat.available.saturating_sub(free_at(full, stat.total));
-        Some((free as f64 / (share * with_overlay)) as u64)
-    };
-    by_weight.chain(by_pgs).filter_map(available).min().unwrap_or(0)
+pub struct MaxAvail<'a> {
+    services: &'a Services,
+    /// The limit by weights, which pools of one rule and one redundancy share.
+    by_weight: BTreeMap<(u8, [u64; 2]), Option<u64>>,
+}
+
+impl<'a> MaxAvail<'a> {
+    pub fn new(services: &'a Services) -> Self {
+        Self { services, by_weight: BTreeMap::new() }
+    }
+
+    pub fn of(&mut self, pool: PoolId) -> u64 {
+        let (s, map) = (self.services, self.services.osd.map());
+        let Some(settings) = map.pool(pool) else { return 0 };
+        let (full, rate) = (FullRatios::of(map).full, settings.raw_used_rate());
+        let with_overlay = settings.planned_used_rate() / rate;
+        let available = |(osd, share): (OsdId, f64)| {
+            let stat = s.stats.space_of(osd).filter(|stat| stat.total > 0 && share > 0.0)?;
+            let free = stat.available.saturating_sub(free_at(full, stat.total));
+            Some((free as f64 / (share * with_overlay)) as u64)
+        };
+        let key = (settings.crush_rule, [rate, with_overlay].map(f64::to_bits));
+        let by_weight = *self.by_weight.entry(key).or_insert_with(|| {
+            let reweight = |osd| if map.is_in(osd) { map.weight_of(osd) } else { 0 };
+            let weights = placement::rule_weights(s.osd.crush(), key.0.into(), reweight);
+            let total: f64 = weights.values().sum();
+            let shares = weights.iter().map(|(osd, weight)| (*osd, weight * rate / total));
+            shares.filter_map(available).min()
+        });
+        let data_chunks = f64::from(settings.pg_num) * settings.data_chunk_count() as f64;
+        let share = |(osd, pgs)| (osd, f64::from(pgs) / data_chunks);
+        s.stats.shares.of(pool).map(share).filter_map(available).chain(by_weight).min().unwrap_or(0)
+    }
 }

@@ -6,7 +6,7 @@ mod pools;
 
 use crate::autoscaler;
 use crate::disk_room;
-pub use crate::fullness::{pool_available, set_full_states};
+pub use crate::fullness::set_full_states;
 pub use crate::health_check::{Check, Severity};
 use crate::health_mutes::Mutes;
 use crate::health_scrubs;

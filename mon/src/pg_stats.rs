@@ -1,6 +1,7 @@
 //! What OSDs report of themselves and of the PGs they lead. Soft state: a monitor that starts knows of no
 //! PG and no OSD how it is until it reports again, only how much there was ([`kept`]).
 
+mod counts;
 pub mod history;
 pub mod images;
 pub mod index;
@@ -386,6 +387,22 @@ impl PgStats {
         counts
     }
 
+    /// For each pool, the number of its PGs in each state. Those that have not reported have the state 0.
+    pub fn by_pool_and_state(&self, map: &OsdMap) -> BTreeMap<PoolId, BTreeMap<u64, u64>> {
+        let counts = self.index.by_pool_and_state(map);
+        let of_pool = |(id, pool): (&PoolId, &maps::PgPool)| {
+            let own = counts.range((*id, 0)..=(*id, u64::MAX));
+            let mut states: BTreeMap<u64, u64> =
+                own.map(|((_, state), count)| (*state, u64::from(*count))).collect();
+            let unknown = u64::from(pool.pg_num).saturating_sub(states.values().sum());
+            if unknown > 0 {
+                *states.entry(0).or_default() += unknown;
+            }
+            (*id, states)
+        };
+        map.pools.iter().map(of_pool).collect()
+    }
+
     /// Sum over one pool, or all. Of PGs that have not reported, what they had when this monitor ran
     /// last.
     pub fn sum(&self, map: &OsdMap, pool: Option<PoolId>) -> PoolSum {
@@ -422,18 +439,6 @@ impl PgStats {
             sum.available += osd.available;
         }
         sum
-    }
-
-    /// How many PGs each OSD has in acting sets.
-    pub fn pgs_per_osd(&self, map: &OsdMap) -> BTreeMap<u32, u64> {
-        let mut counts = BTreeMap::new();
-        for (_, stat) in self.all(map) {
-            let Some(stat) = stat else { continue };
-            for osd in present(&stat.up) {
-                *counts.entry(osd.0).or_default() += 1;
-            }
-        }
-        counts
     }
 }
 
@@ -632,6 +637,10 @@ pub(crate) mod tests {
                 walked.entry(stat.map_or(0, |stat| stat.state)).or_default().insert(pg);
             }
             assert_eq!(stats.by_state(&map).len(), walked.len());
+            let counts = walked.iter().map(|(state, pgs)| (*state, pgs.len() as u64));
+            assert_eq!(stats.by_pool_and_state(&map)[&POOL], counts.collect());
+            let reported = stats.all(&map).filter(|(_, stat)| stat.is_some());
+            assert_eq!(stats.shares.on(OsdId(0)), reported.count() as u64);
             for (state, count) in stats.by_state(&map) {
                 assert_eq!(count, walked[&state].len());
                 assert_eq!(

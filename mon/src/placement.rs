@@ -92,8 +92,9 @@ pub fn rule_weights(
     rule: u32,
     reweight: impl Fn(OsdId) -> u32,
 ) -> BTreeMap<OsdId, f64> {
+    let weights = map.item_weights();
     let share = |osd: OsdId| {
-        let weight = map.item_weight(osd.0 as i32).unwrap_or(0) as f64 / 65536.0;
+        let weight = weights.get(&(osd.0 as i32)).copied().unwrap_or(0) as f64 / 65536.0;
         (osd, weight * reweight(osd) as f64 / 65536.0)
     };
     rule_osds(map, rule).map(share).collect()

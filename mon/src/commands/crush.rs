@@ -300,14 +300,13 @@ impl Usage {
 }
 
 fn usage(s: &Services, osds: impl IntoIterator<Item = u32>) -> Usage {
-    let counts = s.stats.pgs_per_osd(s.osd.map());
     let mut sum = Usage::default();
     for osd in osds {
         let stat = s.stats.osds.get(&osd).copied().unwrap_or_default();
         sum.total += stat.total;
         sum.used += stat.used;
         sum.avail += stat.available;
-        sum.pgs += counts.get(&osd).copied().unwrap_or(0);
+        sum.pgs += s.stats.shares.on(OsdId(osd));
     }
     sum
 }

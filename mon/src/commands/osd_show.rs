@@ -234,7 +234,9 @@ fn info(cx: &mut Cx<'_>, args: &Args) -> Outcome {
         None => osds.iter().map(|o| map.dump_osd(*o)).collect(),
     };
     let plain = || {
-        let wanted = |line: &&str| osds.iter().any(|o| line.starts_with(&format!("osd.{o} ")));
+        let id_in = |line: &str| line.strip_prefix("osd.")?.split_once(' ')?.0.parse().ok();
+        let wanted =
+            |line: &&str| id_in(line).is_some_and(|id| osds.binary_search(&OsdId(id)).is_ok());
         map.print().lines().filter(wanted).map(|l| format!("{l}\n")).collect()
     };
     answer(args, json, plain)
@@ -390,12 +392,8 @@ fn blocked_by(cx: &mut Cx<'_>, args: &Args) -> Outcome {
 fn utilization(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let s = &*cx.services;
     let map = s.osd.map();
-    let counts = s.stats.pgs_per_osd(map);
-    let per: Vec<(u32, u64)> = map
-        .osds()
-        .filter(|o| map.is_in(*o))
-        .map(|o| (o.0, counts.get(&o.0).copied().unwrap_or(0)))
-        .collect();
+    let per: Vec<(u32, u64)> =
+        map.osds().filter(|o| map.is_in(*o)).map(|o| (o.0, s.stats.shares.on(o))).collect();
     let n = per.len().max(1) as f64;
     let avg = per.iter().map(|(_, c)| *c as f64).sum::<f64>() / n;
     let deviation = (per.iter().map(|(_, c)| (*c as f64 - avg).powi(2)).sum::<f64>() / n).sqrt();

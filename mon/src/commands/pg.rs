@@ -231,7 +231,6 @@ fn trimming(s: &Services) -> BTreeMap<u32, (u64, u64)> {
 
 fn osds_json(s: &Services) -> Vec<Value> {
     let trimming = trimming(s);
-    let counts = s.stats.pgs_per_osd(s.osd.map());
     s.stats
         .osds
         .iter()
@@ -240,7 +239,7 @@ fn osds_json(s: &Services) -> Vec<Value> {
             let (queued, active) = trimming.get(id).copied().unwrap_or_default();
             json!({
                 "osd": id, "up_from": o.up_from.0, "seq": o.sequence,
-                "num_pgs": counts.get(id).copied().unwrap_or(0), "num_osds": 1,
+                "num_pgs": s.stats.shares.on(OsdId(*id)), "num_osds": 1,
                 "num_per_pool_osds": 1, "num_per_pool_omap_osds": 1, "kb": o.total >> 10,
                 "kb_used": o.used >> 10, "kb_used_data": o.used >> 10, "kb_used_omap": 0,
                 "kb_used_meta": 0, "kb_avail": o.available >> 10,
@@ -494,11 +493,9 @@ fn osds_table(s: &Services) -> String {
     {
         table = table.column(heading, Left, Right);
     }
-    let pgs = s.stats.pgs_per_osd(s.osd.map());
-    let all = all(s);
     for (id, o) in s.stats.osds.iter().rev() {
         let peers: Vec<u32> = s.stats.osds.keys().filter(|p| *p != id).copied().collect();
-        let primaries = all.iter().filter(|p| p.acting_primary.is_some_and(|a| a.0 == *id)).count();
+        let primaries = s.stats.index.led_by(OsdId(*id)).count();
         table.row([
             id.to_string(),
             bytes(o.used),
@@ -506,7 +503,7 @@ fn osds_table(s: &Services) -> String {
             bytes(o.used),
             bytes(o.total),
             list(peers),
-            pgs.get(id).copied().unwrap_or(0).to_string(),
+            s.stats.shares.on(OsdId(*id)).to_string(),
             primaries.to_string(),
         ]);
     }
@@ -635,7 +632,11 @@ fn debug(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let s = &*cx.services;
     let found = match args.need("debugop")?.as_str() {
         "unfound_objects_exist" => s.stats.sum(s.osd.map(), None).counts.num_objects_unfound > 0,
-        _ => all(s).iter().any(|pg| pg.state & pg_state::DEGRADED != 0),
+        _ => s
+            .stats
+            .with_state(s.osd.map(), |state| state & pg_state::DEGRADED != 0)
+            .next()
+            .is_some(),
     };
     Ok(Reply::data(if found { "TRUE" } else { "FALSE" }))
 }

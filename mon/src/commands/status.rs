@@ -382,12 +382,12 @@ impl PoolSpace {
 
 /// Each pool, with the bytes on devices that it takes for each byte of a client.
 pub fn pool_spaces(s: &Services) -> Vec<(PoolSpace, f64)> {
-    let map = s.osd.map();
+    let (map, mut available) = (s.osd.map(), crate::fullness::MaxAvail::new(s));
     map.pools
         .iter()
         .map(|(id, pool)| {
             let sum = s.stats.sum(map, Some(*id));
-            let max_avail = health::pool_available(s, *id);
+            let max_avail = available.of(*id);
             let space = PoolSpace {
                 name: map.pool_name(*id).unwrap_or_default().to_owned(),
                 id: id.0,

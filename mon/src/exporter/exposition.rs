@@ -34,19 +34,24 @@ impl Metric<'_> {
     pub fn add(&mut self, labels: &[(&str, &str)], value: f64) {
         self.out.push_str(&self.name);
         for (index, (label, text)) in labels.iter().enumerate() {
-            let _ = write!(self.out, "{}{label}=\"", if index == 0 { '{' } else { ',' });
-            for c in text.chars() {
-                match c {
-                    '\\' => self.out.push_str("\\\\"),
-                    '"' => self.out.push_str("\\\""),
-                    '\n' => self.out.push_str("\\n"),
-                    c => self.out.push(c),
-                }
+            self.out.push(if index == 0 { '{' } else { ',' });
+            self.out.push_str(label);
+            self.out.push_str("=\"");
+            if text.bytes().any(|byte| matches!(byte, b'\\' | b'"' | b'\n')) {
+                self.out.push_str(
+                    &text.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n"),
+                );
+            } else {
+                self.out.push_str(text);
             }
             self.out.push('"');
         }
-        let end = if labels.is_empty() { "" } else { "}" };
-        let _ = writeln!(self.out, "{end} {value}");
+        self.out.push_str(if labels.is_empty() { " " } else { "} " });
+        // Nearly all values are whole, and an integer is much quicker to format.
+        let _ = match value as u64 {
+            whole if whole as f64 == value => writeln!(self.out, "{whole}"),
+            _ => writeln!(self.out, "{value}"),
+        };
     }
 }
 

@@ -183,8 +183,7 @@ fn osds(s: &Services, out: &mut Exposition) {
     let used = |osd| Some(s.stats.space_of(osd)?.used as f64);
     each("ceph_osd_stat_bytes", "gauge", "Size of the OSD's store.", &total);
     each("ceph_osd_stat_bytes_used", "gauge", "Used space.", &used);
-    let pgs = s.stats.pgs_per_osd(map);
-    let pgs = |osd: OsdId| Some(pgs.get(&osd.0).copied().unwrap_or_default() as f64);
+    let pgs = |osd: OsdId| Some(s.stats.shares.on(osd) as f64);
     each("ceph_osd_numpg", "gauge", "Placement groups.", &pgs);
     let recovered = |osd| Some(s.stats.led_by(osd).recovered as f64);
     each("ceph_osd_recovery_ops", "counter", "Objects recovered or backfilled.", &recovered);
@@ -346,13 +345,8 @@ fn pools(s: &Services, out: &mut Exposition) {
 }
 
 fn pgs(s: &Services, out: &mut Exposition) {
-    let map = s.osd.map();
-    let mut counts: BTreeMap<_, BTreeMap<u64, u64>> =
-        map.pools.keys().map(|id| (id.to_string(), BTreeMap::new())).collect();
-    for (pg, stat) in s.stats.all(map) {
-        let states = counts.entry(pg.pool.to_string()).or_default();
-        *states.entry(stat.map_or(0, |stat| stat.state)).or_default() += 1;
-    }
+    let counts = s.stats.by_pool_and_state(s.osd.map()).into_iter();
+    let counts: BTreeMap<_, _> = counts.map(|(pool, states)| (pool.to_string(), states)).collect();
     let add = |metric: &mut Metric<'_>, is_wanted: &dyn Fn(u64) -> bool| {
         for (pool, states) in &counts {
             let count: u64 = states.iter().filter(|(st, _)| is_wanted(**st)).map(|(_, n)| n).sum();

@@ -9,7 +9,6 @@ use crate::pg_stats::{pg_state, state_name};
 use crate::services::Services;
 use crate::text::number;
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
 use types::{OsdId, UTime};
 
 /// Lines of detail of one check: the first say what it is about.
@@ -131,7 +130,6 @@ fn pgs(s: &Services) -> Value {
 /// Buckets and OSDs as `ceph osd tree` has them, and behind them OSDs that have no place.
 fn osds(s: &Services) -> Value {
     let (map, crush) = (s.osd.map(), s.osd.crush());
-    let pgs = s.stats.pgs_per_osd(map);
     let osd_json = |osd: OsdId, depth: usize| {
         let (is_up, io) = (map.is_up(osd), s.stats.osd_io(osd));
         let space = s.stats.space_of(osd).copied().unwrap_or_default();
@@ -145,7 +143,7 @@ fn osds(s: &Services) -> Value {
             "in": map.is_in(osd),
             "total_bytes": space.total,
             "used_bytes": space.used,
-            "pgs": pgs.get(&osd.0).copied().unwrap_or_default(),
+            "pgs": s.stats.shares.on(osd),
             "reads_per_second": io.reads,
             "writes_per_second": io.writes,
             "commit_us": said.map(|stat| stat.commit_latency_us),
@@ -181,11 +179,14 @@ fn osds(s: &Services) -> Value {
 
 fn pools(s: &Services) -> Value {
     let map = s.osd.map();
-    let mut clean: BTreeMap<i64, u64> = BTreeMap::new();
-    for (pg, stat) in s.stats.all(map) {
-        let is_clean = stat.is_some_and(|stat| stat.state & pg_state::CLEAN != 0);
-        *clean.entry(pg.pool.0).or_default() += u64::from(is_clean);
-    }
+    let states = s.stats.by_pool_and_state(map);
+    let clean = |pool| -> u64 {
+        states[&pool]
+            .iter()
+            .filter(|(state, _)| *state & pg_state::CLEAN != 0)
+            .map(|(_, n)| n)
+            .sum()
+    };
     let pool = |(space, _): (crate::commands::PoolSpace, f64)| {
         let id = types::PoolId(space.id);
         let io = s.stats.client_io(Some(id));
@@ -199,7 +200,7 @@ fn pools(s: &Services) -> Value {
             "copies": map.pool(id).map(|pool| pool.size),
             "erasure": map.erasure_shape(id).map(|(k, m)| json!({"k": k, "m": m})),
             "pgs": space.pgs,
-            "clean_pgs": clean.get(&space.id).copied().unwrap_or_default(),
+            "clean_pgs": clean(id),
             "objects": space.objects,
             "stored_bytes": space.stored,
             "used_bytes": space.used,

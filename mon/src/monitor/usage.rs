@@ -20,7 +20,7 @@ pub fn statfs(services: &Services, msg: &Message) -> Result<Message, DecodeError
     if let Some(pool) = q.pool {
         let rate = services.osd.map().pool(pool).map_or(1.0, |p| p.raw_used_rate());
         reply.kb_used = (sum.raw() as f64 / rate) as u64 >> 10;
-        reply.kb_avail = crate::health::pool_available(services, pool) >> 10;
+        reply.kb_avail = crate::fullness::MaxAvail::new(services).of(pool) >> 10;
         reply.kb = reply.kb_used + reply.kb_avail;
     }
     Ok(reply.into_message(msg.tid))

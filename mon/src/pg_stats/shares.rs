@@ -1,11 +1,14 @@
 //! How many PGs of each pool the map places on each OSD, as their primaries have reported.
 
+use super::counts::Counts;
 use super::{PgStat, present};
-use std::collections::BTreeMap;
 use types::{OsdId, PoolId};
 
 #[derive(Debug, Default)]
-pub struct Shares(BTreeMap<(PoolId, OsdId), u32>);
+pub struct Shares {
+    by_pool: Counts<(PoolId, OsdId)>,
+    by_osd: Counts<OsdId>,
+}
 
 impl Shares {
     /// The report of one PG of `pool` changes.
@@ -15,19 +18,23 @@ impl Shares {
             return;
         }
         for osd in present(new) {
-            *self.0.entry((pool, osd)).or_default() += 1;
+            self.by_pool.add((pool, osd));
+            self.by_osd.add(osd);
         }
         for osd in present(old) {
-            match self.0.get_mut(&(pool, osd)) {
-                Some(count) if *count > 1 => *count -= 1,
-                _ => drop(self.0.remove(&(pool, osd))),
-            }
+            self.by_pool.remove((pool, osd));
+            self.by_osd.remove(osd);
         }
+    }
+
+    /// The number of PGs of all pools on an OSD.
+    pub fn on(&self, osd: OsdId) -> u64 {
+        self.by_osd.get(&osd).copied().unwrap_or(0).into()
     }
 
     /// Each OSD that has PGs of `pool`, with their number.
     pub fn of(&self, pool: PoolId) -> impl Iterator<Item = (OsdId, u32)> {
-        let all = self.0.range((pool, OsdId(0))..=(pool, OsdId(u32::MAX)));
+        let all = self.by_pool.range((pool, OsdId(0))..=(pool, OsdId(u32::MAX)));
         all.map(|((_, osd), count)| (*osd, *count))
     }
 }
