@@ -41,6 +41,11 @@ impl Budget {
         is_spent
     }
 
+    /// Has the monitor take another turn at once.
+    pub fn ask_for_turn(&self) {
+        self.0.has_deferred.set(true);
+    }
+
     /// Whether work has been deferred since the last call.
     pub fn take_deferred(&self) -> bool {
         self.0.has_deferred.take()

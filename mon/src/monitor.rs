@@ -7,6 +7,7 @@
 //! | `publisher` | subscriptions, and the pace at which OSDs get maps |
 //! | `osd_gate` | the OSDs whose maps are not known to be of this monitor's history |
 //! | `health` | when health is evaluated and logged |
+//! | `listings` | the command whose output takes several turns |
 //! | `nvmeof` | the beacons of NVMe-oF gateways, and the commands that wait for them |
 //! | `peers` | sessions with the other monitors, and state transfers |
 //!
@@ -19,6 +20,7 @@ mod dispatch;
 mod files;
 mod forwarder;
 mod health;
+mod listings;
 mod nvmeof;
 mod osd_gate;
 mod osd_messages;
@@ -81,6 +83,7 @@ pub struct Monitor {
     probes: probes::Probes,
     relay: volumes::Relay,
     nvmeof: nvmeof::Dispatcher,
+    listings: listings::Listings,
     pool_ops: pool_ops::PoolOps,
     /// Connections that were accepted before the monitor could authenticate them.
     early: Vec<Input<()>>,
@@ -116,6 +119,7 @@ impl Monitor {
             probes: Default::default(),
             relay: Default::default(),
             nvmeof: Default::default(),
+            listings: Default::default(),
             pool_ops: Default::default(),
             early: Vec::new(),
             has_deferred: false,
@@ -553,6 +557,7 @@ impl Monitor {
     fn forget_callers(&mut self) {
         self.relay = Default::default();
         self.nvmeof = Default::default();
+        self.listings = Default::default();
         self.proposer.drop_remote_requests();
         self.cx.remove_callers(|_| true);
     }
@@ -614,6 +619,7 @@ impl Monitor {
             files::review_daemons(&mut self.cx, &mut self.probes);
             let mut finished = self.relay.run(&self.cx);
             finished.extend(self.nvmeof.run(&mut self.cx));
+            finished.extend(self.listings.run(&self.cx));
             self.complete(finished);
         }
         if self.cx.services.has_staged() {

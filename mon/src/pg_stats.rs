@@ -20,8 +20,8 @@ pub use messenger::messages::internal::{PgStat, SlowOps};
 use messenger::messages::op_totals::OpsDone;
 use progress::{Completed, Progress};
 use rates::{ClientIo, Rates};
-use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
 use types::node::KvChange;
 use types::time::Now;
 use types::{Epoch, OsdId, PgId, PoolId, UTime};
@@ -86,7 +86,8 @@ impl Extent {
 pub struct PgStats {
     /// Those that have reported.
     pub osds: BTreeMap<u32, OsdStat>,
-    pgs: BTreeMap<PgId, PgStat>,
+    /// Each is shared with the snapshots that have it.
+    pgs: BTreeMap<PgId, Rc<PgStat>>,
     /// What clients did, as the OSD that leads the PG counted it last: it begins anew when that starts,
     /// what `pgs` has does not.
     counters: BTreeMap<PgId, (OsdId, ClientIo)>,
@@ -186,7 +187,8 @@ impl PgStats {
             // Since when is not known.
             _ => ClientIo::default(),
         };
-        let known = self.pgs.get(&stat.pgid).or_else(|| self.kept.pgs.get(&stat.pgid));
+        let known =
+            self.pgs.get(&stat.pgid).map(Rc::as_ref).or_else(|| self.kept.pgs.get(&stat.pgid));
         if let Some(known) = known {
             let (before, sum) = (&known.sum, &mut stat.sum);
             if stat.uncounted {
@@ -214,7 +216,7 @@ impl PgStats {
 
     /// Changes or forgets what is known of a PG, and all that follows from it.
     fn replace(&mut self, pg: PgId, new: Option<PgStat>) {
-        let (old, kept) = (self.pgs.get(&pg), self.kept.pgs.remove(&pg));
+        let (old, kept) = (self.pgs.get(&pg).map(Rc::as_ref), self.kept.pgs.remove(&pg));
         let sum = self.sums.entry(pg.pool).or_default();
         sum.subtract(old.or(kept.as_ref()).map(PoolSum::of).unwrap_or_default());
         sum.add(new.as_ref().map(PoolSum::of).unwrap_or_default());
@@ -223,7 +225,7 @@ impl PgStats {
         self.index.replace(pg, old, new.as_ref());
         self.shares.replace(pg.pool, old, new.as_ref());
         match new {
-            Some(stat) => self.pgs.insert(pg, stat),
+            Some(stat) => self.pgs.insert(pg, Rc::new(stat)),
             None => self.pgs.remove(&pg),
         };
     }
@@ -272,7 +274,7 @@ impl PgStats {
     }
     /// What is kept for the next start.
     pub fn stage(&mut self, out: &mut Vec<KvChange>) {
-        let led_by = |osd| self.index.led_by(osd).map(|pg| self.pgs[pg].clone()).collect();
+        let led_by = |osd| self.index.led_by(osd).map(|pg| PgStat::clone(&self.pgs[pg])).collect();
         self.kept.stage(&self.osds, led_by, out);
     }
 
@@ -285,7 +287,8 @@ impl PgStats {
         }
         let beyond = self.sums.keys().flat_map(|pool| {
             let range = pgs_from(*pool, extent.pg_nums.get(pool).copied().unwrap_or(0));
-            self.pgs.range(range.clone()).chain(self.kept.pgs.range(range)).map(|(pg, _)| *pg)
+            let reported = self.pgs.range(range.clone()).map(|(pg, _)| *pg);
+            reported.chain(self.kept.pgs.range(range).map(|(pg, _)| *pg))
         });
         for pg in beyond.collect::<Vec<_>>() {
             self.replace(pg, None);
@@ -301,20 +304,20 @@ impl PgStats {
     }
 
     /// What is known of a PG, with `stale` added when the one who reported it is gone.
-    pub fn pg(&self, map: &OsdMap, pg: PgId) -> Option<Cow<'_, PgStat>> {
+    pub fn pg(&self, map: &OsdMap, pg: PgId) -> Option<Rc<PgStat>> {
         self.pgs.get(&pg).map(|stat| as_of(map, stat))
     }
 
     /// What the PG's primary has said last to this monitor.
     pub fn reported(&self, pg: PgId) -> Option<&PgStat> {
-        self.pgs.get(&pg)
+        self.pgs.get(&pg).map(Rc::as_ref)
     }
 
     /// Every PG that the map says there is.
     pub fn all<'a>(
         &'a self,
         map: &'a OsdMap,
-    ) -> impl Iterator<Item = (PgId, Option<Cow<'a, PgStat>>)> + 'a {
+    ) -> impl Iterator<Item = (PgId, Option<Rc<PgStat>>)> + 'a {
         // Side by side: looking for each of a million takes ten times as long.
         map.pools.keys().flat_map(move |pool| {
             let mut known = self.of_pool(*pool).peekable();
@@ -325,7 +328,7 @@ impl PgStats {
         })
     }
 
-    fn of_pool(&self, pool: PoolId) -> impl Iterator<Item = (&PgId, &PgStat)> {
+    fn of_pool(&self, pool: PoolId) -> impl Iterator<Item = (&PgId, &Rc<PgStat>)> {
         self.pgs.range(pgs_from(pool, 0))
     }
 
@@ -460,11 +463,11 @@ fn pgs_from(pool: PoolId, seed: u32) -> std::ops::RangeInclusive<PgId> {
 }
 
 /// What a PG's primary has said, with `stale` added when that is gone.
-fn as_of<'a>(map: &OsdMap, stat: &'a PgStat) -> Cow<'a, PgStat> {
+fn as_of(map: &OsdMap, stat: &Rc<PgStat>) -> Rc<PgStat> {
     if stat.acting_primary.is_some_and(|primary| map.is_up(primary)) {
-        return Cow::Borrowed(stat);
+        return stat.clone();
     }
-    Cow::Owned(PgStat { state: stat.state | pg_state::STALE, ..stat.clone() })
+    Rc::new(PgStat { state: stat.state | pg_state::STALE, ..PgStat::clone(stat) })
 }
 
 /// Sums over the PGs of a pool or of the cluster.
@@ -620,7 +623,7 @@ pub(crate) mod tests {
         let mut below = |end: u32| rng.next_u32() % end;
         let (mut map, mut stats) = (map(), PgStats::default());
         report(&mut stats, 1, Some(0), 0);
-        let model = stats.pgs[&PG].clone();
+        let model = PgStat::clone(&stats.pgs[&PG]);
         for _ in 0..60 {
             map.pools.get_mut(&POOL).unwrap().pg_num = 1 + below(3 * BLOCK);
             stats.on_map(&map);

@@ -3,7 +3,7 @@
 use crate::auth_service::AuthService;
 use crate::autoscaler_state::Autoscaler;
 use crate::balancer::Balancer;
-use crate::budget::Budget;
+use crate::budget::{Budget, Job};
 use crate::clock_jumps::{ClockJumps, Jump};
 use crate::config_service::ConfigService;
 use crate::crashes::Crashes;
@@ -54,6 +54,8 @@ pub struct Services {
     pub rbd_tasks: rbd_tasks::Queue,
     pub balancer: Balancer,
     pub autoscaler: Autoscaler,
+    /// The rest of the output of the command that has just run.
+    pub listing: Option<Job<String>>,
     /// What commands have OSDs do: sent when the command has been carried out.
     pub orders: Vec<(OsdId, Order)>,
 }

@@ -123,6 +123,7 @@ pub enum Align {
 #[derive(Debug, Default)]
 pub struct Table {
     columns: Vec<(String, Align, Align)>,
+    widths: Vec<usize>,
     rows: Vec<Vec<String>>,
 }
 
@@ -130,6 +131,7 @@ impl Table {
     /// `head` and `cells` say how the heading and the cells are aligned.
     pub fn column(mut self, heading: &str, head: Align, cells: Align) -> Self {
         self.columns.push((heading.to_owned(), head, cells));
+        self.widths.push(heading.chars().count());
         self
     }
 
@@ -137,36 +139,37 @@ impl Table {
     pub fn row(&mut self, cells: impl IntoIterator<Item = String>) {
         let mut row: Vec<String> = cells.into_iter().take(self.columns.len()).collect();
         row.resize(self.columns.len(), String::new());
+        for (width, cell) in self.widths.iter_mut().zip(&row) {
+            *width = cell.chars().count().max(*width);
+        }
         self.rows.push(row);
     }
 
     /// All lines, each ended by a newline.
     pub fn render(&self) -> String {
-        let widths: Vec<usize> = (0..self.columns.len())
-            .map(|i| {
-                let cells = self.rows.iter().map(|row| row[i].chars().count()).max().unwrap_or(0);
-                cells.max(self.columns[i].0.chars().count())
-            })
-            .collect();
-        let mut out = String::new();
-        let mut line = |cells: Vec<(&str, Align)>| {
-            for (i, (text, align)) in cells.into_iter().enumerate() {
-                if i > 0 {
-                    out.push_str("  ");
-                }
-                let width = widths[i];
-                match align {
-                    Align::Left => out.push_str(&format!("{text:<width$}")),
-                    Align::Right => out.push_str(&format!("{text:>width$}")),
-                }
-            }
-            out.push('\n');
-        };
-        line(self.columns.iter().map(|(h, a, _)| (h.as_str(), *a)).collect());
-        for row in &self.rows {
-            line(row.iter().zip(&self.columns).map(|(c, (_, _, a))| (c.as_str(), *a)).collect());
-        }
-        out
+        [self.heading()].into_iter().chain(self.rows.iter().map(|row| self.body(row))).collect()
+    }
+
+    /// The same, a line at a time.
+    pub fn into_lines(mut self) -> impl Iterator<Item = String> {
+        let rows = std::mem::take(&mut self.rows);
+        [self.heading()].into_iter().chain(rows.into_iter().map(move |row| self.body(&row)))
+    }
+
+    fn heading(&self) -> String {
+        self.line(self.columns.iter().map(|(heading, align, _)| (heading, *align)))
+    }
+
+    fn body(&self, row: &[String]) -> String {
+        self.line(row.iter().zip(self.columns.iter().map(|(.., align)| *align)))
+    }
+
+    fn line<'a>(&self, cells: impl Iterator<Item = (&'a String, Align)>) -> String {
+        let padded = cells.zip(&self.widths).map(|((text, align), width)| match align {
+            Align::Left => format!("{text:<width$}"),
+            Align::Right => format!("{text:>width$}"),
+        });
+        padded.collect::<Vec<_>>().join("  ") + "\n"
     }
 }
 

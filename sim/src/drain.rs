@@ -168,7 +168,7 @@ impl Drain {
         services
             .stats
             .all(services.osd.map())
-            .filter_map(|(_, stat)| Some(stat?.into_owned()))
+            .filter_map(|(_, stat)| stat.as_deref().cloned())
             .collect()
     }
 

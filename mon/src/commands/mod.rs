@@ -20,6 +20,7 @@ pub(crate) mod fs;
 mod image_stats;
 mod iostat;
 mod key_rotation;
+mod listing;
 pub mod local;
 mod logs;
 mod mgr;
@@ -102,6 +103,11 @@ pub struct Cx<'a> {
 }
 
 pub type Handler = fn(&mut Cx<'_>, &Args) -> Outcome;
+
+/// Whether a command may leave a job for its output in [`Services::listing`].
+pub fn is_listing(args: &Args) -> bool {
+    ["pg dump", "pg ls"].iter().any(|start| args.prefix().starts_with(start))
+}
 
 /// Whether a command maps every PG. It then waits for [`OsdService::place_all_pgs`](crate::osd_service::OsdService).
 pub fn maps_all_pgs(args: &Args) -> bool {

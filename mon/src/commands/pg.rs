@@ -1,17 +1,18 @@
 //! Placement groups: `pg stat|dump|map|debug`.
 
+use super::listing::{Lists, Section, reply_with_sections};
 use super::osd::parse_pg;
 use super::table::{Spec, cmd};
-use super::{Args, Cx, Failure, Outcome, Reply, answer, answer_json};
-use crate::pg_stats::{PgStat, pg_state, present, state_name};
+use super::{Args, Cx, Failure, Format, Outcome, Reply, answer};
+use crate::pg_stats::{OsdStat, PgStat, pg_state, state_name};
 use crate::services::Services;
 use crate::text::{Align, Table, bytes, stamp};
 use maps::OsdMap;
 use maps::text::list;
 use messenger::messages::ObjectStatSum;
 use serde_json::{Value, json};
-use std::borrow::Cow;
 use std::collections::BTreeMap;
+use std::rc::Rc;
 use std::time::Duration;
 use types::{OsdId, PgId, PoolId, UTime};
 
@@ -139,11 +140,12 @@ fn unknown(pgid: PgId) -> PgStat {
     }
 }
 
-pub(super) fn all(s: &Services) -> Vec<PgStat> {
-    s.stats
-        .all(s.osd.map())
-        .map(|(pg, stat)| stat.map_or_else(|| unknown(pg), Cow::into_owned))
-        .collect()
+/// The reports of some PGs at one time.
+pub(super) type Pgs = Vec<Rc<PgStat>>;
+
+pub(super) fn all(s: &Services) -> Pgs {
+    let all = s.stats.all(s.osd.map());
+    all.map(|(pg, stat)| stat.unwrap_or_else(|| Rc::new(unknown(pg)))).collect()
 }
 
 fn primary(osd: Option<types::OsdId>) -> i64 {
@@ -167,7 +169,21 @@ fn snaps_to_trim(map: &OsdMap, p: &PgStat) -> u64 {
     map.snaps_to_trim(p.pgid.pool, &p.purged).id_count()
 }
 
-pub(super) fn pg_json(map: &OsdMap, p: &PgStat) -> Value {
+pub(super) fn pgs_json(s: &Services, pgs: Pgs, lists: &mut Lists) -> Value {
+    let map = s.osd.map().clone();
+    lists.add(pgs.into_iter().map(move |pg| pg_json(&map, &pg)))
+}
+
+fn brief_json(p: Rc<PgStat>) -> Value {
+    let ids = |osds: &[OsdId]| osds.iter().map(|osd| osd.0).collect::<Vec<_>>();
+    json!({
+        "pgid": p.pgid.to_string(), "state": state_name(p.state), "up": ids(&p.up),
+        "acting": ids(&p.acting), "up_primary": primary(p.up_primary),
+        "acting_primary": primary(p.acting_primary),
+    })
+}
+
+fn pg_json(map: &OsdMap, p: &PgStat) -> Value {
     let size = map.pool(p.pgid.pool).map_or(0, |pool| pool.size);
     let sum = ObjectStatSum { num_object_copies: p.sum.num_objects * i64::from(size), ..p.sum };
     let at = since(p);
@@ -218,94 +234,104 @@ fn pools_json(s: &Services) -> Vec<Value> {
 }
 
 /// For each primary, how many of its PGs have snapshots to trim, and how many are trimming.
-fn trimming(s: &Services) -> BTreeMap<u32, (u64, u64)> {
-    let mut counts = BTreeMap::<u32, (u64, u64)>::new();
+type Trimming = BTreeMap<u32, (u64, u64)>;
+
+fn trimming(s: &Services) -> Trimming {
+    let mut counts = Trimming::new();
     for pg in s.stats.all(s.osd.map()).filter_map(|(_, stat)| stat) {
-        let Some(primary) = pg.acting_primary else { continue };
-        let (queued, active) = counts.entry(primary.0).or_default();
-        *queued += u64::from(snaps_to_trim(s.osd.map(), &pg) > 0);
-        *active += u64::from(pg.state & pg_state::SNAPTRIM != 0);
+        let queue = s.osd.map().removed_snaps_queue.get(&pg.pgid.pool);
+        let has_queue = queue.is_some_and(|queue| !pg.purged.contains_all(queue));
+        let is_trimming = pg.state & pg_state::SNAPTRIM != 0;
+        if let Some(primary) = pg.acting_primary.filter(|_| has_queue || is_trimming) {
+            let (queued, active) = counts.entry(primary.0).or_default();
+            *queued += u64::from(has_queue);
+            *active += u64::from(is_trimming);
+        }
     }
     counts
 }
 
-fn osds_json(s: &Services) -> Vec<Value> {
-    let trimming = trimming(s);
-    s.stats
-        .osds
-        .iter()
-        .map(|(id, o)| {
-            let peers: Vec<u32> = s.stats.osds.keys().filter(|p| *p != id).copied().collect();
-            let (queued, active) = trimming.get(id).copied().unwrap_or_default();
-            json!({
-                "osd": id, "up_from": o.up_from.0, "seq": o.sequence,
-                "num_pgs": s.stats.shares.on(OsdId(*id)), "num_osds": 1,
-                "num_per_pool_osds": 1, "num_per_pool_omap_osds": 1, "kb": o.total >> 10,
-                "kb_used": o.used >> 10, "kb_used_data": o.used >> 10, "kb_used_omap": 0,
-                "kb_used_meta": 0, "kb_avail": o.available >> 10,
-                "statfs": store_json(o.total, o.available, o.used, o.used), "hb_peers": peers,
-                "snap_trim_queue_len": queued, "num_snap_trimming": active, "num_shards_repaired": 0,
-                "op_queue_age_hist": {"histogram": [], "upper_bound": 1},
-                "perf_stat": {
-                    "commit_latency_ms": o.commit_latency_us / 1000,
-                    "apply_latency_ms": o.apply_latency_us / 1000,
-                    "commit_latency_ns": o.commit_latency_us as u64 * 1000,
-                    "apply_latency_ns": o.apply_latency_us as u64 * 1000,
-                },
-                // Round trips between OSDs are not measured.
-                "alerts": [], "network_ping_times": [],
-            })
+/// Each OSD that has reported, with its number of PGs and its heartbeat peers, for which all others stand.
+fn osd_rows(
+    s: &Services,
+) -> impl DoubleEndedIterator<Item = (u32, OsdStat, u64, Vec<u32>)> + use<> {
+    let ids: Vec<u32> = s.stats.osds.keys().copied().collect();
+    let osds = s.stats.osds.iter().map(|(id, stat)| (*id, *stat, s.stats.shares.on(OsdId(*id))));
+    osds.collect::<Vec<_>>().into_iter().map(move |(id, stat, pgs)| {
+        (id, stat, pgs, ids.iter().copied().filter(|other| *other != id).collect())
+    })
+}
+
+fn osds_json(s: &Services, trimming: Trimming) -> impl Iterator<Item = Value> + use<> {
+    osd_rows(s).map(move |(id, o, pgs, peers)| {
+        let (queued, active) = trimming.get(&id).copied().unwrap_or_default();
+        json!({
+            "osd": id, "up_from": o.up_from.0, "seq": o.sequence,
+            "num_pgs": pgs, "num_osds": 1,
+            "num_per_pool_osds": 1, "num_per_pool_omap_osds": 1, "kb": o.total >> 10,
+            "kb_used": o.used >> 10, "kb_used_data": o.used >> 10, "kb_used_omap": 0,
+            "kb_used_meta": 0, "kb_avail": o.available >> 10,
+            "statfs": store_json(o.total, o.available, o.used, o.used), "hb_peers": peers,
+            "snap_trim_queue_len": queued, "num_snap_trimming": active, "num_shards_repaired": 0,
+            "op_queue_age_hist": {"histogram": [], "upper_bound": 1},
+            "perf_stat": {
+                "commit_latency_ms": o.commit_latency_us / 1000,
+                "apply_latency_ms": o.apply_latency_us / 1000,
+                "commit_latency_ns": o.commit_latency_us as u64 * 1000,
+                "apply_latency_ns": o.apply_latency_us as u64 * 1000,
+            },
+            // Round trips between OSDs are not measured.
+            "alerts": [], "network_ping_times": [],
         })
-        .collect()
+    })
 }
 
 /// What each OSD holds of each pool. Reports carry no such split: zeroes, for OSDs that serve PGs of
 /// the pool.
-fn pool_statfs_json(s: &Services) -> Vec<Value> {
-    let holders: std::collections::BTreeSet<(i64, u32)> =
-        all(s).iter().flat_map(|p| present(&p.acting).map(|osd| (p.pgid.pool.0, osd.0))).collect();
+fn pool_statfs_json(s: &Services) -> impl Iterator<Item = Value> + use<> {
+    let of_pool = |pool: &PoolId| {
+        let id = pool.0;
+        s.stats.shares.of(*pool).map(move |(osd, _)| (id, osd.0))
+    };
+    let holders: Vec<(i64, u32)> = s.osd.map().pools.keys().flat_map(of_pool).collect();
     let entry = |(pool, osd): (i64, u32)| {
         let mut head = json!({"poolid": pool, "osd": osd});
         append(&mut head, store_json(0, 0, 0, 0));
         head
     };
-    holders.into_iter().map(entry).collect()
+    holders.into_iter().map(entry)
 }
 
 /// `what` as in `pg dump`, "all" if it is nothing else.
-pub fn dump_json(s: &Services, what: &str) -> Value {
-    let pgs = || all(s).iter().map(|pg| pg_json(s.osd.map(), pg)).collect::<Vec<_>>();
+pub(super) fn dump_json(s: &Services, what: &str, lists: &mut Lists) -> Value {
     match what {
-        "pgs" => json!({"pg_ready": true, "pg_stats": pgs()}),
+        "pgs" => json!({"pg_ready": true, "pg_stats": pgs_json(s, all(s), lists)}),
         "pgs_brief" => {
-            let brief = |p: &PgStat| {
-                let full = pg_json(s.osd.map(), p);
-                let keys = ["pgid", "state", "up", "acting", "up_primary", "acting_primary"];
-                keys.iter()
-                    .map(|k| ((*k).to_owned(), full[*k].clone()))
-                    .collect::<serde_json::Map<_, _>>()
-            };
-            json!({"pg_ready": true, "pg_stats": all(s).iter().map(brief).collect::<Vec<_>>()})
+            json!({"pg_ready": true, "pg_stats": lists.add(all(s).into_iter().map(brief_json))})
         }
         "pools" => json!({"pg_ready": true, "pool_stats": pools_json(s)}),
-        "osds" => {
-            json!({"pg_ready": true, "osd_stats": osds_json(s), "pool_statfs": pool_statfs_json(s)})
-        }
+        "osds" => json!({
+            "pg_ready": true, "osd_stats": lists.add(osds_json(s, trimming(s))),
+            "pool_statfs": lists.add(pool_statfs_json(s)),
+        }),
         "sum" | "summary" => {
-            let mut dump = dump_json(s, "all");
+            let mut dump = dump_json(s, "all", &mut Lists::default());
             let sections = dump["pg_map"].as_object_mut().expect("made as an object");
-            sections.retain(|_, section| !section.is_array());
+            let lists = ["pg_stats", "pool_stats", "osd_stats", "pool_statfs"];
+            sections.retain(|name, _| !lists.contains(&name.as_str()));
             dump
         }
         "delta" => {
-            let delta = dump_json(s, "all")["pg_map"]["pg_stats_delta"].take();
+            let delta =
+                dump_json(s, "all", &mut Lists::default())["pg_map"]["pg_stats_delta"].take();
             json!({"pg_ready": true, "delta": {"pg_stats_delta": delta}})
         }
         _ => {
             let sum = s.stats.sum(s.osd.map(), None);
             let space = s.stats.space();
             let n = s.stats.osds.len();
-            let (queued, active) = trimming(s).values().fold((0, 0), |a, b| (a.0 + b.0, a.1 + b.1));
+            let trimming = trimming(s);
+            let (queued, active) = trimming.values().fold((0, 0), |a, b| (a.0 + b.0, a.1 + b.1));
             json!({"pg_ready": true, "pg_map": {
                 "version": s.stats.version, "stamp": stamp(s.stats.stamp),
                 "last_osdmap_epoch": s.osd.epoch().0, "last_pg_scan": 0,
@@ -332,14 +358,15 @@ pub fn dump_json(s: &Services, what: &str) -> Value {
                     "store_stats": store_json(0, 0, 0, 0), "log_size": 0, "ondisk_log_size": 0,
                     "up": 0, "acting": 0, "num_store_stats": 0, "stamp_delta": "0.000000",
                 },
-                "pg_stats": pgs(), "pool_stats": pools_json(s), "osd_stats": osds_json(s),
-                "pool_statfs": pool_statfs_json(s),
+                "pg_stats": pgs_json(s, all(s), lists), "pool_stats": pools_json(s),
+                "osd_stats": lists.add(osds_json(s, trimming)),
+                "pool_statfs": lists.add(pool_statfs_json(s)),
             }})
         }
     }
 }
 
-fn pgs_table(map: &OsdMap, pgs: &[PgStat]) -> String {
+fn pgs_table(map: Rc<OsdMap>, pgs: Pgs) -> Section {
     use Align::{Left, Right};
     let mut table = Table::default().column("PG_STAT", Left, Left);
     for heading in [
@@ -369,8 +396,8 @@ fn pgs_table(map: &OsdMap, pgs: &[PgStat]) -> String {
     ] {
         table = table.column(heading, Left, Right);
     }
-    for p in pgs {
-        let s = &p.sum;
+    let rows = pgs.into_iter().map(move |pg| {
+        let (p, s) = (&*pg, &pg.sum);
         let numbers = [
             s.num_objects,
             s.num_objects_missing_on_primary,
@@ -399,11 +426,11 @@ fn pgs_table(map: &OsdMap, pgs: &[PgStat]) -> String {
             light.1,
             deep.0,
             deep.1,
-            snaps_to_trim(map, p).to_string(),
+            snaps_to_trim(&map, p).to_string(),
         ]);
-        table.row(row);
-    }
-    table.render()
+        row
+    });
+    Section::table(table, rows)
 }
 
 /// `3,1`: OSDs of a PG, and which of them is its primary.
@@ -412,7 +439,7 @@ fn with_primary(osds: &[OsdId], first: Option<OsdId>) -> String {
 }
 
 /// The table of `pg ls`.
-pub(super) fn ls_table(pgs: &[PgStat], now: UTime) -> String {
+pub(super) fn ls_table(pgs: Pgs, now: UTime) -> Section {
     use Align::{Left, Right};
     let mut table = Table::default().column("PG", Left, Left);
     for heading in [
@@ -435,8 +462,8 @@ pub(super) fn ls_table(pgs: &[PgStat], now: UTime) -> String {
     ] {
         table = table.column(heading, Left, Right);
     }
-    for p in pgs {
-        let s = &p.sum;
+    let rows = pgs.into_iter().map(move |pg| {
+        let (p, s) = (&*pg, &pg.sum);
         let numbers = [
             s.num_objects,
             s.num_objects_degraded,
@@ -461,31 +488,31 @@ pub(super) fn ls_table(pgs: &[PgStat], now: UTime) -> String {
             light.1,
             deep.1,
         ]);
-        table.row(row);
-    }
-    table.render()
+        row
+    });
+    Section::table(table, rows)
 }
 
-pub(super) fn brief_table(pgs: &[PgStat]) -> String {
+pub(super) fn brief_table(pgs: Pgs) -> Section {
     use Align::{Left, Right};
     let mut table = Table::default().column("PG_STAT", Left, Left);
     for heading in ["STATE", "UP", "UP_PRIMARY", "ACTING", "ACTING_PRIMARY"] {
         table = table.column(heading, Left, Right);
     }
-    for p in pgs {
-        table.row([
+    let rows = pgs.into_iter().map(|p| {
+        Vec::from([
             p.pgid.to_string(),
             state_name(p.state),
             list(p.up.iter()),
             primary(p.up_primary).to_string(),
             list(p.acting.iter()),
             primary(p.acting_primary).to_string(),
-        ]);
-    }
-    table.render()
+        ])
+    });
+    Section::table(table, rows)
 }
 
-fn osds_table(s: &Services) -> String {
+fn osds_table(s: &Services) -> Section {
     use Align::{Left, Right};
     let mut table = Table::default();
     for heading in
@@ -493,25 +520,21 @@ fn osds_table(s: &Services) -> String {
     {
         table = table.column(heading, Left, Right);
     }
-    for (id, o) in s.stats.osds.iter().rev() {
-        let peers: Vec<u32> = s.stats.osds.keys().filter(|p| *p != id).copied().collect();
-        let primaries = s.stats.index.led_by(OsdId(*id)).count();
-        table.row([
-            id.to_string(),
-            bytes(o.used),
-            bytes(o.available),
-            bytes(o.used),
-            bytes(o.total),
-            list(peers),
-            s.stats.shares.on(OsdId(*id)).to_string(),
-            primaries.to_string(),
-        ]);
-    }
+    let led = s.stats.osds.keys().rev().map(|id| s.stats.index.led_by(OsdId(*id)).count());
+    let rows = osd_rows(s).rev().zip(led.collect::<Vec<_>>()).map(|((id, o, pgs, peers), led)| {
+        let [used, available, total] = [o.used, o.available, o.total].map(bytes);
+        let (pgs, led) = (pgs.to_string(), led.to_string());
+        vec![id.to_string(), used.clone(), available, used, total, list(peers), pgs, led]
+    });
     let sum = s.stats.space();
-    let row =
-        ["sum".into(), bytes(sum.used), bytes(sum.available), bytes(sum.used), bytes(sum.total)];
-    table.row(row);
-    table.render()
+    let last = vec![
+        "sum".into(),
+        bytes(sum.used),
+        bytes(sum.available),
+        bytes(sum.used),
+        bytes(sum.total),
+    ];
+    Section::table(table, rows.chain([last]))
 }
 
 /// A row for each of `pools`; `None` is the sum of all.
@@ -565,32 +588,41 @@ fn contents(args: &Args) -> Vec<String> {
     }
 }
 
-fn contents_json(s: &Services, contents: &[String]) -> Value {
-    let mut out = json!({});
-    contents.iter().for_each(|what| append(&mut out, dump_json(s, what)));
-    out
+fn reply_with_json(cx: &mut Cx<'_>, args: &Args, contents: &[String]) -> Reply {
+    let (mut out, mut lists) = (json!({}), Lists::default());
+    contents.iter().for_each(|what| append(&mut out, dump_json(cx.services, what, &mut lists)));
+    lists.reply(cx, args.format(), out)
 }
 
-fn dump_plain(s: &Services, what: &str) -> String {
+fn dump_plain(s: &Services, what: &str) -> Vec<Section> {
     let head = || {
         let (version, at, epoch) = (s.stats.version, stamp(s.stats.stamp), s.osd.epoch());
         format!("version {version}\nstamp {at}\nlast_osdmap_epoch {epoch}\nlast_pg_scan 0\n")
     };
+    let pgs = || pgs_table(s.osd.map().clone(), all(s));
+    let pools = || pools_table(s, s.osd.map().pools.keys().copied().map(Some));
     match what {
-        "pgs_brief" => brief_table(&all(s)),
-        "pgs" => pgs_table(s.osd.map(), &all(s)),
-        "osds" => osds_table(s),
-        "pools" => pools_table(s, s.osd.map().pools.keys().copied().map(Some)),
-        "sum" | "summary" => head() + &pools_table(s, [None]),
-        "delta" => String::new(),
-        _ => head() + &["pgs", "pools", "osds"].map(|what| dump_plain(s, what)).join("\n"),
+        "pgs_brief" => vec![brief_table(all(s))],
+        "pgs" => vec![pgs()],
+        "osds" => vec![osds_table(s)],
+        "pools" => vec![Section::Text(pools())],
+        "sum" | "summary" => vec![Section::Text(head() + &pools_table(s, [None]))],
+        "delta" => Vec::new(),
+        _ => {
+            let between = Section::Text(format!("\n{}\n", pools()));
+            vec![Section::Text(head()), pgs(), between, osds_table(s)]
+        }
     }
 }
 
 fn dump(cx: &mut Cx<'_>, args: &Args) -> Outcome {
-    let (s, contents) = (&*cx.services, contents(args));
-    let plain = || contents.iter().map(|what| dump_plain(s, what)).collect();
-    let reply = answer(args, || contents_json(s, &contents), plain)?;
+    let contents = contents(args);
+    let reply = if args.format() == Format::Plain {
+        let sections = contents.iter().flat_map(|what| dump_plain(cx.services, what)).collect();
+        reply_with_sections(cx, sections)
+    } else {
+        reply_with_json(cx, args, &contents)
+    };
     Ok(reply.with_status(format!("dumped {}", contents.join(","))))
 }
 
@@ -621,11 +653,11 @@ fn map(cx: &mut Cx<'_>, args: &Args) -> Outcome {
 }
 
 fn dump_as_json(cx: &mut Cx<'_>, args: &Args) -> Outcome {
-    answer_json(args, contents_json(cx.services, &contents(args)))
+    Ok(reply_with_json(cx, args, &contents(args)))
 }
 
 fn dump_pools(cx: &mut Cx<'_>, args: &Args) -> Outcome {
-    answer_json(args, dump_json(cx.services, "pools"))
+    Ok(reply_with_json(cx, args, &["pools".into()]))
 }
 
 fn debug(cx: &mut Cx<'_>, args: &Args) -> Outcome {
@@ -678,7 +710,7 @@ mod tests {
             options: Default::default(),
         };
         let monitor = Monitor::new(config, store, [1; 32]).expect("a monitor");
-        let dump = dump_json(monitor.services(), "all");
+        let dump = dump_json(monitor.services(), "all", &mut Lists::default());
         let keys = |value: &Value| value.as_object().unwrap().keys().cloned().collect::<Vec<_>>();
         let sections = [
             "version stamp last_osdmap_epoch last_pg_scan pg_stats_sum osd_stats_sum",

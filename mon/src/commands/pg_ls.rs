@@ -1,10 +1,11 @@
 //! Lists of placement groups: `pg ls|ls-by-...|dump_stuck`.
 
-use super::pg::{all, brief_table, ls_table, pg_json};
+use super::listing::{Lists, Section, reply_with_sections};
+use super::pg::{Pgs, all, brief_table, ls_table, pgs_json};
 use super::table::{Spec, cmd};
-use super::{Args, Cx, Failure, Outcome, answer, errno};
+use super::{Args, Cx, Failure, Format, Outcome, Reply, errno};
 use crate::pg_stats::{PgStat, pg_state};
-use serde_json::{Value, json};
+use serde_json::json;
 use types::{OsdId, PoolId};
 
 pub const COMMANDS: &[Spec] = &[
@@ -44,7 +45,7 @@ pub const COMMANDS: &[Spec] = &[
 ];
 
 /// The PGs that pass `filter`, are in any of the `states` given, and belong to the `pool` given.
-fn list(cx: &Cx<'_>, args: &Args, filter: impl Fn(&PgStat) -> bool) -> Outcome {
+fn list(cx: &mut Cx<'_>, args: &Args, filter: impl Fn(&PgStat) -> bool) -> Outcome {
     let pool = args.int("pool")?.map(PoolId);
     if let Some(pool) = pool.filter(|pool| cx.services.osd.map().pool(*pool).is_none()) {
         return Err(Failure::not_found(format!("pool {pool} does not exist")));
@@ -62,12 +63,24 @@ fn list(cx: &Cx<'_>, args: &Args, filter: impl Fn(&PgStat) -> bool) -> Outcome {
     let mut pgs = all(cx.services);
     pgs.retain(|pg| any || pg.state & wanted != 0 || unknown && pg.state == 0);
     pgs.retain(|pg| pool.is_none_or(|pool| pool == pg.pgid.pool) && filter(pg));
-    let json = || json!({"pg_ready": true, "pg_stats": list_json(cx, &pgs)});
-    answer(args, json, || ls_table(&pgs, cx.now.wall))
+    let now = cx.now.wall;
+    Ok(reply(cx, args, "pg_stats", pgs, |pgs| Some(ls_table(pgs, now))))
 }
 
-fn list_json(cx: &Cx<'_>, pgs: &[PgStat]) -> Value {
-    pgs.iter().map(|pg| pg_json(cx.services.osd.map(), pg)).collect()
+/// Replies with the PGs under `key`, or with their `table`.
+fn reply(
+    cx: &mut Cx<'_>,
+    args: &Args,
+    key: &str,
+    pgs: Pgs,
+    table: impl FnOnce(Pgs) -> Option<Section>,
+) -> Reply {
+    if args.format() == Format::Plain {
+        return reply_with_sections(cx, table(pgs).into_iter().collect());
+    }
+    let mut lists = Lists::default();
+    let document = json!({"pg_ready": true, key: pgs_json(cx.services, pgs, &mut lists)});
+    lists.reply(cx, args.format(), document)
 }
 
 fn ls(cx: &mut Cx<'_>, args: &Args) -> Outcome {
@@ -113,7 +126,6 @@ fn dump_stuck(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let now = i64::from(cx.now.wall.sec);
     // A time in the future is from a clock that was ahead, and must not hide the PG.
     pgs.retain(|pg| is_bad(pg) && (now - i64::from(pg.state_since_sec)).abs() >= after);
-    let json = || json!({"pg_ready": true, "stuck_pg_stats": list_json(cx, &pgs)});
-    let plain = || if pgs.is_empty() { String::new() } else { brief_table(&pgs) };
-    Ok(answer(args, json, plain)?.with_status("ok"))
+    let table = |pgs: Pgs| (!pgs.is_empty()).then(|| brief_table(pgs));
+    Ok(reply(cx, args, "stuck_pg_stats", pgs, table).with_status("ok"))
 }

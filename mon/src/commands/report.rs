@@ -30,7 +30,7 @@ fn report(cx: &mut Cx<'_>, args: &Args) -> Outcome {
         states.iter().filter(|(state, _)| state & bit != 0).map(|(_, count)| count).sum()
     };
     let unknown: usize = states.iter().filter(|(state, _)| *state == 0).map(|(_, n)| n).sum();
-    let mut sums = pg::dump_json(s, "all");
+    let mut sums = pg::dump_json(s, "all", &mut Default::default());
     let sums = &mut sums["pg_map"];
     let osds: Vec<Value> =
         s.stats.osds.iter().map(|(osd, stat)| json!({"osd": osd, "seq": stat.sequence})).collect();

@@ -51,7 +51,10 @@ impl Spec {
                 false => reply,
             });
         }
-        let reply = (self.run)(cx, &args.with_format("json"))?;
+        let mut reply = (self.run)(cx, &args.with_format("json"))?;
+        if let Some(listing) = cx.services.listing.take() {
+            reply.data = listing.finish().into();
+        }
         // Bare values, such as that of `config get WHO KEY`, are the same in every format.
         let is_bare = args.has("key");
         let json = serde_json::from_slice(&reply.data).ok();

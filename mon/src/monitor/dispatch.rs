@@ -5,6 +5,7 @@
 
 use super::callers::Request;
 use super::context::Context;
+use super::listings::Listings;
 use super::proposer::Held;
 use super::{
     Monitor, command, files, nvmeof, osd_messages, peers, publisher, stale_store, tickets, usage,
@@ -162,13 +163,16 @@ impl Monitor {
         budget.renew();
         self.proposer.begin_batch();
         while !budget.must_defer() {
-            let next = self.proposer.next_request(&self.cx, |request| may_run(&self.cx, request));
+            let may_run = |request: &Request| may_run(&self.cx, &self.listings, request);
+            let next = self.proposer.next_request(&self.cx, may_run);
             let Some(request) = next else { return self.proposer.end_batch() };
             let (conn, msg) = (request.conn, &request.msg);
             budget.charge(PER_REQUEST, 1);
             budget.charge(PER_BYTE, msg.front.len());
             let relayed = self.relay.offer(&mut self.cx, &request);
-            if let Some(finished) = relayed.or_else(|| self.nvmeof.offer(&mut self.cx, &request)) {
+            let relayed = relayed.or_else(|| self.nvmeof.offer(&mut self.cx, &request));
+            if let Some(finished) = relayed.or_else(|| self.listings.offer(&mut self.cx, &request))
+            {
                 self.complete(finished);
             } else if self.cx.peer_names.contains_key(&conn) {
                 peers::grant_wish(&mut self.cx, msg);
@@ -292,8 +296,11 @@ fn is_for_leader(cx: &Context, conn: ConnId, msg: &Message) -> bool {
 }
 
 /// Whether the leader has all that a queued request needs.
-fn may_run(cx: &Context, request: &Request) -> bool {
+fn may_run(cx: &Context, listings: &Listings, request: &Request) -> bool {
     let args = command::args_of(cx, request.conn, &request.msg);
+    if listings.is_busy() && args.as_ref().is_some_and(commands::is_listing) {
+        return false;
+    }
     let needs_all_pgs = args.is_some_and(|args| commands::maps_all_pgs(&args));
     !stale_store::must_wait(cx, request) && (!needs_all_pgs || cx.services.osd.place_all_pgs())
 }
@@ -304,6 +311,7 @@ fn is_queued(cx: &Context, conn: ConnId, msg: &Message) -> bool {
         kind::MON_COMMAND | kind::COMMAND => command::args_of(cx, conn, msg).is_some_and(|args| {
             audit::is_logged(&cx.sessions[&conn], &args)
                 || commands::maps_all_pgs(&args)
+                || commands::is_listing(&args)
                 || volumes::is_for_relay(&args)
                 || nvmeof::is_for_dispatcher(&args)
         }),

@@ -101,6 +101,7 @@ pub fn load_services(
         autoscaler: Autoscaler::load(store),
         scrub_orders: Default::default(),
         rbd_tasks: Default::default(),
+        listing: None,
         orders: Vec::new(),
     };
     services.obey_configuration();

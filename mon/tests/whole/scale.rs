@@ -76,3 +76,20 @@ fn crush_runs_only_for_the_pgs_that_may_have_moved_and_a_few_at_a_time() {
         }
     }
 }
+
+#[test]
+fn a_list_of_pgs_takes_turns_in_proportion_to_its_length() {
+    let turns = [3, 30].map(|osds| {
+        let (mut cluster, pgs) = (Cluster::new(osds), (osds * PGS_PER_OSD) as usize);
+        let table = cluster.ok(json!({"prefix": "pg ls"}));
+        assert_eq!(table.lines().count(), 1 + pgs);
+        let compact = cluster.ok(json!({"prefix": "pg dump", "format": "json"}));
+        cluster.w.unfinished_turns = 0;
+        let indented = cluster.ok(json!({"prefix": "pg dump", "format": "json-pretty"}));
+        let dump: Value = serde_json::from_str(&compact).unwrap();
+        assert_eq!(dump["pg_map"]["pg_stats"].as_array().unwrap().len(), pgs);
+        assert!(indented == maps::json::pretty(&dump) + "\n");
+        cluster.w.unfinished_turns
+    });
+    assert!(turns[1] >= turns[0] + 8, "{turns:?}");
+}

@@ -102,6 +102,8 @@ pub struct World {
     /// How often CRUSH has run in each turn of the monitor, and in all.
     pub crush_runs_per_turn: Vec<u64>,
     crush_runs: u64,
+    /// The turns that have left work for the next one.
+    pub unfinished_turns: usize,
     pipes: Vec<Pipe>,
     tokens: VecDeque<Token>,
     starts: u8,
@@ -153,6 +155,7 @@ impl World {
             mon_log: Vec::new(),
             crush_runs_per_turn: Vec::new(),
             crush_runs: 0,
+            unfinished_turns: 0,
             pipes: Vec::new(),
             tokens: VecDeque::new(),
             starts: 0,
@@ -473,6 +476,7 @@ impl World {
         monitor.end_of_turn(now, &mut fx);
         let total = monitor.services().osd.placements().computed();
         let in_turn = total.saturating_sub(std::mem::replace(&mut self.crush_runs, total));
+        self.unfinished_turns += usize::from(monitor.has_deferred_work());
         self.crush_runs_per_turn.push(in_turn);
         self.perform(None, fx);
     }
