@@ -614,7 +614,7 @@ impl Monitor {
             if self.proposer.is_in_batch() {
                 return;
             }
-            self.cx.services.osd.continue_placing();
+            continue_services(&mut self.cx);
             osd_messages::mark_exited_osds_down(&mut self.cx);
             files::review_daemons(&mut self.cx, &mut self.probes);
             let mut finished = self.relay.run(&self.cx);
@@ -676,6 +676,14 @@ fn follow_clock(cx: &mut Context) -> bool {
         cx.note(priority::WARN, format!("the clock of mon.{name} jumped by {seconds:+} s"));
     }
     true
+}
+
+/// The work of the leader's services that may take several turns, while the log is idle.
+fn continue_services(cx: &mut Context) {
+    let (now, s) = (cx.now.mono, &mut cx.services);
+    s.osd.continue_placing();
+    s.qos.used.expire(now, &s.budget);
+    s.stats.images.used.expire(now, &s.budget);
 }
 
 /// The periodic work of the leader's services, while the log is idle.

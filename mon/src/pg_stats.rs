@@ -9,6 +9,7 @@ pub mod kept;
 pub mod progress;
 pub mod rates;
 pub mod shares;
+pub mod totals;
 
 use crate::kv::KvMap;
 use history::History;

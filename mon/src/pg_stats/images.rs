@@ -1,13 +1,13 @@
 //! Block images and what clients do with them, summed over the last reports of all cores of all OSDs.
 
-use messenger::messages::image_stats::{ImageStats, Namespace};
+use super::totals::{Totals, from_rate, to_rate};
+use messenger::messages::image_stats::{ImageStats, ImageUse, Namespace};
 use messenger::messages::op_totals::OpTotals;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use types::{Instant, OsdId};
 
-/// A core with operations reports every five seconds, and tells each directory every minute.
-const USE_HOLDS: Duration = Duration::from_secs(7);
+/// A core reports each directory every minute.
 const NAMES_HOLD: Duration = Duration::from_secs(150);
 
 /// Reads or writes, each figure for a second.
@@ -19,11 +19,13 @@ pub struct Rate {
 }
 
 impl Rate {
-    fn add(&mut self, totals: OpTotals, span: Duration) {
-        let seconds = span.as_secs_f64().max(0.001);
-        self.operations += totals.count as f64 / seconds;
-        self.bytes += (totals.in_bytes as f64 + totals.out_bytes as f64) / seconds;
-        self.waited_ns += totals.latency_ns as f64 / seconds;
+    fn figures(totals: OpTotals, span: Duration) -> [u64; 3] {
+        let bytes = totals.in_bytes.saturating_add(totals.out_bytes);
+        [totals.count, bytes, totals.latency_ns].map(|total| to_rate(total, span))
+    }
+    fn of(figures: [u64; 3]) -> Self {
+        let [operations, bytes, waited_ns] = figures.map(from_rate);
+        Self { operations, bytes, waited_ns }
     }
     /// Of an average operation; 0 for none.
     pub fn latency_ns(&self) -> f64 {
@@ -46,22 +48,31 @@ impl Image<'_> {
     }
 }
 
-/// Each entry with the time at which it came.
 #[derive(Debug, Default)]
 pub struct Images {
-    reports: BTreeMap<(OsdId, u16), (Instant, ImageStats)>,
+    /// The figures of reads and then of writes, by image ID.
+    pub used: Totals<(Namespace, String), 6>,
+    /// Grows when a directory changes.
+    pub names_version: u64,
+    /// Each directory, with the time of its last report.
     names: BTreeMap<Namespace, (Instant, BTreeMap<String, String>)>,
 }
 
 impl Images {
-    pub fn on_report(&mut self, now: Instant, osd: OsdId, mut stats: ImageStats) {
-        let directories = std::mem::take(&mut stats.directories).into_iter();
-        self.names.extend(directories.map(|(namespace, names)| (namespace, (now, names))));
-        self.reports.insert((osd, stats.core), (now, stats));
+    pub fn on_report(&mut self, now: Instant, osd: OsdId, stats: ImageStats) {
+        for (namespace, names) in stats.directories {
+            self.names_version += u64::from(self.directory(&namespace) != Some(&names));
+            self.names.insert(namespace, (now, names));
+        }
+        let row = |ImageUse { namespace, id, reads, writes }| {
+            let ([a, b, c], [d, e, f]) =
+                (Rate::figures(reads, stats.span), Rate::figures(writes, stats.span));
+            ((namespace, id), [a, b, c, d, e, f])
+        };
+        self.used.on_report(now, (osd, stats.core), stats.used.into_iter().map(row).collect());
     }
 
     pub fn on_tick(&mut self, now: Instant) {
-        self.reports.retain(|_, (at, _)| now < *at + USE_HOLDS);
         self.names.retain(|_, (at, _)| now < *at + NAMES_HOLD);
     }
 
@@ -84,14 +95,9 @@ impl Images {
                 names.iter().map(|(id, name)| ((namespace, id), idle(namespace, name.as_str()))),
             );
         }
-        for (_, stats) in self.reports.values() {
-            for used in &stats.used {
-                let image = images
-                    .entry((&used.namespace, &used.id))
-                    .or_insert(idle(&used.namespace, &used.id));
-                image.reads.add(used.reads, stats.span);
-                image.writes.add(used.writes, stats.span);
-            }
+        for ((namespace, id), &[a, b, c, d, e, f]) in self.used.sums() {
+            let image = images.entry((namespace, id)).or_insert(idle(namespace, id));
+            (image.reads, image.writes) = (Rate::of([a, b, c]), Rate::of([d, e, f]));
         }
         let mut images: Vec<_> = images.into_values().collect();
         images.sort_by(|a, b| b.operations().total_cmp(&a.operations()).then(a.name.cmp(b.name)));
@@ -102,7 +108,7 @@ impl Images {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use messenger::messages::image_stats::ImageUse;
+    use crate::pg_stats::totals::REPORT_HOLDS;
     use types::PoolId;
 
     #[test]
@@ -128,7 +134,7 @@ mod tests {
         let directories = [(namespace.clone(), [("a1".into(), "disk".into())].into())].into();
         images.on_report(Instant::ZERO, OsdId(1), ImageStats { directories, ..report(2, 40) });
         assert_eq!(first(&images), "disk 120 700");
-        images.on_tick(Instant::ZERO + USE_HOLDS);
+        images.used.expire(Instant::ZERO + REPORT_HOLDS, &Default::default());
         assert_eq!(first(&images), "disk 0 0");
     }
 }

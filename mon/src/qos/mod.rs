@@ -13,7 +13,7 @@ use types::Instant;
 const MISSED_LISTED_MAX: usize = 50;
 
 pub fn on_tick(now: Instant, s: &mut Services) {
-    s.qos.on_tick(now);
+    s.qos.buckets.on_tick(now);
     rules::follow_images(s);
 }
 

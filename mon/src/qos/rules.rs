@@ -51,6 +51,12 @@ pub fn bind(rule: &mut Rule, images: &Images) {
 
 /// Keeps the rules with their images, and removes those of deleted pools.
 pub fn follow_images(s: &mut Services) {
+    let pools = s.osd.view().pools.keys().copied().collect();
+    let inputs = Some((s.config.version, s.stats.images.names_version, pools));
+    if s.qos.rules_fitted_to == inputs {
+        return;
+    }
+    s.qos.rules_fitted_to = inputs;
     for (number, rule) in all(&s.config) {
         let mut bound = rule.clone();
         bind(&mut bound, &s.stats.images);

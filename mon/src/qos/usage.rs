@@ -1,9 +1,10 @@
 //! What each tenant does, summed over the last reports of all cores of all OSDs.
 
+use crate::pg_stats::totals::from_rate;
+use crate::qos_state::Figures;
 use crate::services::Services;
-use messenger::messages::qos::{Tenant, TenantUse, is_missed};
+use messenger::messages::qos::{Tenant, is_missed};
 use std::collections::BTreeMap;
-use std::time::Duration;
 use types::OsdId;
 
 /// A target counts as missed only with this many late requests in the last reports. Fewer may be one stall.
@@ -27,23 +28,21 @@ pub struct Rates {
 }
 
 impl Rates {
-    fn add(&mut self, used: &TenantUse, span: Duration) {
-        let TenantUse { reads, writes, target_us, late, .. } = *used;
-        if target_us > 0 {
-            self.target_us = target_us;
-            self.with_target =
-                self.with_target.saturating_add(reads.count.saturating_add(writes.count));
-            self.late = self.late.saturating_add(late);
-        }
-        let rate = |total: u64| total as f64 / span.as_secs_f64().max(0.001);
-        self.reads += rate(reads.count);
-        self.writes += rate(writes.count);
-        self.read_bytes += rate(reads.bytes);
-        self.write_bytes += rate(writes.bytes);
-        for totals in [reads, writes] {
-            self.latency_ns += rate(totals.latency_ns);
-            self.share_wait_ns += rate(totals.share_wait_ns);
-            self.limit_wait_ns += rate(totals.limit_wait_ns);
+    fn of(figures: &Figures) -> Self {
+        let [rates @ .., targets, targets_us, with_target, late] = *figures;
+        let [reads, writes, read_bytes, write_bytes, latency_ns, share_wait_ns, limit_wait_ns] =
+            rates.map(from_rate);
+        Self {
+            reads,
+            writes,
+            read_bytes,
+            write_bytes,
+            latency_ns,
+            share_wait_ns,
+            limit_wait_ns,
+            target_us: targets_us / targets.max(1),
+            with_target,
+            late,
         }
     }
 
@@ -101,30 +100,32 @@ fn label<'a>(s: &'a Services, tenant: &'a Tenant, shows_keys: bool) -> Option<La
 /// The tenants of one OSD or of all, the one with the most requests first. Without `shows_keys`, the keys of a
 /// namespace count as one tenant.
 pub fn busiest(s: &Services, osd: Option<OsdId>, shows_keys: bool) -> Vec<(Label<'_>, Rates)> {
-    sums(s, shows_keys, |of, _| osd.is_none_or(|osd| osd == of))
+    match osd {
+        Some(osd) => sums(s, shows_keys, s.qos.used.rows_of(osd)),
+        None => sums(s, shows_keys, s.qos.used.sums()),
+    }
 }
 
 /// The tenants that miss their latency targets, the one with the most requests first.
 pub fn with_missed_targets(s: &Services) -> Vec<(Label<'_>, Rates)> {
-    let mut all = sums(s, false, |_, used| used.target_us > 0);
+    let mut all = sums(s, false, s.qos.used.sums().filter(|(_, sum)| Rates::of(sum).target_us > 0));
     all.retain(|(_, rates)| rates.is_target_missed());
     all
 }
 
-fn sums(
-    s: &Services,
+fn sums<'a>(
+    s: &'a Services,
     shows_keys: bool,
-    counts: impl Fn(OsdId, &TenantUse) -> bool,
-) -> Vec<(Label<'_>, Rates)> {
-    let mut sums = BTreeMap::<_, Rates>::new();
-    for (osd, stats) in s.qos.reports() {
-        for used in stats.used.iter().filter(|used| counts(osd, used)) {
-            if let Some(label) = label(s, &used.tenant, shows_keys) {
-                sums.entry(label).or_default().add(used, stats.span);
-            }
+    rows: impl Iterator<Item = (&'a Tenant, &'a Figures)>,
+) -> Vec<(Label<'a>, Rates)> {
+    let mut sums = BTreeMap::<_, Figures>::new();
+    for (tenant, row) in rows {
+        if let Some(label) = label(s, tenant, shows_keys) {
+            let sum = sums.entry(label).or_default();
+            sum.iter_mut().zip(row).for_each(|(sum, more)| *sum = sum.saturating_add(*more));
         }
     }
-    let mut all: Vec<_> = sums.into_iter().collect();
+    let mut all: Vec<_> = sums.into_iter().map(|(label, sum)| (label, Rates::of(&sum))).collect();
     all.sort_by(|(_, a), (_, b)| b.requests().total_cmp(&a.requests()));
     all
 }

@@ -2,31 +2,43 @@
 
 mod buckets;
 
-use messenger::messages::qos::TenantStats;
-use std::collections::BTreeMap;
-use std::time::Duration;
-use types::{Instant, OsdId};
+use crate::pg_stats::totals::{Totals, to_rate};
+use messenger::messages::qos::{Tenant, TenantStats, TenantUse};
+use types::{Instant, OsdId, PoolId};
 
-/// A core with requests reports every five seconds.
-const REPORT_HOLDS: Duration = Duration::from_secs(7);
+/// The rates of reads, writes, read bytes, written bytes, latency, waits for the share and waits for limits. Then the number
+/// of reports with a latency target, the sum of their targets, their requests, and the late ones among those.
+pub type Figures = [u64; 11];
 
 #[derive(Debug, Default)]
 pub struct Qos {
     pub buckets: buckets::Buckets,
-    reports: BTreeMap<(OsdId, u16), (Instant, TenantStats)>,
+    pub used: Totals<Tenant, 11>,
+    /// The versions of the configuration and of the images' names to which the rules were last fitted, and the pools then.
+    pub rules_fitted_to: Option<(u64, u64, Vec<PoolId>)>,
 }
 
 impl Qos {
     pub fn on_report(&mut self, now: Instant, osd: OsdId, stats: TenantStats) {
-        self.reports.insert((osd, stats.core), (now, stats));
-    }
-
-    pub fn reports(&self) -> impl Iterator<Item = (OsdId, &TenantStats)> {
-        self.reports.iter().map(|((osd, _), (_, stats))| (*osd, stats))
-    }
-
-    pub fn on_tick(&mut self, now: Instant) {
-        self.buckets.on_tick(now);
-        self.reports.retain(|_, (at, _)| now < *at + REPORT_HOLDS);
+        let row = |TenantUse { tenant, reads, writes, target_us, late }| {
+            let rate = |total| to_rate(total, stats.span);
+            let both = |read: u64, write: u64| rate(read.saturating_add(write));
+            let targeted = |count: u64| if target_us > 0 { count } else { 0 };
+            let figures = [
+                rate(reads.count),
+                rate(writes.count),
+                rate(reads.bytes),
+                rate(writes.bytes),
+                both(reads.latency_ns, writes.latency_ns),
+                both(reads.share_wait_ns, writes.share_wait_ns),
+                both(reads.limit_wait_ns, writes.limit_wait_ns),
+                targeted(1),
+                target_us,
+                targeted(reads.count.saturating_add(writes.count)),
+                targeted(late),
+            ];
+            (tenant, figures)
+        };
+        self.used.on_report(now, (osd, stats.core), stats.used.into_iter().map(row).collect());
     }
 }
