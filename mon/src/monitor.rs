@@ -684,6 +684,9 @@ fn continue_services(cx: &mut Context) {
     s.osd.continue_placing();
     s.qos.used.expire(now, &s.budget);
     s.stats.images.used.expire(now, &s.budget);
+    if !s.catch_up.is_waiting() {
+        s.snap_purge.resume(&mut s.osd);
+    }
 }
 
 /// The periodic work of the leader's services, while the log is idle.
@@ -697,7 +700,7 @@ fn tick_services(cx: &mut Context) {
     s.rbd_tasks.on_tick(&mut s.config);
     let mut lines = s.osd.on_tick(now);
     s.budget.renew();
-    s.snap_purge.on_tick(now.mono, &mut s.osd, &s.stats);
+    s.snap_purge.on_tick(now.mono, &s.osd, &s.stats);
     let repeated = s.scrub_orders.on_tick(s.osd.map(), &s.stats);
     s.orders.extend(repeated.into_iter().map(|(osd, order)| (osd, Order::Scrub(order))));
     pg_num::follow_pg_targets(&mut s.osd, &s.stats);

@@ -329,6 +329,11 @@ impl PgStats {
         })
     }
 
+    /// The last report of each PG of a pool, in order.
+    pub fn snapshot_of(&self, pool: PoolId) -> Vec<Rc<PgStat>> {
+        self.of_pool(pool).map(|(_, stat)| stat.clone()).collect()
+    }
+
     fn of_pool(&self, pool: PoolId) -> impl Iterator<Item = (&PgId, &Rc<PgStat>)> {
         self.pgs.range(pgs_from(pool, 0))
     }

@@ -61,7 +61,7 @@ impl Purged {
         for (pool, set) in std::mem::take(&mut self.staged) {
             let managed = |p: &PgPool| p.has_flag(pool_flags::SELFMANAGED_SNAPS);
             if map.pool(pool).is_some_and(managed) {
-                let before = self.known.get(&pool).unwrap_or(&none);
+                let before = &neighbours(self.known.get(&pool).unwrap_or(&none), &set);
                 let mut all: SnapSet =
                     before.iter().map(|(first, count)| (*first, *count)).collect();
                 all.union(&set);
@@ -88,6 +88,15 @@ impl Purged {
             self.known.remove(&PoolId(pool));
         }
     }
+}
+
+/// The ranges that `set` overlaps or may touch. All others stay as they are, and there is one for each live snapshot.
+fn neighbours(known: &Ranges, set: &SnapSet) -> Ranges {
+    let of_range = |(first, count): (u64, u64)| {
+        let before = known.range(..first).next_back();
+        before.into_iter().chain(known.range(first..=first.saturating_add(count)))
+    };
+    set.ranges().flat_map(of_range).map(|(first, count)| (*first, *count)).collect()
 }
 
 fn stage_ranges(pool: PoolId, before: &Ranges, after: &Ranges, out: &mut Vec<KvChange>) {
@@ -320,6 +329,15 @@ mod tests {
         w.osd.edit().pools.remove(&POOL);
         w.commit(at(3));
         assert_eq!(stored(&w), [""; 0]);
+    }
+
+    #[test]
+    fn a_purge_looks_at_the_same_ranges_however_many_snapshots_there_are() {
+        for snapshots in [360, 3600] {
+            let known: Ranges = (0..snapshots).map(|at| (3 * at, 2)).collect();
+            let purged = SnapSet::from_iter([(302, 1)]);
+            assert_eq!(neighbours(&known, &purged), [(300, 2), (303, 2)].into());
+        }
     }
 
     #[test]

@@ -1,10 +1,13 @@
 //! The leader's work at two sizes of a cluster, as counts.
 
-use crate::guards::send_boot_with;
+use crate::guards::{boot, report, send_boot_with};
 use crate::world::World;
 use messenger::auth::Mode;
 use messenger::messages::internal::{DATA_FIRST, ERASURE_CODING, RELEASE_0_3};
+use messenger::messages::pool::pool_op;
 use serde_json::{Value, json};
+use std::collections::VecDeque;
+use std::time::Duration;
 use types::PoolId;
 
 const POOL: PoolId = PoolId(1);
@@ -92,4 +95,43 @@ fn a_list_of_pgs_takes_turns_in_proportion_to_its_length() {
         cluster.w.unfinished_turns
     });
     assert!(turns[1] >= turns[0] + 8, "{turns:?}");
+}
+
+#[test]
+fn a_snapshot_each_second_leaves_the_store_and_the_map_at_a_constant_size() {
+    const KEPT: usize = 10;
+    let (mut w, mut live) = (World::new(1), VecDeque::new());
+    let (admin, osd) = (w.add_client(), boot(&mut w, 0));
+    for command in [
+        json!({"prefix": "osd pool create", "pool": "p", "pg_num": 1}),
+        json!({"prefix": "config set", "who": "mon", "name": "mon_min_osdmap_epochs", "value": "8"}),
+    ] {
+        assert_eq!(w.command(admin, &command.to_string()).0, 0);
+    }
+    let sizes = [40, 360].map(|seconds| {
+        let mut largest = [0; 3];
+        for _ in 0..seconds {
+            w.pool_op(admin, POOL, pool_op::CREATE_UNMANAGED_SNAP, Ok(0));
+            w.run();
+            live.push_back(w.monitor().services().osd.map().pools[&POOL].snap_seq);
+            if live.len() > KEPT {
+                w.pool_op(
+                    admin,
+                    POOL,
+                    pool_op::DELETE_UNMANAGED_SNAP,
+                    Ok(live.pop_front().unwrap()),
+                );
+                w.run();
+            }
+            let queue = w.monitor().services().osd.map().removed_snaps_queue.get(&POOL).cloned();
+            report(&mut w, &[osd], |stat| stat.purged = queue.unwrap_or_default());
+            w.after(Duration::from_secs(1));
+            let bytes = w.store.iter().map(|(key, value)| key.len() + value.len()).sum();
+            let now = [w.store.len(), bytes, w.monitor().services().osd.full().len()];
+            largest = std::array::from_fn(|at| largest[at].max(now[at]));
+        }
+        largest
+    });
+    assert!((0..3).all(|at| sizes[1][at] * 4 <= sizes[0][at] * 5), "{sizes:?}");
+    assert_eq!(w.crush_runs_per_turn.iter().sum::<u64>(), 1);
 }
