@@ -589,6 +589,7 @@ impl Monitor {
         }
         let cx = &mut self.cx;
         self.publisher.send_osd_maps(cx);
+        self.publisher.send_configs(cx, &self.barriers);
         osd_messages::send_orders(cx);
         // A member of a quorum may exit at once, because the others have everything that is committed.
         let exits_now = self.is_stopping && !cx.log.is_alone();

@@ -13,7 +13,8 @@ use crate::session::Session;
 use crate::{log_service, manager};
 use messenger::Message;
 use messenger::messages::{self, Subscribe, SubscribeItem, TypedMessage};
-use std::collections::BTreeMap;
+use sha2::{Digest, Sha256};
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use types::node::ConnId;
 use types::{Epoch, Instant};
@@ -26,6 +27,8 @@ const BYTES_PER_SECOND: f64 = 200e6;
 const MESSAGE_BYTES: usize = 2000;
 /// The time before a session whose send queue is half full is looked at again.
 const SLOW_RECEIVER_PAUSE: Duration = Duration::from_millis(2);
+/// The time to resolve and send one option.
+const PER_OPTION: Duration = Duration::from_nanos(700);
 
 #[derive(Default)]
 struct Subscriber {
@@ -35,9 +38,10 @@ struct Subscriber {
     barrier: Serial,
     /// The end of [`OSD_MAPS_PERIOD`].
     osd_maps_until: Instant,
-    config_sent: Option<BTreeMap<String, String>>,
+    /// The digest of the last configuration that it was sent.
+    config_sent: Option<[u8; 32]>,
     /// The versions from which that was resolved. With thousands of options, resolving them after each commit is slow.
-    config_versions: Option<(u64, Option<Epoch>)>,
+    config_versions: Option<(u64, Option<u32>)>,
     /// The host that the session reported, for masks of the central configuration.
     hostname: String,
 }
@@ -47,6 +51,8 @@ pub struct Publisher {
     subscribers: BTreeMap<ConnId, Subscriber>,
     /// The sessions of OSDs that may be missing a map.
     pacer: Pacer,
+    /// The sessions whose new configuration the budget has deferred.
+    config_due: BTreeSet<ConnId>,
 }
 
 impl Publisher {
@@ -99,6 +105,7 @@ impl Publisher {
 
     /// Sends every subscriber what has been committed.
     pub fn publish(&mut self, cx: &mut Context, barriers: &Barriers) {
+        cx.services.budget.renew();
         for conn in self.subscribers.keys().copied().collect::<Vec<_>>() {
             self.publish_to(cx, barriers, conn);
         }
@@ -108,6 +115,15 @@ impl Publisher {
     pub fn publish_to(&mut self, cx: &mut Context, barriers: &Barriers, conn: ConnId) {
         for message in self.updates(cx, barriers, conn) {
             cx.send(conn, message);
+        }
+    }
+
+    /// Sends deferred configurations, as far as the budget allows. Each rule of `osd qos` is an option of every OSD.
+    pub fn send_configs(&mut self, cx: &mut Context, barriers: &Barriers) {
+        cx.services.budget.renew();
+        while !self.config_due.is_empty() && !cx.services.budget.must_defer() {
+            let conn = self.config_due.pop_first().expect("it is not empty");
+            self.publish_to(cx, barriers, conn);
         }
     }
 
@@ -181,6 +197,16 @@ impl Publisher {
                     self.pacer.add(conn);
                     None
                 }
+                // The first configuration of a session never waits.
+                "config"
+                    if subscriber
+                        .config_versions
+                        .is_some_and(|old| old != config_versions(services))
+                        && services.budget.must_defer() =>
+                {
+                    self.config_due.insert(conn);
+                    None
+                }
                 what => {
                     messages.extend(subscriber.update(services, session, what, item.start));
                     Some(newest)
@@ -216,8 +242,7 @@ impl Subscriber {
                 (!lines.is_empty()).then(|| log_message(services, lines))
             }
             (_, None) => {
-                let epoch = services.config.has_masks().then(|| services.osd.epoch());
-                let versions = Some((services.config.version, epoch));
+                let versions = Some(config_versions(services));
                 if std::mem::replace(&mut self.config_versions, versions) == versions {
                     return Vec::new();
                 }
@@ -226,12 +251,20 @@ impl Subscriber {
                 let options: BTreeMap<_, _> = resolved
                     .map(|(name, (_, value))| (name.to_owned(), value.to_owned()))
                     .collect();
-                let is_new = self.config_sent.replace(options.clone()).as_ref() != Some(&options);
-                is_new.then(|| messages::ConfigUpdate { options }.into_message(0))
+                services.budget.charge(PER_OPTION, options.len());
+                let message = messages::ConfigUpdate { options }.into_message(0);
+                let digest = Sha256::digest(&message.front).into();
+                (self.config_sent.replace(digest) != Some(digest)).then_some(message)
             }
         };
         message.into_iter().collect()
     }
+}
+
+/// The versions of everything on which the configuration of a session depends.
+fn config_versions(services: &Services) -> (u64, Option<u32>) {
+    let Services { config, osd, .. } = services;
+    (config.version, config.has_masks().then(|| osd.map().crush_version))
 }
 
 /// The newest and the oldest version of a map or of the cluster log.

@@ -3,8 +3,10 @@
 use crate::guards::{boot, report, send_boot_with};
 use crate::world::World;
 use messenger::auth::Mode;
+use messenger::messages::SubscribeItem;
 use messenger::messages::internal::{DATA_FIRST, ERASURE_CODING, RELEASE_0_3};
 use messenger::messages::pool::pool_op;
+use messenger::mon_client::MonEvent;
 use serde_json::{Value, json};
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -134,4 +136,31 @@ fn a_snapshot_each_second_leaves_the_store_and_the_map_at_a_constant_size() {
     });
     assert!((0..3).all(|at| sizes[1][at] * 4 <= sizes[0][at] * 5), "{sizes:?}");
     assert_eq!(w.crush_runs_per_turn.iter().sum::<u64>(), 1);
+}
+
+#[test]
+fn a_large_configuration_reaches_many_sessions_over_several_turns() {
+    let turns = [3, 30].map(|sessions| {
+        let mut w = World::new(1);
+        let peers: Vec<usize> =
+            (0..sessions).map(|_| w.add_as("client.admin", vec![Mode::Crc])).collect();
+        let set = |at: u32| {
+            let name = format!("mgr/test/{at}");
+            json!({"prefix": "config set", "who": "client", "name": name, "value": "1", "force": true})
+        };
+        for at in 0..800 {
+            w.ask(peers[0], &set(at).to_string());
+        }
+        w.run();
+        for peer in &peers {
+            w.subscribe(*peer, "config", SubscribeItem { start: 0, once: false });
+        }
+        w.heard.clear();
+        w.unfinished_turns = 0;
+        assert_eq!(w.command(peers[0], &set(800).to_string()).0, 0);
+        let configs = w.heard.iter().filter(|(_, event)| matches!(event, MonEvent::Config { .. }));
+        assert_eq!(configs.count(), sessions);
+        w.unfinished_turns
+    });
+    assert!(turns[1] >= turns[0] + 2, "{turns:?}");
 }
