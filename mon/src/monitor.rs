@@ -642,6 +642,7 @@ impl Monitor {
 
 impl Node for Monitor {
     type Hop = ();
+    const MEASURES_TURNS: bool = true;
 
     fn handle(&mut self, now: Now, input: Input<()>, fx: &mut Effects) {
         if !self.cx.has_exited() && (!self.is_stopping || matches!(input, Input::Persisted { .. }))
@@ -653,6 +654,10 @@ impl Node for Monitor {
     fn end_of_turn(&mut self, now: Now, fx: &mut Effects) {
         self.step(now, fx, Self::on_end_of_turn);
         self.has_deferred = self.cx.services.budget.take_deferred();
+    }
+
+    fn on_turn_measured(&mut self, cpu: Duration) {
+        self.cx.services.longest_turn = self.cx.services.longest_turn.max(cpu);
     }
 
     fn next_deadline(&self) -> Instant {

@@ -32,6 +32,8 @@ use types::{OsdId, UTime};
 
 pub struct Services {
     pub budget: Budget,
+    /// The CPU time of this monitor's longest turn.
+    pub longest_turn: Duration,
     pub osd: OsdService,
     pub fs: FsService,
     pub nvmeof: NvmeofService,

@@ -300,7 +300,10 @@ async fn drive<N: Node>(
                 driver.deliver(&mut node, report, &mut effects);
             }
             command = calls.0.recv(), if calls_open => match command {
-                Some(Command::Call(call)) => call(&mut node, driver.clock.now(), &mut effects),
+                Some(Command::Call(call)) => {
+                    turns.begin::<N>();
+                    call(&mut node, driver.clock.now(), &mut effects);
+                }
                 Some(Command::Listen(listener, closed)) => {
                     listener.set_nonblocking(true)?;
                     let listener = TcpListener::from_std(listener)?;

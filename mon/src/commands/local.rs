@@ -258,6 +258,7 @@ fn counters(cx: &Cx<'_>, local: &Local, args: &Args, of: fn(&Counter) -> Value) 
         help,
     };
     let space = cx.services.stats.space();
+    let longest_turn = cx.services.longest_turn.as_micros() as usize;
     let all = [
         gauge("cluster", "num_mon", cx.services.mon.map.ranks.len(), "", "monitors"),
         gauge("cluster", "num_mon_quorum", cx.services.mon.term.quorum.len(), "", "of the quorum"),
@@ -275,6 +276,7 @@ fn counters(cx: &Cx<'_>, local: &Local, args: &Args, of: fn(&Counter) -> Value) 
         gauge("cluster", "osd_bytes_avail", space.available as usize, "", "of that, free"),
         gauge("cluster", "num_pool", map.pools.len(), "", "pools"),
         gauge("mon", "num_sessions", local.sessions.len(), "sess", "sessions"),
+        gauge("turns", "longest_us", longest_turn, "", "CPU time of the longest turn"),
         count("msgr_recv_messages", c.messages_in, "messages received"),
         count("msgr_send_messages", c.messages_out, "messages sent"),
         count("msgr_recv_bytes", c.bytes_in, "bytes received"),

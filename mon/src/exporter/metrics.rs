@@ -94,6 +94,8 @@ fn monitors(s: &Services, out: &mut Exposition) {
     out.metric("ceph_mgr_metadata", "gauge", "The leading monitor.").add(&labels, 1.0);
     let help = "1 for the leading monitor, which serves the manager's commands.";
     out.metric("ceph_mgr_status", "gauge", help).add(&labels[..1], 1.0);
+    let help = "CPU time of the leading monitor's longest turn.";
+    out.single("kermes_mon_longest_turn_seconds", "gauge", help, s.longest_turn.as_secs_f64());
 }
 
 /// An OSD that has been up, with its name as `ceph_daemon`.

@@ -96,6 +96,7 @@ impl Context {
         new.mon.rooms = std::mem::take(&mut old.mon.rooms);
         new.mon.levels = std::mem::take(&mut old.mon.levels);
         new.mon.hosts = std::mem::take(&mut old.mon.hosts);
+        new.longest_turn = old.longest_turn;
         new.mon.metrics_addr = old.mon.metrics_addr;
         new.config.keep_overrides(&old.config);
         new.obey_configuration();

@@ -80,6 +80,7 @@ pub fn load_services(
     let osd = OsdService::load(store, &budget).map_err(StartError::OsdMap)?;
     let mut services = Services {
         budget,
+        longest_turn: Default::default(),
         catch_up: CatchUp::load(store, osd.map()),
         osd,
         fs: FsService::load(store).map_err(StartError::Decode)?,

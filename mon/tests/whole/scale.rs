@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 use std::collections::VecDeque;
 use std::time::Duration;
 use types::PoolId;
+use types::node::Node;
 
 const POOL: PoolId = PoolId(1);
 const PGS_PER_OSD: u32 = 16;
@@ -163,4 +164,15 @@ fn a_large_configuration_reaches_many_sessions_over_several_turns() {
         w.unfinished_turns
     });
     assert!(turns[1] >= turns[0] + 2, "{turns:?}");
+}
+
+#[test]
+fn the_longest_turn_is_shown() {
+    let mut w = World::new(1);
+    let monitor = w.monitor.as_mut().unwrap();
+    [7, 3].into_iter().for_each(|ms| monitor.on_turn_measured(Duration::from_millis(ms)));
+    let counters: Value = serde_json::from_str(&monitor.local_command(w.now, "perf dump")).unwrap();
+    assert_eq!(counters["turns"]["longest_us"], 7000);
+    let metrics = mon::exporter::metrics(monitor.services());
+    assert!(metrics.contains("kermes_mon_longest_turn_seconds 0.007\n"));
 }
