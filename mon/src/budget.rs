@@ -69,7 +69,7 @@ impl<T> Job<T> {
         Self { budget: budget.clone(), work: Box::pin(work) }
     }
 
-    /// Works for one slice. The job must be dropped when it has returned its result.
+    /// Works for a slice of its own, which also counts against the caller's. The job must be dropped when it has returned its result.
     pub fn advance(&mut self) -> Option<T> {
         advance(&self.budget, self.work.as_mut())
     }
@@ -91,8 +91,10 @@ pub fn finish<T>(budget: &Budget, work: impl Future<Output = T>) -> T {
 }
 
 fn advance<T>(budget: &Budget, work: Pin<&mut (impl Future<Output = T> + ?Sized)>) -> Option<T> {
-    budget.renew();
-    match work.poll(&mut Context::from_waker(Waker::noop())) {
+    let before = budget.0.spent_ns.take();
+    let poll = work.poll(&mut Context::from_waker(Waker::noop()));
+    budget.charge(Duration::from_nanos(before), 1);
+    match poll {
         Poll::Ready(result) => Some(result),
         Poll::Pending => None,
     }

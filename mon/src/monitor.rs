@@ -654,6 +654,7 @@ impl Node for Monitor {
     fn end_of_turn(&mut self, now: Now, fx: &mut Effects) {
         self.step(now, fx, Self::on_end_of_turn);
         self.has_deferred = self.cx.services.budget.take_deferred();
+        self.cx.services.budget.renew();
     }
 
     fn on_turn_measured(&mut self, cpu: Duration) {

@@ -4,6 +4,7 @@ use super::osd::parse_pg;
 use super::scrub::word;
 use super::table::{Spec, cmd};
 use super::{Args, Cx, Failure, Outcome, Reply, errno};
+use crate::osd_service::placements::Placer;
 use crate::pg_stats::pg_state;
 use crate::services::Order;
 use messenger::messages::force::ForceOrder;
@@ -75,6 +76,7 @@ fn force(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let (backfill, cancel) = (word.ends_with("backfill"), word.starts_with("cancel"));
     let mut order = ForceOrder { pgs: Vec::new(), backfill, cancel };
     let map = cx.services.osd.view();
+    let placer = Placer::new(map, cx.services.osd.placements());
     let mut by_osd = BTreeMap::<OsdId, Vec<PgId>>::new();
     for pg in pgs {
         let stat = cx.services.stats.pg(map, pg);
@@ -85,7 +87,7 @@ fn force(cx: &mut Cx<'_>, args: &Args) -> Outcome {
         if let Some((why, error)) = refused {
             said.push_str(&format!("pg {pg} {why}; "));
             code = if error == 0 { code } else { error };
-        } else if let Some(osd) = map.pg_to_up_acting(pg).primary().filter(|osd| map.is_up(*osd)) {
+        } else if let Some(osd) = placer.mapping(pg).primary().filter(|osd| map.is_up(*osd)) {
             by_osd.entry(osd).or_default().push(pg);
         }
     }

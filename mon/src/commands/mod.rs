@@ -117,6 +117,9 @@ pub fn maps_all_pgs(args: &Args) -> bool {
             && !args.flag("yes_i_really_mean_it")
             && !args.flag("force")
         || prefix.contains("reweight-by-")
+        || prefix.strip_prefix("osd pool ").is_some_and(|verb| {
+            matches!(verb, "scrub" | "deep-scrub" | "repair") || verb.contains("force-")
+        })
 }
 
 /// Answers with JSON if the caller asked for it, else with the plain text and a newline at its end.

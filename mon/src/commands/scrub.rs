@@ -92,8 +92,8 @@ fn osd(cx: &mut Cx<'_>, args: &Args) -> Outcome {
 }
 
 fn pool(cx: &mut Cx<'_>, args: &Args) -> Outcome {
-    let map = cx.services.osd.view();
-    let mut pools = BTreeSet::new();
+    let placer = cx.services.osd.placer();
+    let (map, mut pools) = (placer.map, BTreeSet::new());
     for name in args.list("who") {
         pools.insert(super::pool::find(cx, &name)?);
     }
@@ -101,7 +101,7 @@ fn pool(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let pgs: Vec<PgId> = pools.iter().flat_map(|pool| map.pgs_of_pool(*pool)).collect();
     for pg in pgs {
         // A PG without a primary is scrubbed when it has one again.
-        let primary = leader(cx, pg).ok();
+        let primary = placer.mapping(pg).primary().filter(|osd| map.is_up(*osd));
         cx.services.scrub_orders.add(pg, kind(args), primary, &cx.services.stats);
         if let Some(osd) = primary {
             led.entry(osd).or_default().push(pg);

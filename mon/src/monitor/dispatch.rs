@@ -22,9 +22,10 @@ use std::time::Duration;
 use types::DecodeError;
 use types::node::{ConnId, Input, LogLevel};
 
-/// The time that the leader takes for a request, and for each byte of it.
+/// The time that the leader takes for a request, for each byte of it, and in a command for each OSD of the cluster.
 const PER_REQUEST: Duration = Duration::from_micros(20);
 const PER_BYTE: Duration = Duration::from_nanos(10);
+const PER_OSD: Duration = Duration::from_micros(1);
 
 impl Monitor {
     pub(super) fn open_session(&mut self, conn: ConnId, peer: PeerInfo) {
@@ -76,8 +77,10 @@ impl Monitor {
             && cx.services.mon.leads()
             && !cx.is_editing()
             && !is_queued(cx, conn, &msg)
+            && !cx.services.budget.must_defer()
         {
             // With staged edits the reply would be held, and lost if the leader changed. Such a read is submitted instead.
+            charge_for(cx, &msg);
             self.serve(conn, &msg);
         } else {
             return self.forwarder.submit(cx, &mut self.proposer, conn, msg, charge);
@@ -167,8 +170,7 @@ impl Monitor {
             let next = self.proposer.next_request(&self.cx, may_run);
             let Some(request) = next else { return self.proposer.end_batch() };
             let (conn, msg) = (request.conn, &request.msg);
-            budget.charge(PER_REQUEST, 1);
-            budget.charge(PER_BYTE, msg.front.len());
+            charge_for(&self.cx, msg);
             let relayed = self.relay.offer(&mut self.cx, &request);
             let relayed = relayed.or_else(|| self.nvmeof.offer(&mut self.cx, &request));
             if let Some(finished) = relayed.or_else(|| self.listings.offer(&mut self.cx, &request))
@@ -292,6 +294,15 @@ fn is_for_leader(cx: &Context, conn: ConnId, msg: &Message) -> bool {
         kind::MON_COMMAND => command::args_of(cx, conn, msg)
             .is_none_or(|args| args.prefix() != "get_command_descriptions"),
         _ => true,
+    }
+}
+
+fn charge_for(cx: &Context, msg: &Message) {
+    let budget = &cx.services.budget;
+    budget.charge(PER_REQUEST, 1);
+    budget.charge(PER_BYTE, msg.front.len());
+    if matches!(msg.kind, kind::MON_COMMAND | kind::COMMAND | kind::STATFS) {
+        budget.charge(PER_OSD, cx.services.osd.map().max_osd() as usize);
     }
 }
 

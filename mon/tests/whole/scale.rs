@@ -176,3 +176,19 @@ fn the_longest_turn_is_shown() {
     let metrics = mon::exporter::metrics(monitor.services());
     assert!(metrics.contains("kermes_mon_longest_turn_seconds 0.007\n"));
 }
+
+#[test]
+fn a_burst_of_requests_takes_several_turns_and_one_epoch() {
+    let mut w = World::new(100);
+    let (admin, before) = (w.add_client(), w.epoch());
+    let read: fn(u32) -> Value = |_| json!({"prefix": "osd stat"});
+    let write: fn(u32) -> Value = |id| json!({"prefix": "osd in", "ids": [id.to_string()]});
+    for command in [read, write] {
+        w.unfinished_turns = 0;
+        let ids: Vec<_> = (0..100).map(|id| w.ask(admin, &command(id).to_string())).collect();
+        w.run();
+        assert!(ids.into_iter().all(|id| w.position_of_answer(admin, id).is_some()));
+        assert!(w.unfinished_turns > 0);
+    }
+    assert_eq!(w.epoch(), before.next());
+}
