@@ -50,7 +50,7 @@ use crate::quorum::history::Gaps;
 use crate::services::{Order, Services};
 use crate::{autoscaler, commands, disk_room};
 use callers::Request;
-use context::{Context, Effects};
+use context::{Context, Effects, Maps};
 use forwarder::{Forwarder, Role};
 use messenger::Message;
 use messenger::messages::TypedMessage;
@@ -439,7 +439,7 @@ impl Monitor {
             return self.cx.fail(e.to_string());
         }
         if Gaps::is_recorded_in(&entry.changes) {
-            self.reload_services();
+            self.reload_services(Maps::Load);
         }
         let cx = &mut self.cx;
         tickets::push_secrets(cx, secrets);
@@ -460,7 +460,7 @@ impl Monitor {
     fn on_state_replaced(&mut self) {
         self.is_gate_due = true;
         let secrets = tickets::service_secrets(&self.cx);
-        self.reload_services();
+        self.reload_services(Maps::Load);
         self.on_proposal_lost();
         tickets::push_secrets(&mut self.cx, secrets);
         self.review_mon_map();
@@ -468,9 +468,9 @@ impl Monitor {
         self.forwarder.release_replies(&mut self.cx);
     }
 
-    fn reload_services(&mut self) {
+    fn reload_services(&mut self, maps: Maps) {
         self.proposer.drop_staged();
-        match self.cx.reload_services() {
+        match self.cx.reload_services(maps) {
             Ok(()) => self.health.restart(self.cx.now.mono),
             Err(StartError::NotInMonMap { .. }) => self.on_removed(),
             Err(e) => self.cx.fail(e.to_string()),
@@ -542,7 +542,7 @@ impl Monitor {
 
     /// Stages a new term, and starts from the committed state.
     fn begin_term(&mut self) {
-        self.reload_services();
+        self.reload_services(Maps::Keep);
         self.forget_callers();
         let Context { now, log, services, .. } = &mut self.cx;
         services.mon.end_term();
@@ -688,6 +688,7 @@ fn follow_clock(cx: &mut Context) -> bool {
 /// The work of the leader's services that may take several turns, while the log is idle.
 fn continue_services(cx: &mut Context) {
     let (now, s) = (cx.now.mono, &mut cx.services);
+    s.stats.continue_loading(now, cx.log.state());
     s.osd.continue_placing();
     s.qos.used.expire(now, &s.budget);
     s.stats.images.used.expire(now, &s.budget);
@@ -700,7 +701,6 @@ fn continue_services(cx: &mut Context) {
 fn tick_services(cx: &mut Context) {
     let (now, s) = (cx.now, &mut cx.services);
     s.mon.review_hosts();
-    s.stats.load_more(cx.log.state());
     s.stats.on_tick(now);
     crate::qos::on_tick(now.mono, s);
     s.fs.on_tick(now);

@@ -23,12 +23,14 @@ use progress::{Completed, Progress};
 use rates::{ClientIo, Rates};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
+use std::time::Duration;
 use types::node::KvChange;
 use types::time::Now;
-use types::{Epoch, OsdId, PgId, PoolId, UTime};
+use types::{Epoch, Instant, OsdId, PgId, PoolId, UTime};
 
 /// Events that are told of after their end.
 const COMPLETED_MAX: usize = 50;
+const LOAD_EVERY: Duration = Duration::from_millis(50);
 
 /// Of one OSD: space in bytes, and how its operations do.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -102,6 +104,7 @@ pub struct PgStats {
     /// The last ones that have ended, the newest last.
     pub completed: Vec<Completed>,
     kept: Kept,
+    next_load: Instant,
     /// PGs and OSDs of the last map.
     of_map: Option<Extent>,
     /// Over `pgs` and the kept ones; `bytes_raw` is of one copy.
@@ -124,8 +127,16 @@ impl PgStats {
         stats
     }
 
+    /// Loads more of the kept PGs, with pauses that leave most of a new leader's time to its requests.
+    pub fn continue_loading(&mut self, now: Instant, store: &KvMap) {
+        if !self.has_sums() && now >= self.next_load {
+            self.next_load = now + LOAD_EVERY;
+            self.load_more(store);
+        }
+    }
+
     /// Takes the next of the kept PGs, unless something newer is known of them.
-    pub fn load_more(&mut self, store: &KvMap) {
+    fn load_more(&mut self, store: &KvMap) {
         let age = |stat: &PgStat| (stat.reported_epoch, stat.reported_sequence);
         for stat in self.kept.read_more(store) {
             let (pg, other) = (stat.pgid, self.kept.pgs.get(&stat.pgid));
@@ -526,7 +537,7 @@ impl PoolSum {
 pub(crate) mod tests {
     use super::*;
     use maps::PgPool;
-    use types::{Fsid, Instant};
+    use types::Fsid;
 
     const POOL: PoolId = PoolId(1);
     const PG: PgId = PgId { pool: POOL, seed: 0 };
@@ -687,9 +698,9 @@ pub(crate) mod tests {
         crate::log::apply(&mut store, &changes);
         let of = |stats: &PgStats| (stats.sum(&map(), None).counts.num_objects, stats.has_sums());
         let mut stats = PgStats::load(&store);
-        assert_eq!(of(&stats), (20_000, false));
+        assert_eq!(of(&stats), (10_000, false));
         tell(&mut stats, 3, 2);
-        stats.load_more(&store);
+        (0..3).for_each(|_| stats.load_more(&store));
         assert_eq!(of(&stats), (50_000, true));
     }
 

@@ -6,6 +6,7 @@ use super::startup::{Config, StartError, load_services};
 use crate::kv::KvMap;
 use crate::log::Log;
 use crate::manager;
+use crate::osd_service::OsdService;
 use crate::services::Services;
 use crate::session::{Session, Sessions, parse_caps};
 use messenger::Message;
@@ -29,6 +30,13 @@ pub type Effects = Vec<Effect<()>>;
 const REQUEST_BYTES_MAX: usize = 16 << 20;
 /// The longest pause between attempts to connect to another monitor.
 const REDIAL: Duration = Duration::from_secs(1);
+
+/// Where reloaded services get their OSDMaps.
+pub enum Maps {
+    /// The ones in memory are those of the store.
+    Keep,
+    Load,
+}
 
 pub struct Context {
     /// The time of the current input.
@@ -57,7 +65,8 @@ impl Context {
         let mut renewal_seed = seed;
         renewal_seed[0] ^= 0xa5;
         let mut rng = ChaCha12Rng::from_seed(renewal_seed);
-        let services = load_services(&config, &store, &mut rng, Default::default())?;
+        let osd = OsdService::load(&store, &Default::default());
+        let services = load_services(&config, &store, &mut rng, osd)?;
         let name = EntityName::new(EntityKind::Mon, services.mon.rank() as i64);
         let mut messenger_config = MessengerConfig::new(name, config.addrs.clone());
         messenger_config.features_required_of_clients = types::features::REQUIRED_OF_CLIENTS;
@@ -86,9 +95,12 @@ impl Context {
     }
 
     /// Loads the services from the committed state again. Staged edits and the leader's soft state are dropped.
-    pub fn reload_services(&mut self) -> Result<(), StartError> {
-        let budget = self.services.budget.clone();
-        let mut new = load_services(&self.config, self.log.state(), &mut self.rng, budget)?;
+    pub fn reload_services(&mut self, maps: Maps) -> Result<(), StartError> {
+        let osd = match maps {
+            Maps::Keep => Ok(self.services.osd.committed()),
+            Maps::Load => OsdService::load(self.log.state(), &self.services.budget),
+        };
+        let mut new = load_services(&self.config, self.log.state(), &mut self.rng, osd)?;
         let old = &mut self.services;
         new.auth.keep_ids(&old.auth);
         new.catch_up.keep_confirmation(&old.catch_up);
@@ -257,6 +269,16 @@ pub mod tests {
     pub fn toggle_flag(cx: &mut Context, flag: u32) {
         cx.services.osd.edit().flags ^= flag;
         commit(cx);
+    }
+
+    #[test]
+    fn a_new_leader_keeps_its_committed_maps_and_drops_its_edits() {
+        let mut cx = context();
+        toggle_flag(&mut cx, maps::map_flags::NOOUT);
+        let map = cx.services.osd.map().clone();
+        cx.services.osd.edit().flags = 0;
+        cx.reload_services(Maps::Keep).unwrap();
+        assert!(std::rc::Rc::ptr_eq(&map, cx.services.osd.map()) && !cx.services.osd.has_edits());
     }
 
     fn commit(cx: &mut Context) {

@@ -3,7 +3,6 @@
 use crate::auth_service::{AuthConfig, AuthService};
 use crate::autoscaler::Autoscaler;
 use crate::balancer::Balancer;
-use crate::budget::Budget;
 use crate::clock_jumps::ClockJumps;
 use crate::config_service::ConfigService;
 use crate::crashes::Crashes;
@@ -65,7 +64,7 @@ pub fn load_services(
     config: &Config,
     store: &KvMap,
     rng: &mut ChaCha12Rng,
-    budget: Budget,
+    osd: Result<OsdService, OsdStoreError>,
 ) -> Result<Services, StartError> {
     let mut mon = MonService::load(store, &config.name, types::UTime::default())
         .map_err(StartError::Decode)?
@@ -77,9 +76,9 @@ pub fn load_services(
     let mut auth_seed = [0; 32];
     rng.fill_bytes(&mut auth_seed);
     let auth = AuthService::load(config.auth.clone(), store, &config.name, auth_seed);
-    let osd = OsdService::load(store, &budget).map_err(StartError::OsdMap)?;
+    let osd = osd.map_err(StartError::OsdMap)?;
     let mut services = Services {
-        budget,
+        budget: osd.placements().budget().clone(),
         longest_turn: Default::default(),
         catch_up: CatchUp::load(store, osd.map()),
         osd,

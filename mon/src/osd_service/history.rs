@@ -20,7 +20,7 @@ const CHECKPOINT_EPOCHS: u32 = 64;
 /// The most incrementals that one log entry removes, so that the entry stays small.
 const TRIM_EPOCHS_MAX: usize = 4096;
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct History {
     pub(super) incrementals: BTreeMap<Epoch, Bytes>,
     pub(super) checkpoints: BTreeMap<Epoch, Bytes>,

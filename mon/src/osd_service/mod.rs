@@ -63,7 +63,7 @@ pub struct OsdService {
     pub history: History,
     edited: Option<Edited>,
     /// What each OSD said of itself at boot.
-    metadata: BTreeMap<u32, Value>,
+    metadata: BTreeMap<u32, Rc<Value>>,
     staged_metadata: BTreeMap<u32, Option<Value>>,
     pub liveness: Liveness,
     joins: lent::Joins,
@@ -127,16 +127,42 @@ impl OsdService {
             advance(&mut map, bytes)?;
         }
         let metadata = kv::scan(store, "osdmeta")
-            .filter_map(|(name, v)| Some((name.parse().ok()?, serde_json::from_slice(v).ok()?)))
+            .filter_map(|(name, v)| {
+                Some((name.parse().ok()?, Rc::new(serde_json::from_slice(v).ok()?)))
+            })
             .collect();
-        Ok(Self {
-            crush: Rc::new(CrushMap::from_slice(&map.crush_raw)?),
-            placements: Placements::new(budget, &map),
+        let crush = Rc::new(CrushMap::from_slice(&map.crush_raw)?);
+        let (placements, purged) = (Placements::new(budget, &map), snaps::Purged::load(store));
+        Ok(Self::new((Rc::new(map), crush), placements, history, metadata, purged))
+    }
+
+    /// What [`OsdService::load`] would return, without decoding the store again.
+    pub fn committed(&self) -> Self {
+        let (maps, placements) = ((self.map.clone(), self.crush.clone()), self.placements.clone());
+        Self::new(
+            maps,
+            placements,
+            self.history.clone(),
+            self.metadata.clone(),
+            self.purged.committed(),
+        )
+    }
+
+    fn new(
+        (map, crush): (Rc<OsdMap>, Rc<CrushMap>),
+        placements: Placements,
+        history: History,
+        metadata: BTreeMap<u32, Rc<Value>>,
+        purged: snaps::Purged,
+    ) -> Self {
+        Self {
+            map,
+            crush,
+            placements,
             is_placing: Cell::new(false),
             full: OnceCell::new(),
             proposed: None,
             sent: None,
-            map: Rc::new(map),
             history,
             edited: None,
             metadata,
@@ -146,8 +172,8 @@ impl OsdService {
             holds: holds::Holds::default(),
             upmaps: upmaps::Upmaps::default(),
             against_rule: OnceCell::new(),
-            purged: snaps::Purged::load(store),
-        })
+            purged,
+        }
     }
 
     /// The committed map.
@@ -235,7 +261,7 @@ impl OsdService {
     }
 
     pub fn metadata(&self, osd: u32) -> Option<&Value> {
-        self.metadata.get(&osd)
+        self.metadata.get(&osd).map(Rc::as_ref)
     }
     /// As [`OsdService::metadata`], with what waits for the log.
     fn latest_metadata(&self, osd: OsdId) -> Option<&Value> {
@@ -332,7 +358,7 @@ impl OsdService {
             }
         } else if let Some(osd) = kv::name_in(key, "osdmeta").and_then(|n| n.parse().ok()) {
             match value.and_then(|v| serde_json::from_slice(v).ok()) {
-                Some(value) => drop(self.metadata.insert(osd, value)),
+                Some(value) => drop(self.metadata.insert(osd, Rc::new(value))),
                 None => drop(self.metadata.remove(&osd)),
             }
         } else if let Some(name) = snaps::name_in(key) {

@@ -46,6 +46,10 @@ impl Purged {
         purged
     }
 
+    pub fn committed(&self) -> Self {
+        Self { known: self.known.clone(), staged: BTreeMap::new() }
+    }
+
     fn contains(&self, pool: PoolId, id: u64) -> bool {
         let known = self.known.get(&pool).and_then(|ranges| ranges.range(..=id).next_back());
         known.is_some_and(|(first, count)| id - first < *count)

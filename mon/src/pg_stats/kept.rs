@@ -18,8 +18,8 @@ const KEEP_EVERY: Duration = Duration::from_secs(60);
 
 /// Reports in one log entry, at most: changes of the map wait for it.
 const OSDS_PER_TICK: usize = 50;
-/// PGs that are read at a time: a million would take a new leader longer than its lease lasts.
-const PGS_READ: usize = 16_384;
+/// The PGs that are read in one turn.
+const PGS_READ: usize = 2048;
 
 #[derive(Debug, Default)]
 pub struct Kept {
