@@ -34,14 +34,14 @@ impl Budget {
         self.0.spent_ns.update(|spent| spent.saturating_add(ns));
     }
 
-    /// Whether the caller has to defer its next step. The monitor then takes another turn at once.
+    /// Whether the caller has to defer its next step. The monitor then takes another turn soon.
     pub fn must_defer(&self) -> bool {
         let is_spent = self.0.spent_ns.get() >= SLICE_NS;
         self.0.has_deferred.update(|before| before || is_spent);
         is_spent
     }
 
-    /// Has the monitor take another turn at once.
+    /// Has the monitor take another turn soon.
     pub fn ask_for_turn(&self) {
         self.0.has_deferred.set(true);
     }

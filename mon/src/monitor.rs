@@ -66,6 +66,8 @@ use types::time::Now;
 use types::{DecodeError, EntityKind, EntityName, Instant};
 
 const TICK: Duration = Duration::from_secs(1);
+/// The pause before deferred work continues, unless an input arrives. The driver serves the sockets in it.
+const DEFERRED_PAUSE: Duration = Duration::from_millis(1);
 /// A monitor that was removed from the MonMap exits after this long, when its replies in flight have left.
 const REMOVAL_DELAY: Duration = Duration::from_secs(1);
 
@@ -172,7 +174,7 @@ impl Monitor {
         &mut self.cx.services.rbd_tasks
     }
 
-    /// Whether the last turn has left work for the next one, which is then due at once.
+    /// Whether the last turn has left work for the next one.
     pub fn has_deferred_work(&self) -> bool {
         self.has_deferred && !self.cx.has_exited()
     }
@@ -664,7 +666,7 @@ impl Node for Monitor {
     fn next_deadline(&self) -> Instant {
         let cx = &self.cx;
         if self.has_deferred_work() {
-            return cx.now.mono;
+            return cx.now.mono + DEFERRED_PAUSE;
         }
         if cx.has_exited() || self.is_stopping {
             return Instant::NEVER;
