@@ -5,8 +5,9 @@ use super::{Large, OBJECT_BLOCKS, fill, number_of, resident};
 use crate::common::{BLOCK, Rng, name};
 use bytes::BytesMut;
 use seastore::*;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
+use types::{HObject, SnapId};
 
 const DEVICE_BYTES: u64 = 15_000_000_000_000;
 const QUEUE_DEPTH: u64 = 64;
@@ -25,9 +26,24 @@ fn cpu_time(work: impl FnOnce()) -> Duration {
     start.elapsed().saturating_sub(waited() - before)
 }
 
+/// What each operation of [`random_io`] does.
+enum Work<'a> {
+    Read,
+    Write,
+    /// A write that first clones its object, unless that is among these.
+    WriteAfterSnapshot(&'a mut BTreeSet<u64>),
+    /// The removal of the clone of one of these objects.
+    Trim(Vec<u64>),
+}
+
+fn clone_of(object: u64) -> ObjectName {
+    HObject { snap: SnapId(1), ..HObject::clone(&name(object)) }.into()
+}
+
 /// Keeps [`QUEUE_DEPTH`] operations of 4 KiB in flight until `operations` have ended, and prints what they cost. Returns
 /// the segments that were cleaned. Every fourth object does not exist.
-fn random_io(large: &mut Large, what: &str, objects: u64, operations: u64, writes: bool) -> u64 {
+fn random_io(large: &mut Large, what: &str, objects: u64, operations: u64, mut work: Work) -> u64 {
+    let writes = !matches!(work, Work::Read);
     let (before, reads, lookups) =
         (large.store.counters(), large.reads, large.store.page_lookups());
     let mut rng = Rng(before.device_bytes + reads);
@@ -45,13 +61,26 @@ fn random_io(large: &mut Large, what: &str, objects: u64, operations: u64, write
                 let object = rng.below(objects / 4) * 4 + 1 + rng.below(3);
                 let (o, index) = (name(object), rng.below(OBJECT_BLOCKS));
                 let (block, offset) = (object * OBJECT_BLOCKS + index, index * BLOCK as u64);
-                if writes {
-                    let (number, mut data) = (rng.next() >> 1, BytesMut::new());
-                    fill(number, &mut data);
-                    let txn = vec![TxnOp::Write { o, offset, data: data.freeze() }].into();
+                if let Work::Trim(objects) = &work {
+                    let txn = vec![TxnOp::Remove { o: clone_of(objects[begun as usize]) }].into();
                     match large.store.submit(txn, begun) {
                         Err(SubmitError::Busy) => break,
                         result => result.unwrap(),
+                    }
+                } else if writes {
+                    let (number, mut data) = (rng.next() >> 1, BytesMut::new());
+                    fill(number, &mut data);
+                    let mut ops = Vec::new();
+                    if matches!(&work, Work::WriteAfterSnapshot(cloned) if !cloned.contains(&object)) {
+                        ops.push(TxnOp::Clone { o: o.clone(), to: clone_of(object) });
+                    }
+                    ops.push(TxnOp::Write { o, offset, data: data.freeze() });
+                    match large.store.submit(ops.into(), begun) {
+                        Err(SubmitError::Busy) => break,
+                        result => result.unwrap(),
+                    }
+                    if let Work::WriteAfterSnapshot(cloned) = &mut work {
+                        cloned.insert(object);
                     }
                     large.newer.insert(block, number);
                 } else {
@@ -132,14 +161,24 @@ fn a_full_device_of_15_tb() {
         cache_bytes >> 20,
     );
     let operations = 2 * objects.max(25_000);
-    random_io(&mut large, "random writes", objects, operations, true);
+    random_io(&mut large, "random writes", objects, operations, Work::Write);
     let (reads, read_bytes) = (large.reads, large.read_bytes);
     large.fx.clear();
     let time = cpu_time(|| large.mount(2));
     let (reads, mib) = (large.reads - reads, (large.read_bytes - read_bytes) >> 20);
     println!("start after a crash: {reads} reads, {mib} MiB, {time:?} with the model of the disk");
     large.store.set_rewrite_in_place(RewriteInPlace::Never);
-    assert!(random_io(&mut large, "random writes to a pure log", objects, operations, true) > 0);
-    random_io(&mut large, "random reads", objects, operations, false);
+    assert!(
+        random_io(&mut large, "random writes to a pure log", objects, operations, Work::Write) > 0
+    );
+    let (mut cloned, heads) = (BTreeSet::new(), large.store.statfs().objects);
+    let after_snapshot = Work::WriteAfterSnapshot(&mut cloned);
+    random_io(&mut large, "random writes after a snapshot", objects, objects / 10, after_snapshot);
+    let clones = cloned.len() as u64;
+    assert_eq!(large.store.statfs().objects, heads + clones);
+    let trim = Work::Trim(cloned.into_iter().collect());
+    random_io(&mut large, &format!("removal of its {clones} clones"), objects, clones, trim);
+    assert_eq!(large.store.statfs().objects, heads);
+    random_io(&mut large, "random reads", objects, operations, Work::Read);
     println!("{} MiB of memory, with the model of the disk", resident() >> 20);
 }
