@@ -31,6 +31,7 @@ os._exit(0)
 """
 
 parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.ArgumentDefaultsHelpFormatter)
+parser.add_argument("--device", default="1750GiB", help="size of each sparse file; one of eight cores has this much of 15 TB")
 parser.add_argument("--objects", type=int, default=200_000, help="objects of the replicated pool")
 parser.add_argument("--coded-objects", type=int, default=10_000, help="objects of 64 KiB in the 4+2 pool")
 parser.add_argument("--keys", type=int, default=200_000, help="omap keys of each of two objects")
@@ -66,7 +67,7 @@ def pgs(name):
 def start():
     """Starts the daemons that are not running, and waits until all PGs are clean."""
     run(KERMES, "dev", "up", "--dir", home, "--port", os.environ["PORT"], "--cpu-latency", "off", "--osds", OSDS,
-        "--cores-per-osd", 1, "--osd-size", "4GiB", "--pool", "p:3:2", "--pool", "ec:4+2:2")
+        "--cores-per-osd", 1, "--osd-size", sizes.device, "--pool", "p:3:2", "--pool", "ec:4+2:2")
 
 
 def stop(osd):
