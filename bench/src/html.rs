@@ -1,9 +1,9 @@
 //! The results as one HTML file that needs nothing else: charts, a table of all runs, and the machines.
 
-use crate::chart::{self, Chart, Line};
 use crate::machine::Machine;
 use crate::report::Report;
 use crate::sweep::Point;
+use chart::{Chart, Line};
 
 pub const STYLE: &str = "\
 body { font: 15px/1.5 system-ui, sans-serif; max-width: 900px; margin: 2em auto; padding: 0 1em; color: #222 }

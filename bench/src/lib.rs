@@ -5,7 +5,6 @@
 
 mod access;
 mod age;
-mod chart;
 mod compare;
 mod content;
 mod files;

@@ -1,7 +1,7 @@
 //! The result of one run as an SVG image: latency by percentile, and below it the figures over time.
 
-use crate::chart::{self, Chart, Line};
 use crate::tally::{Interval, Unit};
+use chart::{Chart, Line};
 use hdrhistogram::Histogram;
 
 /// The percentile axis ends at this many nines, 99.999%.
