@@ -224,7 +224,7 @@ impl World {
             stream.arrived.push_back(bytes);
         }
         let room = |buf: &BytesMut| buf.capacity() - buf.len();
-        if stream.buf.as_ref().is_none_or(|buf| room(buf) == 0) {
+        if stream.buf.as_ref().is_none_or(|buf| !buf.is_empty() && room(buf) == 0) {
             return None;
         }
         if stream.arrived.is_empty() {
@@ -232,7 +232,8 @@ impl World {
             return stream.fin.then(|| self.fin(number, side, CloseReason::Eof)).flatten();
         }
         let takes_all = self.hosts[end.process.0 as usize].cpu.is_some();
-        let mut buf = stream.buf.take().expect("there is room in it");
+        let len = if takes_all { RECEIVE_BYTES_MEASURED } else { RECEIVE_BYTES };
+        let mut buf = recv_room(stream.buf.take().expect("it has been lent"), len);
         while let Some(first) = stream.arrived.front_mut() {
             buf.extend_from_slice(&first.split_to(room(&buf).min(first.len())));
             stream.arrived.pop_front_if(|first| first.is_empty());
@@ -292,9 +293,8 @@ impl World {
         let link = self.links.get_mut(&number).expect("by_end points to links");
         let stream = &mut link.streams[side];
         assert!(stream.buf.is_none(), "{end:?}: one receive at a time");
-        let is_measured = self.hosts[id.0 as usize].cpu.is_some();
-        let bytes = if is_measured { RECEIVE_BYTES_MEASURED } else { RECEIVE_BYTES };
-        stream.buf = Some(recv_room(buf, bytes));
+        // An idle connection holds no memory, as with the real driver.
+        stream.buf = Some(recv_room(buf, 0));
         if stream.arrived.is_empty() && !stream.fin {
             return;
         }
