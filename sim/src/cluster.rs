@@ -8,14 +8,15 @@ use crate::chance::Chance;
 use crate::cores::{Cores, SharedHops};
 use crate::disk::Disk;
 use crate::operator::{Operator, Report, SharedReport};
-use crate::plan::{self, Coding, Plan};
+use crate::plan::{self, Coding, Plan, Racks};
 use crate::rare::Coverage;
 use crate::workload::{Habits, History, SharedHistory, Workload};
 use crate::world::{ProcessId, World};
 use losses::Losses;
 use maps::replication::osd_without_feature;
 use messenger::auth::crypto::CryptoKey;
-use messenger::auth::{AuthName, EntityAuth};
+use messenger::auth::required::Required;
+use messenger::auth::{AuthMethod, AuthName, EntityAuth};
 use messenger::table::Limits;
 use objecter::ClientConfig;
 use std::cell::RefCell;
@@ -82,6 +83,8 @@ pub(crate) struct Cluster {
     pub away: BTreeMap<ProcessId, Instant>,
     pub crashes: u32,
     erasure: Option<Coding>,
+    racks: Option<Racks>,
+    required: Required,
     /// The features without which all OSDs boot.
     withheld_features: u64,
     miss_one_in: u32,
@@ -164,7 +167,7 @@ impl Cluster {
         let mut new_osds = Vec::new();
         let mut osds = Vec::new();
         for id in 0..plan.osds {
-            let addr = SocketAddr::from(([10, 0, 1, id as u8], 6800));
+            let addr = SocketAddr::from(([10, 0, 1 + (id >> 8) as u8, id as u8], 6800));
             // Devices that fill up are all of one kind: what zones keep free is more, and the least
             // device would stop the others' recovery.
             let is_zoned =
@@ -185,6 +188,7 @@ impl Cluster {
         let admin_key = key(&mut chance);
         let option = |name: &str, value: String| ("global".into(), name.into(), value);
         let mut config = vec![option("osd_pool_default_size", plan.size.to_string())];
+        config.extend(plan.options.iter().map(|(name, value)| option(name, (*value).into())));
         if plan.trims {
             config.push(option("mon_min_osdmap_epochs", "2".into()));
             // In these worlds the history is lost even if a PG needs it.
@@ -208,7 +212,7 @@ impl Cluster {
             mon_key: key(&mut chance),
             osds: new_osds,
             entities: others.iter().map(|(name, caps)| entity(name, caps, admin_key)).collect(),
-            chooseleaf_type: 0,
+            chooseleaf_type: plan.racks.map_or(0, |_| Racks::BUCKET_TYPE),
             config,
         });
         let changes = changes.expect("the parameters are right");
@@ -224,6 +228,8 @@ impl Cluster {
             away: BTreeMap::new(),
             crashes: 0,
             erasure: plan.erasure,
+            racks: plan.racks,
+            required: if plan.has_cephx { Required::default() } else { Required::nothing() },
             withheld_features: plan::withheld_features(seed),
             miss_one_in: plan.miss_one_in,
             refusals: plan.habits.refusals.then(|| Chance::new(seed ^ 0x7265_6675_7365)),
@@ -238,19 +244,19 @@ impl Cluster {
         for index in 0..cluster.mons.len() {
             cluster.start_mon(index);
         }
-        for index in 0..cluster.osds.len() {
+        for index in 0..(plan.osds - plan.spare_osds) as usize {
             cluster.start_osd(index);
         }
         cluster
     }
 
-    fn start_mon(&mut self, index: usize) {
+    pub(crate) fn start_mon(&mut self, index: usize) {
         let Mon { name, host, addr, mon_host } = &self.mons[index];
         let (host, mon_host) = (*host, mon_host.clone());
         let config = mon::Config {
             name: name.clone(),
             addrs: addr.clone(),
-            auth: Default::default(),
+            auth: mon::AuthConfig { required: self.required.clone(), ..Default::default() },
             hostname: "host".into(),
             options: Default::default(),
         };
@@ -259,6 +265,10 @@ impl Cluster {
         let mut node = mon::Monitor::new(config, store, seed).expect("its store is whole");
         node.seek_peers_at(mon_host);
         self.world.start(host, node);
+    }
+
+    fn if_cephx(&self, key: CryptoKey) -> Option<CryptoKey> {
+        self.required.cluster.contains(&AuthMethod::Cephx).then_some(key)
     }
 
     fn monitors(&self) -> Vec<EntityAddrVec> {
@@ -282,9 +292,9 @@ impl Cluster {
         self.mons[index].host
     }
 
-    fn start_osd(&mut self, index: usize) {
+    pub(crate) fn start_osd(&mut self, index: usize) {
         let Osd { id, host, addr, is_old, .. } = self.osds[index];
-        let key = self.osds[index].key;
+        let key = self.if_cephx(self.osds[index].key);
         self.nonce += 1;
         let msgr2 = |addr| EntityAddrVec::one(EntityAddr::msgr2(addr, self.nonce));
         let cores = match self.cores_max {
@@ -310,6 +320,7 @@ impl Cluster {
         let superblock = disk.superblock().expect("mkfs wrote it");
         let monitors = self.monitors();
         let refused = self.refusals.as_mut().map_or(0, |chance| chance.within(1..200) as u32);
+        let location = self.racks.map(|racks| ("crush_location".to_owned(), racks.location(id)));
         let node = |core: u16, seed: [u8; 32]| {
             let mut node = osd::OsdNode::new(osd::OsdConfig {
                 superblock,
@@ -317,8 +328,8 @@ impl Cluster {
                 core_addrs: core_addrs.clone(),
                 cluster: None,
                 monitors: monitors.clone(),
-                key: Some(key),
-                required: Default::default(),
+                key,
+                required: self.required.clone(),
                 core: CoreId(core),
                 cores,
                 seed,
@@ -331,7 +342,7 @@ impl Cluster {
                 store_cache_bytes: self.cache_bytes,
                 store_miss_one_in: self.miss_one_in,
                 store_discard: true,
-                options: Default::default(),
+                options: location.clone().into_iter().collect(),
             });
             self.erasure.into_iter().for_each(|coding| node.set_erasure_tuning(coding.tuning));
             node.withhold_features(self.withheld_features);
@@ -355,8 +366,8 @@ impl Cluster {
     pub(crate) fn client_config(&self, name: &str) -> ClientConfig {
         ClientConfig {
             name: AuthName::new(EntityKind::Client, "admin"),
-            key: Some(self.admin_key),
-            required: Default::default(),
+            key: self.if_cephx(self.admin_key),
+            required: self.required.clone(),
             monitors: self.monitors(),
             hostname: name.to_owned(),
             connect_timeout: Duration::from_secs(300),
@@ -365,11 +376,11 @@ impl Cluster {
     }
 
     pub(crate) fn add_operator(&mut self, plan: &Plan) -> SharedReport {
-        let report = Rc::new(RefCell::new(Report::default()));
+        let (osds, pg_num) = (plan.osds - plan.spare_osds, plan.pg_num);
+        let report = Rc::new(RefCell::new(Report { osds, pg_num, ..Report::default() }));
         let host = self.world.add_host("operator", Disk::new(0), None);
         let seed = self.world.chance.seed();
-        let mut node =
-            Operator::new(self.client_config("operator"), seed, POOL, plan.osds, report.clone());
+        let mut node = Operator::new(self.client_config("operator"), seed, POOL, report.clone());
         if let Some(coding) = plan.erasure {
             node.profile = Some(crate::plan::PROFILE);
             report.borrow_mut().orders.push_back(coding.profile());
@@ -458,15 +469,25 @@ impl Cluster {
         let history = Rc::new(RefCell::new(History::default()));
         let clients = self.world.chance.within(2..5) as u32;
         for id in 0..clients {
-            let name = format!("client.{id}");
-            let host = self.world.add_host(&name, Disk::new(0), None);
-            self.clients.push(host);
-            let chance = Chance::new(self.world.chance.word());
-            let config = self.client_config(&name);
-            let node = Workload::new(id, config, POOL, habits, until, history.clone(), chance);
-            self.world.start(host, node);
+            self.add_client(id, habits, until, &history);
         }
         history
+    }
+
+    pub(crate) fn add_client(
+        &mut self,
+        id: u32,
+        habits: Habits,
+        until: Instant,
+        history: &SharedHistory,
+    ) {
+        let name = format!("client.{id}");
+        let host = self.world.add_host(&name, Disk::new(0), None);
+        self.clients.push(host);
+        let chance = Chance::new(self.world.chance.word());
+        let config = self.client_config(&name);
+        let node = Workload::new(id, config, POOL, habits, until, history.clone(), chance);
+        self.world.start(host, node);
     }
 
     pub(crate) fn crash(&mut self, host: ProcessId) {

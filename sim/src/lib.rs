@@ -2,8 +2,8 @@
 //!
 //! [`world`] owns time, order and chance; [`disk`] the fate of unflushed writes; [`cluster`] puts a
 //! monitor, OSDs and clients ([`workload`]) into it, [`faults`] injects those of a [`plan`], and a [`scenario`] runs it. [`check`]
-//! and [`linear`] have the invariants. In [`hostile`] worlds a [`stranger`] sends mutated requests. [`scale`] has
-//! clusters of thousands of OSDs, for their maps. The pool of an [`erasure`] world is erasure-coded. An
+//! and [`linear`] have the invariants. In [`hostile`] worlds a [`stranger`] sends mutated requests. A [`large`] world has
+//! hundreds of OSDs, and [`scale`] has real monitors with models of 10,000 OSDs. The pool of an [`erasure`] world is erasure-coded. An
 //! [`unfound`] world loses more than its pool tolerates. In a [`drain`] world only the map changes. [`gateways`] serve an
 //! image to NVMe hosts. [`shares`] worlds measure weights and limits.
 
@@ -17,6 +17,7 @@ pub mod erasure;
 pub mod faults;
 pub mod gateways;
 pub mod hostile;
+pub mod large;
 pub mod linear;
 pub mod mutate;
 pub mod operator;

@@ -1,7 +1,8 @@
 //! Runs simulated clusters.
 //!
 //! `sim 123` replays one seed; `sim --seeds 1000` runs many. Exit code 1 when a world fails; what
-//! failed is printed with its seed. `sim --scale 10000` measures what maps of a large cluster cost.
+//! failed is printed with its seed. `sim --large` runs one world of hundreds of OSDs,
+//! and `sim --scale 10000` measures what the maps of 10,000 OSDs cost the monitors.
 
 use clap::{Parser, ValueEnum};
 use sim::cluster::Outcome;
@@ -66,7 +67,13 @@ struct Args {
     /// Print the hash of each seed's trace, to compare it with another run.
     #[arg(long)]
     traces: bool,
-    /// Simulate the maps of a cluster of N OSDs instead, and print what they cost.
+    /// Run one world of many OSDs in racks instead, and print what each of its events costs.
+    #[arg(long, group = "many", conflicts_with_all = ["seeds", "first", "twice", "scale"])]
+    large: bool,
+    /// The size of the world of --large.
+    #[arg(long, requires = "many", default_value_t = 320, value_parser = clap::value_parser!(u32).range(10..=5000))]
+    osds: u32,
+    /// Run real monitors with models of N OSDs instead, and print what their maps cost.
     #[arg(long, value_name = "OSDS", conflicts_with_all = ["seed", "seeds", "first", "twice"])]
     scale: Option<u32>,
     /// Print what processes log: not at all, one line per state change, or everything.
@@ -97,6 +104,9 @@ fn main() -> ExitCode {
     if let Some(osds) = args.scale {
         let figures = sim::scale::run(osds.max(10), level, |figure| println!("{figure}"));
         return ExitCode::from(u8::from(!figures.iter().all(sim::scale::Figure::holds)));
+    }
+    if args.large {
+        return run_large(args.seed.unwrap_or(0), level, args.osds);
     }
     let seeds = match args.seed {
         Some(seed) => seed..seed + 1,
@@ -165,6 +175,18 @@ fn main() -> ExitCode {
     let missed = if is_ordinary { campaign.missed() } else { Vec::new() };
     missed.iter().for_each(|state| println!("no world has reached {state:?}"));
     ExitCode::from(u8::from(failed > 0 || !missed.is_empty()))
+}
+
+fn run_large(seed: u64, level: LogLevel, osds: u32) -> ExitCode {
+    println!("{}", sim::large::Cost::HEADING);
+    let size = sim::large::Size { osds, replicas_per_osd: 100 };
+    let outcome = sim::large::run(seed, level, size, |cost| println!("{cost}"));
+    print(&outcome, usize::MAX);
+    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+    if let Some(peak) = status.lines().find_map(|line| line.strip_prefix("VmHWM:")) {
+        println!("peak memory: {}", peak.trim());
+    }
+    ExitCode::from(u8::from(!outcome.failures.is_empty()))
 }
 
 fn print(outcome: &Outcome, shown: usize) {

@@ -12,11 +12,12 @@ use types::node::{Effect, Input, Node};
 use types::time::{Instant, Now};
 
 const POLL: Duration = Duration::from_millis(500);
-const PGS: u32 = 8;
 
 /// What the monitor last said.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Report {
+    /// The number of OSDs that should be up.
+    pub osds: u32,
     /// Every OSD is up and every PG active+clean.
     pub clean: bool,
     /// The same, but for objects that a scrub has found to be damaged.
@@ -37,28 +38,11 @@ pub struct Report {
     /// The states of PGs that the monitor has shown.
     pub coverage: Coverage,
 }
-impl Default for Report {
-    fn default() -> Self {
-        Self {
-            clean: false,
-            whole: false,
-            at: Instant::ZERO,
-            last: String::new(),
-            orders: VecDeque::new(),
-            done: Vec::new(),
-            pg_num: PGS,
-            pg_num_changes: false,
-            is_drained: false,
-            coverage: Coverage::default(),
-        }
-    }
-}
 pub type SharedReport = Rc<RefCell<Report>>;
 
 pub struct Operator {
     client: ClientNode,
     pool: String,
-    osds: u32,
     /// The pool is erasure-coded, with a profile that an order sets first.
     pub profile: Option<&'static str>,
     report: SharedReport,
@@ -75,17 +59,10 @@ pub struct Operator {
 }
 
 impl Operator {
-    pub fn new(
-        config: ClientConfig,
-        seed: [u8; 32],
-        pool: &str,
-        osds: u32,
-        report: SharedReport,
-    ) -> Self {
+    pub fn new(config: ClientConfig, seed: [u8; 32], pool: &str, report: SharedReport) -> Self {
         Self {
             client: ClientNode::new(config, seed),
             pool: pool.to_owned(),
-            osds,
             profile: None,
             report,
             connect: None,
@@ -161,13 +138,13 @@ impl Operator {
             let states = states.as_array().into_iter().flatten();
             states.filter(|s| s["state_name"] == name).filter_map(|s| s["count"].as_u64()).sum()
         };
-        let is_drained = self.report.borrow().is_drained;
+        let Report { osds, pg_num, is_drained, .. } = *self.report.borrow();
         let clean =
             in_state("active+clean") + u64::from(is_drained) * in_state("active+clean+remapped");
         let whole = clean + in_state("active+clean+inconsistent");
-        if up == self.osds as u64 && !self.created && self.create.is_none() {
+        if up == u64::from(osds) && !self.created && self.create.is_none() {
             let mut cmd = serde_json::json!({
-                "prefix": "osd pool create", "pool": self.pool, "pg_num": PGS,
+                "prefix": "osd pool create", "pool": self.pool, "pg_num": pg_num,
             });
             if let Some(profile) = self.profile {
                 cmd["pool_type"] = "erasure".into();
@@ -180,7 +157,7 @@ impl Operator {
             && report.orders.is_empty()
             && self.order.is_none()
             && (!report.pg_num_changes || self.is_grown)
-            && up == self.osds as u64
+            && up == u64::from(osds)
             && pgs > 0
             && whole == pgs;
         report.clean = report.whole && clean == pgs;

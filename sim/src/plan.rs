@@ -8,6 +8,7 @@ use crate::workload::Habits;
 use crate::world::Weather;
 use osd::backend::erasure::Tuning;
 use serde_json::{Value, json};
+use std::ops::Range;
 use std::time::Duration;
 use types::zone::ZoneTraits;
 
@@ -74,6 +75,15 @@ const FAULTS: [(Fault, usize); 17] = [
 #[derive(Debug, Clone)]
 pub struct Plan {
     pub osds: u32,
+    /// So many of the OSDs, the last ones, do not start with the others.
+    pub spare_osds: u32,
+    /// Without racks, each OSD is a host and a failure domain.
+    pub racks: Option<Racks>,
+    /// The pool begins with so many PGs.
+    pub pg_num: u32,
+    /// Further options of the central configuration.
+    pub options: Vec<(&'static str, &'static str)>,
+    pub has_cephx: bool,
     /// Replicas, or the log positions of an erasure-coded pool: m+1.
     pub size: u32,
     pub erasure: Option<Coding>,
@@ -171,6 +181,11 @@ impl Plan {
         };
         Self {
             osds: *chance.pick(&[3, 3, 4, 5]),
+            spare_osds: 0,
+            racks: None,
+            pg_num: 8,
+            options: Vec::new(),
+            has_cephx: true,
             size,
             erasure: None,
             shards: if full { 1 } else { *chance.pick(&[1, 2]) },
@@ -206,6 +221,43 @@ impl Plan {
     /// The lifetime of service tickets in seconds, if it is so short that secrets rotate several times in a world.
     pub(crate) fn short_ticket_ttl(&self) -> Option<u64> {
         self.faults.contains(&Fault::ClockJumps).then_some(30)
+    }
+}
+
+/// How OSDs are divided into hosts and racks, in the order of their IDs. The racks are the failure domains.
+#[derive(Debug, Clone, Copy)]
+pub struct Racks {
+    pub osds_per_host: u32,
+    pub osds_per_rack: u32,
+}
+
+impl Racks {
+    /// The number of racks in a new cluster.
+    pub const COUNT: u32 = 5;
+    /// The number of the type `rack` in a CRUSH map.
+    pub const BUCKET_TYPE: u16 = 3;
+
+    /// Returns racks for at least `osds` OSDs. Hosts are small enough that a rack has two.
+    pub fn of(osds: u32, osds_per_host_max: u32) -> Self {
+        let osds_per_rack = osds.div_ceil(Self::COUNT);
+        Self { osds_per_host: (osds_per_rack / 2).clamp(1, osds_per_host_max), osds_per_rack }
+    }
+
+    pub fn rack(self, number: u32) -> Range<u32> {
+        number * self.osds_per_rack..(number + 1) * self.osds_per_rack
+    }
+
+    /// The OSDs of a rack's first host.
+    pub fn host(self, rack: u32) -> Range<u32> {
+        let first = self.rack(rack).start;
+        first..first + self.osds_per_host
+    }
+
+    /// An OSD's `crush_location`.
+    pub fn location(self, osd: u32) -> String {
+        let (rack, host) =
+            (osd / self.osds_per_rack, osd % self.osds_per_rack / self.osds_per_host);
+        format!("root=default rack=rack{rack} host=host{rack}-{host}")
     }
 }
 

@@ -78,6 +78,8 @@ pub struct History {
     /// Objects that no member could read in the end.
     pub lost: u64,
     pub last_look: LastLook,
+    /// Clients begin no more operations, even if their time has not run out.
+    pub is_over: bool,
     /// Objects that can be copied from, and what they hold.
     sources: Vec<(u32, u64)>,
     /// Generation of each object in use: a full history ends with its object.
@@ -159,7 +161,7 @@ impl Workload {
     }
 
     fn begin(&mut self, now: Now, fx: &mut Fx) {
-        if now.mono >= self.until {
+        if now.mono >= self.until || self.history.borrow().is_over {
             self.next_begin = Instant::NEVER;
         }
         if now.mono < self.next_begin || self.pool.is_none() {

@@ -5,6 +5,7 @@
 //! late and out of order, clocks differ.
 
 mod hardware;
+mod meter;
 mod network;
 mod process;
 
@@ -12,6 +13,8 @@ use crate::chance::Chance;
 use crate::disk::Disk;
 use bytes::Bytes;
 pub use hardware::{Cpu, Flash};
+pub use meter::TurnMeter;
+pub(crate) use meter::thread_cpu_time;
 use network::{End, Link};
 use process::{Process, Wrap};
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque};
@@ -204,6 +207,7 @@ pub struct World {
     pub coverage: crate::rare::Coverage,
     /// The last lines that processes logged.
     pub tail: VecDeque<String>,
+    pub meter: Option<TurnMeter>,
 }
 
 const TAIL_LINES: usize = 400;
@@ -233,6 +237,7 @@ impl World {
             has_spoiled_block: false,
             coverage: Default::default(),
             tail: VecDeque::new(),
+            meter: None,
         }
     }
 
@@ -323,9 +328,14 @@ impl World {
 
     /// The process is killed, and its host stays up. What it has sent still arrives, followed by the end of each connection.
     pub fn kill(&mut self, id: ProcessId) {
-        let ends: Vec<End> = self.by_end.keys().filter(|end| end.process == id).copied().collect();
+        let ends: Vec<End> = self.ends_of(id).collect();
         ends.into_iter().for_each(|end| self.close(id, end.conn));
         self.forget_process(id);
+    }
+
+    /// Asks the process to shut down, as SIGTERM does.
+    pub fn stop(&mut self, id: ProcessId) {
+        self.schedule(id, Duration::ZERO, Happening::Deliver(Input::Stop));
     }
 
     /// Gives the process a turn, in which it finds the work that a scenario has left for it.
@@ -569,10 +579,12 @@ impl World {
 
     fn deliver(&mut self, id: ProcessId, input: Input<()>) {
         let now = self.now_of(id);
-        let host = self.host(id);
+        let host = &mut self.hosts[id.0 as usize];
         let Some(process) = host.process.as_mut() else { return };
         host.cpu.iter_mut().for_each(|cpu| cpu.on_input(&input));
+        self.meter.iter_mut().for_each(TurnMeter::enter);
         process.handle(now, input, &mut host.fx);
+        self.meter.iter_mut().for_each(|meter| meter.leave(id.0 as usize, false));
         // Inputs that come at nearly the same time share a turn, as they do on a busy core.
         if !host.turn_scheduled {
             host.turn_scheduled = true;
@@ -583,14 +595,16 @@ impl World {
 
     fn turn(&mut self, id: ProcessId) {
         let now = self.now_of(id);
-        let host = self.host(id);
+        let host = &mut self.hosts[id.0 as usize];
         host.turn_scheduled = false;
         let Some(process) = host.process.as_mut() else { return };
+        self.meter.iter_mut().for_each(TurnMeter::enter);
         if process.next_deadline() <= now.mono {
             process.handle(now, Input::Tick, &mut host.fx);
         }
         process.end_of_turn(now, &mut host.fx);
         let deadline = process.next_deadline();
+        self.meter.iter_mut().for_each(|meter| meter.leave(id.0 as usize, true));
         let effects = std::mem::take(&mut host.fx);
         match host.cpu.as_mut().map(|cpu| cpu.end_turn(&effects)) {
             Some(takes) => {

@@ -6,6 +6,7 @@ mod erasure;
 mod fills;
 mod full;
 mod gateways;
+mod large;
 mod scale;
 mod shares;
 mod strangers;

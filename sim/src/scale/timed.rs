@@ -1,44 +1,22 @@
 //! How much work a node is, in time of this machine.
 
-use std::fs::File;
-use std::os::unix::fs::FileExt;
+use crate::world::thread_cpu_time;
 use std::rc::Rc;
-use std::time::{Duration, Instant as Clock};
+use std::time::Duration;
 use types::node::{
     ConnId, Effect, Input, Node, ReceiveMemory, StageProbes, Transports, WriteMemory,
 };
 use types::time::{Instant, Now};
 
-/// The time for which this thread has had a CPU. Where Linux does not say, time as it passes.
-struct Cpu {
-    file: Option<File>,
-    begin: Clock,
-}
-
-impl Cpu {
-    fn new() -> Self {
-        Self { file: File::open("/proc/thread-self/schedstat").ok(), begin: Clock::now() }
-    }
-
-    fn time(&self) -> Duration {
-        let mut text = [0; 64];
-        let read = self.file.as_ref().and_then(|file| file.read_at(&mut text, 0).ok());
-        let text = std::str::from_utf8(&text[..read.unwrap_or(0)]).unwrap_or_default();
-        let nanoseconds = text.split(' ').next().and_then(|number| number.parse().ok());
-        nanoseconds.map_or_else(|| self.begin.elapsed(), Duration::from_nanos)
-    }
-}
-
 /// A node, and how long it has worked.
 pub struct Timed<N> {
     pub node: N,
     pub busy: Duration,
-    cpu: Cpu,
 }
 
 impl<N> Timed<N> {
     pub fn new(node: N) -> Self {
-        Self { node, busy: Duration::ZERO, cpu: Cpu::new() }
+        Self { node, busy: Duration::ZERO }
     }
 }
 
@@ -64,9 +42,9 @@ impl<N: Node> Node for Timed<N> {
     }
 
     fn handle(&mut self, now: Now, input: Input<N::Hop>, effects: &mut Vec<Effect<N::Hop>>) {
-        let begin = self.cpu.time();
+        let begin = thread_cpu_time();
         self.node.handle(now, input, effects);
-        self.busy += self.cpu.time() - begin;
+        self.busy += thread_cpu_time() - begin;
     }
 
     fn on_hang_up(&mut self, conn: ConnId) {
@@ -74,9 +52,9 @@ impl<N: Node> Node for Timed<N> {
     }
 
     fn end_of_turn(&mut self, now: Now, effects: &mut Vec<Effect<N::Hop>>) {
-        let begin = self.cpu.time();
+        let begin = thread_cpu_time();
         self.node.end_of_turn(now, effects);
-        self.busy += self.cpu.time() - begin;
+        self.busy += thread_cpu_time() - begin;
     }
 
     fn on_turn_measured(&mut self, cpu: Duration) {

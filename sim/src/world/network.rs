@@ -42,6 +42,16 @@ pub(super) struct Link {
 }
 
 impl World {
+    pub(super) fn ends_of(&self, process: ProcessId) -> impl Iterator<Item = End> {
+        let [first, last] = [0, u64::MAX].map(|conn| End { process, conn: ConnId(conn) });
+        self.by_end.range(first..=last).map(|(end, _)| *end)
+    }
+
+    /// The number of connections that a process has open.
+    pub fn connections(&self, id: ProcessId) -> usize {
+        self.ends_of(id).count()
+    }
+
     /// `id` has nothing to do with the link any more; it goes when neither end has.
     pub(super) fn detach(&mut self, number: u64, id: ProcessId) {
         let Some(link) = self.links.get(&number) else { return };

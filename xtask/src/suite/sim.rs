@@ -4,6 +4,7 @@ use super::Outcome;
 use super::job::Job;
 use crate::cargo;
 use anyhow::ensure;
+use std::path::PathBuf;
 use std::sync::Mutex;
 
 /// The option of each kind of world, and its number of seeds in the step `sim-long`. The longest come first.
@@ -43,10 +44,20 @@ pub fn nvmeof(job: &Job<'_>) -> anyhow::Result<Outcome> {
     Ok(Outcome::Passed(String::new()))
 }
 
+/// Builds an optimised simulator, and returns its path.
+fn optimised(job: &Job<'_>) -> anyhow::Result<PathBuf> {
+    job.run("cargo", &["build", "--release", "--package", "kermes-sim"])?;
+    Ok(cargo::target().join("release/sim"))
+}
+
+pub fn large(job: &Job<'_>) -> anyhow::Result<Outcome> {
+    job.run(optimised(job)?, &["--large", "--osds=300"])?;
+    Ok(Outcome::Passed(String::new()))
+}
+
 /// Runs [`CAMPAIGN`] with an optimised simulator, one kind of world on each CPU.
 pub fn campaign(job: &Job<'_>) -> anyhow::Result<Outcome> {
-    job.run("cargo", &["build", "--release", "--package", "kermes-sim"])?;
-    let program = cargo::target().join("release/sim");
+    let program = optimised(job)?;
     let (queue, failed) = (Mutex::new(CAMPAIGN.iter()), Mutex::new(Vec::new()));
     let work = || {
         let next = || queue.lock().expect("no worker panics").next();
