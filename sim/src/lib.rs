@@ -3,7 +3,7 @@
 //! [`world`] owns time, order and chance; [`disk`] the fate of unflushed writes; [`cluster`] puts a
 //! monitor, OSDs and clients ([`workload`]) into it, [`faults`] injects those of a [`plan`], and a [`scenario`] runs it. [`check`]
 //! and [`linear`] have the invariants. In [`hostile`] worlds a [`stranger`] sends mutated requests. A [`large`] world has
-//! hundreds of OSDs, and [`scale`] has real monitors with models of 10,000 OSDs. The pool of an [`erasure`] world is erasure-coded. An
+//! hundreds of OSDs, [`papers`] measures such clusters, and [`scale`] has real monitors with models of 10,000 OSDs. The pool of an [`erasure`] world is erasure-coded. An
 //! [`unfound`] world loses more than its pool tolerates. In a [`drain`] world only the map changes. [`gateways`] serve an
 //! image to NVMe hosts. [`shares`] worlds measure weights and limits.
 
@@ -21,6 +21,7 @@ pub mod large;
 pub mod linear;
 pub mod mutate;
 pub mod operator;
+pub mod papers;
 pub mod plan;
 mod probe;
 pub mod rare;

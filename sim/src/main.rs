@@ -1,13 +1,14 @@
 //! Runs simulated clusters.
 //!
 //! `sim 123` replays one seed; `sim --seeds 1000` runs many. Exit code 1 when a world fails; what
-//! failed is printed with its seed. `sim --large` runs one world of hundreds of OSDs,
-//! and `sim --scale 10000` measures what the maps of 10,000 OSDs cost the monitors.
+//! failed is printed with its seed. `sim --large` runs one world of hundreds of OSDs, `sim --papers docs/scale.md` rewrites
+//! the figures of that page, and `sim --scale 10000` measures what the maps of 10,000 OSDs cost the monitors.
 
 use clap::{Parser, ValueEnum};
 use sim::cluster::Outcome;
 use sim::plan::plan_of;
 use sim::scenario::run;
+use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
@@ -70,7 +71,10 @@ struct Args {
     /// Run one world of many OSDs in racks instead, and print what each of its events costs.
     #[arg(long, group = "many", conflicts_with_all = ["seeds", "first", "twice", "scale"])]
     large: bool,
-    /// The size of the world of --large.
+    /// Repeat the papers' experiments instead, and rewrite the tables and charts of this page.
+    #[arg(long, group = "many", value_name = "PAGE", conflicts_with_all = ["seed", "seeds", "first", "twice", "scale"])]
+    papers: Option<PathBuf>,
+    /// The size of the world of --large, or of the largest cluster of --papers.
     #[arg(long, requires = "many", default_value_t = 320, value_parser = clap::value_parser!(u32).range(10..=5000))]
     osds: u32,
     /// Run real monitors with models of N OSDs instead, and print what their maps cost.
@@ -107,6 +111,10 @@ fn main() -> ExitCode {
     }
     if args.large {
         return run_large(args.seed.unwrap_or(0), level, args.osds);
+    }
+    if let Some(page) = &args.papers {
+        let ended = sim::papers::run(page, args.osds, level);
+        return ExitCode::from(u8::from(ended.inspect_err(|error| eprintln!("{error}")).is_err()));
     }
     let seeds = match args.seed {
         Some(seed) => seed..seed + 1,

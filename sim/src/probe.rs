@@ -37,14 +37,21 @@ struct ProbeNode {
 }
 
 impl Probe {
-    /// Starts the client and waits until it has found the pool.
-    pub fn start(c: &mut Cluster) -> Result<Self, String> {
+    /// Starts the client, and has it connect without running the world.
+    pub fn connect(c: &mut Cluster, pool: PoolId) -> Self {
         let mailbox = Rc::<RefCell<Mailbox>>::default();
         let client = ClientNode::new(c.client_config("probe"), c.world.chance.seed());
         let node = ProbeNode { client, mailbox: mailbox.clone(), next_poll: Instant::ZERO };
         c.add_node("probe", node);
-        let probe = Self { mailbox, pool: PoolId(0) };
-        probe.run(c, [Request::Connect])?;
+        let probe = Self { mailbox, pool };
+        probe.submit([Request::Connect]);
+        probe
+    }
+
+    /// Starts the client and waits until it has found the pool.
+    pub fn start(c: &mut Cluster) -> Result<Self, String> {
+        let probe = Self::connect(c, PoolId(0));
+        probe.wait(c)?;
         match probe.run(c, [Request::FindPool { name: POOL.into() }])?[..] {
             [Completion::Pool(pool)] => Ok(Self { pool, ..probe }),
             ref other => Err(format!("a new client finds no pool: {other:?}")),
@@ -73,14 +80,16 @@ impl Probe {
         self.mailbox.borrow().queued.is_empty()
     }
 
+    /// The number of submitted requests that have not completed.
+    pub fn left(&self) -> usize {
+        let mailbox = self.mailbox.borrow();
+        mailbox.queued.len() + mailbox.in_flight.len()
+    }
+
     /// Runs the world until all submitted requests have completed.
     pub fn wait(&self, c: &mut Cluster) -> Result<Vec<Completion>, String> {
-        let left = || {
-            let mailbox = self.mailbox.borrow();
-            mailbox.queued.len() + mailbox.in_flight.len()
-        };
-        if !c.run_until(HEAL_PATIENCE, |_| left() == 0) {
-            return Err(format!("{} requests of a new client have no reply", left()));
+        if !c.run_until(HEAL_PATIENCE, |_| self.left() == 0) {
+            return Err(format!("{} requests of a new client have no reply", self.left()));
         }
         Ok(self.mailbox.borrow_mut().completions.drain(..).flatten().collect())
     }

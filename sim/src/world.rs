@@ -8,6 +8,7 @@ mod hardware;
 mod meter;
 mod network;
 mod process;
+mod wiretap;
 
 use crate::chance::Chance;
 use crate::disk::Disk;
@@ -24,6 +25,7 @@ use types::errno::{ECONNREFUSED, EIO, ETIMEDOUT};
 use types::hash::crc32c;
 use types::node::{CloseReason, ConnId, Effect, Input, IoError, IoId, KvChange, LogLevel, Node};
 use types::time::{Instant, Now, UTime};
+pub use wiretap::Wiretap;
 
 /// Wall clock at the start of every world: 2026-01-01.
 const WALL_START_SEC: u64 = 1_767_225_600;
@@ -208,6 +210,7 @@ pub struct World {
     /// The last lines that processes logged.
     pub tail: VecDeque<String>,
     pub meter: Option<TurnMeter>,
+    pub wiretap: Option<Wiretap>,
 }
 
 const TAIL_LINES: usize = 400;
@@ -238,6 +241,7 @@ impl World {
             coverage: Default::default(),
             tail: VecDeque::new(),
             meter: None,
+            wiretap: None,
         }
     }
 

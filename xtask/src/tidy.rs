@@ -41,7 +41,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "executor",
             "rbd",
             "nvmeof",
-            "rbd",
+            "chart",
         ],
     ),
     ("runtime", &["types"]),

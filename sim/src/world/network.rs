@@ -185,6 +185,7 @@ impl World {
             bytes.truncate(kept as usize);
         }
         let target = self.links[&number].ends[1 - side].process;
+        self.wiretap.iter_mut().for_each(|tap| tap.on_send((number, side), [id, target], &bytes));
         let link = self.links.get_mut(&number).expect("by_end points to links");
         let was_dead = link.dead;
         link.dead |= self.cut.contains(&(id, target));
