@@ -68,7 +68,12 @@ impl Of {
         match self {
             Self::Seastore => &[("--test store", ""), ("--lib", "")],
             Self::Messenger => &[("--lib", ""), ("--test messenger-tests", "")],
-            Self::Osd => &[("--lib", "pg::"), ("--lib", "shard::")],
+            Self::Osd => &[
+                ("--lib", "pg::"),
+                ("--lib", "shard::"),
+                ("--lib", "scrub::reserver"),
+                ("--lib", "node::"),
+            ],
             Self::Erasure => &[("--lib", "erasure::"), ("--test sim-tests", "erasure_coded_pools")],
             Self::Nvmeof => &[
                 ("--test sim-tests", "gateways::"),
