@@ -79,7 +79,7 @@ impl Survey<'_> {
             .filter_map(move |(osd, copy)| is_whole_since(copy.as_ref()?, started).then_some(*osd))
     }
 
-    /// OSDs that must answer before the authority is known.
+    /// The OSDs that must reply before the authoritative log can be chosen.
     pub(super) fn wanted(self, view: &dyn MapView) -> BTreeSet<OsdId> {
         let past = self.knowledge().past;
         let mut wanted: BTreeSet<OsdId> =

@@ -1,4 +1,5 @@
-//! The record of what has changed in a PG since some version: all that a member needs that was away since.
+//! The record of which blocks and omap keys of a PG have changed since some version. A returning replica is sent only
+//! those.
 //!
 //! Every OSD that gets the PG's writes keeps one in memory. It may report more than has changed, but never less.
 //!
@@ -28,7 +29,7 @@ use table::{Row, Table};
 use types::hash::crc32c;
 use types::{HObject, OsdId, SnapId};
 
-/// While no member is away, what all of them have is forgotten after this many versions.
+/// While no replica is away, the changes that all of them have are dropped after this many versions.
 const FORGET_EVERY: u64 = if cfg!(test) { 8 } else { 256 };
 
 /// The low bits of a row's key, its *slot*, say what has changed. Slots below this one are words of a bitmap of blocks.
@@ -40,7 +41,7 @@ const KEYS: u64 = REST + 1;
 const XATTRS: u64 = REST + 2;
 /// The object was made as a clone of its head.
 const CLONED: u64 = REST + 3;
-/// The object's old contents do not count.
+/// The object has to be copied in full.
 const WHOLE: u64 = REST + 4;
 const SLOT_MASK: u64 = WHOLE.next_power_of_two() - 1;
 
@@ -69,12 +70,12 @@ pub struct Changed {
     /// While a member is away, the version at which the interval began. Nothing is forgotten then. Later changes share
     /// their rows, because no member that is away has any of them.
     kept_from: Option<u64>,
-    /// Former members that are down. They may return after the PG has got another.
+    /// Former replicas that are down. They may return even after other OSDs have replaced them.
     departed: Vec<OsdId>,
 }
 
 impl Changed {
-    /// Nothing is known of changes up to `version`.
+    /// An empty record, which knows nothing of the changes up to `version`.
     pub fn after_version(version: u64) -> Self {
         let names = Names::after_version(version);
         Self { since: version, newest: version, names, ..Self::default() }
@@ -107,7 +108,7 @@ impl Changed {
         }
     }
 
-    /// `object` is changed in this version. `changes` are applied to its old contents, or `None` if they are not known.
+    /// Records that `version` changes `object`. `changes` is `None` if it is not known which parts change.
     pub fn note(&mut self, version: u64, object: &HObject, changes: Option<&[Change]>) {
         if version.checked_sub(self.since + 1).is_none_or(|age| age >= u64::from(u32::MAX)) {
             self.restart(version.saturating_sub(1));
@@ -178,7 +179,7 @@ impl Changed {
         row.value = if key & SLOT_MASK == REST { row.value.min(value) } else { row.value | value };
     }
 
-    /// The log has taken these entries without their changes, of which `pulled` may know.
+    /// Records entries that the log has adopted during peering. They name no blocks, but `pulled` may know those.
     pub fn note_adopted(&mut self, entries: &[Entry], pulled: &Pulled) {
         let Some(last) = entries.last() else { return };
         for entry in entries.iter().filter(|entry| entry.kind != EntryKind::Failed) {
@@ -192,7 +193,7 @@ impl Changed {
         }
     }
 
-    /// The log forgets this entry.
+    /// Keeps the name of an entry's object when the log trims the entry.
     pub fn note_trimmed(&mut self, entry: &Entry) {
         if entry.kind != EntryKind::Failed {
             self.names.add(entry.version.version, || entry.object());
@@ -229,7 +230,8 @@ impl Changed {
         self.names = Names::after_version(self.newest);
     }
 
-    /// Frees the record. The rest of this interval is of no use to the members that are away, and is not kept either.
+    /// Frees the record. Later changes of this interval alone are of no use to the replicas that are away, so they are
+    /// not kept either.
     fn give_up(&mut self) {
         *self = Self::after_version(self.newest);
     }
@@ -239,7 +241,7 @@ impl Changed {
         self.rows.bytes() + self.keys.bytes() + self.names.bytes()
     }
 
-    /// The record of the objects that another PG takes over, which are told by their placement hash.
+    /// Splits off the record of the objects that move to a new PG, which are selected by their placement hash.
     pub fn split(&mut self, is_theirs: impl Fn(u32) -> bool) -> Self {
         Self {
             rows: self.rows.extract(|row| is_theirs((row.key >> 32) as u32)),

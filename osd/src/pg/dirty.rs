@@ -153,14 +153,14 @@ impl Dirty {
         }
         meta
     }
-    /// The objects that another PG takes over.
+    /// Removes and returns the objects that a split moves to another PG.
     pub fn split(&mut self, is_theirs: impl Fn(&HObject) -> bool) -> Self {
         let (theirs, ours) =
             std::mem::take(&mut self.0).into_iter().partition(|(o, _)| is_theirs(o));
         self.0 = ours;
         Self(theirs)
     }
-    /// Stores the set in place of what is stored.
+    /// The changes that replace the stored set with this one.
     pub fn store_all(&self) -> impl Iterator<Item = MetaChange> {
         std::iter::once(none_stored())
             .chain(self.0.iter().map(|(object, dirt)| stored(object, *dirt)))

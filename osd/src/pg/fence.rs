@@ -64,9 +64,9 @@ pub struct RecentWrites {
     current: Token,
     /// All writes after this time are in `writes`.
     complete_after: Instant,
-    /// The oldest first.
+    /// The recent writes, oldest first.
     writes: VecDeque<(Instant, Write)>,
-    /// A refused write that goes before others until this time.
+    /// A refused write whose range is reserved for its next submission until this time.
     preferred: Option<(Instant, Write)>,
 }
 

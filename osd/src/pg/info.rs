@@ -6,7 +6,7 @@ pub use messenger::messages::peer::CopyState;
 use types::enc::{Decode, DecodeError, Encode, Reader, Result};
 use types::{EVersion, Epoch};
 
-/// One copy of a PG, as its holder describes it.
+/// What an OSD reports about its copy of a PG during peering.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CopyInfo {
     pub state: CopyState,
@@ -31,18 +31,18 @@ impl From<CopyInfo> for peer::CopyInfo {
     }
 }
 
-/// Kept under [`super::INFO_KEY`] of the meta object. docs/formats.md#pg
+/// The value of [`super::INFO_KEY`] in the meta object's omap. docs/formats.md#pg
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PgInfo {
     pub state: CopyState,
-    /// Start of the last interval in which this copy was activated; 0 if never.
+    /// The first epoch of the last interval in which this copy was activated, or 0 if it never was.
     pub last_started: Epoch,
     pub log_tail: EVersion,
     /// The highest version that was assigned or received. It matters only while the log is empty.
     pub log_head: EVersion,
-    /// Highest user version that any object was given.
+    /// The highest user version that any object was given.
     pub last_user_version: u64,
-    /// First epoch of the current interval.
+    /// The first epoch of the current interval.
     pub since: Epoch,
     pub mapping: Mapping,
     pub past: PastIntervals,

@@ -1,5 +1,5 @@
-//! Intervals: runs of epochs in which the same OSDs, in the same incarnations, serve a PG; and the
-//! past intervals in which something may have been acknowledged (Ceph doc/dev/peering.rst).
+//! An *interval* is a run of epochs in which a PG has the same OSDs, none of which has restarted. Peering has to
+//! consider every past interval that may have acknowledged a write (Ceph's doc/dev/peering.rst).
 
 use super::scheme::Replicas;
 pub use messenger::messages::peer::PastInterval;
@@ -32,9 +32,9 @@ pub struct Mapping {
     /// The OSDs that keep the PG: its up set, or its held set while it has one ([`maps::PgTemp`]).
     pub up: Vec<Member>,
     pub acting: Vec<Member>,
-    /// Serves clients; `None` when no OSD does.
+    /// The OSD that serves clients, or `None` if there is none.
     pub primary: Option<OsdId>,
-    /// Replicas that the pool wants.
+    /// The pool's number of replicas.
     pub size: u32,
     pub pg_num: u32,
     /// The smallest acting set that may serve. It is the pool's `min_size`, or its `size` while the cluster has OSDs of
@@ -42,7 +42,7 @@ pub struct Mapping {
     pub needed: u32,
     /// Whether primaries record `up_thru` with the monitors before they serve.
     pub announced: bool,
-    /// It is about to be merged: it peers, and takes no requests. This is not stored.
+    /// The PG is about to be merged, so it peers but takes no requests. This is not stored.
     pub sealed: bool,
     /// In an erasure-coded pool, the OSD that is up for each of the k+m positions. All other fields
     /// then describe the log positions alone. Empty in a replicated pool.
@@ -120,8 +120,8 @@ impl Mapping {
         let enough = self.acting.len() >= self.needed as usize;
         self.primary.is_some() && !self.acting.is_empty() && enough
     }
-    /// Whether the acting set differs from the up set. An empty up set does not
-    /// count: the PG could be given back to no OSD.
+    /// Whether the acting set differs from the up set. This is false for an empty up set, to which the PG could not
+    /// return.
     pub fn has_pg_temp(&self) -> bool {
         !self.up.is_empty() && self.up != self.acting
     }
@@ -184,7 +184,7 @@ impl PastIntervals {
     pub fn clear(&mut self) {
         *self = Self::default();
     }
-    /// Adds what `other` knows of epochs after `since`.
+    /// Adds the intervals of `other` that reach beyond `since`, unless one with the same acting set is known.
     pub fn merge(&mut self, other: &Self, since: Epoch) {
         self.unknown |= other.unknown;
         for interval in other.intervals.iter().filter(|i| i.last > since) {

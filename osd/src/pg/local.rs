@@ -1,10 +1,11 @@
-//! This OSD's copy of a PG: its info, its log, and which of its objects are not as the log says.
+//! This OSD's copy of a PG: its info, its log, and the *dirty* objects, whose contents do not match that log.
 //!
-//! [`LocalCopy`] changes that state and returns what has to be stored of it. It knows nothing of roles or of peering.
+//! [`LocalCopy`] changes that state, and returns the changes that have to be stored. It knows nothing of roles or of
+//! peering.
 //!
-//! A copy that is backfilled *keeps* its objects, and an object that is the same on the primary is not sent. So a backfill
-//! that a new interval interrupts continues where it was. Objects whose transfer has begun and not ended are in the dirty
-//! set. Primaries of earlier releases do not ask for this, and then everything is removed first.
+//! A copy that is backfilled *keeps* its objects, and an object that is the same on the primary is not sent. So a
+//! backfill that a new interval interrupts continues where it was. Objects whose transfer has begun and not ended are
+//! dirty. Primaries of earlier releases do not request this, and then all objects are removed first, which is a *wipe*.
 
 use super::changed::{Changed, Pulled};
 use super::dirty::{Dirt, Dirty, SPARES_MAX, dirty_key};
@@ -17,15 +18,15 @@ use std::collections::BTreeSet;
 use types::enc::{Decode, Encode};
 use types::{EVersion, Epoch, HObject, OsdId, PgId};
 
-/// Key of a mark in the meta object's omap: objects of an incomplete copy are whole unless they are dirty. Its value is
-/// the epoch since which the copy has been kept.
+/// The key that marks, in the meta object's omap, an incomplete copy whose objects are intact unless they are dirty.
+/// Its value is the epoch since which the copy has kept them.
 pub const KEPT_KEY: &[u8] = b"k";
 
 #[derive(Debug, Clone)]
 pub struct LocalCopy {
     pub(super) id: PgId,
     pub(super) me: OsdId,
-    /// The newest map that was applied.
+    /// The epoch of the newest map that was applied.
     pub(super) epoch: Epoch,
     pub(super) info: PgInfo,
     pub(super) log: PgLog,
@@ -39,21 +40,21 @@ pub struct LocalCopy {
     pub(super) complete: u64,
     /// The version up to which everything is durable here.
     pub(super) durable: u64,
-    /// This copy is backfilled and keeps its objects, since this epoch.
+    /// If this copy is being backfilled and keeps its objects, the epoch since which it has done so.
     pub(super) kept: Option<Epoch>,
     /// The head of its log when it was reset for this interval's backfill, if it has kept all objects of that log.
     pub(super) kept_head: Option<u64>,
-    /// It will keep them, once everything that was there is removed.
+    /// Whether the copy keeps the objects that it receives after the current wipe.
     pub(super) keeps_next: bool,
     /// The copy is being removed, because its PG has moved away.
     pub(super) dropping: bool,
-    /// Its objects are being removed.
+    /// A wipe is in progress.
     pub(super) wiping: bool,
     /// The interval in which the copy was last reset for a backfill.
     pub(super) wiped_in: Epoch,
-    /// It was split or merged since the last map, so the next one starts an interval.
+    /// The PG was split or merged since the last map, so the next map begins an interval.
     pub(super) is_reshaped: bool,
-    /// Where the PG was before this copy was created. This is not stored.
+    /// The OSDs that had the PG before this copy was created. This is not stored.
     pub(super) former_osds: Vec<OsdId>,
 }
 
@@ -86,9 +87,8 @@ impl LocalCopy {
         }
     }
 
-    /// A PG from its meta object: `info`, keys and values of the dirty set, and the log entries in order, as
-    /// they were stored.
-    /// It does nothing before its first map.
+    /// Restores a copy from the omap of its meta object: the info, the keys and values of the dirty set, and the log
+    /// entries in order.
     pub(super) fn load(
         id: PgId,
         me: OsdId,
@@ -102,8 +102,7 @@ impl LocalCopy {
         for bytes in entries {
             parsed.push(Entry::parse(&bytes)?);
         }
-        // Trimming removes keys in the same transactions that move the tail only now and then; the
-        // first entry present decides.
+        // The info is not stored with every trim, so its tail may be outdated. The first stored entry decides.
         let tail = match parsed.first() {
             Some(first) if first.version.version > info.log_tail.version + 1 => {
                 EVersion { epoch: first.version.epoch, version: first.version.version - 1 }
@@ -133,7 +132,7 @@ impl LocalCopy {
         &self.changed
     }
 
-    /// Objects that are being replaced, one by one.
+    /// The objects whose contents may not match the log.
     pub fn dirty(&self) -> impl Iterator<Item = &HObject> {
         self.dirty.iter()
     }
@@ -170,8 +169,8 @@ impl LocalCopy {
         fx.push(Effect::meta(meta, token));
     }
 
-    /// Remembers that `objects` (or with `wipe` everything) are being replaced. With `keep`, what is here is compared
-    /// before it is.
+    /// Records durably that `objects` are about to be replaced, or with `wipe` that the whole PG is. With `keep`, such
+    /// a backfill compares the existing objects instead of removing them first.
     pub(super) fn prepare(
         &mut self,
         wipe: bool,
@@ -188,13 +187,13 @@ impl LocalCopy {
             return self.prepare_some(if spares { Dirt::Untouched } else { Dirt::Lacking }, fx);
         }
         if self.wiped_in == self.info.since {
-            // Asked again: what has come since must stay.
+            // The request is a repeat, so the objects that have arrived since the first one must stay.
             if !self.wiping {
                 self.persist_info(Token::Prepared(self.info.since), fx);
             }
             return;
         }
-        // Of a copy without a log nothing is known: one that could not be read may have been there.
+        // A copy without a log may be the rest of one that could not be read, so its objects are not trusted.
         let is_known = match self.info.state {
             CopyState::Incomplete => self.kept.is_some(),
             _ => self.log.head().version > 0,
@@ -225,11 +224,11 @@ impl LocalCopy {
         fx.push(Effect::meta(meta, token));
     }
 
-    /// From now on this copy is incomplete. `kept`: its objects stay, to be compared.
+    /// Discards the log, which makes this copy incomplete. With `kept`, its objects stay for the backfill to compare.
     pub(super) fn forget_log(&mut self, kept: bool) -> Vec<MetaChange> {
         self.info.state = CopyState::Incomplete;
         self.info.last_started = Epoch(0);
-        // It has nothing left to say of who may have served.
+        // Without its log, the copy is no witness of past intervals.
         self.info.past.unknown = true;
         self.log = PgLog::default();
         self.durable = 0;
@@ -248,7 +247,8 @@ impl LocalCopy {
         }
     }
 
-    /// The entries, if our log can go on with them behind `keep`.
+    /// Decodes `entries`. Returns `None` unless they follow `keep` without a gap, and our log has `keep` or is being
+    /// reset.
     pub(super) fn continuation(
         &self,
         keep: EVersion,
@@ -263,7 +263,7 @@ impl LocalCopy {
         (reset || self.log.contains(keep)).then_some(parsed)
     }
 
-    /// Makes the log that of the authority from `keep` on.
+    /// Keeps our log up to `keep`, or none of it with `reset`, and appends `entries`.
     pub(super) fn take_log(
         &mut self,
         keep: EVersion,
@@ -293,7 +293,8 @@ impl LocalCopy {
         meta
     }
 
-    /// Takes over the authoritative log from `keep` on: all objects are as that says.
+    /// Adopts the authoritative log as [`Self::take_log`] does, and marks the copy as complete. All objects must match
+    /// that log.
     pub(super) fn become_whole(
         &mut self,
         keep: EVersion,
@@ -307,14 +308,14 @@ impl LocalCopy {
             meta.push(self.keep_change(false));
         }
         self.info.state = CopyState::Complete;
-        // What activation finds is on every member once they all say so.
+        // The PG serves only when every replica has confirmed this log, so all of it counts as complete.
         self.complete = self.log.head().version;
         self.durable = self.complete;
         meta.push(self.info_change());
         meta
     }
 
-    /// As it was stored.
+    /// Restores the stored value of [`KEPT_KEY`].
     pub fn set_kept(&mut self, mark: Option<&[u8]>) {
         // Earlier releases store no epoch.
         self.kept = mark.map(|mark| Epoch::from_slice(mark).unwrap_or(Epoch(0)));
@@ -327,12 +328,12 @@ impl LocalCopy {
         fx.push(Effect::meta(meta, Token::Nothing));
     }
 
-    /// This copy is being filled, and may have objects already.
+    /// Whether this copy is being backfilled and keeps its objects.
     pub(super) fn is_kept(&self) -> bool {
         self.info.state == CopyState::Incomplete && self.kept.is_some()
     }
 
-    /// Whether it may have this object whole.
+    /// Whether this backfill target may already have an intact copy of `object`.
     pub fn may_have(&self, object: &HObject) -> bool {
         self.is_kept() && !self.dirty.contains(object)
     }
@@ -346,18 +347,18 @@ impl LocalCopy {
         self.kept.is_none_or(|since| version.epoch < since.0)
     }
 
-    /// A copy of the whole object begins: it is not whole before its end. Returns what is to be stored with that,
-    /// each time: the store may have refused it before.
+    /// Marks an object as torn while a backfill replaces it. Returns the change to store with its first chunk. It does
+    /// so on every call, because the store may have refused an earlier attempt.
     pub fn begin_object(&mut self, object: &HObject) -> Option<MetaChange> {
         self.is_kept().then(|| self.dirty.set(object, Dirt::Torn))
     }
 
-    /// What is to be stored with the last part of it.
+    /// The change to store with the last chunk of a backfilled object, which removes that mark.
     pub fn end_change(&self, object: &HObject) -> Option<MetaChange> {
         self.is_kept().then(|| MetaChange::Remove { key: dirty_key(object) })
     }
 
-    /// The last part of it is durable.
+    /// Notes that the last chunk of a backfilled object is durable.
     pub fn end_object(&mut self, object: &HObject) {
         if self.is_kept() {
             self.dirty.remove(object);
@@ -373,7 +374,7 @@ impl LocalCopy {
         }
     }
 
-    /// Only the log entry of a change has come: the object is copied later.
+    /// Marks `object` as missing on a recovery target that has received only the log entry of a write to it.
     pub(super) fn lack(&mut self, object: &HObject, fx: &mut Vec<Effect>) {
         self.on_out_of_step(object);
         let joins = self.info.last_started != self.info.since;
@@ -387,16 +388,16 @@ impl LocalCopy {
     }
 }
 
-/// Repair of objects that an active copy cannot read. While an object is being replaced, the copy cannot be authoritative.
-/// It can while only data of the same version is written over the object.
+/// The repair of objects that an active copy cannot read. The copy cannot be authoritative while an object is being
+/// replaced, but it can while an object is only overwritten with data of the same version.
 impl LocalCopy {
-    /// Has `from` send its copy of an object, data of which are written over what is here.
+    /// Requests the object from `from`, to overwrite the local data with the same version.
     pub fn pull(&self, object: &HObject, from: OsdId, fx: &mut Vec<Effect>) {
         let body = Body::Pull { object: object.clone(), base: None };
         fx.push(Effect::Send { to: from, body });
     }
 
-    /// Has `from` send its copy of an object, which takes the place of the one here.
+    /// Requests the object from `from`, to replace the local one.
     pub fn repair(&mut self, object: &HObject, from: OsdId, fx: &mut Vec<Effect>) {
         let mut meta = vec![self.dirty.set(object, Dirt::Lacking)];
         self.info.state = CopyState::Recovering;
@@ -405,7 +406,7 @@ impl LocalCopy {
         self.pull(object, from, fx);
     }
 
-    /// The object is whole.
+    /// Notes that a replaced object is intact again.
     pub fn on_repaired(&mut self, object: &HObject, fx: &mut Vec<Effect>) {
         let Some(change) = self.dirty.remove(object) else { return };
         let mut meta = vec![change];

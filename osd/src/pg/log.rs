@@ -13,13 +13,14 @@ use std::ops::Range;
 use types::enc::{DecodeError, Encode, Reader, Result};
 use types::{EVersion, FixedMap, HObject, ReqId};
 
-/// Entries kept for duplicate detection and log recovery. Tests have few, so that members fall behind.
+/// The number of entries that are kept for duplicate detection and for recovery. Tests keep few, so that replicas fall
+/// behind the log.
 pub const ENTRIES_KEPT: usize = if cfg!(test) { 20 } else { 1000 };
-/// Trimming waits until this many more have gathered, so that it costs one change for all of them.
+/// Trimming waits for this many further entries, so that one change of the store removes all of them.
 pub const TRIM_BATCH: usize = if cfg!(test) { 4 } else { 100 };
 /// The log of a PG below `min_size` is not trimmed, and writes wait when it has this many entries.
 pub const ENTRIES_MAX: usize = 10 * ENTRIES_KEPT;
-/// Changes of epoch that are remembered of entries that are forgotten.
+/// The number of epochs whose first version is remembered after their entries are trimmed.
 const EPOCHS_KEPT: usize = 256;
 
 const FORMAT: u8 = 1;
@@ -29,11 +30,11 @@ const FORMAT: u8 = 1;
 pub enum EntryKind {
     Modify = 1,
     Delete = 2,
-    /// The message failed and changed nothing; kept so that a resend gets the same answer.
+    /// The request failed and changed nothing. It is logged so that a resend gets the same reply.
     Failed = 3,
 }
 
-/// What one op of the message answered; kept only where the client asked for it (RETURNVEC).
+/// The result and the output of one op of a request. It is stored only if the client has set RETURNVEC.
 pub type StoredOutcome = (i32, Bytes);
 
 /// One entry before it is encoded.
@@ -41,17 +42,17 @@ pub type StoredOutcome = (i32, Bytes);
 pub struct EntryFields<'a> {
     pub kind: EntryKind,
     pub version: EVersion,
-    /// The object's version before; zero when it did not exist.
+    /// The object's previous version, or zero if it did not exist.
     pub prior: EVersion,
     pub user_version: u64,
-    /// `result` of the reply.
+    /// The result that the client gets.
     pub result: i32,
     pub reqid: ReqId,
     pub object: &'a HObject,
     pub outcomes: Vec<StoredOutcome>,
 }
 
-/// An encoded entry with the fields that are looked at without decoding the rest.
+/// An encoded entry, with decoded copies of the fields that are read often.
 ///
 /// ```text
 /// | size | field, little endian                                       |
@@ -121,8 +122,8 @@ impl Entry {
         }
     }
 
-    /// What stands in a log for a change of an object that belongs to another PG since a split: a failure that no
-    /// request asked for. It is the same in each log, however many splits there were.
+    /// The placeholder for this entry in a log whose PG has lost the object in a split: a failure without an object or
+    /// a request. It is the same on every replica, however many splits there were.
     fn elsewhere(&self) -> Self {
         Self::new(&EntryFields {
             kind: EntryKind::Failed,
@@ -136,7 +137,7 @@ impl Entry {
         })
     }
 
-    /// The same entry at another place in a log.
+    /// The same entry under another version.
     pub fn with_version(&self, version: EVersion) -> Self {
         let Self { kind, prior, user_version, result, reqid, .. } = *self;
         let (object, outcomes) = (&self.object(), self.outcomes());
@@ -152,13 +153,13 @@ impl Entry {
         })
     }
 
-    /// Checks all of `bytes`, so that [`Entry::object`] cannot fail later. Takes a copy: an entry stays
-    /// for thousands of writes, and the message that it came in holds the data of its own.
+    /// Validates all of `bytes`, so that [`Entry::object`] cannot fail later. It copies them, because an entry stays
+    /// for thousands of writes, and a slice would keep the whole message and its data in memory.
     pub fn parse(bytes: &[u8]) -> Result<Self> {
         Ok(Self::parse_with_object(bytes)?.0)
     }
 
-    /// The same, and [`Entry::object`].
+    /// As [`Entry::parse`], and also returns the entry's object.
     pub fn parse_with_object(bytes: &[u8]) -> Result<(Self, HObject)> {
         let mut r = Reader::new(bytes);
         match r.u8()? {
@@ -186,7 +187,7 @@ impl Entry {
     pub fn bytes(&self) -> &Bytes {
         &self.bytes
     }
-    /// Whether a log with this head may go on with the entry.
+    /// Whether this entry may be appended to a log with this head.
     pub fn follows(&self, head: EVersion) -> bool {
         head.version.checked_add(1) == Some(self.version.version)
             && self.version.epoch >= head.epoch
@@ -208,17 +209,18 @@ impl Entry {
     }
 }
 
-/// Entries `(tail, head]`.
+/// The recent entries of a PG, with the versions in `(tail, head]`.
 #[derive(Debug, Clone, Default)]
 pub struct PgLog {
     entries: VecDeque<Entry>,
-    /// Version before the first entry; zero for a PG that still has its whole history.
+    /// The version before the first entry; zero if no entry was ever trimmed.
     tail: EVersion,
-    /// Clients choose these keys; the log's length bounds what those that collide can cost.
+    /// The version of each request's entry. Clients choose these keys, but the log's length bounds the cost of
+    /// collisions.
     requests: FixedMap<ReqId, u64>,
     last_user_version: u64,
-    /// Where the entries of each epoch begin, also of those that are forgotten: enough to say of any version
-    /// whether it was one of this log.
+    /// The first version of each recent epoch, including trimmed ones. Versions are dense, so this tells whether any
+    /// version was part of this log.
     epochs: VecDeque<EVersion>,
     marks: Marks,
 }
@@ -233,11 +235,11 @@ impl PgLog {
     pub fn head(&self) -> EVersion {
         self.entries.back().map_or(self.tail, |e| e.version)
     }
-    /// Highest user version of any entry that is or was in the log.
+    /// The highest user version of any entry that is or was in the log.
     pub fn last_user_version(&self) -> u64 {
         self.last_user_version
     }
-    /// Says what entries before the tail had.
+    /// Accounts for the user version of entries that this log does not have.
     pub fn raise_user_version(&mut self, version: u64) {
         self.last_user_version = self.last_user_version.max(version);
     }
@@ -251,12 +253,12 @@ impl PgLog {
     pub fn marks(&self) -> &Marks {
         &self.marks
     }
-    /// Which copies have `object`, if it is unfound.
+    /// If `object` is unfound, the conditions under which another copy has it.
     pub fn need_of(&self, object: &HObject) -> Option<Need> {
         Need::of(self.get(self.marks.version_of(object)?)?)
     }
 
-    /// `entry` follows the head.
+    /// Appends an entry, which must follow the head.
     pub fn append(&mut self, entry: Entry) {
         let (head, version) = (self.head(), entry.version);
         assert!(
@@ -285,7 +287,7 @@ impl PgLog {
     pub fn find(&self, reqid: &ReqId) -> Option<&Entry> {
         self.get(*self.requests.get(reqid)?).filter(|entry| Mark::of(entry) != Some(Mark::Undone))
     }
-    /// Entries above `version`.
+    /// The entries after `version`.
     pub fn after(&self, version: u64) -> impl DoubleEndedIterator<Item = &Entry> {
         let skip = version.saturating_sub(self.tail.version) as usize;
         self.entries.range(skip.min(self.entries.len())..)
@@ -302,13 +304,13 @@ impl PgLog {
         same && version.version <= self.head().version || self.contains(version)
     }
 
-    /// Where a member that shares everything up to `common` takes this log over from, and whether that
-    /// replaces its own.
+    /// Where a replica whose log equals ours up to `common` continues with ours, and whether it has to discard its own
+    /// entries because ours do not reach back that far.
     pub fn follow_from(&self, common: EVersion) -> (EVersion, bool) {
         if common.version < self.tail.version { (self.tail, true) } else { (common, false) }
     }
 
-    /// Forgets entries above `version`.
+    /// Removes the entries after `version`.
     pub fn rewind(&mut self, version: u64) {
         while self.epochs.back().is_some_and(|began| began.version > version) {
             self.epochs.pop_back();
@@ -322,8 +324,9 @@ impl PgLog {
         }
     }
 
-    /// Forgets the oldest entries when [`TRIM_BATCH`] more than [`ENTRIES_KEPT`] have gathered, but
-    /// none above `complete` and no mark of an unfound object. Calls `trimmed` with each, and returns their versions.
+    /// Trims the log to [`ENTRIES_KEPT`] entries once it has [`TRIM_BATCH`] more. It stops at an entry after
+    /// `complete`, and at the mark of an unfound object. Calls `trimmed` with each entry, and returns the first and the
+    /// last trimmed version.
     pub fn trim(&mut self, complete: u64, mut trimmed: impl FnMut(&Entry)) -> Option<(u64, u64)> {
         if self.entries.len() < ENTRIES_KEPT + TRIM_BATCH {
             return None;
@@ -341,8 +344,8 @@ impl PgLog {
         (self.tail.version >= first).then_some((first, self.tail.version))
     }
 
-    /// The log of a PG that takes some of the objects. Both have all versions: what is the other's names no object
-    /// and no request. Returns the entries that have become so here, too.
+    /// Splits off the log of a new PG. Both logs keep all versions, and each has placeholders for the other's entries.
+    /// Returns the new log, and the placeholders that this one has got.
     pub fn split(&mut self, is_theirs: impl Fn(&HObject) -> bool) -> (Self, Vec<Entry>) {
         let mut theirs = self.clone();
         let mut given = Vec::new();
@@ -364,16 +367,17 @@ impl PgLog {
         (theirs, given)
     }
 
-    /// The log of two PGs that become one in `epoch`. It has the last requests and the marks of both under new versions,
-    /// and meets no earlier log. Its head follows from theirs alone, as members may have trimmed differently.
+    /// The log of two PGs that are merged in `epoch`. It has the last requests and the marks of both under new
+    /// versions, and overlaps with no earlier log. Its head depends only on their heads, because replicas may have
+    /// trimmed differently.
     pub fn merged(logs: [&Self; 2], epoch: u32) -> Self {
         let mut entries = Vec::new();
         for log in logs {
-            // Every member has these, however far it has trimmed.
+            // Every replica has these entries, however far it has trimmed.
             let last = log.entries.iter().rev().take(ENTRIES_KEPT);
             entries.extend(last.filter(|entry| entry.reqid != ReqId::default()).enumerate());
         }
-        // The oldest of each are trimmed first.
+        // The two logs are interleaved by age, so that trimming takes the oldest entries of both.
         entries.sort_by_key(|(age, _)| std::cmp::Reverse(*age));
         let [one, other] = logs;
         let head = one.head().version.max(other.head().version) + 2 * ENTRIES_KEPT as u64 + 1;
@@ -400,19 +404,20 @@ impl PgLog {
     }
 }
 
-/// What brings a member to the authoritative log.
+/// What has to be copied to bring a replica in line with the authoritative log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Repair {
-    /// The logs share everything up to `common`. These objects may differ; of those in `other` the member does
-    /// not have the contents of that version.
+    /// The logs are equal up to `common`, and `objects` may differ. The replica has them as of `common`, except for
+    /// those in `other`, to which it has divergent writes.
     Objects { common: EVersion, objects: BTreeSet<HObject>, other: BTreeSet<HObject> },
-    /// The same, but the authority knows the changes after `common` only by the hashes of their objects.
+    /// The same, but the authoritative OSD knows the changed objects only by their hashes, so it has to list the PG.
     Unnamed { common: EVersion, other: BTreeSet<HObject> },
-    /// It is not known what they share: copy the whole PG.
+    /// The logs have no known version in common, so the whole PG is backfilled.
     Everything,
 }
 
-/// Compares a member's log with the authoritative one. `changed` says what that does not reach back to.
+/// Compares a replica's log with the authoritative one. `changed` covers the writes that the authoritative log has
+/// trimmed.
 pub fn compare(authority: &PgLog, changed: Option<&Changed>, member: &PgLog) -> Repair {
     let known = |version: &EVersion| match changed {
         Some(_) => authority.had(*version),
@@ -584,7 +589,7 @@ pub(crate) mod tests {
         assert!(l.find(&second.reqid).is_none());
         assert_eq!(b.find(&second.reqid), Some(second));
         assert_eq!(b.last_user_version(), 4);
-        // One split after the other leaves the same as both at once.
+        // Two splits in a row leave the same entries as one split into three.
         let (c, _) = l.split(|object| object.name == "c");
         assert_eq!(l.get(2).unwrap().bytes(), c.get(2).unwrap().bytes());
         let (nothing, given) = b.split(|object| object.name == "c");

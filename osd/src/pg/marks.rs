@@ -40,7 +40,7 @@ impl Mark {
     }
 }
 
-/// Which copies of a PG have an unfound object.
+/// The conditions under which another copy of the PG has an unfound object.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Need {
     /// A log that reaches this version has every write to the object that the PG knows of.
@@ -85,7 +85,7 @@ impl Marks {
         marks
     }
 
-    /// Takes the next entry of the log.
+    /// Updates the index for an entry that is appended to the log.
     pub fn note(&mut self, entry: &Entry) {
         let Some(mark @ (Mark::Unfound | Mark::Settled)) = Mark::of(entry) else { return };
         self.newest = entry.version.version;
@@ -118,7 +118,8 @@ impl Marks {
         !self.is_empty() && first().is_some_and(|((of, _), _)| *of == hash)
     }
 
-    /// Whether the log has to keep its oldest entry. A later mark replaces it only if that cannot be rewound.
+    /// Whether `entry`, the oldest of the log, must not be trimmed. A mark may go only when a later one replaces it,
+    /// and no mark can still be rewound.
     pub fn pins(&self, entry: &Entry, complete: u64) -> bool {
         let is_newest = || self.version_of(&entry.object()) == Some(entry.version.version);
         Mark::of(entry) == Some(Mark::Unfound) && (self.newest > complete || is_newest())

@@ -1,8 +1,9 @@
-//! What a replica, a recovery target or a stray does on its primary's orders.
+//! How a replica, a recovery target or a stray carries out its primary's requests during peering and recovery.
 //!
-//! A backfill target that keeps its objects asks the primary which objects exist, and removes the others: a *sweep*. The
-//! reply comes behind all earlier writes, and objects that were made later stay. A primary that backfills its own copy
-//! before it serves does the same.
+//! A backfill target that keeps its objects may have *surplus* ones, which the PG has deleted meanwhile. It asks the
+//! primary for a listing, and removes the objects that are not in it. Each page of the listing arrives after all
+//! earlier writes, and objects that were created after the page stay. A primary that backfills its own copy during
+//! peering does the same.
 
 use super::changed::Pulled;
 use super::info::CopyState;
@@ -13,19 +14,20 @@ use messenger::messages::peer::Body;
 use std::collections::BTreeSet;
 use types::{EVersion, HObject};
 
-/// Ticks without an answer after which the primary is asked again.
+/// The number of ticks without a reply after which a request to the primary is repeated.
 const IDLE_MAX: u32 = 8;
 
-/// The primary's objects, page by page.
+/// A backfill target's position in the primary's listing.
 #[derive(Debug, Clone)]
 pub(super) struct Sweep {
     after: HObject,
     idle: u32,
-    /// The primary has said that nothing lacks.
+    /// The primary has reported that all objects are sent, so the copy is complete when the listing ends.
     pub is_last: bool,
 }
 
 impl Pg {
+    /// Stores which objects the primary is about to replace.
     pub(super) fn on_prepare(
         &mut self,
         wipe: bool,
@@ -34,15 +36,16 @@ impl Pg {
         fx: &mut Vec<Effect>,
     ) {
         match self.role {
-            // After this copy has taken the log over, the order is a late one.
+            // This copy has already adopted the log, so the request is a late repeat.
             Role::Member { active: true, .. } => {}
             _ if !wipe && self.is_incomplete() => self.ask_for_new_interval(fx),
             _ => self.local.prepare(wipe, objects, keep, fx),
         }
     }
 
-    /// This copy was given up after it had sent its log, and the primary counts on objects that it may have lost. The
-    /// primary asks for the log again only in a new interval, which the removal of the PG's `pg_temp` begins.
+    /// Ends an interval in which this copy became incomplete after it had sent its log, because the primary relies on
+    /// objects that it may have lost. The primary requests the log again only in a new interval, which the removal of
+    /// the PG's `pg_temp` begins.
     fn ask_for_new_interval(&self, fx: &mut Vec<Effect>) {
         let mapping = &self.local.info.mapping;
         if mapping.up.len() >= mapping.copies_min() {
@@ -50,6 +53,7 @@ impl Pg {
         }
     }
 
+    /// Adopts the authoritative log as a replica of the acting set.
     pub(super) fn on_activate(
         &mut self,
         keep: EVersion,
@@ -75,7 +79,7 @@ impl Pg {
         self.run_parked(fx);
     }
 
-    /// Takes over the authoritative log from `keep` on and records that this interval has started.
+    /// Adopts the authoritative log after `keep`, and records that this copy was activated in this interval.
     pub(super) fn adopt(
         &mut self,
         keep: EVersion,
@@ -90,7 +94,7 @@ impl Pg {
         fx.push(Effect::meta(meta, Token::Activated(self.local.info.since)));
     }
 
-    /// Goes on with the primary's log behind `keep`. Objects of entries that come with it are lacking.
+    /// Adopts the primary's log after `keep` as a recovery target. The objects of `entries` become missing.
     pub(super) fn on_follow(
         &mut self,
         keep: EVersion,
@@ -109,11 +113,12 @@ impl Pg {
             }
             _ => return,
         }
-        // A log that is replaced says nothing of what lacks: that has been noted before.
+        // A reset log does not show which objects are missing, so an earlier `Prepare` must have recorded them.
         let noted = match self.local.info.state {
             CopyState::Complete => !reset,
             CopyState::Recovering => true,
-            // A copy that was given up after its reply to `Prepare` may have lost objects on which the primary counts.
+            // A copy that became incomplete after its reply to `Prepare` may have lost objects on which the primary
+            // relies.
             CopyState::Incomplete => reset && self.local.wiped_in == self.local.info.since,
         };
         if !noted {
@@ -135,7 +140,7 @@ impl Pg {
             self.local.info.state = CopyState::Recovering;
         }
         meta.push(self.local.info_change());
-        // Nothing of this log is durable here yet; when it is, that is acknowledged like a write.
+        // Nothing of the new log is durable yet. When it is, it is acknowledged like a write.
         self.local.durable = 0;
         let token = Token::Entry(self.local.log.head().version);
         fx.push(Effect::meta(meta, token));
@@ -146,7 +151,8 @@ impl Pg {
         self.run_parked(fx);
     }
 
-    /// Everything that was lacking is here. A replica hears what is durable everywhere.
+    /// Handles `Whole`. A recovery target learns that it has every object, and marks itself as complete. A replica of
+    /// the acting set learns that all writes up to `complete` are durable on every replica.
     pub(super) fn on_whole(&mut self, complete: u64, fx: &mut Vec<Effect>) {
         let since = self.local.info.since;
         if self.is_replica() {
@@ -173,19 +179,21 @@ impl Pg {
         fx.push(Effect::meta(meta, token));
     }
 
-    /// The primary says that this copy is not needed: only strays obey.
+    /// Removes this copy at the primary's request, but only if it is a stray.
     pub(super) fn on_drop(&mut self, fx: &mut Vec<Effect>) {
         if self.local.info.mapping.names(self.local.me) || self.local.dropping {
             return;
         }
         self.local.dropping = true;
-        // Objects go in many transactions, and the PG may come back after a crash between them.
+        // The removal takes many transactions, and the PG may move back after a crash between two of them. So the copy
+        // is marked as incomplete first.
         let mut meta = self.local.forget_log(false);
         meta.push(self.local.info_change());
         fx.push(Effect::meta(meta, Token::Nothing));
         self.local.wipe(fx);
     }
 
+    /// Continues after all objects have been removed: ends the copy, or reports that it is ready for a backfill.
     pub(super) fn on_wiped(&mut self, view: &dyn MapView, fx: &mut Vec<Effect>) {
         self.local.wiping = false;
         if matches!(self.role, Role::Deleting) || self.local.dropping {
@@ -204,7 +212,7 @@ impl Pg {
         }
     }
 
-    /// Asks which objects there are, if some may be here that are not.
+    /// Requests the first page of the primary's listing, if this copy may have surplus objects.
     pub(super) fn start_sweep(&mut self, fx: &mut Vec<Effect>) {
         if !self.local.is_kept() {
             return;
@@ -214,7 +222,7 @@ impl Pg {
         self.local.send_primary(Body::List { after }, fx);
     }
 
-    /// The primary's objects after `after`. Of ours up to the last of them, or to the end, others go.
+    /// Removes the surplus objects in the range of one page of the primary's listing.
     pub(super) fn on_sweep_listed(
         &mut self,
         after: HObject,
@@ -231,7 +239,7 @@ impl Pg {
         }
     }
 
-    /// They are gone up to `upto`; `None`: to the end.
+    /// Continues after the surplus objects up to `upto` have been removed. `None` stands for the end of the PG.
     pub(super) fn on_swept(
         &mut self,
         after: &HObject,
@@ -257,7 +265,7 @@ impl Pg {
         }
     }
 
-    /// Waits for an answer of the primary.
+    /// Whether this backfill target is still comparing its objects with the primary's listing.
     pub fn is_sweeping(&self) -> bool {
         self.sweep.is_some()
     }

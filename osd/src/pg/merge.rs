@@ -1,7 +1,9 @@
-//! Two PGs become one, because the pool has fewer. Start with `LocalCopy::merge`; docs/design/0012 has the steps.
+//! Merging two PGs when a pool's `pg_num` falls. Start with `LocalCopy::merge`; docs/design/0012-number-of-pgs.md has
+//! the steps.
 //!
-//! The *source* goes into the *target*, from which a split would make it. Both were sealed before, so every member has
-//! the same two logs and makes the same one of them. Any other copy becomes an incomplete one of the target.
+//! The *source* is merged into the *target*, from which a split would create it. Both were *sealed* first: they peered
+//! and took no more requests. So every replica has the same two logs, and builds the same log from them. A copy that
+//! was not sealed becomes an incomplete copy of the target.
 
 use super::changed::Changed;
 use super::dirty::Dirty;
@@ -14,27 +16,27 @@ use maps::pool::{PgMerge, child_seeds, is_merged};
 use types::{Epoch, PgId};
 
 impl LocalCopy {
-    /// Whether this copy is a source or a target by the map of `epoch`.
+    /// Whether the map of `epoch` makes this copy the source or the target of a merge.
     pub(super) fn has_to_merge(&self, epoch: Epoch, pg_num: u32) -> bool {
         let is_news = epoch >= self.info.since;
         is_news && is_merged(self.id.seed, self.info.mapping.pg_num, pg_num)
     }
 
-    /// Whether it has all that the PG had when it was sealed for this merge.
+    /// Whether this copy has everything that the PG had when it was sealed for this merge.
     fn was_sealed(&self, merge: &PgMerge) -> bool {
         let sealed = merge.last_epoch_started..merge.ready_epoch;
         self.info.state == CopyState::Complete && sealed.contains(&self.info.last_started)
     }
 
-    /// A target for this source, on an OSD that has none.
+    /// An empty, incomplete target for this source, on an OSD that has no copy of the target.
     pub(super) fn empty_target(&self, id: PgId) -> Self {
         let mut pg = Self::new(id, self.me, self.info.clone(), PgLog::default(), Dirty::default());
         (pg.epoch, pg.info.state) = (self.epoch, CopyState::Incomplete);
         pg
     }
 
-    /// Takes in the sources that this OSD has. Returns what is to be stored, in the transaction that removes their
-    /// meta objects. The next map begins an interval.
+    /// Merges the sources that this OSD has into this copy. Returns the changes to store in the transaction that
+    /// removes their meta objects. The next map begins an interval.
     pub(super) fn merge(
         &mut self,
         sources: Vec<Self>,

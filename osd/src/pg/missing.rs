@@ -13,8 +13,9 @@ const COPIES_IN_FLIGHT_MAX_SHALLOW: usize = 2;
 /// The objects that are being recovered on one replica, which may be this OSD.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Copying {
+    /// Whether the replica has stored its missing set. No object is sent before that.
     pub prepared: bool,
-    /// Whether the replica removes its objects first.
+    /// Whether this is a backfill of the whole PG, which finds the objects by listing them.
     pub wipe: bool,
     /// The version of the PG at which the replica has its objects, or 0 if that is unknown.
     base: u64,
@@ -22,7 +23,9 @@ pub(super) struct Copying {
     other: BTreeSet<HObject>,
     /// The listing continues after this object. It is `None` once all missing objects are in `queue`.
     pub cursor: Option<HObject>,
+    /// Whether a page of the listing has been requested and has not arrived.
     pub listing: bool,
+    /// The missing objects whose transfer has not begun.
     pub queue: BTreeSet<HObject>,
     pub in_flight: BTreeSet<HObject>,
     /// Clients will wait for single objects, so few others are in flight.
@@ -31,7 +34,7 @@ pub(super) struct Copying {
     urgent: BTreeSet<HObject>,
     /// The pages of the listing in whose range the replica is still removing surplus objects.
     pub sweeps: usize,
-    /// Objects that have arrived.
+    /// The number of objects that have arrived, or that the listing found unchanged.
     pub copied: u64,
 }
 
@@ -40,6 +43,7 @@ impl Copying {
     pub fn objects(objects: BTreeSet<HObject>, base: u64, other: BTreeSet<HObject>) -> Self {
         Self { queue: objects, base, other, ..Self::default() }
     }
+    /// The backfill of all objects after `after`.
     pub fn everything(after: HObject) -> Self {
         Self { cursor: Some(after), wipe: true, ..Self::default() }
     }
@@ -47,7 +51,7 @@ impl Copying {
     pub fn since(after: HObject, base: u64, other: BTreeSet<HObject>) -> Self {
         Self { base, other, ..Self::everything(after) }
     }
-    /// The replica may not have kept its objects.
+    /// Makes every object be sent in full, because the replica may not have kept its objects.
     pub fn forget_base(&mut self) {
         self.base = 0;
     }
@@ -67,6 +71,7 @@ impl Copying {
         let is_listed = self.prepared && self.cursor.is_none();
         is_listed && self.queue.is_empty() && self.in_flight.is_empty() && self.sweeps == 0
     }
+    /// Returns the object after which the next page is to be listed, if the queue is running low.
     pub fn wants_listing(&mut self) -> Option<HObject> {
         if !self.prepared || self.listing || self.queue.len() > COPIES_IN_FLIGHT_MAX {
             return None;
@@ -122,8 +127,9 @@ impl Copying {
         if !self.prepared {
             return None;
         }
-        // An object in flight may have to be sent again afterwards. Clones and head of one object go one after the
-        // other, the oldest first: each is made from one before it (`recovery/sharing.rs`).
+        // An object in flight may have been queued again, and waits for its first transfer. The clones and the head of
+        // one object are sent one at a time, the oldest first, because each is made from an earlier one
+        // (`recovery/sharing.rs`).
         let waits = |o: &HObject| self.in_flight.iter().any(|other| is_same_but_snap(o, other));
         let most =
             if self.is_shallow { COPIES_IN_FLIGHT_MAX_SHALLOW } else { COPIES_IN_FLIGHT_MAX };
@@ -135,13 +141,13 @@ impl Copying {
         let base = self.base_of(&object);
         Some((object, base))
     }
-    /// Objects that were started and have not arrived.
+    /// The objects in flight, each with the version at which the replica has it.
     pub fn started(&self) -> impl Iterator<Item = (HObject, Option<u64>)> {
         self.in_flight.iter().map(|object| (object.clone(), self.base_of(object)))
     }
 }
 
-/// Whether these are clones of one object, or its head.
+/// Whether the two are the head or clones of the same object.
 fn is_same_but_snap(one: &HObject, other: &HObject) -> bool {
     let has_name = one.hash == other.hash && one.name == other.name && one.key == other.key;
     has_name && one.nspace == other.nspace && one.pool == other.pool

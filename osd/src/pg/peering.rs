@@ -1,27 +1,27 @@
-//! Peering: before it serves, the primary finds the authoritative log and brings every member of
-//! the acting set to it.
+//! Peering: before a PG serves in a new interval, its primary finds the authoritative log and brings every replica of
+//! the acting set in line with it. [`Step`] is the primary's state, and goes through these stages:
 //!
-//! 1. `Info`: ask everyone who may know of acknowledged writes (`authority.rs`).
-//! 2. `Authority`: the complete copy that started last, and of those the longest log. Every
-//!    acknowledged write is in it. Entries above what was acknowledged are kept too: they end up on
-//!    all members.
-//! 3. `Lending`: if members lack more than a few writes, and there are enough others, the monitor is
-//!    asked to have those serve. That is a new interval, in which the rest joins (`targets.rs`).
-//! 4. `Own`: if the authority is elsewhere, fetch its log and the objects that differ.
-//! 5. `Members`: compare each member's log, push the objects that differ; or everything, if the
-//!    logs do not meet.
-//! 6. `Activating`: each member takes the log over, durably. Then the PG serves. Before that the monitor
-//!    has noted that we are alive: who asks later who may have served knows by that.
+//! 1. `Info`: query every OSD that may know of acknowledged writes. `authority.rs` then selects the authoritative log:
+//!    the longest among the complete copies that were activated last. It has every acknowledged write. Its
+//!    unacknowledged entries are kept too, and end up on all replicas.
+//! 2. `Lending`: if some replicas are missing more than a few writes and enough others are not, ask the monitor for a
+//!    `pg_temp` of the others. That begins a new interval, in which the rest is recovered in the background
+//!    (`targets.rs`).
+//! 3. `AuthorityLog` and `Own`: if another OSD has the authoritative log, fetch that log and the objects that differ.
+//! 4. `Members`: compare each replica's log with ours, and push the objects that differ, or all objects if the logs do
+//!    not overlap.
+//! 5. `Activating`: each replica stores the log durably, and then the PG serves. This stage waits until the monitor has
+//!    raised our `up_thru`, from which later primaries learn that this interval may have served.
 //!
-//! A member records which objects are about to be replaced before the first one is, and is no
-//! authority until it is activated or has undone that (`dirty.rs`).
-//! Requests are repeated on a timer; all answers are idempotent.
+//! A replica records which objects are about to be replaced before the first one is. Its log cannot be authoritative
+//! until it is activated or has rolled those objects back (`dirty.rs`). Requests are repeated on a timer, and are
+//! idempotent.
 //!
-//! An authoritative OSD that cannot read an object that others are to get yields to another complete copy, once. Its log
-//! is the longest only by writes that were never acknowledged, and its bad block would replace the others' good ones.
+//! If the authoritative OSD cannot read an object that others need, it yields to another complete copy, once. Its log
+//! is longer only by writes that were never acknowledged, and its bad block would replace the others' good ones.
 //!
-//! If all complete copies are lost, the OSD with the best remaining one becomes the primary, and the objects that it is
-//! missing are *unfound* (`unfound.rs`). A PG that has some does a `Search` for them between steps 4 and 5.
+//! If all complete copies are lost, the OSD with the best remaining copy becomes the primary, and the objects that it
+//! is missing are *unfound* (`unfound.rs`). A PG with such objects runs a `Search` for them between stages 3 and 4.
 
 use super::authority::Survey;
 use super::changed::Pulled;
@@ -38,11 +38,14 @@ use messenger::messages::peer::{Body, Chunk};
 use std::collections::{BTreeMap, BTreeSet};
 use types::{EVersion, HObject, Instant, OsdId, ReqId};
 
+/// The state of a primary that is peering.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Peering {
+    /// What each OSD has reported about its copy of the PG; `None` if it has no copy.
     pub replies: BTreeMap<OsdId, Option<CopyInfo>>,
+    /// The OSDs that have been queried since the last tick.
     pub asked: BTreeSet<OsdId>,
-    /// When the last one of them was first heard.
+    /// When the last OSD was added to `replies`.
     pub heard_at: Instant,
     pub step: Step,
 }
@@ -50,35 +53,30 @@ pub(super) struct Peering {
 #[derive(Debug, Clone, Default)]
 pub(super) enum Step {
     #[default]
+    /// The primary waits for replies to its queries.
     Info,
-    /// Some OSD that may know more is down.
+    /// An OSD that may have the only copy of an acknowledged write is down.
     Blocked,
-    /// An old primary that does not answer may still serve reads until its lease ends.
+    /// An OSD of an earlier interval has not replied, and may serve reads until its lease ends.
     OldLease,
-    /// No whole copy is left, and ours is the best but cannot serve: the operator has to say what becomes of what it
-    /// lacks.
+    /// No complete copy is left. Ours is the best, but cannot serve until the operator gives up its missing objects.
     Unfound,
-    /// Others are to serve: a map will say so.
+    /// The primary has requested a `pg_temp`, and waits for the map that has it.
     Lending,
-    AuthorityLog {
-        from: OsdId,
-    },
-    Own {
-        from: OsdId,
-        log: PgLog,
-        keep: EVersion,
-        reset: bool,
-        copy: Box<Copying>,
-        pulled: Pulled,
-    },
-    /// Other OSDs are asked for unfound objects.
+    /// The primary waits for the authoritative log.
+    AuthorityLog { from: OsdId },
+    /// The primary pulls the objects that it is missing from the OSD `from`. It then keeps its own log up to `keep`, or
+    /// none of it with `reset`, and continues with the entries of `log`.
+    Own { from: OsdId, log: PgLog, keep: EVersion, reset: bool, copy: Box<Copying>, pulled: Pulled },
+    /// The primary asks other OSDs for unfound objects.
     Search,
+    /// The primary's copy is up to date, and it recovers the other replicas of the acting set.
     Members(BTreeMap<OsdId, MemberStep>),
-    Activating {
-        waiting: BTreeMap<OsdId, Body>,
-    },
+    /// The primary waits until these OSDs have stored the log. Each has the request to repeat to it.
+    Activating { waiting: BTreeMap<OsdId, Body> },
 }
 
+/// How far one replica has been recovered. At its activation it keeps its log up to `keep`, or none of it with `reset`.
 #[derive(Debug, Clone)]
 pub(super) enum MemberStep {
     GetLog,
@@ -98,31 +96,31 @@ impl Peering {
             _ => PgState::Peering,
         }
     }
-    /// It is known whose log counts, and that we go on with it.
+    /// Whether the authoritative log is chosen, and this acting set will serve with it.
     pub(super) fn has_authority(&self) -> bool {
         !self.is_asking() && !matches!(self.step, Step::Lending)
     }
-    /// What another OSD says of its copy still counts.
+    /// Whether replies to queries can still change the choice of the authoritative log.
     pub(super) fn is_asking(&self) -> bool {
         matches!(self.step, Step::Info | Step::Blocked | Step::OldLease | Step::Unfound)
     }
 }
 
-/// What a primary does before it serves, for people.
+/// How far a primary has got with peering and recovery, as reported to operators.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Progress {
-    /// Ceph's name for it; empty for a PG that is not peering.
+    /// Ceph's name for the peering state; empty for a PG that is not peering.
     pub step: &'static str,
-    /// What others have said of their copies; `None`: they have none.
+    /// What other OSDs have reported about their copies; `None` for an OSD without a copy.
     pub copies: Vec<(OsdId, Option<CopyInfo>)>,
-    /// OSDs that have yet to answer.
+    /// The OSDs that have not replied yet.
     pub asked: Vec<OsdId>,
-    /// OSDs that are down and may know of acknowledged writes that no other OSD knows of, or without which there
-    /// are too few members.
+    /// The OSDs for which the PG waits because they are down: they may have the only copy of an acknowledged write, or
+    /// the PG is below `min_size` without them.
     pub blocked_by: Vec<OsdId>,
-    /// Objects that are being copied at this moment, with who gets them.
+    /// The objects in flight, each with the OSD that receives it.
     pub copying: Vec<(OsdId, HObject)>,
-    /// OSDs that are filled while others serve, and how far each is.
+    /// The recovery and backfill targets, each with a description of its state.
     pub joining: Vec<(OsdId, &'static str)>,
 }
 
@@ -134,7 +132,7 @@ impl Pg {
         }
     }
 
-    /// The OSD from which this primary gets what it lacks, before it serves.
+    /// The OSD from which this primary is pulling its missing objects, if it is doing that.
     pub fn source(&self) -> Option<OsdId> {
         let Role::Primary(Primary::Peering(p)) = &self.role else { return None };
         let Step::Own { from, .. } = p.step else { return None };
@@ -196,8 +194,9 @@ impl Pg {
         progress
     }
 
-    /// OSDs outside the acting set go down without an end of the interval. Returns false if peering has to begin
-    /// again, because one of them has the authoritative log.
+    /// Drops the replies of OSDs that are down, since an OSD outside the acting set can go down without ending the
+    /// interval. Returns false if peering has to restart, because the authoritative log was being fetched from such an
+    /// OSD.
     pub(super) fn forget_down(&mut self, view: &dyn MapView) -> bool {
         self.search.retain(|osd| view.is_up(osd));
         let Some(p) = self.peering() else { return true };
@@ -215,7 +214,7 @@ impl Pg {
         }
     }
 
-    /// Moves peering on as far as what is known allows.
+    /// Sends the queries that are still needed, and chooses the authoritative log once nothing has to be waited for.
     pub(super) fn poll(&mut self, now: Instant, view: &dyn MapView, fx: &mut Vec<Effect>) {
         let Role::Primary(Primary::Peering(p)) = &self.role else { return };
         if !p.is_asking() {
@@ -244,6 +243,7 @@ impl Pg {
         };
     }
 
+    /// Selects the authoritative log, and goes on with this acting set or requests a better one.
     pub(super) fn choose_authority(&mut self, view: &dyn MapView, fx: &mut Vec<Effect>) {
         let me = self.local.me;
         let Role::Primary(Primary::Peering(p)) = &self.role else { return };
@@ -294,7 +294,8 @@ impl Pg {
         }
     }
 
-    /// A copy that was left when the PG moved away, and did not hear that it may go.
+    /// Handles the report of a stray: a copy on an OSD from which the PG has moved away. It is removed once the PG is
+    /// clean.
     fn on_stray(&mut self, from: OsdId, info: &CopyInfo, fx: &mut Vec<Effect>) {
         if self.local.info.mapping.names(from) {
             return;
@@ -302,13 +303,15 @@ impl Pg {
         if self.is_clean() {
             fx.push(Effect::Send { to: from, body: Body::Drop });
         } else if self.search.has_missed(&self.local.log, from, info) {
-            // Any other acting set starts an interval, and with it a search.
+            // The stray may have unfound objects. Any change of the acting set begins an interval, and with it a
+            // search.
             let mapping = &self.local.info.mapping;
             let stay = mapping.acting.iter().map(|m| m.osd).take(mapping.size as usize - 1);
             fx.push(Effect::PgTemp { acting: stay.chain([from]).collect() });
         }
     }
 
+    /// Handles the log and the missing set (`dirty`) that another OSD has sent in reply to `GetLog`.
     pub(super) fn on_log(
         &mut self,
         view: &dyn MapView,
@@ -359,7 +362,8 @@ impl Pg {
         }
     }
 
-    /// Makes this copy what `log` says, with objects from `from`. `in_parts`: that OSD knows what has changed in them.
+    /// Begins to bring this copy in line with `log`, by pulling objects from `from`. With `in_parts`, that OSD has a
+    /// record of the changed blocks, so only those are requested.
     fn start_own(&mut self, from: OsdId, log: PgLog, in_parts: bool, fx: &mut Vec<Effect>) {
         let repair = if self.local.info.state == CopyState::Incomplete {
             Repair::Everything
@@ -389,6 +393,7 @@ impl Pg {
         }
     }
 
+    /// Begins to pull objects, because the primary's own missing set is durable.
     pub(super) fn on_prepared_here(&mut self, fx: &mut Vec<Effect>) {
         if let Some(Peering { step: Step::Own { copy, .. }, .. }) = self.peering() {
             copy.prepared = true;
@@ -396,7 +401,7 @@ impl Pg {
         }
     }
 
-    /// Call this with each chunk that is stored.
+    /// Records which parts of an object a pulled chunk has changed. Call this for each chunk that is stored.
     pub fn note_chunk(&mut self, object: &HObject, chunk: &Chunk) {
         if let Some(Peering { step: Step::Own { copy, pulled, .. }, .. }) = self.peering()
             && copy.base_of(object).is_some()
@@ -405,6 +410,7 @@ impl Pg {
         }
     }
 
+    /// Requests the next objects of this primary, and adopts the authoritative log when all have arrived.
     fn step_own(&mut self, fx: &mut Vec<Effect>) {
         let Some(Peering { step, .. }) = self.peering() else { return };
         let Step::Own { from, copy, .. } = step else { return };
@@ -419,7 +425,7 @@ impl Pg {
         }
         let Step::Own { log, keep, reset, pulled, .. } = std::mem::take(step) else { return };
         let entries = log.after(keep.version).cloned().collect();
-        // This copy is as good as the authority's now, and knows as much of who may have served.
+        // This copy now equals the authoritative one, so it takes over its last activation and its past intervals.
         let Role::Primary(Primary::Peering(p)) = &self.role else { return };
         self.local.log.raise_user_version(log.last_user_version());
         let known = p.survey(&self.local).knowledge();
@@ -433,7 +439,8 @@ impl Pg {
         self.search.next(&self.local.log, self.damaged.map(|(osd, _)| osd))
     }
 
-    /// Sends the requests that the search for unfound objects waits for, or goes on to the members.
+    /// Sends the requests that the search for unfound objects still needs, or begins to recover the replicas if there
+    /// are none.
     fn step_search(&mut self, fx: &mut Vec<Effect>) {
         if self.local.log.marks().is_empty() {
             self.search = Search::default();
@@ -479,6 +486,7 @@ impl Pg {
         self.step_members(fx);
     }
 
+    /// Begins to push objects to a replica that has stored its missing set.
     pub(super) fn on_prepared(&mut self, from: OsdId, kept: Option<u64>, fx: &mut Vec<Effect>) {
         if self.is_active() {
             return self.targets.on_prepared(&self.local, from, kept, fx);
@@ -499,6 +507,8 @@ impl Pg {
         }
     }
 
+    /// Pushes the next objects to the replicas. Activates them when all are up to date and our `up_thru` has been
+    /// raised.
     pub(super) fn step_members(&mut self, fx: &mut Vec<Effect>) {
         let (me, announced) = (self.local.me, self.announced);
         let Some(Peering { step: Step::Members(members), .. }) = self.peering() else { return };
@@ -527,7 +537,7 @@ impl Pg {
             fx.push(Effect::Send { to: osd, body: body.clone() });
             waiting.insert(osd, body);
         }
-        // Our own record of the start is waited for like the others'.
+        // The PG also waits until the primary's own record of the activation is durable.
         waiting.insert(me, Body::Activated);
         self.peering().expect("still peering").step = Step::Activating { waiting };
         let head = self.local.log.head();
@@ -574,7 +584,7 @@ impl Pg {
         }
     }
 
-    /// One more page of our own copy has no other objects any more.
+    /// Notes that this primary has removed its surplus objects in the range of one more page of the listing.
     pub(super) fn on_own_swept(&mut self, fx: &mut Vec<Effect>) {
         if let Some(Peering { step: Step::Own { copy, .. }, .. }) = self.peering() {
             copy.sweeps = copy.sweeps.saturating_sub(1);
@@ -624,7 +634,7 @@ impl Pg {
         }
         self.role = Role::Primary(Primary::Active);
         self.targets.start(&self.local, fx);
-        // While the PG lacks members, what was left elsewhere may still be of use.
+        // Strays are kept until the PG is clean, because they may still be needed.
         for osd in strays.into_iter().filter(|_| self.is_clean()) {
             if !self.local.info.mapping.names(osd) && view.is_up(osd) {
                 fx.push(Effect::Send { to: osd, body: Body::Drop });
@@ -633,7 +643,8 @@ impl Pg {
         fx.push(Effect::Active);
     }
 
-    /// If this primary is `down`, the acting sets of which it has no witness. An empty one stands for trimmed epochs.
+    /// If the PG is `down`, the acting sets of the past intervals for which it waits. An empty set stands for epochs
+    /// whose maps were trimmed.
     pub fn awaited_acting_sets(&self) -> Option<Vec<Vec<OsdId>>> {
         let Role::Primary(Primary::Peering(p)) = &self.role else { return None };
         let survey = (p.state() == PgState::Down).then(|| p.survey(&self.local))?;
@@ -641,12 +652,12 @@ impl Pg {
         Some(survey.in_doubt().into_iter().map(|i| i.acting).chain(unknown).collect())
     }
 
-    /// Whether this primary serves no writes before the operator has given up the unfound objects.
+    /// Whether this primary serves no writes until the operator gives up the unfound objects with `mark_unfound_lost`.
     pub fn awaits_verdict(&self) -> bool {
         matches!(&self.role, Role::Primary(Primary::Peering(p)) if matches!(p.step, Step::Unfound))
     }
 
-    /// The unfound objects, if there are any. A copy whose backfill had not ended lacks more than it can name.
+    /// The unfound objects, if there are any. The list is incomplete for a copy whose backfill had not ended.
     pub fn unfound(&self) -> Option<Vec<&HObject>> {
         let marks = self.local.log.marks();
         match self.awaits_verdict() {
@@ -656,15 +667,15 @@ impl Pg {
         }
     }
 
-    /// Whether `object` can be read while the PG waits for a verdict on others. A backfill that has not ended leaves no
-    /// object of which that is known.
+    /// Whether `object` can be read while the PG waits for `mark_unfound_lost`. After an unfinished backfill no object
+    /// is known to be current, so none can.
     pub fn is_found(&self, object: &HObject) -> bool {
         self.awaits_verdict()
             && self.local.info.state == CopyState::Recovering
             && self.local.dirty.iter().all(|unfound| unfound.hash != object.hash)
     }
 
-    /// The best copy that is left is that of `holder`, and is not whole.
+    /// Handles the case that the best remaining copy, that of `holder`, is not complete.
     fn on_no_whole_copy(&mut self, view: &dyn MapView, holder: OsdId, fx: &mut Vec<Effect>) {
         if holder != self.local.me {
             return self.yield_to(holder, fx);
@@ -681,7 +692,7 @@ impl Pg {
         self.start_interval(self.interval_began, view, fx);
     }
 
-    /// Has the monitor make `osd` the primary.
+    /// Asks the monitor to make `osd` the primary.
     fn yield_to(&mut self, osd: OsdId, fx: &mut Vec<Effect>) {
         let mapping = &self.local.info.mapping;
         let others = mapping.acting.iter().map(|m| m.osd).filter(|other| *other != osd);
@@ -690,6 +701,7 @@ impl Pg {
         self.peering().expect("called while peering").step = Step::Lending;
     }
 
+    /// Carries out `mark_unfound_lost` in a PG that is `down` for it, and peers again.
     pub(super) fn on_verdict(
         &mut self,
         now: Instant,
@@ -709,12 +721,12 @@ impl Pg {
         );
         let next = self.next_version();
         if self.local.info.state == CopyState::Incomplete {
-            // A log that meets no other: each member is made what this copy is.
+            // The new log overlaps with no other, so every replica is backfilled from this copy.
             let user_version = self.local.log.last_user_version();
             self.adopt(next, true, Vec::new(), fx);
             self.local.log.raise_user_version(user_version);
         } else {
-            // An entry for each object tells the other members to get it from here.
+            // A log entry for each object makes the other replicas recover it from this copy.
             let entries = objects.iter().zip(next.version..).map(|(object, version)| {
                 Entry::new(&EntryFields {
                     kind: if goes(object) { EntryKind::Delete } else { EntryKind::Modify },
@@ -733,10 +745,11 @@ impl Pg {
         self.start_interval(now, view, fx);
     }
 
-    /// This primary cannot read what a member is to get. True if nothing is to be sent.
+    /// Handles a read error of this peering primary in an object that a replica needs. Returns true if the object must
+    /// not be sent, because another OSD takes over.
     ///
-    /// Members have begun to give up objects, and get them back with a new interval. So an OSD with a whole copy is made
-    /// the primary: a member, or else one that was a member before.
+    /// The replicas have begun to replace their objects, and roll them back in a new interval. So an OSD with a
+    /// complete copy is made the primary, preferably one of the acting set.
     pub fn on_own_damage(&mut self, view: &dyn MapView, fx: &mut Vec<Effect>) -> bool {
         let Role::Primary(Primary::Peering(p)) = &self.role else { return false };
         let (mapping, mark) = (&self.local.info.mapping, (self.local.me, self.local.info.since));
@@ -756,7 +769,8 @@ impl Pg {
         true
     }
 
-    /// Has the complete copies serve without `osd`, which becomes a target. Otherwise the PG would take no deletes.
+    /// Handles a replica that has no space for the objects that it needs. The PG could take no deletes while it peers,
+    /// so the complete copies serve without `osd`, which becomes a recovery target.
     pub(super) fn on_too_full(&mut self, view: &dyn MapView, osd: OsdId, fx: &mut Vec<Effect>) {
         let Role::Primary(Primary::Peering(p)) = &self.role else { return };
         let mapping = &self.local.info.mapping;
@@ -798,7 +812,7 @@ impl Pg {
         true
     }
 
-    /// Repeats what has not been answered.
+    /// Repeats the requests that have had no reply, and does the PG's other periodic work.
     pub(super) fn on_tick(&mut self, now: Instant, view: &dyn MapView, fx: &mut Vec<Effect>) {
         let me = self.local.me;
         if self.is_stray() {
@@ -820,7 +834,7 @@ impl Pg {
                 p.asked.clear();
                 self.poll(now, view, fx);
             }
-            // Those who were chosen may be gone.
+            // The OSDs of the requested `pg_temp` may have gone down, so the choice is made again.
             Step::Lending => self.choose_authority(view, fx),
             Step::Search => self.step_search(fx),
             Step::AuthorityLog { from } => {
@@ -865,6 +879,7 @@ impl Pg {
     }
 }
 
+/// Decodes a log that a peer has sent. Returns `None` if an entry is malformed or out of sequence.
 fn log_from(tail: EVersion, entries: Vec<Bytes>) -> Option<PgLog> {
     let mut log = PgLog::new(tail);
     for bytes in entries {
@@ -903,7 +918,7 @@ fn member_step(
     }
 }
 
-/// The request that comes before the first object.
+/// The request that makes a replica store its missing set, unless it has done so.
 fn prepare_body(step: &MemberStep) -> Option<Body> {
     match step {
         MemberStep::Copy { copy, .. } if !copy.prepared => Some(copy.prepare(false)),

@@ -8,9 +8,11 @@ use std::collections::{BTreeMap, VecDeque};
 
 #[derive(Debug)]
 struct Slot<T> {
+    /// The number of writes that have started and are not durable everywhere.
     writes: u32,
     /// An operation waits for data from the device and will run again.
     held: bool,
+    /// The waiting operations, each with whether it is a write.
     waiting: VecDeque<(bool, T)>,
 }
 
@@ -50,7 +52,7 @@ impl<T> ObjectQueues<T> {
         slot.writes -= 1;
         self.tidy(hash);
     }
-    /// Nothing of this object runs until [`ObjectQueues::release`].
+    /// Blocks all operations on this object until [`ObjectQueues::release`].
     pub fn hold(&mut self, hash: u32) {
         self.slot(hash).held = true;
     }
@@ -63,7 +65,7 @@ impl<T> ObjectQueues<T> {
             self.tidy(hash);
         }
     }
-    /// Has `op` run next, when all writes that have started are durable. With `held`, its hold on the object ends.
+    /// Queues `op` to run next, once all started writes are durable. With `held`, it also releases the object.
     pub fn put_first(&mut self, hash: u32, op: T, held: bool) {
         let slot = self.slot(hash);
         slot.held &= !held;
@@ -85,7 +87,7 @@ impl<T> ObjectQueues<T> {
             self.slots.remove(&hash);
         }
     }
-    /// Forgets everything; returns the operations that waited.
+    /// Empties all queues, and returns the operations that were waiting.
     pub fn drain(&mut self) -> Vec<T> {
         let slots = std::mem::take(&mut self.slots);
         slots.into_values().flat_map(|s| s.waiting).map(|(_, op)| op).collect()

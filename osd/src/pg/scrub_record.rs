@@ -1,4 +1,4 @@
-//! What a PG remembers of its scrubs, and when the next one is due.
+//! The stored record of a PG's last scrubs, and the schedule of its next one.
 
 use maps::pool::PoolOption;
 use maps::{PgPool, pool_options};
@@ -16,13 +16,13 @@ const FORMAT_LARGE_OMAPS: u8 = 2;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Kind {
-    /// Which objects there are, their sizes and attributes.
+    /// Compares the lists of objects, their sizes and their xattrs.
     Light,
-    /// Their data and omap too.
+    /// Also compares their data and omap.
     Deep,
 }
 
-/// Every member has the same one.
+/// The results of a PG's last scrubs. Every replica stores the same record.
 ///
 /// ```text
 /// | size | field, little endian                                             |
@@ -76,14 +76,15 @@ impl Decode for Record {
     }
 }
 
-/// When PGs are scrubbed by themselves, and what comes of it.
+/// When scrubs begin without a command, and what they repair and report.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Policy {
     pub light_every: Duration,
     pub deep_every: Duration,
-    /// Hours of the day (UTC) in which scrubs begin by themselves, the second one excluded; equal: all.
+    /// The first hour of the day (UTC) in which such a scrub may begin, and the first in which none may. Equal hours
+    /// allow the whole day.
     pub hours: (u64, u64),
-    /// A deep scrub that finds no more errors than this replaces copies that are wrong.
+    /// A deep scrub that finds at most this many errors repairs them.
     pub errors_repaired: u64,
     /// A deep scrub reports objects with more omap keys than this.
     pub large_omap_keys: u64,
@@ -130,7 +131,7 @@ impl Policy {
 }
 
 impl Record {
-    /// Of two PGs that become one: it is due when the first of them was.
+    /// The record of two merged PGs, whose next scrub is due as soon as that of either was.
     pub fn merged(&self, other: &Self) -> Self {
         let older = |one: (EVersion, UTime), other| std::cmp::min_by_key(one, other, |(_, at)| *at);
         Self {
@@ -143,7 +144,7 @@ impl Record {
         }
     }
 
-    /// Of a PG that was never scrubbed: as if it had been just now.
+    /// The record of a new PG, which counts as scrubbed at `now`.
     pub fn new(now: UTime) -> Self {
         let never = (EVersion::default(), now);
         Self { light: never, deep: never, ..Self::default() }
@@ -165,8 +166,8 @@ impl Record {
         self.light_errors + self.deep_errors
     }
 
-    /// The scrub that is due. PGs that were made together come due one after another: each waits for up to half
-    /// of the time more, by its number.
+    /// The scrub that is due, if any. Each PG adds up to half an interval, depending on its number, so that PGs that
+    /// were created together are not scrubbed together.
     pub fn due(&self, pg: PgId, policy: &Policy, now: UTime) -> Option<Kind> {
         let spread = (pg.seed.wrapping_mul(0x9e37_79b9) >> 16) as f64 / 65536.0 / 2.0;
         let is_due = |(_, at): (EVersion, UTime), every: Duration| {
@@ -179,7 +180,7 @@ impl Record {
         } else if is_due(self.deep, policy.deep_every) {
             Some(Kind::Deep)
         } else if is_due(self.light, policy.light_every) {
-            // A light one would not see whether they are still there.
+            // A light scrub could not tell whether the errors of a deep one are still there.
             Some(if self.deep_errors > 0 { Kind::Deep } else { Kind::Light })
         } else {
             None

@@ -1,16 +1,15 @@
-//! A PG gives some of its objects to new PGs, because the pool has more of them. Start with `LocalCopy::split`.
+//! Splitting a PG when its pool's `pg_num` rises. Start with `LocalCopy::split`.
 //!
-//! Every copy is split by the OSD that has it, when that gets to a map with the new number: also a copy that is left
-//! over, or is not whole. Nothing is moved in the store, where the objects of a PG are one range. A new PG begins with
-//! all that its parent knows: the log with the requests that were answered, who may have served, what is being
-//! replaced. It peers like any other then.
+//! Each OSD splits its own copy when it reaches the map with the new number, even if that copy is a stray or is
+//! incomplete. No object moves, because each PG is one key range of the store. A new PG inherits its parent's log, past
+//! intervals and dirty set, and then peers like any other.
 
 use super::log::Entry;
 use super::{Effect, LocalCopy, MetaChange, log_key};
 use maps::pool::{child_seeds, parent_seed};
 use types::{Epoch, HObject, PgId};
 
-/// A new PG, and what is to be stored in its meta object.
+/// A new PG, and the changes that create its meta object.
 #[derive(Debug)]
 pub struct Child<T> {
     pub pg: T,
@@ -22,9 +21,9 @@ pub(super) fn set_entry(entry: &Entry) -> MetaChange {
 }
 
 impl LocalCopy {
-    /// Gives objects to the PGs that there are beside this one where the pool has `pg_num`. Returns these, and what is
-    /// to be stored of this one in the same transaction; nothing if it keeps all that it has. The next map begins an
-    /// interval for all of them.
+    /// Splits off the children that this PG has in a pool of `pg_num` PGs. Returns them, and the changes to this PG's
+    /// meta object, which must be stored in the same transaction. Both are empty if it has no children. The next map
+    /// begins an interval for all of them.
     pub(super) fn split(
         &mut self,
         epoch: Epoch,
@@ -50,7 +49,7 @@ impl LocalCopy {
         (children, meta)
     }
 
-    /// The PG `seed` with its objects. What changes here is added to `meta`.
+    /// Splits off the child `seed`, and adds the changes of this PG's own meta object to `meta`.
     fn give(&mut self, epoch: Epoch, seed: u32, meta: &mut Vec<MetaChange>) -> Child<Self> {
         let pg_num = self.info.mapping.pg_num;
         let has_hash = |hash: u32| parent_seed(hash, pg_num) == seed;
@@ -83,8 +82,9 @@ impl LocalCopy {
         Child { pg, meta: theirs }
     }
 
-    /// The info to store with a new range of objects. It names the map of that range, as the transaction that notes the
-    /// new interval may be lost: a start goes on from an older map, in which this PG may not exist.
+    /// The info to store with a split or a merge in `epoch`. It already names that epoch, because the transaction that
+    /// records the new interval may be lost in a crash. The OSD would then restart from an older map, in which this PG
+    /// may not exist.
     pub(super) fn reshaped_info(&mut self, epoch: Epoch) -> MetaChange {
         let before = self.info.clone();
         self.info.past.add(before.since, self.epoch, &before.mapping);
@@ -94,7 +94,8 @@ impl LocalCopy {
         change
     }
 
-    /// Removes its objects if its parent was about to: that goes on with what the parent keeps.
+    /// Continues, in a new child, the removal of objects that its parent had begun. The parent removes only its own
+    /// range.
     pub fn go_on(&self, fx: &mut Vec<Effect>) {
         fx.extend(self.wiping.then_some(Effect::Wipe));
     }

@@ -30,16 +30,16 @@ use messenger::messages::peer::{Body, Change};
 use std::collections::BTreeSet;
 use types::{EVersion, HObject, OsdId};
 
-/// Ticks without an answer after which something is asked again.
+/// The number of ticks without a reply after which a request is repeated.
 const IDLE_MAX: u32 = 8;
 
 #[derive(Debug, Clone)]
 pub(super) struct Target {
     pub osd: OsdId,
     step: Step,
-    /// Ticks since its last answer.
+    /// The number of ticks since its last reply.
     idle: u32,
-    /// It has no room for the write that comes next.
+    /// It has no free space for the next write.
     short: bool,
     /// It counts towards `min_size`, or will unless its log shows that it needs a backfill.
     pub counts: bool,
@@ -47,25 +47,27 @@ pub(super) struct Target {
 
 #[derive(Debug, Clone)]
 enum Step {
-    /// It is to say what it has.
+    /// The primary waits for the target's log.
     Log,
-    /// The logs do not meet: it is to note what will be replaced.
+    /// The logs do not overlap, so the target first has to store which objects will be replaced.
     Preparing {
         copy: Copying,
-        /// Head of our log when that was found. What comes after it stays in the log until then.
+        /// The head of our log when the two were compared. Later entries are not trimmed until the target is prepared.
         as_of: u64,
-        /// Head of its own log.
+        /// The head of the target's log.
         head: u64,
     },
+    /// The target receives new writes and its missing objects.
     Following {
-        /// What it was told, until it has acknowledged that.
+        /// The `Follow` request, which is repeated until the target has acknowledged it.
         told: Option<Box<Body>>,
         copy: Copying,
-        /// Of the objects on their way, those of which it has the beginning.
+        /// The objects in flight whose first chunk has been sent. The target receives the later writes to these.
         begun: BTreeSet<HObject>,
     },
-    /// It was told that it lacks nothing.
+    /// The target has every object, and the primary waits until it has recorded that it is complete.
     Last,
+    /// The target is complete, and waits for the map that adds it to the acting set.
     Whole,
 }
 
@@ -73,7 +75,7 @@ impl Step {
     fn following(told: Body, copy: Copying) -> Self {
         Self::Following { told: Some(Box::new(told)), copy, begun: BTreeSet::new() }
     }
-    /// For people.
+    /// The description that operators see.
     fn name(&self) -> &'static str {
         match self {
             Self::Log => "waiting for its log",
@@ -88,23 +90,24 @@ impl Step {
 }
 
 impl Target {
-    /// It gets writes.
+    /// Whether the target receives new writes.
     pub fn follows(&self) -> bool {
         matches!(self.step, Step::Following { .. } | Step::Last | Step::Whole)
     }
-    /// Nothing is copied any more: it gets all that members get.
+    /// Whether the target has every object, and so receives each write in full.
     pub fn lacks_nothing(&self) -> bool {
         matches!(self.step, Step::Last | Step::Whole)
     }
-    /// Whether it has taken the log over and has all of these objects.
+    /// Whether the target has adopted the log and has all of these objects.
     fn has(&self, objects: &[HObject]) -> bool {
         match &self.step {
             Step::Following { told: None, copy, .. } => !objects.iter().any(|o| copy.is_missing(o)),
             _ => self.lacks_nothing(),
         }
     }
-    /// Whether it gets only the log entry of a change to `object` that comes now, which may make it a
-    /// copy of `source`.
+    /// Whether the target receives only the log entry of a new write to `object`. That is so if it is missing the
+    /// object, has no free space, or is missing `source`, of which the write makes a copy. In the last two cases the
+    /// object is queued again.
     pub fn skips(&mut self, object: &HObject, source: Option<&HObject>) -> bool {
         let short = self.short;
         let Step::Following { copy, begun, .. } = &mut self.step else { return false };
@@ -118,7 +121,7 @@ impl Target {
         }
         cannot || lacks
     }
-    /// What it has to be told again if it may not have heard it.
+    /// The request that the target has not confirmed yet, if any.
     fn request(&self) -> Option<Body> {
         match &self.step {
             Step::Log => Some(Body::GetLog),
@@ -130,7 +133,7 @@ impl Target {
     }
 }
 
-/// Tells a target to go on with our log behind `keep`.
+/// The request that makes a target continue its log with our entries after `keep`.
 fn follow(log: &PgLog, keep: EVersion, reset: bool) -> Body {
     let entries = log.after(keep.version).map(|e| e.bytes().clone()).collect();
     Body::Follow { keep, reset, entries }
@@ -187,12 +190,12 @@ impl Targets {
         true
     }
 
-    /// Each target with its index. Its place among those who get a write is that index behind the acting set.
+    /// Each target with its index. In the set of a write's receivers, the targets follow the acting set in this order.
     pub(super) fn iter(&self) -> impl Iterator<Item = (usize, &Target)> {
         self.targets.iter().enumerate()
     }
 
-    /// How many copies each target is missing, where the PG has this number of objects.
+    /// The number of objects that each target is missing, in a PG of this many objects.
     pub fn lacking(&self, objects: u64) -> Vec<u64> {
         let of = |target: &Target| match &target.step {
             Step::Log => objects,
@@ -211,14 +214,14 @@ impl Targets {
         copies.reduce(|all, wipe| all && wipe).unwrap_or(false)
     }
 
-    /// OSDs that get writes, or will get them, beside the acting set.
+    /// The OSDs outside the acting set that receive writes, or will.
     pub fn osds(&self) -> impl Iterator<Item = OsdId> {
         self.targets.iter().map(|target| target.osd)
     }
 
-    /// The flag that holds back what is copied to this OSD while the PG serves.
+    /// The OSDMap flags, such as `nobackfill`, that pause the pushes to this OSD. Returns `None` if no flag does.
     pub(super) fn held_by(&self, local: &LocalCopy, osd: OsdId) -> Option<u32> {
-        // Writes wait for a target without which the PG has too few copies, so nothing holds it back.
+        // Writes wait for the targets of a PG below `min_size`, so their recovery is never paused.
         let target = self.targets.iter().find(|target| target.osd == osd && !self.are_needed())?;
         let full = local.info.mapping.acting.len() >= local.info.mapping.size as usize;
         let wipe = matches!(&target.step, Step::Following { copy, .. } if copy.wipe);
@@ -241,12 +244,12 @@ impl Targets {
         self.targets.iter().any(|target| target.osd == osd && waits(&target.step))
     }
 
-    /// Whether clients are refused when this OSD has no room.
+    /// Whether clients' writes have to wait when this OSD is full, as they do for any replica of the acting set.
     pub fn needs_space_on(&self, osd: OsdId) -> bool {
         self.counted().any(|target| target.osd == osd) || !self.is_recovering(osd)
     }
 
-    /// Before a write: which targets have room for it.
+    /// Notes which targets have free space for the next write. Call this before each write.
     pub fn check_space(&mut self, has_room: impl Fn(OsdId) -> bool) {
         for target in &mut self.targets {
             target.short = !target.counts && !has_room(target.osd);
@@ -263,9 +266,12 @@ impl Targets {
         }
     }
 
+    /// Makes a target of each OSD of the up set that is not acting, and requests its log. Call this when the PG becomes
+    /// active.
     pub(super) fn start(&mut self, local: &LocalCopy, fx: &mut Vec<Effect>) {
         let mapping = &local.info.mapping;
-        // OSDs that do not know how to join get their part while the PG peers.
+        // While the cluster has OSDs of the first release there are no targets, and replicas are recovered during
+        // peering.
         let absent = mapping.up.iter().filter(|m| mapping.announced && !mapping.contains(m.osd));
         self.shortfall = mapping.shortfall();
         let counts = self.are_needed();
@@ -276,7 +282,7 @@ impl Targets {
         self.admit(local, fx);
     }
 
-    /// The last version that the log may forget for all that targets have to be told.
+    /// The last version that may be trimmed from the log without losing entries that a target still needs.
     pub(super) fn forgettable(&self) -> u64 {
         // A backfill needs no entries, and its target may take long to answer.
         let as_of = self.targets.iter().filter_map(|target| match &target.step {
@@ -340,7 +346,8 @@ impl Targets {
         fx.extend(self.are_needed().then_some(Effect::Recovered { hash: None }));
     }
 
-    /// It has noted what will be replaced. For a backfill, `kept` is the head of the log whose objects it has kept.
+    /// Handles a target's reply that it has stored its missing set. In a backfill, `kept` is the head of the log whose
+    /// objects the target has kept.
     pub(super) fn on_prepared(
         &mut self,
         local: &LocalCopy,
@@ -367,7 +374,7 @@ impl Targets {
         (target.step, target.idle) = (Step::following(told, copy), 0);
     }
 
-    /// It has acknowledged writes, and so it has taken over our log before.
+    /// Handles a target's acknowledgement of writes, which also confirms that it has adopted our log.
     pub(super) fn on_ack(&mut self, from: OsdId, fx: &mut Vec<Effect>) {
         let Some(target) = self.target(from) else { return };
         if let Step::Following { told: told @ Some(_), copy, .. } = &mut target.step {
@@ -411,7 +418,8 @@ impl Targets {
         self.step(fx);
     }
 
-    /// The beginning of `object` is on its way to `osd`: what changes from now on comes behind it.
+    /// Notes that the first chunk of `object` has been sent to `osd`. Later writes arrive after that chunk, so they are
+    /// sent too.
     pub fn on_begun(&mut self, osd: OsdId, object: &HObject) {
         if let Some(Target { step: Step::Following { copy, begun, .. }, .. }) = self.target(osd)
             && copy.in_flight.contains(object)
@@ -439,7 +447,7 @@ impl Targets {
         }
     }
 
-    /// Has the monitor let those serve who are whole.
+    /// Asks the monitor to add the targets that are complete to the acting set.
     fn admit(&self, local: &LocalCopy, fx: &mut Vec<Effect>) {
         let mapping = &local.info.mapping;
         if !mapping.has_pg_temp() {
@@ -458,13 +466,13 @@ impl Targets {
         }
     }
 
-    /// The session with it was lost: says again what it may not have heard. Writes follow.
+    /// Repeats the unconfirmed request to a target whose session was lost. The caller resends the writes afterwards.
     pub(super) fn remind(&mut self, osd: OsdId, fx: &mut Vec<Effect>) {
         let request = self.target(osd).and_then(|target| target.request());
         fx.extend(request.map(|body| Effect::Send { to: osd, body }));
     }
 
-    /// Says again what has had no answer.
+    /// Repeats the requests and pushes of targets that have been silent for [`IDLE_MAX`] ticks.
     pub(super) fn on_tick(&mut self, local: &LocalCopy, fx: &mut Vec<Effect>) {
         let lacks = |t: &Target, o: &HObject| t.counts && !t.has(std::slice::from_ref(o));
         self.awaited.retain(|object| self.targets.iter().any(|target| lacks(target, object)));
@@ -489,7 +497,8 @@ impl Targets {
         self.admit(local, fx);
     }
 
-    /// Returns the positions of the targets that receive writes, and of those among them that are missing this object.
+    /// Returns two bit sets of a write's receivers: the targets that get it, and those of them that get only its log
+    /// entry.
     pub(super) fn places_for(&mut self, local: &LocalCopy, write: &NewWrite) -> (u32, u32) {
         let members = local.info.mapping.acting.len();
         let source = write.changes.iter().find_map(|change| match change {
@@ -500,7 +509,7 @@ impl Targets {
         for (index, target) in self.targets.iter_mut().enumerate().filter(|(_, t)| t.follows()) {
             let place = 1 << (members + index);
             following |= place;
-            // What has failed has changed nothing.
+            // A failed write changes no object, so it has only a log entry anyway.
             if write.kind != EntryKind::Failed && target.skips(&write.object, source.as_ref()) {
                 lacking |= place;
             }

@@ -10,7 +10,8 @@ use types::{Decode, Encode, Reader};
 /// The usage of a PG after one log entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Totals {
-    /// The hash bits that the PG fixed. After a split both halves have the entry, and it describes neither.
+    /// The number of hash bits that select the PG. After a split both halves have the entry and more bits, so they
+    /// ignore it.
     pub bits: u8,
     /// The fields of [`crate::ops::usage::Usage`], in their order.
     pub numbers: [u64; 8],

@@ -1,4 +1,4 @@
-//! Objects whose newest version no known copy has. Start with [`fork`].
+//! *Unfound* objects are those whose newest version no known copy has. Start with [`fork`].
 //!
 //! If all complete copies are lost, the log of the best remaining one *forks*: it marks the objects that this copy is
 //! missing (`marks.rs`), and the PG serves the others. The old contents of marked objects are replicated like any data.
@@ -23,11 +23,11 @@ use types::{EVersion, Epoch, HObject, OsdId, ReqId};
 /// The most marks that are repeated at one tick.
 const RENEWALS_MAX: usize = 1024;
 
-/// What becomes of unfound objects.
+/// The operator's choice in `ceph pg mark_unfound_lost`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Verdict {
-    /// They stay as the PG has them: older, perhaps with some newer blocks. Those whose older contents are gone
-    /// are deleted.
+    /// Each object stays as the PG has it: an older version, perhaps with some newer blocks. An object whose older
+    /// contents are gone is deleted.
     Revert,
     Delete,
 }
@@ -117,7 +117,7 @@ impl Source<'_> {
         self.found(log).next().is_some()
     }
 
-    /// `log` as it is when the objects that this copy has are taken from it, or `None` if there are none.
+    /// Returns `log` with entries for the unfound objects that this copy delivers, or `None` if it has none.
     ///
     /// The two logs may differ in their last writes to those objects. The new entries make the requests that count as
     /// executed agree with the data, so that a resent request is applied exactly once.
@@ -167,7 +167,7 @@ pub(super) struct Search {
 }
 
 impl Search {
-    /// Among all other OSDs that are up, if `log` has marks.
+    /// Begins a search among all other OSDs that are up. It is empty if `log` has no marks.
     pub fn among(view: &dyn MapView, me: OsdId, log: &PgLog) -> Self {
         let osds = if log.marks().is_empty() { Vec::new() } else { view.osds() };
         let silent = osds.into_iter().filter(|osd| *osd != me && view.is_up(*osd)).collect();

@@ -1,9 +1,9 @@
-//! A small world for PGs: three members, every order of delivery by seed, crashes that lose what was
-//! not durable, disks that are replaced by empty ones. Objects are reduced to a few blocks, and those to the
-//! write that came last.
+//! A small test world for one PG on three OSDs. A seed chooses the order of messages and disk writes. Crashes lose what
+//! was not durable, and disks can be replaced by empty ones. An object is a few blocks, each of which holds the ID of
+//! its last write.
 //!
-//! [`orders`] goes through all orders of longer stories that are near the usual one, [`every`] through every order of
-//! a short one.
+//! [`every`] tries every order of events in a short scenario. [`orders`] tries, in longer ones, every order that
+//! differs from the default in one choice.
 
 mod every;
 mod orders;
@@ -19,11 +19,11 @@ use std::collections::{BTreeMap, VecDeque};
 use types::enc::Decode;
 use types::{EntityName, ReqId};
 
-/// Epoch, mapping, and of each OSD `up_thru` and when it was last marked down.
+/// The epoch, the PG's mapping, and for each OSD its `up_thru` and the epoch in which it was last marked down.
 #[derive(Debug, Clone)]
 struct Map(Epoch, Mapping, [u32; 3], [u32; 3]);
 
-/// A map of which an OSD hears when it starts, before it is up itself.
+/// A map that a starting OSD applies before it is marked up.
 struct Past<'a>(&'a Map);
 #[deny(clippy::missing_trait_methods)]
 impl MapView for Past<'_> {
@@ -103,14 +103,14 @@ impl MapView for Map {
 #[derive(Debug, Default, Clone)]
 struct Disk {
     meta: BTreeMap<Bytes, Bytes>,
-    /// By offset.
+    /// The blocks of each object, by offset.
     objects: BTreeMap<HObject, BTreeMap<u64, Bytes>>,
 }
 
 #[derive(Debug, Clone)]
 enum Then {
     Tell(Token),
-    /// A copy of an object came from this OSD in this interval.
+    /// An object that this OSD has pushed in this interval.
     Received(u32, Epoch),
 }
 
@@ -118,23 +118,23 @@ enum Then {
 struct World {
     pgs: Vec<Option<Pg>>,
     disks: Vec<Disk>,
-    /// Not yet durable, in order.
+    /// The transactions of each OSD that are not durable yet, in order.
     pending: Vec<VecDeque<(PgTxn, Then)>>,
-    /// Per pair of OSDs, in order.
+    /// The messages in flight between each pair of OSDs, in order.
     wire: BTreeMap<(u32, u32), VecDeque<(Epoch, Body)>>,
     up_from: [u32; 3],
     map: Map,
     /// All maps.
     history: Vec<Map>,
     size: u32,
-    /// Members without which the PG does not serve.
+    /// The pool's `min_size`.
     needed: u32,
     /// Recovery targets count towards `needed`.
     counts_targets: bool,
     is_chain: bool,
-    /// What PGs have asked of the monitor.
+    /// The requests of the PGs to the monitor.
     map_requests: VecDeque<(u32, Effect)>,
-    /// Who serves instead of those who are up.
+    /// The PG's `pg_temp`.
     lent: Vec<OsdId>,
     /// The last acknowledged write of each block.
     acked: BTreeMap<(HObject, u64), u64>,
@@ -143,24 +143,24 @@ struct World {
     degraded: Vec<(usize, u64)>,
     /// The writes to which a tail has replied. Those with even IDs are marked for that.
     tail_replies: Vec<u64>,
-    /// Copies of objects that were not whole, because the member had the rest.
+    /// The number of pushes that had only the changed parts of an object.
     parts_sent: usize,
-    /// Copies of whole objects, and the blocks of all copies.
+    /// The number of pushes of whole objects, and the number of blocks in all pushes.
     wholes_sent: usize,
     blocks_sent: usize,
-    /// Backfill targets that have reported to have kept their objects.
+    /// The number of backfill targets that have reported that they kept their objects.
     kept: usize,
-    /// This OSD cannot read what it is to send.
+    /// The OSD whose reads for pushes fail.
     damaged: Option<usize>,
     random: u64,
-    /// In place of chance.
+    /// If set, this chooses the order of events instead of `random`.
     order: Option<orders::Order>,
 }
 
 const ID: PgId = PgId { pool: PoolId(1), seed: 0 };
-/// Worlds of each test; all were run with 300.
+/// The number of seeds that each test runs.
 const SEEDS: u64 = 60;
-/// Objects that are written in turn.
+/// The number of objects, which are written round robin.
 const OBJECTS: u64 = 23;
 
 fn object_of(write_id: u64) -> HObject {
@@ -301,7 +301,7 @@ impl World {
         self.pending[osd].iter().for_each(|(txn, _)| apply(&mut disk, txn));
         disk
     }
-    /// One message or one disk write, by chance; false when nothing is under way.
+    /// Completes one randomly chosen message or disk write. Returns false if nothing is in flight.
     fn step(&mut self) -> bool {
         let wires: Vec<_> =
             self.wire.iter().filter(|(_, q)| !q.is_empty()).map(|(k, _)| *k).collect();
@@ -374,7 +374,7 @@ impl World {
             body => self.input(to, Input::Message { from: OsdId(from), epoch, body }),
         }
     }
-    /// The monitor does as it was asked.
+    /// Lets the monitor carry out a request of a PG.
     fn grant(&mut self) {
         match self.map_requests.pop_front() {
             Some((osd, Effect::Alive { epoch })) if self.pgs[osd as usize].is_some() => {
@@ -435,7 +435,7 @@ impl World {
         self.up_from[osd] = self.map.0.0 + 1;
         self.remap();
     }
-    /// With an empty disk.
+    /// Replaces an OSD's disk with an empty one.
     fn replace(&mut self, osd: usize) {
         self.disks[osd] = Disk::default();
         self.up_from[osd] = self.map.0.0 + 1;
@@ -556,19 +556,19 @@ impl World {
     fn is_clean(&self) -> bool {
         self.pgs.iter().flatten().any(|pg| pg.state() == PgState::ActiveClean)
     }
-    /// Some steps, fewer than `most`.
+    /// Runs a random number of steps below `most`.
     fn steps(&mut self, most: usize) {
         for _ in 0..self.roll(most) {
             self.step();
         }
     }
-    /// For a failure's message.
+    /// Describes the world for the message of a failed test.
     fn shown(&self) -> String {
         let pgs = self.pgs.iter().flatten();
         let pgs = pgs.map(|pg| format!("{:?} {:?}\n", pg.state(), pg.progress(&self.map)));
         format!("{:?}\n{}", self.map.1, pgs.collect::<String>())
     }
-    /// Everything that was acknowledged is on every member, and nothing else differs.
+    /// Checks that every replica has all acknowledged writes, and that the replicas are equal.
     fn check(&self, seed: u64) {
         let first = self.visible(0).objects;
         for osd in 0..3 {
@@ -577,14 +577,14 @@ impl World {
         for ((object, offset), write_id) in &self.acked {
             let found = first.get(object).and_then(|blocks| blocks.get(offset));
             let found = found.map(|v| u64::from_le_bytes(v[..].try_into().unwrap()));
-            // One that was not acknowledged may be there too.
+            // A later write that was not acknowledged may be there instead.
             assert!(found >= Some(*write_id), "seed {seed}: write {write_id} is {found:?}");
         }
     }
 }
 
-/// One member is away for a while, and the others serve; it comes back with its disk or with an empty
-/// one, and joins while they go on. Then another one.
+/// One replica is away while the others serve. It returns with its disk or with an empty one, and is recovered while
+/// they continue. Then the same happens to another.
 #[test]
 fn who_comes_back_joins_while_others_serve() {
     let mut parts_sent = 0;
@@ -598,7 +598,7 @@ fn who_comes_back_joins_while_others_serve() {
             w.tick();
             while w.step() {}
             let before = w.acked_count;
-            // Often more than a member may be behind and still be waited for.
+            // This is often more writes than a replica may miss and stay in the acting set.
             for _ in 0..w.roll(30) + 1 {
                 write_id += 1;
                 w.write(write_id);
@@ -628,7 +628,7 @@ fn who_comes_back_joins_while_others_serve() {
     assert!(parts_sent > 0);
 }
 
-/// Members come and go at any time, also while others join; one loses its disk only when all are whole.
+/// OSDs fail and return at any time, also during recovery. A disk is lost only while all copies are complete.
 #[test]
 fn no_acknowledged_write_is_lost_when_members_come_and_go() {
     for seed in 0..SEEDS {
@@ -778,7 +778,8 @@ fn a_longer_log_with_a_bad_block_gives_way_to_a_whole_copy() {
     }
 }
 
-/// The primary cannot read what its only member has missed. The OSD that has it too does not serve any more.
+/// The primary cannot read an object that its only replica has missed. The other OSD with that object has left the
+/// acting set.
 #[test]
 fn a_primary_with_a_bad_block_gives_way_to_a_former_member() {
     let mut w = World::new(1, 2);

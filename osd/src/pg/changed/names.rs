@@ -9,9 +9,9 @@ const NAMES_MAX: usize = 8192;
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Names {
-    /// It has the objects of all trimmed entries after this version.
+    /// The list has the objects of all trimmed entries after this version.
     since: u64,
-    /// Each with the version of its last trimmed entry.
+    /// Each object, with the version of its last trimmed entry.
     objects: BTreeMap<HObject, u64>,
     bytes: usize,
 }

@@ -72,7 +72,8 @@ impl ChangedKeys {
         object.ranges.push((version, Bytes::copy_from_slice(first), Bytes::copy_from_slice(last)));
     }
 
-    /// If so, the object that was added last may be missing keys, and has to be removed.
+    /// Whether the keys exceed their memory limit. The object that was added last may then be missing keys, and has to
+    /// be removed.
     pub fn has_overflowed(&self) -> bool {
         self.bytes > BYTES_MAX
     }

@@ -6,7 +6,7 @@ use std::ops::Range;
 
 /// Parts are whole blocks of this size, in bytes.
 pub(super) const BLOCK: u64 = 4096;
-/// The blocks of an object that are told apart: 256 MiB. Those behind them are one part.
+/// The number of blocks of an object that are tracked singly, which cover 256 MiB. All later blocks count as one part.
 pub(super) const BLOCKS_MAX: u64 = 1 << 16;
 /// The blocks of one word of a bitmap.
 pub(super) const WORD_BLOCKS: u64 = u32::BITS as u64;

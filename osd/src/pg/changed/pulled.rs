@@ -1,4 +1,4 @@
-//! What a peering primary learns of the writes that it has missed, from the parts that it pulls.
+//! What a peering primary learns about the writes that it has missed, from the parts of objects that it pulls.
 //!
 //! Log entries do not name blocks. Without this, a replica that has missed the same writes would get their objects in full.
 
@@ -20,7 +20,7 @@ struct Object {
 pub struct Pulled(BTreeMap<HObject, Object>);
 
 impl Pulled {
-    /// Takes the chunks of each transfer in order.
+    /// Records a chunk. The chunks of each transfer must be passed in order.
     pub fn note(&mut self, name: &HObject, chunk: &Chunk) {
         if self.changes(name).is_some() {
             return;

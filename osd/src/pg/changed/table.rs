@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 
 /// A leaf is split when it has this many rows.
 const LEAF_ROWS: usize = if cfg!(test) { 64 } else { 256 };
-/// A leaf grows by this many rows at a time, so it never has more room to spare.
+/// A leaf grows by this many rows at a time, which bounds its unused capacity.
 const SPARE_ROWS: usize = LEAF_ROWS / 16;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -19,7 +19,7 @@ pub(super) struct Row {
 /// Rows with equal keys are in the order of their insertion.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Table {
-    /// None of them is empty.
+    /// No leaf is empty.
     leaves: Vec<Vec<Row>>,
     rows: usize,
 }
@@ -79,7 +79,7 @@ impl Table {
         taken
     }
 
-    /// The most memory that it takes.
+    /// An upper bound of the table's memory, in bytes.
     pub fn bytes(&self) -> usize {
         (self.rows + self.leaves.len() * SPARE_ROWS) * size_of::<Row>()
             + self.leaves.capacity() * size_of::<Vec<Row>>()

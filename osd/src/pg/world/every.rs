@@ -1,5 +1,5 @@
-//! Every order of a short story: three OSDs, writes under way, one crash at any moment, and the interval after it.
-//! Orders that lead to the same state are followed once.
+//! Every order of events in a short scenario: three OSDs, writes in flight, one crash at any moment, and the interval
+//! after it. Orders that lead to the same state are followed once.
 
 use super::orders::{Order, settle};
 use super::{Pg, World};
@@ -14,8 +14,8 @@ fn fingerprint(w: &World) -> u64 {
     hasher.finish()
 }
 
-/// All states that any order of messages, disk writes and answers of the monitor leads to from these, each with
-/// whether nothing is under way in it.
+/// All states that any order of messages, disk writes and replies of the monitor reaches from these, each with whether
+/// nothing is in flight in it.
 fn reachable(mut open: Vec<World>, mut visit: impl FnMut(World, bool)) -> usize {
     let mut seen = BTreeSet::new();
     while let Some(w) = open.pop() {
@@ -39,7 +39,7 @@ fn reachable(mut open: Vec<World>, mut visit: impl FnMut(World, bool)) -> usize 
 /// The worlds in which one OSD has just crashed, at any moment of this number of writes.
 fn crashed(writes: u64) -> Vec<World> {
     let mut first = World::new(1, 2);
-    // The last write changes an object that is there, so that it has old contents to lose.
+    // The last write changes an existing object, so that there are old contents to lose.
     first.write(writes);
     settle(&mut first, 1);
     (1..=writes).for_each(|write| first.write(write + super::OBJECTS));
@@ -78,7 +78,8 @@ fn no_order_around_one_crash_loses_a_write() {
     println!("{states} states");
 }
 
-/// In each state of the peering after a crash, another OSD loses its disk. With the one that is left it serves.
+/// In each state of the peering after a crash, another OSD loses its disk. The PG must then serve with the remaining
+/// copy.
 #[test]
 fn a_disk_that_dies_while_the_pg_peers_leaves_a_whole_copy() {
     reachable(crashed(1), |w, _| {

@@ -1,14 +1,14 @@
-//! Small worlds of few intervals, gone through and not drawn by lot: a member crashes at each moment, and in each of
-//! these worlds each message, disk write or answer of the monitor overtakes others once.
+//! Scenarios of a few intervals, explored systematically. A replica crashes at each possible moment, and in each of
+//! these runs every message, disk write and reply of the monitor overtakes the others once.
 
 use super::World;
 
-/// What comes first of all that could: usually the first, but where it is said here.
+/// Chooses the next event among the pending ones: always the first, except at one choice.
 #[derive(Debug, Default, Clone)]
 pub(super) struct Order {
-    /// Number of a choice, and what is chosen.
+    /// The number of that choice, and the index of the event that it takes.
     pub other: Option<(usize, usize)>,
-    /// Of how many each choice was.
+    /// The number of pending events at each choice so far.
     pub among: Vec<usize>,
 }
 
@@ -27,8 +27,9 @@ pub(super) fn settle(w: &mut World, rounds: usize) {
     }
 }
 
-/// Two writes are under way when `osd` crashes, after `crash` steps; one comes while it is away, and one is under way when it
-/// is back. Returns the number of alternatives at each choice, and whether there was a step at which to crash.
+/// `osd` crashes after `crash` steps, with two writes in flight. Another write arrives while it is away, and one more
+/// is in flight when it returns. Returns the number of alternatives at each choice, and whether there was a step at
+/// which to crash.
 fn run(osd: usize, crash: usize, other: Option<(usize, usize)>) -> (Vec<usize>, bool) {
     let what = format!("osd.{osd} crashes after {crash} steps, {other:?}");
     let mut w = World::new(1, 2);
@@ -50,8 +51,8 @@ fn run(osd: usize, crash: usize, other: Option<(usize, usize)>) -> (Vec<usize>, 
     (w.order.expect("it was set").among, reached)
 }
 
-/// osd.0 is left alone, and crashes after `crash` steps in which it gets writes once it serves. The others come back
-/// before it. Returns as [`run`] does.
+/// osd.0 is the only OSD left, takes writes as soon as it serves, and crashes after `crash` steps. The others return
+/// before it. The result is that of [`run`].
 fn run_alone(crash: usize, other: Option<(usize, usize)>) -> (Vec<usize>, bool) {
     let what = format!("alone for {crash} steps, {other:?}");
     let mut w = World::new(1, 1);

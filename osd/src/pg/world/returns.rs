@@ -1,4 +1,4 @@
-//! What a member gets that returns with its disk.
+//! Tests of what is sent to a replica that returns with its disk.
 
 use super::orders::settle;
 use super::*;
