@@ -6,6 +6,7 @@ That program sends random operations, and compares every read of an object or a 
 
 import argparse
 import collections
+import contextlib
 import re
 import subprocess
 import sys
@@ -39,15 +40,16 @@ SHAPE = "--objects 40 --max-in-flight 16 --size 200000 --min-stride-size 20000 -
 PHASE_OPERATIONS = 150
 
 
+def restart(running):
+    return running.begin_up(stdout=subprocess.DEVNULL)
+
+
 def wait_until_clean(running, starting):
     # `dev up` waits for a minute, and recovery on a busy machine can take longer.
     for _ in range(3):
         if starting.wait() == 0:
             return
-        # Another `dev up` would restart a daemon that has crashed.
-        if stopped := running.stopped_daemons():
-            sys.exit("\n".join(stopped))
-        starting = running.start()
+        starting = restart(running)
     if starting.wait() != 0:
         sys.exit("the PGs do not become clean")
 
@@ -61,7 +63,9 @@ def check_pool(running, release, pool, options, victims):
         command += ["--op", name, str(weight)]
     output, phase, starting = collections.deque(maxlen=60), 0, None
     pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.STDOUT, "text": True, "errors": "replace"}
-    with subprocess.Popen(command, env=running.environment, **pipes) as process:
+    with subprocess.Popen(command, env=running.environment, **pipes) as process, contextlib.ExitStack() as failure:
+        # The program would wait forever for a daemon that has crashed.
+        failure.callback(process.terminate)
         for line in process.stdout:
             output.append(line)
             number = re.match(r"(\d+): ", line)
@@ -72,17 +76,13 @@ def check_pool(running, release, pool, options, victims):
                     wait_until_clean(running, starting)
                 running.kill(f"osd.{victims[phase // 2]}")
             else:
-                # `dev up` would also restart a daemon that has crashed.
-                if len(stopped := running.stopped_daemons()) > 1:
-                    process.terminate()
-                    sys.exit("\n".join(stopped))
-                starting = running.start()
+                starting = restart(running)
             phase += 1
+        failure.pop_all()
     if process.returncode != 0 or phase < 2:
         sys.exit(f"{''.join(output)}{pool}: ceph_test_rados ended with {process.returncode} in phase {phase}")
-    wait_until_clean(running, running.start() if phase % 2 == 1 else starting)
-    if stopped := running.stopped_daemons():
-        sys.exit("\n".join(stopped))
+    wait_until_clean(running, restart(running) if phase % 2 == 1 else starting)
+    running.check()
     print(f"Ceph {release}, {pool}: {phase // 2} kills in {operations} operations", flush=True)
     # The program's threads share its output without a lock, and it can fall silent. A second run then gets the remaining kills.
     if left := victims[phase // 2 :]:

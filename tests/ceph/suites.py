@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """Runs Ceph's own gtest programs against Kermes, each on a new cluster, and judges them by expected.toml.
 
-A run fails if a case fails that is not in that list, if a case passes that is, or if a daemon stops.
+A run fails if a case fails in a way that this list does not name, if a listed case passes, or if a daemon exits.
 """
 
 import argparse
@@ -10,7 +10,6 @@ import concurrent.futures
 import dataclasses
 import fnmatch
 import itertools
-import json
 import os
 import queue
 import re
@@ -23,8 +22,6 @@ import time
 import tomllib
 from pathlib import Path
 
-import rados
-
 from _cluster import PORT, RELEASES, TARGET, cluster, release_directory
 
 PREFIX = "ceph_test_"
@@ -35,6 +32,7 @@ PORTS_PER_CLUSTER = 25
 USER = 65533
 # These are Ceph's default, which `dev up` raises, and a limit that lets programs make many pools.
 CONFIG = {"osd_max_object_size": str(128 << 20), "mon_max_pg_per_osd": "10000"}
+ENTRY_KEYS = {"reason", "cases", "output", "then", "releases", "run", "sometimes"}
 
 
 @dataclasses.dataclass(frozen=True)
@@ -99,18 +97,35 @@ class Expectations:
     def __init__(self, release):
         entries = tomllib.loads(Path(__file__).with_name("expected.toml").read_text()).get("failure", [])
         for entry in entries:
-            if not entry.get("reason") or entry.keys() - {"reason", "cases", "releases", "run", "sometimes"}:
+            if not entry.get("reason") or entry.keys() - ENTRY_KEYS:
                 sys.exit(f"expected.toml: this entry has no reason, or an unknown key: {entry}")
+            if bool(entry.get("output")) != entry.get("run", True):
+                sys.exit(f"expected.toml: an entry must have either `output` or `run = false`: {entry}")
         self.entries = [entry for entry in entries if release in entry.get("releases", RELEASES)]
 
-    def fails(self, program, case):
-        return any(matches(f"{program}:{case}", entry["cases"]) for entry in self.entries)
+    def excuses(self, program, case, failures):
+        """Whether each of a case's failed assertions prints what an entry expects."""
+        return bool(failures) and any(
+            re.search(entry["output"], failures[0])
+            and all("then" in entry and re.search(entry["then"], failure) for failure in failures[1:])
+            for entry in self.entries
+            if matches(f"{program}:{case}", entry["cases"])
+        )
 
     def may_pass(self, program, case):
         return not any(matches(f"{program}:{case}", e["cases"]) for e in self.entries if not e.get("sometimes"))
 
     def is_run(self, program, case):
         return not any(matches(f"{program}:{case}", e["cases"]) for e in self.entries if not e.get("run", True))
+
+
+def tail(output):
+    return "\n".join(output[-30:])
+
+
+def failures_in(output):
+    """Returns the message of each failed assertion in a case's output, with single spaces between its words."""
+    return [" ".join(part.split()) for part in re.split(r": Failure$", "\n".join(output), flags=re.MULTILINE)[1:]]
 
 
 def shard_of(cases, shard, shards):
@@ -158,7 +173,11 @@ class Program:
         cases = None
         for environment in self.family.environments:
             self.environment, self.skipped = environment, []
-            self.run_on_clusters(port, cases)
+            try:
+                self.run_on_clusters(port, cases)
+            except AssertionError as failure:
+                self.fail_each([str(failure)])
+                return
             cases = self.skipped
         self.counts["skipped"] = len(cases)
 
@@ -166,14 +185,14 @@ class Program:
         """Runs the cases in `left`, or all. After a case that ends the program, the others get a new cluster."""
         while left is None or left:
             with cluster(self.release, port, self.family.up_options) as running:
-                configure(running)
+                for name, value in CONFIG.items():
+                    running.command("config set", who="global", name=name, value=value)
                 if left is None:
                     cases = shard_of(self.list_cases(running), self.shard, self.family.shards)
                     left = [case for case in cases if self.expectations.is_run(self.name, case)]
                     self.counts["not run"] = len(cases) - len(left)
                 if left:
                     left = self.run_cases(running, left)
-                self.fail_each(running.stopped_daemons())
 
     def start(self, running, *arguments):
         command = [PREFIX + self.name, *arguments]
@@ -186,7 +205,7 @@ class Program:
             command = ["env", "LD_PRELOAD=./preload.so", *command]
         if self.family.unprivileged:
             shutil.copyfile(running.directory / "ceph.client.admin.keyring", work / "keyring")
-            (work / "ceph.conf").write_text(f"{running.conf.read_text()}keyring = {work}/keyring\n")
+            (work / "ceph.conf").write_text(f"{Path(running.conf).read_text()}keyring = {work}/keyring\n")
             for path in (work, work / "keyring", work / "ceph.conf"):
                 os.chown(path, USER, USER)
             environment["CEPH_CONF"] = str(work / "ceph.conf")
@@ -212,7 +231,7 @@ class Program:
     def run_cases(self, running, cases):
         """Runs the program once, and returns the cases that are left to run."""
         left, current, has_failed = list(cases), None, False
-        output = collections.deque(maxlen=30)
+        output = []
         with self.start(running, f"--gtest_filter={':'.join(cases)}") as process, self.log.open("a") as log:
             for line in lines_of(process):
                 print(line, file=log, flush=True)
@@ -230,11 +249,12 @@ class Program:
         if process.returncode == -signal.SIGINT:
             raise KeyboardInterrupt
         if current:
-            self.judge(current, "FAILED", [*output, f"the program ended with {process.returncode}"])
+            # No entry excuses a crash or a hang.
+            self.fail_each([f"{current} ends the program with {process.returncode}:\n" + tail(output)])
             left.remove(current)
             return left
         if left or process.returncode != int(has_failed):
-            self.fail_each([f"it ended with {process.returncode}, {len(left)} cases early:\n" + "\n".join(output)])
+            self.fail_each([f"it ended with {process.returncode}, {len(left)} cases early:\n" + tail(output)])
         return []
 
     def judge(self, case, result, output):
@@ -244,22 +264,14 @@ class Program:
             self.fail_each([f"{case} passes, but expected.toml lists it"])
         elif result == "OK":
             self.counts["passed"] += 1
-        elif self.expectations.fails(self.name, case):
+        elif self.expectations.excuses(self.name, case, failures_in(output)):
             self.counts["failed as expected"] += 1
         else:
-            self.fail_each([f"{case} fails:\n" + "\n".join(output)])
+            self.fail_each([f"{case} fails:\n" + tail(output)])
 
     def fail_each(self, findings):
         self.counts["FAILED"] += len(findings)
         self.findings += findings
-
-
-def configure(running):
-    with rados.Rados(conffile=str(running.conf)) as client:
-        for name, value in CONFIG.items():
-            command = {"prefix": "config set", "who": "global", "name": name, "value": value}
-            code, _, error = client.mon_command(json.dumps(command), b"")
-            assert code == 0, f"{name}: {error}"
 
 
 def select_programs(release, selectors, logs):

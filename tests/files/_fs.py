@@ -1,41 +1,21 @@
 """A cluster with a file system for one test, its daemons, and libcephfs clients."""
 
-import atexit
 import contextlib
 import json
 import os
-import select
-import signal
 import subprocess
 import sys
 
 import cephfs
-import rados
-from harness import until
-
-KERMES = os.environ["KERMES"]
+from harness import KERMES, Cluster, until
 
 
-class Cluster:
-    """The development cluster in `directory`, which is created with `options` or given a file system."""
+class FileSystem(Cluster):
+    """The cluster in `directory`, which is created with `options`, or by default the script's, with a file system."""
 
-    def __init__(self, directory, *options):
-        self.dir = os.path.abspath(directory)
-        self.conf = f"{self.dir}/ceph.conf"
+    def __init__(self, directory=None, *options):
+        super().__init__(directory)
         self.up("--fs", *options)
-        self.client = rados.Rados(conffile=self.conf)
-        self.client.connect()
-        atexit.register(self.client.shutdown)
-
-    def up(self, *options):
-        """Starts every daemon that is not running."""
-        command = [KERMES, "dev", "up", "--dir", self.dir, "--cpu-latency", "off", *map(str, options)]
-        subprocess.run(command, check=True, stdout=subprocess.DEVNULL)
-
-    def command(self, prefix, **args):
-        code, output, error = self.client.mon_command(json.dumps({"prefix": prefix, "format": "json", **args}), b"")
-        assert code == 0, f"{prefix}: {error}"
-        return json.loads(output) if output else None
 
     def set(self, name, value):
         self.command("fs set", fs_name="cephfs", var=name, val=value)
@@ -43,26 +23,18 @@ class Cluster:
     def map(self):
         return self.command("fs get", fs_name="cephfs")["mdsmap"]
 
-    def daemons(self, state):
+    def ranks(self, state):
         """The daemons of the file system that are in this state, by rank."""
         return {daemon["rank"]: daemon for daemon in self.map()["info"].values() if daemon["state"] == f"up:{state}"}
 
     def tell(self, rank, prefix):
         """Runs a command on the admin socket of the active daemon of a rank."""
-        name = self.daemons("active")[rank]["name"]
-        output = subprocess.check_output([KERMES, "daemon", f"{self.dir}/ceph-mds.{name}.asok", *prefix.split()])
+        name = self.ranks("active")[rank]["name"]
+        output = subprocess.check_output([KERMES, "daemon", f"{self.directory}/ceph-mds.{name}.asok", *prefix.split()])
         return json.loads(output)
 
     def pool(self, name):
         return next(pool["stats"] for pool in self.command("df")["pools"] if pool["name"] == name)
-
-    def kill(self, name):
-        """Kills a daemon, and waits until its process has ended."""
-        with open(f"{self.dir}/pids/{name}.pid") as file:
-            process = os.pidfd_open(int(file.read()))
-        signal.pidfd_send_signal(process, signal.SIGKILL)
-        select.select([process], [], [])
-        os.close(process)
 
     def authorize(self, user, *caps, fs="cephfs"):
         """Creates a client's key with `fs authorize`, and returns the options with which it mounts."""
@@ -82,7 +54,7 @@ class Cluster:
     def fuse(self, directory, user, key):
         """Mounts the file system at `directory` with ceph-fuse."""
         os.makedirs(directory, exist_ok=True)
-        options = ["-c", self.conf, "--id", user, "--key", key, "--run-dir", self.dir]
+        options = ["-c", self.conf, "--id", user, "--key", key, "--run-dir", self.directory]
         process = subprocess.Popen(["ceph-fuse", "-f", *options, directory])
         try:
             until("it is mounted", lambda: os.path.ismount(directory) or process.poll() is not None)

@@ -4,9 +4,9 @@ import os
 
 from harness import until
 
-from _fs import Cluster, read, write
+from _fs import FileSystem, read, write
 
-cluster = Cluster("coded", "--port", os.environ["PORT"], "--osds", 4, "--osd-size", "1GiB", "--pool", "bulk:2+2:4")
+cluster = FileSystem("coded", "--port", os.environ["PORT"], "--osds", 4, "--osd-size", "1GiB", "--pool", "bulk:2+2:4")
 cluster.command("osd pool application disable", pool="bulk", app="rados", yes_i_really_mean_it=True)
 cluster.command("fs add_data_pool", fs_name="cephfs", pool="bulk")
 key = cluster.authorize("user", "/", "rwps")

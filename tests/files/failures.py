@@ -7,13 +7,13 @@ import time
 
 from harness import until
 
-from _fs import Cluster, need_fuse
+from _fs import FileSystem, need_fuse
 
 REPOSITORY = os.path.dirname(os.path.dirname(os.path.dirname(__file__)))
 TREE = ["maps", "mon"]
 
 need_fuse()
-cluster = Cluster("files", "--port", os.environ["PORT"], "--mons", 3, "--osd-size", "1GiB")
+cluster = FileSystem("files", "--port", os.environ["PORT"], "--mons", 3, "--osd-size", "1GiB")
 key = cluster.authorize("user", "/", "rw")["conf"]["key"]
 with tarfile.open("tree.tar", "w") as archive:
     for name in TREE:
@@ -23,7 +23,7 @@ with tarfile.open("tree.tar") as archive:
 
 
 def kill_active_mds():
-    before = cluster.daemons("active")[0]
+    before = cluster.ranks("active")[0]
     begin = time.monotonic()
     cluster.kill(f"mds.{before['name']}")
     os.mkdir(f"mnt/after-{before['gid']}")
@@ -54,7 +54,7 @@ with cluster.fuse("mnt", "user", key), tarfile.open("tree.tar") as archive:
 # A new client of a new daemon has only what the OSDs hold.
 cluster.up()
 cluster.command("mds fail", role_or_gid="cephfs:0")
-until("the standby is active", lambda: cluster.daemons("active"))
+until("the standby is active", lambda: cluster.ranks("active"))
 with cluster.fuse("mnt", "user", key):
     for name in TREE:
         subprocess.run(["diff", "-r", "--no-dereference", f"expected/{name}", f"mnt/{name}"], check=True)

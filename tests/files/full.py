@@ -5,9 +5,9 @@ import os
 import cephfs
 from harness import until
 
-from _fs import Cluster, listdir, read, write
+from _fs import FileSystem, listdir, read, write
 
-cluster = Cluster("small", "--port", os.environ["PORT"], "--osd-size", "256MiB")
+cluster = FileSystem("small", "--port", os.environ["PORT"], "--osd-size", "256MiB")
 # The cluster counts as full long before its devices are, which makes the test quick.
 for name, ratio in (("nearfull", 0.2), ("backfillfull", 0.25), ("full", 0.3)):
     cluster.command(f"osd set-{name}-ratio", ratio=ratio)

@@ -6,9 +6,9 @@ import threading
 import cephfs
 from harness import until
 
-from _fs import Cluster, fails, listdir, read, write
+from _fs import FileSystem, fails, listdir, read, write
 
-cluster = Cluster(os.path.dirname(os.environ["CEPH_CONF"]))
+cluster = FileSystem()
 # Metadata servers report removed snapshots and follow pins at their next tick.
 cluster.command("config set", who="mds", name="mds_tick_interval", value="0.5")
 DATA = "cephfs.cephfs.data"
@@ -49,7 +49,7 @@ def owner(path):
 
 def a_subtree_moves_under_load(fs):
     cluster.set("max_mds", "2")
-    until("two ranks are active", lambda: len(cluster.daemons("active")) == 2)
+    until("two ranks are active", lambda: len(cluster.ranks("active")) == 2)
     fs.mkdir("/moving", 0o755)
     written, done = [], threading.Event()
 
@@ -67,7 +67,7 @@ def a_subtree_moves_under_load(fs):
         # A client that has no session with the importing rank yet would miss its reconnect phase.
         moved_at = len(written)
         until("rank 1 serves the client", lambda: len(written) > moved_at + 2)
-        cluster.kill(f"mds.{cluster.daemons('active')[1]['name']}")
+        cluster.kill(f"mds.{cluster.ranks('active')[1]['name']}")
         until("the rank has failed", lambda: cluster.map()["failed"] == [1])
         assert "FS_WITH_FAILED_MDS" in cluster.command("health")["checks"]
         cluster.up()
@@ -90,9 +90,9 @@ def the_daemons_report_their_counters():
 
 def standby_replay_takes_over(fs):
     cluster.set("allow_standby_replay", "true")
-    follower = until("a daemon follows rank 0", lambda: cluster.daemons("standby-replay"))[0]
+    follower = until("a daemon follows rank 0", lambda: cluster.ranks("standby-replay"))[0]
     write(fs, "/last", b"last")
-    cluster.kill(f"mds.{cluster.daemons('active')[0]['name']}")
+    cluster.kill(f"mds.{cluster.ranks('active')[0]['name']}")
     fs.rename("/last", "/renamed")
     assert cluster.map()["up"] == {"mds_0": follower["gid"]}
     assert read(fs, "/renamed") == b"last"

@@ -8,9 +8,9 @@ import subprocess
 import cephfs
 from harness import until
 
-from _fs import KERMES, Cluster, fails, listdir, read, write
+from _fs import FileSystem, fails, listdir, read, write
 
-cluster = Cluster(os.path.dirname(os.environ["CEPH_CONF"]))
+cluster = FileSystem()
 GROUP = {"group_name": "g"}
 SUB = {**GROUP, "sub_name": "s"}
 SNAP = {**SUB, "snap_name": "n"}
@@ -123,7 +123,7 @@ with cluster.mount() as admin:
     snapshots_outlive_their_subvolume(admin, content)
 
 # A server that is stopped leaves no session for which the next metadata server would wait.
-subprocess.run([KERMES, "dev", "down", "--dir", cluster.dir], check=True)
+cluster.down()
 cluster.up()
 assert ok("subvolumegroup ls", {}) == []
 assert "evicting unresponsive" not in str(cluster.command("log last", num=1000, channel="cluster"))

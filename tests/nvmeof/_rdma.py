@@ -6,14 +6,14 @@ import signal
 from harness import KERMES, run, until
 
 from _checks import HOSTS, controllers, disk, options
-from _rig import GATEWAYS, Cluster
+from _rig import GATEWAYS, Gateways
 
 CAPS = ["mon", 'profile rbd, allow command "nvmeof beacon"', "osd", "profile rbd pool=rbd"]
 # Without connections, the kernel has its own queue pair for rdma_cm, and each gateway its listener.
 IDLE = {"qp": 1, "cm_id": 2, "mr": 0, "cq": 0, "srq": 0}
 
 
-class GuestGateways(Cluster):
+class GuestGateways(Gateways):
     """The monitors and OSDs stay on this host."""
 
     # Emulated gateways may not answer a keep-alive within the default of 5 s.

@@ -1,14 +1,11 @@
 """A cluster with two gateways on this host, and a virtual machine that runs shell commands for the test."""
 
-import json
 import os
-import pathlib
 import signal
 import socket
 import subprocess
 
-import rados
-from harness import KERMES, PATIENCE, run, until
+from harness import PATIENCE, Cluster, run, until
 
 PORT = int(os.environ["PORT"])
 GATEWAYS = {"a": PORT + 80, "b": PORT + 81}
@@ -16,27 +13,18 @@ GATEWAYS = {"a": PORT + 80, "b": PORT + 81}
 HOST_FROM_GUEST = "10.0.2.2"
 
 
-class Cluster:
+class Gateways(Cluster):
     transport, host_options = "tcp", ""
 
     def __init__(self, has_gateways=True):
         # The discovery log names the listeners' addresses, and the guest cannot reach 127.0.0.1.
         self.address = next(word for word in run("hostname", "--all-ip-addresses").split() if "." in word)
-        self.directory = pathlib.Path("nvmeof").absolute()
+        super().__init__("nvmeof", "--port", PORT)
         gateways = ["--nvmeof", GATEWAYS["a"]] if has_gateways else []
         self.up("--host", self.address, "--osd-size", "2GiB", "--pool", "rbd:3:8", *gateways)
-        self.client = rados.Rados(conffile=str(self.directory / "ceph.conf"))
-        self.client.connect()
-
-    def up(self, *options):
-        """Starts the daemons that do not run."""
-        run(KERMES, "dev", "up", "--dir", self.directory, "--port", PORT, *options)
 
     def nvmeof(self, words, **arguments):
-        request = json.dumps({"prefix": f"nvmeof {words}", "format": "json", **arguments})
-        code, output, message = self.client.mon_command(request, b"")
-        assert code == 0, f"{request}: {message}"
-        return json.loads(output)
+        return self.command(f"nvmeof {words}", **arguments)
 
     def add_subsystem(self, name, size, block_size=512):
         """Serves a new image through both gateways. Returns the NQN, and the namespace's UUID."""
@@ -50,10 +38,10 @@ class Cluster:
         return nqn, self.nvmeof("namespace list", nqn=nqn)["namespaces"][0]["uuid"]
 
     def signal(self, daemon, number):
-        pid = int((self.directory / "pids" / f"{daemon}.pid").read_text())
-        os.kill(pid, number)
         if number == signal.SIGKILL:
-            until(f"{daemon} has ended", lambda: not os.path.exists(f"/proc/{pid}/fd/0"))
+            self.kill(daemon)
+        else:
+            os.kill(self.pid(daemon), number)
 
 
 class Guest:

@@ -4,11 +4,10 @@ import contextlib
 import os
 
 import _checks
-from _rig import Cluster, Guest
+from _rig import Gateways, Guest
 
-cluster = Cluster()
-with contextlib.closing(Guest(seconds=1700)) as guest, contextlib.ExitStack() as stack:
-    stack.callback(cluster.client.shutdown)
+cluster = Gateways()
+with contextlib.closing(Guest(seconds=1700)) as guest:
     guest.run("modprobe -a nvme-tcp ext4 crc32c_generic")
     checks = [_checks.digests, _checks.authentication, _checks.reservations, _checks.replaced_namespace]
     checks.append(_checks.file_system_through_faults)

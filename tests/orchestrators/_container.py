@@ -12,7 +12,7 @@ import subprocess
 import tempfile
 from pathlib import Path
 
-from harness import KERMES, ceph, run, skip, until
+from harness import Cluster, ceph, run, skip, until
 
 # The container's first process. It lives until its standard input is closed.
 INIT = """
@@ -41,7 +41,7 @@ def unpacked(release):
 def dev_up(directory, *options):
     """Starts or extends a development cluster, with the daemons of Ceph 20."""
     environment = os.environ | {"PATH": f"{unpacked(20)}/bin:{os.environ['PATH']}", "LC_ALL": "C"}
-    run(KERMES, "dev", "up", "--dir", directory, "--cpu-latency", "off", *options, env=environment)
+    Cluster(directory, environment=environment).up(*options)
 
 
 def create_pools(*names):

@@ -1,10 +1,8 @@
 """What the S3 tests share: the cluster of the script, a gateway on it, and writers that run in the background."""
 
-import atexit
 import itertools
 import json
 import os
-import signal
 import struct
 import sys
 import threading
@@ -13,14 +11,13 @@ from pathlib import Path
 
 import boto3
 import botocore.config
-import rados
-from harness import skip, until
+from harness import Cluster, skip, until
 
 sys.path.insert(0, str(Path(__file__).parents[2] / "bench" / "s3"))
 import load
 from gateway import Gateway
 
-KERMES, PORT = os.environ["KERMES"], int(os.environ["PORT"])
+PORT = int(os.environ["PORT"])
 DATA_POOL = "default.rgw.buckets.data"
 # The clients get explicit keys, and must look for no others.
 os.environ["AWS_EC2_METADATA_DISABLED"] = "true"
@@ -42,30 +39,11 @@ def client(url, access_key, secret_key, region="us-east-1", service="s3"):
     return session.client(service, endpoint_url=url, config=config)
 
 
-class Cluster:
-    def __init__(self, conf=None):
-        self.conf = Path(conf or os.environ["CEPH_CONF"])
-        self.client = rados.Rados(conffile=str(self.conf))
-        self.client.connect()
-        atexit.register(self.client.shutdown)
+class Buckets(Cluster):
+    """A cluster that stores the buckets of a gateway."""
 
     def gateway(self):
-        return Gateway(self.conf, Path("gateway").resolve(), PORT + 50)
-
-    def command(self, prefix, **arguments):
-        command = json.dumps({"prefix": prefix, "format": "json", **arguments})
-        code, output, error = self.client.mon_command(command, b"")
-        assert code == 0, f"{prefix}: {error}"
-        return (
-            json.loads(output)
-            if output.startswith((b"{", b"[", b"\n"))
-            else output.decode()
-        )
-
-    def kill_osd(self, osd):
-        os.kill(
-            int((self.conf.parent / f"pids/osd.{osd}.pid").read_text()), signal.SIGKILL
-        )
+        return Gateway(Path(self.conf), Path("gateway").resolve(), PORT + 50)
 
     def data_objects(self):
         with self.client.open_ioctx(DATA_POOL) as pool:
@@ -124,7 +102,7 @@ def reshard_under_writes(cluster, gateway, objects, connections, pause=0.0):
     connection.ask(endpoint.sign("PUT", "/resharded"))
     with Writer(endpoint, "resharded", connections, pause) as writer:
         writer.wait_for(objects)
-        killer = threading.Timer(0.5, cluster.kill_osd, [1])
+        killer = threading.Timer(0.5, cluster.kill, ["osd.1"])
         killer.start()
         gateway.admin(
             "bucket", "reshard", "--bucket", "resharded", "--num-shards", "17"

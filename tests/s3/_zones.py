@@ -3,9 +3,7 @@
 import contextlib
 import hashlib
 import json
-import os
 import random
-import select
 import signal
 import subprocess
 import uuid
@@ -13,7 +11,7 @@ from pathlib import Path
 
 import botocore.exceptions
 from _s3 import PORT, client, use_release
-from harness import KERMES, run, until
+from harness import Cluster, run, until
 
 PLAIN, VERSIONED = "plain", "versioned"
 SYSTEM_KEYS = ("--access-key", "system", "--secret", "system")
@@ -40,27 +38,23 @@ def spawn(log, *command):
         return subprocess.Popen(command, stdout=output, stderr=output)
 
 
-class KermesCluster:
+class KermesSite:
+    """One monitor and one OSD, which are killed and started together."""
+
     def __init__(self, name, port):
-        self.directory, self.port = Path(name).resolve(), port
+        self.cluster = Cluster(name, "--port", port, "--osds", 1, "--osd-size", "2GiB")
+        self.directory = self.cluster.directory
         self.start()
 
     def start(self):
-        options = ["--osds", "1", "--osd-size", "2GiB", "--cpu-latency", "off"]
-        where = "--dir", self.directory, "--port", str(self.port)
-        run(KERMES, "dev", "up", *where, *options)
+        self.cluster.up()
 
     def kill(self):
-        for path in self.directory.glob("pids/*.pid"):
-            with contextlib.suppress(ProcessLookupError):
-                process = os.pidfd_open(int(path.read_text()))
-                signal.pidfd_send_signal(process, signal.SIGKILL)
-                select.select([process], [], [])
-                os.close(process)
-            path.unlink()
+        for name in self.cluster.daemons():
+            self.cluster.kill(name)
 
 
-class CephCluster:
+class CephSite:
     """One monitor and one OSD on the loopback address."""
 
     def __init__(self, name, port):

@@ -9,7 +9,7 @@ import urllib.request
 from pathlib import Path
 
 import boto3
-from _s3 import DATA_POOL, Cluster, reshard_under_writes
+from _s3 import DATA_POOL, Buckets, reshard_under_writes
 from harness import until
 
 MIB = 1 << 20
@@ -236,5 +236,5 @@ def exercise(cluster):
 
 
 if __name__ == "__main__":
-    exercise(Cluster())
+    exercise(Buckets())
     print("boto3, s3cmd and rclone work, also with an OSD down")

@@ -16,7 +16,7 @@ from contextlib import ExitStack
 from pathlib import Path
 
 import rados
-from harness import KERMES, run, until
+from harness import Cluster, run, until
 
 OSDS = 6
 WATCHER = """
@@ -64,16 +64,8 @@ def pgs(name):
     return mon("pg ls-by-pool", poolstr=name)["pg_stats"]
 
 
-def start():
-    """Starts the daemons that are not running, and waits until all PGs are clean."""
-    run(KERMES, "dev", "up", "--dir", home, "--port", os.environ["PORT"], "--cpu-latency", "off", "--osds", OSDS,
-        "--cores-per-osd", 1, "--osd-size", sizes.device, "--pool", "p:3:2", "--pool", "ec:4+2:2")
-
-
 def stop(osd):
-    pid = int((home / f"pids/osd.{osd}.pid").read_text().split()[0])
-    os.kill(pid, signal.SIGTERM)
-    until(f"osd.{osd} has exited", lambda: not Path(f"/proc/{pid}/fd/0").exists())
+    daemons.stop(f"osd.{osd}")
     until(f"osd.{osd} is down", lambda: osd not in osds_up())
     until("the PGs serve without it",
           lambda: all("active" in pg["state"] and osd not in pg["acting"] for pg in pgs("p") + pgs("ec")))
@@ -109,7 +101,7 @@ def stop_replica():
 
 def restart_coded():
     stop(pgs("ec")[0]["acting"][0])
-    start()
+    daemons.up()
 
 
 def remove_range():
@@ -183,7 +175,7 @@ def measure(name, event):
 
 EVENTS = {
     "a replica stops": stop_replica,
-    "it starts and recovers": start,
+    "it starts and recovers": lambda: daemons.up(),
     "an OSD of a 4+2 pool restarts": restart_coded,
     "an uncached omap range is removed": remove_range,
     "an omap is written after a snapshot": write_after_snapshot,
@@ -198,8 +190,8 @@ signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
 with ExitStack() as cleanup:
     home = Path(cleanup.enter_context(tempfile.TemporaryDirectory())) / "c"
     os.environ["CEPH_CONF"] = str(home / "ceph.conf")
-    cleanup.callback(run, KERMES, "dev", "down", "--dir", home)
-    start()
+    layout = ["--osds", OSDS, "--cores-per-osd", 1, "--osd-size", sizes.device, "--pool", "p:3:2", "--pool", "ec:4+2:2"]
+    daemons = cleanup.enter_context(Cluster(home, "--port", os.environ["PORT"], *layout))
     cluster = cleanup.enter_context(rados.Rados(conffile=os.environ["CEPH_CONF"], conf={"rados_osd_op_timeout": "600"}))
     pool = cleanup.enter_context(cluster.open_ioctx("p"))
     snapshots = []

@@ -4,7 +4,7 @@ use crate::cluster::{Cluster, Shell};
 use crate::outcome::{Outcome, SKIPPED};
 use crate::ports;
 use crate::program::{kermes, target};
-use anyhow::{Context, ensure};
+use anyhow::{Context, bail, ensure};
 use clap::Args;
 use harness::directory;
 use std::fs::File;
@@ -111,12 +111,25 @@ impl Workspace {
             .stderr(out)
             .status()?;
         let text = String::from_utf8_lossy(&std::fs::read(dir.join("out"))?).into_owned();
+        if let Some(exits) = self.exits()? {
+            bail!("{exits}\nthe script ended with {status}\n{text}");
+        }
         let last_line = text.lines().last().unwrap_or_default().to_owned();
         if status.code() == Some(SKIPPED.into()) {
             return Ok(Outcome::Skipped(last_line));
         }
         ensure!(status.success(), "{status}\n{text}");
         Ok(Outcome::Passed(last_line))
+    }
+
+    /// Describes the daemons of the clusters here that have exited although the script has not ended them.
+    fn exits(&self) -> anyhow::Result<Option<String>> {
+        let check = r#"find "$1" -maxdepth 4 -type d -name pids -printf '%h\n' |
+                       xargs -r -d '\n' -n 1 /usr/bin/python3 tests/harness/harness.py check"#;
+        let mut shell = Command::new("sh");
+        shell.args(["-c", check, "check"]).arg(&self.0).env("KERMES", kermes());
+        let output = shell.output()?;
+        Ok((!output.status.success()).then(|| String::from_utf8_lossy(&output.stderr).into_owned()))
     }
 }
 

@@ -16,19 +16,17 @@ until_true() {
 }
 has() { [ "$(first_pg "$1")" = "$2" ]; }
 is_scrubbed() { ! has last_deep_scrub "0'0"; }
-is_gone() { ! grep -qs '^State:.[^Z]' "/proc/$1/status"; }
 
 ceph osd pool create one 1 --autoscale-mode off
 echo data | rados -p one put object -
 until_true has state active+clean
 pg=$(first_pg pgid)
-primary=$(cat "$directory/pids/osd.$(first_pg acting_primary).pid")
+primary=osd.$(first_pg acting_primary)
 
-kill -STOP "$primary"
+kill -STOP "$(cat "$directory/pids/$primary.pid")"
 ceph pg deep-scrub "$pg"
-kill -KILL "$primary"
-until_true is_gone "$primary"
-"$KERMES" dev up --dir "$directory"
+python3 -m harness kill "$directory" "$primary"
+python3 -m harness up "$directory"
 until_true is_scrubbed
 
 ceph osd pool set one size 1 --yes-i-really-mean-it

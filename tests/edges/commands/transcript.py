@@ -27,7 +27,9 @@ FLAGS = re.MULTILINE | re.DOTALL
 CODES = {"ok": 0, "EOPNOTSUPP": -errno.EOPNOTSUPP} | {name: -n for n, name in errno.errorcode.items()}
 
 
-class Cluster:
+class Interpreter:
+    """Parses command lines, and sends each to its daemon."""
+
     def __init__(self):
         timeouts = {f"rados_{kind}_op_timeout": str(PATIENCE_SECONDS) for kind in ("mon", "osd")}
         self.rados = rados.Rados(conffile="", conf=timeouts)
@@ -80,13 +82,13 @@ class Cluster:
         return code, output + status
 
 
-def check(cluster, line):
+def check(interpreter, line):
     """Returns what is wrong with a line of the transcript, or None."""
     expected, command = line.split(maxsplit=1)
     command, *conditions = re.split(r" (=~|!~) ", command)
     deadline = time.monotonic() + (PATIENCE_SECONDS if expected == "soon" else 0)
     while True:
-        code, text = cluster.run(command)
+        code, text = interpreter.run(command)
         pairs = zip(conditions[::2], conditions[1::2])
         holds = all(bool(re.search(pattern, text, FLAGS)) == (op == "=~") for op, pattern in pairs)
         if holds and code == CODES.get(expected, 0):
@@ -97,12 +99,12 @@ def check(cluster, line):
 
 
 def main():
-    cluster, failures = Cluster(), 0
+    interpreter, failures = Interpreter(), 0
     lines = Path(__file__).with_suffix(".txt").read_text().splitlines()
     for number, line in enumerate(lines, 1):
         if not line or line.startswith("#") or (IS_CEPH and line.startswith("*")):
             continue
-        wrong = check(cluster, line.lstrip("*"))
+        wrong = check(interpreter, line.lstrip("*"))
         if wrong:
             failures += 1
             print(f"transcript.txt:{number}: {line}\n    got {wrong}", flush=True)

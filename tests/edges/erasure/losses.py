@@ -1,47 +1,19 @@
 #!/usr/bin/python3
 """A 4+2 pool on six OSDs, used through librados and librbd, keeps every byte while any two OSDs are lost."""
 
-import json
 import os
 import random
-import signal
-import subprocess
 
-import rados
-from harness import until
+from harness import Cluster, until
 
 import rbd
 
-KERMES, DIR = os.environ["KERMES"], os.path.abspath("coded")
 MIB = 1 << 20
 IMAGE_SIZE = 8 * MIB
-UP = [
-    "up",
-    "--port",
-    os.environ["PORT"],
-    "--cpu-latency",
-    "off",
-    "--osds",
-    "6",
-    "--osd-size",
-    "512MiB",
-]
-UP += ["--pool", "rbd:3:4", "--pool", "ec:4+2:4"]
+LAYOUT = ["--osds", 6, "--osd-size", "512MiB", "--pool", "rbd:3:4", "--pool", "ec:4+2:4"]
+cluster = Cluster("coded", "--port", os.environ["PORT"], *LAYOUT)
+command = cluster.command
 generator = random.Random(1)
-
-
-def dev(*words):
-    subprocess.run(
-        [KERMES, "dev", *words, "--dir", DIR], check=True, stdout=subprocess.DEVNULL
-    )
-
-
-def command(prefix, **arguments):
-    code, output, error = cluster.mon_command(
-        json.dumps({"prefix": prefix, "format": "json", **arguments}), b""
-    )
-    assert code == 0, f"{prefix}: {error}"
-    return json.loads(output) if output else None
 
 
 def pgs():
@@ -49,9 +21,8 @@ def pgs():
 
 
 def kill(osd):
-    with open(f"{DIR}/pids/osd.{osd}.pid") as file:
-        os.kill(int(file.read()), signal.SIGKILL)
-    until(f"osd.{osd} is down", lambda: not command("osd dump")["osds"][osd]["up"])
+    cluster.kill(f"osd.{osd}")
+    until(f"osd.{osd} is down", lambda: not cluster.is_up(osd))
 
 
 def overwrite(model, write):
@@ -87,10 +58,9 @@ def space():
     )
 
 
-dev(*UP)
-cluster = rados.Rados(conffile=f"{DIR}/ceph.conf", conf={"rbd_cache": "false"})
-cluster.connect()
-pool, replicated = cluster.open_ioctx("ec"), cluster.open_ioctx("rbd")
+cluster.up()
+client = cluster.connect(rbd_cache="false")
+pool, replicated = client.open_ioctx("ec"), client.open_ioctx("rbd")
 
 sizes = (1, 4096, 100_001, MIB, 4 * MIB, 4 * MIB + 1, 9 * MIB - 7)
 objects = {f"object.{size}": bytearray(generator.randbytes(size)) for size in sizes}
@@ -126,7 +96,7 @@ for pair in ((0, 1), (2, 3), (4, 5)):
         kill(osd)
     verify()
     write_everywhere()
-    dev(*UP)
+    cluster.up()
     until(
         "all PGs are clean",
         lambda: all(
@@ -144,5 +114,3 @@ until(
 assert not any("inconsistent" in pg["state"] for pg in pgs())
 for image, _ in images + snapshots:
     image.close()
-cluster.shutdown()
-dev("down")

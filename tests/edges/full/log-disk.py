@@ -2,28 +2,23 @@
 
 import os
 import subprocess
-from pathlib import Path
 
-from _cluster import DIR, KERMES, PORT, Cluster, dev
-from harness import until
+from harness import KERMES, Cluster, until
 
-CONF = ["--conf", f"{DIR}/ceph.conf"]
+cluster = Cluster("small", "--port", os.environ["PORT"], "--osds", 1, "--osd-size", "128MiB", "--pool", "rbd:1:1")
+CONF = ["--conf", cluster.conf]
 full_disk = os.open("/dev/full", os.O_WRONLY)
 reader, closed_pipe = os.pipe()
 os.close(reader)
 
-dev("up", "--port", PORT, "--cpu-latency", "off", "--osds", 1, "--osd-size", "128MiB", "--pool", "rbd:1:1")
-try:
+with cluster:
     subprocess.run([KERMES, "rbd", *CONF, "create", "--size", "4M", "disk"], check=True)
-    pids = [int(path.read_text()) for path in Path(DIR, "pids").glob("*.pid")]
-    commands = [Path(f"/proc/{pid}/cmdline").read_text().split("\0")[:-1] for pid in pids]
+    commands = [cluster.command_line(name) for name in cluster.daemons()]
 
     status = subprocess.run([KERMES, "status", *CONF], stdout=full_disk, stderr=subprocess.PIPE, text=True, check=False)
     assert status.returncode == 1 and "No space left on device" in status.stderr, status
     missing = subprocess.run([KERMES, "rados", *CONF, "-p", "missing", "ls"], stderr=full_disk, check=False)
     assert missing.returncode == 1, missing
-finally:
-    dev("down")
 
 
 def serves_with(log, socket):
@@ -37,7 +32,7 @@ def serves_with(log, socket):
 
     try:
         until("the image is served", lambda: are_running() and os.path.exists(socket))
-        io = Cluster().client.open_ioctx("rbd")
+        io = cluster.connect().open_ioctx("rbd")
         io.write_full("object", socket.encode())
         assert io.read("object") == socket.encode()
         assert are_running()

@@ -4,8 +4,8 @@ import os
 import subprocess
 
 import rados
-from _cluster import DIR, KERMES, cluster
-from harness import until
+from _cluster import cluster
+from harness import KERMES, until
 
 OBJECTS = 60
 
@@ -47,10 +47,12 @@ with cluster("p:3:1") as c:
     def is_back():
         return c.states() == {"active+clean"} and c.command("osd map", pool="p", object="o0")["acting_primary"] == primary
 
-    c.kill(primary)
-    device = f"{DIR}/osd.{primary}/block"
+    command = c.kill(f"osd.{primary}")
+    until("the OSD is down", lambda: not c.is_up(primary))
+    device = f"{c.directory}/osd.{primary}/block"
     assert flip(device, b"<value 030>") > 0
-    c.start(primary)
+    c.start(f"osd.{primary}", command)
+    until("the OSD is up", lambda: c.is_up(primary))
     until("the OSD is the primary again", is_back)
 
     assert read(io, 30) == {"key": value(30)}

@@ -1,6 +1,5 @@
 """A pool fills up: writes wait without an error, health says why, and deleting lets them continue."""
 
-import atexit
 
 import rados
 from _cluster import cluster
@@ -11,9 +10,7 @@ SIZE = 128 << 10
 FULL_TRY = 64
 
 with cluster("p:3:1") as c:
-    io, other = c.client.open_ioctx("p"), rados.Rados(conffile="small/ceph.conf")
-    other.connect()
-    atexit.register(other.shutdown)
+    io, other = c.client.open_ioctx("p"), c.connect()
 
     # Low ratios keep the test short, and leave room for a write to cross them on these tiny devices.
     for name, ratio in ("nearfull", 0.3), ("backfillfull", 0.4), ("full", 0.5):

@@ -6,6 +6,8 @@ import subprocess
 import sys
 from pathlib import Path
 
+from harness import Cluster
+
 KERMES, PATIENCE = os.environ["KERMES"], 120
 
 
@@ -48,9 +50,5 @@ if sys.argv[1:] != ["isolated"]:
 
 run("ip link set lo up")
 os.environ["CEPH_CONF"] = "own/ceph.conf"
-cluster = "--port 3300 --osds 1 --cpu-latency off --osd-size 1GiB --pool rbd:1:1"
-run(f"{KERMES} dev up --dir own {cluster}")
-try:
+with Cluster("own", "--port", 3300, "--osds", 1, "--osd-size", "1GiB", "--pool", "rbd:1:1"):
     clients_connect("127.0.0.1:6789")
-finally:
-    run(f"{KERMES} dev down --dir own --wipe")

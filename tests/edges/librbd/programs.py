@@ -19,7 +19,7 @@ from _library import (
     osd_pid,
     restricted_key,
 )
-from harness import until
+from harness import Cluster, until
 
 import rbd
 
@@ -134,7 +134,7 @@ def data_survives_a_killed_osd():
             os.kill(osd_pid(1), signal.SIGSTOP)
             time.sleep(0.5)
         finally:
-            os.kill(osd_pid(1), signal.SIGKILL)
+            Cluster().kill("osd.1")
             is_killed.set()
         for writer in writers:
             writer.result()

@@ -9,6 +9,7 @@ from pathlib import Path
 
 import cephfs
 import rados
+from harness import Cluster
 
 KERMES, PORT = os.environ["KERMES"], int(os.environ["PORT"])
 DIR = Path("jumps").absolute()
@@ -28,20 +29,12 @@ def set_clock(offset):
     CLOCK.with_suffix(".new").rename(CLOCK)
 
 
-def stop(name):
-    pid = (DIR / "pids" / f"{name}.pid").read_text().strip()
-    run("sh", "-c", f"kill {pid}; while grep -qs kermes /proc/{pid}/cmdline; do sleep 0.1; done")
-
-
 def start(name, *arguments, **environment):
-    with open(DIR / "log" / f"{name}.log", "a") as log:
-        command = [KERMES, *arguments, "--conf", str(CONF)]
-        daemon = subprocess.Popen(command, env=os.environ | environment, stdout=log, stderr=log)
-    (DIR / "pids" / f"{name}.pid").write_text(f"{daemon.pid}\n")
+    cluster.start(name, [KERMES, *arguments, "--conf", CONF], **environment)
 
 
 def restart_monitor(offset):
-    stop("mon.a")
+    cluster.stop("mon.a")
     set_clock(offset)
     start(
         "mon.a", "mon", "--data", str(DIR / "mon.a"),
@@ -50,14 +43,12 @@ def restart_monitor(offset):
     )  # fmt: skip
 
 
-run(KERMES, "dev", "up", "--dir", str(DIR), "--fs", "--osds", "1", "--osd-size", "1GiB", "--pool", "p:1:4",
-    "--port", str(PORT), "--cpu-latency", "off")  # fmt: skip
-try:
+with Cluster(DIR, "--port", PORT, "--fs", "--osds", 1, "--osd-size", "1GiB", "--pool", "p:1:4") as cluster:
     # The monitor starts a month ahead, which voids the client's OSD ticket. The restarted OSD asks for it.
     with rados.Rados(conffile=str(CONF), conf={"rados_osd_op_timeout": "120"}) as client, client.open_ioctx("p") as pool:
         pool.write_full("before", b"x")
         restart_monitor("+30d")
-        stop("osd.0")
+        cluster.stop("osd.0")
         osd = DIR / "osd.0"
         start("osd.0", "osd", "--device", str(osd / "block"), "--keyring", str(osd / "keyring"), "--cpu-latency", "off",
               "--listen", f"127.0.0.1:{PORT + 60}")  # fmt: skip
@@ -73,5 +64,3 @@ try:
         files.mkdir("/after", 0o755)
     finally:
         files.shutdown()
-finally:
-    run(KERMES, "dev", "down", "--dir", str(DIR), "--wipe")

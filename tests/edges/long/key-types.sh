@@ -8,21 +8,15 @@ export PATH=$CEPH_20/bin:$PATH
 
 dir=$PWD/keys
 export CEPH_CONF=$dir/ceph.conf
-trap 'touch stop; "$KERMES" dev down --dir "$dir" --wipe >/dev/null; jobs -p | xargs -r kill' EXIT
-up() { "$KERMES" dev up --dir "$dir" --mons 3 --osds 2 --osd-size 512MiB --pool p:2:4 --port "$PORT" --cpu-latency off >/dev/null; }
+trap 'touch stop; jobs -p | xargs -r kill' EXIT
+up() { python3 -m harness up "$dir" --mons 3 --osds 2 --osd-size 512MiB --pool p:2:4 --port "$PORT" >/dev/null; }
 until_true() {
   for _ in $(seq 600); do "$@" && return; sleep 0.3; done
   echo "timed out: $*" && return 1
 }
-is_gone() { ! grep -qs '^State:.[^Z]' "/proc/$1/status"; }
-stop() {
-  local pid
-  pid=$(cat "$dir/pids/$1.pid")
-  kill "$pid"
-  until_true is_gone "$pid"
-}
+stop() { python3 -m harness stop "$dir" "$1"; }
 restart_with() {
-  "$KERMES" dev down --dir "$dir" >/dev/null
+  python3 -m harness down "$dir"
   sed -i "s/^\[global\]/&\n$1/" "$CEPH_CONF"
   up
 }

@@ -8,6 +8,8 @@ import subprocess
 import sys
 from pathlib import Path
 
+from harness import Cluster
+
 KERMES, PORT = os.environ["KERMES"], int(os.environ["PORT"])
 SKIPPED = 77
 # One monitor and three OSDs.
@@ -51,9 +53,7 @@ if sys.argv[1:] != ["isolated"]:
 # Packets have the size that they have on Ethernet, so most begin and end inside a page.
 run("ip link set lo up mtu 1500 gso_max_segs 1")
 os.environ["CEPH_CONF"] = "own/ceph.conf"
-cluster = f"--dir own --port {PORT} --cpu-latency off --osd-size 1GiB --pool rbd:3:8"
-run(f"{KERMES} dev up {cluster}")
-try:
+with Cluster("own", "--port", PORT, "--osd-size", "1GiB", "--pool", "rbd:3:8"):
     run("rbd create --size 128M image")
     run("nft --file -", input=LOSS)
     connections = write_and_verify()
@@ -61,5 +61,3 @@ try:
     assert retransmitted > 1000, f"only {retransmitted} packets were retransmitted"
     # After a frame with a wrong checksum the client connects and sends again, which would hide it from fio.
     assert connections <= DAEMONS, f"{connections} connections to {DAEMONS} daemons"
-finally:
-    run(f"{KERMES} dev down --dir own --wipe")

@@ -7,20 +7,15 @@ It needs an idle machine, because a client uses the address in the map for a cor
 import json
 import os
 import signal
-import subprocess
 from pathlib import Path
+
+from harness import Cluster, run
 
 signal.alarm(240)
 KERMES, PORT = os.environ["KERMES"], int(os.environ["PORT"])
 DIR = Path("many").resolve()
 CORES, OSDS = 32, 2
 os.environ["CEPH_CONF"] = str(DIR / "ceph.conf")
-
-
-def run(*args):
-    done = subprocess.run([*map(str, args)], capture_output=True, text=True, check=False)
-    assert done.returncode == 0, (args, done.stdout, done.stderr)
-    return done.stdout
 
 
 def totals():
@@ -45,9 +40,8 @@ def growth(command, operations):
     return [new - old for old, new in zip(before, now)]
 
 
-cluster = ["--dir", DIR, "--port", PORT, "--web-port", PORT + 90, "--cpu-latency", "off"]
-try:
-    run(KERMES, "dev", "up", *cluster, "--osds", OSDS, "--cores-per-osd", CORES, "--osd-size", "2GiB", "--pool", "many:2:128")
+layout = ["--osds", OSDS, "--cores-per-osd", CORES, "--osd-size", "2GiB", "--pool", "many:2:128"]
+with Cluster(DIR, "--port", PORT, "--web-port", PORT + 90, *layout):
     bench = [KERMES, "bench", "rados", "--pool", "many", "--objects", 96, "--depth", 64, "--warm-up", 0]
     for workload in ["randwrite", "randread"]:
         operations, hops = growth([*bench, "--workload", workload, "--seconds", 1], 2000)
@@ -55,5 +49,3 @@ try:
     # Ceph's client knows one address for each OSD, which shows that the counters see hops.
     operations, hops = growth(["rados", "-p", "many", "bench", 1, "write", "-b", 4096, "-t", 16], 100)
     assert hops > operations / 2, (operations, hops)
-finally:
-    run(KERMES, "dev", "down", "--dir", DIR, "--wipe")

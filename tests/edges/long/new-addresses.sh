@@ -5,7 +5,6 @@ set -euo pipefail
 
 dir=$PWD/moved
 export CEPH_CONF=$dir/ceph.conf
-trap '"$KERMES" dev down --dir "$dir" --wipe >/dev/null' EXIT
 start() {
   local name=$1
   shift
@@ -19,7 +18,7 @@ key=$(ceph auth get-or-create-key client.app mon 'allow r')
 ceph config set osd osd_max_backfills 7
 echo data | rados -p p put object -
 new=$(addresses | sed 's/127\.0\.0\.1/127.0.0.2/')
-"$KERMES" dev down --dir "$dir" >/dev/null
+python3 -m harness down "$dir"
 
 refusal=$(timeout 60 "$KERMES" mon --name a --data "$dir/mon.a" --listen "127.0.0.2:$PORT" 2>&1) && exit 1
 grep 'is not in mon host' <<<"$refusal"

@@ -3,20 +3,13 @@
 import os
 import shutil
 
-from harness import KERMES, ceph, run
+from harness import Cluster, ceph, run
 
 DIR, BACKUP = os.path.abspath("restored"), os.path.abspath("backup")
 os.environ["CEPH_CONF"] = f"{DIR}/ceph.conf"
 PORT = int(os.environ["PORT"])
-
-
-def up():
-    layout = ["--mons", 3, "--osd-size", "256MiB", "--pool", "rbd:3:4", "--nvmeof", PORT + 80]
-    run(KERMES, "dev", "up", "--dir", DIR, "--port", PORT, *layout, "--cpu-latency", "off")
-
-
-def down():
-    run(KERMES, "dev", "down", "--dir", DIR)
+LAYOUT = ["--mons", 3, "--osd-size", "256MiB", "--pool", "rbd:3:4", "--nvmeof", PORT + 80]
+cluster = Cluster(DIR, "--port", PORT, *LAYOUT)
 
 
 def serve(image):
@@ -26,16 +19,12 @@ def serve(image):
     return ceph("nvmeof", "namespace", "add", *words)["nsid"]
 
 
-up()
-down()
+cluster.up()
+cluster.down()
 for name in "abc":
     shutil.copytree(f"{DIR}/mon.{name}", f"{BACKUP}/mon.{name}")
-up()
-earlier = serve("payroll")
-down()
+with cluster:
+    earlier = serve("payroll")
 shutil.copytree(BACKUP, DIR, dirs_exist_ok=True)
-up()
-try:
+with cluster:
     assert serve("guests") > earlier
-finally:
-    down()

@@ -1,12 +1,10 @@
 """On a full cluster, omap requests that rewrite more pages than fit get an error. No OSD exits, and deletes go on."""
 
-import atexit
 import errno
 import os
-from pathlib import Path
 
 import rados
-from harness import KERMES, run, until
+from harness import Cluster, until
 
 KEYS = 24 << 10
 # LIBRADOS_OPERATION_FULL_TRY: without it, the client holds back even a delete.
@@ -33,14 +31,10 @@ def remove_keys(numbers):
     return attempt("index", lambda op: pool.remove_omap_keys(op, tuple(f"{number:06}" for number in numbers)))
 
 
-home = Path("small").resolve()
-run(KERMES, "dev", "up", "--dir", home, "--port", os.environ["PORT"], "--cpu-latency", "off",
-    "--osds", 3, "--osd-size", "256MiB", "--cores-per-osd", 1, "--pool", "p:3:1")
-atexit.register(run, KERMES, "dev", "down", "--dir", home, "--wipe")
-cluster = rados.Rados(conffile=str(home / "ceph.conf"), conf={"rados_osd_op_timeout": "120"})
-cluster.connect()
-atexit.register(cluster.shutdown)
-pool = cluster.open_ioctx("p")
+layout = ["--osds", 3, "--osd-size", "256MiB", "--cores-per-osd", 1, "--pool", "p:3:1"]
+cluster = Cluster("small", "--port", os.environ["PORT"], *layout)
+cluster.up()
+pool = cluster.connect(rados_osd_op_timeout="120").open_ioctx("p")
 
 for first in range(0, KEYS, 256):
     assert set_keys("index", range(first, first + 256), 1 << 10) == 0
@@ -55,7 +49,4 @@ assert remove_keys(scattered[:100]) == 0
 for number in range(written):
     assert attempt(f"filler{number}", lambda op: op.remove()) == 0
 until("the request fits", lambda: remove_keys(scattered) == 0)
-
-for osd in range(3):
-    pid = (home / f"pids/osd.{osd}.pid").read_text().split()[0]
-    assert Path(f"/proc/{pid}/fd/0").exists(), f"osd.{osd} has exited"
+cluster.check()

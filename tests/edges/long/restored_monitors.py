@@ -3,47 +3,34 @@
 Nothing that was stored since the backup may be lost, and no ID may be given twice.
 """
 
+import atexit
 import glob
 import os
 import shutil
 import subprocess
 
 import rados
-from harness import KERMES, ceph, run, until
+from harness import KERMES, Cluster, ceph, until
 
 DIR, BACKUP = os.path.abspath("restored"), os.path.abspath("backup")
 CONF = os.environ["CEPH_CONF"] = f"{DIR}/ceph.conf"
 PORT = int(os.environ["PORT"])
-daemons = []
+daemons = Cluster(DIR, "--port", PORT, "--mons", 3, "--osd-size", "256MiB", "--pool", "old:3:4")
 
 
-def up():
-    layout = [
-        "--mons",
-        3,
-        "--osd-size",
-        "256MiB",
-        "--pool",
-        "old:3:4",
-        "--cpu-latency",
-        "off",
-    ]
-    run(KERMES, "dev", "up", "--dir", DIR, "--port", PORT, *layout)
-
-
-def start(*words):
-    daemons.append(subprocess.Popen([KERMES, *words, "--conf", CONF]))
+def start(name, *words):
+    daemons.start(name, [KERMES, *words, "--conf", CONF])
 
 
 def checks():
     return ceph("health")["checks"]
 
 
-up()
-run(KERMES, "dev", "down", "--dir", DIR)
+daemons.up()
+daemons.down()
 for name in "abc":
     shutil.copytree(f"{DIR}/mon.{name}", f"{BACKUP}/mon.{name}")
-up()
+daemons.up()
 ceph("osd", "pool", "create", "payroll", 4)
 with rados.Rados(conffile=CONF) as cluster:
     earlier_client = cluster.get_instance_id()
@@ -51,12 +38,12 @@ with rados.Rados(conffile=CONF) as cluster:
         io.write_full("salary", b"kept")
     with cluster.open_ioctx("old") as io:
         earlier_snapshot = io.create_self_managed_snap()
-run(KERMES, "dev", "down", "--dir", DIR)
+daemons.down()
 
 shutil.copytree(BACKUP, DIR, dirs_exist_ok=True)
 try:
     for name in "abc":
-        start("mon", "--name", name, "--data", f"{DIR}/mon.{name}")
+        start(f"mon.{name}", "mon", "--name", name, "--data", f"{DIR}/mon.{name}")
     with rados.Rados(conffile=CONF) as cluster:
         assert cluster.get_instance_id() > earlier_client
         # The monitors pass the OSDs' epoch.
@@ -66,11 +53,12 @@ try:
                 == 0
             )
         create = subprocess.Popen(["ceph", "osd", "pool", "create", "guests", "4"])
-        daemons.append(create)
+        atexit.register(create.kill)
         until("the new pool waits", lambda: "MON_MAP_UNCONFIRMED" in checks())
         for index, osd in enumerate(sorted(glob.glob(f"{DIR}/osd.*"))):
             files = ["--device", f"{osd}/block", "--keyring", f"{osd}/keyring"]
             start(
+                f"osd.{index}",
                 "osd",
                 *files,
                 "--listen",
@@ -89,6 +77,4 @@ try:
             assert io.create_self_managed_snap() > earlier_snapshot
     assert not {"MON_CATCHING_UP", "OSD_OTHER_HISTORY"} & checks().keys()
 finally:
-    for daemon in daemons:
-        daemon.kill()
-        daemon.wait()
+    daemons.down()

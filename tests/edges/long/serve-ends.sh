@@ -5,7 +5,7 @@ set -eu
 "$KERMES" rbd serve rbd/i --nbd "$PWD/socket" > served 2>&1 &
 server=$!
 until grep -q serving served; do sleep 0.1; done
-cat "$(dirname "$CEPH_CONF")"/pids/osd.*.pid | xargs kill -KILL
+for osd in 0 1 2; do python3 -m harness kill "$(dirname "$CEPH_CONF")" "osd.$osd"; done
 kill "$server"
 if wait "$server"; then exit 1; fi
 grep 'was not closed' served

@@ -8,7 +8,6 @@ progress, and they verify everything that they read.
 import json
 import os
 import random
-import signal
 import subprocess
 import sys
 import threading
@@ -17,7 +16,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 import rados
-from harness import until
+from harness import Cluster, run, until
 
 import rbd
 
@@ -47,39 +46,14 @@ PATIENCE_SECONDS = 180
 BLOCK = 4096
 
 
-def run(*command):
-    done = subprocess.run([str(word) for word in command], capture_output=True, text=True, check=False)
-    assert done.returncode == 0, f"{command}: {done.stderr}"
-    return done.stdout
+class Upgrade(Cluster):
+    """A cluster that a release has created, and whose daemons are replaced by this build's."""
 
-
-def is_running(pid):
-    try:
-        return Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split()[0] != "Z"
-    except (FileNotFoundError, ProcessLookupError):
-        return False
-
-
-class Cluster:
     def __init__(self, binary, directory, release):
-        self.directory = directory
-        self.conf = str(directory / "ceph.conf")
-        self.mons = [f"mon.{name}" for name in "abc"[:release.mons]]
         erasure = ["--pool", "coded:2+1:4"] if release.has_erasure else []
-        run(binary, "dev", "up", "--dir", directory, "--port", PORT, "--mons", release.mons, "--osds", OSDS,
-            "--osd-size", "512MiB", "--pool", "rbd:3:8", *erasure, "--cpu-latency", "off")
-        self.admin = self.connect()
-
-    def connect(self):
-        client = rados.Rados(conffile=self.conf, conf={"rbd_cache": "false"})
-        client.connect()
-        return client
-
-    def command(self, prefix, **args):
-        request = json.dumps({"prefix": prefix, "format": "json", **args})
-        code, output, status = self.admin.mon_command(request, b"")
-        assert code == 0, f"{prefix}: {status}"
-        return json.loads(output) if output else None
+        layout = ["--mons", release.mons, "--osds", OSDS, "--osd-size", "512MiB", "--pool", "rbd:3:8", *erasure]
+        super().__init__(directory, "--port", PORT, *layout, program=binary)
+        self.mons = [f"mon.{name}" for name in "abc"[:release.mons]]
 
     def up_from(self, name):
         osd = self.command("osd dump")["osds"][int(name.removeprefix("osd."))]
@@ -102,18 +76,11 @@ class Cluster:
         The old binary `refusing` is tried first, and must say why it cannot open the monitor's store.
         """
         before = self.up_from(name) if name.startswith("osd.") else None
-        pid_file = self.directory / "pids" / f"{name}.pid"
-        pid = int(pid_file.read_text().split()[0])
-        arguments = Path(f"/proc/{pid}/cmdline").read_text().split("\0")[1:-1]
-        assert any(str(self.directory) in word for word in arguments), f"process {pid} is not {name}"
-        os.kill(pid, signal.SIGTERM)
-        until(f"{name} stops", lambda: not is_running(pid))
+        _, *arguments = self.stop(name)
         if refusing:
             tried = subprocess.run([refusing, *arguments], capture_output=True, text=True, check=False, timeout=PATIENCE_SECONDS)
             assert tried.returncode == 1 and "kermes 0.1.0 cannot read" in tried.stderr, tried
-        with open(self.directory / "log" / f"{name}.log", "a") as log:
-            daemon = subprocess.Popen([NEW, *arguments], stdout=log, stderr=log)
-        pid_file.write_text(str(daemon.pid))
+        self.start(name, [NEW, *arguments])
         if before is None:
             until(f"{name} joins the quorum", lambda: self.answers(name))
         else:
@@ -126,7 +93,7 @@ class Workload(threading.Thread):
 
     def __init__(self, cluster, pool="rbd"):
         super().__init__(daemon=True)
-        self.client = cluster.connect()
+        self.client = cluster.connect(rbd_cache="false")
         self.pool = self.client.open_ioctx(pool)
         self.random = random.Random(1)
         self.steps = 0
@@ -242,7 +209,7 @@ def check_key_types(cluster, osds, name):
     secrets = {"prefix": "mon set", "name": "auth_service_cipher", "value": "aes256k"}
 
     def is_accepted(request):
-        return cluster.admin.mon_command(json.dumps(request), b"")[0] == 0
+        return cluster.client.mon_command(json.dumps(request), b"")[0] == 0
 
     if name == osds[-1]:
         assert is_accepted(secrets)
@@ -286,7 +253,7 @@ def upgrade(cluster, old, release):
         workload.require_progress("after the upgrade")
         workload.finish()
         workload.client.shutdown()
-    cluster.admin.shutdown()
+    cluster.client.shutdown()
 
 
 def main():
@@ -299,8 +266,11 @@ def main():
         commit = release.commit
         print(f"from {commit}", flush=True)
         old, directory = releases / commit / "kermes", Path.cwd().resolve() / f"from-{commit}"
+        cluster = Upgrade(old, directory, release)
         try:
-            upgrade(Cluster(old, directory, release), old, release)
+            cluster.up()
+            upgrade(cluster, old, release)
+            cluster.check()
         except (AssertionError, rados.Error, rbd.Error):
             for log in sorted(directory.glob("log/*.log")):
                 print(*log.read_text().splitlines()[-5:], sep="\n")

@@ -1,17 +1,13 @@
 """A full OSD with two cores gets a disk ten times as large, and the write that waited for space completes."""
 
-import json
 import os
-import select
-import signal
 import subprocess
-from pathlib import Path
 
-import rados
-from harness import KERMES, until
+from harness import KERMES, Cluster, until
 
 PORT = int(os.environ["PORT"])
-DIR = Path("grow").resolve()
+cluster = Cluster("grow", "--port", PORT, "--web-port", PORT + 90)
+DIR = cluster.directory
 DEVICE = DIR / "osd.0" / "block"
 MIB = 1 << 20
 
@@ -22,25 +18,8 @@ def kermes(*args, code=0):
     return done.stdout + done.stderr
 
 
-def up(*args):
-    kermes("dev", "up", "--dir", DIR, "--port", PORT, "--web-port", PORT + 90, "--cpu-latency", "off", *args)
-
-
-def kill_osd():
-    process = os.pidfd_open(int((DIR / "pids" / "osd.0.pid").read_text().split()[0]))
-    signal.pidfd_send_signal(process, signal.SIGKILL)
-    select.select([process], [], [])
-    os.close(process)
-
-
-def command(client, prefix):
-    code, out, error = client.mon_command(json.dumps({"prefix": prefix, "format": "json"}), b"")
-    assert code == 0, error
-    return json.loads(out)
-
-
-def osd_df(client):
-    return command(client, "osd df")["nodes"][0]
+def osd_df():
+    return cluster.command("osd df")["nodes"][0]
 
 
 def warnings():
@@ -51,49 +30,49 @@ def contents(number):
     return number.to_bytes(4, "little") * (MIB // 4)
 
 
-def waits_for_space(client, write):
-    until("a write ends or waits", lambda: write.is_complete() or "OSD_FULL" in command(client, "health")["checks"])
+def waits_for_space(write):
+    until("a write ends or waits", lambda: write.is_complete() or "OSD_FULL" in cluster.checks())
     return not write.is_complete()
 
 
-def write_until_full(client, pool):
+def write_until_full(pool):
     """Returns the number of objects, and the last write, which waits."""
     for number in range(1000):
         write = pool.aio_write_full(f"o{number}", contents(number))
-        if waits_for_space(client, write):
+        if waits_for_space(write):
             return number + 1, write
     raise AssertionError("the OSD never became full")
 
 
-up("--osds", 1, "--cores-per-osd", 2, "--shards", 2, "--osd-size", "128MiB", "--pool", "p:1:4")
-with rados.Rados(conffile=str(DIR / "ceph.conf")) as client, client.open_ioctx("p") as pool:
-    count, waiting = write_until_full(client, pool)
-    before = osd_df(client)
+cluster.up("--osds", 1, "--cores-per-osd", 2, "--shards", 2, "--osd-size", "128MiB", "--pool", "p:1:4")
+with cluster.client.open_ioctx("p") as pool:
+    count, waiting = write_until_full(pool)
+    before = osd_df()
     os.truncate(DEVICE, 1280 * MIB)
     assert "in use" in kermes("store", "grow", "--device", DEVICE, code=2)
 
     # A restart alone reports the space, and leaves it unused.
-    kill_osd()
+    cluster.kill("osd.0")
     assert "kermes store grow" in kermes("store", "info", "--device", DEVICE)
-    up()
-    assert warnings() == 1 and osd_df(client)["kb"] == before["kb"]
+    cluster.up()
+    assert warnings() == 1 and osd_df()["kb"] == before["kb"]
 
-    kill_osd()
+    cluster.kill("osd.0")
     print(kermes("store", "grow", "--device", DEVICE))
     assert "stays at" in kermes("store", "grow", "--device", DEVICE)
-    up()
+    cluster.up()
     until("the waiting write completes", waiting.is_complete)
     assert waiting.get_return_value() == 0 and warnings() == 1
-    until("the OSD reports its new size", lambda: osd_df(client)["kb"] >= 10 * before["kb"])
-    after = osd_df(client)
+    until("the OSD reports its new size", lambda: osd_df()["kb"] >= 10 * before["kb"])
+    after = osd_df()
     assert after["crush_weight"] == before["crush_weight"] and after["utilization"] < 10, after
     for number in range(count, 2 * count):
         pool.write_full(f"o{number}", contents(number))
-    kill_osd()
+    cluster.kill("osd.0")
     kermes("store", "fsck", "--deep", "--device", DEVICE)
-    up()
+    cluster.up()
     for number in range(2 * count):
         assert pool.read(f"o{number}", MIB) == contents(number), number
-kermes("dev", "down", "--dir", DIR)
+cluster.down()
 os.truncate(DEVICE, 128 * MIB)
 assert "the device has shrunk" in kermes("store", "fsck", "--device", DEVICE, code=2)

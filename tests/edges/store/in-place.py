@@ -3,34 +3,26 @@
 The store is in a file, or on the block device that `$DEVICE` names, whose contents are lost.
 """
 
-import atexit
 import json
 import os
 import random
-import signal
 import subprocess
 import time
 
-import rados
+from harness import Cluster
 
 KERMES, PORT = os.environ["KERMES"], int(os.environ["PORT"])
-CONF = "own/ceph.conf"
 DEVICE = os.environ.get("DEVICE")
 BLOCK, BLOCKS, OBJECTS = 4096, 1024, 4
 generator = random.Random(1)
 model = [bytearray(generator.randbytes(BLOCK * BLOCKS)) for _ in range(OBJECTS)]
-
-
-def up():
-    options = f"--dir own --port {PORT} --web-port {PORT + 90} --cpu-latency off --osds 1 --pool rbd:1:4"
-    store = ["--device", DEVICE, "--force"] if DEVICE else ["--osd-size", "1GiB"]
-    command = [KERMES, "dev", "up", *options.split(), *store]
-    subprocess.run(command, check=True, stdout=subprocess.DEVNULL)
+store = ["--device", DEVICE, "--force"] if DEVICE else ["--osd-size", "1GiB"]
+cluster = Cluster("own", "--port", PORT, "--web-port", PORT + 90, "--osds", 1, "--pool", "rbd:1:4", *store)
 
 
 def tell(prefix, **arguments):
     command = json.dumps({"prefix": prefix, "format": "json", **arguments})
-    code, output, error = cluster.osd_command(0, command, b"")
+    code, output, error = cluster.client.osd_command(0, command, b"")
     assert code == 0, error
     return output
 
@@ -76,12 +68,8 @@ def verify():
         assert io.read(f"o{number}", len(data)) == data, f"o{number} differs"
 
 
-up()
-try:
-    cluster = rados.Rados(conffile=CONF)
-    cluster.connect()
-    atexit.register(cluster.shutdown)
-    io = cluster.open_ioctx("rbd")
+with cluster:
+    io = cluster.client.open_ioctx("rbd")
 
     # By default an idle OSD does it, without any further request. The last writes of each object wait for a later record.
     fill()
@@ -102,13 +90,9 @@ try:
         before = blocks("in_place_bytes")
         while blocks("in_place_bytes") < before + 500:
             scatter(10)
-        with open("own/pids/osd.0.pid") as file:
-            os.kill(int(file.read()), signal.SIGKILL)
-        subprocess.run([KERMES, "dev", "down", "--dir", "own"], check=True)
-        store = DEVICE or "own/osd.0/block"
-        fsck = [KERMES, "store", "fsck", "--deep", "--device", store]
+        cluster.kill("osd.0")
+        cluster.down()
+        fsck = [KERMES, "store", "fsck", "--deep", "--device", DEVICE or "own/osd.0/block"]
         subprocess.run(fsck, check=True)
-        up()
+        cluster.up()
         verify()
-finally:
-    subprocess.run([KERMES, "dev", "down", "--dir", "own", "--wipe"], check=True)

@@ -4,14 +4,13 @@ set -euo pipefail
 export CEPH_CONF=own/ceph.conf
 
 up() {
-  "$KERMES" dev up --dir own --port "$PORT" --web-port $((PORT + 90)) --cpu-latency off "$@" > /dev/null
+  python3 -m harness up own --port "$PORT" --web-port $((PORT + 90)) "$@" > /dev/null
 }
 read_back() {
   for number in 1 2 3 4 5 6; do
     "$KERMES" rados -p coded get "o$number" - | cmp - data
   done
 }
-trap '"$KERMES" dev down --dir own --wipe' EXIT
 
 up --osds 3 --osd-size 256MiB
 ceph osd erasure-code-profile set e21 k=2 m=1 crush-failure-domain=osd
@@ -22,11 +21,11 @@ for number in 1 2 3 4 5 6; do
 done
 
 # All OSDs are resharded at once, so no chunk that was left behind could be rebuilt from the others.
-"$KERMES" dev down --dir own
+python3 -m harness down own
 up --cores-per-osd 2
 read_back
 
-"$KERMES" dev down --dir own
+python3 -m harness down own
 for osd in 0 1 2; do
   "$KERMES" store reshard --device "own/osd.$osd/block" --shards 1
 done

@@ -8,11 +8,13 @@ import time
 from pathlib import Path
 
 import rados
+from harness import Cluster
 
 DIR = Path("own")
 PORT = int(os.environ["PORT"])
 CONF = str(DIR / "ceph.conf")
 DEVICE = DIR / "osd.0" / "block"
+cluster = Cluster(DIR, "--port", PORT, "--web-port", PORT + 90)
 NAMES = [f"o{number}" for number in range(24)]
 
 
@@ -21,13 +23,8 @@ def kermes(*args):
     return subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True).stdout
 
 
-def up(*args):
-    ports = ["--port", PORT, "--web-port", PORT + 90]
-    kermes("dev", "up", "--dir", DIR, *ports, "--cpu-latency", "off", *args)
-
-
 def down_with_shards(shards):
-    kermes("dev", "down", "--dir", DIR)
+    cluster.down()
     report = json.loads(
         kermes("store", "fsck", "--deep", "--device", DEVICE, "--format", "json")
     )
@@ -65,7 +62,7 @@ def split(client, pg_num):
         time.sleep(0.1)
 
 
-up("--osds", 1, "--osd-size", "512MiB", "--pool", "p:1:2")
+cluster.up("--osds", 1, "--osd-size", "512MiB", "--pool", "p:1:2")
 try:
     with rados.Rados(conffile=CONF) as client, client.open_ioctx("p") as pool:
         for name in NAMES:
@@ -76,13 +73,13 @@ try:
     check_and_write(0)
     down_with_shards(1)
 
-    up("--cores-per-osd", 3)
+    cluster.up("--cores-per-osd", 3)
     check_and_write(1)
     down_with_shards(4)
 
     kermes("store", "reshard", "--device", DEVICE, "--shards", 1)
-    up("--cores-per-osd", 1)
+    cluster.up("--cores-per-osd", 1)
     check_and_write(2)
     down_with_shards(1)
 finally:
-    kermes("dev", "down", "--dir", DIR, "--wipe")
+    cluster.down("--wipe")

@@ -5,13 +5,14 @@ import os
 import signal
 import subprocess
 import time
-from pathlib import Path
 
 import rados
+from harness import Cluster
 
 signal.alarm(240)
 KERMES, PORT = os.environ["KERMES"], int(os.environ["PORT"])
-DIR = Path("shared").resolve()
+cluster = Cluster("shared", "--port", PORT, "--web-port", PORT + 90)
+DIR = cluster.directory
 DEVICE = DIR / "osd.0" / "block"
 BLOCK, OBJECT = 4096, 1 << 20
 
@@ -20,10 +21,6 @@ def kermes(*args):
     done = subprocess.run([KERMES, *map(str, args)], capture_output=True, text=True, check=False)
     assert done.returncode == 0, (args, done.stdout, done.stderr)
     return done.stdout
-
-
-def up(*args):
-    kermes("dev", "up", "--dir", DIR, "--port", PORT, "--web-port", PORT + 90, "--cpu-latency", "off", *args)
 
 
 def crc32c(data):
@@ -55,12 +52,12 @@ def contents(number):
     return number.to_bytes(4, "little") * (OBJECT // 4)
 
 
-up("--osds", 1, "--cores-per-osd", 2, "--shards", 4, "--osd-size", "160MiB", "--pool", "p:1:1")
+cluster.up("--osds", 1, "--cores-per-osd", 2, "--shards", 4, "--osd-size", "160MiB", "--pool", "p:1:1")
 try:
-    kermes("dev", "down", "--dir", DIR)
+    cluster.down()
     for offset in superblocks():
         downgrade(offset)
-    up()
+    cluster.up()
     assert set(superblocks().values()) == {13}, superblocks()
     with rados.Rados(conffile=str(DIR / "ceph.conf")) as client, client.open_ioctx("p") as pool:
         while not (capacity := client.get_cluster_stats()["kb"] << 10):
@@ -69,12 +66,12 @@ try:
         assert count * OBJECT > DEVICE.stat().st_size * 2 // 5, capacity
         for number in range(count):
             pool.write_full(f"o{number}", contents(number))
-    os.kill(int((DIR / "pids" / "osd.0.pid").read_text().split()[0]), signal.SIGKILL)
-    kermes("dev", "down", "--dir", DIR)
+    cluster.kill("osd.0")
+    cluster.down()
     assert not json.loads(kermes("store", "fsck", "--device", DEVICE, "--format", "json"))["faults"]
-    up()
+    cluster.up()
     with rados.Rados(conffile=str(DIR / "ceph.conf")) as client, client.open_ioctx("p") as pool:
         for number in range(count):
             assert pool.read(f"o{number}", OBJECT) == contents(number), number
 finally:
-    kermes("dev", "down", "--dir", DIR, "--wipe")
+    cluster.down("--wipe")

@@ -12,34 +12,26 @@ import re
 import signal
 import socket
 import struct
-import subprocess
 from pathlib import Path
 
 import rados
-from harness import until
+from harness import Cluster, until
 
 import rbd
 
 signal.alarm(240)
-KERMES, PORT = os.environ["KERMES"], int(os.environ["PORT"])
+PORT = int(os.environ["PORT"])
 DIRECTORY = Path("legacy").resolve()
 CONF = DIRECTORY / "ceph.conf"
 V2, V1, V1_OWN_PORT = f"v2:127.0.0.1:{PORT}", f"v1:127.0.0.1:{PORT}", f"v1:127.0.0.1:{PORT + 9}"
 PACIFIC, TAG_BAD_AUTHORIZER = 0x3F01CFBDFFFDFFFF, 11
-
-
-def dev(verb, *arguments):
-    subprocess.run([KERMES, "dev", verb, "--dir", DIRECTORY, *arguments], check=True, stdout=subprocess.DEVNULL)
-
-
-def up():
-    dev("up", "--port", str(PORT), "--osds", "1", "--osd-size", "512MiB", "--pool", "p:1:4", "--cpu-latency", "off")
+cluster = Cluster(DIRECTORY, "--port", PORT, "--osds", 1, "--osd-size", "512MiB", "--pool", "p:1:4")
 
 
 def restart_with(options):
-    dev("down")
+    cluster.down()
     CONF.write_text(CONF.read_text().replace("[global]\n", f"[global]\n{options}\n"))
-    up()
+    cluster.up()
 
 
 def connect(**conf):
@@ -141,13 +133,10 @@ def secure_mode_excludes_v1():
         assert mon.makefile("rb").read(9 + 2 * 136 + 1)[-1] == TAG_BAD_AUTHORIZER
 
 
-try:
-    up()
+with cluster:
     admin = connect()
     set_addrs(admin)
     admin.shutdown()
     restart_with("ms_bind_msgr2 = false")
     only_v1()
     secure_mode_excludes_v1()
-finally:
-    dev("down", "--wipe")

@@ -6,7 +6,7 @@ import subprocess
 import sys
 
 sys.path.append(os.path.join(os.path.dirname(__file__), ".."))
-from _fs import Cluster, need_fuse
+from _fs import FileSystem, need_fuse
 
 OPERATIONS = os.environ.get("FSX_OPERATIONS", "10000")
 
@@ -18,7 +18,7 @@ if not fsx:
     print("fsx is not installed: cargo install --locked fsx")
     sys.exit(77)
 
-cluster = Cluster(os.path.dirname(os.environ["CEPH_CONF"]))
+cluster = FileSystem()
 # Without the client's cache every operation reaches the OSDs.
 cluster.command("config set", who="client", name="client_oc", value="false")
 with cluster.fuse("mnt", "user", cluster.authorize("user", "/", "rw")["conf"]["key"]):

@@ -6,14 +6,14 @@ import subprocess
 import sys
 
 sys.path.append(os.path.join(os.path.dirname(__file__), ".."))
-from _fs import Cluster, read
+from _fs import FileSystem, read
 
 # The guest cannot reach the loopback address. Connecting a UDP socket sends nothing, and selects a local address.
 with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as probe:
     probe.connect(("198.51.100.1", 9))
     host = probe.getsockname()[0]
 
-cluster = Cluster("files", "--host", host, "--port", os.environ["PORT"], "--osd-size", "1GiB")
+cluster = FileSystem("files", "--host", host, "--port", os.environ["PORT"], "--osd-size", "1GiB")
 key = cluster.authorize("guest", "/", "rws")["conf"]["key"]
 script = os.path.join(os.path.dirname(__file__), "_kernel.sh")
 monitor = f"{host}:{os.environ['PORT']}"

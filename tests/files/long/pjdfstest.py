@@ -7,7 +7,7 @@ import subprocess
 import sys
 
 sys.path.append(os.path.join(os.path.dirname(__file__), ".."))
-from _fs import Cluster, need_fuse
+from _fs import FileSystem, need_fuse
 
 # These are properties of ceph-fuse and ceph-mds, whatever stores the data.
 FAIL_ON_CEPH = {"ftruncate::affected_create_flags_only", "rename::updates_link_parent", "utimensat::y2038"}
@@ -31,7 +31,7 @@ if not pjdfstest:
 
 with open("pjdfstest.toml", "w") as file:
     file.write(CONFIGURATION)
-cluster = Cluster(os.path.dirname(os.environ["CEPH_CONF"]))
+cluster = FileSystem()
 with cluster.fuse("mnt", "user", cluster.authorize("user", "/", "rw")["conf"]["key"]):
     command = [pjdfstest, "-c", "pjdfstest.toml", "-p", os.path.abspath("mnt")]
     output = subprocess.run(command, stdout=subprocess.PIPE, text=True, check=False).stdout

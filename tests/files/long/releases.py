@@ -14,9 +14,9 @@ import cephfs
 from harness import until
 
 sys.path.append(os.path.join(os.path.dirname(__file__), ".."))
-from _fs import Cluster, fails, listdir, read, write
+from _fs import FileSystem, fails, listdir, read, write
 
-cluster = Cluster(os.path.dirname(os.environ["CEPH_CONF"]))
+cluster = FileSystem()
 PATH = os.environ["PATH"]
 written = []
 
@@ -44,7 +44,7 @@ def write_next(fs):
 
 def restart_both(fs):
     """Restarts the standby and then the active daemon, as docs/files.md says."""
-    for name in (cluster.command("fs dump")["standbys"][0]["name"], cluster.daemons("active")[0]["name"]):
+    for name in (cluster.command("fs dump")["standbys"][0]["name"], cluster.ranks("active")[0]["name"]):
         cluster.command("mds ok-to-stop", ids=[name])
         cluster.kill(f"mds.{name}")
         write_next(fs)
@@ -55,14 +55,14 @@ def upgrade(fs, release):
     use(release)
     restart_both(fs)
     assert [version.split()[2][:2] for version in cluster.command("mds versions")] == [str(release)]
-    cluster.kill(f"mds.{cluster.daemons('active')[0]['name']}")
+    cluster.kill(f"mds.{cluster.ranks('active')[0]['name']}")
     write_next(fs)
     cluster.up()
 
 
 def keys_become_aes256k(fs):
     for name in ("mds.a", "mds.b"):
-        ok("auth", "rotate", name, "--key-type", "aes256k", "-o", f"{cluster.dir}/{name}/keyring")
+        ok("auth", "rotate", name, "--key-type", "aes256k", "-o", f"{cluster.directory}/{name}/keyring")
     restart_both(fs)
     keys = cluster.command("auth dump-keys")["data"]["secrets"]
     assert {key["auth"]["key"]["type_str"] for key in keys if key["entity"]["type_str"] == "mds"} == {"aes256k"}
@@ -79,8 +79,8 @@ def the_limit_of_xattrs_reaches_the_daemon(fs):
 
 def quiescing_pauses_writes_on_two_ranks(fs):
     cluster.set("max_mds", "2")
-    until("two ranks are active", lambda: len(cluster.daemons("active")) == 2)
-    assert ok("fs", "quiesce", "cephfs", "--leader") == f"mds.{cluster.daemons('active')[0]['gid']}"
+    until("two ranks are active", lambda: len(cluster.ranks("active")) == 2)
+    assert ok("fs", "quiesce", "cephfs", "--leader") == f"mds.{cluster.ranks('active')[0]['gid']}"
     path = ok("fs", "subvolume", "getpath", "cephfs", "s")
     write(fs, f"{path}/before", b"before")
     reply = ok("fs", "quiesce", "cephfs", "s", "--set-id=x", "--timeout=300", "--expiration=600", "--await")

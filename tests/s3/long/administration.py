@@ -14,7 +14,7 @@ import botocore.config
 import botocore.exceptions
 
 sys.path.insert(0, str(Path(__file__).parents[1]))
-from _s3 import PORT, Cluster
+from _s3 import PORT, Buckets
 from harness import until
 
 SEED = b"12345678901234567890"
@@ -83,7 +83,7 @@ def usage_log(gateway):
     gateway.admin("usage", "trim", "--uid", gateway.user)
 
 
-cluster = Cluster()
+cluster = Buckets()
 cluster.command("config set", who="client", name="rgw_enable_usage_log", value="true")
 with cluster.gateway() as gateway:
     endpoint = gateway.endpoint

@@ -5,7 +5,7 @@ import sys
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).parents[1]))
-from _s3 import PORT, Cluster, Writer, client, use_release
+from _s3 import PORT, Buckets, Writer, client, use_release
 from harness import until
 
 # isort: split
@@ -123,7 +123,7 @@ def topic_statistics():
 
 
 use_release(20)
-cluster = Cluster()
+cluster = Buckets()
 for name, value in OPTIONS.items():
     cluster.command("config set", who="global", name=name, value=value)
 with cluster.gateway() as gateway:

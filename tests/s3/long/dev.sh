@@ -18,7 +18,7 @@ eval "$put"
 "$KERMES" dev status --dir own | grep 'rgw.a .*running'
 until ceph -c own/ceph.conf service dump | grep frontend_config > frontend; do sleep 1; done
 grep tcp_nodelay=1 frontend
-"$KERMES" dev down --dir own 2> complaints
+python3 -m harness down own 2> complaints
 if grep killed complaints; then exit 1; fi
 test -z "$(ss -Hltn "sport = :$s3_port")"
 

@@ -2,21 +2,19 @@
 
 import itertools
 import os
-import subprocess
 import sys
 import threading
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).parents[1]))
-from _s3 import KERMES, PORT, Cluster, load
+from _s3 import PORT, Buckets, load
 from harness import until
 
 # More than the gateway keeps in a head object, so that only garbage collection frees the rest.
 BODY = os.urandom(5 << 20)
 
-options = ["--port", str(PORT), "--osd-size", "512MiB", "--cpu-latency", "off"]
-subprocess.run([KERMES, "dev", "up", "--dir", "small", *options], check=True)
-cluster = Cluster(Path("small/ceph.conf").resolve())
+cluster = Buckets("small", "--port", PORT, "--osd-size", "512MiB")
+cluster.up()
 
 
 def is_full():

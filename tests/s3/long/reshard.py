@@ -5,11 +5,11 @@ import sys
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).parents[1]))
-from _s3 import Cluster, reshard_under_writes
+from _s3 import Buckets, reshard_under_writes
 
 OBJECTS = int(os.environ.get("S3_OBJECTS", "100000"))
 
-cluster = Cluster()
+cluster = Buckets()
 with cluster.gateway() as gateway:
     reshard_under_writes(cluster, gateway, OBJECTS, connections=16)
 print(f"all of more than {OBJECTS} objects are listed and counted")

@@ -4,6 +4,6 @@ import sys
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).parents[1]))
-from _zones import CephCluster, KermesCluster, replicate
+from _zones import CephSite, KermesSite, replicate
 
-replicate(CephCluster, KermesCluster)
+replicate(CephSite, KermesSite)

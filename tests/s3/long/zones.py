@@ -4,6 +4,6 @@ import sys
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).parents[1]))
-from _zones import KermesCluster, replicate
+from _zones import KermesSite, replicate
 
-replicate(KermesCluster, KermesCluster)
+replicate(KermesSite, KermesSite)
