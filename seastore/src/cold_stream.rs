@@ -114,7 +114,7 @@ impl ColdStream {
             next: 0,
         };
         let mut encoded = [0; HEADER_BYTES];
-        header.encode(&core.journal.home(place), &mut encoded);
+        header.encode(&core.journal.location(place), &mut encoded);
         let front = front(&encoded, &deltas, header_blocks);
         let data: Vec<Bytes> = blocks.iter().map(|block| block.data.clone()).collect();
         let writes = gather(&*core.journal.memory, front, &data, core.device_offset(place));

@@ -12,7 +12,9 @@ use crate::format::BLOCK;
 use crate::format::layout::Layout;
 use crate::journal::digest::Digest;
 use crate::journal::label::Label;
-use crate::journal::record::{FILLS, FIRST, HEADER_BYTES, Home, MORE, RAW, RESUMED, RecordHeader};
+use crate::journal::record::{
+    FILLS, FIRST, HEADER_BYTES, Location, MORE, RAW, RESUMED, RecordHeader,
+};
 use crate::segments::{Segments, Use};
 use crate::txn::ObjectName;
 use bytes::Bytes;
@@ -167,8 +169,8 @@ impl Journal {
     pub fn device_offset(&self, place: u32) -> u64 {
         self.layout.device_offset(place)
     }
-    pub fn home(&self, place: u32) -> Home {
-        Home { store: self.store, shard: self.shard, device_offset: self.device_offset(place) }
+    pub fn location(&self, place: u32) -> Location {
+        Location { store: self.store, shard: self.shard, device_offset: self.device_offset(place) }
     }
     /// Nothing is open or on its way.
     pub fn is_idle(&self) -> bool {
@@ -275,7 +277,7 @@ impl Journal {
         self.make_room(bytes, segments);
         segments.add_fill(segments.of(hole.start), self.newest());
         let (place, blocks) = (hole.start + 1, hole.end - hole.start - 1);
-        let label = Label { laddr, blocks }.encode(&self.home(hole.start));
+        let label = Label { laddr, blocks }.encode(&self.location(hole.start));
         let open = self.open.as_mut().expect("made room");
         open.digest.add_block(&label);
         open.fills.push(Fill { place: hole.start, label, data: Vec::new(), left: place..hole.end });
@@ -385,7 +387,7 @@ impl Journal {
             next: self.head.next,
         };
         let mut head = [0; HEADER_BYTES];
-        let crc = header.encode(&self.home(open.place), &mut head);
+        let crc = header.encode(&self.location(open.place), &mut head);
         let front = front(&head, &self.deltas, open.header_blocks);
         let sequence = self.head.sequence;
         let mut writes = gather(&*self.memory, front, &open.data, device_offset);

@@ -618,11 +618,11 @@ impl Meta {
                 outdated.extend(self.keeps_homes.then_some((number, index, to)));
                 continue;
             }
-            let is_last_anchor = group.changes_homes(1 << index, false);
+            let is_last_occupant = group.changes_homes(1 << index, false);
             self.update_block(moved.laddr, to, block.crc);
             segments.kill(moved.from);
             segments.birth(to);
-            if is_last_anchor {
+            if is_last_occupant {
                 self.store_group(number, &self.group(number));
             }
         }

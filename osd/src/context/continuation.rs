@@ -20,7 +20,7 @@ pub enum OnDurable {
         since: Instant,
     },
     Wiped(PgId),
-    Swept(Box<Sweeping>),
+    SurplusRemoved(Box<SurplusPage>),
     Benched,
     /// The token of a call of a task.
     Call(u64),
@@ -34,7 +34,7 @@ pub enum OnDurable {
 impl OnDurable {
     /// Whether the transaction may be dropped if the store refuses it, because it is repeated or not needed.
     pub fn is_droppable(&self) -> bool {
-        !matches!(self, Self::Nothing | Self::Pg { .. } | Self::Swept(_))
+        !matches!(self, Self::Nothing | Self::Pg { .. } | Self::SurplusRemoved(_))
     }
 }
 
@@ -104,7 +104,7 @@ pub enum Work {
     Wipe(PgId),
     /// The search for objects that depend on a lost page.
     SearchDamaged,
-    Sweep(Box<Sweeping>),
+    RemoveSurplus(Box<SurplusPage>),
     /// Stores a chunk that arrived in this interval.
     Chunk(Box<(ChunkId, Chunk, Epoch)>),
     Scan(Box<ScanRequest>),
@@ -118,7 +118,10 @@ pub enum Work {
 impl Work {
     /// Whether it changes a PG by what was known of that PG when the work began.
     pub fn changes_pg(&self) -> bool {
-        matches!(self, Self::LoadPg(_) | Self::FreeOld { .. } | Self::Sweep(_) | Self::Chunk(_))
+        matches!(
+            self,
+            Self::LoadPg(_) | Self::FreeOld { .. } | Self::RemoveSurplus(_) | Self::Chunk(_)
+        )
     }
 }
 
@@ -193,7 +196,7 @@ pub struct Page {
 
 /// A page that is being compared with the local objects.
 #[derive(Debug)]
-pub struct Sweeping {
+pub struct SurplusPage {
     pub pg: PgId,
     pub since: Epoch,
     pub page: Page,

@@ -19,7 +19,7 @@ const IDLE_MAX: u32 = 8;
 
 /// A backfill target's position in the primary's listing.
 #[derive(Debug, Clone)]
-pub(super) struct Sweep {
+pub(super) struct SurplusScan {
     after: HObject,
     idle: u32,
     /// The primary has reported that all objects are sent, so the copy is complete when the listing ends.
@@ -147,7 +147,7 @@ impl Pg {
         if let Role::Member { active, .. } = &mut self.role {
             *active = true;
         }
-        self.start_sweep(fx);
+        self.start_surplus_scan(fx);
         self.run_parked(fx);
     }
 
@@ -165,8 +165,8 @@ impl Pg {
         {
             return;
         }
-        if let Some(sweep) = &mut self.sweep {
-            sweep.is_last = true;
+        if let Some(scan) = &mut self.surplus_scan {
+            scan.is_last = true;
             return;
         }
         let mut meta = self.local.dirty.clear();
@@ -213,51 +213,53 @@ impl Pg {
     }
 
     /// Requests the first page of the primary's listing, if this copy may have surplus objects.
-    pub(super) fn start_sweep(&mut self, fx: &mut Vec<Effect>) {
+    pub(super) fn start_surplus_scan(&mut self, fx: &mut Vec<Effect>) {
         if !self.local.is_kept() {
             return;
         }
         let after = meta_object(self.local.id);
-        self.sweep = Some(Sweep { after: after.clone(), idle: 0, is_last: false });
+        self.surplus_scan = Some(SurplusScan { after: after.clone(), idle: 0, is_last: false });
         self.local.send_primary(Body::List { after }, fx);
     }
 
     /// Removes the surplus objects in the range of one page of the primary's listing.
-    pub(super) fn on_sweep_listed(
+    pub(super) fn on_primary_listed(
         &mut self,
         after: HObject,
         objects: Vec<HObject>,
         done: bool,
         fx: &mut Vec<Effect>,
     ) {
-        if let Some(sweep) = &mut self.sweep
-            && sweep.after == after
+        if let Some(scan) = &mut self.surplus_scan
+            && scan.after == after
         {
-            sweep.idle = 0;
+            scan.idle = 0;
             let as_of = self.local.log.head().version;
-            fx.push(Effect::Sweep { after, objects, done, as_of });
+            fx.push(Effect::RemoveSurplus { after, objects, done, as_of });
         }
     }
 
     /// Continues after the surplus objects up to `upto` have been removed. `None` stands for the end of the PG.
-    pub(super) fn on_swept(
+    pub(super) fn on_surplus_removed(
         &mut self,
         after: &HObject,
         upto: Option<HObject>,
         fx: &mut Vec<Effect>,
     ) {
         if self.is_primary() {
-            return self.on_own_swept(fx);
+            return self.on_own_surplus_removed(fx);
         }
-        let Some(sweep) = self.sweep.as_mut().filter(|sweep| sweep.after == *after) else { return };
+        let Some(scan) = self.surplus_scan.as_mut().filter(|scan| scan.after == *after) else {
+            return;
+        };
         match upto {
             Some(upto) => {
-                sweep.after = upto.clone();
+                scan.after = upto.clone();
                 self.local.send_primary(Body::List { after: upto }, fx);
             }
             None => {
-                let is_last = sweep.is_last;
-                self.sweep = None;
+                let is_last = scan.is_last;
+                self.surplus_scan = None;
                 if is_last {
                     self.on_whole(0, fx);
                 }
@@ -266,16 +268,16 @@ impl Pg {
     }
 
     /// Whether this backfill target is still comparing its objects with the primary's listing.
-    pub fn is_sweeping(&self) -> bool {
-        self.sweep.is_some()
+    pub fn is_removing_surplus(&self) -> bool {
+        self.surplus_scan.is_some()
     }
 
-    pub(super) fn sweep_tick(&mut self, fx: &mut Vec<Effect>) {
-        let Some(sweep) = &mut self.sweep else { return };
-        sweep.idle += 1;
-        if sweep.idle >= IDLE_MAX && matches!(self.role, Role::Member { active: true, .. }) {
-            sweep.idle = 0;
-            let after = sweep.after.clone();
+    pub(super) fn tick_surplus_scan(&mut self, fx: &mut Vec<Effect>) {
+        let Some(scan) = &mut self.surplus_scan else { return };
+        scan.idle += 1;
+        if scan.idle >= IDLE_MAX && matches!(self.role, Role::Member { active: true, .. }) {
+            scan.idle = 0;
+            let after = scan.after.clone();
             self.local.send_primary(Body::List { after }, fx);
         }
     }

@@ -33,7 +33,7 @@ pub(super) struct Copying {
     /// Objects of `queue` that clients wait for.
     urgent: BTreeSet<HObject>,
     /// The pages of the listing in whose range the replica is still removing surplus objects.
-    pub sweeps: usize,
+    pub surplus_pages: usize,
     /// The number of objects that have arrived, or that the listing found unchanged.
     pub copied: u64,
 }
@@ -69,7 +69,7 @@ impl Copying {
     }
     pub fn done(&self) -> bool {
         let is_listed = self.prepared && self.cursor.is_none();
-        is_listed && self.queue.is_empty() && self.in_flight.is_empty() && self.sweeps == 0
+        is_listed && self.queue.is_empty() && self.in_flight.is_empty() && self.surplus_pages == 0
     }
     /// Returns the object after which the next page is to be listed, if the queue is running low.
     pub fn wants_listing(&mut self) -> Option<HObject> {

@@ -45,7 +45,7 @@ use info::{CopyState, PgInfo};
 use interval::{Mapping, PastIntervals, same_interval};
 pub use local::{KEPT_KEY, LocalCopy};
 use log::PgLog;
-use member::Sweep;
+use member::SurplusScan;
 use messenger::message::Message;
 use messenger::messages::peer::Body;
 use messenger::messages::peer::Change;
@@ -159,8 +159,8 @@ pub enum Input {
     },
     /// [`Effect::Wipe`] is done and durable.
     Wiped,
-    /// [`Effect::Sweep`] is done up to this object; `None`: to the end.
-    Swept {
+    /// [`Effect::RemoveSurplus`] is done up to this object; `None`: to the end.
+    SurplusRemoved {
         after: HObject,
         upto: Option<HObject>,
     },
@@ -269,7 +269,7 @@ pub enum Effect {
     Wipe,
     /// Removes the local objects after this one and up to the last of `objects`, or with `done` to the end, that are
     /// not among them and were not changed after version `as_of`.
-    Sweep {
+    RemoveSurplus {
         after: HObject,
         objects: Vec<HObject>,
         done: bool,
@@ -343,7 +343,7 @@ pub struct Pg {
     /// Head of the log at the last tick.
     head_before: u64,
     ack_due: bool,
-    sweep: Option<Sweep>,
+    surplus_scan: Option<SurplusScan>,
 }
 
 /// The state of a PG, as far as the rest of the OSD distinguishes it.
@@ -419,7 +419,7 @@ impl Pg {
             published: 0,
             head_before: 0,
             ack_due: false,
-            sweep: None,
+            surplus_scan: None,
         }
     }
 
@@ -581,7 +581,7 @@ impl Pg {
             Input::Listed { after, objects, done } => self.on_listed_here(after, objects, done, fx),
             Input::Wiped => self.on_wiped(view, fx),
             Input::PeerReset(osd) => self.on_peer_reset(osd, fx),
-            Input::Swept { after, upto } => self.on_swept(&after, upto, fx),
+            Input::SurplusRemoved { after, upto } => self.on_surplus_removed(&after, upto, fx),
             Input::Verdict(verdict) => self.on_verdict(now, view, verdict, fx),
             Input::TooFull(osd) => self.on_too_full(view, osd, fx),
             Input::Tick => {
@@ -670,7 +670,7 @@ impl Pg {
         self.targets = Targets::default();
         self.local.changed.begin_interval(self.local.log.head().version, self.is_whole());
         self.search = Search::default();
-        self.sweep = None;
+        self.surplus_scan = None;
         self.published = 0;
         self.ack_due = false;
         if !self.local.wiping {
@@ -770,8 +770,8 @@ impl Pg {
             }
             Body::Prepared => self.on_prepared(from, None, fx),
             Body::Kept { head } => self.on_prepared(from, Some(head), fx),
-            Body::Listed { after, objects, done } if self.sweep.is_some() => {
-                self.on_sweep_listed(after, objects, done, fx)
+            Body::Listed { after, objects, done } if self.surplus_scan.is_some() => {
+                self.on_primary_listed(after, objects, done, fx)
             }
             Body::Listed { after, objects, done } => self.on_listed(from, after, objects, done, fx),
             Body::Activated => self.on_activated(view, from, fx),

@@ -575,9 +575,9 @@ impl Pg {
             && *from == osd
         {
             if keeps && copy.listing && copy.cursor.as_ref() == Some(&after) {
-                copy.sweeps += 1;
+                copy.surplus_pages += 1;
                 let (after, objects, as_of) = (after.clone(), objects.clone(), log.head().version);
-                fx.push(Effect::Sweep { after, objects, done, as_of });
+                fx.push(Effect::RemoveSurplus { after, objects, done, as_of });
             }
             copy.on_listed(&after, &objects, done, &self.local.changed);
             self.step_own(fx);
@@ -585,9 +585,9 @@ impl Pg {
     }
 
     /// Notes that this primary has removed its surplus objects in the range of one more page of the listing.
-    pub(super) fn on_own_swept(&mut self, fx: &mut Vec<Effect>) {
+    pub(super) fn on_own_surplus_removed(&mut self, fx: &mut Vec<Effect>) {
         if let Some(Peering { step: Step::Own { copy, .. }, .. }) = self.peering() {
-            copy.sweeps = copy.sweeps.saturating_sub(1);
+            copy.surplus_pages = copy.surplus_pages.saturating_sub(1);
             self.step_own(fx);
         }
     }
@@ -827,7 +827,7 @@ impl Pg {
                 self.submit(write, fx);
             }
         }
-        self.sweep_tick(fx);
+        self.tick_surplus_scan(fx);
         let Some(p) = self.peering() else { return };
         match &mut p.step {
             Step::Info | Step::Blocked | Step::OldLease | Step::Unfound => {

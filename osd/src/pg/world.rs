@@ -246,7 +246,7 @@ impl World {
                     self.pending[osd].iter_mut().for_each(|(txn, _)| txn.changes.clear());
                     self.input(osd, Input::Wiped);
                 }
-                Effect::Sweep { after, objects, done, .. } => {
+                Effect::RemoveSurplus { after, objects, done, .. } => {
                     let upto = if done { None } else { objects.last().cloned() };
                     let is_surplus = |o: &HObject| {
                         let within = *o > after && upto.as_ref().is_none_or(|upto| o < upto);
@@ -258,7 +258,7 @@ impl World {
                             txn.changes.clear();
                         }
                     }
-                    self.input(osd, Input::Swept { after, upto });
+                    self.input(osd, Input::SurplusRemoved { after, upto });
                 }
                 request @ (Effect::Alive { .. } | Effect::PgTemp { .. }) => {
                     self.map_requests.push_back((osd as u32, request));

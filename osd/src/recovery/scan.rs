@@ -1,9 +1,9 @@
 //! Passes over the objects of a PG: listing them for a backfill, removing all of them (a *wipe*), and removing those that
-//! the primary does not have (a *sweep*, see `pg/replica.rs`). Their position is in their continuations.
+//! the primary does not have (see `pg/member.rs`). Their position is in their continuations.
 
 use crate::context::{
-    OBJECT_BYTES, OnDurable, Page, PgContext, REMOVALS_MAX, Step, Sweeping, Task, Work, pg_range,
-    range_of,
+    OBJECT_BYTES, OnDurable, Page, PgContext, REMOVALS_MAX, Step, SurplusPage, Task, Work,
+    pg_range, range_of,
 };
 use crate::ops::info::{INFO_XATTR, ObjectInfo};
 use crate::pg::Input as PgInput;
@@ -74,15 +74,15 @@ pub fn wipe_step(cx: &mut PgContext<'_>, is_logged: bool) {
     }
 }
 
-pub fn sweep(cx: &mut PgContext<'_>, page: Page) {
+pub fn remove_surplus(cx: &mut PgContext<'_>, page: Page) {
     let (pg, since, from) = (cx.pg.id(), cx.pg.since(), page.after.clone());
-    continue_sweep(cx, Sweeping { pg, since, page, from });
+    continue_removing_surplus(cx, SurplusPage { pg, since, page, from });
 }
 
 /// The local objects after `from` that the page does not have and that are not newer, and where to continue.
 fn surplus(
     cx: &PgContext<'_>,
-    s: &Sweeping,
+    s: &SurplusPage,
     end: &HObject,
 ) -> Result<(Vec<ObjectName>, Option<HObject>), Miss> {
     let found = cx.store.list(&s.from, end, REMOVALS_MAX)?;
@@ -107,26 +107,28 @@ fn surplus(
     Ok((surplus, more.flatten()))
 }
 
-/// Continues a sweep in the interval in which it began.
-pub fn continue_sweep(cx: &mut PgContext<'_>, mut s: Sweeping) {
+/// Continues the removal of surplus objects in the interval in which it began.
+pub fn continue_removing_surplus(cx: &mut PgContext<'_>, mut s: SurplusPage) {
     let Some((_, pg_end)) = pg_range(cx.view, s.pg) else { return };
     if !cx.store.is_current() {
         // The store does not show delayed transactions.
-        return cx.store.retry_later(Work::Sweep(Box::new(s)).into());
+        return cx.store.retry_later(Work::RemoveSurplus(Box::new(s)).into());
     }
     let upto = if s.page.done { None } else { s.page.objects.last().cloned() };
     cx.pg.inventory.forget();
     let (surplus, more) = match surplus(cx, &s, upto.as_ref().unwrap_or(&pg_end)) {
         Ok(found) => found,
-        Err(miss) => return cx.store.wait_task(&miss, Work::Sweep(Box::new(s)).into(), cx.out),
+        Err(miss) => {
+            return cx.store.wait_task(&miss, Work::RemoveSurplus(Box::new(s)).into(), cx.out);
+        }
     };
     let ops: Vec<TxnOp> = surplus.into_iter().map(|o| TxnOp::Remove { o }).collect();
     if let Some(more) = more {
         s.from = more;
-        return cx.store.submit(ops.into(), OnDurable::Swept(Box::new(s)));
+        return cx.store.submit(ops.into(), OnDurable::SurplusRemoved(Box::new(s)));
     }
     if !ops.is_empty() {
         cx.store.submit_all(ops);
     }
-    cx.input(PgInput::Swept { after: s.page.after, upto });
+    cx.input(PgInput::SurplusRemoved { after: s.page.after, upto });
 }

@@ -223,8 +223,8 @@ impl Parts {
             PgEffect::Push { to, object, base } => self.pushes.start(cx, to, object, base),
             PgEffect::List { after } => scan::list(cx, after, None),
             PgEffect::Wipe => scan::wipe_step(cx, false),
-            PgEffect::Sweep { after, objects, done, as_of } => {
-                scan::sweep(cx, Page { after, objects, done, as_of })
+            PgEffect::RemoveSurplus { after, objects, done, as_of } => {
+                scan::remove_surplus(cx, Page { after, objects, done, as_of })
             }
             PgEffect::Active => {
                 cx.out.push(Out::StateChanged);
@@ -350,7 +350,9 @@ impl Parts {
                     cx.with_pg(pg, |cx| cx.input(PgInput::Durable(of)))
                 }
                 OnDurable::Wiped(pg) => cx.with_pg(pg, scan::on_wipe_step),
-                OnDurable::Swept(sweeping) => self.resume(cx, Work::Sweep(sweeping).into()),
+                OnDurable::SurplusRemoved(page) => {
+                    self.resume(cx, Work::RemoveSurplus(page).into())
+                }
                 OnDurable::Call(token) => self.answer(cx, token, Answer::Done),
                 OnDurable::Benched => self.bench.iter_mut().for_each(Bench::on_durable),
                 OnDurable::ChunkStored { chunk, since, last } => {
@@ -426,7 +428,9 @@ impl Parts {
             Work::FreeOld { pg, since, after, .. } => {
                 cx.with_interval(pg, since, |cx| self.receiver.free_old(cx, after))
             }
-            Work::Sweep(s) => cx.with_interval(s.pg, s.since, |cx| scan::continue_sweep(cx, *s)),
+            Work::RemoveSurplus(s) => {
+                cx.with_interval(s.pg, s.since, |cx| scan::continue_removing_surplus(cx, *s))
+            }
             Work::Chunk(waiting) => {
                 let (id, chunk, since) = *waiting;
                 let repair = self.pulls.state(&self.repairs, id.pg, &id.object);
@@ -470,7 +474,7 @@ impl Parts {
                 format!("pg {pg} cannot be removed")
             }
             // These two are sent again, and meet the same error.
-            Work::Sweep(sweeping) => format!("pg {} cannot be listed", sweeping.pg),
+            Work::RemoveSurplus(page) => format!("pg {} cannot be listed", page.pg),
             Work::Chunk(waiting) => {
                 format!("pg {}: {} cannot be looked up", waiting.0.pg, waiting.0.object)
             }

@@ -275,7 +275,7 @@ impl Shard {
             crate::recovery::limit_changes(cx);
             let is_busy = |pg: &Pg| {
                 !pg.is_settled()
-                    || pg.is_sweeping()
+                    || pg.is_removing_surplus()
                     || pg.has_unpublished_writes()
                     || strays && pg.is_stray()
             };

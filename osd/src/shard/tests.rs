@@ -17,7 +17,7 @@ mod scrub;
 mod sharing;
 mod snaps;
 mod split;
-mod sweep;
+mod surplus;
 mod unfound;
 mod unreadable;
 mod usage;

@@ -168,7 +168,7 @@ impl Victim {
         let (mut candidates, mut at, mut is_at_end) = (Vec::new(), 0, false);
         while at < read {
             let bytes = buf.slice(at as usize * BLOCK_SIZE..);
-            let header = RecordHeader::decode(&bytes, &core.journal.home(start + at));
+            let header = RecordHeader::decode(&bytes, &core.journal.location(start + at));
             let Some(header) = header.filter(|header| header.sequence > self.sequence) else {
                 is_at_end = true;
                 break;
@@ -283,7 +283,7 @@ impl Victim {
 fn apply_labels(core: &Core, start: u32, data: &[u8], candidates: &mut Vec<Candidate>) {
     let end = start + (data.len() / BLOCK_SIZE) as u32;
     for (at, block) in (start..).zip(data.chunks_exact(BLOCK_SIZE)) {
-        let Some(label) = Label::decode(block, || core.journal.home(at)) else { continue };
+        let Some(label) = Label::decode(block, || core.journal.location(at)) else { continue };
         let places = at + 1..(at + 1).saturating_add(label.blocks).min(end);
         candidates.retain(|candidate| !(at..places.end).contains(&candidate.place));
         let blocks = places.zip(label.laddr..u64::MAX);

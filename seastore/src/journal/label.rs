@@ -3,7 +3,7 @@
 //! The record that first wrote those places names other logical addresses, so the cleaner needs the label to find the
 //! blocks. Nothing else reads it.
 
-use crate::journal::record::Home;
+use crate::journal::record::Location;
 use types::hash::crc32c;
 use types::node::BLOCK_SIZE;
 
@@ -19,26 +19,26 @@ pub(crate) struct Label {
 
 impl Label {
     /// Returns the whole block. Like a record's header it names its own place, so a copy in a client's data is no label.
-    pub fn encode(&self, home: &Home) -> Vec<u8> {
+    pub fn encode(&self, location: &Location) -> Vec<u8> {
         let mut block = Vec::with_capacity(BLOCK_SIZE);
         block.extend(MAGIC);
         block.extend(self.laddr.to_le_bytes());
         block.extend(self.blocks.to_le_bytes());
-        block.extend(home.store.0);
-        block.extend(home.device_offset.to_le_bytes());
-        block.extend(home.shard.to_le_bytes());
+        block.extend(location.store.0);
+        block.extend(location.device_offset.to_le_bytes());
+        block.extend(location.shard.to_le_bytes());
         block.extend(crc32c(!0, &block).to_le_bytes());
         block.resize(BLOCK_SIZE, 0);
         block
     }
 
-    /// Returns `None` unless `block` is an intact label of the place that `home` returns.
-    pub fn decode(block: &[u8], home: impl FnOnce() -> Home) -> Option<Self> {
+    /// Returns `None` unless `block` is an intact label of the place that `location` returns.
+    pub fn decode(block: &[u8], location: impl FnOnce() -> Location) -> Option<Self> {
         let (laddr, rest) = block.strip_prefix(MAGIC)?.split_first_chunk()?;
         let (laddr, blocks) =
             (u64::from_le_bytes(*laddr), u32::from_le_bytes(*rest.first_chunk()?));
         let label = Self { laddr, blocks };
-        block.starts_with(&label.encode(&home())[..LABEL_BYTES]).then_some(label)
+        block.starts_with(&label.encode(&location())[..LABEL_BYTES]).then_some(label)
     }
 }
 
@@ -49,15 +49,15 @@ mod tests {
 
     #[test]
     fn a_label_counts_only_intact_and_at_its_own_place() {
-        let home = Home { store: Fsid([7; 16]), shard: 3, device_offset: 5 << 20 };
+        let location = Location { store: Fsid([7; 16]), shard: 3, device_offset: 5 << 20 };
         let label = Label { laddr: 1 << 33, blocks: 510 };
-        let block = label.encode(&home);
-        assert_eq!(Label::decode(&block, || home), Some(label));
-        assert_eq!(Label::decode(&block, || Home { device_offset: 0, ..home }), None);
+        let block = label.encode(&location);
+        assert_eq!(Label::decode(&block, || location), Some(label));
+        assert_eq!(Label::decode(&block, || Location { device_offset: 0, ..location }), None);
         for bit in 0..8 * LABEL_BYTES {
             let mut rotten = block.clone();
             rotten[bit / 8] ^= 1 << (bit % 8);
-            assert_eq!(Label::decode(&rotten, || home), None, "bit {bit}");
+            assert_eq!(Label::decode(&rotten, || location), None, "bit {bit}");
         }
     }
 }

@@ -66,7 +66,7 @@ pub(crate) struct RecordHeader {
 /// Which shard of which store, where: fields that every header repeats, so that a copy of a record
 /// in a client's data is never taken for one.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Home {
+pub(crate) struct Location {
     pub store: Fsid,
     pub shard: u16,
     pub device_offset: u64,
@@ -78,14 +78,14 @@ impl RecordHeader {
     }
 
     /// Writes the header to the front of `out` and returns its checksum.
-    pub fn encode(&self, home: &Home, out: &mut [u8]) -> u32 {
+    pub fn encode(&self, location: &Location, out: &mut [u8]) -> u32 {
         let h = &mut out[..HEADER_BYTES];
         h.fill(0);
         h[0..4].copy_from_slice(&MAGIC.to_le_bytes());
         h[8..16].copy_from_slice(&self.sequence.to_le_bytes());
-        h[16..32].copy_from_slice(&home.store.0);
-        h[32..40].copy_from_slice(&home.device_offset.to_le_bytes());
-        h[40..42].copy_from_slice(&home.shard.to_le_bytes());
+        h[16..32].copy_from_slice(&location.store.0);
+        h[32..40].copy_from_slice(&location.device_offset.to_le_bytes());
+        h[40..42].copy_from_slice(&location.shard.to_le_bytes());
         h[42..44].copy_from_slice(&self.flags.to_le_bytes());
         h[44..48].copy_from_slice(&self.previous.to_le_bytes());
         h[48..56].copy_from_slice(&self.durable.to_le_bytes());
@@ -103,16 +103,16 @@ impl RecordHeader {
     }
 
     /// `None` if `bytes` does not begin with a whole header of that place.
-    pub fn decode(bytes: &[u8], home: &Home) -> Option<Self> {
+    pub fn decode(bytes: &[u8], location: &Location) -> Option<Self> {
         let h = bytes.get(..HEADER_BYTES)?;
         let u16_at = |at: usize| u16::from_le_bytes(h[at..at + 2].try_into().expect("2 bytes"));
         let u32_at = |at: usize| u32::from_le_bytes(h[at..at + 4].try_into().expect("4 bytes"));
         let u64_at = |at: usize| u64::from_le_bytes(h[at..at + 8].try_into().expect("8 bytes"));
         let crc = u32_at(4);
         let ours = u32_at(0) == MAGIC
-            && h[16..32] == home.store.0
-            && u64_at(32) == home.device_offset
-            && u16_at(40) == home.shard
+            && h[16..32] == location.store.0
+            && u64_at(32) == location.device_offset
+            && u16_at(40) == location.shard
             && crc == crc32c(!0, &h[8..]);
         let fits = u32_at(84) as u64 * BLOCK >= HEADER_BYTES as u64 + u32_at(64) as u64;
         (ours && fits).then(|| Self {
@@ -137,7 +137,7 @@ impl RecordHeader {
 mod tests {
     use super::*;
 
-    const HOME: Home = Home { store: Fsid([7; 16]), shard: 3, device_offset: 5 << 20 };
+    const LOCATION: Location = Location { store: Fsid([7; 16]), shard: 3, device_offset: 5 << 20 };
 
     fn header() -> ([u8; HEADER_BYTES], RecordHeader) {
         let mut header = RecordHeader {
@@ -156,32 +156,32 @@ mod tests {
             next: 12,
         };
         let mut bytes = [0; HEADER_BYTES];
-        header.crc = header.encode(&HOME, &mut bytes);
+        header.crc = header.encode(&LOCATION, &mut bytes);
         (bytes, header)
     }
 
     #[test]
     fn a_header_with_any_bit_changed_is_none() {
         let (bytes, header) = header();
-        assert_eq!(RecordHeader::decode(&bytes, &HOME), Some(header));
+        assert_eq!(RecordHeader::decode(&bytes, &LOCATION), Some(header));
         for bit in 0..8 * HEADER_BYTES {
             let mut rotten = bytes;
             rotten[bit / 8] ^= 1 << (bit % 8);
-            assert_eq!(RecordHeader::decode(&rotten, &HOME), None, "bit {bit}");
+            assert_eq!(RecordHeader::decode(&rotten, &LOCATION), None, "bit {bit}");
         }
-        assert_eq!(RecordHeader::decode(&bytes[..HEADER_BYTES - 1], &HOME), None);
+        assert_eq!(RecordHeader::decode(&bytes[..HEADER_BYTES - 1], &LOCATION), None);
     }
 
     /// A whole record that a client's data hold, or that a write put elsewhere.
     #[test]
     fn a_record_of_another_place_is_none() {
         let (bytes, _) = header();
-        for home in [
-            Home { store: Fsid([8; 16]), ..HOME },
-            Home { shard: 2, ..HOME },
-            Home { device_offset: HOME.device_offset + BLOCK, ..HOME },
+        for location in [
+            Location { store: Fsid([8; 16]), ..LOCATION },
+            Location { shard: 2, ..LOCATION },
+            Location { device_offset: LOCATION.device_offset + BLOCK, ..LOCATION },
         ] {
-            assert_eq!(RecordHeader::decode(&bytes, &home), None, "{home:?}");
+            assert_eq!(RecordHeader::decode(&bytes, &location), None, "{location:?}");
         }
     }
 
@@ -189,7 +189,7 @@ mod tests {
     #[test]
     fn a_header_that_contradicts_itself_is_none() {
         let (mut bytes, header) = header();
-        RecordHeader { delta_bytes: 4001, ..header }.encode(&HOME, &mut bytes);
-        assert_eq!(RecordHeader::decode(&bytes, &HOME), None);
+        RecordHeader { delta_bytes: 4001, ..header }.encode(&LOCATION, &mut bytes);
+        assert_eq!(RecordHeader::decode(&bytes, &LOCATION), None);
     }
 }

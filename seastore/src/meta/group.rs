@@ -222,7 +222,7 @@ impl Group {
 
     /// See [`Homes::keep`].
     pub fn keep_home(&mut self, index: u8, place: u32, segment_of: impl Fn(u32) -> u32) {
-        let mut homes = self.anchored_homes();
+        let mut homes = self.occupied_homes();
         homes.keep(index, place, &|index| self.place(index), segment_of);
         self.homes = homes;
     }
@@ -234,7 +234,7 @@ impl Group {
     /// Calls `vacate` with each place that a block had or had as its home in `before`, and now has as neither. Only the
     /// blocks in `changed` have other places than in `before`.
     pub fn vacated_since(&self, before: &Self, changed: u64, mut vacate: impl FnMut(u32)) {
-        let homes = self.anchored_homes();
+        let homes = self.occupied_homes();
         for index in ones(changed | before.homes.members() & !homes.members()) {
             let (place, home) = (before.place(index), before.homes.home(index));
             let kept = [self.place(index), homes.home(index)];
@@ -244,7 +244,7 @@ impl Group {
     }
 
     /// The homes that are still valid. Only those are stored.
-    fn anchored_homes(&self) -> Homes {
+    fn occupied_homes(&self) -> Homes {
         let mut homes = self.homes;
         homes.prune(&|index| self.place(index));
         homes
@@ -260,7 +260,7 @@ impl Group {
         BITMAP_BYTES
             + self.present.count_ones() as usize * BLOCK_BYTES
             + self.shared.count_ones() as usize * REFS_BYTES
-            + self.anchored_homes().encoded_bytes()
+            + self.occupied_homes().encoded_bytes()
     }
 
     pub fn encode_into(&self, out: &mut Vec<u8>) {
@@ -275,7 +275,7 @@ impl Group {
         for index in ones(self.shared) {
             out.extend_from_slice(&self.refs[index as usize].to_le_bytes());
         }
-        self.anchored_homes().encode_into(out);
+        self.occupied_homes().encode_into(out);
     }
 }
 
@@ -387,7 +387,7 @@ mod tests {
             }
             let mut bytes = [&present.to_le_bytes()[..], &shared.to_le_bytes(), &rest].concat();
             if let Ok(group) = Group::decode(&bytes) {
-                // Homes without an anchor are not stored again.
+                // Homes without an occupant are not stored again.
                 let encoded = encode(&group);
                 prop_assert_eq!(&encoded[..], &bytes[..encoded.len()]);
                 prop_assert!(!right_length || encoded.len() == bytes.len());

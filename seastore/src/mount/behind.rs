@@ -106,7 +106,7 @@ impl Behind {
     fn examine(&self, core: &mut Core, chain: &mut Chain) -> Result<Found, StoreError> {
         let (segment, block) = (self.segment, self.block);
         let Some(first) = chain.read(core, (segment, block), 1)? else { return Ok(Found::Pending) };
-        let home = core.journal.home(core.segments.start(segment) + block);
+        let location = core.journal.location(core.segments.start(segment) + block);
         let fits = |h: &RecordHeader| {
             h.flags & COLD == 0
                 && h.sequence > self.last_of_journal
@@ -114,7 +114,7 @@ impl Behind {
                 && block as u64 + h.total_blocks() <= core.readable_blocks(segment) as u64
                 && (h.next as usize) < core.segments.count()
         };
-        let Some(header) = RecordHeader::decode(&first, &home).filter(fits) else {
+        let Some(header) = RecordHeader::decode(&first, &location).filter(fits) else {
             return Ok(Found::Nothing);
         };
         let bytes = match chain.read(core, (segment, block), header.header_blocks) {

@@ -297,8 +297,8 @@ impl Chain {
             return Ok(Some(Found::Nothing));
         }
         let Some(first) = self.read(core, (segment, block), 1)? else { return Ok(None) };
-        let home = core.journal.home(core.segments.start(segment) + block);
-        let Some(header) = RecordHeader::decode(&first, &home) else {
+        let location = core.journal.location(core.segments.start(segment) + block);
+        let Some(header) = RecordHeader::decode(&first, &location) else {
             return Ok(Some(Found::Nothing));
         };
         let is_successor = header.sequence == self.head.sequence
@@ -474,7 +474,7 @@ impl Chain {
             for (place, bytes) in
                 (core.segments.start(segment) + at..).zip(bytes.chunks_exact(BLOCK_SIZE))
             {
-                let header = RecordHeader::decode(bytes, &core.journal.home(place));
+                let header = RecordHeader::decode(bytes, &core.journal.location(place));
                 let Some(h) = header.filter(|h| h.flags & COLD == 0) else { continue };
                 saw_later |= h.sequence >= head.sequence;
                 if h.sequence > head.sequence && h.durable >= head.sequence {

@@ -234,7 +234,7 @@ fn commit_group(mut moves: Vec<Move>, core: &mut Core, again: &mut Vec<Position>
     moves.retain(|m| {
         let now = core.meta.block(m.laddr).ok().flatten();
         let is_unchanged = now.is_some_and(|(place, _, _)| place == m.from);
-        // A home that has lost its last anchor meanwhile may be in a hole.
+        // A home that has lost its last occupant meanwhile may be in a hole.
         let is_home = || core.meta.home_of(m.laddr) == m.to && core.segments.may_revive(m.place());
         let is_possible = is_unchanged && (!m.is_to_home || is_home());
         if !is_possible && now.is_some() {

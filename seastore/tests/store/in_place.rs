@@ -467,7 +467,7 @@ fn a_store_of_the_older_format_has_no_homes_and_is_gathered_after_its_upgrade() 
 
 /// The last block at its home is overwritten, discarded, or moved by the cleaner. Other objects then get its segment.
 #[test]
-fn homes_end_with_their_last_anchor() {
+fn homes_end_with_their_last_occupant() {
     for way in 0..3 {
         let mut rig = Rig::new(World::new(32 << 20, 8 << 20), 25);
         rig.write(1, 0, 4);

@@ -1,8 +1,8 @@
 //! Homes: the places that overwritten blocks had in a contiguous extent, and to which they may return.
 //!
 //! A group records up to three extents. Each names the blocks that were once written in line, in one segment. A member
-//! that is still at its place is an *anchor*. It keeps the segment from being reused, and until then nothing else is
-//! written to the places of the other members. An extent is dropped in the same change as its last anchor, so a
+//! that is still at its place is an *occupant*. It keeps the segment from being reused, and until then nothing else is
+//! written to the places of the other members. An extent is dropped in the same change as its last occupant, so a
 //! recorded home is always safe to write. docs/formats.md#group
 
 use super::ones;
@@ -30,7 +30,7 @@ impl Extent {
     }
 
     /// Whether one of the members in `among` is at its home.
-    fn has_anchor(&self, among: u64, places: &impl Places) -> bool {
+    fn has_occupant(&self, among: u64, places: &impl Places) -> bool {
         ones(self.members & among).any(|index| places(index) == Some(self.home(index)))
     }
 }
@@ -78,10 +78,10 @@ impl Homes {
         self.used().find(|extent| extent.members >> index & 1 == 1).map(|extent| extent.home(index))
     }
 
-    /// Whether an extent loses its last anchor when the blocks in `leaving` change their places.
+    /// Whether an extent loses its last occupant when the blocks in `leaving` change their places.
     pub fn loses_extent(&self, leaving: u64, places: &impl Places) -> bool {
         self.used()
-            .any(|extent| extent.members & leaving != 0 && !extent.has_anchor(!leaving, places))
+            .any(|extent| extent.members & leaving != 0 && !extent.has_occupant(!leaving, places))
     }
 
     /// Whether [`Homes::keep`] is worth calling for the consecutive blocks in `leaving`: one at an end of them has no
@@ -98,7 +98,7 @@ impl Homes {
                 || last < 63 && is_in_line(last, last + 1))
     }
 
-    /// Makes `place` the home of a block that has none, if an anchor can be found for it.
+    /// Makes `place` the home of a block that has none, if an occupant can be found for it.
     ///
     /// `place` must have been written for this block, and its segment must not have been freed since.
     pub fn keep(
@@ -123,25 +123,25 @@ impl Homes {
         }
         let in_line =
             ones(!taken & !new.members).filter(|other| places(*other) == Some(new.home(*other)));
-        let anchors = in_line.filter(is_near).fold(0, |all, other| all | 1 << other);
+        let occupants = in_line.filter(is_near).fold(0, |all, other| all | 1 << other);
         let unused = self.extents.iter_mut().find(|extent| extent.members == 0);
-        if let Some(unused) = unused.filter(|_| anchors != 0) {
-            *unused = Extent { members: new.members | anchors, ..new };
+        if let Some(unused) = unused.filter(|_| occupants != 0) {
+            *unused = Extent { members: new.members | occupants, ..new };
         }
     }
 
-    /// Drops the extents that have no anchor.
+    /// Drops the extents that have no occupant.
     pub fn prune(&mut self, places: &impl Places) {
-        for extent in self.extents.iter_mut().filter(|extent| !extent.has_anchor(!0, places)) {
+        for extent in self.extents.iter_mut().filter(|extent| !extent.has_occupant(!0, places)) {
             *extent = Extent::default();
         }
     }
 
-    /// Whether every extent has an anchor and lies in one segment, and no block has two homes.
+    /// Whether every extent has an occupant and lies in one segment, and no block has two homes.
     pub fn is_sound(&self, places: &impl Places, segment_of: impl Fn(u32) -> u32) -> bool {
         let is_sound = |extent: &Extent| {
             let segments = || ones(extent.members).map(|index| segment_of(extent.home(index)));
-            extent.has_anchor(!0, places) && segments().min() == segments().max()
+            extent.has_occupant(!0, places) && segments().min() == segments().max()
         };
         let memberships: u32 = self.used().map(|extent| extent.members.count_ones()).sum();
         self.used().all(is_sound) && memberships == self.members().count_ones()
@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn homes_last_as_long_as_an_anchor() {
+    fn homes_last_as_long_as_an_occupant() {
         let mut homes = Homes::default();
         assert!(homes.gains_extent(1 << 5, &places(10, 0)));
         homes.keep(5, 15, &places(10, 0), segment_of);
@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn a_block_in_another_segment_is_no_anchor() {
+    fn a_block_in_another_segment_is_no_occupant() {
         let mut homes = Homes::default();
         homes.keep(5, 255, &places(250, 0b11111), segment_of);
         assert_eq!(homes.home(5), None);

@@ -191,7 +191,7 @@ fn the_blocks_of_a_snapshot_are_no_hole() {
 }
 
 #[test]
-fn homes_become_a_hole_only_with_their_last_anchor() {
+fn homes_become_a_hole_only_with_their_last_occupant() {
     for has_homes_before in [false, true] {
         let mut rig = Rig::without_holes(9);
         if has_homes_before {

@@ -30,7 +30,7 @@ fn only_what_is_newer_than_the_list_stays_beside_it() {
     let after = HObject::lower_bound(PG.pool, PG.seed);
     let page = Page { after, objects: vec![named("listed")], done: true, as_of: 5 };
     w.shard.with(NOW, &view, &mut out, |_, cx| {
-        cx.with_pg(PG, |cx| crate::recovery::scan::sweep(cx, page))
+        cx.with_pg(PG, |cx| crate::recovery::scan::remove_surplus(cx, page))
     });
     w.take(out);
     w.settle();
