@@ -77,7 +77,10 @@ pub fn osd_ports(conf: &Conf, entity: &Entity) -> anyhow::Result<RangeInclusive<
         Ok(given.map_or(Ok(otherwise), |text| text.parse())?)
     };
     let (first, last) = (port(PORT_MIN, *OSD_PORTS.start())?, port(PORT_MAX, *OSD_PORTS.end())?);
-    ensure!(first > 0 && first <= last, "no ports from {PORT_MIN} {first} to {PORT_MAX} {last}");
+    ensure!(
+        first > 0 && first <= last,
+        "{PORT_MIN} = {first} must be from 1 to {PORT_MAX} = {last}"
+    );
     Ok(first..=last)
 }
 

@@ -127,7 +127,7 @@ impl Error {
 /// A missing or invalid part of the configuration.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum SetupError {
-    #[error("'{0}' is not a name")]
+    #[error("'{0}' is not an entity name such as client.admin")]
     Name(String),
     #[error("no configuration found (looked at {places}) and no monitors named")]
     NoConfiguration { places: String },

@@ -166,7 +166,7 @@ async fn read_command(stream: &mut (impl AsyncRead + Unpin)) -> anyhow::Result<S
             return Ok(String::from_utf8_lossy(&command).into_owned());
         }
         if command.len() > COMMAND_MAX {
-            bail!("a command is too long");
+            bail!("a command is longer than {COMMAND_MAX} bytes");
         }
     }
 }

@@ -31,7 +31,7 @@ impl OpenError {
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum IoError {
-    #[error("beyond the end of the image")]
+    #[error("the request reaches beyond the end of the image")]
     OutOfRange,
     #[error("the image is open for reading only")]
     ReadOnly,
@@ -100,58 +100,59 @@ pub enum CompareError {
 pub enum Error {
     #[error(transparent)]
     Open(#[from] OpenError),
-    #[error("there is an image of this name")]
+    #[error("an image with this name already exists")]
     ImageExists,
-    #[error("a name has at least one character, and neither '/' nor '@'")]
+    #[error("a name must not be empty, or contain '/' or '@'")]
     BadName,
-    #[error("objects have from 4 KiB to 32 MiB, a power of two, and not 2^{0} bytes")]
+    #[error("the object size must be a power of two from 4 KiB to 32 MiB, not 2^{0} bytes")]
     BadOrder(u8),
-    #[error("a stripe unit is a part of an object's size, and the count at least 1")]
+    #[error("the stripe unit must divide the object size, and the stripe count must be at least 1")]
     BadStripe,
-    #[error("more than 256000000 objects; larger objects are fewer")]
+    #[error("an object map has at most 256000000 objects; choose a larger --object-size")]
     TooManyObjects,
     /// These features depend on others. If `feature` is 0, the operation itself needs them.
     #[error("{} {}", subject_that_needs(*feature), names(*needs))]
     FeatureNeeds { feature: u64, needs: u64 },
     #[error("{} is needed by {}", names(*feature), names(*by))]
     FeatureNeeded { feature: u64, by: u64 },
-    #[error("cannot be had or changed here: {}", names(*.0))]
+    /// These features cannot be set or changed. `OBJECT_MAP` alone means that the image has no map to rebuild.
+    #[error("{}", describe_unchangeable(*.0))]
     Features(u64),
-    #[error("already so: {}", names(*.0))]
+    #[error("the image already has the requested state of {}", names(*.0))]
     AlreadySo(u64),
     #[error("there is no such namespace")]
     NoSuchNamespace,
-    #[error("there is a namespace of this name")]
+    #[error("a namespace with this name already exists")]
     NamespaceExists,
-    #[error("the namespace has images, or some in its trash")]
+    #[error("the namespace still has images, perhaps in its trash; remove them first")]
     NamespaceInUse,
     #[error("the image has {0} snapshots; `snap purge` removes them")]
     HasSnapshots(usize),
     #[error("{0} clients have the image open; one that crashed is forgotten after 30 s")]
     HasWatchers(usize),
-    #[error("the image belongs to a group")]
+    #[error("the image belongs to a group; remove it with Ceph's `rbd group image rm` first")]
     InGroup,
     #[error("another client has locked the image")]
     Locked,
-    #[error("from {from} to {to} bytes it shrinks, which needs --allow-shrink")]
+    #[error("shrinking the image from {from} to {to} bytes needs --allow-shrink")]
     Shrinks { from: u64, to: u64 },
-    #[error("there is a snapshot of this name")]
+    #[error("a snapshot with this name already exists")]
     SnapshotExists,
-    #[error("the image has as many snapshots as it may have")]
+    #[error("the image has reached its limit of snapshots; remove one, or use `snap limit set`")]
     SnapshotLimit,
-    #[error("the snapshot is protected")]
+    #[error("the snapshot is protected; `snap unprotect` ends that")]
     Protected,
     #[error("the snapshot is not protected")]
     NotProtected,
-    #[error("the snapshot has clones")]
+    #[error("the snapshot has clones; `flatten` or remove them first")]
     HasClones,
-    #[error("another client was faster; try again")]
+    #[error("another client has changed the image meanwhile; try again")]
     ChangedMeanwhile,
-    #[error("it is to be kept for another {} min; --force removes it", .0.as_secs().div_ceil(60))]
+    #[error("the trash keeps the image for another {} min; --force removes it now", .0.as_secs().div_ceil(60))]
     Kept(Duration),
     #[error("the trash has no such image")]
     NotInTrash,
-    #[error("the image or its snapshots show data of its parent; `flatten` it first")]
+    #[error("the image or its snapshots still depend on its parent; `flatten` it first")]
     ShowsParent,
     #[error(
         "a clone in another namespace than its parent needs clients of Mimic or newer \
@@ -206,6 +207,23 @@ impl Error {
 
 fn names(features: u64) -> String {
     features::names(features).join(", ")
+}
+
+/// The message of [`Error::Features`].
+fn describe_unchangeable(refused: u64) -> String {
+    if refused & features::JOURNALING != 0 {
+        "Kermes cannot set or change the feature journaling; leave it out of --image-feature and of the setting \
+         rbd_default_features, or use Ceph's `rbd`"
+            .into()
+    } else if refused == features::OBJECT_MAP {
+        "the image has no object map; `feature enable` adds object-map".into()
+    } else {
+        format!(
+            "{} cannot be set or changed; after an image is created, only exclusive-lock, object-map and fast-diff \
+             can change, and deep-flatten can be disabled",
+            names(refused)
+        )
+    }
 }
 
 fn subject_that_needs(feature: u64) -> String {

@@ -260,6 +260,7 @@ fn options_that_do_not_fit_are_refused() {
         Options { features: journal, ..Options::new(0) }.checked(),
         Err(Error::Features(features::JOURNALING))
     );
+    assert!(Error::Features(features::JOURNALING).to_string().contains("rbd_default_features"));
 }
 
 #[test]

@@ -125,7 +125,7 @@ async fn negotiate(
     loop {
         ensure!(read.read_u64().await? == OPTION_MAGIC, "it does not speak NBD");
         let (option, len) = (read.read_u32().await?, read.read_u32().await?);
-        ensure!(len <= 1 << 16, "an option of {len} bytes");
+        ensure!(len <= 1 << 16, "an option of {len} bytes exceeds the limit of 64 KiB");
         let mut data = vec![0; len as usize];
         read.read_exact(&mut data).await?;
         match option {
@@ -244,7 +244,10 @@ async fn transmit(
         };
         let has_payload = matches!(request.command, command::READ | command::WRITE);
         let payload = if has_payload { request.len } else { 0 };
-        ensure!(payload <= PAYLOAD_MAX, "a request of {payload} bytes");
+        ensure!(
+            payload <= PAYLOAD_MAX,
+            "a request of {payload} bytes exceeds the limit of {PAYLOAD_MAX}"
+        );
         let taken = room.clone().acquire_many_owned(payload.div_ceil(PAGE) + 1);
         let taken = taken.await.expect("it is never closed");
         let data = match request.command {

@@ -69,7 +69,7 @@ pub fn export(args: &DeviceArgs, what: &What, path: &Path, skip_damaged: bool) -
         (None, Some(name)) => {
             let (mut shard, o, info) = find(&readers, sb, Mode::Look, name)?;
             if let Some(finding) = shard.outdated_one(&o) {
-                bail!("{finding}: only what it was before is left");
+                bail!("{finding}: only an older version of the object is left");
             }
             if shard.look(|store| Ok(store.xattr(&o, LAYOUT_XATTR)?.is_some())).unwrap_or(false) {
                 bail!(

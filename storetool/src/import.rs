@@ -103,7 +103,10 @@ fn verify(mut frames: Frames<File>, begin: &Begin, progress: &mut Progress) -> R
         let inside = object.is_some();
         match frame {
             Frame::End { objects } => {
-                ensure!(!inside && objects == verified.objects, "it lacks objects");
+                ensure!(
+                    !inside && objects == verified.objects,
+                    "the file is damaged: some of its objects are missing"
+                );
                 frames.end()?;
                 return Ok(verified);
             }
@@ -194,7 +197,7 @@ impl<'a> Import<'a> {
         };
         if let Some((part, _)) = writer.shard(index).store.collections().find(is_part) {
             bail!(
-                "the file is of before {pg} was split, and has objects of {part}, which is here too"
+                "the file was exported before {pg} was split, and has objects of {part}, which this store also has; import it on another OSD"
             );
         }
         let held = writer.shard(index).store.collections().find(|(held, _)| *held == pg);
@@ -227,7 +230,7 @@ impl<'a> Import<'a> {
             };
             ensure!(
                 force,
-                "objects of the placement group are there, {} the first, perhaps of an import that \
+                "the store already has objects of the placement group, such as {}, perhaps from an import that \
                  was cut short; --force removes them",
                 shown(&found[0].0)
             );
@@ -309,7 +312,7 @@ impl<'a> Import<'a> {
                 self.push(TxnOp::OmapSet { o: to()?, pairs }, len)?;
             }
             Frame::ObjectEnd => {
-                let (to, name) = self.object.take().context("an object ends")?;
+                let (to, name) = self.object.take().context("an object ends that has not begun")?;
                 self.objects += 1;
                 if to != name {
                     self.push(TxnOp::Clone { o: to.clone(), to: name }, 0)?;

@@ -212,7 +212,7 @@ pub fn find<'a>(
         }
     }
     match lost {
-        Some(lost) => bail!("object {wanted} is not found, perhaps for this: {lost}"),
+        Some(lost) => bail!("object {wanted} is not found, perhaps because of this damage: {lost}"),
         None => bail!("no object {wanted}: `kermes store list` prints the names"),
     }
 }

@@ -334,7 +334,7 @@ fn osd_devices(dir: &Path) -> anyhow::Result<Vec<(u32, PathBuf)>> {
 /// written last, so that an interrupted start is begun anew.
 fn create(args: &UpArgs, port: u16) -> anyhow::Result<()> {
     let spare = args.device.len().saturating_sub(args.osds as usize);
-    ensure!(spare == 0, "{spare} more devices than OSDs");
+    ensure!(spare == 0, "there are {spare} more devices than OSDs; raise --osds");
     // All of them before the first one is written to.
     for device in args.device.iter().filter(|_| !args.force) {
         osd_cmd::check_unused(device)?;

@@ -260,7 +260,7 @@ async fn join(args: &JoinArgs) -> anyhow::Result<()> {
 
 fn alone(args: &AloneArgs) -> anyhow::Result<()> {
     let path = store_path(&args.data);
-    ensure!(path.exists(), "{} is not there", path.display());
+    ensure!(path.exists(), "{} does not exist; check --data", path.display());
     let (kv, store) = store::open(&args.data)?;
     let (changes, gone) = mon::quorum::alone(&store, &args.name, daemon::wall_now())?;
     kv.apply(&changes).with_context(|| path.display().to_string())?;
@@ -327,7 +327,7 @@ fn serve(args: &RunArgs) -> anyhow::Result<i32> {
         .with_context(|| format!("{} does not name mon.{}", path.display(), args.name))?
         .clone();
     let mon_host = || {
-        files::monitors(conf.as_ref().context("there is no ceph.conf")?, &entity)
+        files::monitors(conf.as_ref().context("no ceph.conf found; give one with --conf")?, &entity)
             .map_err(Into::into)
     };
     let (addrs, candidates) = match args.listen {

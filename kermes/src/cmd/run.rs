@@ -41,7 +41,8 @@ pub struct RunArgs {
 }
 
 pub fn run(args: &RunArgs) -> Result<i32> {
-    let library = find_library(&std::env::current_exe().context("this program's path")?)?;
+    let library =
+        find_library(&std::env::current_exe().context("cannot find this program's path")?)?;
     let Some((program, arguments)) = args.command.split_first() else {
         println!("{}", library.display());
         return Ok(0);

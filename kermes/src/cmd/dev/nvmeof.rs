@@ -39,7 +39,10 @@ pub async fn up(
 ) -> anyhow::Result<()> {
     let mut addresses = Vec::new();
     if let Some(port) = port.filter(|_| !address_path(dir).exists()) {
-        ensure!((1..u16::MAX).contains(&port), "--nvmeof {port}: two ports are needed");
+        ensure!(
+            (1..u16::MAX).contains(&port),
+            "--nvmeof {port}: must be 1 to 65534, for two consecutive ports"
+        );
         addresses.extend([port, port + 1].map(|port| SocketAddr::new(host, port)));
     }
     for address in addresses.iter().filter(|_| names(dir).next().is_none()) {

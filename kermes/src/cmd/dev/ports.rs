@@ -39,7 +39,12 @@ fn host(args: &UpArgs) -> IpAddr {
 /// Where osd.`id` listens in a cluster whose monitor has `port`.
 pub fn of_osd(host: IpAddr, port: u16, id: u32) -> anyhow::Result<SocketAddr> {
     let own = u16::try_from(id).ok().and_then(|id| port.checked_add(OSD_OFFSET)?.checked_add(id));
-    Ok(SocketAddr::new(host, own.with_context(|| format!("--port {port}: no ports behind it"))?))
+    Ok(SocketAddr::new(
+        host,
+        own.with_context(|| {
+            format!("--port {port} leaves no port for osd.{id}; choose a lower one")
+        })?,
+    ))
 }
 
 /// For the cores of OSDs: behind those that the OSDs are given.

@@ -42,13 +42,14 @@ fn choose(networks: &str, own: &[IpAddr]) -> anyhow::Result<IpAddr> {
     for word in networks.split([',', ';', ' ', '\t']).filter(|word| !word.is_empty()) {
         let single = || word.parse().or_else(|_| word.parse::<SocketAddr>().map(|addr| addr.ip()));
         let network = word.parse::<IpNet>().ok().or_else(|| single().ok().map(IpNet::from));
-        let network = network
-            .with_context(|| format!("{word} is no address and no network like 10.1.0.0/24"))?;
+        let network = network.with_context(|| {
+            format!("{word} is neither an address nor a network like 10.1.0.0/24")
+        })?;
         if let Some(ip) = own.iter().find(|ip| network.contains(*ip)) {
             return Ok(*ip);
         }
     }
-    anyhow::bail!("this host has no address there")
+    anyhow::bail!("this host has no such address")
 }
 
 #[cfg(test)]

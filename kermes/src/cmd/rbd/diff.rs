@@ -163,7 +163,7 @@ impl Head {
 }
 
 async fn apply(s: &Session, name: &Name, source: impl Read, sparse: usize) -> Result<()> {
-    let mut records = Records::open(source).context("no file of export-diff")?;
+    let mut records = Records::open(source).context("the input is not a file of `export-diff`")?;
     let (head, mut next) = Head::read(&mut records)?;
     let image = s.open(name).await?;
     let has = |snapshot: &String| image.snapshot_named(snapshot).is_some();
@@ -237,7 +237,7 @@ async fn change(
             }
             Ok(())
         }
-        _ => bail!("a record of the head comes after data"),
+        _ => bail!("the file is damaged: a snapshot's name or the size follows data"),
     }
 }
 
