@@ -96,6 +96,15 @@ impl Probe {
 
     /// Writes each object's name into it, and reads it back.
     pub fn write_and_read(&self, c: &mut Cluster, names: &[String]) -> Result<(), String> {
+        self.first_wrong_reply(c, names)?.map_or(Ok(()), Err)
+    }
+
+    /// Writes and reads these objects, and describes the first wrong reply. It fails only if a request gets no reply.
+    pub fn first_wrong_reply(
+        &self,
+        c: &mut Cluster,
+        names: &[String],
+    ) -> Result<Option<String>, String> {
         let request = |name: &str, op| Request::Op(OpSpec::new(self.pool, "", name, vec![op]));
         let write = |name: &String| request(name, Op::write_full(Bytes::from(name.clone())));
         let writes = self.run(c, names.iter().map(write))?;
@@ -104,10 +113,10 @@ impl Probe {
             match replies {
                 (Completion::Op(write), Completion::Op(read))
                     if write.result == 0 && read.output(0).to_bytes() == name.as_bytes() => {}
-                other => return Err(format!("{name} is not written and read: {other:?}")),
+                other => return Ok(Some(format!("{name} is not written and read: {other:?}"))),
             }
         }
-        Ok(())
+        Ok(None)
     }
 }
 

@@ -65,17 +65,18 @@ pub(super) fn demand_progress(
         c.world.run_for(std::time::Duration::from_millis(500));
     }
     let result = match is_served(c) {
-        true => Probe::start(c).and_then(|probe| probe.write_and_read(c, &names("majority"))),
+        true => Probe::start(c).and_then(|probe| probe.first_wrong_reply(c, &names("majority"))),
         false => Err(format!("{} requests or a command have no reply", history.borrow().pending())),
     };
     let is_excused = osd.is_some_and(|(id, _)| must_wait_for(c, OsdId(id)));
     let result = match result {
-        Ok(()) => {
+        Ok(None) => {
             c.world.coverage.note(Rare::ServedByMajority);
             Ok(())
         }
+        // A PG that is down excuses a missing reply, but never a wrong one.
         Err(_) if is_excused => Ok(()),
-        Err(failure) => {
+        Err(failure) | Ok(Some(failure)) => {
             let (states, pgs) = (report.borrow().last.clone(), c.unclean().join("\n"));
             Err(format!("with permanent faults, {failure}: {states}\n{pgs}"))
         }
