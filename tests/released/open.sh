@@ -14,7 +14,7 @@ for archive in "$here"/*.tar.xz; do
   "$kermes" dev up --dir "$dir/c" >/dev/null
   echo -n "$name: "
   CEPH_CONF=$dir/c/ceph.conf timeout 80 /usr/bin/python3 "$here/verify.py" "$dir/manifest.json"
-  "$kermes" dev down --dir "$dir/c" >/dev/null; dir=
+  KERMES=$kermes /usr/bin/python3 "$here/../harness/harness.py" down "$dir/c"; dir=
   clusters=$((clusters + 1))
 done
 gone=0

@@ -226,7 +226,11 @@ impl Shell for Cluster {
 
 impl Drop for Cluster {
     fn drop(&mut self) {
+        // `start` restarts a daemon that has aborted, but its log keeps the message.
+        let panics = self.run("grep -A 3 'panicked at' log/*.log").map(|found| found.stdout);
+        let panics = String::from_utf8_lossy(&panics.unwrap_or_default()).into_owned();
         let _ = self.dev(&["down", "--wipe"]);
+        assert!(panics.is_empty() || std::thread::panicking(), "a daemon has aborted:\n{panics}");
     }
 }
 
